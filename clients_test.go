@@ -13,12 +13,12 @@ import (
 	"testing"
 )
 
-// A client that outlives a request uses the reader or the writer of internal/client/live, and has a row in
+// A client that outlives a request uses the consumer, the reader or the writer of internal/client/live, and has a row in
 // cmd/millrace/internal/lifetest. A plain client of kgo does not survive a topic that is deleted and created again.
 // These tables have the number of places in each file that open or poll a plain client.
 
-// harmlessClients end with their request, send only administrative requests, are opened for a live.Reader or a
-// scan.Tail, or are replaced with their topic.
+// harmlessClients end with their request, send only administrative requests, are opened for a live.Consumer, a
+// live.Reader or a scan.Tail, or are replaced with their topic.
 var harmlessClients = map[string]int{
 	"cmd/millrace/internal/kafkatools/recordtools/consumerperf.go": 1,
 	"connect/internal/store/topics.go":                             1,
@@ -30,6 +30,7 @@ var harmlessClients = map[string]int{
 	"mirror/maker.go":                                              2,
 	"mirror/mesh.go":                                               1,
 	"registry/journal.go":                                          3,
+	"restproxy/instance.go":                                        1,
 	"restproxy/restproxy.go":                                       1,
 	"streams/instance.go":                                          1,
 	"streams/restore.go":                                           1,
@@ -81,12 +82,12 @@ func TestLongLivedClientsUseTheReaderAndTheWriter(t *testing.T) {
 	}
 }
 
-// plainClients counts the calls that poll a client, and those that open one outside the configuration of a reader.
+// plainClients counts the calls that poll a client, and those that open one outside the configuration of a reader or a member.
 func plainClients(file *ast.File, opens bool) (n int) {
 	ast.Inspect(file, func(node ast.Node) bool {
 		switch node := node.(type) {
 		case *ast.CompositeLit:
-			return node.Type == nil || types.ExprString(node.Type) != "live.ReaderConfig"
+			return node.Type == nil || !slices.Contains([]string{"live.ReaderConfig", "live.Membership"}, types.ExprString(node.Type))
 		case *ast.SelectorExpr:
 			name := types.ExprString(node)
 			if opens && (name == "kgo.NewClient" || name == "kgo.NewGroupTransactSession") ||
@@ -108,13 +109,13 @@ var withoutTail = map[string]string{
 	"connect/internal/store/topics.go":         "Tail.Sync finds its ends",
 	"internal/backup/cluster_logs.go":          "it copies the bytes of batches, of many topics in one request",
 	"internal/client/groups/age.go":            "it wants one timestamp of each partition, and does without it after a timeout",
+	"internal/client/live/fetcher.go":          "it has no end",
 	"internal/client/live/reader.go":           "it has no end",
 	"internal/client/scan/fetch.go":            "it fetches for Tail",
 	"internal/client/scan/tail_round.go":       "it is Tail",
 	"mirror/mesh.go":                           "it has no end",
 	"mirror/source.go":                         "it has no end",
 	"registry/journal.go":                      "Tail.Sync finds its ends",
-	"restproxy/instance.go":                    "it has no end",
 	"streams/commit.go":                        "Tail.Skip finds its ends",
 	"streams/topics.go":                        "it has no end",
 }

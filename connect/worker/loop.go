@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -161,14 +162,36 @@ func (w *Worker) sweep() {
 		configured[store.Unit(u)] = true
 	}
 	w.mu.Unlock()
+	ending := map[store.Unit]time.Time{}
 	for _, u := range w.statuses.All() {
-		if !configured[u] && !w.isEnding(herder.Unit(u)) {
-			w.statuses.Drop(u)
-			if u.Task < 0 {
-				w.statuses.ResetTopics(u.Connector)
-			}
+		if configured[u] || w.isEnding(herder.Unit(u)) {
+			continue
+		}
+		if since := cmp.Or(w.ending[u], time.Now()); w.runsElsewhere(u) && time.Since(since) < w.stopTimeout()+2*time.Second {
+			ending[u] = since
+			continue
+		}
+		w.statuses.Drop(u)
+		if u.Task < 0 {
+			w.statuses.ResetTopics(u.Connector)
 		}
 	}
+	w.ending = ending
+	if len(ending) > 0 && w.resweep == nil {
+		w.resweep = time.AfterFunc(endingInterval, func() { w.post(sweepAgain{}) })
+	} else if len(ending) > 0 {
+		w.resweep.Reset(endingInterval)
+	}
+}
+
+// endingInterval is how often the leader looks at the statuses of tasks that end on other workers.
+const endingInterval = 250 * time.Millisecond
+
+// runsElsewhere reports whether the status of a task says that another worker runs it. That worker changes the status after the task
+// has stored its last offsets. The leader waits for that as long as a stop may take, since the worker may have died.
+func (w *Worker) runsElsewhere(u store.Unit) bool {
+	st, _ := w.statuses.Get(u)
+	return u.Task >= 0 && st.Worker != w.id() && (st.State == store.Running || st.State == store.Paused)
 }
 
 // isEnding reports whether a task that is not configured any more still runs here. It removes its status itself, after it has stored its

@@ -105,6 +105,9 @@ type Worker struct {
 	joinedMu sync.Mutex
 	joined   chan struct{} // see joinedGroup
 
+	ending  map[store.Unit]time.Time // since when the leader waits for tasks that are not configured any more; the loop owns it
+	resweep *time.Timer              // looks at them again
+
 	runsMu  sync.Mutex
 	runs    map[herder.Unit]*run
 	history map[herder.Unit]*history

@@ -59,7 +59,6 @@ func TestOnlyAMemberIsConfirmed(t *testing.T) {
 						c.Done(r.Mark)
 						return
 					}
-					time.Sleep(time.Second)
 					s.remove(member.Load())
 					answers = append(answers, c.Confirm(t.Context()))
 				}
@@ -200,7 +199,11 @@ func TestAPauseEndsWithItsAssignment(t *testing.T) {
 		defer s.start()()
 		s.send("before")
 		s.task.Pause(words)
-		s.until("the pause", func() bool { return len(member.Load().PauseFetchPartitions(nil)) > 0 })
+		s.fill(1)
+		time.Sleep(10 * time.Second)
+		if read := s.Stats.Read.Load(); read != 1 {
+			t.Errorf("the paused task has read %d records, want 1", read)
+		}
 		member.Load().ForceRebalance()
 		s.send("after")
 	})

@@ -69,28 +69,58 @@ func (j *journal) Revoked(_ context.Context, _ []connect.TopicPartition, lost bo
 	return j.note(map[bool]string{false: "revoked", true: "lost"}[lost])
 }
 
+// fragile is a cluster in which only node 2 has the last two of four records of words.
+type fragile struct {
+	*kafkatest.Cluster
+	t *testing.T
+}
+
+func startFragile(t *testing.T) fragile {
+	c := fragile{kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Brokers(3), kafkatest.Controllers(1),
+		kafkatest.Property("min.insync.replicas", "1"), kafkatest.Property("unclean.leader.election.enable", "true")), t}
+	create := kmsg.NewPtrCreateTopicsRequest()
+	create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "words", NumPartitions: -1, ReplicationFactor: -1,
+		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{2, 3}}}}}
+	if _, err := create.RequestWith(t.Context(), c.Client()); err != nil {
+		t.Fatal(err)
+	}
+	c.produce("a", "b")
+	c.StopNode(3)
+	c.produce("lost", "lost")
+	return c
+}
+
+func (c fragile) produce(texts ...string) {
+	client := c.Client(kgo.DefaultProduceTopic("words"))
+	for _, text := range texts {
+		if err := client.ProduceSync(c.t.Context(), kgo.StringRecord(text)).FirstErr(); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+}
+
+// truncate makes node 3 the leader, which gives the lost offsets to other records.
+func (c fragile) truncate() {
+	c.StopNode(2)
+	c.StartNode(3)
+	c.produce("c", "d")
+	c.StartNode(2) // it may be the only replica of the committed offsets
+}
+
 func TestASinkGetsTheRecordsBehindATruncation(t *testing.T) {
 	for interval, want := range map[time.Duration][]string{
 		time.Second: {"assigned", "0", "1", "2", "3", "lost", "assigned", "2", "3", "revoked"},
 		time.Hour:   {"assigned", "0", "1", "2", "3", "lost", "assigned", "0", "1", "2", "3", "revoked"}, // none was flushed
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			c := kafkatest.Start(t, kafkatest.InMemory())
-			c.CreateTopic("words", 1)
-			if err := c.Client(kgo.DefaultProduceTopic("words")).ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{}, &kgo.Record{},
-				&kgo.Record{}).FirstErr(); err != nil {
-				t.Fatal(err)
-			}
-			j, clients := &journal{}, make(chan *kgo.Client, 1)
+			c, j := startFragile(t), &journal{}
 			s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Minute,
 				Class: connect.Sink{Open: func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) {
 					return j, nil
 				}},
 				Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
 					member := []kgo.Opt{kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words")}
-					client, err := kgo.NewClient(slices.Concat(c.KafkaOpts(), member, more)...)
-					clients <- client
-					return client, err
+					return kgo.NewClient(slices.Concat(c.KafkaOpts(), member, more)...)
 				},
 			}
 			s.FlushInterval = interval
@@ -98,10 +128,9 @@ func TestASinkGetsTheRecordsBehindATruncation(t *testing.T) {
 			defer stop()
 			ended := make(chan error)
 			go func() { ended <- s.Run(ctx, task.NewControl(false)) }()
-			time.Sleep(time.Minute)
-			// The client does this by itself when a new leader has a shorter log.
-			(<-clients).SetOffsets(map[string]map[int32]kgo.EpochOffset{"words": {0: {Epoch: -1, Offset: 2}}})
-			time.Sleep(time.Minute)
+			time.Sleep(10 * time.Second)
+			c.truncate()
+			time.Sleep(20 * time.Second)
 			stop()
 			if err := <-ended; err != nil || !slices.Equal(j.calls, want) {
 				t.Errorf("calls %q, want %q: %v", j.calls, want, err)
@@ -137,12 +166,7 @@ func TestATruncationTakesTheCommittedOffsetBack(t *testing.T) {
 
 func takesOffsetBack(t *testing.T, unread bool, want int64) {
 	synctest.Test(t, func(t *testing.T) {
-		c := kafkatest.Start(t, kafkatest.InMemory())
-		c.CreateTopic("words", 1)
-		if err := c.Client(kgo.DefaultProduceTopic("words")).ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{}, &kgo.Record{},
-			&kgo.Record{}).FirstErr(); err != nil {
-			t.Fatal(err)
-		}
+		c := startFragile(t)
 		if unread {
 			beyond := kadm.Offsets{}
 			beyond.AddOffset("words", 0, 10, -1)
@@ -150,16 +174,13 @@ func takesOffsetBack(t *testing.T, unread bool, want int64) {
 				t.Fatal(err)
 			}
 		}
-		clients := make(chan *kgo.Client, 1)
 		open := func(_ context.Context, _ connect.Config, task *connect.SinkContext) (connect.SinkTask, error) {
 			return &holder{task: task, all: unread}, nil
 		}
 		s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Minute, Class: connect.Sink{Open: open, Async: true},
 			Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
 				member := []kgo.Opt{kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words")}
-				client, err := kgo.NewClient(slices.Concat(c.KafkaOpts(), member, more)...)
-				clients <- client
-				return client, err
+				return kgo.NewClient(slices.Concat(c.KafkaOpts(), member, more)...)
 			},
 		}
 		s.FlushInterval = time.Second
@@ -167,10 +188,10 @@ func takesOffsetBack(t *testing.T, unread bool, want int64) {
 		defer stop()
 		ended := make(chan error)
 		go func() { ended <- s.Run(ctx, task.NewControl(false)) }()
-		time.Sleep(time.Minute)
+		time.Sleep(10 * time.Second)
 		if !unread {
-			(<-clients).SetOffsets(map[string]map[int32]kgo.EpochOffset{"words": {0: {Epoch: -1, Offset: 2}}})
-			time.Sleep(time.Minute)
+			c.truncate()
+			time.Sleep(20 * time.Second)
 		}
 		stop()
 		if err := <-ended; err != nil {
@@ -261,26 +282,22 @@ func TestRecordsDeletedBeforeTheFirstFetchTakeNoOthersWithThem(t *testing.T) {
 		if err := errors.Join(err, admin.CommitAllOffsets(t.Context(), "sink", committed)); err != nil {
 			t.Fatal(err)
 		}
-		j, clients := &journal{}, make(chan *kgo.Client, 1)
+		j, control := &journal{}, task.NewControl(true)
 		open := func(context.Context, connect.Config, *connect.SinkContext) (connect.SinkTask, error) { return j, nil }
 		s := &task.Sink{Spec: spec(), RebalanceTimeout: time.Minute, Class: connect.Sink{Open: open},
 			Consumer: func(more ...kgo.Opt) (*kgo.Client, error) {
 				member := append(task.Reset(kgo.NewOffset().AtEnd()), kgo.ConsumerGroup("sink"), kgo.ConsumeTopics("words"))
-				made, err := kgo.NewClient(slices.Concat(c.KafkaOpts(), member, more)...)
-				clients <- made
-				return made, err
+				return kgo.NewClient(slices.Concat(c.KafkaOpts(), member, more)...)
 			},
 		}
 		ctx, stop := context.WithTimeout(t.Context(), 3*time.Minute)
 		defer stop()
 		ended := make(chan error)
-		go func() { ended <- s.Run(ctx, task.NewControl(false)) }()
-		consumer := <-clients
-		consumer.PauseFetchTopics("words") // as when records of another partition wait for the task
+		go func() { ended <- s.Run(ctx, control) }()
 		time.Sleep(time.Minute)
 		err = producer.ProduceSync(t.Context(), &kgo.Record{}, &kgo.Record{}, &kgo.Record{}).FirstErr()
 		_, deleteErr := admin.DeleteRecords(t.Context(), start)
-		consumer.ResumeFetchTopics("words")
+		control.Pause(false)
 		err = errors.Join(err, deleteErr, <-ended)
 		skipped := s.Stats.Skipped.Load()
 		if err != nil || skipped != 1 || !slices.Equal(j.calls, []string{"assigned", "2", "3", "revoked"}) {
@@ -294,52 +311,24 @@ func TestAnUncleanElectionWhileASinkReadsNothing(t *testing.T) {
 	for _, state := range []string{"stopped", "idle"} {
 		t.Run(state, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Brokers(3), kafkatest.Controllers(1),
-					kafkatest.Property("min.insync.replicas", "1"), kafkatest.Property("unclean.leader.election.enable", "true"))
-				create := kmsg.NewPtrCreateTopicsRequest()
-				create.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: "words", NumPartitions: -1, ReplicationFactor: -1,
-					ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{2, 3}}}}}
-				if _, err := create.RequestWith(t.Context(), c.Client()); err != nil {
-					t.Fatal(err)
-				}
-				produce := func(texts ...string) {
-					client := c.Client(kgo.DefaultProduceTopic("words"))
-					for _, text := range texts {
-						if err := client.ProduceSync(t.Context(), kgo.StringRecord(text)).FirstErr(); err != nil {
-							t.Fatal(err)
-						}
-					}
-				}
-				s := &scripted{t: t, Cluster: c, each: func(c *connect.SinkContext, r connect.SinkRecord) { c.Done(r.Mark) }}
-				s.Sink = oversized(c, "words", nil, spec())
+				c := startFragile(t)
+				s := &scripted{t: t, Cluster: c.Cluster, each: func(c *connect.SinkContext, r connect.SinkRecord) { c.Done(r.Mark) }}
+				s.Sink = oversized(c.Cluster, "words", nil, spec())
 				s.FlushInterval = time.Second
 				s.Class = connect.Sink{Async: true, Open: s.open}
-				consumer, member := s.Consumer, make(chan *kgo.Client, 3)
-				s.Consumer = func(more ...kgo.Opt) (*kgo.Client, error) {
-					client, err := consumer(more...)
-					member <- client
-					return client, err
-				}
-				produce("a", "b")
-				c.StopNode(3)
-				produce("lost", "lost")
 				stop := s.start()
 				s.until("all is committed", func() bool { return s.committed() == 4 })
 				stop()
-				<-member
 
-				var idle *kgo.Client
+				words := connect.TopicPartition{Topic: "words"}
 				if state == "idle" {
-					stop, idle = s.start(), <-member
+					stop = s.start()
 					time.Sleep(20 * time.Second)
-					idle.PauseFetchTopics("words") // the log grows again before the next fetch
+					s.task.Pause(words) // the log grows again before the next fetch
 				}
-				c.StopNode(2)
-				c.StartNode(3)
-				produce("c", "d")
-				c.StartNode(2) // it may be the only replica of the committed offsets
-				if idle != nil {
-					idle.ResumeFetchTopics("words")
+				c.truncate()
+				if state == "idle" {
+					s.task.Resume(words)
 				} else {
 					stop = s.start()
 				}

@@ -326,7 +326,8 @@ func (c *consumer) poll() {
 			c.r.log("%s reads t#%d-%d from %v", c.name, planned.TopicID[0], planned.Partition.Partition, planned.From)
 			c.lanes[planned.Partition] = &lane{planned.Turn, planned.TopicID, planned.From}
 			if l := c.r.logOf(planned.Partition); l != nil && l.id == planned.TopicID {
-				l.begin(c.r, c, planned.Partition, planned.From.Offset, c.r.policy.Commits != cursor.OnRequest && !c.unpinned)
+				_, sought := c.sought[planned.Partition] // an offset of the owner's choice is no start of the group
+				l.begin(c.r, c, planned.Partition, planned.From.Offset, c.r.policy.Commits != cursor.OnRequest && !c.unpinned && !sought)
 			}
 			c.readIn = append(c.readIn, planned.TopicID)
 		}

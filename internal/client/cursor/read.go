@@ -42,7 +42,7 @@ func (t *Table) Fetched(turn Turn, f Fetch) bool {
 	if start := min(f.First, f.LogStart); start > c.fetched.Offset { // compaction leaves holes too, but does not move the start
 		t.notify(Notice{Kind: Deleted, Partition: c.Partition, From: c.fetched.Offset, To: start})
 	}
-	c.fetched = f.Next
+	c.fetched, c.Err = f.Next, nil // compaction may have removed an unreadable batch
 	return true
 }
 

@@ -107,7 +107,7 @@ func (a *attendance) watch(ctx context.Context) {
 	topics, _, _ := a.describe(ctx, slices.Compact(names)) // hooks of the clients report what is wrong with the cluster
 	a.update(func(*cursor.Table) {
 		for name, topic := range topics {
-			if code, _ := errors.AsType[*kerr.Error](topic.Err); code != nil && !code.Retriable {
+			if code, answered := topic.Err.(*kerr.Error); answered && !code.Retriable {
 				a.fail(kgo.FetchError{Topic: name, Partition: -1, Err: code})
 			}
 			if a.config.Discover != nil && errors.Is(topic.Err, kerr.UnknownTopicOrPartition) { // the brokers may be creating it

@@ -26,9 +26,9 @@ const (
 // commitObserver is the argument of kgo.AutoCommitCallback.
 type commitObserver = func(*kgo.Client, *kmsg.OffsetCommitRequest, *kmsg.OffsetCommitResponse, error)
 
-// CommitInterval returns auto.commit.interval.ms.
+// CommitInterval returns auto.commit.interval.ms, as the client that fetches has it.
 func (c *Consumer) CommitInterval() time.Duration {
-	return c.Client().OptValue(kgo.AutoCommitInterval).(time.Duration)
+	return c.fetcher.Load().client.OptValue(kgo.AutoCommitInterval).(time.Duration)
 }
 
 // Due reports whether Commit has something to commit.

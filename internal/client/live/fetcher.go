@@ -46,6 +46,8 @@ func ForFetching(options []kgo.Opt) []kgo.Opt {
 	return slices.DeleteFunc(slices.Clone(options), func(option kgo.Opt) bool {
 		valid := func(more ...kgo.Opt) bool { return kgo.ValidateOpts(append(more, option)...) == nil }
 		switch option.(type) { // options are opaque, so only their validation tells them apart
+		case memberOnly:
+			return true
 		case kgo.GroupOpt:
 			return !valid() && valid(kgo.ConsumerGroup("any"))
 		case kgo.ConsumerOpt:

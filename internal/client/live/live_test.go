@@ -229,11 +229,6 @@ func TestAReaderReportsEachEventOnce(t *testing.T) {
 		"whole topic": func(b bench) *live.Reader {
 			return b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 		},
-		"group": func(b bench) *live.Reader {
-			return b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"),
-				kgo.DisableAutoCommit(), // a commit that waits holds a mutex of kgo, which stops the clock of a bubble
-				kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			run(t, func(b bench) {

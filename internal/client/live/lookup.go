@@ -68,7 +68,8 @@ func (c *Consumer) pin(ctx context.Context) {
 		}
 		c.update(func(t *cursor.Table) {
 			if t.Unpin(time.Now(), err) && err != nil {
-				err = fmt.Errorf("the start of some partitions was not committed, so auto.offset.reset may act again: %w", err)
+				err = fmt.Errorf("the start of some partitions was not committed, so auto.offset.reset may act again: %v",
+					faults.Explain(err))
 				c.report("", kgo.FetchError{Partition: -1, Err: err})
 			}
 		})

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -61,6 +62,7 @@ func (c *Consumer) openMember() error {
 	client, err := c.membership.Open(
 		kgo.WithHooks(onRefusedLogin(c.loginRefused), onGroupError(c.groupFailed)),
 		kgo.AdjustFetchOffsetsFn(func(context.Context, Offsets) (Offsets, error) { return nil, nil }), // so it fetches nothing
+		memberOnly{kgo.AutoCommitInterval(math.MaxInt64)},                                             // it has nothing to commit; the other client keeps the interval
 		kgo.OnPartitionsAssigned(c.assigned),
 		kgo.OnPartitionsRevoked(func(_ context.Context, client *kgo.Client, gone map[string][]int32) {
 			c.adopt(client)
@@ -75,6 +77,9 @@ func (c *Consumer) openMember() error {
 	}
 	return err
 }
+
+// memberOnly is an option that ForFetching leaves out.
+type memberOnly struct{ kgo.GroupOpt }
 
 // adopt makes a member's client known. Its callbacks may run before the function that opens it has returned.
 func (c *Consumer) adopt(client *kgo.Client) {
@@ -108,7 +113,7 @@ func (c *Consumer) closeMember() {
 // rejoin replaces the member's client. If no client can be opened, the closed one stays, and the caller tries again.
 func (c *Consumer) rejoin(ctx context.Context) error {
 	closeClient(c.member.Load())
-	c.update(func(t *cursor.Table) { t.Lose(t.Assigned()) }) // a client that is between two sessions revokes nothing
+	c.revoke(cursor.NoMember, c.Assigned(), true) // those that the client has not revoked
 	if ctx.Err() != nil {
 		return nil
 	}

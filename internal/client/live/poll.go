@@ -3,7 +3,6 @@ package live
 import (
 	"context"
 	"errors"
-	"net"
 	"slices"
 	"time"
 
@@ -290,14 +289,14 @@ func (c *Consumer) classify(turn cursor.Turn, e kgo.FetchError) {
 	}
 }
 
-// unanswered is the error of a lookup that no broker has answered.
+// unanswered is the error of a lookup that no broker has answered. The owner does not get it, since the consumer tries again.
 type unanswered struct{ error }
 
 func (u unanswered) Unwrap() error { return u.error }
 
-// asked marks the error of a request unless it is a broker's answer.
+// asked marks the error of a request unless it is a broker's answer. A refused login has a notice of its own.
 func asked(err error) error {
-	if err == nil || errors.As(err, new(*kerr.Error)) && !errors.As(err, new(*net.OpError)) {
+	if err == nil || errors.As(err, new(*kerr.Error)) && !errors.Is(err, kerr.SaslAuthenticationFailed) {
 		return err
 	}
 	return unanswered{err}

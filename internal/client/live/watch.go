@@ -66,7 +66,7 @@ func (r *Reader) compare(name string, in *inlet, now Topic) {
 	if r.config.Share && in.id == (kadm.TopicID{}) {
 		in.id = now.ID
 	}
-	stale := len(in.refused) > 0 && !slices.Contains(in.refused, now.ID) && in.id != now.ID
+	stale := len(in.refused) > 0 && !slices.Contains(in.refused, now.ID) && (in.id == kadm.TopicID{} || cursor.Differ(in.id, now.ID))
 	switch same := !cursor.Differ(in.id, now.ID); {
 	case !same && in.unknown, stale:
 		in.successor = &now

@@ -190,7 +190,11 @@ func (r *reader) open(cmd *cobra.Command, o *consumeOptions, config live.Consume
 	err := r.source.Open(r.opener(cmd, o, func(loaded dial.Properties) ([]kgo.Opt, error) {
 		reset, err := loaded.Reset()
 		p, policy = loaded, live.WithReset(policy, reset)
-		return nil, err
+		if err != nil || o.group == "" {
+			return nil, err
+		}
+		membership, err := loaded.Member(o.group)
+		return live.ForFetching(membership), err
 	}))
 	return p, policy, err
 }
@@ -304,7 +308,12 @@ func (r *reader) read(ctx context.Context) error {
 		if err := r.out.Flush(); err != nil {
 			return fmt.Errorf("cannot write the records: %w", err)
 		}
-		if e, failed := r.fatal(polled.NumRecords(), polled.Errors); failed {
+		errs := slices.DeleteFunc(polled.Errors, func(e kgo.FetchError) bool { // those behind the end of a partition
+			last, assigned := r.last[e.Partition]
+			at, _ := r.source.Cursor(cursor.Partition{Topic: e.Topic, Partition: e.Partition})
+			return assigned && at.At.Offset >= last
+		})
+		if e, failed := r.fatal(polled.NumRecords(), errs); failed {
 			return fmt.Errorf("reading partition %d of %s from offset %d on: %w", e.Partition, r.topic, r.next[e.Partition], faults.Explain(e.Err))
 		}
 		if len(polled.Batches) > 0 || len(polled.Notices) > 0 {

@@ -25,7 +25,7 @@ type groupReader struct {
 	*reader
 	group  string
 	follow bool
-	joined atomic.Bool            // we have received an assignment, possibly an empty one
+	joined atomic.Bool            // the last rebalance has ended, possibly with an empty assignment
 	leases map[int32]cursor.Lease // in which the ends in last were looked up
 }
 
@@ -51,6 +51,7 @@ func (o *consumeOptions) checkGroup(cmd *cobra.Command, from offsets.Position) e
 func (g *groupReader) run(cmd *cobra.Command, o *consumeOptions) error {
 	p, policy, err := g.open(cmd, o, live.ConsumerConfig{
 		Assigned: func([]cursor.Partition) { g.joined.Store(true) },
+		Revoked:  func([]cursor.Partition, bool) { g.joined.Store(false) },
 		CommitFailed: func(err error) { // only a warning, because the group then reads those records again
 			g.warn("the offsets of group %s could not be committed, so its members read some records again: %v", g.group, faults.Explain(err))
 		},
@@ -153,7 +154,7 @@ func (g *groupReader) atEnds(ctx context.Context, nothing bool) (bool, error) {
 			return false, nil
 		}
 	}
-	return placed, nil
+	return placed && g.joined.Load(), nil
 }
 
 // learn takes the positions from the consumer, and looks up the ends of newly assigned partitions. It reports whether each partition
@@ -165,6 +166,7 @@ func (g *groupReader) learn(ctx context.Context) (placed bool, err error) {
 	for _, tp := range assigned {
 		at, _ := g.source.Cursor(tp)
 		if at.State != cursor.Reading {
+			fresh = append(fresh, tp) // for the error of a partition without a leader
 			continue
 		}
 		p := tp.Partition
