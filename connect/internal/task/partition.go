@@ -173,6 +173,9 @@ func (r *sink) assigned(added []cursor.Partition) {
 // are lost. It runs in the loop.
 func (r *sink) revoked(gone []cursor.Partition, lost bool) {
 	partitions := partitionsOf(gone)
+	if len(partitions) == 0 {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.ctx), r.FlushTimeout) // also for a task that has failed: what is done is done
 	defer cancel()
 	var parts []*part

@@ -25,7 +25,8 @@ type ConsumerConfig struct {
 
 	// Assigned gets the partitions of a rebalance before anything is looked up for them.
 	Assigned func(partitions []cursor.Partition)
-	// Revoked gets the partitions that a rebalance takes. Unless they are lost, the owner can still finish and commit their records.
+	// Revoked gets the partitions that a rebalance takes, which may be none. Unless they are lost, the owner can still finish and
+	// commit their records.
 	Revoked func(partitions []cursor.Partition, lost bool)
 	// Prepare gets partitions before their first lookup, and again if that fails.
 	Prepare func(ctx context.Context, partitions []cursor.Partition) Prepared

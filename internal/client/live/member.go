@@ -153,8 +153,7 @@ func (c *Consumer) assigned(_ context.Context, client *kgo.Client, added map[str
 			c.update(func(*cursor.Table) { c.fail(kgo.FetchError{Partition: -1, Err: err}) })
 		}
 	}
-	if c.superseded(client) {
-		kept := c.Assigned()
+	if kept := c.Assigned(); len(kept) > 0 && c.superseded(client) {
 		c.revoke(as, kept, true)
 		partitions = slices.Compact(slices.SortedFunc(slices.Values(append(partitions, kept...)), cursor.Compare))
 	}
@@ -170,9 +169,6 @@ func (c *Consumer) assigned(_ context.Context, client *kgo.Client, added map[str
 
 // revoke takes partitions from the owner, and then from the table. The owner takes no batch meanwhile.
 func (c *Consumer) revoke(as cursor.Member, partitions []cursor.Partition, lost bool) {
-	if len(partitions) == 0 {
-		return
-	}
 	c.gate <- struct{}{}
 	defer func() { <-c.gate }()
 	if c.config.Revoked != nil {
