@@ -139,18 +139,15 @@ func TestOnlyTailReadsUpToAnEnd(t *testing.T) {
 func mayReadUpToAnEnd(file *ast.File) bool {
 	used := map[string]bool{}
 	ast.Inspect(file, func(node ast.Node) bool {
-		switch node := node.(type) {
-		case *ast.SelectorExpr:
+		if node, is := node.(*ast.SelectorExpr); is {
 			used[node.Sel.Name], used[types.ExprString(node)] = true, true
-		case *ast.KeyValueExpr:
-			used[types.ExprString(node.Key)+":"] = true
 		}
 		return true
 	})
 	uses := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return used[name] })
 	}
-	keepsMarkers := uses("kgo.KeepControlRecords") || uses("live.ReaderConfig") && uses("Markers:")
+	keepsMarkers := uses("kgo.KeepControlRecords") || uses("live.ReaderConfig") && !uses("live.Sharing")
 	pollsToEnds := uses("Poll", "PollFetches", "PollRecords") && uses("ListEndOffsets", "ListCommittedOffsets", "Spans", "TimestampLatest")
 	fetches := uses("kmsg.FetchRequest", "kmsg.NewPtrFetchRequest", "kmsg.NewFetchRequest", "kgo.ProcessFetchPartition")
 	return keepsMarkers || pollsToEnds || fetches

@@ -394,7 +394,7 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *upstream) (err error
 		}
 		begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(at)
 	}
-	u.reader, err = live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+	u.reader, err = live.NewReader(live.ReaderConfig{Mode: live.Staying, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return m.runner.open(u.alias, "consumer",
 			append(more, kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NoResetOffset()))...)
 	}})

@@ -236,7 +236,7 @@ func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.
 	task.trouble = &sourceTrouble{task: t, alias: f.Source, failing: map[connect.TopicPartition]failedSpan{}}
 	// The position passes the markers of transactions, too. Otherwise their deletion would look like a gap.
 	// The task itself begins a new topic, since the id of a stored position may be older than the reader.
-	task.consumer, err = live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+	task.consumer, err = live.NewReader(live.ReaderConfig{Mode: live.Staying, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(opts, more, []kgo.Opt{kgo.WithHooks(task.trouble)})...)
 	}})
 	if err != nil {

@@ -70,7 +70,7 @@ func openJournal(ctx context.Context, cfg *Config) (*journal, error) {
 		return nil, err
 	}
 	// A promoted topic ends with a marker. With it, catchUp need not ask whether a record is left.
-	reader, err := live.NewReader(live.ReaderConfig{Markers: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+	reader, err := live.NewReader(live.ReaderConfig{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(options, more)...)
 	}})
 	if err != nil {

@@ -182,7 +182,7 @@ func (w *worker) join() (err error) {
 	if w.recycles = mayRecycle(w.instance.client); w.recycles {
 		options = append(options, kgo.WithPools(new(batchPool)))
 	}
-	w.reader, err = live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+	w.reader, err = live.NewReader(live.ReaderConfig{Mode: live.Staying, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		options := append(options, more...)
 		if w.config.Guarantee == AtLeastOnce {
 			client, err := kgo.NewClient(append(options, kgo.DisableAutoCommit())...)

@@ -56,7 +56,7 @@ func OpenTopics(ctx context.Context, options []kgo.Opt, create bool, log *slog.L
 	if err != nil {
 		return nil, err
 	}
-	reader, err := live.NewReader(live.ReaderConfig{Markers: true, Stay: true, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+	reader, err := live.NewReader(live.ReaderConfig{Mode: live.Staying, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(options, more)...)
 	}})
 	if err != nil {

@@ -263,7 +263,7 @@ func TestAReaderReportsEachEventOnce(t *testing.T) {
 func TestAReaderThatStaysReadsNothingOfTheNewTopic(t *testing.T) {
 	run(t, func(b bench) {
 		b.CreateTopic("t", 1)
-		r, w := b.reader(live.ReaderConfig{Stay: true}, kgo.ConsumeTopics("t")), b.writer(live.WriterConfig{})
+		r, w := b.reader(live.ReaderConfig{Mode: live.Staying}, kgo.ConsumeTopics("t")), b.writer(live.WriterConfig{})
 		b.write(w, 0)
 		b.expect(r, []int{0})
 		b.recreate(1)
@@ -275,7 +275,7 @@ func TestAReaderThatStaysReadsNothingOfTheNewTopic(t *testing.T) {
 func TestMarkersMoveThePositionAndAreNotReturned(t *testing.T) {
 	run(t, func(b bench) {
 		b.CreateTopic("t", 1)
-		r := b.reader(live.ReaderConfig{}, kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+		r := b.member(kgo.ConsumerGroup("g"), kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 		producer := b.Client(kgo.TransactionalID("x"))
 		transact := func(n int, end kgo.TransactionEndTry) {
 			b.must(producer.BeginTransaction())
@@ -284,11 +284,11 @@ func TestMarkersMoveThePositionAndAreNotReturned(t *testing.T) {
 		}
 		transact(0, kgo.TryCommit)
 		transact(1, kgo.TryAbort)
-		b.expect(r, []int{0})
+		b.expectFrom(r, []int{0})
 		_, err := b.admin.DeleteRecords(b.Context(), kadm.Offsets{"t": {0: {Topic: "t", At: 4}}})
 		b.must(err)
 		transact(2, kgo.TryCommit)
-		b.expect(r, []int{2}) // no notice: nothing unread was deleted
+		b.expectFrom(r, []int{2}) // no notice: nothing unread was deleted
 	})
 }
 
@@ -311,7 +311,7 @@ func TestAReaderFindsTheNewTopicAtOnce(t *testing.T) {
 func TestAReaderThatStaysIsRenewedByItsOwner(t *testing.T) {
 	run(t, func(b bench) {
 		b.CreateTopic("t", 1)
-		r, w := b.reader(live.ReaderConfig{Stay: true}), b.writer(live.WriterConfig{})
+		r, w := b.reader(live.ReaderConfig{Mode: live.Staying}), b.writer(live.WriterConfig{})
 		start := live.Offsets{"t": {0: kgo.NewOffset().AtStart()}}
 		r.Assign(start)
 		b.write(w, 0)

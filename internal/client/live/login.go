@@ -31,10 +31,10 @@ func (f onRefusedLogin) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _
 func (r *Reader) loginRefused(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.lockedOut {
+	if r.reported[loginKey] != "" {
 		return
 	}
-	r.lockedOut, r.notices = true, append(r.notices, Notice{Kind: Failing, Partition: -1, Err: err})
+	r.reported[loginKey], r.notices = err.Error(), append(r.notices, Notice{Kind: Failing, Partition: -1, Err: err})
 	if r.interrupt != nil {
 		r.interrupt()
 	}

@@ -19,7 +19,7 @@ const (
 	Grown                    // the topic had From partitions, and has To
 	Skipped                  // the offsets of Partition from From to before To were deleted before they were read
 	Failing                  // the topic cannot be read or written for now, because of Err
-	Dropped                  // a member with Stay got no offsets for the topic, and does not read it; its owner opens another reader
+	Dropped                  // a Staying member got no offsets for the topic, and does not read it; its owner opens another reader
 	LeftOut                  // auto.offset.reset has passed over the offsets of Partition from From to before To
 	WentBack                 // the log of Partition does not reach From, so the consumer goes on at To
 )

@@ -23,22 +23,27 @@ type Offsets = map[string]map[int32]kgo.Offset
 
 // ReaderConfig configures a reader.
 type ReaderConfig struct {
-	// Open returns a consumer that reads whole topics, gets partitions by Assign, or is a member: of a share group, or with Stay of a
-	// consumer group. The reader calls Open again for a share member whose topic was replaced, after it has closed the last client.
+	// Open returns a consumer that reads whole topics, gets partitions by Assign, or is a member. The reader calls Open again for a
+	// member of a share group whose topic was replaced, after it has closed the last client.
 	Open Opener
-	// Markers keeps the markers of transactions among the records, for an owner that reads up to an offset.
-	Markers bool
-	// Share says that Open returns a member of a share group.
-	Share bool
-	// Stay keeps the reader from going on with a topic that has replaced another, for an owner whose state is the old topic's contents.
-	Stay bool
+	Mode Mode
 }
+
+// Mode says what a reader does when another topic gets the name of one of its topics.
+type Mode uint8
+
+// The modes of a reader.
+const (
+	Following Mode = iota // it reads the new topic from its start; not for a member
+	Staying               // it reads nothing of the new topic, since the owner's state is the contents of the old one
+	Sharing               // it is a member of a share group, and joins again
+)
 
 // Polled is the result of a poll. Its owner handles the notices, then the records, then the errors: the client has moved past the
 // records, whatever else has happened.
 type Polled struct {
 	Notices []Notice
-	Fetches kgo.Fetches      // without errors
+	Fetches kgo.Fetches      // without errors, and with the markers of transactions
 	Errors  []kgo.FetchError // without that of the poll's context; they come again as long as they last, while their notice comes once
 	// Leaderless are the errors of partitions without a leader, also of those that others read. The client goes on by itself, so
 	// they are only for a status.
@@ -49,8 +54,6 @@ type Polled struct {
 type Reader struct {
 	config ReaderConfig
 	client atomic.Pointer[kgo.Client]
-	closed bool          // the client is, and the next is not open yet
-	member bool          // of a group of any kind
 	pause  time.Duration // before the next poll
 	resume time.Time     // when that pause ends
 
@@ -63,7 +66,6 @@ type Reader struct {
 	notices   []Notice           // for the next poll
 	interrupt context.CancelFunc // of the poll under way
 	reported  map[string]string  // the last error of each topic
-	lockedOut bool               // a login was refused since the last records
 	refused   []kadm.TopicID     // by the coordinator, in its last answer about offsets
 }
 
@@ -75,12 +77,20 @@ type inlet struct {
 	assigned   []int32         // by Assign
 	whole      bool            // Follow: partitions that are added are assigned, too
 	grown      bool            // the watch found more partitions when it last looked
-	unknown    bool            // brokers do not know the id
-	successor  *Topic          // has the name now
-	told       bool            // the owner knows of the successor, so the next poll begins it
-	dropped    bool            // kgo got no offsets for partitions of this member; it keeps them, and never reads them
-	refused    []kadm.TopicID  // of the answer that made kgo drop them
+	fate       fate
+	successor  *Topic         // has the name now
+	dropped    bool           // kgo got no offsets for partitions of this member; it keeps them, and never reads them
+	refused    []kadm.TopicID // of the answer that made kgo drop them
 }
+
+// fate is how far a reader is with a topic that was deleted.
+type fate uint8
+
+const (
+	present fate = iota
+	unknown      // brokers do not know the id
+	told         // the owner knows of the successor, so the next poll begins it
+)
 
 // NewReader opens a reader.
 func NewReader(config ReaderConfig) (*Reader, error) {
@@ -89,9 +99,7 @@ func NewReader(config ReaderConfig) (*Reader, error) {
 	if err := r.open(); err != nil {
 		return nil, err
 	}
-	group, _ := r.Client().OptValue(kgo.ConsumerGroup).(string)
-	r.member = group != "" || config.Share
-	if config.Share { // kgo has no ids in the fetches of a share group, so the watch learns them at once
+	if config.Mode == Sharing { // kgo has no ids in the fetches of a share group, so the watch learns them at once
 		for _, topic := range r.Client().GetConsumeTopics() {
 			r.inlet(topic)
 		}
@@ -106,7 +114,7 @@ func NewReader(config ReaderConfig) (*Reader, error) {
 func (r *Reader) open() error {
 	// Without the retriable errors, kgo hides for many seconds that a topic was replaced.
 	more := []kgo.Opt{kgo.WithHooks(opened{r}, onRefusedLogin(r.loginRefused)), kgo.KeepRetryableFetchErrors()}
-	if !r.config.Share {
+	if r.config.Mode != Sharing {
 		// kgo takes the leader epoch of its position from the last record that it keeps. If it dropped the markers, it could pass a change
 		// of leader with the old epoch, and later report a truncation that never was.
 		more = append(more, kgo.KeepControlRecords(), kgo.AdjustFetchOffsetsFn(r.adjust), kgo.OnOffsetsFetched(r.offsetsFetched))
@@ -131,6 +139,11 @@ func (r *Reader) Close() {
 	r.stop()
 	<-r.stopped
 	closeClient(r.Client())
+}
+
+// isMember reports whether the client is in a group of any kind.
+func (r *Reader) isMember() bool {
+	return r.config.Mode == Sharing || r.Client().OptValue(kgo.ConsumerGroup) != ""
 }
 
 // inlet returns the state of a topic. The mutex is held.
@@ -164,7 +177,7 @@ func (r *Reader) Assign(from Offsets) {
 	r.Client().AddConsumePartitions(from)
 }
 
-// Renew drops what a reader without a group knows of some topics, and assigns their partitions. It is for an owner with Stay that has
+// Renew drops what a reader without a group knows of some topics, and assigns their partitions. It is for a Staying owner that has
 // found a topic replaced.
 func (r *Reader) Renew(from Offsets) {
 	r.mu.Lock()
@@ -278,7 +291,7 @@ func routine(e kgo.FetchError) bool {
 		code != kerr.UnknownTopicID && code != kerr.CorruptMessage && code != kerr.KafkaStorageError
 }
 
-// inspect follows the positions in a fetched topic, and moves its errors and markers out of it. The mutex is held.
+// inspect follows the positions in a fetched topic, and moves its errors out of it. The mutex is held.
 func (r *Reader) inspect(ctx context.Context, t *kgo.FetchTopic, p *Polled) {
 	in := r.inlet(t.Topic)
 	if id := kadm.TopicID(t.TopicID); id != (kadm.TopicID{}) && id != in.id {
@@ -286,7 +299,7 @@ func (r *Reader) inspect(ctx context.Context, t *kgo.FetchTopic, p *Polled) {
 			p.Notices = append(p.Notices, Notice{Kind: Replaced, Topic: t.Topic})
 			in.partitions, in.successor = 0, nil
 		}
-		in.id, in.unknown = id, false
+		in.id, in.fate = id, present
 	}
 	for i := range t.Partitions {
 		part := &t.Partitions[i]
@@ -296,13 +309,11 @@ func (r *Reader) inspect(ctx context.Context, t *kgo.FetchTopic, p *Polled) {
 					p.Notices = append(p.Notices, notice)
 				}
 			}
-			if !r.config.Share { // a member of a share group gets only some of the records
+			if r.config.Mode != Sharing { // a member of a share group gets only some of the records
 				in.next[part.Partition] = part.Records[n-1].Offset + 1
 			}
-			in.unknown, r.lockedOut = false, false
-			if !r.config.Markers {
-				part.Records = slices.DeleteFunc(part.Records, func(r *kgo.Record) bool { return r.Attrs.IsControl() })
-			}
+			in.fate = present
+			delete(r.reported, loginKey)
 			if part.Err == nil {
 				delete(r.reported, t.Topic)
 				delete(r.reported, "")
@@ -320,11 +331,12 @@ func (r *Reader) inspect(ctx context.Context, t *kgo.FetchTopic, p *Polled) {
 		// When kgo asks for offsets again, it leaves out a topic that was denied, so adjust misses it. The error that kgo then makes up
 		// has neither the id nor the high watermark of a broker's answer.
 		madeUp := t.TopicID == [16]byte{} && part.HighWatermark == 0 && part.Partition >= 0
-		if r.member && !r.config.Share && madeUp && errors.Is(err, kerr.TopicAuthorizationFailed) {
+		if r.isMember() && r.config.Mode != Sharing && madeUp && errors.Is(err, kerr.TopicAuthorizationFailed) {
 			in.dropped = true
 		}
 		if errors.Is(err, kerr.UnknownTopicID) {
-			if in.unknown = true; in.successor == nil {
+			in.fate = max(in.fate, unknown)
+			if in.successor == nil {
 				signal(r.nudge)
 			}
 		}

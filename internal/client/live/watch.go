@@ -54,7 +54,7 @@ func (r *Reader) watch(ctx context.Context) {
 
 // subscribed returns the topics of a member. Only the leader of a group assigns added partitions, and it may have none of their topic.
 func (r *Reader) subscribed() []string {
-	if !r.member {
+	if !r.isMember() {
 		return nil
 	}
 	return r.Client().GetConsumeTopics()
@@ -63,12 +63,12 @@ func (r *Reader) subscribed() []string {
 // compare notes what has become of a topic. One broker may have old metadata, so a topic counts as replaced only when its leaders have
 // refused the old id, too, or the group's coordinator has. The mutex is held.
 func (r *Reader) compare(name string, in *inlet, now Topic) {
-	if r.config.Share && in.id == (kadm.TopicID{}) {
+	if r.config.Mode == Sharing && in.id == (kadm.TopicID{}) {
 		in.id = now.ID
 	}
 	stale := len(in.refused) > 0 && !slices.Contains(in.refused, now.ID) && (in.id == kadm.TopicID{} || cursor.Differ(in.id, now.ID))
 	switch same := !cursor.Differ(in.id, now.ID); {
-	case !same && in.unknown, stale:
+	case !same && in.fate == unknown, stale:
 		in.successor = &now
 		r.notices = append(r.notices, Notice{Kind: Replaced, Topic: name})
 	case in.dropped:
@@ -91,7 +91,9 @@ func (r *Reader) apply(p *Polled) (added Offsets) {
 	for _, n := range p.Notices {
 		switch in := r.inlets[n.Topic]; {
 		case n.Kind == Replaced && in.successor != nil:
-			in.told = !r.config.Stay
+			if r.config.Mode != Staying {
+				in.fate = told
+			}
 			for _, fetch := range p.Fetches { // the owner would take these for records of the new topic
 				for i := range fetch.Topics {
 					if fetch.Topics[i].Topic == n.Topic {
@@ -120,20 +122,20 @@ func fromStart(offsets Offsets, topic string, partition int32) {
 
 // beginReplaced moves the reader to the new topics that its owner knows of.
 func (r *Reader) beginReplaced() error {
-	if r.closed {
-		return r.reopen()
+	if r.config.Mode == Sharing && r.Client().Context().Err() != nil { // the last attempt to open the next client has failed
+		return r.open()
 	}
 	var names []string
 	var from Offsets
 	r.mu.Lock()
 	for name, in := range r.inlets {
-		if !in.told {
+		if in.fate != told {
 			continue
 		}
 		if names = append(names, name); from == nil {
 			from = Offsets{}
 		}
-		in.whole = in.whole || !r.member && len(in.assigned) == 0 // as a whole topic, kgo would begin where auto.offset.reset says
+		in.whole = in.whole || !r.isMember() && len(in.assigned) == 0 // as a whole topic, kgo would begin where auto.offset.reset says
 		for p := range in.successor.Partitions {
 			if in.whole {
 				fromStart(from, name, p)
@@ -153,20 +155,13 @@ func (r *Reader) beginReplaced() error {
 	}
 	r.pause, r.resume = 0, time.Time{}
 	client := r.Client()
-	if !r.member {
+	if !r.isMember() {
 		client.PurgeTopicsFromClient(names...)
 		r.Assign(from)
 		return nil
 	}
 	closeClient(client)
-	return r.reopen()
-}
-
-// reopen opens the client of a member that has left. If that fails, the next poll tries again.
-func (r *Reader) reopen() error {
-	err := r.open()
-	r.closed = err != nil
-	return err
+	return r.open()
 }
 
 // Outdated returns those of the topics whose name now belongs to another topic than the one that the reader has read. It asks the

@@ -68,7 +68,7 @@ func (o *consumeOptions) shareOptions(p dial.Properties, topic string, warn func
 // run joins the share group, and reads.
 func (s *shareReader) run(cmd *cobra.Command, o *consumeOptions) error {
 	open := s.opener(cmd, o, func(p dial.Properties) ([]kgo.Opt, error) { return o.shareOptions(p, s.topic, s.warn) })
-	source, err := live.NewReader(live.ReaderConfig{Share: true, Open: open})
+	source, err := live.NewReader(live.ReaderConfig{Mode: live.Sharing, Open: open})
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func ConsoleShareConsumer(c *tool.Call) error {
 		return err
 	}
 	return s.consume(func(open live.Opener) (_ consoleSource, err error) {
-		s.reader, err = live.NewReader(live.ReaderConfig{Share: true, Open: open})
+		s.reader, err = live.NewReader(live.ReaderConfig{Mode: live.Sharing, Open: open})
 		return s, err
 	})
 }
