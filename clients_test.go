@@ -105,6 +105,8 @@ func plainClients(file *ast.File, opens bool) (n int) {
 
 // withoutTail says why a file with such a sign does not read through scan.Tail.
 var withoutTail = map[string]string{
+	"cmd/millrace/internal/kafkatools/recordtools/consolesource.go": "it has no end",
+
 	"cmd/millrace/internal/records/consume.go": "Tail.Skip finds its ends",
 	"connect/internal/store/topics.go":         "Tail.Sync finds its ends",
 	"internal/backup/cluster_logs.go":          "it copies the bytes of batches, of many topics in one request",

@@ -128,8 +128,8 @@ func (t *SinkContext) PartitionCount(ctx context.Context, topic string) (int, er
 
 // Confirm returns nil if the task still has its partitions, and otherwise an error of [Retry]. A task calls it before a write that
 // could replace newer data: after a pause of its process, or without a connection to the brokers, Revoked comes too late.
-// It is cheap to call often. After the error, Put must return, so that Revoked can come. A task that queues records checks them
-// against Revoked after the call, since it may have joined its group again.
+// Each call asks the group's coordinator. After the error, Put must return, so that Revoked can come. A task that queues records
+// checks them against Revoked after the call, since it may have joined its group again.
 func (t *SinkContext) Confirm(ctx context.Context) error {
 	if h, ok := t.host.(interface{ Confirm(context.Context) error }); ok {
 		return h.Confirm(ctx)

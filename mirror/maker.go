@@ -155,7 +155,8 @@ func (r *stream) run(ctx context.Context, topics pattern) (err error) {
 		r.note(polled.Notices)
 		for _, b := range polled.Batches {
 			for _, rec := range b.Records {
-				out := &kgo.Record{Topic: rec.Topic, Partition: -1, Key: rec.Key, Value: rec.Value, Headers: rec.Headers, Timestamp: rec.Timestamp}
+				out := &kgo.Record{Topic: rec.Topic, Partition: -1, Key: rec.Key, Value: rec.Value, Headers: rec.Headers,
+					Timestamp: rec.Timestamp}
 				h.Do(out, func(out *kgo.Record) { r.write(context.WithoutCancel(ctx), out) })
 			}
 		}

@@ -107,7 +107,8 @@ func (r *Reader) Move(ctx context.Context, region ...kgo.Opt) error {
 	}
 	options := append(slices.Clone(region), kgo.ConsumerGroup(r.group), kgo.ConsumeTopics(r.topics...), kgo.DisableAutoCommit(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	consumer := live.NewConsumer(live.ConsumerConfig{Policy: cursor.Policy{Reset: cursor.Earliest}, Inherit: r.inherit, Metadata: r.metadata})
+	consumer := live.NewConsumer(live.ConsumerConfig{Policy: cursor.Policy{Reset: cursor.Earliest},
+		Inherit: r.inherit, Metadata: r.metadata})
 	err := consumer.Join(live.Membership{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(options, more)...)
 	}})

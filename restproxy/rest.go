@@ -72,8 +72,9 @@ func (p *Proxy) routes() http.Handler {
 		"POST /topics/{topic}/partitions/{partition}":        p.produceV2,
 
 		"POST /consumers/{group}": p.createConsumer, "DELETE " + i: p.deleteConsumer,
-		"POST " + i + "/subscription": with(p, subscribe), "GET " + i + "/subscription": with(p, subscribed), "DELETE " + i + "/subscription": with(p, unsubscribe),
-		"POST " + i + "/assignments": with(p, assign), "GET " + i + "/assignments": with(p, assignments),
+		"POST " + i + "/subscription": with(p, subscribe), "GET " + i + "/subscription": with(p, subscribed),
+		"DELETE " + i + "/subscription": with(p, unsubscribe),
+		"POST " + i + "/assignments":    with(p, assign), "GET " + i + "/assignments": with(p, assignments),
 		"GET " + i + "/records":  with(p, readRecords),
 		"POST " + i + "/offsets": with(p, commitOffsets), "GET " + i + "/offsets": with(p, committedOffsets),
 		"POST " + i + "/positions": with(p, seek), "POST " + i + "/positions/beginning": with(p, seekToBeginning), "POST " + i + "/positions/end": with(p, seekToEnd),

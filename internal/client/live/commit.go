@@ -167,7 +167,8 @@ func send(ctx context.Context, client *kgo.Client, request *kmsg.OffsetCommitReq
 		if p.metadata != nil {
 			metadata = p.metadata(commit.Partition)
 		}
-		part.Partition, part.Offset, part.LeaderEpoch, part.Metadata = commit.Partition.Partition, commit.At.Offset, commit.At.Epoch, &metadata
+		part.Partition, part.Metadata = commit.Partition.Partition, &metadata
+		part.Offset, part.LeaderEpoch = commit.At.Offset, commit.At.Epoch
 		t.Partitions = append(t.Partitions, part)
 		sent[commit.Partition], names[commit.TopicID] = commit, commit.Topic
 	}

@@ -62,7 +62,8 @@ func (c *Consumer) openMember() error {
 	client, err := c.membership.Open(
 		kgo.WithHooks(onRefusedLogin(c.loginRefused), onGroupError(c.groupFailed)),
 		kgo.AdjustFetchOffsetsFn(func(context.Context, Offsets) (Offsets, error) { return nil, nil }), // so it fetches nothing
-		memberOnly{kgo.AutoCommitInterval(math.MaxInt64)},                                             // it has nothing to commit; the other client keeps the interval
+		// It has nothing to commit. The other client keeps the interval.
+		memberOnly{kgo.AutoCommitInterval(math.MaxInt64)},
 		kgo.OnPartitionsAssigned(c.assigned),
 		kgo.OnPartitionsRevoked(func(_ context.Context, client *kgo.Client, gone map[string][]int32) {
 			c.adopt(client)

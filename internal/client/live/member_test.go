@@ -77,7 +77,8 @@ func TestAConsumerReportsEachEventOnce(t *testing.T) {
 			return b.member(kgo.ConsumeTopics("t"), kgo.ConsumerGroup("g"), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 		},
 		"pattern": func(b bench) *live.Consumer {
-			return b.member(kgo.ConsumeTopics("^t$"), kgo.ConsumeRegex(), kgo.ConsumerGroup("g"), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+			return b.member(kgo.ConsumeTopics("^t$"), kgo.ConsumeRegex(), kgo.ConsumerGroup("g"),
+				kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -104,7 +105,8 @@ func TestAConsumerReportsEachEventOnce(t *testing.T) {
 
 				_, err = b.admin.CreatePartitions(b.Context(), 1, "t")
 				b.must(err)
-				b.must(b.writer(live.WriterConfig{}).ProduceSync(b.Context(), &kgo.Record{Topic: "t", Partition: 1, Value: []byte("8")}).FirstErr())
+				added := &kgo.Record{Topic: "t", Partition: 1, Value: []byte("8")}
+				b.must(b.writer(live.WriterConfig{}).ProduceSync(b.Context(), added).FirstErr())
 				b.expectFrom(c, []int{8}, "topic t has grown from 1 to 2 partitions")
 
 				c.Seek(map[cursor.Partition]int64{first: 0})

@@ -50,7 +50,8 @@ type Polled struct {
 	Leaderless []kgo.FetchError
 }
 
-// Reader reads topics, and leaves the positions to kgo. One goroutine at a time calls Poll, Renew and Close; any may call the other methods.
+// Reader reads topics, and leaves the positions to kgo. One goroutine at a time calls Poll, Renew and Close; any may call the
+// other methods.
 type Reader struct {
 	config ReaderConfig
 	client atomic.Pointer[kgo.Client]

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	positions "github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -101,7 +102,7 @@ func (t *Tail) describe(ctx context.Context) (*Topic, error) {
 	if err != nil {
 		return nil, err
 	}
-	if t.ID != (kadm.TopicID{}) && t.ID != detail.ID {
+	if positions.Differ(t.ID, detail.ID) {
 		return nil, &Missing{Topic: t.Topic, Deleted: true}
 	}
 	t.ID = detail.ID

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	positions "github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
@@ -85,7 +86,7 @@ func Describe(ctx context.Context, client *kgo.Client, name string) (kadm.TopicD
 // refresh reads the leaders and the partitions again.
 func (t *Topic) refresh(ctx context.Context) error {
 	now, err := Describe(ctx, t.Client, t.Detail.Topic)
-	if _, missing := errors.AsType[*Missing](err); missing || err == nil && now.ID != t.Detail.ID {
+	if _, missing := errors.AsType[*Missing](err); missing || err == nil && positions.Differ(now.ID, t.Detail.ID) {
 		return &Missing{Topic: t.Detail.Topic, Deleted: true}
 	}
 	if err == nil {

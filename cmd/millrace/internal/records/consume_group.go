@@ -52,7 +52,8 @@ func (g *groupReader) run(cmd *cobra.Command, o *consumeOptions) error {
 		Assigned: func([]cursor.Partition) { g.joined.Store(true) },
 		Revoked:  func([]cursor.Partition, bool) { g.joined.Store(false) },
 		CommitFailed: func(err error) { // only a warning, because the group then reads those records again
-			g.warn("the offsets of group %s could not be committed, so its members read some records again: %v", g.group, faults.Explain(err))
+			g.warn("the offsets of group %s could not be committed, so its members read some records again: %v",
+				g.group, faults.Explain(err))
 		},
 	})
 	if err != nil {

@@ -249,7 +249,8 @@ func (s *consoleConsumer) chooseStart() (int64, error) {
 	default:
 		n, err := strconv.ParseInt(text, 10, 64)
 		if err != nil || n < 0 {
-			return 0, s.Values.Options.Misuse("The provided offset value '%s' is incorrect. Valid values are 'earliest', 'latest', or a non-negative long.", text)
+			return 0, s.Values.Options.Misuse("The provided offset value '%s' is incorrect. "+
+				"Valid values are 'earliest', 'latest', or a non-negative long.", text)
 		}
 		return n, nil
 	}
