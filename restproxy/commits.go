@@ -31,7 +31,7 @@ func (p *Proxy) committed(ctx context.Context, group string) (kadm.OffsetRespons
 // finish reports that the client has read all that was handed out. Before the first request for records, a position that only repeats
 // the group's offset is not the instance's own. The caller holds i.work.
 func (i *instance) finish() {
-	if i.polled {
+	if i.stage == reading {
 		i.consumer.FinishAll(cursor.Every)
 	} else {
 		i.consumer.FinishAll(cursor.Moved)
@@ -62,6 +62,9 @@ func (i *instance) commitPositions(ctx context.Context) error {
 
 // commitNamed commits offsets that the client has named. The caller holds i.work.
 func (i *instance) commitNamed(ctx context.Context, offsets map[cursor.Partition]live.Named) error {
+	if i.stage == removed {
+		return noInstance()
+	}
 	if i.consumer == nil {
 		if err := i.open(); err != nil {
 			return err
@@ -69,7 +72,7 @@ func (i *instance) commitNamed(ctx context.Context, offsets map[cursor.Partition
 		defer i.leave(false)
 	}
 	err := i.outlastRebalance(ctx, func() error { return i.consumer.CommitNamed(ctx, offsets) })
-	if err != nil || i.polled {
+	if err != nil || i.stage == reading {
 		return err
 	}
 	for p := range offsets { // Java's consumer looks for the group's offsets at its first poll, so it would begin at these

@@ -53,14 +53,22 @@ type instance struct {
 	users int // requests under way; guarded by Proxy.mu
 
 	work     sync.Mutex // held by the request that uses the instance; guards what follows
-	removed  bool       // no request may make a client again
-	polled   bool       // the client has asked this consumer for records
-	commitAt time.Time  // when a request for records makes the next automatic commit
+	stage    stage
+	commitAt time.Time // when a request for records makes the next automatic commit
 
 	mu       sync.Mutex     // a change of what follows needs both mutexes, so either allows a look
 	consumer *live.Consumer // nil without a subscription or an assignment
 	joined   *subscription  // nil without one
 }
+
+// stage says how far the client has come with an instance.
+type stage uint8
+
+const (
+	unread  stage = iota // it has not asked the present consumer for records
+	reading              // it has
+	removed              // no request may open a consumer again
+)
 
 func newInstance(p *Proxy, m member) *instance { return &instance{member: m, proxy: p} }
 
@@ -144,7 +152,7 @@ func (i *instance) assign(ctx context.Context, partitions []spot) error {
 	i.work.Lock()
 	defer i.work.Unlock()
 	switch {
-	case i.removed:
+	case i.stage == removed:
 		return noInstance()
 	case i.joined != nil:
 		return errMixed
@@ -174,15 +182,15 @@ func (i *instance) leave(read bool) {
 	i.quit(read)
 	i.consumer.Close()
 	i.show(nil, nil)
-	i.polled = false
+	i.stage = unread
 }
 
 // close ends an instance that was removed. read is that of quit.
 func (i *instance) close(read bool) {
 	i.work.Lock()
 	defer i.work.Unlock()
-	i.removed = true
 	i.leave(read)
+	i.stage = removed
 }
 
 // answered is a record as the answer has it.
@@ -221,7 +229,7 @@ func (i *instance) take(ctx context.Context, wait time.Duration, most int64, bou
 		i.consumer.AutoCommit(ctx)
 		i.commitAt = time.Now().Add(i.consumer.CommitInterval())
 	}
-	i.polled = true
+	i.stage = reading
 	out, size, length := []answered{}, int64(0), int64(0)
 	until, cancel := context.WithTimeout(ctx, wait)
 	defer cancel()

@@ -50,7 +50,7 @@ func (i *instance) subscribe(topics []string, pattern string) (err error) {
 	i.work.Lock()
 	defer i.work.Unlock()
 	switch {
-	case i.removed:
+	case i.stage == removed:
 		return noInstance()
 	case i.consumer != nil && i.joined == nil:
 		return errMixed

@@ -168,6 +168,7 @@ func takesOffsetBack(t *testing.T, unread bool, want int64) {
 	synctest.Test(t, func(t *testing.T) {
 		c := startFragile(t)
 		if unread {
+			c.StartNode(3) // a client may ask any node
 			beyond := kadm.Offsets{}
 			beyond.AddOffset("words", 0, 10, -1)
 			if err := kadm.NewClient(c.Client()).CommitAllOffsets(t.Context(), "sink", beyond); err != nil {

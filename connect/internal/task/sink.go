@@ -56,6 +56,7 @@ type sink struct {
 	batches   chan []sinkRecord   // from the reader
 	nudge     chan struct{}       // has a token when the reader may have room again
 	finished  chan struct{}       // has a token when records were reported as done
+	soon      chan struct{}       // has a token when a commit should not wait for its interval
 	topics    map[string]struct{} // seen by the reader
 	origins   map[origin]*string  // for Mark.Origin; the reader owns it
 	unflushed []connect.Mark      // put, and not yet flushed; the mutex protects it
@@ -65,7 +66,6 @@ type sink struct {
 	mu    sync.Mutex
 	parts map[connect.TopicPartition]*part
 	bytes int64 // of records that were read and are not done
-	soon  bool  // RequestCommit
 }
 
 // course says how far a task has come towards its end. It only grows.
@@ -94,7 +94,8 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 	r := &sink{
 		Sink: s, host: newHost(context.WithoutCancel(ctx), &s.Spec), stop: ctx, parts: map[connect.TopicPartition]*part{},
 		control: make(chan func()), over: make(chan struct{}), batches: make(chan []sinkRecord, 1),
-		nudge: make(chan struct{}, 1), finished: make(chan struct{}, 1), topics: map[string]struct{}{}, origins: map[origin]*string{},
+		nudge: make(chan struct{}, 1), finished: make(chan struct{}, 1), soon: make(chan struct{}, 1),
+		topics: map[string]struct{}{}, origins: map[origin]*string{},
 	}
 	r.consumer = live.NewConsumer(live.ConsumerConfig{
 		Policy:   cursor.Policy{OutOfRange: cursor.KeepOldest, Resume: cursor.AtFinished, Commits: cursor.ByOwner},
@@ -230,13 +231,8 @@ func (r *sink) loop() error {
 			if r.flusher != nil && r.full() { // the next commit frees what was put
 				timer.Reset(0)
 			}
-		case <-r.finished:
-			r.mu.Lock()
-			if r.soon {
-				r.soon = false
-				timer.Reset(0)
-			}
-			r.mu.Unlock()
+		case <-r.soon:
+			timer.Reset(0)
 		case <-timer.C:
 			if err := r.commit(r.ctx); err != nil {
 				return err
@@ -471,7 +467,9 @@ func (r *sink) expectDeadLetter(p *part, offset int64) func(error) {
 		}
 		next, _ := p.window.Next()
 		delete(p.rejected, offset)
-		r.soon = r.soon || offset < next && !p.overtook() // a commit may have left the partition out
+		if offset < next && !p.overtook() { // a commit may have left the partition out
+			signal(r.soon)
+		}
 		p.window.Done(offset)
 		r.free(p)
 	}
@@ -535,12 +533,7 @@ func (h sinkHost) Reject(m connect.Mark, err error) error {
 	return h.reject(m, &stageError{stagePut, h.Class.Class, err})
 }
 
-func (h sinkHost) RequestCommit() {
-	h.mu.Lock()
-	h.soon = true
-	h.mu.Unlock()
-	signal(h.finished)
-}
+func (h sinkHost) RequestCommit() { signal(h.soon) }
 
 func (h sinkHost) Rewind(tp connect.TopicPartition, offset int64) {
 	h.mu.Lock()
