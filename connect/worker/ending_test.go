@@ -20,16 +20,20 @@ func TestATaskOnAnotherWorkerHasAStatusUntilItEnds(t *testing.T) {
 	quick, slow := lingering{make(chan struct{}), make(chan struct{})}, lingering{make(chan struct{}), make(chan struct{})}
 	close(quick.may)
 	c, settings := kafkatest.Start(t), shared("task.shutdown.graceful.timeout.ms", "600000")
+	runsOn := func(asked, n *node) bool {
+		tasks := asked.status("slow").Tasks
+		return len(tasks) == 1 && tasks[0].State == "RUNNING" && "http://"+tasks[0].Worker == n.url
+	}
 	first := start(t, c, settings, classOf(quick))
 	first.put("slow", map[string]string{"connector.class": "Lingering"})
-	await(t, "the task", func() bool { return first.runsAll("slow") })
+	await(t, "the task", func() bool { return runsOn(first, first) })
 	leader := start(t, c, settings)
 	first.Close()
 	await(t, "the next leader", func() bool { return leader.status("slow").Connector.State == "FAILED" })
 	other := start(t, c, settings, classOf(slow))
 	release := sync.OnceFunc(func() { close(slow.may) })
 	t.Cleanup(release)
-	await(t, "the task to return", func() bool { return other.runsAll("slow") && leader.runsAll("slow") })
+	await(t, "the task to return", func() bool { return runsOn(leader, other) })
 
 	hasTask := func() bool {
 		code, _ := leader.call("GET", "/connectors/slow/tasks/0/status", "")
