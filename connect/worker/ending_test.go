@@ -15,7 +15,9 @@ func TestATaskOnAnotherWorkerHasAStatusUntilItEnds(t *testing.T) {
 	t.Parallel()
 	classOf := func(l lingering) connect.Source {
 		return connect.Source{Class: "com.example.Lingering", Version: "1",
-			Open: func(context.Context, connect.Config, *connect.SourceContext) (connect.SourceTask, error) { return l, nil }}
+			Open: func(context.Context, connect.Config, *connect.SourceContext) (connect.SourceTask, error) {
+				return l, nil
+			}}
 	}
 	quick, slow := lingering{make(chan struct{}), make(chan struct{})}, lingering{make(chan struct{}), make(chan struct{})}
 	close(quick.may)
