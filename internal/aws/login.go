@@ -45,13 +45,13 @@ func (l Login) Keys(region string) (*credentials.Credentials, error) {
 	if l.AccessKey != "" {
 		return credentials.NewStaticV4(l.AccessKey, l.SecretKey, l.SessionToken), nil
 	}
-	var from credentials.Provider
 	switch {
 	case l.File != "" || l.Profile != "":
-		if err := checkFile(l.File); err != nil {
+		p, err := readProfile(l.File, l.Profile)
+		if err != nil {
 			return nil, err
 		}
-		from = &credentials.FileAWSCredentials{Filename: l.File, Profile: l.Profile}
+		return p.login(region, nil)
 	case l.Provider != Local:
 		return l.Provider.role()
 	case os.Getenv("AWS_ACCESS_KEY_ID") == "" && os.Getenv(webTokenVariable) != "":
@@ -60,9 +60,17 @@ func (l Login) Keys(region string) (*credentials.Credentials, error) {
 		sts.EKSIdentity.RoleSessionName = sessionName
 		// With a token file the provider asks only STS.
 		return credentials.New(&named{Provider: sts, name: "the role of " + webTokenVariable}), nil
-	default:
-		from = &credentials.Chain{Providers: []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}}
 	}
+	if key, _ := new(credentials.EnvAWS).RetrieveWithCredContext(nil); key.AccessKeyID == "" || key.SecretAccessKey == "" {
+		p, err := readProfile("", "")
+		if err != nil {
+			return nil, err
+		}
+		if p.namesLogin() || os.Getenv("AWS_PROFILE") != "" { // the chain would drop its errors
+			return p.login(region, nil)
+		}
+	}
+	from := &credentials.Chain{Providers: []credentials.Provider{&credentials.EnvAWS{}, &credentials.FileAWSCredentials{}}}
 	keys := credentials.New(&renewed{Provider: from, optional: l.Optional})
 	if _, err := keys.GetWithContext(nil); err != nil {
 		return nil, err
