@@ -298,7 +298,8 @@ func (l *Link) summarize(local localTopic, reports map[kafka.TopicPartition]*lea
 	}
 	switch {
 	case restart, t.State == Stopped && t.Cut > 0 && local.tiered():
-		t.Note += fmt.Sprintf("; `millrace link restart %s %s` deletes the records here and copies it anew", l.Name, t.Topic)
+		t.Note += fmt.Sprintf("; `millrace link restart %s %s` deletes the records here and copies it anew, "+
+			"and a forced promotion keeps them", l.Name, t.Topic)
 	case t.State == Stopped && t.Cut > 0:
 		t.Note += fmt.Sprintf("; `millrace link resume %s %s --cut %d` deletes them, and a forced promotion keeps them", l.Name, t.Topic, t.Cut)
 	case t.Note == "" && t.Lost > 0:
