@@ -27,6 +27,14 @@ groups:
           summary: access.certificate_expires in {{ $labels.job }}
           description: >-
             A certificate of a listener has expired, or expires within 30 days and is in the last quarter of its life. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceBackupDamaged
+        expr: max by (job, namespace) (millrace_findings{code="backup.damaged",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: backup.damaged}
+        annotations:
+          summary: backup.damaged in {{ $labels.job }}
+          description: >-
+            The store has lost, changed or archived an object of a backup. The backup repairs that for new points only. `millrace doctor` names the subject and the remedy.
       - alert: MillraceBackupWarns
         expr: millrace_backup_warnings > 0 unless on (namespace) (millrace_findings{code="backup.incomplete",muted="true"} > 0 unless on (namespace) millrace_findings{code="backup.incomplete",muted="false",severity!="note"} > 0) or on (namespace) max by (job, namespace) (millrace_findings{code="backup.incomplete",muted="false",severity!="note"}) > 0
         for: 15m

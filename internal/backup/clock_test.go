@@ -16,7 +16,7 @@ func daily(t *testing.T, m *memory, source *steady) (*writer, func(days int)) {
 			m.now = m.now.Add(day)
 			point()
 			w.follow(t.Context(), m.now)
-			succeeds(t, w.upkeep(t.Context()))
+			w.upkeep(t.Context())
 		}
 	}
 }

@@ -23,7 +23,8 @@ import (
 
 // decisiveKeys decide which records a topic accepts and keeps. They are stored even at their defaults, which a target may not share.
 var decisiveKeys = []string{"cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms",
-	"max.message.bytes", "message.timestamp.type"}
+	"max.message.bytes", "message.timestamp.type",
+	"segment.ms", "segment.jitter.ms"} // brokers call these defaults even if they follow from log.roll.hours
 
 // topicsAtOnce bounds the memory for responses with all keys of topics.
 const topicsAtOnce = 1000

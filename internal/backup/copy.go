@@ -73,7 +73,7 @@ func (w *writer) follow(ctx context.Context, until time.Time) {
 		sweep := w.now().Sub(swept) >= interval
 		if sweep {
 			swept = w.now()
-			if slices.ContainsFunc(w.partitions, func(p *partition) bool { return p.problem() != nil }) {
+			if w.harm() != nil || slices.ContainsFunc(w.partitions, func(p *partition) bool { return p.problem() != nil }) {
 				_ = w.refresh(ctx) // the next attempt reports an error that lasts
 			}
 		}
@@ -136,7 +136,8 @@ func (w *writer) beginCopies(ctx context.Context) {
 		case old.ended():
 			missed := max(0, c.First-old.Next)
 			w.Log.Warn("copying a partition anew", "partition", p.name().String(), "reason", old.err, "missed", missed)
-			p.current, p.renewal, w.missed = c, nil, w.missed+missed
+			p.current, p.renewal = c, nil
+			w.miss(p, missed)
 		default:
 			p.renewal = c
 		}
@@ -152,7 +153,15 @@ func (w *writer) noteStart(p *partition) {
 	}
 	w.Log.Warn("the first records of a new partition are not in the backup", "partition", p.name().String(), "start", start)
 	if p.origin == added {
-		w.missed += start
+		w.miss(p, start)
+	}
+}
+
+// miss counts offsets that the source has deleted before they were copied.
+func (w *writer) miss(p *partition, offsets int64) {
+	if offsets > 0 {
+		w.missed += offsets
+		w.settings.Writer.Missed = fmt.Sprintf("%s at %s", p.name(), format.Stamp(w.now()))
 	}
 }
 

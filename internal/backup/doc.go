@@ -34,4 +34,9 @@
 //
 // An attempt that breaks rules 1 to 3 can give a loose point. One that breaks rule 6 or 7 is void. model_test.go runs the writer against
 // a seeded source, and shows that each rule is needed.
+//
+// The writer does not trust its store. Before each point it reads back the small objects that the point builds on, and writes lost ones
+// again (guard.go). Two more goroutines list the store hourly and read the newest point at intervals (upkeep.go). They hand damage to the
+// writer, which gives up the broken copies (repair.go). A point that needs a known loss is never exact or loose. bad_day_test.go harms
+// any one object or answer, and compares what the commands say with what a restore gives.
 package backup

@@ -25,6 +25,7 @@ type Expired struct {
 	Oldest          format.Header // all points from this one on are kept
 	Points, Objects int           // the objects include the points
 	Bytes           int64
+	Thinned         int // points before Oldest that --thin keeps
 	Locked          int // obsolete objects that Object Lock still protects
 }
 
@@ -45,7 +46,8 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 	if inv.lastLoss() > 0 {
 		return nil, errors.New("nothing expires while the newest point lacks objects; run `millrace backup verify`")
 	}
-	n, err := inv.horizon(ctx, max(cmp.Or(o.Keep, inv.newest.Keep), MinKeep))
+	keep := max(cmp.Or(o.Keep, inv.newest.Keep), MinKeep)
+	n, err := inv.horizon(ctx, keep)
 	if err != nil {
 		return nil, fmt.Errorf("find the points to keep: %w", err)
 	}
@@ -53,15 +55,24 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 	if inv.newest.LastExact < kept.From {
 		kept.Exact = inv.newest.LastExact
 	}
-	if result.Oldest, err = inv.firstReadable(ctx, kept.From); err != nil || n.oldest.Needs <= 1 {
+	if result.Oldest, err = inv.First(ctx, kept.From); err != nil || n.oldest.Needs <= 1 {
 		return result, err
 	}
+	thinned, err := inv.thinned(ctx, kept, n.oldest, keep)
+	if err != nil {
+		return nil, err
+	}
+	n.add(thinned...)
+	for _, h := range thinned {
+		kept.Thinned = append(kept.Thinned, h.Number)
+	}
+	result.Thinned = len(thinned)
 	obsolete, err := inv.obsolete(ctx, result, n)
 	if err != nil {
 		return nil, err
 	}
-	if !o.Plan && kept != inv.kept && len(obsolete) > 0 {
-		if _, err := inv.Store.Put(ctx, kept.Key(), nil); err != nil && !errors.Is(err, store.ErrExists) {
+	if !o.Plan && kept.Key() != inv.kept.Key() && len(obsolete) > 0 {
+		if _, err := inv.Store.Put(ctx, kept.Key(), kept.Encode()); err != nil && !errors.Is(err, store.ErrExists) {
 			return nil, err
 		}
 		inv.kept = kept
@@ -105,7 +116,7 @@ func (inv *inventory) horizon(ctx context.Context, keep time.Duration) (n needs,
 		return n, err
 	}
 	if exact := inv.newest.LastExact; 0 < exact && exact < n.oldest.Number {
-		n.exact, err = inv.Header(ctx, exact)
+		n.single, err = inv.headers(ctx, []int64{exact})
 	}
 	return n, err
 }
@@ -132,14 +143,15 @@ func (inv *inventory) obsolete(ctx context.Context, result *Expired, needed need
 	if err != nil && !errors.Is(err, store.ErrDenied) {
 		return nil, err
 	}
-	for _, folder := range []string{format.PointsFolder, format.PacksFolder, format.SettingsFolder, format.KeptFolder} {
+	proof, _ := inv.proof() // it says when the next one is due
+	for _, folder := range []string{format.PointsFolder, format.PacksFolder, format.SettingsFolder, format.KeptFolder, format.CheckPrefix} {
 		objects, err := inv.Store.List(ctx, folder)
 		if err != nil {
 			return nil, err
 		}
 		for _, o := range objects {
 			switch n := format.NumberOf(o.Key); {
-			case n == 0 || needed.has(n):
+			case n == 0 || needed.has(n) || o.Key == proof.Object.Key:
 			case lock > 0 && !o.DeleteMarker && time.Since(o.Modified) < lock+clockSkewMax:
 				result.Locked++
 			default:

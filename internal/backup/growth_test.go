@@ -117,7 +117,7 @@ func TestTenTimesThePartitionsOrPointsCostNoMoreThanTheyMust(t *testing.T) {
 			t.Errorf("%s grows too fast with the points", name)
 		}
 	}
-	same(t, base["point"].requests, 3) // a pack, the check of the last point, the point
+	same(t, base["point"].requests, 5) // a pack, the three objects that the point builds on, the point
 }
 
 func TestFetchingPausesWhileTheStoreIsSlow(t *testing.T) {

@@ -1,8 +1,11 @@
 package backup
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"sort"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
@@ -18,6 +21,7 @@ type inventory struct {
 	newest     *format.Point  // the last readable one; its number is 0 if there is none
 	unreadable []error        // of the points after it
 	packs      []store.Object // the originals, by key
+	checks     []format.Check
 }
 
 func takeInventory(ctx context.Context, s store.Store) (inv *inventory, err error) {
@@ -35,7 +39,10 @@ func takeInventory(ctx context.Context, s store.Store) (inv *inventory, err erro
 		}
 		inv.unreadable = append(inv.unreadable, err)
 	}
-	if inv.packs, err = format.Originals(ctx, s, format.PacksFolder); err != nil {
+	if inv.packs, err = format.Originals(ctx, inv.Store, format.PacksFolder); err != nil {
+		return nil, err
+	}
+	if inv.checks, err = format.Checks(ctx, inv.Store); err != nil {
 		return nil, err
 	}
 	inv.kept, err = inv.Kept(ctx) // last, because an expiry records it before it deletes
@@ -55,28 +62,92 @@ func (inv *inventory) lastLoss() int64 {
 	return inv.newest.LastShortTally(inv.packs)
 }
 
-// needs are the points whose objects must stay: for the oldest of the kept series, and for an exact point before that, if any.
-type needs struct{ oldest, exact format.Header }
+func errLostObjects(s store.Store, point int64) error {
+	return fmt.Errorf("%s has lost objects of point %d or of those before it", s, point)
+}
+
+func errDamagedRecords(s store.Store, point int64) error {
+	return fmt.Errorf("a check has found that records of point %d of %s are damaged", point, s)
+}
+
+// thawProbes is how many archived objects of a folder are tried. A lifecycle rule archives them all, and a thaw takes them all.
+const thawProbes = 8
+
+// lastArchived returns the loss if a point needs an archived object, and the last point with one.
+func (inv *inventory) lastArchived(ctx context.Context, h format.Header) (point int64, loss error) {
+	var points, packs []store.Object
+	needed := func(o store.Object) bool {
+		return o.Archived && h.Needs <= format.NumberOf(o.Key) && format.NumberOf(o.Key) <= h.Number
+	}
+	for _, l := range inv.Points {
+		if needed(l.Object) {
+			points = append(points, l.Object)
+		}
+	}
+	for _, o := range inv.packs {
+		if needed(o) {
+			packs = append(packs, o)
+		}
+	}
+	for _, archived := range [][]store.Object{points, packs} {
+		for i, n := 0, min(len(archived), thawProbes); i < n; i++ {
+			err := format.Probe(ctx, inv.Store, archived[(len(archived)-1)*i/max(n-1, 1)].Ref)
+			if format.IsLoss(err) {
+				point, loss = max(point, format.NumberOf(archived[len(archived)-1].Key)), cmp.Or(loss, err)
+				break
+			} else if err != nil {
+				return 0, err
+			}
+		}
+	}
+	return point, loss
+}
+
+// needs are the points whose objects must stay: for the oldest of the kept series, and for single points before that.
+type needs struct {
+	oldest format.Header
+	single []format.Header // sorted
+}
+
+func (n *needs) add(single ...format.Header) {
+	n.single = append(n.single, single...)
+	slices.SortFunc(n.single, func(a, b format.Header) int { return cmp.Compare(a.Number, b.Number) })
+}
 
 func (n needs) has(point int64) bool { return n.after(point-1) == point }
 
 // after returns the first needed point after one.
 func (n needs) after(point int64) int64 {
-	if point < n.exact.Number {
-		return max(point+1, n.exact.Needs)
+	first := n.oldest.Needs
+	if i := sort.Search(len(n.single), func(i int) bool { return n.single[i].Number > point }); i < len(n.single) {
+		first = min(first, n.single[i].Needs)
 	}
-	return max(point+1, n.oldest.Needs)
+	return max(point+1, first)
+}
+
+// headers reads those of some points. A lost point has no time, and needs only itself.
+func (inv *inventory) headers(ctx context.Context, numbers []int64) (all []format.Header, _ error) {
+	err := format.Ahead(ctx, numbers, requestsAtOnce, inv.Header, func(number int64, h format.Header, err error) error {
+		if format.IsLoss(err) {
+			h, err = format.Header{Number: number, Needs: number}, nil
+		}
+		all = append(all, h)
+		return err
+	})
+	return all, err
 }
 
 // needed returns the needs of the points that the last expiry has kept.
 func (inv *inventory) needed(ctx context.Context) (n needs, err error) {
-	n.oldest, err = inv.firstReadable(ctx, inv.kept.From)
-	n.oldest.Needs = min(n.oldest.Needs, inv.kept.From)
-	if err != nil || inv.kept.Exact == 0 {
+	if n.oldest, err = inv.First(ctx, inv.kept.From); err != nil {
 		return n, err
 	}
-	if n.exact, err = inv.Header(ctx, inv.kept.Exact); format.IsLoss(err) {
-		n.exact, err = format.Header{Number: inv.kept.Exact, Needs: inv.kept.Exact}, nil
+	n.oldest.Needs = min(n.oldest.Needs, inv.kept.From)
+	numbers := slices.Clone(inv.kept.Thinned)
+	if inv.kept.Exact > 0 {
+		numbers = append(numbers, inv.kept.Exact)
 	}
+	single, err := inv.headers(ctx, numbers)
+	n.add(single...)
 	return n, err
 }

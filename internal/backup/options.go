@@ -22,18 +22,23 @@ const (
 	DefaultEvery     = 10 * time.Second
 	DefaultKeep      = 7 * day
 	DefaultRenew     = 14 * day
+	DefaultProve     = 7 * day
 	MinKeep          = day
 	MinRenew         = time.Hour
 	DefaultPositions = `.*connect.*[-_.]offsets?,mm2-offsets\..*`
 	DefaultSchemas   = "_schemas"
 )
 
+// AllTopics is the pattern with which a run does not inherit the selection of the last one.
+const AllTopics = ".*"
+
 // Options configure Run. Only Client and Store are required. Lists of topics have names or regular expressions, as for a link.
 type Options struct {
 	Client []kgo.Opt
 	Store  store.Store
 
-	Topics, Exclude []string
+	Topics, Exclude []string // without both: as in the last run
+	Narrow          bool     // these may leave out topics that the last point has
 	Positions       []string // the topics in which connectors store how far they have read, beside those that their keys identify
 	Schemas         []string // the topics of schema registries
 	RenewNow        []string // the topics to copy anew
@@ -41,6 +46,8 @@ type Options struct {
 	Every time.Duration // between points
 	Keep  time.Duration // how long a point stays restorable; 0: as in the last point, or the default
 	Renew time.Duration // a partition that needs an older piece is copied anew; 0 as for Keep
+	Thin  format.Thin   // the zero value: as in the last run
+	Prove time.Duration // between two readings of the whole newest point; 0: never
 	Rate  int64         // bytes per second; 0 for no limit
 	Once  bool          // end after one exact point
 
@@ -60,6 +67,7 @@ type Progress struct {
 	Bytes             int64 // copied by this run
 	Lag               int64 // offsets that are not copied yet
 	Reasons, Warnings []string
+	LeftOut           string   // says which topics the options leave out
 	Positions         []string // the topics that are treated as positions of connectors
 }
 

@@ -52,8 +52,24 @@ func (w *writer) write(ctx context.Context, c *cut, why error) (err error) {
 		return err
 	}
 	defer func() { w.fatal = err }() // a later point would not list the packs of this one
+	packs, err := w.packer.flush(w.storing, w.number)
+	if err != nil {
+		return err
+	}
+	w.unread = nil
+	if err := w.guard(w.storing); err != nil {
+		return err
+	}
+	if err := w.writeSettings(w.storing); err != nil {
+		return err
+	}
+	if loss := cmp.Or(w.harm(), w.unread); loss != nil && c.kind != format.Partial {
+		why = fmt.Errorf("it needs an object that is lost: %w", loss)
+		c, w.why = &cut{format.Partial, c.time, c.spans, c.groups}, why
+	}
 	w.deleted = slices.DeleteFunc(w.deleted, func(d format.Deleted) bool { return d.Point < w.keptFrom.Load() })
-	p := &format.Point{Header: w.header(c), Groups: w.ofCopiedTopics(c.groups), Deleted: w.deleted,
+	p := &format.Point{Header: w.header(c), Packs: packs, Groups: w.ofCopiedTopics(c.groups), Deleted: w.deleted,
+		Settings: w.storedSettings.Ref, SettingsTime: w.settingsTime,
 		Keep: w.Keep, Renew: w.Renew, LastCopy: w.lastCopy, Missed: w.missed, Warnings: w.warnings(ctx, c, why)}
 	if why != nil {
 		p.Reasons = []string{why.Error()}
@@ -62,25 +78,21 @@ func (w *writer) write(ctx context.Context, c *cut, why error) (err error) {
 				kafka.SomeOf(names)))
 		}
 	}
-	if p.Packs, err = w.packer.flush(w.storing, p.Number); err != nil {
-		return err
-	}
-	if err := w.writeSettings(w.storing, p); err != nil {
-		return err
-	}
 	w.addTopics(p, c)
 	p.Count(w.tallies, w.packer.runID)
 	encoded, err := p.Encode()
 	if err != nil {
 		return err
 	}
-	if err := w.checkPrevious(w.storing); err != nil {
+	ref, err := w.putPoint(w.storing, p.Number, encoded)
+	if err != nil {
 		return err
 	}
-	if w.previous, err = w.put(w.storing, format.PointKey(p.Number), encoded); err != nil {
-		return err
+	w.previous, w.number, w.tallies = guarded{ref, encoded}, w.number+1, p.Tallies
+	if w.repairing && p.Kind != format.Partial {
+		w.repairing = false
+		signal(w.inspectNow)
 	}
-	w.number, w.tallies = w.number+1, p.Tallies
 	w.report(p)
 	return nil
 }
@@ -123,7 +135,7 @@ func (w *writer) addTopics(p *format.Point, c *cut) {
 }
 
 // writeSettings stores the settings if they have changed. It also stores them daily, so that the old object can expire.
-func (w *writer) writeSettings(ctx context.Context, p *format.Point) error {
+func (w *writer) writeSettings(ctx context.Context) error {
 	w.settings.Topics = make(map[string]format.TopicSettings, len(w.topics))
 	for name, t := range w.topics {
 		if t.settings != nil {
@@ -134,26 +146,30 @@ func (w *writer) writeSettings(ctx context.Context, p *format.Point) error {
 	if err != nil {
 		return err
 	}
-	if key := w.settingsRef.Key; key != format.SettingsKey(format.NumberOf(key), encoded) || p.Time.Sub(w.settingsTime) > min(day, w.Renew) {
-		w.settingsTime = p.Time
-		w.settingsRef, err = w.put(ctx, format.SettingsKey(p.Number, encoded), encoded)
-	}
-	p.Settings, p.SettingsTime = w.settingsRef, w.settingsTime
-	return err
-}
-
-// checkPrevious stops a writer whose store was emptied or unmounted: its points would look good, and could not be restored.
-func (w *writer) checkPrevious(ctx context.Context) error {
-	if w.previous.Key == "" {
+	if bytes.Equal(encoded, w.storedSettings.content) && w.now().Sub(w.settingsTime) <= min(day, w.Renew) {
 		return nil
 	}
-	return w.insist(ctx, func() error {
-		_, err := w.Store.Get(ctx, w.previous, 0, 1)
-		if errors.Is(err, store.ErrMissing) {
-			return fmt.Errorf("the backup's last point has disappeared: %w", err)
+	return w.storeSettings(ctx, encoded)
+}
+
+// putPoint stores a point. If the store ignores If-None-Match, it looks for the point of another writer first.
+func (w *writer) putPoint(ctx context.Context, number int64, encoded []byte) (store.Ref, error) {
+	key := format.PointKey(number)
+	if w.unconditional {
+		var found []store.Object
+		err := w.insist(ctx, func() (err error) {
+			found, err = format.Originals(ctx, w.Store, key)
+			return err
+		})
+		if err != nil || len(found) > 0 {
+			return store.Ref{}, cmp.Or(err, w.errRival(key))
 		}
-		return err
-	})
+	}
+	return w.put(ctx, key, encoded)
+}
+
+func (w *writer) errRival(key string) error {
+	return fmt.Errorf("another backup writes to %s: %s: %w", w.Store, key, store.ErrExists)
 }
 
 // put stores an object. If the key exists with this content, an earlier request succeeded and its answer was lost.
@@ -167,9 +183,14 @@ func (w *writer) put(ctx context.Context, key string, content []byte) (ref store
 			return cmp.Or(err, fmt.Errorf("%s/%s exists, but is not listed", w.Store, key))
 		}
 		ref = found[0].Ref
-		stored, err := w.Store.Get(ctx, ref, 0, int64(len(content))+1)
-		if err == nil && !bytes.Equal(stored, content) {
-			return fmt.Errorf("another backup writes to %s: %s: %w", w.Store, key, store.ErrExists)
+		_, err = format.Read(ctx, w.Store, ref, 0, int64(len(content))+1, func(stored []byte) error {
+			if !bytes.Equal(stored, content) {
+				return format.ErrDamaged
+			}
+			return nil
+		})
+		if errors.Is(err, format.ErrDamaged) {
+			return w.errRival(key)
 		}
 		return err
 	})
@@ -190,7 +211,7 @@ func (w *writer) insist(ctx context.Context, request func() error) error {
 			return err
 		}
 		w.Metrics.storeErrors.Add(1)
-		if errors.Is(err, store.ErrDenied) || errors.Is(err, store.ErrExists) || format.IsLoss(err) || w.Once && try == onceTries {
+		if !store.Temporary(err) || format.IsLoss(err) || w.Once && try == onceTries {
 			return err
 		}
 		w.Log.Warn("a request to the backup's store failed; retrying", "error", err)

@@ -18,6 +18,7 @@ import (
 type Metrics struct {
 	lastMs, points                                   [format.Partial + 1]atomic.Int64
 	copied, lag, missed, storeErrors, warnings, hold atomic.Int64
+	faults, repairs, provedMs                        atomic.Int64
 }
 
 // Families returns the metrics for Prometheus.
@@ -37,13 +38,19 @@ func (m *Metrics) Families() []*metrics.Family {
 		metrics.Counter(prefix+"store_errors_total", "Failed requests to the store.").Add(float64(m.storeErrors.Load())),
 		metrics.Gauge(prefix+"warnings", "Warnings of the last point; backup status shows them.").Add(float64(m.warnings.Load())),
 		metrics.Gauge(prefix+"hold_seconds", "Duration of the last hold on commits.").Add(time.Duration(m.hold.Load()).Seconds()),
+		metrics.Gauge(prefix+"faults", "Faults of the newest points at the last inspection; backup status shows them.").
+			Add(float64(m.faults.Load())),
+		metrics.Counter(prefix+"repairs_total", "Lost or damaged objects that this process has repaired for new points.").
+			Add(float64(m.repairs.Load())),
+		metrics.Gauge(prefix+"last_proof_timestamp_seconds", "When a point was last read whole; 0 if none was.").
+			Add(float64(m.provedMs.Load()) / 1000),
 	}
 }
 
 // report publishes a point that is durable. It logs only changes.
 func (w *writer) report(p *format.Point) {
 	now := Progress{Header: p.Header, Topics: len(p.Topics), Groups: len(p.Groups), Bytes: w.copied,
-		Reasons: p.Reasons, Warnings: p.Warnings}
+		Reasons: p.Reasons, Warnings: p.Warnings, LeftOut: w.settings.Writer.LeftOut()}
 	for _, part := range w.partitions {
 		if part.index == 0 && part.topic.role == positions {
 			now.Positions = append(now.Positions, part.topic.name)
@@ -91,7 +98,11 @@ var holdAdvice = map[backupproto.Outcome]string{
 
 // warnings returns what a point lacks beside the promises of its kind. why says why it is not exact.
 func (w *writer) warnings(ctx context.Context, c *cut, why error) []string {
-	all := slices.Concat(w.storeWarnings, w.clusterWarnings)
+	var all []string
+	if w.unconditional {
+		all = append(all, "the store ignores If-None-Match, so a second backup at this location would damage this one")
+	}
+	all = append(all, w.clusterWarnings...)
 	about := func(text string, names []string, match func(*topic) bool) {
 		if names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !match(w.topics[name]) }); len(names) > 0 {
 			all = append(all, fmt.Sprintf(text, kafka.SomeOf(names)))
@@ -105,7 +116,7 @@ func (w *writer) warnings(ctx context.Context, c *cut, why error) []string {
 		func(t *topic) bool {
 			return slices.ContainsFunc(t.partitions, func(p *partition) bool { return p.current != nil && p.current.Stale })
 		})
-	if len(names) == 0 && len(w.patterns.topics) > len(w.patterns.topics.Names()) {
+	if len(names) == 0 && len(w.patterns.topics) > len(w.patterns.topics.Names()) && !slices.Contains(w.Topics, AllTopics) {
 		all = append(all, "--topics matches no topic")
 	}
 	if w.last.Time.Sub(w.now()) > time.Minute {

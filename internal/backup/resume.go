@@ -25,8 +25,7 @@ func (w *writer) open(ctx context.Context) error {
 	case errors.Is(err, format.ErrNoBackup):
 		err = w.create(ctx, v.clusterID)
 	case err == nil:
-		w.identity = inv.Identity
-		if err = w.sameCluster(v); err == nil {
+		if err = w.adopt(inv, v); err == nil {
 			err = w.resume(ctx, inv)
 		}
 	}
@@ -34,15 +33,37 @@ func (w *writer) open(ctx context.Context) error {
 		return err
 	}
 	w.Keep, w.Renew = cmp.Or(w.Keep, DefaultKeep), cmp.Or(w.Renew, DefaultRenew)
+	if err := w.checkThin(); err != nil {
+		return err
+	}
+	own := &w.settings.Writer
+	own.Identity, own.Started, own.Topics, own.Exclude, own.Thin = w.identity, w.started, w.Topics, w.Exclude, w.Thin
 	if len(w.RenewNow) > 0 && !slices.ContainsFunc(w.partitions, func(p *partition) bool { return p.renewNow }) {
 		return errors.New("--renew-now matches no topic of the backup")
+	}
+	if err := w.keepIdentity(ctx); err != nil {
+		return err
 	}
 	return w.checkConditionalPut(ctx)
 }
 
+// adopt takes the identity of a backup of this cluster. If all its copies are lost, the ids of the topics tell the cluster.
+func (w *writer) adopt(inv *inventory, v *view) error {
+	if w.identity = inv.Identity; w.identity != (format.Identity{}) {
+		return w.sameCluster(v)
+	}
+	same := func(t format.Topic) bool { return v.topics[t.Name].id == t.ID }
+	if len(inv.Points) > 0 && !slices.ContainsFunc(inv.newest.Topics, same) {
+		return fmt.Errorf("%w, and this cluster has no topic of the backup; name an empty location. Restores work without that file",
+			inv.IdentityLoss)
+	}
+	w.identity = format.NewIdentity(v.clusterID)
+	return nil
+}
+
 // create begins a backup. Packs in the store are from a writer whose backup has disappeared while it ran.
 func (w *writer) create(ctx context.Context, clusterID string) error {
-	packs, err := format.Originals(ctx, w.Store, format.PacksFolder)
+	packs, err := format.Originals(ctx, store.Patient(w.Store), format.PacksFolder)
 	if err != nil {
 		return err
 	}
@@ -55,16 +76,16 @@ func (w *writer) create(ctx context.Context, clusterID string) error {
 	return err
 }
 
-// checkConditionalPut warns about a store that ignores If-None-Match. One request may rightly succeed, behind a delete marker.
+// checkConditionalPut finds a store that ignores If-None-Match. One request may rightly succeed, behind a delete marker.
 func (w *writer) checkConditionalPut(ctx context.Context) error {
 	for range 2 {
-		if _, err := w.Store.Put(ctx, format.IdentityKey, w.identity.Encode()); errors.Is(err, store.ErrExists) {
+		if _, err := store.Patient(w.Store).Put(ctx, format.IdentityKey, w.identity.Encode()); errors.Is(err, store.ErrExists) {
 			return nil
 		} else if err != nil {
 			return err
 		}
 	}
-	w.storeWarnings = []string{"the store ignores If-None-Match, so a second backup at this location would damage this one"}
+	w.unconditional = true
 	return nil
 }
 
@@ -72,29 +93,27 @@ func (w *writer) resume(ctx context.Context, inv *inventory) error {
 	if len(inv.Points) == 0 {
 		return nil
 	}
-	listed, p, lost := inv.Points[len(inv.Points)-1], inv.newest, inv.lastLoss()
-	w.number, w.previous = listed.Number+1, listed.Ref
-	w.last.Header, w.lastCopy, w.missed, w.deleted = p.Header, p.LastCopy, p.Missed, p.Deleted
-	w.tallies = slices.DeleteFunc(p.Tallies, func(t format.Tally) bool { return t.First <= lost })
+	listed, p := inv.Points[len(inv.Points)-1], inv.newest
+	d, err := inv.damage(ctx)
+	if err != nil {
+		return err
+	}
+	w.number, w.previous = listed.Number+1, guarded{Ref: listed.Ref}
+	w.last.Header, w.lastCopy, w.missed, w.deleted, w.tallies = p.Header, p.LastCopy, p.Missed, p.Deleted, p.Tallies
 	w.Keep, w.Renew = cmp.Or(w.Keep, p.Keep), cmp.Or(w.Renew, p.Renew) // a default would expire points that the user wants
 	w.keptFrom.Store(inv.kept.From)
 	w.Metrics.missed.Store(p.Missed)
-	if lost > 0 {
-		w.Log.Warn("the backup has lost objects; copying the affected partitions anew", "point", lost)
-	}
 	if len(inv.unreadable) > 0 { // those points may have used more ids
-		w.lastCopy = max(w.lastCopy, format.CopyID(w.number)<<32)
+		w.lastCopy, w.previous = max(w.lastCopy, format.CopyID(w.number)<<32), guarded{}
 	}
-	if p.Number == 0 {
-		return nil
-	}
-	if settings, err := inv.Settings(ctx, p); err == nil {
-		w.settings = *settings
-	} else if !format.IsLoss(err) {
+	if err := w.resumeSettings(ctx, inv); err != nil {
 		return fmt.Errorf("continue the backup: %w", err)
 	}
+	if w.settings.Writer.Dropped, err = w.dropTopics(w.settings.Writer, p); err != nil {
+		return err
+	}
 	for kind := range format.Partial + 1 {
-		if h, err := inv.Header(ctx, p.Last(kind)); err == nil && lost == 0 {
+		if h, err := inv.Header(ctx, p.Last(kind)); err == nil && d.cause == nil {
 			w.reportTime(kind, h.Time)
 		}
 	}
@@ -103,15 +122,30 @@ func (w *writer) resume(ctx context.Context, inv *inventory) error {
 		retired[d.ID] = d.Point == p.Number
 	}
 	for _, t := range p.Topics {
-		if !w.patterns.selects(t.Name) {
-			w.Log.Warn("the options no longer select a topic; it will expire from the backup", "topic", t.Name)
-		} else if !retired[t.ID] {
-			w.resumeTopic(t, func(c format.Copy) bool { return lost > p.Number || len(c.Marks) > 0 && c.Marks[0].Point <= lost })
+		if w.patterns.selects(t.Name) && !retired[t.ID] { // an unreadable point may have extended an empty copy
+			w.resumeTopic(t, func(c format.Copy) bool { return len(inv.unreadable) > 0 && len(c.Marks) == 0 })
 		}
 	}
 	w.listPartitions()
 	w.groups = w.ofCopiedTopics(p.Groups)
+	w.found(d)
 	return nil
+}
+
+// resumeSettings reads those of the last point. Of the settings of another point it takes only the options.
+func (w *writer) resumeSettings(ctx context.Context, inv *inventory) error {
+	if inv.newest.Number == 0 {
+		return nil
+	}
+	settings, loss, err := inv.SettingsNear(ctx, inv.newest)
+	switch {
+	case err != nil || settings == nil:
+		return err
+	case loss == nil:
+		w.settings = *settings
+	}
+	w.settings.Writer = settings.Writer
+	return w.inherit(settings.Writer)
 }
 
 func (w *writer) resumeTopic(stored format.Topic, broken func(format.Copy) bool) {

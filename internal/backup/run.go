@@ -18,16 +18,15 @@ import (
 )
 
 const (
-	upkeepInterval = time.Hour
-	// recheckInterval takes its place while the store has faults, so that their finding goes soon after them.
-	recheckInterval = 5 * time.Minute
 	// oncePatience is how long a run with Once tries for an exact point while it has nothing to catch up with.
 	oncePatience = 2 * time.Minute
+	// onceRepairs is how often such a run repairs the backup before it gives the store up.
+	onceRepairs = 4
 	// After a stop, the last point is partial if its cut takes longer than lastCutPatience.
 	lastCutPatience, defaultStopPatience = 5 * time.Second, 20 * time.Second
 )
 
-// writer is a running backup. One goroutine owns it; uploads and upkeep use only Options and keptFrom.
+// writer is a running backup. One goroutine owns it; uploads and upkeep use only Options, keptFrom and the last group of fields.
 type writer struct {
 	Options
 	patterns patterns
@@ -58,40 +57,88 @@ type writer struct {
 	why                    error // the last point is not exact
 
 	// The store.
-	storing       context.Context // of packs and points; it outlasts a stop
-	identity      format.Identity
-	number        int64 // of the next point
-	last          Progress
-	previous      store.Ref // of the last point
-	settingsRef   store.Ref
-	settingsTime  time.Time
-	tallies       []format.Tally
-	storeWarnings []string
-	keptFrom      atomic.Int64 // earlier points have expired
+	storing                                  context.Context // of packs and points; it outlasts a stop
+	identity                                 format.Identity
+	number                                   int64 // of the next point
+	last                                     Progress
+	started                                  time.Time
+	unconditional                            bool // the store ignores If-None-Match
+	previous, storedSettings, storedIdentity guarded
+	settingsTime, guardedAll                 time.Time
+	unread                                   error // why the settings of the next point could not be read back
+	tallies                                  []format.Tally
+	repairs                                  int
+	repairing                                bool         // no exact or loose point has followed the last repair
+	keptFrom                                 atomic.Int64 // earlier points have expired
+
+	// Between the writer, the upkeep and the proof.
+	damageMu             sync.Mutex
+	damage               damage // that the writer has yet to heal
+	inspectNow, proveNow chan struct{}
 }
 
 func newWriter(o Options) (*writer, error) {
 	patterns, err := o.complete()
 	w := &writer{Options: o, patterns: patterns, now: time.Now, sleep: retry.Sleep, view: &view{}, topics: map[string]*topic{}, number: 1}
 	w.packer, w.storing = packer{put: w.put, runID: rand.Text()[:8]}, context.Background()
+	w.started, w.inspectNow, w.proveNow = time.Now().UTC(), make(chan struct{}, 1), make(chan struct{}, 1)
 	return w, err
 }
+
+// selects follows the options that the writer inherits when it opens the backup.
+func (w *writer) selects(topic string) bool { return w.patterns.selects(topic) }
 
 // Run copies a cluster until ctx ends, and then writes a last point. It continues from the last point in the store, and expires
 // old points. With Once it returns nil only after an exact point.
 func Run(ctx context.Context, o Options) (err error) {
 	defer func() { o.Watchdog.ended(err) }()
-	w, err := newWriter(o)
-	if err != nil {
-		return err
+	return runSenior(ctx, o, func(w *writer) error {
+		source, err := connect(o.Client, w.selects)
+		if err != nil {
+			return err
+		}
+		defer source.client.Close()
+		w.source = source
+		return w.run(ctx)
+	})
+}
+
+// runSenior runs a writer. If another process takes the number of a point, the one that started later ends, and the other continues
+// from that point with a new writer. So a command that is typed beside a service never ends the service.
+func runSenior(ctx context.Context, o Options, run func(*writer) error) error {
+	for started := time.Now().UTC(); ; {
+		w, err := newWriter(o)
+		if err != nil {
+			return err
+		}
+		w.started = started
+		err = run(w)
+		if !errors.Is(err, store.ErrExists) || ctx.Err() != nil {
+			return err
+		}
+		if !w.isSenior(ctx) {
+			return fmt.Errorf("%w; that one started first, and continues", err)
+		}
+		w.Log.Warn("a second backup has written to this location; this one continues, and the other one ends", "error", err)
+		o = w.Options
+		o.Existing, o.Narrow, o.RenewNow = true, true, nil
+		if len(o.Topics)+len(o.Exclude) == 0 { // it must not inherit the other's
+			o.Topics = []string{AllTopics}
+		}
+		if err := retry.Sleep(ctx, min(o.Every, time.Second)); err != nil {
+			return err
+		}
 	}
-	source, err := connect(o.Client, w.patterns.selects)
-	if err != nil {
-		return err
+}
+
+// isSenior reports whether the writer of the newest point has not started before this one.
+func (w *writer) isSenior(ctx context.Context) bool {
+	inv, err := takeInventory(ctx, w.Store)
+	if err != nil || inv.newest.Number == 0 {
+		return false
 	}
-	defer source.client.Close()
-	w.source = source
-	return w.run(ctx)
+	s, err := inv.Settings(ctx, inv.newest)
+	return err == nil && !s.Writer.Started.Before(w.started)
 }
 
 var errStopped = errors.New("the backup was stopped")
@@ -108,12 +155,12 @@ func outlasting(parent, stop context.Context, by time.Duration, owner *sync.Wait
 }
 
 func (w *writer) run(ctx context.Context) error {
-	alive, end := context.WithCancelCause(context.WithoutCancel(ctx))
+	alive, end := context.WithCancel(context.WithoutCancel(ctx))
 	ctx, stop := context.WithCancel(ctx)
-	fail := func(err error) { end(err); stop() }
 	var background sync.WaitGroup
 	defer func() {
-		fail(nil)
+		end()
+		stop()
 		w.packer.close()
 		background.Wait()
 	}()
@@ -133,19 +180,14 @@ func (w *writer) run(ctx context.Context) error {
 	for first := true; ; first = false {
 		due, last := w.now().Add(w.Every), ctx.Err() != nil
 		switch err := w.point(cutting); {
-		case alive.Err() != nil:
-			return context.Cause(alive)
 		case err != nil && w.storing.Err() != nil:
 			return fmt.Errorf("%s did not take the last point within %v; the next run copies those records again", w.Store, w.StopPatience)
 		case err != nil || last || cutting.Err() != nil:
 			return err
 		}
 		if first {
-			background.Go(func() {
-				if err := w.upkeepHourly(ctx); err != nil {
-					fail(err)
-				}
-			})
+			background.Go(func() { w.keepUp(ctx) })
+			background.Go(func() { w.keepProving(ctx) })
 		}
 		w.follow(ctx, due)
 	}
@@ -159,11 +201,21 @@ func (w *writer) once(ctx context.Context) error {
 			return err
 		}
 		renewing := slices.ContainsFunc(w.partitions, func(p *partition) bool { return p.renewal != nil || p.renewNow })
+		var faults []string
+		var healed bool
+		if w.why == nil && !renewing { // the upkeep reads back what the point needs
+			_, faults = w.upkeep(ctx)
+			healed = w.heal()
+		}
 		switch stuck := w.now().Sub(busy) > oncePatience; {
-		case w.why == nil && !renewing:
-			return w.upkeep(ctx)
+		case w.why == nil && !renewing && len(faults) == 0 && !healed:
+			return nil
 		case ctx.Err() != nil:
 			return ctx.Err()
+		case w.repairs > onceRepairs:
+			return fmt.Errorf("%s loses or damages the objects that the backup writes; the log names them", w.Store)
+		case len(faults) > 0 && !healed:
+			return errors.New(faults[0])
 		case (renewing || errors.Is(w.why, errBehind)) && w.copied > copied:
 			busy, copied = w.now(), w.copied
 		case stuck && w.why == nil:
@@ -173,41 +225,4 @@ func (w *writer) once(ctx context.Context) error {
 		}
 		w.follow(ctx, due)
 	}
-}
-
-// upkeepHourly returns nil when ctx ends.
-func (w *writer) upkeepHourly(ctx context.Context) error {
-	for {
-		if err := w.upkeep(ctx); err != nil {
-			return err
-		}
-		pause := upkeepInterval
-		if w.Watchdog.hasFaults() {
-			pause = recheckInterval
-		}
-		if retry.Sleep(ctx, pause) != nil {
-			return nil
-		}
-	}
-}
-
-// upkeep expires old points. It fails only if objects that new points need have disappeared.
-func (w *writer) upkeep(ctx context.Context) error {
-	inv, err := takeInventory(ctx, w.Store)
-	if err == nil {
-		w.Watchdog.inspect(ctx, inv)
-		if lost := inv.lastLoss(); lost > 0 {
-			return fmt.Errorf("%s has lost objects of point %d, so new points cannot be restored; check the store's lifecycle rules, "+
-				"and start the backup again to copy anew", w.Store, lost)
-		}
-		_, err = inv.expire(ctx, ExpireOptions{Keep: w.Keep})
-		w.keptFrom.Store(inv.kept.From)
-	}
-	if errors.Is(err, store.ErrDenied) {
-		w.Log.Info("old points stay, because this key may not delete; run `millrace backup expire` with another key", "error", err)
-	} else if err != nil && ctx.Err() == nil {
-		w.Metrics.storeErrors.Add(1)
-		w.Log.Warn("old points could not be expired", "error", err)
-	}
-	return nil
 }

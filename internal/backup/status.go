@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // clockSkewMax is how far the writer's clock may be ahead of the store's. S3 refuses requests beyond that.
@@ -20,6 +21,13 @@ type Status struct {
 	format.Identity
 	Oldest, Newest format.Header // of any kind
 	Exact, Loose   format.Header // the newest exact point, and the newest that is exact or loose
+
+	Gaps          []Gap // the longest times without a point, oldest first
+	Thinned       int   // the points before Oldest that --thin keeps
+	OldestThinned format.Header
+	Proved        time.Time // when a point was last read whole, or zero
+	Writer        format.Writer
+	Broken        []int64 // those of Exact, Loose and Newest that have a fault
 
 	Topics, Partitions, Groups int
 	Bytes                      int64 // of all packs and points
@@ -32,6 +40,8 @@ type Status struct {
 	Reasons  []string // why the newest point is not exact
 	Warnings []string
 	Faults   []string // why the newest points cannot be trusted
+
+	checks []format.Check
 }
 
 // ReadStatus lists the store, and reads a few points. It finds the missing objects of the newest point; Verify finds all damage.
@@ -44,14 +54,22 @@ func ReadStatus(ctx context.Context, from store.Store) (*Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s, s.readLock(ctx, from)
+	return s, s.readLock(ctx, inv.Store)
 }
 
 // status has the faults and the warnings of `backup status`, and those of the watchdog.
 func (inv *inventory) status(ctx context.Context) (*Status, error) {
 	p := inv.newest
 	s := &Status{Identity: inv.Identity, Newest: p.Header, Topics: len(p.Topics), Groups: len(p.Groups), Missed: p.Missed,
-		Keep: p.Keep, Renew: p.Renew, Reasons: p.Reasons, Warnings: p.Warnings}
+		Keep: p.Keep, Renew: p.Renew, Reasons: p.Reasons, Warnings: slices.Clone(p.Warnings),
+		Thinned: len(inv.kept.Thinned), checks: inv.checks}
+	if inv.IdentityLoss != nil {
+		s.Warnings = append(s.Warnings,
+			fmt.Sprintf("%v; restores do without it, and `millrace backup run` writes it again", inv.IdentityLoss))
+	}
+	if c, proved := inv.proof(); proved {
+		s.Proved = c.Object.Modified
+	}
 	s.Deleted = slices.DeleteFunc(slices.Clone(p.Deleted), func(d format.Deleted) bool { return !inv.kept.Has(d.Point) })
 	for _, t := range p.Topics {
 		s.Partitions += len(t.Partitions)
@@ -77,7 +95,7 @@ func (inv *inventory) status(ctx context.Context) (*Status, error) {
 func (s *Status) readWipes(ctx context.Context, inv *inventory) error {
 	wipes, err := inv.Wipes(ctx, inv.newest)
 	for _, w := range wipes {
-		if expiry := w.Before.Add(s.Keep); w.Topics > 1 && s.Loose.Time.Before(expiry) {
+		if expiry := w.Before.Add(s.Keep); w.Topics > 1 && !w.Undone && s.Loose.Time.Before(expiry) {
 			s.Wiped = true
 			s.Warnings = append(s.Warnings, fmt.Sprintf("the source lost all its %d topics at once; `millrace backup restore %s` "+
 				"brings them back, at most until %s", w.Topics, format.AtFlag(w.Before), format.Stamp(expiry)))
@@ -99,29 +117,33 @@ func (s *Status) MissedSince(ctx context.Context, from store.Store, since time.T
 	if err != nil {
 		return 0, err
 	}
-	before, err := b.Point(ctx, max(h.Number, s.Oldest.Number))
-	if err != nil {
-		return 0, err
+	i, _ := b.Search(max(h.Number, s.Oldest.Number))
+	for _, l := range b.Points[i:] {
+		if before, err := b.Point(ctx, l.Number); err == nil {
+			return max(0, s.Missed-before.Missed), nil
+		} else if !format.IsLoss(err) {
+			return 0, err
+		}
 	}
-	return max(0, s.Missed-before.Missed), nil
+	return 0, nil
 }
 
 // readPoints finds the range of the backup, and checks the newest point of each kind against the listings.
 func (s *Status) readPoints(ctx context.Context, inv *inventory) error {
 	for _, number := range slices.Compact([]int64{0, s.Newest.LastExact, s.Newest.LastLoose, s.Newest.Number})[1:] {
 		p, err := inv.Point(ctx, number)
-		if err == nil {
-			_, err = inv.Settings(ctx, p)
-		}
 		if format.IsLoss(err) {
 			s.Faults = append(s.Faults, err.Error())
 			continue
 		} else if err != nil {
 			return err
 		}
-		if inv.Lacks(p.Header) > 0 || p.LastShortTally(inv.packs) > 0 {
-			s.Faults = append(s.Faults, fmt.Sprintf("the %s point of %s lacks objects; `millrace backup verify` names the topics",
-				p.Kind, format.Stamp(p.Time)))
+		faults, err := s.check(ctx, inv, p)
+		if err != nil {
+			return err
+		}
+		if len(faults) > 0 {
+			s.Faults, s.Broken = append(s.Faults, faults...), append(s.Broken, number)
 		}
 		if number == s.Newest.LastExact {
 			s.Exact = p.Header
@@ -134,19 +156,56 @@ func (s *Status) readPoints(ctx context.Context, inv *inventory) error {
 		s.Faults = append(s.Faults, "the newest point's time is ahead of the store's clock, so its age is unknown")
 	}
 	var err error
-	s.Oldest, err = inv.firstReadable(ctx, inv.kept.From)
+	if s.Oldest, err = inv.First(ctx, inv.kept.From); err != nil {
+		return err
+	}
+	if s.Thinned > 0 {
+		if s.OldestThinned, err = inv.First(ctx, inv.kept.Thinned[0]); err != nil {
+			return err
+		}
+	}
+	s.Gaps, err = inv.gaps(ctx)
 	return err
 }
 
-// firstReadable returns the first readable header from a number on, or the zero header.
-func (inv *inventory) firstReadable(ctx context.Context, from int64) (format.Header, error) {
-	i, _ := inv.Search(from)
-	for _, l := range inv.Points[i:] {
-		if h, err := inv.Header(ctx, l.Number); !format.IsLoss(err) {
-			return h, err
+// check returns the faults of a point.
+func (s *Status) check(ctx context.Context, inv *inventory, p *format.Point) (faults []string, _ error) {
+	fault := func(text string, args ...any) {
+		faults = append(faults, fmt.Sprintf("the %s point of %s ", p.Kind, format.Stamp(p.Time))+fmt.Sprintf(text, args...))
+	}
+	settings, loss, err := inv.SettingsNear(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	if settings != nil {
+		s.Writer = settings.Writer
+	}
+	if loss != nil {
+		fault("lacks the settings of all topics: %v", loss)
+	}
+	if inv.Lacks(p.Header) > 0 || p.LastShortTally(inv.packs) > 0 {
+		fault("lacks objects; `millrace backup verify` names the topics")
+	}
+	var broken []string
+	for _, c := range inv.checks {
+		broken = append(broken, brokenTopics(p, c)...)
+	}
+	if len(broken) > 0 {
+		slices.Sort(broken)
+		fault("has damaged records of %s; `millrace backup verify` names the times", kafka.SomeOf(slices.Compact(broken)))
+	}
+	switch _, err := inv.lastArchived(ctx, p.Header); {
+	case format.IsLoss(err):
+		fault("needs archived objects; thaw them, and end the lifecycle rule: %v", err)
+	case err != nil:
+		return nil, err
+	}
+	if i := slices.IndexFunc(inv.packs, func(o store.Object) bool { return format.NumberOf(o.Key) >= p.Needs }); i >= 0 {
+		if err := format.Probe(ctx, inv.Store, inv.packs[i].Ref); errors.Is(err, store.ErrDenied) {
+			fault("needs an object that cannot be read: %v", err)
 		}
 	}
-	return format.Header{}, nil
+	return faults, nil
 }
 
 func (s *Status) readLock(ctx context.Context, from store.Store) (err error) {

@@ -184,6 +184,7 @@ func (w *writer) refresh(ctx context.Context) error {
 		}
 	}
 	w.describeTopics(ctx, undescribed)
+	w.heal() // not earlier: for a deleted topic or a lost cluster, a damaged copy has more than an empty one
 	w.beginCopies(ctx)
 	return nil
 }

@@ -110,11 +110,7 @@ func TestVerifyFindsEachOf1000FlippedBytes(t *testing.T) {
 		content := r.store.objects[key].content
 		at, bits := random.IntN(len(content)), byte(1+random.IntN(255))
 		content[at] ^= bits
-		if v, err := Verify(t.Context(), r.store, VerifyOptions{ReadData: 1}); key == format.IdentityKey {
-			says(t, err, key)
-		} else {
-			says(t, must(v, err).Faults, key)
-		}
+		says(t, r.faults(1), key)
 		content[at] ^= bits
 	}
 	same(t, r.faults(1), nil)
@@ -166,8 +162,8 @@ func TestALostObjectIsAFaultUntilTheWriterHasCopiedAnew(t *testing.T) {
 			}
 			_, err := Expire(t.Context(), r.store, ExpireOptions{})
 			says(t, err, "nothing expires")
-			says(t, r.writer.upkeep(t.Context()), "has lost objects")
-			r.restart()
+			r.writer.upkeep(t.Context())
+			same(t, r.writer.Metrics.faults.Load() > 0, true)
 			succeeds(t, r.writer.once(t.Context()))
 			same(t, r.status().Faults, nil)
 			same(t, r.check(r.backup(), r.writer.last.Number), "")
@@ -273,7 +269,7 @@ func TestADeletedTopicOutlivesItsExactPoints(t *testing.T) {
 			m.now = m.now.Add(day)
 			w.follow(ctx, m.now)
 			point()
-			succeeds(t, w.upkeep(ctx))
+			w.upkeep(ctx)
 		}
 	}
 	w.Renew = day

@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
@@ -28,6 +29,32 @@ type Verified struct {
 	Points, Packs, PacksRead int
 	BytesRead                int64
 	Faults                   []Fault
+	Affected                 []string // the topics that the newest point, or the newest exact one, cannot restore
+	Archived                 bool     // some faults end with a thaw
+	Unrecorded               error    // why `status` and the writer do not learn of damaged bytes
+}
+
+// Advice says what to do about the faults. None of it takes a second writer, or changes a point.
+func (v *Verified) Advice() (all []string) {
+	if v.Archived {
+		all = append(all, "Thaw the archived objects before a restore, and end the lifecycle rule that archives them.")
+	}
+	switch topics := kafka.SomeOf(v.Affected); {
+	case len(v.Faults) == 0:
+		return nil
+	case topics == "":
+		all = append(all, "The records of the newest point are whole. The faults end when the affected points expire.")
+	case v.Unrecorded != nil:
+		all = append(all, fmt.Sprintf("The damage could not be recorded for the backup (%v). Stop the backup, and start it once with "+
+			"its usual flags and --renew-now %s.", v.Unrecorded, strings.Join(v.Affected, ",")))
+	default:
+		all = append(all,
+			fmt.Sprintf("The running backup copies %s anew by itself, within an hour; a stopped one does at its start.", topics))
+	}
+	if slices.ContainsFunc(v.Faults, func(f Fault) bool { return len(f.Topics) > 0 }) {
+		all = append(all, "`millrace backup restore --skip-damaged` restores what is whole of an affected point.")
+	}
+	return all
 }
 
 // Fault is a damaged or missing object.
@@ -50,10 +77,15 @@ type openFault struct {
 	Fault
 	point  int64 // that the object belongs to
 	topics map[string]bool
+	hidden []format.CopyID // the copies whose damage no listing shows
+	newest []string        // the topics that it takes from the points that `status` checks
 }
 
-func (f *openFault) affects(p *format.Point, topic string) {
+func (v *verifier) affects(f *openFault, p *format.Point, topic string) {
 	f.topics[topic], f.From, f.To = true, cmp.Or(f.From, p.Time), p.Time
+	if p.Number == v.newest.Number || p.Number == v.newest.LastExact {
+		f.newest = append(f.newest, topic)
+	}
 }
 
 // coverage is what the points so far list of a copy.
@@ -77,6 +109,7 @@ type verifier struct {
 	unlisted  *openFault // pieces are missing although no point is
 	copies    map[format.CopyID]*coverage
 	settings  map[store.Ref]*openFault // nil for those that are whole
+	reread    map[int64]bool           // the points whose packs were read because of a check
 	sample    float64                  // a pack is read whenever this passes a whole number
 }
 
@@ -87,9 +120,7 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 		return nil, errors.New("--read-data must be between 0% and 100%")
 	}
 	inv, err := takeInventory(ctx, s)
-	if format.IsLoss(err) {
-		return nil, fmt.Errorf("no point can be restored: %w", err)
-	} else if err != nil {
+	if err != nil {
 		return nil, err
 	}
 	if len(inv.Points) == 0 {
@@ -100,7 +131,10 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 		return nil, err
 	}
 	v := &verifier{inventory: inv, VerifyOptions: o, copies: map[format.CopyID]*coverage{}, settings: map[store.Ref]*openFault{},
-		sample: rand.Float64()}
+		reread: map[int64]bool{}, sample: rand.Float64()}
+	if inv.IdentityLoss != nil {
+		v.found(math.MaxInt64, inv.IdentityLoss)
+	}
 	points := slices.DeleteFunc(slices.Clone(inv.Points), func(l format.Listed) bool { return !needed.has(l.Number) })
 	done, previous := 0, int64(0)
 	read := func(ctx context.Context, l format.Listed) (*format.Point, error) { return inv.Point(ctx, l.Number) }
@@ -149,15 +183,33 @@ func (v *verifier) finish(ctx context.Context) (_ *Verified, err error) {
 	needed, err := v.needed(ctx)
 	for _, f := range v.findings {
 		f.Topics = slices.Sorted(maps.Keys(f.topics))
-		if v.kept == before || needed.has(f.point) {
-			v.result.Faults = append(v.result.Faults, f.Fault)
+		if v.kept.Key() != before.Key() && !needed.has(f.point) {
+			continue
+		}
+		v.result.Faults, v.result.Affected = append(v.result.Faults, f.Fault), append(v.result.Affected, f.newest...)
+		if len(f.Topics) > 0 && v.result.Unrecorded == nil {
+			v.result.Unrecorded = v.RecordDamage(ctx, f.point, f.hidden)
 		}
 	}
+	slices.Sort(v.result.Affected)
+	v.result.Affected = slices.Compact(v.result.Affected)
+	v.withdrawChecks(ctx)
 	return &v.result, err
 }
 
+// withdrawChecks deletes the checks about objects that are whole again, as after a copy from another store. If that is refused, they stay.
+func (v *verifier) withdrawChecks(ctx context.Context) {
+	for _, c := range v.checks {
+		faulty := slices.ContainsFunc(v.findings, func(f *openFault) bool { return f.point == c.Point })
+		if !c.Whole && v.reread[c.Point] && !faulty {
+			_ = v.Store.Delete(ctx, c.Object.Ref)
+		}
+	}
+}
+
 func (v *verifier) found(point int64, problem error) *openFault {
-	f := &openFault{Fault{Problem: problem.Error()}, point, map[string]bool{}}
+	f := &openFault{Fault: Fault{Problem: problem.Error()}, point: point, topics: map[string]bool{}}
+	v.result.Archived = v.result.Archived || errors.Is(problem, store.ErrArchived)
 	v.findings = append(v.findings, f)
 	return f
 }
@@ -168,6 +220,9 @@ func (v *verifier) check(ctx context.Context, l format.Listed, p *format.Point, 
 		f := v.found(l.Number, fmt.Errorf("the point written at %s is lost: %w", format.Stamp(l.Modified), err))
 		if p, err = v.Contents(ctx, l.Number); format.IsLoss(err) { // later points need only the contents
 			v.lostPoint = f
+			if errors.Is(err, format.ErrDamaged) {
+				f.hidden = []format.CopyID{format.AnyCopy}
+			}
 			return nil
 		}
 	}
@@ -188,7 +243,7 @@ func (v *verifier) check(ctx context.Context, l format.Listed, p *format.Point, 
 	}
 	for _, t := range p.Topics {
 		if f := v.settings[p.Settings]; f != nil {
-			f.affects(p, t.Name)
+			v.affects(f, p, t.Name)
 		}
 		for _, part := range t.Partitions {
 			v.checkCut(p, t.Name, part.Cut)
@@ -218,7 +273,7 @@ func (v *verifier) checkCut(p *format.Point, topic string, cut format.Cut) {
 		if h.cause == nil && v.unlisted == nil {
 			v.unlisted = v.found(math.MaxInt64, errors.New("no point lists some pieces"))
 		}
-		cmp.Or(h.cause, v.unlisted).affects(p, topic)
+		v.affects(cmp.Or(h.cause, v.unlisted), p, topic)
 	}
 }
 
@@ -227,6 +282,7 @@ type packCheck struct {
 	format.Pack
 	read    bool
 	problem error
+	hidden  bool         // the listing does not show it
 	bad     map[int]bool // by index of the piece
 	split   []string     // the topics that break rule 1
 }
@@ -251,11 +307,16 @@ func windowsOf(p *format.Point) map[format.CopyID]window {
 
 func (v *verifier) checkPacks(ctx context.Context, p *format.Point) error {
 	checks, windows := make([]*packCheck, len(p.Packs)), windowsOf(p)
+	reread := format.Damaged(v.checks, p.Number)
+	if reread {
+		v.reread[p.Number] = true
+	}
 	for i, pack := range p.Packs {
 		before := v.sample
 		v.sample += v.ReadData
 		first := v.ReadData > 0 && v.result.Packs == 0 // a small backup has a sample, too
-		checks[i] = &packCheck{Pack: pack, read: first || v.ReadData == 1 || int(v.sample) > int(before), bad: map[int]bool{}}
+		read := first || reread || v.ReadData == 1 || int(v.sample) > int(before)
+		checks[i] = &packCheck{Pack: pack, read: read, bad: map[int]bool{}}
 		v.result.Packs++
 	}
 	check := func(ctx context.Context, c *packCheck) (int, error) { return v.checkPack(ctx, c, windows) }
@@ -273,10 +334,14 @@ func (v *verifier) checkPacks(ctx context.Context, p *format.Point) error {
 			covered.next = max(covered.next, piece.Next)
 			if c.bad[i] {
 				covered.holes = append(covered.holes, hole{piece.First, piece.Next, f})
+				if c.hidden {
+					f.hidden = append(f.hidden, piece.Copy)
+				}
 			}
 		}
 		for _, topic := range c.split {
-			v.found(p.Number, fmt.Errorf("point %d is called exact, but a transaction committed during its cut", p.Number)).affects(p, topic)
+			split := fmt.Errorf("point %d is called exact, but a transaction committed during its cut", p.Number)
+			v.affects(v.found(p.Number, split), p, topic)
 		}
 		return err
 	})
@@ -284,16 +349,25 @@ func (v *verifier) checkPacks(ctx context.Context, p *format.Point) error {
 
 // checkPack fills in c, and returns how many bytes it has read. It runs concurrently.
 func (v *verifier) checkPack(ctx context.Context, c *packCheck, windows map[format.CopyID]window) (_ int, err error) {
-	var size int64
-	if i, ok := slices.BinarySearchFunc(v.packs, c.Key, func(o store.Object, key string) int { return cmp.Compare(o.Key, key) }); !ok {
-		c.problem, c.read = store.ErrMissing, false
-	} else if size = v.packs[i].Size; size != c.Size {
-		c.problem = fmt.Errorf("%w: it has %d bytes instead of %d", format.ErrDamaged, size, c.Size)
+	size, err := format.Readable(ctx, v.Store, v.packs, c.Pack)
+	if err != nil && !format.IsLoss(err) {
+		return 0, err
 	}
+	c.problem, c.hidden, c.read = err, err == nil, c.read && size > 0
 	var data []byte
 	if c.read {
-		if data, err = v.Store.Get(ctx, c.Ref, 0, c.Size); err != nil && !format.IsLoss(err) {
+		whole := func(data []byte) error {
+			for _, piece := range c.Pieces {
+				if _, err := piece.In(data, 0); err != nil {
+					return err
+				}
+			}
+			return nil
+		}
+		if data, err = format.Read(ctx, v.Store, c.Ref, 0, c.Size, whole); err != nil && !format.IsLoss(err) {
 			return 0, err
+		} else if err != nil && !errors.Is(err, format.ErrDamaged) { // the pieces would only say that they are short
+			c.problem = cmp.Or(c.problem, err)
 		}
 	}
 	var d record.Decompressor

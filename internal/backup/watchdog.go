@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -18,12 +17,8 @@ import (
 	"github.com/millrace-io/millrace/internal/redact"
 )
 
-const (
-	// probeInterval is how often the watchdog reads the two small objects that every new point needs.
-	probeInterval = 30 * time.Second
-	// catchUpMost is for how long copying counts as progress while it gives no exact or loose point.
-	catchUpMost = 8 * time.Minute
-)
+// catchUpMost is for how long copying counts as progress while it gives no exact or loose point.
+const catchUpMost = 8 * time.Minute
 
 // Watchdog puts the findings of a backup on a board. It outlives Run, so a backup that has failed is a finding too. The methods
 // that the writer calls do nothing on a nil Watchdog.
@@ -33,19 +28,17 @@ type Watchdog struct {
 	every   time.Duration
 	subject string
 
-	mu       sync.Mutex
-	newest   Progress
-	whole    Progress  // the newest exact or loose point
-	behind   bool      // the newest point is partial because copying has not caught up
-	usable   time.Time // when this process wrote its last exact or loose point, or began
-	progress int64     // grows with each such point, and with the bytes of a backup that catches up
-	identity []byte    // what backup.json should have; nil before the first point
-	settings store.Ref // of the newest point
-	status   Status    // of the last upkeep
-	requests int       // to the store, under way
-	failure  error     // of the last of them, or of Run
-	missing  error     // the loss that has ended Run, until the next point
-	fault    string    // what the last probe has found
+	mu               sync.Mutex
+	newest           Progress
+	whole            Progress  // the newest exact or loose point
+	behind           bool      // the newest point is partial because copying has not caught up
+	usable           time.Time // when this process wrote its last exact or loose point, or began
+	progress         int64     // grows with each such point, and with the bytes of a backup that catches up
+	faults, warnings []string  // of the last inspection
+	unproven         error     // why the last proof has not ended
+	requests         int       // to the store, under way
+	failure          error     // of the last of them, or of Run
+	missing          error     // the loss that has ended Run, until the next point
 }
 
 // NewWatchdog watches the backup of these options, whose Watchdog it should become.
@@ -53,7 +46,6 @@ func NewWatchdog(board *finding.Board, o Options) *Watchdog {
 	d := &Watchdog{board: board, store: o.Store, every: cmp.Or(o.Every, DefaultEvery), usable: time.Now(),
 		subject: finding.Subject("backup", o.Store.String())}
 	board.Add(finding.Source{Name: "the backup's points", Look: d.lookAtPoints})
-	board.Add(finding.Source{Name: "the backup's store", Every: probeInterval, Look: d.lookAtStore})
 	return d
 }
 
@@ -79,8 +71,6 @@ func (d *Watchdog) wrote(w *writer, p Progress, missed int64) {
 			d.progress++
 		}
 		d.newest = p
-		d.identity = w.identity.Encode()
-		d.settings = w.settingsRef
 		d.failure = nil
 		d.missing = nil
 		if missed > 0 {
@@ -101,7 +91,7 @@ func (d *Watchdog) request() (done func(error)) {
 	}
 }
 
-// ended takes the error of Run. An object that the writer has missed is a finding at once, without waiting for the next probe.
+// ended takes the error of Run. An object that the writer has missed is a finding at once.
 func (d *Watchdog) ended(err error) {
 	d.update(func() { d.failure = err })
 	if d != nil && d.board != nil && format.IsLoss(err) {
@@ -110,22 +100,19 @@ func (d *Watchdog) ended(err error) {
 	}
 }
 
-// inspect reads the faults and the warnings that `backup status` would show.
-func (d *Watchdog) inspect(ctx context.Context, inv *inventory) {
-	if d == nil {
-		return
-	}
-	s, err := inv.status(ctx)
-	if err != nil { // lookAtStore reports a store that does not answer
-		return
-	}
-	s.Warnings = s.Warnings[len(inv.newest.Warnings):] // wrote has those of a newer point
-	d.update(func() { d.status = *s })
+// inspected takes the faults and the warnings that `backup status` would show.
+func (d *Watchdog) inspected(faults, warnings []string) {
+	d.update(func() { d.faults, d.warnings = faults, warnings })
 }
 
-func (d *Watchdog) hasFaults() (has bool) {
-	d.update(func() { has = len(d.status.Faults) > 0 })
-	return has
+// proved takes the error that has interrupted a proof, or nil.
+func (d *Watchdog) proved(err error) { d.update(func() { d.unproven = err }) }
+
+// repaired takes the loss of an object, and what the writer does about it.
+func (d *Watchdog) repaired(cause error, how string) {
+	d.update(func() {
+		d.board.Event(finding.BackupDamaged, d.subject, d.sentence("has a lost or damaged object", cause.Error(), how))
+	})
 }
 
 func (d *Watchdog) lookAtPoints(_ context.Context, r *finding.Round) error {
@@ -135,15 +122,19 @@ func (d *Watchdog) lookAtPoints(_ context.Context, r *finding.Round) error {
 		r.Due(finding.BackupStalled, d.subject, d.progress, d.sentence("writes no exact or loose point", d.obstacle()))
 	}
 	switch {
-	case d.fault != "":
-		r.See(finding.BackupUnrestorable, d.subject, d.sentence("writes points that cannot be restored", d.fault))
+	case len(d.faults) > 0:
+		r.See(finding.BackupUnrestorable, d.subject, d.sentence("writes points that cannot be restored", d.faults[0]))
 	case d.missing != nil:
 		r.See(finding.BackupUnrestorable, d.subject, d.sentence("has lost an object", d.missing.Error()))
 	}
 	if d.whole.Kind == format.Loose { // a partial point in between must not begin the delay anew
 		r.See(finding.BackupNotExact, d.subject, d.sentence("writes only loose points", d.whole.Reasons...))
 	}
-	if warnings := slices.Concat(d.newest.Warnings, d.status.Warnings); len(warnings) > 0 {
+	warnings := slices.Concat(d.newest.Warnings, d.warnings)
+	if d.unproven != nil {
+		warnings = append(warnings, "the newest point could not be read for its proof: "+d.unproven.Error())
+	}
+	if len(warnings) > 0 {
 		r.See(finding.BackupIncomplete, d.subject, d.sentence("has warnings", warnings...))
 	}
 	return nil
@@ -166,41 +157,4 @@ func (d *Watchdog) obstacle() string {
 
 func (d *Watchdog) sentence(predicate string, reasons ...string) string {
 	return fmt.Sprintf("the backup to %s %s: %s", d.store, predicate, redact.Text(strings.Join(reasons, "; ")))
-}
-
-// lookAtStore asks the store, since the writer believes in what it has written. lookAtPoints reports what it finds.
-func (d *Watchdog) lookAtStore(ctx context.Context, _ *finding.Round) error {
-	d.mu.Lock()
-	identity, settings, faults := d.identity, d.settings, d.status.Faults
-	d.mu.Unlock()
-	if identity != nil {
-		err := d.probe(ctx, identity, settings)
-		if format.IsLoss(err) {
-			faults = []string{err.Error()}
-		} else if err != nil {
-			return err
-		}
-	}
-	d.update(func() {
-		d.fault = ""
-		if len(faults) > 0 {
-			d.fault = faults[0]
-		}
-	})
-	return nil
-}
-
-// probe reads backup.json and the settings of the newest point. It costs three requests, where ReadStatus lists the whole store.
-func (d *Watchdog) probe(ctx context.Context, identity []byte, settings store.Ref) error {
-	found, err := format.ReadIdentity(ctx, d.store)
-	if err == nil && !bytes.Equal(found.Encode(), identity) {
-		err = fmt.Errorf("%s is that of another backup: %w", format.IdentityKey, format.ErrDamaged)
-	}
-	if err != nil {
-		return err
-	}
-	if _, err := d.store.Get(ctx, settings, 0, 1); err != nil {
-		return fmt.Errorf("the settings of all topics: %w", err)
-	}
-	return nil
 }

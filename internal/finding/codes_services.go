@@ -29,8 +29,15 @@ var (
 		Code:     "backup.unrestorable",
 		Severity: Error,
 		Meaning:  "The newest points of a backup cannot be restored or trusted, because an object that they need is lost or damaged.",
-		Remedy: "If backup.json is lost, put it back, or back up to a new location. For other objects, restart the backup: " +
-			"it writes them again. Then check it with `millrace backup verify {backup}`.",
+		Remedy: "The running backup copies the affected partitions anew; for that, bring back the store or the leaders that it " +
+			"waits for. Do not start a second backup. `millrace backup status {backup}` shows when a point is whole again.",
+	})
+	BackupDamaged = define(Kind{
+		Code:     "backup.damaged",
+		Severity: Warning,
+		Meaning:  "The store has lost, changed or archived an object of a backup. The backup repairs that for new points only.",
+		Remedy: "Check the store and its lifecycle rules. `millrace backup verify {backup}` names the earlier points that are " +
+			"affected. The finding goes an hour after the last repair.",
 	})
 	BackupMissedRecords = define(Kind{
 		Code:     "backup.missed_records",

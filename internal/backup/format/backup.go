@@ -4,7 +4,8 @@
 //	packs/NUMBER-RANDOM-RUN   record batches
 //	settings/NUMBER-SHA256    topics, ACLs, quotas and users
 //	points/NUMBER             lists the packs with its number; written after them
-//	kept/NUMBER-EXACT         the points before NUMBER have expired, except the point EXACT
+//	kept/NUMBER-EXACT         the points before NUMBER have expired, except the point EXACT and those that it lists
+//	check-NUMBER-RESULT       what a reader of all bytes has found
 //
 // No object changes. NUMBER is that of a point, in 20 digits. Object Lock does not prevent a newer version or a delete marker, so
 // readers take the version that a point names, and otherwise the oldest. docs/reference/backup-format.md has all fields.
@@ -49,7 +50,11 @@ func packPrefix(point int64) string { return fmt.Sprintf("%s%020d-", PacksFolder
 
 // NumberOf returns the number of the point that a key belongs to, or 0 for a foreign key.
 func NumberOf(key string) int64 {
-	if _, name, _ := strings.Cut(key, "/"); len(name) >= 20 {
+	name, isCheck := strings.CutPrefix(key, CheckPrefix)
+	if !isCheck {
+		_, name, _ = strings.Cut(key, "/")
+	}
+	if len(name) >= 20 {
 		if n, err := strconv.ParseUint(name[:20], 10, 62); err == nil {
 			return int64(n)
 		}
@@ -74,11 +79,13 @@ func (id Identity) Encode() []byte {
 }
 
 func decodeIdentity(data []byte) (id Identity, err error) {
-	if err = json.Unmarshal(data, &id); err == nil && id.Version > version {
-		return id, unknownVersion(id.Version)
+	fields, sum, _ := bytes.Cut(data, []byte(`,"crc32c":`))
+	fields = append(slices.Clip(fields), '}')
+	if string(sum) != fmt.Sprintf("%d}\n", Checksum(fields)) || json.Unmarshal(fields, &id) != nil {
+		return Identity{}, damaged("it has a wrong checksum")
 	}
-	if err != nil || !bytes.Equal(data, id.Encode()) {
-		return id, damaged("it has a wrong checksum")
+	if id.Version > version {
+		return id, unknownVersion(id.Version)
 	}
 	return id, nil
 }
@@ -86,8 +93,9 @@ func decodeIdentity(data []byte) (id Identity, err error) {
 // Backup reads the points that a store had when it was opened. It is safe for concurrent use.
 type Backup struct {
 	Identity
-	Store  store.Store
-	Points []Listed // by number; the oldest may have expired, and remain because later points need their packs
+	IdentityLoss error // why backup.json was not read. The identity is then the copy in the settings; it is zero without one.
+	Store        store.Store
+	Points       []Listed // by number; the oldest may have expired, and remain because later points need their packs
 }
 
 // Listed is the oldest version of a point's object.
@@ -116,6 +124,7 @@ func listPoints(ctx context.Context, s store.Store, upTo int64) ([]Listed, error
 
 // Open reads a backup's identity, and lists its points.
 func Open(ctx context.Context, s store.Store) (*Backup, error) {
+	s = store.Patient(s)
 	points, err := listPoints(ctx, s, math.MaxInt64)
 	// A listing may omit a point that is written meanwhile, and yet have the next. A gap that is still there afterwards is real.
 	if last := len(points) - 1; err == nil && last >= 0 && points[last].Number-points[0].Number > int64(last) {
@@ -124,98 +133,108 @@ func Open(ctx context.Context, s store.Store) (*Backup, error) {
 	if err != nil {
 		return nil, err
 	}
-	identity, err := ReadIdentity(ctx, s)
+	b := &Backup{Store: s, Points: points}
+	b.Identity, err = ReadIdentity(ctx, s)
 	switch {
 	case errors.Is(err, errNoIdentity) && len(points) == 0:
 		return nil, fmt.Errorf("%w at %s", ErrNoBackup, s)
-	case err != nil:
+	case IsLoss(err):
+		b.IdentityLoss = err
+		err = b.recoverIdentity(ctx)
+	}
+	if err != nil {
 		return nil, err
 	}
-	return &Backup{Identity: identity, Store: s, Points: points}, nil
+	return b, nil
+}
+
+// recoverIdentity takes the identity from the newest whole settings.
+func (b *Backup) recoverIdentity(ctx context.Context) error {
+	s, _, err := b.nearestSettings(ctx, math.MaxInt64, "")
+	if s != nil {
+		b.Identity = s.Writer.Identity
+	}
+	return err
 }
 
 // errNoIdentity is the error of a store that does not list backup.json.
 var errNoIdentity = fmt.Errorf("%w", store.ErrMissing)
 
 // ReadIdentity reads backup.json.
-func ReadIdentity(ctx context.Context, s store.Store) (Identity, error) {
-	b := &Backup{Store: s}
+func ReadIdentity(ctx context.Context, s store.Store) (id Identity, _ error) {
 	found, err := Originals(ctx, s, IdentityKey)
 	if err != nil {
-		return Identity{}, err
+		return id, err
 	}
 	if len(found) == 0 || found[0].Key != IdentityKey {
-		return Identity{}, b.about(IdentityKey, errNoIdentity)
+		return id, about(s, IdentityKey, errNoIdentity)
 	}
-	data, err := s.Get(ctx, found[0].Ref, 0, 64<<10)
-	if err != nil {
-		return Identity{}, err
-	}
-	identity, err := decodeIdentity(data)
-	return identity, b.about(IdentityKey, err)
+	_, err = Read(ctx, s, found[0].Ref, 0, 64<<10, func(data []byte) (err error) {
+		id, err = decodeIdentity(data)
+		return err
+	})
+	return id, err
 }
 
-// IsLoss reports whether an error is about a damaged or missing object, so that a retry cannot help.
-func IsLoss(err error) bool { return errors.Is(err, ErrDamaged) || errors.Is(err, store.ErrMissing) }
-
-func (b *Backup) about(key string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s/%s: %w", b.Store, key, err)
-}
+func (b *Backup) about(key string, err error) error { return about(b.Store, key, err) }
 
 // Search returns the index in Points of the first point at or after a number, and whether it has that number.
 func (b *Backup) Search(number int64) (int, bool) {
 	return slices.BinarySearchFunc(b.Points, number, func(l Listed, n int64) int { return cmp.Compare(l.Number, n) })
 }
 
-// read returns the first bytes of a point.
-func (b *Backup) read(ctx context.Context, number, length int64) (h rawHeader, data []byte, err error) {
+// read passes the first bytes of a point to decode, which may be called twice.
+func (b *Backup) read(ctx context.Context, number, length int64, decode func(rawHeader, []byte) error) error {
 	i, ok := b.Search(number)
 	if !ok {
-		return h, nil, b.about(PointKey(number), store.ErrMissing)
+		return b.about(PointKey(number), store.ErrMissing)
 	}
-	if data, err = b.Store.Get(ctx, b.Points[i].Ref, 0, min(length, b.Points[i].Size)); err != nil {
-		return h, nil, err
-	}
-	if h, err = decodeHeader(data); err == nil && h.Number != number {
-		err = damaged("it contains another point")
-	}
-	return h, data, b.about(b.Points[i].Key, err)
+	_, err := Read(ctx, b.Store, b.Points[i].Ref, 0, min(length, b.Points[i].Size), func(data []byte) error {
+		h, err := decodeHeader(data)
+		switch {
+		case err != nil:
+			return err
+		case h.Number != number:
+			return damaged("it contains another point")
+		}
+		return decode(h, data)
+	})
+	return err
 }
 
 // Header reads the header of a point.
-func (b *Backup) Header(ctx context.Context, number int64) (Header, error) {
-	h, _, err := b.read(ctx, number, headerLen)
-	if err != nil {
-		return Header{}, err
-	}
-	return h.header(), nil
+func (b *Backup) Header(ctx context.Context, number int64) (h Header, _ error) {
+	err := b.read(ctx, number, headerLen, func(raw rawHeader, _ []byte) error {
+		h = raw.header()
+		return nil
+	})
+	return h, err
 }
 
 // Point reads a whole point.
-func (b *Backup) Point(ctx context.Context, number int64) (*Point, error) {
-	_, data, err := b.read(ctx, number, headerLen+2*partBytesMax)
-	if err != nil {
-		return nil, err
-	}
-	p, err := DecodePoint(data)
-	return p, b.about(PointKey(number), err)
+func (b *Backup) Point(ctx context.Context, number int64) (p *Point, _ error) {
+	err := b.read(ctx, number, headerLen+2*partBytesMax, func(_ rawHeader, data []byte) (err error) {
+		p, err = DecodePoint(data)
+		return err
+	})
+	return p, err
 }
 
 // Contents reads only the header and the packs of a point. One request is enough for about 2,000 pieces.
-func (b *Backup) Contents(ctx context.Context, number int64) (*Point, error) {
-	h, data, err := b.read(ctx, number, 32<<10)
-	if length := headerLen + int64(h.Contents.Length); err == nil && length > int64(len(data)) {
-		h, data, err = b.read(ctx, number, length)
+func (b *Backup) Contents(ctx context.Context, number int64) (p *Point, err error) {
+	for length := int64(32 << 10); p == nil && err == nil; {
+		err = b.read(ctx, number, length, func(h rawHeader, data []byte) error {
+			if needed := headerLen + int64(h.Contents.Length); needed > length {
+				length = needed
+				return nil
+			}
+			decoded := &Point{Header: h.header()}
+			err := decoded.decodePart(data[headerLen:], h.Contents, (*coder).contents)
+			if err == nil {
+				p = decoded
+			}
+			return err
+		})
 	}
-	if err != nil {
-		return nil, err
-	}
-	p := &Point{Header: h.header()}
-	if err := p.decodePart(data[headerLen:], h.Contents, (*coder).contents); err != nil {
-		return nil, b.about(PointKey(number), err)
-	}
-	return p, nil
+	return p, err
 }

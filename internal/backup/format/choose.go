@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -17,7 +18,7 @@ type Choice struct {
 	Unreadable []error  // damaged points that may be newer and within the time; the user must see them
 }
 
-// Choose returns the last point at or before a time that is of a kind or better. The zero time means the newest.
+// Choose returns the last readable point at or before a time that is of a kind or better. The zero time means the newest.
 // With ErrNoPoint, the choice still names the points of other kinds.
 func (b *Backup) Choose(ctx context.Context, at time.Time, accept Kind) (c Choice, err error) {
 	var last Header
@@ -31,16 +32,57 @@ func (b *Backup) Choose(ctx context.Context, at time.Time, accept Kind) (c Choic
 			}
 		}
 	}
-	number := last.Last(accept)
-	if number == 0 {
-		err = fmt.Errorf("%w: none is %s", ErrNoPoint, [...]string{"exact", "exact or loose", "written"}[accept])
-		if !at.IsZero() {
-			err = fmt.Errorf("%w at or before %s", err, Stamp(at))
+	for number := last.Last(accept); number > 0; {
+		c.Point, err = b.Unexpired(ctx, number)
+		switch {
+		case errors.Is(err, ErrNoPoint):
+			return b.thinnedBefore(ctx, c, number, accept, err)
+		case !IsLoss(err):
+			return c, err
 		}
-		return c, errors.Join(err, errors.Join(c.Unreadable...))
+		c.Unreadable = append(c.Unreadable, err)
+		i, _ := b.Search(number)
+		before, skipped, err := b.lastReadable(ctx, b.Points[:i])
+		if err != nil {
+			return c, err
+		}
+		number, c.Unreadable = before.Last(accept), append(c.Unreadable, skipped...)
 	}
-	c.Point, err = b.Unexpired(ctx, number)
-	return c, err
+	err = fmt.Errorf("%w: none is %s", ErrNoPoint, [...]string{"exact", "exact or loose", "written"}[accept])
+	if !at.IsZero() {
+		err = fmt.Errorf("%w at or before %s", err, Stamp(at))
+	}
+	return c, errors.Join(err, errors.Join(c.Unreadable...))
+}
+
+// thinnedBefore completes a choice with the last thinned point before one that has expired. Without one it returns expired.
+func (b *Backup) thinnedBefore(ctx context.Context, c Choice, number int64, accept Kind, expired error) (Choice, error) {
+	kept, err := b.Kept(ctx)
+	if err != nil {
+		return c, err
+	}
+	i, _ := slices.BinarySearch(kept.Thinned, number)
+	for _, earlier := range slices.Backward(kept.Thinned[:i]) {
+		switch p, err := b.Point(ctx, earlier); {
+		case IsLoss(err):
+			c.Unreadable = append(c.Unreadable, err)
+		case err != nil || p.Kind <= accept:
+			c.Point = p
+			return c, err
+		}
+	}
+	return c, errors.Join(expired, errors.Join(c.Unreadable...))
+}
+
+// First returns the first readable header from a number on, or the zero header.
+func (b *Backup) First(ctx context.Context, from int64) (Header, error) {
+	i, _ := b.Search(from)
+	for _, l := range b.Points[i:] {
+		if h, err := b.Header(ctx, l.Number); !IsLoss(err) {
+			return h, err
+		}
+	}
+	return Header{}, nil
 }
 
 // Unexpired reads the point that a user's request means. If expiry has deleted objects of it, the error is ErrNoPoint, and not a loss.
@@ -58,7 +100,10 @@ func (b *Backup) Unexpired(ctx context.Context, number int64) (*Point, error) {
 func Stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 // AtFlag returns the flag that chooses the last point at or before a time, to the millisecond.
-func AtFlag(t time.Time) string { return "--at " + t.UTC().Format("2006-01-02T15:04:05.000Z") }
+func AtFlag(t time.Time) string { return "--at " + Exactly(t) }
+
+// Exactly formats a time to the millisecond, as points have it.
+func Exactly(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
 // Last returns the last readable header at or before a time, or the zero header, and the errors of the damaged points that follow it.
 func (b *Backup) Last(ctx context.Context, at time.Time) (last Header, unreadable []error, err error) {
@@ -98,30 +143,4 @@ func (b *Backup) Lacks(h Header) int64 {
 	from, _ := b.Search(needs)
 	to, _ := b.Search(h.Number)
 	return h.Number - needs - int64(to-from)
-}
-
-// Kept says which points have not expired. It tells expiry from loss, and never hides a point that is whole.
-type Kept struct {
-	From  int64 // this point and all later ones
-	Exact int64 // an earlier point that stays as the newest exact one, or 0
-}
-
-// Has reports whether a point is kept.
-func (k Kept) Has(number int64) bool { return number >= k.From || number == k.Exact }
-
-// Key returns the key of the empty object that records k.
-func (k Kept) Key() string { return fmt.Sprintf("%s%020d-%d", KeptFolder, k.From, k.Exact) }
-
-// Kept returns what the last expiry has kept.
-func (b *Backup) Kept(ctx context.Context) (Kept, error) {
-	all, err := Originals(ctx, b.Store, KeptFolder)
-	kept := Kept{From: 1}
-	for _, o := range all { // of two with the same From, the one without an exact point is listed first and is the later one
-		var k Kept
-		_, _ = fmt.Sscanf(o.Key, KeptFolder+"%d-%d", &k.From, &k.Exact)
-		if i, _ := b.Search(k.From); k.Key() == o.Key && k.From > kept.From && k.Exact < k.From && i < len(b.Points) {
-			kept = k
-		}
-	}
-	return kept, err
 }

@@ -2,6 +2,8 @@ package format
 
 import (
 	"encoding/binary"
+	"reflect"
+	"slices"
 	"time"
 )
 
@@ -9,7 +11,7 @@ import (
 type coder struct {
 	buf     []byte // the output so far, or the rest of the input
 	reading bool
-	items   int // how many more items of lists may follow
+	memory  int // how many more bytes the items of lists may take when they are decoded
 	bad     bool
 }
 
@@ -77,12 +79,18 @@ func (c *coder) text(v *string) {
 	}
 }
 
-// list codes a count and the items. A reader allocates for the items that it finds, whatever the count claims.
+// list codes a count and the items. A reader charges their memory before it allocates it.
 func list[T any](c *coder, v *[]T, item func(*T)) {
-	n := len(*v)
+	n, size := len(*v), int(reflect.TypeFor[T]().Size())
 	number(c, &n)
-	c.require(0 <= n && n <= c.items)
-	c.items -= n
+	c.require(0 <= n && n <= c.memory/size && (!c.reading || n <= len(c.buf)))
+	if c.bad {
+		return
+	}
+	c.memory -= n * size
+	if c.reading {
+		*v = slices.Grow(*v, n)
+	}
 	for i := 0; i < n && !c.bad; i++ {
 		if c.reading {
 			var zero T

@@ -32,9 +32,9 @@ const (
 	version   = 1
 	headerLen = 67
 	// The limits of a part bound the memory of a reader. The writer refuses a point beyond them.
-	partBytesMax = 256 << 20
-	partItemsMax = 8 << 20
-	packBytesMax = 1 << 31
+	partBytesMax  = 256 << 20
+	partMemoryMax = 256 << 20
+	packBytesMax  = 1 << 31
 )
 
 var (
@@ -66,9 +66,10 @@ func (p *Point) Encode() ([]byte, error) {
 	var extents [2]extent
 	out := make([]byte, headerLen)
 	for i, fields := range []func(*coder, *Point){(*coder).contents, (*coder).state} {
-		c := coder{items: partItemsMax}
+		c := coder{memory: partMemoryMax}
 		if fields(&c, p); c.bad || len(c.buf) > partBytesMax || !h.valid() {
-			return nil, fmt.Errorf("point %d is invalid, or has over %d partitions, pieces and offsets", p.Number, partItemsMax)
+			return nil, fmt.Errorf("point %d is invalid, or its partitions, pieces and offsets take over %d MiB",
+				p.Number, partMemoryMax>>20)
 		}
 		part, err := compressor.Append(nil, c.buf, record.CodecZstd, 1)
 		if err != nil {
@@ -132,7 +133,7 @@ func (p *Point) decodePart(data []byte, e extent, fields func(*coder, *Point)) e
 	if err != nil {
 		return damaged(err.Error())
 	}
-	c := coder{buf: plain, reading: true, items: partItemsMax}
+	c := coder{buf: plain, reading: true, memory: partMemoryMax}
 	if fields(&c, p); c.bad || len(c.buf) > 0 {
 		return damaged("a part is invalid")
 	}

@@ -99,12 +99,12 @@ func FuzzParts(f *testing.F) {
 	_, p, _, _ := fixture()
 	parts, compressor := []func(*coder, *Point){(*coder).contents, (*coder).state}, record.NewCompressor()
 	for _, fields := range parts {
-		c := coder{items: partItemsMax}
+		c := coder{memory: partMemoryMax}
 		fields(&c, p)
 		f.Add(c.buf)
 		f.Add(c.buf[:len(c.buf)/2])
 	}
-	f.Add(binary.AppendVarint(nil, partItemsMax))
+	f.Add(binary.AppendVarint(nil, 8<<20))
 	f.Fuzz(func(t *testing.T, plain []byte) {
 		data := must(compressor.Append(nil, plain, record.CodecZstd, 1))
 		for _, fields := range parts {
@@ -255,4 +255,24 @@ func TestAShelfMovesToAFileIfItCan(t *testing.T) {
 			t.Errorf("%d chunks are in memory; files: %v", inMemory, left)
 		}
 	}
+}
+
+func TestASmallPointCannotClaimMuchMemory(t *testing.T) {
+	const packs = 8_000_000
+	c := coder{buf: append(binary.AppendVarint(nil, packs), make([]byte, 4*packs)...), reading: true, memory: partMemoryMax}
+	var p Point
+	c.contents(&p)
+	if !c.bad || cap(p.Packs) > 0 {
+		t.Errorf("the reader has made room for %d packs", cap(p.Packs))
+	}
+}
+
+func FuzzKept(f *testing.F) {
+	f.Add(Kept{Thinned: []int64{3, 9}}.Encode())
+	f.Fuzz(func(t *testing.T, data []byte) {
+		var k Kept
+		if k.decode(data) == nil && len(k.Thinned) > 0 && !slices.Equal(k.Encode(), data) {
+			t.Errorf("%x became %v", data, k.Thinned)
+		}
+	})
 }

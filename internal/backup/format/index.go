@@ -1,11 +1,9 @@
 package format
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"iter"
-	"slices"
 	"sort"
 	"time"
 
@@ -13,17 +11,14 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-const (
-	// readsAtOnce is how many points an index reads concurrently.
-	readsAtOnce = 64
-	// blockPieces is how many pieces a look-up decodes at most.
-	blockPieces = 64
-)
+// blockPieces is how many pieces a look-up decodes at most.
+const blockPieces = 64
 
 // Index locates the pieces of a point. It is safe for concurrent use.
 // A piece takes about 20 bytes. Beyond 64 MiB these are in a temporary file, and half a byte stays in memory.
 type Index struct {
 	Packs []IndexedPack // those with a needed piece, in the order in which they were written
+	Holes []Hole        // by partition and offset
 
 	backup *Backup
 	shelf  shelf
@@ -46,7 +41,8 @@ type Located struct {
 type indexedCopy struct {
 	partition kafka.TopicPartition
 	cut       Cut
-	covered   int64 // the pieces reach from cut.Start to here without a hole
+	covered   int64 // the pieces reach from cut.Start to here, apart from the holes
+	lastHole  int   // its position in Holes, counted from 1
 	bytes     int64
 
 	// A block is a run of encoded pieces, each after the index of its pack.
@@ -59,81 +55,6 @@ type indexedCopy struct {
 type fullBlock struct {
 	next int64
 	at   place
-}
-
-// Index reads the contents of the points that some topics of p need. It fails if a piece is not listed; a lost point that listed
-// none of these pieces does no harm. progress may be nil.
-func (b *Backup) Index(ctx context.Context, p *Point, topics []Topic, progress func(done, total int)) (*Index, error) {
-	x, first := &Index{backup: b, shelf: shelf{inMemory: shelfChunksInMemory}, copies: map[CopyID]*indexedCopy{}}, p.Number+1
-	for _, t := range topics {
-		for i, part := range t.Partitions {
-			if part.Start < part.End {
-				name := kafka.TopicPartition{Topic: t.Name, Partition: int32(i)}
-				x.copies[part.Copy] = &indexedCopy{partition: name, cut: part.Cut, covered: part.Start}
-				first = min(first, max(part.FirstPoint, 1))
-			}
-		}
-	}
-	from, _ := b.Search(first)
-	to, _ := b.Search(p.Number + 1)
-	var loss error
-	done := 0
-	read := func(ctx context.Context, l Listed) (*Point, error) { return b.Contents(ctx, l.Number) }
-	err := Ahead(ctx, b.Points[from:to], readsAtOnce, read, func(l Listed, listing *Point, err error) error {
-		if expected := first + int64(done); l.Number != expected && loss == nil {
-			loss = b.about(PointKey(expected), store.ErrMissing)
-		}
-		done++
-		if progress != nil {
-			progress(done, to-from)
-		}
-		if err == nil {
-			x.add(listing)
-		} else if IsLoss(err) {
-			loss, err = cmp.Or(loss, err), nil
-		}
-		return err
-	})
-	if err != nil {
-		return nil, err
-	}
-	if short := x.topics(func(c *indexedCopy) bool { return c.covered < c.cut.End }); short != "" {
-		return nil, fmt.Errorf("the point of %s lacks records of %s: %w", Stamp(p.Time), short,
-			cmp.Or(loss, damaged("no point lists them")))
-	}
-	return x, nil
-}
-
-// topics names the topics of the copies that match.
-func (x *Index) topics(match func(*indexedCopy) bool) string {
-	var names []string
-	for _, c := range x.copies {
-		if match(c) {
-			names = append(names, c.partition.Topic)
-		}
-	}
-	slices.Sort(names)
-	return kafka.SomeOf(slices.Compact(names))
-}
-
-func (x *Index) add(p *Point) {
-	for _, pack := range p.Packs {
-		needed := false
-		for _, piece := range pack.Pieces {
-			c := x.copies[piece.Copy]
-			if c == nil || c.covered >= c.cut.End || piece.First > c.covered || piece.Next <= c.covered {
-				continue
-			}
-			c.covered = piece.Next
-			if piece.Length > 0 {
-				c.add(Located{piece, len(x.Packs)}, &x.shelf)
-				needed = true
-			}
-		}
-		if needed {
-			x.Packs = append(x.Packs, IndexedPack{pack.Ref, pack.Size, p.Time})
-		}
-	}
 }
 
 func (c *indexedCopy) add(l Located, s *shelf) {
@@ -200,20 +121,24 @@ func (x *Index) Read(ctx context.Context, pieces ...Located) ([][]byte, error) {
 	for _, l := range pieces {
 		from, to = min(from, l.Position), max(to, l.Position+l.Length)
 	}
-	data, err := x.backup.Store.Get(ctx, pack.Ref, from, to-from)
-	all := make([][]byte, len(pieces))
-	for i, l := range pieces {
-		if err == nil {
-			all[i], err = l.In(data, from)
-			err = x.backup.about(pack.Key, err)
+	all, failed := make([][]byte, len(pieces)), pieces[0]
+	_, err := Read(ctx, x.backup.Store, pack.Ref, from, to-from, func(data []byte) (err error) {
+		for i, l := range pieces {
+			if all[i], err = l.In(data, from); err != nil {
+				failed = l
+				return err
+			}
 		}
-		if err != nil {
-			return nil, fmt.Errorf("read offsets %d to %d of %s, copied at %s: %w",
-				l.First, l.Next-1, x.copies[l.Copy].partition, Stamp(pack.Time), err)
-		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read offsets %d to %d of %s, copied at %s: %w",
+			failed.First, failed.Next-1, x.copies[failed.Copy].partition, Stamp(pack.Time), err)
 	}
 	return all, nil
 }
+
+func (p Piece) end() int64 { return p.Position + p.Length }
 
 // In returns the checked bytes of the piece, given the bytes of its pack from a position on.
 func (p Piece) In(data []byte, position int64) ([]byte, error) {

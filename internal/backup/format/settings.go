@@ -1,10 +1,17 @@
 package format
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // Settings is what a cluster has beside records and offsets. It is stored as JSON.
@@ -15,6 +22,45 @@ type Settings struct {
 	ACLs    []ACL                        `json:"acls,omitempty"`
 	Quotas  []Quota                      `json:"quotas,omitempty"`
 	Users   []User                       `json:"users,omitempty"`
+	Writer  Writer                       `json:"writer,omitzero"`
+}
+
+// Writer is what the next run must know of this one, beside the state in the point. Releases before it have not stored it.
+type Writer struct {
+	Identity Identity  `json:"identity"` // for the loss of backup.json
+	Started  time.Time `json:"started"`  // of two writers, the one that started later ends
+
+	Topics  []string `json:"topics,omitempty"` // the patterns of --topics
+	Exclude []string `json:"exclude,omitempty"`
+	Dropped []string `json:"dropped,omitempty"` // the topics that earlier points have, and that these patterns leave out
+	Thin    Thin     `json:"thin,omitzero"`
+	Missed  string   `json:"missed,omitempty"` // where and when records were last missed
+}
+
+// Thin says which points stay after --keep: the last one of each period, for a time. The zero value leaves the thinned points as
+// they are.
+type Thin struct {
+	Every time.Duration `json:"everyNs"`
+	For   time.Duration `json:"forNs"`
+}
+
+// LeftOut says which topics of the source the points lack, or returns "".
+func (w Writer) LeftOut() string {
+	var flags []string
+	if len(w.Topics) > 0 && !slices.Contains(w.Topics, ".*") {
+		flags = append(flags, "--topics "+strings.Join(w.Topics, ","))
+	}
+	if len(w.Exclude) > 0 {
+		flags = append(flags, "--exclude "+strings.Join(w.Exclude, ","))
+	}
+	if len(flags) == 0 {
+		return ""
+	}
+	text := "the backup has only the topics of " + strings.Join(flags, " ")
+	if len(w.Dropped) > 0 {
+		text += "; only earlier points have " + kafka.SomeOf(w.Dropped)
+	}
+	return text
 }
 
 // TopicSettings are the settings of a topic.
@@ -65,18 +111,70 @@ func SettingsKey(point int64, encoded []byte) string {
 	return fmt.Sprintf("%s%020d-%x", SettingsFolder, point, sha256.Sum256(encoded))
 }
 
-// Settings reads the settings of a point.
+// substitutesMax is how many other objects are tried in place of lost settings.
+const substitutesMax = 8
+
+// Settings reads the settings of a point. If their object is lost, one with the same content takes its place.
 func (b *Backup) Settings(ctx context.Context, p *Point) (*Settings, error) {
-	data, err := b.Store.Get(ctx, p.Settings, 0, partBytesMax)
-	if err != nil {
+	s, loss, err := b.SettingsNear(ctx, p)
+	if err = cmp.Or(err, loss); err != nil {
 		return nil, err
 	}
-	if SettingsKey(NumberOf(p.Settings.Key), data) != p.Settings.Key {
-		return nil, b.about(p.Settings.Key, damaged("it has a wrong checksum"))
+	return s, nil
+}
+
+// SettingsNear is Settings, but returns the loss apart from other errors. The settings are then those of the nearest point that has
+// whole ones, or nil.
+func (b *Backup) SettingsNear(ctx context.Context, p *Point) (_ *Settings, loss, _ error) {
+	s, loss := b.readSettings(ctx, p.Settings)
+	if !IsLoss(loss) {
+		return s, nil, loss
 	}
+	s, key, err := b.nearestSettings(ctx, p.Number, sumOf(p.Settings.Key))
+	if s != nil && sumOf(key) == sumOf(p.Settings.Key) {
+		return s, nil, nil
+	}
+	return s, loss, err
+}
+
+// sumOf returns the end of a key of settings, from the dash on.
+func sumOf(key string) string { return key[max(strings.LastIndexByte(key, '-'), 0):] }
+
+// nearestSettings returns whole settings with a sum, or else those that were written nearest to a point, or nil.
+func (b *Backup) nearestSettings(ctx context.Context, point int64, sum string) (_ *Settings, key string, _ error) {
+	all, err := Originals(ctx, b.Store, SettingsFolder)
+	if err != nil {
+		return nil, "", err
+	}
+	distance := func(o store.Object) int64 {
+		if sumOf(o.Key) == sum {
+			return -1
+		}
+		return max(NumberOf(o.Key)-point, point-NumberOf(o.Key))
+	}
+	slices.Reverse(all) // a lifecycle rule has archived the newest twin last
+	slices.SortStableFunc(all, func(x, y store.Object) int { return cmp.Compare(distance(x), distance(y)) })
+	for _, o := range all[:min(len(all), substitutesMax)] {
+		if s, err := b.readSettings(ctx, o.Ref); !IsLoss(err) {
+			return s, o.Key, err
+		}
+	}
+	return nil, "", nil
+}
+
+func (b *Backup) readSettings(ctx context.Context, ref store.Ref) (*Settings, error) {
 	var s Settings
-	if err := json.Unmarshal(data, &s); err != nil {
-		return nil, b.about(p.Settings.Key, damaged(err.Error()))
+	_, err := Read(ctx, b.Store, ref, 0, partBytesMax, func(data []byte) error {
+		if SettingsKey(NumberOf(ref.Key), data) != ref.Key {
+			return damaged("it has a wrong checksum")
+		}
+		if err := json.Unmarshal(data, &s); err != nil {
+			return damaged(err.Error())
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return &s, nil
 }

@@ -13,7 +13,14 @@ import (
 type Wipe struct {
 	Before time.Time // chooses the last point before it
 	Topics int
+	Undone bool // all these topics were restored
 }
+
+// LineageAt is where the bytes begin that the id of a restored topic shares with its original. Other links keep the whole id.
+const LineageAt = 12
+
+// Related reports whether two topics have the same original.
+func Related(a, b kafka.TopicID) bool { return slices.Equal(a[LineageAt:], b[LineageAt:]) }
 
 // Wipes returns those before a point that the backup still has, the newest first.
 func (b *Backup) Wipes(ctx context.Context, upTo *Point) (wipes []Wipe, _ error) {
@@ -21,8 +28,12 @@ func (b *Backup) Wipes(ctx context.Context, upTo *Point) (wipes []Wipe, _ error)
 	for _, d := range upTo.Deleted {
 		lastPoint[d.ID] = d.Point
 	}
+	present := map[string]kafka.TopicID{}
 	for _, t := range upTo.Topics {
-		lastPoint[t.ID] = math.MaxInt64
+		lastPoint[t.ID], present[t.Name] = math.MaxInt64, t.ID
+	}
+	gone := func(t Topic) bool {
+		return present[t.Name].IsZero() || present[t.Name] == t.ID || !Related(t.ID, present[t.Name])
 	}
 	var next int64 // an earlier point was read already, or has a topic that outlived it
 	for _, d := range upTo.Deleted {
@@ -41,7 +52,8 @@ func (b *Backup) Wipes(ctx context.Context, upTo *Point) (wipes []Wipe, _ error)
 			last = max(last, lastPoint[t.ID])
 		}
 		if last == p.Number {
-			wipes = append(wipes, Wipe{p.Time.Add(-time.Millisecond), len(p.Topics)}) // the next point may have the same time
+			before := p.Time.Add(-time.Millisecond) // the next point may have the same time
+			wipes = append(wipes, Wipe{before, len(p.Topics), !slices.ContainsFunc(p.Topics, gone)})
 		}
 		next = max(next, last)
 	}

@@ -129,13 +129,7 @@ func (r *Restore) addACLs(ctx context.Context) error {
 	if !r.o.has(ACLs) {
 		return nil
 	}
-	var rules []access.Rule
-	for _, a := range r.settings.ACLs {
-		on := access.Resource{Kind: kmsg.ACLResourceType(a.ResourceType), Name: a.ResourceName,
-			Pattern: kmsg.ACLResourcePatternType(a.PatternType)}
-		rules = append(rules, access.Rule{Resource: on, Principal: a.Principal, Host: a.Host,
-			Operation: kmsg.ACLOperation(a.Operation), Permission: kmsg.ACLPermissionType(a.Permission)})
-	}
+	rules := r.savedRules()
 	slices.SortStableFunc(rules, func(a, b access.Rule) int { return cmp.Compare(a.Permission, b.Permission) }) // DENY comes first
 	for some := range slices.Chunk(rules, resourcesAtOnce) {
 		if err := access.AddRules(ctx, r.o.Client, some); err != nil {

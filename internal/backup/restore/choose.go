@@ -9,13 +9,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
-	"github.com/millrace-io/millrace/internal/backup/serve"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/links"
-	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -26,34 +23,53 @@ func (r *Restore) checkRequest(context.Context) error {
 	if (q.As != "" || q.Undelete) && len(q.Topics) != 1 {
 		return errors.New("a new name or an undelete needs exactly one topic")
 	}
-	if kafka.IsInternalTopic(q.As) {
-		return fmt.Errorf("%s is the name of an internal topic", q.As)
-	}
-	if q.As != "" {
-		return kafka.CheckTopicName(q.As)
+	switch {
+	case q.As != "" && q.Prefix != "":
+		return errors.New("--as and --prefix exclude each other")
+	case len(q.Groups) > 0 && q.renames():
+		return errors.New("--groups cannot go with new names: the groups read the topics with the old ones")
+	case q.As != "":
+		return checkNewName(q.As)
 	}
 	return nil
 }
 
+func checkNewName(name string) error {
+	if kafka.IsInternalTopic(name) {
+		return fmt.Errorf("%s is the name of an internal topic", name)
+	}
+	return kafka.CheckTopicName(name)
+}
+
 // namePrefix begins the name of the link. It leaves out what a user may change in order to get past an obstacle.
-func (r *Restore) namePrefix() string {
+func (r *Restore) namePrefix(exclude []string) string {
 	q, sorted := r.o.Request, func(names []string) []string { return slices.Sorted(slices.Values(names)) }
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %q %q %q %t %q %s",
-		r.o.Backup.ID, sorted(q.Topics), sorted(q.Exclude), q.As, q.Undelete, q.AtText, q.Accept))
+	text := fmt.Appendf(nil, "%s %q %q %q %t %q %s", r.o.Backup.ID, sorted(q.Topics), sorted(exclude), q.As, q.Undelete, q.AtText, q.Accept)
+	if q.Prefix != "" || q.offsetsAlone() { // the other requests keep the names that earlier releases gave them
+		text = fmt.Appendf(text, " %q %t", q.Prefix, q.offsetsAlone())
+	}
+	sum := sha256.Sum256(text)
 	return fmt.Sprintf("%s%x-", linkPrefix, sum[:5])
 }
 
-// lineageAt is where the bytes begin that the id of a restored topic shares with its original. Other links keep the whole id.
-const lineageAt = 12
-
-// related reports whether two topics have the same original.
-func related(a, b kafka.TopicID) bool { return slices.Equal(a[lineageAt:], b[lineageAt:]) }
+// unfinished returns the link and the point of an earlier run of the request, or "". That run may have lacked the last exclusions.
+func (r *Restore) unfinished(links []string) (link string, point int64) {
+	for n := len(r.o.Exclude); n >= 0; n-- {
+		prefix := r.namePrefix(r.o.Exclude[:n])
+		for _, name := range links {
+			if _, err := fmt.Sscanf(name, prefix+"%d-", &point); err == nil {
+				return name, point
+			}
+		}
+	}
+	return "", 0
+}
 
 // idOf derives the id of a topic from the name of the link. Without a topic it is the id of the served cluster.
 func (r *Restore) idOf(topic string, original kafka.TopicID) kafka.UUID {
 	sum := sha256.Sum256([]byte(r.Plan.Link + "/" + topic))
 	sum[0] &= 0x7f // its text must not begin with a dash
-	copy(sum[lineageAt:], original[lineageAt:])
+	copy(sum[format.LineageAt:], original[format.LineageAt:])
 	return kafka.UUID(sum[:16])
 }
 
@@ -62,18 +78,17 @@ func (r *Restore) created(topic string, id kafka.TopicID) bool { return id == r.
 
 // choosePoint takes the point of an unfinished restore of the same request, or else the one that the request means now.
 func (r *Restore) choosePoint(ctx context.Context) error {
-	names, err := links.List(ctx, r.o.Client)
+	var names []string
+	var err error
+	if !r.o.offsetsAlone() {
+		names, err = links.List(ctx, r.o.Client)
+	}
 	if errors.Is(err, links.ErrUnsupported) {
 		return fmt.Errorf("only Millrace can be the target of a restore: %w", err)
 	} else if err != nil {
 		return faults.Explain(err)
 	}
-	prefix := r.namePrefix()
-	for _, name := range names {
-		var number int64
-		if _, err := fmt.Sscanf(name, prefix+"%d-", &number); err != nil {
-			continue
-		}
+	if name, number := r.unfinished(names); name != "" {
 		r.Plan.Link, r.Plan.Continues = name, true
 		if r.link, err = links.Open(ctx, r.o.Client, name); err != nil {
 			return err
@@ -88,8 +103,8 @@ func (r *Restore) choosePoint(ctx context.Context) error {
 		r.point, notes, err = Choose(ctx, r.o.Backup, r.o.At, r.o.Accept)
 		r.Plan.Notes = append(r.Plan.Notes, notes...)
 	}
-	if err == nil {
-		r.Plan.Link = fmt.Sprintf("%s%d-%s", prefix, r.point.Number, strings.ToLower(rand.Text()[:8]))
+	if err == nil && !r.o.offsetsAlone() {
+		r.Plan.Link = fmt.Sprintf("%s%d-%s", r.namePrefix(r.o.Exclude), r.point.Number, strings.ToLower(rand.Text()[:8]))
 	}
 	return err
 }
@@ -100,65 +115,31 @@ func giveUp(link string) string {
 		"and run `millrace link delete %[1]s`. Topics that it has promoted stay, but may lack their settings and ACLs", link)
 }
 
-// Choose returns the last point of a kind at or before a time, with notes about newer points.
-func Choose(ctx context.Context, b *format.Backup, at time.Time, accept format.Kind) (_ *format.Point, notes []string, _ error) {
-	c, err := b.Choose(ctx, at, accept)
-	for _, h := range c.Newer {
-		notes = append(notes, fmt.Sprintf("--accept %s takes the newer point of %s", h.Kind, format.Stamp(h.Time)))
-	}
-	if err != nil {
-		for _, note := range notes {
-			err = fmt.Errorf("%w; %s", err, note)
-		}
-		return nil, nil, err
-	}
-	for _, err := range c.Unreadable {
-		notes = append(notes, fmt.Sprintf("a point that may be newer cannot be read: %v", err))
-	}
-	return c.Point, notes, nil
-}
-
-// Lacks returns notes about what a point lacks.
-func Lacks(p *format.Point) (notes []string) {
-	for _, reason := range p.Reasons {
-		notes = append(notes, fmt.Sprintf("the point is %s: %s", p.Kind, reason))
-	}
-	return append(notes, p.Warnings...)
-}
-
-// openView reads the settings, and locates the records of the chosen topics.
-func (r *Restore) openView(ctx context.Context) error {
-	chosen, err := serve.Select(r.point, r.o.Topics)
-	if err != nil {
-		return err
-	}
-	for _, pattern := range r.o.Exclude {
-		parsed, err := linkproto.ParsePatterns(pattern)
-		if err != nil {
-			return fmt.Errorf("--exclude: %w", err)
-		}
-		matches := func(t format.Topic) bool { return parsed.Match(t.Name) }
-		chosen = slices.DeleteFunc(chosen, matches)
-		if !slices.ContainsFunc(r.point.Topics, matches) {
-			r.Plan.note("--exclude %s matches no topic", pattern)
-		}
-	}
-	if r.settings, err = r.o.Backup.Settings(ctx, r.point); err != nil {
-		return fmt.Errorf("the settings of all topics at %s: %w", format.Stamp(r.point.Time), err)
-	}
-	r.view, err = serve.NewView(ctx, r.o.Backup, r.point, chosen, r.settings, func(done, total int) {
+// openView reads the point, and gives the chosen topics their new names and ids.
+func (r *Restore) openView(ctx context.Context) (err error) {
+	r.reading, err = Read(ctx, r.o.Backup, r.point, r.o.Request, func(done, total int) {
 		r.o.Progress(Progress{Step: StepIndex, Done: int64(done), Total: int64(total)})
 	})
 	if err != nil {
 		return err
 	}
+	r.settings, r.view = r.reading.Settings, r.reading.View
+	if r.named, err = r.chooseGroups(); err != nil {
+		return err
+	}
+	if r.o.As != "" && len(r.view.Topics) > 1 {
+		return fmt.Errorf("--as needs exactly one topic, and %s matches %d; --prefix renames several", r.o.Topics[0], len(r.view.Topics))
+	}
 	r.view.ClusterID = r.idOf("", kafka.TopicID{}).String()
 	if !r.o.has(Groups) {
-		r.view.Groups = nil
+		r.view.Groups = slices.DeleteFunc(r.view.Groups, func(g format.Group) bool { return !r.isNamed(g.Name) })
 	}
 	for _, shown := range r.view.Topics {
-		t := &topic{Topic: shown}
-		t.Name = cmp.Or(r.o.As, t.Name)
+		t := &topic{Topic: shown, original: shown.Name}
+		t.Name = cmp.Or(r.o.As, r.o.Prefix+t.Name)
+		if err := checkNewName(t.Name); err != nil {
+			return err
+		}
 		t.ID, t.Configs, t.promoted = r.idOf(t.Name, t.ID), portable(t.Configs), r.hasLeft(t.Name)
 		for _, p := range t.Partitions {
 			t.bytes += r.view.Index.Bytes(p.Copy)

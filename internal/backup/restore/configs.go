@@ -132,7 +132,8 @@ func (r *Restore) noteRetention() {
 	case r.o.OriginalRetention:
 		r.Plan.note("restored records that are older than retention.ms are deleted at once, in %s", count)
 	default:
-		r.Plan.note("retention.ms grows by the age of the point, now %s, in %s", strings.TrimSuffix(r.growth().String(), "0s"), count)
+		r.Plan.note("retention.ms grows by the age of the point, now %s, in %s; it was %s",
+			strings.TrimSuffix(r.growth().String(), "0s"), count, r.formerRetention())
 	}
 }
 
@@ -343,7 +344,7 @@ func (r *Restore) setDefaults(ctx context.Context) error {
 }
 
 func (r *Restore) checkGroupSettings(ctx context.Context, _ *cluster) (err error) {
-	if !r.o.has(Groups) || len(r.o.Topics) > 0 {
+	if !r.o.has(Groups) || !r.o.Whole() {
 		return nil
 	}
 	r.groups = map[string]map[string]string{}

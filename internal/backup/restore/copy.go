@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/topics"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -37,6 +38,15 @@ func (r *Restore) createLink(ctx context.Context) (err error) {
 	return err
 }
 
+func (r *Restore) dropCopies(ctx context.Context) error {
+	for _, name := range r.dropped {
+		if err := topics.One(topics.Delete(ctx, r.o.Client, name)); err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+	}
+	return nil
+}
+
 // copied is how far the copies are.
 type copied struct {
 	offsets, bytes int64
@@ -50,7 +60,8 @@ func (r *Restore) awaitCopies(ctx context.Context) error {
 	for moved, pause := time.Now(), 20*time.Millisecond; ; pause = min(pause*9/8, time.Second) {
 		now, err := r.look(ctx)
 		if loss := r.source.loss.Load(); loss != nil {
-			return fmt.Errorf("%w; the copies stay read-only; %s", *loss, giveUp(r.Plan.Link))
+			return fmt.Errorf("%w; the copies stay read-only, and the same command continues with a further flag: %s; %s",
+				*loss, pastDamage(*loss), giveUp(r.Plan.Link))
 		}
 		switch trouble := r.source.trouble.Load(); {
 		case err != nil && !faults.Starting(err):

@@ -17,7 +17,7 @@ import (
 func (r *Restore) checkDeleted(ctx context.Context, _ *cluster) error {
 	var names []string
 	for _, d := range r.point.Deleted {
-		if d.Point < r.point.Number && (len(r.o.Topics) == 0 || slices.Contains(r.o.Topics, d.Name)) {
+		if d.Point < r.point.Number && (len(r.o.Topics) == 0 && !r.o.offsetsAlone() || slices.Contains(r.o.Topics, d.Name)) {
 			names = append(names, d.Name)
 		}
 	}
@@ -90,12 +90,15 @@ func (r *Restore) deletions(ctx context.Context, name string) (points []int64, _
 		}
 	}
 	id, here := topicOf(c.Point, name).ID, existing.topics[name]
-	lives := id == here || existing.id != r.o.Backup.ClusterID && related(id, here) // a restore gives it another id
+	lives := id == here || existing.id != r.o.Backup.ClusterID && format.Related(id, here) // a restore gives it another id
 	if !id.IsZero() && !lives && !slices.Contains(points, c.Point.Number) {
 		points = slices.Insert(points, 0, c.Point.Number)
 		r.Plan.note("the backup has not noticed the deletion; if it is running, its next point may have more records")
 	}
 	if len(points) == 0 {
+		if s, _, _ := r.o.Backup.SettingsNear(ctx, c.Point); s != nil && s.Writer.LeftOut() != "" {
+			return nil, fmt.Errorf("the backup has no deleted topic %q; %s", name, s.Writer.LeftOut())
+		}
 		return nil, fmt.Errorf("the backup has no deleted topic %q; `millrace backup status` lists those that it has", name)
 	}
 	return points, nil
@@ -121,7 +124,7 @@ func (r *Restore) original(ctx context.Context, name string, points []int64) (*f
 		} else if err != nil {
 			return nil, err
 		}
-		if t := topicOf(p, name); related(later.ID, t.ID) && slices.EqualFunc(later.Partitions, t.Partitions, within) {
+		if t := topicOf(p, name); format.Related(later.ID, t.ID) && slices.EqualFunc(later.Partitions, t.Partitions, within) {
 			chosen = p
 		}
 	}

@@ -128,14 +128,15 @@ func TestAnUndeleteSaysThatTheBackupHadLostItsCopy(t *testing.T) {
 	s, dir := start(t), t.TempDir()
 	s.CreateTopic("invoices", 1)
 	s.write(s.client, "invoices", "a")
-	s.backUp(dir)
-	damaged, _ := newest(s.backUp(dir))
-	check(os.Truncate(filepath.Join(dir, format.PointKey(damaged.Number)), 10))
+	whole, _ := newest(s.backUp(dir))
+	healing, _ := newest(s.backUp(dir))
+	healing.Topics[0].Partitions[0] = format.Partition{} // as after damage, before the new copy has begun
+	rewrite(dir, healing)
 	must(s.admin.DeleteTopic(s.ctx, "invoices"))
 	b := s.backUp(dir)
 	says(t, s.restore(b, undeleteInvoices).Notes, "no copy of some partitions of invoices.*--at")
 	s.has("invoices", "")
-	s.restore(b, restore.Request{Topics: []string{"invoices"}, As: "before", At: damaged.Time})
+	s.restore(b, restore.Request{Topics: []string{"invoices"}, As: "before", At: whole.Time})
 	s.has("before", "0:a")
 }
 

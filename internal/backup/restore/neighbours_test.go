@@ -300,7 +300,7 @@ func TestThePlanRaisesNoLimitThatDoesNotApply(t *testing.T) {
 	old.CreateTopic("heir", 1, "retention.ms", "1000")
 	old.CreateTopic("endless", 1, "cleanup.policy", "compact,delete", "retention.ms", most, "retention.bytes", most, "min.compaction.lag.ms", most)
 	old.write(old.client, "endless", "a")
-	says(t, fresh.restore(old.backUp(t.TempDir()), restore.Request{}).Notes, `^\[\]$`)
+	says(t, fresh.restore(old.backUp(t.TempDir()), restore.Request{}).Notes, `^\[endless may get back records [^;]* at once\]$`)
 	for topic, want := range map[string]string{"kept": "^ 1000$", "heir": "^ 1000$", "endless": "^compact,delete " + most + "$"} {
 		says(t, fresh.setting(configs.Topic, topic, "cleanup.policy")+" "+fresh.setting(configs.Topic, topic, "retention.ms"), want)
 	}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/backup/format"
-	"github.com/millrace-io/millrace/internal/backup/store"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/links"
@@ -41,8 +40,30 @@ type Plan struct {
 	Brokers int      `json:"brokers"`
 	Disk    int64    `json:"bytesPerBroker"`
 
+	Contents []Content `json:"contents"`
+	Missing  []Missing `json:"missing"` // by the names of the point
+	Rewinds  []Rewind  `json:"rewinds"`
+	Moved    []string  `json:"movedGroups"` // since the point, in topics that stay; they are not set back
+
 	Notes     []string `json:"notes"` // what stays behind or changes
 	Obstacles []string `json:"obstacles"`
+}
+
+// Content is the size of a topic at a point.
+type Content struct {
+	Topic      string `json:"topic"`
+	Partitions int    `json:"partitions"`
+	Offsets    int64  `json:"offsets"` // markers of transactions and compacted records have offsets too
+	Bytes      int64  `json:"bytes"`
+}
+
+// ContentOf measures a topic whose records an index has located.
+func ContentOf(t format.Topic, index *format.Index) Content {
+	c := Content{Topic: t.Name, Partitions: len(t.Partitions)}
+	for _, p := range t.Partitions {
+		c.Offsets, c.Bytes = c.Offsets+p.End-p.Start, c.Bytes+index.Bytes(p.Copy)
+	}
+	return c
 }
 
 func (p *Plan) note(format string, args ...any) {
@@ -65,6 +86,7 @@ func (p *Plan) Err() error {
 type cluster struct {
 	id      string
 	address string // of a broker
+	broker  int32  // its id
 	brokers int    // also those that are down, since they get replicas; countBrokers sets it
 	topics  map[string]kafka.TopicID
 	factor  int // default.replication.factor; checkTopicSettings sets it
@@ -77,7 +99,7 @@ func (r *Restore) metadata(ctx context.Context) (*cluster, error) {
 	}
 	c := &cluster{id: *cmp.Or(response.ClusterID, new("")), topics: map[string]kafka.TopicID{}}
 	for _, b := range response.Brokers {
-		c.address = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+		c.address, c.broker = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), b.NodeID
 	}
 	for _, t := range response.Topics {
 		if t.Topic != nil && !t.IsInternal {
@@ -101,11 +123,19 @@ func (r *Restore) check(ctx context.Context) error {
 	}
 	p := &r.Plan
 	p.Point, p.Time, p.Kind = r.point.Number, r.point.Time, r.point.Kind
-	p.Notes = append(p.Notes, Lacks(r.point)...)
-	p.Topics, p.Groups = r.names(func(*topic) bool { return true }), len(r.view.Groups)
-	for _, check := range []func(context.Context, *cluster) error{r.countBrokers, r.checkPacks, r.checkNames, r.checkGroups,
-		r.checkDeleted, r.checkTopicSettings, r.checkDisk, r.checkDefaults, r.checkGroupSettings, r.checkQuotas,
-		r.checkUsers, r.checkACLs} {
+	r.checkDamage()
+	p.Notes = append(p.Notes, r.reading.Notes...)
+	p.Topics, p.Groups = r.names(func(*topic) bool { return true }), len(r.changedGroups())
+	for _, t := range r.topics {
+		p.Contents = append(p.Contents, ContentOf(t.Topic.Topic, r.view.Index))
+	}
+	checks := []func(context.Context, *cluster) error{r.countBrokers, r.checkNames, r.checkDropped, r.checkGroups, r.checkRewinds,
+		r.checkDeleted, r.checkTopicSettings, r.checkDisk, r.checkDefaults, r.checkInherited, r.checkGroupSettings, r.checkQuotas,
+		r.checkUsers, r.checkACLs, r.checkTopicRights}
+	if r.o.offsetsAlone() {
+		checks = []func(context.Context, *cluster) error{r.checkGroups, r.checkRewinds}
+	}
+	for _, check := range checks {
 		if err := check(ctx, c); err != nil {
 			return faults.Explain(err)
 		}
@@ -116,7 +146,9 @@ func (r *Restore) check(ctx context.Context) error {
 	if fewer := r.names(func(t *topic) bool { return c.replicas(t) < t.Replicas }); len(fewer) > 0 {
 		p.note("with %s, these topics get fewer replicas than they had: %s", amount.Of(int64(p.Brokers), "broker"), kafka.SomeOf(fewer))
 	}
+	r.noteLeftOut()
 	r.noteCopies()
+	r.noteHistory()
 	r.noteRetention()
 	return nil
 }
@@ -190,27 +222,31 @@ func (r *Restore) countBrokers(ctx context.Context, c *cluster) error {
 	return err
 }
 
-// checkPacks finds missing packs before anything is copied. Damage inside a pack shows when it is read.
-func (r *Restore) checkPacks(ctx context.Context, _ *cluster) error {
-	if len(r.pending()) == 0 {
-		return nil
+// checkDamage finds missing packs before anything is copied. Other damage shows when a pack is read, unless a check has recorded it.
+func (r *Restore) checkDamage() {
+	pending := map[string]bool{}
+	for _, t := range r.topics {
+		pending[t.original] = !t.promoted
 	}
-	listed, err := format.Originals(ctx, r.o.Backup.Store, format.PacksFolder)
-	if err != nil {
-		return err
+	missing, refusal := r.reading.Damage(func(topic string) bool { return pending[topic] })
+	r.Plan.Missing = append(r.Plan.Missing, missing...)
+	switch {
+	case refusal != nil && r.Plan.Continues:
+		r.Plan.refuse("%v; %s", refusal, giveUp(r.Plan.Link))
+	case refusal != nil:
+		r.Plan.refuse("%v; an earlier --at may be whole", refusal)
 	}
-	exists := make(map[string]bool, len(listed)) // by key: a copy of the backup has other version ids
-	for _, o := range listed {
-		exists[o.Key] = true
-	}
-	var lost []int
-	for i, pack := range r.view.Index.Packs {
-		if !exists[pack.Key] {
-			lost = append(lost, i)
+}
+
+// checkDropped finds the unfinished copies of topics that the request has since left out.
+func (r *Restore) checkDropped(_ context.Context, c *cluster) error {
+	for _, original := range r.reading.Excluded {
+		if name := r.o.Prefix + original; !c.topics[name].IsZero() && r.created(name, c.topics[name]) && !r.hasLeft(name) {
+			r.dropped = append(r.dropped, name)
 		}
 	}
-	if len(lost) > 0 {
-		r.Plan.refuse("%v; choose an earlier point with --at, or leave these topics out", r.view.Loss(lost, store.ErrMissing))
+	if len(r.dropped) > 0 {
+		r.Plan.note("the unfinished copies of %s are deleted", kafka.SomeOf(r.dropped))
 	}
 	return nil
 }
@@ -238,10 +274,7 @@ func (r *Restore) checkNames(ctx context.Context, c *cluster) error {
 	if len(taken) == 0 {
 		return nil
 	}
-	advice := "--as restores one topic under another name"
-	if len(r.o.Topics) == 0 {
-		advice = "--exclude leaves topics out. Start the schema registry and Connect only after the restore"
-	}
+	advice := r.pastExisting(taken)
 	linked, err := links.Of(ctx, r.o.Client, taken)
 	for _, name := range taken {
 		if strings.HasPrefix(linked[name], linkPrefix) {
@@ -252,14 +285,38 @@ func (r *Restore) checkNames(ctx context.Context, c *cluster) error {
 	return err
 }
 
+// pastExisting says how a restore gets past topics that exist.
+func (r *Restore) pastExisting(taken []string) string {
+	services := slices.DeleteFunc(slices.Clone(taken), func(name string) bool { return !isOfService(name) })
+	switch {
+	case r.o.renames():
+		return "choose another name"
+	case r.o.Undelete:
+		return fmt.Sprintf("--as restores the deleted topic under another name, without its groups. To replace the new topic, "+
+			"stop its producers, delete it with its records, and run `millrace backup restore %s --accept partial %s`",
+			r.o.Topics[0], format.AtFlag(r.point.Time))
+	case !r.o.Whole():
+		return "--as or --prefix restores them under other names. To replace them, stop their clients and delete them"
+	case len(services) > 0:
+		return fmt.Sprintf("the schema registry or Connect has created %s. Stop these services, delete those topics unless you have "+
+			"added schemas or connectors here, and repeat the command. Start the services only after the restore", kafka.SomeOf(services))
+	}
+	return "--exclude leaves topics out"
+}
+
+// changedGroups returns the groups that get offsets.
+func (r *Restore) changedGroups() []format.Group {
+	return append(slices.DeleteFunc(slices.Clone(r.view.Groups), func(g format.Group) bool { return r.isNamed(g.Name) }), r.named...)
+}
+
 // checkGroups refuses groups that would not take their offsets.
 func (r *Restore) checkGroups(ctx context.Context, _ *cluster) error {
-	if len(r.view.Groups) == 0 || len(r.pending()) == 0 {
+	if r.Plan.Groups == 0 || len(r.topics) > 0 && len(r.pending()) == 0 {
 		return nil
 	}
 	existing, err := groups.List(ctx, r.o.Client, nil, nil)
 	var busy, unlike []string
-	for _, g := range r.view.Groups {
+	for _, g := range r.changedGroups() {
 		switch here := groups.Find(existing, g.Name); {
 		case here == nil:
 		case g.Share != (here.Type == groups.Share):
@@ -268,7 +325,10 @@ func (r *Restore) checkGroups(ctx context.Context, _ *cluster) error {
 			busy = append(busy, g.Name)
 		}
 	}
-	const without = "--without groups restores no offsets"
+	without := "--without groups restores only the offsets of --groups, which can also follow later"
+	if slices.ContainsFunc(slices.Concat(busy, unlike), r.isNamed) {
+		without = "leave them out of --groups"
+	}
 	if len(busy) > 0 {
 		r.Plan.refuse("these groups have members: %s; stop their clients, or %s", kafka.SomeOf(busy), without)
 	}

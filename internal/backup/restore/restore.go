@@ -10,6 +10,8 @@
 // The ids of the restored topics derive from that name. So the same request finds its link and its topics again after a kill, and
 // repeats the steps, each of which is idempotent. RANDOM gives a later restore other ids: a broker that was down may still have
 // replicas with the earlier ones.
+//
+// The offsets of named groups in topics that stay are committed directly (rewind.go). A request for them alone needs no link.
 package restore
 
 import (
@@ -43,21 +45,30 @@ var Parts = []Part{Groups, Defaults, Quotas, Users, ACLs}
 
 // Request says what is restored.
 type Request struct {
-	Topics   []string // none: the whole cluster
+	Topics   []string // names or regular expressions; none: the whole cluster, or with Groups only their offsets
+	Groups   []string // these also get their offsets in the topics that are not restored
 	Exclude  []string // names of topics, or regular expressions
 	As       string   // another name for the only topic
+	Prefix   string   // begins the new name of each topic
 	Undelete bool     // the only topic was deleted, and comes back with all that was copied of it
 
 	At     time.Time // zero: the newest point
 	AtText string    // At as the user wrote it; "-1h" is the same request a minute later
 	Accept format.Kind
 
+	SkipDamaged       bool // offsets that cannot be read are left out
 	Without           []Part
 	OriginalRetention bool // retention.ms and min.compaction.lag.ms do not grow by the age of the point
 }
 
+func (q *Request) renames() bool      { return q.As != "" || q.Prefix != "" }
+func (q *Request) offsetsAlone() bool { return len(q.Topics) == 0 && len(q.Groups) > 0 }
+
+// Whole reports whether the request is for the cluster, with its defaults, users and rights.
+func (q *Request) Whole() bool { return len(q.Topics) == 0 && len(q.Groups) == 0 && !q.renames() }
+
 func (q *Request) has(p Part) bool {
-	return !slices.Contains(q.Without, p) && (len(q.Topics) == 0 || p == Groups && q.As == "")
+	return !slices.Contains(q.Without, p) && (q.Whole() || p == Groups && !q.renames())
 }
 
 // Options say what is restored, from where, and into which cluster.
@@ -92,6 +103,10 @@ type Restore struct {
 
 	o        Options
 	point    *format.Point
+	reading  *Reading
+	named    []format.Group // those of Groups
+	rewinds  []rewind
+	dropped  []string // the copies of an earlier run that Exclude now leaves out
 	settings *format.Settings
 	view     *serve.View
 	topics   []*topic
@@ -104,7 +119,8 @@ type Restore struct {
 
 // topic is a topic as it is restored.
 type topic struct {
-	serve.Topic // with its new name and id, and its true settings
+	serve.Topic        // with its new name and id, and its true settings
+	original    string // its name in the point
 	bytes       int64
 	promoted    bool // by an earlier run
 }
@@ -115,7 +131,8 @@ func Prepare(ctx context.Context, o Options) (*Restore, error) {
 	if o.Progress == nil {
 		o.Progress = func(Progress) {}
 	}
-	r := &Restore{o: o, Plan: Plan{Notes: []string{}, Obstacles: []string{}}}
+	r := &Restore{o: o, Plan: Plan{Notes: []string{}, Obstacles: []string{}, Contents: []Content{}, Missing: []Missing{},
+		Rewinds: []Rewind{}, Moved: []string{}}}
 	for _, step := range []func(context.Context) error{r.checkRequest, r.choosePoint, r.openView, r.makeRoom, r.delayCompaction,
 		r.check, r.openSource} {
 		if err := step(ctx); err != nil {
@@ -123,7 +140,7 @@ func Prepare(ctx context.Context, o Options) (*Restore, error) {
 			if r.Plan.Continues && format.IsLoss(err) {
 				err = fmt.Errorf("%w; %s", err, giveUp(r.Plan.Link))
 			}
-			return nil, err
+			return nil, explainRights(err)
 		}
 	}
 	return r, nil
@@ -141,14 +158,19 @@ func (r *Restore) Run(ctx context.Context) error {
 	if err := r.Plan.Err(); err != nil {
 		return err
 	}
+	if r.o.offsetsAlone() {
+		return explainRights(r.rewindGroups(ctx))
+	}
 	for _, step := range []struct {
 		name string
 		do   func(context.Context) error
 	}{
 		{"setting the cluster's defaults", r.setDefaults}, // first, since a new copy compares its settings with them
+		{"deleting the copies that are left out", r.dropCopies},
 		{"creating the link", r.createLink},
 		{StepCopy, r.awaitCopies},
 		{"restoring share groups", r.setShareOffsets},
+		{"setting groups back", r.rewindGroups},
 		{"promoting the topics", r.promote},
 		{"configuring the topics", r.configureTopics},
 		{"configuring the groups", r.configureGroups},
@@ -163,7 +185,7 @@ func (r *Restore) Run(ctx context.Context) error {
 			err = step.do(ctx)
 		}
 		if err != nil {
-			return fmt.Errorf("%s: %w", step.name, err)
+			return fmt.Errorf("%s: %w", step.name, explainRights(err))
 		}
 	}
 	return nil

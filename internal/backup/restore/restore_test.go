@@ -145,7 +145,9 @@ func furnished(t *testing.T) *site {
 
 func newest(b *format.Backup) (*format.Point, *format.Settings) {
 	p := must(b.Choose(context.Background(), time.Time{}, format.Exact)).Point
-	return p, must(b.Settings(context.Background(), p))
+	s := must(b.Settings(context.Background(), p))
+	s.Writer = format.Writer{}
+	return p, s
 }
 
 func TestAWholeClusterReturnsThroughAKillBeforeEachStep(t *testing.T) {
@@ -283,7 +285,7 @@ func TestALostPackIsNamedAndNothingIsPromoted(t *testing.T) {
 	named := `records of orders that were copied at 2\S+Z are in packs/` + filepath.Base(pack)
 
 	check(os.Remove(pack))
-	fresh.refuses(b, restore.Request{}, "nothing was changed", named)
+	fresh.refuses(b, restore.Request{}, "nothing was changed", "lacks records of orders", "are in packs/"+filepath.Base(pack))
 	data[len(data)/2] ^= 1
 	check(os.WriteFile(pack, data, 0o600))
 	fresh.refuses(b, restore.Request{}, named, "read-only")
@@ -292,6 +294,7 @@ func TestALostPackIsNamedAndNothingIsPromoted(t *testing.T) {
 	}
 	must(fresh.admin.DeleteTopics(fresh.ctx, "orders", "whole"))
 	fresh.refuses(b, restore.Request{}, "were deleted since: orders, whole", "millrace link delete restore-")
+	check(must(links.Open(fresh.ctx, fresh.client, must(links.List(fresh.ctx, fresh.client))[0])).Delete(fresh.ctx))
 	fresh.restore(b, restore.Request{Exclude: []string{"orders"}})
 	fresh.has("whole", "0:c")
 }

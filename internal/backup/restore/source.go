@@ -36,6 +36,9 @@ const certificateLife = 365 * 24 * time.Hour
 
 // openSource serves the point, and has a broker try the link.
 func (r *Restore) openSource(ctx context.Context) error {
+	if r.o.offsetsAlone() {
+		return nil
+	}
 	for i, t := range r.topics {
 		r.view.Topics[i] = t.served()
 	}

@@ -115,7 +115,13 @@ func (c *cache) piece(e *extent, l format.Located) (data []byte, err error) {
 	}
 	if format.IsLoss(err) {
 		c.forget(e)
-		err = c.view.Loss([]int{l.Pack}, err)
+		var again [][]byte
+		if again, err = c.view.Index.Read(c.ctx, l); err == nil { // only the answer was wrong
+			return again[0], nil
+		}
+	}
+	if format.IsLoss(err) {
+		err = c.view.Loss(l.Pack, err)
 	}
 	return data, err
 }

@@ -33,7 +33,7 @@ func (s *Server) split(p *partition, l format.Located, data []byte, offset int64
 				err = fmt.Errorf("the point ends at offset %d, inside a batch", p.End)
 			}
 			if err != nil {
-				yield(batch{}, s.view.Loss([]int{l.Pack}, fmt.Errorf("%w: %w", format.ErrDamaged, err)))
+				yield(batch{}, s.view.Loss(l.Pack, fmt.Errorf("%w: %w", format.ErrDamaged, err)))
 				return
 			}
 			if h.NextOffset() > p.End || h.NextOffset() > offset && !yield(batch{h, data[:h.Length], rest}, nil) {

@@ -100,7 +100,9 @@ func (w *world) serve() *Server {
 	ctx := w.t.Context()
 	must(w.Put(ctx, format.IdentityKey, format.NewIdentity("source").Encode()))
 	must(w.Put(ctx, format.PointKey(1), must((&format.Point{Header: w.point.Header, Packs: w.point.Packs}).Encode())))
-	view := must(NewView(ctx, must(format.Open(ctx, w)), &w.point, w.point.Topics, &format.Settings{}, nil))
+	b := must(format.Open(ctx, w))
+	view := NewView(b, &w.point, w.point.Topics, &format.Settings{}, must(b.Index(ctx, &w.point, w.point.Topics, nil)))
+	view.Store = w // without repetitions
 	l := must(net.Listen("tcp", "127.0.0.1:0"))
 	s := must(Start(view, l, l.Addr().String(), func(err error) { w.failures <- err }))
 	w.t.Cleanup(s.Close)

@@ -1,13 +1,13 @@
 package serve
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -29,13 +29,8 @@ type Topic struct {
 	format.TopicSettings
 }
 
-// NewView locates the records of some topics of a point. progress may be nil.
-func NewView(ctx context.Context, b *format.Backup, p *format.Point, chosen []format.Topic, settings *format.Settings,
-	progress func(done, total int)) (*View, error) {
-	index, err := b.Index(ctx, p, chosen, progress)
-	if err != nil {
-		return nil, err
-	}
+// NewView shows some topics of a point, whose records an index has located.
+func NewView(b *format.Backup, p *format.Point, chosen []format.Topic, settings *format.Settings, index *format.Index) *View {
 	v, partitions := &View{ClusterID: b.ID.String(), Store: b.Store, Index: index}, map[string][]format.Partition{}
 	for _, t := range chosen {
 		v.Topics, partitions[t.Name] = append(v.Topics, Topic{t, settings.Topics[t.Name]}), t.Partitions
@@ -55,19 +50,29 @@ func NewView(ctx context.Context, b *format.Backup, p *format.Point, chosen []fo
 			v.Groups = append(v.Groups, g)
 		}
 	}
-	return v, nil
+	return v
 }
 
-// Select returns the named topics of a point, or all without names.
+// Select returns the topics of a point that have one of some names, or all without names. What is no valid name is a regular
+// expression.
 func Select(p *format.Point, names []string) (chosen []format.Topic, _ error) {
 	known := make([]string, len(p.Topics))
 	for i, t := range p.Topics {
 		known[i] = t.Name
-		if len(names) == 0 || slices.Contains(names, t.Name) {
-			chosen = append(chosen, t)
-		}
 	}
+	var patterns linkproto.Patterns
 	for _, name := range names {
+		if kafka.CheckTopicName(name) != nil {
+			parsed, err := linkproto.ParsePatterns(name)
+			if err != nil {
+				return nil, err
+			}
+			if !slices.ContainsFunc(known, parsed.Match) {
+				return nil, fmt.Errorf("%s matches no topic of the point of %s", name, format.Stamp(p.Time))
+			}
+			patterns = append(patterns, parsed...)
+			continue
+		}
 		if slices.Contains(known, name) {
 			continue
 		}
@@ -79,16 +84,21 @@ func Select(p *format.Point, names []string) (chosen []format.Topic, _ error) {
 		}
 		return nil, fmt.Errorf("the point of %s has no topic %q%s", format.Stamp(p.Time), name, hint)
 	}
+	for _, t := range p.Topics {
+		if len(names) == 0 || slices.Contains(names, t.Name) || patterns.Match(t.Name) {
+			chosen = append(chosen, t)
+		}
+	}
 	return chosen, nil
 }
 
-// Loss adds to the error of damaged or missing packs which topics have records in them, and when those were copied.
-// packs has sorted positions in Index.Packs.
-func (v *View) Loss(packs []int, cause error) error {
+// Loss adds to the error of a damaged or missing pack which topics have records in it, and when those were copied.
+// pack is a position in Index.Packs.
+func (v *View) Loss(pack int, cause error) error {
 	affected := func(p format.Partition) bool {
 		for l := range v.Index.Pieces(p.Copy, p.Start) {
-			if _, lost := slices.BinarySearch(packs, l.Pack); lost {
-				return true
+			if l.Pack >= pack {
+				return l.Pack == pack
 			}
 		}
 		return false
@@ -99,14 +109,6 @@ func (v *View) Loss(packs []int, cause error) error {
 			names = append(names, t.Name)
 		}
 	}
-	first := v.Index.Packs[packs[0]]
-	from, to := format.Stamp(first.Time), format.Stamp(v.Index.Packs[packs[len(packs)-1]].Time)
-	when, where := "at "+from, first.Key
-	if from != to {
-		when = "from " + from + " to " + to
-	}
-	if len(packs) > 1 {
-		where += fmt.Sprintf(" and %d more", len(packs)-1)
-	}
-	return fmt.Errorf("records of %s that were copied %s are in %s: %w", kafka.SomeOf(names), when, where, cause)
+	lost := v.Index.Packs[pack]
+	return fmt.Errorf("records of %s that were copied at %s are in %s: %w", kafka.SomeOf(names), format.Stamp(lost.Time), lost.Key, cause)
 }

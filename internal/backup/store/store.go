@@ -12,9 +12,10 @@ import (
 
 // The classes of a store's errors. Any other error may be temporary.
 var (
-	ErrMissing = errors.New("the object does not exist")
-	ErrExists  = errors.New("the object exists already")
-	ErrDenied  = errors.New("the store refuses the request")
+	ErrMissing  = errors.New("the object does not exist")
+	ErrExists   = errors.New("the object exists already")
+	ErrDenied   = errors.New("the store refuses the request")
+	ErrArchived = errors.New("the object is archived, and cannot be read until it is thawed")
 )
 
 // Ref names one version of an object.
@@ -29,6 +30,7 @@ type Object struct {
 	Size         int64
 	Modified     time.Time // by the store's clock
 	DeleteMarker bool
+	Archived     bool // its storage class needs a thaw, which it may have had
 }
 
 // Store holds objects that never change. Keys are NAME or FOLDER/NAME. All methods may run concurrently.
@@ -51,7 +53,7 @@ type Store interface {
 
 // Open returns the store at a location, without accessing it. The location is a directory, or
 //
-//	s3://BUCKET/PREFIX?endpoint=URL&region=NAME&path-style=true&credentials=container|instance
+//	s3://BUCKET/PREFIX?endpoint=URL&region=NAME&path-style=true&credentials=container|instance&sse=AES256|aws:kms|KEY_ARN
 //
 // All parameters are optional. AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, AWS_REGION and AWS_DEFAULT_REGION give defaults.
 func Open(location string) (Store, error) {

@@ -78,3 +78,37 @@ func TestLocations(t *testing.T) {
 		}
 	}
 }
+
+func TestABucketNamesArchivesAndRightsAndAsksForEncryption(t *testing.T) {
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		switch {
+		case r.URL.Query().Has("versions"):
+			fmt.Fprint(w, "<ListVersionsResult><Version><Key>f/a</Key><StorageClass>DEEP_ARCHIVE</StorageClass></Version>"+
+				"<Version><Key>f/b</Key><StorageClass>GLACIER_IR</StorageClass></Version></ListVersionsResult>")
+		case r.Method == http.MethodGet:
+			http.Error(w, "<Error><Code>InvalidObjectState</Code></Error>", http.StatusForbidden)
+		case r.Header.Get("X-Amz-Server-Side-Encryption") != "aws:kms":
+			http.Error(w, "<Error><Code>AccessDenied</Code></Error>", http.StatusForbidden)
+		}
+	}))
+	defer server.Close()
+	s, err := Open("s3://acme?sse=aws:kms&endpoint=" + server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer s.Close()
+	if all, err := s.List(t.Context(), "f/"); len(all) != 2 || !all[0].Archived || all[1].Archived {
+		t.Errorf("listed %+v: %v", all, err)
+	}
+	if _, err := s.Get(t.Context(), Ref{Key: "f/a"}, 0, 1); !errors.Is(err, ErrArchived) {
+		t.Error(err)
+	}
+	if _, err := s.Put(t.Context(), "f/c", nil); err != nil {
+		t.Error(err)
+	}
+	if err := s.Delete(t.Context(), Ref{Key: "f/a"}); !strings.Contains(fmt.Sprint(err), "s3:DeleteObject") {
+		t.Error(err)
+	}
+}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/sizing"
+	"github.com/millrace-io/millrace/internal/backup"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
 )
@@ -35,7 +36,8 @@ point every 10 seconds. A restore brings a point into Millrace, with the same of
 		Args:    cobra.ArbitraryArgs,
 		RunE:    command.Parent,
 	}
-	cmd.AddCommand(runCommand(), statusCommand(), restoreCommand(), verifyCommand(), expireCommand(), serveCommand())
+	cmd.AddCommand(runCommand(), statusCommand(), listCommand(), showCommand(), restoreCommand(), verifyCommand(), expireCommand(),
+		serveCommand())
 	return cmd
 }
 
@@ -108,6 +110,30 @@ func (s span) Set(text string) (err error) {
 	return nil
 }
 
+// optionalSpan is a span that may be "off", which is 0.
+type optionalSpan struct{ span }
+
+func (s optionalSpan) Set(text string) error {
+	if text == "off" {
+		*s.Duration = 0
+		return nil
+	}
+	return s.span.Set(text)
+}
+
+// parseThin reads --thin; "" is the zero value.
+func parseThin(text string) (t format.Thin, _ error) {
+	every, total, _ := strings.Cut(text, ":")
+	switch {
+	case text == "":
+	case text == "off":
+		t = backup.NoThinning
+	case span{&t.Every}.Set(every) != nil || span{&t.For}.Set(total) != nil:
+		return t, command.Usagef("--thin is PERIOD:TIME, such as 1d:365d, or off; not %q", text)
+	}
+	return t, nil
+}
+
 // parseRate reads --rate; "" is no limit.
 func parseRate(text string) (int64, error) {
 	if text == "" {
@@ -137,7 +163,7 @@ func (m *moment) read(now time.Time) (at time.Time, accept format.Kind, err erro
 		at = now.Add(-ago)
 	default:
 		if at, err = command.ParseTime(m.at, now); err != nil {
-			return at, accept, command.Usagef("--at: %v", err)
+			return at, accept, command.Usagef("--at: %v; it takes 2026-12-26T11:40:00Z, \"2026-12-26 11:40\" or -1h", err)
 		}
 	}
 	if at.After(now.Add(5 * time.Second)) { // it would take the newest point, which has the damage that the user wants to undo

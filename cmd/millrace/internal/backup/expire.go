@@ -45,6 +45,9 @@ newest one that is not partial. So a backup that has stopped loses nothing.`,
 		if e.Oldest.Number > 0 {
 			fmt.Fprintf(w, "The oldest kept point is of %s.\n", format.Stamp(e.Oldest.Time))
 		}
+		if e.Thinned > 0 {
+			fmt.Fprintf(w, "--thin keeps %s.\n", count(e.Thinned, "earlier point"))
+		}
 		if e.Locked > 0 {
 			fmt.Fprintf(w, "Object Lock still holds %s.\n", count(e.Locked, "object"))
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -35,19 +36,24 @@ func restoreCommand() *cobra.Command {
 		Use:   "restore [TOPIC...]",
 		Short: "Bring back a whole cluster or some topics, as of a moment",
 		Long: `Restore creates topics with the records and offsets of a point, and sets the offsets of their groups. Without names it takes
-all topics, and the cluster's defaults, quotas, users and ACLs. It never changes a topic that exists.
+all topics, and the cluster's defaults, quotas, users and ACLs. It never changes a topic that exists. A TOPIC may be a regular
+expression. --groups also sets groups back in the topics that stay; without a TOPIC it restores only those offsets.
 
 The brokers fetch the records from this command, so they must be able to reach it. The topics are read-only until all records have
 arrived. If the command is stopped, the same command continues. --plan makes the same checks, and exits with 1 if one fails.`,
 		Example: `  millrace backup restore --from s3://acme/prod -b new:9092 --plan
   millrace backup restore --at 2026-12-26T11:40:00Z
-  millrace backup restore orders --at -1h --as orders-before`,
+  millrace backup restore orders --at -1h --as orders-before
+  millrace backup restore 'shop\..*' --at -1h --prefix before.
+  millrace backup restore invoices --groups billing --at -1h`,
 		Args:              cobra.ArbitraryArgs,
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	r.flags(cmd)
 	when.flags(cmd)
 	cmd.Flags().StringSliceVar(&r.Exclude, "exclude", nil, "`TOPICS` to leave out, as names or regular expressions")
+	cmd.Flags().StringSliceVar(&r.Groups, "groups", nil, "`GROUPS` that get their offsets in all topics, as names or regular expressions")
+	cmd.Flags().StringVar(&r.Prefix, "prefix", "", "put a `TEXT` before the name of each topic, and leave the groups alone")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
 		if r.At, r.Accept, err = when.read(time.Now()); err != nil {
 			return err
@@ -77,6 +83,8 @@ groups. Records that the backup had not fetched before the deletion are missing.
 	return cmd
 }
 
+const skipDamagedHelp = "read all records first, list the offsets that are damaged, and go on without them"
+
 func (r *restoring) flags(cmd *cobra.Command) {
 	cmd.PreRunE = command.FindBackupOfUp
 	r.c.Flags(cmd)
@@ -87,6 +95,7 @@ func (r *restoring) flags(cmd *cobra.Command) {
 	f.BoolVar(&r.plan, "plan", false, "make the checks, and change nothing")
 	f.StringVar(&r.As, "as", "", "restore the topic under another `NAME`, and leave its groups alone")
 	f.StringSliceVar(&r.without, "without", nil, "`PARTS` to leave out: groups, defaults, quotas, users, acls")
+	f.BoolVar(&r.SkipDamaged, "skip-damaged", false, skipDamagedHelp)
 	f.BoolVar(&r.OriginalRetention, "original-retention", false, "do not add the age of the point to retention.ms and min.compaction.lag.ms")
 	f.StringVar(&r.rate, "rate", "", "the most `BYTES` that each broker fetches in a second (default: no limit)")
 	f.StringVar(&r.Listen, "listen", "", "where the brokers connect to this command, as `HOST:PORT` (default: a free port)")
@@ -158,24 +167,61 @@ func (r *restoring) into(cmd *cobra.Command, cl *command.Cluster, _ []string) er
 		}
 		return err
 	}
-	if len(r.Topics) > 0 {
-		fmt.Fprintf(w, "Restored %s.\n", kafka.SomeOf(prepared.Plan.Topics))
-	} else {
-		fmt.Fprintln(w, "Restored the cluster. Delete the state directories of stream applications, and restart all clients.")
-	}
+	r.printResult(w, &prepared.Plan)
 	return nil
 }
+
+func (r *restoring) printResult(w io.Writer, p *restore.Plan) {
+	switch {
+	case r.Whole():
+		fmt.Fprintln(w, "Restored the cluster. Delete the state directories of stream applications, and restart all clients.")
+	case len(p.Topics) > 0:
+		fmt.Fprintf(w, "Restored %s.\n", kafka.SomeOf(p.Topics))
+	}
+	if len(r.Groups) > 0 {
+		fmt.Fprintf(w, "Restored the offsets of %s.\n", kafka.SomeOf(r.Groups))
+	}
+	if len(p.Missing) > 0 {
+		fmt.Fprintf(w, "The damaged offsets are missing: %s, listed above.\n", count(len(p.Missing), "range"))
+	}
+}
+
+// contentsShown is the number of topics up to which a plan has a line for each.
+const contentsShown = 20
 
 func (r *restoring) printPlan(w io.Writer, p *restore.Plan) {
 	if p.Continues {
 		fmt.Fprintln(w, "This continues an unfinished restore.")
 	}
 	fmt.Fprintf(w, "Point %s, %s: %s, %s", format.Stamp(p.Time), p.Kind, count(len(p.Topics), "topic"), count(p.Groups, "group"))
-	if len(r.Topics) == 0 {
+	if r.Whole() {
 		fmt.Fprintf(w, ", %s, %s, %s", count(p.Users, "user"), count(p.ACLs, "ACL"), count(p.Quotas, "quota"))
 	}
 	fmt.Fprintf(w, ". Needs %s per broker.\n", command.Size(p.Disk))
+	if len(p.Contents) <= contentsShown {
+		for _, c := range p.Contents {
+			fmt.Fprintf(w, "topic: %s, up to %s, %s\n", c.Topic, command.Plural(c.Offsets, "record"), command.Size(c.Bytes))
+		}
+	}
+	for _, change := range p.Rewinds {
+		fmt.Fprintf(w, "group: %s in %s-%d, from %s to %s\n", command.Printable(change.Group), change.Topic, change.Partition,
+			offsetText(change.From), offsetText(change.To))
+	}
+	printMissing(w, p.Missing)
 	printEach(w, "note:", p.Notes)
+}
+
+func offsetText(offset int64) string {
+	if offset < 0 {
+		return "no offset"
+	}
+	return strconv.FormatInt(offset, 10)
+}
+
+func printMissing(w io.Writer, all []restore.Missing) {
+	for _, m := range all {
+		fmt.Fprintln(w, "missing:", m)
+	}
 }
 
 func showProgress(line *command.ProgressLine) func(restore.Progress) {

@@ -23,15 +23,16 @@ import (
 
 func runCommand() *cobra.Command {
 	var (
-		c             command.Connection
-		rate, address string
-		o             = backup.Options{Every: backup.DefaultEvery}
+		c                   command.Connection
+		rate, address, thin string
+		o                   = backup.Options{Every: backup.DefaultEvery, Prove: backup.DefaultProve}
 	)
 	cmd := &cobra.Command{
 		Use:   "run [LOCATION]",
 		Short: "Copy a cluster into a backup, until it is stopped",
 		Long: `Run reads the cluster as a client, and writes to no topic. It writes a last point when it is stopped, and continues from
-its last point after a stop or a kill. It deletes what is older than --keep, if the store allows that.
+its last point after a stop or a kill. It deletes what is older than --keep, if the store allows that. It watches the
+store, and writes or copies again what that has lost. If two runs write to one location, the one that started later ends.
 
 ` + locationHelp,
 		Example: `  millrace backup run s3://acme/prod -b kafka-1:9092 --keep 7d
@@ -41,22 +42,30 @@ its last point after a stop or a kill. It deletes what is older than --keep, if 
 	}
 	c.Flags(cmd)
 	f := cmd.Flags()
-	f.StringSliceVar(&o.Topics, "topics", nil, "the `TOPICS` to copy, as names or regular expressions (default: all)")
+	f.StringSliceVar(&o.Topics, "topics", nil,
+		"the `TOPICS` to copy, as names or regular expressions (default without --exclude: as in the last run, at first all)")
 	f.StringSliceVar(&o.Exclude, "exclude", nil, "`TOPICS` to leave out")
+	f.BoolVar(&o.Narrow, "narrow", false, "let --topics and --exclude end the backup of topics that the last point has")
 	f.StringSliceVar(&o.Positions, "positions", nil,
 		"`TOPICS` with positions of connectors, beside those that have the keys of Connect (default "+backup.DefaultPositions+")")
 	f.StringSliceVar(&o.Schemas, "schemas", nil, "the `TOPICS` of schema registries (default _schemas)")
-	f.StringSliceVar(&o.RenewNow, "renew-now", nil, "`TOPICS` to copy anew, after damage to the backup")
+	f.StringSliceVar(&o.RenewNow, "renew-now", nil, "`TOPICS` to copy anew")
 	f.Var(span{&o.Every}, "every", "the time between two points")
 	f.Var(span{&o.Keep}, "keep", "how long a point is kept; at least 1d (default: as in the last run, at first 7d)")
 	f.Var(span{&o.Renew}, "renew",
 		"the age at which records that the cluster still has are copied anew (default: as in the last run, at first 14d)")
+	f.StringVar(&thin, "thin", "",
+		"after --keep, keep a point of each period: `PERIOD:TIME`, such as 1d:365d, or off (default: as in the last run, at first off)")
+	f.Var(optionalSpan{span{&o.Prove}}, "prove", "the time between two readings of the whole newest point, or off")
 	f.StringVar(&rate, "rate", "", "the most `BYTES` to read in a second, such as 50MiB (default: no limit)")
 	f.BoolVar(&o.Once, "once", false, "end after one exact point")
 	f.BoolVar(&o.Existing, "existing", false, "fail if the location has no backup, as when its disk is not mounted")
 	f.StringVar(&address, "metrics", "", "serve /metrics and /findings at `HOST:PORT`")
 	command.RunLogged(cmd, "warn", func(cmd *cobra.Command, args []string, log command.Logger) (err error) {
 		if o.Rate, err = parseRate(rate); err != nil {
+			return err
+		}
+		if o.Thin, err = parseThin(thin); err != nil {
 			return err
 		}
 		if o.Keep != 0 && o.Keep < backup.MinKeep {
@@ -100,12 +109,16 @@ func run(cmd *cobra.Command, c *command.Connection, o backup.Options, reports *r
 	}
 	cl.Close()
 	fmt.Fprintf(cmd.OutOrStdout(), "Backing up %s to %s.\n", c.Address, o.Store)
-	quiet := false
+	quiet, leftOut := false, ""
 	var positions []string
 	o.OnPoint = func(p backup.Progress) {
 		reports.Enrol()
 		if p.Number == 1 {
 			fmt.Fprintln(cmd.OutOrStdout(), "This is a new backup: the location had no points.")
+		}
+		if p.LeftOut != leftOut {
+			leftOut = p.LeftOut
+			fmt.Fprintln(cmd.OutOrStdout(), "note:", leftOut)
 		}
 		if len(p.Positions) > 0 && !slices.Equal(p.Positions, positions) {
 			positions = p.Positions

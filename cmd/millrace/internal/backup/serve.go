@@ -20,7 +20,7 @@ import (
 func serveCommand() *cobra.Command {
 	var (
 		when              moment
-		names             []string
+		q                 restore.Request
 		listen, advertise string
 	)
 	cmd := &cobra.Command{
@@ -32,14 +32,23 @@ no TLS and no login, so every client that reaches the port can read all that it 
   millrace backup serve s3://acme/prod --topics orders`,
 	}
 	when.flags(cmd)
-	cmd.Flags().StringSliceVar(&names, "topics", nil, "the `TOPICS` to serve (default: all)")
+	cmd.Flags().StringSliceVar(&q.Topics, "topics", nil, "the `TOPICS` to serve, as names or regular expressions (default: all)")
+	cmd.Flags().BoolVar(&q.SkipDamaged, "skip-damaged", false, skipDamagedHelp)
+	cmd.Flags().StringSliceVar(&q.Exclude, "exclude", nil, "`TOPICS` to leave out")
 	cmd.Flags().StringVar(&listen, "listen", "127.0.0.1:9192", "where clients connect, as `HOST:PORT`")
 	cmd.Flags().StringVar(&advertise, "advertise", "", "the `HOST:PORT` at which clients reach it, if that differs")
 	return onStore(cmd, func(s store.Store) error {
-		point, view, err := openView(cmd, s, when, names)
+		g, err := readPoint(cmd, s, when, q)
 		if err != nil {
 			return err
 		}
+		missing, refusal := g.Damage(everyTopic)
+		printMissing(cmd.OutOrStdout(), missing)
+		printEach(cmd.OutOrStdout(), "note:", g.Notes)
+		if refusal != nil {
+			return refusal
+		}
+		point, view := g.Point, g.View
 		l, err := net.Listen("tcp", listen)
 		if err != nil {
 			return fmt.Errorf("--listen: %w", err)
@@ -62,32 +71,30 @@ no TLS and no login, so every client that reaches the port can read all that it 
 	})
 }
 
-func openView(cmd *cobra.Command, s store.Store, when moment, names []string) (*format.Point, *serve.View, error) {
+func everyTopic(string) bool { return true }
+
+// readPoint reads the point of a moment as a restore would.
+func readPoint(cmd *cobra.Command, s store.Store, when moment, q restore.Request) (*restore.Reading, error) {
 	at, accept, err := when.read(time.Now())
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	b, err := format.Open(cmd.Context(), s)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	point, notes, err := restore.Choose(cmd.Context(), b, at, accept)
 	if err != nil {
-		return nil, nil, err
-	}
-	printEach(cmd.OutOrStdout(), "note:", append(notes, restore.Lacks(point)...))
-	chosen, err := serve.Select(point, names)
-	if err != nil {
-		return nil, nil, err
-	}
-	settings, err := b.Settings(cmd.Context(), point)
-	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	line := command.NewProgress(cmd.ErrOrStderr())
 	defer line.End()
-	view, err := serve.NewView(cmd.Context(), b, point, chosen, settings, counting(line, restore.StepIndex))
-	return point, view, err
+	g, err := restore.Read(cmd.Context(), b, point, q, counting(line, restore.StepIndex))
+	if err != nil {
+		return nil, err
+	}
+	g.Notes = append(notes, g.Notes...)
+	return g, nil
 }
 
 // reportChanges prints each error that differs from the one before. Clients retry, and would repeat it.

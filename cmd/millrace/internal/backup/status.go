@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -88,6 +89,15 @@ type statusJSON struct {
 	Reasons   []string             `json:"reasons"`
 	Warnings  []string             `json:"warnings"`
 	Faults    []string             `json:"faults"`
+	Gaps      []gapJSON            `json:"gaps"`
+	Thinned   int                  `json:"thinned"`
+	Proved    *time.Time           `json:"proved"`
+	LeftOut   string               `json:"leftOut"`
+}
+
+type gapJSON struct {
+	From time.Time `json:"from"`
+	To   time.Time `json:"to"`
 }
 
 func jsonOf(s *backup.Status) statusJSON {
@@ -102,8 +112,17 @@ func jsonOf(s *backup.Status) statusJSON {
 	for _, d := range s.Deleted {
 		deleted[d.Name] = d.Time.UTC()
 	}
+	gaps := []gapJSON{}
+	for _, g := range s.Gaps {
+		gaps = append(gaps, gapJSON(g))
+	}
+	var proved *time.Time
+	if !s.Proved.IsZero() {
+		proved = new(s.Proved.UTC())
+	}
 	return statusJSON{s.ClusterID, at(s.Oldest), at(s.Exact), at(s.Loose), at(s.Newest), s.Topics, s.Groups, s.Bytes, s.Missed,
-		s.Keep.Milliseconds(), s.Lock.Milliseconds(), deleted, list(s.Reasons), list(s.Warnings), list(s.Faults)}
+		s.Keep.Milliseconds(), s.Lock.Milliseconds(), deleted, list(s.Reasons), list(s.Warnings), list(s.Faults),
+		gaps, s.Thinned, proved, s.Writer.LeftOut()}
 }
 
 func printStatus(w io.Writer, s *backup.Status, newest format.Header) {
@@ -111,10 +130,20 @@ func printStatus(w io.Writer, s *backup.Status, newest format.Header) {
 	point := func(h format.Header) string {
 		return fmt.Sprintf("%s (%v ago), %s", format.Stamp(h.Time), time.Since(h.Time).Round(time.Second), h.Kind)
 	}
+	label := "Restorable"
+	if slices.Contains(s.Broken, newest.Number) {
+		label = "Damaged"
+	}
 	if newest.Number >= max(s.Oldest.Number, 1) {
-		row("Restorable", format.Stamp(s.Oldest.Time)+" to "+point(newest))
+		row(label, format.Stamp(s.Oldest.Time)+" to "+point(newest))
 	} else if newest.Number > 0 { // it has outlived its neighbours as the last exact point
-		row("Restorable", point(newest))
+		row(label, point(newest))
+	}
+	for _, g := range s.Gaps {
+		row("Gap", fmt.Sprintf("%s to %s (%s)", format.Stamp(g.From), format.Stamp(g.To), format.Span(g.To.Sub(g.From))))
+	}
+	if s.Thinned > 0 {
+		row("Thinned", fmt.Sprintf("%s, from %s on", count(s.Thinned, "earlier point"), format.Stamp(s.OldestThinned.Time)))
 	}
 	for _, h := range []format.Header{s.Loose, s.Newest} {
 		if h.Number > newest.Number {
@@ -129,11 +158,24 @@ func printStatus(w io.Writer, s *backup.Status, newest format.Header) {
 	} else if s.Keep > 0 {
 		row("Kept", span{&s.Keep}.String())
 	}
+	if t := s.Writer.Thin; t.For > 0 {
+		row("Then", fmt.Sprintf("a point of each %s, for %s", span{&t.Every}, span{&t.For}))
+	}
+	if !s.Proved.IsZero() {
+		row("Proved", format.Stamp(s.Proved)+", when the newest point was read whole")
+	}
+	if text := s.Writer.LeftOut(); text != "" {
+		row("Left out", text)
+	}
 	for _, d := range s.Deleted {
 		row("Deleted", d.Name+", "+format.Stamp(d.Time))
 	}
 	if s.Missed > 0 {
-		row("Missed", command.Plural(s.Missed, "record")+" that the cluster deleted before they were copied")
+		text := command.Plural(s.Missed, "record") + " that the cluster deleted before they were copied"
+		if s.Writer.Missed != "" {
+			text += "; the last in " + s.Writer.Missed
+		}
+		row("Missed", text)
 	}
 	row("Warning", s.Warnings...)
 	row("Fault", s.Faults...)

@@ -19,7 +19,8 @@ func verifyCommand() *cobra.Command {
 		Use:   "verify [LOCATION]",
 		Short: "Check that every kept point can be restored",
 		Long: `Verify checks that each needed object exists, and that no partition has a gap. --read-data also reads records and checks
-them. It names the topics and times that a fault affects, and then exits with 1.`,
+them. It names the topics and times that a fault affects, and then exits with 1. It records damaged bytes in the store,
+so that status reports them and the running backup copies those partitions anew.`,
 		Example: `  millrace backup verify
   millrace backup verify s3://acme/prod --read-data 10%`,
 	}
@@ -42,7 +43,7 @@ them. It names the topics and times that a fault affects, and then exits with 1.
 		fmt.Fprintf(cmd.OutOrStdout(), "Checked %s and %s, and read %s of records: %s.\n",
 			count(v.Points, "point"), count(v.Packs, "pack"), command.Size(v.BytesRead), count(len(v.Faults), "fault"))
 		if len(v.Faults) > 0 {
-			return errors.New("the backup is damaged; `millrace backup run --renew-now TOPIC` copies a topic anew for later points")
+			return errors.New("the backup is damaged. " + strings.Join(v.Advice(), " "))
 		}
 		return nil
 	})

@@ -38,6 +38,12 @@ func TestBackupFromRunToUndelete(t *testing.T) {
 	offline(0, `(?s)Restorable .* exact\n.*Kept +2d`, "backup status --max-age 1h")
 	offline(1, "older than 1ns", "backup status --max-age 1ns")
 	offline(0, `"topics":1,.*"faults":\[\]`, "backup status --output json")
+	offline(0, `POINT +TIME +KIND\n *1 +2\S+Z +exact\n$`, "backup list")
+	offline(0, `^{"number":1,.*"kind":"exact"}`, "backup list --every 1d --output json")
+	offline(0, `(?s)RECORDS +SIZE\norders +1 +2 `, "backup show --topics ord.*")
+	s.refuses(2, "--thin is PERIOD:TIME", "backup run --once --thin 1d"+from)
+	s.refuses(1, "give --narrow", "backup run --once --exclude orders"+from)
+	s.refuses(2, "it takes 2026", "backup restore --at 21:25:13"+from)
 	offline(0, "0 faults", "backup verify --read-data 100%")
 	offline(2, "from 0% to 100%", "backup verify --read-data 0.1")
 	offline(0, "Would expire 0 points", "backup expire --plan")
@@ -72,7 +78,11 @@ func TestBackupFromRunToUndelete(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(dir, "packs")); err != nil {
 		t.Fatal(err)
 	}
-	offline(1, "fault: .*orders", "backup verify")
+	offline(1, "(?s)fault: .*orders.*--skip-damaged", "backup verify")
+	if code, out, errs := s.try("", "backup", "run", "--once", dir); code != 0 {
+		t.Fatal(out, errs)
+	}
+	offline(1, "(?s)^Restorable .*the last in orders-0 at", "backup status")
 }
 
 func TestBackupStatusFailsAfterTheClusterHasLostAllTopics(t *testing.T) {
@@ -87,6 +97,17 @@ func TestBackupStatusFailsAfterTheClusterHasLostAllTopics(t *testing.T) {
 	code, out, errs := millrace(t, "backup", "status", "--max-age=1h", dir)
 	if code != 1 || !strings.Contains(out, "lost all its 2 topics") {
 		t.Errorf("status ended with %d and printed\n%s%s", code, out, errs)
+	}
+
+	s.says("Deleted", "topic delete orders")
+	at := regexp.MustCompile("--at [^`]+").FindString(out)
+	for _, command := range []string{"backup restore " + at + " --from " + dir, "backup run --once " + dir} {
+		if code, out, errs := s.try("", strings.Fields(command)...); code != 0 {
+			t.Fatal(out, errs)
+		}
+	}
+	if code, out, errs := millrace(t, "backup", "status", dir); code != 0 {
+		t.Errorf("after the restore, status ended with %d and printed\n%s%s", code, out, errs)
 	}
 }
 

@@ -84,27 +84,33 @@ func init() {
 				s.see("backup/")
 				s.byHand("the leaders", func() { s.cluster.StartNode(3) })
 			}},
-		scenario{code: finding.BackupUnrestorable, name: "settings", waits: 30 * time.Second, play: func(s *scene) {
-			dir := s.backupOfOrders()
-			stop := s.runBackup(dir)
-			lost, _ := filepath.Glob(filepath.Join(dir, "settings", "*"))
-			s.must(os.Remove(lost[len(lost)-1]))
-			s.see(finding.Subject("backup", dir))
-			s.says("the settings of all topics")
-			s.byHand("restart the backup", func() {
-				stop()
-				s.runBackup(dir)
+		// The damaged partition cannot be copied anew while its only replica is down.
+		scenario{code: finding.BackupUnrestorable, nodes: 3, waits: time.Minute, play: func(s *scene) {
+			dir := s.TempDir()
+			s.millrace("topic", "create", "single", "--assignment", "3")
+			s.produce("single", 10)
+			s.runBackup(dir)()
+			s.cluster.KillNode(3)
+			s.must(os.RemoveAll(filepath.Join(dir, "packs")))
+			s.await("the loss of the leader", func() bool {
+				topics, err := s.admin.ListTopics(s.Context(), "single")
+				return err == nil && topics["single"].Partitions[0].Leader < 0
 			})
-			s.millrace("backup", "status", dir)
+			s.runBackup(dir)
+			s.see(finding.Subject("backup", dir))
+			s.says("lacks objects")
+			s.byHand("the leaders", func() { s.cluster.StartNode(3) })
+			s.await("a whole point", func() bool {
+				_, err := s.tryMillrace(s.printed("backup status")...)
+				return err == nil
+			})
 		}},
-		scenario{code: finding.BackupUnrestorable, name: "identity", waits: 30 * time.Second, play: func(s *scene) {
+		scenario{code: finding.BackupDamaged, waits: 30 * time.Second, play: func(s *scene) {
 			dir := s.backupOfOrders()
 			s.runBackup(dir)
-			identity, away := filepath.Join(dir, "backup.json"), filepath.Join(s.TempDir(), "backup.json")
-			s.must(os.Rename(identity, away))
+			s.must(os.RemoveAll(filepath.Join(dir, "settings")))
 			s.see(finding.Subject("backup", dir))
-			s.says("backup.json")
-			s.byHand("put it back", func() { s.must(os.Rename(away, identity)) })
+			s.says("the settings are written again")
 			s.follow("backup verify")
 		}},
 		scenario{code: finding.BackupMissedRecords,
@@ -143,11 +149,12 @@ func init() {
 		scenario{code: finding.ServiceSilent, name: "a backup ends with an error", waits: time.Minute, play: func(s *scene) {
 			dir := s.backupOfOrders()
 			s.runBackup(dir)
-			points := filepath.Join(dir, "points")
-			s.must(os.Rename(points, points+".away")) // the backup ends when its last point has disappeared
+			away := filepath.Join(s.TempDir(), "away")
+			s.must(os.Rename(dir, away)) // the backup ends when its location is empty
 			s.see(finding.Subject("service", "backup/"+dir))
 			s.byHand("start the service", func() {
-				s.must(os.Rename(points+".away", points))
+				s.must(os.RemoveAll(dir))
+				s.must(os.Rename(away, dir))
 				s.runBackup(dir)
 			})
 		}},

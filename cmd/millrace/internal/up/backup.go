@@ -79,7 +79,8 @@ func (o backupOptions) open(cmd *cobra.Command, log command.Logger, dir string) 
 	case location == "off":
 		return nil, nil
 	}
-	b := &localBackup{options: backup.Options{Log: log.With("service", "backup"), Metrics: new(backup.Metrics)}}
+	b := &localBackup{options: backup.Options{Log: log.With("service", "backup"), Metrics: new(backup.Metrics),
+		Prove: backup.DefaultProve, Topics: []string{backup.AllTopics}}} // it has no flag that could widen an inherited selection
 	if o.keep != "" {
 		if b.options.Keep, err = sizing.Span(o.keep); err != nil || b.options.Keep < backup.MinKeep {
 			return nil, command.Usagef("--backup-keep is %q; it is a day or more, such as 36h or 30d", o.keep)
@@ -124,7 +125,7 @@ func (b *localBackup) check(ctx context.Context, clusterID string) error {
 	case errors.Is(err, format.ErrNoBackup):
 	case err != nil:
 		return fmt.Errorf("--backup: %w", err)
-	case found.ClusterID != clusterID:
+	case found.ClusterID != clusterID && found.ClusterID != "": // without an id the backup compares the topics
 		return fmt.Errorf("%s has the backup of another cluster, %s; give --backup a new location. To bring that cluster back, "+
 			"add --registry off --connect off, and then run `millrace backup restore --from %s`",
 			b.options.Store, found.ClusterID, command.Quoted(b.location))
@@ -177,9 +178,6 @@ func (b *localBackup) run(ctx context.Context) {
 			return
 		case ctx.Err() != nil:
 			o.Log.Warn("the backup may lack the newest records until the next start", "err", cmp.Or(err, errNoLastPoint))
-			return
-		case errors.Is(err, store.ErrExists): // a restart would only end the other writer
-			o.Log.Error("the backup has stopped", "err", err)
 			return
 		case errors.Is(err, format.ErrNoBackup):
 			o.Log.Error("the backup waits for its location; a start with --backup LOCATION begins a new one", "err", err)

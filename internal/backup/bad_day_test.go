@@ -1,0 +1,434 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/restore"
+	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// ticking is a source that grows with the clock. The topic "long" keeps all records, "short" the last five, and "idle" has three.
+// The settings change every few ticks.
+type ticking struct {
+	steady
+	began time.Time
+	tick  time.Duration
+}
+
+var tickingTopics = []string{"idle", "long", "short"}
+
+// serialOf is in the record at an offset.
+func serialOf(topic string, offset int64) int64 {
+	return int64(len(topic))<<32 + int64(topic[0])<<24 + offset
+}
+
+func (s *ticking) ticks() int64 { return int64(time.Since(s.began) / s.tick) }
+
+func (s *ticking) span(topic string) (start, end int64) {
+	switch end = 3 + s.ticks(); topic {
+	case "idle":
+		return 0, 3
+	case "short":
+		return max(0, end-5), end
+	}
+	return 0, end
+}
+
+func (s *ticking) view(context.Context) (*view, error) {
+	v := &view{clusterID: "ticking", topics: map[string]topicView{}}
+	for i, name := range tickingTopics {
+		v.topics[name] = topicView{kafka.TopicID{byte(i + 1)}, 1, make([]leader, 1)}
+	}
+	return v, nil
+}
+
+func (s *ticking) groups(context.Context, *view, []format.Group, bool) ([]format.Group, error) {
+	return []format.Group{{Name: "g", Offsets: []format.Offset{{Topic: "long", Offset: s.ticks()}}}}, nil
+}
+
+func (s *ticking) topicSettings(_ context.Context, topics []string) map[string]described {
+	all := map[string]described{}
+	for _, name := range topics {
+		all[name] = described{TopicSettings: format.TopicSettings{Configs: map[string]string{"epoch": fmt.Sprint(s.ticks() / 9)}}}
+	}
+	return all
+}
+
+func (s *ticking) offsets(_ context.Context, of []*partition, which offsetKind) (all []int64, _ error) {
+	for _, p := range of {
+		start, end := s.span(p.topic.name)
+		all = append(all, []int64{start, end, end}[which])
+	}
+	return all, nil
+}
+
+func (s *ticking) fetch(_ context.Context, copies []*logCopy, _ int) (all []fetched) {
+	for _, c := range copies {
+		f := fetched{answered: true, first: true}
+		f.start, f.high = s.span(c.of.topic.name)
+		if c.Next < f.start {
+			f.err = errOutOfRange
+		}
+		for offset := c.Next; offset < f.high; offset++ {
+			f.batches = append(f.batches, s.batch(entry{off: int(offset), serial: int(serialOf(c.of.topic.name, offset))})...)
+		}
+		all = append(all, f)
+	}
+	return all
+}
+
+// badDay is a backup whose store harms one object or some single answers, and an operator who follows the advice.
+type badDay struct {
+	*testing.T
+	random  *rand.Rand
+	store   *badStore
+	source  *ticking
+	options Options
+	service *client // the running backup's view of the store
+	stop    func()
+	ended   chan error
+
+	how     harm
+	key     string // of the harmed object; "" if only answers are harmed
+	history []string
+}
+
+func (d *badDay) tell(text string, args ...any) {
+	d.history = append(d.history, fmt.Sprintf(text, args...))
+}
+
+func (d *badDay) require(ok bool, text string, args ...any) {
+	d.Helper()
+	if !ok {
+		d.Fatalf("%s\nafter: %s", fmt.Sprintf(text, args...), strings.Join(d.history, "; "))
+	}
+}
+
+func (d *badDay) chance(one int) bool { return d.random.IntN(one) == 0 }
+
+// runWriter is Run for the ticking source. The writer looks for records twice between points.
+func (d *badDay) runWriter(ctx context.Context, o Options) error {
+	return runSenior(ctx, o, func(w *writer) error {
+		w.source = d.source
+		w.sleep = func(ctx context.Context, pause time.Duration) error {
+			if pause == time.Second {
+				pause = o.Every / 2
+			}
+			return retry.Sleep(ctx, pause)
+		}
+		return w.run(ctx)
+	})
+}
+
+func (d *badDay) start(renewNow ...string) {
+	ctx, cancel := context.WithCancel(d.Context())
+	o, ended := d.options, make(chan error, 1)
+	o.RenewNow, d.ended = renewNow, ended
+	go func() { ended <- d.runWriter(ctx, o) }()
+	d.stop = func() {
+		d.runs()
+		cancel()
+		err := <-ended
+		d.require(err == nil, "the stopped backup has failed: %v", err)
+		d.stop = nil
+	}
+}
+
+func (d *badDay) runs() {
+	d.Helper()
+	select {
+	case err := <-d.ended:
+		d.require(false, "the backup has ended: %v", err)
+	default:
+	}
+}
+
+func (d *badDay) pass(points int) {
+	d.Helper()
+	time.Sleep(time.Duration(points) * d.options.Every)
+	synctest.Wait()
+	d.runs()
+}
+
+// command returns the store for one command. If the day harms answers, it harms one of this command's.
+func (d *badDay) command(requests int) *client {
+	c := &client{badStore: d.store}
+	if d.key == "" {
+		c.spoilAnswer(requests, d.how, d.random.IntN(1<<30))
+	}
+	return c
+}
+
+// outcome is what a restore of a point gives.
+type outcome struct {
+	time    time.Time
+	lacking []string // the topics that lack records or their settings
+}
+
+// restore reads a point as a restore with --skip-damaged does, and compares each record with the source's.
+func (d *badDay) restore(b *format.Backup, p *format.Point) outcome {
+	g, err := restore.Read(d.Context(), b, p, restore.Request{SkipDamaged: true}, nil)
+	d.require(err == nil, "point %d with --skip-damaged: %v", p.Number, err)
+	missing, _ := g.Damage(func(string) bool { return true })
+	o := outcome{time: p.Time}
+	for _, t := range g.View.Topics {
+		cut, got := t.Partitions[0].Cut, map[int64]int{}
+		for _, batch := range batchesOf(g.View.Index, cut) {
+			d.require(batch.MaxTimestamp() == serialOf(t.Name, batch.BaseOffset()), "point %d has a wrong record in %s", p.Number, t.Name)
+			got[batch.BaseOffset()]++
+		}
+		whole := t.Configs["retention.ms"] == "" // the settings of another point have it
+		d.require(whole || strings.Contains(fmt.Sprint(g.Notes), "are lost"), "point %d has other settings without a note", p.Number)
+		for _, m := range missing {
+			for offset := m.First; m.Topic == t.Name && offset <= m.Last; offset++ {
+				got[offset]++
+				whole = false
+			}
+		}
+		for offset := cut.Start; offset < cut.End; offset++ {
+			d.require(got[offset] == 1, "point %d restores or lists offset %d of %s %d times", p.Number, offset, t.Name, got[offset])
+		}
+		if !whole {
+			o.lacking = append(o.lacking, t.Name)
+		}
+	}
+	return o
+}
+
+// outcomes restores the wanted points that are kept and can be read.
+func (d *badDay) outcomes(wanted func(number int64) bool) map[int64]outcome {
+	b := must(format.Open(d.Context(), &client{badStore: d.store}))
+	kept, all := must(b.Kept(d.Context())), map[int64]outcome{}
+	for _, l := range b.Points {
+		if !kept.Has(l.Number) || !wanted(l.Number) {
+			continue
+		}
+		if p, err := b.Point(d.Context(), l.Number); !format.IsLoss(err) {
+			all[l.Number] = d.restore(b, must(p, err))
+		}
+	}
+	return all
+}
+
+// judgeStatusAndPlan compares them with a restore of the newest exact point. known says that the damage must be known to them.
+func (d *badDay) judgeStatusAndPlan(known bool) {
+	s, err := ReadStatus(d.Context(), d.command(14))
+	d.require(err == nil, "status: %v", err)
+	d.require(d.key != "" || s.Faults == nil && len(s.Warnings) == len(d.warnings()), "status of a whole backup: %+v", s)
+	b, err := format.Open(d.Context(), d.command(4))
+	d.require(err == nil, "open: %v", err)
+	p, notes, err := restore.Choose(d.Context(), b, time.Time{}, format.Exact)
+	if errors.Is(err, format.ErrNoPoint) {
+		d.require(d.key != "" && (s.Faults != nil || s.Exact.Number == 0), "%v, but status: %+v", err, s)
+		return
+	}
+	d.require(err == nil, "choose: %v", err)
+	d.require(p.Number == s.Exact.Number || s.Faults != nil && notes != nil, "a restore takes point %d, but status: %+v", p.Number, s)
+	really := d.restore(b, p)
+	d.require(!known || really.lacking == nil || s.Faults != nil, "a restore lacks %v, but status: %+v", really.lacking, s)
+
+	b.Store = store.Patient(d.command(12))
+	g, refusal := restore.Read(d.Context(), b, p, restore.Request{}, nil)
+	if refusal == nil {
+		_, refusal = g.Damage(func(string) bool { return true })
+	}
+	d.require(refusal == nil || really.lacking != nil, "the plan refuses a whole point: %v", refusal)
+	d.require(refusal == nil || strings.Contains(refusal.Error(), "--skip-damaged"), "the plan has no way on: %v", refusal)
+	warns := refusal != nil || strings.Contains(fmt.Sprint(g.Notes), "are lost")
+	d.require(!known || warns || really.lacking == nil, "the plan is silent, but a restore lacks %v", really.lacking)
+}
+
+func (d *badDay) warnings() []string {
+	b := must(format.Open(d.Context(), &client{badStore: d.store}))
+	return must(b.Point(d.Context(), b.Points[len(b.Points)-1].Number)).Warnings
+}
+
+// verify must name exactly the topics and points that a restore lacks.
+func (d *badDay) verify(really map[int64]outcome, readOnly bool) *Verified {
+	c := d.command(30)
+	c.readOnly = readOnly
+	v, err := Verify(d.Context(), c, VerifyOptions{ReadData: 1})
+	d.require(err == nil, "verify: %v", err)
+	d.require(d.key != "" || v.Faults == nil, "verify finds faults in a whole backup: %v", v.Faults)
+	for number, o := range really {
+		var named []string
+		for _, f := range v.Faults {
+			if !o.time.Before(f.From) && !o.time.After(f.To) {
+				named = append(named, f.Topics...)
+			}
+		}
+		for _, topic := range o.lacking {
+			d.require(slices.Contains(named, topic), "point %d lacks %s, but verify: %v", number, topic, v.Faults)
+		}
+		d.require(named == nil || o.lacking != nil, "point %d is whole, but verify: %v", number, v.Faults)
+	}
+	return v
+}
+
+// follow does what verify advises.
+func (d *badDay) follow(v *Verified) {
+	for _, advice := range v.Advice() {
+		d.tell("advice: %s", advice)
+		if strings.HasPrefix(advice, "Thaw") && d.chance(2) {
+			d.tell("thawed")
+			d.store.thaw()
+		}
+		if _, topics, found := strings.Cut(advice, "--renew-now "); found {
+			if d.stop != nil {
+				d.stop()
+			}
+			d.start(strings.TrimSuffix(topics, "."))
+		}
+	}
+}
+
+// secondWriter is an operator who starts the backup beside its service.
+func (d *badDay) secondWriter() {
+	d.tell("a second writer")
+	d.pass(1)
+	time.Sleep(d.options.Every / 7)
+	ctx, cancel := context.WithTimeout(d.Context(), 6*d.options.Every)
+	defer cancel()
+	o := Options{Store: &client{badStore: d.store}, Every: d.options.Every, Once: d.chance(2)}
+	err := d.runWriter(ctx, o)
+	d.require(o.Once && err == nil || strings.Contains(fmt.Sprint(err), "that one started first"), "the second writer: %v", err)
+}
+
+func (d *badDay) play() {
+	every, points := 20*time.Minute, 3+d.random.IntN(8)
+	d.service = &client{badStore: d.store}
+	d.options = Options{Store: d.service, Keep: day, Renew: day, Metrics: new(Metrics)}
+	if d.chance(5) { // with renewals and expiry
+		every, points = 6*time.Hour, 8+d.random.IntN(10)
+		d.options.Thin = []format.Thin{{}, {Every: day, For: 3 * day}}[d.random.IntN(2)]
+	}
+	d.options.Every, d.options.Prove = every, 4*every
+	d.source = &ticking{began: time.Now(), tick: every / 2}
+	d.store.unconditional, d.store.undeleting = d.chance(6), d.chance(4)
+	d.tell("%d points, one in %v; %+v; unconditional %t, undeleting %t",
+		points, every, d.options.Thin, d.store.unconditional, d.store.undeleting)
+
+	passing := d.chance(4)
+	d.how = []harm{loses, flips, cuts, archives}[d.random.IntN(4)]
+	if passing {
+		d.how = []harm{loses, flips, cuts, fails}[d.random.IntN(4)]
+		d.service.spoilAnswer([]int{20, 40 * points}[d.random.IntN(2)], d.how, d.random.IntN(1<<30))
+	}
+	d.start()
+	d.pass(points)
+	time.Sleep(time.Duration(d.random.Int64N(int64(every))))
+	synctest.Wait()
+	if d.chance(3) {
+		d.tell("stopped")
+		d.stop()
+	}
+
+	resume := d.service.pause()
+	defer resume()
+	if !passing {
+		keys := d.store.keys()
+		some := keys[d.random.IntN(len(keys))]
+		if d.chance(2) { // the last object of some folder, since new points build on those
+			folder := []string{format.IdentityKey, format.PointsFolder, format.PacksFolder, format.SettingsFolder}[d.random.IntN(4)]
+			keys = slices.DeleteFunc(keys, func(key string) bool { return !strings.HasPrefix(key, folder) })
+			some = keys[len(keys)-1]
+		}
+		d.key = some
+		d.store.spoil(d.Context(), d.key, d.how, d.random.IntN(1<<30))
+	}
+	d.tell("the store %s %q", d.how, d.key)
+	// A listing shows no changed byte, and does not say how long a point should be.
+	hidden := d.how == flips || d.how == cuts && strings.HasPrefix(d.key, format.PointsFolder)
+	d.judgeStatusAndPlan(!hidden)
+	before := d.outcomes(func(int64) bool { return true })
+	var verified *Verified
+	if d.chance(2) { // otherwise the backup has to find the damage itself
+		readOnly := d.chance(4)
+		d.tell("verify, read-only %t", readOnly)
+		verified = d.verify(before, readOnly)
+		d.judgeStatusAndPlan(!hidden || !readOnly)
+	}
+	resume()
+	if verified != nil {
+		d.follow(verified)
+	}
+	if d.stop == nil {
+		d.start()
+	}
+	if passing && d.chance(2) {
+		d.secondWriter()
+	}
+	d.pass(6 + int(time.Hour/every)) // a proof is due, the upkeep notices that, and two points follow
+	d.judgeRecovery(before)
+	d.stop()
+}
+
+// judgeRecovery demands a whole new point, true metrics, and that no earlier point has become worse.
+func (d *badDay) judgeRecovery(before map[int64]outcome) {
+	time.Sleep(time.Minute)
+	synctest.Wait()
+	defer d.service.pause()()
+	s, m := must(ReadStatus(d.Context(), &client{badStore: d.store})), d.options.Metrics
+	d.require(s.Faults == nil && time.Since(s.Exact.Time) <= 2*d.options.Every, "the backup has not recovered: %+v", s)
+	d.require(m.faults.Load() == 0 && m.lastMs[format.Exact].Load() == s.Exact.Time.UnixMilli(), "the metrics differ from %+v", s)
+	d.require(!s.Proved.IsZero(), "no point was proved")
+	d.require(d.key != "" || m.repairs.Load() == 0, "a wrong answer has caused a repair")
+	after := d.outcomes(func(number int64) bool { return number == s.Exact.Number || before[number].time != time.Time{} })
+	d.require(after[s.Exact.Number].lacking == nil, "the newest point lacks %v", after[s.Exact.Number].lacking)
+	for _, number := range slices.Sorted(maps.Keys(before)) {
+		o, readable := after[number]
+		d.require(readable || time.Since(before[number].time) > day, "point %d is gone", number)
+		d.require(len(o.lacking) <= len(before[number].lacking), "point %d lacked %v, and lacks %v",
+			number, before[number].lacking, o.lacking)
+	}
+}
+
+func playBadDay(t *testing.T, seed uint64, inner store.Store) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &badDay{T: t, random: rand.New(rand.NewPCG(seed, 67)), store: newBadStore(inner)}
+		d.tell("SEED=%d", seed)
+		d.play()
+	})
+}
+
+// A failure prints the SEED that plays its day first.
+func TestABadStore(t *testing.T) {
+	first := testrun.Seed(t)
+	for n := range uint64(seeds(60, 2000)) {
+		playBadDay(t, first+n, newMemory())
+	}
+}
+
+func TestABadStoreThatLacksAFeatureOfS3(t *testing.T) {
+	first := testrun.Seed(t)
+	for feature := range lacks {
+		t.Run(feature, func(t *testing.T) {
+			for n := range uint64(seeds(1, 20)) {
+				playBadDay(t, first+n, openOutside(t, lackingBucket(t, feature)))
+			}
+		})
+	}
+}
+
+// BACKUP_BUCKET is s3://BUCKET?PARAMETERS. conformance/backupstore gives it a bucket of SeaweedFS.
+func TestABadStoreOnARealOne(t *testing.T) {
+	bucket, parameters, _ := strings.Cut(testrun.NeedsVariable(t, "BACKUP_BUCKET"), "?")
+	first := testrun.Seed(t)
+	for n := range uint64(seeds(2, 40)) {
+		playBadDay(t, first+n, openOutside(t, bucket+"/"+strconv.FormatUint(first+n, 10)+"?"+parameters))
+	}
+}

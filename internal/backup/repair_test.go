@@ -1,0 +1,178 @@
+package backup
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
+)
+
+func TestTheNextPointWritesALostObjectAgainAndCopiesNothingAnew(t *testing.T) {
+	for _, prefix := range []string{format.IdentityKey, format.SettingsFolder, format.PointKey(3)} {
+		m := newMemory()
+		w, point := (&steady{partitions: 1}).start(t, m)
+		for range 3 {
+			point()
+		}
+		maps.DeleteFunc(m.objects, func(key string, _ stored) bool { return strings.HasPrefix(key, prefix) })
+		same(t, point().Kind, format.Exact)
+		same(t, must(Verify(t.Context(), m, VerifyOptions{ReadData: 1})).Faults, nil)
+		same(t, []int64{int64(w.lastCopy), w.Metrics.repairs.Load()}, []int64{1, 1})
+	}
+}
+
+func TestThePointAfterADamagedOneIsNotExact(t *testing.T) {
+	m := newMemory()
+	w, point := (&steady{partitions: 1}).start(t, m)
+	point()
+	m.Damage(format.PointKey(1))
+	same(t, point().Kind, format.Partial)
+	says(t, w.last.Reasons, "needs an object that is lost")
+	same(t, point().Kind, format.Exact)
+	same(t, must(ReadStatus(t.Context(), m)).Faults, nil)
+}
+
+func TestAChangedByteHasOnlyItsPartitionCopiedAnewAndAWholeObjectEndsItsCheck(t *testing.T) {
+	m, ctx := newMemory(), t.Context()
+	w, point := (&steady{partitions: 3}).start(t, m)
+	point()
+	pack := must(m.List(ctx, format.PacksFolder))[0].Key
+	m.Damage(pack)
+	same(t, must(Verify(ctx, m, VerifyOptions{ReadData: 1})).Affected, []string{"t"})
+	same(t, must(ReadStatus(ctx, m)).Broken, []int64{1})
+	w.upkeep(ctx)
+	point()
+	same(t, w.lastCopy, 4)
+	m.objects[pack].content[30]--
+	same(t, must(Verify(ctx, m, VerifyOptions{})).Faults, nil)
+	same(t, must(format.Checks(ctx, m)), nil)
+}
+
+func TestTheIdentityOfAnotherBackupIsNotReplaced(t *testing.T) {
+	m := newMemory()
+	w, point := (&steady{partitions: 1}).start(t, m)
+	point()
+	m.objects[format.IdentityKey] = stored{content: format.NewIdentity("other").Encode()}
+	says(t, w.point(t.Context()), "is that of another backup")
+}
+
+// forgetful takes the objects of a folder, and gives out other bytes or none.
+type forgetful struct {
+	*memory
+	folder string
+	err    error
+}
+
+func (f forgetful) Get(ctx context.Context, ref store.Ref, position, length int64) ([]byte, error) {
+	if strings.HasPrefix(ref.Key, f.folder) {
+		return nil, f.err
+	}
+	return f.memory.Get(ctx, ref, position, length)
+}
+
+func TestOneRunFailsIfTheStoreDoesNotGiveBackWhatItTakes(t *testing.T) {
+	for want, s := range map[string]forgetful{
+		"read back what the backup has written": {newMemory(), format.SettingsFolder, store.ErrDenied},
+		"loses or damages the objects":          {newMemory(), format.SettingsFolder, nil},
+		"loses or damages":                      {newMemory(), format.PointsFolder, nil},
+		"cannot be read":                        {newMemory(), format.PacksFolder, store.ErrDenied},
+	} {
+		w, _ := (&steady{partitions: 1, end: 1}).start(t, s.memory)
+		w.Store = s
+		says(t, w.once(t.Context()), want)
+	}
+}
+
+func TestARunKeepsTheSelectionAndNarrowsItOnlyOnRequest(t *testing.T) {
+	m := newMemory()
+	run := func(o Options) (format.Writer, error) {
+		o.Store = m
+		w := must(newWriter(o))
+		w.source = &steady{partitions: 1}
+		if err := w.open(t.Context()); err != nil {
+			return format.Writer{}, err
+		}
+		succeeds(t, w.point(t.Context()))
+		return must(ReadStatus(t.Context(), m)).Writer, nil
+	}
+	must(run(Options{Thin: format.Thin{Every: day, For: 30 * day}}))
+	_, err := run(Options{Topics: []string{"other"}})
+	says(t, err, "has the topics t, which --topics and --exclude now leave out")
+	says(t, must(run(Options{Exclude: []string{"other"}})).LeftOut(), "--exclude other")
+	inherited := must(run(Options{}))
+	same(t, inherited.Exclude, []string{"other"})
+	same(t, inherited.Thin.For, 30*day)
+	same(t, must(run(Options{Topics: []string{AllTopics}})).LeftOut(), "")
+	_, err = run(Options{Thin: format.Thin{Every: day, For: 365 * day}})
+	says(t, err, "give --every 32s or more")
+}
+
+func TestAllTopicsOfAnEmptyClusterAreNoCauseForAWarning(t *testing.T) {
+	for pattern, want := range map[string][]string{AllTopics: nil, "a.*": {"--topics matches no topic"}} {
+		w := must(newWriter(Options{Store: newMemory(), Topics: []string{pattern}}))
+		w.source = &steady{}
+		same(t, w.warnings(t.Context(), &cut{}, nil), want)
+	}
+}
+
+func TestThinningKeepsAPointOfEachPeriodThroughTheLossOfItsRecord(t *testing.T) {
+	m, ctx := newMemory(), t.Context()
+	m.now = time.Date(2026, 1, 1, 1, 0, 0, 0, time.UTC)
+	w, pass := daily(t, m, &steady{partitions: 1})
+	w.settings.Writer.Thin = format.Thin{Every: 10 * day, For: 50 * day}
+	pass(60)
+	for _, o := range must(m.List(ctx, format.KeptFolder)) {
+		delete(m.objects, o.Key)
+	}
+	pass(20)
+	same(t, must(Verify(ctx, m, VerifyOptions{ReadData: 1})).Faults, nil)
+	s, b := must(ReadStatus(ctx, m)), must(format.Open(ctx, m))
+	if age := m.now.Sub(s.OldestThinned.Time); s.Thinned < 4 || s.Thinned > 5 || age < 40*day || age > 52*day || len(b.Points) > 35 {
+		t.Fatalf("%d points, of which %d are thinned; the oldest is %v old", len(b.Points), s.Thinned, age)
+	}
+	for ago := 9 * day; ago < 40*day; ago += day {
+		p := must(b.Choose(ctx, m.now.Add(-ago), format.Exact)).Point
+		same(t, m.now.Sub(p.Time)-ago <= 10*day, true)
+		same(t, len(batchesOf(must(b.Index(ctx, p, p.Topics, nil)), p.Topics[0].Partitions[0].Cut)), int(p.Number))
+	}
+	listed, _, err := List(ctx, m, ListOptions{Every: 10 * day, Count: 100})
+	succeeds(t, err)
+	same(t, listed[0], s.OldestThinned)
+	same(t, slices.IsSortedFunc(listed, func(a, b format.Header) int { return a.Time.Compare(b.Time) }) && len(listed) <= 7, true)
+
+	w.settings.Writer.Thin = NoThinning
+	pass(2)
+	same(t, must(ReadStatus(ctx, m)).Thinned, 0)
+}
+
+func TestStatusNamesAPauseButNotTheUsualTimeBetweenPoints(t *testing.T) {
+	m := newMemory()
+	_, point := (&steady{partitions: 1}).start(t, m)
+	var times []time.Time
+	for _, hours := range []time.Duration{0, 1, 1, 72, 1} {
+		m.now = m.now.Add(hours * time.Hour)
+		times = append(times, point().Time)
+	}
+	same(t, must(ReadStatus(t.Context(), m)).Gaps, []Gap{{times[2], times[3]}})
+}
+
+func TestADamagedCopyOfADeletedTopicIsNotGivenUp(t *testing.T) {
+	m, source, ctx := newMemory(), &steady{partitions: 1}, t.Context()
+	_, point := source.start(t, m)
+	for range 3 {
+		point()
+	}
+	delete(m.objects, must(m.List(ctx, format.PacksFolder))[0].Key)
+	w, point := source.start(t, m)
+	w.source = recreated{source}
+	point()
+	s, b := must(ReadStatus(ctx, m)), must(format.Open(ctx, m))
+	same(t, s.Faults, nil)
+	p := must(b.Point(ctx, s.Deleted[0].Point))
+	same(t, len(batchesOf(must(b.Survey(ctx, p, p.Topics, format.Bytes, nil)), p.Topics[0].Partitions[0].Cut)), 2)
+}

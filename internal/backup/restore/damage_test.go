@@ -1,0 +1,113 @@
+package restore_test
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/backup"
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/restore"
+	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/client/configs"
+)
+
+func same[T any](t *testing.T, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func (s *site) open(dir string) *format.Backup {
+	return must(format.Open(s.ctx, must(store.Open(dir))))
+}
+
+func flip(file string) {
+	data := must(os.ReadFile(file))
+	data[len(data)-1] ^= 1
+	check(os.WriteFile(file, data, 0o600))
+}
+
+// testdata/161ef72c was written by that release, in two runs. Its files never change.
+func TestABackupOfAnEarlierReleaseRestoresWholeAlsoWithoutItsIdentity(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	check(os.CopyFS(dir, os.DirFS("testdata/161ef72c")))
+	same(t, must(backup.Verify(s.ctx, must(store.Open(dir)), backup.VerifyOptions{ReadData: 1})).Faults, nil)
+	s.restore(s.open(dir), restore.Request{})
+	s.has("orders", "0:a 1:b 2:c")
+	s.has("table", "0:one 1:two")
+	same(t, s.setting(configs.Topic, "table", "segment.bytes"), "2000000")
+	same(t, must(s.admin.FetchOffsets(s.ctx, "billing"))["orders"][0].At, 1)
+
+	check(os.Remove(filepath.Join(dir, format.IdentityKey)))
+	says(t, s.restore(s.open(dir), restore.Request{Topics: []string{"invoices"}, Undelete: true}).Notes, "backup.json")
+	s.has("invoices", "0:i")
+	says(t, backup.Run(s.ctx, backup.Options{Client: s.KafkaOpts(), Store: must(store.Open(dir)), Once: true}), "no topic of the backup")
+}
+
+// inPacks returns a backup with a pack for each word of orders, and then one for the topic other.
+func inPacks(t *testing.T, words ...string) (dir string, packs []string) {
+	old, dir := start(t), t.TempDir()
+	old.CreateTopic("orders", 1)
+	old.CreateTopic("other", 1)
+	for _, word := range words {
+		old.write(old.client, "orders", word)
+		old.backUp(dir)
+	}
+	old.write(old.client, "other", "x")
+	old.backUp(dir)
+	return dir, must(filepath.Glob(dir + "/packs/*"))
+}
+
+func TestAStoppedRestoreContinuesPastDamageAtTheStartInTheMiddleAndAtTheEnd(t *testing.T) {
+	t.Parallel()
+	dir, packs := inPacks(t, "a", "b", "c d", "e", "f")
+	s := start(t)
+	for _, i := range []int{0, 2, 4} {
+		flip(packs[i])
+	}
+	s.refuses(s.open(dir), restore.Request{}, "read-only", "--skip-damaged")
+	plan := s.restore(s.open(dir), restore.Request{SkipDamaged: true})
+	same(t, plan.Continues, true)
+	same(t, plan.Missing, []restore.Missing{{Topic: "orders"}, {Topic: "orders", First: 2, Last: 3}, {Topic: "orders", First: 5, Last: 5}})
+	says(t, plan.Notes, "4 offsets will be missing")
+	s.has("orders", "1:b 4:e")
+	s.has("other", "0:x")
+}
+
+func TestAStoppedRestoreContinuesWithoutADamagedTopic(t *testing.T) {
+	t.Parallel()
+	dir, packs := inPacks(t, "a")
+	s := start(t)
+	flip(packs[0])
+	s.refuses(s.open(dir), restore.Request{}, "--exclude")
+	plan := s.restore(s.open(dir), restore.Request{Exclude: []string{"orders"}})
+	says(t, plan.Notes, "unfinished copies of orders are deleted", "--exclude leaves out orders")
+	same(t, must(s.admin.ListTopics(s.ctx)).Names(), []string{"other"})
+	s.has("other", "0:x")
+}
+
+func TestThePlanKnowsTheDamageThatVerifyHasFound(t *testing.T) {
+	t.Parallel()
+	dir, packs := inPacks(t, "a")
+	s := start(t)
+	flip(packs[0])
+	must(backup.Verify(s.ctx, must(store.Open(dir)), backup.VerifyOptions{ReadData: 1}))
+	s.refuses(s.open(dir), restore.Request{}, "nothing was changed", "lacks records of orders", "--skip-damaged")
+}
+
+func TestLostSettingsKeepNoRecordBack(t *testing.T) {
+	t.Parallel()
+	dir, _ := inPacks(t, "a")
+	s, settings := start(t), must(filepath.Glob(dir+"/settings/*"))
+	check(os.Remove(settings[1]))
+	says(t, s.restore(s.open(dir), restore.Request{Prefix: "near."}).Notes, "those of the nearest point")
+	same(t, s.setting(configs.Topic, "near.orders", "retention.ms"), "-1")
+	check(os.Remove(settings[0]))
+	s.refuses(s.open(dir), restore.Request{}, "--skip-damaged restores the records without settings")
+	says(t, s.restore(s.open(dir), restore.Request{SkipDamaged: true}).Notes, "all settings, users and ACLs are lost")
+	s.has("orders", "0:a")
+}

@@ -1,0 +1,145 @@
+package restore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// schemaTopics and workerTopics match the usual names of the topics of a schema registry and of Connect.
+var (
+	schemaTopics = regexp.MustCompile(`^_schemas$`)
+	workerTopics = regexp.MustCompile(`connect.*[-_.](offsets?|configs?|status(es)?)$`)
+)
+
+func isOfService(topic string) bool {
+	return schemaTopics.MatchString(topic) || workerTopics.MatchString(topic)
+}
+
+// noteLeftOut names what the request leaves out of the point.
+func (r *Restore) noteLeftOut() {
+	excluded := r.reading.Excluded
+	if len(excluded) > 0 && !r.o.offsetsAlone() {
+		r.Plan.note("--exclude leaves out %s", kafka.SomeOf(excluded))
+	}
+	if !r.o.Whole() {
+		return
+	}
+	if slices.ContainsFunc(excluded, schemaTopics.MatchString) {
+		r.Plan.note("the schemas are left out. The restored records keep their schema ids, and the registry gives those ids to other " +
+			"schemas, so consumers will misread them")
+	}
+	if slices.ContainsFunc(excluded, workerTopics.MatchString) {
+		r.Plan.note("topics of Connect are left out, so its connectors are missing or start from the beginning")
+	}
+	counts := map[Part]int{Groups: len(r.point.Groups), Defaults: len(r.settings.Cluster), Quotas: len(r.settings.Quotas),
+		Users: len(r.settings.Users), ACLs: len(r.settings.ACLs)}
+	for _, part := range Parts {
+		if !r.o.has(part) && counts[part] > 0 {
+			r.Plan.note("--without leaves out the %s, of which the point has %d", part, counts[part])
+		}
+	}
+}
+
+// noteHistory names the compacted topics. The backup has copied each record before compaction could remove it.
+func (r *Restore) noteHistory() {
+	if names := r.names(func(t *topic) bool { return t.has("compact") && t.bytes > 0 }); len(names) > 0 {
+		r.Plan.note("%s may get back records that compaction had removed, also the values of deleted keys. They can be read until "+
+			"the next compaction, which `millrace topic compact TOPIC` makes at once", kafka.SomeOf(names))
+	}
+}
+
+// carried are the settings that a link sets on a copy if the source's value differs from this cluster's default.
+var carried = []string{keyCleanup, keyRetention, keySize, keyTombstones, keyMinLag, keyMaxLag, "max.message.bytes",
+	"message.timestamp.type", "message.timestamp.after.max.ms", "message.timestamp.before.max.ms"}
+
+// checkInherited names the settings that topics had from the source's brokers, and that this cluster's brokers give another value.
+func (r *Restore) checkInherited(ctx context.Context, _ *cluster) error {
+	if len(r.topics) == 0 {
+		return nil
+	}
+	request := kmsg.NewPtrCreateTopicsRequest()
+	request.ValidateOnly = true
+	request.Topics = []kmsg.CreateTopicsRequestTopic{{Topic: r.Plan.Link, NumPartitions: 1, ReplicationFactor: topics.Default}}
+	response, err := request.RequestWith(ctx, r.o.Client)
+	if err != nil || len(response.Topics) != 1 {
+		return cmp.Or(err, fmt.Errorf("the broker's response is about %d topics, not one", len(response.Topics)))
+	}
+	if err := faults.Code(response.Topics[0].ErrorCode, response.Topics[0].ErrorMessage); err != nil {
+		return err
+	}
+	differing := map[string][]string{}
+	for _, here := range response.Topics[0].Configs {
+		if here.Value == nil {
+			continue
+		}
+		for _, t := range r.topics {
+			if text := r.difference(t, here); text != "" {
+				differing[text] = append(differing[text], t.Name)
+			}
+		}
+	}
+	for _, text := range slices.Sorted(maps.Keys(differing)) {
+		r.Plan.note("%s: %s", kafka.SomeOf(differing[text]), text)
+	}
+	return nil
+}
+
+// difference compares what a topic had inherited with a default of this cluster.
+func (r *Restore) difference(t *topic, here kmsg.CreateTopicsResponseTopicConfig) string {
+	_, own := t.Configs[here.Name]
+	was, known := t.Inherited[here.Name]
+	switch {
+	case own || t.Inherited == nil || known && slices.Contains(carried, here.Name):
+	case known && !sameValue(was, *here.Value) && !r.restoresDefault(here.Name, was):
+		return fmt.Sprintf("%s was %s by the source's brokers, and is %s here",
+			here.Name, cmp.Or(was, "empty"), cmp.Or(*here.Value, "empty"))
+	case !known && kmsg.ConfigSource(here.Source) != kmsg.ConfigSourceDefaultConfig:
+		return fmt.Sprintf("%s had its default at the source, and is %s by the brokers here", here.Name, cmp.Or(*here.Value, "empty"))
+	}
+	return ""
+}
+
+// restoresDefault reports whether the restore gives the cluster a default with the value of a topic's setting. The brokers' key for a
+// setting has another name, but the same last word.
+func (r *Restore) restoresDefault(key, value string) bool {
+	for name, restored := range r.defaults {
+		if restored == value && strings.HasSuffix(name, key[strings.LastIndexByte(key, '.')+1:]) {
+			return true
+		}
+	}
+	return false
+}
+
+// sameValue also accepts a fraction in another spelling, such as Java's 1.0E-4.
+func sameValue(a, b string) bool {
+	x, errA := strconv.ParseFloat(a, 64)
+	y, errB := strconv.ParseFloat(b, 64)
+	return a == b || errA == nil && errB == nil && x == y
+}
+
+// formerRetention says which values the topics had, so that the user can set them back.
+func (r *Restore) formerRetention() string {
+	byValue := map[int64][]string{}
+	for _, t := range r.topics {
+		if ms, limited := t.retention(); limited {
+			byValue[ms] = append(byValue[ms], t.Name)
+		}
+	}
+	var texts []string
+	for _, ms := range slices.Sorted(maps.Keys(byValue)) {
+		texts = append(texts, fmt.Sprintf("%d in %s", ms, kafka.SomeOf(byValue[ms])))
+	}
+	return strings.Join(texts, "; ")
+}

@@ -1,0 +1,177 @@
+package backup
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
+)
+
+const (
+	upkeepInterval = time.Hour
+	// recheckInterval takes its place while the store has faults or fails, so that their finding goes soon after them.
+	recheckInterval = 5 * time.Minute
+	// pointsPerGlance says how often the writer lists the checks, in which `verify` records damage.
+	pointsPerGlance = 6
+)
+
+// signal wakes the goroutine that receives from a channel with room for one value.
+func signal(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// keepUp inspects the store and expires points until ctx ends.
+func (w *writer) keepUp(ctx context.Context) {
+	glances := time.NewTicker(min(max(pointsPerGlance*w.Every, time.Second), upkeepInterval))
+	defer glances.Stop()
+	for ctx.Err() == nil {
+		checks, faults := w.upkeep(ctx)
+		pause := recheckInterval
+		if len(faults) == 0 {
+			pause = upkeepInterval
+		}
+		if w.Prove > 0 {
+			pause = min(pause, w.Prove)
+		}
+		due := time.After(pause)
+		for waiting := true; waiting; {
+			select {
+			case <-glances.C:
+				now, err := format.Checks(ctx, w.Store)
+				waiting = err != nil || slices.EqualFunc(now, checks, func(a, b format.Check) bool { return a.Key() == b.Key() })
+			case <-due:
+				waiting = false
+			case <-w.inspectNow:
+				waiting = false
+			case <-ctx.Done():
+				return
+			}
+		}
+	}
+}
+
+// upkeep hands damage to the writer, or else expires old points. It returns the checks that it has seen, and what keeps
+// the newest points from being trusted.
+func (w *writer) upkeep(ctx context.Context) (_ []format.Check, faults []string) {
+	inv, s, err := w.inspect(ctx)
+	if err != nil {
+		w.failed(ctx, "the backup's store could not be inspected", err)
+		return nil, []string{"the backup cannot be read back: " + err.Error()}
+	}
+	if inv == nil {
+		return s.checks, s.Faults
+	}
+	if w.Prove > 0 && len(inv.Points) > 0 && time.Since(inv.lastProof()) >= w.Prove {
+		signal(w.proveNow)
+	}
+	_, err = inv.expire(ctx, ExpireOptions{Keep: w.Keep})
+	w.keptFrom.Store(inv.kept.From)
+	if errors.Is(err, store.ErrDenied) {
+		w.Log.Info("old points stay, because this key may not delete; run `millrace backup expire` with another key", "error", err)
+	} else if err != nil {
+		w.failed(ctx, "old points could not be expired", err)
+	}
+	return s.checks, s.Faults
+}
+
+// inspect publishes what `backup status` would show. The inventory is nil if the writer must heal.
+func (w *writer) inspect(ctx context.Context) (*inventory, *Status, error) {
+	inv, err := takeInventory(ctx, w.Store)
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := inv.status(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	w.Metrics.faults.Store(int64(len(s.Faults)))
+	w.Metrics.provedMs.Store(max(s.Proved.UnixMilli(), 0))
+	w.Watchdog.inspected(s.Faults, s.Warnings[len(inv.newest.Warnings):]) // wrote has the warnings of a newer point
+	d, err := inv.damage(ctx)
+	if d.cause != nil {
+		w.found(d)
+		return nil, s, nil
+	}
+	return inv, s, err
+}
+
+func (w *writer) failed(ctx context.Context, text string, err error) {
+	if ctx.Err() == nil {
+		w.Metrics.storeErrors.Add(1)
+		w.Log.Warn(text, "error", err)
+	}
+}
+
+// lastProof returns when a point was last read whole, or else when the oldest one was written.
+func (inv *inventory) lastProof() time.Time {
+	if c, proved := inv.proof(); proved {
+		return c.Object.Modified
+	}
+	return inv.Points[0].Modified
+}
+
+// proof returns the last check that has found a point whole.
+func (inv *inventory) proof() (_ format.Check, exists bool) {
+	for _, c := range slices.Backward(inv.checks) {
+		if c.Whole {
+			return c, true
+		}
+	}
+	return format.Check{}, false
+}
+
+// keepProving reads the newest point whenever the upkeep asks for that, until ctx ends. A proof may take hours.
+func (w *writer) keepProving(ctx context.Context) {
+	for {
+		select {
+		case <-w.proveNow:
+		case <-ctx.Done():
+			return
+		}
+		err := w.prove(ctx)
+		if err != nil {
+			w.failed(ctx, "the newest point could not be read for its proof", err)
+		}
+		w.Watchdog.proved(err)
+	}
+}
+
+// prove reads all that a restore of the newest point would read, and records the result as checks.
+func (w *writer) prove(ctx context.Context) error {
+	inv, err := takeInventory(ctx, w.Store)
+	if err != nil {
+		return err
+	}
+	p := inv.newest
+	if p.Number == 0 || p.Kind == format.Partial || time.Since(inv.lastProof()) < w.Prove {
+		return nil
+	}
+	x, err := inv.Survey(ctx, p, p.Topics, format.Bytes, nil)
+	if err != nil {
+		return err
+	}
+	if len(x.Holes) == 0 {
+		if _, err := inv.Settings(ctx, p); err != nil {
+			return err
+		}
+		return inv.Record(ctx, format.Check{Point: p.Number, Whole: true}) // the next glance of the upkeep sees it
+	}
+	d, copies := damage{cause: format.Lacking(p, x.Holes)}, map[int64][]format.CopyID{}
+	for _, h := range x.Holes {
+		d.checks, copies[h.Point] = append(d.checks, format.Check{Point: h.Point, Copy: h.Copy}), append(copies[h.Point], h.Copy)
+	}
+	w.found(d)
+	for _, point := range slices.Sorted(maps.Keys(copies)) {
+		if err := inv.RecordDamage(ctx, point, copies[point]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
