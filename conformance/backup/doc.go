@@ -11,7 +11,8 @@
 //	BACKUP_PRODUCERS   its transactional producers (20)
 //	BACKUP_MB          megabytes a second in BenchmarkRecoveryPoint (1); the disk keeps them for each replica and for the backup
 //
-// The tests with Kafka Streams need LONG=1, and -artifacts keeps their backups. An iteration of a benchmark is a point, or 10 seconds.
+// With LONG=1 the bad release of Kafka Streams runs for a minute. The other tests with Kafka Streams need LONG=1, and -artifacts keeps
+// their backups. An iteration of a benchmark is a point, or 10 seconds.
 //
 //	export NODES=3
 //	LONG=1 BACKUP_MINUTES=60 BACKUP_POINTS=50 go test -v -run KafkaStreams -timeout 2h ./backup

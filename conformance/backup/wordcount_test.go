@@ -36,7 +36,7 @@ type wordCount struct {
 }
 
 // startWordCount starts the instance "source", and writes a line at an interval. The instance commits at the same interval.
-func startWordCount(t *testing.T, address string, interval time.Duration) *wordCount {
+func startWordCount(t *testing.T, address string, interval time.Duration, settings ...string) *wordCount {
 	for _, topic := range []string{"lines", "count.words"} {
 		millrace(t, "", fmt.Sprintf("topic create %s --partitions %d -b %s", topic, linePartitions, address))
 	}
@@ -44,7 +44,7 @@ func startWordCount(t *testing.T, address string, interval time.Duration) *wordC
 		"-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "../streamsgroups/App.java", address, t.TempDir())
 	w := &wordCount{commands: must(cmd.StdinPipe())}
 	w.jvm = process.Start(t, "Kafka Streams", cmd)
-	w.start(t, "source", fmt.Sprint("commit.interval.ms=", interval.Milliseconds()))
+	w.start(t, "source", strings.Join(append(settings, fmt.Sprint("commit.interval.ms=", interval.Milliseconds())), " "))
 
 	client, n := must(kgo.NewClient(plain(address).with(kgo.DefaultProduceTopic("lines"))...)), 0
 	t.Cleanup(client.Close)
@@ -66,17 +66,24 @@ func startWordCount(t *testing.T, address string, interval time.Duration) *wordC
 
 // start starts an instance with an empty state directory.
 func (w *wordCount) start(t *testing.T, instance, setting string) {
-	must(fmt.Fprintln(w.commands, "start", instance, "count words", setting))
+	w.run(t, instance, "count words "+setting)
+}
+
+// run is start for any application: its id, its topology and its settings.
+func (w *wordCount) run(t *testing.T, instance, application string) {
+	must(fmt.Fprintln(w.commands, "start", instance, application))
 	w.jvm.AwaitOutput(t, instance+" state RUNNING", patience)
+}
+
+func (w *wordCount) stop(t *testing.T, instance string) {
+	must(fmt.Fprintln(w.commands, "stop", instance))
+	w.jvm.AwaitOutput(t, instance+" closed", patience)
 }
 
 // finish lets an instance process all its input, stops it, and holds the output to the promise of a kind of point.
 // The input must have every line that was acknowledged before a time.
 func (w *wordCount) finish(t *testing.T, instance, address string, kind format.Kind, since time.Time) {
-	defer func() {
-		must(fmt.Fprintln(w.commands, "stop", instance))
-		w.jvm.AwaitOutput(t, instance+" closed", patience)
-	}()
+	defer w.stop(t, instance)
 	plain(address).writeLastLines(t)
 	in, out, count := map[string]int{}, map[string]int{}, map[string]int{}
 	var missing, lost, doubled, miscounted int

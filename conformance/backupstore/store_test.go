@@ -149,6 +149,14 @@ func TestSeaweedFS(t *testing.T) {
 	hasTheDeletedTopic(t, s)
 	bringsBack(t, "topic undelete orders --from "+s.String()+"?endpoint="+endpoint)
 
+	newBucket(t, endpoint, "bad", false)
+	t.Setenv("BACKUP_BUCKET", "s3://bad?endpoint="+endpoint)
+	out, errs, err := process.Run(20*time.Minute, "go", "test", "-C", "../..", "-count=1", "-vet=off", "-v", "-run=OnARealOne",
+		"./internal/backup")
+	if err != nil || !strings.Contains(out, "--- PASS") {
+		t.Errorf("the seeded test with a bad store: %v\n%s%s", err, out, errs)
+	}
+
 	var keys []string // more than one page of a listing
 	for i := range 1010 {
 		keys = append(keys, fmt.Sprintf("many/%04d", i))

@@ -73,10 +73,11 @@ public class App {
         streams.start();
     }
 
-    /** Counts the words of the topic "lines"; "letters" counts their first letters, too. */
+    /** Counts the words of the topic "lines"; "letters" counts their first letters, too. "garbage" takes each word for the same one. */
     static StreamsBuilder topology(String application, String which) {
         StreamsBuilder builder = new StreamsBuilder();
-        KStream<String, String> words = builder.<String, String>stream("lines").flatMapValues(line -> Arrays.asList(line.split(" ")));
+        KStream<String, String> words = builder.<String, String>stream("lines")
+            .flatMapValues(line -> Arrays.asList((which.equals("garbage") ? line.replaceAll("[^ ]+", "frequent-0") : line).split(" ")));
         count(words, "words", application + ".words");
         if (which.equals("letters")) {
             count(words.mapValues(word -> word.substring(0, 1)), "letters", application + ".letters");
