@@ -101,6 +101,8 @@ type attempt struct {
 	result   verifyproto.Result
 	// gaps has the first offset at which each node lacks a record that no cleaner is known to have removed.
 	gaps map[int32]int64
+	// cutShort is true if a difference has kept the attempt from looking for, or confirming, those of other replicas.
+	cutShort bool
 }
 
 // replica has the last state that a node has told.
@@ -299,6 +301,7 @@ func (a *attempt) confirm(suspects []verifyproto.Difference) bool {
 		return !slices.ContainsFunc(suspects, func(s verifyproto.Difference) bool { return s.Node == d.Node && s.Part == d.Part })
 	})
 	if len(repeated) > 0 {
+		a.cutShort = a.cutShort || len(repeated) < len(a.result.Differences)
 		a.result.Differences = repeated
 	}
 	return len(repeated) > 0
@@ -307,7 +310,7 @@ func (a *attempt) confirm(suspects []verifyproto.Difference) bool {
 // finish has each replica save that it differs, or forget it.
 func (a *attempt) finish(ctx context.Context) *verifyproto.Result {
 	result := &a.result
-	complete := len(result.LeftOut) == 0
+	complete := len(result.LeftOut) == 0 && len(a.gaps) == 0 && !a.cutShort
 	for _, node := range a.InSync {
 		var mark verifyproto.MarkAsk
 		named := slices.IndexFunc(result.Differences, func(d verifyproto.Difference) bool { return d.Node == node })

@@ -9,6 +9,7 @@
 //
 // Below From, the highest start, rule 1 holds for the records that are not deleted, except in a scrubber's comparison without a marked
 // replica. A follower lacks them only if they are expired, superseded or in object storage, or if it has all that retention by size keeps.
+// Local retention of a tiered topic explains nothing. A replica loses its mark only in an attempt that has compared all of this.
 //
 // A gap that breaks only rule 2 in a compacted topic is named as left out: Apache Kafka does not note how far the log was compacted that
 // a replica has copied. TestEqualMeansCompared checks the invariant on random histories.

@@ -23,6 +23,14 @@ func (w written) hash() uint64 { return uint64(w.key<<16|w.value) + 1 }
 type history struct {
 	log           map[int64]written
 	start, intact int64
+	// marked says that a comparison has named it. At its next read, retention moves its start up to expiring.
+	marked   bool
+	expiring int64
+}
+
+func (h *history) deleteTo(start int64) {
+	h.start = max(h.start, start)
+	maps.DeleteFunc(h.log, func(offset int64, _ written) bool { return offset < h.start })
 }
 
 // drawLog has two transactional producers beside a plain one. All their transactions end.
@@ -99,7 +107,14 @@ type histories struct {
 
 func (c *histories) Ask(_ context.Context, node int32, ask verifyproto.Ask) (verifyproto.Answer, error) {
 	h := c.replicas[node]
+	if ask.Digest != nil {
+		h.deleteTo(h.expiring)
+	}
+	if ask.Mark != nil {
+		h.marked = ask.Mark.Differs != ""
+	}
 	state := verifyproto.State{Start: h.start, End: c.end, High: c.end, Intact: h.intact, Compacted: c.compacted, Expired: c.end}
+	state.Marked, state.Scrubs, state.Due = h.marked, true, true
 	if ask.Digest == nil {
 		return verifyproto.Answer{State: &state}, nil
 	}
@@ -149,7 +164,7 @@ func drawHistories(dice *rand.Rand) (c *histories, log map[int64]written) {
 		if dice.IntN(4) == 0 {
 			h.start += dice.Int64N(c.end / 3)
 		}
-		maps.DeleteFunc(h.log, func(offset int64, _ written) bool { return offset < h.start })
+		h.deleteTo(h.start)
 		c.replicas = append(c.replicas, h)
 		start = c.replicas[0].start
 	}
@@ -216,7 +231,11 @@ func TestEqualMeansCompared(t *testing.T) {
 		odd := dice.IntN(len(c.replicas))
 		offset := c.replicas[odd].start + dice.Int64N(healthy.To-c.replicas[odd].start)
 		plant(dice, c.replicas[odd], offset, log[offset])
-		rule, result := c.brokenRule(), compare()
+		if follower := c.replicas[1+dice.IntN(len(c.replicas)-1)]; dice.IntN(4) == 0 {
+			follower.expiring = dice.Int64N(c.end)
+		}
+		result := compare()
+		rule := c.brokenRule()
 		rules[rule]++
 		named := slices.ContainsFunc(result.Differences, func(d verifyproto.Difference) bool { return d.Node == int32(odd) })
 		switch {
@@ -232,5 +251,28 @@ func TestEqualMeansCompared(t *testing.T) {
 	}
 	if min(rules[0], rules[1], rules[2], rules[3], gaps) < 30 {
 		t.Errorf("the seeds are one-sided: they break the rules %v times, with %d gaps that are left out", rules, gaps)
+	}
+}
+
+// A marked replica keeps its mark while it has a record that another one contradicts, whatever else the comparison finds.
+func TestAMarkGoesOnlyWithItsDifference(t *testing.T) {
+	for seed := range uint64(500) {
+		dice := rand.New(rand.NewPCG(seed, 4))
+		c, log := drawHistories(dice)
+		odd := c.replicas[dice.IntN(len(c.replicas))]
+		offset := odd.start + dice.Int64N(c.end-odd.start)
+		odd.log[offset], odd.marked = written{key: 77, value: 1}, true
+		second := c.replicas[dice.IntN(len(c.replicas))]
+		if at := second.start + dice.Int64N(c.end-second.start); second != odd {
+			plant(dice, second, at, log[at])
+		}
+		result, err := Partition(t.Context(), c, verifyproto.CompareAsk{Background: dice.IntN(2) == 0})
+		contradicts := func(h *history) bool {
+			_, has := h.log[offset]
+			return has && h != odd
+		}
+		if err != nil || !odd.marked && slices.ContainsFunc(c.replicas, contradicts) {
+			t.Errorf("seed %d: the mark for offset %d is gone after %+v, %v", seed, offset, result, err)
+		}
 	}
 }

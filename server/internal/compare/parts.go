@@ -87,14 +87,19 @@ func (a *attempt) searchBatches(ctx context.Context, s *search, high int64) erro
 // compareHeads compares the records below the highest start among the replicas that still have them. That reads them a second time, so
 // a scrubber does it only before it would forget a difference. It comes last, because its ties must not hide a majority.
 func (a *attempt) compareHeads(ctx context.Context) error {
+	a.result.From = min(a.highest(startOf), a.result.To) // the other parts have skipped what a start has passed meanwhile
 	if a.ask.Background && a.all(func(r *replica) bool { return !r.Marked }) {
 		return nil
 	}
 	served := a.leastStart()
 	defer func(all []*replica) { a.replicas = all }(a.replicas)
-	for high := a.result.From; high > served && len(a.result.Differences) == 0; {
+	for high := a.result.From; high > served; high = min(high, a.highest(startOf)) {
 		a.replicas = slices.DeleteFunc(slices.Clone(a.replicas), func(r *replica) bool { return r.Start >= high })
 		if len(a.replicas) < 2 {
+			break
+		}
+		if len(a.result.Differences) > 0 {
+			a.cutShort = true
 			break
 		}
 		committed := verifyproto.Range{Low: max(a.highest(startOf), served), High: a.result.To}
@@ -105,7 +110,6 @@ func (a *attempt) compareHeads(ctx context.Context) error {
 		if err := a.compareRecords(ctx, committed, verifyproto.Range{Low: committed.Low, High: min(a.intact(), high)}); err != nil {
 			return err
 		}
-		high = committed.Low
 	}
 	return nil
 }

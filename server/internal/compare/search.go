@@ -42,6 +42,7 @@ func (s *search) floor() int64 {
 
 func (s *search) within(ctx context.Context, positions verifyproto.Range) error {
 	if s.rounds == roundsMost && len(s.found) > 0 {
+		s.cutShort = true
 		return nil
 	}
 	if s.rounds == roundsMost {

@@ -75,10 +75,21 @@ func (p *Partition) tellState(ask *verifyproto.StateAsk) (*verifyproto.State, er
 	s := p.state(p.openTransactions())
 	s.Expired, s.Expendable = expired, expired
 	// Compaction takes bytes and young records out of segments, so retention may reach further on another replica.
-	if c := p.LogConfig(); c.Delete && (c.Compact && max(c.RetentionBytes, c.RetentionMs) >= 0 || s.Filled) {
+	if c := p.wholeConfig(); c.Delete && (c.Compact && max(c.RetentionBytes, c.RetentionMs) >= 0 || s.Filled) {
 		s.Expendable = s.High
 	}
 	return &s, err
+}
+
+// wholeConfig is the log's configuration with the retention of the whole partition. The local retention of a tiered topic deletes only
+// what object storage has.
+func (p *Partition) wholeConfig() commitlog.Config {
+	s := p.topic.settings.Load()
+	c := s.log
+	if c.Tiered {
+		c.RetentionMs, c.RetentionBytes = s.Tier.RetentionMs, s.Tier.RetentionBytes
+	}
+	return c
 }
 
 // lives tells the replicas of this process apart, and from those of any other.
@@ -86,7 +97,7 @@ var lives = maphash.MakeSeed()
 
 // state reads no file. open was read before, so that its markers lie below End.
 func (p *Partition) state(open []verifyproto.Transaction) verifyproto.State {
-	m, c := p.dir.manager, p.LogConfig()
+	m, c := p.dir.manager, p.wholeConfig()
 	s := verifyproto.State{Open: open, Cleaning: p.cleaning.Busy(), Compacted: c.Compact, High: p.high.Load()}
 	s.Start, s.End = p.log.Bounds()
 	s.Filled = c.Delete && 0 <= c.RetentionBytes && c.RetentionBytes <= p.log.Size()
@@ -120,7 +131,7 @@ const clockSkew = 5 * time.Minute
 
 // expired returns verifyproto.State.Expired.
 func (p *Partition) expired() (int64, error) {
-	c, high := p.LogConfig(), p.high.Load()
+	c, high := p.wholeConfig(), p.high.Load()
 	if !c.Delete || c.RetentionMs < 0 {
 		return 0, nil
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/compare"
 	"github.com/millrace-io/millrace/server/internal/digest"
 	"github.com/millrace-io/millrace/server/internal/logdir/cleaner"
+	"github.com/millrace-io/millrace/server/internal/tier"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -237,6 +238,14 @@ func TestVerifyNames(t *testing.T) {
 			each("a=1 | b=2", "a=X | b=2", "a=1 | b=2")(c)
 			c.deleteTo(3, 1)
 		}, "differs: 1 batch@0?, 2 batch@0?"},
+		{"the same if the third deletes them during the comparison", []string{"retention.ms", "60000"}, func(c *trio) {
+			each("a=1 | b=2", "a=X | b=2", "a=1 | b=2")(c)
+			c.before = func(node int32, ask verifyproto.Ask) {
+				if node == 3 && ask.Digest != nil {
+					c.at(3).takeStart(1)
+				}
+			}
+		}, "differs: 1 batch@0?, 2 batch@0?"},
 		{"the same in the compacted part", compactingBriefly, func(c *trio) {
 			each("a=1 | b=2 | c=3", "a=X | b=2 | c=3", "a=1 | b=2 | c=3")(c)
 			c.clean(1)
@@ -251,6 +260,31 @@ func TestVerifyNames(t *testing.T) {
 			c.writeAll("a=1 b=2 |")
 			c.deleteTo(2, 2)
 		}, "incomplete: without 2"},
+	})
+}
+
+func TestLocalRetentionExplainsNoRecordsThatObjectStorageLacks(t *testing.T) {
+	for _, local := range []string{"local.retention.ms", "local.retention.bytes"} {
+		t.Run(local, func(t *testing.T) {
+			settings := []string{"remote.storage.enable", "true", "retention.ms", "-1", local, "1"}
+			withTrio(t, withTier(t, tier.NewMemory(), nil), settings, func(c *trio) {
+				c.writeAll("a=1 b=2") // the segment is open, so it is not copied
+				c.deleteTo(2, 1)
+				c.lead(1, 2, 3)
+				synctest.Wait()
+				check(t, "the result", summed(c.verify(verifyproto.CompareAsk{})), "differs: 2 start@0")
+			})
+		})
+	}
+}
+
+func TestADifferenceOfAnotherReplicaClearsNoMark(t *testing.T) {
+	withTrio(t, nil, keptForEver, func(c *trio) {
+		each("a=1 b=2", "a=X b=2", "a=1 b=2")(c)
+		check(t, "at first", summed(c.verify(verifyproto.CompareAsk{})), "differs: 2 batch@0")
+		c.deleteTo(3, 1)
+		check(t, "then", summed(c.verify(verifyproto.CompareAsk{})), "differs: 3 start@0")
+		check(t, "on node 2", len(c.nodes[2].m.Differences()), 1)
 	})
 }
 
