@@ -22,7 +22,7 @@ type Audit struct {
 	Local func() (Local, error)
 	// Deleted is the offset below which nothing counts, although the partition's start may be lower.
 	Deleted int64
-	// Read has the segments read too. Wait then hears of each batch, and may end the audit with an error.
+	// Read has all segments read, and not only those with a known flaw. Wait hears of each batch, and may end the audit with an error.
 	Read bool
 	Wait func(ctx context.Context, bytes int) error
 }
@@ -96,9 +96,12 @@ func (p *Partition) auditPiece(ctx context.Context, in piece, sizes map[string]i
 		return flaw(in.from, "has %d bytes in %s, and its index is for %d bytes with the offsets %d to %d", sizes[log], log, x.size, x.base, x.end-1)
 	}
 	if agreed := agreedBy(in, x.epochs, local); agreed < in.to {
+		if ours, _ := local.BatchAt(agreed); ours != nil {
+			p.flaws.noteMismatch(in.segment, ours)
+		}
 		return flaw(agreed, "has another leader epoch than the leader at offset %d, in %s", agreed, log)
 	}
-	if !a.Read {
+	if _, known := p.flaws.firstIn(in); !a.Read && !known {
 		return nil, nil
 	}
 	errOther, next := errors.New("another batch"), in.from
@@ -107,20 +110,26 @@ func (p *Partition) auditPiece(ctx context.Context, in piece, sizes map[string]i
 		if h.BaseOffset >= max(in.from, local.Start) && h.BaseOffset < in.to {
 			// The local log may have given the batch up by now.
 			if ours, _ := local.BatchAt(h.BaseOffset); ours != nil && !bytes.Equal(ours, batch) {
+				p.flaws.noteMismatch(in.segment, ours)
 				return errOther
 			}
 		}
+		p.flaws.endMismatch(in.segment, h.BaseOffset, batch)
 		next = max(next, h.NextOffset())
 		return a.Wait(ctx, len(batch))
 	})
+	const another = "has another batch than the leader at offset %d, in %s"
 	switch {
 	case errors.Is(err, errOther):
-		return flaw(next, "has another batch than the leader at offset %d, in %s", next, log)
+		return flaw(next, another, next, log)
 	case unreadable(err) && next < in.to:
 		p.noteDamage(next, next, err)
 		return flaw(next, "has a damaged batch at offset %d or before, in %s", next, log)
 	case err == nil, unreadable(err): // the damage is behind what is read of this segment
 		p.noteDamage(in.from, in.to, nil)
+		if offset, known := p.flaws.firstIn(in); known { // the local log has given the batch up
+			return flaw(offset, another, offset, log)
+		}
 		return nil, nil
 	}
 	return nil, err

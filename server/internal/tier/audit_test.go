@@ -3,6 +3,8 @@ package tier
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -73,5 +75,41 @@ func TestAudit(t *testing.T) {
 		if (flaw == nil) != (c.says == "") || flaw != nil && (flaw.Offset != c.offset || !strings.Contains(flaw.Text, c.says)) {
 			t.Errorf("%s: got %+v, want %q at offset %d", c.name, flaw, c.says, c.offset)
 		}
+		if reported := slices.Contains(p.Holes(), Hole{c.offset, c.offset + 1}); strings.HasPrefix(c.says, "another") && !reported {
+			t.Errorf("%s: the holes are %v", c.name, p.Holes())
+		}
 	}
+}
+
+func TestAnotherBatchIsReportedUntilTheLeadersIsBack(t *testing.T) {
+	l := &local{}
+	for i := range 8 {
+		l.append(1, 5, 1000, fmt.Append(nil, "value ", i))
+	}
+	store := tiered(t, l, 30)
+	p := load(t, open(t, store), l)
+	right := store.take(0, logSuffix)
+	other := &local{}
+	other.append(1, 5, 1000, []byte("other 0"))
+	for key, o := range right {
+		o.body = slices.Concat(other.batches[0].bytes, o.body[len(other.batches[0].bytes):])
+		store.objects[key] = o
+	}
+	audit := func(when string, read, flawed bool) {
+		t.Helper()
+		flaw, err := p.Audit(t.Context(), Audit{
+			Local: func() (Local, error) { return l.view(), nil }, Read: read, Wait: func(context.Context, int) error { return nil },
+		})
+		if err != nil || (flaw != nil) != flawed || (len(p.Holes()) > 0) != flawed {
+			t.Errorf("%s: got %+v, %v, and the holes %v", when, flaw, err, p.Holes())
+		}
+	}
+	l.start = 0
+	audit("at first", true, true)
+	l.start = 30
+	readAll(t, p, 0, 1<<20)
+	must(t, p.Refresh(t.Context(), l.view()))
+	audit("after a read and a listing, and without the local batch", false, true)
+	maps.Copy(store.objects, right)
+	audit("with the object back", false, false)
 }

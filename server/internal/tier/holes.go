@@ -29,6 +29,8 @@ type flaws struct {
 	// damaged are the offsets from which a read has failed its checksum, ascending. hasDamage is true while there are any.
 	damaged   []int64
 	hasDamage atomic.Bool
+	// mismatches are sound batches that differ from the leader's, by their offsets (mismatch.go).
+	mismatches map[int64]mismatch
 }
 
 // maxDamaged bounds the damaged offsets that a partition remembers.
@@ -122,12 +124,12 @@ func (p *Partition) ListingDue(now time.Time) bool {
 	return age >= listEvery || age >= listAgainEvery && (len(f.holes) > 0 || f.suspect.Load())
 }
 
-// Holes returns the holes in ascending order, and then the offsets at which readers have met damage.
+// Holes returns the holes in ascending order, and then the offsets with damage or with another batch than the leader's.
 func (p *Partition) Holes() []Hole {
 	p.flaws.mu.Lock()
 	defer p.flaws.mu.Unlock()
 	holes := slices.Clone(p.flaws.holes)
-	for _, offset := range p.flaws.damaged {
+	for _, offset := range p.flaws.offsets() {
 		holes = append(holes, Hole{offset, offset + 1})
 	}
 	return holes
@@ -139,6 +141,7 @@ func (p *Partition) publish(v *view) {
 	holes, before := v.holes(), p.flaws.holes
 	p.flaws.holes = holes
 	p.flaws.damaged = slices.DeleteFunc(p.flaws.damaged, func(offset int64) bool { return offset < v.start })
+	p.flaws.pruneMismatches(v)
 	p.flaws.mu.Unlock()
 	p.view.Store(v)
 	for _, h := range holes {
