@@ -32,7 +32,7 @@ func NewMute(code Code, subject string, duration time.Duration, current []Findin
 	m := Mute{Code: code, Subject: subject, For: duration, Severity: code.Kind().Severity}
 	named := true
 	for _, f := range current {
-		unnamed := f.Code == code && f.Subject == "" // it may count subjects that the mute covers
+		unnamed := f.Code == code && f.Subject == "" && m.mayCoverRest(f.Severity, current)
 		if !unnamed && !m.Covers(f) {
 			continue
 		}
@@ -45,6 +45,22 @@ func NewMute(code Code, subject string, duration time.Duration, current []Findin
 		m.Known = nil
 	}
 	return m
+}
+
+// mayCoverRest reports whether the mute may cover subjects that a list only counts. Shorten names the first MaxSubjects of each node, so
+// those that it counts come behind the first MaxSubjects of all nodes.
+func (m Mute) mayCoverRest(severity Severity, list []Finding) bool {
+	var first selection
+	for _, f := range list {
+		if f.Code == m.Code && f.Severity == severity && f.Subject != "" {
+			first.add(f)
+		}
+	}
+	if len(first.named) < MaxSubjects {
+		return true
+	}
+	last := first.named[MaxSubjects-1]
+	return m.Covers(last) || compareSubjects(last.Subject, m.Subject) < 0
 }
 
 func (m *Mute) check() error {

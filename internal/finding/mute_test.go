@@ -19,6 +19,7 @@ func TestAMuteHoldsUntilItsFindingsGetWorse(t *testing.T) {
 	notes[1].Severity = Note
 	worse := lagging("a", 0, 2)
 	worse[1].Severity = Error
+	crowded := func(from, to int) []Finding { return append(lagging("a", from, to), lagging("b", 0, 50)...) }
 	for name, c := range map[string]struct {
 		subject       string
 		before, after []Finding
@@ -37,6 +38,10 @@ func TestAMuteHoldsUntilItsFindingsGetWorse(t *testing.T) {
 		"another code":                {"", nil, []Finding{New(NodeDown, "node/1", "")}, 0, 0},
 		"more than a list names":      {"topic/a", Shorten(lagging("a", 0, 50)), lagging("a", 0, 50), 0, 50},
 		"more than a list has summed": {"topic/a", Shorten(lagging("a", 0, 50)), lagging("a", 0, 51), 0, 0},
+		"the same among many":         {"topic/a", Shorten(crowded(0, 2)), crowded(0, 2), 0, 2},
+		"more among many":             {"topic/a", Shorten(crowded(0, 2)), crowded(0, 3), 0, 0},
+		"others among many":           {"topic/a", Shorten(crowded(0, 2)), crowded(1, 3), 0, 0},
+		"one that a list only counts": {"topic/b", Shorten(crowded(0, 30)), crowded(0, 30), 0, 50},
 	} {
 		m := NewMute(PartitionUnderReplicated, c.subject, time.Hour, c.before)
 		m.Until = noon.Add(m.For)
