@@ -39,6 +39,8 @@ type fetcher struct {
 	// sent counts the requests. heard is the last one whose answer a Consumer has stored, and heardAt when that came.
 	sent, heard uint64
 	heardAt     time.Duration
+	// answers counts the stored answers of a Consumer that were not throttled.
+	answers int
 	// refused is one of the partitions that the leader answers with an error. It stands for all of them in the log.
 	refused  *following
 	refusals streak.Streak
@@ -72,6 +74,8 @@ type following struct {
 	stuck bool
 	// sentIn is the first request that had the partition since it was last left out, or 0.
 	sentIn uint64
+	// waitsSince is fetcher.answers when it last got records, fell behind, or joined the session.
+	waitsSince int
 
 	// Only the fetcher's goroutine touches what follows.
 	inSession bool
@@ -79,6 +83,7 @@ type following struct {
 	// replica that had this id earlier.
 	asked      Position
 	askedEpoch int32
+	high       int64 // the leader's watermark in the last answer
 }
 
 // leftOut reports whether requests leave the partition out. The caller holds fetcher.mu.
@@ -289,6 +294,9 @@ func (f *fetcher) request() *wire.FetchRequest {
 		if x.inSession && x.asked == now && x.askedEpoch == x.epoch {
 			continue
 		}
+		if !x.inSession {
+			x.waitsSince = f.answers
+		}
 		x.inSession, x.asked, x.askedEpoch, x.sentIn = true, now, x.epoch, cmp.Or(x.sentIn, f.sent)
 		at, known := topics[x.Key.TopicID]
 		if !known {
@@ -369,6 +377,10 @@ func (f *fetcher) take(r fetchResult) {
 				f.markDue(x) // whatever becomes of the answer, the next request says where the log is
 				came.add(x, a)
 				f.noteRefusal(x, a.ErrorCode)
+				if len(a.Records) > 0 || x.high <= x.asked.End {
+					x.waitsSince = f.answers
+				}
+				x.high = a.HighWatermark
 			}
 		}
 	}
@@ -383,6 +395,7 @@ func (f *fetcher) take(r fetchResult) {
 	if f.throttled <= 0 { // else the response is empty, whatever there is
 		f.mu.Lock()
 		f.heard, f.heardAt = f.sent, now
+		f.answers++
 		f.mu.Unlock()
 	}
 }

@@ -162,3 +162,42 @@ func TestTheRateIsReachedBesideAnIdleReplica(t *testing.T) {
 		}
 	})
 }
+
+// The leader has a backlog for both partitions, and sends the records of one in each answer.
+func TestAPartitionIsPassedOverWhenItMissesItsTurn(t *testing.T) {
+	for name, c := range map[string]struct {
+		served     func(answer int) int32
+		session    int32
+		behindFrom int // the answer from which partition 1 has a backlog
+		want       bool
+	}{
+		"they take turns":           {func(answer int) int32 { return int32(answer % 2) }, 1, 0, false},
+		"one gets all":              {func(int) int32 { return 0 }, 1, 0, true},
+		"it has just fallen behind": {func(int) int32 { return 0 }, 1, 18, false},
+		"no session, so no turns":   {func(int) int32 { return 0 }, 0, 0, false},
+	} {
+		p := newPool(nil, new(quota.Throttle))
+		p.o.Consumer = true
+		p.Manual()
+		var slots [2]Slot
+		var replicas [2]stub
+		for i := range slots {
+			key := kafka.TopicIDPartition{Partition: int32(i)}
+			p.Follow(&slots[i], Partition{Replica: &replicas[i], Directory: &replicas[0], Key: key}, 1, 0)
+		}
+		for answer := range 20 {
+			p.Next(1)
+			parts := []wire.FetchResponsePartitions{{HighWatermark: 1 << 40}, {PartitionIndex: 1}}
+			if answer >= c.behindFrom {
+				parts[1].HighWatermark = 1 << 40
+			}
+			parts[c.served(answer)].Records = make([]byte, 1000)
+			response := &wire.FetchResponse{SessionID: c.session, Responses: []wire.FetchResponseResponses{{Partitions: parts}}}
+			p.Take(1, response, func() {}, nil)
+		}
+		if slots[0].PassedOver() || slots[1].PassedOver() != c.want {
+			t.Errorf("%s: passed over are %t and %t", name, slots[0].PassedOver(), slots[1].PassedOver())
+		}
+		p.Close()
+	}
+}

@@ -168,6 +168,19 @@ func (s *Slot) Heard() (at time.Duration, ok bool) {
 	return f.heardAt, !x.late && !x.stuck && x.sentIn > 0 && x.sentIn <= f.heard
 }
 
+// PassedOver reports whether a Consumer's replica, if it is behind, has missed its turn. The leader moves a partition that gets records
+// to the end of the session (KIP-227), so each is the first within as many answers as there are partitions. It gets twice as many.
+func (s *Slot) PassedOver() bool {
+	x := s.following.Load()
+	if x == nil {
+		return false
+	}
+	f := x.fetcher
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return !x.leftOut() && f.answers-x.waitsSince > 2*len(f.parts)
+}
+
 // Follow makes a replica fetch from a leader in an epoch, or stop fetching if leader is NoNode. It takes only locks that guard memory.
 func (p *Pool) Follow(slot *Slot, part Partition, leader, epoch int32) {
 	p.mu.Lock()

@@ -40,6 +40,7 @@ type linkRun struct {
 type LinkStatus struct {
 	Link string // "" while it is opening
 	linklead.Status
+	passedOver bool // see fetcher.Slot.PassedOver
 }
 
 // relink starts, renews or ends the work of a linked leader, according to a role and the topic's settings.
@@ -409,7 +410,7 @@ func (p *Partition) linkStatus() *LinkStatus {
 	now := m.wall()
 	c.hearFetcher(now)
 	if s := c.lead.Status(p.high.Load(), now); s.State != metadata.LinkNone {
-		return &LinkStatus{m.image.Load().LinkOf(p.topic.name), s}
+		return &LinkStatus{m.image.Load().LinkOf(p.topic.name), s, c.attached != nil && c.attached.slot.PassedOver()}
 	}
 	return nil
 }

@@ -223,7 +223,8 @@ func (m *Manager) moveWaits() (waits []Wait) {
 // sourceSilence is the longest time between two answers of a source that works. A fetch waits for records for much less.
 const sourceSilence = 15 * time.Second
 
-// findCopyWaits fills in what linked partitions wait for. Those of one link take turns, as followers do.
+// findCopyWaits fills in what linked partitions wait for. Those of one link take turns, as followers do, so each counts as
+// advancing while any does, until it has missed its turn.
 func (m *Manager) findCopyWaits(copies []Copy) {
 	together := map[string]int64{}
 	for _, c := range copies {
@@ -244,7 +245,10 @@ func (m *Manager) findCopyWaits(copies []Copy) {
 		case c.Heard < 0 || c.Heard > max(sourceSilence, 2*m.broker.Fetcher.Wait):
 			c.For = "the source does not answer"
 		case c.Behind > 0:
-			c.Position, c.For = together[c.Link], fmt.Sprintf("the source has the offsets from %d on, and does not send them", c.High)
+			c.For = fmt.Sprintf("the source has the offsets from %d on, and does not send them", c.High)
+			if !c.passedOver {
+				c.Position = together[c.Link]
+			}
 		}
 	}
 }

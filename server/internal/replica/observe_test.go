@@ -5,6 +5,8 @@ import (
 	"testing/synctest"
 
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -41,4 +43,16 @@ func BenchmarkObserveIdlePartitions(b *testing.B) {
 	for b.Loop() {
 		n.m.Observe()
 	}
+}
+
+func TestACopyThatHasMissedItsTurnIsJudgedAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, vfs.NewMem(), nil).load()
+		defer n.close()
+		behind := LinkStatus{Link: "eu", Status: linklead.Status{State: metadata.LinkCopying, High: 5, Behind: 1}}
+		copies := []Copy{{LinkStatus: behind}, {LinkStatus: behind}}
+		copies[1].passedOver = true
+		n.m.findCopyWaits(copies)
+		check(t, "the positions", []int64{copies[0].Position, copies[1].Position}, []int64{10, 5})
+	})
 }
