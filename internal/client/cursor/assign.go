@@ -24,13 +24,18 @@ var (
 func (t *Table) Superseded(as Member) bool { return as.ID != t.member }
 
 // Offer ends a rebalance: it adds partitions, and forgets the revoked ones that have not returned. Accept follows it.
-func (t *Table) Offer(as Member, added []Partition) {
+// It returns those that were not assigned before: kgo names the partitions of a topic again that it has forgotten for a while.
+func (t *Table) Offer(as Member, added []Partition) (offered []Partition) {
 	t.member = as.ID
 	for _, p := range added {
-		t.offer(p)
+		if t.owned(p) == nil {
+			t.offer(p)
+			offered = append(offered, p)
+		}
 	}
 	maps.DeleteFunc(t.cursors, func(_ Partition, c *Cursor) bool { return c.State == Revoked })
 	t.sort()
+	return offered
 }
 
 func (t *Table) offer(p Partition) {
@@ -41,13 +46,10 @@ func (t *Table) offer(p Partition) {
 		t.cursors[p] = c
 		t.forget(c)
 	}
-	if c.State != Revoked {
-		return
-	}
 	if c.origin == sought { // that seek does not override what the group has committed since
 		c.origin = inherited
 	}
-	c.due, c.refused, c.paused, c.lease = Nowhere, false, false, t.tick()
+	c.refused, c.paused, c.lease = false, false, t.tick()
 	t.enter(c, Offered)
 }
 

@@ -263,7 +263,15 @@ func (c *consumer) queueAssigned(added []cursor.Partition) {
 		for _, p := range added {
 			c.held[p] = held[p]
 		}
-		c.table.Offer(c.as, added)
+		had := c.table.Assigned()
+		if c.r.sometimes(10) { // the client has forgotten the topic, and found it again
+			added = append(added, had...)
+		}
+		for _, p := range c.table.Offer(c.as, added) {
+			if slices.Contains(had, p) {
+				c.r.violated("6: %s gets %v, which it has", c.name, p)
+			}
+		}
 	}, c.table.Accept)
 }
 

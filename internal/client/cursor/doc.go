@@ -17,6 +17,7 @@
 //  3. No commit goes to another topic than the one in which its offset was read.
 //  4. No commit comes from a member after another member has got the partition.
 //  5. When the cluster is quiet, each cursor reaches the end of its log or shows an error.
+//  6. The owner is told of a partition once for each assignment, since it then forgets its unfinished records.
 //
 // Brokers before Kafka 4.2 take a commit by the topic's name. There, 3 holds unless the topic is replaced between the Metadata
 // request of a commit and the commit.

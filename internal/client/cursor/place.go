@@ -121,7 +121,8 @@ func (t *Table) identify(c *Cursor, l Lookup) error {
 	return nil
 }
 
-// inherit takes the group's offset. A position from an earlier assignment stays unless another consumer has committed since.
+// inherit takes the group's offset. A position from an earlier assignment stays, with the commit that is due, unless another consumer
+// has committed since.
 func (t *Table) inherit(c *Cursor, l Lookup) error {
 	switch {
 	case l.CommittedErr != nil && c.origin == sought:
@@ -130,6 +131,7 @@ func (t *Table) inherit(c *Cursor, l Lookup) error {
 		return l.CommittedErr
 	case c.origin != sought && l.Committed.Known() && (l.Committed.Offset != c.Stored.Offset || !c.At.Known()):
 		t.jump(c, l.Committed, inherited)
+		c.due = Nowhere
 	case c.origin != sought && !l.Committed.Known(): // the rebalance may have come before the commit of the start
 		t.pin(c)
 	}

@@ -23,7 +23,7 @@ type ConsumerConfig struct {
 	// Policy takes a Reset that is zero from the options of the member's client.
 	Policy cursor.Policy
 
-	// Assigned gets the partitions of a rebalance before anything is looked up for them.
+	// Assigned gets the partitions that a rebalance adds, before anything is looked up for them. None of them is the owner's already.
 	Assigned func(partitions []cursor.Partition)
 	// Revoked gets the partitions that a rebalance takes, which may be none. Unless they are lost, the owner can still finish and
 	// commit their records.

@@ -153,7 +153,7 @@ func (f *fetcher) knows(topic string, partition int32) bool {
 	return leader >= 0 || err != nil
 }
 
-// poll waits for up to maxRecords records, or for all that are fetched if that is 0.
+// poll waits for up to maxRecords records, or for all that are fetched if that is 0 or an error follows them.
 func (f *fetcher) poll(ctx context.Context, maxRecords int) kgo.Fetches {
 	if left := time.Until(f.resumeAt); left > 0 && retry.Sleep(ctx, left) != nil {
 		return nil
@@ -162,6 +162,10 @@ func (f *fetcher) poll(ctx context.Context, maxRecords int) kgo.Fetches {
 	switch {
 	case fetches.NumRecords() > 0:
 		f.pause = 0
+		if fetches.Err() != nil { // kgo returns the error of a partition with the first of the records before it
+			//lint:ignore SA1012 kgo takes nil for "do not wait"
+			fetches = append(fetches, f.client.PollFetches(nil)...)
+		}
 	case ctx.Err() == nil && fetches.Err() != nil: // kgo fetches again at once
 		f.pause = longer(f.pause)
 		f.resumeAt = time.Now().Add(f.pause)

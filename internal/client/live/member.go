@@ -156,10 +156,10 @@ func (c *Consumer) assigned(_ context.Context, client *kgo.Client, added map[str
 	}
 	if kept := c.Assigned(); len(kept) > 0 && c.superseded(client) {
 		c.revoke(as, kept, true)
-		partitions = slices.Compact(slices.SortedFunc(slices.Values(append(partitions, kept...)), cursor.Compare))
+		partitions = slices.SortedFunc(slices.Values(append(partitions, kept...)), cursor.Compare)
 	}
 	c.update(func(t *cursor.Table) {
-		t.Offer(as, partitions)
+		partitions = t.Offer(as, partitions)
 		c.watchAt = time.Time{}
 	})
 	if c.config.Assigned != nil {

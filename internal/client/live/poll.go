@@ -31,6 +31,7 @@ func After(r *kgo.Record) cursor.Position {
 }
 
 // Consumed is the result of a poll. Its owner handles the notices, then the batches, then the errors.
+// The error of a fetch comes after all records that precede it in its partition.
 type Consumed struct {
 	Notices []Notice
 	Batches []Batch
@@ -155,13 +156,14 @@ func (c *Consumer) Wait(ctx context.Context, maxRecords int) (got Consumed) {
 		}
 		c.update(func(t *cursor.Table) {
 			c.interrupt = func() {}
-			got.Notices, got.Errors = c.drainNotices(), c.errors
-			c.errors = nil
+			got.Notices = c.drainNotices()
+			if ready = c.first() != nil; !ready { // an owner that ends at an error has had all records before it
+				got.Errors, c.errors = c.errors, nil
+			}
 			if t.Version() != f.version {
 				f.failures = c.failures()
 			}
 			got.Errors = append(got.Errors, f.failures...)
-			ready = c.first() != nil
 		})
 		cancel()
 		if ready || len(got.Notices) > 0 || len(got.Errors) > 0 || ctx.Err() != nil {
