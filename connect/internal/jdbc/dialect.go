@@ -72,6 +72,8 @@ type writer interface {
 	column(t *target, field string) (string, bool)
 	// newColumn returns the name and the type of a new column. keys is the number of columns in the primary key.
 	newColumn(f field, keys int) (name, sqlType string)
+	// constant returns the SQL for the value of a field as the default of a new column.
+	constant(f field, sqlType string) (string, error)
 	// definition returns the statement that creates a table with these columns and constraints, or adds the columns.
 	definition(t *target, parts []string) string
 	// define runs that statement. raced: the error may come from another task that made the same change.

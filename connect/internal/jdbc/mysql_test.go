@@ -47,6 +47,18 @@ func TestMySQLAddresses(t *testing.T) {
 	}
 }
 
+func TestNumbersThatMySQLRoundsInJSON(t *testing.T) {
+	for document, want := range map[string]bool{
+		`{"a": [1, 12345678901234567890123]}`: true, `0.12345678901234567891`: true, `[-9223372036854775809]`: true,
+		`[18446744073709551615, -9223372036854775808]`: false, `{"a": "12345678901234567890123"}`: false,
+		`[0.30000000000000004, 1.50000000000000000000, 1000000000000000000000000, -1.7976931348623157E308]`: false,
+	} {
+		if got := roundsInJSON(document); got != want {
+			t.Errorf("%s: %t", document, got)
+		}
+	}
+}
+
 func FuzzMySQLAddress(f *testing.F) {
 	for _, seed := range []string{"u:p@a:1,b/d?user=x", "h/d?sslMode=PREFERRED", "h/d", "h?a=#", "(host=h)/d?"} {
 		f.Add(seed)

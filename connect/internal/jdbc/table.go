@@ -42,7 +42,7 @@ func (s *sink) prepare(ctx context.Context, r *row) (t *target, err error) {
 	if len(added) == 0 {
 		return t, nil
 	}
-	sql, err := s.definition(t, r.table, added)
+	sql, err := s.definition(t, r, added)
 	if err != nil {
 		return nil, err
 	}
@@ -76,7 +76,8 @@ func (s *sink) prepare(ctx context.Context, r *row) (t *target, err error) {
 }
 
 // definition returns the statement that creates a table with these fields, or adds them.
-func (s *sink) definition(t *target, name string, added []field) (string, error) {
+func (s *sink) definition(t *target, r *row, added []field) (string, error) {
+	name := r.table
 	var changes, keys []string
 	keyCount := len(slices.DeleteFunc(slices.Clone(added), func(f field) bool { return !f.key }))
 	for _, f := range added {
@@ -89,6 +90,7 @@ func (s *sink) definition(t *target, name string, added []field) (string, error)
 		if f.schema != nil && t.kind == "" && (f.key || !f.schema.IsOptional()) {
 			change += " NOT NULL"
 		}
+		change += s.defaultClause(t, r, f, kind)
 		if f.key {
 			keys = append(keys, column)
 		}

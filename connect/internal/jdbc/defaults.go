@@ -1,0 +1,57 @@
+package jdbc
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// computed matches what Debezium puts into a schema for a default that the source computes, such as now() or gen_random_uuid().
+var computed = regexp.MustCompile(`^(1970-01-01|0{8}-0{4})`)
+
+// defaultClause returns the DEFAULT of a new column of Debezium's sink, or "". The source gives its old rows the default without a
+// change event, and its rows stop naming a column that it drops.
+func (s *sink) defaultClause(t *target, r *row, f field, sqlType string) string {
+	if s.mapper.events == nil || f.key || f.schema == nil {
+		return ""
+	}
+	f.value, _ = f.schema.Default()
+	f.unavailable = false
+	if f.value.IsNull() {
+		return ""
+	}
+	err := f.convertLogical(s.mapper.events.zone)
+	term := ""
+	if err == nil {
+		term, err = s.db.constant(f, sqlType)
+	}
+	if existing := t.kind != ""; err != nil || existing && f.logical != "" && computed.MatchString(f.value.String()) {
+		if existing {
+			s.warnOnce(r, f.name, "the new column has a default that the sink cannot write, so older rows have null; copy the table again")
+		}
+		return ""
+	}
+	return " DEFAULT " + term
+}
+
+var postgresEscapes = strings.NewReplacer(`\`, `\\`, "'", "''", "\x00", "")
+
+func (s *postgresWriter) constant(f field, _ string) (string, error) {
+	text, _ := s.encoder.argument(f, columnType{}).(string)
+	return "E'" + postgresEscapes.Replace(text) + "'", nil
+}
+
+func (s *mysqlWriter) constant(f field, sqlType string) (string, error) {
+	name := strings.ToLower(strings.FieldsFunc(sqlType, func(c rune) bool { return c == '(' || c == ' ' })[0])
+	c := columnType{declared: name, time: name == "date" || name == "datetime"}
+	if f.value.Type() == connect.TypeBoolean {
+		c.declared = "tinyint"
+	}
+	term, err := s.term(&statement{table: &target{columns: map[string]columnType{f.name: c}, round: s.round}, row: &row{}}, f, f.name)
+	if slices.Contains([]string{"longtext", "longblob", "json"}, name) { // MySQL takes only an expression for these
+		term = "(" + term + ")"
+	}
+	return term, err
+}
