@@ -36,8 +36,6 @@ const (
 	loanFields   = `{"id":7,"title":"atlas","fee":"AJY=","at":1000000`
 	loanEnvelope = `{"before":null,"after":` + loanFields
 	loanKey      = `library.public.loans {"id":7} `
-	renameServer = "Rename the key to topic.prefix"
-	addPrefix    = "topic.prefix=library"
 )
 
 var outcomes = map[string]outcome{
@@ -54,16 +52,15 @@ var outcomes = map[string]outcome{
 	"unwrap-adds-fields":      {want: `"fee":1.5,"at":1000000,"__deleted":"false","__op":"c","__source_ts_ms":`},
 	"unwrap-keeps-tombstones": {want: loanKey + loanFields + "}"},
 
-	"version-1":     {[]string{renameServer}, []string{addPrefix}, loanKey + loanEnvelope},
-	"outbox-header": {[]string{renameServer}, []string{addPrefix}, `outbox.event.library "7" "{\"days\": 14}"`},
-	"whitelist": {[]string{renameServer, "schema.include.list"},
-		[]string{addPrefix, "-schema.whitelist", "schema.include.list=public"}, loanKey + loanEnvelope},
-	"unwrap-old-name": {[]string{renameServer, "ExtractNewRecordState"},
-		[]string{addPrefix, "transforms.flat.type=io.debezium.transforms.ExtractNewRecordState"}, `"origin":"library.public.loans"`},
-	"confluent-filter": {[]string{renameServer, "table.include.list", "a publication with WHERE"},
-		[]string{addPrefix, "-table.whitelist", "table.include.list=public.loans", "transforms=flat,key"}, `{"title":"atlas"} ` + loanFields},
+	"version-1":     {want: loanKey + loanEnvelope},
+	"outbox-header": {want: `outbox.event.library "7" "{\"days\": 14}"`},
+	"whitelist":     {want: loanKey + loanEnvelope},
+
+	"unwrap-old-name": {[]string{"ExtractNewRecordState"},
+		[]string{"transforms.flat.type=io.debezium.transforms.ExtractNewRecordState"}, `"origin":"library.public.loans"`},
+	"confluent-filter": {[]string{"a publication with WHERE"}, []string{"transforms=flat,key"}, `{"title":"atlas"} ` + loanFields},
 	"driver-options": {[]string{"remove its parameters"},
-		[]string{"-database.connectTimeout", "-database.socketTimeout"}, loanKey + loanEnvelope},
+		[]string{"-database.socketTimeout"}, loanKey + loanEnvelope},
 	"outbox-binary": {[]string{"ByteArrayConverter"},
 		[]string{"value.converter=org.apache.kafka.connect.converters.ByteArrayConverter"}, "outbox.event.lent e1 bytes"},
 	"outbox-apicurio": {[]string{"Set schema.registry.url"},

@@ -116,3 +116,35 @@ func TestASlotThatIsNearlyLostIsAFinding(t *testing.T) {
 	reset()
 	r.awaitFinding("")
 }
+
+// The finding has a delay of ten minutes, so only a long run waits for doctor. It also fills the slot to the default limit.
+func TestASlotThatGrowsIsAFinding(t *testing.T) {
+	r, segments := ownRig(t), 3
+	if testrun.Long() {
+		segments = 300
+	} else {
+		r.put("slot.retained.warning.bytes=30000000")
+	}
+	r.stop()
+	for range segments {
+		r.exec("UPDATE a SET v = DEFAULT")
+		r.exec("SELECT pg_switch_wal()")
+	}
+	const keeps = `:\[[^]]*The slot \w+ keeps`
+	r.says("findings" + keeps)
+	if testrun.Long() {
+		time.Sleep(9 * time.Minute)
+		if out := r.explain(r.awaitFinding("capture.slot_grows")); !strings.Contains(out, "It is stopped") {
+			t.Errorf("explain says:\n%s", out)
+		}
+	}
+	r.call("PUT", "/resume")
+	r.w.Until("the slot to move", func() bool {
+		r.exec("UPDATE a SET v = DEFAULT; CHECKPOINT")
+		return r.number("SELECT (pg_current_wal_lsn() - restart_lsn)::bigint FROM pg_replication_slots WHERE slot_name = $1", r.name()) < 10e6
+	})
+	r.says("progress" + keeps)
+	r.awaitFinding("")
+	r.drain()
+	r.mirrors("a")
+}

@@ -38,7 +38,8 @@ func TestLifeOfAConnector(t *testing.T) {
 		"partition made logged": partitionMadeLogged, "foreign table": foreignTable, "inheriting tables": inheritingTables,
 		"keys outside the identity": keysOutsideTheIdentity, "key ahead of the log": keyAheadOfTheLog,
 		"deletions without their key": deletionsWithoutTheirKey, "partitions beyond the offset": partitionsBeyondTheOffset,
-		"joined without a copy": joinedWithoutACopy,
+		"joined without a copy": joinedWithoutACopy, "copy by command": copyByCommand, "second read": secondRead,
+		"rows beyond the memory": testRowsBeyondTheMemory, "hindered updates": hinderedUpdates,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}

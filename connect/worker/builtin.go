@@ -15,7 +15,7 @@ import (
 	"github.com/millrace-io/millrace/connect/connectors/s3"
 	"github.com/millrace-io/millrace/connect/connectors/syslog"
 	"github.com/millrace-io/millrace/connect/convert"
-	"github.com/millrace-io/millrace/connect/internal/capture"
+	capture "github.com/millrace-io/millrace/connect/internal/capture/postgres"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/pipeline"
 	"github.com/millrace-io/millrace/connect/transform"

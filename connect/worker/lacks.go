@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/capture/postgres"
 	"github.com/millrace-io/millrace/connect/internal/group"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/rest"
@@ -87,7 +87,7 @@ func (w *Worker) missing(props map[string]string) (class string, runs bool) {
 		return props["connector.class"] + " for this " + key, true
 	}
 	// Debezium's default is decoderbufs. A slot that it has created with that cannot be read here.
-	if c.Source != nil && c.Class() == capture.Source.Class && !strings.EqualFold(strings.TrimSpace(props["plugin.name"]), "pgoutput") {
+	if c.Source != nil && c.Class() == postgres.Source.Class && !strings.EqualFold(strings.TrimSpace(props["plugin.name"]), "pgoutput") {
 		return props["connector.class"] + " for a slot of decoderbufs (plugin.name is not pgoutput)", true
 	}
 	return "", false

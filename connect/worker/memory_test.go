@@ -31,7 +31,7 @@ const (
 // bounds has a row for each class that a worker has. A new plugin asks of each input, each answer and each setting: is it charged
 // before it is allocated, and is the sum over all tasks bounded? docs/reference/bounds.md has the limits.
 var bounds = []bound{
-	{"PostgresConnector", "it reserves large messages and rows", "TestWhatOnLargeDoesNotReadPassesUnchanged"},
+	{"PostgresConnector", "it reserves large messages and rows", "testRowsBeyondTheMemory"},
 	{"JdbcSourceConnector", "it reserves each row", "testPostgresLargeRows testMySQLLargeRows " + ofSettings},
 	{"BeatsSourceConnector ListenSourceConnector SyslogSourceConnector", "connections borrow from the pool of senders", ofSenders},
 	{"FileStreamSourceConnector LogFileSourceConnector", "a long line is cut", "TestALongLineComesInParts"},

@@ -2,106 +2,140 @@ package capture
 
 import (
 	"context"
+	"errors"
 	"fmt"
-	"sync/atomic"
+	"slices"
+	"sync"
 	"time"
 
+	"github.com/millrace-io/millrace/connect"
 	tasks "github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/amount"
 )
 
-// lookoutTicks is how many seconds a stream stands still between two questions to the server.
-const lookoutTicks = 15
+const (
+	// blindLimit is how long the end of the log may be unknown before the lag is.
+	blindLimit = 15 * time.Second
+	// moment covers the second between two notes, and that between two answers of the sender.
+	moment = 3 * time.Second
+	// stallLimit is how long a stream may stand still while the log is ahead.
+	stallLimit = 30 * time.Second
+)
 
-// lookout finds a stream that delivers nothing although the server's log is ahead. A keepalive cannot show that: it has the place up
-// to which the sender has read. The lookout has a goroutine and connections of its own, so it also finds a follower that hangs.
-type lookout struct {
-	*task
-	sender uint32 // the server's process that sends the log
-
-	read    atomic.Uint64 // the position of the follower
-	steps   atomic.Int64  // of the follower; they go on within a transaction
-	stalled atomic.Int64  // the ticks since the last progress, once the stream counts as stalled; otherwise 0
-
-	// Only the goroutine of watch uses these.
-	last  int64 // position and steps at the last tick
-	ticks int   // since they have changed
-	ahead int   // answers in a row that had the server's log ahead
+// Server is what a Lookout asks. It has a connection of its own.
+type Server interface {
+	// LogEnd returns a place that the stream will reach once it has all that is committed now.
+	LogEnd(ctx context.Context) (uint64, error)
+	// Holdup says what the server's sender waits for, or returns "".
+	Holdup(ctx context.Context) string
 }
 
-// passed takes the progress of the follower.
-func (l *lookout) passed(at lsn, steps int64) {
-	l.read.Store(uint64(at))
-	l.steps.Store(steps)
+// Stream is how far the reader of the log is.
+type Stream struct {
+	Read   uint64 // all transactions before this place are read
+	Stored uint64 // the worker has stored this position, so Kafka has acknowledged all before it
+	Steps  int64  // grows with each message, and while the reader waits for the worker
+
+	Place   string         // Read, for people
+	AtLeast time.Duration  // a lag that the reader knows by itself
+	Report  connect.Report // all but the lag
 }
 
-func (l *lookout) stalledFor() time.Duration { return time.Duration(l.stalled.Load()) * time.Second }
+// Lookout measures the lag, and finds a stream that delivers nothing although the log is ahead. It has a goroutine of its own, and
+// publishes the report of the task, so that the lag also grows while the reader hangs.
+type Lookout struct {
+	task     *Task
+	server   Server
+	interval time.Duration // in which the task has its position stored
 
-// watch looks until stop is called.
-func (l *lookout) watch(ctx context.Context) (stop func()) {
-	end := every(ctx, time.Second, l.tick)
-	return func() {
+	mu      sync.Mutex // also for task.lag
+	stream  Stream
+	moved   time.Time // when the stream last did
+	noted   time.Time // when the server last told the end
+	failure error     // of the last question
+	stalled bool
+}
+
+// Watch looks each second until stop is called. interval is how often the task has its position stored.
+func (t *Task) Watch(ctx context.Context, server Server, first Stream, interval time.Duration) (l *Lookout, stop func()) {
+	l = &Lookout{task: t, server: server, interval: interval, stream: first, moved: time.Now(), noted: time.Now()}
+	end := Every(ctx, time.Second, l.tick)
+	return l, func() {
 		end()
-		l.moved()
-	}
-}
-
-func (l *lookout) moved() {
-	l.ticks, l.ahead = 0, 0
-	if l.stalled.Swap(0) != 0 {
-		l.host.Retrying(nil)
-	}
-}
-
-func (l *lookout) tick(ctx context.Context) {
-	read := lsn(l.read.Load())
-	if now := int64(read) + l.steps.Load(); now != l.last {
-		l.last = now
-		l.moved()
-		return
-	}
-	l.ticks++
-	if l.stalled.Load() != 0 {
-		l.stalled.Store(int64(l.ticks))
-	}
-	if l.ticks%lookoutTicks != 0 {
-		return
-	}
-	end, event, err := l.ask(ctx)
-	switch {
-	case err != nil: // inspect reports a server that does not answer
-	case end <= read:
-		l.moved()
-	default:
-		if l.ahead++; l.ahead > 1 { // the first answer may have a change of the last moment
-			l.stalled.Store(int64(l.ticks))
-			l.host.Retrying(waitFor(int64(end-read), event))
+		if l.stalled {
+			t.Host.Retrying(nil)
 		}
 	}
 }
 
-// ask returns the end of the log that the server has flushed, and the wait event of the sender.
-func (l *lookout) ask(ctx context.Context) (end lsn, event string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, lookoutTicks*time.Second)
-	defer cancel()
-	db, err := dial(ctx, l.config)
-	if err != nil {
-		return 0, "", err
+// Passed takes the progress of the reader, and publishes it. It reports whether the reader has all that the log had a moment ago.
+func (l *Lookout) Passed(s Stream) (caughtUp bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now := time.Now()
+	if s.Read != l.stream.Read || s.Steps != l.stream.Steps {
+		l.moved = now
 	}
-	defer hangUp(db.PgConn())
-	err = db.QueryRow(ctx, `SELECT `+logEnd("flush")+`::text, coalesce((SELECT wait_event FROM pg_stat_activity WHERE pid = $1), '')`,
-		l.sender).Scan(&end, &event)
-	return end, event, err
+	l.stream = s
+	l.task.lag.forget(s.Stored)
+	l.publish(now)
+	return max(l.task.lag.behind(s.Read, now), now.Sub(l.noted)) < moment
 }
 
-func waitFor(bytes int64, event string) tasks.Wait {
-	text := fmt.Sprintf("the database, whose log is %s ahead", amount.Bytes(bytes))
-	switch event {
-	case "":
-	case "WaitForStandbyConfirmation":
-		text += ": it holds the changes back until the standbys of synchronized_standby_slots have them"
-	default:
-		text += ": its sender has the wait event " + event
+func (l *Lookout) tick(ctx context.Context) {
+	question, cancel := context.WithTimeout(ctx, blindLimit)
+	defer cancel()
+	end, err := l.server.LogEnd(question)
+	if ctx.Err() != nil {
+		return
 	}
-	return tasks.Wait(text)
+	switch gap := l.note(end, err); {
+	case gap > 0:
+		text := fmt.Sprintf("the database, whose log is %s ahead", amount.Bytes(int64(gap)))
+		if holdup := l.server.Holdup(question); holdup != "" {
+			text += ": " + holdup
+		}
+		l.stalled = true
+		l.task.Host.Retrying(tasks.Wait(text))
+	case l.stalled:
+		l.stalled = false
+		l.task.Host.Retrying(nil)
+	}
+}
+
+// note takes an answer of the server. It returns how far the log is ahead if the stream stands still, and otherwise 0.
+func (l *Lookout) note(end uint64, err error) (gap uint64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now, lag := time.Now(), &l.task.lag
+	l.failure = err
+	if err == nil {
+		l.noted = now
+		lag.add(end, now)
+	}
+	l.publish(now)
+	if min(now.Sub(l.moved), lag.behind(l.stream.Read, now)) < stallLimit {
+		return 0
+	}
+	return lag.notes[len(lag.notes)-1].end - l.stream.Read
+}
+
+func (l *Lookout) publish(now time.Time) {
+	const storing = 5 * time.Second // the worker needs some time beyond the interval
+	s, lag := l.stream, &l.task.lag
+	behind := max(s.AtLeast, lag.behind(s.Read, now), lag.behind(s.Stored, now)-l.interval-storing)
+	r := s.Report
+	sentence := l.task.Sentence("reads the log at %s, %s behind the database", s.Place, behind.Round(time.Second))
+	if blind := now.Sub(l.noted); blind > blindLimit {
+		why := l.failure
+		if why == nil {
+			why = errors.New("the server does not answer")
+		}
+		behind, sentence = max(behind, blind), l.task.Sentence("reads the log at %s", s.Place)
+		r.Findings = append(slices.Clip(r.Findings), fmt.Sprintf("The lag is unknown for %s: %v.", blind.Round(time.Second), why))
+	}
+	r.Progress = append(slices.Clip(r.Progress), sentence)
+	r.Gauges = append(slices.Clip(r.Gauges), connect.Gauge{
+		Name: "capture_seconds_behind", Help: "Age of the oldest part of the database's log that Kafka lacks.", Value: int64(behind.Seconds())})
+	l.task.Host.Report(r)
 }

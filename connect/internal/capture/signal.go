@@ -6,20 +6,58 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
-	"github.com/jackc/pglogrepl"
+	"github.com/millrace-io/millrace/connect"
 )
 
-// signal is a new row of signal.data.collection: its first three columns.
-type signal struct{ id, kind, data string }
+// SignalList has signals for a connector without a table for them.
+var SignalList = connect.Optional("signal.list", "",
+	"Signals as a JSON array of objects with id, type and data. The task carries out those whose id is higher than all that it has taken. "+
+		"millrace capture copy sets it. Debezium lacks this key.",
+	connect.Check(func(text string) error { _, err := parseSignals(text); return err }))
 
-func signalOf(row *pglogrepl.TupleData) signal {
-	var texts [3]string
-	for i := range min(len(texts), len(row.Columns)) {
-		texts[i] = string(row.Columns[i].Data)
+// Signal asks for a snapshot, or steers one.
+type Signal struct{ ID, Kind, Data string }
+
+type listedSignal struct {
+	ID   int64           `json:"id"`
+	Kind string          `json:"type"`
+	Data json.RawMessage `json:"data"`
+}
+
+func decodeStrictly[T any](text string) (value T, err error) {
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.DisallowUnknownFields()
+	err = decoder.Decode(&value)
+	return value, err
+}
+
+func parseSignals(text string) ([]listedSignal, error) {
+	all, err := decodeStrictly[[]listedSignal](cmp.Or(strings.TrimSpace(text), "[]"))
+	if err != nil {
+		return nil, fmt.Errorf("expected a JSON array of objects with id, type and data: %w", err)
 	}
-	return signal{texts[0], texts[1], texts[2]}
+	var last int64
+	for _, s := range all {
+		if s.ID <= last {
+			return nil, errors.New("the ids must be positive, and rise")
+		}
+		last = s.ID
+	}
+	return all, nil
+}
+
+// TakeListed returns the signals of signal.list that are new, and notes them as taken.
+func (c *Copies[ID]) TakeListed(config connect.Config) (fresh []Signal) {
+	all, _ := parseSignals(SignalList.Get(config)) // checked with the key
+	for _, s := range all {
+		if s.ID > c.LastSignal {
+			c.LastSignal, fresh = s.ID, append(fresh, Signal{strconv.FormatInt(s.ID, 10), s.Kind, string(s.Data)})
+		}
+	}
+	return fresh
 }
 
 // request is the data of a signal about snapshots.
@@ -32,79 +70,76 @@ type request struct {
 	} `json:"additional-conditions"`
 }
 
-// obey changes the state as a signal asks, or not at all.
-func (s *state) obey(sig signal, tables listing) error {
-	switch sig.kind {
+// Scope is what a signal needs to know of the task.
+type Scope[ID comparable] struct {
+	Matching func(expressions string) ([]ID, error) // the tables that can be copied, and that a list of regular expressions matches
+	Fits     func() bool                            // whether the jobs fit into the offset
+	Initial  bool                                   // the jobs of Snapshot are those of the first snapshot, which no signal stops
+}
+
+// Obey changes the jobs as a signal asks, or not at all.
+func (c *Copies[ID]) Obey(sig Signal, scope Scope[ID]) error {
+	switch sig.Kind {
 	case "log", "snapshot-window-open", "snapshot-window-close": // Debezium writes the last two for itself
 		return nil
 	case "pause-snapshot", "resume-snapshot":
-		s.Paused = sig.kind == "pause-snapshot" && len(s.Incremental) > 0
+		c.Paused = sig.Kind == "pause-snapshot" && len(c.Incremental) > 0
 		return nil
 	case "execute-snapshot", "stop-snapshot":
 	default:
 		return errors.New("its type is not execute-snapshot, stop-snapshot, pause-snapshot, resume-snapshot or log")
 	}
-	var r request
-	decoder := json.NewDecoder(strings.NewReader(cmp.Or(sig.data, "{}")))
-	decoder.DisallowUnknownFields()
-	if err := decoder.Decode(&r); err != nil {
+	r, err := decodeStrictly[request](cmp.Or(sig.Data, "{}"))
+	if err != nil {
 		return fmt.Errorf("its data must be JSON with data-collections, and may have type and additional-conditions: %w", err)
 	}
-	jobs, err := r.jobs(tables)
-	before := *s
+	jobs, err := scope.jobs(r)
+	before := *c
 	switch kind := strings.ToLower(cmp.Or(r.Type, "incremental")); {
 	case err != nil:
 		return err
-	case sig.kind == "stop-snapshot":
-		s.Incremental = slices.DeleteFunc(s.Incremental, func(j job) bool {
-			return len(r.Tables) == 0 || slices.ContainsFunc(jobs, func(named job) bool { return named.Table == j.Table })
-		})
-		s.Paused = s.Paused && len(s.Incremental) > 0
+	case sig.Kind == "stop-snapshot":
+		named := func(j Job[ID]) bool {
+			return len(r.Tables) == 0 || slices.ContainsFunc(jobs, func(named Job[ID]) bool { return named.Table == j.Table })
+		}
+		if !scope.Initial {
+			c.Snapshot = slices.DeleteFunc(c.Snapshot, named)
+		}
+		c.Incremental = slices.DeleteFunc(c.Incremental, named)
+		c.Paused = c.Paused && len(c.Incremental) > 0
+		return nil
 	case len(jobs) == 0:
 		return errors.New("its data-collections match no captured table")
 	case kind == "incremental":
-		s.Incremental = enqueue(s.Incremental, jobs...)
+		c.Incremental = Enqueue(c.Incremental, jobs...)
 	case kind == "blocking":
 		for _, j := range jobs { // as in Debezium, the filter is a whole query here
-			s.Snapshot = enqueue(s.Snapshot, job{Table: j.Table, Query: j.Filter})
+			c.Snapshot = Enqueue(c.Snapshot, Job[ID]{Table: j.Table, Query: j.Filter})
 		}
 	default:
 		return errors.New("the type of a snapshot must be incremental or blocking")
 	}
-	if sig.kind == "execute-snapshot" && !s.fits() {
-		*s = before
+	if !scope.Fits() {
+		*c = before
 		return errors.New("its tables and filters do not fit into the offset; ask for fewer tables at a time")
 	}
 	return nil
 }
 
-// enqueue appends the jobs that do not wait already.
-func enqueue(queue []job, jobs ...job) []job {
-	for _, j := range jobs {
-		same := func(q job) bool {
-			return q.Table == j.Table && q.Filter == j.Filter && q.Query == j.Query && q.Rows == 0
-		}
-		if !slices.ContainsFunc(queue, same) {
-			queue = append(queue, j)
-		}
-	}
-	return queue
-}
-
-func (r request) jobs(tables listing) (jobs []job, err error) {
-	filters := map[uint32]string{}
+func (s Scope[ID]) jobs(r request) (jobs []Job[ID], err error) {
+	filters := map[ID]string{}
 	for _, condition := range r.Conditions {
-		named, err := tables.matching(condition.Table)
+		named, err := s.Matching(condition.Table)
 		if err != nil {
 			return nil, err
 		}
-		for _, t := range named {
-			filters[t.oid] = condition.Filter
+		for _, id := range named {
+			filters[id] = condition.Filter
 		}
 	}
-	named, err := tables.matching(strings.Join(r.Tables, ","))
-	for _, t := range named {
-		jobs = append(jobs, job{Table: t.oid, Filter: filters[t.oid]})
+	named, err := s.Matching(strings.Join(r.Tables, ","))
+	for _, id := range named {
+		jobs = append(jobs, Job[ID]{Table: id, Filter: filters[id]})
 	}
 	return jobs, err
 }

@@ -6,143 +6,182 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
-// task is what outlasts sessions.
-type task struct {
-	host      *connect.SourceContext
-	config    connect.Config
-	mode      mode
-	partition *connect.Partition
-	batches   chan []connect.SourceRecord
-	stored    atomic.Uint64 // lsn_commit of the last position that the worker has stored
+// The settings that a Task reads.
+var (
+	MaxRetries = connect.Optional("errors.max.retries", -1,
+		"How often in a row the task connects again after a temporary error before it fails. -1: no limit.", connect.AtLeast(-1))
+	RetryWait = connect.Optional("retriable.restart.connector.wait.ms", 10*time.Second,
+		"The longest pause before the task connects again.", connect.AtLeast(1))
+	OnFailure = connect.Optional("event.processing.failure.handling.mode", "fail",
+		"Whether a row that cannot be converted fails the task. Otherwise the status counts it as skipped; warn also logs it.",
+		connect.AnyCase("fail", "warn", "skip", "ignore"))
+	PollInterval = connect.Optional("poll.interval.ms", 500*time.Millisecond,
+		"How long the worker waits for a batch before it asks again. It delays no record.", connect.AtLeast(1))
+)
+
+// Task is what outlasts sessions.
+type Task struct {
+	Host      *connect.SourceContext
+	Config    connect.Config
+	Partition *connect.Partition
 
 	// Only the goroutine of the sessions uses these.
-	format      *format
-	warnings    warnings
-	handed      connect.Fields // the position of the last batch that Poll took; at first the stored one
-	started     bool           // a session has handed over a position
-	midSnapshot bool           // a session has begun a run of the current snapshot
-	failures    int            // of sessions, in a row
-	refusal     string         // a finding about the last request for a snapshot, or ""
+	Warnings Warnings
+	Handed   connect.Fields       // the position of the last batch that Poll took; at first the stored one
+	Memory   *connect.Reservation // covers the large rows of the next batch
+	Refusal  string               // a finding about the last request for a snapshot, or ""
+	failures int                  // of sessions, in a row
+
+	lag     lag
+	batches chan batch
+	polled  *connect.Reservation // of the batch that Poll returned last
 }
 
-func open(_ context.Context, c connect.Config, host *connect.SourceContext) (connect.SourceTask, error) {
-	w := warnings{host.Log.Handler(), map[string]slog.Record{}}
-	f, err := newFormat(c, slog.New(w))
-	if err != nil {
-		return nil, err
-	}
-	t := &task{host: host, config: c, mode: modeOf(c), format: f, warnings: w, batches: make(chan []connect.SourceRecord)}
-	t.partition = host.Partition(connect.Fields{"server": f.prefix})
-	t.handed = t.partition.Stored()
-	if t.handed["incremental_snapshot_collections"] != nil {
-		t.refuse("Debezium had not finished an incremental snapshot; send its signal again")
-	}
-	if plugin.Get(c) != "pgoutput" {
-		t.warn("pgoutput is used in place of plugin.name; it reads the tables of a publication", "publication", publicationName.Get(c))
-	}
-	host.Go("capturing changes", t.run)
-	return t, nil
+type batch struct {
+	records []connect.SourceRecord
+	memory  *connect.Reservation
+}
+
+// NewTask returns a task whose position is stored under a partition.
+func NewTask(c connect.Config, host *connect.SourceContext, partition connect.Fields) *Task {
+	t := &Task{Host: host, Config: c, Partition: host.Partition(partition), Memory: host.NewReservation(), batches: make(chan batch)}
+	t.Warnings, t.Handed = Warnings{host.Log.Handler(), map[string]slog.Record{}}, t.Partition.Stored()
+	return t
 }
 
 // Poll implements connect.SourceTask.
-func (t *task) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
+func (t *Task) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
+	t.polled.Release()
+	t.polled = nil
 	select {
-	case records := <-t.batches:
-		return records, nil
-	case <-time.After(pollInterval.Get(t.config)):
+	case b := <-t.batches:
+		t.polled = b.memory
+		return b.records, nil
+	case <-time.After(PollInterval.Get(t.Config)):
 		return nil, nil
 	case <-ctx.Done():
 		return nil, context.Cause(ctx)
 	}
 }
 
-// Committed implements connect.Committer.
-func (t *task) Committed(_ context.Context, at map[*connect.Partition]connect.Fields) error {
-	t.stored.Store(uint64(at[t.partition].Int("lsn_commit")))
-	return nil
+// Hand waits until Poll has taken some records, which may be none, and the position after them. It calls waiting each second.
+func (t *Task) Hand(ctx context.Context, records []connect.SourceRecord, at connect.Fields, waiting func(waited time.Duration)) error {
+	if len(records) > 0 {
+		t.Succeeded()
+	} else {
+		records = append(records, connect.SourceRecord{}) // without a topic, it only moves the position
+	}
+	for i := range records {
+		records[i].From = t.Partition
+	}
+	records[len(records)-1].At = at
+	b := batch{records: records}
+	if t.Memory.Bytes() > 0 {
+		b.memory, t.Memory = t.Memory, t.Host.NewReservation()
+	}
+	for began := time.Now(); ; {
+		select {
+		case <-time.After(time.Second):
+			waiting(time.Since(began))
+		case t.batches <- b:
+			t.Handed = at
+			return nil
+		case <-ctx.Done():
+			b.memory.Release()
+			return ctx.Err()
+		}
+	}
 }
 
-// run runs sessions until the task stops, or one fails for good.
-func (t *task) run(ctx context.Context) error {
-	c := t.config
-	if t.handed == nil && t.mode.copies {
-		_ = retry.Sleep(ctx, snapshotDelay.Get(c)) // the loop looks at ctx
-	}
-	pauses := retry.Between(min(100*time.Millisecond, retryWait.Get(c)), retryWait.Get(c))
-	for lastFree := time.Now(); ctx.Err() == nil; {
-		pause, err := t.session(ctx)
-		if !errors.Is(err, errSlotInUse) {
-			lastFree = time.Now()
-		}
+// Sessions is the part of a task that knows the database.
+type Sessions interface {
+	// Session connects and works. Without an error, the next session begins after the pause.
+	Session(ctx context.Context) (pause time.Duration, err error)
+	// Verdict judges the error of a session.
+	Verdict(err error) Verdict
+}
+
+// Verdict says what follows a failed session.
+type Verdict int
+
+// The verdicts.
+const (
+	GiveUp Verdict = iota
+	Retry          // up to errors.max.retries times
+	Insist         // without a limit
+)
+
+// Run runs sessions until ctx ends, or one fails for good.
+func (t *Task) Run(ctx context.Context, db Sessions) error {
+	pauses := retry.Between(min(100*time.Millisecond, RetryWait.Get(t.Config)), RetryWait.Get(t.Config))
+	for ctx.Err() == nil {
+		pause, err := db.Session(ctx)
+		t.Memory.Release()
 		if err != nil && ctx.Err() == nil {
 			t.failures++
 			if t.failures == 1 {
 				pauses.Reset()
 			}
-			if t.givesUp(err, time.Since(lastFree)) {
+			verdict, limit := db.Verdict(err), MaxRetries.Get(t.Config)
+			if verdict == GiveUp || verdict == Retry && limit >= 0 && t.failures > limit {
 				return err
 			}
 			pause = pauses.Next()
-			t.host.Report(connect.Report{})
-			t.host.Retrying(err)
-			t.host.Event("the task connects again", "after", pause, "error", err)
+			t.Host.Report(connect.Report{})
+			t.Host.Retrying(err)
+			t.Host.Event("the task connects again", "after", pause, "error", err)
 		}
-		_ = retry.Sleep(ctx, pause)
-	}
-	if slotDrop.Get(c) && t.started && t.mode.streams {
-		t.dropSlot(context.WithoutCancel(ctx))
+		_ = retry.Sleep(ctx, pause) // the loop looks at ctx
 	}
 	return nil
 }
 
-func (t *task) givesUp(err error, slotBusy time.Duration) bool {
-	if errors.Is(err, errSlotInUse) {
-		return slotBusy.Seconds() > float64(slotRetries.Get(t.config))*slotDelay.Get(t.config).Seconds()
-	}
-	most := maxRetries.Get(t.config)
-	return !temporary(err) || most >= 0 && t.failures > most
-}
-
-// succeeded ends a series of failures.
-func (t *task) succeeded() {
+// Succeeded ends a series of failures.
+func (t *Task) Succeeded() {
 	if t.failures > 0 {
 		t.failures = 0
-		t.host.Retrying(nil)
+		t.Host.Retrying(nil)
 	}
 }
 
-func (t *task) warn(what string, args ...any) {
-	t.host.Log.Warn(what, args...)
-	t.host.Event(what, args...)
+// Warn writes to the worker's log and to the task's events. Any goroutine may call it.
+func (t *Task) Warn(what string, args ...any) {
+	t.Host.Log.Warn(what, args...)
+	t.Host.Event(what, args...)
 }
 
-// refuse reports a snapshot that will not be taken. The task goes on: the log has the request, so it would fail again at each start.
-func (t *task) refuse(format string, args ...any) {
-	t.refusal = fmt.Sprintf(format, args...) + "."
-	t.warn(t.refusal)
+// Refuse reports a snapshot that will not be taken. The task goes on: the request stays, so it would fail again at each start.
+func (t *Task) Refuse(format string, args ...any) {
+	t.Refusal = fmt.Sprintf(format, args...) + "."
+	t.Warn(t.Refusal)
 }
 
-// tolerate returns nil for a badRow that the settings allow to skip.
-func (t *task) tolerate(err error) error {
-	if _, bad := errors.AsType[badRow](err); !bad || onFailure.Get(t.config) == "fail" {
+// BadRow is the error of a row that cannot become a record.
+type BadRow struct{ Err error }
+
+func (b BadRow) Error() string { return b.Err.Error() }
+func (b BadRow) Unwrap() error { return b.Err }
+
+// Tolerate returns nil for a BadRow that the settings allow to skip.
+func (t *Task) Tolerate(err error) error {
+	if _, bad := errors.AsType[BadRow](err); !bad || OnFailure.Get(t.Config) == "fail" {
 		return err
 	}
-	if onFailure.Get(t.config) == "warn" {
-		t.warn("skipping a row", "error", err)
+	if OnFailure.Get(t.Config) == "warn" {
+		t.Warn("skipping a row", "error", err)
 	}
-	t.host.Skipped(1, "as event.processing.failure.handling.mode says")
+	t.Host.Skipped(1, "as event.processing.failure.handling.mode says")
 	return nil
 }
 
-// every calls f in a goroutine after each pause. stop ends f's context and waits for it.
-func every(ctx context.Context, pause time.Duration, f func(context.Context)) (stop func()) {
+// Every calls f in a goroutine after each pause. stop ends f's context and waits for it.
+func Every(ctx context.Context, pause time.Duration, f func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {

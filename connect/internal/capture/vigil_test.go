@@ -8,13 +8,13 @@ import (
 
 func TestASnapshotStandsStillOnlyWithoutRows(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var v vigil
+		var v Vigil
 		told := make(chan error, 10)
-		defer v.watch(t.Context(), func(err error) { told <- err })()
-		v.awaits("rows of a")
+		defer v.Watch(t.Context(), func(err error) { told <- err })()
+		v.Awaits("rows of a")
 		for range 3 {
 			time.Sleep(9 * time.Minute)
-			v.steps.Add(1)
+			v.Step()
 		}
 		if len(told) > 0 {
 			t.Fatalf("a slow snapshot is told as %v", <-told)
@@ -23,7 +23,7 @@ func TestASnapshotStandsStillOnlyWithoutRows(t *testing.T) {
 		if len(told) != 1 || (<-told).Error() != "waiting for rows of a" {
 			t.Fatal("a snapshot without rows is not told")
 		}
-		v.steps.Add(1)
+		v.Step()
 		time.Sleep(2 * time.Second)
 		if len(told) != 1 || <-told != nil {
 			t.Fatal("the next row does not end the wait")

@@ -9,17 +9,17 @@ import (
 	"strings"
 )
 
-// warnings is the log of the code that makes records. It keeps the last warning of each kind for the task's report.
-type warnings struct {
+// Warnings is the log of the code that makes records. It keeps the last warning of each kind for the task's report.
+type Warnings struct {
 	slog.Handler
 	last map[string]slog.Record // by message
 }
 
 // Enabled implements slog.Handler. The report does not depend on the level of the worker's log.
-func (w warnings) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelWarn }
+func (w Warnings) Enabled(_ context.Context, level slog.Level) bool { return level >= slog.LevelWarn }
 
 // Handle implements slog.Handler.
-func (w warnings) Handle(ctx context.Context, r slog.Record) error {
+func (w Warnings) Handle(ctx context.Context, r slog.Record) error {
 	w.last[r.Message] = r.Clone()
 	if !w.Handler.Enabled(ctx, r.Level) {
 		return nil
@@ -27,7 +27,7 @@ func (w warnings) Handle(ctx context.Context, r slog.Record) error {
 	return w.Handler.Handle(ctx, r)
 }
 
-func (w warnings) findings() (all []string) {
+func (w Warnings) findings() (all []string) {
 	for _, message := range slices.Sorted(maps.Keys(w.last)) {
 		var details []string
 		for a := range w.last[message].Attrs {

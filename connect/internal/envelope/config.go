@@ -10,8 +10,17 @@ import (
 )
 
 // TopicPrefix names the captured database in topics, schemas and stored positions.
-var TopicPrefix = connect.Required[string]("topic.prefix", "The first part of the names of all topics. Each connector needs its own.",
+var TopicPrefix = connect.Optional(prefixKey, "", "The first part of the names of all topics. Each connector needs its own. Required.",
+	connect.NullDefault(), connect.Importance("HIGH"), connect.Formerly("database.server.name"),
 	connect.NotEmpty(), connect.Check(checkTopicPart), connect.RefuseIf(checkMasks))
+
+const prefixKey = "topic.prefix"
+
+// ofDebezium1 reports whether a configuration is written for that release, whose lists had other names.
+func ofDebezium1(c connect.Config) bool {
+	_, later := c.Lookup(prefixKey)
+	return !later
+}
 
 var (
 	topicDelimiter   = connect.Optional("topic.delimiter", ".", "Joins the parts of a topic's name.", connect.Check(checkTopicPart))
@@ -21,9 +30,9 @@ var (
 		"The first part of the name of the heartbeat topic.", connect.Check(checkTopicPart), connect.Formerly("heartbeat.topics.prefix"))
 	heartbeatName = connect.Optional("topic.heartbeat.name", "", "The whole name of the heartbeat topic.", connect.Check(checkTopicPart))
 
-	schemaLists  = newLists("schema", "schemas")
-	tableLists   = newLists("table", "tables, as schema.table,")
-	columnLists  = newLists("column", "columns, as schema.table.column,")
+	schemaLists  = oldLists("schema", "schemas")
+	tableLists   = oldLists("table", "tables, as schema.table,")
+	columnLists  = oldLists("column", "columns, as schema.table.column,")
 	messageLists = newLists("message.prefix", "prefixes of messages")
 
 	keyColumns = connect.Optional("message.key.columns", "",
@@ -66,9 +75,7 @@ var Config = connect.ConfigDef{
 	connect.Refused("topic.naming.strategy", "Rename topics with the transform RegexRouter or ByLogicalTableRouter.",
 		"io.debezium.schema.SchemaTopicNamingStrategy"),
 	connect.Refused("transaction.metadata.factory", "Remove the key.", "io.debezium.pipeline.txmetadata.DefaultTransactionMetadataFactory"),
-	schemaLists.whitelist, schemaLists.blacklist, tableLists.whitelist, tableLists.blacklist, columnLists.whitelist, columnLists.blacklist,
 	connect.Refused("sanitize.field.names", "Set field.name.adjustment.mode=avro instead.", "false"),
-	renamed("database.server.name", TopicPrefix),
 	connect.Ignored("topic.cache.size", "Each table keeps the name of its topic."),
 }
 

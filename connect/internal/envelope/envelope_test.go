@@ -32,7 +32,7 @@ func orders() Table {
 	v := Column{Name: "v", TypeName: "varchar", Length: 8, Schema: connect.StringSchema,
 		Zero: connect.StringValue(""), Unavailable: connect.StringValue("unsent"),
 		Decode: func(text []byte) (connect.Value, error) { return connect.StringValue(string(text)), nil }}
-	return Table{"public", "orders", []Column{number("id"), v, number("n")}, []string{"id"}}
+	return Table{Schema: "public", Name: "orders", Columns: []Column{number("id"), v, number("n")}, Key: []string{"id"}}
 }
 
 // settings reads key=value pairs between spaces.
@@ -169,7 +169,7 @@ func TestAnOldRowThatLacksPartOfTheKey(t *testing.T) {
 			t.Errorf("%s: the key does not fit %s", change, key.Schema)
 		}
 	}
-	expect(t, "warnings", fmt.Sprint(strings.Count(log.String(), "REPLICA IDENTITY FULL")), "1")
+	expect(t, "warnings", fmt.Sprint(strings.Count(log.String(), "deletions have null in their key")), "1")
 	if apply(w, nil, "d 1,-,-")[0].Key.Schema != apply(w, nil, "d 2,-,-")[0].Key.Schema {
 		t.Error("each deletion has a schema of its own, which converters cannot cache")
 	}
@@ -290,6 +290,19 @@ func TestRefusals(t *testing.T) {
 		_, err := Config.Parse(settings(text))
 		expectPart(t, fmt.Sprint(err, Config.Review(settings(text))), part)
 	}
+}
+
+func TestTheNamesOfDebezium1ActInItsFiles(t *testing.T) {
+	props := map[string]string{"database.server.name": "old", "table.whitelist": "public.a", "column.blacklist": ".*secret"}
+	c := must(Config.Parse(props))
+	f := must(New(c, "test", connect.StringSchema, nil))
+	got := fmt.Sprint(f.TopicOf("public", "a"), f.Captures("public", "a"), f.Captures("public", "b"),
+		f.CapturesColumn("public", "a", "secret"))
+	expect(t, "an old file", got+List(c, "table.include.list")+fmt.Sprint(Config.Review(props)), "old.public.atrue false falsepublic.a[]")
+	props["topic.prefix"] = "new"
+	expect(t, "a new file", List(must(Config.Parse(props)), "table.include.list"), "")
+	_, err := New(must(Config.Parse(nil)), "test", connect.StringSchema, nil)
+	expectPart(t, fmt.Sprint(err), `"topic.prefix" is required`)
 }
 
 func FuzzSettings(f *testing.F) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/expression"
 	"github.com/millrace-io/millrace/internal/javaregex"
 )
 
@@ -21,7 +22,7 @@ func ParsePatterns(text string) (all Patterns, err error) {
 		if part = strings.TrimSpace(part); part == "" {
 			continue
 		}
-		e, err := javaregex.Parse("(?i)" + strings.ReplaceAll(part, "\x00", ","))
+		e, err := expression.Parse("(?i)" + strings.ReplaceAll(part, "\x00", ","))
 		if err != nil {
 			return nil, err
 		}
@@ -41,15 +42,28 @@ func (p Patterns) Match(name string) (bool, error) {
 }
 
 // lists are the keys that make a filter.
-type lists struct {
-	include, exclude *connect.Key[string]
-	// Debezium ignores these older names since version 2, and then captures what they were meant to keep out.
-	whitelist, blacklist *connect.Rule
+type lists struct{ include, exclude *connect.Key[string] }
+
+// formerly gives a list the name that it had in Debezium 1. Later releases ignore that name, and then capture what it was meant to keep
+// out, so their files must not have it.
+func formerly(key *connect.Key[string], former string) {
+	name := key.Info().Name
+	connect.Formerly(former)(key.Info())
+	connect.RefuseIf(func(c connect.Config) error {
+		_, renamed := c.Lookup(name)
+		if value, _ := c.Lookup(former); renamed || ofDebezium1(c) || strings.TrimSpace(value) == "" {
+			return nil
+		}
+		return fmt.Errorf("%s acts only in a file without %s. Rename the key to %s", former, prefixKey, name)
+	})(key.Info())
 }
 
-// renamed refuses the older name of a key, unless the key is set too.
-func renamed(old string, key *connect.Key[string]) *connect.Rule {
-	return connect.Refused(old, "Rename the key to "+key.Info().Name+".").When(func(c connect.Config) bool { return !key.IsSet(c) })
+// oldLists is newLists for those that Debezium 1 had.
+func oldLists(prefix, what string) lists {
+	l := newLists(prefix, what)
+	formerly(l.include, prefix+".whitelist")
+	formerly(l.exclude, prefix+".blacklist")
+	return l
 }
 
 func newLists(prefix, what string) (l lists) {
@@ -57,23 +71,49 @@ func newLists(prefix, what string) (l lists) {
 	l.include = connect.Optional(prefix+".include.list", "", doc+"captured.", CheckPatterns, connect.NullDefault())
 	l.exclude = connect.Optional(prefix+".exclude.list", "", doc+"left out.", CheckPatterns, connect.NullDefault(),
 		connect.RefuseIf(func(c connect.Config) error {
-			if l.include.Get(c) != "" && l.exclude.Get(c) != "" {
+			if listOf(l.include, c) != "" && listOf(l.exclude, c) != "" {
 				return fmt.Errorf("set %[1]s.include.list or %[1]s.exclude.list, not both", prefix)
 			}
 			return nil
 		}))
-	l.whitelist, l.blacklist = renamed(prefix+".whitelist", l.include), renamed(prefix+".blacklist", l.exclude)
 	return l
 }
 
-// patternsOf returns the expressions of a key that has CheckPatterns.
-func patternsOf(key *connect.Key[string], c connect.Config) Patterns {
-	p, _ := ParsePatterns(key.Get(c))
+// listOf returns the text of a key. Get would return "" while the worker has no memory for its expressions, and so let all pass.
+func listOf(key *connect.Key[string], c connect.Config) string {
+	text, set := c.Lookup(key.Info().Name)
+	if former := key.Info().Former; !set && former != nil && ofDebezium1(c) {
+		text, _ = c.Lookup(former[0])
+	}
+	return text
+}
+
+// List returns the text of a list of schemas or tables, such as table.include.list.
+func List(c connect.Config, name string) string {
+	return listOf(Config.Find(name).(*connect.Key[string]), c)
+}
+
+// WantsMessages reports whether the lists may let a message pass.
+func WantsMessages(c connect.Config) bool {
+	return strings.TrimSpace(listOf(messageLists.exclude, c)) != ".*"
+}
+
+// patternReader reads the keys that have CheckPatterns, and keeps the first error.
+type patternReader struct {
+	c   connect.Config
+	err error
+}
+
+func (r *patternReader) patterns(key *connect.Key[string]) Patterns {
+	p, err := ParsePatterns(listOf(key, r.c))
+	if err != nil && r.err == nil {
+		r.err = connect.KeyError{Key: key.Info().Name, Err: err}
+	}
 	return p
 }
 
-func (l lists) filter(c connect.Config) filter {
-	return filter{patternsOf(l.include, c), patternsOf(l.exclude, c)}
+func (r *patternReader) filter(l lists) filter {
+	return filter{r.patterns(l.include), r.patterns(l.exclude)}
 }
 
 type filter struct{ include, exclude Patterns }

@@ -69,13 +69,20 @@ type Frame struct {
 
 // New reads the keys of Config. connector is Debezium's name of the database, such as postgresql. source is the schema of the field source.
 func New(c connect.Config, connector string, source *connect.Schema, log *slog.Logger) (f *Frame, err error) {
+	r := patternReader{c: c}
 	f = &Frame{
 		log: log, connector: connector, prefix: TopicPrefix.Get(c), delimiter: topicDelimiter.Get(c), source: source,
-		schemas: schemaLists.filter(c), tables: tableLists.filter(c), columns: columnLists.filter(c), messages: messageLists.filter(c),
-		typedColumns: patternsOf(typedColumns, c), typedTypes: patternsOf(typedTypes, c),
+		schemas: r.filter(schemaLists), tables: r.filter(tableLists), columns: r.filter(columnLists), messages: r.filter(messageLists),
+		typedColumns: r.patterns(typedColumns), typedTypes: r.patterns(typedTypes),
 		schemaNames: adjustment(schemaNames.Get(c)), fieldNames: adjustment(fieldNames.Get(c)),
 		skipped: skippedOps.Get(c), tombstones: tombstones.Get(c), skipUnchanged: skipUnchanged.Get(c),
 		transactions: transactions.Get(c), strict: failureMode.Get(c) == "fail",
+	}
+	if r.err != nil {
+		return nil, r.err
+	}
+	if f.prefix == "" {
+		return nil, connect.KeyError{Key: prefixKey, Err: fmt.Errorf("the configuration %q is required, and has no default value", prefixKey)}
 	}
 	f.heartbeatTopic = cmp.Or(heartbeatName.Get(c), f.topic(heartbeatPrefix.Get(c), f.prefix))
 	f.transactionTopic = f.topic(f.prefix, transactionTopic.Get(c))
@@ -87,7 +94,7 @@ func New(c connect.Config, connector string, source *connect.Schema, log *slog.L
 			{Key: "__debezium.context.runId", Value: connect.String(randomUUID())},
 		}
 	}
-	if f.keyRules, err = parseKeyRules(keyColumns.Get(c)); err != nil {
+	if f.keyRules, err = parseKeyRules(listOf(keyColumns, c)); err != nil {
 		return nil, err
 	}
 	if f.masks, err = parseMasks(c); err != nil {
@@ -135,6 +142,12 @@ func (f *Frame) Rank(schema, table string) int {
 // CapturesColumn is Captures for the lists of columns. A record's key has its columns whatever the lists say.
 func (f *Frame) CapturesColumn(schema, table, column string) bool {
 	ok, _ := f.columns.passes(schema + "." + table + "." + column)
+	return ok
+}
+
+// CapturesMessage is Captures for the prefix of a message.
+func (f *Frame) CapturesMessage(prefix string) bool {
+	ok, _ := f.messages.passes(prefix)
 	return ok
 }
 

@@ -23,8 +23,7 @@ func (w *Writer) oldKey(before Row) connect.Datum {
 	}
 	if !w.warnedOfKey && !slices.Contains(w.frame.skipped, opDelete) {
 		w.warnedOfKey = true // an outbox deletes each of its rows
-		w.frame.log.Warn("deletions have null in their key, so a sink keeps the rows; give the table and its partitions REPLICA IDENTITY FULL",
-			"table", w.id)
+		w.frame.log.Warn("deletions have null in their key, so a sink keeps the rows; "+w.wholeRows, "table", w.id)
 	}
 	fields, values, lacking := slices.Clone(w.key.schema.Fields()), make([]connect.Value, len(w.key.fields)), ""
 	for i, f := range w.key.fields {

@@ -23,7 +23,7 @@ func (f *Frame) messageSchemas(content *connect.Schema) messageSchemas {
 func (f *Frame) Message(
 	dst []connect.SourceRecord, prefix string, content connect.Datum, source connect.Value, now time.Time,
 ) []connect.SourceRecord {
-	if ok, _ := f.messages.passes(prefix); !ok {
+	if !f.CapturesMessage(prefix) {
 		return dst
 	}
 	s, name := f.messageSchemas(content.Schema), connect.StringValue(prefix)

@@ -50,12 +50,12 @@ func (w *Writer) Row(cells []Cell) (Row, error) {
 
 // report returns the error of a cell, or logs it if the record may have the substitute.
 func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err error) error {
-	c, key := &w.columns[at], w.keyText(cells)
+	c, key := &w.columns[at], w.KeyText(cells)
 	if w.frame.strict || w.inKey(at) || substitute.IsNull() && !c.Zero.IsNull() || errors.Is(err, ErrStale) {
 		return fmt.Errorf("table %s, column %s, key %s: %w", w.id, c.Name, key, err)
 	}
 	if cells[at].Unchanged {
-		w.frame.log.Warn(err.Error()+", so a sink may erase it; give the table REPLICA IDENTITY FULL, and update the row",
+		w.frame.log.Warn(err.Error()+", so a sink may erase it; "+w.wholeRows+", and update the row",
 			"table", w.id, "column", c.Name, "key", key)
 		return nil
 	}
@@ -63,7 +63,8 @@ func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err erro
 	return nil
 }
 
-func (w *Writer) keyText(cells []Cell) string {
+// KeyText returns the key of a row for a message.
+func (w *Writer) KeyText(cells []Cell) string {
 	if w.key.schema == nil {
 		return "(none)"
 	}

@@ -15,6 +15,7 @@ type Table struct {
 	Schema, Name string
 	Columns      []Column // in the order of the cells of a row
 	Key          []string // the columns of the primary key
+	WholeRows    string   // advises how the log gets all values of each change
 }
 
 func (t Table) id() string { return t.Schema + "." + t.Name }
@@ -38,6 +39,7 @@ type Column struct {
 type Writer struct {
 	frame      *Frame
 	id, topic  string
+	wholeRows  string
 	columns    []Column
 	used       []bool // by column: the key or the value has it
 	key, value projection
@@ -64,7 +66,7 @@ type field struct {
 // Table returns the writer of a table.
 func (f *Frame) Table(t Table) (*Writer, error) {
 	w := &Writer{frame: f, id: t.id(), topic: f.TopicOf(t.Schema, t.Name), columns: t.Columns, used: make([]bool, len(t.Columns))}
-	w.partialKeys = map[string]*connect.Schema{}
+	w.partialKeys, w.wholeRows = map[string]*connect.Schema{}, t.WholeRows
 	_, undecided := f.captures(t.Schema, t.Name)
 	if err := errors.Join(undecided, w.projectKey(t), w.projectValue()); err != nil {
 		return nil, fmt.Errorf("table %s: %w", w.id, err)

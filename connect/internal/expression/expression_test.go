@@ -46,7 +46,6 @@ func TestNoPluginCompilesASettingItself(t *testing.T) {
 	connect := os.DirFS("../..")
 	err := fs.WalkDir(connect, ".", func(path string, _ fs.DirEntry, err error) error {
 		exempt := strings.HasPrefix(path, "logstash/") || strings.Contains(path, "/expression/") // from-logstash runs in no worker
-		exempt = exempt || strings.Contains(path, "/envelope/")
 		if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || exempt {
 			return err
 		}

@@ -26,7 +26,7 @@ The records are Debezium's. "millrace connect" manages the connector.`,
 		Example: "  millrace capture add postgres://capture@localhost/shop --tables orders,customers",
 		Args:    cobra.ArbitraryArgs, RunE: command.Parent,
 	}
-	cmd.AddCommand(addCommand())
+	cmd.AddCommand(addCommand(), copyCommand(), cancelCommand())
 	return cmd
 }
 
@@ -47,10 +47,11 @@ and changes nothing. Otherwise it creates the connector, and waits until that ha
 Run again with the same name, it adds tables and does not wait.
 
 Give a table with values of more than about 2 kB REPLICA IDENTITY FULL. Otherwise an update that leaves such a value unchanged
-has a placeholder for it, or null or an empty value for a type such as a vector.
+has a placeholder for it, or null or an empty value for a type such as a vector. With --set reselect.unavailable.values=true
+the connector reads such a value from the table instead.
 
 The URL is postgres://USER:PASSWORD@HOST:PORT/DATABASE as the worker reaches it, and may have sslmode, sslrootcert, sslcert,
-sslkey and sslpassword as parameters. The password may come from PGPASSWORD.`,
+sslkey, sslpassword, channel_binding, connect_timeout and application_name as parameters. The password may come from PGPASSWORD.`,
 		Example: `  millrace capture add postgres://capture@localhost/shop --tables orders,customers
   millrace capture add 'postgres://capture@db/shop?sslmode=verify-full' --tables 'sales.*' --avro http://localhost:8081`,
 		Args: command.Arguments(1, 1, "the URL of a database"), ValidArgsFunction: cobra.NoFileCompletions,
@@ -72,7 +73,7 @@ func (a *adder) run(cmd *cobra.Command, address string) error {
 	if err != nil {
 		return err
 	}
-	if err := a.check(cmd, props); err != nil {
+	if err := check(cmd, a.Setup, props, a.tables); err != nil {
 		return err
 	}
 	out, name := cmd.OutOrStdout(), props["name"]
@@ -94,14 +95,14 @@ func (a *adder) run(cmd *cobra.Command, address string) error {
 	if a.noWait || exists { // after an update, the report may still be that of the earlier task
 		return nil
 	}
-	return a.await(cmd, name, follows)
+	return await(cmd, a.Setup, name, func(r *connect.Report) string { return outcomeOf(r, follows) })
 }
 
 // check prints what the database lacks, without the prefix of errors, so that the SQL can be pasted.
-func (a *adder) check(cmd *cobra.Command, props map[string]string) error {
-	checked := map[string]string{"table.required.list": withTables("", a.tables)} // not stored: a table may be dropped later
+func check(cmd *cobra.Command, worker connect.Setup, props map[string]string, tables []string) error {
+	checked := map[string]string{"table.required.list": withTables("", tables)} // not stored: a table may be dropped later
 	maps.Copy(checked, props)
-	faults, err := a.Validate(cmd, checked)
+	faults, err := worker.Validate(cmd, checked)
 	if err != nil || faults == nil {
 		return err
 	}
@@ -143,6 +144,9 @@ func (a *adder) configuration(cmd *cobra.Command, address string) (props map[str
 	former := props[tablesKey]
 	props[tablesKey] = withTables(former, a.tables)
 	maps.Copy(props, login)
+	if !exists && more["message.prefix.include.list"] == "" { // any user of the database may write a message, also one that is too large
+		props["message.prefix.exclude.list"] = ".*"
+	}
 	maps.Copy(props, more)
 	props["name"] = name
 	if err == nil && exists && !followsLog(props) && props[tablesKey] != former {
@@ -151,13 +155,13 @@ func (a *adder) configuration(cmd *cobra.Command, address string) (props map[str
 	return props, exists, err
 }
 
-// await shows the progress of the snapshot until it has been read. follows says whether the log comes next.
-func (a *adder) await(cmd *cobra.Command, name string, follows bool) error {
+// await shows the progress of a connector until outcome returns a sentence, and prints that after the findings.
+func await(cmd *cobra.Command, worker connect.Setup, name string, outcome func(*connect.Report) string) error {
 	ctx, progress := cmd.Context(), command.NewProgress(cmd.ErrOrStderr())
 	defer progress.End()
 	for pauses := retry.Between(50*time.Millisecond, 500*time.Millisecond); ; {
 		pauses.Wait(ctx)
-		switch r, err := a.Report(cmd, name); {
+		switch r, err := worker.Report(cmd, name); {
 		case ctx.Err() != nil:
 			progress.End()
 			fmt.Fprintln(cmd.ErrOrStderr(), "Stopped waiting; the connector goes on.")
@@ -169,9 +173,9 @@ func (a *adder) await(cmd *cobra.Command, name string, follows bool) error {
 			return nil
 		case r.State == "failed" || r.State == "paused" || r.State == "stopped":
 			return fmt.Errorf("the state of connector %s is %s\n%s", name, r.State, strings.Join(r.Findings, "\n"))
-		case outcomeOf(r, follows) != "":
+		case outcome(r) != "":
 			progress.End()
-			fmt.Fprintln(cmd.OutOrStdout(), strings.Join(append(r.Findings, outcomeOf(r, follows)), "\n"))
+			fmt.Fprintln(cmd.OutOrStdout(), strings.Join(append(r.Findings, outcome(r)), "\n"))
 			return nil
 		default:
 			progress.Line(progressOf(r))
@@ -181,12 +185,12 @@ func (a *adder) await(cmd *cobra.Command, name string, follows bool) error {
 
 // outcomeOf returns "" until the snapshot is read. It also waits for the worker's findings about the slot and the tables.
 func outcomeOf(r *connect.Report, follows bool) string {
-	remaining, begun := r.Figures["capture_snapshot_tables_remaining"]
+	left, begun := r.Figures[remaining]
 	_, inspected := r.Figures["capture_slot_retained_bytes"]
 	switch {
 	case r.Figures["capture_streaming"] == 1 && (inspected || len(r.Findings) > 0):
 		return "The connector now follows the changes."
-	case !follows && begun && remaining == 0:
+	case !follows && begun && left == 0:
 		return "The connector has read all rows."
 	}
 	return ""

@@ -20,6 +20,8 @@ type fakeWorker struct {
 	missing []string
 	state   string
 	reports int
+	// takesSignals says that the task has taken all of signal.list.
+	takesSignals bool
 }
 
 func (f *fakeWorker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -42,22 +44,34 @@ func (f *fakeWorker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintf(w, `{"connector":{"state":"RUNNING"},"tasks":[{"state":%q}]}`, f.state)
 	case "GET explain":
 		f.reports++
-		fmt.Fprintf(w, `{"findings":["A finding."],"figures":{"capture_snapshot_tables_remaining":0,"capture_streaming":%d}}`,
-			f.reports/2)
+		list := []signal{{}}
+		if f.takesSignals {
+			json.Unmarshal([]byte(f.stored[signalsKey]), &list)
+		}
+		fmt.Fprintf(w, `{"findings":["A finding."],"figures":{%q:0,"capture_streaming":%d,%q:%d}}`,
+			remaining, min(f.reports/2, 1), lastSignal, list[len(list)-1].ID)
+	case "GET connectors":
+		config, _ := json.Marshal(f.stored)
+		fmt.Fprintf(w, `{"shop":{"info":{"config":%s}}}`, config)
 	default:
 		fmt.Fprint(w, `{"kafka_cluster_id":"one"}`)
 	}
 }
 
-// add runs the command, and fails unless its output, followed by its error, has a text.
 func (f *fakeWorker) add(t *testing.T, line, want string) {
+	t.Helper()
+	f.run(t, "add "+line, want)
+}
+
+// run runs a command, and fails unless its output, followed by its error, has a text.
+func (f *fakeWorker) run(t *testing.T, line, want string) {
 	t.Helper()
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	t.Setenv("PGPASSWORD", "")
 	server := httptest.NewServer(f)
 	defer server.Close()
 	var out strings.Builder
-	cmd := addCommand()
+	cmd := Command()
 	cmd.SilenceUsage, cmd.SilenceErrors = true, true
 	cmd.SetOut(&out)
 	cmd.SetErr(&out)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -20,6 +19,13 @@ const (
 // errURL does not quote the URL, which may have a password.
 var errURL = errors.New("the database must be given as postgres://USER:PASSWORD@HOST:PORT/DATABASE; " +
 	"the password and the port may be left out, and special characters need %XX")
+
+// parameterKeys has the keys below "database." for the parameters of a URL.
+var parameterKeys = map[string]string{
+	"user": "user", "password": "password", "sslmode": "sslmode", "sslrootcert": "sslrootcert", "sslcert": "sslcert", "sslkey": "sslkey",
+	"sslpassword": "sslpassword", "channel_binding": "channelBinding", "connect_timeout": "connectTimeout",
+	"application_name": "ApplicationName",
+}
 
 // loginOf returns the connector's settings for the URL of a database.
 func loginOf(address, password string) (map[string]string, error) {
@@ -39,10 +45,10 @@ func loginOf(address, password string) (map[string]string, error) {
 		login["database.password"] = cmp.Or(own, password)
 	}
 	for name, values := range parameters {
-		if !slices.Contains([]string{"user", "password", "sslmode", "sslrootcert", "sslcert", "sslkey", "sslpassword"}, name) {
+		if parameterKeys[name] == "" {
 			return nil, fmt.Errorf("the parameter %s of the URL is not supported; --set takes the connector's settings", name)
 		}
-		login["database."+name] = values[len(values)-1]
+		login["database."+parameterKeys[name]] = values[len(values)-1]
 	}
 	if login["database.user"] == "" {
 		return nil, errURL
@@ -106,12 +112,15 @@ func checkExtension(stored, login map[string]string, registry string) error {
 	return fmt.Errorf("the connector %s exists and %s; choose another --name", stored["name"], why)
 }
 
+func isSet(props map[string]string, key, value string) bool {
+	return strings.EqualFold(strings.TrimSpace(props[key]), value)
+}
+
 func followsLog(props map[string]string) bool {
-	is := func(key, value string) bool { return strings.EqualFold(strings.TrimSpace(props[key]), value) }
-	if is("snapshot.mode", "configuration_based") {
-		return is("snapshot.mode.configuration.based.start.stream", "true")
+	if isSet(props, "snapshot.mode", "configuration_based") {
+		return isSet(props, "snapshot.mode.configuration.based.start.stream", "true")
 	}
-	return !is("snapshot.mode", "initial_only")
+	return !isSet(props, "snapshot.mode", "initial_only")
 }
 
 // withTables adds tables to a list of regular expressions.

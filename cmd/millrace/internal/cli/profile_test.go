@@ -23,7 +23,8 @@ var withoutProfile = []string{"console", "up", "server", "container", "registry"
 
 // withProfile has arguments for each of the other commands. The names are those of nothing, should a command ask another cluster after all.
 var withProfile = map[string]string{
-	"capture add": "postgres://ada@127.0.0.1/shop --tables orders",
+	"capture add":  "postgres://ada@127.0.0.1/shop --tables orders",
+	"capture copy": "orders --name none-such", "capture cancel": "--name none-such",
 
 	"acl allow":   "none-such write topic:none-such",
 	"acl deny":    "none-such write topic:none-such",

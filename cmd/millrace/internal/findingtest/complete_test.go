@@ -15,7 +15,7 @@ const repository = "../../../../"
 var elsewhere = map[string]struct{ file, test string }{
 	"capture":              {"conformance/capture/findings_test.go", "TestAStreamThatDeliversNothingIsAFinding"},
 	"capture.slot_at_risk": {"conformance/capture/findings_test.go", "TestASlotThatIsNearlyLostIsAFinding"},
-	"capture.slot_grows":   {"connect/internal/capture/inspect_test.go", "TestWhenASlotIsAFinding"}, // only the rule: it takes 5 GB of log
+	"capture.slot_grows":   {"conformance/capture/findings_test.go", "TestASlotThatGrowsIsAFinding"},
 }
 
 func checkElsewhere(t *testing.T, name string) {

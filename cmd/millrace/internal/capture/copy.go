@@ -1,0 +1,202 @@
+package capture
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/connect"
+)
+
+const (
+	signalsKey = "signal.list"
+	lastSignal = "capture_last_signal"
+	remaining  = "capture_snapshot_tables_remaining"
+)
+
+// signaler is the commands capture copy and capture cancel. They put a signal into the connector's configuration.
+type signaler struct {
+	connect.Setup
+	name, where string
+	noWait      bool
+}
+
+// signal is an item of signal.list.
+type signal struct {
+	ID   int64           `json:"id"`
+	Kind string          `json:"type"`
+	Data json.RawMessage `json:"data,omitempty"`
+}
+
+type condition struct {
+	Tables string `json:"data-collection"`
+	Filter string `json:"filter"`
+}
+
+func copyCommand() *cobra.Command {
+	var s signaler
+	cmd := &cobra.Command{
+		Use: "copy TABLE…", Short: "Write the rows of captured tables to their topics again",
+		Long: `Copy has the connector read tables in chunks while it follows the changes, and waits until it has read all rows.
+It writes nothing to the database. Changes wait while a table without a key is copied.
+
+A table is SCHEMA.TABLE, or TABLE in public; * matches any text. The command changes the connector's signal.list, so its task restarts.`,
+		Example: `  millrace capture copy orders
+  millrace capture copy orders --where "created > '2026-01-01'" --name shop`,
+		Args: command.Arguments(1, 1<<20, "a table"), ValidArgsFunction: cobra.NoFileCompletions, RunE: s.copy,
+	}
+	cmd.Flags().StringVar(&s.where, "where", "", "copy only the rows for which this `SQL` is true")
+	cmd.Flags().BoolVar(&s.noWait, "no-wait", false, "do not wait until the rows are copied")
+	s.flags(cmd)
+	return cmd
+}
+
+func cancelCommand() *cobra.Command {
+	var s signaler
+	cmd := &cobra.Command{
+		Use: "cancel [TABLE…]", Short: "Stop the copies of tables",
+		Long: `Cancel stops the copies of these tables, or of all. The rows that were written stay, and changes go on.
+It does not stop the connector's first snapshot.`,
+		Example: "  millrace capture cancel orders",
+		Args:    cobra.ArbitraryArgs, ValidArgsFunction: cobra.NoFileCompletions, RunE: s.cancel,
+	}
+	s.flags(cmd)
+	return cmd
+}
+
+func (s *signaler) flags(cmd *cobra.Command) {
+	cmd.Flags().StringVar(&s.name, "name", "", "the `NAME` of the connector (default the only one that captures changes)")
+	s.Flags(cmd)
+}
+
+func (s *signaler) copy(cmd *cobra.Command, tables []string) error {
+	id, err := s.send(cmd, "execute-snapshot", tables)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintf(cmd.OutOrStdout(), "Connector %s copies %s. `millrace capture cancel` stops that.\n", s.name, strings.Join(tables, ", "))
+	if s.noWait {
+		return nil
+	}
+	return s.outcome(cmd, id, func(r *connect.Report) string {
+		if r.Figures[remaining] > 0 {
+			return ""
+		}
+		return "The connector has no table left to copy."
+	})
+}
+
+func (s *signaler) cancel(cmd *cobra.Command, tables []string) error {
+	id, err := s.send(cmd, "stop-snapshot", tables)
+	if err != nil {
+		return err
+	}
+	return s.outcome(cmd, id, func(r *connect.Report) string {
+		return fmt.Sprintf("Connector %s has taken the request. Tables left to copy: %d.", s.name, r.Figures[remaining])
+	})
+}
+
+// outcome waits until the task has taken a signal, and done has a sentence.
+func (s *signaler) outcome(cmd *cobra.Command, id int64, done func(*connect.Report) string) error {
+	refused := false
+	err := await(cmd, s.Setup, s.name, func(r *connect.Report) string {
+		refused = slices.ContainsFunc(r.Findings, func(f string) bool {
+			return strings.Contains(f, "was not carried out") || strings.Contains(f, "is given up")
+		})
+		switch {
+		case r.Figures[lastSignal] < id:
+			return ""
+		case refused:
+			return "The connector follows the changes."
+		}
+		return done(r)
+	})
+	if err == nil && refused {
+		return errors.New("the request was not carried out")
+	}
+	return err
+}
+
+// connector returns the configuration of the connector, if a restart of its task does no harm.
+func (s *signaler) connector(cmd *cobra.Command) (map[string]string, error) {
+	if s.name == "" {
+		switch names, err := s.NamesOf(cmd, "PostgresConnector"); {
+		case err != nil:
+			return nil, err
+		case len(names) == 0:
+			return nil, errors.New("no connector captures changes; `millrace capture add` creates one")
+		case len(names) > 1:
+			return nil, command.Usagef("choose a connector with --name: %s", strings.Join(names, ", "))
+		default:
+			s.name = names[0]
+		}
+	}
+	switch props, err := s.Stored(cmd, s.name); {
+	case err != nil:
+		return nil, err
+	case !strings.Contains(props["connector.class"], "Postgres"):
+		return nil, fmt.Errorf("there is no connector %s that captures changes", s.name)
+	case !followsLog(props):
+		return nil, fmt.Errorf("the connector %s takes no signals, because its snapshot.mode reads no log", s.name)
+	case isSet(props, "slot.drop.on.stop", "true") || isSet(props, "snapshot.mode", "always"):
+		return nil, fmt.Errorf("the task of %s must not restart, because of slot.drop.on.stop or snapshot.mode=always; "+
+			"insert a signal into the table of signal.data.collection", s.name)
+	default:
+		return props, nil
+	}
+}
+
+// send adds a signal to the configuration, and drops those that the task has taken.
+func (s *signaler) send(cmd *cobra.Command, kind string, tables []string) (id int64, err error) {
+	props, err := s.connector(cmd)
+	if err != nil {
+		return 0, err
+	}
+	if kind == "execute-snapshot" {
+		if err := check(cmd, s.Setup, props, tables); err != nil {
+			return 0, err
+		}
+	}
+	report, err := s.Report(cmd, s.name)
+	if err != nil {
+		return 0, err
+	}
+	if report == nil {
+		return 0, errors.New("the worker is Apache Kafka's, whose connector takes signals only from a table or a topic")
+	}
+	var list []signal
+	if text := strings.TrimSpace(props[signalsKey]); text != "" {
+		if err := json.Unmarshal([]byte(text), &list); err != nil {
+			return 0, fmt.Errorf("reading %s: %w", signalsKey, err)
+		}
+	}
+	id = max(time.Now().UnixMilli(), report.Figures[lastSignal]+1) // the offset of a deleted connector of this name has an id too
+	for _, earlier := range list {
+		id = max(id, earlier.ID+1)
+	}
+	list = slices.DeleteFunc(list, func(earlier signal) bool { return earlier.ID <= report.Figures[lastSignal] })
+	text, _ := json.Marshal(append(list, signal{id, kind, s.dataOf(tables)})) // numbers, texts and valid JSON
+	props[signalsKey] = string(text)
+	return id, s.Put(cmd, props)
+}
+
+func (s *signaler) dataOf(tables []string) json.RawMessage {
+	var data struct {
+		Tables     []string    `json:"data-collections,omitempty"`
+		Conditions []condition `json:"additional-conditions,omitempty"`
+	}
+	for _, table := range tables {
+		data.Tables = append(data.Tables, withTables("", []string{table}))
+	}
+	if s.where != "" {
+		data.Conditions = []condition{{withTables("", tables), s.where}}
+	}
+	text, _ := json.Marshal(data) // texts
+	return text
+}

@@ -1,0 +1,39 @@
+package capture
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestCopyAndCancelLeaveSignalsUntilTheyAreTaken(t *testing.T) {
+	f := &fakeWorker{}
+	f.run(t, "copy orders", "no connector captures changes")
+	f.add(t, shop, "<nil>")
+	if f.stored["message.prefix.exclude.list"] != ".*" {
+		t.Errorf("a new connector takes the messages of any user: %v", f.stored)
+	}
+	f.run(t, "copy orders sales.* --where id>5 --no-wait", "Connector shop copies orders, sales.*.")
+	f.run(t, "copy items --no-wait", "<nil>")
+	const first = `"type":"execute-snapshot","data":{"data-collections":["public\\.orders","sales\\..*"],` +
+		`"additional-conditions":[{"data-collection":"public\\.orders,sales\\..*","filter":"id\u003e5"}]}}`
+	if list := f.stored[signalsKey]; !strings.Contains(list, first) || !strings.Contains(list, "items") {
+		t.Error(list)
+	}
+	f.takesSignals = true
+	f.run(t, "cancel --name shop", "Tables left to copy: 0.\n<nil>")
+	if list := f.stored[signalsKey]; strings.Count(list, `"id"`) != 1 || !strings.Contains(list, `"stop-snapshot","data":{}`) {
+		t.Error(list)
+	}
+	f.run(t, "copy orders", "no table left to copy.\n<nil>")
+	f.missing = []string{"no table to capture matches typo"}
+	f.run(t, "copy typo", "matches typo\nnothing was changed")
+	f.stored["slot.drop.on.stop"] = "true"
+	f.run(t, "copy orders", "must not restart")
+}
+
+func TestTheParametersOfHostedServicesAct(t *testing.T) {
+	login, err := loginOf("postgres://a@localhost/s?channel_binding=require&connect_timeout=15&application_name=x", "")
+	if got := login["database.channelBinding"] + login["database.connectTimeout"] + login["database.ApplicationName"]; got != "require15x" {
+		t.Errorf("%v: %v", login, err)
+	}
+}

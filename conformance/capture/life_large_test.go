@@ -1,0 +1,84 @@
+package capture
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/millrace-io/millrace/conformance/node"
+)
+
+// command runs a subcommand of `millrace capture` for the rig's connector, and returns all that it prints.
+func (r rig) command(args ...string) string {
+	out, complaint, err := node.Run(r.t, "", append(append([]string{"capture"}, args...), "--name", r.name(), "--url", r.w.URL())...)
+	return fmt.Sprint(out, complaint, err)
+}
+
+func copyByCommand(r rig) {
+	r.fill("a", "int PRIMARY KEY", 30)
+	r.put("snapshot.mode=no_data", "incremental.snapshot.chunk.size=7")
+	r.drain()
+	for line, want := range map[string]string{"copy typo": `matches public\.typo`, "copy a --where nonsense": "is given up"} {
+		if out := r.command(strings.Fields(line)...); !strings.Contains(out, want) || strings.HasSuffix(out, "<nil>") {
+			r.t.Errorf("%s: %s", line, out)
+		}
+	}
+	if out := r.command("copy", "a"); !strings.HasSuffix(out, "no table left to copy.\n<nil>") {
+		r.t.Error(out)
+	}
+	r.command("copy", "a", "--no-wait", "--where", "pg_sleep(60) IS NULL")
+	r.says("copies public.a")
+	if out := r.command("cancel", "a"); !strings.Contains(out, "left to copy: 0") {
+		r.t.Error(out)
+	}
+	r.drain()
+	r.mirrorsExactly("a") // no restart of the task has repeated the copy
+}
+
+func secondRead(r rig) {
+	r.exec(`CREATE TABLE a (id int PRIMARY KEY, n int, floats float8[], note text);
+		INSERT INTO a SELECT 1, 0, array_agg(1 + sin(i) / 9), 'x' || string_agg(md5(i::text), '') FROM generate_series(1, 1000) i`)
+	r.watch("snapshot.mode=no_data", "reselect.unavailable.values=true")
+	r.exec("UPDATE a SET n = 1")
+	r.drain()
+	r.wrote(1, `"n":1,"floats":[1.09`, `"note":"xc4ca`)
+}
+
+// The worker may reserve 256 MiB, and a value needs four times its size.
+func testRowsBeyondTheMemory(r rig) {
+	const failure = `has failed.*table public.a, column body, key \(id=%d\): the value has 66.*memory.budget.bytes.*column.exclude.list`
+	r.exec("CREATE TABLE a (body text, id int PRIMARY KEY); INSERT INTO a VALUES ('', 1), (repeat('x', 70000000), 2)")
+	r.put()
+	r.says(fmt.Sprintf(failure, 2))
+	r.exec("DELETE FROM a WHERE id = 2")
+	r.call("POST", "/restart?includeTasks=true")
+	r.says("It runs")
+	r.drain()
+	r.exec("INSERT INTO a VALUES (repeat('x', 70000000), 3), ('', 4)")
+	r.says(fmt.Sprintf(failure, 3))
+	r.put("event.processing.failure.handling.mode=warn")
+	r.says("It runs.*skipped 1 record")
+	r.drain()
+	if all := r.c.records(r.name() + ".public.a"); !strings.Contains(string(all[len(all)-1].Value), `"id":4`) {
+		r.t.Errorf("the last record is %s", all[len(all)-1].Value)
+	}
+}
+
+// The findings agree with the server about each table whose updates fail.
+func hinderedUpdates(r rig) {
+	r.exec(`CREATE TABLE listed (id int PRIMARY KEY, n int); ALTER TABLE listed REPLICA IDENTITY FULL;
+		CREATE TABLE filtered (LIKE listed INCLUDING ALL);
+		CREATE TABLE sound (LIKE listed INCLUDING ALL); CREATE TABLE elsewhere (LIKE listed INCLUDING ALL);
+		CREATE PUBLICATION dbz_publication FOR TABLE listed (id), filtered WHERE (n > 0), sound (id) WHERE (id > 0);
+		CREATE PUBLICATION another FOR TABLE elsewhere (id)`)
+	refusal := r.w.try(r.name(), r.props("replica.identity.autoset.values=public.elsewhere:FULL"))
+	if !strings.Contains(refusal, "does not give") {
+		r.t.Errorf("FULL for a table with a column list: %q", refusal)
+	}
+	r.put()
+	r.says(`fail on public.listed: the column list.*fail on public.filtered: the row filter`)
+	for table, fails := range map[string]bool{"listed": true, "filtered": true, "sound": false, "elsewhere": false} {
+		if _, err := r.conn.Exec(r.t.Context(), "UPDATE "+table+" SET n = 1"); (err != nil) != fails {
+			r.t.Errorf("%s: %v", table, err)
+		}
+	}
+}

@@ -1,0 +1,45 @@
+package capture
+
+import "slices"
+
+// Job is the rest of the copy of one table. Its JSON is part of stored offsets. The database chooses the type that identifies a table.
+type Job[ID comparable] struct {
+	Table  ID       `json:"table"`
+	Filter string   `json:"filter,omitempty"` // a condition, from a signal or a partition
+	Bounds bool     `json:"bounds,omitempty"` // Filter is from a partition
+	Query  string   `json:"query,omitempty"`  // in place of the connector's own; only in a blocking snapshot
+	Order  string   `json:"order,omitempty"`  // describes the key; After holds only while that stays the same
+	After  []string `json:"after,omitempty"`  // the last key that is passed
+	Rows   int64    `json:"rows,omitempty"`
+}
+
+// Narrowed reports whether the job may be for only some of the table's rows.
+func (j Job[ID]) Narrowed() bool { return j.Filter != "" || j.Query != "" }
+
+// Resume makes the job begin again if its key does not fit the table, whose key has an order and a number of columns.
+func (j *Job[ID]) Resume(order string, columns int) {
+	if columns == 0 || j.Order != order || len(j.After) != columns {
+		j.Order, j.After, j.Rows = order, nil, 0
+	}
+}
+
+// Copies are the jobs of a task. Their JSON is part of stored offsets.
+type Copies[ID comparable] struct {
+	Snapshot    []Job[ID] `json:"snapshot,omitempty"`    // tables to copy before the log is read on
+	Incremental []Job[ID] `json:"incremental,omitempty"` // tables to copy while the log is read
+	Paused      bool      `json:"paused,omitempty"`      // Incremental waits for a signal
+	LastSignal  int64     `json:"signal,omitempty"`      // the highest id of signal.list that was taken
+}
+
+// Enqueue appends the jobs that do not wait already.
+func Enqueue[ID comparable](queue []Job[ID], jobs ...Job[ID]) []Job[ID] {
+	for _, j := range jobs {
+		same := func(q Job[ID]) bool {
+			return q.Table == j.Table && q.Filter == j.Filter && q.Query == j.Query && q.Rows == 0 && q.After == nil
+		}
+		if !slices.ContainsFunc(queue, same) {
+			queue = append(queue, j)
+		}
+	}
+	return queue
+}

@@ -1,0 +1,262 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/capture/pgtypes"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
+)
+
+// version is the release of Debezium whose records the connector writes.
+const version = "3.7.1.Final"
+
+// Source writes a record for each row of the captured tables, and then for each change.
+var Source = connect.Source{
+	Class: "io.debezium.connector.postgresql.PostgresConnector", Version: version,
+	Doc: "The rows of tables in PostgreSQL become records, and then each insertion, update and deletion.",
+	Config: slices.Concat(connect.ConfigDef{
+		hostname, port, user, password, database, sslMode, sslRoot, sslCert, sslKey, sslPassword, initialStatements, queryTimeout,
+		channelBinding, connectTimeout, applicationName,
+		plugin, slotName, slotDrop, slotFailover, slotParams, slotRetries, slotDelay, mismatch, flushMode, flushSource, statusInterval,
+		retainedLimit,
+		publicationName, publicationMode, viaRoot, identities,
+		snapshotMode, snapshotData, snapshotStream, snapshotOnGap, snapshotTables, overrides, snapshotDelay, streamDelay, lockTimeout,
+		runLimit, signalTable, capture.SignalList, chunkRows, tableInterval, requiredTables, heartbeatInterval, heartbeatQuery, reselect,
+		capture.OnFailure, capture.MaxRetries, capture.RetryWait, batchRecords, capture.PollInterval,
+	}, otherKeys, envelope.Config, pgtypes.Config),
+	Validate: validate, Probe: probe, Inspect: inspect, Open: open, CheckOffsets: checkOffsets,
+	ExactlyOnce:   func(connect.Config) bool { return true },
+	InFlightBytes: 2 << 20, // enough for 200 MB/s where a write takes 10 ms
+}
+
+// Connections.
+var (
+	hostname = connect.Required[string]("database.hostname",
+		"The server, or several as HOST[:PORT],HOST[:PORT]. Of several, the one that takes writes is used.", connect.NotEmpty())
+	port     = connect.Optional("database.port", 5432, "The port of the server.", connect.AtLeast(1), connect.AtMost(65535))
+	user     = connect.Required[string]("database.user", "The user that logs in. It needs the attribute REPLICATION.", connect.NotEmpty())
+	password = connect.Optional("database.password", connect.Password(""), "The password of that user.", connect.NullDefault())
+	database = connect.Required[string]("database.dbname", "The database.", connect.NotEmpty())
+	sslMode  = connect.Optional("database.sslmode", "prefer", "Whether TLS is used, and what is verified, as in libpq.",
+		connect.AnyCase("disable", "allow", "prefer", "require", "verify-ca", "verify-full"))
+	sslRoot           = connect.Optional("database.sslrootcert", "", "A PEM file with the authorities that may have signed the server's certificate.")
+	sslCert           = connect.Optional("database.sslcert", "", "A PEM file with the client's certificate.")
+	sslKey            = connect.Optional("database.sslkey", "", "A PEM file with the client's key.")
+	sslPassword       = connect.Optional("database.sslpassword", connect.Password(""), "The password of that key.", connect.NullDefault())
+	initialStatements = connect.Optional("database.initial.statements", "",
+		"SQL that runs on each new connection, except that for the log. A semicolon separates statements; two stand for one.")
+	queryTimeout = connect.Optional("database.query.timeout.ms", 10*time.Minute,
+		"How long a query may take, except those of a snapshot. 0: no limit.", connect.AtLeast(0), connect.AtMost(1<<31-1))
+	channelBinding = connect.Optional("database.channelBinding", "prefer", "Whether the login is bound to the TLS connection, as in libpq.",
+		connect.AnyCase("disable", "prefer", "require"), connect.Lenient())
+	connectTimeout = connect.Optional("database.connectTimeout", 10, "How many seconds it may take to connect. 0: no limit.",
+		connect.AtLeast(0), connect.Lenient())
+	applicationName = connect.Optional("database.ApplicationName", "millrace-capture", "The name of the connections in pg_stat_activity.")
+)
+
+// The slot and the publication.
+var (
+	plugin = connect.Optional("plugin.name", "pgoutput", "The output plug-in. pgoutput is used in place of decoderbufs too.",
+		connect.Check(checkPlugin), connect.AnyCase("pgoutput", "decoderbufs"))
+	slotName = connect.Optional("slot.name", "debezium", "The replication slot. Each connector of a server needs its own.",
+		matching(`[a-z0-9_]{1,63}`, "up to 63 lower-case letters, digits and underscores"))
+	slotDrop     = connect.Optional("slot.drop.on.stop", false, "Whether a task drops the slot when it stops. Changes until its next start are lost.")
+	slotFailover = connect.Optional("slot.failover", false, "Whether a new slot is synchronized to standbys. It needs PostgreSQL 17.")
+	slotParams   = connect.Optional("slot.stream.params", "",
+		"origin=none leaves out changes that logical replication has brought to this server. It needs PostgreSQL 16.",
+		connect.AnyCase("", "origin=any", "origin=none"))
+	slotRetries = connect.Optional("slot.max.retries", 6,
+		"The task waits this many times slot.retry.delay.ms for a slot that is in use.", connect.AtLeast(0))
+	slotDelay = connect.Optional("slot.retry.delay.ms", 10*time.Second, "See slot.max.retries.", connect.AtLeast(0))
+	mismatch  = connect.Optional("offset.mismatch.strategy", "",
+		"What happens if the slot is ahead of the stored offset: trust_offset fails, and the others go on from the slot. "+
+			"Not set: the task fails, unless Debezium or a user wrote the offset.",
+		connect.NullDefault(), connect.AnyCase("no_validation", "trust_offset", "trust_slot", "trust_greater_lsn"))
+	flushMode = connect.Optional("lsn.flush.mode", "connector",
+		"manual: the task never advances the slot. Otherwise it does, also over the log of other tables and databases.",
+		connect.AnyCase("manual", "connector", "connector_and_driver"))
+	flushSource    = connect.Optional("flush.lsn.source", true, "false is lsn.flush.mode=manual, unless that key is set.")
+	statusInterval = connect.Optional("status.update.interval.ms", 10*time.Second,
+		"How often the task has its offset stored and advances the slot.", connect.AtLeast(1))
+	retainedLimit = connect.Optional("slot.retained.warning.bytes", int64(5e9),
+		"How much log the slot may keep before that is a finding. Debezium lacks this key.", connect.AtLeast(1))
+	publicationName = connect.Optional("publication.name", "dbz_publication", "The publication.", matching(`[^\x00]{1,63}`, "1 to 63 characters"))
+	publicationMode = connect.Optional("publication.autocreate.mode", "all_tables",
+		"What a missing publication is created for. filtered: the captured tables, also those that come later.",
+		connect.AnyCase("all_tables", "filtered", "no_tables", "disabled"))
+	viaRoot = connect.Optional("publish.via.partition.root", false,
+		"Whether a new publication reports the changes of partitions as those of their partitioned table.")
+	identities = connect.Optional("replica.identity.autoset.values", []string(nil),
+		"Replica identities that the task sets, as REGEX:DEFAULT, REGEX:FULL, REGEX:NOTHING or REGEX:INDEX NAME.",
+		connect.Check(func(items []string) error { _, err := parseIdentities(items); return err }))
+	tableInterval = connect.Optional("table.poll.interval.ms", 30*time.Second,
+		"How often the task looks for new tables. Debezium lacks this key.", connect.AtLeast(1))
+	requiredTables = connect.Optional("table.required.list", "",
+		"Regular expressions that must each match a captured table when the connector is created or changed. Debezium lacks this key.",
+		envelope.CheckPatterns)
+)
+
+// Snapshots.
+var (
+	snapshotMode = connect.Optional("snapshot.mode", "initial",
+		"When the tables are copied: at the first start, at each start (always), also after the slot was lost (when_needed), "+
+			"or not at all (no_data, never). initial_only reads no log.",
+		connect.AnyCase("initial", "always", "when_needed", "no_data", "never", "initial_only", "configuration_based"))
+	snapshotData   = connect.Optional("snapshot.mode.configuration.based.snapshot.data", false, "Whether that mode copies the tables.")
+	snapshotStream = connect.Optional("snapshot.mode.configuration.based.start.stream", false, "Whether that mode reads the log.")
+	snapshotOnGap  = connect.Optional("snapshot.mode.configuration.based.snapshot.on.data.error", false,
+		"Whether that mode copies the tables after the slot was lost.")
+	snapshotTables = connect.Optional("snapshot.include.collection.list", "",
+		"The captured tables that are copied, as regular expressions for SCHEMA.TABLE. Empty: all.",
+		envelope.CheckPatterns)
+	overrides = connect.Optional("snapshot.select.statement.overrides", []string(nil),
+		"The tables, as SCHEMA.TABLE, that are copied with a query of their own.")
+	snapshotDelay = connect.Optional("snapshot.delay.ms", time.Duration(0), "The pause before the first snapshot.", connect.AtLeast(0))
+	streamDelay   = connect.Optional("streaming.delay.ms", time.Duration(0), "The pause after a snapshot.", connect.AtLeast(0))
+	lockTimeout   = connect.Optional("snapshot.lock.timeout.ms", 10*time.Second,
+		"How long the task waits for the lock of a table before it tries again.", connect.AtLeast(0), connect.AtMost(1<<31-1))
+	runLimit = connect.Optional("snapshot.transaction.max.ms", 10*time.Minute,
+		"After this time a snapshot goes on in a new transaction, so that vacuum can work. Debezium lacks this key.", connect.AtLeast(1))
+	signalTable = connect.Optional("signal.data.collection", "", "The table, as SCHEMA.TABLE, whose new rows ask for snapshots.")
+	chunkRows   = connect.Optional("incremental.snapshot.chunk.size", 1024, "The most rows that an incremental snapshot reads at once.",
+		connect.AtLeast(1))
+)
+
+// Records.
+var (
+	heartbeatInterval = connect.Optional("heartbeat.interval.ms", time.Duration(0),
+		"How often a record goes to the heartbeat topic. 0: never. The slot advances without heartbeats.", connect.AtLeast(0))
+	heartbeatQuery = connect.Optional("heartbeat.action.query", "", "SQL that runs with each heartbeat.")
+	reselect       = connect.Optional("reselect.unavailable.values", false,
+		"Whether a large value that an update did not change is read from its table, in place of the placeholder. "+
+			"The log waits for that query. Debezium has this key in a post-processor.")
+	batchRecords = connect.Optional("max.batch.size", 2048, "The number of records that completes a batch for the worker.", connect.AtLeast(1))
+)
+
+const noJava = "Java classes do not run here; keep this connector on a worker of Apache Kafka, or remove the key."
+
+var otherKeys = connect.ConfigDef{
+	connect.Family("snapshot.select.statement.overrides.*", "The query for one of these tables."),
+
+	connect.Refused("converters", noJava),
+	connect.Refused("post.processors", "In place of ReselectColumnsPostProcessor, set reselect.unavailable.values=true. "+noJava),
+	connect.Refused("sourceinfo.struct.maker", noJava, "io.debezium.connector.postgresql.PostgresSourceInfoStructMaker"),
+	connect.Refused("database.sslfactory", "Set database.sslmode and database.sslrootcert.", "org.postgresql.ssl.LibPQFactory"),
+	connect.Refused("database.*, driver.*", "The JDBC driver is not used; remove its parameters. TLS is set with database.sslmode."),
+	connect.Refused("snapshot.query.mode", "Use snapshot.select.statement.overrides.", "select_all"),
+	connect.Refused("snapshot.locking.mode", "A snapshot takes the lock of a SELECT, and yields it to DDL.", "none", "shared"),
+	connect.Refused("signal.enabled.channels",
+		"Run millrace capture copy, or insert signals into the table of signal.data.collection.", "source"),
+	connect.Refused("notification.enabled.channels", "GET /connectors/NAME/explain has the progress of snapshots.", "log"),
+	connect.Refused("xmin.fetch.interval.ms", "The field source.xmin is always null.", "0"),
+	connect.Refused("openlineage.integration.enabled", "The connector reports no lineage.", "false"),
+	connect.Refused("guardrail.collections.max", "Limit the tables with table.include.list.", "0"),
+	connect.Refused("slot.seek.to.known.offset.on.start", "Set offset.mismatch.strategy=trust_offset.", "false"),
+
+	connect.Ignored("max.queue.size, max.queue.size.in.bytes, query.fetch.size, snapshot.fetch.size, poll.dispatch.interval.ms, queue.provider.*",
+		"Rows and changes are read as fast as the worker takes them."),
+	connect.Ignored("snapshot.max.threads, snapshot.max.threads.multiplier, legacy.snapshot.max.threads, snapshot.tables.order.by.row.count",
+		"Tables are copied one after the other, in the order of table.include.list."),
+	connect.Ignored("snapshot.isolation.mode", "A snapshot reads in REPEATABLE READ, which makes no writer wait."),
+	connect.Ignored("read.only, incremental.snapshot.watermarking.strategy, incremental.snapshot.allow.schema.changes, signal.emit.failure.*",
+		"An incremental snapshot writes nothing to the database, and follows changes of the columns."),
+	connect.Ignored("schema.refresh.mode, include.schema.changes, include.schema.comments, schema.history.internal, schema.history.internal.*, "+
+		"database.history, database.history.*, snapshot.mode.configuration.based.snapshot.schema, "+
+		"snapshot.mode.configuration.based.snapshot.on.schema.error", "The log describes each table, so there is no history of schemas."),
+	connect.Ignored("database.server.id, database.include.list, database.exclude.list, database.whitelist",
+		"Debezium 3 does not read it for PostgreSQL either: topic.prefix and database.dbname count."),
+	connect.Ignored("database.tcpKeepAlive", "TCP keep-alive is always on."),
+	connect.Ignored("table.ignore.builtin", "The log has no changes of system tables."),
+	connect.Ignored("custom.metric.tags, custom.sanitize.pattern, executor.shutdown.timeout.ms, connection.validation.timeout.ms, "+
+		"lsn.flush.timeout.ms, lsn.flush.timeout.action, statistics.metrics.enabled, memory.management.*, internal.*",
+		"It tunes the threads, memory, logs or MBeans of Java."),
+	connect.Ignored("snapshot.mode.custom.name, snapshot.query.mode.custom.name, snapshot.locking.mode.custom.name, signal.poll.interval.ms, "+
+		"signal.kafka.*, signal.consumer.*, signal.file, notification.sink.topic.name, openlineage.integration.*, guardrail.collections.limit.action",
+		"It belongs to a mode or a channel that is refused."),
+}
+
+func checkPlugin(name string) error {
+	if strings.HasPrefix(name, "wal2json") {
+		return errors.New("set pgoutput, and a new slot.name: a slot keeps the plug-in that it was created with")
+	}
+	return nil
+}
+
+func matching(pattern, expected string) connect.Option {
+	return connect.Check(func(text string) error {
+		if !regexp.MustCompile(`^` + pattern + `$`).MatchString(text) {
+			return errors.New("expected " + expected)
+		}
+		return nil
+	})
+}
+
+// mode is what snapshot.mode asks for.
+type mode struct {
+	copies  bool // at the first start
+	always  bool // at each start
+	onGap   bool // when changes are missing
+	streams bool
+}
+
+func modeOf(c connect.Config) mode {
+	switch snapshotMode.Get(c) {
+	case "always":
+		return mode{copies: true, always: true, onGap: true, streams: true}
+	case "when_needed":
+		return mode{copies: true, onGap: true, streams: true}
+	case "no_data", "never":
+		return mode{streams: true}
+	case "initial_only":
+		return mode{copies: true}
+	case "configuration_based":
+		return mode{copies: snapshotData.Get(c), onGap: snapshotOnGap.Get(c), streams: snapshotStream.Get(c)}
+	}
+	return mode{copies: true, streams: true}
+}
+
+func advancesSlot(c connect.Config) bool {
+	if flushMode.IsSet(c) {
+		return flushMode.Get(c) != "manual"
+	}
+	return flushSource.Get(c)
+}
+
+// overrideOf returns the user's query for a table, or "".
+func overrideOf(c connect.Config, table string) string {
+	for _, name := range overrides.Get(c) {
+		if name == table || strings.ReplaceAll(name, `"`, "") == table {
+			query, _ := c.Lookup(overrides.Info().Name + "." + name)
+			return strings.TrimSpace(query)
+		}
+	}
+	return ""
+}
+
+func keyError(key connect.Setting, format string, args ...any) connect.KeyError {
+	return connect.KeyError{Key: key.Info().Name, Err: fmt.Errorf(format, args...)}
+}
+
+func validate(_ context.Context, c connect.Config) (all []connect.KeyError) {
+	for _, name := range overrides.Get(c) {
+		if overrideOf(c, name) == "" {
+			all = append(all, keyError(overrides, "%s.%s is missing", overrides.Info().Name, name))
+		}
+	}
+	if _, err := quietFrame(c); err != nil {
+		own, named := errors.AsType[connect.KeyError](err)
+		if !named {
+			own = keyError(envelope.TopicPrefix, "%w", err)
+		}
+		all = append(all, own)
+	}
+	return all
+}

@@ -1,0 +1,145 @@
+package postgres
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// hindrance is why the server refuses UPDATE and DELETE on a published table that has a replica identity. The rules are those of
+// its CheckCmdReplicaIdentity. For a table without one, see [listing.unidentified].
+type hindrance int
+
+const (
+	unhindered hindrance = iota
+	virtualColumn
+	storedColumn
+	columnList
+	rowFilter
+)
+
+// String is the cause and the remedy. It may have %s for the quoted name of the publication.
+func (h hindrance) String() string {
+	return [...]string{
+		virtualColumn: "REPLICA IDENTITY FULL includes a virtual generated column, which no publication such as %s can have. " +
+			"Replace the column with a STORED one, or use a primary key and REPLICA IDENTITY DEFAULT",
+		storedColumn: "the replica identity includes a generated column that is not published. " +
+			"Run:\nALTER PUBLICATION %s SET (publish_generated_columns = stored);",
+		columnList: "the column list in the publication %s does not cover the replica identity. Remove the list",
+		rowFilter:  "the row filter in the publication %s has a column outside the replica identity. Remove it from the filter",
+	}[h]
+}
+
+// identityColumns returns the columns of a replica identity other than FULL.
+func (t *listed) identityColumns() []string {
+	if t.identity == "DEFAULT" {
+		return t.primary
+	}
+	return t.indexed
+}
+
+// hindrance judges a table whose changes are published under the name of as. generated: the publication has stored columns.
+func (t *listed) hindrance(as *listed, generated bool) hindrance {
+	full, key := t.identity == "FULL", t.identityColumns()
+	lacks := func(all, some []string) bool {
+		return slices.ContainsFunc(some, func(name string) bool { return !slices.Contains(all, name) })
+	}
+	inIdentity := func(name string) bool { return full || slices.Contains(key, name) }
+	switch {
+	case full && t.virtual:
+		return virtualColumn
+	case as.shown != nil && (full || lacks(as.shown, key)):
+		return columnList
+	case !full && lacks(key, as.filtered):
+		return rowFilter
+	case as.shown == nil && !generated && slices.ContainsFunc(t.stored, inIdentity):
+		return storedColumn
+	}
+	return unhindered
+}
+
+// publishedAs returns the highest of some tables that is t or above it, or nil.
+func (t *listed) publishedAs(published map[uint32]*listed) *listed {
+	for _, oid := range slices.Backward(t.ancestors) {
+		if published[oid] != nil {
+			return published[oid]
+		}
+	}
+	return published[t.oid]
+}
+
+// hindered has tables by their hindrance.
+type hindered map[hindrance]listing
+
+// hindered returns the tables whose updates and deletions fail if some tables are published.
+func (l listing) hindered(published listing, generated bool) hindered {
+	all, set := hindered{}, published.byOID()
+	for _, t := range l {
+		if as := t.publishedAs(set); as != nil && t.logged && !t.partitioned && t.identified() {
+			if h := t.hindrance(as, generated); h != unhindered {
+				all[h] = append(all[h], t)
+			}
+		}
+	}
+	return all
+}
+
+// spare returns the tables that neither are hindered nor have a partition that is.
+func (all hindered) spare(tables listing) listing {
+	affected := map[uint32]bool{}
+	for _, some := range all {
+		for _, t := range some {
+			for _, oid := range append([]uint32{t.oid}, t.ancestors...) {
+				affected[oid] = true
+			}
+		}
+	}
+	return tables.where(func(t *listed) bool { return !affected[t.oid] })
+}
+
+// sentences returns one for each hindrance. format takes the tables, and then the cause and the remedy.
+func (all hindered) sentences(format, publication string) (texts []string) {
+	for h := virtualColumn; h <= rowFilter; h++ {
+		if len(all[h]) > 0 {
+			texts = append(texts, fmt.Sprintf(format, all[h], fmt.Sprintf(h.String(), quote(publication))))
+		}
+	}
+	return texts
+}
+
+// fullHarms reports whether REPLICA IDENTITY FULL would make updates and deletions fail. as is nil if the table is not published.
+func (t *listed) fullHarms(as *listed, generated bool) bool {
+	full := *t
+	full.identity = "FULL"
+	return t.narrowedElsewhere || as != nil && full.hindrance(as, generated) != unhindered
+}
+
+// fullAdvice returns the sentence that advises REPLICA IDENTITY FULL for some tables, or warns against it.
+func (s survey) fullAdvice(some listing) string {
+	published := s.tables.where(func(t *listed) bool { return t.published }).byOID()
+	harmed := some.where(func(t *listed) bool { return t.fullHarms(t.publishedAs(published), s.publication.generated) })
+	if len(harmed) == 0 {
+		return "Give each of these tables REPLICA IDENTITY FULL."
+	}
+	return fmt.Sprintf("REPLICA IDENTITY FULL is the remedy, but would make UPDATE and DELETE fail on %s, "+
+		"as long as a publication has a column list for the table or lacks one of its generated columns.", harmed)
+}
+
+// sqlToPublish returns the statements that give some tables a replica identity, and those that then add them to a publication.
+// Both leave out the tables that would be hindered.
+func (l listing) sqlToPublish(some listing, publication string, generated bool) (identities, additions string) {
+	planned := l.clone()
+	for _, t := range planned.unidentified(some) {
+		t.identity = "FULL"
+	}
+	some = planned.hindered(some, generated).spare(some)
+	return l.unidentified(some).sql(identityFull), some.sql(addTable, quote(publication))
+}
+
+// oneLine is a sentence with SQL for a place that has no lines.
+func oneLine(sentence string) string {
+	if strings.HasSuffix(sentence, ";") {
+		return strings.ReplaceAll(sentence, "\n", " ")
+	}
+	return sentence + "."
+}

@@ -1,0 +1,97 @@
+package postgres
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestWhatHindersUpdates(t *testing.T) {
+	id, sum := []string{"id"}, []string{"sum"}
+	for name, c := range map[string]struct {
+		table     listed
+		generated bool
+		want      hindrance
+	}{
+		"a key":                     {listed{identity: "DEFAULT", primary: id, stored: sum, virtual: true}, false, unhindered},
+		"FULL, virtual":             {listed{identity: "FULL", virtual: true}, true, virtualColumn},
+		"FULL, stored":              {listed{identity: "FULL", stored: sum}, false, storedColumn},
+		"FULL, stored, published":   {listed{identity: "FULL", stored: sum}, true, unhindered},
+		"a stored key":              {listed{identity: "DEFAULT", primary: sum, stored: sum}, false, storedColumn},
+		"a stored key in the list":  {listed{identity: "DEFAULT", primary: sum, stored: sum, shown: sum}, false, unhindered},
+		"FULL with a list":          {listed{identity: "FULL", shown: id}, true, columnList},
+		"a list without the index":  {listed{identity: `USING INDEX "i"`, primary: id, indexed: sum, shown: id}, true, columnList},
+		"a filter outside the key":  {listed{identity: "DEFAULT", primary: id, filtered: sum}, true, rowFilter},
+		"FULL with a filter on any": {listed{identity: "FULL", filtered: sum}, true, unhindered},
+	} {
+		if got := c.table.hindrance(&c.table, c.generated); got != c.want {
+			t.Errorf("%s: %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestASetupOnVersion18NeverBreaksUpdates(t *testing.T) {
+	const filtered, alter = "publication.autocreate.mode=filtered", `SET (publish_generated_columns = stored)`
+	const full = "replica.identity.autoset.values=s.a:full"
+	stored := func(t *listed) { t.identity, t.stored = "FULL", []string{"sum"} }
+	virtual := func(t *listed) { t.identity, t.virtual = "FULL", true }
+	for i, c := range []struct {
+		settings  string
+		p         *publication
+		change    func(*listed)
+		want, not string
+	}{
+		{filtered, nil, stored, "false, publish_generated_columns = stored);\nALTER PUBLICATION", "fail"},
+		{filtered, nil, virtual, "fail on s.a: REPLICA IDENTITY FULL includes a virtual", "ADD TABLE"},
+		{"", nil, virtual, "fail on s.a", "CREATE"},
+		{"publication.autocreate.mode=disabled", nil, virtual, "CREATE", "ADD TABLE"},
+		{filtered, &publication{owned: true, updates: true}, stored, alter + ";\nALTER PUBLICATION", "fail"},
+		{filtered, &publication{updates: true}, stored, "fail on s.a", "ADD TABLE"},
+		{"", &publication{owned: true, updates: true, allTables: true}, func(t *listed) { stored(t); t.published = true }, alter, "fail"},
+		{filtered, &publication{owned: true, updates: true}, func(t *listed) { t.stored = []string{"sum"} }, "ADD TABLE", alter},
+		{full, &publication{}, func(t *listed) { t.virtual, t.published = true, true }, "harmed s.a", "ALTER"},
+		{full, &publication{}, func(t *listed) { t.narrowedElsewhere = true }, "harmed s.a", "ALTER"},
+	} {
+		tables, config := shop()[:1], configOf(strings.Fields(c.settings)...)
+		c.change(tables[0])
+		plan, err := planSetup(config, server{major: 18}, c.p, tables, nil)
+		got := fmt.Sprint(plan.sql, err, plan.hindered.refusals(config), "harmed ", plan.harmed)
+		if !strings.Contains(got, c.want) || strings.Contains(got, c.not) {
+			t.Errorf("case %d: %s", i, got)
+		}
+	}
+}
+
+func TestFullIsNotAdvisedWhereItHarms(t *testing.T) {
+	s := survey{tables: shop(), publication: &publication{}}
+	s.tables[0].published, s.tables[0].stored = true, []string{"sum"}
+	harmful, safe := s.fullAdvice(s.tables), s.fullAdvice(s.tables[1:])
+	if !strings.Contains(harmful, "fail on s.a,") || strings.Contains(safe, "fail") {
+		t.Errorf("%s\n%s", harmful, safe)
+	}
+}
+
+func TestWhichTablesArePublished(t *testing.T) {
+	for _, c := range []struct {
+		allTables, viaRoot bool
+		want               string
+	}{{false, false, "s.b"}, {false, true, "s.a"}, {true, false, "s.b, s.c"}, {true, true, "s.a, s.c"}} {
+		tables := shop()
+		tables[0].partitioned, tables[0].member, tables[1].ancestors = true, !c.allTables, []uint32{1}
+		tables.markPublished(c.allTables, c.viaRoot)
+		if got := tables.where(func(t *listed) bool { return t.published }).String(); got != c.want {
+			t.Errorf("%+v: %s", c, got)
+		}
+	}
+}
+
+func TestTheEndOfAFlushedPageIsNotTheEndOfTheLog(t *testing.T) {
+	var s sight
+	var got []uint64
+	for _, flushed := range []lsn{100, pageSize, pageSize, 2 * pageSize, 2*pageSize + 8} {
+		got = append(got, uint64(s.reachable(flushed)))
+	}
+	if fmt.Sprint(got) != "[100 100 100 8192 16392]" {
+		t.Error(got)
+	}
+}

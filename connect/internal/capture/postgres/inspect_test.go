@@ -1,0 +1,36 @@
+package postgres
+
+import (
+	"testing"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/finding"
+)
+
+func TestWhenASlotIsAFinding(t *testing.T) {
+	c, err := Source.Config.Parse(map[string]string{"database.hostname": "db.test", "database.user": "u", "database.dbname": "d", "topic.prefix": "p"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, row := range map[string]struct {
+		slot slot
+		want finding.Code
+	}{
+		"small":                  {slot{retained: 1e9}, ""},
+		"far from its limit":     {slot{retained: 1e9, headroom: new(int64(2e9))}, ""},
+		"large":                  {slot{retained: 6e9}, finding.CaptureSlotGrows},
+		"beyond half its limit":  {slot{retained: 2e9, headroom: new(int64(1e9))}, finding.CaptureSlotAtRisk},
+		"large, and nearly lost": {slot{retained: 6e9, headroom: new(int64(1e9))}, finding.CaptureSlotAtRisk},
+		"lost":                   {slot{lost: true}, finding.CaptureSlotAtRisk},
+	} {
+		var r connect.Report
+		var got finding.Code
+		row.slot.describe(c, &r)
+		for _, condition := range r.Conditions {
+			got += finding.Code(condition.Code)
+		}
+		if got != row.want {
+			t.Errorf("%s: %q, want %q", name, got, row.want)
+		}
+	}
+}
