@@ -38,7 +38,7 @@ jobs:
           persist-credentials: false
       - name: Trust the checkout, which another user owns
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - name: Install micromamba, for Helm, SeaweedFS and MySQL
+      - name: Install micromamba, for Helm, SeaweedFS, MySQL and PostgreSQL
         if: matrix.step == 'release' || matrix.step == 'conformance'
         uses: mamba-org/setup-micromamba@v2
         with:

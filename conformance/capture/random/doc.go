@@ -1,0 +1,25 @@
+// Package random takes change capture through random lives of a database, and checks four invariants:
+//
+//  1. The topics, replayed, equal the tables, and so does the copy of a JDBC sink. No version of a row that was rolled back
+//     appears, and with exactly-once no change is repeated.
+//  2. The application never fails because of capture. Its statements are valid and its writers have keys of their own, so only the
+//     connector can make one fail or wait.
+//  3. A standstill is reported, and a lock or a copy of one table stops no other table.
+//  4. The worker lives, its memory stays bounded, and an error that lasts names its row and does not grow the topics.
+//
+// A seed chooses the settings, the tables, and five episodes. An episode is an event of the database's life with writes around it,
+// and ends with a comparison. A seed does not fix timing, and the writers go on for as long as a snapshot takes. A failure prints
+// the steps, and is then run again without each episode in turn.
+//
+// The model knows a database only through [engine] and [database]. PostgreSQL's are in postgres_*.go.
+//
+//	SEED=N             the first seed; the others follow it
+//	SEEDS=N            how many for each server: 3, and 200 with LONG=1
+//	EVENT=NAME         only seeds that have this event, such as upgrade
+//	LANES=N            how many run at once for each server: 3
+//	SHRINK=no          a failure is not run again
+//	MILLRACE=FILE      the binary to judge, in place of one that is built from this tree
+//	POSTGRES_18=DIR    the programs of a version of PostgreSQL; otherwise Debian's are used, or conda-forge's are installed
+//
+// Servers keep their files in /dev/shm if there is one.
+package random
