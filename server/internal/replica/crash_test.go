@@ -340,7 +340,7 @@ func TestScrubber(t *testing.T) {
 	check(t, "the file", fmt.Sprint(len(data), err), fmt.Sprint(5*size, nil))
 }
 
-// crashSeeds returns n, or 1 with the race detector: each seed starts a hundred nodes, whose goroutines are the same for all seeds.
+// crashSeeds returns n where tables run whole, else 1: each seed starts a hundred nodes, whose goroutines are the same for all seeds.
 func crashSeeds(n uint64) uint64 {
 	return testrun.Size(1, n)
 }
