@@ -240,7 +240,12 @@ func (b *deadLetterBatch) add(l *DeadLetter, offset int64, original *record.Reco
 	}
 	const slack = 32 // for fields whose size depends on the position in the batch
 	if record.HeaderLen+record.Size(&r, 0, 0)+slack > b.most {
-		r.Key, r.Value = nil, nil // with the headers the record is too large for the topic
+		why := fmt.Sprintf("Its %d bytes are too large for max.message.bytes of the dead-letter topic.", len(r.Key)+len(r.Value))
+		r.Key, r.Value = nil, nil
+		r.Headers = append(r.Headers, record.RecordHeader{Key: []byte("__dlq.errors.copy.omitted"), Value: []byte(why)})
+		if record.HeaderLen+record.Size(&r, 0, 0)+slack > b.most {
+			r.Headers = r.Headers[:len(r.Headers)-1]
+		}
 	}
 	if b.Count() > 0 && b.Len()+record.Size(&r, 0, 0)+slack > b.most {
 		if err := b.flush(); err != nil {
