@@ -147,6 +147,7 @@ type Console struct {
 	backedUp  cached[backedUpTopics]
 	clients   cached[*usage.Census]
 	watch     watch
+	jobs      jobs
 
 	asks    *background // of what browsers share
 	streams *background // whose context ends answers that last
@@ -211,7 +212,8 @@ func (s *site) open(id string, cfg Config) (err error) {
 	}
 	c.writer, err = live.NewWriter(live.WriterConfig{Options: append(common,
 		kgo.RecordPartitioner(partitioner{kgo.StickyKeyPartitioner(nil)}),
-		kgo.RecordDeliveryTimeout(callTimeout),
+		// This timeout would count from the timestamp, which a resend may keep. Each write has a deadline instead.
+		kgo.RecordDeliveryTimeout(0),
 		kgo.ProducerBatchMaxBytes(bodyMost), kgo.ProducerBatchCompression(kgo.NoCompression()), // max.message.bytes decides
 	)})
 	if err != nil {
@@ -247,9 +249,14 @@ func (s *site) close() {
 	}
 }
 
+// closeGrace is how long a resend may await what it has sent when the console closes.
+const closeGrace = 5 * time.Second
+
 func (c *Console) close() {
 	c.closing.Do(func() {
+		late := time.AfterFunc(closeGrace, c.writer.Close)
 		c.streams.close()
+		late.Stop()
 		c.asks.close()
 		c.examiner.Close()
 		c.writer.Close()
@@ -278,4 +285,12 @@ func (c *Console) decoder() *serde.Registry {
 		return nil
 	}
 	return c.registry.schemas
+}
+
+// writerUnless returns the writer of a resend; nil for a dry run.
+func (c *Console) writerUnless(dryRun bool) *live.Writer {
+	if dryRun {
+		return nil
+	}
+	return c.writer
 }

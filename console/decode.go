@@ -2,22 +2,24 @@ package console
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"strconv"
-	"time"
+	"strings"
 	"unicode/utf8"
 
-	"github.com/twmb/franz-go/pkg/sr"
-
-	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/internal/client/subjects"
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
+	"github.com/millrace-io/millrace/sql/plan"
 	"github.com/millrace-io/millrace/sql/query/decode"
 )
 
@@ -28,6 +30,7 @@ type datum struct {
 	Schema    *int   `json:"schema"` // the id that it was written with
 	Bytes     int    `json:"bytes"`
 	Truncated bool   `json:"truncated"`
+	Problem   string `json:"problem,omitempty"` // why its schema has not decoded it
 
 	// Places in Text count units of UTF-16, as JavaScript does.
 	Hits    [][2]int `json:"hits,omitempty"`   // what was looked for
@@ -42,8 +45,6 @@ const (
 	asJSON    = "json"
 	asHex     = "hex"
 	asBase64  = "base64"
-	asAvro    = "avro"
-	asProto   = "protobuf"
 	asBroken  = "broken" // text with bytes that are no UTF-8
 )
 
@@ -70,22 +71,65 @@ func knownFormat(name string) bool {
 	return numbers[name].text != nil
 }
 
-// The registry must not hold up a search through records that only seem to have a schema.
-const (
-	schemaTimeout = 4 * time.Second
-	schemasFailed = 5 // ids that it may not know before it is asked no more
-)
-
 // decoder turns the keys and values of one search into text.
 type decoder struct {
-	ctx     context.Context
-	schemas *serde.Registry // nil for none
-	failed  map[uint32]bool // ids that cannot be read with
-	room    int             // the longest text
+	*decode.Decoder
+	room int // the longest text
 }
 
+// newDecoder takes nil for a console without a registry.
 func newDecoder(ctx context.Context, schemas *serde.Registry, room int) *decoder {
-	return &decoder{ctx: ctx, schemas: schemas, failed: make(map[uint32]bool), room: room}
+	d := decoderOf(ctx, schemas)
+	d.Style = decode.ForPeople
+	return &decoder{d, room}
+}
+
+func decoderOf(ctx context.Context, schemas *serde.Registry) *decode.Decoder {
+	if schemas == nil {
+		return decode.New(ctx, nil)
+	}
+	d := decode.New(ctx, schemas.ParseID)
+	d.ByGUID = schemas.ParseGUID
+	return d
+}
+
+// decoderFor is newDecoder with the subjects that the parameters keySchema and valueSchema name.
+func (c *Console) decoderFor(ctx context.Context, r *call, room int) (*decoder, error) {
+	d := newDecoder(ctx, c.decoder(), room)
+	for part, parameter := range []string{decode.KeyPart: "keySchema", decode.ValuePart: "valueSchema"} {
+		name := r.URL.Query().Get(parameter)
+		if name == "" {
+			continue
+		}
+		err := d.Use(decode.Part(part), name, c.subjectFinder(r))
+		if _, known := errors.AsType[*problem](err); known {
+			return nil, err
+		}
+		if err != nil {
+			return nil, errInvalid.with("%s: %v.", parameter, err)
+		}
+	}
+	return d, nil
+}
+
+// subjectFinder finds SUBJECT[:VERSION] among the subjects that the user may see.
+func (c *Console) subjectFinder(r *call) decode.Finder {
+	return func(ctx context.Context, name string) (format.Parsed, error) {
+		subject, _, _ := subjects.CutVersion(name)
+		if c.registry == nil {
+			return nil, errNotFound.with("This console has no schema registry.")
+		}
+		if err := r.require(viewSubject, subject); err != nil {
+			return nil, err
+		}
+		ctx, cancel := context.WithTimeout(ctx, callTimeout)
+		defer cancel()
+		_, id, err := c.registry.schemas.Version(ctx, name)
+		if err != nil {
+			return nil, cmp.Or[error](c.registry.away(err), errNotFound.with("The schema %.200s: %v", name, subjects.Explain(err)))
+		}
+		return c.registry.schemas.ParseID(ctx, id)
+	}
 }
 
 // content is a key or a value on its way to a browser: all of its text where it is text, else its bytes.
@@ -95,10 +139,11 @@ type content struct {
 	format string
 	schema *int
 	hits   [][2]int // in bytes of text
+	err    error    // why its schema has not decoded it
 }
 
 // open finds out what bytes are. They are not copied.
-func (d *decoder) open(b []byte, as string) content {
+func (d *decoder) open(part decode.Part, b []byte, headers []record.RecordHeader, as string) content {
 	c := content{raw: b, format: as}
 	if n := numbers[as]; n.text != nil {
 		if c.format = asHex; len(b) == n.size {
@@ -114,57 +159,33 @@ func (d *decoder) open(b []byte, as string) content {
 			c.format = asText
 		}
 	case automatic:
-		c.guess(d)
+		c.take(d.Read(part, b, headers))
 	}
 	return c
 }
 
-func (c *content) guess(d *decoder) {
-	b := c.raw
-	if d.readSchema(c) {
-		return
+// take notes what the decoder has found out.
+func (c *content) take(opened decode.Opened) {
+	c.text, c.err = opened.Bytes, opened.Err
+	switch opened.Form {
+	case plan.Plain: // what kind of text is found out for those that are shown
+	case plan.Schema:
+		c.format = strings.ToLower(string(opened.Language))
+		if opened.ID != 0 {
+			c.schema = &opened.ID
+		}
+	case plan.Guessed:
+		c.format = "int" + strconv.Itoa(8*len(c.raw))
+	case plan.Binary:
+		c.text, c.format = nil, asHex
 	}
-	if decode.Textual(b) {
-		c.text = b // what kind of text is found out for those that are shown
-		return
-	}
-	switch len(b) {
-	case 4:
-		c.format = "int32"
-	case 8:
-		c.format = "int64"
-	default:
-		c.format = asHex
-		return
-	}
-	c.text = []byte(numbers[c.format].text(b))
 }
 
-// readSchema reads a record that begins with a zero byte and the id of a schema.
-func (d *decoder) readSchema(c *content) bool {
-	if d.schemas == nil || len(c.raw) < 5 || c.raw[0] != 0 {
-		return false
+func (c *content) textOrRaw() []byte {
+	if c.text == nil {
+		return c.raw
 	}
-	id := binary.BigEndian.Uint32(c.raw[1:])
-	if id == 0 || id > math.MaxInt32 || d.failed[id] || len(d.failed) >= schemasFailed {
-		return false
-	}
-	ctx, cancel := context.WithTimeout(d.ctx, schemaTimeout)
-	defer cancel()
-	text, in, err := d.schemas.DecodePlain(ctx, c.raw)
-	if err != nil {
-		if _, costly := errors.AsType[*work.Exhausted](err); !costly { // the next record of this schema may be small
-			d.failed[id] = true
-		}
-		if _, answered := errors.AsType[*sr.ResponseError](err); !answered && ctx.Err() != nil {
-			d.schemas = nil // it is away
-		}
-		return false
-	}
-	number := int(id)
-	c.text, c.schema = text, &number
-	c.format = map[format.Type]string{format.Avro: asAvro, format.JSON: asJSON, format.Protobuf: asProto}[in]
-	return true
+	return c.text
 }
 
 // has reports whether the content has a text, whatever the case of its letters. The text is in lower case.
@@ -225,6 +246,9 @@ func (c *content) show(room int) *datum {
 		c.format = textFormat(c.text)
 	}
 	d := &datum{Format: c.format, Schema: c.schema, Bytes: len(c.raw)}
+	if c.err != nil {
+		d.Problem = fmt.Sprintf("It is not decoded: %.500v.", c.err)
+	}
 	if c.text != nil {
 		text := cut(c.text, room)
 		d.Truncated = len(text) < len(c.text)

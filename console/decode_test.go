@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/millrace-io/millrace/sql/query/decode"
 )
 
 func TestFormats(t *testing.T) {
@@ -30,7 +32,7 @@ func TestFormats(t *testing.T) {
 		{"\x3f\xc0\x00\x00", "float32", "1.5", "float32"},
 		{"\xff\xff", "int16", "-1", "int16"},
 	} {
-		content := d.open([]byte(c.bytes), c.as)
+		content := d.open(decode.ValuePart, []byte(c.bytes), nil, c.as)
 		got := content.show(100)
 		if got.Text != c.text || got.Format != c.format || got.Bytes != len(c.bytes) || got.Truncated {
 			t.Errorf("%q as %s: %+v, want %q in %s", c.bytes, c.as, got, c.text, c.format)
@@ -40,7 +42,7 @@ func TestFormats(t *testing.T) {
 			t.Errorf("%q in %s is written as %q, %v", got.Text, got.Format, back, err)
 		}
 	}
-	if null := d.open(nil, automatic); null.show(100) != nil {
+	if null := d.open(decode.ValuePart, nil, nil, automatic); null.show(100) != nil {
 		t.Error("null is shown as something")
 	}
 	for _, as := range []string{"json", "hex", "base64", "int16", "float64", "xml"} {
@@ -59,7 +61,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		d := newDecoder(t.Context(), nil, room)
 		for _, as := range []string{automatic, asText, asJSON, asHex, asBase64, "int64"} {
-			c := d.open(b, as)
+			c := d.open(decode.ValuePart, b, nil, as)
 			shown := c.show(room)
 			if shown.Truncated && room > 4*len(b)+32 {
 				t.Errorf("%q as %s is cut in a room of %d: %+v", b, as, room, shown)

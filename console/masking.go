@@ -3,6 +3,7 @@ package console
 import (
 	"bytes"
 	"context"
+	"slices"
 	"sync"
 
 	"github.com/millrace-io/millrace/console/rights"
@@ -22,7 +23,8 @@ func (c *Console) masker(ctx context.Context, r *call, topic string) func(*recor
 	if fields == nil && !secrets {
 		return nil
 	}
-	d := decode.New(ctx, c.queryConfig(ctx, r).Schemas)
+	d := decoderOf(ctx, c.decoder())
+	d.Envelopes = decode.Wrapped
 	hidden := []byte(rights.Hidden)
 	var headers []record.RecordHeader
 	var mu sync.Mutex // the report may come while the reader is still at work
@@ -47,13 +49,19 @@ func (c *Console) masker(ctx context.Context, r *call, topic string) func(*recor
 		mu.Lock()
 		defer mu.Unlock()
 		records++
+		stored := r.Headers
+		headers = append(headers[:0], stored...)
+		hide := func(part decode.Part, b []byte, mask func([]byte) []byte) []byte {
+			// What remains is JSON or hidden, so no schema of a header fits it.
+			headers = slices.DeleteFunc(headers, func(h record.RecordHeader) bool { return string(h.Key) == part.Header() })
+			return mask(readable(d, part, b, stored))
+		}
 		if fields.InKey() {
-			r.Key = fields.Key(readable(d, r.Key))
+			r.Key = hide(decode.KeyPart, r.Key, fields.Key)
 		}
 		if fields.InValue() {
-			r.Value = fields.Value(readable(d, r.Value))
+			r.Value = hide(decode.ValuePart, r.Value, fields.Value)
 		}
-		headers = append(headers[:0], r.Headers...)
 		for i, h := range headers {
 			if fields.Header(h.Key) {
 				headers[i].Value = hidden
@@ -75,8 +83,8 @@ func (c *Console) checkMasks(topics []string) {
 
 // readable returns the JSON of a key or a value that has a schema, and else its bytes. It is the JSON of conditions, so they find the same
 // in fields without a mask as they do for other users.
-func readable(d *decode.Decoder, b []byte) []byte {
-	if opened := d.Open(b); opened.Form == plan.Schema {
+func readable(d *decode.Decoder, part decode.Part, b []byte, headers []record.RecordHeader) []byte {
+	if opened := d.Read(part, b, headers); opened.Form == plan.Schema {
 		return opened.Bytes
 	}
 	return b

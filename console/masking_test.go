@@ -121,7 +121,8 @@ func TestAMaskThatNeverMatchedIsLogged(t *testing.T) {
 	c.CreateTopic("orders", 1)
 	s := openGuarded(t, console.Config{Kafka: c.KafkaOpts()}, "role.a.users=ada\nrole.a.read=*\n"+
 		"mask.typo.topics=odrers\nmask.typo.fields=key\n"+
-		"mask.cards.topics=ord*\nmask.cards.fields=value.payload, value.payload.card, value.**.card, headers.user, headers.usr, value.card\n")
+		"mask.cards.topics=ord*\n"+
+		"mask.cards.fields=value.payload, value.payload.card, value.**.card, headers.user, headers.usr, value.card, value.crad\n")
 	record := &kgo.Record{Topic: "orders", Value: []byte(`{"schema":null,"payload":{"card":1}}`), Headers: []kgo.RecordHeader{{Key: "User"}}}
 	if err := c.Client().ProduceSync(t.Context(), record).FirstErr(); err != nil {
 		t.Fatal(err)
@@ -139,7 +140,7 @@ func TestAMaskThatNeverMatchedIsLogged(t *testing.T) {
 	s.by("ada", "GET /api/topics", "", 200)
 	s.by("ada", "GET /api/topics/orders/records", "", 200)
 	for text, want := range map[string]int{
-		`"mask":"cards"`: 2, `"field":"value.card","topic":"orders","records":1`: 1, `"field":"headers.usr"`: 1,
+		`"mask":"cards"`: 2, `"field":"value.crad","topic":"orders","records":1`: 1, `"field":"headers.usr"`: 1,
 		`"mask":"typo","topics":"odrers"`: 1,
 	} {
 		if log := logged(); strings.Count(log, text) != want {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/transfer"
 )
 
 // wholeMost is the length of the longest text of a record that is asked for alone. The download has all of a longer one.
@@ -17,9 +18,17 @@ var errMasked = fault{http.StatusForbidden, "MASKED"}
 
 // showRecord answers with one record. The parameters of a search only mark their hits in it.
 func (c *Console) showRecord(r *call) (any, error) {
+	partition, offset, err := placeIn(r)
+	if err != nil {
+		return nil, err
+	}
+	d, err := c.decoderFor(r.ctx, r, wholeMost)
+	if err != nil {
+		return nil, err
+	}
 	var line *recordLine
-	err := c.readRecord(r, func(w *wanted, read *scan.Record) error {
-		d, visible := newDecoder(r.ctx, c.decoder(), wholeMost), w.masked(read)
+	err = c.readRecord(r, partition, offset, func(w *wanted, read *scan.Record) error {
+		visible := w.masked(read)
 		key, value := w.open(d, visible)
 		line = w.show(d, read, visible, key, value)
 		return nil
@@ -36,9 +45,15 @@ func (c *Console) downloadRecord(w http.ResponseWriter, request *http.Request) {
 		c.fail(w, request, errNotFound.with("A record has a key and a value, but no %s.", part))
 		return
 	}
+	r := &call{request, w, ctx, c.readOnly(request)}
+	partition, offset, err := placeIn(r)
+	if err != nil {
+		c.fail(w, request, err)
+		return
+	}
 	var name string
 	var body []byte
-	err := c.readRecord(&call{request, w, ctx, c.readOnly(request)}, func(wanted *wanted, read *scan.Record) error {
+	err = c.readRecord(r, partition, offset, func(wanted *wanted, read *scan.Record) error {
 		stored, visible := read.Value, wanted.masked(read).Value
 		if part == "key" {
 			stored, visible = read.Key, wanted.masked(read).Key
@@ -56,21 +71,22 @@ func (c *Console) downloadRecord(w http.ResponseWriter, request *http.Request) {
 		c.fail(w, request, err)
 		return
 	}
-	w.Header().Set("Content-Type", "application/octet-stream")
-	w.Header().Set("X-Content-Type-Options", "nosniff")
-	w.Header().Set("Content-Disposition", `attachment; filename="`+name+`"`) // the name of a topic needs no escapes
+	asAttachment(w, name)
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
-	w.Header().Set("Cache-Control", "no-store")
 	w.Write(body)
 }
 
-// readRecord hands the record that the path names to a function, or returns an error.
-func (c *Console) readRecord(r *call, do func(*wanted, *scan.Record) error) error {
-	partition, errPartition := strconv.ParseUint(r.PathValue("partition"), 10, 31)
-	offset, errOffset := strconv.ParseUint(r.PathValue("offset"), 10, 62)
-	if errPartition != nil || errOffset != nil {
-		return errInvalid.with("A record is named by the number of its partition and by its offset.")
+// placeIn returns the record that the path names.
+func placeIn(r *call) (partition int32, offset int64, _ error) {
+	places, err := transfer.ParsePlaces([]string{r.PathValue("partition") + "/" + r.PathValue("offset")})
+	if err != nil {
+		return 0, 0, errInvalid.with("A record is named by the number of its partition and by its offset.")
 	}
+	return places[0].Partition, places[0].Offset, nil
+}
+
+// readRecord hands a record of the path's topic to a function, or returns an error.
+func (c *Console) readRecord(r *call, partition int32, offset int64, do func(*wanted, *scan.Record) error) error {
 	if err := enter(r.ctx, c.searches); err != nil {
 		return err
 	}
@@ -83,14 +99,14 @@ func (c *Console) readRecord(r *call, do func(*wanted, *scan.Record) error) erro
 	if err != nil {
 		return err
 	}
-	if _, exists := topic.Detail.Partitions[int32(partition)]; !exists {
+	if _, exists := topic.Detail.Partitions[partition]; !exists {
 		return errNoTopic.with("Topic %s has no partition %d.", w.topic, partition)
 	}
-	ranges, err := topic.Ranges(r.ctx, []int32{int32(partition)})
+	ranges, err := topic.Ranges(r.ctx, []int32{partition})
 	if err != nil {
 		return scanProblem(err)
 	}
-	ranges[0].From, ranges[0].To = max(ranges[0].From, int64(offset)), min(ranges[0].To, int64(offset)+1)
+	ranges[0].From, ranges[0].To = max(ranges[0].From, offset), min(ranges[0].To, offset+1)
 	s, found := topic.Scan(ranges, new(scan.Meter)), false
 	err = s.Run(r.ctx, func(read *scan.Record) error {
 		found = true

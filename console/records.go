@@ -102,7 +102,10 @@ func (c *Console) searchRecords(r *call) (any, error) {
 	if len(w.away) > 0 {
 		s.Mention("The search omits partitions without a leader: %s.", strings.Trim(fmt.Sprint(w.away), "[]"))
 	}
-	d := newDecoder(r.ctx, c.decoder(), min(max(answerRoom/(int(limit)+len(lanes)), textLeast), textMost))
+	d, err := c.decoderFor(r.ctx, r, min(max(answerRoom/(int(limit)+len(lanes)), textLeast), textMost))
+	if err != nil {
+		return nil, err
+	}
 	s.Unpacked, s.fetch, s.look = unpack.LimitOf(c.client), topic.Fetch, func(r *scan.Record) *recordLine { return w.line(d, r) }
 	if v.Records, v.More, err = s.run(r.ctx); err != nil {
 		return nil, scanProblem(err)

@@ -26,7 +26,8 @@ func streams(pattern string, n need, do http.HandlerFunc) route {
 // apiRoutes returns every route of the API of a cluster.
 func (c *Console) apiRoutes() []route {
 	return slices.Concat(c.clusterRoutes(), c.topicRoutes(), c.configRoutes(), c.recordRoutes(), c.tailRoutes(), c.writeRoutes(), c.backupRoutes(),
-		c.groupRoutes(), c.accessRoutes(), c.moveRoutes(), c.linkRoutes(), c.registryRoutes(), c.connectRoutes(), c.clientRoutes(), c.sessionRoutes())
+		c.groupRoutes(), c.accessRoutes(), c.moveRoutes(), c.linkRoutes(), c.registryRoutes(), c.connectRoutes(), c.clientRoutes(),
+		c.sessionRoutes(), c.transferRoutes())
 }
 
 // need is a right. In a route it applies to the resource that the path names as {topic}, {group}, {connector} or {subject}. Where the path

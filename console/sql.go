@@ -98,8 +98,9 @@ func (l *sqlLoan) repay() { l.pool.Release(l.bytes) }
 func (c *Console) queryConfig(ctx context.Context, r *call) query.Config {
 	cfg := query.Config{Client: c.client, Budget: scan.Budget{Time: searchTime, Bytes: searchBytes, Memory: sqlMemory}, Rows: sqlRows}
 	if schemas := c.decoder(); schemas != nil {
-		cfg.Schemas = schemas.ParseID
+		cfg.Schemas, cfg.SchemaByGUID = schemas.ParseID, schemas.ParseGUID
 	}
+	cfg.SchemaByName = c.subjectFinder(r)
 	cfg.Admit = func(topic string) (func(*record.Record), error) {
 		if err := r.require(readTopic, topic); err != nil {
 			return nil, err
@@ -110,6 +111,9 @@ func (c *Console) queryConfig(ctx context.Context, r *call) query.Config {
 }
 
 func sqlProblem(err error) error {
+	if known, is := errors.AsType[*problem](err); is {
+		return known
+	}
 	_, mistake := errors.AsType[*syntax.Error](err)
 	if _, failure := errors.AsType[*query.Failure](err); mistake || failure {
 		return errSQL.with("%v", err)

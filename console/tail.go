@@ -105,11 +105,15 @@ func (c *Console) openTail(ctx context.Context, w http.ResponseWriter, request *
 	if err != nil {
 		return nil, err
 	}
+	d, err := c.decoderFor(ctx, r, answerRoom/tailMost/2)
+	if err != nil {
+		return nil, err
+	}
 	if err := enter(start, c.tails); err != nil {
 		return nil, err
 	}
 	t := &tail{w: w, flush: http.NewResponseController(w), lanes: make(map[int32]*lane), topic: topic, wanted: wanted,
-		walker: scan.Walker{Meter: new(scan.Meter), Unpacked: unpack.LimitOf(c.client)}, decoder: newDecoder(ctx, c.decoder(), answerRoom/tailMost/2)}
+		walker: scan.Walker{Meter: new(scan.Meter), Unpacked: unpack.LimitOf(c.client)}, decoder: d}
 	for _, l := range lanes {
 		t.lanes[l.partition] = l
 	}

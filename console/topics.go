@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
+	"errors"
 	"net/http"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
@@ -389,6 +391,11 @@ func (c *Console) purgeTopic(r *call) (any, error) {
 		if err = cmp.Or(err, p.Err); p.Err == nil {
 			starts, purged = append(starts, start{p.Partition, p.LowWatermark}), append(purged, p.Partition)
 		}
+	}
+	if errors.Is(err, kerr.PolicyViolation) {
+		return nil, fault{http.StatusBadRequest, kerr.PolicyViolation.Message}.with(
+			"%s is compacted, so its records cannot be deleted by offset. "+
+				"Write a tombstone for each key, or set cleanup.policy to compact,delete first.", t.Topic)
 	}
 	if err != nil && len(purged) > 0 {
 		refused := c.problem(err) // after a timeout, the others may be purged, too

@@ -89,7 +89,8 @@ func (w *wanted) conditions(ctx context.Context, c *Console, r *call) (err error
 		}
 	}
 	if strings.TrimSpace(where) != "" {
-		w.where, err = query.NewFilter(ctx, c.queryConfig(ctx, r), w.topic, where)
+		table := syntax.Table{Topic: w.topic, KeySchema: q.Get("keySchema"), ValueSchema: q.Get("valueSchema")}
+		w.where, err = query.NewTableFilter(ctx, c.queryConfig(ctx, r), table, where)
 	}
 	return sqlProblem(err)
 }
@@ -152,22 +153,31 @@ func (w *wanted) filtered() bool {
 // line returns a record for the browser, nil where it does not match the filters.
 func (w *wanted) line(d *decoder, read *scan.Record) *recordLine {
 	r := w.masked(read) // first: a filter must not find out what a hidden field begins with
-	if !w.inHeaders(r) {
-		return nil
-	}
-	if w.exactKey != nil {
-		if key, _ := w.open(d, &record.Record{Key: r.Key}); !key.is(w.exactKey) {
-			return nil
-		}
-	}
-	if w.where != nil && !w.where.Match(read.Partition, r) {
+	if !w.matches(d, read.Partition, r) {
 		return nil
 	}
 	key, value := w.open(d, r)
-	if !key.has(w.key) || !value.has(w.value) || len(w.either) > 0 && !key.has(w.either) && !value.has(w.either) {
-		return nil
-	}
 	return w.show(d, read, r, key, value)
+}
+
+// matches reports whether a record that is masked passes the filters.
+func (w *wanted) matches(d *decoder, partition int32, r *record.Record) bool {
+	if !w.inHeaders(r) {
+		return false
+	}
+	if w.exactKey != nil {
+		if key, _ := w.open(d, &record.Record{Key: r.Key, Headers: r.Headers}); !key.is(w.exactKey) {
+			return false
+		}
+	}
+	if w.where != nil && !w.where.Match(partition, r) {
+		return false
+	}
+	if len(w.key)+len(w.value)+len(w.either) == 0 {
+		return true
+	}
+	key, value := w.open(d, r)
+	return key.has(w.key) && value.has(w.value) && (key.has(w.either) || value.has(w.either))
 }
 
 // masked returns a record as the user may see it, until the next call.
@@ -217,7 +227,7 @@ func (w *wanted) open(d *decoder, r *record.Record) (key, value content) {
 	if topic, internal := internals[w.topic]; internal && w.keyAs == automatic && w.valueAs == automatic {
 		return openInternal(topic, r)
 	}
-	return d.open(r.Key, w.keyAs), d.open(r.Value, w.valueAs)
+	return d.open(decode.KeyPart, r.Key, r.Headers, w.keyAs), d.open(decode.ValuePart, r.Value, r.Headers, w.valueAs)
 }
 
 // inHeaders reports whether a header has the text, in its name or its value.

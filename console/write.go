@@ -1,6 +1,7 @@
 package console
 
 import (
+	"bytes"
 	"encoding/base64"
 	"encoding/binary"
 	"encoding/hex"
@@ -14,6 +15,10 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/transfer"
+	"github.com/millrace-io/millrace/sql/query/decode"
 )
 
 func (c *Console) writeRoutes() []route {
@@ -32,10 +37,11 @@ func (c *Console) writeRecord(r *call) (any, error) {
 			Key   string  `json:"key"`
 			Value *string `json:"value"`
 		} `json:"headers"`
-		KeyFormat   string `json:"keyFormat"` // what the text is to become; text
-		ValueFormat string `json:"valueFormat"`
-		KeySchema   *int   `json:"keySchema"` // the id of a schema by which the text, which is JSON, is written
-		ValueSchema *int   `json:"valueSchema"`
+		KeyFormat   string    `json:"keyFormat"` // what the text is to become; text
+		ValueFormat string    `json:"valueFormat"`
+		KeySchema   *int      `json:"keySchema"` // the id of a schema by which the text, which is JSON, is written
+		ValueSchema *int      `json:"valueSchema"`
+		Copy        *original `json:"copy"`
 	}
 	if err := r.decode(&ask); err != nil {
 		return nil, err
@@ -57,6 +63,18 @@ func (c *Console) writeRecord(r *call) (any, error) {
 	if record.Value, err = c.encode(r, t.Topic, "value", ask.Value, ask.ValueFormat, ask.ValueSchema); err != nil {
 		return nil, err
 	}
+	if ask.Copy != nil {
+		if ask.Copy.Key && ask.Key != nil || ask.Copy.Value && ask.Value != nil {
+			return nil, errInvalid.with("A key or a value is given or copied, but not both.")
+		}
+		if err := c.copyInto(r, record, ask.Copy); err != nil {
+			return nil, err
+		}
+		// A new part has the id of its schema in front, and the header would contradict it.
+		record.Headers = slices.DeleteFunc(record.Headers, func(h kgo.RecordHeader) bool {
+			return ask.KeySchema != nil && h.Key == decode.KeyPart.Header() || ask.ValueSchema != nil && h.Key == decode.ValuePart.Header()
+		})
+	}
 	for _, h := range ask.Headers {
 		header := kgo.RecordHeader{Key: h.Key}
 		if h.Value != nil {
@@ -68,6 +86,39 @@ func (c *Console) writeRecord(r *call) (any, error) {
 		return nil, err
 	}
 	return map[string]int64{"partition": int64(record.Partition), "offset": record.Offset, "timestamp": record.Timestamp.UnixMilli()}, nil
+}
+
+// original is a record of the same topic, and those of its parts that a new record gets with their stored bytes.
+type original struct {
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+	Key       bool   `json:"key"`
+	Value     bool   `json:"value"`
+	Headers   idList `json:"headers"` // their places in the record, from 0
+}
+
+func (c *Console) copyInto(r *call, made *kgo.Record, of *original) error {
+	return c.readRecord(r, of.Partition, of.Offset, func(w *wanted, read *scan.Record) error {
+		stored, visible := transfer.Copy(read), w.masked(read)
+		// The copy could get another key, or lose the sign by which a secret is known, and then be shown without its mask.
+		if !bytes.Equal(visible.Value, read.Value) && of.Value || !bytes.Equal(visible.Key, read.Key) && of.Key ||
+			!sameHeaders(visible, read) && len(of.Headers) > 0 {
+			return errMasked.with("Parts of this record are hidden from your user, so they cannot be copied.")
+		}
+		if of.Key {
+			made.Key = stored.Key
+		}
+		if of.Value {
+			made.Value = stored.Value
+		}
+		for _, i := range of.Headers {
+			if i < 0 || int(i) >= len(stored.Headers) {
+				return errInvalid.with("The record has %d headers, so none at place %d.", len(stored.Headers), i)
+			}
+			made.Headers = append(made.Headers, stored.Headers[i])
+		}
+		return nil
+	})
 }
 
 // encode makes the bytes of a key or a value.

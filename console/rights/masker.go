@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/millrace-io/millrace/sql/query/decode"
 )
 
 // Hidden replaces what is masked.
@@ -83,16 +85,23 @@ func (m *Masker) InKey() bool { return m.key.paths != nil }
 func (m *Masker) InValue() bool { return m.value.paths != nil }
 
 // Key is Value for a key.
-func (m *Masker) Key(text []byte) []byte {
-	m.tryText("key", text)
-	return m.key.hide(text)
-}
+func (m *Masker) Key(text []byte) []byte { return m.hide("key", &m.key, text) }
 
 // Value returns a value, as JSON text, with Hidden in its masked fields. Where a field is masked and the text is no JSON object or array,
 // it returns Hidden alone. Null stays null. The result is valid until the next call.
-func (m *Masker) Value(text []byte) []byte {
-	m.tryText("value", text)
-	return m.value.hide(text)
+func (m *Masker) Value(text []byte) []byte { return m.hide("value", &m.value, text) }
+
+// hide masks a key or a value. A row of Connect is shown without its envelope, so both value.after.card and value.payload.after.card hide
+// its field.
+func (m *Masker) hide(part string, w *walker, text []byte) []byte {
+	from, to, enveloped := decode.Payload(text)
+	row := text[from:to]
+	if !enveloped || string(row) == "null" {
+		m.tryText(part, text)
+		return w.hide(text)
+	}
+	m.tryText(part, text, row)
+	return w.hide(slices.Concat(text[:from], w.hide(row), text[to:]))
 }
 
 // Header reports whether the value of a header is masked.

@@ -6,11 +6,13 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"unicode/utf16"
 
 	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/sql/query/decode"
 )
 
 func TestPatternsMatchAsRegularExpressions(t *testing.T) {
@@ -218,6 +220,7 @@ func FuzzMask(f *testing.F) {
 		f.Add(c.fields, []byte(c.value))
 	}
 	f.Add(example, []byte("{}"))
+	f.Add("value.a", []byte(`{"schema":{"a":1},"payload":{"a":1,"b":2}}`))
 	tree := func(text []byte) (v any) {
 		d := json.NewDecoder(bytes.NewReader(text))
 		d.UseNumber()
@@ -230,8 +233,13 @@ func FuzzMask(f *testing.F) {
 		if err != nil || !m.InValue() || value == nil || strings.Count(fields, "**") > 3 { // leadsTo is exponential in these
 			return
 		}
-		got := m.Value(value)
-		if string(got) != Hidden && (!json.Valid(value) || !json.Valid(got) || !agree(m.value.paths, nil, tree(value), tree(got))) {
+		got, paths := m.Value(value), slices.Clone(m.value.paths)
+		if _, _, enveloped := decode.Payload(value); enveloped {
+			for _, p := range m.value.paths {
+				paths = append(paths, slices.Concat(path{"payload"}, p))
+			}
+		}
+		if string(got) != Hidden && (!json.Valid(value) || !json.Valid(got) || !agree(paths, nil, tree(value), tree(got))) {
 			t.Errorf("%s of %q is %q", fields, value, got)
 		}
 	})

@@ -32,14 +32,17 @@ type trial struct {
 	records int
 }
 
-// tryText searches a key or a value. One that is hidden whole, since it is no JSON, says nothing about a field.
-func (m *Masker) tryText(part string, text []byte) {
+// tryText searches a key or a value, and then the row that it may wrap. One that is hidden whole, since it is no JSON, says nothing about
+// a field.
+func (m *Masker) tryText(part string, texts ...[]byte) {
+	text := texts[0]
 	for i := range m.trials {
 		t := &m.trials[i]
 		if t.part != part || t.records >= trialRecords || t.settled() || !nested(text) || !json.Valid(text) {
 			continue
 		}
-		if t.records++; !bytes.Equal(t.walker.hide(text), text) {
+		t.records++
+		if slices.ContainsFunc(texts, func(text []byte) bool { return nested(text) && !bytes.Equal(t.walker.hide(text), text) }) {
 			t.matched.Store(true)
 		}
 	}

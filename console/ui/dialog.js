@@ -10,14 +10,14 @@ let opened = 0 // for unique ids: a dialog can open another
 //
 //	title   the heading
 //	fields  (values, redraw) => the content; values are the current values of the form by name
-//	button  the label of the submit button; without it there is only Close
+//	button  the label of the submit button, or a function that returns it; without it there is only Close
 //	act     values => the work, maybe async. If it throws, the dialog shows the error and stays open; it also stays open after false
 //	danger  true if the act loses something
 //	type    a name that must be typed before the button works, for acts that delete data
 //	wide    true for a dialog with a table or a large text
-export function dialog({ title, fields, button, act, danger, type, wide }) {
+export function dialog({ title, fields, button: label, act, danger, type, wide }) {
   const box = document.createElement('dialog'), id = `dialog-${++opened}`
-  let failure, busy = false, result
+  let failure, busy = false, result, button
 
   const values = () => {
     const form = box.querySelector('form')
@@ -25,6 +25,7 @@ export function dialog({ title, fields, button, act, danger, type, wide }) {
   }
   const draw = () => {
     const now = values()
+    button = typeof label === 'function' ? label() : label
     render(box, h('form', { method: 'dialog', oninput: draw, onsubmit: submit },
       h('h2', { id }, title),
       h('div', { class: 'fields' }, fields?.(now, draw),

@@ -4,25 +4,26 @@ import { get, path, post } from './api.js'
 import { known } from './cluster.js'
 import { area, choice, dialog, field, input, row, tick } from './dialog.js'
 import { h } from './dom.js'
+import { cut, visible } from './format.js'
 import { pretty } from './json.js'
 import { named, say } from './parts.js'
 
 const formats = ['text', 'json', 'hex', 'base64', 'int16', 'int32', 'int64', 'float32', 'float64']
 
-// produce opens the form. like is a record to copy, if there is one.
+// produce opens the form. like is a record to copy, if there is one. The console takes what is not edited from its stored bytes.
 export async function produce(name, topic, like) {
   const { registry } = await known().catch(() => ({}))
   const [key, value] = await Promise.all(['key', 'value'].map(what => registry && latest(name, what)))
   const schemas = { key, value } // the latest versions of the topic's subjects
   const half = (what, now, like) => {
     const title = what === 'key' ? 'Key' : 'Value', schema = schemas[what], usual = !like && schema ? 'schema' : first(like), format = now[`${what}Format`] ?? usual
-    const text = structured(like) ? pretty(like.text) : like?.text ?? pretty(schema?.example ?? '')
+    const text = like ? textOf(like) : pretty(schema?.example ?? '')
     return [
       row(
         field(`${title} as`, choice(`${what}Format`, usual, [...formats, ...registry || like?.schema ? [['schema', 'JSON with a schema']] : []])),
         format === 'schema' && field('Schema id', input(`${what}Schema`, like?.schema ?? schema?.id ?? '', { type: 'number', min: 1, required: true }),
           schema && `${schema.id} is the latest of ${schema.subject}, version ${schema.version}`)),
-      like?.text.includes('[hidden]') && h('p', { class: 'warn' }, `The ${what} has masked fields. The copy would have the text [hidden] in their place.`),
+      like?.text.includes('[hidden]') && h('p', { class: 'warn' }, `The ${what} has masked fields. It can be copied only with other text in their place.`),
       schema && format !== 'schema' && h('p', { class: 'warn' }, `The topic has the schema ${schema.subject}. Consumers that use it cannot read a ${what} written without it.`),
       field(title, area(what, text, { rows: what === 'key' && !text.includes('\n') ? 1 : 8, autofocus: what === 'value' && !like }),
         !like && schema?.example && 'An example for the latest schema'),
@@ -36,14 +37,19 @@ export async function produce(name, topic, like) {
       !now.noKey && half('key', now, like?.key),
       tick('noValue', 'No value (a tombstone, which deletes the key from a compacted topic)', like && !like.value),
       !now.noValue && half('value', now, like?.value),
-      field('Headers', area('headers', (like?.headers ?? []).map(x => `${x.key}=${x.value?.text ?? ''}`).join('\n'), { rows: 2, placeholder: 'trace=1234' }), 'One name=value per line'),
+      like?.headers.map((x, i) => tick(`header${i}`, ['Header ', h('code', visible(cut(`${x.key}=${x.value?.text ?? 'null'}`, 100)))], true)),
+      field(like?.headers.length > 0 ? 'More headers' : 'Headers', area('headers', '', { rows: 2, placeholder: 'trace=1234' }), 'One name=value per line'),
       field('Partition', choice('partition', '', [['', 'chosen by the key'], ...(topic?.partitionList ?? []).map(p => [p.partition, p.partition])])),
     ],
     button: 'Produce',
     act: async given => {
+      const copy = like && {
+        partition: like.partition, offset: like.offset, key: !given.noKey && unedited('key', like.key, given),
+        value: !given.noValue && unedited('value', like.value, given), headers: [...like.headers.keys()].filter(i => given[`header${i}`]),
+      }
       const { partition, offset } = await post(path('topics', name, 'records'), {
         partition: given.partition ? Number(given.partition) : null, headers: headers(given.headers),
-        ...encoded('key', given.noKey, given), ...encoded('value', given.noValue, given),
+        copy, ...!given.noKey && !copy?.key && encoded('key', like?.key, given), ...!given.noValue && !copy?.value && encoded('value', like?.value, given),
       })
       say(`Produced record ${partition}/${offset}.`)
     },
@@ -56,14 +62,24 @@ async function latest(topic, what) {
   return schema && { ...schema, ...await get(path('subjects', schema.subject, 'versions', schema.version, 'example')).catch(() => ({})) }
 }
 
-const structured = d => d?.format === 'json' || d?.schema
+const textOf = d => d.schema ? pretty(d.text) : d.text
+
+// A text area makes each line end a line feed.
+const typed = text => text.replace(/\r\n?/g, '\n')
+
+const unedited = (what, d, given) => Boolean(d) && typed(given[what]) === typed(textOf(d)) && given[`${what}Format`] === first(d) &&
+  (!d.schema || Number(given[`${what}Schema`]) === d.schema)
 
 // first returns the format that encodes the text of a record as it was.
 const first = d => d?.schema ? 'schema' : formats.includes(d?.format) ? d.format : 'text'
 
-const encoded = (what, none, given) => none ? { [what]: null } : given[`${what}Format`] === 'schema'
-  ? { [what]: given[what], [`${what}Schema`]: Number(given[`${what}Schema`]) }
-  : { [what]: given[what], [`${what}Format`]: given[`${what}Format`] }
+// encoded returns the fields of a request for a text that was typed. It gets the line ends of the original back.
+function encoded(what, original, given) {
+  if (original?.truncated) throw new Error(`The ${what} is too long to be edited here.`)
+  const format = given[`${what}Format`], windows = original?.text.includes('\r\n')
+  const text = windows ? typed(given[what]).replaceAll('\n', '\r\n') : given[what]
+  return format === 'schema' ? { [what]: text, [`${what}Schema`]: Number(given[`${what}Schema`]) } : { [what]: text, [`${what}Format`]: format }
+}
 
 const headers = text => text.split('\n').filter(line => line.trim() !== '').map(line => {
   const at = line.indexOf('=')

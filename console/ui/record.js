@@ -7,6 +7,7 @@ import { bytes, cut, time, visible } from './format.js'
 import { colored, marked, pretty } from './json.js'
 import { button, changer, copier, facts, link, named, problem } from './parts.js'
 import { produce } from './produce.js'
+import { resendRecords } from './transfer.js'
 
 // placeOf is the address of a record, in the pages and in the API.
 export const placeOf = (topic, r) => path('topics', topic, 'records', r.partition, r.offset)
@@ -35,6 +36,7 @@ export function details(page, r, filters = {}) {
       h('div', { class: 'actions' },
         (r.key?.truncated || r.value?.truncated) && button('Load the full record', () => whole(page, r, place + query(filters)), { class: 'main' }),
         page.params.offset === undefined && link(place, 'Link to this record'),
+        changer('topics', 'write')('Resend', () => resendRecords(page, { records: [r], alone: true })),
         changer('topics', 'write', topic)('Produce a copy', () => copy(page, r, place)))),
     datum('Key', r.key, `${place}/key`, 'The record has no key.'),
     datum('Value', r.value, `${place}/value`, 'The value is null: a tombstone, which deletes the key from a compacted topic.'),
@@ -44,13 +46,14 @@ export function details(page, r, filters = {}) {
 }
 
 // The formats with JSON as text. kafka is that of internal topics.
-export const structured = new Set(['json', 'avro', 'protobuf', 'kafka'])
+export const structured = new Set(['json', 'avro', 'protobuf', 'connect', 'kafka'])
 
 const datum = (what, d, address, none) => [
   h('div', { class: 'tools' }, h('h3', what), d && [
-    h('small', d.format === 'broken' ? 'text with bytes that are not UTF-8' : d.format, `, ${bytes(d.bytes)}`), d.truncated && h('small', { class: 'warn' }, 'truncated'),
+    h('small', d.format === 'broken' ? 'text with bytes that are not UTF-8' : d.format === 'connect' ? 'the payload of JSON with a schema' : d.format, `, ${bytes(d.bytes)}`), d.truncated && h('small', { class: 'warn' }, 'truncated'),
     d.schema !== null && button(`Schema ${d.schema}`, () => schema(d.schema), { class: 'quiet' }), copier(() => d.text),
     h('a', { href: url(address), download: true, 'aria-label': `Download the bytes of the ${what.toLowerCase()}` }, 'Download')]),
+  d?.problem && h('p', { class: 'warn' }, d.problem),
   d ? h('pre', { class: 'value', tabindex: 0 }, formatted(d)) : h('p', { class: 'muted' }, none),
 ]
 
@@ -88,9 +91,15 @@ async function whole(page, r, address) {
   }
 }
 
-// copy opens the form with the whole record. Text with broken bytes cannot be typed, so it comes as base64.
+// exact returns the format in which a key or a value can be edited and written again, if it is not the one that is shown.
+function exact(d) {
+  if (d?.format === 'connect') return 'json'
+  const mixedLineEnds = d?.text.includes('\r') && /\r(?!\n)|(?<!\r)\n/.test(d.text) // a text area has one kind
+  return d?.format === 'broken' || mixedLineEnds || !d?.schema && ['avro', 'protobuf'].includes(d?.format) ? 'base64' : ''
+}
+
+// copy opens the form with the whole record.
 async function copy(page, r, place) {
-  const exact = d => d?.format === 'broken' ? 'base64' : ''
   const like = await get(place + query({ decode: exact(r.value) || page.query.get('decode'), decodeKey: exact(r.key) || 'auto' }), page.signal).catch(e => void failed(e))
   if (like && await produce(page.params.topic, page.data.topic, like) && !page.query.has('live')) page.load('records')
 }

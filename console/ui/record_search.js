@@ -12,7 +12,7 @@ const ways = { text: 'Text', where: 'Condition', exactKey: 'Exact key', key: 'Te
 const noSearch = { ...Object.fromEntries(Object.keys(ways).map(name => [name, ''])), allPartitions: '' }
 
 // filters returns the parameters that say how a record is shown and what is marked in it.
-export const filters = page => Object.fromEntries(['decode', ...Object.keys(ways)].map(name => [name, page.query.get(name)]))
+export const filters = page => Object.fromEntries(['decode', 'valueSchema', ...Object.keys(ways)].map(name => [name, page.query.get(name)]))
 
 // wanted returns the parameters that the address and the API share.
 export const wanted = page => ({ ...filters(page), ...Object.fromEntries(['partition', 'isolation', 'allPartitions'].map(name => [name, page.query.get(name)])) })
@@ -30,14 +30,14 @@ function show(page, query) {
 function submit(page, form) {
   const f = Object.fromEntries(new FormData(form))
   const from = f.from === 'offset' ? f.offset : f.from === 'time' ? `time:${readTime(f.time)}` : f.from === 'newest' ? '' : f.from
-  show(page, { partition: f.partition, decode: f.decode, isolation: f.isolation, ...noSearch, [f.way || guess(f.words)]: f.words, ...f.from && { from } })
+  show(page, { partition: f.partition, decode: f.decode, valueSchema: f.valueSchema, isolation: f.isolation, ...noSearch, [f.way || guess(f.words)]: f.words, ...f.from && { from } })
 }
 
 // controls is the form. Typed text applies on submit, because each search loads the cluster.
 export function controls(page) {
   const q = page.query, live = q.has('live')
   const way = Object.keys(ways).find(name => q.has(name)) ?? 'text', words = q.get(way) ?? ''
-  const more = page.memory.more ??= ['partition', 'decode', 'isolation'].some(name => q.has(name))
+  const more = page.memory.more ??= ['partition', 'decode', 'valueSchema', 'isolation'].some(name => q.has(name))
   return h('form', { class: 'search', role: 'search', 'aria-label': 'Which records', onsubmit: event => { event.preventDefault(); submit(page, event.target) } },
     h('div', { class: 'tools' },
       h('div', { class: 'joined' },
@@ -71,6 +71,8 @@ function rest({ query, data }) {
   return [
     field('Partition', choice('partition', asked, [['', 'all'], ...partitions])),
     field('Format', choice('decode', query.get('decode') ?? '', [['', 'automatic'], 'text', 'json', 'hex', 'base64', 'int16', 'int32', 'int64', 'float32', 'float64'])),
+    field('Schema', input('valueSchema', query.get('valueSchema') ?? '',
+      { placeholder: 'subject#Message', title: 'For values without the id of their schema', spellcheck: 'false' })),
     field('Transactions', choice('isolation', query.get('isolation') ?? '', [['', 'all records'], ['read_committed', 'committed only']])),
   ]
 }

@@ -21,12 +21,8 @@ type avroCodec struct {
 	readers sync.Map // *avroCodec of a writer -> *avro.Schema that reads its records as ours
 }
 
-func newAvro(text string, references []format.Source) (codec, error) {
-	parsed, err := avroformat.Parse(text, references, avroformat.Options{})
-	if err == nil {
-		err = parsed.CheckDefaults()
-	}
-	if err != nil {
+func newAvro(parsed *avroformat.Schema) (codec, error) {
+	if err := parsed.CheckDefaults(); err != nil {
 		return nil, err
 	}
 	schema, err := avro.Parse(parsed.Format("resolved"))

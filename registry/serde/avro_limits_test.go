@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/work"
+	"github.com/millrace-io/millrace/registry/format"
+	avroformat "github.com/millrace-io/millrace/registry/format/avro"
 )
 
 // doubling returns a schema whose default doubles at each level.
@@ -21,7 +23,7 @@ func doubling(levels int) string {
 
 func TestAvroDefaultsThatDoubleAtEachLevelAreRefused(t *testing.T) {
 	for levels, refused := range map[int]bool{8: false, 20: true} {
-		if _, err := newAvro(doubling(levels), nil); (err != nil) != refused {
+		if _, err := avroOf(doubling(levels), nil); (err != nil) != refused {
 			t.Errorf("%d levels: %v", levels, err)
 		}
 	}
@@ -38,7 +40,7 @@ func TestAvroValuesThatGrowAreChargedBeforeTheyAreDecoded(t *testing.T) {
 		{items: `{"type":"bytes","logicalType":"decimal","precision":9,"scale":2}`, json: "1e20000"},
 		{items: doubling(9), json: "{}"},
 	} {
-		codec, err := newAvro(`{"type":"array","items":`+c.items+`}`, nil)
+		codec, err := avroOf(`{"type":"array","items":`+c.items+`}`, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -55,7 +57,7 @@ func TestAvroValuesThatGrowAreChargedBeforeTheyAreDecoded(t *testing.T) {
 }
 
 func TestAnAvroNameMeansTheTypeOfItsOwnNamespace(t *testing.T) {
-	codec, err := newAvro(`{"type":"record","name":"R","namespace":"a","fields":[
+	codec, err := avroOf(`{"type":"record","name":"R","namespace":"a","fields":[
 		{"name":"a","type":{"type":"record","name":"Item","fields":[{"name":"v","type":{"type":"int","logicalType":"date"}}]}},
 		{"name":"b","type":{"type":"record","name":"Item","namespace":"b","fields":[{"name":"v","type":"string"}]}},
 		{"name":"c","type":"Item"}]}`, nil)
@@ -66,4 +68,12 @@ func TestAnAvroNameMeansTheTypeOfItsOwnNamespace(t *testing.T) {
 	if want := `{"a":{"v":"1970-01-02"},"b":{"v":"x"},"c":{"v":"1970-01-02"}}`; string(text) != want {
 		t.Errorf("%s, %v", text, err)
 	}
+}
+
+func avroOf(text string, references []format.Source) (codec, error) {
+	parsed, err := avroformat.Parse(text, references, avroformat.Options{})
+	if err != nil {
+		return nil, err
+	}
+	return newAvro(parsed)
 }

@@ -18,14 +18,6 @@ type jsonCodec struct {
 	schema *jsonschema.Schema
 }
 
-func newJSON(text string, references []format.Source) (codec, error) {
-	schema, err := jsonschema.Parse(text, references)
-	if err != nil {
-		return nil, err
-	}
-	return &jsonCodec{schema.Title(), schema}, nil
-}
-
 func (c *jsonCodec) name() string          { return c.title }
 func (c *jsonCodec) language() format.Type { return JSON }
 func (c *jsonCodec) expansion() int64      { return c.schema.Expansion() }

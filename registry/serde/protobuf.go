@@ -17,25 +17,31 @@ import (
 	"github.com/millrace-io/millrace/registry/format/protobuf"
 )
 
-// protobufCodec writes messages of a file. JSON is read as its first message.
+// protobufCodec writes messages of a file.
 type protobufCodec struct {
-	file  protoreflect.FileDescriptor
-	types *dynamicpb.Types
-	names int64 // their expansion
+	schema *protobuf.Schema
+	file   protoreflect.FileDescriptor
+	types  *dynamicpb.Types
+	names  int64 // their expansion
+
+	written protoreflect.MessageDescriptor // what JSON is read as
 }
 
-func newProtobuf(text string, references []format.Source) (codec, error) {
-	schema, err := protobuf.Parse(text, references)
-	if err != nil {
-		return nil, err
-	}
-	if schema.File().Messages().Len() == 0 {
-		return nil, fmt.Errorf("the schema has no message")
-	}
-	return &protobufCodec{schema.File(), dynamicpb.NewTypes(schema.Files()), schema.Expansion()}, nil
+func newProtobuf(schema *protobuf.Schema) (codec, error) {
+	c := &protobufCodec{schema: schema, file: schema.File(), types: dynamicpb.NewTypes(schema.Files()), names: schema.Expansion()}
+	return c, c.choose("")
 }
 
-func (c *protobufCodec) name() string          { return string(c.file.Messages().Get(0).FullName()) }
+// choose names the message that JSON is read as; "" is the first one.
+func (c *protobufCodec) choose(name string) error {
+	index, err := c.schema.MessageIndex(name)
+	if err == nil {
+		c.written, err = c.message(index)
+	}
+	return err
+}
+
+func (c *protobufCodec) name() string          { return string(c.written.FullName()) }
 func (c *protobufCodec) language() format.Type { return Protobuf }
 func (c *protobufCodec) expansion() int64      { return c.names }
 func (c *protobufCodec) indexed() bool         { return true }
@@ -87,12 +93,12 @@ func (c *protobufCodec) fromJSON(a *work.Account, dst, text []byte) ([]byte, []i
 	if !footprint.ProtobufJSON(a, text) {
 		return nil, nil, tooCostly(a)
 	}
-	m := dynamicpb.NewMessage(c.file.Messages().Get(0))
+	m := dynamicpb.NewMessage(c.written)
 	if err := (protojson.UnmarshalOptions{Resolver: c.types}).Unmarshal(text, m); err != nil {
 		return nil, nil, err
 	}
 	dst, err := proto.MarshalOptions{Deterministic: true}.MarshalAppend(dst, m)
-	return dst, []int{0}, err
+	return dst, indexOf(c.written), err
 }
 
 func (c *protobufCodec) decode(writer codec, index []int, record []byte, v any) error {

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace-io/millrace/internal/client/memo"
-	"github.com/millrace-io/millrace/internal/footprint"
+	"github.com/millrace-io/millrace/internal/client/subjects"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/format/avro"
 	"github.com/millrace-io/millrace/registry/format/jsonschema"
@@ -34,7 +34,8 @@ const (
 // Registry is a client of a schema registry. It asks for each schema once: what an id means does not change.
 type Registry struct {
 	client *sr.Client
-	codecs memo.Memo[any, codec] // by id: an int, or a string that is a GUID
+	codecs memo.Memo[any, codec]         // by id: an int, or a string that is a GUID
+	parsed memo.Memo[any, format.Parsed] // likewise
 
 	lookUp, normalize bool    // for each Serde
 	keys, values      Subject // how subjects are named unless a Serde says so
@@ -60,18 +61,10 @@ func (r *Registry) byID(ctx context.Context, id int, guid string) (codec, error)
 		key = guid
 	}
 	return r.codecs.Get(key, func() (codec, error) {
-		var schema sr.Schema
-		var err error
-		if guid != "" {
-			var versioned sr.SubjectSchema
-			versioned, err = r.client.SchemaByGUID(ctx, guid)
-			schema = versioned.Schema
-		} else {
-			schema, err = r.client.SchemaByID(ctx, id)
-		}
+		schema, err := r.fetch(ctx, key)
 		var c codec
 		if err == nil {
-			c, err = r.codec(ctx, fromClient(schema))
+			c, err = r.codec(ctx, schema)
 		}
 		if err != nil {
 			return nil, fmt.Errorf("schema %v: %w", key, err)
@@ -81,21 +74,23 @@ func (r *Registry) byID(ctx context.Context, id int, guid string) (codec, error)
 	})
 }
 
+// fetch returns the schema of an id or a GUID.
+func (r *Registry) fetch(ctx context.Context, key any) (Schema, error) {
+	if guid, is := key.(string); is {
+		versioned, err := r.client.SchemaByGUID(ctx, guid)
+		return fromClient(versioned.Schema), err
+	}
+	schema, err := r.client.SchemaByID(ctx, key.(int))
+	return fromClient(schema), err
+}
+
 // codec understands a schema and fetches what it refers to.
 func (r *Registry) codec(ctx context.Context, s Schema) (codec, error) {
-	var sources []format.Source
-	if err := r.resolve(ctx, s.References, make(map[string]bool), &sources); err != nil {
+	parsed, err := r.Parse(ctx, s)
+	if err != nil {
 		return nil, err
 	}
-	switch s.Type {
-	case Avro, "":
-		return newAvro(s.Text, sources)
-	case JSON:
-		return newJSON(s.Text, sources)
-	case Protobuf:
-		return newProtobuf(s.Text, sources)
-	}
-	return nil, fmt.Errorf("a schema is of type AVRO, JSON or PROTOBUF, not %s", s.Type)
+	return codecOf(parsed)
 }
 
 // resolve collects the texts behind references, each after those that it refers to.
@@ -152,9 +147,7 @@ func (r *Registry) decodeText(ctx context.Context, record []byte, form func(code
 	if err != nil {
 		return nil, "", err
 	}
-	account := footprint.Account(ctx, len(rest))
-	defer account.Reset()
-	text, err = form(writer).toJSON(&account, index, rest)
+	text, err = toJSON(ctx, form(writer), index, rest)
 	return text, writer.language(), err
 }
 
@@ -199,13 +192,36 @@ func (r *Registry) writer(ctx context.Context, record []byte) (c codec, index []
 	return c, index, rest, nil
 }
 
-// ParseID is Parse for a schema that the registry has.
+// ParseID is Parse for a schema that the registry has. Callers share the result, and must not change it.
 func (r *Registry) ParseID(ctx context.Context, id int) (format.Parsed, error) {
-	schema, err := r.client.SchemaByID(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	return r.Parse(ctx, fromClient(schema))
+	return r.parseKept(ctx, id)
+}
+
+// ParseGUID is ParseID for the GUID of a schema.
+func (r *Registry) ParseGUID(ctx context.Context, guid string) (format.Parsed, error) {
+	return r.parseKept(ctx, guid)
+}
+
+func (r *Registry) parseKept(ctx context.Context, key any) (format.Parsed, error) {
+	return r.parsed.Get(key, func() (format.Parsed, error) {
+		schema, err := r.fetch(ctx, key)
+		if err != nil {
+			return nil, err
+		}
+		parsed, err := r.Parse(ctx, schema)
+		if err != nil {
+			return nil, err
+		}
+		r.parsed.Weigh(key, parsed.(interface{ Expansion() int64 }).Expansion(), 2*format.MaxExpansion)
+		return parsed, nil
+	})
+}
+
+// Version returns a schema of a subject, and its id. The name is SUBJECT:VERSION, or SUBJECT for the latest version.
+func (r *Registry) Version(ctx context.Context, name string) (_ Schema, id int, _ error) {
+	subject, version, _ := subjects.CutVersion(name)
+	found, err := r.client.SchemaByVersion(ctx, subject, version)
+	return fromClient(found.Schema), found.ID, err
 }
 
 // ID returns the id of a schema under a subject. It registers the schema, unless auto.register.schemas=false was given to Dial.

@@ -20,6 +20,7 @@ type codec interface {
 	expansion() int64
 	// indexed reports whether records say which message of the schema they are.
 	indexed() bool
+	fields() map[string]Field
 	encode(dst []byte, v any) (record []byte, index []int, err error)
 	// fromJSON and toJSON charge the account before they decode.
 	fromJSON(a *work.Account, dst, text []byte) (record []byte, index []int, err error)
@@ -69,6 +70,12 @@ func LookUp() Option { return func(s *Serde) { s.lookUp = true } }
 // Normalize has the registry take schemas that mean the same for the same.
 func Normalize() Option { return func(s *Serde) { s.normalize = true } }
 
+// Registered has the Serde write this id, whatever the topic is. It is the id that the registry has for the schema.
+func Registered(id int) Option { return func(s *Serde) { s.registered = id } }
+
+// Message names the message of a Protobuf schema that JSON is written as; the first one unless told.
+func Message(name string) Option { return func(s *Serde) { s.message = name } }
+
 // Serde writes and reads the records of one schema. Its methods may be called at once.
 type Serde struct {
 	registry               *Registry
@@ -76,6 +83,8 @@ type Serde struct {
 	codec                  codec
 	subject                Subject
 	key, lookUp, normalize bool
+	registered             int // 0: the subject decides
+	message                string
 
 	ids memo.Memo[string, int] // by subject
 }
@@ -90,11 +99,22 @@ func (r *Registry) Serde(ctx context.Context, schema Schema, options ...Option) 
 	for _, o := range options {
 		o(s)
 	}
+	if file, is := c.(*protobufCodec); is {
+		err = file.choose(s.message)
+	} else if s.message != "" {
+		err = fmt.Errorf("only a schema of Protobuf has messages")
+	}
+	if err != nil {
+		return nil, err
+	}
 	return s, nil
 }
 
 // id returns the id of the schema under the subject of a topic, and registers it when it must.
 func (s *Serde) id(ctx context.Context, topic string) (int, error) {
+	if s.registered != 0 {
+		return s.registered, nil
+	}
 	subject := s.subject(topic, s.codec.name(), s.key)
 	return s.ids.Get(subject, func() (int, error) {
 		return s.registry.id(ctx, subject, toClient(s.schema), s.lookUp, s.normalize)

@@ -22,11 +22,16 @@ type Filter struct {
 
 // NewFilter prepares what stands behind where. Its errors are those of Prepare. The time and the memory of the budget are for each record.
 func NewFilter(ctx context.Context, cfg Config, topic, text string) (*Filter, error) {
+	return NewTableFilter(ctx, cfg, syntax.Table{Topic: topic}, text)
+}
+
+// NewTableFilter is NewFilter for a topic with options, such as the schema of its values.
+func NewTableFilter(ctx context.Context, cfg Config, table syntax.Table, text string) (*Filter, error) {
 	condition, err := syntax.ParseCondition(text)
 	if err != nil {
 		return nil, err
 	}
-	q, err := prepare(ctx, cfg, &syntax.Select{Source: text, From: []syntax.Table{{Topic: topic}}, Where: condition, Limit: -1})
+	q, err := prepare(ctx, cfg, &syntax.Select{Source: text, From: []syntax.Table{table}, Where: condition, Limit: -1})
 	if err != nil {
 		return nil, err
 	}

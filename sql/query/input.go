@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -82,18 +83,37 @@ func (in *input) problems() []string {
 	}
 }
 
-func open(ctx context.Context, cfg Config, t syntax.Table) (in *input, err error) {
+func open(ctx context.Context, cfg Config, t syntax.Table, statement string) (in *input, err error) {
 	in = &input{name: t.Topic, keys: keyReader{format: t.KeyFormat},
 		topic: &scan.Topic{Client: cfg.Client, Committed: true, Patience: cfg.Patience}, decoder: decode.New(ctx, cfg.Schemas)}
-	in.decoder.Account.Bytes = cfg.Budget.Memory
+	in.decoder.Account.Bytes, in.decoder.ByGUID = cfg.Budget.Memory, cfg.SchemaByGUID
+	if namesPayload.MatchString(statement) {
+		in.decoder.Envelopes = decode.Aliased
+	}
 	if cfg.Admit != nil {
 		if in.mask, err = cfg.Admit(t.Topic); err != nil {
 			return nil, err
 		}
 	}
-	in.topic.Detail, err = scan.Describe(ctx, cfg.Client, t.Topic)
-	return in, err
+	if in.topic.Detail, err = scan.Describe(ctx, cfg.Client, t.Topic); err != nil {
+		return nil, err
+	}
+	for part, name := range []string{decode.KeyPart: t.KeySchema, decode.ValuePart: t.ValueSchema} {
+		if name == "" {
+			continue
+		}
+		if cfg.SchemaByName == nil {
+			return nil, failure(fmt.Errorf("the schema %s cannot be found without a schema registry", name))
+		}
+		if err := in.decoder.Use(decode.Part(part), name, cfg.SchemaByName); err != nil {
+			return nil, failure(err)
+		}
+	}
+	return in, nil
 }
+
+// namesPayload matches a statement that may reach a row of Connect by its stored path, as in payload.after.id.
+var namesPayload = regexp.MustCompile(`(?i)\bpayload\b`)
 
 func (in *input) partitions() []int32 {
 	return slices.Sorted(slices.Values(in.topic.Detail.Partitions.Numbers()))
@@ -115,10 +135,10 @@ func (in *input) decode(partition int32, r *record.Record, key, value bool) *pla
 	d := &in.decoded
 	d.Partition, d.Offset, d.Timestamp, d.Headers = partition, r.Offset, r.Timestamp, r.Headers
 	if key {
-		d.Key = in.keys.open(in.decoder, r.Key)
+		d.Key = in.keys.open(in.decoder, r)
 	}
 	if value {
-		d.Value = in.decoder.Open(r.Value)
+		d.Value = in.decoder.Read(decode.ValuePart, r.Value, r.Headers).Datum
 	}
 	return d
 }

@@ -3,6 +3,7 @@ package query
 import (
 	"fmt"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/sql/plan"
 	"github.com/millrace-io/millrace/sql/query/decode"
 	"github.com/millrace-io/millrace/sql/syntax"
@@ -17,14 +18,15 @@ type keyReader struct {
 	integers, others [9]bool
 }
 
-func (k *keyReader) open(d *decode.Decoder, key []byte) plan.Datum {
-	switch {
-	case k.masked:
-		return d.Open(key)
-	case k.format != "":
+func (k *keyReader) open(d *decode.Decoder, r *record.Record) plan.Datum {
+	key := r.Key
+	if k.format != "" && !k.masked {
 		return decode.Key(key, k.format)
 	}
-	opened := d.Open(key)
+	opened := d.Read(decode.KeyPart, key, r.Headers).Datum
+	if k.masked {
+		return opened
+	}
 	if opened.Form == plan.Guessed {
 		k.integers[len(key)] = true
 	} else if len(key) < len(k.others) {

@@ -43,6 +43,9 @@ type Config struct {
 	Follow   bool          // go on with new records until the context ends
 	Patience time.Duration // for a partition without a leader; 0 for a few seconds
 
+	// SchemaByGUID finds a schema that a header names, and SchemaByName one that key_schema or value_schema names. Both may be nil.
+	SchemaByGUID, SchemaByName decode.Finder
+
 	// Reserve, unless nil, bounds the sum of several queries; see scan.Meter.
 	Reserve func(bytes int64) error
 

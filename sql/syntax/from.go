@@ -162,10 +162,11 @@ func (p *parser) table(s *Select) {
 	} else {
 		p.spend(cost{topics: 1}, t.At)
 	}
-	p.keyFormat(&t)
+	given := p.tableOptions(&t)
 	p.refuseOtherJoin()
-	if t.Alias = cmp.Or(p.alias(), t.Alias); t.KeyFormat == "" {
-		p.keyFormat(&t)
+	t.Alias = cmp.Or(p.alias(), t.Alias)
+	if !given {
+		p.tableOptions(&t)
 	}
 	s.From = append(s.From, t)
 }
@@ -180,22 +181,51 @@ func (p *parser) refuseOtherJoin() {
 	}
 }
 
-// keyFormat reads with (key_format = '…'), if that follows.
-func (p *parser) keyFormat(t *Table) {
+// tableOptions reads with (key_format = '…', key_schema = '…', value_schema = '…'), and reports whether that followed.
+func (p *parser) tableOptions(t *Table) bool {
 	if p.token.word != "with" || p.peek().word != "(" {
-		return
+		return false
 	}
 	if t.Select != nil {
-		p.fail(p.token.at, "key_format follows a topic, not a select")
+		p.fail(p.token.at, "with (…) follows a topic, not a select")
 	}
-	p.expect("with", "(", "key_format", "=")
-	t.KeyFormat = KeyFormat(strings.ToLower(p.token.text))
+	p.expect("with", "(")
+	for more := true; more; more = p.accept(",") {
+		switch {
+		case p.accept("key_format"):
+			t.KeyFormat = p.keyFormat()
+		case p.accept("key_schema"):
+			t.KeySchema = p.schemaName()
+		case p.accept("value_schema"):
+			t.ValueSchema = p.schemaName()
+		default:
+			p.expected("key_format, key_schema or value_schema")
+		}
+	}
+	if t.KeyFormat != "" && t.KeySchema != "" {
+		p.fail(p.token.at, "key_format and key_schema both say what keys are; keep one")
+	}
+	p.expect(")")
+	return true
+}
+
+func (p *parser) keyFormat() KeyFormat {
+	p.expect("=")
 	formats := []KeyFormat{KeyText, KeyBytes, KeyInt16, KeyInt32, KeyInt64, KeyFloat32, KeyFloat64}
-	if !slices.Contains(formats, t.KeyFormat) {
+	format := KeyFormat(strings.ToLower(p.token.text))
+	if !slices.Contains(formats, format) {
 		p.fail(p.token.at, "key_format is one of %s", formats)
 	}
 	p.next()
-	p.expect(")")
+	return format
+}
+
+func (p *parser) schemaName() string {
+	p.expect("=")
+	if p.token.kind != tokenString || p.token.text == "" {
+		p.expected("the name of a schema in single quotes")
+	}
+	return p.next().text
 }
 
 // topic reads the name of a topic, which may have dots and hyphens without quotes.

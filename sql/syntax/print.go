@@ -76,7 +76,13 @@ func (b *printer) table(t Table) {
 	b.clause(t.Latest, "table(%s)", quote(t.Topic, `"`))
 	b.clause(t.Select != nil, "(%v)", t.Select)
 	b.clause(t.Select == nil && !t.Latest, "%s", quote(t.Topic, `"`))
-	b.clause(t.KeyFormat != "", " with (key_format = '%s')", t.KeyFormat)
+	var options []string
+	for _, o := range [][2]string{{"key_format", string(t.KeyFormat)}, {"key_schema", t.KeySchema}, {"value_schema", t.ValueSchema}} {
+		if o[1] != "" {
+			options = append(options, o[0]+" = "+quote(o[1], "'"))
+		}
+	}
+	b.clause(options != nil, " with (%s)", strings.Join(options, ", "))
 	b.clause(t.Alias != "", " as %s", quote(t.Alias, `"`))
 }
 

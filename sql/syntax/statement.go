@@ -86,7 +86,7 @@ func (p *parser) statement() (s *Select) {
 	if p.accept("describe") {
 		s = &Select{Source: p.source, Limit: -1, Describe: true, From: []Table{{At: p.token.at}}}
 		s.From[0].Topic = p.topic()
-		p.keyFormat(&s.From[0])
+		p.tableOptions(&s.From[0])
 	} else {
 		explain := p.accept("explain")
 		s = p.query()

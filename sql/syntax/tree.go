@@ -89,6 +89,8 @@ type Table struct {
 	At     int
 
 	KeyFormat KeyFormat // "": each key decides its format
+	// KeySchema and ValueSchema name the schema of keys and values that have no id in front; "" for none.
+	KeySchema, ValueSchema string
 }
 
 // KeyFormat is the format of a topic's keys, as in: from orders with (key_format = 'int64').

@@ -2,6 +2,7 @@
 
 import { get, path, post, query, remove } from '../api.js'
 import { delayGraph, graphs, lagGraph, loadHistory, readGraph } from '../chart.js'
+import { lettersNotice, lettersSection } from '../dead_letters.js'
 import { choice, dialog, field, input } from '../dialog.js'
 import { h } from '../dom.js'
 import { clock, count, lasted, plural, ranges, rate, time, visible } from '../format.js'
@@ -14,15 +15,18 @@ const address = ({ params }, ...rest) => path('groups', params.group, ...rest)
 
 export default {
   title: ({ params }) => params.group,
-  every: { group: 2_000, history: 3_000, explanation: 10_000 },
+  every: { group: 2_000, history: 3_000, explanation: 10_000, letters: 30_000 },
   loads: page => ({
     group: signal => get(address(page), signal), history: loadHistory(page, address(page)), explanation: signal => get(address(page, 'explain'), signal),
+    letters: signal => get(address(page, 'dead-letters'), signal),
   }),
   draw: page => [
     heading(named(page.params.group), page.data.group && actions(page, page.data.group)),
     page.part('group', group => [
       why(group, page.data.explanation),
+      lettersNotice(page.data.letters),
       totals(group, page.data.explanation),
+      group.type === 'share' && lettersSection(page),
       graphs(page, lagGraph, readGraph, delayGraph),
       section('Partitions', offsets(page, group)),
       section('Members', members(page, group)),

@@ -3,12 +3,13 @@
 import { get, path, query, url } from '../api.js'
 import { h } from '../dom.js'
 import { bytes, count, plural, time, visible } from '../format.js'
-import { button, changer, download, link, nothing, problem } from '../parts.js'
+import { button, changer, link, nothing, problem } from '../parts.js'
 import { produce } from '../produce.js'
 import { details, glimpse } from '../record.js'
 import { cell, chooser, columnsOf } from '../record_columns.js'
 import { controls, filters, suggestions, wanted, whyNone } from '../record_search.js'
 import { quoted } from '../sql_editor.js'
+import { exportRecords, resendRecords, save } from '../transfer.js'
 import { loadTopic, titled, top } from './topic.js'
 
 const atOnce = 100
@@ -112,7 +113,11 @@ function results(page, found) {
     counted && h('div', { class: 'tools' }, counted, searching && button('Stop', () => { page.memory.search = undefined; page.draw() }, { class: 'quiet' }),
       h('span', { class: 'push' }), h('span', { class: 'minor' }, link(`/sql${query({ draft })}`, 'Query in SQL')),
       records.length > 0 && chooser(page, records),
-      records.length > 0 && button('Download', () => download(`${page.params.topic}.jsonl`, 'application/jsonl', ...records.map(r => line(page.params.topic, r))), { class: 'quiet' })),
+      records.length > 0 && [
+        button('Download', () => save(page, records), { class: 'quiet', title: 'The records of the list, with all their bytes' }),
+        button('Export…', () => exportRecords(page, found), { class: 'quiet' }),
+        changer('topics', 'write')('Resend…', () => resendRecords(page, found), { class: 'quiet' }),
+      ]),
     records.length === 0 && !searching && nothing(whyNone(page.query, found), ' ', notes?.join(' '),
       scanned > 0 && page.query.has('text') && 'This was searched as text, character by character, in keys and values.'),
     !searching && suggestions(page, found),
@@ -120,12 +125,6 @@ function results(page, found) {
     !searching && rest && h('div', { class: 'tools' }, button(records.length < atOnce ? 'Continue search' : 'Show more', () => more(page))),
   ]
 }
-
-// line returns a record as JSON, like `millrace consume --output json`.
-const line = (topic, r) => JSON.stringify({
-  topic, partition: r.partition, offset: r.offset, timestamp: r.timestamp, timestampType: r.timestampType, key: r.key?.text ?? null, value: r.value?.text ?? null,
-  headers: r.headers.length > 0 ? r.headers.map(x => ({ key: x.key, value: x.value?.text ?? null })) : undefined,
-}) + '\n'
 
 const id = r => `${r.partition}/${r.offset}`
 

@@ -8,7 +8,9 @@ import (
 	"net/http"
 	"net/url"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sr"
@@ -136,4 +138,30 @@ func (d Draft) Check(ctx context.Context, client *sr.Client) (compatible bool, r
 		}
 	}
 	return verdict.Compatible, reasons, err
+}
+
+// CutVersion takes SUBJECT:VERSION apart. The latest version is -1.
+func CutVersion(text string) (subject string, version int, found bool) {
+	at := strings.LastIndexByte(text, ':')
+	if at <= 0 {
+		return text, -1, false
+	}
+	if text[at+1:] == "latest" {
+		return text[:at], -1, true
+	}
+	version, err := strconv.Atoi(text[at+1:])
+	if err != nil || version < 1 {
+		return text, -1, false
+	}
+	return text[:at], version, true
+}
+
+var messageName = regexp.MustCompile(`^(.+)#([A-Za-z_][\w.]*)$`)
+
+// CutMessage takes SCHEMA#MESSAGE apart. The message is "" if the text names none.
+func CutMessage(text string) (schema, message string) {
+	if m := messageName.FindStringSubmatch(text); m != nil {
+		return m[1], m[2]
+	}
+	return text, ""
 }

@@ -15,8 +15,10 @@ func (d *Decoder) avroCodec(parsed *avroformat.Schema) codec {
 		schema, err = avro.Parse(parsed.Format("resolved"))
 	}
 	if err != nil {
-		return func(_, _ []byte) ([]byte, error) { return nil, err }
+		return func([]byte, []int, []byte) ([]byte, error) { return nil, err }
 	}
 	records, form := avrojson.New(schema), avrojson.Form{Quote: plan.AppendQuoted, Bytes: appendBytes}
-	return func(dst, payload []byte) ([]byte, error) { return records.Append(dst, payload, form, &d.Account) }
+	return func(dst []byte, _ []int, payload []byte) ([]byte, error) {
+		return records.Append(dst, payload, form, &d.Account)
+	}
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -23,11 +22,7 @@ import (
 
 func (d *Decoder) protobufCodec(schema *protobuf.Schema) codec {
 	types := protobufTypes{dynamicpb.NewTypes(schema.Files()), d}
-	return func(dst, payload []byte) ([]byte, error) {
-		index, payload, err := new(sr.ConfluentHeader).DecodeIndex(payload, format.MaxDepth)
-		if err != nil {
-			return nil, err
-		}
+	return func(dst []byte, index []int, payload []byte) ([]byte, error) {
 		all := schema.File().Messages()
 		var descriptor protoreflect.MessageDescriptor
 		for _, i := range index {

@@ -57,6 +57,8 @@ var commands = []func() *cobra.Command{
 	topic.Command,
 	records.ProduceCommand,
 	records.ConsumeCommand,
+	records.ExportCommand,
+	records.ResendCommand,
 	sql.Command,
 	group.Command,
 	txn.Command,

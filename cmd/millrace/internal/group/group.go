@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/records"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
@@ -25,6 +26,7 @@ func Command() *cobra.Command {
 		RunE:    command.Parent,
 	}
 	cmd.AddCommand(listCommand(), describeCommand(), membersCommand(), explainCommand(), resetCommand(), deleteCommand())
+	cmd.AddCommand(records.DeadLetterCommands()...)
 	return cmd
 }
 

@@ -51,13 +51,14 @@ and commit what they have printed. With --share it is a member of a share group:
 a queue, and acknowledge what they have printed. It then stops when the group has finished all records, or none comes for 15 seconds.
 
 Records that were written with a schema of the registry are printed as JSON; --registry off prints them as they are. With
---output json they are so only when --registry is given, so that "produce --input json" copies them.
+--output json they are so only when --registry, --payload or a schema is given, so that "produce --input json" copies them.
 
 ` + formatHelp,
 		Example: `  millrace consume orders
   millrace consume orders --from -10 --follow
   millrace consume orders --from @-1h --format '%T{rfc3339} %p/%o %k=%v\n'
   millrace consume orders --partition 0 --from 100 --to 200 --output json
+  millrace consume payments --value-schema pay.proto#Payment
   millrace consume orders --group billing --follow
   millrace consume jobs --share workers --count 10`,
 		GroupID:           command.ClientGroup,

@@ -21,6 +21,9 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 	"github.com/millrace-io/millrace/internal/avrojson"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/transfer"
+	"github.com/millrace-io/millrace/internal/record"
 )
 
 const formatHelp = `A format has these placeholders for the parts of a record:
@@ -256,42 +259,7 @@ func unescapeAll(text string) ([]byte, error) {
 	return b, nil
 }
 
-// jsonRecord is a record as `consume --output json` prints it and `produce --input json` reads it. Bytes that
-// are not UTF-8 go into a separate field as base64.
-type jsonRecord struct {
-	Topic         string       `json:"topic,omitempty"`
-	Partition     *int32       `json:"partition,omitempty"`
-	Offset        *int64       `json:"offset,omitempty"`
-	Timestamp     *int64       `json:"timestamp,omitempty"` // milliseconds since 1970
-	TimestampType string       `json:"timestampType,omitempty"`
-	Deliveries    int32        `json:"deliveries,omitempty"` // by a share group
-	Headers       []jsonHeader `json:"headers,omitempty"`
-	Key           *string      `json:"key"`
-	KeyBase64     *string      `json:"keyBase64,omitempty"`
-	Value         *string      `json:"value"`
-	ValueBase64   *string      `json:"valueBase64,omitempty"`
-}
-
-type jsonHeader struct {
-	Key         string  `json:"key"`
-	Value       *string `json:"value"`
-	ValueBase64 *string `json:"valueBase64,omitempty"`
-}
-
-// jsonBytes returns bytes as text, or as base64 where they are not UTF-8; both are nil for null.
-func jsonBytes(b []byte) (text, base64Text *string) {
-	switch {
-	case b == nil:
-		return nil, nil
-	case utf8.Valid(b):
-		s := string(b)
-		return &s, nil
-	}
-	s := base64.StdEncoding.EncodeToString(b)
-	return nil, &s
-}
-
-// bytesOf reverses jsonBytes.
+// bytesOf returns the bytes of a field of a transfer.Line.
 func bytesOf(field string, text, base64Text *string) ([]byte, error) {
 	switch {
 	case text != nil && base64Text != nil:
@@ -308,25 +276,14 @@ func bytesOf(field string, text, base64Text *string) ([]byte, error) {
 	return nil, nil
 }
 
-func newJSONRecord(r *kgo.Record) jsonRecord {
-	ms := r.Timestamp.UnixMilli()
-	j := jsonRecord{Topic: r.Topic, Partition: &r.Partition, Offset: &r.Offset, Timestamp: &ms, Deliveries: r.DeliveryCount()}
-	switch r.Attrs.TimestampType() {
-	case 0:
-		j.TimestampType = "CreateTime"
-	case 1:
-		j.TimestampType = "LogAppendTime"
-	default:
-		j.Timestamp = nil
+func newJSONRecord(r *kgo.Record) transfer.Line {
+	stored := record.Record{Offset: r.Offset, Timestamp: r.Timestamp.UnixMilli(), Key: r.Key, Value: r.Value, Headers: appendHeaders(nil, r)}
+	line := transfer.NewLine(r.Topic, &scan.Record{Record: stored, Partition: r.Partition, Appended: r.Attrs.TimestampType() == 1})
+	line.Deliveries = r.DeliveryCount()
+	if r.Attrs.TimestampType() < 0 { // the format before Kafka 0.10
+		line.Timestamp, line.TimestampType = nil, ""
 	}
-	j.Key, j.KeyBase64 = jsonBytes(r.Key)
-	j.Value, j.ValueBase64 = jsonBytes(r.Value)
-	for _, h := range r.Headers {
-		header := jsonHeader{Key: h.Key}
-		header.Value, header.ValueBase64 = jsonBytes(h.Value)
-		j.Headers = append(j.Headers, header)
-	}
-	return j
+	return line
 }
 
 // parseJSONRecord reads a line that newJSONRecord wrote, or a shorter one written by hand.
@@ -337,7 +294,7 @@ func parseJSONRecord(line []byte) (*kgo.Record, error) {
 	d := json.NewDecoder(strings.NewReader(string(line)))
 	d.DisallowUnknownFields()
 	var j struct {
-		jsonRecord
+		transfer.Line
 		AnyKey   json.RawMessage `json:"key"` // people write objects and numbers here as well as strings
 		AnyValue json.RawMessage `json:"value"`
 	}
@@ -368,11 +325,15 @@ func parseJSONRecord(line []byte) (*kgo.Record, error) {
 		r.Timestamp = time.UnixMilli(*j.Timestamp)
 	}
 	for _, h := range j.Headers {
+		name, err := bytesOf("key", h.Key, h.KeyBase64)
+		if err != nil {
+			return nil, fmt.Errorf("a header: %w", err)
+		}
 		value, err := bytesOf("value", h.Value, h.ValueBase64)
 		if err != nil {
-			return nil, fmt.Errorf("the header %s: %w", h.Key, err)
+			return nil, fmt.Errorf("the header %s: %w", name, err)
 		}
-		r.Headers = append(r.Headers, kgo.RecordHeader{Key: h.Key, Value: value})
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: string(name), Value: value})
 	}
 	return r, nil
 }

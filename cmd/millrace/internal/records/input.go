@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,10 +23,12 @@ type Input struct {
 	whole     bool // each file is one record
 	Most      int  // bytes of a line or file; more cannot be a record
 
-	parse  func(text []byte) (*kgo.Record, error)
-	opener opener       // nil unless the files are documents
-	hint   bool         // say so when the lines look like another format
-	note   func(string) // tells the user of a guess
+	parse   func(text []byte) (*kgo.Record, error)
+	opener  opener       // nil unless the files are documents
+	strict  bool         // parse may refuse a value of a document, so it gets them all before the first is written
+	escaped bool         // a line is JSON, in which a byte of the record may take six
+	hint    bool         // say so when the lines look like another format
+	note    func(string) // tells the user of a guess
 
 	values document // of the open file, in place of in
 	open   io.ReadCloser
@@ -125,14 +128,43 @@ func (i *Input) openDocument() error {
 	}
 	i.open = file
 	values, notes, err := i.opener(file, i.Most)
+	for _, note := range notes {
+		i.note(i.name + ": " + note)
+	}
+	if err == nil && i.strict {
+		if err = i.check(values); err == nil {
+			values, _, err = i.opener(file, i.Most)
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("nothing of %s was written: %w", i.name, err)
 	}
 	i.values = values
-	for _, note := range notes {
-		i.note(i.name + ": " + note)
-	}
 	return nil
+}
+
+// check parses all values of a document.
+func (i *Input) check(values document) error {
+	for {
+		text, line, err := values.Next()
+		if err == io.EOF {
+			return nil
+		}
+		if err == nil {
+			_, err = i.parse(text)
+		}
+		if err != nil {
+			return fmt.Errorf("line %d: %w", line, err)
+		}
+	}
+}
+
+// lineMost returns the length of the longest line that may be a record.
+func (i *Input) lineMost() int {
+	if i.escaped {
+		return min(i.Most, math.MaxInt/8)*len(`\u0000`) + 1<<10
+	}
+	return i.Most
 }
 
 // Close closes the file that is open.
@@ -173,7 +205,7 @@ func (i *Input) Text() ([]byte, error) {
 			}
 			i.number++
 		}
-		if len(text)+len(part) > i.Most+1 {
+		if len(text)+len(part) > i.lineMost()+1 {
 			return nil, i.tooLong()
 		}
 		text = append(text, part...)

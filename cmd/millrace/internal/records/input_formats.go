@@ -43,7 +43,8 @@ func (o *produceOptions) opener() (opener, error) {
 		return nil, command.Usagef("--key-separator, --delimiter and --null are for lines; with --input %s, --key-field names the key", o.input)
 	case o.input == "csv":
 		return func(file io.ReadSeeker, most int) (document, []string, error) {
-			table, err := textfile.OpenCSV(file, textfile.CSVOptions{Decimal: decimal, Strings: o.stringColumns, MaxRow: most})
+			options := textfile.CSVOptions{Decimal: decimal, Strings: o.stringColumns, Declared: o.schemas.columns, MaxRow: most}
+			table, err := textfile.OpenCSV(file, options)
 			if err != nil {
 				return nil, nil, err
 			}

@@ -37,7 +37,7 @@ func TestHalfASurrogatePairIsRefusedWhereItWouldBeChanged(t *testing.T) {
 	if _, err := keyField([]byte(`{"name":"M\udcfcller"}`), "name", false); !errors.Is(err, half) {
 		t.Errorf("--key-field reads half a pair with %v", err)
 	}
-	if _, err := (&recordJSON{avro: true}).encode(t.Context(), nil, "t", []byte(`["\udcfc"]`)); !errors.Is(err, half) {
+	if _, err := (&recordSchemas{avro: true}).encode(t.Context(), nil, "t", []byte(`["\udcfc"]`)); !errors.Is(err, half) {
 		t.Errorf("--avro-json reads half a pair with %v", err)
 	}
 }

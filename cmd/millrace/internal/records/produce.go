@@ -60,7 +60,8 @@ Ctrl-C stops reading and waits for what was read already; a second one ends at o
 With --input csv each row of a table becomes a JSON object, with the names of the header row. The separator (comma, semicolon,
 tab or bar) and the type of each column (number, boolean or string) are detected and printed; an empty cell is null.
 With --input json-array each element of a JSON array becomes a record. Both check the syntax of a whole file before they write
-any of it. A file with one JSON value in each line needs no --input.
+any of it. With --value-schema the schema decides the types, and all rows must fit it before the first is written.
+A file with one JSON value in each line needs no --input.
 
 With --input json each line is an object as "consume --output json" prints it, of which key, value, headers and
 timestamp are written: {"key":"k","value":"v","headers":[{"key":"h","value":"x"}]}. Fields keyBase64 and valueBase64
@@ -72,6 +73,7 @@ hold bytes. Topic, partition and offset say where a record came from, and are ig
   millrace produce pictures --input files --key holiday *.jpg
   millrace produce events events.log --compression zstd --rate 1000
   millrace produce orders --value-schema order.avsc < orders.json
+  millrace produce orders orders.csv --input csv --value-schema orders-value
   millrace consume orders --output json | millrace produce copy --input json`,
 		GroupID: command.ClientGroup,
 		Args:    command.Arguments(1, -1, "the name of a topic"),
@@ -137,7 +139,8 @@ func (o *produceOptions) producerProperties() error {
 
 // source makes the input that the flags describe.
 func (o *produceOptions) source(stdin io.Reader, files []string) (*Input, error) {
-	in := &Input{files: files, stdin: stdin, whole: o.input == "files"}
+	in := &Input{files: files, stdin: stdin, whole: o.input == "files", escaped: o.input == "json",
+		strict: o.schemas.given() || o.keyField != ""}
 	if len(files) == 0 {
 		in.files = []string{"-"}
 	}
@@ -256,6 +259,9 @@ func produce(cmd *cobra.Command, o produceOptions, topic string, files []string)
 	}
 	if cmd.Flags().Changed("partition") && (o.partition < 0 || int(o.partition) >= partitions) {
 		return fmt.Errorf("there is no partition %d; topic %s has %s, from 0", o.partition, topic, command.Plural(int64(partitions), "partition"))
+	}
+	if o.input != "json" && o.input != "files" && !o.quiet { // these two have the bytes that the user wants
+		o.schemas.warnOfSubject(cmd, topic)
 	}
 	if !batchGiven { // larger batches than Kafka's, as the lines are there already
 		w.records.BatchSize = min(in.Most, w.messageMost(cmd.Context()))

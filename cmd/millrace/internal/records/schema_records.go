@@ -4,91 +4,94 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 	"github.com/millrace-io/millrace/internal/avrojson"
+	"github.com/millrace-io/millrace/internal/client/subjects"
+	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
 )
 
-// recordJSON are the flags that say how records with schemas become JSON, and JSON such records.
-type recordJSON struct {
-	schema.RegistryFlag
-	avro bool
-	rows bool // the input is CSV
-}
-
-func (o *recordJSON) flags(cmd *cobra.Command) {
-	o.Flag(cmd)
-	cmd.Flags().BoolVar(&o.avro, "avro-json", false,
-		"use Avro's own JSON, in which a decimal is a string of raw bytes and a time is a number")
-}
-
-func (o *recordJSON) encode(ctx context.Context, s *serde.Serde, topic string, text []byte) ([]byte, error) {
-	if o.avro {
-		if avrojson.HasHalfPair(text) {
-			return nil, avrojson.ErrHalfPair
-		}
-		return s.EncodeJSON(ctx, topic, text)
-	}
-	if o.rows {
-		return s.EncodeRow(ctx, topic, text)
-	}
-	record, err := s.EncodePlain(ctx, topic, text)
-	if errors.Is(err, avrojson.ErrQuotedDecimal) {
-		err = fmt.Errorf("%w, or give --avro-json if it is raw bytes", err)
-	}
-	return record, err
-}
-
 // recordSchemas are the flags of `produce` for records with schemas.
 type recordSchemas struct {
-	recordJSON
+	schema.RegistryFlag
 	key, value string
+	references []string
+	avro       bool
+
+	rows    bool                         // the input is CSV
+	columns map[string]textfile.Declared // by the schema of values, once encoding has read it
 }
 
 func (o *recordSchemas) flags(cmd *cobra.Command) {
-	o.recordJSON.flags(cmd)
-	cmd.Flags().StringVar(&o.value, "value-schema", "", "values are JSON, and are written by the schema in `FILE` (.avsc, .json, .proto), which is registered")
-	cmd.Flags().StringVar(&o.key, "key-schema", "", "keys likewise")
+	o.Flag(cmd)
+	f := cmd.Flags()
+	f.BoolVar(&o.avro, "avro-json", false, avroJSONHelp)
+	f.StringVar(&o.value, "value-schema", "", "values are JSON, and are written by this `SCHEMA`: "+schema.NameHelp+". A file is registered")
+	f.StringVar(&o.key, "key-schema", "", "the `SCHEMA` of keys, likewise")
+	f.StringArrayVar(&o.references, "reference", nil,
+		"a schema that the file of --value-schema refers to, as `NAME=SUBJECT:VERSION`; may be repeated")
 }
 
-// encoding has a parser's records written by their schemas.
-func (o *recordSchemas) encoding(ctx context.Context, topic string, parse func([]byte) (*kgo.Record, error)) (func([]byte) (*kgo.Record, error), error) {
-	if o.key == "" && o.value == "" && o.avro {
-		return nil, command.Usagef("--avro-json needs --value-schema or --key-schema")
-	}
-	if o.key == "" && o.value == "" {
-		return parse, nil
+func (o *recordSchemas) given() bool { return o.key != "" || o.value != "" }
+
+// open returns the writer of a schema, and nil for no name.
+func (o *recordSchemas) open(ctx context.Context, name string, references []string, options ...serde.Option) (*serde.Serde, error) {
+	if name == "" {
+		return nil, nil
 	}
 	registry, err := o.Dial()
 	if err != nil {
 		return nil, err
 	}
-	of := func(file string, options ...serde.Option) (*serde.Serde, error) {
-		if file == "" {
-			return nil, nil
-		}
-		s, err := schema.Read(file, "")
-		if err != nil {
+	source, message := subjects.CutMessage(name)
+	s, id, err := schema.Named(ctx, registry, source)
+	switch {
+	case err != nil:
+		return nil, err
+	case id == 0:
+		if s.References, err = schema.References(references); err != nil {
 			return nil, err
 		}
-		made, err := registry.Serde(ctx, s, options...)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", file, err)
-		}
-		return made, nil
+	case references != nil:
+		return nil, command.Usagef("--reference is for a file; the subject %s has its references", source)
 	}
-	key, err := of(o.key, serde.Key())
+	made, err := registry.Serde(ctx, s, append(options, serde.Registered(id), serde.Message(message))...)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return made, nil
+}
+
+// parser makes a record of a line, a row or a file.
+type parser = func(text []byte) (*kgo.Record, error)
+
+// encoding has a parser's records written by their schemas.
+func (o *recordSchemas) encoding(ctx context.Context, topic string, parse parser) (parser, error) {
+	switch {
+	case o.value == "" && o.references != nil:
+		return nil, command.Usagef("--reference needs --value-schema")
+	case !o.given() && o.avro:
+		return nil, command.Usagef("--avro-json needs --value-schema or --key-schema")
+	case !o.given():
+		return parse, nil
+	}
+	key, err := o.open(ctx, o.key, nil, serde.Key())
 	if err != nil {
 		return nil, err
 	}
-	value, err := of(o.value)
+	value, err := o.open(ctx, o.value, o.references)
 	if err != nil {
 		return nil, err
+	}
+	if value != nil {
+		o.columns = columnsOf(value.Fields())
 	}
 	return func(text []byte) (*kgo.Record, error) {
 		r, err := parse(text)
@@ -106,45 +109,61 @@ func (o *recordSchemas) encoding(ctx context.Context, topic string, parse func([
 	}, nil
 }
 
-// decoding prints keys and values that begin with the id of a schema as JSON. Where the format asks for bytes or numbers, or the output is an object that
-// `produce --input json` reads, they stay as they are, unless --registry is given.
-func (f *recordJSON) decoding(cmd *cobra.Command, format string, asJSON bool,
-	print func(*kgo.Record) error) (func(*kgo.Record) error, error) {
-	given := cmd.Flags().Changed("registry")
-	if f.URL == "off" || !given && (asJSON || binaryFormat().MatchString(format)) {
-		return print, nil
-	}
-	registry, unknown := f.Dial()
-	if unknown != nil && given {
-		return nil, unknown
-	}
-	warned := false
-	decode := func(field []byte) []byte {
-		if len(field) < 5 || field[0] != 0 || warned && !given {
-			return field
+var columnKinds = map[format.Kind]textfile.Kind{
+	format.String: textfile.String, format.Number: textfile.Number, format.Bool: textfile.Boolean,
+}
+
+// columnsOf says how the cells of a table become the fields of a schema.
+func columnsOf(fields map[string]serde.Field) map[string]textfile.Declared {
+	columns := make(map[string]textfile.Declared, len(fields))
+	for name, f := range fields {
+		column := textfile.Declared{Kind: columnKinds[f.Kind]}
+		switch {
+		case f.Nullable:
+		case f.Optional:
+			column.Empty = textfile.EmptyOmitted
+		case f.Kind == format.String:
+			column.Empty = textfile.EmptyString
 		}
-		err := unknown
-		if err == nil {
-			toJSON := registry.DecodePlain
-			if f.avro {
-				toJSON = registry.DecodeText
-			}
-			var text []byte
-			if text, _, err = toJSON(cmd.Context(), field); err == nil {
-				return text
-			}
-		}
-		if !warned && cmd.Context().Err() == nil {
-			warned = true
-			cmd.PrintErrf("millrace: records that begin with the id of a schema are printed as they are: %v\n", schema.ExplainRegistry(err))
-			if len(field) == 8 {
-				cmd.PrintErrf("millrace: if these are 64-bit numbers, --format '%s' prints them\n", `%k %v{int64}\n`)
-			}
-		}
-		return field
+		columns[name] = column
 	}
-	return func(r *kgo.Record) error {
-		r.Key, r.Value = decode(r.Key), decode(r.Value) // a copy of the record would have no delivery count
-		return print(r)
-	}, nil
+	return columns
+}
+
+func (o *recordSchemas) encode(ctx context.Context, s *serde.Serde, topic string, text []byte) ([]byte, error) {
+	if o.avro {
+		if avrojson.HasHalfPair(text) {
+			return nil, avrojson.ErrHalfPair
+		}
+		return s.EncodeJSON(ctx, topic, text)
+	}
+	if o.rows {
+		return s.EncodeRow(ctx, topic, text)
+	}
+	record, err := s.EncodePlain(ctx, topic, text)
+	if errors.Is(err, avrojson.ErrQuotedDecimal) {
+		err = fmt.Errorf("%w, or give --avro-json if it is raw bytes", err)
+	}
+	return record, err
+}
+
+// subjectTimeout bounds the question whether a topic has a schema.
+const subjectTimeout = time.Second
+
+// warnOfSubject says so if the values of a topic have a schema that the command was not given.
+func (o *recordSchemas) warnOfSubject(cmd *cobra.Command, topic string) {
+	if o.value != "" || o.URL == "off" {
+		return
+	}
+	registry, err := o.Dial()
+	if err != nil {
+		return // most clusters have no registry
+	}
+	ctx, cancel := context.WithTimeout(cmd.Context(), subjectTimeout)
+	defer cancel()
+	subject := serde.TopicName(topic, "", false)
+	if _, _, err := registry.Version(ctx, subject); err == nil {
+		cmd.PrintErrf("millrace: the topic has a schema, and its consumers may not read these values; --value-schema %s writes by it\n",
+			subject)
+	}
 }

@@ -12,7 +12,6 @@ import (
 	"net/url"
 	"os"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -101,31 +100,8 @@ func (f *schemaFileFlags) read(file string) (format.Schema, error) {
 	if err != nil {
 		return s, err
 	}
-	for _, word := range f.references {
-		name, target, found := strings.Cut(word, "=")
-		subject, version, versioned := cutVersion(target)
-		if !found || !versioned {
-			return s, command.Usagef("--reference is %q; it is NAME=SUBJECT:VERSION", word)
-		}
-		s.References = append(s.References, format.Reference{Name: name, Subject: subject, Version: version})
-	}
-	return s, nil
-}
-
-// cutVersion takes SUBJECT:VERSION apart.
-func cutVersion(text string) (subject string, version int, found bool) {
-	at := strings.LastIndexByte(text, ':')
-	if at <= 0 {
-		return text, -1, false
-	}
-	if text[at+1:] == "latest" {
-		return text[:at], -1, true
-	}
-	version, err := strconv.Atoi(text[at+1:])
-	if err != nil || version < 1 {
-		return text, -1, false
-	}
-	return text[:at], version, true
+	s.References, err = References(f.references)
+	return s, err
 }
 
 func listCommand() *cobra.Command {
@@ -200,7 +176,7 @@ func showCommand() *cobra.Command {
 }
 
 func versionPath(text string) string {
-	subject, version, found := cutVersion(text)
+	subject, version, found := subjects.CutVersion(text)
 	if !found || version < 0 {
 		return "/subjects/" + url.PathEscape(subject) + "/versions/latest"
 	}
@@ -277,7 +253,7 @@ func explainSubject(ctx context.Context, client *sr.Client, arg string, err erro
 	if refusal, ok := errors.AsType[*sr.ResponseError](err); !ok || refusal.ErrorCode != subjectNotFound {
 		return ExplainRegistry(err)
 	}
-	subject, _, _ := cutVersion(arg)
+	subject, _, _ := subjects.CutVersion(arg)
 	all, _ := client.Subjects(ctx) // without the list there is no suggestion
 	near := slices.DeleteFunc(slices.Clone(all), func(s string) bool { return s != subject+"-value" && s != subject+"-key" })
 	if similar := config.Nearest(subject, slices.Values(all)); len(near) == 0 && similar != "" {
@@ -380,7 +356,7 @@ With --permanent they are gone, and records with their ids cannot be read any mo
 					return err
 				}
 			}
-			subject, version, found := cutVersion(args[0])
+			subject, version, found := subjects.CutVersion(args[0])
 			path := "/subjects/" + url.PathEscape(subject)
 			if found {
 				path = versionPath(args[0])

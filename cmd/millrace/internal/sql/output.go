@@ -10,6 +10,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/transfer"
 	"github.com/millrace-io/millrace/sql/plan"
 	"github.com/millrace-io/millrace/sql/query"
 )
@@ -264,20 +265,9 @@ func (*jsonFormat) incomplete(b []byte, why string) []byte {
 // csvFormat prints as PostgreSQL does: null is nothing, and an empty text is "". encoding/csv cannot tell the two apart.
 type csvFormat struct{}
 
-// appendCSV appends a text. One that a spreadsheet would run as a formula gets an apostrophe in front.
-func appendCSV(b []byte, s string) []byte {
-	if s != "" && strings.IndexByte("=+-@\t\r", s[0]) >= 0 && (len(s) == 1 || strings.Trim(s[1:], "0123456789.") != "" || s[0] != '-') {
-		s = "'" + s
-	}
-	if s == "" || strings.ContainsAny(s, "\",;\t\r\n") {
-		s = `"` + strings.ReplaceAll(s, `"`, `""`) + `"`
-	}
-	return append(b, s...)
-}
-
 func (csvFormat) header(b []byte, columns []string) []byte {
 	for _, name := range columns {
-		b = append(appendCSV(b, name), ',')
+		b = append(transfer.AppendCell(b, name), ',')
 	}
 	return append(b[:len(b)-1], '\n')
 }
@@ -288,7 +278,7 @@ func (csvFormat) row(b []byte, row query.Row) []byte {
 		case v.Kind.Numeric():
 			b = append(b, v.String()...)
 		case v.Kind != plan.Null:
-			b = appendCSV(b, v.String())
+			b = transfer.AppendCell(b, v.String())
 		}
 		b = append(b, ',')
 	}
@@ -296,5 +286,5 @@ func (csvFormat) row(b []byte, row query.Row) []byte {
 }
 
 func (csvFormat) incomplete(b []byte, why string) []byte {
-	return append(appendCSV(b, "The answer is incomplete. "+oneLine(why)), '\n')
+	return append(transfer.AppendCell(b, "The answer is incomplete. "+oneLine(why)), '\n')
 }

@@ -2,9 +2,7 @@
 package sql
 
 import (
-	"context"
 	"errors"
-	"net/url"
 	"strings"
 	"time"
 
@@ -16,7 +14,6 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/schema"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/unpack"
-	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/sql/query"
 	"github.com/millrace-io/millrace/sql/syntax"
 )
@@ -129,7 +126,7 @@ func (o *sqlOptions) run(cmd *cobra.Command, text string) error {
 	if out.parquet != nil && (o.follow || len(statements) > 1) {
 		return command.Usagef("--output parquet writes one file, so it takes one statement and no --follow")
 	}
-	if cfg.Schemas, err = o.schemas(cmd); err != nil {
+	if err := o.registry.Lookups(&cfg); err != nil {
 		return err
 	}
 	cl, err := o.Open(cmd, sqlClientOptions)
@@ -171,27 +168,6 @@ func sqlClientOptions(p dial.Properties) ([]kgo.Opt, error) {
 	}
 	most, err := unpack.Limit(p)
 	return []kgo.Opt{unpack.Option(most)}, err
-}
-
-// schemas returns the way to the registry, nil if it is off. A registry that was not named is an error only for the records that need it.
-func (o *sqlOptions) schemas(cmd *cobra.Command) (func(context.Context, int) (format.Parsed, error), error) {
-	if o.registry.URL == "off" {
-		return nil, nil
-	}
-	registry, unknown := o.registry.Dial()
-	if unknown != nil && cmd.Flags().Changed("registry") {
-		return nil, unknown
-	}
-	return func(ctx context.Context, id int) (format.Parsed, error) {
-		if unknown != nil {
-			return nil, unknown
-		}
-		parsed, err := registry.ParseID(ctx, id)
-		if _, away := errors.AsType[*url.Error](err); away {
-			err = schema.ExplainRegistry(err)
-		}
-		return parsed, err
-	}, nil
 }
 
 // pointAt makes the error of a statement one of the command line, and shows its place. Other errors stay as they are.

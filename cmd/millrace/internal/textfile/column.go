@@ -7,20 +7,38 @@ import (
 	"strings"
 )
 
-// kind is the JSON type of a column.
-type kind string
+// Kind is the JSON type of a column.
+type Kind string
 
+// The kinds.
 const (
-	stringKind  kind = "string"
-	numberKind  kind = "number"
-	booleanKind kind = "boolean"
+	String  Kind = "string"
+	Number  Kind = "number"
+	Boolean Kind = "boolean"
 )
+
+// Empty is what an empty cell becomes.
+type Empty int
+
+// An empty cell is null, a string, or no field at all.
+const (
+	EmptyNull Empty = iota
+	EmptyString
+	EmptyOmitted
+)
+
+// Declared is what a schema says of a column.
+type Declared struct {
+	Kind  Kind // "": the cells decide
+	Empty Empty
+}
 
 // column is a column of a CSV file: what the first pass has seen in it, and the type that follows from that.
 type column struct {
-	name    string
-	key     []byte // the name as JSON
-	unnamed bool
+	name     string
+	key      []byte // the name as JSON
+	unnamed  bool
+	declared Declared
 
 	// Counts of the cells that are not empty.
 	cells, booleans int
@@ -30,7 +48,7 @@ type column struct {
 	hasComma        bool
 	marked, other   cell // the first number with a point or comma in it, and the first cell that is no number
 
-	kind    kind
+	kind    Kind
 	decimal byte
 }
 
@@ -46,12 +64,15 @@ func (c *column) see(text string, line int) {
 	if text == "" {
 		return
 	}
-	c.cells++
-	if strings.EqualFold(text, "true") || strings.EqualFold(text, "false") {
-		c.booleans++
-	}
 	_, withPoint := number(text, '.')
 	_, withComma := number(text, ',')
+	if c.declared.Kind == Number && !withPoint && !withComma {
+		return // it stays a string, so the schema refuses this row and no other
+	}
+	c.cells++
+	if isBoolean(text) {
+		c.booleans++
+	}
 	if withPoint {
 		c.withPoint++
 	}
@@ -67,6 +88,10 @@ func (c *column) see(text string, line int) {
 	c.hasPoint, c.hasComma = c.hasPoint || strings.Contains(text, "."), c.hasComma || strings.Contains(text, ",")
 }
 
+func isBoolean(text string) bool {
+	return strings.EqualFold(text, "true") || strings.EqualFold(text, "false")
+}
+
 var markNames = map[byte]string{'.': "point", ',': "comma"}
 
 // decideTypes gives each column its type, and returns notes on the guesses.
@@ -79,14 +104,14 @@ func decideTypes(columns []column, options CSVOptions) (notes []string, err erro
 		point := c.withPoint == c.cells && options.Decimal != ','
 		// Without any comma in it, 192.168.100.200 is not taken for a number.
 		comma := c.withComma == c.cells && options.Decimal != '.' && (c.hasComma || c.withPoint == c.cells || options.Decimal == ',')
-		c.kind, c.decimal = numberKind, '.'
+		c.kind, c.decimal = Number, '.'
 		switch {
-		case c.cells == 0 || slices.Contains(options.Strings, c.name):
-			c.kind = stringKind
-		case c.booleans == c.cells:
-			c.kind = booleanKind
+		case c.cells == 0 || slices.Contains(options.Strings, c.name) || c.declared.Kind == String:
+			c.kind = String
+		case c.booleans == c.cells || c.declared.Kind == Boolean:
+			c.kind = Boolean
 		case !point && !comma:
-			c.kind = stringKind
+			c.kind = String
 			if c.other.line > 0 && c.withPoint+c.withComma > 0 {
 				notes = append(notes, fmt.Sprintf("%s is a string, because line %d has %.40q", c.name, c.other.line, c.other.text))
 			} else if options.Decimal != 0 && c.other.line == 0 {
@@ -102,7 +127,7 @@ func decideTypes(columns []column, options CSVOptions) (notes []string, err erro
 			return nil, fmt.Errorf("line %d: %s in the column %s may have a decimal mark or a thousands separator; "+
 				"--decimal point reads it as %s, and --decimal comma as %s", c.marked.line, c.marked.text, c.name, withPoint, withComma)
 		}
-		if plain, _ := number(c.marked.text, c.decimal); c.kind == numberKind && (c.hasComma || plain != c.marked.text) {
+		if plain, _ := number(c.marked.text, c.decimal); c.kind == Number && (c.hasComma || plain != c.marked.text) {
 			notes = append(notes, fmt.Sprintf("%s is read with a decimal %s: %s in line %d is %s",
 				c.name, markNames[c.decimal], c.marked.text, c.marked.line, plain))
 		}
@@ -113,16 +138,18 @@ func decideTypes(columns []column, options CSVOptions) (notes []string, err erro
 // appendValue appends a cell as JSON.
 func (c *column) appendValue(b []byte, text string) []byte {
 	trimmed := strings.TrimSpace(text)
-	if trimmed == "" {
+	if trimmed == "" && c.declared.Empty != EmptyString {
 		return append(b, "null"...)
 	}
 	switch c.kind {
-	case numberKind:
+	case Number:
 		if plain, is := number(trimmed, c.decimal); is {
 			return append(b, plain...)
 		}
-	case booleanKind:
-		return fmt.Append(b, strings.EqualFold(trimmed, "true"))
+	case Boolean:
+		if isBoolean(trimmed) {
+			return fmt.Append(b, strings.EqualFold(trimmed, "true"))
+		}
 	}
 	return appendString(b, text)
 }

@@ -21,6 +21,8 @@ type CSVOptions struct {
 	Decimal byte     // the decimal mark, '.' or ','; 0 takes it from the numbers
 	Strings []string // columns that stay strings whatever they hold
 	MaxRow  int      // bytes
+	// Declared has the columns whose type is known, by name.
+	Declared map[string]Declared
 }
 
 // CSV reads a table with a header row, as spreadsheets save it, and returns each row as a JSON object.
@@ -289,7 +291,7 @@ func (c *CSV) nameColumns() error {
 			return fmt.Errorf("line %d has the number %s where the name of a column belongs; add a first line with the names",
 				c.header.Line, name)
 		}
-		col := column{name: name, unnamed: name == ""}
+		col := column{name: name, unnamed: name == "", declared: c.options.Declared[name]}
 		if col.unnamed {
 			col.name = fmt.Sprint("column", i+1)
 		}
@@ -392,7 +394,8 @@ func (c *CSV) note(format string, args ...any) {
 	c.Notes = append(c.Notes, fmt.Sprintf(format, args...))
 }
 
-// Next returns the next row as a JSON object, and its line. An empty cell is null. After the last row it returns io.EOF.
+// Next returns the next row as a JSON object, and its line. An empty cell is null unless its column is declared otherwise.
+// After the last row it returns io.EOF.
 func (c *CSV) Next() (object []byte, line int, err error) {
 	r, err := c.row()
 	for err == nil && c.repeatsHeader(r) {
@@ -409,6 +412,9 @@ func (c *CSV) Next() (object []byte, line int, err error) {
 		}
 		if i < len(r.Cells) {
 			cell = r.Cells[i]
+		}
+		if col.declared.Empty == EmptyOmitted && strings.TrimSpace(cell) == "" {
+			continue
 		}
 		if len(object) > 1 {
 			object = append(object, ',')

@@ -1,0 +1,150 @@
+package cli_test
+
+import (
+	"encoding/hex"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/registry"
+)
+
+// withRegistry is a shell whose commands can use a registry and files of schemas.
+type withRegistry struct {
+	*shell
+	api      web
+	url, dir string
+}
+
+func newRegistryShell(t *testing.T) withRegistry {
+	s, server := newShell(t), httptest.NewUnstartedServer(nil)
+	address := "http://" + server.Listener.Addr().String()
+	r, err := registry.New(registry.Config{Kafka: s.cluster.KafkaOpts(), URL: address})
+	if err == nil {
+		err = r.Start(t.Context())
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	server.Config.Handler = r.Handler()
+	server.Start()
+	t.Cleanup(func() { server.Close(); r.Close() })
+	return withRegistry{s, web{t, r.Handler(), "application/json"}, address, t.TempDir()}
+}
+
+func (s withRegistry) file(name, text string) string {
+	path := filepath.Join(s.dir, name)
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		s.t.Fatal(err)
+	}
+	return path
+}
+
+const (
+	moneyProto = `syntax = "proto3"; package common; message Money { int32 cents = 1; }`
+	payProto   = `syntax = "proto3"; package shop; import "money.proto"; message Refund { bool all = 1; }
+		message Payment { string id = 1; common.Money amount = 2; }`
+	payment = `{"id":"p1","amount":{"cents":5}}`
+)
+
+func (s withRegistry) registerPayments() (guid []byte) {
+	s.api.do("POST", "/subjects/money/versions", object{"schemaType": "PROTOBUF", "schema": moneyProto}, nil)
+	s.api.do("POST", "/subjects/pay-value/versions", object{"schemaType": "PROTOBUF", "schema": payProto,
+		"references": []object{{"name": "money.proto", "subject": "money", "version": 1}}}, nil)
+	var version struct{ GUID string }
+	s.api.do("GET", "/subjects/pay-value/versions/1", nil, &version)
+	guid, _ = hex.DecodeString(strings.ReplaceAll(version.GUID, "-", ""))
+	return guid
+}
+
+func TestConsumeSQLAndTheConsoleDecodeAlike(t *testing.T) {
+	t.Parallel()
+	s := newRegistryShell(t)
+	guid, pages := s.registerPayments(), s.console(console.Config{Registry: &console.Service{URL: s.url}})
+	s.file("money.proto", moneyProto)
+	const bare, captured = "\x0a\x02p1\x12\x02\x08\x05", `{"schema":{"type":"struct","fields":[{"field":"price","type":"bytes",` +
+		`"name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"2"}}]},"payload":{"price":"fQ=="}}`
+	header := []kgo.RecordHeader{{Key: "__value_schema_id", Value: []byte("\x01" + string(guid) + "\x02\x02")}}
+	for topic, c := range map[string]struct {
+		value, schema, want string
+		headers             []kgo.RecordHeader
+	}{
+		"header":  {bare, "", payment, header},
+		"subject": {bare, "pay-value:1#Payment", payment, nil},
+		"file":    {bare, s.file("pay.proto", payProto) + "#shop.Payment", payment, nil},
+		"avro":    {"\x06tea", s.file("s.avsc", `{"type":"record","name":"R","fields":[{"name":"a","type":"string"}]}`), `{"a":"tea"}`, nil},
+		"connect": {captured, "", `{"price":1.25}`, nil},
+	} {
+		s.cluster.CreateTopic(topic, 1)
+		s.write(&kgo.Record{Topic: topic, Value: []byte(c.value), Headers: c.headers})
+		s.is(s.run("", "consume", topic, "--registry", s.url, "--payload", "--value-schema", c.schema), c.want+"\n")
+		s.tells(0, "export "+topic+" -o csv --where value::text<>'' --registry "+s.url+" --value-schema="+c.schema,
+			strings.ReplaceAll(c.want, `"`, `""`))
+		statement := `select * from "` + topic + `"`
+		if c.schema != "" {
+			statement += " with (value_schema = '" + c.schema + "')"
+		}
+		if code, out, stderr := s.try("", "sql", statement, "--registry", s.url, "-o", "json"); code != 0 || out != c.want+"\n" {
+			t.Errorf("%s: code %d: %s%s", statement, code, out, stderr)
+		}
+		path := "/api/topics/" + topic + "/records?valueSchema=" + url.QueryEscape(c.schema)
+		if filepath.IsAbs(c.schema) {
+			if code, out := overHTTP(pages, "", "GET "+path); code != 404 {
+				t.Errorf("the console reads a file of its machine: %d %s", code, out)
+			}
+			continue
+		}
+		var found struct {
+			Records []struct{ Value struct{ Text string } }
+		}
+		pages.do("GET", path, nil, &found)
+		s.is(found.Records[0].Value.Text, c.want)
+	}
+	s.is(s.run("", "consume", "connect"), captured+"\n")
+	s.tells(0, "export connect --where payload.price>1", `"offset":0`)
+	s.fails(1, "did you mean pay-value?", "", "consume", "subject", "--registry", s.url, "--value-schema", "pay")
+}
+
+func TestProduceByASubjectOrWithReferences(t *testing.T) {
+	t.Parallel()
+	s := newRegistryShell(t)
+	s.registerPayments()
+	s.cluster.CreateTopic("pay", 1)
+	produce := []string{"produce", "pay", "--registry", s.url, "--value-schema"}
+	s.run(payment, append(produce, "pay-value#Payment")...)
+	s.run(payment, append(produce, s.file("pay.proto", payProto)+"#Payment", "--reference", "money.proto=money:1")...)
+	s.run(`{"all":true}`, append(produce, "pay-value:1")...)
+	s.is(s.run("", "consume", "pay", "--registry", s.url), payment+"\n"+payment+"\n"+`{"all":true}`+"\n")
+	s.is(strings.TrimSpace(s.api.do("GET", "/subjects/pay-value/versions", nil, nil)), "[1]")
+	s.fails(1, "it has shop.Refund, shop.Payment", payment, append(produce, "pay-value#Pay")...)
+	s.fails(1, "there is no file pay.avsc, and there is no subject", payment, append(produce, "pay.avsc")...)
+	s.fails(2, "--reference is for a file", payment, append(produce, "pay-value", "--reference", "a=b:1")...)
+	s.fails(0, "--value-schema pay-value writes by it", payment, "produce", "pay", "--registry", s.url)
+}
+
+func TestASchemaDecidesTheTypesOfCSV(t *testing.T) {
+	t.Parallel()
+	s := newRegistryShell(t)
+	const table = "zip,note,n,ok\n10115,,,true\n80331,7,2,false\n"
+	for name, c := range map[string]struct{ schema, first string }{
+		"a.avsc": {`{"type":"record","name":"C","fields":[{"name":"zip","type":"string"},{"name":"note","type":"string"},
+			{"name":"n","type":"int","default":1},{"name":"ok","type":["null","boolean"]}]}`, `{"zip":"10115","note":"","n":1,"ok":true}`},
+		"p.proto": {`syntax = "proto3"; message C { string zip = 1; string note = 2; int32 n = 3; bool ok = 4; }`,
+			`{"zip":"10115","ok":true}`},
+		"j.json": {`{"required":["note"],"properties":{"zip":{"type":"string"},"note":{"type":"string"},"n":{"type":"integer"}}}`,
+			`{"zip":"10115","note":"","ok":true}`},
+	} {
+		s.cluster.CreateTopic(name, 1)
+		produce := []string{"produce", name, "--registry", s.url, "--input", "csv", "--value-schema", s.file(name, c.schema)}
+		s.fails(1, "nothing of stdin was written: line 4: the value: ", table+"1,a,many,true\n", produce...)
+		s.fails(0, "zip (string), note (string), n (number), ok (boolean)", table, produce...)
+		s.is(s.run("", "consume", name, "--registry", s.url), c.first+"\n"+`{"zip":"80331","note":"7","n":2`+
+			map[bool]string{false: `,"ok":false`}[name == "p.proto"]+"}\n")
+	}
+}

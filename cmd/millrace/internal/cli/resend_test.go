@@ -1,0 +1,140 @@
+package cli_test
+
+import (
+	"context"
+	"fmt"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/testrun"
+)
+
+// tells runs a command that ends with a code, and prints the texts on stdout or stderr.
+func (s *shell) tells(code int, line string, texts ...string) {
+	s.t.Helper()
+	got, stdout, stderr := s.try("", strings.Fields(line)...)
+	for _, text := range texts {
+		if got != code || !strings.Contains(stdout+stderr, text) {
+			s.t.Errorf("%s: code %d, want %d with %q:\n%s%s", line, got, code, text, stdout, stderr)
+		}
+	}
+}
+
+func TestResendAndExportChooseRecords(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.cluster.CreateTopic("orders", 2)
+	s.cluster.CreateTopic("twin", 2)
+	s.cluster.CreateTopic("small", 1, "max.message.bytes", "200")
+	s.run(`007:{"n":1}`+"\n"+`b:{"n":2}`+"\n"+`c:{"n":"x"}`+"\n", "produce", "orders", "-p", "1", "-K", ":", "-H", "h=v")
+	aborting := s.cluster.Client(kgo.TransactionalID("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err := aborting.BeginTransaction(); err != nil {
+		t.Fatal(err)
+	}
+	if err := aborting.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Value: []byte(`{"n":9}`)}).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	if err := aborting.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
+		t.Fatal(err)
+	}
+
+	s.is(s.run("", "resend", "orders", "twin", "--dry-run"), "Would send 3 records to twin.\n")
+	s.tells(0, "resend orders twin --dry-run --isolation read_uncommitted -o json", `"written":4,"dryRun":true,"complete":true`)
+	s.is(s.run("", "consume", "twin"), "")
+	s.tells(3, "resend orders twin --where n>1", "Sent 1 record to twin.", "incomplete: Records for which the condition cannot be computed")
+	s.tells(3, "resend orders twin --record 1/0,0/0,5/0", "Sent 1 record", "has no record 0/0", "has no record 5/0")
+	s.tells(0, "resend orders twin --from 1 --count 1", "Sent 1 record")
+	s.is(s.run("", "consume", "twin", "-F", `%p %k %h\n`), "1 b h=v\n1 007 h=v\n1 b h=v\n")
+	s.tells(0, "resend twin twin", "Sent 3 records to twin.")
+
+	s.fails(1, `no topic "twim"`, "", "resend", "orders", "twim", "--dry-run")
+	s.fails(2, "--record is empty", "", "resend", "orders", "twin", "--record", "")
+	s.fails(2, "--where: ", "", "resend", "orders", "twin", "--where", "")
+	s.fails(2, "PARTITION/OFFSET", "", "export", "orders", "--record", "7")
+	s.run(strings.Repeat("x", 300), "produce", "twin", "-p", "1")
+	s.tells(1, "resend twin small --from -1", "Sent 0 records", "1/6 is too large for max.message.bytes of small")
+
+	s.tells(0, "export orders -o csv --to 1", "partition,offset,time,key,value,headers\n1,0,20",
+		`Z,'007,"{""n"":1}","[{""key"":""h"",""value"":""v""}]"`+"\n")
+	s.is(s.run("", "export", "orders", "-o", "csv", "--record", "1/0", "--where", "n = 2"), "partition,offset,time,key,value,headers\n")
+}
+
+// reject has a share group give up the records of jobs that begin with "bad", until the queue has so many letters.
+func (s *shell) reject(letters int) {
+	s.t.Helper()
+	worker := s.cluster.Client(kgo.ShareGroup("w"), kgo.ConsumeTopics("jobs"), kgo.FetchMaxWait(50*time.Millisecond))
+	defer worker.Close()
+	testrun.Await(s.t, time.Minute, "the dead letters", func() bool {
+		polling, cancel := context.WithTimeout(s.t.Context(), 100*time.Millisecond)
+		defer cancel()
+		worker.PollFetches(polling).EachRecord(func(r *kgo.Record) {
+			if strings.HasPrefix(string(r.Value), "bad") {
+				r.Ack(kgo.AckReject)
+			}
+		})
+		return len(s.stored("dlq.jobs")) >= letters
+	})
+}
+
+func TestDeadLettersGoBackOnce(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.cluster.CreateTopic("jobs", 2)
+	s.cluster.CreateTopic("dlq.jobs", 1, "errors.deadletterqueue.group.enable", "true", "max.message.bytes", "2000")
+	s.fails(1, "it has no errors.deadletterqueue.topic.name", "", "group", "resend", "w")
+	s.run("", "config", "set", "group", "w", "share.auto.offset.reset=earliest", "errors.deadletterqueue.topic.name=dlq.jobs",
+		"errors.deadletterqueue.copy.record.enable=true")
+	s.agree()
+	var jobs []*kgo.Record
+	for i, value := range []string{"bad 0", "good", "bad " + strings.Repeat("x", 3000), "bad \xff"} {
+		headers := []kgo.RecordHeader{{Key: "trace", Value: []byte{0, byte(i)}}, {Key: "none"}}
+		jobs = append(jobs, &kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("k"), Value: []byte(value), Headers: headers})
+	}
+	s.write(jobs...)
+	s.reject(3)
+	s.tells(0, "consume dlq.jobs -F %h", "__dlq.errors.copy.omitted=Its 3005 bytes are too large")
+	s.tells(0, "group dead-letters w", "jobs   1/3", "dead   Offset rejected by client.")
+	letters := s.stored("dlq.jobs")
+	s.write(&kgo.Record{Topic: "dlq.jobs", Key: letters[2].Key, Value: letters[2].Value, Headers: letters[2].Headers}) // after a failover
+
+	s.tells(0, "group resend w --dry-run", "Would send 3 jobs back.", "1 more letter of the same jobs")
+	s.tells(0, "group resend w --record 0/0", "Sent 1 job back.", "Every group that reads jobs gets 1 record again.")
+	pages := s.console(console.Config{})
+	if listed := pages.do("GET", "/api/groups/w/dead-letters", nil, nil); !strings.Contains(listed, `"dead":3,"resent":1`) {
+		t.Errorf("the console lists %s", listed)
+	}
+	pages.transfer("/api/groups/w/resend", object{})
+	s.tells(0, "group resend w", "Sent 0 jobs back.", "Left out 4 letters sent back before")
+	s.is(s.run("", "group", "dead-letters", "w", "-o", "json"), "")
+	back := s.stored("jobs")[len(jobs):]
+	for i, want := range []*kgo.Record{jobs[0], jobs[2], jobs[3]} {
+		if len(back) != 3 || back[i].Partition != 1 || !reflect.DeepEqual(contentOf(back[i]), contentOf(want)) {
+			t.Fatalf("%d jobs came back; job %d is not %.50q", len(back), i, contentOf(want))
+		}
+	}
+
+	var first kadm.Offsets
+	first.AddOffset("jobs", 1, 3, -1)
+	if _, err := kadm.NewClient(s.cluster.Client()).DeleteRecords(t.Context(), first); err != nil {
+		t.Fatal(err)
+	}
+	s.tells(3, "group resend w --again", "Sent 2 jobs back.", "Retention has deleted 1 original",
+		"has deleted its record 1/2, and the letter has no copy")
+
+	s.run("", "topic", "delete", "jobs")
+	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "there is no topic jobs")
+	s.cluster.CreateTopic("jobs", 2)
+	for i := range jobs {
+		s.write(&kgo.Record{Topic: "jobs", Partition: 1, Value: fmt.Append(nil, i), Timestamp: time.Now().Add(10 * time.Minute)})
+	}
+	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "1/0 of jobs is another record now", "1/2 of jobs is another record now")
+	s.run("", "config", "set", "topic", "jobs", "cleanup.policy=compact")
+	s.agree()
+	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "jobs is compacted")
+}

@@ -1,0 +1,118 @@
+package records
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/transfer"
+)
+
+// DeadLetterCommands are the subcommands of `millrace group` for the dead letters of a share group.
+func DeadLetterCommands() []*cobra.Command {
+	return []*cobra.Command{lettersCommand(), returnCommand()}
+}
+
+// onQueue returns the RunE of a command whose argument is a group with a dead-letter topic.
+func onQueue(c *command.Connection, do func(*cobra.Command, *transfer.Queue) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		cl, err := c.Open(cmd, readerOptions)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		q, err := transfer.FindQueue(cmd.Context(), cl.Client, args[0])
+		if err != nil {
+			return err
+		}
+		return do(cmd, q)
+	}
+}
+
+// listedLetter is a line of `group dead-letters --output json`.
+type listedLetter struct {
+	Record string `json:"record"` // in the dead-letter topic
+	Time   int64  `json:"timestamp"`
+	transfer.Letter
+	Resent bool `json:"resent"`
+}
+
+func lettersCommand() *cobra.Command {
+	var c command.Connection
+	var out command.OutputFlag
+	var all bool
+	cmd := &cobra.Command{
+		Use:               "dead-letters GROUP",
+		Short:             "List the jobs that a share group has given up, and why",
+		Example:           "  millrace group dead-letters workers\n  millrace group dead-letters workers --all --output json",
+		Args:              command.Arguments(1, 1, "the name of a share group"),
+		ValidArgsFunction: command.CompleteGroups(&c, 1),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "table")
+	cmd.Flags().BoolVar(&all, "all", false, "also list those that were sent back")
+	cmd.RunE = onQueue(&c, func(cmd *cobra.Command, q *transfer.Queue) error {
+		list := out.Listing(cmd, "RECORD", "TIME", "TOPIC", "ORIGIN", ">DELIVERIES", "STATE", "CAUSE")
+		p, err := q.List(cmd.Context(), scan.Budget{}, func(r *scan.Record, l transfer.Letter, resent bool) {
+			place, state := transfer.Place{Partition: r.Partition, Offset: r.Offset}.String(), "dead"
+			if resent {
+				state = "resent"
+			}
+			if all || !resent {
+				list.Add(listedLetter{place, r.Timestamp, l, resent}, place, time.UnixMilli(r.Timestamp).Format(time.DateTime),
+					command.Printable(l.Topic), l.Origin().String(), l.Deliveries, state, command.Printable(l.Cause))
+			}
+		})
+		if err != nil {
+			return err
+		}
+		return conclude(cmd, p, list.End(""))
+	})
+	return cmd
+}
+
+func returnCommand() *cobra.Command {
+	var c command.Connection
+	var send sendFlags
+	var how transfer.Return
+	var records []string
+	cmd := &cobra.Command{
+		Use:   "resend GROUP",
+		Short: "Send the dead letters of a share group back to their topics",
+		Long: `Resend reads the record of each dead letter from its topic, and writes it to the end of its partition again, with its headers.
+Every group that reads the topic gets it again. A topic beside the dead-letter topic, named as that with ".receipts", remembers what
+was sent, so a repeat sends only new letters. If letters must stay, the command says why and exits with 3.`,
+		Example:           "  millrace group resend workers --dry-run\n  millrace group resend workers --record 0/3,0/4",
+		Args:              command.Arguments(1, 1, "the name of a share group"),
+		ValidArgsFunction: command.CompleteGroups(&c, 1),
+	}
+	c.Flags(cmd)
+	send.flags(cmd)
+	cmd.Flags().StringSliceVar(&records, "record", nil, "only these letters, each as `PARTITION/OFFSET` in the dead-letter topic")
+	cmd.Flags().BoolVar(&how.Again, "again", false, "also send those that were sent back before")
+	cmd.RunE = onQueue(&c, func(cmd *cobra.Command, q *transfer.Queue) (err error) {
+		if how.Chosen, err = chosenRecords(cmd, records); err != nil {
+			return err
+		}
+		writer, closeWriter, err := send.writer(cmd, &c,
+			fmt.Sprintf("Send dead letters of %s back? Every group that reads their topics gets the records again.", q.Group))
+		if err != nil {
+			return err
+		}
+		defer closeWriter()
+		how.Writer = writer
+		report, end := showTransfer(cmd)
+		p, err := q.Resend(cmd.Context(), how, report)
+		end()
+		if p.Skipped > 0 {
+			letters := command.Plural(p.Skipped, "letter")
+			p.Notes = append(p.Notes, fmt.Sprintf("Left out %s sent back before; --again includes them.", letters))
+		}
+		return send.finish(cmd, p, cmp.Or(err, cmd.Context().Err()), "job", "back")
+	})
+	return cmd
+}

@@ -1,0 +1,124 @@
+package records
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/transfer"
+)
+
+// sendFlags are those of the commands that write records again.
+type sendFlags struct {
+	out    command.OutputFlag
+	yes    command.YesFlag
+	dryRun bool
+}
+
+func (o *sendFlags) flags(cmd *cobra.Command) {
+	o.out.Flag(cmd, "text")
+	o.yes.Flag(cmd)
+	cmd.Flags().BoolVar(&o.dryRun, "dry-run", false, "read and count the records, and write nothing")
+}
+
+// writer asks the user, and returns a writer with the function that closes it. In a dry run the writer is nil.
+func (o *sendFlags) writer(cmd *cobra.Command, c *command.Connection, question string) (*live.Writer, func(), error) {
+	p, err := c.Load(cmd)
+	if err != nil {
+		return nil, nil, err
+	}
+	connection, err := dial.Options(cmd.Context(), p)
+	if err != nil {
+		return nil, nil, err
+	}
+	producing, err := p.Over(dial.Properties{"max.request.size": "104857600", "buffer.memory": "104857600"}).Writer() // the topic decides
+	if err != nil || o.dryRun {
+		return nil, func() {}, err
+	}
+	if err := o.yes.Ask(cmd, "%s", question); err != nil {
+		return nil, nil, err
+	}
+	w, err := live.NewWriter(live.WriterConfig{Options: append(connection, producing...)})
+	if err != nil {
+		return nil, nil, err
+	}
+	return w, w.Close, nil
+}
+
+// sent is what these commands print with --output json.
+type sent struct {
+	transfer.Progress
+	DryRun   bool `json:"dryRun"`
+	Complete bool `json:"complete"`
+}
+
+// finish says how many records went to a place, also after an error.
+func (o *sendFlags) finish(cmd *cobra.Command, p transfer.Progress, err error, noun, place string) error {
+	switch what := command.Plural(p.Written, noun) + " " + place; {
+	case o.out.JSON:
+		if err := command.PrintJSON(cmd.OutOrStdout(), sent{p, o.dryRun, err == nil && len(p.Problems) == 0}); err != nil {
+			return err
+		}
+	case o.dryRun:
+		fmt.Fprintf(cmd.OutOrStdout(), "Would send %s.\n", what)
+	default:
+		fmt.Fprintf(cmd.OutOrStdout(), "Sent %s.\n", what)
+	}
+	return conclude(cmd, p, err)
+}
+
+// ResendCommand is `millrace resend`.
+func ResendCommand() *cobra.Command {
+	var o selectionFlags
+	var send sendFlags
+	var keepTime bool
+	cmd := &cobra.Command{
+		Use:   "resend TOPIC TARGET",
+		Short: "Write chosen records to a topic again",
+		Long: `Resend writes the records of a topic that the flags choose to another topic, or to the end of the same one. Keys, values
+and headers keep their bytes. A record keeps the number of its partition if both topics have as many; otherwise its key decides.
+
+Each run writes the records again. For the dead letters of a share group, "group resend" remembers what it has sent.
+If records are missing, the command says so and exits with 3.`,
+		Example: `  millrace resend orders orders-retry --where "status = 'failed'" --dry-run
+  millrace resend orders orders --record 0/17
+  millrace resend orders orders-test --from @-1h --keep-time`,
+		GroupID:           command.ClientGroup,
+		Args:              command.Arguments(2, 2, "a topic to read and a topic to write"),
+		ValidArgsFunction: command.CompleteTopics(&o.Connection, 2),
+	}
+	o.flags(cmd)
+	send.flags(cmd)
+	cmd.Flags().BoolVar(&keepTime, "keep-time", false, "keep the timestamps; the retention of the target then counts from them")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		cl, err := o.Open(cmd, readerOptions)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
+		s, err := o.choose(cmd, cl, args[0])
+		if err != nil {
+			return err
+		}
+		if _, err := cl.Topic(cmd.Context(), args[1]); err != nil {
+			return err
+		}
+		writer, closeWriter, err := send.writer(cmd, &o.Connection,
+			fmt.Sprintf("Send up to %s of %s to %s?", command.Plural(s.Most(), "record"), args[0], args[1]))
+		if err != nil {
+			return err
+		}
+		defer closeWriter()
+		to, err := transfer.NewResender(cmd.Context(), s.Topic, args[1], writer)
+		if err != nil {
+			return err
+		}
+		to.KeepTime = keepTime
+		p, err := o.run(cmd, s, to)
+		return send.finish(cmd, p, err, "record", "to "+args[1])
+	}
+	return cmd
+}

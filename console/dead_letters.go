@@ -1,0 +1,133 @@
+package console
+
+import (
+	"cmp"
+	"errors"
+	"io"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/transfer"
+)
+
+// lettersMost is how many dead letters an answer lists.
+const lettersMost = 200
+
+// lettersView is the answer of GET /api/groups/{group}/dead-letters.
+type lettersView struct {
+	Topic    *string      `json:"topic"`    // null if the group has none, or the user may not read it
+	Dead     int64        `json:"dead"`     // letters that were not sent back
+	Resent   int64        `json:"resent"`   // the others
+	Complete bool         `json:"complete"` // the whole topic was read
+	Letters  []letterLine `json:"letters"`  // the newest of the dead ones
+	Problems []string     `json:"problems"`
+}
+
+type letterLine struct {
+	Record    string `json:"record"` // in the dead-letter topic
+	Timestamp int64  `json:"timestamp"`
+	transfer.Letter
+	Key   *datum `json:"key"` // of the copy
+	Value *datum `json:"value"`
+}
+
+func (c *Console) listLetters(r *call) (any, error) {
+	v := lettersView{Complete: true, Letters: []letterLine{}, Problems: []string{}}
+	q, err := transfer.FindQueue(r.ctx, c.client, r.PathValue("group"))
+	switch {
+	case errors.Is(err, transfer.ErrNoQueue), errors.Is(err, kerr.InvalidRequest), faults.Unsupported(err): // Kafka 3 has no such settings
+		return v, nil
+	case err != nil:
+		return nil, err
+	case !r.may(readTopic, q.Topic):
+		return v, nil
+	}
+	if err := enter(r.ctx, c.searches); err != nil {
+		return nil, err
+	}
+	defer func() { <-c.searches }()
+	v.Topic = &q.Topic
+	w := &wanted{topic: q.Topic, keyAs: automatic, valueAs: automatic, mask: c.masker(r.ctx, r, q.Topic)}
+	d := newDecoder(r.ctx, c.decoder(), textLeast)
+	p, err := q.List(r.ctx, scan.Budget{Time: searchTime, Bytes: searchBytes}, func(read *scan.Record, _ transfer.Letter, resent bool) {
+		if resent {
+			v.Resent++
+			return
+		}
+		v.Dead++
+		visible := w.masked(read)
+		l, is := transfer.ParseLetter(visible.Headers)
+		if !is || !r.may(viewTopic, l.Topic) {
+			return
+		}
+		place := transfer.Place{Partition: read.Partition, Offset: read.Offset}
+		line := letterLine{Record: place.String(), Timestamp: read.Timestamp, Letter: l}
+		line.Cause = string(cut([]byte(l.Cause), textLeast))
+		if r.may(readTopic, l.Topic) && r.requireStored(l.Topic) == nil { // the copy must not get around the rights of its topic
+			key, value := w.open(d, visible)
+			line.Key, line.Value = key.show(d.room), value.show(d.room)
+		}
+		v.Letters = append(v.Letters, line)
+		if len(v.Letters) == 2*lettersMost {
+			v.Letters = newest(v.Letters)
+		}
+	})
+	_, exhausted := errors.AsType[*scan.Exhausted](err)
+	if _, missing := errors.AsType[*scan.Missing](err); err != nil && !exhausted && !missing { // the first letter may create the topic
+		return nil, scanProblem(err)
+	}
+	v.Letters, v.Complete, v.Problems = newest(v.Letters), !exhausted, append(v.Problems, p.Problems...)
+	return v, nil
+}
+
+// newest returns the letters that an answer has room for, the newest first.
+func newest(all []letterLine) []letterLine {
+	slices.SortFunc(all, func(a, b letterLine) int {
+		return cmp.Or(cmp.Compare(b.Timestamp, a.Timestamp), cmp.Compare(b.Offset, a.Offset), cmp.Compare(a.Record, b.Record))
+	})
+	return all[:min(len(all), lettersMost)]
+}
+
+// resendLetters starts to send dead letters back.
+func (c *Console) resendLetters(r *call) (any, error) {
+	var ask struct {
+		Records []string `json:"records"` // null for all
+		Again   bool     `json:"again"`
+		DryRun  bool     `json:"dryRun"`
+	}
+	if err := r.decode(&ask); err != nil {
+		return nil, err
+	}
+	chosen, err := transfer.ParsePlaces(ask.Records)
+	if err != nil {
+		return nil, errInvalid.with("records: %v.", err)
+	}
+	q, err := transfer.FindQueue(r.ctx, c.client, r.PathValue("group"))
+	if errors.Is(err, transfer.ErrNoQueue) {
+		return nil, errNotFound.with("This group has no dead-letter topic.")
+	}
+	if err == nil && !r.may(readTopic, q.Topic) {
+		err = errForbidden.with("Your user lacks the right to read the dead-letter topic of this group.")
+	}
+	if err != nil {
+		return nil, err
+	}
+	how := transfer.Return{Chosen: chosen, Again: ask.Again, Writer: c.writerUnless(ask.DryRun), Admit: func(topic string) error {
+		if !r.may(writeTopic, topic) {
+			return errors.New("your user lacks the right to write their topic")
+		}
+		return nil
+	}}
+	return c.newJob(r, func(j *job) error {
+		if !ask.DryRun {
+			j.alone = q.Group
+		}
+		j.work = func(_ io.Writer, report func(transfer.Progress) error) (transfer.Progress, error) {
+			return q.Resend(j.ctx, how, report)
+		}
+		return nil
+	})
+}

@@ -1,0 +1,51 @@
+// The dead letters of a share group, and their way back.
+
+import { path, post } from './api.js'
+import { h } from './dom.js'
+import { count, plural, time, visible } from './format.js'
+import { changer, link, named, notice, section } from './parts.js'
+import { glimpse } from './record.js'
+import { table } from './table.js'
+import { watch } from './transfer.js'
+
+const dead = ({ dead, complete }) => `${complete ? '' : 'At least '}${plural(dead, 'dead job')}`
+
+// lettersNotice stands at the top of a group's page.
+export const lettersNotice = letters => letters?.dead > 0 &&
+  notice('warn', h('strong', `${dead(letters)}. `), 'The group has given them up, and they were not sent back.')
+
+export function lettersSection(page) {
+  if (!page.failed.letters && !page.data.letters?.topic) return false
+  return section('Dead letters', page.part('letters', ({ topic, letters, ...all }) => {
+    const change = changer('groups', 'manage', page.params.group)
+    return [
+      all.problems.map(text => notice('warn', text)),
+      h('div', { class: 'tools' },
+        h('span', { class: 'muted' }, `${dead(all)} in `, link(path('topics', topic), named(topic)), all.resent > 0 && `; ${count(all.resent)} sent back`,
+          all.dead > letters.length && `. The list has ${count(letters.length)}`, '.'),
+        h('span', { class: 'push' }), (all.dead > 0 || !all.complete) && change('Send all back', () => sendBack(page))),
+      letters.length > 0 && table(page, {
+        name: 'Dead letters', id: 'letters.', rows: letters, key: l => l.record, noun: 'dead letter',
+        columns: [
+          { title: 'Time', minor: true, whole: true, by: l => l.timestamp, cell: l => time(l.timestamp).slice(0, 19) },
+          { title: 'Record', whole: true, by: l => l.offset,
+            cell: l => link(path('topics', l.topic, 'records', l.partition, l.offset), named(l.topic), ` ${l.partition}/${l.offset}`) },
+          { title: 'Cause', whole: true, by: l => l.cause, cell: l => visible(l.cause) },
+          { title: 'Deliveries', number: true, minor: true, by: l => l.deliveries, cell: l => count(l.deliveries) },
+          { title: 'Value', fill: true, minor: true, cell: l => l.value ? h('span', { class: 'mono' }, glimpse(l.value)) : h('span', { class: 'muted' }, '–') },
+          { title: 'Action', whole: true, cell: l => change('Send back', () => sendBack(page, [l.record]), { class: 'quiet' }) },
+        ],
+      }),
+    ]
+  }))
+}
+
+async function sendBack(page, records) {
+  const title = ['Send dead jobs of ', named(page.params.group), ' back']
+  const send = dryRun => post(path('groups', page.params.group, 'resend'), { records, dryRun })
+  const t = await watch(title, await send(true).catch(error => ({ state: 'failed', error, written: 0 })),
+    t => `This would write ${plural(t.written, 'job')} to their partitions again.`,
+    { label: t => `Send ${plural(t.written, 'job')} back`, act: () => send(false) })
+  if (t) await watch(title, t, t => `Sent ${plural(t.written, 'job')} back.`)
+  page.load()
+}

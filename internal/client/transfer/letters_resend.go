@@ -1,0 +1,259 @@
+package transfer
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/record"
+)
+
+// Return says which dead letters go back.
+type Return struct {
+	Chosen []Place      // of the dead-letter topic; nil for all
+	Again  bool         // also those that were sent back before
+	Writer *live.Writer // as for NewResender; nil makes a dry run
+	// Admit, unless nil, is asked for each topic before anything is read from it. Its error leaves the letters of that topic.
+	Admit func(topic string) error
+}
+
+// Resend writes the record of each letter to the end of its partition again, with its headers. It reads the record from its topic.
+// If retention has deleted it, the copy in the letter is written.
+//
+// A job's receipt is written after the job, so a crash between the two, or a second Resend at the same time, can double it.
+func (q *Queue) Resend(ctx context.Context, how Return, report func(Progress) error) (Progress, error) {
+	s, err := q.letters(ctx)
+	if err != nil {
+		return Progress{}, err
+	}
+	s.Chosen = how.Chosen
+	back := &returner{Queue: q, Return: how, sent: make(map[identity]bool), targets: make(map[string]int64)}
+	if how.Writer == nil {
+		back.earlier, err = q.readReceipts(ctx)
+	} else {
+		back.earlier, err = q.openReceipts(ctx, how.Writer)
+	}
+	if err != nil {
+		return Progress{}, err
+	}
+	p, err := s.Run(ctx, back, report)
+	chosen := slices.Compact(slices.SortedFunc(slices.Values(how.Chosen), comparePlaces))
+	if err == nil && how.Chosen != nil && p.Matched < int64(len(chosen)) {
+		p.mention("Not all chosen records of %s are dead letters of %s.", q.Topic, q.Group)
+	}
+	return back.conclude(p), err
+}
+
+// identity is equal for two letters of one job. A broker writes a letter twice if the partition's leader changes at that moment.
+type identity [16]byte
+
+// job is a record to send back.
+type job struct {
+	Letter
+	identity
+	letter     receipt
+	twins      []receipt
+	key, value []byte // of the copy
+}
+
+func (j *job) hasCopy() bool { return j.key != nil || j.value != nil }
+
+// clockSkew is how far the clock of a producer may be ahead of the broker's.
+const clockSkew = time.Minute
+
+// is reports whether the record at the job's offset is the one that has died. A letter names its topic, which may have been created again.
+func (j *job) is(r *scan.Record) bool {
+	if j.hasCopy() {
+		return bytes.Equal(j.key, r.Key) && bytes.Equal(j.value, r.Value)
+	}
+	return r.Timestamp <= j.letter.timestamp+clockSkew.Milliseconds()
+}
+
+// returner is the sink of letters. It collects those of one round of fetches, and then sends their records.
+type returner struct {
+	*Queue
+	Return
+	earlier map[receipt]bool
+	sent    map[identity]bool // in this run
+
+	waiting  map[identity]*job
+	receipts []receipt // to be written
+
+	targets       map[string]int64 // how many records each topic has got
+	copies, twins int64
+	outcome       Progress
+}
+
+// Write implements Sink.
+func (b *returner) Write(_ context.Context, r *scan.Record) error {
+	if b.earlier[receiptOf(r)] && !b.Again {
+		b.outcome.Skipped++
+		return nil
+	}
+	l, _ := ParseLetter(r.Headers)
+	sum := sha256.New()
+	fmt.Fprintf(sum, "%s %v %d ", l.Topic, l.Origin(), len(r.Key))
+	sum.Write(r.Key)
+	sum.Write(r.Value)
+	switch id := identity(sum.Sum(nil)); {
+	case b.sent[id]:
+		b.twins++
+		b.receipts = append(b.receipts, receiptOf(r))
+	case b.waiting[id] != nil:
+		b.waiting[id].twins = append(b.waiting[id].twins, receiptOf(r))
+	default:
+		if b.waiting == nil {
+			b.waiting = make(map[identity]*job)
+		}
+		b.waiting[id] = &job{Letter: l, identity: id, letter: receiptOf(r), key: bytes.Clone(r.Key), value: bytes.Clone(r.Value)}
+	}
+	return nil
+}
+
+// Flush implements Sink.
+func (b *returner) Flush(ctx context.Context) (err error) {
+	byTopic := make(map[string][]*job)
+	for _, j := range b.waiting {
+		byTopic[j.Topic] = append(byTopic[j.Topic], j)
+	}
+	b.waiting = nil
+	for _, topic := range slices.Sorted(maps.Keys(byTopic)) {
+		if err = b.sendTo(ctx, topic, byTopic[topic]); err != nil {
+			break
+		}
+	}
+	if b.Writer != nil && len(b.receipts) > 0 {
+		if failed := b.writeReceipts(ctx, b.Writer, b.receipts); failed != nil {
+			b.outcome.mention("A repeat would double up to %s.", amount.Of(int64(len(b.receipts)), "job"))
+			err = failed
+		}
+	}
+	b.receipts = nil
+	return err
+}
+
+// Written implements Sink.
+func (b *returner) Written() int64 { return b.outcome.Written }
+
+// refusal returns why no job goes to a topic, or nil.
+func (b *returner) refusal(ctx context.Context, topic string) error {
+	if b.Admit != nil {
+		if err := b.Admit(topic); err != nil {
+			return err
+		}
+	}
+	const key = "cleanup.policy"
+	settings, _ := configs.Query{Kind: configs.Topic, Keys: []string{key}}.Of(ctx, b.client, topic) // a writer may lack this right
+	if policy := settings.Value(key); policy != nil && strings.Contains(*policy, "compact") {
+		return fmt.Errorf("%s is compacted, so an old record would replace the newer value of its key", topic)
+	}
+	return nil
+}
+
+// sendTo sends the jobs of one topic.
+func (b *returner) sendTo(ctx context.Context, topic string, jobs []*job) error {
+	if err := b.refusal(ctx, topic); err != nil {
+		b.outcome.mention("Letters stay: %s.", strings.TrimSuffix(err.Error(), "."))
+		return nil
+	}
+	origin, err := selectAll(ctx, b.client, topic)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		b.outcome.mention("Letters stay: there is no topic %s.", topic)
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	slices.SortFunc(jobs, func(x, y *job) int {
+		return cmp.Or(comparePlaces(x.Origin(), y.Origin()), comparePlaces(x.letter.Place, y.letter.Place))
+	})
+	starts := make(map[int32]int64)
+	for _, r := range origin.Ranges {
+		starts[r.Partition] = r.From
+	}
+	var underWay []*job // in the order of the resender's calls of Write
+	out := &Resender{writer: b.Writer, topic: topic, samePartition: true}
+	out.stored = func(number int64) { b.arrived(underWay[number], starts) }
+	send := func(j *job, r *scan.Record) error {
+		underWay = append(underWay, j)
+		return out.Write(ctx, r)
+	}
+	unread := make(map[Place][]*job)
+	origin.Chosen = []Place{}
+	for _, j := range jobs {
+		switch {
+		case j.Offset >= starts[j.Partition]:
+			origin.Chosen = append(origin.Chosen, j.Origin())
+			unread[j.Origin()] = append(unread[j.Origin()], j)
+		case !j.hasCopy():
+			b.outcome.mention("The letter %v stays: %s has deleted its record %v, and the letter has no copy.",
+				j.letter.Place, topic, j.Origin())
+		default:
+			copied := record.Record{Offset: j.Offset, Key: j.key, Value: j.value}
+			if err := send(j, &scan.Record{Record: copied, Partition: j.Partition}); err != nil {
+				return err
+			}
+		}
+	}
+	read, err := origin.Run(ctx, Each(func(r *scan.Record) error {
+		for _, j := range unread[placeOf(r)] {
+			if !j.is(r) {
+				b.outcome.mention("The letter %v stays: %v of %s is another record now.", j.letter.Place, j.Origin(), topic)
+			} else if err := send(j, r); err != nil {
+				return err
+			}
+		}
+		return nil
+	}), nil)
+	for _, text := range read.Problems {
+		b.outcome.mention("%s", text)
+	}
+	if err != nil {
+		return err
+	}
+	return out.Flush(ctx)
+}
+
+// arrived counts a job that its topic has acknowledged.
+func (b *returner) arrived(j *job, starts map[int32]int64) {
+	b.sent[j.identity] = true
+	b.receipts = append(append(b.receipts, j.letter), j.twins...)
+	b.twins += int64(len(j.twins))
+	b.targets[j.Topic]++
+	b.outcome.Written++
+	if j.Offset < starts[j.Partition] {
+		b.copies++
+	}
+}
+
+// conclude adds what has become of the letters to the progress of reading them.
+func (b *returner) conclude(p Progress) Progress {
+	p.Skipped = b.outcome.Skipped
+	for _, text := range b.outcome.Problems {
+		p.mention("%s", text)
+	}
+	for _, topic := range slices.Sorted(maps.Keys(b.targets)) {
+		p.Notes = append(p.Notes, fmt.Sprintf("Every group that reads %s gets %s again.", topic, amount.Of(b.targets[topic], "record")))
+	}
+	if b.copies > 0 {
+		p.Notes = append(p.Notes, fmt.Sprintf("Retention has deleted %s; the copies in the letters have no headers.",
+			amount.Of(b.copies, "original")))
+	}
+	if b.twins > 0 {
+		p.Notes = append(p.Notes, fmt.Sprintf("The queue has %s of the same jobs; each job counts once.", amount.Of(b.twins, "more letter")))
+	}
+	return p
+}

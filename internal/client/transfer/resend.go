@@ -1,0 +1,125 @@
+package transfer
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+const (
+	// windowBytes is how much is sent before the acknowledgements are awaited. A record counts recordBytes beside its own bytes.
+	windowBytes = 4 << 20
+	recordBytes = 512
+	// windowTimeout is how long these are awaited.
+	windowTimeout = 2 * time.Minute
+)
+
+// Copy returns a record for a producer, with the key, the value and the headers of a stored one. It has no partition (-1) and no time.
+func Copy(r *scan.Record) *kgo.Record {
+	made := &kgo.Record{Partition: -1, Key: bytes.Clone(r.Key), Value: bytes.Clone(r.Value)}
+	for _, h := range r.Headers {
+		made.Headers = append(made.Headers, kgo.RecordHeader{Key: string(h.Key), Value: bytes.Clone(h.Value)})
+	}
+	return made
+}
+
+// Resender is a sink that writes to a topic. A record keeps the number of its partition if both topics have as many; otherwise its key
+// decides.
+type Resender struct {
+	// KeepTime keeps the timestamps. The target's retention then counts from them.
+	KeepTime bool
+
+	writer        *live.Writer
+	topic         string
+	samePartition bool
+	stored        func(number int64) // nil, or called for each record that has arrived; the first call of Write has number 0
+
+	window           []*kgo.Record
+	places           []Place // of the window's records
+	bytes            int
+	flushed, written int64 // records
+}
+
+// NewResender checks the target, which must exist. The writer must leave a record in the partition that it names. A nil writer makes a
+// dry run, which counts the records as written.
+func NewResender(ctx context.Context, from *scan.Topic, target string, writer *live.Writer) (*Resender, error) {
+	if kafka.IsInternalTopic(target) {
+		return nil, fmt.Errorf("only the brokers write to %s: %w", target, kerr.InvalidTopicException)
+	}
+	to, err := scan.Describe(ctx, from.Client, target)
+	if err != nil {
+		return nil, err
+	}
+	return &Resender{writer: writer, topic: target, samePartition: len(to.Partitions) == len(from.Detail.Partitions)}, nil
+}
+
+// Write implements Sink.
+func (s *Resender) Write(ctx context.Context, r *scan.Record) error {
+	made := Copy(r)
+	made.Topic = s.topic
+	if s.samePartition {
+		made.Partition = r.Partition
+	}
+	if s.KeepTime {
+		made.Timestamp = time.UnixMilli(r.Timestamp)
+	}
+	s.window, s.places = append(s.window, made), append(s.places, placeOf(r))
+	s.bytes += recordBytes + len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		s.bytes += 64 + len(h.Key) + len(h.Value)
+	}
+	if s.bytes < windowBytes {
+		return nil
+	}
+	return s.Flush(ctx)
+}
+
+// Flush implements Sink. It awaits what it has sent even if the context ends, so that Written is exact.
+func (s *Resender) Flush(ctx context.Context) (failure error) {
+	if ctx.Err() != nil || len(s.window) == 0 {
+		return ctx.Err()
+	}
+	results := make(kgo.ProduceResults, len(s.window))
+	if s.writer != nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), windowTimeout)
+		defer cancel()
+		results = s.writer.ProduceSync(ctx, s.window...)
+	}
+	for i, result := range results {
+		switch {
+		case result.Err == nil:
+			s.written++
+			if s.stored != nil {
+				s.stored(s.flushed + int64(i))
+			}
+		case failure == nil:
+			failure = s.refusal(s.places[i], result.Err)
+		}
+	}
+	s.flushed += int64(len(results))
+	s.window, s.places, s.bytes = nil, s.places[:0], 0
+	return failure
+}
+
+func (s *Resender) refusal(at Place, err error) error {
+	switch {
+	case errors.Is(err, kerr.MessageTooLarge):
+		return fmt.Errorf("the record %v is too large for max.message.bytes of %s, or for the client: %w", at, s.topic, err)
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, kgo.ErrRecordTimeout):
+		return fmt.Errorf("%s has not acknowledged the record %v in time; it and later ones may be written all the same", s.topic, at)
+	}
+	return fmt.Errorf("the record %v was not written to %s: %w", at, s.topic, faults.Explain(err))
+}
+
+// Written implements Sink.
+func (s *Resender) Written() int64 { return s.written }

@@ -1,0 +1,271 @@
+package decode
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+)
+
+// Connect's JsonConverter writes a record with its schema:
+//
+//	{"schema":{"type":"struct","fields":[{"field":"price","type":"bytes","name":"…Decimal","parameters":{"scale":"2"}}]},
+//	 "payload":{"price":"fQ=="}}
+
+// Envelopes says what a decoder makes of such a record.
+type Envelopes int
+
+const (
+	// Unwrapped is the payload, with decimals as numbers and times in ISO 8601.
+	Unwrapped Envelopes = iota
+	// Aliased is Unwrapped with one more field, payload, that has all others. A row that has a field of this name gets none.
+	Aliased
+	// Wrapped is the text as it is stored.
+	Wrapped
+)
+
+// connectType is a schema of Connect.
+type connectType struct {
+	Type, Name, Field   string
+	Fields              []*connectType
+	Items, Keys, Values *connectType
+	Parameters          struct{ Scale json.Number }
+
+	byName map[string]*connectType // of Fields; nil before the first use
+}
+
+var connectTypes = []string{"struct", "array", "map", "string", "bytes", "boolean", "int8", "int16", "int32", "int64", "float", "double"}
+
+// field returns the type of a field, or nil.
+func (t *connectType) field(quoted []byte) *connectType {
+	if t.byName == nil {
+		t.byName = make(map[string]*connectType, len(t.Fields))
+		for _, f := range t.Fields {
+			if f != nil {
+				t.byName[f.Field] = f
+			}
+		}
+	}
+	if bytes.IndexByte(quoted, '\\') < 0 {
+		return t.byName[string(quoted[1:len(quoted)-1])]
+	}
+	return t.byName[unquote(quoted)]
+}
+
+// unquote returns the text of a JSON string, and "" for another value.
+func unquote(quoted []byte) (text string) {
+	_ = json.Unmarshal(quoted, &text)
+	return text
+}
+
+// envelope is the places of a record's two members.
+type envelope struct{ schema, payload [2]int }
+
+// splitEnvelope finds the members of an object that has a schema, a payload and nothing else. It does not check their syntax.
+func splitEnvelope(b []byte) (e envelope, is bool) {
+	at := 0
+	for _, before := range []byte("{,") {
+		if at = skipSpace(b, at); at == len(b) || b[at] != before {
+			return e, false
+		}
+		at = skipSpace(b, at+1)
+		var place *[2]int
+		switch {
+		case bytes.HasPrefix(b[at:], []byte(`"schema"`)):
+			place = &e.schema
+		case bytes.HasPrefix(b[at:], []byte(`"payload"`)):
+			place = &e.payload
+		default:
+			return e, false
+		}
+		if at = skipSpace(b, skipValue(b, at)); at == len(b) || b[at] != ':' {
+			return e, false
+		}
+		place[0] = skipSpace(b, at+1)
+		place[1] = skipValue(b, place[0])
+		at = place[1]
+	}
+	return e, e.schema[1] > 0 && e.payload[1] > 0 && string(bytes.TrimSpace(b[at:])) == "}"
+}
+
+// Payload returns the place of the payload in a text that may be Connect's JSON with a schema.
+func Payload(text []byte) (from, to int, found bool) {
+	e, found := splitEnvelope(text)
+	return e.payload[0], e.payload[1], found
+}
+
+func skipSpace(b []byte, at int) int {
+	for at < len(b) && (b[at] == ' ' || b[at] == '\t' || b[at] == '\n' || b[at] == '\r') {
+		at++
+	}
+	return at
+}
+
+// skipValue returns the end of the JSON value that begins at a place. For invalid JSON it returns some place up to the end.
+func skipValue(b []byte, at int) int {
+	for depth := 0; at < len(b); at++ {
+		switch b[at] {
+		case '"':
+			for at++; at < len(b) && b[at] != '"'; at++ {
+				if b[at] == '\\' {
+					at++
+				}
+			}
+			if depth == 0 {
+				return min(at+1, len(b))
+			}
+		case '{', '[':
+			depth++
+		case '}', ']':
+			if depth == 0 {
+				return at
+			}
+			depth--
+			if depth == 0 {
+				return at + 1
+			}
+		case ',', ' ', '\t', '\n', '\r':
+			if depth == 0 {
+				return at
+			}
+		}
+	}
+	return len(b)
+}
+
+// The schemas of Connect that a decoder remembers: those of keys and values, before and after a change.
+const (
+	recentSchemas     = 4
+	recentSchemaBytes = 256 << 10
+	// typeBytes is the memory of a connectType.
+	typeBytes = 256
+)
+
+type recentSchema struct {
+	text string
+	root *connectType
+}
+
+// connectSchema reads the schema of a record. It returns nil if the text is no schema of Connect, or is too large for the account.
+func (d *Decoder) connectSchema(text []byte) *connectType {
+	for _, known := range d.recent {
+		if known.text == string(text) {
+			return known.root
+		}
+	}
+	if !d.Account.Take(len(text) + typeBytes*(bytes.Count(text, []byte("{"))+bytes.Count(text, []byte("null")))) {
+		return nil
+	}
+	root := new(connectType)
+	if json.Unmarshal(text, root) != nil || !slices.Contains(connectTypes, root.Type) && string(text) != "null" {
+		root = nil
+	}
+	if len(text) <= recentSchemaBytes {
+		d.recent = append(d.recent[max(0, len(d.recent)+1-recentSchemas):], recentSchema{string(text), root})
+	}
+	return root
+}
+
+// unwrap returns the payload of Connect's JSON. For another text it returns neither JSON nor an error.
+func (d *Decoder) unwrap(b []byte) ([]byte, error) {
+	e, is := splitEnvelope(b)
+	if !is {
+		return nil, nil
+	}
+	defer d.Account.Reset()
+	root, payload := d.connectSchema(b[e.schema[0]:e.schema[1]]), b[e.payload[0]:e.payload[1]]
+	if root == nil || !json.Valid(payload) {
+		return nil, d.Account.Err()
+	}
+	d.written = 0
+	w := payloadWriter{Decoder: d, in: payload}
+	w.value(root)
+	if d.Envelopes == Aliased && root.field([]byte(`"payload"`)) == nil {
+		w.alias()
+	}
+	if !d.affords(w.out) {
+		return nil, d.Account.Err()
+	}
+	return w.out, nil
+}
+
+// payloadWriter copies valid JSON, and replaces the values that have a logical type. A value that does not fit its type stays as it is.
+type payloadWriter struct {
+	*Decoder
+	in, out []byte
+	at      int // in[at:] is unread
+}
+
+func (w *payloadWriter) take() []byte {
+	from := skipSpace(w.in, w.at)
+	w.at = skipValue(w.in, from)
+	return w.in[from:w.at]
+}
+
+// punctuation copies the next byte, and returns it.
+func (w *payloadWriter) punctuation() byte {
+	w.at = skipSpace(w.in, w.at) + 1
+	w.out = append(w.out, w.in[w.at-1])
+	return w.in[w.at-1]
+}
+
+func (w *payloadWriter) value(t *connectType) {
+	w.at = skipSpace(w.in, w.at)
+	switch first := w.in[w.at]; {
+	case t == nil || !w.affords(w.out):
+		w.out = append(w.out, w.take()...)
+	case first == '{' && t.Name != variableDecimal:
+		w.elements(func(int) { w.member(t) })
+	case first == '[' && t.Type == "map": // its keys are no strings, so it is a list of pairs
+		pair := &connectType{Fields: []*connectType{t.Keys, t.Values}}
+		w.elements(func(int) { w.value(pair) })
+	case first == '[':
+		w.elements(func(i int) {
+			if t.Type == "" && i < len(t.Fields) {
+				w.value(t.Fields[i])
+			} else {
+				w.value(t.Items)
+			}
+		})
+	default:
+		stored := w.take()
+		if logical := appendLogical(w.out, t, stored, w.Style); logical != nil {
+			w.out = logical
+		} else {
+			w.out = append(w.out, stored...)
+		}
+	}
+}
+
+// elements copies an object or an array. each copies one member or element.
+func (w *payloadWriter) elements(each func(i int)) {
+	w.punctuation()
+	if next := w.in[skipSpace(w.in, w.at)]; next == '}' || next == ']' {
+		w.punctuation()
+		return
+	}
+	for i, more := 0, true; more; i++ {
+		each(i)
+		more = w.punctuation() == ','
+	}
+}
+
+func (w *payloadWriter) member(of *connectType) {
+	name := w.take()
+	w.out = append(w.out, name...)
+	w.punctuation()
+	if of.Type == "map" {
+		w.value(of.Values)
+	} else {
+		w.value(of.field(name))
+	}
+}
+
+// alias adds the field payload to what was written.
+func (w *payloadWriter) alias() {
+	row := w.out
+	w.out = []byte("{")
+	if row[0] == '{' {
+		w.out = append(w.out, row[1:len(row)-1]...)
+	}
+	w.out = append(append(appendName(w.out, "payload"), row...), '}')
+}
