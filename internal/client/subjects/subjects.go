@@ -43,7 +43,10 @@ func Explain(err error) error {
 // Sentence takes the sentence out of a message about compatibility.
 func Sentence(message string) string {
 	if _, rest, found := strings.Cut(message, "description:'"); found {
-		if sentence, _, found := strings.Cut(rest, "', additionalInfo:"); found {
+		if sentence, more, found := strings.Cut(rest, "', additionalInfo:"); found {
+			if strings.HasPrefix(more, "'reader type: ") {
+				return sentence + " (" + strings.Trim(more, "'}") + ")"
+			}
 			return sentence
 		}
 		return strings.TrimSuffix(rest, "'}")
@@ -125,6 +128,36 @@ func (d Draft) Register(ctx context.Context, client *sr.Client) (v Version, err 
 	return v, err
 }
 
+var fieldOfDraft = regexp.MustCompile(`^The type \(path '(/[^']*)'\) of a field in the new schema`)
+
+// nameField puts the name of an Avro field into a sentence that has only its place in the draft, such as /fields/1/type.
+func (d Draft) nameField(sentence string) string {
+	m := fieldOfDraft.FindStringSubmatch(sentence)
+	node, err := format.ParseJSON(d.Schema.Text)
+	if m == nil || err != nil {
+		return sentence
+	}
+	var names []string
+	steps := strings.Split(m[1], "/")
+	for i := 1; i < len(steps); i++ {
+		switch n, err := strconv.Atoi(steps[i]); {
+		case err != nil:
+			node = node.Get(steps[i])
+		case node == nil || n < 0 || n >= len(node.Items):
+			return sentence
+		default:
+			node = node.Items[n]
+			if name := node.Get("name"); name != nil && steps[i-1] == "fields" {
+				names = append(names, name.Text)
+			}
+		}
+	}
+	if names == nil {
+		return sentence
+	}
+	return "The type of the field " + strings.Join(names, ".") + " in the new schema" + sentence[len(m[0]):]
+}
+
 // Check reports whether the schema could be the next version of the subject, and the reasons if it could not.
 func (d Draft) Check(ctx context.Context, client *sr.Client) (compatible bool, reasons []string, err error) {
 	var verdict struct {
@@ -134,7 +167,7 @@ func (d Draft) Check(ctx context.Context, client *sr.Client) (compatible bool, r
 	err = d.post(ctx, client, "/compatibility"+Path(d.Subject)+"/versions", "verbose=true", &verdict)
 	for _, message := range verdict.Messages {
 		if !strings.HasPrefix(message, "{oldSchema") {
-			reasons = append(reasons, Sentence(message))
+			reasons = append(reasons, d.nameField(Sentence(message)))
 		}
 	}
 	return verdict.Compatible, reasons, err

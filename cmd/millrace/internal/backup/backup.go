@@ -48,10 +48,11 @@ func defaultLocation(properties *command.PropertyFlags) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	configured := strings.TrimSpace(read.Properties[locationKey]) // a space at the end of a line cannot be seen
 	if properties.Given() {
-		return cmp.Or(read.Properties[locationKey], os.Getenv(locationVariable)), nil
+		return cmp.Or(configured, os.Getenv(locationVariable)), nil
 	}
-	return cmp.Or(os.Getenv(locationVariable), read.Properties[locationKey]), nil
+	return cmp.Or(os.Getenv(locationVariable), configured), nil
 }
 
 // withStore opens the store at a location, or at the default one for "".

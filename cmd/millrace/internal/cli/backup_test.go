@@ -24,7 +24,7 @@ func TestBackupFromRunToUndelete(t *testing.T) {
 		}
 	}
 	profile := filepath.Join(t.TempDir(), "client.properties")
-	if err := os.WriteFile(profile, []byte("backup.url="+filepath.ToSlash(dir)), 0o600); err != nil {
+	if err := os.WriteFile(profile, []byte("backup.url="+filepath.ToSlash(dir)+" "), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	from := " --command-config " + profile

@@ -38,6 +38,7 @@ func TestPlansAsPeopleSaveThem(t *testing.T) {
 		{"partition,offset,note,topic\n0,5,checked,orders\n1,3,,orders\n", ""},
 		{"Topic,Partition,Offset,Group\norders,0,5,g\norders,1,3,g\n", ""},
 		{"orders,0,5\rorders,1,3\r", ""},
+		{"orders,0.0,5.0\norders,1.0,3.0\n", ""},
 		{"orders,0,five\n", `the offset in line 1 is "five", which is not a number`},
 		{"orders,0,6\norders,1,3\norders,0,5\n", ""},
 		{"orders,0\n", "line 1 has 2 fields"},

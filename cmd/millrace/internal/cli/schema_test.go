@@ -55,6 +55,8 @@ func TestSchemas(t *testing.T) {
 	} else {
 		has(said, "cannot be the next version", "has no default value")
 	}
+	retyped := file("retyped.avsc", `{"type":"record","name":"Order","fields":[{"name":"item","type":"int"}]}`)
+	has(run("", 1, "schema", "check", "orders-value", retyped, "--registry", registry), "the field item in", "INT", "STRING")
 	has(run("", 1, "schema", "show", "orders", "--registry", registry), `no subject "orders"; did you mean orders-value?`)
 	has(run("", 1, "schema", "delete", "ordres-value:1", "--registry", registry), "did you mean orders-value?")
 	has(run("", 0, "schema", "check", "orders-value", v3, "--registry", registry), "can be the next version")

@@ -3,6 +3,7 @@ package textfile
 import (
 	"fmt"
 	"strconv"
+	"strings"
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
@@ -27,11 +28,11 @@ func Offsets(text string, groups []string) (map[string]offsets.Map, error) {
 		default:
 			return nil, fmt.Errorf("line %d has %d fields; it is topic,partition,offset for one --group, and group,topic,partition,offset for several", row.Line, len(cells))
 		}
-		partition, err := strconv.ParseInt(cells[1], 10, 32)
+		partition, err := strconv.ParseInt(strings.TrimSuffix(cells[1], ".0"), 10, 32) // pandas writes a column with gaps as floats
 		if err != nil {
 			return nil, fmt.Errorf("the partition in line %d is %q, which is not a number", row.Line, cells[1])
 		}
-		offset, err := strconv.ParseInt(cells[2], 10, 64)
+		offset, err := strconv.ParseInt(strings.TrimSuffix(cells[2], ".0"), 10, 64)
 		if err != nil {
 			return nil, fmt.Errorf("the offset in line %d is %q, which is not a number", row.Line, cells[2])
 		}
