@@ -46,7 +46,11 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 	if inv.lastLoss() > 0 {
 		return nil, errors.New("nothing expires while the newest point lacks objects; run `millrace backup verify`")
 	}
-	keep := max(cmp.Or(o.Keep, inv.newest.Keep), MinKeep)
+	keep, err := inv.keep(ctx)
+	if err != nil {
+		return nil, err
+	}
+	keep = max(cmp.Or(o.Keep, keep), MinKeep)
 	n, err := inv.horizon(ctx, keep)
 	if err != nil {
 		return nil, fmt.Errorf("find the points to keep: %w", err)

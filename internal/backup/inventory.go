@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
@@ -47,6 +48,18 @@ func takeInventory(ctx context.Context, s store.Store) (inv *inventory, err erro
 	}
 	inv.kept, err = inv.Kept(ctx) // last, because an expiry records it before it deletes
 	return inv, err
+}
+
+// keep returns --keep of the newest point's writer. If its settings are lost, the result may be longer.
+func (inv *inventory) keep(ctx context.Context) (time.Duration, error) {
+	if inv.newest.Number == 0 {
+		return 0, nil
+	}
+	settings, loss, err := inv.SettingsNear(ctx, inv.newest)
+	if err != nil || loss != nil {
+		return inv.newest.Keep, err
+	}
+	return cmp.Or(settings.Writer.Keep, inv.newest.Keep), nil
 }
 
 // lastLoss returns the last point of which the listings lack an object that the writer builds on, or 0.
@@ -112,6 +125,9 @@ type needs struct {
 func (n *needs) add(single ...format.Header) {
 	n.single = append(n.single, single...)
 	slices.SortFunc(n.single, func(a, b format.Header) int { return cmp.Compare(a.Number, b.Number) })
+	for i := len(n.single) - 2; i >= 0; i-- { // after looks only at the next one, and a lost point must not hide what later ones need
+		n.single[i].Needs = min(n.single[i].Needs, n.single[i+1].Needs)
+	}
 }
 
 func (n needs) has(point int64) bool { return n.after(point-1) == point }

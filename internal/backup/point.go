@@ -70,7 +70,7 @@ func (w *writer) write(ctx context.Context, c *cut, why error) (err error) {
 	w.deleted = slices.DeleteFunc(w.deleted, func(d format.Deleted) bool { return d.Point < w.keptFrom.Load() })
 	p := &format.Point{Header: w.header(c), Packs: packs, Groups: w.ofCopiedTopics(c.groups), Deleted: w.deleted,
 		Settings: w.storedSettings.Ref, SettingsTime: w.settingsTime,
-		Keep: w.Keep, Renew: w.Renew, LastCopy: w.lastCopy, Missed: w.missed, Warnings: w.warnings(ctx, c, why)}
+		Keep: max(w.Keep, w.Thin.For), Renew: w.Renew, LastCopy: w.lastCopy, Missed: w.missed, Warnings: w.warnings(ctx, c, why)}
 	if why != nil {
 		p.Reasons = []string{why.Error()}
 		if names := c.newcomers(w.groups); len(names) > 0 {

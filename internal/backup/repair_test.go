@@ -176,3 +176,74 @@ func TestADamagedCopyOfADeletedTopicIsNotGivenUp(t *testing.T) {
 	p := must(b.Point(ctx, s.Deleted[0].Point))
 	same(t, len(batchesOf(must(b.Survey(ctx, p, p.Topics, format.Bytes, nil)), p.Topics[0].Partitions[0].Cut)), 2)
 }
+
+// The points need each other's packs, as they do while the topics keep their records for longer than a period.
+func TestNoHarmToOneObjectLetsExpiryDeleteWhatAThinnedPointNeeds(t *testing.T) {
+	harms := map[string]func(m *memory, key string){
+		"lost":    func(m *memory, key string) { delete(m.objects, key) },
+		"changed": func(m *memory, key string) { m.Damage(key) },
+		"emptied": func(m *memory, key string) {
+			o := m.objects[key]
+			o.content = nil
+			m.objects[key] = o
+		},
+	}
+	for name, harm := range harms {
+		for _, victim := range []string{"record", "point"} {
+			for _, days := range []int{0, 1} {
+				m, ctx := newMemory(), t.Context()
+				m.now = time.Date(2026, 1, 1, 1, 0, 0, 0, time.UTC)
+				w, pass := daily(t, m, &steady{partitions: 1})
+				w.Renew, w.settings.Writer.Thin = 12*day, format.Thin{Every: 4 * day, For: 48 * day}
+				pass(80)
+				inv := must(takeInventory(ctx, m))
+				for stale := inv.kept.From; inv.kept.From == stale; inv = must(takeInventory(ctx, m)) {
+					pass(1) // until the record is of today
+				}
+				thinned := must(inv.headers(ctx, inv.kept.Thinned))
+				key, others := inv.kept.Key(), thinned[2:] // a day may end the time of the oldest
+				if victim == "point" {
+					i := 2
+					for thinned[i+1].Needs >= thinned[i].Number-1 {
+						i++
+					}
+					key, others = format.PointKey(thinned[i].Number), thinned[i+1:]
+				}
+				harm(m, key)
+				before := slices.Collect(maps.Keys(m.objects))
+				pass(days)
+				must(Expire(ctx, m, ExpireOptions{}))
+				deleted := slices.DeleteFunc(before, func(key string) bool {
+					_, stays := m.objects[key]
+					n := format.NumberOf(key)
+					return stays || !slices.ContainsFunc(others, func(h format.Header) bool { return h.Needs <= n && n <= h.Number })
+				})
+				if len(deleted) > 0 {
+					t.Errorf("%d days after a %s was %s, expiry has deleted %d needed objects", days, victim, name, len(deleted))
+				}
+			}
+		}
+	}
+}
+
+// Releases without --thin expire by the time in the newest point.
+func TestAPointAsksEarlierReleasesToKeepTheThinnedOnes(t *testing.T) {
+	m, ctx := newMemory(), t.Context()
+	run := func(o Options) []time.Duration {
+		o.Store = m
+		w := must(newWriter(o))
+		w.source = &steady{partitions: 1}
+		succeeds(t, w.open(ctx))
+		succeeds(t, w.point(ctx))
+		return []time.Duration{must(takeInventory(ctx, m)).newest.Keep, must(ReadStatus(ctx, m)).Keep, w.Keep}
+	}
+	same(t, run(Options{Keep: 2 * day, Thin: format.Thin{Every: day, For: 30 * day}}), []time.Duration{30 * day, 2 * day, 2 * day})
+	same(t, run(Options{}), []time.Duration{30 * day, 2 * day, 2 * day})
+	same(t, run(Options{Thin: NoThinning}), []time.Duration{2 * day, 2 * day, 2 * day})
+}
+
+func TestALostPointDoesNotHideWhatALaterOneNeeds(t *testing.T) {
+	n := needs{oldest: format.Header{Number: 40, Needs: 30}}
+	n.add(format.Header{Number: 20, Needs: 5}, format.Header{Number: 10, Needs: 10})
+	same(t, []bool{n.has(4), n.has(5), n.has(20), n.has(21)}, []bool{false, true, true, false})
+}

@@ -38,6 +38,10 @@ func (w *writer) open(ctx context.Context) error {
 	}
 	own := &w.settings.Writer
 	own.Identity, own.Started, own.Topics, own.Exclude, own.Thin = w.identity, w.started, w.Topics, w.Exclude, w.Thin
+	own.Keep = 0
+	if w.Thin.For > w.Keep {
+		own.Keep = w.Keep
+	}
 	if len(w.RenewNow) > 0 && !slices.ContainsFunc(w.partitions, func(p *partition) bool { return p.renewNow }) {
 		return errors.New("--renew-now matches no topic of the backup")
 	}
@@ -100,7 +104,11 @@ func (w *writer) resume(ctx context.Context, inv *inventory) error {
 	}
 	w.number, w.previous = listed.Number+1, guarded{Ref: listed.Ref}
 	w.last.Header, w.lastCopy, w.missed, w.deleted, w.tallies = p.Header, p.LastCopy, p.Missed, p.Deleted, p.Tallies
-	w.Keep, w.Renew = cmp.Or(w.Keep, p.Keep), cmp.Or(w.Renew, p.Renew) // a default would expire points that the user wants
+	keep, err := inv.keep(ctx)
+	if err != nil {
+		return err
+	}
+	w.Keep, w.Renew = cmp.Or(w.Keep, keep), cmp.Or(w.Renew, p.Renew) // a default would expire points that the user wants
 	w.keptFrom.Store(inv.kept.From)
 	w.Metrics.missed.Store(p.Missed)
 	if len(inv.unreadable) > 0 { // those points may have used more ids

@@ -164,6 +164,9 @@ func (s *Status) readPoints(ctx context.Context, inv *inventory) error {
 			return err
 		}
 	}
+	if s.Keep, err = inv.keep(ctx); err != nil {
+		return err
+	}
 	s.Gaps, err = inv.gaps(ctx)
 	return err
 }

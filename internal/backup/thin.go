@@ -69,10 +69,13 @@ func (inv *inventory) lastOfPeriod(ctx context.Context, end time.Time, period ti
 		return format.Header{}, err
 	}
 	for _, number := range []int64{last.LastExact, last.LastLoose} {
-		if number == 0 || !inv.kept.Has(number) {
+		if number == 0 {
 			continue
 		}
 		h, err := inv.Header(ctx, number)
+		if err == nil && !inv.kept.Has(number) && inv.Lacks(h) > 0 { // a whole point counts even if the record has lost its list
+			continue
+		}
 		if !format.IsLoss(err) && (err != nil || number == last.LastLoose || end.Sub(h.Time) < period) {
 			return h, err
 		}
@@ -97,8 +100,17 @@ func (inv *inventory) thinned(ctx context.Context, kept format.Kept, oldest form
 	if slices.ContainsFunc(inv.Points, func(l format.Listed) bool { return l.Archived }) && (t.For > 0 || len(inv.kept.Thinned) > 0) {
 		return nil, errors.New("nothing expires while points are archived and --thin keeps some")
 	}
-	if t.For == 0 || kept.Key() == inv.kept.Key() { // the record cannot change
+	if t.For == 0 {
 		return inv.headers(ctx, inv.kept.Thinned)
 	}
-	return inv.thin(ctx, t, oldest, keep)
+	chosen, err := inv.thin(ctx, t, oldest, keep)
+	if err != nil || kept.From > inv.kept.From {
+		return chosen, err
+	}
+	numbers := slices.Clone(inv.kept.Thinned) // what the record lists stays until there is a later one
+	for _, h := range chosen {
+		numbers = append(numbers, h.Number)
+	}
+	slices.Sort(numbers)
+	return inv.headers(ctx, slices.Compact(numbers))
 }

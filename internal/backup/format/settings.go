@@ -35,6 +35,9 @@ type Writer struct {
 	Dropped []string `json:"dropped,omitempty"` // the topics that earlier points have, and that these patterns leave out
 	Thin    Thin     `json:"thin,omitzero"`
 	Missed  string   `json:"missed,omitempty"` // where and when records were last missed
+
+	// Keep is --keep if Thin.For is longer. The point then has that time in its place, because releases without --thin expire by it.
+	Keep time.Duration `json:"keepNs,omitempty"`
 }
 
 // Thin says which points stay after --keep: the last one of each period, for a time. The zero value leaves the thinned points as
