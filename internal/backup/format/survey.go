@@ -280,9 +280,23 @@ func (s *survey) finish(p *Point) {
 	for _, c := range s.copies {
 		s.unlisted(c, c.cut.End, p.Number)
 	}
-	slices.SortFunc(s.Holes, func(a, b Hole) int {
+	s.sortHoles()
+}
+
+// sortHoles also joins neighbours.
+func (x *Index) sortHoles() {
+	slices.SortFunc(x.Holes, func(a, b Hole) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.First, b.First))
 	})
+	joined := x.Holes[:0]
+	for _, h := range x.Holes {
+		if last := len(joined) - 1; last >= 0 && joined[last].Copy == h.Copy && joined[last].Next == h.First {
+			joined[last].Next = h.Next
+		} else {
+			joined = append(joined, h)
+		}
+	}
+	x.Holes = joined
 }
 
 // Span formats a duration for messages, to the minute or the second.

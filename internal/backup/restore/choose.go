@@ -16,7 +16,11 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-const linkPrefix = "restore-"
+const (
+	linkPrefix = "restore-"
+	// skipSuffix ends the name of the link of a restore that began with SkipDamaged.
+	skipSuffix = "-skip"
+)
 
 func (r *Restore) checkRequest(context.Context) error {
 	q := r.o.Request
@@ -105,6 +109,9 @@ func (r *Restore) choosePoint(ctx context.Context) error {
 	}
 	if err == nil && !r.o.offsetsAlone() {
 		r.Plan.Link = fmt.Sprintf("%s%d-%s", r.namePrefix(r.o.Exclude), r.point.Number, strings.ToLower(rand.Text()[:8]))
+		if r.o.SkipDamaged {
+			r.Plan.Link += skipSuffix
+		}
 	}
 	return err
 }

@@ -6,6 +6,8 @@ import (
 	"reflect"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/millrace-io/millrace/internal/backup"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/restore"
@@ -76,6 +78,49 @@ func TestAStoppedRestoreContinuesPastDamageAtTheStartInTheMiddleAndAtTheEnd(t *t
 	says(t, plan.Notes, "4 offsets will be missing")
 	s.has("orders", "1:b 4:e")
 	s.has("other", "0:x")
+}
+
+// withALostAbort returns a backup in which the pack with the abort marker at offset 5 is damaged, and its producer commits later.
+func withALostAbort(t *testing.T) (dir string) {
+	old, dir := start(t), t.TempDir()
+	old.CreateTopic("orders", 1)
+	p := old.producer(kgo.TransactionalID("app"))
+	transact := func(word string) {
+		check(p.BeginTransaction())
+		old.write(p, "orders", word)
+	}
+	transact("first")
+	check(p.EndTransaction(old.ctx, kgo.TryCommit))
+	transact("aborted")
+	old.write(old.client, "orders", "plain")
+	old.write(p, "orders", "aborted")
+	old.backUp(dir)
+	before := len(must(filepath.Glob(dir + "/packs/*")))
+	check(p.EndTransaction(old.ctx, kgo.TryAbort))
+	old.has("orders", "0:first 3:plain") // it waits for the marker
+	old.backUp(dir)
+	lost := must(filepath.Glob(dir + "/packs/*"))[before:]
+	transact("last")
+	check(p.EndTransaction(old.ctx, kgo.TryCommit))
+	old.backUp(dir)
+	for _, pack := range lost {
+		flip(pack)
+	}
+	return dir
+}
+
+func TestATransactionWhoseMarkerMayBeLostIsMissingAndNeverCommitted(t *testing.T) {
+	t.Parallel()
+	dir, s := withALostAbort(t), start(t)
+	plan := s.restore(s.open(dir), restore.Request{SkipDamaged: true, Prefix: "a."})
+	same(t, plan.Missing, []restore.Missing{{Topic: "orders", First: 2, Last: 2}, {Topic: "orders", First: 4, Last: 6}})
+	s.has("a.orders", "0:first 3:plain 7:last")
+
+	s.refuses(s.open(dir), restore.Request{}, "read-only")
+	s.refuses(s.open(dir), restore.Request{SkipDamaged: true}, "may have copied transactions of orders")
+	s.restore(s.open(dir), restore.Request{Exclude: []string{"orders"}})
+	s.restore(s.open(dir), restore.Request{Topics: []string{"orders"}, SkipDamaged: true})
+	s.has("orders", "0:first 3:plain 7:last")
 }
 
 func TestAStoppedRestoreContinuesWithoutADamagedTopic(t *testing.T) {

@@ -72,7 +72,8 @@ type Reading struct {
 	Notes    []string    // what differs from the source at the point
 	Excluded []string    // the topics that --exclude leaves out
 
-	request Request
+	request   Request
+	undecided []string // the topics with transactions that are missing because their markers may be
 }
 
 // Read reads the settings of a point, and locates the records of the requested topics. With SkipDamaged it also reads all these
@@ -106,6 +107,11 @@ func Read(ctx context.Context, b *format.Backup, p *format.Point, q Request, pro
 	index, err := b.Survey(ctx, p, chosen, depth, progress)
 	if err != nil {
 		return nil, err
+	}
+	if q.SkipDamaged {
+		if g.undecided, err = index.DropUndecided(ctx); err != nil {
+			return nil, err
+		}
 	}
 	g.View = serve.NewView(b, p, chosen, g.Settings, index)
 	return g, nil
@@ -203,7 +209,7 @@ func (g *Reading) Damage(wanted func(topic string) bool) (missing []Missing, ref
 	if !g.request.SkipDamaged {
 		return missing, fmt.Errorf("%w; %s", lacking, pastDamage(lacking))
 	}
-	g.note("%v. %s will be missing. A transaction that ended there may get the outcome of its producer's next one, "+
+	g.note("%v. %s will be missing. Transactions there may be incomplete, "+
 		"and a key that was changed or deleted there keeps its earlier value", lacking, amount.Of(offsets, "offset"))
 	return missing, nil
 }

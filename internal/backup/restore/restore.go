@@ -5,7 +5,7 @@
 //
 // The link is the only state. Its name says which request it belongs to, and which point was chosen:
 //
-//	restore-HASH-POINT-RANDOM
+//	restore-HASH-POINT-RANDOM[-skip]
 //
 // The ids of the restored topics derive from that name. So the same request finds its link and its topics again after a kill, and
 // repeats the steps, each of which is idempotent. RANDOM gives a later restore other ids: a broker that was down may still have

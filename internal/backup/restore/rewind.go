@@ -210,7 +210,7 @@ func (r *Restore) planRewind(ctx context.Context, c *cluster, g format.Group, he
 		r.Plan.refuse("%s no longer have the records at which the group %s stood; %s", kafka.SomeOf(outside), g.Name, ways)
 	}
 	r.planRemovals(&change, newOffsets(g, here), here, staying)
-	r.checkState(g.Name, staying)
+	r.checkState(c, g.Name, staying)
 	r.rewinds = append(r.rewinds, change)
 	return nil
 }
@@ -237,14 +237,22 @@ func (r *Restore) planRemovals(change *rewind, added []kafka.TopicPartition, her
 }
 
 // checkState refuses to set an application of Kafka Streams back without its state: it would count its input twice.
-func (r *Restore) checkState(group string, staying map[string]format.Topic) {
+func (r *Restore) checkState(c *cluster, group string, staying map[string]format.Topic) {
 	isState := func(name string) bool {
 		longer := func(g format.Group) bool { return len(g.Name) > len(group) && strings.HasPrefix(name, g.Name+"-") }
 		return strings.HasPrefix(name, group+"-") && (strings.HasSuffix(name, "-changelog") || strings.HasSuffix(name, "-repartition")) &&
 			!slices.ContainsFunc(r.point.Groups, longer)
 	}
 	left := slices.DeleteFunc(slices.Sorted(maps.Keys(staying)), func(name string) bool { return !isState(name) })
+	excluded, _ := linkproto.ParsePatterns(strings.Join(r.o.Exclude, ",")) // Read has checked them
+	unsaved := slices.DeleteFunc(slices.Sorted(maps.Keys(c.topics)), func(name string) bool {
+		return !isState(name) || topicOf(r.point, name).Name != "" || excluded.Match(name)
+	})
 	switch {
+	case len(unsaved) > 0:
+		r.Plan.refuse("%s is an application of Kafka Streams, and the point lacks its state in %s; delete those that were created "+
+			"after the point. --exclude keeps their present state, which includes the input that is read again",
+			group, kafka.SomeOf(unsaved))
 	case len(left) > 0:
 		r.Plan.refuse("%s is an application of Kafka Streams, whose state in %s would stay as it is now; "+
 			"delete and restore these topics too, or --exclude them to keep that state", group, kafka.SomeOf(left))

@@ -97,5 +97,8 @@ func TestKafkaStreamsDoesNotGoBackWithoutItsState(t *testing.T) {
 	s.refuses(b, q, "whose state in count-words-changelog would stay")
 	must(s.admin.DeleteTopic(s.ctx, "count-words-changelog"))
 	q.Topics = []string{"count-words-.*"}
+	s.CreateTopic("count-later-changelog", 1)
+	s.refuses(b, q, "the point lacks its state in count-later-changelog")
+	q.Exclude = []string{"count-later-.*"}
 	says(t, s.restore(b, q).Notes, "delete the state directories of all instances of count")
 }
