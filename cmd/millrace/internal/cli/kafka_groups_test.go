@@ -69,6 +69,7 @@ func TestKafkaConsumerGroupsOfANewCluster(t *testing.T) {
 	} {
 		s := newShell(t)
 		s.cluster.CreateTopic("t", 1)
+		args += " --timeout 60000" // on a busy machine, the coordinator may load for longer than the default of 5 seconds
 		_, out, stderr := s.tool("", "kafka-consumer-groups", append(strings.Fields(args), "--bootstrap-server", s.cluster.Addrs()[0])...)
 		if strings.Contains(out+stderr, "oordinator") || out+stderr == "" {
 			t.Errorf("%s: %s%s", args, out, stderr)
