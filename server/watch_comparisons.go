@@ -27,7 +27,7 @@ func (s *Server) watchComparisons(n *node) {
 		for _, d := range n.replicas.Differences() {
 			text := fmt.Sprintf("The replica of %s-%d on node %s %s.", d.Topic, d.Partition, self, d.Text)
 			if d.Tie {
-				text += " No majority of the replicas agrees, so it may be the right one."
+				text += " No majority of the replicas agrees, or it alone has some records, so it may be the right one."
 			}
 			r.See(finding.ReplicaDiffers, finding.Subject("topic", d.Topic, "partition", strconv.Itoa(int(d.Partition)), "node", self), text)
 		}

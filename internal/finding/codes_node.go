@@ -168,6 +168,7 @@ var (
 		Severity: Error,
 		Meaning:  "Object storage lacks records that nothing has deleted, and consumers get an error for them.",
 		Remedy: "Put the objects back, and exempt them from the store's lifecycle rules. " +
+			"A minute later, run `millrace cluster verify {topic}` again. " +
 			"kafka-delete-records with the offset behind the hole gives the records up, and deletes all earlier ones too.",
 	})
 	TierStartMissing = define(Kind{

@@ -75,7 +75,7 @@ type Difference struct {
 	Offset int64 `json:"offset"`
 	// Key is at most KeyBytesMost of the key. It is left out for a caller that may not read the topic.
 	Key []byte `json:"key,omitempty"`
-	// Tie says that no majority agrees, so that all replicas are named.
+	// Tie says that no majority agrees, so that all replicas are named, or that a copy would lose records that only this one has.
 	Tie bool `json:"tie,omitempty"`
 	// Text has the replica as its subject: "lacks the batch at offset 7". It contains no key.
 	Text string `json:"text"`

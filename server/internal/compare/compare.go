@@ -51,13 +51,27 @@ type comparison struct {
 	ask     verifyproto.CompareAsk
 	// damaged are the replicas whose scrub has failed. Later attempts leave them out.
 	damaged []verifyproto.Difference
+	steps   []step
 	// begun is true once a replica was read.
 	begun bool
 }
 
+// step compares one part, and enters in the ledger what it has covered.
+type step func(*attempt, context.Context) error
+
+var steps = []step{
+	(*attempt).compareEnds, (*attempt).compareBatches, (*attempt).compareOpen,
+	(*attempt).compareCompacted, (*attempt).compareStarts, (*attempt).compareHeads,
+}
+
 // Partition compares the replicas, and tells them the result. It returns an error only if ctx has ended or this node does not lead.
 func Partition(ctx context.Context, cluster Cluster, ask verifyproto.CompareAsk) (*verifyproto.Result, error) {
-	c := &comparison{cluster: cluster, ask: ask}
+	return (&comparison{cluster: cluster, ask: ask, steps: steps}).decide(ctx)
+}
+
+// decide makes attempts until one has a result.
+func (c *comparison) decide(ctx context.Context) (*verifyproto.Result, error) {
+	cluster := c.cluster
 	var suspects []verifyproto.Difference
 	var why error
 	for range attemptsMost {
@@ -68,7 +82,8 @@ func Partition(ctx context.Context, cluster Cluster, ask verifyproto.CompareAsk)
 		if why = err; err != nil { // a damaged leader has resigned
 			break
 		}
-		a := &attempt{comparison: c, Members: members, seed: cluster.Seed(), gaps: map[int32]int64{}}
+		a := &attempt{comparison: c, Members: members, seed: cluster.Seed()}
+		a.ledger = ledger{gaps: map[int32]int64{}, contested: map[int32]bool{}}
 		switch why = a.run(ctx); {
 		case ctx.Err() != nil:
 			return nil, ctx.Err()
@@ -80,10 +95,10 @@ func Partition(ctx context.Context, cluster Cluster, ask verifyproto.CompareAsk)
 			}
 			continue
 		}
-		if len(a.result.Differences) == 0 || a.confirm(suspects) {
+		if len(a.differences) == 0 || a.confirm(suspects) {
 			return a.finish(ctx), nil
 		}
-		suspects, why = a.result.Differences, errors.New("a difference did not repeat")
+		suspects, why = a.differences, errors.New("a difference did not repeat")
 	}
 	result := &verifyproto.Result{Nodes: []int32{}, Differences: c.damaged}
 	result.LeftOut = []verifyproto.Omission{{Node: kafka.NoNode, Text: "no attempt came to a result: " + why.Error()}}
@@ -95,44 +110,30 @@ func Partition(ctx context.Context, cluster Cluster, ask verifyproto.CompareAsk)
 type attempt struct {
 	*comparison
 	Members
+	group
+	ledger
 	seed uint64
-	// replicas take part. The leader's is the first, unless it is damaged.
-	replicas []*replica
-	result   verifyproto.Result
-	// gaps has the first offset at which each node lacks a record that no cleaner is known to have removed.
-	gaps map[int32]int64
-	// cutShort is true if a difference has kept the attempt from looking for, or confirming, those of other replicas.
-	cutShort bool
-}
-
-// replica has the last state that a node has told.
-type replica struct {
-	verifyproto.State
-	node int32
 }
 
 func (a *attempt) run(ctx context.Context) error {
 	if err := a.gather(ctx); err != nil {
 		return err
 	}
-	if a.ask.Background && len(a.replicas) < 2 { // each scrubber reads its own
-		a.replicas = nil
+	if a.ask.Background && len(a.group) < 2 { // each scrubber reads its own
+		a.group = nil
 		return nil
 	}
 	if a.ask.Background && !a.begun && !a.all(func(r *replica) bool { return r.Due }) {
 		return errNotDue
 	}
 	a.begun = true
-	steps := []func(context.Context) error{
-		a.compareEnds, a.compareBatches, a.compareOpen, a.compareCompacted, a.compareStarts, a.compareHeads,
-	}
-	for _, step := range steps {
-		if err := step(ctx); err != nil {
+	a.end = a.leader().High
+	for _, step := range a.steps {
+		if err := step(a, ctx); err != nil {
 			return err
 		}
 	}
-	if len(a.result.Differences) == 0 {
-		a.leaveGapsOut()
+	if len(a.differences) == 0 {
 		return nil
 	}
 	return a.checkUnchanged(ctx)
@@ -167,53 +168,18 @@ func (a *attempt) gather(ctx context.Context) error {
 		case a.ask.Background && !r.Scrubs:
 			a.leaveOut(r.node, "its scrubber is off")
 		default:
-			a.replicas = append(a.replicas, r)
+			r.judgedStart = r.Start
+			a.group = append(a.group, r)
 		}
 	}
-	if len(a.Replicas) > 1 && (len(a.replicas) == 0 || a.replicas[0].node != a.Leader) {
+	if len(a.Replicas) > 1 && (len(a.group) == 0 || a.group[0].node != a.Leader) {
 		return errors.New("the leader's log is damaged")
 	}
-	if len(a.replicas) == 0 {
+	if len(a.group) == 0 {
 		return errors.New("the only replica is damaged")
 	}
 	return nil
 }
-
-func (a *attempt) leaveOut(node int32, text string) {
-	a.result.LeftOut = append(a.result.LeftOut, verifyproto.Omission{Node: node, Text: text})
-}
-
-func (a *attempt) leader() *replica { return a.replicas[0] }
-
-func (a *attempt) nodes() []int32 {
-	nodes := make([]int32, len(a.replicas))
-	for i, r := range a.replicas {
-		nodes[i] = r.node
-	}
-	return nodes
-}
-
-func (a *attempt) all(holds func(*replica) bool) bool {
-	return !slices.ContainsFunc(a.replicas, func(r *replica) bool { return !holds(r) })
-}
-
-// highest returns the greatest value that a replica has, and at least 0.
-func (a *attempt) highest(of func(*replica) int64) (n int64) {
-	for _, r := range a.replicas {
-		n = max(n, of(r))
-	}
-	return n
-}
-
-func startOf(r *replica) int64  { return r.Start }
-func endOf(r *replica) int64    { return r.End }
-func intactOf(r *replica) int64 { return r.Intact }
-
-// intact returns the offset from which no replica is compacted.
-func (a *attempt) intact() int64 { return a.highest(intactOf) }
-
-// floor returns the offset below which replicas may lack records, because retention or compaction has been there.
-func (a *attempt) floor() int64 { return max(a.highest(startOf), a.intact()) }
 
 func (a *attempt) stateOf(ctx context.Context, node int32, ask verifyproto.StateAsk) (verifyproto.State, error) {
 	answer, err := a.cluster.Ask(ctx, node, verifyproto.Ask{Epoch: a.Epoch, State: &ask})
@@ -228,11 +194,11 @@ func (a *attempt) stateOf(ctx context.Context, node int32, ask verifyproto.State
 
 // each calls do for all replicas, and returns the first error.
 func (a *attempt) each(do func(i int, r *replica) error) error {
-	errs := make([]error, len(a.replicas))
-	a.cluster.Each(len(a.replicas), func(i int) { errs[i] = do(i, a.replicas[i]) })
+	errs := make([]error, len(a.group))
+	a.cluster.Each(len(a.group), func(i int) { errs[i] = do(i, a.group[i]) })
 	for i, err := range errs {
 		if err != nil {
-			return fmt.Errorf("node %d: %w", a.replicas[i].node, err)
+			return fmt.Errorf("node %d: %w", a.group[i].node, err)
 		}
 	}
 	return nil
@@ -289,44 +255,43 @@ func (a *attempt) checkUnchanged(ctx context.Context) error {
 		return err
 	}
 	left := func(d verifyproto.Difference) bool { return !slices.Contains(now.InSync, d.Node) }
-	if now.Epoch != a.Epoch || slices.ContainsFunc(a.result.Differences, left) {
+	if now.Epoch != a.Epoch || slices.ContainsFunc(a.differences, left) {
 		return errChanged
 	}
 	return nil
 }
 
-// confirm keeps the differences that an earlier attempt has found too. It changes nothing and returns false if there are none.
+// confirm keeps the differences that an earlier attempt has found too, and reports whether there are any.
 func (a *attempt) confirm(suspects []verifyproto.Difference) bool {
-	repeated := slices.DeleteFunc(slices.Clone(a.result.Differences), func(d verifyproto.Difference) bool {
+	fresh := func(d verifyproto.Difference) bool {
 		return !slices.ContainsFunc(suspects, func(s verifyproto.Difference) bool { return s.Node == d.Node && s.Part == d.Part })
-	})
-	if len(repeated) > 0 {
-		a.cutShort = a.cutShort || len(repeated) < len(a.result.Differences)
-		a.result.Differences = repeated
 	}
-	return len(repeated) > 0
+	repeated := slices.DeleteFunc(slices.Clone(a.differences), fresh)
+	if len(repeated) == 0 {
+		return false
+	}
+	for _, d := range a.differences {
+		a.contested[d.Node] = true
+	}
+	a.differences = repeated
+	return true
 }
 
 // finish has each replica save that it differs, or forget it.
 func (a *attempt) finish(ctx context.Context) *verifyproto.Result {
-	result := &a.result
-	complete := len(result.LeftOut) == 0 && len(a.gaps) == 0 && !a.cutShort
+	result, cleared := a.judge(a.Members, a.group)
 	for _, node := range a.InSync {
 		var mark verifyproto.MarkAsk
 		named := slices.IndexFunc(result.Differences, func(d verifyproto.Difference) bool { return d.Node == node })
-		remembers := slices.ContainsFunc(a.replicas, func(r *replica) bool { return r.node == node && (r.Marked || r.Noted) })
+		remembers := slices.ContainsFunc(a.group, func(r *replica) bool { return r.node == node && (r.Marked || r.Noted) })
 		if named >= 0 {
 			mark = verifyproto.MarkAsk{Differs: result.Differences[named].Text, Tie: result.Differences[named].Tie}
-		} else if !complete || !remembers {
+		} else if !remembers || !slices.Contains(cleared, node) {
 			continue
 		}
 		if _, err := a.cluster.Ask(ctx, node, verifyproto.Ask{Epoch: a.Epoch, Mark: &mark}); err != nil {
-			a.leaveOut(node, "it did not save the result: "+err.Error())
+			result.LeftOut = append(result.LeftOut, verifyproto.Omission{Node: node, Text: "it did not save the result: " + err.Error()})
 		}
-	}
-	result.Nodes = slices.Sorted(slices.Values(a.nodes()))
-	if result.Nodes == nil {
-		result.Nodes = []int32{}
 	}
 	result.Differences = append(result.Differences, a.damaged...)
 	result.Judge()

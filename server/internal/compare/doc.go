@@ -9,7 +9,11 @@
 //
 // Below From, the highest start, rule 1 holds for the records that are not deleted, except in a scrubber's comparison without a marked
 // replica. A follower lacks them only if they are expired, superseded or in object storage, or if it has all that retention by size keeps.
-// Local retention of a tiered topic explains nothing. A replica loses its mark only in an attempt that has compared all of this.
+// Local retention of a tiered topic explains nothing.
+//
+// No step decides the verdict. Each enters in a ledger what it has compared or excused, as far as the replicas report to have read it.
+// ledger.judge derives from the replicas' bounds what the invariant claims. What the ledger does not cover is left out, with its
+// offsets, and the replicas concerned keep their marks.
 //
 // A gap that breaks only rule 2 in a compacted topic is named as left out: Apache Kafka does not note how far the log was compacted that
 // a replica has copied. TestEqualMeansCompared checks the invariant on random histories.
@@ -25,5 +29,6 @@
 // enough to be listed (search.go). Records are listed page by page (records.go). A difference counts only if the next attempt, which has
 // another seed, names the same replica for the same part. An attempt is void if the leader epoch, the ISR or a log changes under it.
 //
-// The minority is named, and all replicas if there is no majority. Nothing is repaired, because a majority can be wrong.
+// The minority is named, and all replicas if there is no majority. Nothing is repaired, because a majority can be wrong. A replica that
+// alone has some records is named as in a tie, so that the operator decides whether a copy may replace it.
 package compare

@@ -103,6 +103,8 @@ type histories struct {
 	replicas  []*history
 	compacted bool
 	pageMost  int
+	// young says that no record has expired, and expendable that retention may have deleted some all the same.
+	young, expendable bool
 }
 
 func (c *histories) Ask(_ context.Context, node int32, ask verifyproto.Ask) (verifyproto.Answer, error) {
@@ -115,6 +117,12 @@ func (c *histories) Ask(_ context.Context, node int32, ask verifyproto.Ask) (ver
 	}
 	state := verifyproto.State{Start: h.start, End: c.end, High: c.end, Intact: h.intact, Compacted: c.compacted, Expired: c.end}
 	state.Marked, state.Scrubs, state.Due = h.marked, true, true
+	if c.young {
+		state.Expired = 0
+	}
+	if c.expendable {
+		state.Expendable = c.end
+	}
 	if ask.Digest == nil {
 		return verifyproto.Answer{State: &state}, nil
 	}

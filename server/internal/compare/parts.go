@@ -40,20 +40,16 @@ func other[V comparable](values []V, named []int, own V) V {
 	return values[slices.IndexFunc(values, func(v V) bool { return v != own })]
 }
 
-// add notes a difference, unless that replica has one in that part.
-func (a *attempt) add(d verifyproto.Difference) {
-	if !slices.ContainsFunc(a.result.Differences, func(o verifyproto.Difference) bool { return o.Node == d.Node && o.Part == d.Part }) {
-		a.result.Differences = append(a.result.Differences, d)
-	}
-}
+// from is the highest start, or the end if that is lower.
+func (a *attempt) from() int64 { return min(a.highest(startOf), a.end) }
 
-// compareEnds chooses the offsets. A replica that stays in sync without the committed records takes no further part.
+// compareEnds waits for the end. A replica that stays in sync without the committed records takes no further part.
 func (a *attempt) compareEnds(ctx context.Context) error {
-	end := a.leader().High
+	end := a.end
 	if err := a.await(ctx, func(r *replica) bool { return r.End >= end }); err != nil {
 		return err
 	}
-	a.replicas = slices.DeleteFunc(a.replicas, func(r *replica) bool {
+	a.group = slices.DeleteFunc(a.group, func(r *replica) bool {
 		short := r.End < end && r.node != a.Leader
 		if short {
 			text := fmt.Sprintf("counts as in sync, and lacks the committed offsets %d to %d", r.End, end-1)
@@ -61,14 +57,14 @@ func (a *attempt) compareEnds(ctx context.Context) error {
 		}
 		return short
 	})
-	a.result.From, a.result.To = min(a.highest(startOf), end), end
+	a.enter(byEnds, a.nodes(), a.held(0, end))
 	return nil
 }
 
 // compareBatches also scrubs the logs.
 func (a *attempt) compareBatches(ctx context.Context) error {
-	s := &search{attempt: a, kind: verifyproto.OfBatches, offsets: verifyproto.Range{Low: a.result.From, High: a.result.To}}
-	return a.searchBatches(ctx, s, a.result.To)
+	s := &search{attempt: a, kind: verifyproto.OfBatches, offsets: verifyproto.Range{Low: a.from(), High: a.end}}
+	return a.searchBatches(ctx, s, a.end)
 }
 
 // searchBatches compares the batches below an offset that are not compacted.
@@ -87,22 +83,18 @@ func (a *attempt) searchBatches(ctx context.Context, s *search, high int64) erro
 // compareHeads compares the records below the highest start among the replicas that still have them. That reads them a second time, so
 // a scrubber does it only before it would forget a difference. It comes last, because its ties must not hide a majority.
 func (a *attempt) compareHeads(ctx context.Context) error {
-	a.result.From = min(a.highest(startOf), a.result.To) // the other parts have skipped what a start has passed meanwhile
 	if a.ask.Background && a.all(func(r *replica) bool { return !r.Marked }) {
+		a.enter(belowStart, a.nodes(), verifyproto.Range{High: a.from()})
 		return nil
 	}
-	served := a.leastStart()
-	defer func(all []*replica) { a.replicas = all }(a.replicas)
-	for high := a.result.From; high > served; high = min(high, a.highest(startOf)) {
-		a.replicas = slices.DeleteFunc(slices.Clone(a.replicas), func(r *replica) bool { return r.Start >= high })
-		if len(a.replicas) < 2 {
+	served := a.leastStart(a.Tiered)
+	defer func(all group) { a.group = all }(a.group)
+	for high := a.from(); high > served; high = min(high, a.highest(startOf)) {
+		a.group = slices.DeleteFunc(slices.Clone(a.group), func(r *replica) bool { return r.Start >= high })
+		if len(a.group) < 2 || len(a.differences) > 0 {
 			break
 		}
-		if len(a.result.Differences) > 0 {
-			a.cutShort = true
-			break
-		}
-		committed := verifyproto.Range{Low: max(a.highest(startOf), served), High: a.result.To}
+		committed := verifyproto.Range{Low: max(a.highest(startOf), served), High: a.end}
 		s := &search{attempt: a, kind: verifyproto.OfBatches, offsets: committed, rounds: 1} // the scrub is done
 		if err := a.searchBatches(ctx, s, high); err != nil {
 			return err
@@ -116,24 +108,18 @@ func (a *attempt) compareHeads(ctx context.Context) error {
 
 // compareCompacted compares the tables, and the records in the compacted part.
 func (a *attempt) compareCompacted(ctx context.Context) error {
-	if len(a.replicas) < 2 || a.intact() <= a.highest(startOf) && len(a.gaps) == 0 {
+	if len(a.group) < 2 || a.intact() <= a.highest(startOf) && len(a.gaps) == 0 {
 		return nil
 	}
 	if a.ask.SkipTable && len(a.gaps) == 0 { // only the keys tell whether a gap is a loss
 		a.leaveOut(kafka.NoNode, "its compacted part costs more than the scrubber may spend")
+		a.enter(unaffordable, a.nodes(), verifyproto.Range{Low: a.from(), High: a.intact()})
 		return nil
 	}
 	defer a.cluster.PauseCleaners(ctx, a.Epoch, a.nodes())()
-	if err := a.refresh(ctx, verifyproto.StateAsk{}); err != nil {
-		return err
-	}
 	// The end must lie behind every record in whose favour another has gone. The watermark of a new leader may be lower for a moment.
-	rests := func(r *replica) bool { return !r.Cleaning && r.Intact <= a.leader().High }
-	if err := a.await(ctx, rests); err != nil {
+	if err := a.awaitRest(ctx, func(r *replica) bool { return !r.Cleaning && r.Intact <= a.leader().High }); err != nil {
 		return err
-	}
-	if !a.all(rests) {
-		return fmt.Errorf("a cleaner did not finish its pass within %v", Patience)
 	}
 	end := a.leader().High
 	if err := a.reach(ctx, end); err != nil {
@@ -145,6 +131,17 @@ func (a *attempt) compareCompacted(ctx context.Context) error {
 	}
 	s.report(ctx)
 	return a.compareRecords(ctx, s.offsets, verifyproto.Range{Low: s.offsets.Low, High: a.intact()})
+}
+
+// awaitRest waits until the cleaners that were just paused have finished their passes.
+func (a *attempt) awaitRest(ctx context.Context, rests func(*replica) bool) error {
+	if err := a.refresh(ctx, verifyproto.StateAsk{}); err != nil {
+		return err
+	}
+	if err := a.await(ctx, rests); err != nil || a.all(rests) {
+		return err
+	}
+	return fmt.Errorf("a cleaner did not finish its pass within %v", Patience)
 }
 
 // holds reports whether a replica has a transaction open. One whose log begins inside it knows a later first offset, so a transaction
@@ -163,31 +160,30 @@ func holds(open []verifyproto.Transaction, t verifyproto.Transaction, from int64
 func (a *attempt) compareOpen(ctx context.Context) error {
 	from := a.highest(startOf)
 	var doubted []verifyproto.Transaction
-	earlier := make([][]verifyproto.Transaction, len(a.replicas))
-	for i, r := range a.replicas {
+	earlier := make([][]verifyproto.Transaction, len(a.group))
+	for i, r := range a.group {
 		earlier[i] = r.Open
 		for _, t := range r.Open {
 			agreed := a.all(func(o *replica) bool { return holds(o.Open, t, from) })
-			if from <= t.First && t.First < a.result.To && !agreed && !slices.Contains(doubted, t) {
+			if from <= t.First && t.First < a.end && !agreed && !slices.Contains(doubted, t) {
 				doubted = append(doubted, t)
 			}
 		}
 	}
-	if len(doubted) == 0 {
-		return nil
-	}
-	if err := a.reach(ctx, a.highest(endOf)); err != nil {
-		return err
-	}
-	if err := a.refresh(ctx, verifyproto.StateAsk{Deep: true}); err != nil {
-		return err
+	if len(doubted) > 0 {
+		if err := a.reach(ctx, a.highest(endOf)); err != nil {
+			return err
+		}
+		if err := a.refresh(ctx, verifyproto.StateAsk{Deep: true}); err != nil {
+			return err
+		}
 	}
 	for _, t := range doubted {
 		if a.all(func(r *replica) bool { return !slices.Contains(r.Open, t) }) {
 			continue
 		}
-		open := make([]bool, len(a.replicas))
-		for i, r := range a.replicas {
+		open := make([]bool, len(a.group))
+		for i, r := range a.group {
 			open[i] = holds(earlier[i], t, from) && holds(r.Open, t, from)
 		}
 		named, tie := outvoted(open)
@@ -197,68 +193,85 @@ func (a *attempt) compareOpen(ctx context.Context) error {
 				text = "has the transaction of producer %d from offset %d open, which another replica has ended"
 			}
 			text = fmt.Sprintf(text, t.Producer, t.First)
-			a.add(verifyproto.Difference{Part: verifyproto.InOpen, Node: a.replicas[i].node, Offset: t.First, Tie: tie, Text: text})
+			a.add(verifyproto.Difference{Part: verifyproto.InOpen, Node: a.group[i].node, Offset: t.First, Tie: tie, Text: text})
 		}
 	}
+	a.enter(byOpen, a.nodes(), a.held(from, a.end))
 	return nil
 }
 
-// leastStart is the offset below which no replica serves records. Those of a tiered partition keep different parts of it.
-func (a *attempt) leastStart() int64 {
-	if a.Tiered {
-		return 0
-	}
-	return a.leader().Start
-}
-
-// compareStarts allows a follower a lower start for Patience, and a higher one as far as retention or object storage explains it. One that
-// retention only may explain is left out.
+// compareStarts allows a follower a lower start for Patience, and a higher one as far as retention or object storage explains it. A
+// higher one that nothing can explain is named without a vote: followers that lack the same records must not outvote their leader.
 func (a *attempt) compareStarts(ctx context.Context) error {
-	least := a.leastStart()
+	leader, least := a.leader(), a.leastStart(a.Tiered)
+	leader.judgedStart = leader.Start
 	if err := a.await(ctx, func(r *replica) bool { return r.Start >= least }); err != nil {
 		return err
 	}
-	leaders := a.leader().Start
-	explained, most := leaders, leaders
-	if a.highest(startOf) > most {
-		now, err := a.stateOf(ctx, a.Leader, verifyproto.StateAsk{Deep: true})
-		if err != nil {
+	now := leader.State
+	starts := slices.Repeat([]int64{now.Start}, len(a.group))
+	if a.highest(startOf) > now.Start {
+		var err error
+		if now, err = a.stateOf(ctx, a.Leader, verifyproto.StateAsk{Deep: true}); err != nil {
 			return err
 		}
 		if a.Tiered && now.TierEnd < 0 {
 			return errors.New("the leader does not know yet what object storage has")
 		}
-		explained = max(now.Start, now.Expired, now.TierEnd)
-		most = max(explained, now.Expendable)
 	}
-	starts := make([]int64, len(a.replicas))
-	for i, r := range a.replicas {
-		if starts[i] = r.Start; r.Start < least || r.Start > most {
+	a.enter(deleted, a.nodes(), verifyproto.Range{Low: leader.judgedStart, High: now.Start})
+	a.enter(expired, a.nodes(), verifyproto.Range{High: now.Expired})
+	a.enter(inTier, a.nodes(), verifyproto.Range{High: now.TierEnd})
+	var doubted group
+	for i, r := range a.group {
+		if r == leader {
 			continue
 		}
-		starts[i] = leaders
-		if r.Start > explained && !r.Filled {
-			if err := a.judgeLack(ctx, r.node, verifyproto.Range{Low: explained, High: r.Start}); err != nil {
-				return err
-			}
+		r.judgedStart = r.Start
+		lacks, unexplained := a.hole([]int32{r.node}, verifyproto.Range{Low: leader.Start, High: r.Start}, mayLack...)
+		switch {
+		case r.Start < least:
+			starts[i] = r.Start
+		case !unexplained:
+		case r.Start > now.Expendable:
+			a.nameForStart(r, leader.Start, false)
+		case r.Filled:
+			a.enter(filled, []int32{r.node}, lacks)
+		default:
+			doubted = append(doubted, r)
 		}
 	}
 	named, tie := outvoted(starts)
 	for _, i := range named {
-		own, theirs := a.replicas[i].Start, other(starts, named, starts[i])
-		text := fmt.Sprintf("begins at offset %d, and another replica at %d", own, theirs)
-		a.add(verifyproto.Difference{Part: verifyproto.InStart, Node: a.replicas[i].node, Offset: min(own, theirs), Tie: tie, Text: text})
+		a.nameForStart(a.group[i], other(starts, named, starts[i]), tie)
 	}
-	return nil
+	return a.judgeLacks(ctx, doubted)
 }
 
-// judgeLack leaves out a follower that begins behind some young records, unless the leader has the same table of keys without them.
-func (a *attempt) judgeLack(ctx context.Context, node int32, lacks verifyproto.Range) error {
-	if a.leader().Compacted && !a.ask.SkipTable {
-		end := max(a.leader().High, lacks.High)
+func (a *attempt) nameForStart(r *replica, theirs int64, tie bool) {
+	text := fmt.Sprintf("begins at offset %d, and another replica at %d", r.Start, theirs)
+	a.add(verifyproto.Difference{Part: verifyproto.InStart, Node: r.node, Offset: min(r.Start, theirs), Tie: tie, Text: text})
+}
+
+// judgeLacks excuses the followers that begin behind some young records, if the leader has the same table of keys without them.
+func (a *attempt) judgeLacks(ctx context.Context, followers group) error {
+	leader := a.leader()
+	if len(followers) == 0 || !leader.Compacted || a.ask.SkipTable {
+		return nil
+	}
+	defer a.cluster.PauseCleaners(ctx, a.Epoch, []int32{leader.node})()
+	if err := a.awaitRest(ctx, func(r *replica) bool { return r != leader || !r.Cleaning }); err != nil {
+		return err
+	}
+	for _, r := range followers {
+		lacks, found := a.hole([]int32{r.node}, verifyproto.Range{Low: leader.Start, High: r.judgedStart}, mayLack...)
+		if !found {
+			continue
+		}
+		end, intact := max(leader.High, lacks.High), leader.Intact
 		var sums [2][verifyproto.Buckets]uint64
 		for i, from := range []int64{lacks.Low, lacks.High} {
-			d, err := a.digestOf(ctx, a.leader(), &verifyproto.DigestAsk{
+			d, err := a.digestOf(ctx, leader, &verifyproto.DigestAsk{
 				Kind: verifyproto.OfTable, Offsets: verifyproto.Range{Low: from, High: end},
 				Positions: verifyproto.Range{High: verifyproto.Keys}, Seed: a.seed, Rate: a.ask.Rate, Background: a.ask.Background,
 			})
@@ -267,11 +280,12 @@ func (a *attempt) judgeLack(ctx context.Context, node int32, lacks verifyproto.R
 			}
 			sums[i] = d.Sums
 		}
+		if leader.Intact > max(intact, leader.Start) { // the pause has not held
+			return errChanged
+		}
 		if sums[0] == sums[1] {
-			return nil
+			a.enter(superseded, []int32{r.node}, lacks)
 		}
 	}
-	const text = "it lacks the offsets %d to %d, which its leader has and which retention is not known to have deleted"
-	a.leaveOut(node, fmt.Sprintf(text, lacks.Low, lacks.High-1))
 	return nil
 }

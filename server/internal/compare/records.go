@@ -3,8 +3,6 @@ package compare
 import (
 	"context"
 	"errors"
-	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/verifyproto"
@@ -29,7 +27,7 @@ func (s slot) entry() entry {
 // compareRecords merges the replicas' lists of the records in a range. It reads each log once, and keeps one page of each in memory.
 // committed are the offsets whose markers count.
 func (a *attempt) compareRecords(ctx context.Context, committed, within verifyproto.Range) error {
-	pages := slices.Repeat([]page{{next: within.Low}}, len(a.replicas))
+	pages := slices.Repeat([]page{{next: within.Low}}, len(a.group))
 	row := make([]slot, len(pages))
 	for listed := within.Low; listed < within.High; {
 		err := a.each(func(i int, r *replica) (err error) {
@@ -41,6 +39,7 @@ func (a *attempt) compareRecords(ctx context.Context, committed, within verifypr
 		if err != nil {
 			return err
 		}
+		low := listed
 		listed = within.High
 		for _, p := range pages {
 			listed = min(listed, p.next)
@@ -48,6 +47,8 @@ func (a *attempt) compareRecords(ctx context.Context, committed, within verifypr
 		for offset := takeRow(pages, row, listed); offset < listed; offset = takeRow(pages, row, listed) {
 			a.judgeRecord(offset, row)
 		}
+		a.enter(bySharedRecords, a.nodes(), a.held(low, listed))
+		a.enter(byRecords, a.nodes(), a.held(max(low, a.floor()), listed))
 	}
 	return nil
 }
@@ -94,7 +95,7 @@ func (a *attempt) judgeRecord(offset int64, row []slot) {
 	compacted := !a.all(func(r *replica) bool { return !r.Compacted })
 	nodes, votes := make([]int32, 0, 8), make([]slot, 0, 8)
 	for i, s := range row {
-		node := a.replicas[i].node
+		node := a.group[i].node
 		if s.present || needed && !compacted {
 			nodes, votes = append(nodes, node), append(votes, s)
 		} else if _, noted := a.gaps[node]; needed && !noted {
@@ -109,26 +110,17 @@ func (a *attempt) judgeRecord(offset int64, row []slot) {
 // nameForRecord names the nodes that are outvoted, unless they differ elsewhere too. Such a node causes no tie.
 func (a *attempt) nameForRecord(offset int64, nodes []int32, votes []slot) {
 	named, tie := outvoted(votes)
-	fresh := slices.DeleteFunc(slices.Clone(named), func(i int) bool {
-		return slices.ContainsFunc(a.result.Differences, func(d verifyproto.Difference) bool { return d.Node == nodes[i] })
-	})
+	fresh := slices.DeleteFunc(slices.Clone(named), func(i int) bool { return a.named(nodes[i]) })
 	if tie && !slices.ContainsFunc(fresh, func(i int) bool { return votes[i] != votes[fresh[0]] }) {
+		for _, i := range fresh {
+			a.contested[nodes[i]] = true
+		}
 		return
 	}
 	for _, i := range fresh {
-		d := verifyproto.Difference{Node: nodes[i], Offset: offset, Tie: tie}
-		d.Part, d.Text = describe(verifyproto.OfRecords, votes[i].entry(), other(votes, named, votes[i]).entry())
+		own, theirs := votes[i].entry(), other(votes, named, votes[i]).entry()
+		d := verifyproto.Difference{Node: nodes[i], Offset: offset, Tie: tie || own.isAhead(theirs)}
+		d.Part, d.Text = describe(verifyproto.OfRecords, own, theirs)
 		a.add(d)
-	}
-}
-
-// leaveGapsOut names the gaps that the tables have not shown to be losses.
-func (a *attempt) leaveGapsOut() {
-	for _, node := range slices.Sorted(maps.Keys(a.gaps)) {
-		text := fmt.Sprintf("it lacks records from offset %d on that no cleaner is known to have removed", a.gaps[node])
-		if a.gaps[node] >= a.result.From {
-			text += "; the last value of each key is there"
-		}
-		a.leaveOut(node, text)
 	}
 }

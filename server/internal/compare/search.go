@@ -24,6 +24,8 @@ type search struct {
 	offsets verifyproto.Range
 	rounds  int
 	found   []find
+	// settled are the positions at which each replica agrees with the majority, or is among those found.
+	settled []verifyproto.Range
 }
 
 // find is a difference, and a node that has a record at its offset.
@@ -37,12 +39,11 @@ func (s *search) floor() int64 {
 	if s.kind == verifyproto.OfTable {
 		return 0
 	}
-	return max(s.offsets.Low, s.attempt.floor())
+	return max(s.offsets.Low, s.group.floor())
 }
 
 func (s *search) within(ctx context.Context, positions verifyproto.Range) error {
 	if s.rounds == roundsMost && len(s.found) > 0 {
-		s.cutShort = true
 		return nil
 	}
 	if s.rounds == roundsMost {
@@ -55,7 +56,8 @@ func (s *search) within(ctx context.Context, positions verifyproto.Range) error 
 	}
 	few := !slices.ContainsFunc(digests, func(d *verifyproto.Digest) bool { return d.Count > verifyproto.ItemsMost })
 	if few && listing {
-		s.judge(digests)
+		s.judgeItems(digests)
+		s.settle(positions)
 		return nil
 	}
 	sums := make([]uint64, len(digests))
@@ -67,6 +69,7 @@ func (s *search) within(ctx context.Context, positions verifyproto.Range) error 
 		bucket.Low = max(bucket.Low, s.floor())
 		named, _ := outvoted(sums)
 		if bucket.Low >= bucket.High || !slices.ContainsFunc(named, s.isUnnamed) {
+			s.settle(bucket)
 			continue
 		}
 		if few {
@@ -79,8 +82,16 @@ func (s *search) within(ctx context.Context, positions verifyproto.Range) error 
 	return nil
 }
 
+// settle notes positions, as far as the replicas report to have read them.
+func (s *search) settle(positions verifyproto.Range) {
+	if s.kind == verifyproto.OfBatches {
+		positions = s.held(max(positions.Low, s.floor()), positions.High)
+	}
+	s.settled = append(s.settled, positions)
+}
+
 func (s *search) isUnnamed(place int) bool {
-	return !slices.ContainsFunc(s.found, func(f find) bool { return f.Node == s.replicas[place].node })
+	return !slices.ContainsFunc(s.found, func(f find) bool { return f.Node == s.group[place].node })
 }
 
 // read gets a digest from each replica.
@@ -90,7 +101,7 @@ func (s *search) read(ctx context.Context, positions verifyproto.Range) ([]*veri
 		List: s.rounds > 0, Scrub: s.rounds == 0 && s.kind == verifyproto.OfBatches,
 	}
 	s.rounds++
-	digests := make([]*verifyproto.Digest, len(s.replicas))
+	digests := make([]*verifyproto.Digest, len(s.group))
 	err := s.each(func(i int, r *replica) (err error) {
 		digests[i], err = s.digestOf(ctx, r, &ask)
 		return err
@@ -98,11 +109,14 @@ func (s *search) read(ctx context.Context, positions verifyproto.Range) ([]*veri
 	for i, d := range digests {
 		if d != nil && d.Damage != nil {
 			text := fmt.Sprintf("is damaged at offset %d", d.Damage.Offset)
-			s.damaged = append(s.damaged, verifyproto.Difference{Part: verifyproto.InDamage, Node: s.replicas[i].node, Offset: d.Damage.Offset, Text: text})
+			s.damaged = append(s.damaged, verifyproto.Difference{Part: verifyproto.InDamage, Node: s.group[i].node, Offset: d.Damage.Offset, Text: text})
 		}
 	}
 	if err == nil && s.kind == verifyproto.OfTable && (s.highest(startOf) > s.offsets.Low || s.intact() > s.offsets.High) {
 		err = errChanged
+	}
+	if err == nil && ask.Scrub {
+		s.enter(byScrub, s.nodes(), s.held(0, s.end))
 	}
 	return digests, err
 }
@@ -127,8 +141,13 @@ type entry struct {
 	present bool
 }
 
-// judge compares lists of items, in the order of their offsets.
-func (s *search) judge(digests []*verifyproto.Digest) {
+// isAhead reports whether a copy of the other entry would lose a record: that one is missing or older.
+func (e entry) isAhead(other entry) bool {
+	return e.present && (!other.present || other.Offset < e.Offset)
+}
+
+// judgeItems compares lists of items, in the order of their offsets.
+func (s *search) judgeItems(digests []*verifyproto.Digest) {
 	rows, floor := map[int64][]entry{}, s.floor()
 	for i, d := range digests {
 		for _, item := range d.Items {
@@ -151,10 +170,10 @@ func (s *search) judge(digests []*verifyproto.Digest) {
 			if !s.isUnnamed(i) {
 				continue
 			}
-			first := oldest(row)
-			d := verifyproto.Difference{Node: s.replicas[i].node, Offset: row[first].Offset, Tie: tie}
-			d.Part, d.Text = describe(s.kind, row[i], other(row, named, row[i]))
-			s.found = append(s.found, find{d, s.replicas[first].node})
+			first, theirs := oldest(row), other(row, named, row[i])
+			d := verifyproto.Difference{Node: s.group[i].node, Offset: row[first].Offset, Tie: tie || row[i].isAhead(theirs)}
+			d.Part, d.Text = describe(s.kind, row[i], theirs)
+			s.found = append(s.found, find{d, s.group[first].node})
 		}
 	}
 }
@@ -197,8 +216,16 @@ func describe(kind verifyproto.Kind, own, theirs entry) (verifyproto.Part, strin
 	return verifyproto.InAborted, fmt.Sprintf("serves the batch at offset %d, which another replica counts as aborted", own.Offset)
 }
 
-// report adds what was found to the result. A key that cannot be read is left out.
+// report enters what was settled and found in the ledger. A key that cannot be read is left out.
 func (s *search) report(ctx context.Context) {
+	nodes := s.nodes()
+	if s.kind == verifyproto.OfBatches {
+		for _, offsets := range s.settled {
+			s.enter(byBatches, nodes, offsets)
+		}
+	} else if _, found := firstHole(verifyproto.Range{High: verifyproto.Keys}, s.settled); !found {
+		s.enter(byTable, nodes, s.held(s.offsets.Low, s.offsets.High))
+	}
 	for _, f := range s.found {
 		if f.Part == verifyproto.InKey && !s.ask.Background {
 			answer, _ := s.cluster.Ask(ctx, f.holder, verifyproto.Ask{Epoch: s.Epoch, Key: &verifyproto.KeyAsk{Offset: f.Offset}})

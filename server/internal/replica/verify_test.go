@@ -189,14 +189,14 @@ func TestVerifyNames(t *testing.T) {
 			text[len(text)-2] ^= 1
 			check(c.t, "damage", vfs.WriteFile(c.nodes[3].fs, file, text), nil)
 		}, "differs: 3 damage@1, without 3"},
-		{"a key whose tombstone was missed", compacting, each("_ b=1 _ c=1", "a=1 b=1 _ c=1", "_ b=1 _ c=1"), "differs: 2 key@0 a"},
+		{"a key whose tombstone was missed", compacting, each("_ b=1 _ c=1", "a=1 b=1 _ c=1", "_ b=1 _ c=1"), "differs: 2 key@0? a"},
 		{"the same after compaction", compacting, func(c *trio) {
 			each("a=1 b=1 a= | c=1", "a=1 b=1 _ _ c=1", "a=1 b=1 a= | c=1")(c)
 			c.write(1, "c=1")
 			c.write(3, "c=1")
 			c.writeAll("| d=1")
 			c.clean(1)
-		}, "differs: 2 key@0 a"},
+		}, "differs: 2 key@0? a"},
 		{"an older value of a key", compacting, func(c *trio) {
 			each("a=1 a=2 b=1 | c=1", "a=1 a=2 b=1 | c=1", "a=1 _ b=1 | c=1")(c)
 			c.clean(1)
@@ -219,7 +219,7 @@ func TestVerifyNames(t *testing.T) {
 		{"aborted records that a later marker has committed", compacting, func(c *trio) {
 			each("7:a=1 7- 7:b=1 7+ | c=1", "7:a=1 _ 7:b=1 7+ | c=1", "7:a=1 7- 7:b=1 7+ | c=1")(c)
 			c.clean(1)
-		}, "differs: 2 key@0 a"},
+		}, "differs: 2 key@0? a"},
 		{"a record without a key, since the topic is not compacted any more", compacting, func(c *trio) {
 			unevenlyCleaned("a=1 a=2")(c)
 			c.set("cleanup.policy", "delete")
@@ -229,7 +229,12 @@ func TestVerifyNames(t *testing.T) {
 			c.writeAll("a=1 b=2")
 			c.deleteTo(1, 1)
 			c.deleteTo(2, 1)
-		}, "differs: 3 start@0"},
+		}, "differs: 3 start@0?"},
+		{"both followers, if they lack the same records", keptForEver, func(c *trio) {
+			c.writeAll("a=1 b=2")
+			c.deleteTo(2, 1)
+			c.deleteTo(3, 1)
+		}, "differs: 2 start@0, 3 start@0"},
 		{"a follower that lacks young records", []string{"retention.ms", "86400000"}, func(c *trio) {
 			c.writeAll("a=1 b=2")
 			c.deleteTo(2, 1)
@@ -334,7 +339,7 @@ func TestVerifyAgreesWithADumbTwin(t *testing.T) {
 			for _, d := range result.Differences {
 				named = named || d.Part == verifyproto.InKey
 				ofRecord := d.Part == verifyproto.InBatch || d.Part == verifyproto.InAborted // which only two replicas may have
-				if d.Tie && !ofRecord || !d.Tie && d.Node != odd {
+				if d.Node != odd && !(d.Tie && ofRecord) {
 					t.Errorf("seed %d: node %d is odd, and the result is %s", seed, odd, summed(result))
 				}
 			}

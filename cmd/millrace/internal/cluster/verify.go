@@ -233,8 +233,8 @@ func (v verifier) printDifferences(w io.Writer, r *verifyproto.Result) {
 		fmt.Fprintf(w, "  To copy it anew from the others:\n    %s\n", strings.Join(outvoted, "\n    "))
 	}
 	if len(tied) > 0 {
-		fmt.Fprintf(w, "  No majority agrees. Find out which replica is wrong, and run the command for that one only:\n    %s\n",
-			strings.Join(tied, "\n    "))
+		fmt.Fprintf(w, "  No majority agrees, or a copy would lose records. Find out which replica is wrong, and run the command for "+
+			"that one only:\n    %s\n", strings.Join(tied, "\n    "))
 	}
 	fmt.Fprintln(w)
 }

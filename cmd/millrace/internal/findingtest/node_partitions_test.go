@@ -195,6 +195,8 @@ func init() {
 			s.cluster.StartNode(1)
 			s.seeSaying(ordersPartition, "lacks the offsets 1 to 1 of orders-0")
 			s.byHand("put the objects back", restore)
+			time.Sleep(time.Minute) // until the leader has listed its objects again
+			s.follow("cluster verify")
 		},
 	}, scenario{
 		code: finding.TierStartMissing, tiered: true, properties: often,

@@ -1,0 +1,168 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/verifyproto"
+)
+
+// alike returns equal logs of 12 records with 4 keys, from these starts on.
+func alike(starts ...int64) *histories {
+	c := &histories{model: newModel(rand.New(rand.NewPCG(1, 1)), len(starts), 0), pageMost: 2}
+	c.end = 12
+	for _, start := range starts {
+		h := &history{log: map[int64]written{}}
+		for offset := range c.end {
+			h.log[offset] = written{key: offset % 4, value: 1}
+		}
+		h.deleteTo(start)
+		c.replicas = append(c.replicas, h)
+	}
+	return c
+}
+
+// busy gives each step something to do. Node 1 has a mark that is out of date.
+func busy() *meddler {
+	c := alike(0, 0, 3)
+	c.compacted, c.young, c.expendable = true, true, true
+	c.replicas[0].intact, c.replicas[1].marked = 8, true
+	return &meddler{histories: c}
+}
+
+// meddler shows each answer to a function, which may change or fail it.
+type meddler struct {
+	*histories
+	meddle func(verifyproto.Ask, verifyproto.Answer) error
+	paused []int32
+}
+
+func (m *meddler) Ask(ctx context.Context, node int32, ask verifyproto.Ask) (verifyproto.Answer, error) {
+	answer, err := m.histories.Ask(ctx, node, ask)
+	if m.meddle != nil {
+		err = m.meddle(ask, answer)
+	}
+	return answer, err
+}
+
+func (m *meddler) PauseCleaners(_ context.Context, _ int32, nodes []int32) func() {
+	m.paused = nodes
+	return func() { m.paused = nil }
+}
+
+func decided(t *testing.T, cluster Cluster, steps []step) *verifyproto.Result {
+	t.Helper()
+	result, err := (&comparison{cluster: cluster, steps: steps}).decide(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return result
+}
+
+func TestNoStepCanBeSkippedOrCutShort(t *testing.T) {
+	whole := busy()
+	if result := decided(t, whole, steps); result.Verdict != verifyproto.Equal || whole.replicas[1].marked {
+		t.Fatalf("with all steps: %+v, marked: %t", result, whole.replicas[1].marked)
+	}
+	for i, original := range steps {
+		// The step gets so many answers, and then returns as if it were done. With -1 it does not begin.
+		for answers := -1; ; answers++ {
+			c, left, changed := busy(), answers, slices.Clone(steps)
+			changed[i] = func(a *attempt, ctx context.Context) error {
+				c.meddle = func(verifyproto.Ask, verifyproto.Answer) error {
+					if left--; left < 0 {
+						return errors.New("cut short")
+					}
+					return nil
+				}
+				if answers >= 0 {
+					original(a, ctx)
+				}
+				c.meddle = nil
+				return nil
+			}
+			result := decided(t, c, changed)
+			if left >= 0 {
+				break
+			}
+			if result.Verdict != verifyproto.Incomplete || !strings.Contains(result.LeftOut[0].Text, "offsets ") {
+				t.Errorf("step %d with %d answers: %+v", i, answers, result)
+			}
+			concerned := slices.ContainsFunc(result.LeftOut, func(o verifyproto.Omission) bool { return o.Node != 2 })
+			if concerned && !c.replicas[1].marked {
+				t.Errorf("step %d with %d answers: the mark is gone after %+v", i, answers, result)
+			}
+		}
+	}
+}
+
+func TestOnlyWhatTheReplicasReportCounts(t *testing.T) {
+	c := &meddler{histories: alike(0, 0), meddle: func(_ verifyproto.Ask, answer verifyproto.Answer) error {
+		if answer.Digest != nil {
+			answer.Digest.After.End = 9
+		}
+		return nil
+	}}
+	if result := decided(t, c, steps); result.Verdict != verifyproto.Incomplete || !strings.Contains(result.LeftOut[0].Text, "9 to 11") {
+		t.Errorf("%+v", result)
+	}
+}
+
+// Only the nodes 1 and 2 still have offset 0. Node 2 is named for a key, so their tie names neither.
+func TestAContestedReplicaKeepsItsMark(t *testing.T) {
+	c := alike(0, 0, 0)
+	c.compacted, c.replicas[0].intact, c.replicas[1].marked = true, 12, true
+	delete(c.replicas[0].log, 0)
+	c.replicas[1].log[0], c.replicas[2].log[11] = written{value: 2}, written{key: 3, value: 2}
+	if result := decided(t, c, steps); len(result.Differences) != 1 || !c.replicas[1].marked {
+		t.Errorf("%+v, marked: %t", result, c.replicas[1].marked)
+	}
+}
+
+func TestTablesAreReadWithTheCleanerPaused(t *testing.T) {
+	c := busy()
+	c.meddle = func(ask verifyproto.Ask, _ verifyproto.Answer) error {
+		if ask.Digest != nil && ask.Digest.Kind == verifyproto.OfTable && !slices.Contains(c.paused, 0) {
+			t.Errorf("the leader's cleaner may run during %+v", ask.Digest)
+		}
+		return nil
+	}
+	decided(t, c, steps)
+}
+
+func TestNoMajorityCondemnsRecordsThatOneReplicaAloneHas(t *testing.T) {
+	for name, v := range map[string]struct {
+		starts []int64
+		change func(replicas []*history)
+		want   string // the nodes that are named, each with whether the operator has to decide
+	}{
+		"both followers begin later":  {[]int64{0, 3, 3}, func([]*history) {}, "1 false;2 false;"},
+		"the only follower does":      {[]int64{0, 3}, func([]*history) {}, "1 false;"},
+		"and the leader differs":      {[]int64{0, 3, 3}, func(r []*history) { r[0].log[5] = written{} }, "0 true;1 false;2 false;"},
+		"one follower begins earlier": {[]int64{3, 0, 3}, func([]*history) {}, "1 true;"},
+		"both followers lack a batch": {[]int64{0, 0, 0}, func(r []*history) {
+			delete(r[1].log, 5)
+			delete(r[2].log, 5)
+		}, "0 true;"},
+		"both lack the last value of a key": {[]int64{0, 0, 0}, func(r []*history) {
+			r[0].intact = 12
+			delete(r[1].log, 10)
+			delete(r[2].log, 10)
+		}, "0 true;"},
+	} {
+		c, got := alike(v.starts...), ""
+		c.young = true
+		v.change(c.replicas)
+		for _, d := range decided(t, c, steps).Differences {
+			got += fmt.Sprint(d.Node, d.Tie, ";")
+		}
+		if got != v.want {
+			t.Errorf("%s: got %s, want %s", name, got, v.want)
+		}
+	}
+}
