@@ -196,8 +196,8 @@ func TestAGroupSkipsNothingOfATopicThatWasMadeAnew(t *testing.T) {
 				t.Errorf("the group goes on at %d", got)
 			}
 			read(t, b, "A.t", 300)
-			// The group has no members, so the flow from A may move it too. That flow can overwrite a commit between its look and its own.
-			await(t, "the offset of a record that was read", func() bool { commit(120); return at() == 20 })
+			commit(120)
+			await(t, "the offset of a record that was read", func() bool { return at() == 20 })
 			await(t, "agreement", func() bool {
 				checked, err := r.Verify(t.Context())
 				return err == nil && checked[0].Err == nil && len(checked[0].Differences) == 0

@@ -42,3 +42,6 @@ func IndexRecord(topic string, up, down, n int64) *kgo.Record {
 	key, value := b.encode()
 	return &kgo.Record{Topic: "mm2-offset-index.A.internal", Key: key, Value: value}
 }
+
+// MoveGroups commits offsets for the groups that have no members.
+var MoveGroups = moveGroups

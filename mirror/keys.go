@@ -236,7 +236,10 @@ func (client Client) connect(c connect.Config, side, role string, more ...kgo.Op
 }
 
 // admins are for requests about topics and groups of both clusters.
-type admins struct{ source, target *kadm.Client }
+type admins struct {
+	source, target *kadm.Client
+	targetClient   *kgo.Client // under target
+}
 
 func (client Client) admins(c connect.Config) (a admins, err error) {
 	source, err := client.connect(c, "source", "admin")
@@ -248,7 +251,7 @@ func (client Client) admins(c connect.Config) (a admins, err error) {
 		source.Close()
 		return a, err
 	}
-	return admins{kadm.NewClient(source), kadm.NewClient(target)}, nil
+	return admins{kadm.NewClient(source), kadm.NewClient(target), target}, nil
 }
 
 func (a admins) Close() {

@@ -44,6 +44,7 @@ type upstream struct {
 	cluster string
 	topics  kadm.TopicDetails
 	admin   *kadm.Client
+	client  *kgo.Client // under admin
 	reader  *live.Reader
 	logs    map[connect.TopicPartition]*provenance.Log
 }
@@ -142,7 +143,7 @@ func (m *mesh) reach(ctx context.Context, alias string) (*upstream, error) {
 	if err != nil {
 		return nil, err
 	}
-	u := &upstream{alias: alias, admin: kadm.NewClient(client), logs: map[connect.TopicPartition]*provenance.Log{}}
+	u := &upstream{alias: alias, admin: kadm.NewClient(client), client: client, logs: map[connect.TopicPartition]*provenance.Log{}}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	found, err := u.admin.Metadata(ctx)

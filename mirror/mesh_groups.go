@@ -322,7 +322,7 @@ func (f *following) commit(ctx context.Context, steps []step) ([]string, error) 
 		offsets.Add(kadm.Offset{Topic: s.Topic, TopicID: id, Partition: s.Partition, At: s.at, LeaderEpoch: -1, Metadata: s.text})
 		to[s.group] = offsets
 	}
-	return moveGroups(ctx, f.regions[f.mesh.target].admin, to)
+	return moveGroups(ctx, f.regions[f.mesh.target].client, to)
 }
 
 // followGroups writes checkpoints, and moves groups if it is asked to, until ctx ends.

@@ -219,7 +219,6 @@ func (m *mesh) moveGroups(ctx context.Context, flows []Status) ([]string, error)
 	}
 	moved, moving := f.commit(ctx, steps)
 	err = errors.Join(err, moving)
-	admin := f.regions[m.target].admin
 	for _, s := range flows {
 		if !s.provenance || s.Err == nil {
 			continue
@@ -237,7 +236,7 @@ func (m *mesh) moveGroups(ctx context.Context, flows []Status) ([]string, error)
 			}
 		})
 		t.client.Close()
-		more, moving := moveGroups(ctx, admin, offsetsOf(last, f.id))
+		more, moving := moveGroups(ctx, f.regions[m.target].client, offsetsOf(last, f.id))
 		moved, err = append(moved, more...), errors.Join(err, reading, moving)
 	}
 	return moved, err

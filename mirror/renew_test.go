@@ -79,7 +79,7 @@ func CheckATranslationKnowsATopicThatWasJustCreatedAgain(t *testing.T, c Cluster
 	client, tp := c.Client(), connect.TopicPartition{Topic: "t"}
 	k := &translation{exact: &tail{client: client}, ids: live.IDs{}, anew: map[string]bool{}, reverse: index{},
 		stale: map[string]bool{}, last: map[checkpointKey]checkpoint{{"g", tp}: {"g", tp, 70, 70, "", copyID{}}}}
-	k.target = kadm.NewClient(client)
+	k.target, k.targetClient = kadm.NewClient(client), client
 	if _, err := k.renew(t.Context()); err != nil {
 		t.Fatal(err)
 	}

@@ -719,6 +719,7 @@ type OffsetCommitRequest struct {
 	RetentionTimeMs           int64
 	Topics                    []OffsetCommitRequestTopics
 	Link                      string
+	OnlyForward               bool
 }
 
 func NewOffsetCommitRequest() *OffsetCommitRequest {
@@ -754,6 +755,8 @@ func (m *OffsetCommitRequest) Decode(r *Reader, version int16) {
 			switch {
 			case tag == 20000:
 				m.Link = r.String(true)
+			case tag == 20001:
+				m.OnlyForward = r.Bool()
 			default:
 				r.skipTag()
 			}
@@ -783,11 +786,21 @@ func (m *OffsetCommitRequest) AppendTo(dst []byte, version int16) []byte {
 		if hasLink {
 			tags++
 		}
+		hasOnlyForward := m.OnlyForward
+		if hasOnlyForward {
+			tags++
+		}
 		dst = appendUvarint(dst, tags)
 		if hasLink {
 			dst = openTag(dst, 20000)
 			at := len(dst)
 			dst = appendString(dst, m.Link, true)
+			dst = closeTag(dst, at)
+		}
+		if hasOnlyForward {
+			dst = openTag(dst, 20001)
+			at := len(dst)
+			dst = appendBool(dst, m.OnlyForward)
 			dst = closeTag(dst, at)
 		}
 	}

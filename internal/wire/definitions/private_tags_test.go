@@ -41,6 +41,7 @@ var privateTags = map[string][]string{
 		"Envelope: broker_id listener_name ticket_epoch ticket_issued_ms ticket_topics ticket_since_offset ticket_waited_ms",
 		"Fetch: flushed_offset must_flush history_id last_timestamp",
 		"InitializeShareGroupState: topic_stamp",
+		"OffsetCommit: only_forward",
 		"ReadShareGroupState: topic_stamp",
 		"ReportLoad: settings",
 		"WriteShareGroupState: topic_stamp",

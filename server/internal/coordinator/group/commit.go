@@ -37,7 +37,12 @@ func (c *Coordinator) OffsetCommit(request *wire.OffsetCommitRequest, version in
 				where := place{request.GroupID, t.Name, p.PartitionIndex}
 				one := wire.OffsetCommitResponsePartitions{PartitionIndex: p.PartitionIndex}
 				one.ErrorCode = c.checkOffset(t.TopicID, id, p.CommittedMetadata)
-				if one.ErrorCode == kafka.None {
+				switch {
+				case one.ErrorCode != kafka.None:
+				case request.OnlyForward && s.isBeyond(where, p.CommittedOffset):
+				case request.OnlyForward && s.offsets.unstable(where): // as the later record, it would win over the transaction's offset
+					one.ErrorCode = kafka.UnstableOffsetCommit
+				default:
 					res.Records = append(res.Records, where.record(Offset{
 						Offset: p.CommittedOffset, LeaderEpoch: p.CommittedLeaderEpoch, Metadata: text(p.CommittedMetadata),
 						CommitMs: now.UnixMilli(), ExpireMs: expireMs, TopicID: id, TopicStamp: stamp,
@@ -50,6 +55,11 @@ func (c *Coordinator) OffsetCommit(request *wire.OffsetCommitRequest, version in
 		c.figures.commits.Add(int64(len(res.Records)))
 		return res, func(err error) { done(response, err) }
 	}, func(err error) { done(nil, err) })
+}
+
+// isBeyond reports whether OffsetFetch would return a greater offset.
+func (s *Shard) isBeyond(where place, offset int64) bool {
+	return s.fetchOffset(where, s.c.image.Load().Topic(where.topic), false).CommittedOffset > offset
 }
 
 // checkOffset returns the code that refuses one offset of a commit. asked is the id that its topic had when the request came, if known.
