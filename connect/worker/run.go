@@ -263,11 +263,16 @@ func (r *run) main() {
 		if time.Since(began) > steady {
 			backoff.Reset()
 		}
-		wait := backoff.Next()
-		r.events.Add("it starts again", "after", wait.Round(time.Millisecond))
-		select {
-		case <-time.After(wait):
-		case <-r.ctx.Done():
+		if cause, lasts := errors.AsType[lasting](err); lasts {
+			r.events.Add("it starts again once max.message.bytes of the topic has changed")
+			for retry.Sleep(r.ctx, backoff.Next()) == nil && !cause.mended() {
+			}
+		} else {
+			wait := backoff.Next()
+			r.events.Add("it starts again", "after", wait.Round(time.Millisecond))
+			_ = retry.Sleep(r.ctx, wait) // the next line looks at the context
+		}
+		if r.ctx.Err() != nil {
 			return
 		}
 		r.w.post(herder.Failing{Unit: r.unit, Run: r.id})

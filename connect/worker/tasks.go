@@ -67,7 +67,7 @@ func (r *run) task(class plugin.Connector, c connect.Config, props map[string]st
 		return nil
 	}
 	if class.Source != nil {
-		return r.source(class.Source, spec, common, props)
+		return r.judgeSize(r.source(class.Source, spec, common, props), props)
 	}
 	return r.sink(class.Sink, spec, common, props)
 }

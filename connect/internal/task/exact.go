@@ -272,6 +272,7 @@ func (r *source) enter(x *Exact, t *transaction, records []connect.SourceRecord)
 		r.Health.sent.Add(1)
 		t.written++
 		t.promises.Add(1)
+		f.size = sizeOf(&f.Record)
 		failed := t.failed
 		x.Batches.Produce(r.ctx, x.Client, &f.Record, func(_ *kgo.Record, err error) {
 			if f.err = err; err != nil {

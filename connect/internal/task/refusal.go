@@ -57,16 +57,28 @@ func (r *source) drain() error {
 type writeError struct {
 	topic string
 	key   []byte // as it was converted; only of a record that is too large
+	size  int32
 	err   error
 }
 
-func writeErrorOf(f *inFlight) *writeError { return &writeError{f.Record.Topic, f.Record.Key, f.err} }
+func writeErrorOf(f *inFlight) *writeError {
+	return &writeError{f.Record.Topic, f.Record.Key, f.size, f.err}
+}
 
 func (e *writeError) Error() string { return fmt.Sprintf("writing to topic %s: %v", e.topic, e.err) }
 func (e *writeError) Unwrap() error { return e.err }
 
 func tooLarge(err error) bool {
 	return errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.RecordListTooLarge)
+}
+
+// RefusedAsTooLarge returns the topic and the size of the record for whose size a task has failed. is says whether it has.
+func RefusedAsTooLarge(err error) (topic string, size int32, is bool) {
+	refused, is := errors.AsType[*writeError](err)
+	if !is || !tooLarge(refused) {
+		return "", 0, false
+	}
+	return refused.topic, refused.size, true
 }
 
 // withRemedy adds the key and the settings to the error of a task that has failed for a large record.
