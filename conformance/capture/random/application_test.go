@@ -115,7 +115,7 @@ func (a *application) send(who string, s session, format string, args ...any) {
 	sql := fmt.Sprintf(format, args...)
 	a.note("%s: %s", who, sql)
 	if _, err := s.run(sql); err != nil {
-		fail(harmless, "%.300s: %v", sql, err)
+		failBy(err, harmless, "%.300s: %v", sql, err)
 	}
 }
 

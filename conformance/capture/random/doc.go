@@ -9,7 +9,7 @@
 //
 // A seed chooses the settings, the tables, and five episodes. An episode is an event of the database's life with writes around it,
 // and ends with a comparison. A seed does not fix timing, and the writers go on for as long as a snapshot takes. A failure prints
-// the steps, and is then run again without each episode in turn.
+// the steps. Unless it is a time-out, it is then run again without each episode in turn.
 //
 // The model knows a database only through [engine] and [database]. PostgreSQL's are in postgres_*.go.
 //
@@ -21,5 +21,5 @@
 //	MILLRACE=FILE      the binary to judge, in place of one that is built from this tree
 //	POSTGRES_18=DIR    the programs of a version of PostgreSQL; otherwise Debian's are used, or conda-forge's are installed
 //
-// Servers keep their files in /dev/shm if there is one.
+// Servers keep their files in /dev/shm if that has room.
 package random

@@ -2,6 +2,7 @@ package random
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -39,23 +40,26 @@ func findPostgres(major int) (string, error) {
 	}
 	defer unlock()
 	prefix := filepath.Join(os.TempDir(), fmt.Sprint("millrace-postgresql-", major)) // the user postgres cannot enter the cache
-	for _, bin := range []string{fmt.Sprintf("/usr/lib/postgresql/%d/bin", major), prefix + "/bin"} {
-		if _, err := os.Stat(bin + "/initdb"); err == nil {
-			return bin, nil
-		}
+	debian := fmt.Sprintf("/usr/lib/postgresql/%d/bin", major)
+	if _, err := os.Stat(debian + "/initdb"); err == nil {
+		return debian, nil
+	}
+	if linked, _ := filepath.Glob(prefix + "/conda-meta/postgresql-*.json"); linked != nil { // an interrupted installation lacks it
+		return prefix + "/bin", nil
 	}
 	if _, err := exec.LookPath("micromamba"); err != nil {
 		return "", nil
 	}
-	var out []byte
+	var complaint string
 	for range 3 { // a download may fail
-		create := exec.Command("micromamba", "create", "-qy", "-p", prefix, "-c", "conda-forge", fmt.Sprint("postgresql=", major))
-		if out, err = create.CombinedOutput(); err == nil {
+		os.RemoveAll(prefix)
+		_, complaint, err = process.Run(3*time.Minute, "micromamba", "create", "-qy", "-p", prefix, "-c", "conda-forge",
+			fmt.Sprint("postgresql=", major))
+		if err == nil {
 			return prefix + "/bin", nil
 		}
-		os.RemoveAll(prefix)
 	}
-	return "", fmt.Errorf("installing PostgreSQL %d: %w\n%s", major, err, out)
+	return "", fmt.Errorf("installing PostgreSQL %d: %w\n%s", major, err, complaint)
 }
 
 const serverSettings = `
@@ -161,8 +165,10 @@ func (s *server) url(user string) string {
 func (s *server) start() {
 	s.Process = process.Start(s.t, "PostgreSQL", s.command(filepath.Dir(s.dir), "postgres", "-D", s.dir, "-p", s.port()))
 	for deadline := time.Now().Add(patience); !strings.Contains(s.Output(), "is ready to accept"); time.Sleep(20 * time.Millisecond) {
-		if s.Exited() || time.Now().After(deadline) {
-			fail(testbed, "PostgreSQL does not start:\n%s", s.Output())
+		if s.Exited() {
+			fail(testbed, "PostgreSQL has ended:\n%s", s.Output())
+		} else if time.Now().After(deadline) {
+			overdue(testbed, "PostgreSQL does not start:\n%s", s.Output())
 		}
 	}
 }
@@ -197,7 +203,9 @@ func (s postgresSession) run(sql string) (values []string, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	results, err := s.Exec(ctx, sql).ReadAll()
-	if err != nil {
+	if answer, is := errors.AsType[*pgconn.PgError](err); is && answer.Code == "55P03" { // lock_timeout
+		return nil, fmt.Errorf("%w: %w", err, context.DeadlineExceeded)
+	} else if err != nil {
 		return nil, err
 	}
 	for _, row := range results[len(results)-1].Rows {
@@ -215,7 +223,7 @@ func (s *server) query(statements ...string) (value string) {
 	for _, sql := range statements {
 		values, err := own.run(sql)
 		if err != nil {
-			fail(testbed, "%s: %v", sql, err)
+			failBy(err, testbed, "%s: %v", sql, err)
 		}
 		value = append(values, "")[0]
 	}

@@ -168,7 +168,7 @@ func (db *postgres) disconnect() {
 // shutDown stops a server. It waits until the connector has confirmed all of the log.
 func (db *postgres) shutDown(s *server) {
 	if !s.stop(syscall.SIGINT) {
-		fail(harmless, "the server does not shut down")
+		overdue(harmless, "the server does not shut down")
 	}
 }
 

@@ -145,6 +145,9 @@ func (l *lane) judge(t *testing.T, e engine, p plan) {
 		t.Log(p)
 		return
 	}
+	if failure.late {
+		testrun.TimedOut(t, "SEED=%d SEEDS=1 %s\n%s", p.seed, p, failure)
+	}
 	t.Errorf("SEED=%d SEEDS=1 %s\n%s", p.seed, p, failure)
 	if os.Getenv("SHRINK") == "no" {
 		return

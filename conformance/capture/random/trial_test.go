@@ -1,6 +1,8 @@
 package random
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -34,7 +36,8 @@ const (
 type violation struct {
 	invariant invariant
 	text      string
-	begun     int // episodes
+	late      bool // a wait has passed its limit, which a busy machine can also cause
+	begun     int  // episodes
 	details   string
 }
 
@@ -46,9 +49,22 @@ func fail(broken invariant, format string, args ...any) {
 	panic(&violation{invariant: broken, text: fmt.Sprintf(format, args...)})
 }
 
+// overdue is fail for a wait that has passed its limit. It is never for a wrong result.
+func overdue(broken invariant, format string, args ...any) {
+	panic(&violation{invariant: broken, text: fmt.Sprintf(format, args...), late: true})
+}
+
+// failBy is fail for an error, which may be that of a time limit.
+func failBy(err error, broken invariant, format string, args ...any) {
+	if errors.Is(err, context.DeadlineExceeded) {
+		overdue(broken, format, args...)
+	}
+	fail(broken, format, args...)
+}
+
 func check(err error) {
 	if err != nil {
-		fail(testbed, "%v", err)
+		failBy(err, testbed, "%v", err)
 	}
 }
 
@@ -266,7 +282,7 @@ func (tr *trial) within(limit time.Duration, done func() bool) bool {
 
 func (tr *trial) await(broken invariant, what string, done func() bool) {
 	if !tr.within(patience, done) {
-		fail(broken, "waited in vain until %s", what)
+		overdue(broken, "waited in vain until %s", what)
 	}
 }
 
@@ -297,7 +313,7 @@ func (r report) tells(earlier report) bool {
 // flows checks that changes arrive although something else is going on.
 func (tr *trial) flows(although string) {
 	if !tr.within(tolerance, tr.mark()) {
-		fail(reported, "no change arrives while %s", although)
+		overdue(reported, "no change arrives while %s", although)
 	}
 }
 
@@ -311,7 +327,7 @@ func (tr *trial) standstill(what string, halt func() (cure func())) {
 	status := tr.explain()
 	cure()
 	if !told {
-		fail(reported, "no change arrives while %s, and the status is %s", what, status.text)
+		overdue(reported, "no change arrives while %s, and the status is %s", what, status.text)
 	}
 	tr.await(equal, "changes arrive again", arrived)
 	tr.await(reported, "the lag is gone", func() bool { return tr.explain().Figures["capture_seconds_behind"] < 2 })
@@ -347,7 +363,8 @@ func (tr *trial) compare() {
 			difference = tr.topics.differs(t, want)
 			return difference == ""
 		}
-		if !tr.within(tolerance, same) && (tr.explain().copied() || !tr.within(patience, same)) {
+		tr.await(equal, "all copies are complete", func() bool { return same() || tr.explain().copied() })
+		if !tr.within(patience, same) {
 			fail(equal, "%s (%s): %s", t.name, t.definition, difference)
 		}
 	}

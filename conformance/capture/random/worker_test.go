@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -28,12 +29,14 @@ type cluster struct {
 	copies func() (*server, error)
 }
 
-// scratch returns a directory that other users may enter, in memory if possible.
+// scratch returns a directory that other users may enter, in memory if there is room. A container may have only 64 MB there, which
+// the servers of other tests need too.
 func scratch(t testing.TB) string {
-	dir, err := os.MkdirTemp("/dev/shm", "capture")
-	if err != nil {
-		dir, err = os.MkdirTemp("", "capture")
+	parent, memory := "", syscall.Statfs_t{}
+	if syscall.Statfs("/dev/shm", &memory) == nil && memory.Bavail*uint64(memory.Bsize) > 4<<30 {
+		parent = "/dev/shm"
 	}
+	dir, err := os.MkdirTemp(parent, "capture")
 	if err == nil {
 		t.Cleanup(func() { os.RemoveAll(dir) })
 		err = os.Chmod(dir, 0o777)
@@ -109,8 +112,10 @@ func (w *worker) start() {
 		if code, _ := w.call("GET", "/connectors", nil); code == http.StatusOK {
 			return
 		}
-		if w.Exited() || time.Now().After(deadline) {
-			fail(lives, "the worker does not start:\n%s", w.Output())
+		if w.Exited() {
+			fail(lives, "the worker has ended:\n%s", w.Output())
+		} else if time.Now().After(deadline) {
+			overdue(lives, "the worker does not start:\n%s", w.Output())
 		}
 	}
 }
