@@ -43,9 +43,26 @@ func secondRead(r rig) {
 	r.wrote(1, `"n":1,"floats":[1.09`, `"note":"xc4ca`)
 }
 
+func secondReadOfAHiddenRow(r rig) {
+	r.exec(`CREATE TABLE a (id int PRIMARY KEY, n int, floats float8[]); ALTER TABLE a ENABLE ROW LEVEL SECURITY;
+		INSERT INTO a SELECT 1, 0, array_agg(sin(i)) FROM generate_series(1, 1000) i; CREATE PUBLICATION dbz_publication FOR TABLE a`)
+	r.watch("snapshot.mode=no_data", "reselect.unavailable.values=true", "database.initial.statements=SET ROLE pg_read_all_data")
+	r.exec("UPDATE a SET n = 1")
+	r.says("has failed.*unchanged large values of public.a.*row-level security")
+}
+
+// A first snapshot of some tables does not serve a request for another.
+func signalBeforeANarrowSnapshot(r rig) {
+	r.fill("a", "int PRIMARY KEY", 3)
+	r.fill("b", "int PRIMARY KEY", 3)
+	r.watch("snapshot.include.collection.list=public.a",
+		`signal.list=[{"id": 1, "type": "execute-snapshot", "data": {"data-collections": ["public.b"]}}]`)
+	r.mirrorsExactly("b")
+}
+
 // The worker may reserve 256 MiB, and a value needs four times its size.
 func testRowsBeyondTheMemory(r rig) {
-	const failure = `has failed.*table public.a, column body, key \(id=%d\): the value has 66.*memory.budget.bytes.*column.exclude.list`
+	const failure = `has failed.*table public.a, column body, key \(id=%d\): the value has 66.*memory.budget.bytes.*column.exclude.list.*stays failed`
 	r.exec("CREATE TABLE a (body text, id int PRIMARY KEY); INSERT INTO a VALUES ('', 1), (repeat('x', 70000000), 2)")
 	r.put()
 	r.says(fmt.Sprintf(failure, 2))
@@ -70,9 +87,11 @@ func hinderedUpdates(r rig) {
 		CREATE TABLE sound (LIKE listed INCLUDING ALL); CREATE TABLE elsewhere (LIKE listed INCLUDING ALL);
 		CREATE PUBLICATION dbz_publication FOR TABLE listed (id), filtered WHERE (n > 0), sound (id) WHERE (id > 0);
 		CREATE PUBLICATION another FOR TABLE elsewhere (id)`)
-	refusal := r.w.try(r.name(), r.props("replica.identity.autoset.values=public.elsewhere:FULL"))
-	if !strings.Contains(refusal, "does not give") {
-		r.t.Errorf("FULL for a table with a column list: %q", refusal)
+	for _, item := range []string{"elsewhere:FULL", "sound:NOTHING", "sound:INDEX other"} {
+		refusal := r.w.try(r.name(), r.props("replica.identity.autoset.values=public."+item))
+		if !strings.Contains(refusal, "does not give") {
+			r.t.Errorf("%s: %q", item, refusal)
+		}
 	}
 	r.put()
 	r.says(`fail on public.listed: the column list.*fail on public.filtered: the row filter`)

@@ -22,6 +22,8 @@ type fakeWorker struct {
 	reports int
 	// takesSignals says that the task has taken all of signal.list.
 	takesSignals bool
+	// nextSignals, if set, replaces signal.list after each update, as another command would.
+	nextSignals string
 }
 
 func (f *fakeWorker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -34,6 +36,9 @@ func (f *fakeWorker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case "PUT config":
 		f.stored = nil
 		json.NewDecoder(r.Body).Decode(&f.stored)
+		if f.nextSignals != "" {
+			f.stored[signalsKey] = f.nextSignals
+		}
 		fallthrough
 	case "GET config":
 		if f.stored == nil {

@@ -84,12 +84,38 @@ func (s *signaler) copy(cmd *cobra.Command, tables []string) error {
 	if s.noWait {
 		return nil
 	}
-	return s.outcome(cmd, id, func(r *connect.Report) string {
+	err = s.outcome(cmd, id, func(r *connect.Report) string {
 		if r.Figures[remaining] > 0 {
 			return ""
 		}
 		return "The connector has no table left to copy."
 	})
+	if err != nil {
+		return err
+	}
+	return s.checkUncancelled(cmd, id)
+}
+
+// checkUncancelled fails if capture cancel has come after a signal.
+func (s *signaler) checkUncancelled(cmd *cobra.Command, id int64) error {
+	props, err := s.Stored(cmd, s.name)
+	if err != nil {
+		return err
+	}
+	list, err := signalsOf(props)
+	if slices.ContainsFunc(list, func(later signal) bool { return later.ID > id && later.Kind == "stop-snapshot" }) {
+		return errors.New("`millrace capture cancel` has stopped copies meanwhile, so this one may be incomplete")
+	}
+	return err
+}
+
+func signalsOf(props map[string]string) (list []signal, err error) {
+	if text := strings.TrimSpace(props[signalsKey]); text != "" {
+		if err := json.Unmarshal([]byte(text), &list); err != nil {
+			return nil, fmt.Errorf("reading %s: %w", signalsKey, err)
+		}
+	}
+	return list, nil
 }
 
 func (s *signaler) cancel(cmd *cobra.Command, tables []string) error {
@@ -170,11 +196,9 @@ func (s *signaler) send(cmd *cobra.Command, kind string, tables []string) (id in
 	if report == nil {
 		return 0, errors.New("the worker is Apache Kafka's, whose connector takes signals only from a table or a topic")
 	}
-	var list []signal
-	if text := strings.TrimSpace(props[signalsKey]); text != "" {
-		if err := json.Unmarshal([]byte(text), &list); err != nil {
-			return 0, fmt.Errorf("reading %s: %w", signalsKey, err)
-		}
+	list, err := signalsOf(props)
+	if err != nil {
+		return 0, err
 	}
 	id = max(time.Now().UnixMilli(), report.Figures[lastSignal]+1) // the offset of a deleted connector of this name has an id too
 	for _, earlier := range list {

@@ -25,6 +25,8 @@ func TestCopyAndCancelLeaveSignalsUntilTheyAreTaken(t *testing.T) {
 		t.Error(list)
 	}
 	f.run(t, "copy orders", "no table left to copy.\n<nil>")
+	f.nextSignals = `[{"id":9000000000000000,"type":"stop-snapshot"}]`
+	f.run(t, "copy orders", "may be incomplete")
 	f.missing = []string{"no table to capture matches typo"}
 	f.run(t, "copy typo", "matches typo\nnothing was changed")
 	f.stored["slot.drop.on.stop"] = "true"

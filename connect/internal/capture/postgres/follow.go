@@ -69,6 +69,9 @@ func (s *session) follow() (err error) {
 	}
 	if reselect.Get(s.c) {
 		f.stream.reread = f.reread
+		if _, err := s.db.Exec(s.ctx, "SET row_security = off"); err != nil { // a hidden row would count as deleted, so the query must fail
+			return err
+		}
 	}
 	f.wire.OnLarge = f.admitChange
 	s.waiting = func(waited time.Duration) {

@@ -114,6 +114,19 @@ func (t *listed) fullHarms(as *listed, generated bool) bool {
 	return t.narrowedElsewhere || as != nil && full.hindrance(as, generated) != unhindered
 }
 
+// keyHarms is fullHarms for the other replica identities. The listing lacks the columns of an index that is not the identity yet.
+func (t *listed) keyHarms(identity string, as *listed, generated bool) bool {
+	next := *t
+	next.identity = identity
+	switch {
+	case as == nil || t.partitioned:
+		return false
+	case identity == "DEFAULT" || identity == "NOTHING":
+		return !next.identified() || next.hindrance(as, generated) != unhindered
+	}
+	return as.shown != nil || as.filtered != nil || t.stored != nil && !generated
+}
+
 // fullAdvice returns the sentence that advises REPLICA IDENTITY FULL for some tables, or warns against it.
 func (s survey) fullAdvice(some listing) string {
 	published := s.tables.where(func(t *listed) bool { return t.published }).byOID()

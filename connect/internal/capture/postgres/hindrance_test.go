@@ -32,7 +32,12 @@ func TestWhatHindersUpdates(t *testing.T) {
 
 func TestASetupOnVersion18NeverBreaksUpdates(t *testing.T) {
 	const filtered, alter = "publication.autocreate.mode=filtered", `SET (publish_generated_columns = stored)`
-	const full = "replica.identity.autoset.values=s.a:full"
+	const autoset = "replica.identity.autoset.values=s.a:"
+	const full, usual = autoset + "full", autoset + "default"
+	inUse := &publication{updates: true}
+	wholeRows := func(keyed bool, filtered ...string) func(*listed) {
+		return func(t *listed) { t.identity, t.published, t.keyed, t.filtered = "FULL", true, keyed, filtered }
+	}
 	stored := func(t *listed) { t.identity, t.stored = "FULL", []string{"sum"} }
 	virtual := func(t *listed) { t.identity, t.virtual = "FULL", true }
 	for i, c := range []struct {
@@ -51,6 +56,11 @@ func TestASetupOnVersion18NeverBreaksUpdates(t *testing.T) {
 		{filtered, &publication{owned: true, updates: true}, func(t *listed) { t.stored = []string{"sum"} }, "ADD TABLE", alter},
 		{full, &publication{}, func(t *listed) { t.virtual, t.published = true, true }, "harmed s.a", "ALTER"},
 		{full, &publication{}, func(t *listed) { t.narrowedElsewhere = true }, "harmed s.a", "ALTER"},
+		{usual, inUse, wholeRows(false), "harmed s.a", "ALTER"},
+		{usual, inUse, wholeRows(true, "n"), "harmed s.a", "ALTER"},
+		{autoset + "nothing", inUse, wholeRows(true), "harmed s.a", "ALTER"},
+		{usual, inUse, wholeRows(true), "IDENTITY DEFAULT", "harmed s.a"},
+		{usual, &publication{inserts: true}, wholeRows(false), "IDENTITY DEFAULT", "harmed s.a"},
 	} {
 		tables, config := shop()[:1], configOf(strings.Fields(c.settings)...)
 		c.change(tables[0])

@@ -150,7 +150,7 @@ func (s survey) findings(c connect.Config) (all findings) {
 	for _, text := range plan.hindered.sentences("The connector does not publish %s, because UPDATE and DELETE would fail: %s", name) {
 		all = append(all, oneLine(text))
 	}
-	all.add(len(plan.harmed) > 0, notSetFull+".", plan.harmed)
+	all.add(len(plan.harmed) > 0, notAutoset+".", plan.harmed)
 	all.add(s.server.standby && !s.feedback, "The server is a standby without hot_standby_feedback, so a vacuum on the primary can "+
 		"invalidate the slot. Set hot_standby_feedback=on there.")
 	broken := s.tables.unidentified(published)

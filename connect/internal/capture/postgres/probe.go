@@ -163,7 +163,7 @@ func (s survey) checkStreaming(c connect.Config) (all []error) {
 	}
 	all = append(all, plan.hindered.refusals(c)...)
 	if len(plan.harmed) > 0 {
-		all = append(all, keyError(identities, notSetFull, plan.harmed))
+		all = append(all, keyError(identities, notAutoset, plan.harmed))
 	}
 	allowed := s.publication == nil && s.mayCreate && !plan.allTables || s.publication != nil && s.publication.owned || !plan.publishes
 	foreign := slices.ContainsFunc(plan.touched, func(t *listed) bool { return !t.owned })

@@ -79,7 +79,7 @@ func planSetup(c connect.Config, srv server, p *publication, tables listing, for
 	mayAlter := p != nil && p.owned && (mode == "filtered" || mode == "all_tables" && p.allTables)
 	generated := srv.publishesGenerated() && (p == nil || p.generated || mayAlter) // if a table needs it
 	published := tables.where(func(t *listed) bool { return t.published })
-	if err := s.setIdentities(c, tables, published.byOID(), generated); err != nil {
+	if err := s.setIdentities(c, p, tables, published.byOID(), generated); err != nil {
 		return s, err
 	}
 	before, options := len(s.sql), fmt.Sprintf("publish_via_partition_root = %t", viaRoot.Get(c))
@@ -135,7 +135,7 @@ func (all hindered) refusals(c connect.Config) (errs []error) {
 }
 
 // setIdentities plans replica.identity.autoset.values, and changes the listing as if that were done.
-func (s *setup) setIdentities(c connect.Config, tables listing, published map[uint32]*listed, generated bool) error {
+func (s *setup) setIdentities(c connect.Config, p *publication, tables listing, published map[uint32]*listed, generated bool) error {
 	rules, _ := parseIdentities(identities.Get(c)) // checked with the key
 	for _, t := range tables.where(func(t *listed) bool { return t.captured }) {
 		wanted := ""
@@ -151,7 +151,8 @@ func (s *setup) setIdentities(c connect.Config, tables listing, published map[ui
 		}
 		switch {
 		case wanted == "" || wanted == t.identity:
-		case wanted == "FULL" && t.fullHarms(t.publishedAs(published), generated):
+		case wanted == "FULL" && t.fullHarms(t.publishedAs(published), generated),
+			wanted != "FULL" && p != nil && (p.updates || p.deletes) && t.keyHarms(wanted, t.publishedAs(published), generated):
 			s.harmed = append(s.harmed, t)
 		default:
 			t.identity, t.keyLost, t.indexed = wanted, false, nil
@@ -162,8 +163,8 @@ func (s *setup) setIdentities(c connect.Config, tables listing, published map[ui
 	return nil
 }
 
-const notSetFull = "replica.identity.autoset.values does not give %s REPLICA IDENTITY FULL, because UPDATE and DELETE would then fail: " +
-	"a publication has a column list for the table, or lacks one of its generated columns"
+const notAutoset = "replica.identity.autoset.values does not give %s that replica identity, because UPDATE and DELETE could then fail: " +
+	"a published table needs a key or FULL, which must fit the column list, the row filter and the generated columns of each publication"
 
 const (
 	withGenerated = "publish_generated_columns = stored"

@@ -116,7 +116,7 @@ func (s *session) start() (exported string, err error) {
 		switch {
 		case !s.mode.streams:
 			s.Refuse("The signal %s was not carried out: with snapshot.mode=%s the task reads no log", sig.ID, snapshotMode.Get(s.c))
-		case !anew: // the snapshot serves all that was asked for before it
+		case !anew || len(s.at.Snapshot) < len(s.byOID): // a snapshot of all tables serves all that was asked for before it
 			s.obey(sig)
 		}
 	}
