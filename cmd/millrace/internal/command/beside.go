@@ -50,6 +50,13 @@ func (b Beside) Usage(text string) string {
 	return fmt.Sprintf("%s (default %s.url of the profile, or http://%s)", text, b.Name, b.usual)
 }
 
+// Named reports whether the flag or the properties have the URL of the API. A request that the command can do without goes to no other:
+// a broker on loopback may be a tunnel or a second cluster, and any program may have the usual port.
+func (b Beside) Named(cmd *cobra.Command) bool {
+	read, err := propertyFlagsOf(cmd).Read()
+	return cmd.Flag(b.Flag).Changed || err == nil && read.Properties[b.Name+".url"] != ""
+}
+
 // Properties returns the properties of the command's client, with the URL of the API.
 func (b Beside) Properties(cmd *cobra.Command) (dial.Properties, error) {
 	read, err := propertyFlagsOf(cmd).Read()

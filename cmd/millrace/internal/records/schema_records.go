@@ -150,14 +150,23 @@ func (o *recordSchemas) encode(ctx context.Context, s *serde.Serde, topic string
 // subjectTimeout bounds the question whether a topic has a schema.
 const subjectTimeout = time.Second
 
-// warnOfSubject says so if the values of a topic have a schema that the command was not given.
-func (o *recordSchemas) warnOfSubject(cmd *cobra.Command, topic string) {
-	if o.value != "" || o.URL == "off" {
-		return
+// adviser returns the registry that is asked whether a topic has a schema; nil unless the user has named one.
+func (o *recordSchemas) adviser(cmd *cobra.Command) *serde.Registry {
+	if o.value != "" || o.URL == "off" || !command.BesideRegistry.Named(cmd) {
+		return nil
 	}
 	registry, err := o.Dial()
 	if err != nil {
-		return // most clusters have no registry
+		return nil // the records need none
+	}
+	return registry
+}
+
+// warnOfSubject says so if the values of a topic have a schema that the command was not given.
+func (o *recordSchemas) warnOfSubject(cmd *cobra.Command, topic string) {
+	registry := o.adviser(cmd)
+	if registry == nil {
+		return
 	}
 	ctx, cancel := context.WithTimeout(cmd.Context(), subjectTimeout)
 	defer cancel()
