@@ -87,7 +87,7 @@ func open(ctx context.Context, cfg Config, t syntax.Table, statement string) (in
 	in = &input{name: t.Topic, keys: keyReader{format: t.KeyFormat},
 		topic: &scan.Topic{Client: cfg.Client, Committed: true, Patience: cfg.Patience}, decoder: decode.New(ctx, cfg.Schemas)}
 	in.decoder.Account.Bytes, in.decoder.ByGUID = cfg.Budget.Memory, cfg.SchemaByGUID
-	if namesPayload.MatchString(statement) {
+	if namesPayload.MatchString(payloadColumn.ReplaceAllString(statement, "")) {
 		in.decoder.Envelopes = decode.Aliased
 	}
 	if cfg.Admit != nil {
@@ -112,8 +112,12 @@ func open(ctx context.Context, cfg Config, t syntax.Table, statement string) (in
 	return in, nil
 }
 
-// namesPayload matches a statement that may reach a row of Connect by its stored path, as in payload.after.id.
-var namesPayload = regexp.MustCompile(`(?i)\bpayload\b`)
+var (
+	// namesPayload matches a statement that may reach a row of Connect by its stored path, as in payload.after.id.
+	namesPayload = regexp.MustCompile(`(?i)\bpayload\b`)
+	// payloadColumn matches a column of that name in a captured table, as an outbox has it.
+	payloadColumn = regexp.MustCompile(`(?i)\b(after|before)"?\s*(\.|->>?|\[)\s*["']?payload\b`)
+)
 
 func (in *input) partitions() []int32 {
 	return slices.Sorted(slices.Values(in.topic.Detail.Partitions.Numbers()))

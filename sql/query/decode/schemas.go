@@ -86,6 +86,9 @@ func (d *Decoder) Use(part Part, name string, find Finder) error {
 // byDeclared decodes bytes by the schema that Use or a header names. If there is none, it returns neither JSON nor an error.
 func (d *Decoder) byDeclared(part Part, b []byte, headers []record.RecordHeader) (Opened, error) {
 	if s := d.named[part]; s != nil {
+		if s.language == format.JSON && len(b) > 0 && b[0] == 0 { // it has an id in front. The other languages refuse it themselves
+			return Opened{}, nil
+		}
 		return d.decode(s, s.index, b)
 	}
 	var named []byte

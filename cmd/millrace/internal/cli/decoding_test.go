@@ -108,6 +108,13 @@ func TestConsumeSQLAndTheConsoleDecodeAlike(t *testing.T) {
 	}
 	s.is(s.run("", "consume", "connect"), captured+"\n")
 	s.tells(0, "export connect --where payload.price>1", `"offset":0`)
+	s.cluster.CreateTopic("outbox", 1)
+	s.write(&kgo.Record{Topic: "outbox", Key: []byte(`{"schema":{"type":"struct"},"payload":{"id":1}}`),
+		Value: []byte(`{"schema":{"type":"struct"},"payload":{"after":{"payload":"p"}}}`)})
+	_, out, stderr := s.try("", "sql", "select key, after.payload from outbox", "-o", "json", "--registry", "off")
+	if out != `{"key":{"id":1},"payload":"p"}`+"\n" {
+		t.Errorf("a column named payload gives %s%s", out, stderr)
+	}
 	s.fails(1, "did you mean pay-value?", "", "consume", "subject", "--registry", s.url, "--value-schema", "pay")
 }
 
@@ -146,5 +153,7 @@ func TestASchemaDecidesTheTypesOfCSV(t *testing.T) {
 		s.fails(0, "zip (string), note (string), n (number), ok (boolean)", table, produce...)
 		s.is(s.run("", "consume", name, "--registry", s.url), c.first+"\n"+`{"zip":"80331","note":"7","n":2`+
 			map[bool]string{false: `,"ok":false`}[name == "p.proto"]+"}\n")
+		// The schema is named though the records have its id.
+		s.tells(0, "export "+name+" --where zip='80331' --registry "+s.url+" --value-schema "+s.file(name, c.schema), `"offset":1`)
 	}
 }
