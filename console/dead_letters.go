@@ -119,6 +119,10 @@ func (c *Console) resendLetters(r *call) (any, error) {
 		if !r.may(writeTopic, topic) {
 			return errors.New("your user lacks the right to write their topic")
 		}
+		// The outcome says whether a letter's copy equals the record, so a letter made by hand could try values of a hidden field.
+		if r.may(writeTopic, q.Topic) && r.requireStored(topic) != nil {
+			return errors.New("parts of their topic are hidden from your user, who may also write the dead-letter topic")
+		}
 		return nil
 	}}
 	return c.newJob(r, func(j *job) error {

@@ -6,10 +6,14 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/transfer"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -69,6 +73,42 @@ func TestTransfersAndCopiesKeepToRightsAndMasks(t *testing.T) {
 		`{"value": "{\"item\": \"bun\"}", "valueSchema": 1, "copy": {"offset": 1, "key": true, "headers": [0]}}`, 200)
 	s.by("admin", "GET /api/topics/shop-cards/records?where="+url.QueryEscape("item = 'bun'"), "", 200, `"offset":2`, `"headers":[]`)
 	s.by("admin", "POST /api/topics/shop-cards/records", `{"copy": {"offset": 1, "headers": [1]}}`, 400)
+}
+
+func TestALetterMadeByHandCannotGuessAMaskedField(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	c.CreateTopic("jobs", 1)
+	c.CreateTopic("dlq.jobs", 1)
+	client := c.Client()
+	queue := configs.To("errors.deadletterqueue.topic.name", new("dlq.jobs"))
+	if err := (configs.Editor{To: client, Kind: configs.Group}).Alter(t.Context(), "w", queue); err != nil {
+		t.Fatal(err)
+	}
+	testrun.Await(t, time.Minute, "the group's setting", func() bool {
+		_, err := transfer.FindQueue(t.Context(), client, "w")
+		return err == nil
+	})
+	job := []byte(`{"pin":"1234"}`)
+	letter := &kgo.Record{Topic: "dlq.jobs", Value: job}
+	for name, value := range map[string]string{"group": "w", "topic": "jobs", "partition": "0", "offset": "0"} {
+		letter.Headers = append(letter.Headers, kgo.RecordHeader{Key: "__dlq.errors." + name, Value: []byte(value)})
+	}
+	if err := client.ProduceSync(t.Context(), &kgo.Record{Topic: "jobs", Value: job}, letter).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+	s := openGuarded(t, console.Config{Kafka: c.KafkaOpts()}, "role.a.users=ada,bob\nrole.a.manage=group:w\nrole.a.write=topic:jobs\n"+
+		"role.a.read=topic:dlq.jobs\nrole.b.users=ada\nrole.b.write=topic:dlq.jobs\nmask.m.topics=jobs\nmask.m.fields=value.pin\n")
+	for user, want := range map[string]string{"ada": "are hidden from your user", "bob": `"written":1`} {
+		var view struct{ ID string }
+		if err := json.Unmarshal([]byte(s.by(user, "POST /api/groups/w/resend", `{"dryRun": true}`, 200)), &view); err != nil {
+			t.Fatal(err)
+		}
+		testrun.Await(t, time.Minute, "the end of the resend", func() bool {
+			return !strings.Contains(s.by(user, "GET /api/transfers/"+view.ID, "", 200), `"running"`)
+		})
+		s.by(user, "GET /api/transfers/"+view.ID, "", 200, want)
+	}
 }
 
 func TestPurgingACompactedTopicSaysWhyItCannot(t *testing.T) {
