@@ -16,13 +16,14 @@ import (
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/restore"
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 )
 
 // ticking is a source that grows with the clock. The topic "long" keeps all records, "short" the last five, and "idle" has three.
-// The settings change every few ticks.
+// "long" has transactions. The settings change every few ticks.
 type ticking struct {
 	steady
 	began time.Time
@@ -34,6 +35,26 @@ var tickingTopics = []string{"idle", "long", "short"}
 // serialOf is in the record at an offset.
 func serialOf(topic string, offset int64) int64 {
 	return int64(len(topic))<<32 + int64(topic[0])<<24 + offset
+}
+
+// In "long", two producers take turns to abort. A round has a record of each, one without a transaction, and their two markers.
+const roundOffsets = 5
+
+func commitsAt(offset, producer int64) bool { return (offset/roundOffsets+producer)%2 == 0 }
+
+func tickingBatch(topic string, offset int64) []byte {
+	o, serial := record.NewBuilderOptions(), serialOf(topic, offset)
+	o.BaseOffset, o.LeaderEpoch = offset, 0
+	switch step := offset % roundOffsets; {
+	case topic != "long" || step == 2:
+	case step < 2:
+		o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = step+1, 0, 0, true
+	default:
+		return record.AppendMarker(nil, offset, 0, record.Marker{ProducerID: step - 2, Commit: commitsAt(offset, step-2), Timestamp: serial})
+	}
+	b := record.NewBuilder(o)
+	b.Append(record.Record{Timestamp: serial})
+	return b.Build(nil)
 }
 
 func (s *ticking) ticks() int64 { return int64(time.Since(s.began) / s.tick) }
@@ -49,7 +70,7 @@ func (s *ticking) span(topic string) (start, end int64) {
 }
 
 func (s *ticking) view(context.Context) (*view, error) {
-	v := &view{clusterID: "ticking", topics: map[string]topicView{}}
+	v := &view{clusterID: "ticking", topics: map[string]topicView{}, txnCoordinators: []leader{{}}}
 	for i, name := range tickingTopics {
 		v.topics[name] = topicView{kafka.TopicID{byte(i + 1)}, 1, make([]leader, 1)}
 	}
@@ -84,7 +105,7 @@ func (s *ticking) fetch(_ context.Context, copies []*logCopy, _ int) (all []fetc
 			f.err = errOutOfRange
 		}
 		for offset := c.Next; offset < f.high; offset++ {
-			f.batches = append(f.batches, s.batch(entry{off: int(offset), serial: int(serialOf(c.of.topic.name, offset))})...)
+			f.batches = append(f.batches, tickingBatch(c.of.topic.name, offset)...)
 		}
 		all = append(all, f)
 	}
@@ -187,7 +208,9 @@ func (d *badDay) restore(b *format.Backup, p *format.Point) outcome {
 	o := outcome{time: p.Time}
 	for _, t := range g.View.Topics {
 		cut, got := t.Partitions[0].Cut, map[int64]int{}
-		for _, batch := range batchesOf(g.View.Index, cut) {
+		batches := batchesOf(g.View.Index, cut)
+		d.judgeTransactions(p, batches)
+		for _, batch := range batches {
 			d.require(batch.MaxTimestamp() == serialOf(t.Name, batch.BaseOffset()), "point %d has a wrong record in %s", p.Number, t.Name)
 			got[batch.BaseOffset()]++
 		}
@@ -207,6 +230,20 @@ func (d *badDay) restore(b *format.Backup, p *format.Point) outcome {
 		}
 	}
 	return o
+}
+
+// judgeTransactions reads as a consumer with read_committed does: the next marker of its producer decides a batch.
+func (d *badDay) judgeTransactions(p *format.Point, batches []record.Batch) {
+	commits := map[int64]bool{}
+	for _, b := range slices.Backward(batches) {
+		if b.Control() {
+			marker, _, err := b.Marker(nil)
+			succeeds(d, err)
+			commits[b.ProducerID()] = marker.Commit
+		} else if commits[b.ProducerID()] {
+			d.require(commitsAt(b.BaseOffset(), b.ProducerID()), "point %d commits the aborted offset %d", p.Number, b.BaseOffset())
+		}
+	}
 }
 
 // outcomes restores the wanted points that are kept and can be read.

@@ -120,6 +120,9 @@ func (inv *inventory) horizon(ctx context.Context, keep time.Duration) (n needs,
 		return n, err
 	}
 	if exact := inv.newest.LastExact; 0 < exact && exact < n.oldest.Number {
+		if _, err := inv.Header(ctx, exact); errors.Is(err, store.ErrArchived) { // it cannot say what it needs
+			return n, fmt.Errorf("nothing expires while the newest exact point is archived: %w", err)
+		}
 		n.single, err = inv.headers(ctx, []int64{exact})
 	}
 	return n, err

@@ -50,13 +50,13 @@ func takeInventory(ctx context.Context, s store.Store) (inv *inventory, err erro
 	return inv, err
 }
 
-// keep returns --keep of the newest point's writer. If its settings are lost, the result may be longer.
+// keep returns --keep of the newest point's writer. If its settings are lost and the nearest have another --thin, it may be longer.
 func (inv *inventory) keep(ctx context.Context) (time.Duration, error) {
 	if inv.newest.Number == 0 {
 		return 0, nil
 	}
 	settings, loss, err := inv.SettingsNear(ctx, inv.newest)
-	if err != nil || loss != nil {
+	if err != nil || settings == nil || loss != nil && settings.Writer.Thin.For != inv.newest.Keep {
 		return inv.newest.Keep, err
 	}
 	return cmp.Or(settings.Writer.Keep, inv.newest.Keep), nil

@@ -58,6 +58,8 @@ type Options struct {
 	Metrics  *Metrics
 	Watchdog *Watchdog      // nil: none
 	OnPoint  func(Progress) // called when a point is durable; the backup waits for it
+
+	inheritsThin bool // Thin is that of an earlier run
 }
 
 // Progress describes a point that Run has written.

@@ -102,6 +102,9 @@ func (w *writer) warnings(ctx context.Context, c *cut, why error) []string {
 	if w.unconditional {
 		all = append(all, "the store ignores If-None-Match, so a second backup at this location would damage this one")
 	}
+	if err := w.checkListed(); err != nil {
+		all = append(all, err.Error())
+	}
 	all = append(all, w.clusterWarnings...)
 	about := func(text string, names []string, match func(*topic) bool) {
 		if names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !match(w.topics[name]) }); len(names) > 0 {

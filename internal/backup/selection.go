@@ -11,7 +11,7 @@ import (
 // inherit takes from the last run the options that this one does not give.
 func (w *writer) inherit(last format.Writer) (err error) {
 	if w.Thin == (format.Thin{}) {
-		w.Thin = last.Thin
+		w.Thin, w.inheritsThin = last.Thin, true
 	}
 	if len(w.Topics)+len(w.Exclude) == 0 {
 		w.Topics, w.Exclude = last.Topics, last.Exclude

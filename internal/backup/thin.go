@@ -1,10 +1,12 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/amount"
@@ -21,17 +23,25 @@ const (
 // NoThinning lets the thinned points expire.
 var NoThinning = format.Thin{Every: day}
 
-// checkThin refuses periods that keep more than the commands can list. A point needs those of up to Renew before it.
+// checkThin refuses periods that keep more than the commands can list. Inherited ones get a warning: they must not prevent a start.
 func (o *Options) checkThin() error {
-	t := o.Thin
-	switch {
-	case t.For == 0:
+	switch t := o.Thin; {
+	case t.For == 0 || o.inheritsThin:
 		return nil
 	case t.Every < time.Hour || t.For < t.Every || t.For/t.Every > thinnedMax:
 		return fmt.Errorf("--thin takes a period of an hour or more, and a time of 1 to %d such periods", thinnedMax)
 	}
+	return o.checkListed()
+}
+
+// checkListed counts the points that the thinned ones may need. A point needs those of up to Renew before it.
+func (o *Options) checkListed() error {
+	t := o.Thin
+	if t.For == 0 || o.Once {
+		return nil
+	}
 	needed := t.For / t.Every * min(t.Every, o.Renew)
-	if points := int64(needed / o.Every); !o.Once && points > listedMax {
+	if points := int64(needed / o.Every); points > listedMax {
 		return fmt.Errorf("with --thin the backup may have to keep %s, and it can list %s; give --every %v or more",
 			amount.Of(points, "point"), amount.Grouped(listedMax), (needed/listedMax).Truncate(time.Second)+time.Second)
 	}
@@ -46,28 +56,60 @@ func (inv *inventory) thin(ctx context.Context, t format.Thin, oldest format.Hea
 	}
 	var ends []time.Time
 	limit := oldest.Time.Add(keep - t.For)
-	for end := oldest.Time.Truncate(t.Every); end.After(limit) && !end.Before(first.Time); end = end.Add(-t.Every) {
+	// The period of oldest counts too, since its last exact point may be an earlier one.
+	for end := oldest.Time.Truncate(t.Every).Add(t.Every); end.After(limit) && !end.Before(first.Time); end = end.Add(-t.Every) {
 		ends = append(ends, end)
 	}
-	slices.Reverse(ends)
-	last := func(ctx context.Context, end time.Time) (format.Header, error) {
-		return inv.lastOfPeriod(ctx, end, t.Every)
+	choose := func(ctx context.Context, end time.Time) ([]format.Header, error) {
+		return inv.ofPeriod(ctx, end, t.Every)
 	}
-	err = format.Ahead(ctx, ends, requestsAtOnce, last, func(_ time.Time, h format.Header, err error) error {
-		if 0 < h.Number && h.Number < oldest.Number && (len(all) == 0 || all[len(all)-1].Number < h.Number) {
-			all = append(all, h)
-		}
+	err = format.Ahead(ctx, ends, requestsAtOnce, choose, func(_ time.Time, chosen []format.Header, err error) error {
+		all = append(all, chosen...)
 		return err
 	})
-	return all, err
+	all = slices.DeleteFunc(all, func(h format.Header) bool { return h.Number == 0 || h.Number >= oldest.Number })
+	slices.SortFunc(all, func(a, b format.Header) int { return cmp.Compare(a.Number, b.Number) })
+	return slices.CompactFunc(all, func(a, b format.Header) bool { return a.Number == b.Number }), err
 }
 
-// lastOfPeriod returns the last exact point of a period, or else the last loose or exact one up to its end, or the zero header.
-func (inv *inventory) lastOfPeriod(ctx context.Context, end time.Time, period time.Duration) (format.Header, error) {
+// ofPeriod returns the last point of a period, and an earlier whole one if that is not whole. After a change of --thin, the last
+// points may be there only because a later one needs their packs.
+func (inv *inventory) ofPeriod(ctx context.Context, end time.Time, period time.Duration) ([]format.Header, error) {
 	last, _, err := inv.Last(ctx, end)
 	if err != nil {
-		return format.Header{}, err
+		return nil, err
 	}
+	h, err := inv.bestUpTo(ctx, last, end.Add(-period))
+	if err != nil || h.Number > 0 && inv.Lacks(h) == 0 {
+		return []format.Header{h}, err
+	}
+	for number := inv.beforeGap(last.Number); number > 0; number = inv.beforeGap(number) {
+		earlier, err := inv.Header(ctx, number)
+		if err == nil && !earlier.Time.After(end.Add(-period)) {
+			break
+		}
+		if err == nil {
+			earlier, err = inv.bestUpTo(ctx, earlier, end.Add(-period))
+		}
+		if !format.IsLoss(err) && (err != nil || earlier.Number > 0 && inv.Lacks(earlier) == 0) {
+			return []format.Header{earlier, h}, err
+		}
+	}
+	return []format.Header{h}, nil
+}
+
+// beforeGap returns the last listed point from which the numbers do not run on to a given one, or 0.
+func (inv *inventory) beforeGap(number int64) int64 {
+	i, _ := inv.Search(number)
+	first := sort.Search(i, func(j int) bool { return number-inv.Points[j].Number == int64(i-j) })
+	if first == 0 {
+		return 0
+	}
+	return inv.Points[first-1].Number
+}
+
+// bestUpTo returns the last exact point up to one if it is after a time, or else the last loose or exact one, or the zero header.
+func (inv *inventory) bestUpTo(ctx context.Context, last format.Header, after time.Time) (format.Header, error) {
 	for _, number := range []int64{last.LastExact, last.LastLoose} {
 		if number == 0 {
 			continue
@@ -76,7 +118,7 @@ func (inv *inventory) lastOfPeriod(ctx context.Context, end time.Time, period ti
 		if err == nil && !inv.kept.Has(number) && inv.Lacks(h) > 0 { // a whole point counts even if the record has lost its list
 			continue
 		}
-		if !format.IsLoss(err) && (err != nil || number == last.LastLoose || end.Sub(h.Time) < period) {
+		if !format.IsLoss(err) && (err != nil || number == last.LastLoose || h.Time.After(after)) {
 			return h, err
 		}
 	}
@@ -85,14 +127,11 @@ func (inv *inventory) lastOfPeriod(ctx context.Context, end time.Time, period ti
 
 // thinned returns the points that stay before kept.From.
 func (inv *inventory) thinned(ctx context.Context, kept format.Kept, oldest format.Header, keep time.Duration) ([]format.Header, error) {
-	settings, _, err := inv.SettingsNear(ctx, inv.newest)
+	settings, err := inv.Settings(ctx, inv.newest) // those of another point may have another --thin
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("nothing expires without the settings of the newest point: %w", err)
 	}
-	var t format.Thin
-	if settings != nil {
-		t = settings.Writer.Thin
-	}
+	t := settings.Writer.Thin
 	if t.For == 0 && (t == NoThinning || len(inv.kept.Thinned) == 0) && kept.Key() != inv.kept.Key() {
 		return nil, nil
 	}

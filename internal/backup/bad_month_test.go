@@ -1,0 +1,222 @@
+package backup
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/testrun"
+)
+
+// badMonth is a backup with points of all kinds that expires after each of them. One object may be harmed, and --thin may change.
+type badMonth struct {
+	badDay
+	writer  *writer
+	kind    format.Kind
+	written []format.Header
+}
+
+func (m *badMonth) restart() {
+	m.writer = must(newWriter(m.options))
+	m.writer.source = m.source
+	succeeds(m, m.writer.open(m.Context()))
+}
+
+func (m *badMonth) point() {
+	w, ctx := m.writer, m.Context()
+	time.Sleep(m.options.Every)
+	w.follow(ctx, w.now())
+	c, why := w.bestCut(ctx)
+	m.require(c != nil, "no cut: %v", why)
+	w.describeTopics(ctx, w.topicNames())
+	succeeds(m, w.write(ctx, &cut{max(c.kind, m.kind), c.time, c.spans, c.groups}, nil))
+	m.written = append(m.written, w.last.Header)
+}
+
+// periods returns the exact and loose points of each period that --thin keeps.
+func (m *badMonth) periods() map[int64][]format.Header {
+	all, t, now := map[int64][]format.Header{}, m.options.Thin, m.written[len(m.written)-1].Time
+	for _, h := range m.written {
+		if end := h.Time.Add(-1).Truncate(t.Every).Add(t.Every); h.Kind != format.Partial && now.Sub(end) < t.For {
+			all[end.Unix()] = append(all[end.Unix()], h)
+		}
+	}
+	return all
+}
+
+// promised returns the points that the manual says are kept.
+func (m *badMonth) promised() (all []format.Header) {
+	last := m.written[len(m.written)-1]
+	for _, h := range m.written {
+		if h.Number == last.LastExact || last.Time.Sub(h.Time) <= m.options.Keep {
+			all = append(all, h)
+		}
+	}
+	for _, points := range m.periods() {
+		best := points[0]
+		for _, h := range points {
+			if h.Kind <= best.Kind {
+				best = h
+			}
+		}
+		all = append(all, best)
+	}
+	return all
+}
+
+func (m *badMonth) expire() {
+	ctx, before := m.Context(), m.store.keys()
+	b := must(format.Open(ctx, m.service))
+	kept := must(b.Kept(ctx))
+	_, err := Expire(ctx, m.service, ExpireOptions{Keep: []time.Duration{0, m.options.Keep}[m.random.IntN(2)]})
+	m.require(err == nil || m.key != "", "expire: %v", err)
+	after, deleted := must(format.Open(ctx, m.service)), map[int64]string{}
+	for _, key := range before {
+		if _, stays := m.store.written[key]; !stays && !strings.HasPrefix(key, format.KeptFolder) {
+			deleted[format.NumberOf(key)] = key
+		}
+	}
+	whole := func(b *format.Backup) func(format.Header) bool {
+		return func(h format.Header) bool {
+			_, listed := b.Search(h.Number)
+			return listed && b.Lacks(h) == 0
+		}
+	}
+	for _, h := range m.promised() {
+		_, listed := b.Search(h.Number)
+		if m.key == format.PointKey(h.Number) && m.how != archives || !listed || !kept.Has(h.Number) && b.Lacks(h) > 0 {
+			continue
+		}
+		for n := h.Needs; n <= h.Number; n++ {
+			m.require(deleted[n] == "", "after point %d, expiry has deleted %s, which %+v needs", len(m.written), deleted[n], h)
+		}
+	}
+	if strings.HasPrefix(m.key, format.PointsFolder) {
+		return
+	}
+	for _, points := range m.periods() {
+		m.require(!slices.ContainsFunc(points, whole(b)) || slices.ContainsFunc(points, whole(after)),
+			"after point %d, expiry has left no whole point in the period of %+v", len(m.written), points[0])
+	}
+}
+
+// harm prefers the objects by which expiry decides.
+func (m *badMonth) harm() {
+	keys := m.store.keys()
+	folder := []string{"", format.KeptFolder, format.SettingsFolder}[m.random.IntN(3)]
+	if some := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !strings.HasPrefix(key, folder) }); len(some) > 0 {
+		keys = some
+	}
+	m.key = []string{keys[m.random.IntN(len(keys))], keys[len(keys)-1]}[m.random.IntN(2)]
+	if promised := m.promised(); m.chance(3) {
+		slices.SortFunc(promised, func(a, b format.Header) int { return a.Time.Compare(b.Time) })
+		if key := format.PointKey(promised[m.random.IntN(len(promised))].Number); !m.store.written[key].IsZero() {
+			m.key = key
+		}
+	}
+	m.how = []harm{loses, flips, cuts, archives}[m.random.IntN(4)]
+	m.store.spoil(m.Context(), m.key, m.how, m.random.IntN(1<<30)*m.random.IntN(2)) // 0 empties it
+	m.tell("after point %d the store %s %s", len(m.written), m.how, m.key)
+}
+
+func (m *badMonth) drawThin() {
+	m.options.Thin = format.Thin{Every: time.Duration(2+m.random.IntN(4)) * day, For: time.Duration(m.random.IntN(4)) * 6 * day}
+	if m.options.Thin.For == 0 {
+		m.options.Thin = NoThinning
+	}
+	m.tell("after point %d: %+v", len(m.written), m.options.Thin)
+}
+
+func (m *badMonth) play() {
+	const points = 60
+	m.drawThin()
+	m.restart()
+	for harmAt, changeAt := m.random.IntN(points*5/4), m.random.IntN(2*points); len(m.written) < points; {
+		if len(m.written) == changeAt {
+			m.drawThin()
+			m.restart()
+		}
+		if m.chance(3) {
+			m.kind = []format.Kind{format.Exact, format.Exact, format.Loose, format.Loose, format.Partial}[m.random.IntN(5)]
+		}
+		m.point()
+		if len(m.written) == harmAt {
+			m.harm()
+		}
+		m.expire()
+		if m.key != "" && m.chance(4) {
+			m.restart()
+		}
+	}
+	restored := m.outcomes(func(number int64) bool { return m.key == "" })
+	for _, number := range slices.Sorted(maps.Keys(restored)) {
+		m.require(restored[number].lacking == nil, "the kept point %d lacks %v", number, restored[number].lacking)
+	}
+}
+
+func inBadMonth(t *testing.T, seed uint64, play func(*badMonth)) {
+	synctest.Test(t, func(t *testing.T) {
+		m := &badMonth{badDay: badDay{T: t, random: rand.New(rand.NewPCG(seed, 67)), store: newBadStore(newMemory())}}
+		m.tell("SEED=%d", seed)
+		m.service = &client{badStore: m.store}
+		m.options = Options{Store: m.service, Every: 8 * time.Hour, Keep: day, Renew: time.Duration(1+m.random.IntN(3)) * 15 * time.Hour}
+		time.Sleep(time.Hour)
+		m.source = &ticking{began: time.Now(), tick: m.options.Every}
+		play(m)
+	})
+}
+
+// A failure prints the SEED that plays its month first.
+func TestExpiryLeavesEveryPromisedPointAsItWas(t *testing.T) {
+	first := testrun.Seed(t)
+	for n := range uint64(seeds(6, 200)) {
+		inBadMonth(t, first+n, (*badMonth).play)
+	}
+}
+
+func (m *badMonth) write(points int, kind format.Kind) {
+	m.kind = kind
+	for range points {
+		m.point()
+		m.expire()
+	}
+}
+
+// Few seeds draw these.
+func TestExpiryLeavesThePromisedPointsInRareMonths(t *testing.T) {
+	thin := func(m *badMonth, period time.Duration) {
+		m.options.Thin, m.options.Renew = format.Thin{Every: period, For: 30 * day}, 15*time.Hour
+		m.restart()
+	}
+	for name, play := range map[string]func(*badMonth){
+		"a period ends with loose points": func(m *badMonth) {
+			thin(m, 5*day)
+			for range 3 {
+				m.write(1, format.Exact)
+				m.write(int(time.Until(time.Now().Truncate(5*day).Add(5*day))/m.options.Every), format.Loose)
+			}
+			m.write(1, format.Exact)
+		},
+		"the period changes": func(m *badMonth) {
+			thin(m, 3*day)
+			m.write(45, format.Exact)
+			thin(m, 4*day)
+			m.write(2, format.Exact)
+		},
+		"the newest exact point is archived": func(m *badMonth) {
+			m.restart()
+			m.write(8, format.Exact)
+			m.write(8, format.Loose)
+			m.key, m.how = format.PointKey(8), archives
+			m.store.spoil(m.Context(), m.key, m.how, 0)
+			m.write(1, format.Loose)
+		},
+	} {
+		t.Run(name, func(t *testing.T) { inBadMonth(t, 1, play) })
+	}
+}
