@@ -145,10 +145,14 @@ func (w *writer) beginCopies(ctx context.Context) {
 	}
 }
 
-// noteStart reports the records that were deleted before the first copy of a partition began.
+// noteStart reports the records that were deleted before a partition without a copy got one.
 func (w *writer) noteStart(p *partition) {
 	start := p.current.First
-	if start == 0 || p.origin == fromStart || p.topic.linked || p.topic.purged() {
+	if p.origin == afterDamage && start > p.copiedTo && !p.topic.purged() {
+		w.Log.Warn("the source has deleted records that are not in the backup", "partition", p.name().String(), "missed", start-p.copiedTo)
+		w.miss(p, start-p.copiedTo)
+	}
+	if start == 0 || p.origin == fromStart || p.origin == afterDamage || p.topic.linked || p.topic.purged() {
 		return
 	}
 	w.Log.Warn("the first records of a new partition are not in the backup", "partition", p.name().String(), "start", start)

@@ -85,7 +85,8 @@ func (w *writer) heal() bool {
 			p.renewal, changed = nil, true
 		}
 		if p.current != nil && d.breaks(p.current.Copy) {
-			p.current, p.renewal, p.origin = p.renewal, nil, fromStart
+			p.origin, p.copiedTo = afterDamage, p.current.Next
+			p.current, p.renewal = p.renewal, nil
 			anew++
 		}
 	}

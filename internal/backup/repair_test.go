@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
@@ -110,6 +111,56 @@ func TestARunKeepsTheSelectionAndNarrowsItOnlyOnRequest(t *testing.T) {
 	same(t, must(run(Options{Topics: []string{AllTopics}})).LeftOut(), "")
 	_, err = run(Options{Thin: format.Thin{Every: day, For: 365 * day}})
 	says(t, err, "give --every 32s or more")
+	must(run(Options{Thin: format.Thin{Every: day, For: 365 * day}, Once: true}))
+	same(t, must(run(Options{})).Thin.For, 365*day)
+	says(t, must(ReadStatus(t.Context(), m)).Warnings, "give --every 32s or more")
+}
+
+func TestAStartThatHealsCountsWhatTheSourceHasDeletedMeanwhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, source := newMemory(), &ticking{began: time.Now(), tick: time.Hour}
+		run := func() *writer {
+			w := must(newWriter(Options{Store: m}))
+			w.source = source
+			succeeds(t, w.open(t.Context()))
+			succeeds(t, w.point(t.Context()))
+			return w
+		}
+		run()
+		delete(m.objects, must(m.List(t.Context(), format.PacksFolder))[0].Key)
+		time.Sleep(12 * time.Hour)
+		same(t, run().missed, 7) // the offsets 3 to 9 of "short"
+	})
+}
+
+func TestTheOlderOfTwoWritersOutwaitsAStoreThatFailsInTheirCollision(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, runs := &unlisting{memory: newMemory()}, 0
+		succeeds(t, runSenior(t.Context(), Options{Store: s}, func(w *writer) error {
+			if runs++; runs > 1 {
+				return nil
+			}
+			time.Sleep(time.Second)
+			_, point := (&steady{partitions: 1}).start(t, s.memory)
+			point()
+			s.until = time.Now().Add(time.Minute)
+			return w.errRival(format.PointKey(1))
+		}))
+		same(t, runs, 2)
+	})
+}
+
+// unlisting fails to list until a time.
+type unlisting struct {
+	*memory
+	until time.Time
+}
+
+func (u *unlisting) List(ctx context.Context, prefix string) ([]store.Object, error) {
+	if time.Now().Before(u.until) {
+		return nil, errReset
+	}
+	return u.memory.List(ctx, prefix)
 }
 
 func TestAllTopicsOfAnEmptyClusterAreNoCauseForAWarning(t *testing.T) {
@@ -238,6 +289,8 @@ func TestAPointAsksEarlierReleasesToKeepTheThinnedOnes(t *testing.T) {
 		return []time.Duration{must(takeInventory(ctx, m)).newest.Keep, must(ReadStatus(ctx, m)).Keep, w.Keep}
 	}
 	same(t, run(Options{Keep: 2 * day, Thin: format.Thin{Every: day, For: 30 * day}}), []time.Duration{30 * day, 2 * day, 2 * day})
+	same(t, run(Options{}), []time.Duration{30 * day, 2 * day, 2 * day})
+	delete(m.objects, must(takeInventory(ctx, m)).newest.Settings.Key)
 	same(t, run(Options{}), []time.Duration{30 * day, 2 * day, 2 * day})
 	same(t, run(Options{Thin: NoThinning}), []time.Duration{2 * day, 2 * day, 2 * day})
 }

@@ -165,6 +165,9 @@ func (w *writer) resumeTopic(stored format.Topic, broken func(format.Copy) bool)
 	for _, part := range stored.Partitions {
 		p := t.addPartition()
 		p.renewNow = renewNow
+		if len(part.Copies) > 0 && broken(part.Copies[0]) {
+			p.origin, p.copiedTo = afterDamage, part.Copies[0].Next
+		}
 		for _, c := range slices.DeleteFunc(part.Copies, broken) {
 			if held := (&logCopy{Copy: c, of: p, checked: noLeader, resumed: true}); p.current == nil {
 				p.current = held

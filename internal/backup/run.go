@@ -116,7 +116,9 @@ func runSenior(ctx context.Context, o Options, run func(*writer) error) error {
 		if !errors.Is(err, store.ErrExists) || ctx.Err() != nil {
 			return err
 		}
-		if !w.isSenior(ctx) {
+		if senior, failed := w.isSenior(ctx); failed != nil {
+			return fmt.Errorf("%w; which of the two started first cannot be read: %w", err, failed)
+		} else if !senior {
 			return fmt.Errorf("%w; that one started first, and continues", err)
 		}
 		w.Log.Warn("a second backup has written to this location; this one continues, and the other one ends", "error", err)
@@ -131,14 +133,22 @@ func runSenior(ctx context.Context, o Options, run func(*writer) error) error {
 	}
 }
 
-// isSenior reports whether the writer of the newest point has not started before this one.
-func (w *writer) isSenior(ctx context.Context) bool {
-	inv, err := takeInventory(ctx, w.Store)
-	if err != nil || inv.newest.Number == 0 {
-		return false
-	}
-	s, err := inv.Settings(ctx, inv.newest)
-	return err == nil && !s.Writer.Started.Before(w.started)
+// isSenior reports whether the writer of the newest point has not started before this one. If its settings are lost, both writers
+// continue, and their next collision decides.
+func (w *writer) isSenior(ctx context.Context) (senior bool, err error) {
+	err = w.insist(ctx, func() error {
+		inv, err := takeInventory(ctx, w.Store)
+		if errors.Is(err, format.ErrNoBackup) {
+			return fmt.Errorf("%w: %w", err, store.ErrMissing)
+		}
+		if err != nil || inv.newest.Number == 0 {
+			return err
+		}
+		s, loss, err := inv.SettingsNear(ctx, inv.newest)
+		senior = err == nil && (loss != nil || !s.Writer.Started.Before(w.started))
+		return err
+	})
+	return senior, err
 }
 
 var errStopped = errors.New("the backup was stopped")

@@ -72,6 +72,7 @@ type partition struct {
 	renewal  *logCopy // replaces current when it has caught up
 	renewNow bool
 	origin   origin
+	copiedTo int64 // the end of the copy that was given up, if origin is afterDamage
 	keySeen  bool  // by recognize
 	startErr error // why there is no copy
 }
@@ -80,9 +81,10 @@ type partition struct {
 type origin int
 
 const (
-	fromStart  origin = iota // before the backup's first point, or in an earlier run
-	inNewTopic               // they were missed, or the topic was restored, hidden or not selected before
-	added                    // to a topic that was being copied: they were missed
+	fromStart   origin = iota // before the backup's first point, or in an earlier run
+	inNewTopic                // they were missed, or the topic was restored, hidden or not selected before
+	added                     // to a topic that was being copied: they were missed
+	afterDamage               // its copy was given up: those after copiedTo were missed
 )
 
 func (p *partition) name() kafka.TopicPartition {
