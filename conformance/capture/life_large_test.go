@@ -62,7 +62,8 @@ func signalBeforeANarrowSnapshot(r rig) {
 
 // The worker may reserve 256 MiB, and a value needs four times its size.
 func testRowsBeyondTheMemory(r rig) {
-	const failure = `has failed.*table public.a, column body, key \(id=%d\): the value has 66.*memory.budget.bytes.*column.exclude.list.*stays failed`
+	const failure = `has failed.*table public.a, column body, key \(id=%d\): the value has 66.*` +
+		`memory.budget.bytes.*column.exclude.list.*stays failed`
 	r.exec("CREATE TABLE a (body text, id int PRIMARY KEY); INSERT INTO a VALUES ('', 1), (repeat('x', 70000000), 2)")
 	r.put()
 	r.says(fmt.Sprintf(failure, 2))

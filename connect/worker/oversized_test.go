@@ -40,7 +40,8 @@ func TestASourceDoesNotRestartIntoARecordThatIsTooLarge(t *testing.T) {
 				if host.Connector == "row" {
 					return &oneBatch{err: host.NewReservation().Reserve(t.Context(), 1<<50)}, nil
 				}
-				return &oneBatch{records: []connect.SourceRecord{{Record: connect.Record{Topic: "t", Value: connect.String(string(noise))}}}}, nil
+				large := connect.Record{Topic: "t", Value: connect.String(string(noise))}
+				return &oneBatch{records: []connect.SourceRecord{{Record: large}}}, nil
 			}}
 			props := groupWorker()
 			props["exactly.once.source.support"] = support
@@ -58,7 +59,8 @@ func TestASourceDoesNotRestartIntoARecordThatIsTooLarge(t *testing.T) {
 			says("record", "once max.message.bytes of the topic has changed")
 
 			admin := kadm.NewClient(c.Client())
-			if _, err := admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: "max.message.bytes", Value: new("100000")}}, "t"); err != nil {
+			higher := []kadm.AlterConfig{{Name: "max.message.bytes", Value: new("100000")}}
+			if _, err := admin.AlterTopicConfigs(t.Context(), higher, "t"); err != nil {
 				t.Fatal(err)
 			}
 			await(t, "the record", func() bool {
