@@ -84,7 +84,16 @@ func (t *Table) Watched() []string {
 	return slices.Compact(names)
 }
 
+// IDOf returns the id of the topic that the table knows under a name, or zero.
+func (t *Table) IDOf(name string) (id TopicID) {
+	if known := t.topics[name]; known != nil {
+		id = known.id
+	}
+	return id
+}
+
 // Described takes the answer to a request for metadata. asked is the Version before the request was sent.
+// Another id than IDOf replaces the topic, so the caller first makes sure that it is not from a broker with old metadata.
 func (t *Table) Described(now time.Time, asked uint64, answers Topics) {
 	changed, added := false, false
 	for _, name := range slices.Sorted(maps.Keys(answers)) {

@@ -134,8 +134,26 @@ func (c *Consumer) describe(ctx context.Context, names []string) (topics cursor.
 			}
 		}
 	}
+	c.doubt(ctx, topics)
 	c.update(func(t *cursor.Table) { t.Described(time.Now(), version, topics) })
 	return topics, leaderless, err
+}
+
+// doubt turns an answer that would replace a topic into an error, unless the other brokers agree with it.
+func (c *Consumer) doubt(ctx context.Context, topics cursor.Topics) {
+	contested := map[string]cursor.TopicID{}
+	c.update(func(t *cursor.Table) {
+		for name, topic := range topics {
+			if known := t.IDOf(name); topic.Err == nil && cursor.Differ(known, topic.ID) {
+				contested[name] = known
+			}
+		}
+	})
+	for name, known := range contested {
+		if !outvoted(ctx, c.Client(), name, known) {
+			topics[name] = cursor.Topic{Err: kerr.InconsistentTopicID}
+		}
+	}
 }
 
 // Check asks now whether topics of the consumer were replaced, so that Cursor shows it.
