@@ -127,6 +127,10 @@ func (r *stream) run(ctx context.Context, topics pattern) (err error) {
 			return err
 		}
 	}
+	callbacks, err := live.Admit(r.Source)
+	if err != nil {
+		return fmt.Errorf("the consumer: %w", err)
+	}
 	// Partitions are given away only between polls, when all that was read is with the writer.
 	r.source = live.NewConsumer(live.ConsumerConfig{Policy: cursor.Policy{Commits: cursor.ByOwner},
 		Revoked: func(_ []cursor.Partition, lost bool) {
@@ -134,7 +138,7 @@ func (r *stream) run(ctx context.Context, topics pattern) (err error) {
 				r.commit()
 			}
 		}})
-	err = r.source.Join(live.Membership{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+	err = r.source.Join(live.Membership{Callbacks: callbacks, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return r.consumer(topics, append(more, kgo.DisableAutoCommit())...)
 	}})
 	if err != nil {

@@ -90,7 +90,8 @@ type Reader struct {
 	read map[connect.TopicPartition]provenance.Held
 }
 
-// NewReader joins a group in a region, which the options say how to reach.
+// NewReader joins a group in a region, which the options say how to reach. Their callbacks of rebalances wait from a Poll that returns
+// records until the next. The client that the callbacks get has no offsets to commit; Commit has them.
 func NewReader(ctx context.Context, group string, topics []string, region ...kgo.Opt) (*Reader, error) {
 	r := &Reader{group: group, topics: topics, read: map[connect.TopicPartition]provenance.Held{}}
 	return r, r.Move(ctx, region...)
@@ -106,10 +107,13 @@ func (r *Reader) Move(ctx context.Context, region ...kgo.Opt) error {
 		r.consumer = nil
 	}
 	options := append(slices.Clone(region), kgo.ConsumerGroup(r.group), kgo.ConsumeTopics(r.topics...), kgo.DisableAutoCommit(),
-		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
-	consumer := live.NewConsumer(live.ConsumerConfig{Policy: cursor.Policy{Reset: cursor.Earliest},
-		Inherit: r.inherit, Metadata: r.metadata})
-	err := consumer.Join(live.Membership{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
+	callbacks, err := live.Admit(options)
+	if err != nil {
+		return err
+	}
+	consumer := live.NewConsumer(live.ConsumerConfig{Inherit: r.inherit, Metadata: r.metadata})
+	err = consumer.Join(live.Membership{Callbacks: callbacks, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(options, more)...)
 	}})
 	if err != nil {

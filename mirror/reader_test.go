@@ -2,8 +2,13 @@ package mirror_test
 
 import (
 	"bytes"
+	"context"
 	"errors"
+	"slices"
+	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -75,6 +80,89 @@ func TestANewReaderSkipsWhatItsGroupHasRead(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+}
+
+func TestAReaderCallsTheCallbacksOfItsOptionsBetweenPolls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory())
+		c.CreateTopic("orders", 1)
+		produce(t, c, &kgo.Record{Topic: "orders"})
+		calls := make(chan string, 100)
+		note := func(name string) func(context.Context, *kgo.Client, map[string][]int32) {
+			return func(_ context.Context, _ *kgo.Client, partitions map[string][]int32) {
+				if len(partitions["orders"]) == 1 {
+					calls <- name
+				}
+			}
+		}
+		expect := func(want ...string) {
+			t.Helper()
+			var got []string
+			for len(calls) > 0 {
+				got = append(got, <-calls)
+			}
+			if !slices.Equal(got, want) {
+				t.Errorf("the calls are %q, want %q", got, want)
+			}
+		}
+		r, err := mirror.NewReader(t.Context(), "group", []string{"orders"}, append(c.KafkaOpts(), kgo.InstanceID("one"),
+			kgo.OnPartitionsAssigned(note("assigned")), kgo.OnPartitionsRevoked(note("revoked")), kgo.OnPartitionsLost(note("lost")),
+			kgo.OnPartitionsCallbackBlocked(func(context.Context, *kgo.Client) { calls <- "blocked" }))...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = r.Poll(t.Context())
+		expect("assigned")
+		_, left := kadm.NewClient(c.Client()).LeaveGroup(t.Context(), kadm.LeaveGroup("group").InstanceIDs("one"))
+		if err := errors.Join(err, left); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(10 * time.Second)
+		expect("blocked")
+		if _, err := r.Poll(t.Context()); !errors.Is(err, kerr.UnknownMemberID) {
+			t.Errorf("the poll of a dropped member returns %v", err)
+		}
+		time.Sleep(10 * time.Second)
+		expect("lost", "assigned")
+		r.Close()
+		expect("revoked")
+	})
+}
+
+// The start is for partitions without an offset. Behind deleted records, the group goes on with the oldest one.
+func TestAReaderBeginsWhereItsOptionsSay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := kafkatest.Start(t, kafkatest.InMemory())
+		c.CreateTopic("orders", 1)
+		open := func(start kgo.Offset) (*mirror.Reader, error) {
+			return mirror.NewReader(t.Context(), "group", []string{"orders"}, append(c.KafkaOpts(), kgo.ConsumeStartOffset(start))...)
+		}
+		for _, want := range []int{0, 1} {
+			produce(t, c, &kgo.Record{Topic: "orders"})
+			produce(t, c, &kgo.Record{Topic: "orders"})
+			before := kadm.Offsets{"orders": {0: {Topic: "orders", At: int64(3 * want)}}}
+			_, deleted := kadm.NewClient(c.Client()).DeleteRecords(t.Context(), before)
+			r, err := open(kgo.NewOffset().AtEnd())
+			if err := errors.Join(deleted, err); err != nil {
+				t.Fatal(err)
+			}
+			ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+			records, err := r.Poll(ctx)
+			cancel()
+			if err := errors.Join(err, r.Commit(t.Context())); err != nil || len(records) != want {
+				t.Errorf("%d records, want %d: %v", len(records), want, err)
+			}
+			r.Close()
+		}
+		_, err := open(kgo.NewOffset().At(7))
+		maker := mirror.Maker{Include: "orders", Target: c.KafkaOpts(),
+			Source: append(c.KafkaOpts(), kgo.ConsumerGroup("maker"), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd().Relative(-1)))}
+		for _, err := range []error{err, maker.Run(t.Context())} {
+			if err == nil || !strings.Contains(err.Error(), "kgo.ConsumeStartOffset") {
+				t.Errorf("a start that cannot act gives %v", err)
+			}
+		}
+	})
 }
 
 func TestAReaderWaitsOutAFailedDiskAndADeletedTopic(t *testing.T) {

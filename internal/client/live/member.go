@@ -21,6 +21,8 @@ type Membership struct {
 	Open Opener
 	// Filter returns those of the assigned partitions that the consumer reads; it may be nil. The owner gets its error from a poll.
 	Filter func(client *kgo.Client, assigned []cursor.Partition) ([]cursor.Partition, error)
+	// Callbacks are those that Admit has found among the options of Open.
+	Callbacks Callbacks
 }
 
 // Join makes the consumer a member. Without an earlier Open, the client that fetches gets the options of the member's.
@@ -65,18 +67,26 @@ func (c *Consumer) openMember() error {
 		// It has nothing to commit. The other client keeps the interval.
 		memberOnly{kgo.AutoCommitInterval(math.MaxInt64)},
 		kgo.OnPartitionsAssigned(c.assigned),
-		kgo.OnPartitionsRevoked(func(_ context.Context, client *kgo.Client, gone map[string][]int32) {
-			c.adopt(client)
-			c.revoke(memberOf(client), partitionsOf(gone), c.superseded(client))
-		}),
-		kgo.OnPartitionsLost(func(_ context.Context, client *kgo.Client, gone map[string][]int32) {
-			c.adopt(client)
-			c.revoke(memberOf(client), partitionsOf(gone), true)
-		}))
+		kgo.OnPartitionsRevoked(c.revocation(c.membership.Callbacks.revoked, c.superseded)),
+		kgo.OnPartitionsLost(c.revocation(c.membership.Callbacks.lost, func(*kgo.Client) bool { return true })))
 	if err == nil {
 		c.adopt(client)
 	}
 	return err
+}
+
+// revocation returns a callback that calls the user's, which may be nil, and then takes the partitions.
+func (c *Consumer) revocation(users callback, lost func(*kgo.Client) bool) callback {
+	return func(ctx context.Context, client *kgo.Client, gone map[string][]int32) {
+		c.adopt(client)
+		partitions := partitionsOf(gone)
+		c.betweenBatches(func() {
+			if users != nil {
+				users(ctx, client, gone)
+			}
+			c.revoke(memberOf(client), partitions, lost(client))
+		})
+	}
 }
 
 // memberOnly is an option that ForFetching leaves out.
@@ -90,7 +100,11 @@ func (c *Consumer) adopt(client *kgo.Client) {
 		}
 		c.group, _ = client.OptValue(kgo.ConsumerGroup).(string)
 		if t.Policy.Reset == 0 {
-			t.Policy = WithReset(t.Policy, client.OptValue(kgo.ConsumeStartOffset).(kgo.Offset))
+			start := client.OptValue(kgo.ConsumeStartOffset).(kgo.Offset)
+			t.Policy = WithReset(t.Policy, start)
+			if start != client.OptValue(kgo.ConsumeResetOffset) { // that start is only for partitions without an offset
+				t.Policy.OutOfRange = cursor.KeepOldest
+			}
 		}
 		c.watchAt = time.Time{}
 	})
@@ -114,7 +128,7 @@ func (c *Consumer) closeMember() {
 // rejoin replaces the member's client. If no client can be opened, the closed one stays, and the caller tries again.
 func (c *Consumer) rejoin(ctx context.Context) error {
 	closeClient(c.member.Load())
-	c.revoke(cursor.NoMember, c.Assigned(), true) // those that the client has not revoked
+	c.betweenBatches(func() { c.revoke(cursor.NoMember, c.Assigned(), true) }) // those that the client has not revoked
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -145,7 +159,7 @@ func (c *Consumer) superseded(client *kgo.Client) bool {
 }
 
 // assigned follows the end of a rebalance.
-func (c *Consumer) assigned(_ context.Context, client *kgo.Client, added map[string][]int32) {
+func (c *Consumer) assigned(ctx context.Context, client *kgo.Client, added map[string][]int32) {
 	c.adopt(client)
 	as, partitions := memberOf(client), partitionsOf(added)
 	if c.membership.Filter != nil {
@@ -155,8 +169,11 @@ func (c *Consumer) assigned(_ context.Context, client *kgo.Client, added map[str
 		}
 	}
 	if kept := c.Assigned(); len(kept) > 0 && c.superseded(client) {
-		c.revoke(as, kept, true)
+		c.betweenBatches(func() { c.revoke(as, kept, true) })
 		partitions = slices.SortedFunc(slices.Values(append(partitions, kept...)), cursor.Compare)
+	}
+	if users := c.membership.Callbacks.assigned; users != nil {
+		c.betweenBatches(func() { users(ctx, client, added) })
 	}
 	c.update(func(t *cursor.Table) {
 		partitions = t.Offer(as, partitions)
@@ -168,10 +185,8 @@ func (c *Consumer) assigned(_ context.Context, client *kgo.Client, added map[str
 	c.update(func(t *cursor.Table) { t.Accept() })
 }
 
-// revoke takes partitions from the owner, and then from the table. The owner takes no batch meanwhile.
+// revoke takes partitions from the owner, and then from the table. It runs in betweenBatches.
 func (c *Consumer) revoke(as cursor.Member, partitions []cursor.Partition, lost bool) {
-	c.gate <- struct{}{}
-	defer func() { <-c.gate }()
 	if c.config.Revoked != nil {
 		c.config.Revoked(partitions, lost)
 	}
