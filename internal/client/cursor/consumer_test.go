@@ -421,7 +421,11 @@ func (c *consumer) hand(lease cursor.Lease, b batch) {
 		}
 	}
 	c.expected[lease] = last.offset + 1
-	b.log.check(c.r, "1: a delivery", cursor.Position{Offset: first.offset, Epoch: first.epoch}, func(rec *record) bool { return rec.taken })
+	// A dropped member may read from a start that it could not commit. The partition's owner has its own, and gets the records before it.
+	if !c.unpinned || !c.r.grouped || c.r.owners[lease.Partition].number == c.held[lease.Partition] {
+		at := cursor.Position{Offset: first.offset, Epoch: first.epoch}
+		b.log.check(c.r, "1: a delivery", at, func(rec *record) bool { return rec.taken })
+	}
 	for _, rec := range b.records {
 		rec.taken = true
 	}
