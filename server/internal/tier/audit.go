@@ -1,7 +1,6 @@
 package tier
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -109,7 +108,7 @@ func (p *Partition) auditPiece(ctx context.Context, in piece, sizes map[string]i
 		h, _, _ := record.Split(batch) // the scan has checked it
 		if h.BaseOffset >= max(in.from, local.Start) && h.BaseOffset < in.to {
 			// The local log may have given the batch up by now.
-			if ours, _ := local.BatchAt(h.BaseOffset); ours != nil && !bytes.Equal(ours, batch) {
+			if ours, _ := local.BatchAt(h.BaseOffset); ours != nil && isAnotherBatch(ours, batch) {
 				p.flaws.noteMismatch(in.segment, ours)
 				return errOther
 			}

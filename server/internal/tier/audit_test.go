@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/millrace-io/millrace/internal/record"
 )
 
 func TestAudit(t *testing.T) {
@@ -22,6 +24,16 @@ func TestAudit(t *testing.T) {
 	flip := func(b []byte) []byte {
 		b[len(b)-1] ^= 1
 		return b
+	}
+	// thinned leaves the leader one record of its second batch, with a value.
+	thinned := func(value string) func(*Memory, *Partition, *local) {
+		return func(_ *Memory, _ *Partition, l *local) {
+			whole := &local{start: 5}
+			whole.append(1, 5, 1000, []byte(value))
+			thin, err := new(record.Builder).Thin(nil, whole.batches[0].bytes, 0, []bool{false, true}, nil)
+			must(t, err)
+			l.start, l.batches[1].bytes = 0, thin
+		}
 	}
 	for _, c := range []struct {
 		name   string
@@ -40,6 +52,11 @@ func TestAudit(t *testing.T) {
 			}
 		}},
 		{name: "no alarm for a local log that begins elsewhere", read: true, harm: func(_ *Memory, _ *Partition, l *local) { l.start = 5 }},
+		{name: "no alarm for records that the leader's cleaner once removed", read: true, harm: thinned("value 1")},
+		{name: "no alarm for a batch that it removed", read: true, harm: func(_ *Memory, _ *Partition, l *local) {
+			l.start, l.batches = 0, slices.Delete(l.batches, 1, 2)
+		}},
+		{"another record in a compacted batch", thinned("other 1"), true, 5, "another batch"},
 		{"a lost segment", func(m *Memory, _ *Partition, _ *local) { m.take(10, logSuffix) }, false, 10, "lacks the object"},
 		{"a lost index", func(m *Memory, _ *Partition, _ *local) { m.take(20, indexSuffix) }, false, 20, "lacks the object"},
 		{"a hole that the leader knows", func(m *Memory, p *Partition, l *local) {

@@ -1,7 +1,9 @@
 package tier
 
 import (
+	"bytes"
 	"crypto/sha256"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -13,6 +15,37 @@ import (
 type mismatch struct {
 	segment *segment
 	sum     [sha256.Size]byte
+}
+
+// isAnotherBatch reports whether a stored batch differs from the local one at or behind its offset by more than compaction explains.
+// A topic may have been compacted before it was tiered, and the replica that made the copy to another extent than this one.
+func isAnotherBatch(ours, stored record.Batch) bool {
+	if bytes.Equal(ours, stored) {
+		return false
+	}
+	a, _, errOurs := record.Split(ours)
+	b, _, errStored := record.Split(stored)
+	switch {
+	case errOurs != nil || errStored != nil || record.IsOld(ours) || record.IsOld(stored):
+		return true
+	case a.BaseOffset > b.LastOffset(): // the comparison of the replicas judges the gaps of a local log
+		return false
+	case a.BaseOffset != b.BaseOffset || a.LastOffsetDelta != b.LastOffsetDelta || a.ProducerID != b.ProducerID:
+		return true
+	case !a.Thinned() && !b.Thinned() && !a.HasDeleteHorizon() && !b.HasDeleteHorizon():
+		return true
+	}
+	sums := map[int64][sha256.Size]byte{}
+	for _, batch := range []record.Batch{ours, stored} {
+		for r, err := range batch.Records(nil) {
+			sum := sha256.Sum256(fmt.Appendf(nil, "%d %x %x %x", r.Timestamp, r.Key, r.Value, r.Headers))
+			if first, shared := sums[r.Offset]; err != nil || shared && first != sum {
+				return true
+			}
+			sums[r.Offset] = sum
+		}
+	}
+	return false
 }
 
 // noteMismatch remembers that a segment lacks a batch of the local log.
