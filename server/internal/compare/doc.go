@@ -30,5 +30,6 @@
 // another seed, names the same replica for the same part. An attempt is void if the leader epoch, the ISR or a log changes under it.
 //
 // The minority is named, and all replicas if there is no majority. Nothing is repaired, because a majority can be wrong. A replica that
-// alone has some records is named as in a tie, so that the operator decides whether a copy may replace it.
+// alone has some records is named as in a tie, so that the operator decides whether a copy may replace it. So are all, if none is
+// left to copy from.
 package compare

@@ -171,9 +171,10 @@ func (l *ledger) judge(members Members, rs group) (result *verifyproto.Result, c
 			result.LeftOut = append(result.LeftOut, d.Omission)
 		}
 	}
+	noSource := rs.all(func(r *replica) bool { return l.named(r.node) }) // a copy would spread the difference of its source
 	for i, d := range result.Differences {
 		tied := func(o verifyproto.Difference) bool { return o.Node == d.Node && o.Tie }
-		result.Differences[i].Tie = slices.ContainsFunc(l.differences, tied) // one advice for each replica
+		result.Differences[i].Tie = noSource || slices.ContainsFunc(l.differences, tied) // one advice for each replica
 		if own, found := l.soleOffsets(d.Node, rs); found {
 			result.Differences[i].Tie = true
 			result.Differences[i].Text += fmt.Sprintf("; it alone has the offsets %d to %d, which a copy would lose", own.Low, own.High-1)

@@ -141,9 +141,15 @@ func TestNoMajorityCondemnsRecordsThatOneReplicaAloneHas(t *testing.T) {
 		change func(replicas []*history)
 		want   string // the nodes that are named, each with whether the operator has to decide
 	}{
-		"both followers begin later":  {[]int64{0, 3, 3}, func([]*history) {}, "1 false;2 false;"},
-		"the only follower does":      {[]int64{0, 3}, func([]*history) {}, "1 false;"},
-		"and the leader differs":      {[]int64{0, 3, 3}, func(r []*history) { r[0].log[5] = written{} }, "0 true;1 false;2 false;"},
+		"both followers begin later": {[]int64{0, 3, 3}, func([]*history) {}, "1 false;2 false;"},
+		"the only follower does":     {[]int64{0, 3}, func([]*history) {}, "1 false;"},
+		"and the leader differs":     {[]int64{0, 3, 3}, func(r []*history) { r[0].log[5] = written{} }, "0 true;1 true;2 true;"},
+		"each differs somewhere": {[]int64{0, 0, 0}, func(r []*history) {
+			r[0].log[1], r[1].log[2], r[2].log[3] = written{}, written{}, written{}
+		}, "0 true;1 true;2 true;"},
+		"one is left to copy from": {[]int64{0, 0, 0}, func(r []*history) {
+			r[0].log[1], r[1].log[2] = written{}, written{}
+		}, "0 false;1 false;"},
 		"one follower begins earlier": {[]int64{3, 0, 3}, func([]*history) {}, "1 true;"},
 		"both followers lack a batch": {[]int64{0, 0, 0}, func(r []*history) {
 			delete(r[1].log, 5)

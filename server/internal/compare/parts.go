@@ -151,7 +151,7 @@ func holds(open []verifyproto.Transaction, t verifyproto.Transaction, from int64
 		return true
 	}
 	return slices.ContainsFunc(open, func(o verifyproto.Transaction) bool {
-		return o.Producer == t.Producer && (o.First == t.First || o.First < from)
+		return o.Producer == t.Producer && (o.First == t.First || min(o.First, t.First) < from)
 	})
 }
 
@@ -165,7 +165,7 @@ func (a *attempt) compareOpen(ctx context.Context) error {
 		earlier[i] = r.Open
 		for _, t := range r.Open {
 			agreed := a.all(func(o *replica) bool { return holds(o.Open, t, from) })
-			if from <= t.First && t.First < a.end && !agreed && !slices.Contains(doubted, t) {
+			if t.First < a.end && !agreed && !slices.Contains(doubted, t) {
 				doubted = append(doubted, t)
 			}
 		}
@@ -187,6 +187,15 @@ func (a *attempt) compareOpen(ctx context.Context) error {
 			open[i] = holds(earlier[i], t, from) && holds(r.Open, t, from)
 		}
 		named, tie := outvoted(open)
+		if t.First < from && len(named) > 0 { // no vote: a replica that was copied after the deletion cannot know the transaction
+			const text = "it has the transaction of producer %d from the deleted offset %d open, and another replica does not"
+			for _, r := range a.group {
+				if slices.Contains(r.Open, t) {
+					a.leaveOut(r.node, fmt.Sprintf(text, t.Producer, t.First))
+				}
+			}
+			continue
+		}
 		for _, i := range named {
 			text := "has ended the transaction of producer %d from offset %d, which another replica has open"
 			if open[i] {

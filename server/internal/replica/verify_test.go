@@ -216,6 +216,12 @@ func TestVerifyNames(t *testing.T) {
 			each("7:a=1 7- b=1 | c=1", "7:a=1 7- b=1 | c=1", "7:a=1 _ b=1 | c=1")(c)
 			c.clean(1)
 		}, "differs: 3 open_transaction@0"},
+		{"a missed marker of a transaction that is deleted", keptForEver, func(c *trio) {
+			each("7:a=1 7- b=1 | c=1", "7:a=1 7- b=1 | c=1", "7:a=1 _ b=1 | c=1")(c)
+			for node := range int32(3) {
+				c.deleteTo(node+1, 3)
+			}
+		}, "incomplete: without 3"},
 		{"aborted records that a later marker has committed", compacting, func(c *trio) {
 			each("7:a=1 7- 7:b=1 7+ | c=1", "7:a=1 _ 7:b=1 7+ | c=1", "7:a=1 7- 7:b=1 7+ | c=1")(c)
 			c.clean(1)
