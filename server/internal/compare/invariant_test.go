@@ -26,6 +26,7 @@ type history struct {
 	// marked says that a comparison has named it. At its next read, retention moves its start up to expiring.
 	marked   bool
 	expiring int64
+	open     []verifyproto.Transaction
 }
 
 func (h *history) deleteTo(start int64) {
@@ -116,7 +117,7 @@ func (c *histories) Ask(_ context.Context, node int32, ask verifyproto.Ask) (ver
 		h.marked = ask.Mark.Differs != ""
 	}
 	state := verifyproto.State{Start: h.start, End: c.end, High: c.end, Intact: h.intact, Compacted: c.compacted, Expired: c.end}
-	state.Marked, state.Scrubs, state.Due = h.marked, true, true
+	state.Marked, state.Scrubs, state.Due, state.Open = h.marked, true, true, h.open
 	if c.young {
 		state.Expired = 0
 	}

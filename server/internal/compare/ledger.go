@@ -171,7 +171,7 @@ func (l *ledger) judge(members Members, rs group) (result *verifyproto.Result, c
 			result.LeftOut = append(result.LeftOut, d.Omission)
 		}
 	}
-	noSource := rs.all(func(r *replica) bool { return l.named(r.node) }) // a copy would spread the difference of its source
+	noSource := rs.all(func(r *replica) bool { return l.isFlawed(r, rs.leader()) })
 	for i, d := range result.Differences {
 		tied := func(o verifyproto.Difference) bool { return o.Node == d.Node && o.Tie }
 		result.Differences[i].Tie = noSource || slices.ContainsFunc(l.differences, tied) // one advice for each replica
@@ -182,6 +182,12 @@ func (l *ledger) judge(members Members, rs group) (result *verifyproto.Result, c
 	}
 	result.Judge()
 	return result, cleared
+}
+
+// isFlawed reports whether a copy of a replica would spread a difference, or a lack of records that nothing explains.
+func (l *ledger) isFlawed(r, leader *replica) bool {
+	_, lacks := l.hole([]int32{r.node}, verifyproto.Range{Low: leader.Start, High: r.judgedStart}, mayLack...)
+	return lacks || l.named(r.node)
 }
 
 func (l *ledger) gapDebts(rs group) (debts []debt) {

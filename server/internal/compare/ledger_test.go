@@ -172,3 +172,35 @@ func TestNoMajorityCondemnsRecordsThatOneReplicaAloneHas(t *testing.T) {
 		}
 	}
 }
+
+func TestAReplicaThatLacksRecordsIsNoSource(t *testing.T) {
+	for _, expired := range []bool{false, true} {
+		c := alike(0, 0, 3)
+		c.young, c.expendable = !expired, true
+		c.replicas[0].log[5], c.replicas[1].log[6] = written{}, written{}
+		if d := decided(t, c, steps).Differences; len(d) != 2 || d[0].Tie == expired || d[1].Tie == expired {
+			t.Errorf("node 2 lacks records that have expired: %t; got %+v", expired, d)
+		}
+	}
+}
+
+// The transaction has records at the offsets 0 and 5. A replica that was copied after the deletion knows only the second.
+func TestALongTransactionOutlastsItsFirstRecord(t *testing.T) {
+	whole, rest := []verifyproto.Transaction{{Producer: 7}}, []verifyproto.Transaction{{Producer: 7, First: 5}}
+	for name, v := range map[string]struct {
+		open [3][]verifyproto.Transaction
+		want verifyproto.Verdict
+	}{
+		"a follower was copied":        {[3][]verifyproto.Transaction{whole, whole, rest}, verifyproto.Equal},
+		"the leader was":               {[3][]verifyproto.Transaction{rest, whole, whole}, verifyproto.Equal},
+		"a follower alone has it open": {[3][]verifyproto.Transaction{nil, whole, nil}, verifyproto.Incomplete},
+	} {
+		c := alike(3, 3, 3)
+		for i, h := range c.replicas {
+			h.open = v.open[i]
+		}
+		if result := decided(t, c, steps); result.Verdict != v.want {
+			t.Errorf("%s: %+v", name, result)
+		}
+	}
+}
