@@ -35,6 +35,7 @@ func Admit(options []kgo.Opt) (Callbacks, error) {
 	})
 	// Only a client shows the values of options. This one has no hooks, no topics and no connections.
 	probe, err := kgo.NewClient(append(ofConsumers, kgo.ConsumeTopics(), kgo.DisableAutoCommit(),
+		kgo.BrokerMaxReadBytes(1<<30), // the most that kgo allows: it refuses a FetchMaxBytes above this option, which was left out
 		kgo.Dialer(func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }))...)
 	if err != nil {
 		return Callbacks{}, err

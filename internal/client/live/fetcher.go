@@ -43,6 +43,8 @@ func fetcherOptions() []kgo.Opt {
 
 // ForFetching returns the options without those that subscribe, or that kgo refuses without a group.
 func ForFetching(options []kgo.Opt) []kgo.Opt {
+	// A validation allocates about 60 KB. This one saves two for each option of a consumer that has no pattern.
+	byName := kgo.ValidateOpts(append(slices.Clone(options), kgo.ConsumeTopics("("))...) == nil
 	return slices.DeleteFunc(slices.Clone(options), func(option kgo.Opt) bool {
 		valid := func(more ...kgo.Opt) bool { return kgo.ValidateOpts(append(more, option)...) == nil }
 		switch option.(type) { // options are opaque, so only their validation tells them apart
@@ -51,6 +53,9 @@ func ForFetching(options []kgo.Opt) []kgo.Opt {
 		case kgo.GroupOpt:
 			return !valid() && valid(kgo.ConsumerGroup("any"))
 		case kgo.ConsumerOpt:
+			if byName {
+				return false
+			}
 			if valid() {
 				return !valid(kgo.ConsumeTopics("(")) // kgo.ConsumeRegex
 			}

@@ -63,12 +63,12 @@ func (c *Consumer) Leave() {
 func (c *Consumer) openMember() error {
 	client, err := c.membership.Open(
 		kgo.WithHooks(onRefusedLogin(c.loginRefused), onGroupError(c.groupFailed)),
-		kgo.AdjustFetchOffsetsFn(func(context.Context, Offsets) (Offsets, error) { return nil, nil }), // so it fetches nothing
+		memberOnly{kgo.AdjustFetchOffsetsFn(func(context.Context, Offsets) (Offsets, error) { return nil, nil })}, // so it fetches nothing
 		// It has nothing to commit. The other client keeps the interval.
 		memberOnly{kgo.AutoCommitInterval(math.MaxInt64)},
-		kgo.OnPartitionsAssigned(c.assigned),
-		kgo.OnPartitionsRevoked(c.revocation(c.membership.Callbacks.revoked, c.superseded)),
-		kgo.OnPartitionsLost(c.revocation(c.membership.Callbacks.lost, func(*kgo.Client) bool { return true })))
+		memberOnly{kgo.OnPartitionsAssigned(c.assigned)},
+		memberOnly{kgo.OnPartitionsRevoked(c.revocation(c.membership.Callbacks.revoked, c.superseded))},
+		memberOnly{kgo.OnPartitionsLost(c.revocation(c.membership.Callbacks.lost, func(*kgo.Client) bool { return true }))})
 	if err == nil {
 		c.adopt(client)
 	}
