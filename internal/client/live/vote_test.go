@@ -76,3 +76,43 @@ func TestABrokerWithOldMetadataNeitherReplacesATopicNorHidesItsReplacement(t *te
 		}
 	})
 }
+
+// silent is a connection to a broker that gives no metadata.
+type silent struct {
+	net.Conn
+	is *atomic.Bool
+}
+
+func (c silent) Write(request []byte) (int, error) {
+	if c.is.Load() && kmsg.Key(binary.BigEndian.Uint16(request[4:])) == kmsg.Metadata {
+		return len(request), nil
+	}
+	return c.Conn.Write(request)
+}
+
+func TestABrokerThatDoesNotAnswerHidesNoReplacement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Brokers(2))
+		b := bench{t, cluster, kadm.NewClient(cluster.Client())}
+		b.CreateTopic("t", 1)
+		b.write(b.writer(live.WriterConfig{}), 1)
+		var is atomic.Bool
+		c := live.NewConsumer(live.ConsumerConfig{Policy: cursor.Policy{Reset: cursor.Earliest}})
+		b.must(c.Open(b.opener(kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := b.Dialer()(ctx, network, address)
+			if err == nil && address == b.Addrs()[1] {
+				conn = silent{conn, &is}
+			}
+			return conn, err
+		}))))
+		defer c.Close()
+		c.Follow("t")
+		b.expectFrom(c, []int{1})
+
+		is.Store(true)
+		b.recreate(1)
+		if _, notices := b.consume(c); !slices.Contains(notices, replaced) {
+			b.Errorf("the notices are %q", notices)
+		}
+	})
+}
