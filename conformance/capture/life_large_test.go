@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 
@@ -51,6 +52,35 @@ func secondReadOfAHiddenRow(r rig) {
 	r.says("has failed.*unchanged large values of public.a.*row-level security")
 }
 
+func secondReadAfterDDL(r rig) {
+	r.exec(`CREATE TABLE a (id int PRIMARY KEY, n int, floats float8[]); CREATE TABLE b (LIKE a INCLUDING ALL);
+		INSERT INTO a SELECT 1, 0, array_agg(sin(i)) FROM generate_series(1, 1000) i; INSERT INTO b TABLE a`)
+	r.watch("snapshot.mode=no_data", "reselect.unavailable.values=true")
+	r.exec("UPDATE a SET n = 1; ALTER TABLE a ALTER floats TYPE text")
+	r.says("cannot be read again.*floats has another type")
+	r.exec("UPDATE b SET n = 1; ALTER TABLE b RENAME TO c; CREATE TABLE b (LIKE c INCLUDING ALL)")
+	r.says("cannot be read again.*another table has its name")
+}
+
+// The offset is made that of another cluster, with a job for an OID that this one lacks.
+func unfinishedCopyInAnotherCluster(r rig) {
+	r.fill("a", "int PRIMARY KEY", 3)
+	r.put("snapshot.mode=no_data", "offset.mismatch.strategy=trust_slot")
+	r.drain()
+	r.stop()
+	path := "/connectors/" + r.name() + "/offsets"
+	_, offsets := r.w.Call("GET", path, "")
+	stored, _ := json.Marshal(offsets)
+	edited := strings.Replace(string(stored), `\"system\":\"`, `\"incremental\":[{\"table\":1}],\"system\":\"1`, 1)
+	if code, answer := r.w.Call("PATCH", path, edited); code != 200 {
+		r.t.Fatal(answer)
+	}
+	r.call("PUT", "/resume")
+	r.says("copies were unfinished in the former database cluster")
+	r.drain()
+	r.mirrorsExactly("a")
+}
+
 // A first snapshot of some tables does not serve a request for another.
 func signalBeforeANarrowSnapshot(r rig) {
 	r.fill("a", "int PRIMARY KEY", 3)
@@ -87,8 +117,9 @@ func hinderedUpdates(r rig) {
 		CREATE TABLE filtered (LIKE listed INCLUDING ALL);
 		CREATE TABLE sound (LIKE listed INCLUDING ALL); CREATE TABLE elsewhere (LIKE listed INCLUDING ALL);
 		CREATE PUBLICATION dbz_publication FOR TABLE listed (id), filtered WHERE (n > 0), sound (id) WHERE (id > 0);
-		CREATE PUBLICATION another FOR TABLE elsewhere (id)`)
-	for _, item := range []string{"elsewhere:FULL", "sound:NOTHING", "sound:INDEX other"} {
+		CREATE TABLE root (LIKE listed INCLUDING ALL) PARTITION BY LIST (id); CREATE TABLE part PARTITION OF root DEFAULT;
+		CREATE PUBLICATION another FOR TABLE elsewhere (id), root (id) WITH (publish_via_partition_root)`)
+	for _, item := range []string{"elsewhere:FULL", "elsewhere:NOTHING", "part:FULL", "part:NOTHING", "sound:NOTHING", "sound:INDEX other"} {
 		refusal := r.w.try(r.name(), r.props("replica.identity.autoset.values=public."+item))
 		if !strings.Contains(refusal, "does not give") {
 			r.t.Errorf("%s: %q", item, refusal)

@@ -41,6 +41,7 @@ func TestLifeOfAConnector(t *testing.T) {
 		"joined without a copy": joinedWithoutACopy, "copy by command": copyByCommand, "second read": secondRead,
 		"rows beyond the memory": testRowsBeyondTheMemory, "hindered updates": hinderedUpdates,
 		"second read of a hidden row": secondReadOfAHiddenRow, "signal before a narrow snapshot": signalBeforeANarrowSnapshot,
+		"second read after DDL": secondReadAfterDDL, "unfinished copy in another cluster": unfinishedCopyInAnotherCluster,
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := rig{newDatabase(t, server), &cluster{t, c.Node}, &worker{t, w.Worker}}

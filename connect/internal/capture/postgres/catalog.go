@@ -78,6 +78,9 @@ SELECT c.oid, n.nspname, c.relname, c.relkind = 'p',
     SELECT FROM publications u WHERE NOT own AND changes AND (g.virtual OR NOT generated) AND (puballtables
       OR id IN (SELECT id FROM schemas WHERE schema = n.oid)
       OR id IN (SELECT id FROM members WHERE prrelid = c.oid OR prrelid IN (SELECT relid FROM pg_partition_ancestors(c.oid))))),
+  c.oid IN (SELECT prrelid FROM members WHERE NOT own AND changes) OR n.oid IN (SELECT schema FROM schemas WHERE NOT own AND changes)
+    OR EXISTS (SELECT FROM publications WHERE NOT own AND changes AND puballtables),
+  c.oid IN (SELECT prrelid FROM members WHERE NOT own AND changes AND (list IS NOT NULL OR filter IS NOT NULL)),
   coalesce((SELECT puballtables FROM publications WHERE own), false), coalesce((SELECT pubviaroot FROM publications WHERE own), false),
   c.relfilenode NOT IN (0, c.oid), $2 AND EXISTS (SELECT FROM pg_type y WHERE y.oid = c.reltype AND (
     NOT (y.xmin = created.xmin AND y.cmin = created.cmin) OR
@@ -105,8 +108,8 @@ func (k *catalog) list(frame *envelope.Frame) (listing, error) {
 		t := &listed{}
 		err := row.Scan(&t.oid, &t.schema, &t.name, &t.partitioned, &t.ancestors, &t.parents, &t.logged, &t.identity, &t.keyed, &t.keyLost,
 			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.inSchema, &t.addedBy,
-			&t.primary, &t.indexed, &t.shown, &t.filtered, &t.stored, &t.virtual, &t.narrowedElsewhere, &allTables, &viaRoot,
-			&t.rewritten, &t.renamed, &t.attachedBy)
+			&t.primary, &t.indexed, &t.shown, &t.filtered, &t.stored, &t.virtual, &t.narrowedElsewhere, &t.publishedElsewhere, &t.limitedElsewhere,
+			&allTables, &viaRoot, &t.rewritten, &t.renamed, &t.attachedBy)
 		t.captured, t.signals = frame.Captures(t.schema, t.name), t.String() == signalTable.Get(k.c)
 		if t.captured {
 			t.topic = frame.TopicOf(t.schema, t.name)
@@ -114,6 +117,7 @@ func (k *catalog) list(frame *envelope.Frame) (listing, error) {
 		return t, err
 	})
 	listing(tables).markPublished(allTables, viaRoot)
+	listing(tables).markPartitions()
 	return tables, err
 }
 

@@ -127,6 +127,15 @@ func (t *listed) keyHarms(identity string, as *listed, generated bool) bool {
 	return as.shown != nil || as.filtered != nil || t.stored != nil && !generated
 }
 
+// keyHarmsElsewhere is keyHarms for the other publications. The listing lacks the columns of their lists and filters.
+func (t *listed) keyHarmsElsewhere(identity string) bool {
+	next := *t
+	next.identity = identity
+	mayBeInKey := func(name string) bool { return identity != "DEFAULT" || slices.Contains(t.primary, name) }
+	return t.publishedElsewhere && !t.partitioned &&
+		(!next.identified() || t.limitedElsewhere || t.narrowedElsewhere && slices.ContainsFunc(t.stored, mayBeInKey))
+}
+
 // fullAdvice returns the sentence that advises REPLICA IDENTITY FULL for some tables, or warns against it.
 func (s survey) fullAdvice(some listing) string {
 	published := s.tables.where(func(t *listed) bool { return t.published }).byOID()

@@ -38,6 +38,11 @@ func TestASetupOnVersion18NeverBreaksUpdates(t *testing.T) {
 	wholeRows := func(keyed bool, filtered ...string) func(*listed) {
 		return func(t *listed) { t.identity, t.published, t.keyed, t.filtered = "FULL", true, keyed, filtered }
 	}
+	elsewhere := func(keyed, limited bool) func(*listed) {
+		return func(t *listed) {
+			t.identity, t.keyed, t.publishedElsewhere, t.limitedElsewhere = "FULL", keyed, true, limited
+		}
+	}
 	stored := func(t *listed) { t.identity, t.stored = "FULL", []string{"sum"} }
 	virtual := func(t *listed) { t.identity, t.virtual = "FULL", true }
 	for i, c := range []struct {
@@ -59,6 +64,10 @@ func TestASetupOnVersion18NeverBreaksUpdates(t *testing.T) {
 		{usual, inUse, wholeRows(false), "harmed s.a", "ALTER"},
 		{usual, inUse, wholeRows(true, "n"), "harmed s.a", "ALTER"},
 		{autoset + "nothing", inUse, wholeRows(true), "harmed s.a", "ALTER"},
+		{usual, nil, elsewhere(false, false), "harmed s.a", "IDENTITY DEFAULT"},
+		{usual, inUse, elsewhere(true, true), "harmed s.a", "ALTER"},
+		{autoset + "nothing", inUse, elsewhere(true, false), "harmed s.a", "ALTER"},
+		{usual, inUse, elsewhere(true, false), "IDENTITY DEFAULT", "harmed s.a"},
 		{usual, inUse, wholeRows(true), "IDENTITY DEFAULT", "harmed s.a"},
 		{usual, &publication{inserts: true}, wholeRows(false), "IDENTITY DEFAULT", "harmed s.a"},
 	} {

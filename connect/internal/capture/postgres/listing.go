@@ -33,11 +33,15 @@ type listed struct {
 	inSchema  bool   // the publication names its schema
 
 	// These decide whether the server allows updates: see hindrance.
-	primary, indexed  []string // the columns of the primary key, and of the index of REPLICA IDENTITY USING INDEX
-	shown, filtered   []string // those of the publication's column list, if it has one, and of its row filter
-	stored            []string // the stored generated columns, from PostgreSQL 18 on
-	virtual           bool     // it has a virtual generated column
-	narrowedElsewhere bool     // another publication lacks columns of it
+	primary, indexed []string // the columns of the primary key, and of the index of REPLICA IDENTITY USING INDEX
+	shown, filtered  []string // those of the publication's column list, if it has one, and of its row filter
+	stored           []string // the stored generated columns, from PostgreSQL 18 on
+	virtual          bool     // it has a virtual generated column
+
+	// These are about other publications that have updates or deletions.
+	publishedElsewhere bool // one has the table
+	limitedElsewhere   bool // one has a column list or a row filter for it
+	narrowedElsewhere  bool // one lacks columns of it
 
 	captured bool   // by the user's lists
 	signals  bool   // it is signal.data.collection
@@ -85,6 +89,20 @@ func (l listing) markPublished(allTables, viaRoot bool) {
 			t.published = named[t.oid] != nil && !t.below(named)
 		} else {
 			t.published = !t.partitioned && (named[t.oid] != nil || !allTables && t.below(named))
+		}
+	}
+}
+
+// markPartitions gives each partition what other publications ask of its ancestors.
+func (l listing) markPartitions() {
+	all := l.byOID()
+	for _, t := range l {
+		for _, oid := range t.ancestors {
+			if above := all[oid]; above != nil {
+				t.publishedElsewhere = t.publishedElsewhere || above.publishedElsewhere
+				t.limitedElsewhere = t.limitedElsewhere || above.limitedElsewhere
+				t.narrowedElsewhere = t.narrowedElsewhere || above.narrowedElsewhere
+			}
 		}
 	}
 }

@@ -56,6 +56,8 @@ type state struct {
 
 	// moved is true until the first look at another cluster, whose catalog was written by other transactions.
 	moved bool
+	// orphaned is true from a move that has dropped unfinished jobs until others take their place.
+	orphaned bool
 
 	capture.Copies[uint32]
 	Runs runs `json:"runs,omitzero"`
@@ -95,6 +97,16 @@ func (p *position) partial() bool { return p.kind != "" && p.kind != kindCommit 
 func (p *position) skipTo(at lsn) {
 	if at > p.commit {
 		p.commit, p.Trail.From, p.Trail.End = at, at, 0
+	}
+}
+
+// move forgets the log of the former cluster. Unless the OIDs are known to be kept, it drops the jobs: after a restore from a dump, the
+// OID of a job names no table, or another one.
+func (p *position) move(keepsOIDs bool) {
+	*p = position{initial: p.initial, state: p.state}
+	p.Runs, p.Trail, p.LastCommit, p.moved = runs{}, trail{}, 0, true
+	if !keepsOIDs && len(p.Snapshot)+len(p.Incremental) > 0 {
+		p.Snapshot, p.Incremental, p.orphaned = nil, nil, true
 	}
 }
 

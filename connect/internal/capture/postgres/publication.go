@@ -152,6 +152,7 @@ func (s *setup) setIdentities(c connect.Config, p *publication, tables listing, 
 		switch {
 		case wanted == "" || wanted == t.identity:
 		case wanted == "FULL" && t.fullHarms(t.publishedAs(published), generated),
+			wanted != "FULL" && t.keyHarmsElsewhere(wanted),
 			wanted != "FULL" && p != nil && (p.updates || p.deletes) && t.keyHarms(wanted, t.publishedAs(published), generated):
 			s.harmed = append(s.harmed, t)
 		default:

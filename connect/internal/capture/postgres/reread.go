@@ -44,24 +44,38 @@ func (f *follower) reread(t *table, row []envelope.Cell) error {
 	}
 	defer func() { f.catalog.wire.OnLarge = nil }()
 	defer f.closeAfter(2*quietLimit + lockTimeout.Get(f.c)).Stop()
-	result := f.rows(query, parameters)
+	result, found := f.rows(query, parameters), false
 	for result.NextRow() {
+		found = true
 		for i, text := range result.Values() {
 			if at := wanted[i]; result.FieldDescriptions()[i].DataTypeOID == baseOf(t.columns[at].Type).OID {
 				row[at] = envelope.Cell{Text: slices.Clone(text)}
 				f.bytes += len(text)
+			} else {
+				f.warnUnread(t, "the column "+t.columns[at].Name+" has another type now")
 			}
 		}
 	}
 	_, err := result.Close()
+	if err == nil && !found {
+		var same bool
+		err = f.db.QueryRow(f.ctx, "SELECT coalesce(to_regclass($1::text) = $2::oid, false)", t.quoted(), t.oid).Scan(&same)
+		if err == nil && !same {
+			f.warnUnread(t, "another table has its name now")
+		}
+	}
 	switch state := sqlState(err); {
 	case err == nil:
 		return t.allowNulls(row)
 	case state == noTable || state == noColumn || state == noOperator || strings.HasPrefix(state, badData): // DDL has come since
-		f.format.log.Warn("an unchanged large value cannot be read again, and its record lacks it", "table", t.String(), "error", err)
+		f.warnUnread(t, err.Error())
 		return nil
 	}
 	return fmt.Errorf("reading the unchanged large values of %s again: %w", t.relation, err)
+}
+
+func (f *follower) warnUnread(t *table, why string) {
+	f.format.log.Warn("an unchanged large value cannot be read again, and its record lacks it", "table", t.String(), "error", why)
 }
 
 // equality returns the operator that the index of a key's column serves.

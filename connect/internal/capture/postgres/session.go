@@ -109,6 +109,8 @@ func (s *session) start() (exported string, err error) {
 		}
 	case s.at.initial && !s.mode.copies && !s.mode.onGap: // the user has given up the snapshot
 		s.at.Snapshot, s.at.Runs = nil, runs{}
+	case s.at.orphaned:
+		s.replaceOrphans()
 	case !s.started && !s.Host.Transactional():
 		s.at.Runs.Open = false
 	}
@@ -143,6 +145,17 @@ func (s *session) planSnapshot(exact bool) error {
 	}
 	s.Host.Event("a snapshot begins", "tables", len(tables))
 	return err
+}
+
+// replaceOrphans makes a job of each table, since any may be one whose copy was unfinished in the former cluster.
+func (s *session) replaceOrphans() {
+	var jobs []job
+	for _, t := range s.listing.copyable() {
+		jobs = append(jobs, job{Table: t.oid})
+	}
+	s.at.initial, s.at.orphaned = false, false
+	s.at.state = s.with(jobs)
+	s.Warn("copies were unfinished in the former database cluster, so all tables are copied; millrace capture cancel stops that")
 }
 
 // adopt takes a listing, drops the jobs of tables that are no longer captured, and adds a job for each that has joined.

@@ -105,8 +105,7 @@ func (s *session) moveOver(found *slot, h history) error {
 	}
 	s.Warn("the server is of another database cluster, as after pg_upgrade; reading on from its slot",
 		"from_version", s.at.Major, "to_version", h.major, "offset", s.at.commit, "slot", found.confirmed)
-	s.at = position{initial: s.at.initial, state: s.at.state}
-	s.at.Runs, s.at.Trail, s.at.LastCommit, s.at.moved = runs{}, trail{}, 0, true
+	s.at.move(h.upgraded(&s.at, found))
 	return nil
 }
 
