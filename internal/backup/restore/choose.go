@@ -16,11 +16,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-const (
-	linkPrefix = "restore-"
-	// skipSuffix ends the name of the link of a restore that began with SkipDamaged.
-	skipSuffix = "-skip"
-)
+const linkPrefix = "restore-"
 
 func (r *Restore) checkRequest(context.Context) error {
 	q := r.o.Request
@@ -109,9 +105,6 @@ func (r *Restore) choosePoint(ctx context.Context) error {
 	}
 	if err == nil && !r.o.offsetsAlone() {
 		r.Plan.Link = fmt.Sprintf("%s%d-%s", r.namePrefix(r.o.Exclude), r.point.Number, strings.ToLower(rand.Text()[:8]))
-		if r.o.SkipDamaged {
-			r.Plan.Link += skipSuffix
-		}
 	}
 	return err
 }

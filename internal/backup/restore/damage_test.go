@@ -1,6 +1,7 @@
 package restore_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -81,7 +82,8 @@ func TestAStoppedRestoreContinuesPastDamageAtTheStartInTheMiddleAndAtTheEnd(t *t
 }
 
 // withALostAbort returns a backup in which the pack with the abort marker at offset 5 is damaged, and its producer commits later.
-func withALostAbort(t *testing.T) (dir string) {
+// A second flip mends those packs.
+func withALostAbort(t *testing.T) (dir string, lost []string) {
 	old, dir := start(t), t.TempDir()
 	old.CreateTopic("orders", 1)
 	p := old.producer(kgo.TransactionalID("app"))
@@ -99,19 +101,20 @@ func withALostAbort(t *testing.T) (dir string) {
 	check(p.EndTransaction(old.ctx, kgo.TryAbort))
 	old.has("orders", "0:first 3:plain") // it waits for the marker
 	old.backUp(dir)
-	lost := must(filepath.Glob(dir + "/packs/*"))[before:]
+	lost = must(filepath.Glob(dir + "/packs/*"))[before:]
 	transact("last")
 	check(p.EndTransaction(old.ctx, kgo.TryCommit))
 	old.backUp(dir)
 	for _, pack := range lost {
 		flip(pack)
 	}
-	return dir
+	return dir, lost
 }
 
 func TestATransactionWhoseMarkerMayBeLostIsMissingAndNeverCommitted(t *testing.T) {
 	t.Parallel()
-	dir, s := withALostAbort(t), start(t)
+	dir, _ := withALostAbort(t)
+	s := start(t)
 	plan := s.restore(s.open(dir), restore.Request{SkipDamaged: true, Prefix: "a."})
 	same(t, plan.Missing, []restore.Missing{{Topic: "orders", First: 2, Last: 2}, {Topic: "orders", First: 4, Last: 6}})
 	s.has("a.orders", "0:first 3:plain 7:last")
@@ -121,6 +124,55 @@ func TestATransactionWhoseMarkerMayBeLostIsMissingAndNeverCommitted(t *testing.T
 	s.restore(s.open(dir), restore.Request{Exclude: []string{"orders"}})
 	s.restore(s.open(dir), restore.Request{Topics: []string{"orders"}, SkipDamaged: true})
 	s.has("orders", "0:first 3:plain 7:last")
+}
+
+// interrupt stops a restore when its copies are complete.
+func (s *site) interrupt(b *format.Backup, q restore.Request) {
+	s.t.Helper()
+	ctx, cancel := context.WithCancel(s.ctx)
+	defer cancel()
+	_, err := s.try(ctx, restore.Options{Backup: b, Request: q, Progress: func(p restore.Progress) {
+		if p.Step == "promoting the topics" {
+			cancel()
+		}
+	}})
+	says(s.t, err, "promoting the topics: context canceled")
+}
+
+func TestARestoreContinuesOnlyWithTheHolesThatItHasSkipped(t *testing.T) {
+	t.Parallel()
+	dir, lost := withALostAbort(t)
+	s, skipping := start(t), restore.Request{SkipDamaged: true}
+	toggle := func() *format.Backup {
+		for _, pack := range lost {
+			flip(pack)
+		}
+		return s.open(dir)
+	}
+	s.interrupt(toggle(), skipping)
+	s.refuses(toggle(), skipping, "nothing was changed", "may have copied transactions of orders", "add these topics to --exclude")
+	s.restore(s.open(dir), restore.Request{SkipDamaged: true, Exclude: []string{"orders"}})
+
+	skipping.Topics = []string{"orders"}
+	s.interrupt(s.open(dir), skipping)
+	s.refuses(toggle(), skipping, "nothing was changed", "the damage of orders has changed")
+	s.refuses(s.open(dir), restore.Request{Topics: skipping.Topics}, "give that flag again")
+	same(t, s.restore(toggle(), skipping).Continues, true)
+	s.has("orders", "0:first 3:plain 7:last")
+}
+
+func TestHolesStayKnownIfOnlyALaterRunHasSkippedThem(t *testing.T) {
+	t.Parallel()
+	dir, packs := inPacks(t, "a", "b")
+	s := start(t)
+	flip(packs[0])
+	s.refuses(s.open(dir), restore.Request{}, "read-only")
+	s.interrupt(s.open(dir), restore.Request{SkipDamaged: true})
+	flip(packs[0])
+	s.refuses(s.open(dir), restore.Request{}, "give that flag again")
+	s.refuses(s.open(dir), restore.Request{SkipDamaged: true}, "the damage of orders has changed")
+	s.restore(s.open(dir), restore.Request{Exclude: []string{"orders"}})
+	s.has("other", "0:x")
 }
 
 func TestAStoppedRestoreContinuesWithoutADamagedTopic(t *testing.T) {

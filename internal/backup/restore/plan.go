@@ -236,23 +236,7 @@ func (r *Restore) checkDamage() {
 	case refusal != nil:
 		r.Plan.refuse("%v; an earlier --at may be whole", refusal)
 	case r.Plan.Continues:
-		r.checkUndecided(slices.DeleteFunc(slices.Clone(r.reading.undecided), func(topic string) bool { return !pending[topic] }))
-	}
-}
-
-// checkUndecided refuses to mix runs with and without SkipDamaged where that could commit an aborted transaction. A run without it
-// copies the records before the damage, also those of transactions whose markers are lost.
-func (r *Restore) checkUndecided(topics []string) {
-	const copied = "an earlier run may have copied transactions of %s whose markers are lost, and a later marker would decide them; "
-	switch began := strings.HasSuffix(r.Plan.Link, skipSuffix); {
-	case began && !r.o.SkipDamaged:
-		r.Plan.refuse("this restore began with --skip-damaged; give that flag again, or %s", giveUp(r.Plan.Link))
-	case began || len(topics) == 0:
-	case r.o.Whole():
-		r.Plan.refuse(copied+"add these topics to --exclude, and afterwards restore them by name with --skip-damaged --accept %s %s",
-			strings.Join(topics, ","), r.point.Kind, format.AtFlag(r.point.Time))
-	default:
-		r.Plan.refuse(copied+"begin again with --skip-damaged: %s", kafka.SomeOf(topics), giveUp(r.Plan.Link))
+		r.checkSkipped()
 	}
 }
 

@@ -5,11 +5,11 @@
 //
 // The link is the only state. Its name says which request it belongs to, and which point was chosen:
 //
-//	restore-HASH-POINT-RANDOM[-skip]
+//	restore-HASH-POINT-RANDOM
 //
 // The ids of the restored topics derive from that name. So the same request finds its link and its topics again after a kill, and
 // repeats the steps, each of which is idempotent. RANDOM gives a later restore other ids: a broker that was down may still have
-// replicas with the earlier ones.
+// replicas with the earlier ones. The link's settings say which offsets the last run left out (skipped.go).
 //
 // The offsets of named groups in topics that stay are committed directly (rewind.go). A request for them alone needs no link.
 package restore

@@ -51,7 +51,8 @@ func (r *Restore) openSource(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	maps.Copy(settings, map[string]string{kafka.LinkServers: advertised, kafka.LinkTopics: ".*", kafka.LinkGroups: "(?s).*",
+	maps.Copy(settings, map[string]string{kafka.LinkServers: advertised, kafka.LinkTopics: ".*",
+		kafka.LinkGroups: skippedOf(r.view.Index.Holes).groups(),
 		kafka.LinkWrites: "refuse"}) // a producer that waited for the promotion would bring an id of the old cluster
 	if r.o.Rate > 0 {
 		settings[kafka.LinkRate] = strconv.FormatInt(r.o.Rate, 10)

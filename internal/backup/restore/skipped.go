@@ -1,0 +1,91 @@
+package restore
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// skipped has a digest of the offsets that a run leaves out, for each slot with a damaged topic. A copy is right only if all runs that
+// add to it leave out the same, so each run stores this in the link together with its address.
+type skipped map[string]string
+
+// slots bounds the digests to what one setting holds. Topics that share a slot are refused together.
+const slots = 2048
+
+func slotOf(topic string) string {
+	sum := sha256.Sum256([]byte(topic))
+	return fmt.Sprintf("%03x", binary.BigEndian.Uint16(sum[:])%slots)
+}
+
+func skippedOf(holes []format.Hole) skipped {
+	s := skipped{}
+	for _, h := range holes {
+		slot := slotOf(h.Topic)
+		sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %d %d %d", s[slot], h.Topic, h.Partition, h.First, h.Next))
+		s[slot] = fmt.Sprintf("%x", sum[:5])
+	}
+	return s
+}
+
+// groups returns link.groups. A link has no setting for remarks, so the digests are further patterns after one that matches all.
+func (s skipped) groups() string {
+	patterns := []string{"(?s).*"}
+	for _, slot := range slices.Sorted(maps.Keys(s)) {
+		patterns = append(patterns, slot+":"+s[slot])
+	}
+	return strings.Join(patterns, ",")
+}
+
+// skippedIn is the inverse of groups.
+func skippedIn(groups string) skipped {
+	s := skipped{}
+	for _, pattern := range config.ParseList(groups) {
+		if slot, digest, is := strings.Cut(pattern, ":"); is {
+			s[slot] = digest
+		}
+	}
+	return s
+}
+
+// checkSkipped refuses to continue the copies that an earlier run began with other holes. Such a copy may lack records that the plan
+// does not list, or have those of a transaction whose marker is now lost, which the producer's next marker would decide.
+func (r *Restore) checkSkipped() {
+	before, now := skippedIn(r.link.Settings[kafka.LinkGroups]), skippedOf(r.view.Index.Holes)
+	var changed, undecided []string
+	for _, t := range r.topics {
+		switch slot := slotOf(t.original); {
+		case t.promoted:
+		case before[slot] != "" && !r.o.SkipDamaged:
+			r.Plan.refuse("an earlier run had --skip-damaged; give that flag again, or %s", giveUp(r.Plan.Link))
+			return
+		case before[slot] == now[slot]:
+		case before[slot] != "":
+			changed = append(changed, t.original)
+		case slices.Contains(r.reading.undecided, t.original):
+			undecided = append(undecided, t.original)
+		}
+	}
+	r.refuseCopies("the damage of %s has changed since an earlier run skipped it", changed)
+	r.refuseCopies("an earlier run may have copied transactions of %s whose markers are lost, and a later marker would decide them",
+		undecided)
+}
+
+// refuseCopies says how topics are copied anew. why has a verb for their names.
+func (r *Restore) refuseCopies(why string, topics []string) {
+	switch {
+	case len(topics) == 0:
+	case r.o.Whole():
+		r.Plan.refuse(why+"; add these topics to --exclude, and afterwards restore them by name with --skip-damaged --accept %s %s",
+			strings.Join(topics, ","), r.point.Kind, format.AtFlag(r.point.Time))
+	default:
+		r.Plan.refuse(why+"; begin again with --skip-damaged: %s", kafka.SomeOf(topics), giveUp(r.Plan.Link))
+	}
+}

@@ -1,0 +1,23 @@
+package restore
+
+import (
+	"fmt"
+	"maps"
+	"math"
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/linkproto"
+)
+
+func TestTheHolesOfAnyNumberOfTopicsFitOneSetting(t *testing.T) {
+	holes := make([]format.Hole, 10*slots)
+	for i := range holes {
+		holes[i].Topic = fmt.Sprint("topic-", i)
+	}
+	s := skippedOf(holes)
+	value := s.groups()
+	if _, err := linkproto.ParsePatterns(value); err != nil || len(value) > math.MaxInt16 || !maps.Equal(skippedIn(value), s) {
+		t.Errorf("%d digests take %d bytes, and %d return: %v", len(s), len(value), len(skippedIn(value)), err)
+	}
+}
