@@ -21,8 +21,17 @@ type badMonth struct {
 	written []format.Header
 }
 
-func (m *badMonth) restart() {
-	m.writer = must(newWriter(m.options))
+func (m *badMonth) restart() { m.start(m.options) }
+
+// restartBare leaves out the options that a run inherits.
+func (m *badMonth) restartBare() {
+	o := m.options
+	o.Thin, o.Keep, o.Renew = format.Thin{}, 0, 0
+	m.start(o)
+}
+
+func (m *badMonth) start(o Options) {
+	m.writer = must(newWriter(o))
 	m.writer.source = m.source
 	succeeds(m, m.writer.open(m.Context()))
 }
@@ -95,6 +104,9 @@ func (m *badMonth) expire() {
 		for n := h.Needs; n <= h.Number; n++ {
 			m.require(deleted[n] == "", "after point %d, expiry has deleted %s, which %+v needs", len(m.written), deleted[n], h)
 		}
+		if m.key == "" && kept.Has(h.Number) {
+			m.requireOffered(after, h)
+		}
 	}
 	if strings.HasPrefix(m.key, format.PointsFolder) {
 		return
@@ -103,6 +115,13 @@ func (m *badMonth) expire() {
 		m.require(!slices.ContainsFunc(points, whole(b)) || slices.ContainsFunc(points, whole(after)),
 			"after point %d, expiry has left no whole point in the period of %+v", len(m.written), points[0])
 	}
+}
+
+// requireOffered checks that `list` and `verify` know a point, and that --at takes it.
+func (m *badMonth) requireOffered(b *format.Backup, h format.Header) {
+	m.require(must(b.Kept(m.Context())).Has(h.Number), "after point %d, %+v is not recorded as kept", len(m.written), h)
+	c, err := b.Choose(m.Context(), h.Time, h.Kind)
+	m.require(err == nil && c.Point.Number == h.Number, "after point %d, --at does not take %+v: %v", len(m.written), h, err)
 }
 
 // harm prefers the objects by which expiry decides.
@@ -151,6 +170,8 @@ func (m *badMonth) play() {
 		m.expire()
 		if m.key != "" && m.chance(4) {
 			m.restart()
+		} else if !strings.HasPrefix(m.key, format.SettingsFolder) && len(m.written) != changeAt+1 && m.chance(8) {
+			m.restartBare()
 		}
 	}
 	restored := m.outcomes(func(number int64) bool { return m.key == "" })
@@ -207,6 +228,17 @@ func TestExpiryLeavesThePromisedPointsInRareMonths(t *testing.T) {
 			m.write(45, format.Exact)
 			thin(m, 4*day)
 			m.write(2, format.Exact)
+		},
+		"the first point with --thin and a shorter --keep is lost": func(m *badMonth) {
+			m.options.Keep = 10 * day
+			m.restart()
+			m.write(24, format.Exact)
+			m.options.Keep = day
+			thin(m, 2*day)
+			m.point()
+			m.store.spoil(m.Context(), format.PointKey(25), loses, 0)
+			m.writer.upkeep(m.Context())
+			m.require(must(format.Open(m.Context(), m.service)).Points[0].Number == 1, "points have expired that both runs keep")
 		},
 		"the newest exact point is archived": func(m *badMonth) {
 			m.restart()

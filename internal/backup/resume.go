@@ -102,7 +102,7 @@ func (w *writer) resume(ctx context.Context, inv *inventory) error {
 	if err != nil {
 		return err
 	}
-	w.number, w.previous = listed.Number+1, guarded{Ref: listed.Ref}
+	w.resumedAt, w.number, w.previous = listed.Number, listed.Number+1, guarded{Ref: listed.Ref}
 	w.last.Header, w.lastCopy, w.missed, w.deleted, w.tallies = p.Header, p.LastCopy, p.Missed, p.Deleted, p.Tallies
 	keep, err := inv.keep(ctx)
 	if err != nil {

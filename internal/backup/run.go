@@ -75,6 +75,7 @@ type writer struct {
 	damageMu             sync.Mutex
 	damage               damage // that the writer has yet to heal
 	inspectNow, proveNow chan struct{}
+	resumedAt            int64 // the last point of earlier runs; only open sets it
 }
 
 func newWriter(o Options) (*writer, error) {

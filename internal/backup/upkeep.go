@@ -71,6 +71,9 @@ func (w *writer) upkeep(ctx context.Context) (_ []format.Check, faults []string)
 	if w.Prove > 0 && len(inv.Points) > 0 && time.Since(inv.lastProof()) >= w.Prove {
 		signal(w.proveNow)
 	}
+	if inv.newest.Number <= w.resumedAt { // the --thin of an earlier run does not go with the --keep of this one
+		return s.checks, s.Faults
+	}
 	_, err = inv.expire(ctx, ExpireOptions{Keep: w.Keep})
 	w.keptFrom.Store(inv.kept.From)
 	if errors.Is(err, store.ErrDenied) {
