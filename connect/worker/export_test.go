@@ -20,3 +20,6 @@ func (w *Worker) Opened(scheme string, admin bool, listener net.Listener) string
 
 // Builtin returns the classes that every worker has.
 var Builtin = builtin
+
+// LimitChanged reports whether a source starts again after a record that was too large.
+var LimitChanged = limitChanged

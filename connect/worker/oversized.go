@@ -31,5 +31,8 @@ func (r *run) judgeSize(err error, props map[string]string) error {
 	if limit == 0 || limit >= size { // it is unknown, or not the cause
 		return err
 	}
-	return lasting{err, func() bool { return ask(r.ctx, topic) != limit }}
+	return lasting{err, func() bool { return limitChanged(limit, ask(r.ctx, topic)) }}
 }
+
+// limitChanged compares two look-ups of a topic's limit. One that has failed gives 0, which says nothing about the limit.
+func limitChanged(before, now int32) bool { return now != 0 && now != before }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -71,5 +72,13 @@ func TestASourceDoesNotRestartIntoARecordThatIsTooLarge(t *testing.T) {
 				t.Error(text)
 			}
 		})
+	}
+}
+
+func TestAFailedLookUpIsNoChangeOfTheLimit(t *testing.T) {
+	for now, want := range map[int32]bool{0: false, 10_000: false, 100_000: true} {
+		if got := worker.LimitChanged(10_000, now); got != want {
+			t.Errorf("from 10000 to %d: %t", now, got)
+		}
 	}
 }
