@@ -98,11 +98,16 @@ func (a *adder) run(cmd *cobra.Command, address string) error {
 	return await(cmd, a.Setup, name, func(r *connect.Report) string { return outcomeOf(r, follows) })
 }
 
-// check prints what the database lacks, without the prefix of errors, so that the SQL can be pasted.
-func check(cmd *cobra.Command, worker connect.Setup, props map[string]string, tables []string) error {
+// faultsOf has the worker validate a configuration that must capture some tables.
+func faultsOf(cmd *cobra.Command, worker connect.Setup, props map[string]string, tables []string) ([]string, error) {
 	checked := map[string]string{"table.required.list": withTables("", tables)} // not stored: a table may be dropped later
 	maps.Copy(checked, props)
-	faults, err := worker.Validate(cmd, checked)
+	return worker.Validate(cmd, checked)
+}
+
+// check prints what the database lacks, without the prefix of errors, so that the SQL can be pasted.
+func check(cmd *cobra.Command, worker connect.Setup, props map[string]string, tables []string) error {
+	faults, err := faultsOf(cmd, worker, props, tables)
 	if err != nil || faults == nil {
 		return err
 	}

@@ -24,6 +24,8 @@ type fakeWorker struct {
 	takesSignals bool
 	// nextSignals, if set, replaces signal.list after each update, as another command would.
 	nextSignals string
+	// nextMissing replaces missing after each update.
+	nextMissing []string
 }
 
 func (f *fakeWorker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -34,7 +36,7 @@ func (f *fakeWorker) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		missing, _ := json.Marshal(f.missing)
 		fmt.Fprintf(w, `{"configs":[{"value":{"errors":%s}}]}`, missing)
 	case "PUT config":
-		f.stored = nil
+		f.stored, f.missing = nil, f.nextMissing
 		json.NewDecoder(r.Body).Decode(&f.stored)
 		if f.nextSignals != "" {
 			f.stored[signalsKey] = f.nextSignals

@@ -93,18 +93,27 @@ func (s *signaler) copy(cmd *cobra.Command, tables []string) error {
 	if err != nil {
 		return err
 	}
-	return s.checkUncancelled(cmd, id)
+	return s.checkComplete(cmd, id, tables)
 }
 
-// checkUncancelled fails if capture cancel has come after a signal.
-func (s *signaler) checkUncancelled(cmd *cobra.Command, id int64) error {
+// checkComplete fails if the task may have dropped the copy of a signal: capture cancel has come since, or a table is captured no more.
+func (s *signaler) checkComplete(cmd *cobra.Command, id int64, tables []string) error {
 	props, err := s.Stored(cmd, s.name)
 	if err != nil {
 		return err
 	}
 	list, err := signalsOf(props)
+	if err != nil {
+		return err
+	}
 	if slices.ContainsFunc(list, func(later signal) bool { return later.ID > id && later.Kind == "stop-snapshot" }) {
 		return errors.New("`millrace capture cancel` has stopped copies meanwhile, so this one may be incomplete")
+	}
+	faults, err := faultsOf(cmd, s.Setup, props, tables)
+	for _, fault := range faults {
+		if strings.Contains(fault, "no table to capture matches") {
+			return fmt.Errorf("a table was dropped or has left the lists meanwhile, so its copy may be incomplete\n%s", fault)
+		}
 	}
 	return err
 }

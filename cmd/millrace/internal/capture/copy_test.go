@@ -25,6 +25,11 @@ func TestCopyAndCancelLeaveSignalsUntilTheyAreTaken(t *testing.T) {
 		t.Error(list)
 	}
 	f.run(t, "copy orders", "no table left to copy.\n<nil>")
+	f.nextMissing = []string{"no table to capture matches orders"}
+	f.run(t, "copy orders", "has left the lists meanwhile")
+	f.missing, f.nextMissing = nil, []string{"another table lacks a key"}
+	f.run(t, "copy orders", "no table left to copy.\n<nil>")
+	f.missing, f.nextMissing = nil, nil
 	f.nextSignals = `[{"id":9000000000000000,"type":"stop-snapshot"}]`
 	f.run(t, "copy orders", "may be incomplete")
 	f.missing = []string{"no table to capture matches typo"}
