@@ -310,13 +310,12 @@ func (s *consoleConsumer) poll(source consoleSource) error {
 			}
 		}
 		for _, b := range polled.Batches {
-			for _, r := range b.Records {
-				s.count++
-				if err := source.settle(b, r, s.format(r)); err != nil {
-					return err
-				}
-				last = time.Now()
+			if err := s.print(source, b); err != nil {
+				return err
 			}
+		}
+		if polled.NumRecords() > 0 { // the wait for a slow reader of the output is no wait for records
+			last = time.Now()
 		}
 		if err := s.Stdout.Flush(); err != nil { // the pipe is closed
 			fmt.Fprintln(s.Stderr, "Unable to write to standard out, closing consumer.")
@@ -336,6 +335,34 @@ func (s *consoleConsumer) poll(source consoleSource) error {
 			fmt.Fprintf(s.Stderr, "Error processing message, terminating consumer process: \norg.apache.kafka.common.errors.TimeoutException\n")
 			return nil
 		}
+	}
+	return nil
+}
+
+// flushEvery is how many printed records wait at most to be settled. In a share group their locks run out meanwhile.
+const flushEvery = 100
+
+// print prints a batch, and settles each record once it is written. It leaves an error of the output to the next Flush.
+func (s *consoleConsumer) print(source consoleSource, b live.Batch) error {
+	settled := 0
+	for i, r := range b.Records {
+		s.count++
+		failed := s.format(r)
+		if failed == nil && i+1 < min(settled+flushEvery, len(b.Records)) {
+			continue
+		}
+		if s.Stdout.Flush() != nil {
+			return nil
+		}
+		for _, written := range b.Records[settled:i] {
+			if err := source.settle(b, written, nil); err != nil {
+				return err
+			}
+		}
+		if err := source.settle(b, r, failed); err != nil {
+			return err
+		}
+		settled = i + 1
 	}
 	return nil
 }
