@@ -135,7 +135,7 @@ func (i *instance) configure(r consumerRequest) error {
 		if err != nil || n < 0 {
 			return invalid("consumer.request.timeout.ms", string(given), "it is a number of milliseconds")
 		}
-		i.wait = min(amount.Millis(int64(n)), callTimeout)
+		i.wait = min(amount.Millis(int64(max(n, 1))), callTimeout) // a request without any time would never fetch
 	}
 	return nil
 }

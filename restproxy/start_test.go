@@ -249,3 +249,13 @@ func TestACommitBeforeTheFirstReadSetsTheStart(t *testing.T) {
 		t.Errorf("read %s", got)
 	}
 }
+
+func TestAnInstanceThatDoesNotWaitGetsRecords(t *testing.T) {
+	const a = "/consumers/g/instances/a"
+	p := start(t, nil)
+	p.cluster.CreateTopic("t", 1)
+	p.expect("POST", "/topics/t", text, `{"records":[{"value":"wanted"}]}`, "200 .*")
+	p.expect("POST", "/consumers/g", v2, `{"name":"a","auto.offset.reset":"earliest","consumer.request.timeout.ms":0}`, "200 .*")
+	p.exactly("POST", a+"/assignments", v2, firstPartition, "204")
+	testrun.Await(t, 20*time.Second, "the record", func() bool { return strings.Contains(p.do("GET", a+"/records", v2, ""), `"offset":0`) })
+}
