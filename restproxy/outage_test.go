@@ -48,7 +48,12 @@ func TestAnInstanceContinuesWhereTheLogWasTruncated(t *testing.T) {
 						l.read()
 					}
 					l.do("POST", ledgerInstance+"/offsets", "")
-					if answer, err := l.send("GET", ledgerInstance+"/offsets", firstPartition); !strings.Contains(string(answer), `"offset":1`) {
+					answer, err := l.send("GET", ledgerInstance+"/offsets", firstPartition)
+					for tries := 0; err != nil && tries < 20; tries++ { // the proxy may ask the stopped node, and answer 50003
+						time.Sleep(time.Second)
+						answer, err = l.send("GET", ledgerInstance+"/offsets", firstPartition)
+					}
+					if !strings.Contains(string(answer), `"offset":1`) {
 						t.Errorf("committed %s, %v", answer, err)
 					}
 					l.changed()
