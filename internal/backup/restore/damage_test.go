@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/backup/restore"
 	"github.com/millrace-io/millrace/internal/backup/store"
 	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/kafkatest"
 )
 
 func same[T any](t *testing.T, got, want T) {
@@ -123,6 +124,34 @@ func TestATransactionWhoseMarkerMayBeLostIsMissingAndNeverCommitted(t *testing.T
 	s.refuses(s.open(dir), restore.Request{SkipDamaged: true}, "may have copied transactions of orders")
 	s.restore(s.open(dir), restore.Request{Exclude: []string{"orders"}})
 	s.restore(s.open(dir), restore.Request{Topics: []string{"orders"}, SkipDamaged: true})
+	s.has("orders", "0:first 3:plain 7:last")
+}
+
+func TestARestoreDoesNotContinueATransactionThatIsNowInsideAHole(t *testing.T) {
+	t.Parallel()
+	dir, lost := withALostAbort(t)
+	s := start(t, kafkatest.Property("replica.fetch.response.max.bytes", "1")) // the copy gets each batch before the damage
+	s.refuses(s.open(dir), restore.Request{}, "read-only")
+	for _, pack := range must(filepath.Glob(dir + "/packs/*")) {
+		if pack < lost[0] {
+			check(os.Remove(pack))
+		}
+	}
+	s.refuses(s.open(dir), restore.Request{SkipDamaged: true}, "may have copied transactions of orders")
+}
+
+func TestARestoreKeepsTheDecidedRecordsThatTheBackupHasLostSince(t *testing.T) {
+	t.Parallel()
+	dir, lost := withALostAbort(t)
+	s := start(t)
+	for _, pack := range lost {
+		flip(pack)
+	}
+	s.interrupt(s.open(dir), restore.Request{})
+	for _, pack := range must(filepath.Glob(dir + "/packs/*")) {
+		check(os.Remove(pack))
+	}
+	s.restore(s.open(dir), restore.Request{SkipDamaged: true})
 	s.has("orders", "0:first 3:plain 7:last")
 }
 

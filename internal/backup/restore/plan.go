@@ -123,7 +123,9 @@ func (r *Restore) check(ctx context.Context) error {
 	}
 	p := &r.Plan
 	p.Point, p.Time, p.Kind = r.point.Number, r.point.Time, r.point.Kind
-	r.checkDamage()
+	if err := r.checkDamage(ctx, c); err != nil {
+		return faults.Explain(err)
+	}
 	p.Notes = append(p.Notes, r.reading.Notes...)
 	p.Topics, p.Groups = r.names(func(*topic) bool { return true }), len(r.changedGroups())
 	for _, t := range r.topics {
@@ -223,7 +225,7 @@ func (r *Restore) countBrokers(ctx context.Context, c *cluster) error {
 }
 
 // checkDamage finds missing packs before anything is copied. Other damage shows when a pack is read, unless a check has recorded it.
-func (r *Restore) checkDamage() {
+func (r *Restore) checkDamage(ctx context.Context, c *cluster) error {
 	pending := map[string]bool{}
 	for _, t := range r.topics {
 		pending[t.original] = !t.promoted
@@ -236,8 +238,9 @@ func (r *Restore) checkDamage() {
 	case refusal != nil:
 		r.Plan.refuse("%v; an earlier --at may be whole", refusal)
 	case r.Plan.Continues:
-		r.checkSkipped()
+		return r.checkSkipped(ctx, c)
 	}
+	return nil
 }
 
 // checkDropped finds the unfinished copies of topics that the request has since left out.

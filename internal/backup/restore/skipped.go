@@ -1,6 +1,7 @@
 package restore
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -57,7 +59,7 @@ func skippedIn(groups string) skipped {
 
 // checkSkipped refuses to continue the copies that an earlier run began with other holes. Such a copy may lack records that the plan
 // does not list, or have those of a transaction whose marker is now lost, which the producer's next marker would decide.
-func (r *Restore) checkSkipped() {
+func (r *Restore) checkSkipped(ctx context.Context, c *cluster) error {
 	before, now := skippedIn(r.link.Settings[kafka.LinkGroups]), skippedOf(r.view.Index.Holes)
 	var changed, undecided []string
 	for _, t := range r.topics {
@@ -65,17 +67,49 @@ func (r *Restore) checkSkipped() {
 		case t.promoted:
 		case before[slot] != "" && !r.o.SkipDamaged:
 			r.Plan.refuse("an earlier run had --skip-damaged; give that flag again, or %s", giveUp(r.Plan.Link))
-			return
+			return nil
 		case before[slot] == now[slot]:
 		case before[slot] != "":
 			changed = append(changed, t.original)
 		case slices.Contains(r.reading.undecided, t.original):
 			undecided = append(undecided, t.original)
+		case r.created(t.Name, c.topics[t.Name]):
+			if open, err := r.isOpenInHole(ctx, t); err != nil {
+				return err
+			} else if open {
+				undecided = append(undecided, t.original)
+			}
 		}
 	}
 	r.refuseCopies("the damage of %s has changed since an earlier run skipped it", changed)
 	r.refuseCopies("an earlier run may have copied transactions of %s whose markers are lost, and a later marker would decide them",
 		undecided)
+	return nil
+}
+
+// isOpenInHole reports whether a copy has a hole ahead, and an open transaction that may have begun in a hole. The backup has lost
+// those records since they were copied, so only the copy knows of that transaction.
+func (r *Restore) isOpenInHole(ctx context.Context, t *topic) (bool, error) {
+	holes := map[kafka.TopicPartition][]format.Hole{}
+	for _, h := range r.view.Index.Holes {
+		if tp := (kafka.TopicPartition{Topic: t.Name, Partition: h.Partition}); h.Topic == t.original {
+			holes[tp] = append(holes[tp], h)
+		}
+	}
+	partitions, leaders := slices.Collect(maps.Keys(holes)), offsets.Leaders{Client: r.o.Client, Patience: leaderPatience}
+	ends, err := leaders.At(ctx, partitions, kafka.TimestampLatest)
+	if err != nil {
+		return false, err
+	}
+	leaders.Committed = true
+	stable, err := leaders.At(ctx, partitions, kafka.TimestampLatest)
+	if err != nil {
+		return false, err
+	}
+	return slices.ContainsFunc(partitions, func(tp kafka.TopicPartition) bool {
+		unstable := func(h format.Hole) bool { return max(h.First, stable[tp]) < min(h.Next, ends[tp]) }
+		return holes[tp][len(holes[tp])-1].Next > ends[tp] && slices.ContainsFunc(holes[tp], unstable)
+	}), nil
 }
 
 // refuseCopies says how topics are copied anew. why has a verb for their names.
