@@ -153,7 +153,20 @@ func (m *moment) flags(cmd *cobra.Command) {
 		cobra.FixedCompletions([]string{"exact", "loose", "partial"}, cobra.ShellCompDirectiveNoFileComp))
 }
 
-func (m *moment) read(now time.Time) (at time.Time, accept format.Kind, err error) {
+// refuseEmpty refuses flags that were given without a value, as by an unset shell variable. Their defaults mean another request.
+func refuseEmpty(cmd *cobra.Command, flags ...string) error {
+	for _, name := range flags {
+		if f := cmd.Flags().Lookup(name); f != nil && f.Changed && (f.Value.String() == "" || f.Value.String() == "[]") {
+			return command.Usagef("--%s is empty; give it a value, or leave it out", name)
+		}
+	}
+	return nil
+}
+
+func (m *moment) read(cmd *cobra.Command, now time.Time) (at time.Time, accept format.Kind, err error) {
+	if err := refuseEmpty(cmd, "at"); err != nil {
+		return at, accept, err
+	}
 	if accept, err = format.ParseKind(m.accept); err != nil {
 		return at, accept, command.Usagef("--accept: %v", err)
 	}

@@ -41,7 +41,7 @@ func listCommand() *cobra.Command {
 		if o.Count < 1 {
 			return command.Usagef("--count is at least 1")
 		}
-		if o.At, _, err = when.read(time.Now()); err != nil {
+		if o.At, _, err = when.read(cmd, time.Now()); err != nil {
 			return err
 		}
 		points, unreadable, err := backup.List(cmd.Context(), s, o)

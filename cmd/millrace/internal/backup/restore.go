@@ -55,7 +55,7 @@ arrived. If the command is stopped, the same command continues. --plan makes the
 	cmd.Flags().StringSliceVar(&r.Groups, "groups", nil, "`GROUPS` that get their offsets in all topics, as names or regular expressions")
 	cmd.Flags().StringVar(&r.Prefix, "prefix", "", "put a `TEXT` before the name of each topic, and leave the groups alone")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if r.At, r.Accept, err = when.read(time.Now()); err != nil {
+		if r.At, r.Accept, err = when.read(cmd, time.Now()); err != nil {
 			return err
 		}
 		r.AtText = when.at
@@ -127,6 +127,9 @@ func (r *restoring) read(names []string) (err error) {
 }
 
 func (r *restoring) run(cmd *cobra.Command, names []string) error {
+	if err := refuseEmpty(cmd, "as", "prefix", "groups"); err != nil {
+		return err
+	}
 	if err := r.read(names); err != nil {
 		return err
 	}

@@ -75,7 +75,7 @@ func everyTopic(string) bool { return true }
 
 // readPoint reads the point of a moment as a restore would.
 func readPoint(cmd *cobra.Command, s store.Store, when moment, q restore.Request) (*restore.Reading, error) {
-	at, accept, err := when.read(time.Now())
+	at, accept, err := when.read(cmd, time.Now())
 	if err != nil {
 		return nil, err
 	}
