@@ -59,9 +59,8 @@ func (r *Restore) awaitCopies(ctx context.Context) error {
 	var best copied
 	for moved, pause := time.Now(), 20*time.Millisecond; ; pause = min(pause*9/8, time.Second) {
 		now, err := r.look(ctx)
-		if loss := r.source.loss.Load(); loss != nil {
-			return fmt.Errorf("%w; the copies stay read-only, and the same command continues with a further flag: %s; %s",
-				*loss, pastDamage(*loss), giveUp(r.Plan.Link))
+		if loss := r.loss(); loss != nil {
+			return loss
 		}
 		switch trouble := r.source.trouble.Load(); {
 		case err != nil && !faults.Starting(err):
@@ -84,6 +83,16 @@ func (r *Restore) awaitCopies(ctx context.Context) error {
 			return err
 		}
 	}
+}
+
+// loss returns the first damage that the link has met, with the ways on, or nil.
+func (r *Restore) loss() error {
+	loss := r.source.loss.Load()
+	if loss == nil {
+		return nil
+	}
+	return fmt.Errorf("%w; the copies stay read-only, and the same command continues with a further flag: %s; %s",
+		*loss, pastDamage(*loss), giveUp(r.Plan.Link))
 }
 
 // look compares the copies with the point itself: a link knows nothing of a topic that it has yet to create.
@@ -131,9 +140,18 @@ func (r *Restore) promote(ctx context.Context) error {
 	if len(pending) == 0 {
 		return nil
 	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var loss error // the link compares the end of a complete copy with the point, so it may meet damage here too
 	done, err := r.link.Promote(ctx, links.Choice{Topics: pending}, r.o.Patience, func(obstacles []links.Finding) {
 		r.o.Progress(Progress{Step: "promoting the topics", Note: obstacles[0].String()})
+		if loss = r.loss(); loss != nil {
+			cancel()
+		}
 	})
+	if loss != nil {
+		return loss
+	}
 	if _, waited := errors.AsType[*links.NotReady](err); waited {
 		return errors.New(strings.ReplaceAll(err.Error(), "--ignore-groups", "--without groups"))
 	} else if err != nil {

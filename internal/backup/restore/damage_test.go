@@ -5,7 +5,9 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -155,6 +157,26 @@ func TestARestoreKeepsTheDecidedRecordsThatTheBackupHasLostSince(t *testing.T) {
 	s.has("orders", "0:first 3:plain 7:last")
 }
 
+func TestACompleteCopyOutlastsDamageThatItsPromotionMeets(t *testing.T) {
+	t.Parallel()
+	dir, lost := withALostAbort(t)
+	s, packs := start(t), must(filepath.Glob(dir+"/packs/*"))
+	for _, pack := range lost {
+		flip(pack)
+	}
+	s.interrupt(s.open(dir), restore.Request{})
+	for _, pack := range packs[slices.Index(packs, lost[0]):] {
+		flip(pack)
+	}
+	// The run ends at the damage, unless the link does not compare its last batch again.
+	if _, err := s.try(s.ctx, restore.Options{Backup: s.open(dir), Patience: time.Minute}); err != nil {
+		t.Log(err)
+		says(t, err, "read-only", "--skip-damaged")
+		s.restore(s.open(dir), restore.Request{SkipDamaged: true})
+	}
+	s.has("orders", "0:first 3:plain 7:last")
+}
+
 // interrupt stops a restore when its copies are complete.
 func (s *site) interrupt(b *format.Backup, q restore.Request) {
 	s.t.Helper()
@@ -178,8 +200,8 @@ func TestARestoreContinuesOnlyWithTheHolesThatItHasSkipped(t *testing.T) {
 		}
 		return s.open(dir)
 	}
-	s.interrupt(toggle(), skipping)
-	s.refuses(toggle(), skipping, "nothing was changed", "may have copied transactions of orders", "add these topics to --exclude")
+	s.refuses(s.open(dir), restore.Request{}, "read-only")
+	s.refuses(s.open(dir), skipping, "nothing was changed", "may have copied transactions of orders", "with --exclude orders at its end")
 	s.restore(s.open(dir), restore.Request{SkipDamaged: true, Exclude: []string{"orders"}})
 
 	skipping.Topics = []string{"orders"}

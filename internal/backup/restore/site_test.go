@@ -78,23 +78,35 @@ func (s *site) committed(group, topic string) int64 {
 	return -1
 }
 
-// has writes a last record to partition 0, and compares the committed ones before it, as OFFSET:VALUE.
-func (s *site) has(topic, want string) {
+// readCommitted writes a last record to partition 0, and returns the committed ones before it.
+func (s *site) readCommitted(topic string) (got []*kgo.Record) {
 	s.t.Helper()
 	c := s.producer(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	s.write(c, topic, ".")
 	ctx, cancel := context.WithTimeout(s.ctx, time.Minute)
 	defer cancel()
-	var got []string
 	for ended := false; !ended && ctx.Err() == nil; {
 		for _, r := range c.PollFetches(ctx).Records() {
 			if ended = string(r.Value) == "."; !ended {
-				got = append(got, fmt.Sprintf("%d:%.8s", r.Offset, r.Value))
+				got = append(got, r)
 			}
 		}
 	}
-	if strings.Join(got, " ") != want || ctx.Err() != nil {
-		s.t.Errorf("%s has %v, want %s; %v", topic, got, want, ctx.Err())
+	if ctx.Err() != nil {
+		s.t.Errorf("reading %s: %v", topic, ctx.Err())
+	}
+	return got
+}
+
+// has compares the records of readCommitted, as OFFSET:VALUE.
+func (s *site) has(topic, want string) {
+	s.t.Helper()
+	var got []string
+	for _, r := range s.readCommitted(topic) {
+		got = append(got, fmt.Sprintf("%d:%.8s", r.Offset, r.Value))
+	}
+	if strings.Join(got, " ") != want {
+		s.t.Errorf("%s has %v, want %s", topic, got, want)
 	}
 }
 

@@ -71,10 +71,8 @@ func (r *Restore) checkSkipped(ctx context.Context, c *cluster) error {
 		case before[slot] == now[slot]:
 		case before[slot] != "":
 			changed = append(changed, t.original)
-		case slices.Contains(r.reading.undecided, t.original):
-			undecided = append(undecided, t.original)
 		case r.created(t.Name, c.topics[t.Name]):
-			if open, err := r.isOpenInHole(ctx, t); err != nil {
+			if open, err := r.mayLoseMarker(ctx, t); err != nil {
 				return err
 			} else if open {
 				undecided = append(undecided, t.original)
@@ -87,9 +85,9 @@ func (r *Restore) checkSkipped(ctx context.Context, c *cluster) error {
 	return nil
 }
 
-// isOpenInHole reports whether a copy has a hole ahead, and an open transaction that may have begun in a hole. The backup has lost
-// those records since they were copied, so only the copy knows of that transaction.
-func (r *Restore) isOpenInHole(ctx context.Context, t *topic) (bool, error) {
+// mayLoseMarker reports whether a copy has a hole ahead that may have the marker of a copied transaction. The backup shows such a
+// transaction as undecided. If it has lost those records too, only the copy knows of it: its unstable offsets then overlap a hole.
+func (r *Restore) mayLoseMarker(ctx context.Context, t *topic) (bool, error) {
 	holes := map[kafka.TopicPartition][]format.Hole{}
 	for _, h := range r.view.Index.Holes {
 		if tp := (kafka.TopicPartition{Topic: t.Name, Partition: h.Partition}); h.Topic == t.original {
@@ -106,9 +104,10 @@ func (r *Restore) isOpenInHole(ctx context.Context, t *topic) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	undecided := slices.Contains(r.reading.undecided, t.original)
 	return slices.ContainsFunc(partitions, func(tp kafka.TopicPartition) bool {
 		unstable := func(h format.Hole) bool { return max(h.First, stable[tp]) < min(h.Next, ends[tp]) }
-		return holes[tp][len(holes[tp])-1].Next > ends[tp] && slices.ContainsFunc(holes[tp], unstable)
+		return holes[tp][len(holes[tp])-1].Next > ends[tp] && (undecided || slices.ContainsFunc(holes[tp], unstable))
 	}), nil
 }
 
@@ -117,8 +116,9 @@ func (r *Restore) refuseCopies(why string, topics []string) {
 	switch {
 	case len(topics) == 0:
 	case r.o.Whole():
-		r.Plan.refuse(why+"; add these topics to --exclude, and afterwards restore them by name with --skip-damaged --accept %s %s",
-			strings.Join(topics, ","), r.point.Kind, format.AtFlag(r.point.Time))
+		r.Plan.refuse(why+"; repeat the command with --exclude %s at its end, and then run "+
+			"`millrace backup restore %s --skip-damaged --accept %s %s`",
+			kafka.SomeOf(topics), strings.Join(topics, ","), strings.Join(topics, " "), r.point.Kind, format.AtFlag(r.point.Time))
 	default:
 		r.Plan.refuse(why+"; begin again with --skip-damaged: %s", kafka.SomeOf(topics), giveUp(r.Plan.Link))
 	}
