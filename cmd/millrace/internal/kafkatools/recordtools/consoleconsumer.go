@@ -339,16 +339,20 @@ func (s *consoleConsumer) poll(source consoleSource) error {
 	return nil
 }
 
-// flushEvery is how many printed records wait at most to be settled. In a share group their locks run out meanwhile.
-const flushEvery = 100
+// So many printed records, and so many of their bytes, wait at most to be settled. In a share group their locks run out meanwhile.
+const (
+	flushEvery = 100
+	flushBytes = 32 << 10
+)
 
 // print prints a batch, and settles each record once it is written. It leaves an error of the output to the next Flush.
 func (s *consoleConsumer) print(source consoleSource, b live.Batch) error {
-	settled := 0
+	settled, bytes := 0, 0
 	for i, r := range b.Records {
 		s.count++
 		failed := s.format(r)
-		if failed == nil && i+1 < min(settled+flushEvery, len(b.Records)) {
+		bytes += len(r.Key) + len(r.Value)
+		if failed == nil && bytes < flushBytes && i+1 < min(settled+flushEvery, len(b.Records)) {
 			continue
 		}
 		if s.Stdout.Flush() != nil {
@@ -362,7 +366,7 @@ func (s *consoleConsumer) print(source consoleSource, b live.Batch) error {
 		if err := source.settle(b, r, failed); err != nil {
 			return err
 		}
-		settled = i + 1
+		settled, bytes = i+1, 0
 	}
 	return nil
 }

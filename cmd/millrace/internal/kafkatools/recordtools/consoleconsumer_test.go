@@ -2,6 +2,7 @@ package recordtools
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"io"
 	"testing"
@@ -17,6 +18,7 @@ import (
 // linesSource gives each poll a batch of lines, until none is left.
 type linesSource struct {
 	batches, lines int
+	padding        int // bytes of a line beyond its first
 	settled        int
 }
 
@@ -28,7 +30,7 @@ func (s *linesSource) poll(ctx context.Context, _ int) live.Consumed {
 	s.batches--
 	var b live.Batch
 	for range s.lines {
-		b.Records = append(b.Records, &kgo.Record{Value: []byte("x")})
+		b.Records = append(b.Records, &kgo.Record{Value: bytes.Repeat([]byte("x"), 1+s.padding)})
 	}
 	return live.Consumed{Batches: []live.Batch{b}}
 }
@@ -70,7 +72,7 @@ func printLines(t *testing.T, source *linesSource, out *output) int {
 	if err := s.poll(source); err != nil {
 		t.Fatal(err)
 	}
-	return out.written / len("x\n")
+	return out.written / (len("x\n") + source.padding)
 }
 
 func TestTheWaitForASlowOutputIsNoTimeout(t *testing.T) {
@@ -90,4 +92,13 @@ func TestOnlyWrittenRecordsAreSettled(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestLargeRecordsAreSettledAsTheyAreWritten(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		source := &linesSource{batches: 1, lines: 60, padding: 10 << 10}
+		if written := printLines(t, source, &output{room: 500 << 10}); source.settled > written || source.settled < written-4 {
+			t.Errorf("%d records are written, and %d settled", written, source.settled)
+		}
+	})
 }
