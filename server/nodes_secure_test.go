@@ -100,7 +100,6 @@ func TestNodesAreSecuredAmongThemselves(t *testing.T) {
 
 // Nodes log in to each other by tokens and by tickets as well, as the user that these name.
 func TestNodesLogInWithoutAPassword(t *testing.T) {
-	t.Parallel()
 	kdc := kdctest.Start(t, "kafka/localhost", "kafka/node-1", "kafka/node-2", "kafka/node-3")
 	for _, mechanism := range []string{"OAUTHBEARER", "GSSAPI"} {
 		t.Run(mechanism, func(t *testing.T) {

@@ -105,6 +105,7 @@ func (s *scene) forge(node int) {
 func (s *scene) awaitISR(size int) {
 	s.Helper()
 	s.await(fmt.Sprint("an ISR of ", size), func() bool { return len(s.partition("orders", 0).ISR) == size })
+	time.Sleep(time.Second) // one broker has answered, and the others may learn it a moment later
 }
 
 func (s *scene) prints(out string, parts ...string) {
