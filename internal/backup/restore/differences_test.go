@@ -54,6 +54,15 @@ func TestACopyIsNotOpenToAUserWhoIsDeniedTheOriginal(t *testing.T) {
 	says(t, s.restore(b, q).Notes, "do not cover waived: deny")
 }
 
+func TestACopyInAnotherClusterIsNotOpenToAUserWhoIsDeniedTheOriginalThere(t *testing.T) {
+	t.Parallel()
+	old, fresh := start(t), start(t, secured...)
+	old.CreateTopic("salaries", 1)
+	deny := kadm.NewACLs().Deny("User:alice").Topics("salaries").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
+	must(fresh.admin.CreateACLs(fresh.ctx, deny))
+	fresh.refuses(old.backUp(t.TempDir()), restore.Request{Topics: []string{"salaries"}, As: "before"}, "do not cover before: deny .*alice")
+}
+
 func TestAUserWithoutRightsIsToldWhichOnesARestoreNeeds(t *testing.T) {
 	t.Parallel()
 	start(t, secured[0]).refuses(start(t).backUp(t.TempDir()), restore.Request{}, "ALTER_CONFIGS on the cluster")

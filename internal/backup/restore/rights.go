@@ -114,7 +114,7 @@ func (r *Restore) checkTopicRights(ctx context.Context, c *cluster) error {
 		return nil
 	case err != nil:
 		return err
-	case c.id == r.o.Backup.ClusterID && r.o.renames(): // the original may have got rules since the point
+	case r.o.renames(): // the original may have got rules since the point, also in a cluster that was restored from this backup
 		saved = append(saved, present...)
 	}
 	var undenied, lifted, lost, gained, bare ruleSet
