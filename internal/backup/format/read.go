@@ -18,8 +18,14 @@ func IsLoss(err error) bool {
 func Read(ctx context.Context, s store.Store, ref store.Ref, position, length int64, check func([]byte) error) (data []byte, err error) {
 	for range 2 {
 		data, err = s.Get(ctx, ref, position, length)
-		if err == nil && check != nil {
+		switch {
+		case check == nil:
+		case err == nil:
 			err = about(s, ref.Key, check(data))
+		case errors.Is(err, store.ErrUnreadable) && check(data) == nil: // the failed blocks are not needed
+			err = nil
+		case errors.Is(err, store.ErrUnreadable):
+			err = fmt.Errorf("%w: %w", ErrDamaged, err)
 		}
 		if !IsLoss(err) {
 			break

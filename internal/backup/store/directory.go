@@ -20,6 +20,7 @@ import (
 type directory struct {
 	root string
 	sync func(*os.File) error
+	read func(f *os.File, into []byte, position int64) (int, error)
 
 	mu sync.Mutex // held until a new folder is durable, so that no other Put relies on it earlier
 }
@@ -125,8 +126,34 @@ func (d *directory) Get(ctx context.Context, ref Ref, position, length int64) ([
 		return nil, err
 	}
 	content := make([]byte, max(0, min(length, info.Size()-position)))
-	_, err = f.ReadAt(content, position)
+	if _, err = d.read(f, content, position); isMediaError(err) {
+		err = d.salvage(ctx, f, content, position)
+	}
 	return content, err
+}
+
+// isMediaError reports whether a read has met a bad sector, or a block whose checksum the file system rejects.
+func isMediaError(err error) bool {
+	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EBADMSG)
+}
+
+// blockBytes is the least that a bad sector takes from a file.
+const blockBytes = 4096
+
+// salvage reads block by block, and leaves zeros for the blocks that fail.
+func (d *directory) salvage(ctx context.Context, f *os.File, content []byte, position int64) (unreadable error) {
+	for len(content) > 0 {
+		block := content[:min(int64(len(content)), blockBytes-position%blockBytes)]
+		_, err := d.read(f, block, position)
+		if err = cmp.Or(ctx.Err(), err); isMediaError(err) {
+			clear(block)
+			unreadable = fmt.Errorf("%w: %w", ErrUnreadable, err)
+		} else if err != nil {
+			return err
+		}
+		content, position = content[len(block):], position+int64(len(block))
+	}
+	return unreadable
 }
 
 func (d *directory) List(ctx context.Context, prefix string) ([]Object, error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -17,6 +18,9 @@ var (
 	ErrDenied   = errors.New("the store refuses the request")
 	ErrArchived = errors.New("the object is archived, and cannot be read until it is thawed")
 )
+
+// ErrUnreadable comes with the bytes of a Get, which have zeros where the disk has failed. It may be temporary.
+var ErrUnreadable = errors.New("the disk cannot read some bytes")
 
 // Ref names one version of an object.
 type Ref struct {
@@ -76,5 +80,5 @@ func Open(location string) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &directory{root: root, sync: syncFile}, nil
+	return &directory{root: root, sync: syncFile, read: (*os.File).ReadAt}, nil
 }
