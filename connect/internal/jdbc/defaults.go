@@ -51,6 +51,9 @@ func (s *mysqlWriter) constant(f field, sqlType string) (string, error) {
 	}
 	term, err := s.term(&statement{table: &target{columns: map[string]columnType{f.name: c}, round: s.round}, row: &row{}}, f, f.name)
 	if slices.Contains([]string{"longtext", "longblob", "json"}, name) { // MySQL takes only an expression for these
+		if bytes, isText := strings.CutPrefix(term, "_utf8mb4 "); isText { // MariaDB stores that form as a string without escapes
+			term = "CONVERT(" + bytes + " USING utf8mb4)"
+		}
 		term = "(" + term + ")"
 	}
 	return term, err
