@@ -74,12 +74,20 @@ func withStore(properties *command.PropertyFlags, location string, do func(store
 	return do(s)
 }
 
+// optionalLocation checks the arguments of a command that takes a location. An unset shell variable must not name the default backup.
+func optionalLocation(cmd *cobra.Command, args []string) error {
+	if len(args) == 1 && args[0] == "" {
+		return command.Usagef("LOCATION is empty; give it a value, or leave it out")
+	}
+	return command.Arguments(0, 1, "the location of a backup")(cmd, args)
+}
+
 // onStore completes a command that takes a location and needs no cluster.
 func onStore(cmd *cobra.Command, do func(store.Store) error) *cobra.Command {
 	var properties command.PropertyFlags
 	properties.Flags(cmd, cmd.Flags(), locationKey)
 	cmd.Long += "\n\n" + locationHelp
-	cmd.Args = command.Arguments(0, 1, "the location of a backup")
+	cmd.Args = optionalLocation
 	cmd.RunE = func(_ *cobra.Command, args []string) error { return withStore(&properties, cmp.Or(args...), do) }
 	return cmd
 }

@@ -127,7 +127,7 @@ func (r *restoring) read(names []string) (err error) {
 }
 
 func (r *restoring) run(cmd *cobra.Command, names []string) error {
-	if err := refuseEmpty(cmd, "as", "prefix", "groups"); err != nil {
+	if err := refuseEmpty(cmd, "from", "as", "prefix", "groups"); err != nil {
 		return err
 	}
 	if err := r.read(names); err != nil {

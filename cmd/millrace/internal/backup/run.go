@@ -38,7 +38,7 @@ store, and writes or copies again what that has lost. If two runs write to one l
 		Example: `  millrace backup run s3://acme/prod -b kafka-1:9092 --keep 7d
   millrace backup run /mnt/backup --exclude 'logs-.*' --metrics :9645
   millrace backup run /mnt/backup --once`,
-		Args: command.Arguments(0, 1, "the location of a backup"),
+		Args: optionalLocation,
 	}
 	c.Flags(cmd)
 	f := cmd.Flags()
