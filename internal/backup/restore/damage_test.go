@@ -259,3 +259,15 @@ func TestLostSettingsKeepNoRecordBack(t *testing.T) {
 	says(t, s.restore(s.open(dir), restore.Request{SkipDamaged: true}).Notes, "all settings, users and ACLs are lost")
 	s.has("orders", "0:a")
 }
+
+func TestThePlanNamesTheTopicsThatTheSettingsOfAnotherPointCompact(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	s.CreateTopic("orders", 1, "cleanup.policy", "compact")
+	s.backUp(dir)
+	s.set(configs.Topic, "orders", "cleanup.policy", "delete")
+	s.write(s.client, "orders", "k1 k2")
+	s.backUp(dir)
+	check(os.Remove(must(filepath.Glob(dir + "/settings/*"))[1]))
+	says(t, s.restore(s.open(dir), restore.Request{Prefix: "near."}).Notes, "nearest point compact near.orders, .* loses the earlier")
+}

@@ -60,7 +60,13 @@ func TestACopyInAnotherClusterIsNotOpenToAUserWhoIsDeniedTheOriginalThere(t *tes
 	old.CreateTopic("salaries", 1)
 	deny := kadm.NewACLs().Deny("User:alice").Topics("salaries").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
 	must(fresh.admin.CreateACLs(fresh.ctx, deny))
-	fresh.refuses(old.backUp(t.TempDir()), restore.Request{Topics: []string{"salaries"}, As: "before"}, "do not cover before: deny .*alice")
+	b, q := old.backUp(t.TempDir()), restore.Request{Topics: []string{"salaries"}, As: "before"}
+	fresh.refuses(b, q, "do not cover before: deny .*alice")
+
+	allow := kadm.NewACLs().Allow("User:guest").Topics("*").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
+	must(fresh.admin.CreateACLs(fresh.ctx, allow))
+	q.Without = []restore.Part{restore.ACLs}
+	says(t, fresh.restore(b, q).Notes, "give access to before, .*guest")
 }
 
 func TestAUserWithoutRightsIsToldWhichOnesARestoreNeeds(t *testing.T) {

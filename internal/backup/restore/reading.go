@@ -74,6 +74,7 @@ type Reading struct {
 
 	request   Request
 	undecided []string // the topics with transactions that are missing because their markers may be
+	borrowed  bool     // the settings are those of another point
 }
 
 // Read reads the settings of a point, and locates the records of the requested topics. With SkipDamaged it also reads all these
@@ -133,6 +134,7 @@ func (g *Reading) readSettings(ctx context.Context, b *format.Backup) error {
 	const unlimited = "Topics get retention.ms and retention.bytes of -1; check their settings, and the ACLs"
 	switch {
 	case settings != nil:
+		g.borrowed = true
 		g.note("the settings of this point are lost, and those of the nearest point take their place (%v). %s", loss, unlimited)
 	case g.request.SkipDamaged:
 		g.Settings = &format.Settings{}

@@ -105,6 +105,7 @@ func (r *Restore) checkTopicRights(ctx context.Context, c *cluster) error {
 			r.Plan.refuse(text+"; --without acls restores nevertheless", args...)
 		}
 	}
+	allowed := saved // what counts as access that the originals gave
 	present, err := access.Rules(ctx, r.o.Client, nil)
 	switch {
 	case errors.Is(err, kerr.SecurityDisabled) && len(saved) > 0:
@@ -115,7 +116,10 @@ func (r *Restore) checkTopicRights(ctx context.Context, c *cluster) error {
 	case err != nil:
 		return err
 	case r.o.renames(): // the original may have got rules since the point, also in a cluster that was restored from this backup
-		saved = append(saved, present...)
+		saved = slices.Concat(saved, present)
+		if c.id == r.o.Backup.ClusterID {
+			allowed = saved
+		}
 	}
 	var undenied, lifted, lost, gained, bare ruleSet
 	for _, t := range r.topics {
@@ -126,7 +130,7 @@ func (r *Restore) checkTopicRights(ctx context.Context, c *cluster) error {
 			undenied.add(t.Name, denials)
 		}
 		lost.add(t.Name, unmatched(had, gets, kmsg.ACLPermissionTypeAllow))
-		gained.add(t.Name, unmatched(gets, had, kmsg.ACLPermissionTypeAllow))
+		gained.add(t.Name, unmatched(gets, covering(allowed, t.original), kmsg.ACLPermissionTypeAllow))
 		if len(gets) == 0 {
 			bare.add(t.Name, had)
 		}
