@@ -360,7 +360,7 @@ func (d *badDay) play() {
 		points, every, d.options.Thin, d.store.unconditional, d.store.undeleting)
 
 	passing := d.chance(4)
-	d.how = []harm{loses, flips, cuts, archives}[d.random.IntN(4)]
+	d.how = []harm{loses, flips, cuts, archives, rots}[d.random.IntN(5)]
 	if passing {
 		d.how = []harm{loses, flips, cuts, fails}[d.random.IntN(4)]
 		d.service.spoilAnswer([]int{20, 40 * points}[d.random.IntN(2)], d.how, d.random.IntN(1<<30))
@@ -389,7 +389,7 @@ func (d *badDay) play() {
 	}
 	d.tell("the store %s %q", d.how, d.key)
 	// A listing shows no changed byte, and does not say how long a point should be.
-	hidden := d.how == flips || d.how == cuts && strings.HasPrefix(d.key, format.PointsFolder)
+	hidden := d.how == flips || d.how == rots || d.how == cuts && strings.HasPrefix(d.key, format.PointsFolder)
 	d.judgeStatusAndPlan(!hidden)
 	before := d.outcomes(func(int64) bool { return true })
 	var verified *Verified

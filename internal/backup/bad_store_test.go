@@ -25,7 +25,8 @@ const (
 	flips    harm = "flips a bit of"
 	cuts     harm = "cuts short"
 	archives harm = "archives"
-	fails    harm = "fails" // only an answer; a request that changes something has done so
+	rots     harm = "cannot read" // only an object, with an I/O error that lasts
+	fails    harm = "fails"       // only an answer; a request that changes something has done so
 )
 
 // badStore is another store with faults. It dates the objects by the clock of the bubble.
@@ -37,6 +38,7 @@ type badStore struct {
 	mu       sync.Mutex
 	written  map[string]time.Time
 	archived map[string]bool // false: thawed
+	rotten   string          // a key
 }
 
 func newBadStore(inner store.Store) *badStore {
@@ -63,6 +65,10 @@ func (b *badStore) spoil(ctx context.Context, key string, how harm, random int) 
 	defer b.mu.Unlock()
 	if how == archives {
 		b.archived[key] = true
+		return
+	}
+	if how == rots {
+		b.rotten = key
 		return
 	}
 	content := must(b.inner.Get(ctx, store.Ref{Key: key}, 0, 1<<20))
@@ -176,6 +182,9 @@ func (c *client) Get(ctx context.Context, ref store.Ref, position, length int64)
 		return nil, fmt.Errorf("%s: %w", ref.Key, store.ErrArchived)
 	}
 	content, err := c.inner.Get(ctx, ref, position, length)
+	if ref.Key == c.rotten && len(content) > 0 {
+		return make([]byte, len(content)), fmt.Errorf("%s: %w", ref.Key, store.ErrUnreadable)
+	}
 	return spoiled(content, how, c.random), err
 }
 
@@ -203,6 +212,9 @@ func (c *client) Delete(ctx context.Context, ref store.Ref) error {
 	defer c.mu.Unlock()
 	delete(c.written, ref.Key)
 	delete(c.archived, ref.Key)
+	if ref.Key == c.rotten {
+		c.rotten = ""
+	}
 	return answer(how, c.inner.Delete(ctx, ref))
 }
 

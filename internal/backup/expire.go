@@ -46,6 +46,7 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 	if inv.lastLoss() > 0 {
 		return nil, errors.New("nothing expires while the newest point lacks objects; run `millrace backup verify`")
 	}
+	inv.Store = store.Cautious(inv.Store) // a point that counts as lost expires, with all that only it needs
 	keep, err := inv.keep(ctx)
 	if err != nil {
 		return nil, err

@@ -26,14 +26,20 @@ func (w *writer) compare(ctx context.Context, o guarded, length int) error {
 		return nil
 	}
 	want := o.content[:min(len(o.content), length)]
-	return w.insist(ctx, func() error {
-		_, err := format.Read(ctx, w.Store, o.Ref, 0, max(int64(len(want)), 1), func(got []byte) error {
+	read := func(s store.Store) error {
+		_, err := format.Read(ctx, s, o.Ref, 0, max(int64(len(want)), 1), func(got []byte) error {
 			if o.content != nil && !bytes.Equal(got, want) {
 				return fmt.Errorf("%w: the store gives back other bytes than were written", format.ErrDamaged)
 			}
 			return nil
 		})
 		return err
+	}
+	return w.insist(ctx, func() error {
+		if err := read(w.Store); !errors.Is(err, store.ErrUnreadable) {
+			return err
+		}
+		return read(store.Patient(w.Store)) // insist does not repeat a loss, and this one may pass
 	})
 }
 

@@ -23,7 +23,7 @@ type memory struct {
 	now      time.Time
 	lock     time.Duration
 	requests int
-	fail     func(operation, key string) error // "put", "stored" after a put, or "delete"
+	fail     func(operation, key string) error // "put", "stored" after a put, "get" or "delete"
 }
 
 type stored struct {
@@ -60,7 +60,12 @@ func (m *memory) Get(_ context.Context, ref store.Ref, position, length int64) (
 		return nil, fmt.Errorf("%s: %w", ref.Key, store.ErrMissing)
 	}
 	size := int64(len(o.content))
-	return slices.Clone(o.content[min(position, size):min(position+length, size)]), nil
+	content := slices.Clone(o.content[min(position, size):min(position+length, size)])
+	err := m.fail("get", ref.Key)
+	if err != nil {
+		clear(content)
+	}
+	return content, err
 }
 
 func (m *memory) List(_ context.Context, prefix string) (all []store.Object, err error) {

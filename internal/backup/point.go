@@ -183,7 +183,7 @@ func (w *writer) put(ctx context.Context, key string, content []byte) (ref store
 			return cmp.Or(err, fmt.Errorf("%s/%s exists, but is not listed", w.Store, key))
 		}
 		ref = found[0].Ref
-		_, err = format.Read(ctx, w.Store, ref, 0, int64(len(content))+1, func(stored []byte) error {
+		_, err = format.Read(ctx, store.Cautious(w.Store), ref, 0, int64(len(content))+1, func(stored []byte) error {
 			if !bytes.Equal(stored, content) {
 				return format.ErrDamaged
 			}

@@ -300,3 +300,46 @@ func TestALostPointDoesNotHideWhatALaterOneNeeds(t *testing.T) {
 	n.add(format.Header{Number: 20, Needs: 5}, format.Header{Number: 10, Needs: 10})
 	same(t, []bool{n.has(4), n.has(5), n.has(20), n.has(21)}, []bool{false, true, true, false})
 }
+
+// failReads lets so many reads of an object fail with an I/O error.
+func (m *memory) failReads(of string, times int) {
+	m.fail = func(operation, key string) error {
+		if operation != "get" || key != of || times == 0 {
+			return nil
+		}
+		times--
+		return store.ErrUnreadable
+	}
+}
+
+func TestAnIOErrorThatPassesLetsNoThinnedPointExpire(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, ctx := newMemory(), t.Context()
+		m.now = time.Date(2026, 1, 1, 1, 0, 0, 0, time.UTC)
+		w, pass := daily(t, m, &steady{partitions: 1})
+		w.Renew, w.settings.Writer.Thin = day, format.Thin{Every: 4 * day, For: 48 * day}
+		pass(30)
+		key := format.PointKey(must(takeInventory(ctx, m)).kept.Thinned[2])
+		m.failReads(key, 1000)
+		pass(1)
+		if _, stays := m.objects[key]; !stays {
+			t.Fatalf("%s has expired", key)
+		}
+		_, err := Expire(ctx, m, ExpireOptions{})
+		says(t, err, store.ErrUnreadable.Error())
+	})
+}
+
+func TestAnIOErrorThatPassesCausesNoRepairAndIsNoRival(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMemory()
+		w, point := (&steady{partitions: 1}).start(t, m)
+		point()
+		m.failReads(format.PointKey(1), 4)
+		same(t, point().Kind, format.Exact)
+		same(t, w.Metrics.repairs.Load(), 0)
+		m.failReads(w.previous.Key, 4)
+		_, err := w.put(t.Context(), w.previous.Key, w.previous.content) // as after a lost answer
+		succeeds(t, err)
+	})
+}
