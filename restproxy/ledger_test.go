@@ -67,6 +67,7 @@ type ledger struct {
 	*testing.T
 	reset        string
 	member, auto bool
+	retries      int // of a request that finds the cluster unreachable, a second apart
 	consumer     []kgo.Opt
 	random       *rand.Rand
 	cluster      *kafkatest.Cluster
@@ -107,6 +108,16 @@ const ledgerInstance = "/instances/a"
 
 // send returns an error for a status of 300 or more.
 func (l *ledger) send(method, path, body string) ([]byte, error) {
+	for tries := 0; ; tries++ {
+		answer, err := l.sendOnce(method, path, body)
+		if err == nil || tries == l.retries || !strings.Contains(err.Error(), `"error_code":50003`) {
+			return answer, err
+		}
+		time.Sleep(time.Second)
+	}
+}
+
+func (l *ledger) sendOnce(method, path, body string) ([]byte, error) {
 	r, w := httptest.NewRequest(method, "http://127.0.0.1/consumers/g"+path, strings.NewReader(body)), httptest.NewRecorder()
 	r.Header.Set("Content-Type", v2)
 	if l.proxy.ServeHTTP(w, r); w.Code >= 300 {

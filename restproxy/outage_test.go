@@ -20,7 +20,7 @@ func TestAnInstanceContinuesWhereTheLogWasTruncated(t *testing.T) {
 	}{{"latest", "read", 1}, {"earliest", "read", 3}, {"latest", "restart", 3}, {"latest", "commit", 0}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				l := &ledger{reset: c.reset}
+				l := &ledger{reset: c.reset, retries: 20} // a request may meet the stopped node
 				l.start(t, kafkatest.Brokers(2), kafkatest.Controllers(1), kafkatest.Property("default.replication.factor", "2"),
 					kafkatest.Property("offsets.topic.replication.factor", "2"),
 					kafkatest.Property("min.insync.replicas", "1"), kafkatest.Property("unclean.leader.election.enable", "true"))
@@ -48,12 +48,7 @@ func TestAnInstanceContinuesWhereTheLogWasTruncated(t *testing.T) {
 						l.read()
 					}
 					l.do("POST", ledgerInstance+"/offsets", "")
-					answer, err := l.send("GET", ledgerInstance+"/offsets", firstPartition)
-					for tries := 0; err != nil && tries < 20; tries++ { // the proxy may ask the stopped node, and answer 50003
-						time.Sleep(time.Second)
-						answer, err = l.send("GET", ledgerInstance+"/offsets", firstPartition)
-					}
-					if !strings.Contains(string(answer), `"offset":1`) {
+					if answer, err := l.send("GET", ledgerInstance+"/offsets", firstPartition); !strings.Contains(string(answer), `"offset":1`) {
 						t.Errorf("committed %s, %v", answer, err)
 					}
 					l.changed()

@@ -195,6 +195,7 @@ func TestMoto(t *testing.T) {
 		must(s.Put(ctx, format.IdentityKey, format.NewIdentity("c").Encode()))
 		for n := int64(1); n <= 5; n++ {
 			p := format.Point{Header: format.Header{Number: n, Time: dayOf(n), Needs: n, LastExact: n, LastLoose: n}}
+			p.Settings = must(s.Put(ctx, format.SettingsKey(n, []byte("{}")), []byte("{}")))
 			must(s.Put(ctx, format.PointKey(n), must(p.Encode())))
 		}
 		succeeds(t, s.Delete(ctx, store.Ref{Key: format.PointKey(1)})) // a delete marker
