@@ -63,7 +63,7 @@ func (s selection) run(ctx context.Context, to transfer.Sink, report func(transf
 	return p, err
 }
 
-// requireStored refuses the stored bytes of a topic to a user who sees its records through a mask.
+// requireStored returns an error if the console masks this topic for the user. Such a user must not read its raw bytes.
 func (r *call) requireStored(topic string) error {
 	if permitOf(r.Request).access.Masker(topic) != nil {
 		return errMasked.with("Parts of %s are hidden from your user, so its bytes cannot be copied. CSV has what you see.", topic)

@@ -112,7 +112,7 @@ func (s *ticking) fetch(_ context.Context, copies []*logCopy, _ int) (all []fetc
 	return all
 }
 
-// badDay is a backup whose store harms one object or some single answers, and an operator who follows the advice.
+// badDay is one test run. The store damages one object or a few responses, and the test follows the advice that the backup prints.
 type badDay struct {
 	*testing.T
 	random  *rand.Rand

@@ -7,9 +7,9 @@
 //  3. A standstill is reported, and a lock or a copy of one table stops no other table.
 //  4. The worker lives, its memory stays bounded, and an error that lasts names its row and does not grow the topics.
 //
-// A seed chooses the settings, the tables, and five episodes. An episode is an event of the database's life with writes around it,
-// and ends with a comparison. A seed does not fix timing, and the writers go on for as long as a snapshot takes. A failure prints
-// the steps. Unless it is a time-out, it is then run again without each episode in turn.
+// A seed chooses the settings, the tables, and five episodes. In each episode, the test writes rows, causes one event such as a
+// restart, and compares the topics with the tables. The seed does not control timing: the test keeps writing until a snapshot ends.
+// After a failure, the test prints its steps. Unless it timed out, it then runs again without each episode in turn.
 //
 // The model knows a database only through [engine] and [database]. PostgreSQL's are in postgres_*.go.
 //

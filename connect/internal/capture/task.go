@@ -156,7 +156,7 @@ func (t *Task) Warn(what string, args ...any) {
 	t.Host.Event(what, args...)
 }
 
-// Refuse reports a snapshot that will not be taken. The task goes on: the request stays, so it would fail again at each start.
+// Refuse reports that the task rejects a snapshot request. It does not fail the task, since each restart would read that request again.
 func (t *Task) Refuse(format string, args ...any) {
 	t.Refusal = fmt.Sprintf(format, args...) + "."
 	t.Warn(t.Refusal)

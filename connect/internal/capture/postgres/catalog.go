@@ -322,8 +322,8 @@ func (k *catalog) writers(table uint32, among []string) (open []string, err erro
 	return open, err
 }
 
-// writersOfPrimary is writers on a standby, which does not know what the primary's transactions have locked. One item stands for all
-// transactions before it.
+// writersOfPrimary implements writers on a standby. A standby cannot see the primary's locks, so the caller waits for all open
+// transactions. The result is one transaction id while any earlier transaction is open, and otherwise nil.
 func (k *catalog) writersOfPrimary(among []string) ([]string, error) {
 	var oldest, next uint32
 	err := k.db.QueryRow(k.ctx, `SELECT txid_snapshot_xmin(txid_current_snapshot()) % 4294967296, 

@@ -45,7 +45,7 @@ func newStream(f *format, out *output, signalTable string) *stream {
 	return &stream{format: f, output: out, signalTable: signalTable, tables: map[uint32]*table{}}
 }
 
-// step takes the message at one place of the log. After a BadRow the stream may go on.
+// step processes the log message at an LSN. If it returns a BadRow, the caller may continue with the next message.
 func (s *stream) step(m pglogrepl.Message, at lsn, now time.Time) error {
 	switch m := m.(type) {
 	case *pglogrepl.RelationMessage:
