@@ -36,6 +36,9 @@ func (p *Partition) checkLeader(r *role, c Confirmed) error {
 	if !r.leading {
 		return errMayBeBehind
 	}
+	if !r.alone() && p.disputed() {
+		return ErrInDoubt
+	}
 	if !r.alone() && !c.leased && !p.dir.manager.hasLease() {
 		switch v, asked := c.verdicts[p.key()]; {
 		case !asked || v.epoch != r.epoch:

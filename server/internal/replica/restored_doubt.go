@@ -17,6 +17,8 @@ type doubt struct {
 	// yield is guarded by the partition's mu. alone is true once ActAlone has been, and spares appends that lock.
 	yield replication.Yield
 	alone atomic.Bool
+	// dispute is guarded by the partition's mu.
+	dispute replication.Dispute
 }
 
 // roleInDoubt precedes a change of the role. A leader takes a replica into the ISR only with all committed records. The caller holds mu.
@@ -53,6 +55,7 @@ func (x *reading) doubtFor(q replication.Question, end int64) replication.Doubt 
 	if d == nil || x.req.ReplicaID < 0 || x.as.linked() || m.broken(TrustsOwnLog) {
 		return replication.NoDoubt
 	}
+	x.raiseDispute()
 	_, electedWith := x.log.EndOffsetForEpoch(d.since - 1)
 	if q.LastEpoch >= d.since || end != electedWith || q.End <= end || x.high.Load() > end || !x.as.electable(x.req.ReplicaID) {
 		return replication.MayLack
@@ -62,10 +65,33 @@ func (x *reading) doubtFor(q replication.Question, end int64) replication.Doubt 
 	return d.yield.Offer(x.req.ReplicaID, m.now())
 }
 
+// raiseDispute follows a fetch that shows records which this leader lacks.
+func (x *reading) raiseDispute() {
+	d := x.doubt.Load()
+	if d == nil || !x.as.electable(x.req.ReplicaID) {
+		return
+	}
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	d.dispute.Raise(x.req.ReplicaID, x.dir.manager.now())
+}
+
+// disputed reports whether a follower may be asking the controller to replace this leader.
+func (p *Partition) disputed() bool {
+	d := p.doubt.Load()
+	if d == nil {
+		return false
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return d.dispute.Open(p.dir.manager.now())
+}
+
 // agreedInDoubt follows a fetch that has agreed with this leader's log. The caller holds mu.
 func (p *Partition) agreedInDoubt(follower int32) {
 	if d := p.doubt.Load(); d != nil {
 		d.yield.Agreed(follower)
+		d.dispute.Agreed(follower)
 	}
 }
 

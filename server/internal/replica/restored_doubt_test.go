@@ -68,6 +68,13 @@ func TestALeaderThatHasJustStarted(t *testing.T) {
 		until(t, "a full ISR", func() bool { return len(c.isr("t", 0)) == 2 })
 		c.expect(1, 0, 0, "a", "b")
 	})
+	inDoubt(t, "reports nothing as missing while a follower objects", func(t *testing.T, c doubted) {
+		beyond := func() kafka.ErrorCode { return kafka.CodeOf(c.nodes[1].fetch(fetchOf("t", 2)).Responses[0].Err) }
+		c.reach(true)
+		check(t, "during the objection", beyond(), kafka.NotLeaderOrFollower)
+		time.Sleep(6 * time.Second)
+		check(t, "after the follower has agreed", beyond(), kafka.OffsetOutOfRange)
+	})
 	inDoubt(t, "keeps what it has acknowledged with acks=1", func(t *testing.T, c doubted) {
 		check(t, "acks=1", c.nodes[1].append("t", 0, 1, "c").Err, nil)
 		c.reach(true)

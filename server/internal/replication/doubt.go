@@ -65,3 +65,31 @@ func (y *Yield) ActAlone(now time.Duration) bool {
 	y.over = y.over || len(y.claimants) == 0 || now >= y.until
 	return y.over
 }
+
+// Dispute lists the electable followers that have records which such a leader lacks. Each may object, and the controller then replaces
+// the leader within its lease. Without it: 1. a follower objects, 2. the leader is cut off, 3. the follower leads and acknowledges
+// records, 4. the old leader still has its lease, and answers a consumer that their offsets are out of range.
+type Dispute struct {
+	followers []int32
+	// until ends a dispute with followers that have stopped. One that objects keeps fetching.
+	until time.Duration
+}
+
+// Raise follows an answer that a follower may object to.
+func (d *Dispute) Raise(node int32, now time.Duration) {
+	if now >= d.until {
+		d.followers = nil
+	}
+	d.until = now + yieldPatience
+	if !slices.Contains(d.followers, node) {
+		d.followers = append(d.followers, node)
+	}
+}
+
+// Agreed says that a follower's log is a beginning of the leader's.
+func (d *Dispute) Agreed(node int32) {
+	d.followers = slices.DeleteFunc(d.followers, func(id int32) bool { return id == node })
+}
+
+// Open reports whether a follower may be objecting.
+func (d *Dispute) Open(now time.Duration) bool { return len(d.followers) > 0 && now < d.until }
