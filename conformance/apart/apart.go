@@ -4,11 +4,14 @@ package apart
 
 import (
 	"errors"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -17,6 +20,9 @@ import (
 )
 
 const variable = "CONFORMANCE_APART"
+
+// message matches the first line of what a test logs. A failure repeats these lines, since the output of servers buries its cause.
+var message = regexp.MustCompile(`(?m)^ +\w+\.go:\d+: .*`)
 
 // Inside reports whether this process runs in the namespaces.
 func Inside() bool { return os.Getenv(variable) != "" }
@@ -42,11 +48,12 @@ func Run(t *testing.T) bool {
 	cmd := exec.Command(os.Args[0], append(os.Args[1:], "-test.run=^"+t.Name()+"$", "-test.v")...)
 	cmd.Env = append(os.Environ(), variable+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID, Pdeathsig: syscall.SIGKILL}
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	var output strings.Builder
+	cmd.Stdout, cmd.Stderr = io.MultiWriter(os.Stdout, &output), os.Stderr
 	err := cmd.Run()
 	testrun.Needs(t, "root", !errors.Is(err, fs.ErrPermission))
 	if err != nil {
-		t.Fatalf("in namespaces: %v", err)
+		t.Fatalf("in namespaces: %v\n%s", err, strings.Join(message.FindAllString(output.String(), -1), "\n"))
 	}
 	return false
 }
