@@ -70,7 +70,7 @@ func (t *Table) fetch(r *listener.Request) {
 	f.MaxWait, f.MinBytes, f.MaxBytes = time.Duration(in.MaxWaitMs)*time.Millisecond, in.MinBytes, in.MaxBytes
 	f.SessionID, f.SessionEpoch, f.ClientID, f.Rack = in.SessionID, in.SessionEpoch, r.Header.ClientID, string(in.RackID)
 	f.Partitions, f.Forgotten = f.Partitions[:0], f.Forgotten[:0]
-	f.Authorize = nil
+	f.Authorize, f.Principal = nil, r.Conn.Principal
 	f.Client = r.Conn.Client()
 	if t.o.Authorizer != nil {
 		caller := &call{Request: r, t: t}
@@ -276,7 +276,7 @@ func (c *fetchCall) recycle() {
 	if cap(f.Partitions) > 4096 || cap(f.Responses) > 4096 || c.r.Cancelled() {
 		return // a connection that goes away may cancel late, and must not find another's fetch
 	}
-	clear(f.Responses[:cap(f.Responses)])
+	clear(f.Responses)
 	c.r = nil
 	fetchCalls.Put(c)
 }

@@ -34,8 +34,10 @@ func New(slots, mostPartitions int) *Cache {
 func (c *Cache) create(req *Request, responses int, now time.Time) *session {
 	s := &session{
 		privileged: req.Follower, usesIDs: req.ByID, created: now, lastUsed: now, size: len(req.Partitions),
-		epoch: NextEpoch(initialEpoch), partitions: make(map[sessionKey]*sessionPartition, len(req.Partitions)),
+		epoch: NextEpoch(initialEpoch), partitions: make(map[sessionKey]*Entry, len(req.Partitions)), idleTopics: map[string]int{},
 	}
+	var evicted []*session
+	defer func() { closeAll(evicted...) }() // after c.mu is released
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	worth := sessionWorth{privileged: s.privileged, size: responses}
@@ -43,9 +45,11 @@ func (c *Cache) create(req *Request, responses int, now time.Time) *session {
 		return nil
 	}
 	for !c.room(s.size) || len(c.byID) >= c.slots {
-		if !c.evict(worth, now) {
+		victim := c.evict(worth, now)
+		if victim == nil {
 			return nil
 		}
+		evicted = append(evicted, victim)
 	}
 	for s.id == 0 || c.byID[s.id] != nil {
 		s.id = c.draw() & math.MaxInt32
@@ -55,7 +59,7 @@ func (c *Cache) create(req *Request, responses int, now time.Time) *session {
 	return s
 }
 
-// resize updates the count of a session's partitions. It closes a session that has outgrown the limit, and returns false then.
+// resize updates the count of a session's partitions. It removes a session that has outgrown the limit, and returns false then.
 func (c *Cache) resize(s *session) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -79,8 +83,8 @@ func (c *Cache) room(partitions int) bool {
 	return partitions <= c.most
 }
 
-// idle reports whether any new session may evict this one. The caller holds Cache.mu.
-func (s *session) idle(now time.Time) bool { return now.Sub(s.lastUsed) > sessionEvictable }
+// unused reports whether any new session may evict this one. The caller holds Cache.mu.
+func (s *session) unused(now time.Time) bool { return now.Sub(s.lastUsed) > sessionEvictable }
 
 func (s *session) worth() sessionWorth { return sessionWorth{s.privileged, s.size, s.id} }
 
@@ -93,18 +97,18 @@ func (s *session) yields(to sessionWorth, now time.Time) bool {
 // mayFit reports whether evictions can make room for the partitions of a new session. The caller holds mu.
 func (c *Cache) mayFit(partitions int, to sessionWorth, now time.Time) bool {
 	for _, s := range c.byID {
-		if !s.idle(now) && !s.yields(to, now) {
+		if !s.unused(now) && !s.yields(to, now) {
 			partitions += s.size
 		}
 	}
 	return c.most == 0 || partitions <= c.most
 }
 
-// evict closes one session for the sake of a new one: the longest idle, or else the one that is worth least. The caller holds mu.
-func (c *Cache) evict(to sessionWorth, now time.Time) bool {
+// evict removes one session for the sake of a new one: the longest idle, or else the one that is worth least. The caller holds mu.
+func (c *Cache) evict(to sessionWorth, now time.Time) *session {
 	var idle, least *session
 	for _, s := range c.byID {
-		if s.idle(now) && (idle == nil || before(s.lastUsed, idle.lastUsed, s.id, idle.id)) {
+		if s.unused(now) && (idle == nil || before(s.lastUsed, idle.lastUsed, s.id, idle.id)) {
 			idle = s
 		}
 		if s.yields(to, now) && (least == nil || s.worth().less(least.worth())) {
@@ -115,7 +119,7 @@ func (c *Cache) evict(to sessionWorth, now time.Time) bool {
 	if victim != nil {
 		delete(c.byID, victim.id)
 	}
-	return victim != nil
+	return victim
 }
 
 func before(a, b time.Time, idA, idB int32) bool {
@@ -142,10 +146,23 @@ func (a sessionWorth) less(b sessionWorth) bool {
 	return a.id < b.id
 }
 
-func (c *Cache) remove(id int32) {
+// remove takes a session out of the cache, and returns it or nil. The caller closes it.
+func (c *Cache) remove(id int32) *session {
 	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.byID[id]
 	delete(c.byID, id)
-	c.mu.Unlock()
+	return s
+}
+
+func closeAll(sessions ...*session) {
+	for _, s := range sessions {
+		if s != nil {
+			s.mu.Lock()
+			s.close()
+			s.mu.Unlock()
+		}
+	}
 }
 
 // Count returns how many sessions there are, and how many partitions they hold.

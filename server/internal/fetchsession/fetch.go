@@ -1,13 +1,12 @@
 // Package fetchsession keeps incremental fetch sessions (KIP-227). In a session, a request names only the partitions for which the
 // client asks something new, and a response has only those for which there is something new.
 //
-// Begin expands a request to all partitions of its session. The caller reads them, and End removes the unchanged ones from the response.
-// A request that waits for records in between calls Wait, so that the next request of its session ends the wait.
+// Begin expands a request to the active partitions of its session (idle.go). The caller reads them, and End removes the unchanged ones
+// from the response. A request that waits for records in between calls Wait and then Resume. The next request of its session ends the wait.
 package fetchsession
 
 import (
 	"math"
-	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/kafka"
@@ -45,8 +44,12 @@ type Partition struct {
 	// MustFlush is true while the follower's own settings let only its flushed records count.
 	MustFlush bool
 
-	// Waited is for the reader: the partition existed when the fetch began to wait. The session ignores it.
+	// Waited is for the reader: the partition existed when the fetch began to wait. Resume keeps it.
 	Waited bool
+
+	// entry is set if the partition comes from a session. named is true if the request has it, too.
+	entry *Entry
+	named bool
 }
 
 // Forgotten names a partition to be dropped from a session.
@@ -63,6 +66,9 @@ type Request struct {
 	ByID, Follower bool
 	Partitions     []Partition
 	Forgotten      []Forgotten
+	Terms          Terms
+	// At is when the request came, by a monotonic clock that is never negative.
+	At time.Duration
 }
 
 // Result is what was read for one partition.
@@ -79,17 +85,22 @@ type Result struct {
 
 // Fetch is the state of one request between Begin and End. Reusing it for the next request saves allocations.
 type Fetch struct {
-	request Request
-	session *session
-	buffer  []Partition
+	request   Request
+	session   *session
+	buffer    []Partition
+	sorted    []*Entry
+	skipsIdle bool
 }
+
+// overtaken reports whether the client has sent another request. The caller holds the session's lock.
+func (f *Fetch) overtaken() bool { return f.session.epoch != NextEpoch(f.request.Epoch) }
 
 // Begin applies a request to its session, and returns the partitions to read. An error applies to the whole request.
 func (c *Cache) Begin(f *Fetch, req Request, now time.Time) ([]Partition, error) {
-	f.request, f.session = req, nil
+	f.request, f.session, f.skipsIdle = req, nil, false
 	if req.Epoch == initialEpoch || req.Epoch == finalEpoch {
 		if req.ID != 0 {
-			c.remove(req.ID) // a full fetch closes the session that it names
+			closeAll(c.remove(req.ID)) // a full fetch closes the session that it names
 		}
 		return req.Partitions, nil
 	}
@@ -124,13 +135,14 @@ func (c *Cache) advance(s *session, f *Fetch) ([]Partition, error) {
 	}
 	s.waiter = nil
 	for i := range req.Partitions {
-		s.set(&req.Partitions[i])
+		s.set(&req.Partitions[i]).request.named = true
 	}
 	for _, gone := range req.Forgotten {
 		key := s.keyOf(gone.Topic, gone.TopicID, gone.Partition)
 		if p := s.partitions[key]; p != nil {
 			delete(s.partitions, key)
-			s.unlink(p)
+			s.activate(p)
+			s.active.remove(p)
 		}
 	}
 	if len(s.partitions) == 0 {
@@ -138,14 +150,14 @@ func (c *Cache) advance(s *session, f *Fetch) ([]Partition, error) {
 		return req.Partitions, nil // answered outside of a session
 	}
 	if !c.resize(s) {
+		s.close()
 		return nil, kafka.FetchSessionIDNotFound // the client continues without a session
 	}
 	s.epoch = NextEpoch(s.epoch)
-	f.session, f.buffer = s, slices.Grow(f.buffer[:0], len(s.partitions))
-	for p := s.head; p != nil; p = p.next {
-		f.buffer = append(f.buffer, p.request)
-	}
-	return f.buffer, nil
+	f.session = s
+	partitions := f.listActive(req.Terms)
+	s.lastFetch.Store(int64(req.At)) // last: it counts only for the entries that are still idle
+	return partitions, nil
 }
 
 // Waiter is a request that waits for records.
@@ -163,11 +175,32 @@ func (f *Fetch) Wait(w Waiter) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.epoch != NextEpoch(f.request.Epoch) {
+	if f.overtaken() {
 		return false
 	}
 	s.waiter = w
+	for _, watch := range s.unjoined {
+		watch.Join(w)
+	}
 	return true
+}
+
+// Resume returns the partitions to read after a wait. They include those that have become active meanwhile.
+func (f *Fetch) Resume(terms Terms) []Partition {
+	s := f.session
+	if s == nil {
+		return f.request.Partitions
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f.overtaken() {
+		return nil
+	}
+	s.waiter = nil
+	for i := range f.buffer {
+		f.buffer[i].entry.missing = !f.buffer[i].Waited
+	}
+	return f.listActive(terms)
 }
 
 // End returns the responses that the client gets, and the id of its session or 0. An incremental fetch gets those that have changed,
@@ -188,7 +221,7 @@ func End[R any](c *Cache, f *Fetch, responses []R, result func(*R) Result, now t
 		for i := range req.Partitions {
 			s.set(&req.Partitions[i])
 		}
-	} else if s.epoch != NextEpoch(req.Epoch) { // the client has sent another request meanwhile
+	} else if f.overtaken() {
 		return responses, s.id, kafka.InvalidFetchSessionEpoch
 	}
 	s.waiter, kept = nil, responses[:0]
@@ -199,8 +232,7 @@ func End[R any](c *Cache, f *Fetch, responses []R, result func(*R) Result, now t
 			continue
 		}
 		if p != nil && r.Records && !full {
-			s.unlink(p)
-			s.append(p)
+			s.rankLast(p)
 		}
 		kept = append(kept, responses[i])
 	}

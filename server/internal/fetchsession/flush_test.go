@@ -9,7 +9,7 @@ func TestAnAwaitedFlushIsRepeated(t *testing.T) {
 		{FetchOffset: 2, FlushedOffset: 1, MustFlush: true}: false,
 		{FetchOffset: 2, FlushedOffset: 2}:                  false,
 	} {
-		p := &sessionPartition{request: asked}
+		p := &Entry{request: asked}
 		for response := range 2 {
 			if got := p.changed(&Result{FlushAwaited: true}); got != want {
 				t.Errorf("%+v is in response %d: %v", asked, response, got)

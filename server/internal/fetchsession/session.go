@@ -3,6 +3,7 @@ package fetchsession
 import (
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/kafka"
@@ -20,14 +21,25 @@ type session struct {
 	lastUsed time.Time
 	size     int
 
+	// lastFetch is Request.At of the last request. It changes under mu.
+	lastFetch atomic.Int64
+
 	mu    sync.Mutex
 	epoch int32 // of the next request
 	// waiter is the last request while it waits for records.
 	waiter Waiter
-	// The partitions by key, and in the order in which they are read: a partition that returned records goes
-	// to the end, so that none starves behind others that fill the response.
-	partitions map[sessionKey]*sessionPartition
-	head, tail *sessionPartition
+	// unjoined are the watches that have stopped since the last request listed its partitions. Without it: 1. a fetch skips an idle
+	// entry, 2. a record activates it, 3. the fetch begins to wait, and misses the record.
+	unjoined []Watch
+	terms    Terms
+	closed   bool
+	// Each entry is on one of the two lists. The idle ones are in the order of idleSince.
+	partitions   map[sessionKey]*Entry
+	active, idle entryList
+	lastRank     uint64
+	// idleTopics counts the idle entries by topic. polled is when PollIdleTopics last visited them.
+	idleTopics map[string]int
+	polled     time.Duration
 }
 
 // sessionKey names a partition within a session: by id where the session uses ids, by name otherwise.
@@ -37,19 +49,26 @@ type sessionKey struct {
 	partition int32
 }
 
-// sessionPartition is one partition of a session: what was last asked, and what the client knows.
-type sessionPartition struct {
-	key     sessionKey
+// Entry is one partition of a session: what was last asked, and what the client knows.
+type Entry struct {
+	session *session
 	request Partition
 	// high and start are the high watermark and log start offset that the client knows. For a consumer they are those of the last response,
 	// and -1 before the first or after an error. For a follower they are those that it has reported, so it is sent them again if it misses
 	// or ignores a response.
 	high, start int64
-	next, prev  *sessionPartition
+	// rank is the order of reading. An entry that returned records gets the highest, so that none starves behind busy ones.
+	rank uint64
+	// watch is set while the entry is idle.
+	watch     Watch
+	idleSince time.Duration
+	// missing is the opposite of Partition.Waited.
+	missing    bool
+	next, prev *Entry
 }
 
 // reportsPosition reports whether the client sends the high watermark that it knows (KIP-1166).
-func (p *sessionPartition) reportsPosition() bool { return p.request.HighWatermark != math.MaxInt64 }
+func (p *Entry) reportsPosition() bool { return p.request.HighWatermark != math.MaxInt64 }
 
 func (s *session) keyOf(topic string, id kafka.TopicID, partition int32) sessionKey {
 	if s.usesIDs {
@@ -58,55 +77,72 @@ func (s *session) keyOf(topic string, id kafka.TopicID, partition int32) session
 	return sessionKey{topic: topic, partition: partition}
 }
 
-func (s *session) append(p *sessionPartition) {
-	p.next, p.prev = nil, s.tail
-	if s.tail == nil {
-		s.head = p
+type entryList struct{ head, tail *Entry }
+
+func (l *entryList) push(p *Entry) {
+	p.next, p.prev = nil, l.tail
+	if l.tail == nil {
+		l.head = p
 	} else {
-		s.tail.next = p
+		l.tail.next = p
 	}
-	s.tail = p
+	l.tail = p
 }
 
-func (s *session) unlink(p *sessionPartition) {
+func (l *entryList) remove(p *Entry) {
 	if p.prev == nil {
-		s.head = p.next
+		l.head = p.next
 	} else {
 		p.prev.next = p.next
 	}
 	if p.next == nil {
-		s.tail = p.prev
+		l.tail = p.prev
 	} else {
 		p.next.prev = p.prev
 	}
 }
 
+func (s *session) rankLast(p *Entry) {
+	s.lastRank++
+	p.rank = s.lastRank
+}
+
 // set adds a partition to the session or changes what is asked of it.
-func (s *session) set(request *Partition) *sessionPartition {
+func (s *session) set(request *Partition) *Entry {
 	key := s.keyOf(request.Topic, request.TopicID, request.Partition)
 	p := s.partitions[key]
 	if p == nil {
-		p = &sessionPartition{key: key, high: -1, start: -1}
+		p = &Entry{session: s, high: -1, start: -1}
 		s.partitions[key] = p
-		s.append(p)
+		s.active.push(p)
+		s.rankLast(p)
 	}
+	s.activate(p)
 	p.request = *request
+	p.request.entry = p
 	if p.reportsPosition() {
 		p.high, p.start = request.HighWatermark, request.LogStartOffset
 	}
 	return p
 }
 
-// changed reports whether a partition belongs in the response, and remembers what a consumer is sent.
-func (p *sessionPartition) changed(r *Result) bool {
-	changed := r.Records || r.Redirect || r.Failed
-	if asked := &p.request; r.FlushAwaited && !asked.MustFlush && asked.FlushedOffset < asked.FetchOffset {
-		changed = true // in each response, since the follower may miss one
+// hasNews reports whether a partition belongs in the response.
+func (p *Entry) hasNews(r *Result) bool {
+	switch asked := &p.request; {
+	case r.Records || r.Redirect || r.Failed:
+		return true
+	case r.FlushAwaited && !asked.MustFlush && asked.FlushedOffset < asked.FetchOffset:
+		return true // in each response, since the follower may miss one
+	case p.reportsPosition():
+		return r.HighWatermark > p.high || r.LogStartOffset > p.start // a follower ignores lower values
 	}
-	if p.reportsPosition() {
-		changed = changed || r.HighWatermark > p.high || r.LogStartOffset > p.start // a follower ignores lower values
-	} else {
-		changed = changed || r.HighWatermark != p.high || r.LogStartOffset != p.start
+	return r.HighWatermark != p.high || r.LogStartOffset != p.start
+}
+
+// changed is hasNews, and remembers what a consumer is sent.
+func (p *Entry) changed(r *Result) bool {
+	changed := p.hasNews(r)
+	if !p.reportsPosition() {
 		p.high, p.start = r.HighWatermark, r.LogStartOffset
 		if r.Failed {
 			p.high = -1 // so that the partition is sent again when the error is over

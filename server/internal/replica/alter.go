@@ -27,6 +27,7 @@ const alterWait = 5 * time.Second
 // propose asks for a change of the ISR if one is due. The caller holds the partition's mu.
 func (p *Partition) propose(now time.Duration) {
 	m := p.dir.manager
+	p.queueLagCheck()
 	if m.cluster == nil || p.handOver(now) {
 		return
 	}

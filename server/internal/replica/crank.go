@@ -26,6 +26,9 @@ type Crank struct {
 	// Examine carries a question of a comparison to another node's Examine. Sleep lets time pass during a comparison.
 	Examine func(node int32, ask verifyproto.Ask) (verifyproto.Answer, error)
 	Sleep   func(time.Duration)
+	// Skipped, if set, is called for each partition that a fetch has left out as idle. The error says what a full walk would have found
+	// there, or in a partition that a check of lag has left out.
+	Skipped func(missed error)
 	// Broken plants bugs, to show that the simulator finds them. It acts only in a build with the tag "planted".
 	Broken Broken
 }
@@ -54,6 +57,9 @@ const (
 	DeletesAlone                            // DeleteRecords does not wait for followers
 	BelievesLeader                          // an electable follower cuts committed records that its leader lacks
 	TrustsOwnLog                            // a leader that has just started takes its log for complete
+	MissesRecords                           // an append or a new watermark does not activate an idle partition
+	IdlesWithoutLease                       // the partitions of a consumer stay idle when the lease ends
+	SkipsLagCheck                           // a partition that stops being idle is not checked for lag
 )
 
 // Turn hands the manager to the simulator. Call it before Load.
@@ -143,7 +149,11 @@ func (m *Manager) Rest() {
 
 // sortedKeys returns the partitions of a map in a fixed order, for messages.
 func sortedKeys[V any](parts map[kafka.TopicIDPartition]V) []kafka.TopicIDPartition {
-	return slices.SortedFunc(maps.Keys(parts), func(a, b kafka.TopicIDPartition) int {
-		return cmp.Or(bytes.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Partition, b.Partition))
-	})
+	return slices.SortedFunc(maps.Keys(parts), compareKeys)
 }
+
+func compareKeys(a, b kafka.TopicIDPartition) int {
+	return cmp.Or(bytes.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Partition, b.Partition))
+}
+
+func comparePartitions(a, b *Partition) int { return compareKeys(a.key(), b.key()) }

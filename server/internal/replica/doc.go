@@ -34,10 +34,24 @@
 // None of this allocates. Append runs on the goroutine that read the request. A waiting fetch costs one timer and a place on the list
 // of each of its partitions, and is answered by the goroutine that moves the watermark.
 //
+// # Idle partitions
+//
+// A fetch session stops reading a partition whose records are all committed, once the reader has them and knows the watermark and the log
+// start (idle.go). So one that has an error, or whose records a byte limit or a throttle holds back, is read by every fetch. So is one
+// whose follower is outside the ISR, and for a consumer one that begins in object storage.
+//
+// Whatever can change the answer must either call Partition.changed, as collect and wakeFetches do, or be part of Manager.terms, as the
+// lease and the ACLs are. The simulator checks that with a full walk after each answer (crank_walk.go). A session also reads an idle
+// partition once in fetchsession.IdleMax.
+//
+// An idle follower inherits the time of its session's last request. The check of lag skips a partition whose in-sync followers are all
+// idle, and looks at their sessions instead (lag.go).
+//
 // # Locks
 //
 // Manager.shape is held while replicas are added and removed. Then come a partition's locks: mu (the role), waitMu (the waiting
-// requests), and those of its log. No request is answered while a partition's lock is held.
+// requests), and those of its log. The locks of a fetch session and of a parked fetch lie between mu and waitMu. No request is answered
+// while any of them is held.
 //
 // The locks of this package guard memory only. The goroutine that applies images takes no other kind, so a hung write does not stop a
 // change of role: an append in progress ends in the role that it began in, and commitlog.Log.SetWriter keeps later ones out. Logs are

@@ -14,7 +14,7 @@ import (
 // fetchState is what a FetchRequest keeps between its parts.
 type fetchState struct {
 	session fetchsession.Fetch
-	// items are the partitions to read: the request's, or all of its session.
+	// items are the partitions to read: the request's, or the active ones of its session.
 	items []FetchPartition
 	// parked is the wait of the fetch while there is one, or cancelled.
 	parked atomic.Pointer[parkedFetch]
@@ -52,17 +52,19 @@ func (req *FetchRequest) leaderOnly() bool {
 func (m *Manager) Fetch(req *FetchRequest) {
 	now := time.Now()
 	req.Responses, req.ResponseSessionID = req.Responses[:0], 0
+	req.confirmed = Confirmed{leased: req.ReplicaID == consumerReplica && m.hasLease()}
 	req.items, req.Err = m.sessions.Begin(&req.session, fetchsession.Request{
-		ID: req.SessionID, Epoch: req.SessionEpoch, ByID: req.Version >= 13, Follower: req.ReplicaID >= 0, Partitions: req.Partitions, Forgotten: req.Forgotten,
+		ID: req.SessionID, Epoch: req.SessionEpoch, ByID: req.Version >= 13, Follower: req.ReplicaID >= 0,
+		Partitions: req.Partitions, Forgotten: req.Forgotten, Terms: m.terms(req), At: m.now(),
 	}, now)
 	if req.Err != nil {
 		req.Done(req)
 		return
 	}
-	req.confirmed = Confirmed{leased: req.ReplicaID == consumerReplica && m.hasLease()}
 	bytes, answer := m.readFirst(req)
-	req.notePolls(now)
+	m.notePolls(req, now)
 	if !m.holdFetch(req) {
+		req.dropIdle()
 		m.answerOrPark(req, bytes, answer)
 	}
 }
@@ -78,7 +80,7 @@ func (m *Manager) readFirst(req *FetchRequest) (bytes int64, answer bool) {
 // answerOrPark continues with the result of readFirst.
 func (m *Manager) answerOrPark(req *FetchRequest, bytes int64, answer bool) {
 	enough := req.MaxWait <= 0 || bytes >= int64(m.minBytes(req))
-	if answer || len(req.items) == 0 || enough && (bytes > 0 || !req.coming) {
+	if answer || enough && (bytes > 0 || !req.coming) {
 		m.endFetch(req)
 		return
 	}
@@ -101,7 +103,9 @@ func (m *Manager) maxBytes(req *FetchRequest) int32 {
 
 // parkFetch gives up what was read so far and waits for more.
 func (m *Manager) parkFetch(req *FetchRequest) {
-	f := &parkedFetch{manager: m, req: req, minBytes: m.minBytes(req), follower: req.ReplicaID >= 0, watchers: make([]watcher, 0, len(req.Responses))}
+	f := &parkedFetch{manager: m, req: req, minBytes: m.minBytes(req), follower: req.ReplicaID >= 0}
+	watchers := make([]watcher, 0, len(req.Responses))
+	f.watchers = make([]*watcher, 0, len(req.Responses))
 	var held time.Duration // the shortest
 	for i := range req.Responses {
 		r := &req.Responses[i]
@@ -114,10 +118,7 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 			m.endFetch(req)
 			return
 		}
-		f.watchers = append(f.watchers, watcher{
-			fetch: f, partition: p, offset: r.waitsAt(it), maxBytes: it.MaxBytes, start: it.LogStartOffset,
-			epoch: p.currentRole().epoch, view: req.view(), held: r.held > 0,
-		})
+		watchers = append(watchers, watcher{fetch: f, interest: p.interest(req, it, r), held: r.held > 0})
 		if r.held > 0 && (held == 0 || r.held < held) {
 			held = r.held
 		}
@@ -139,8 +140,8 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 		return
 	}
 	// From here on the fetch may end at any moment, and req may be reused.
-	for i := range f.watchers {
-		f.watchers[i].partition.watch(&f.watchers[i])
+	for i := range watchers {
+		f.watch(&watchers[i])
 	}
 	f.timer.Store(time.AfterFunc(wait, f.expire))
 	if f.over.Load() {
@@ -166,8 +167,7 @@ func found(s *commitlog.Slice, maxBytes int64) (bytes int64, enough bool) {
 // so that it must be.
 func (m *Manager) fetchable(f *parkedFetch) bool {
 	var bytes int64
-	for i := range f.watchers {
-		w := &f.watchers[i]
+	for _, w := range f.watched() {
 		p := w.partition
 		if r := p.currentRole(); r.gone || r.epoch != w.epoch || !p.disk.Online() {
 			return true
@@ -229,12 +229,16 @@ func (m *Manager) CancelFetch(req *FetchRequest) {
 
 // finishFetch answers a fetch that waited with what there is now.
 func (m *Manager) finishFetch(req *FetchRequest) {
+	req.items = req.session.Resume(m.terms(req))
 	m.readAll(req, true, nil)
 	m.endFetch(req)
 }
 
 // endFetch sends the answer and counts its bytes. Earlier reads that found too little are not counted.
 func (m *Manager) endFetch(req *FetchRequest) {
+	if m.walksSkipped() {
+		m.walkIdle(req)
+	}
 	now := time.Now()
 	req.Responses, req.ResponseSessionID, req.Err = fetchsession.End(m.sessions, &req.session, req.Responses, sessionResult, now)
 	if req.Err != nil {
@@ -274,6 +278,7 @@ func (req *FetchRequest) releaseResponses() {
 			r.Slice.Range = nil
 		}
 	}
+	clear(req.Responses)
 	req.Responses = req.Responses[:0]
 }
 
@@ -313,12 +318,12 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 		if p == nil {
 			r.Err = kafka.NotLeaderOrFollower
 		} else {
-			r.counts = p
+			r.counts, r.before = p, p.snapshot()
 			p.topic.fetchRequests.Add(1)
 			r.Err = p.read(req, it, r, int(maxBytes), first, wake)
 			if r.Err == errMoved { // it has moved to another log directory
 				if again, err := m.readable(req, r); err == nil && again != nil {
-					p = again
+					p, r.before = again, snapshot{}
 					r.Err = p.read(req, it, r, int(maxBytes), first, wake)
 				}
 			}
@@ -349,7 +354,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 			first = false
 		}
 	}
-	answer = answer || len(req.Responses) == 0
+	answer = answer || len(req.Responses) == 0 && !req.session.SkipsIdle()
 	req.Responses = append(append(req.Responses, unknown...), unreadable...)
 	return bytes, answer
 }

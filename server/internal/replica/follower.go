@@ -272,6 +272,7 @@ func (p *Partition) takeStart(start int64) bool {
 		p.dir.log.Warn("a replica could not delete what its leader has deleted; it tries again", "partition", p.tp(), "err", err)
 		return false
 	}
+	p.changed()
 	p.disk.UnlinkLater()
 	p.dir.StartMoved()
 	return true
@@ -281,6 +282,7 @@ func (p *Partition) takeStart(start int64) bool {
 func (p *Partition) truncate(epoch int32, to int64) error {
 	was := p.log.EndOffset()
 	if to >= was { // no record goes, but the log forgets the epochs that began there
+		defer p.changed()
 		return p.log.Follow(epoch).TruncateTo(to)
 	}
 	return p.truncateLog(p.log.Follow(epoch), to, func() {
@@ -301,6 +303,7 @@ func (p *Partition) truncateLog(log commitlog.Follower, to int64, cut func()) er
 		return err
 	}
 	defer release()
+	defer p.changed()
 	if err := log.TruncateTo(to); err != nil {
 		return err
 	}
@@ -324,6 +327,7 @@ func (p *Partition) restartLog(log commitlog.Follower, at int64, cut func()) err
 		return err
 	}
 	defer release()
+	defer p.changed()
 	if err := log.RestartAt(at); err != nil {
 		return err
 	}

@@ -11,13 +11,6 @@ import (
 
 // What a leader does with its Lead: the rules are in package replication, and here they meet the partition and its log.
 
-// lagCheck is how often the members of ISRs are checked for lag.
-const lagCheck = 500 * time.Millisecond
-
-// silentMax is how long a member of an ISR may go without fetching. A follower asks at least every replica.fetch.wait.max.ms. If its node is
-// gone, the controller removes it.
-const silentMax = 3 * time.Second
-
 // now is a monotonic clock.
 func (m *Manager) now() time.Duration {
 	if c := m.crank; c != nil {
@@ -32,11 +25,6 @@ func (m *Manager) wall() time.Time {
 		return c.Begun.Add(c.Now())
 	}
 	return time.Now()
-}
-
-func (m *Manager) lags() replication.Lags {
-	behind := m.broker.ReplicaLagMax
-	return replication.Lags{Behind: behind, Silent: min(behind, max(silentMax, 2*m.broker.Fetcher.Wait))}
 }
 
 // current reports whether a broker may be in an ISR, as far as the newest image says.
@@ -142,17 +130,24 @@ func (p *Partition) beginEpoch(r *role) (err error) {
 	return nil
 }
 
-// fetched records the position in a follower's fetch.
-func (p *Partition) fetched(req *FetchRequest, it *FetchPartition, wake *wakes) error {
-	m := p.dir.manager
-	f := replication.Position{
+// positionOf returns the position in a follower's fetch.
+func positionOf(req *FetchRequest, it *FetchPartition) replication.Position {
+	return replication.Position{
 		Node: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch, Start: max(it.LogStartOffset, 0),
 		Appended: it.FetchOffset, Flushed: min(it.FlushedOffset, it.FetchOffset), MustFlush: it.MustFlush,
 	}
+}
+
+// fetched records that position.
+func (p *Partition) fetched(req *FetchRequest, it *FetchPartition, wake *wakes) error {
+	m, f := p.dir.manager, positionOf(req, it)
 	p.mu.Lock()
 	if p.lead == nil {
 		p.mu.Unlock()
 		return kafka.NotLeaderOrFollower
+	}
+	if p.lead.IsIdle(f.Node) { // this request may be a late one, so the follower's session must report its position again
+		p.changed()
 	}
 	now := m.now()
 	err := p.lead.Fetched(f, p.log.EndOffset(), now)
@@ -179,73 +174,4 @@ func (p *Partition) knowsHigh() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.lead != nil && p.lead.Knows()
-}
-
-// leads notes whether a partition leads others. The caller holds its mu.
-func (m *Manager) leads(p *Partition, leads bool) {
-	m.workMu.Lock()
-	defer m.workMu.Unlock()
-	if !leads {
-		delete(m.led, p)
-		return
-	}
-	m.led[p] = struct{}{}
-	if !m.lagging && !m.closed {
-		m.lagging = true
-		if c := m.crank; c != nil {
-			c.After(lagCheck, m.crankLags)
-			return
-		}
-		m.work.Go(m.watchLags)
-	}
-}
-
-// watchLags looks at the members of ISRs while this node leads any.
-func (m *Manager) watchLags() {
-	ticker := time.NewTicker(lagCheck)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-m.ctx.Done():
-			return
-		}
-		if !m.lookAtLags() {
-			return
-		}
-	}
-}
-
-// lookAtLags checks once. It returns false if this node leads nothing.
-func (m *Manager) lookAtLags() bool {
-	m.workMu.Lock()
-	led := make(map[kafka.TopicIDPartition]*Partition, len(m.led))
-	for p := range m.led {
-		led[p.key()] = p
-	}
-	m.lagging = len(led) > 0
-	m.workMu.Unlock()
-	now, wake := m.now(), newWakes()
-	for _, key := range sortedKeys(led) {
-		p, moved := led[key], false
-		p.mu.Lock()
-		if p.lead != nil {
-			p.lead.AwaitJoins(now, p.mayJoin)
-			moved = p.takeHigh()
-			p.propose(now)
-		}
-		p.mu.Unlock()
-		if moved {
-			p.collect(wake)
-		}
-	}
-	m.answer(wake)
-	return len(led) > 0
-}
-
-// crankLags is watchLags for a crank.
-func (m *Manager) crankLags() {
-	if m.lookAtLags() {
-		m.crank.After(lagCheck, m.crankLags)
-	}
 }

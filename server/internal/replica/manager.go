@@ -68,10 +68,11 @@ type Manager struct {
 	fetchers *fetcher.Pool
 	begun    time.Time // the origin of the monotonic clock
 
-	// The goroutines that watch and change ISRs (leading.go, alter.go) and that move replicas (move.go). workMu guards memory only, and is
+	// The goroutines that watch and change ISRs (lag.go, alter.go) and that move replicas (move.go). workMu guards memory only, and is
 	// taken after a partition's mu.
 	workMu    sync.Mutex
 	led       map[*Partition]struct{} // those with a Lead
+	lagQueue  []*Partition            // those that the next check of lag looks at
 	witnesses map[int32]*witness      // by node (confirm.go)
 	lagging   bool                    // watchLags runs
 	closed    bool

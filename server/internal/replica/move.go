@@ -389,6 +389,7 @@ func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wak
 	p.role.Store(&gone)
 	p.retier(&gone, true)
 	p.mu.Unlock()
+	p.changed() // the Lead moves on without idle followers
 	if lead != nil {
 		m.leads(p, false)
 	}

@@ -1,6 +1,10 @@
 package replica
 
-import "github.com/millrace-io/millrace/kafka"
+import (
+	"slices"
+
+	"github.com/millrace-io/millrace/kafka"
+)
 
 // Consumers may read from a follower that is nearer to them than the leader (KIP-392). The leader names it, and they fetch from it for a
 // while. replica.selector.class turns this on.
@@ -14,19 +18,8 @@ const (
 // nearest returns the follower that a consumer should read from, NoNode for this leader: one in sync, in the consumer's rack, that has
 // the offset, and of several the one that has most.
 func (p *Partition) nearest(req *FetchRequest, r *role, offset int64) int32 {
-	m := p.dir.manager
-	if !m.broker.FromFollowers || req.Rack == "" || req.ReplicaID != consumerReplica || req.Version < 11 || !r.leading || r.alone() {
-		return kafka.NoNode
-	}
-	if !m.hasLease() { // then the followers probably have none either, and report no watermark at the end
-		return kafka.NoNode
-	}
-	image := m.image.Load()
-	inRack := func(node int32) bool {
-		b := image.Broker(node)
-		return b != nil && !b.Fenced && b.Rack != nil && *b.Rack == req.Rack
-	}
-	if inRack(m.nodeID) || offset < p.log.StartOffset() {
+	inRack := p.nearer(req, r, offset)
+	if inRack == nil {
 		return kafka.NoNode
 	}
 	p.mu.Lock()
@@ -35,4 +28,30 @@ func (p *Partition) nearest(req *FetchRequest, r *role, offset int64) int32 {
 		return kafka.NoNode
 	}
 	return p.lead.Furthest(offset, inRack)
+}
+
+// mayRedirect reports whether the answer of nearest depends on the positions of the followers.
+func (p *Partition) mayRedirect(req *FetchRequest, r *role, offset int64) bool {
+	inRack := p.nearer(req, r, offset)
+	return inRack != nil && slices.ContainsFunc(r.isr, inRack)
+}
+
+// nearer returns a test for the brokers in the consumer's rack, or nil if this replica serves the consumer in any case.
+func (p *Partition) nearer(req *FetchRequest, r *role, offset int64) func(node int32) bool {
+	m := p.dir.manager
+	if !m.broker.FromFollowers || req.Rack == "" || req.ReplicaID != consumerReplica || req.Version < 11 || !r.leading || r.alone() {
+		return nil
+	}
+	if !m.hasLease() { // then the followers probably have none either, and report no watermark at the end
+		return nil
+	}
+	image := m.image.Load()
+	inRack := func(node int32) bool {
+		b := image.Broker(node)
+		return b != nil && !b.Fenced && b.Rack != nil && *b.Rack == req.Rack
+	}
+	if inRack(m.nodeID) || offset < p.log.StartOffset() {
+		return nil
+	}
+	return inRack
 }

@@ -69,6 +69,12 @@ type Partition struct {
 	// high is the high watermark. Invariant: it only rises while this replica leads, and start <= high <= end. It changes under mu.
 	high atomic.Int64
 
+	// changes counts the calls of changed. Without it: 1. a fetch finds no news, 2. a record is appended, 3. the fetch makes the
+	// partition idle, and its session misses the record.
+	changes atomic.Uint32
+	// lagQueued is true while the next check of lag includes the partition (lag.go).
+	lagQueued atomic.Bool
+
 	// waitMu guards waiting. hasWaiters is true exactly while waiting is not nil.
 	waitMu     sync.Mutex
 	hasWaiters atomic.Bool

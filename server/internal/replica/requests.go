@@ -111,9 +111,10 @@ type FetchRequest struct {
 	Rack         string
 	// Client is who reads; it may be nil.
 	Client *census.Client
-	// Authorize, when set, says whether the caller may read a topic. It is asked for every partition of the
-	// session, those of earlier requests too.
+	// Authorize, when set, says whether Principal may read a topic. It is asked for every partition that is read, and for the idle
+	// ones of a session after a change of the metadata. A follower may read all topics or none, and "" stands for all.
 	Authorize func(topic string) bool
+	Principal string
 	// Done is called exactly once; maybe before Fetch returns, maybe from another goroutine. It must not
 	// block. The ranges in Responses are then the receiver's, to release when they were sent or not.
 	Done    func(*FetchRequest)
@@ -160,6 +161,7 @@ type FetchedPartition struct {
 	tiered  bool          // the records are from there
 	inDoubt bool          // something was withheld because the leadership is not confirmed
 	item    int           // its place among what is read
+	before  snapshot      // of counts
 	counts  *Partition    // has the figures of what is sent; nil when nothing was read
 }
 

@@ -179,10 +179,10 @@ func (l *Led) OffsetOf(timestamp int64) (int64, error) {
 // block. It may still be called shortly after cancel.
 func (l *Led) Watch(offset int64, readCommitted bool, changed func()) (cancel func()) {
 	p := l.replica()
-	f := &parkedFetch{manager: l.manager, minBytes: 1, watchers: make([]watcher, 1)}
+	f := &parkedFetch{manager: l.manager, minBytes: 1}
 	f.req = &FetchRequest{ReplicaID: consumerReplica, Done: func(*FetchRequest) { changed() }}
-	f.watchers[0] = watcher{fetch: f, partition: p, offset: offset, epoch: p.currentRole().epoch, view: sharedView(readCommitted)}
-	p.watch(&f.watchers[0])
+	at := interest{partition: p, offset: offset, epoch: p.currentRole().epoch, view: sharedView(readCommitted)}
+	f.watch(&watcher{fetch: f, interest: at})
 	f.wake() // for changes before it was on the list
 	return func() {
 		if f.over.CompareAndSwap(false, true) {

@@ -23,10 +23,15 @@ func mayHaveMissedUse(old, next *role) bool {
 }
 
 // notePolls counts a consumer's fetch as a use of each topic that it has tried to read. The fetches of followers are no use.
-func (req *FetchRequest) notePolls(now time.Time) {
+func (m *Manager) notePolls(req *FetchRequest, now time.Time) {
 	if req.ReplicaID >= 0 {
 		return
 	}
+	req.session.PollIdleTopics(func(name string) {
+		if t := m.topics.byName(name); t != nil {
+			t.usage.Polled(req.Client, now)
+		}
+	})
 	var last *topic
 	for i := range req.Responses {
 		if p := req.Responses[i].counts; p != nil && p.topic != last {

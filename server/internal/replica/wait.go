@@ -16,12 +16,14 @@ import (
 type waiting struct {
 	acks    ackQueue
 	fetches watchQueue
+	// idle has a watch for each session in which the partition is idle (idle.go).
+	idle []*idleWatch
 }
 
 var waitingPool = sync.Pool{New: func() any { return new(waiting) }}
 
 func (w *waiting) empty() bool {
-	return w.acks.head == nil && w.fetches.head == nil
+	return w.acks.head == nil && w.fetches.head == nil && len(w.idle) == 0
 }
 
 // wakes collects the requests to answer once every lock is released. Answering encodes and writes to sockets, and answering a fetch reads
@@ -169,9 +171,8 @@ func (req *AppendRequest) expire() {
 	}
 }
 
-// watcher is one partition that a parked fetch watches. Guarded by the partition's waitMu.
-type watcher struct {
-	fetch     *parkedFetch
+// interest is what a reader waits for in a partition.
+type interest struct {
 	partition *Partition
 	// offset is where the fetch wants to read next: it is woken when the limit of what it may see is past it.
 	offset   int64
@@ -181,6 +182,18 @@ type watcher struct {
 	// epoch is the leader epoch that the fetch found: another one ends the wait.
 	epoch int32
 	view  view
+}
+
+func (p *Partition) interest(req *FetchRequest, it *FetchPartition, r *FetchedPartition) interest {
+	return interest{
+		partition: p, offset: r.waitsAt(it), maxBytes: it.MaxBytes, start: it.LogStartOffset, epoch: p.currentRole().epoch, view: req.view(),
+	}
+}
+
+// watcher is one partition that a parked fetch watches. Guarded by the partition's waitMu.
+type watcher struct {
+	interest
+	fetch *parkedFetch
 	// held says that the leader's throttle holds the partition back from the follower that fetches.
 	held bool
 	// coming says that the records are on their way from object storage, and wake the fetch.
@@ -224,7 +237,9 @@ type parkedFetch struct {
 	req      *FetchRequest
 	minBytes int32
 	follower bool // the fetch is another replica's; req says so, too, but is not to be read once the fetch is over
-	watchers []watcher
+	// mu guards watchers, which only grows: a partition joins when it stops being idle.
+	mu       sync.Mutex
+	watchers []*watcher
 	timer    atomic.Pointer[time.Timer]
 	// due is the last wakes that this fetch was added to.
 	due atomic.Pointer[wakes]
@@ -232,6 +247,22 @@ type parkedFetch struct {
 	looks atomic.Int32
 	// over is set by what ends the wait: an event, the timer, or the end of the connection. Only that goroutine may still touch req.
 	over atomic.Bool
+}
+
+// watch puts the fetch on the list of a partition, unless the wait is over.
+func (f *parkedFetch) watch(w *watcher) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.over.Load() {
+		f.watchers = append(f.watchers, w)
+		w.partition.watch(w)
+	}
+}
+
+func (f *parkedFetch) watched() []*watcher {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.watchers
 }
 
 // wake checks whether the fetch has enough, and answers it if so. One goroutine checks at a time, and repeats the check for wake-ups that
@@ -276,8 +307,7 @@ func (f *parkedFetch) end() {
 	if t := f.timer.Load(); t != nil {
 		t.Stop()
 	}
-	for i := range f.watchers {
-		w := &f.watchers[i]
+	for _, w := range f.watched() {
 		p := w.partition
 		p.waitMu.Lock()
 		if w.queued {

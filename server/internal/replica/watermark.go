@@ -79,6 +79,9 @@ func (p *Partition) advance(w *wakes) {
 
 // collect moves the requests whose position is reached from the partition's lists to w.
 func (p *Partition) collect(w *wakes) {
+	if !p.dir.manager.broken(MissesRecords) {
+		p.changed()
+	}
 	if !p.hasWaiters.Load() {
 		return
 	}
@@ -128,6 +131,7 @@ func (p *Partition) collect(w *wakes) {
 
 // wakeFetches makes every fetch parked here look again.
 func (p *Partition) wakeFetches(w *wakes) {
+	p.changed()
 	p.waitMu.Lock()
 	defer p.waitMu.Unlock()
 	if p.waiting == nil {
@@ -148,6 +152,7 @@ func (p *Partition) wakeFetchesNow() {
 // wakeFetchesBelow wakes the fetches that wait at an offset below a new log start. Waking the others would have each of them look
 // at all its partitions for nothing. The caller holds no lock.
 func (p *Partition) wakeFetchesBelow(start int64) {
+	p.changed()
 	wake := newWakes()
 	p.waitMu.Lock()
 	if p.waiting != nil {

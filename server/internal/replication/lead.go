@@ -60,6 +60,8 @@ type followerState struct {
 	// reached is the last end that it has reported, or -1, and advanced when that changed. Unlike position, they outlast images.
 	reached  int64
 	advanced time.Duration
+	// session is set while fetched and caughtUp follow the requests of a fetch session (idle.go).
+	session Session
 }
 
 // State is what the controller has committed about a partition, with the topic's settings.
@@ -192,6 +194,8 @@ func (l *Lead) Fetched(f Position, end int64, now time.Duration) error {
 	case f.BrokerEpoch > p.brokerEpoch:
 		p.end = -1
 	}
+	p.inherit()
+	p.session = nil
 	switch {
 	case f.Appended >= end:
 		p.caughtUp = now
@@ -284,6 +288,7 @@ func (l *Lead) Propose(now time.Duration, lags Lags, current func(Member) bool) 
 	changed := l.recovering || len(l.doubted) > 0
 	for i := range l.others {
 		p := &l.others[i]
+		p.inherit()
 		in := slices.Contains(l.isr, p.node)
 		stays := in && now-p.fetched <= lags.Silent && now-p.caughtUp <= lags.Behind
 		m := Member{p.node, p.brokerEpoch}

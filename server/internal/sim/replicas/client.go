@@ -170,6 +170,11 @@ func (w *world) know(p int32, offset int64, value, how string) {
 // consume reads what is committed, again and again.
 func (w *world) consume(p int32) {
 	w.after(w.between(10*time.Millisecond, 100*time.Millisecond), func() { w.consume(p) })
+	if p == 0 && (!w.RecordsOnly || w.mix != nil) {
+		for _, n := range w.nodes {
+			n.tail()
+		}
+	}
 	n, epoch := w.leader(p)
 	if n == nil || epoch < w.ledger.epoch[p] { // as clients, which do not go back to a leader that was replaced
 		return

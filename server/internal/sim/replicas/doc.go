@@ -6,6 +6,7 @@
 //	controller.go  the controller, whose own log never fails: package sim/cluster is about that
 //	client.go      producers, and what must be true of what they were told
 //	absent.go      no broker reports an acknowledged offset as missing
+//	sessions.go    a fetch session answers as if it read all its partitions
 //	admin.go       a topic stays until a client deletes it, also when requests arrive late
 //	balancer.go    brokers drain and are filled, by the real balancer, during all of this
 //	mix.go         the seed draws the kind of the topic, the acks, and the files of brokers

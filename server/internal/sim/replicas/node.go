@@ -36,6 +36,7 @@ type node struct {
 	assigns     []assign
 	assigning   bool
 	fetching    map[int32]bool
+	tailer      tailer
 
 	// file is the one that the broker was started with, nextFile the one for its next start.
 	file, nextFile file
@@ -91,12 +92,15 @@ func (n *node) start() {
 	n.m = replica.New(o)
 	now := func() time.Duration { return w.now }
 	sleep := func(d time.Duration) { w.run(w.now + d) }
-	n.m.Turn(&replica.Crank{Now: now, Begun: firstMoment, Broken: w.Broken, Examine: w.examine, Sleep: sleep, After: func(d time.Duration, f func()) {
+	after := func(d time.Duration, f func()) {
 		if d == 0 { // a sync takes its time, and so does whatever waits for a processor
 			d = w.between(50*time.Microsecond, 4*time.Millisecond)
 		}
 		n.later(d, f)
-	}})
+	}
+	n.m.Turn(&replica.Crank{
+		Now: now, Begun: firstMoment, Broken: w.Broken, Examine: w.examine, Sleep: sleep, After: after, Skipped: n.skipped,
+	})
 	w.note("broker %d starts", n.id)
 	if err := n.m.Load(context.Background(), nil); err != nil {
 		w.fail("node %d does not start: %v", n.id, err)

@@ -20,7 +20,7 @@ type Options struct {
 	Brokers int
 	// Balances has one broker after the other drain and be filled again. It needs four brokers or more, and RecordsOnly.
 	Balances bool
-	// RecordsOnly leaves out the clients and faults of absent.go and admin.go.
+	// RecordsOnly leaves out the clients and faults of absent.go and admin.go, and unless the run is drawn those of sessions.go.
 	RecordsOnly bool
 	// Broken and Bug plant faults, in the replicas and in the brokers around them.
 	Broken replica.Broken
@@ -64,6 +64,7 @@ const (
 // Emptied counts the logs that were copied anew, and Recalled those whose replica was elected meanwhile.
 // Witnessed counts the replicas on unnoticed copies that have cost no record, and Excused is 1 if one has (restore_recent.go).
 // Differing counts the partitions in which the product finds a difference in the aftermath of a violation (verify.go).
+// Skipped counts the idle partitions that fetches have left out (sessions.go).
 // Hash is that of the transcript.
 type Report struct {
 	Events, Crashes, PowerCuts, Cuts, Flips, Leaders, Acked, Refused, Late, Moves int
@@ -73,7 +74,7 @@ type Report struct {
 	Slow                                                                          [maxSlowEvents]int
 	Compacted, Tiered, Restores, Compared, Emptied, Recalled                      int
 	Witnessed, Excused                                                            int
-	Differing                                                                     int
+	Differing, Skipped                                                            int
 	Hash                                                                          uint64
 }
 

@@ -44,8 +44,12 @@ func TestSeeds(t *testing.T) {
 		sum.Acked += r.Acked
 		sum.Refused += r.Refused
 		sum.Late += r.Late
+		sum.Skipped += r.Skipped
 	}
 	t.Logf("%d seeds in %v: %+v", ran, time.Since(begun).Round(time.Millisecond), sum)
+	if ran >= 10 && sum.Skipped < 100*int(ran) {
+		t.Errorf("fetches have skipped only %d idle partitions", sum.Skipped)
+	}
 	if ran >= 60 && (sum.Crashes < int(ran) || sum.PowerCuts == 0 || sum.Cuts == 0 || sum.Flips == 0 || sum.Refused == 0 || sum.Late == 0 || sum.Leaders < int(ran) || sum.Acked < 10*int(ran)) {
 		t.Errorf("the runs did not do enough: %+v", sum)
 	}
