@@ -13,6 +13,8 @@ type Config struct {
 	// Wait is how long the leader may wait for MinBytes.
 	Wait     time.Duration
 	MinBytes int32
+	// Timeout is how long the leader may take beyond that wait.
+	Timeout time.Duration
 	// PartitionMaxBytes and ResponseMaxBytes limit the response for one partition, and in all.
 	PartitionMaxBytes, ResponseMaxBytes int32
 }
@@ -22,6 +24,7 @@ func ParseConfig(v *config.Values) Config {
 	return Config{
 		Fetchers: int(v.Int64("num.replica.fetchers")), Wait: v.Millis("replica.fetch.wait.max.ms"), MinBytes: int32(v.Int64("replica.fetch.min.bytes")),
 		PartitionMaxBytes: int32(v.Int64("replica.fetch.max.bytes")), ResponseMaxBytes: int32(v.Int64("replica.fetch.response.max.bytes")),
+		Timeout: v.Millis("replica.socket.timeout.ms"),
 	}
 }
 
@@ -34,6 +37,9 @@ func BrokerKeys() []config.Key {
 			Doc: "How long a leader may wait for new records before it answers a follower."},
 		{Name: "replica.fetch.min.bytes", Type: config.Int, Default: config.Value("1"), Importance: config.High,
 			Doc: "For how many bytes it waits."},
+		{Name: "replica.socket.timeout.ms", Type: config.Int, Default: config.Value("5000"), Importance: config.High,
+			Doc: "How long a follower waits for an answer, beyond replica.fetch.wait.max.ms, before it asks again. " +
+				"It waits at least as long as a follower may go without fetching: see replica.lag.time.max.ms."},
 		{Name: "replica.fetch.max.bytes", Type: config.Int, Default: config.Value("1048576"), Valid: config.AtLeast(0), Importance: config.Medium,
 			Doc: "The most that a follower asks for of one partition; at least one batch always comes."},
 		{Name: "replica.fetch.response.max.bytes", Type: config.Int, Default: config.Value("10485760"), Valid: config.AtLeast(0), Importance: config.Medium,

@@ -93,9 +93,8 @@ const (
 	// fetchBackoffMin and fetchBackoffMax bound the pause after a failure.
 	fetchBackoffMin = 20 * time.Millisecond
 	fetchBackoffMax = time.Second
-	// answerWait is what a leader may take beyond the wait that it was asked for.
-	answerWait = 5 * time.Second
-	// consumerAnswerWait is the same for a broker of another cluster, which may be far away. It also bounds the pause that one can ask for.
+	// consumerAnswerWait is the least Config.Timeout for a broker of another cluster, which may be far away. It also bounds the pause
+	// that one can ask for.
 	consumerAnswerWait = 30 * time.Second
 )
 
@@ -171,6 +170,8 @@ func (r fetchResult) discard() {
 func (f *fetcher) run() {
 	ctx, cancel := context.WithCancel(f.pool.ctx)
 	defer cancel()
+	s := f.newSender(ctx)
+	defer func() { close(s.requests) }()
 	for {
 		select { // what was added until here is in the request
 		case <-f.joined:
@@ -190,35 +191,22 @@ func (f *fetcher) run() {
 				return
 			}
 		}
-		wait := time.Duration(request.MaxWaitMs)*time.Millisecond + answerWait
-		if f.pool.o.Consumer {
-			wait += consumerAnswerWait - answerWait
-		}
-		answered := make(chan fetchResult, 1)
-		lane := f.lane
-		go func() {
-			ctx, cancel := context.WithTimeout(ctx, wait)
-			defer cancel()
-			response, release, err := f.pool.o.Peers.Fetch(ctx, f.leader, f.number, lane, request)
-			answered <- fetchResult{response, release, err}
-		}()
-		giveUp := func() { go func() { (<-answered).discard() }() }
+		s.requests <- request
 		select {
-		case r := <-answered:
+		case r := <-s.answers:
 			f.take(r)
 		case <-f.joined:
 			select {
-			case r := <-answered:
+			case r := <-s.answers:
 				f.take(r)
 			case <-time.After(f.joinPatience()):
-				giveUp()
+				close(s.requests)
 				f.abandon()
+				s = f.newSender(ctx)
 			case <-ctx.Done():
-				giveUp()
 				return
 			}
 		case <-ctx.Done():
-			giveUp()
 			return
 		}
 		f.awaitFlush(ctx)

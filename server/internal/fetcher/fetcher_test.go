@@ -53,7 +53,7 @@ func backlog() []wire.FetchResponsePartitions {
 func newPool(peers Peers, throttle *quota.Throttle) *Pool {
 	begun := time.Now()
 	return New(Options{
-		Peers: peers, Config: Config{Wait: 500 * time.Millisecond}, Directories: 1, Throttle: throttle,
+		Peers: peers, Config: Config{Wait: 500 * time.Millisecond, Timeout: 5 * time.Second}, Directories: 1, Throttle: throttle,
 		BrokerEpoch: func() int64 { return 1 }, TopicName: func(kafka.TopicID) string { return "t" },
 		Now: func() time.Duration { return time.Since(begun) }, After: func(d time.Duration, f func()) { time.AfterFunc(d, f) },
 	})

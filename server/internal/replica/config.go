@@ -103,6 +103,8 @@ type BrokerConfig struct {
 	Fetcher fetcher.Config
 	// ReplicaLagMax is how long a member of an ISR may take to catch up.
 	ReplicaLagMax time.Duration
+	// BrokerSession is broker.session.timeout.ms on this node, or 0.
+	BrokerSession time.Duration
 	// DistrustsUncleanStop has the directories count as older copies after an unclean stop.
 	DistrustsUncleanStop bool
 	// FromFollowers lets consumers read from a follower in their own rack.
@@ -142,6 +144,10 @@ func ParseBrokerConfig(get func(brokerKey string) string) (BrokerConfig, error) 
 		ProducerIDExpiration:    v.Millis("producer.id.expiration.ms"),
 		ProducerExpirationCheck: v.Millis("producer.id.expiration.check.interval.ms"),
 	}
+	if ms, err := config.ParseInt32(get("broker.session.timeout.ms")); err == nil { // the controller declares and checks this key
+		c.BrokerSession = time.Duration(ms) * time.Millisecond
+	}
+	c.Fetcher.Timeout = max(c.Fetcher.Timeout, c.silentMax()) // a leader may pause for as long as a follower
 	return c, v.Err()
 }
 
@@ -201,7 +207,9 @@ func BrokerKeys() []config.Key {
 		{Name: "max.incremental.fetch.session.cache.slots", Type: config.Int, Default: config.Value("1000"), Valid: config.AtLeast(0), Importance: config.Medium,
 			Doc: "How many incremental fetch sessions are kept (KIP-227)."},
 		{Name: "replica.lag.time.max.ms", Type: config.Long, Default: config.Value("30000"), Importance: config.High,
-			Doc: "For how long a follower may not have caught up with its leader before it leaves the in-sync replicas. One that does not fetch at all leaves them after three seconds."},
+			Doc: "For how long a follower may not have caught up with its leader before it leaves the in-sync replicas. " +
+				"One that does not fetch at all leaves them sooner, after the longest of: three seconds, a tenth of this time, " +
+				"1.5 times broker.session.timeout.ms, and twice replica.fetch.wait.max.ms."},
 		{Name: "replica.selector.class", Type: config.String, Valid: config.In(leaderSelector, rackSelector), Importance: config.Medium,
 			Doc: "Where consumers read from: with RackAwareReplicaSelector from a replica in sync that has their client.rack as its broker.rack, otherwise from the leader."},
 		{Name: "fetch.max.bytes", Type: config.Int, Default: config.Value("57671680"), Valid: config.AtLeast(1024), Importance: config.Medium,

@@ -12,13 +12,17 @@ import (
 // lagCheck is how often the members of ISRs are checked for lag.
 const lagCheck = 500 * time.Millisecond
 
-// silentMax is how long a member of an ISR may go without fetching. A follower asks at least every replica.fetch.wait.max.ms. If its node is
-// gone, the controller removes it.
-const silentMax = 3 * time.Second
+// silentDefault is silentMax with the default settings.
+const silentDefault = 3 * time.Second
+
+// silentMax is how long a member of an ISR may go without fetching. It keeps its default proportion to a raised lag or broker session, so
+// the controller removes a follower whose node is gone before each leader asks for that.
+func (c *BrokerConfig) silentMax() time.Duration {
+	return min(c.ReplicaLagMax, max(silentDefault, c.ReplicaLagMax/10, c.BrokerSession*3/2, 2*c.Fetcher.Wait))
+}
 
 func (m *Manager) lags() replication.Lags {
-	behind := m.broker.ReplicaLagMax
-	return replication.Lags{Behind: behind, Silent: min(behind, max(silentMax, 2*m.broker.Fetcher.Wait))}
+	return replication.Lags{Behind: m.broker.ReplicaLagMax, Silent: m.broker.silentMax()}
 }
 
 // leads notes whether a partition leads others. The caller holds its mu.

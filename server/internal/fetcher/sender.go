@@ -1,0 +1,43 @@
+package fetcher
+
+import (
+	"context"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/wire"
+)
+
+// sender carries the requests of one lane, so that the fetcher can stop waiting for an answer. Its goroutine serves one request after
+// another: a new one for each would have to grow its stack again.
+type sender struct {
+	// Closing requests ends the goroutine.
+	requests chan *wire.FetchRequest
+	answers  chan fetchResult
+}
+
+func (f *fetcher) newSender(ctx context.Context) sender {
+	s, lane := sender{make(chan *wire.FetchRequest, 1), make(chan fetchResult, 1)}, f.lane
+	go func() {
+		for request := range s.requests {
+			s.answers <- f.send(ctx, lane, request)
+		}
+		select {
+		case r := <-s.answers: // the fetcher has given it up
+			r.discard()
+		default:
+		}
+	}()
+	return s
+}
+
+func (f *fetcher) send(ctx context.Context, lane int, request *wire.FetchRequest) fetchResult {
+	o := &f.pool.o
+	timeout := o.Config.Timeout
+	if o.Consumer {
+		timeout = max(timeout, consumerAnswerWait)
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(request.MaxWaitMs)*time.Millisecond+timeout)
+	defer cancel()
+	response, release, err := o.Peers.Fetch(ctx, f.leader, f.number, lane, request)
+	return fetchResult{response, release, err}
+}
