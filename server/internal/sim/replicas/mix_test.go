@@ -146,6 +146,7 @@ func TestRareSeeds(t *testing.T) {
 	for story, seed := range map[string]uint64{
 		"a crash leaves an epoch file that is older than a tiered log's start":    100808,
 		"an unclean election drops the marker of records that compaction counted": 100676,
+		"an unclean election drops the marker of records that are then deleted":   920811,
 	} {
 		if _, err := RunDrawn(seed, Options{}); err != nil {
 			t.Errorf("%s: %v", story, err)

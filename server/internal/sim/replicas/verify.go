@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
@@ -56,8 +57,12 @@ func (w *world) checkVerified() {
 		differences := slices.DeleteFunc(result.Differences, func(d verifyproto.Difference) bool {
 			return d.Part == verifyproto.InStart && w.ledger.since[p] > 0 || d.Part == verifyproto.InKey && d.Offset < w.ledger.thinned[p]
 		})
-		if len(differences) > 0 || len(result.LeftOut) > 0 {
-			w.fail("the comparison of partition %d finds %+v, and leaves out %+v", p, differences, result.LeftOut)
+		// It may also lose a marker. A replica that is copied from behind that transaction's records cannot know that it is open.
+		leftOut := slices.DeleteFunc(result.LeftOut, func(o verifyproto.Omission) bool {
+			return w.ledger.since[p] > 0 && strings.Contains(o.Text, "from the deleted offset")
+		})
+		if len(differences) > 0 || len(leftOut) > 0 {
+			w.fail("the comparison of partition %d finds %+v, and leaves out %+v", p, differences, leftOut)
 		}
 	}
 }
