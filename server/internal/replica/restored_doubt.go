@@ -74,6 +74,7 @@ func (x *reading) raiseDispute() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	d.dispute.Raise(x.req.ReplicaID, x.dir.manager.now())
+	x.changed() // consumers get no watermark from now on
 }
 
 // disputed reports whether a follower may be asking the controller to replace this leader.
