@@ -268,3 +268,18 @@ func (n *node) noteProposals() func() string {
 		return fmt.Sprint(sizes)
 	}
 }
+
+func TestADisputeReachesAnIdleConsumer(t *testing.T) {
+	inDoubt(t, "the watermark is withdrawn", func(t *testing.T, c doubted) {
+		s := &idleSession{node: c.nodes[1], reader: consumerReplica}
+		synctest.Wait()
+		agrees := fetchOf("t", 1) // so that the leader knows its watermark
+		agrees.ReplicaID, agrees.Partitions[0].FlushedOffset = 2, 1
+		s.fetch(agrees)
+		s.id = s.fetch(s.next(0, 1)).ResponseSessionID
+		check(t, "reads of two fetches", []int64{s.reads(), s.reads()}, "[1 0]")
+		c.reach(true)
+		answers := s.fetch(s.next()).Responses
+		check(t, "withdrawn", len(answers) == 1 && answers[0].HighWatermark == -1, true)
+	})
+}
