@@ -469,8 +469,8 @@ func (s *Server) startTransactions(n *node) error {
 	return nil
 }
 
-// sessionShare is for how many bytes of the memory budget fetch sessions may hold one partition: at some 300 bytes for each
-// they come to a seventh of it.
+// sessionShare is for how many bytes of the memory budget fetch sessions may hold one partition: at some 400 bytes for each
+// they come to a fifth of it.
 const sessionShare = 2048
 
 // leaveTimeout bounds a controlled shutdown: it hands over what can be handed over.
