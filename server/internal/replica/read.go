@@ -141,6 +141,8 @@ func (x *reading) hear() error {
 		if err := x.fetched(x.req, it, x.wake); err != nil {
 			return err
 		}
+	} else if it.FetchOffset > x.log.EndOffset() { // a follower with an empty log names no epoch, and may object all the same
+		x.raiseDispute()
 	}
 	x.out.FlushAwaited = it.FlushedOffset >= 0 && x.Durable()
 	return nil

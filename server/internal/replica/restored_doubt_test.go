@@ -75,6 +75,12 @@ func TestALeaderThatHasJustStarted(t *testing.T) {
 		time.Sleep(6 * time.Second)
 		check(t, "after the follower has agreed", beyond(), kafka.OffsetOutOfRange)
 	})
+	inDoubt(t, "reports nothing as missing when a follower without an epoch is ahead", func(t *testing.T, c doubted) {
+		ahead := fetchOf("t", 5)
+		ahead.ReplicaID, ahead.ReplicaEpoch = 2, -1
+		c.nodes[1].fetch(ahead)
+		check(t, "a consumer", kafka.CodeOf(c.nodes[1].fetch(fetchOf("t", 5)).Responses[0].Err), kafka.NotLeaderOrFollower)
+	})
 	inDoubt(t, "keeps what it has acknowledged with acks=1", func(t *testing.T, c doubted) {
 		check(t, "acks=1", c.nodes[1].append("t", 0, 1, "c").Err, nil)
 		c.reach(true)
