@@ -145,10 +145,10 @@ func (l *Log) Append(records []byte, a AppendOptions, now time.Time) (AppendInfo
 // Messages of magic 0 and 1, which an imported log may have, are copied as they are.
 // Offsets must not go back; ErrUnexpectedOffset says so.
 func (l *Log) AppendFollower(records []byte, now time.Time) (AppendInfo, error) {
-	return l.appendFollower(records, anyWriter, now)
+	return l.appendFollower(records, anyWriter, false, now)
 }
 
-func (l *Log) appendFollower(records []byte, w writer, now time.Time) (AppendInfo, error) {
+func (l *Log) appendFollower(records []byte, w writer, hold bool, now time.Time) (AppendInfo, error) {
 	info := AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTime: record.NoTimestamp, StartOffset: l.StartOffset(), MaxTimestamp: record.NoTimestamp}
 	whole := records
 	producer, gaps := false, false
@@ -218,7 +218,7 @@ func (l *Log) appendFollower(records []byte, w writer, now time.Time) (AppendInf
 			}
 			run, last, greatest, rest = run+b.Length, b.LastOffset(), max(greatest, b.MaxTimestamp), after
 		}
-		if err := l.write(h, &c, whole[:run], last, greatest, producer, false, now); err != nil {
+		if err := l.write(h, &c, whole[:run], last, greatest, producer, hold, now); err != nil {
 			return info, err
 		}
 		whole = whole[run:]

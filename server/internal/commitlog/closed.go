@@ -56,11 +56,11 @@ func (l *Log) closedFrom(offset int64) ([]ClosedSegment, error) {
 // OpenClosed returns the bytes of a closed segment, to be released. They stay readable when retention deletes the segment; after a
 // truncation inside the log reads of them fail.
 func (l *Log) OpenClosed(c *ClosedSegment) (wire.Range, error) {
-	f, err := c.seg.Log.Acquire()
+	f, err := c.seg.Log.View()
 	if err != nil {
 		return nil, ioError(fmt.Errorf("open the segment %d of %s: %w", c.Base, l.tp, err))
 	}
-	return &fileRange{log: l, cuts: c.cuts, handle: c.seg.Log, file: f, length: int(c.Size)}, nil
+	return &fileRange{log: l, cuts: c.cuts, file: f, length: int(c.Size)}, nil
 }
 
 // SizeFrom is how many bytes of the log lie in the segment that an offset belongs to, and in newer ones.

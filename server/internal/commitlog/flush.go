@@ -16,6 +16,9 @@ import (
 // Flush is one flush of a log. BeginFlush records what must become durable, Sync syncs it without any lock, and EndFlush publishes the
 // result. Meanwhile the log can be appended to, and even truncated; after a truncation the flush has no effect.
 type Flush struct {
+	// Progress, if the caller sets it, is called after each segment that Sync or WriteBack has finished.
+	Progress func()
+
 	log        *Log
 	hot        *hot
 	end        int64 // durable below, when it succeeds
@@ -86,6 +89,7 @@ func (f *Flush) Sync() error {
 		if err := seg.Log.Sync(); err != nil && (!isMissing(err) || l.holds(seg)) { // else retention has unlinked it meanwhile
 			return err
 		}
+		f.progress()
 	}
 	if f.created {
 		if err := l.syncCreated(l.Dir()); err != nil {
@@ -110,6 +114,13 @@ func (f *Flush) Sync() error {
 func (f *Flush) WriteBack() {
 	for i := range f.n {
 		f.part(i).seg.Log.WriteBack()
+		f.progress()
+	}
+}
+
+func (f *Flush) progress() {
+	if f.Progress != nil {
+		f.Progress()
 	}
 }
 
@@ -266,6 +277,18 @@ func (l *Log) needsJournal() bool {
 	l.view.Lock()
 	defer l.view.Unlock()
 	return l.hot != nil && slices.ContainsFunc(l.hot.dirty, (*segment.Segment).NeedsJournal)
+}
+
+// WriteHeld writes the appends that are held in memory into their file. They stay in memory if that fails.
+func (l *Log) WriteHeld() error {
+	l.view.Lock()
+	if l.hot == nil {
+		l.view.Unlock()
+		return nil
+	}
+	active := l.hot.active()
+	l.view.Unlock()
+	return active.Log.WriteHeld()
 }
 
 // WriteBack begins what SyncFiles does, as Flush.WriteBack does for Sync.

@@ -12,7 +12,7 @@ import (
 
 // Link returns the log for the leader of a linked partition. That leader changes it as a follower does, and never calls BeginEpoch: the
 // epochs in the log are the source's.
-func (l *Log) Link(epoch int32) Follower { return Follower{l, leaderOf(epoch)} }
+func (l *Log) Link(epoch int32) Follower { return Follower{log: l, writer: leaderOf(epoch)} }
 
 // Open ends the copy of another cluster's partition. The leader of an epoch appends, in one write, an abort marker for each open
 // transaction and an opened record. They begin at the log's end, or at the offset from if that is higher. If the epoch has

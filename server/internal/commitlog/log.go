@@ -763,6 +763,7 @@ func (l *Log) Delete(now time.Time) (renamed string, err error) {
 func (l *Log) Leave(name string) (renamed string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	l.WriteHeld() // the directory may be kept; a deletion must work on a full disk too
 	dir := l.Dir()
 	renamed = path.Join(path.Dir(dir), name)
 	err = l.fs().Rename(dir, renamed)

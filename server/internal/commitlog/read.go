@@ -9,7 +9,6 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
-	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
 // AbortedTxn is an aborted transaction: its producer and its first offset are what a reader needs.
@@ -165,14 +164,14 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	if stop <= position {
 		return s, nil
 	}
-	f, err := seg.Log.Acquire()
+	f, err := seg.Log.View()
 	if err != nil {
 		return s, err
 	}
 	if seg.Unchecked(position, stop) {
 		good, goodNext, err := l.prove(h, seg, f, position, stop, offset, cuts, segs)
 		if err != nil {
-			seg.Log.Release()
+			f.Release()
 			return Slice{NextOffset: offset}, err
 		}
 		if good < stop {
@@ -184,7 +183,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 		h.marks.add(mark{offset: next, seg: seg, position: stop})
 	}
 	l.view.Unlock()
-	s.Range = &fileRange{log: l, cuts: cuts, handle: seg.Log, file: f, position: position, length: int(stop - position)}
+	s.Range = &fileRange{log: l, cuts: cuts, file: f, position: position, length: int(stop - position)}
 	s.NextOffset = next
 	return s, nil
 }
@@ -192,8 +191,10 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 // errCut says that a log was truncated under a reader.
 var errCut = errors.New("the log was truncated while it was read")
 
-// fileRange is a part of a segment's file. It pins the file: a segment that is renamed or unlinked meanwhile stays readable until
-// Release. Appends never touch bytes that were read. A truncation does, because other bytes take the place of the range, so nothing
+// fileRange is a part of a segment's file or of its tail in memory. It pins the file: a segment that is renamed or unlinked meanwhile
+// stays readable until Release.
+//
+// Appends never touch bytes that were read. A truncation does, because other bytes take the place of the range, so nothing
 // that was read after a truncation began is returned.
 //
 // Bytes that were handed to the kernel before the truncation are correct, with one exception. The kernel sends the pages of the page
@@ -204,8 +205,7 @@ var errCut = errors.New("the log was truncated while it was read")
 type fileRange struct {
 	log      *Log
 	cuts     uint32 // of the log when it was looked at
-	handle   *segment.Handle
-	file     vfs.File
+	file     segment.View
 	position int64
 	length   int
 }
@@ -228,18 +228,18 @@ func (r *fileRange) ReadAt(p []byte, off int64) (int, error) {
 }
 
 func (r *fileRange) File() (fd uintptr, pos int64, ok bool) {
-	fd, ok = r.file.Fd()
+	fd, ok = r.file.Fd(r.position + int64(r.length))
 	return fd, r.position, ok
 }
 
 func (r *fileRange) Intact() error {
 	if r.log.cuts.Load() != r.cuts {
-		return fmt.Errorf("%s from position %d on: %w", r.handle.Path(), r.position, errCut)
+		return fmt.Errorf("%s from position %d on: %w", r.file.Path(), r.position, errCut)
 	}
 	return nil
 }
 
-func (r *fileRange) Release() { r.handle.Release() }
+func (r *fileRange) Release() { r.file.Release() }
 
 // AbortedTxns lists the aborted transactions that a reader of committed records needs to know of to read [from, to).
 func (l *Log) AbortedTxns(from, to int64) (all []AbortedTxn, err error) {

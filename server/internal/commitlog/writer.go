@@ -69,14 +69,21 @@ func (l *Log) BeginEpoch(epoch int32) (start int64, err error) {
 type Follower struct {
 	log    *Log
 	writer writer
+	hold   bool
 }
 
 // Follow returns the log for the fetcher of a leader epoch.
-func (l *Log) Follow(epoch int32) Follower { return Follower{l, followerIn(epoch)} }
+func (l *Log) Follow(epoch int32) Follower { return Follower{log: l, writer: followerIn(epoch)} }
+
+// Holding returns a follower whose appends have that value of AppendOptions.Hold.
+func (f Follower) Holding(hold bool) Follower {
+	f.hold = hold
+	return f
+}
 
 // Append is Log.AppendFollower.
 func (f Follower) Append(records []byte, now time.Time) (AppendInfo, error) {
-	return f.log.appendFollower(records, f.writer, now)
+	return f.log.appendFollower(records, f.writer, f.hold, now)
 }
 
 // TruncateTo is Log.TruncateTo.

@@ -123,13 +123,6 @@ type Dir struct {
 	startup
 }
 
-// heldMost is how many bytes of small appends the logs of a directory buffer in memory. The limit is also at most 1/heldShare of the
-// memory budget, and half of the reserve, which makes room for these bytes if the disk fills up.
-const (
-	heldMost  = 8 << 20
-	heldShare = 8
-)
-
 // New returns a directory without touching the disk.
 func New(o Options) *Dir {
 	d := &Dir{Path: o.Path, host: o.Host, config: o.Config, fs: o.Handles.FS(), log: o.Log, handles: o.Handles, locked: o.Locked, begun: time.Now()}
@@ -143,9 +136,10 @@ func New(o Options) *Dir {
 	d.journal.init(d)
 	d.stall.dir, d.room.dir, d.filer.dir = d, d, d
 	if o.Budget != nil {
-		d.handles.SetHolding(segment.Holding{
-			Budget: o.Budget, Limit: min(heldMost, o.Config.ReserveBytes/2, o.Budget.Limit()/heldShare), WithReserve: d.WithReserve, Later: d.After,
-		})
+		d.room.tailMemory = min(heldMost, o.Budget.Limit()/heldShare)
+		d.journal.maxBytes = min(journalHalfMax, o.Budget.Limit()/journalMemoryShare)
+		// Nothing is held until the reserve exists.
+		d.handles.SetHolding(segment.Holding{Budget: o.Budget, AtLimit: d.room.reserveForTails, WithReserve: d.WithReserve, Later: d.After})
 	}
 	d.highs.name, d.highs.interval = highWatermarkFile, o.Config.HighWatermarkCheckpointInterval
 	d.points.name, d.points.interval = recoveryPointFile, o.Config.OffsetCheckpointInterval
@@ -262,6 +256,9 @@ func (d *Dir) Stop() {
 func (d *Dir) Close() (err error) {
 	if d.floor != nil {
 		err = d.closeLogs(time.Now())
+		if err == nil && !d.Offline() {
+			err = d.room.close()
+		}
 		err = errors.Join(err, d.journal.close(false), d.floor.close())
 	}
 	if d.lock != nil {

@@ -5,33 +5,36 @@ import (
 	"time"
 )
 
-// heavy detects whether a directory is under load. Small appends are buffered in memory only then (segment.Holding). Otherwise they are
-// written at once, so that the files of a quiet node show everything that it stores.
+// heavy detects whether a directory is under load. Small appends are held in memory only then (segment.Holding). Otherwise they are
+// written at once, so that the files of a quiet node show everything that it stores. Its times count from Dir.begun.
 type heavy struct {
-	// rounds counts the rounds of group commit in a row that had much to write.
-	rounds atomic.Int32
-	needed int32     // heavyRounds, except in tests
-	began  time.Time // of the last round; only the goroutine that runs a round touches it
+	until  atomic.Int64 // when the load counts as over
+	always bool         // Simulation.AlwaysUnderLoad
+
+	// The current window. Only the goroutine that runs a round touches it.
+	began time.Duration
+	bytes int64
 }
 
+// A directory is under load when the journal is offered heavyBytes within heavyWindow, and until the next window has had its chance.
 const (
-	// A round is heavy if it writes at least heavyRound bytes, at heavyRate bytes a second or more. heavyRounds heavy rounds in a row mean
-	// load.
-	heavyRound  = 16 << 10
-	heavyRate   = 4 << 20
-	heavyRounds = 8
+	heavyBytes  = 1 << 20
+	heavyWindow = time.Second
 )
 
-// UnderLoad reports whether small durable appends should be buffered in memory.
-func (d *Dir) UnderLoad() bool { return d.sync.heavy.rounds.Load() >= d.sync.heavy.needed }
+// UnderLoad reports whether small durable appends should be held in memory.
+func (d *Dir) UnderLoad() bool {
+	h := &d.sync.heavy
+	return h.always || time.Since(d.begun) < time.Duration(h.until.Load())
+}
 
-// round is called when a round begins, with the bytes that the last one brought to the journal.
-func (h *heavy) round(now time.Time, taken int64) {
-	took := now.Sub(h.began)
-	h.began = now
-	if taken >= heavyRound && float64(taken) >= heavyRate*took.Seconds() {
-		h.rounds.Add(1)
-	} else {
-		h.rounds.Store(0)
+// round counts the bytes that a round offers to the journal.
+func (h *heavy) round(now time.Duration, bytes int64) {
+	if now-h.began >= heavyWindow {
+		h.began, h.bytes = now, 0
+	}
+	h.bytes += bytes
+	if h.bytes >= heavyBytes {
+		h.until.Store(int64(h.began + 2*heavyWindow))
 	}
 }

@@ -1,7 +1,10 @@
 package logdir
 
 import (
+	"errors"
 	"fmt"
+	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -12,7 +15,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// TestHeldAppends: what is acknowledged stands in the journal, and in the log's file after a while, or when somebody reads it.
+// TestHeldAppends: what is acknowledged stands in the journal, and in the log's file after a while.
 func TestHeldAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mem := vfs.NewMem()
@@ -35,7 +38,7 @@ func TestHeldAppends(t *testing.T) {
 		check(t, "written of a new log", size(0), one)
 		check(t, "held in memory", n.d.Stats().Held > 4*one, true)
 		check(t, "read", n.values(0), []string{"x", "x", "x"})
-		check(t, "written once it was read", size(0), 3*one)
+		check(t, "written once it was read", size(0), one)
 		check(t, "written of the other", size(1), one)
 		time.Sleep(2 * time.Second)
 		check(t, "written after a while", size(1), 3*one)
@@ -49,7 +52,7 @@ func TestHeldUnderLoadAlone(t *testing.T) {
 		mem := vfs.NewMem()
 		n := newNode(t, mem, nil)
 		defer n.close()
-		n.d.sync.heavy.needed = heavyRounds
+		n.d.sync.heavy.always = false
 		n.host("t", idT, 1)
 		lacks := func(value string, times int) int64 {
 			for range times {
@@ -62,9 +65,11 @@ func TestHeldUnderLoadAlone(t *testing.T) {
 			return n.log(0).log.Size() - info.Size()
 		}
 		check(t, "little to do", lacks("x", 50), int64(0))
-		if lacks(strings.Repeat("x", heavyRound), 2*heavyRounds) == 0 {
+		if lacks(strings.Repeat("x", heavyBytes/64), 70) == 0 {
 			t.Error("nothing is held under load")
 		}
+		time.Sleep(2 * heavyWindow)
+		check(t, "after the load", lacks("x", 1), int64(0))
 	})
 }
 
@@ -80,7 +85,7 @@ func TestHeldAppendsOnAFullDisk(t *testing.T) {
 				defer n.close()
 				n.host("t", idT, 3)
 				d := n.d
-				d.journal.limit = 64 << 10
+				d.Simulate(Simulation{JournalBytes: 64 << 10})
 				acked := 0
 				for ; acked < 2; acked++ {
 					check(t, "append", n.append("t", 0, "x"), nil)
@@ -107,8 +112,7 @@ func TestHeldAppendsOnAFullDisk(t *testing.T) {
 					check(t, "append on a full disk", kafka.CodeOf(refused), kafka.KafkaStorageError)
 					check(t, "the half is kept", d.journal.halves[0].draining.Load() || d.journal.halves[1].draining.Load(), true)
 				}
-				_, err := n.read(0)
-				check(t, "a read of what cannot be written", kafka.CodeOf(err), kafka.KafkaStorageError)
+				check(t, "a read of what cannot be written", n.values(0), "[x x]")
 				time.Sleep(5 * time.Second)
 				synctest.Wait()
 				check(t, "the directory is", fmt.Sprint(n.d.Stats().Offline, n.d.Stats().Full), "false true")
@@ -129,6 +133,114 @@ func TestHeldAppendsOnAFullDisk(t *testing.T) {
 				check(t, "records of the one", len(n.values(0)), 2)
 				check(t, "records of the other", len(n.values(1)), acked)
 			})
+		})
+	}
+}
+
+// TestSmallBatchesNeedNoCallOfTheirOwn: the journal and the readers of leaders and followers copy from the tails.
+func TestSmallBatchesNeedNoCallOfTheirOwn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fail := vfs.NewFail(vfs.NewMem())
+		n := newNode(t, fail, nil)
+		defer n.close()
+		n.host("t", idT, 2)
+		n.appendAll(2, "new files")
+		reads, writes := &vfs.Rule{Ops: vfs.OpRead, Path: "*.log"}, &vfs.Rule{Ops: vfs.OpWrite, Path: "*.log"}
+		fail.Add(reads)
+		fail.Add(writes)
+		value := strings.Repeat("x", 1000)
+		for offset := int64(1); offset <= 200; offset++ {
+			check(t, "follow", n.topics["t"][1].follow(value), nil)
+			check(t, "append", n.append("t", 0, value), nil)
+			synctest.Wait()
+			for p := range 2 {
+				s, err := n.log(p).log.Read(offset, 1<<20, offset+1, true)
+				check(t, "read", err, nil)
+				defer s.Range.Release()
+				_, err = s.Range.ReadAt(make([]byte, s.Range.Len()), 0)
+				check(t, "copy", err, nil)
+			}
+		}
+		if fail.Hits(reads) > 0 || fail.Hits(writes) > 8 {
+			t.Errorf("400 batches took %d reads and %d writes", fail.Hits(reads), fail.Hits(writes))
+		}
+	})
+}
+
+// TestTailsHaveTheirSpaceReserved: logs hold more than half of the reserve only with a second one. It takes their tails when another
+// program fills the disk, also after a kill.
+func TestTailsHaveTheirSpaceReserved(t *testing.T) {
+	for _, then := range []string{"a stop", "a full disk", "a kill", "a kill on a full disk", "a small disk"} {
+		t.Run(then, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				const partitions = 30
+				mem := vfs.NewMem()
+				if then == "a small disk" {
+					mem.SetCapacity(16 << 20)
+				}
+				n := newNode(t, mem, nil)
+				n.host("t", idT, partitions)
+				values := slices.Repeat([]string{strings.Repeat("x", 8000)}, 8)
+				for _, value := range values {
+					n.appendAll(partitions, value)
+					time.Sleep(110 * time.Millisecond)
+				}
+				check(t, "more is held than the reserve", n.d.Stats().Held > 2*n.d.config.ReserveBytes, then != "a small disk")
+				if strings.Contains(then, "kill") {
+					mem = killedWithReserves(t, mem)
+				}
+				if strings.Contains(then, "full") {
+					usage, _ := mem.Usage("d1")
+					mem.SetCapacity(usage.Total - usage.Free)
+				}
+				if strings.Contains(then, "kill") {
+					n.close()
+					n = newNode(t, mem, nil)
+					n.host("t", idT, partitions)
+				}
+				time.Sleep(time.Second)
+				check(t, "held", n.d.Stats().Held, 0)
+				n.wantAll(partitions, values...)
+				n.close()
+				_, err := mem.Stat("d1/" + tailReserveFile)
+				check(t, "the second reserve is gone", err != nil, true)
+			})
+		})
+	}
+}
+
+// killedWithReserves is killed, with the blocks of the reserves, which a clone does not keep.
+func killedWithReserves(t *testing.T, mem *vfs.Mem) *vfs.Mem {
+	disk := killed(mem)
+	for _, name := range []string{"d1/" + reserveFile, "d1/" + tailReserveFile} {
+		f, err := mem.OpenFile(name, os.O_RDONLY, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		size, err := f.Allocated()
+		check(t, name, errors.Join(err, f.Close(), vfs.Reserve(disk, name, size)), nil)
+	}
+	return disk
+}
+
+// TestALogThatIsKeptHasItsTail: the journal forgets a removed log, so its files must be whole, whichever comes first.
+func TestALogThatIsKeptHasItsTail(t *testing.T) {
+	for dir, leave := range map[string]func(l *Log){
+		"t-0":  func(l *Log) { l.Remove(func() {}) },
+		"kept": func(l *Log) { l.Rename("kept") },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			mem := vfs.NewMem()
+			n := newNode(t, mem, nil)
+			defer n.close()
+			n.host("t", idT, 1)
+			for range 3 {
+				check(t, "append", n.append("t", 0, "x"), nil)
+			}
+			leave(n.log(0))
+			synctest.Wait()
+			data, _ := vfs.ReadFile(mem, "d1/"+dir+"/00000000000000000000.log")
+			check(t, dir, len(data), 3*len(batchOf("x")))
 		})
 	}
 }

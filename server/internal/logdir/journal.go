@@ -62,9 +62,8 @@ type journal struct {
 	// barred are the replicas that were removed, or whose files changed, after the current run took bytes of them. They wait for the next
 	// run.
 	barred map[kafka.TopicIDPartition]struct{}
-	limit  int64 // the size of a half: journalHalf, except in tests
-	// taken is how many bytes the last round brought.
-	taken int64
+	// limit is the usual size of a half: journalHalf, except in tests. It may grow to maxBytes, if that is more.
+	limit, maxBytes int64
 	// frames counts what was written, for tests.
 	frames atomic.Int64
 }
@@ -87,8 +86,13 @@ const (
 	journalEntryHeader = 50
 	journalSector      = vfs.DirectSector
 
-	// journalHalf is the size of a half. A start after a crash writes at most twice that.
-	journalHalf = 32 << 20
+	// journalHalf is the usual size of a half. With many logs it grows until a drain syncs drainBytes of the average log, since small
+	// syncs cost several times the CPU for each byte. A start after a crash reads both halves into memory, so a half grows at most to
+	// journalHalfMax, and to 1/journalMemoryShare of the memory budget.
+	journalHalf        = 32 << 20
+	drainBytes         = 128 << 10
+	journalHalfMax     = 128 << 20
+	journalMemoryShare = 8
 	// journalRound is how many bytes of a round the journal takes, in frames of up to journalFrame. journalShare is the most for one log:
 	// copying more costs as much as the sync that it saves. With journalMany logs or more the share is journalBigShare, because their syncs
 	// would queue up, more appends would arrive meanwhile, and the next rounds would be larger still.
@@ -149,7 +153,7 @@ func (j *journal) choose(items []syncItem) (chosen int) {
 		it.chosen = true
 		chosen++
 	}
-	j.taken = total
+	j.dir.sync.heavy.round(time.Since(j.dir.begun), total)
 	// A frame is never more than an item short of full.
 	frames := 2 + total/(journalFrame-journalBigShare)
 	if turn {
@@ -174,9 +178,15 @@ func (it *syncItem) entryHeaders() (n int64) {
 
 func sectors(n int64) int64 { return (n + journalSector - 1) &^ (journalSector - 1) }
 
-// makeRoom makes n bytes fit into the current half. If necessary it switches to the other half, provided that is free.
+// makeRoom makes n bytes fit into the current half. When that is worth a drain it switches to the other half. If the other is not free
+// yet, the current one grows as far as it may.
 func (j *journal) makeRoom(n int64) bool {
-	if h := &j.halves[j.at]; (j.run == 0 || h.used+n > j.limit) && !j.turn() {
+	current, largest := &j.halves[j.at], j.limit
+	if j.dir.room.affords(2 * j.maxBytes) {
+		largest = max(largest, j.maxBytes)
+	}
+	drainAt := min(max(j.limit, int64(len(current.parts))*drainBytes), largest)
+	if used := current.used + n; (j.run == 0 || used > drainAt) && !j.turn() && used > largest {
 		return false
 	}
 	h := &j.halves[j.at]
@@ -292,6 +302,9 @@ func (j *journal) end(gone []goneReplica) error {
 	for _, g := range gone {
 		e := endedReplica{log: g.key}
 		if g.log != nil && g.log.journaled != 0 {
+			// The log's directory may be kept, and a kill from now on would leave it without its tail. On a full disk the end comes first.
+			g.log.log.WriteHeld()
+			j.dir.stall.progress()
 			e.run = j.run
 			j.bar(g.key)
 		}
@@ -401,6 +414,7 @@ func (w *frameWriter) flush() error {
 	if _, err := w.half.file.WriteAt(frame, w.at); err != nil {
 		return err
 	}
+	w.j.dir.stall.progress()
 	w.at += int64(len(frame))
 	w.next++
 	w.entries = 0

@@ -98,7 +98,7 @@ func TestJournalOutlivesTheLogs(t *testing.T) {
 			const partitions = 5
 			mem := vfs.NewMem()
 			n := newNode(t, mem, nil)
-			n.d.journal.limit = 8 * journalSector // some rounds of five logs
+			n.d.Simulate(Simulation{JournalBytes: 8 * journalSector}) // some rounds of five logs
 			n.host("t", idT, partitions)
 			names := rounds(many + 1)
 			for _, r := range names {
@@ -341,7 +341,7 @@ func TestDrainFails(t *testing.T) {
 		fail := vfs.NewFail(vfs.NewMem())
 		n := newNode(t, fail, nil)
 		defer n.close()
-		n.d.journal.limit = 4 * journalSector
+		n.d.Simulate(Simulation{JournalBytes: 4 * journalSector})
 		n.host("t", idT, 2)
 		n.appendAll(2, "round 0")
 		fail.Add(&vfs.Rule{Ops: vfs.OpSync, Path: "d1/t-1/*.log", Err: syscall.EIO})

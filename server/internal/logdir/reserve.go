@@ -19,8 +19,8 @@ const reserveFile = "millrace-reserve"
 // room watches the free space of a directory's disk.
 //
 // It measures the disk after a share of the free space has been written, not for each request. When less than a margin is free, writes are
-// refused, while reads and deletion continue. The reserve file is deleted only when a checkpoint, a deletion, a start or the buffers of the
-// logs find no space, because another program has filled the disk. Those buffers never exceed half of the reserve. Once there is space
+// refused, while reads and deletion continue. The reserve file is deleted only when a checkpoint, a deletion, a start or the tails of the
+// logs find no space, because another program has filled the disk. The tails always fit (reserve_tails.go). Once there is space
 // again, the reserve is recreated and writing resumes.
 type room struct {
 	dir *Dir
@@ -29,10 +29,15 @@ type room struct {
 	allowance atomic.Int64
 	full      atomic.Bool
 	tight     atomic.Bool
+	free      atomic.Int64 // at the last measurement
+	// tailMemory is how much the memory budget lets the logs hold.
+	tailMemory int64
 
 	mu sync.Mutex
 	// given is true while the reserve file is deleted.
 	given bool
+	// tailReserve is the size of tailReserveFile.
+	tailReserve int64
 	// probing is true while the timer for probe is armed.
 	probing bool
 }
@@ -46,6 +51,8 @@ const (
 	roomLook = 64 << 20
 	// tightPercent is how much of a tight disk is in use. From here on the balancer moves replicas away.
 	tightPercent = 85
+	// A file that only serves speed may take 1/affordShare of the free space.
+	affordShare = 16
 )
 
 // isFull reports whether an error says that the disk, or our share of it, is full.
@@ -104,7 +111,11 @@ func (r *room) grant(usage vfs.Usage, left int64) {
 	hundredth := (usage.Total - usage.Reserved) / 100
 	r.allowance.Store(min(left/2, max(hundredth, roomMargin), roomLook))
 	r.tight.Store(usage.Free < (100-tightPercent)*hundredth)
+	r.free.Store(usage.Free)
 }
+
+// affords reports whether the disk has space for a file of that size that only serves speed.
+func (r *room) affords(size int64) bool { return !r.full.Load() && size <= r.free.Load()/affordShare }
 
 // ranFull records that a write found no space, whatever the last measurement said.
 func (r *room) ranFull(err error) {
@@ -193,6 +204,9 @@ func (r *room) prepare() error {
 		r.declareFull(usage.Free, nil)
 		return nil
 	}
+	if err := r.giveTailReserve(); err != nil {
+		return err
+	}
 	r.grant(usage, usage.Free-r.margin())
 	if err := r.take(); err != nil && !isFull(err) {
 		return fmt.Errorf("make the reserve of log directory %s: %w", d.Path, err)
@@ -209,10 +223,11 @@ func (r *room) take() error {
 	}
 	err := vfs.Reserve(d.fs, d.File(reserveFile), size)
 	r.given = err != nil
+	r.limitTails()
 	return err
 }
 
-// give deletes the reserve file. The caller holds mu.
+// give deletes the reserve files. The caller holds mu.
 func (r *room) give() error {
 	d := r.dir
 	err := d.fs.Remove(d.File(reserveFile))
@@ -220,7 +235,7 @@ func (r *room) give() error {
 		return err
 	}
 	r.given = true
-	return nil
+	return r.giveTailReserve()
 }
 
 // WithReserve runs a write that must work on a full disk. If f finds no space, the reserve is deleted and f runs once more.

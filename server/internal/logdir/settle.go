@@ -126,6 +126,7 @@ func (s *syncer) settleAll(logs []settling) {
 			continue
 		}
 		x.done <- s.dir.settleNow(x.log, x.keep)
+		s.dir.stall.progress()
 	}
 }
 

@@ -60,7 +60,7 @@ func (r *cutRun) run(seed uint64, settle func(p *Log, keep int64) (func(), error
 	r.mem = vfs.NewMem()
 	r.n = newNode(r.t, r.mem, nil)
 	d := r.n.d
-	d.journal.limit = int64(4+r.dice.IntN(12)) * journalSector
+	d.Simulate(Simulation{JournalBytes: int64(4+r.dice.IntN(12)) * journalSector})
 	r.n.host("t", idT, 2, "internal.segment.bytes", fmt.Sprint(150+r.dice.IntN(400)))
 	p := r.n.log(0)
 	for i := range 8 + r.dice.IntN(5) {

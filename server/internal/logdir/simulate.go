@@ -29,10 +29,10 @@ func (d *Dir) Simulate(s Simulation) {
 		d.journal.now, d.stamp.now = s.Now, s.Now
 	}
 	if s.JournalBytes > 0 {
-		d.journal.limit = s.JournalBytes
+		d.journal.limit, d.journal.maxBytes = s.JournalBytes, 0
 	}
 	if s.AlwaysUnderLoad {
-		d.sync.heavy.needed = 0
+		d.sync.heavy.always = true
 	}
 	if planted.Enabled && s.SkipSyncs {
 		d.sync.syncs = func([]syncItem) error { return nil }

@@ -6,13 +6,16 @@ import (
 	"time"
 )
 
-// stallWatch detects a sync that hangs, and through writeWatch a write that hangs.
+// stallWatch detects a sync that hangs, and through writeWatch a write that hangs. A round hangs when none of its syncs returns for the
+// whole timeout, however long they take together.
 type stallWatch struct {
 	dir   *Dir
 	begun time.Time
-	timer *time.Timer
+	// moved is when the round last made progress, counted from Dir.begun.
+	moved atomic.Int64
 
 	mu              sync.Mutex
+	timer           *time.Timer
 	under, reported bool
 	writes          writeWatch
 }
@@ -20,9 +23,10 @@ type stallWatch struct {
 // start begins to watch a round.
 func (w *stallWatch) start() {
 	w.begun = time.Now()
+	w.progress()
 	w.mu.Lock()
+	defer w.mu.Unlock()
 	w.under, w.reported = true, false
-	w.mu.Unlock()
 	limit := w.dir.config.SyncStallTimeout
 	if w.timer == nil {
 		w.timer = time.AfterFunc(limit, w.report)
@@ -31,14 +35,21 @@ func (w *stallWatch) start() {
 	}
 }
 
+// progress records that the disk has finished a part of the round.
+func (w *stallWatch) progress() { w.moved.Store(int64(time.Since(w.dir.begun))) }
+
 func (w *stallWatch) report() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.under || w.reported {
 		return // it returned just now
 	}
-	w.reported = true
 	d, limit := w.dir, w.dir.config.SyncStallTimeout
+	if still := time.Since(d.begun) - time.Duration(w.moved.Load()); still < limit {
+		w.timer.Reset(limit - still)
+		return
+	}
+	w.reported = true
 	d.log.Error("a sync of the disk hangs; nothing in this directory is acknowledged until it returns", "dir", d.Path, "limit", limit)
 	if !w.writes.reported {
 		d.host.Stalled(limit)
@@ -47,9 +58,9 @@ func (w *stallWatch) report() {
 
 // stop ends the watch of a round.
 func (w *stallWatch) stop() {
-	w.timer.Stop()
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.timer.Stop()
 	reported := w.reported
 	w.under, w.reported = false, false
 	if reported {

@@ -13,7 +13,7 @@ import (
 
 // syncer flushes the logs of one directory by group commit. A round takes every log that became dirty during the previous round. Small
 // appends go to the journal, which is synced once; the other logs are synced in parallel, and the durable floor is written. Only then are
-// the owners notified. There is no goroutine while nothing is dirty.
+// their owners notified; those of the journal's logs need not wait for that. There is no goroutine while nothing is dirty.
 //
 // A round hands over before it answers: if more logs are dirty, another goroutine starts the next round while this one sends its responses.
 type syncer struct {
@@ -49,9 +49,11 @@ type syncer struct {
 	byTimer bool // the round was asked for by floorDue
 	// What the helpers of a round share. The functions are stored values, so that starting a goroutine allocates nothing.
 	runner, helper func()
+	progress       func()
 	helpers        sync.WaitGroup
 	next           atomic.Int32
 	journalNow     bool
+	directNow      bool // some logs are synced by themselves
 	floorDueNow    bool
 	dirDueNow      bool
 	journalErr     error
@@ -80,6 +82,8 @@ type syncItem struct {
 	err   error
 	// chosen: the journal is to take it. journaled: it has, and the log's own files are synced later.
 	chosen, journaled bool
+	// ended: its flush has ended before the round.
+	ended bool
 	// durable: the topic was of class disk when the flush began.
 	durable bool
 	// gone: the log was deleted while its files were synced, and their errors mean nothing.
@@ -91,7 +95,7 @@ type syncItem struct {
 }
 
 func (s *syncer) init(d *Dir) {
-	s.dir, s.heavy.needed = d, heavyRounds
+	s.dir, s.progress = d, d.stall.progress
 	s.ended.L = &s.mu
 	s.syncs, s.runner = s.syncAll, s.run
 	s.helper = func() {
@@ -197,7 +201,6 @@ func (s *syncer) start() {
 
 // run runs one round, hands over to the next, and answers.
 func (s *syncer) run() {
-	s.heavy.round(time.Now(), s.dir.journal.taken)
 	s.mu.Lock()
 	round, gone, settling := s.dirty, s.gone, s.settling
 	s.gone, s.settling = nil, nil
@@ -252,6 +255,7 @@ func (s *syncer) round(round []*Log, notices Notices) {
 			continue
 		}
 		if f, ok := l.log.BeginFlush(); ok {
+			f.Progress = s.progress
 			items = append(items, syncItem{log: l, flush: f, durable: durable})
 		} else if durable && l.log.Flushed() == l.log.EndOffset() {
 			if err := l.endCached(); err != nil {
@@ -267,13 +271,15 @@ func (s *syncer) round(round []*Log, notices Notices) {
 	}
 
 	now := time.Since(d.begun).Milliseconds()
-	// An error of one file means that the disk has failed, so nothing of this round counts. A missing file says nothing about the disk.
+	// An error of one file means that the disk has failed, so no more of this round counts. A missing file says nothing about the disk.
 	for i := range items {
 		it := &items[i]
 		if err != nil {
 			it.err, it.lost, it.again = err, false, false
 		}
-		it.log.log.EndFlush(it.flush, it.err)
+		if !it.ended {
+			it.log.log.EndFlush(it.flush, it.err)
+		}
 		if it.lost {
 			it.log.lose(commitlog.DamageOf(it.err), notices)
 		}
@@ -320,6 +326,7 @@ func (s *syncer) syncAll(items []syncItem) error {
 	d := s.dir
 	chosen := d.journal.choose(items)
 	jobs := len(items) - chosen
+	s.directNow = jobs > 0
 	s.journalErr, s.floorErr, s.dirErr = nil, nil, nil
 	// The floor lags by one round, or by floorSyncDelay if the rounds only use the journal.
 	if s.floorDueNow = (s.byTimer || jobs > 0) && d.floor.unsynced(); s.floorDueNow {
@@ -382,6 +389,7 @@ func (s *syncer) syncAll(items []syncItem) error {
 func (s *syncer) work() {
 	d := s.dir
 	for {
+		d.stall.progress()
 		i := int(s.next.Add(1)) - 1
 		if s.journalNow {
 			if i == 0 {
@@ -416,11 +424,35 @@ func (s *syncer) work() {
 // writeJournal writes what was chosen for the journal, and syncs by itself what the journal could not take.
 func (s *syncer) writeJournal() {
 	s.journalErr = s.dir.journal.write(s.items)
+	// A start finds the logs of the journal by their names, so after a rename they wait for the sync of the directory.
+	if s.journalErr == nil && s.directNow && !s.dirDueNow {
+		s.answerJournaled()
+	}
 	for i := range s.items {
 		if it := &s.items[i]; it.chosen && !it.journaled && s.journalErr == nil {
 			it.err = it.flush.Sync()
 		}
 	}
+}
+
+// answerJournaled ends the flushes that the journal has made durable, while the round syncs other logs. Their owners are notified beside
+// the round, which must not wait for them. The end of the round notifies them once more, which covers a directory that is stopping.
+func (s *syncer) answerJournaled() {
+	var logs []*Log
+	for i := range s.items {
+		if it := &s.items[i]; it.journaled {
+			it.log.log.EndFlush(it.flush, nil)
+			it.ended = true
+			logs = append(logs, it.log)
+		}
+	}
+	s.dir.Go(func() {
+		notices := s.dir.host.Notices()
+		for _, l := range logs {
+			notices.Flushed(l)
+		}
+		notices.Deliver()
+	})
 }
 
 // later schedules a sync of the floor entries just written, in case no other round follows, and the release of the journal's buffer.

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"sync"
+	"sync/atomic"
 
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -58,9 +59,13 @@ func (hs *Handles) Limit() int { return hs.limit }
 type Handle struct {
 	cache *Handles
 
-	// opening is locked while the file is opened, so that it is opened once, and while its buffer is extended or written.
+	// opening is locked while the file is opened, so that it is opened once, and while its tail is extended or written.
 	opening sync.Mutex
 	listed  bool // by the holder, whose mu guards it
+	// views counts the pins that are views. It rises after pins and falls before it.
+	views atomic.Int32
+	// tail is nil while the file is acquired. Changing it needs opening, and beginning one also cache.mu.
+	tail atomic.Pointer[tail]
 
 	// Guarded by cache.mu.
 	path       string
@@ -70,7 +75,6 @@ type Handle struct {
 	writes     uint32 // how often MarkDirty was called, so that a sync can detect later writes
 	removed    bool   // close the file when the last pin is released
 	err        error  // from a sync that failed when the file was evicted; it is final
-	held       *held  // the buffered end of the file; nil while it is pinned
 	prev, next *Handle
 }
 
@@ -121,22 +125,22 @@ func (h *Handle) acquire(flag int) (vfs.File, error) {
 
 // acquireLocked is acquire for a caller that has locked opening.
 func (h *Handle) acquireLocked(flag int) (vfs.File, error) {
-	f, err := h.pin(true)
-	if f == nil && err == nil {
-		f, err = h.open(flag)
-	}
+	f, err := h.pinOrOpen(flag)
 	if err != nil {
 		return nil, err
 	}
-	if err := h.writeHeld(); err != nil {
+	if err := h.writeTail(); err != nil {
 		h.Release()
 		return nil, err
 	}
 	return f, nil
 }
 
-// open opens the file, pinned. The caller has opening locked.
-func (h *Handle) open(flag int) (vfs.File, error) {
+// pinOrOpen pins the file, and leaves its tail in memory. The caller has opening locked.
+func (h *Handle) pinOrOpen(flag int) (vfs.File, error) {
+	if f, err := h.pin(true); f != nil || err != nil {
+		return f, err
+	}
 	hs := h.cache
 	hs.closeIdle(hs.limit - 1)
 	f, err := hs.fsys.OpenFile(h.Path(), flag, 0o644)
@@ -150,15 +154,15 @@ func (h *Handle) open(flag int) (vfs.File, error) {
 	return f, nil
 }
 
-// pin pins the file if it is open and has no buffered bytes, or if the caller will write those.
-func (h *Handle) pin(seesToHeld bool) (vfs.File, error) {
+// pin pins the file if it is open and has no tail, or if the caller will write or read the tail.
+func (h *Handle) pin(withTail bool) (vfs.File, error) {
 	hs := h.cache
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
 	if h.err != nil {
 		return nil, h.err
 	}
-	if h.file == nil || h.held != nil && !seesToHeld {
+	if h.file == nil || h.tail.Load() != nil && !withTail {
 		return nil, nil
 	}
 	if h.pins == 0 {
@@ -219,7 +223,7 @@ func (h *Handle) MarkClean() {
 	hs.mu.Unlock()
 }
 
-// WriteBack writes the buffer, and starts the write-back of the file if it is open.
+// WriteBack writes the tail, and starts the write-back of the file if it is open.
 func (h *Handle) WriteBack() {
 	h.WriteHeld() // Sync will return the same error
 	if f, _ := h.pin(false); f != nil {
@@ -264,6 +268,9 @@ func (h *Handle) Moved(path string) {
 
 // Remove unlinks the file. Readers that have pinned it can continue. A missing file is not an error.
 func (h *Handle) Remove() error {
+	if h.views.Load() > 0 {
+		h.WriteHeld() // if it fails, so do their reads
+	}
 	err := h.cache.fsys.Remove(h.Path())
 	if isNotExist(err) {
 		err = nil
@@ -272,14 +279,13 @@ func (h *Handle) Remove() error {
 	return err
 }
 
-// Close closes the descriptor, now or when the last pin is released, and drops the buffer; sync first to keep that. The handle stays usable.
+// Close closes the descriptor, now or when the last pin is released, and drops the tail; sync first to keep that. The handle stays usable.
 func (h *Handle) Close() {
 	hs := h.cache
-	hs.mu.Lock()
-	holds := h.held != nil
-	hs.mu.Unlock()
-	if holds {
-		h.giveUpHeld()
+	if h.tail.Load() != nil {
+		h.opening.Lock()
+		h.endTail()
+		h.opening.Unlock()
 	}
 	hs.mu.Lock()
 	var closing vfs.File

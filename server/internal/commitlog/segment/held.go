@@ -11,23 +11,28 @@ import (
 	"github.com/millrace-io/millrace/server/internal/budget"
 )
 
-// Holding lets the files of a directory buffer their ends in memory for a while, so that many small batches are written together. It is for
+// Holding lets the files of a directory keep their tails in memory, so that a small batch needs no write or read of its own. It is for
 // logs that are durable by other means than their files: the journal of package logdir.
 //
 //	file    ┌──────────────────────────────┐
 //	        │ written                      │
 //	        └──────────────────────────────┘
-//	held                                   ┌───────┬────────────┬────┬ ─ ─ ┐
-//	                                       │ batch │ batch      │ .. │         up to heldMost
-//	                                       └───────┴────────────┴────┴ ─ ─ ┘
+//	tail                                   ┌──────┬──────┬───┬ ─ ┐
+//	                                       │ page │ page │ ..│       up to heldMost
+//	                                       └──────┴──────┴───┴ ─ ┘
 //
-// Readers see no difference: acquiring a file writes its buffer, and a pinned file buffers nothing. A buffer is also written after HeldFor,
-// so the files of a running node are nearly complete for outside tools.
+// A View reads both. A tail is written, with one call, and freed
+//
+//   - by an append that finds it full, gets no memory, or is not held;
+//   - by Acquire, and so by a sync and a truncation. An acquired file holds nothing;
+//   - by a sweep, when it is old, when the directory has become quiet, or when memory is short.
 type Holding struct {
 	// Budget pays for the memory. Without one nothing is held.
 	Budget *budget.Budget
-	// Limit is how many bytes all files of the directory hold together, at most.
+	// Limit is how many bytes all files of the directory hold together, at most, until LimitHeld changes it.
 	Limit int64
+	// AtLimit is called by a sweep if appends have met the limit since the last one. It may be nil.
+	AtLimit func()
 	// WithReserve runs a write for which there was space when its bytes were accepted, and makes space for it if it can. With nil the write runs
 	// once.
 	WithReserve func(write func() error) error
@@ -36,65 +41,64 @@ type Holding struct {
 }
 
 const (
-	// HeldFor is how long bytes are buffered; at most twice that.
-	HeldFor = 200 * time.Millisecond
-	// heldMost is the largest buffer of a file. heldBatch is the largest append that is buffered: for a larger one the system call is not
-	// the main cost.
-	heldMost  = 64 << 10
+	// heldMost is the largest tail. heldBatch is the largest append that is held: for a larger one the system call is not the main cost.
+	heldMost  = 128 << 10
 	heldBatch = 32 << 10
-	// heldFirst is the size of a file's first buffer; the next one is heldGrowth times as large.
-	heldFirst  = 4 << 10
-	heldGrowth = 4
+
+	sweepEvery = 200 * time.Millisecond
+	// A tail is written after oldSweeps. All are written quietSweeps after the last held append of the directory.
+	oldSweeps   = 25
+	quietSweeps = 3
 )
 
-// ErrHeld is wrapped by the error for a file whose buffer could not be written because the disk is full. The bytes stay in memory.
+// ErrHeld is wrapped by the error for a file whose tail could not be written because the disk is full. The bytes stay in memory.
 var ErrHeld = errors.New("the disk has no space for bytes that are held in memory")
 
-// holder is the part of Handles that manages the buffers.
+// holder is the part of Handles that manages the tails.
 type holder struct {
 	Holding
-	bytes atomic.Int64 // of all buffers
+	bytes, limit atomic.Int64 // of all pages
+	metLimit     atomic.Bool  // since the last sweep
+	// sweeps counts the sweeps, and is the clock of the tails. lastHeld is its value at the last held append.
+	sweeps, lastHeld atomic.Int64
 
 	mu       sync.Mutex
-	listed   []*Handle // each file with a buffer, once, and some whose buffer was written since
+	listed   []*Handle // each file with a tail, once, and some whose tail was written since
 	sweeping bool      // a sweep is scheduled
 }
 
-// held is the buffer of a file. The handle's opening lock guards it. Setting the handle's pointer to it also needs cache.mu.
-type held struct {
-	at     int64 // where in the file it belongs: at its end
-	n      int
-	buffer *budget.Buffer
+// SetHolding is called before the first file is used.
+func (hs *Handles) SetHolding(h Holding) {
+	hs.holder.Holding = h
+	hs.LimitHeld(h.Limit)
 }
 
-func (t *held) bytes() []byte { return t.buffer.Bytes()[:t.n] }
+// LimitHeld changes Holding.Limit. If more is held, the next sweep writes it.
+func (hs *Handles) LimitHeld(bytes int64) { hs.holder.limit.Store(bytes) }
 
-// SetHolding is called before the first file is used.
-func (hs *Handles) SetHolding(h Holding) { hs.holder.Holding = h }
-
-// Held returns how many bytes of memory the files hold.
+// Held returns how many bytes of memory the files hold. They need at most as much space on the disk.
 func (hs *Handles) Held() int64 { return hs.holder.bytes.Load() }
 
-// buffer lends a buffer of n bytes; nil when that is too much.
-func (o *holder) buffer(n int) *budget.Buffer {
-	if o.Budget == nil || o.bytes.Add(int64(n)) > o.Limit {
-		o.bytes.Add(int64(-n))
-		return nil
+// take pays for n bytes of pages, unless they exceed the limit or requests need the memory.
+func (o *holder) take(n int64) bool {
+	switch {
+	case n == 0:
+		return true
+	case o.bytes.Add(n) > o.limit.Load():
+		o.metLimit.Store(true)
+	case o.Budget.Ample() && o.Budget.TryAcquire(n):
+		return true
 	}
-	b, ok := o.Budget.TryGet(n)
-	if !ok {
-		o.bytes.Add(int64(-n))
-		return nil
-	}
-	return b
+	o.bytes.Add(-n)
+	return false
 }
 
-func (o *holder) release(b *budget.Buffer) {
-	o.bytes.Add(int64(-len(b.Bytes())))
-	b.Release()
+func (o *holder) release(n int64) {
+	o.bytes.Add(-n)
+	o.Budget.Release(n)
 }
 
-// note puts a file on the list of those to write after a while.
+// note puts a file on the list of the sweeps.
 func (o *holder) note(h *Handle) {
 	o.mu.Lock()
 	first := !o.sweeping
@@ -105,163 +109,111 @@ func (o *holder) note(h *Handle) {
 	}
 	o.mu.Unlock()
 	if first && o.Later != nil {
-		o.Later(HeldFor, o.sweep)
+		o.Later(sweepEvery, o.sweep)
 	}
 }
 
-// sweep writes all buffers. One that cannot be written stays, and the next user of its file gets the error.
+// sweep writes the tails that are due. One that cannot be written stays, and the next sync of its file gets the error.
 func (o *holder) sweep() {
+	if o.metLimit.Swap(false) && o.AtLimit != nil {
+		o.AtLimit()
+	}
+	now := o.sweeps.Add(1)
+	quiet := now-o.lastHeld.Load() >= quietSweeps
 	o.mu.Lock()
 	listed := o.listed
-	o.listed = nil
-	for _, h := range listed {
-		h.listed = false
-	}
 	o.mu.Unlock()
-	var still []*Handle
+	all := quiet || !o.Budget.Ample()
 	for _, h := range listed {
+		t := h.tail.Load()
+		due := t != nil && (all || now-t.since >= oldSweeps || o.bytes.Load() > o.limit.Load())
 		// A file that is in use may hang, which must not delay the others.
-		if !h.opening.TryLock() {
-			still = append(still, h)
-			continue
-		}
-		if h.writeLocked() != nil {
-			still = append(still, h)
-		}
-		h.opening.Unlock()
-	}
-	o.mu.Lock()
-	for _, h := range still {
-		if !h.listed {
-			h.listed = true
-			o.listed = append(o.listed, h)
+		if due && h.opening.TryLock() {
+			h.writeLocked()
+			h.opening.Unlock()
 		}
 	}
-	again := len(o.listed) > 0
-	o.sweeping = again
-	o.mu.Unlock()
-	if again {
-		o.Later(HeldFor, o.sweep)
+	if o.unlistWritten() {
+		o.Later(sweepEvery, o.sweep)
 	}
 }
 
-// Hold buffers b for position at, the end of the file. The next Acquire writes it. Hold returns false if b must be written now. An error
-// means that the earlier buffer could not be written, and b was not taken.
+// unlistWritten ends a sweep, and reports whether another one must follow.
+func (o *holder) unlistWritten() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	var still []*Handle
+	for _, h := range o.listed {
+		h.listed = h.tail.Load() != nil
+		if h.listed {
+			still = append(still, h)
+		}
+	}
+	o.listed, o.sweeping = still, len(still) > 0
+	return o.sweeping
+}
+
+// Hold keeps b in memory for position at, the end of the file. It returns false if b must be written now. An error means that the
+// earlier tail could not be written, and b was not taken.
 func (h *Handle) Hold(b []byte, at int64) (bool, error) {
-	hs := h.cache
-	if hs.holder.Budget == nil || len(b) > heldBatch {
+	o := &h.cache.holder
+	if o.Budget == nil || len(b) > heldBatch {
 		return false, nil
 	}
 	h.opening.Lock()
 	defer h.opening.Unlock()
-	hs.mu.Lock()
-	t, err := h.held, h.err
-	hs.mu.Unlock()
+	h.cache.mu.Lock()
+	err := h.err
+	h.cache.mu.Unlock()
 	if err != nil {
 		return false, err
 	}
-	if t != nil {
-		t.n = int(at - t.at) // the last bytes taken may have been abandoned by the caller
-	}
-	if t != nil && !t.makeRoom(&hs.holder, len(b)) {
-		if _, err := h.acquireLocked(openExisting); err != nil {
+	t, end := h.tail.Load(), at+int64(len(b))
+	if t == nil || end-t.at > heldMost || !o.take(t.lacks(end)) {
+		// b begins the next tail instead of being written with this one, since the journal and the readers have yet to copy it.
+		if err := h.writeLocked(); err != nil {
 			return false, err
 		}
-		h.Release()
-		t = nil
-	}
-	if t == nil {
-		if t = h.beginHolding(len(b), at); t == nil {
+		if t = h.beginTail(at, end); t == nil {
 			return false, nil
 		}
 	}
-	copy(t.buffer.Bytes()[t.n:], b)
-	t.n += len(b)
+	t.put(b, at)
+	o.lastHeld.Store(o.sweeps.Load())
 	return true, nil
 }
 
-// makeRoom grows the buffer, if n more bytes need that and memory allows it.
-func (t *held) makeRoom(o *holder, n int) bool {
-	size := len(t.buffer.Bytes())
-	if n += t.n; n <= size {
-		return true
-	}
-	for size < n {
-		size *= heldGrowth
-	}
-	if size > heldMost {
-		return false
-	}
-	larger := o.buffer(size)
-	if larger == nil {
-		return false
-	}
-	copy(larger.Bytes(), t.bytes())
-	o.release(t.buffer)
-	t.buffer = larger
-	return true
-}
-
-// beginHolding gives the file a buffer for at least n bytes. It returns nil if there is no memory, or if the file is pinned.
-func (h *Handle) beginHolding(n int, at int64) *held {
-	size := heldFirst
-	for size < n {
-		size *= heldGrowth
-	}
-	hs := h.cache
-	buffer := hs.holder.buffer(size)
-	if buffer == nil {
+// beginTail gives the file a tail that is paid for up to end. It returns nil if there is no memory, or if the file is acquired.
+func (h *Handle) beginTail(at, end int64) *tail {
+	o := &h.cache.holder
+	t := &tail{at: at, since: o.sweeps.Load()}
+	if !o.take(t.lacks(end)) {
 		return nil
 	}
-	t := &held{at: at, buffer: buffer}
-	hs.mu.Lock()
-	pinned := h.pins > 0 // meanwhile
-	if !pinned {
-		h.held = t
+	h.cache.mu.Lock()
+	acquired := h.pins > h.views.Load()
+	if !acquired {
+		h.tail.Store(t)
 	}
-	hs.mu.Unlock()
-	if pinned {
-		hs.holder.release(buffer)
+	h.cache.mu.Unlock()
+	if acquired {
+		o.release(t.lacks(end))
 		return nil
 	}
-	hs.holder.note(h)
+	o.note(h)
 	return t
 }
 
-// ReadAt reads len(p) bytes at a position of the file, without writing the buffer.
-func (h *Handle) ReadAt(p []byte, position int64) error {
-	h.opening.Lock()
-	defer h.opening.Unlock()
-	if t := h.held; t != nil && position+int64(len(p)) > t.at {
-		behind := max(t.at-position, 0)
-		copy(p[behind:], t.bytes()[position+behind-t.at:])
-		p = p[:behind]
-	}
-	if len(p) == 0 {
-		return nil
-	}
-	f, err := h.pin(true)
-	if f == nil && err == nil {
-		f, err = h.open(openExisting)
-	}
-	if err != nil {
-		return err
-	}
-	defer h.Release()
-	_, err = f.ReadAt(p, position)
-	return err
-}
-
-// WriteHeld writes what is held.
+// WriteHeld writes the tail.
 func (h *Handle) WriteHeld() error {
 	h.opening.Lock()
 	defer h.opening.Unlock()
 	return h.writeLocked()
 }
 
-// writeLocked is write for a caller that has locked opening.
+// writeLocked is WriteHeld for a caller that has locked opening.
 func (h *Handle) writeLocked() error {
-	if h.held == nil {
+	if h.tail.Load() == nil {
 		return nil
 	}
 	_, err := h.acquireLocked(openExisting)
@@ -271,15 +223,21 @@ func (h *Handle) writeLocked() error {
 	return err
 }
 
-// writeHeld writes what is held into the file, which the caller has pinned, with opening locked.
-func (h *Handle) writeHeld() error {
-	hs, t := h.cache, h.held
+// wholeTails are buffers in which the pages of a tail are joined for their write.
+var wholeTails = sync.Pool{New: func() any { return new([heldMost]byte) }}
+
+// writeTail writes the tail into the file, which the caller has pinned, with opening locked.
+func (h *Handle) writeTail() error {
+	hs, t := h.cache, h.tail.Load()
 	if t == nil {
 		return nil
 	}
+	whole := wholeTails.Get().(*[heldMost]byte)
+	defer wholeTails.Put(whole)
+	t.read(whole[:t.n], t.at)
 	h.MarkDirty()
 	write := func() error {
-		_, err := h.file.WriteAt(t.bytes(), t.at)
+		_, err := h.file.WriteAt(whole[:t.n], t.at)
 		return err
 	}
 	err := error(nil)
@@ -297,24 +255,13 @@ func (h *Handle) writeHeld() error {
 		hs.mu.Unlock()
 		return err
 	}
-	h.endHolding()
+	h.endTail()
 	return nil
 }
 
-// endHolding says that nothing is held any more. The caller has opening locked.
-func (h *Handle) endHolding() {
-	hs, t := h.cache, h.held
-	hs.mu.Lock()
-	h.held = nil
-	hs.mu.Unlock()
-	hs.holder.release(t.buffer)
-}
-
-// giveUpHeld drops the buffer.
-func (h *Handle) giveUpHeld() {
-	h.opening.Lock()
-	defer h.opening.Unlock()
-	if h.held != nil {
-		h.endHolding()
+// endTail frees the tail, written or not. The caller has opening locked.
+func (h *Handle) endTail() {
+	if t := h.tail.Swap(nil); t != nil {
+		h.cache.holder.release(t.end())
 	}
 }

@@ -45,7 +45,7 @@ func (x *holding) append(n int) bool {
 	x.Helper()
 	b := make([]byte, n)
 	for i := range b {
-		b[i] = byte(len(x.all) + i*7)
+		b[i] = byte(len(x.all) + i*7 + i/251)
 	}
 	at := int64(len(x.all))
 	held, err := x.h.Hold(b, at)
@@ -102,7 +102,7 @@ func (x *holding) whole(what string) {
 func TestHeldBytesAreSeen(t *testing.T) {
 	x := newHolding(t, 1<<20)
 	x.want("the first is held", x.append(100), true)
-	x.want("the second is held", x.append(5000), true) // a larger buffer
+	x.want("the second is held", x.append(5000), true) // a second page
 	x.want("written", x.written(), int64(0))
 	x.whole("acquired")
 	x.want("written once acquired", x.written(), int64(5100))
@@ -206,7 +206,10 @@ func TestHeldBytesAreWrittenAfterAWhile(t *testing.T) {
 		t.Error("a second timer")
 	}
 	x.disk.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: "log", Err: syscall.ENOSPC})
-	sweep()
+	for range quietSweeps {
+		x.sweep = nil
+		sweep()
+	}
 	sweep = x.sweep
 	if x.sweep = nil; sweep == nil {
 		t.Fatal("what could not be written is not tried again")

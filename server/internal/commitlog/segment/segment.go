@@ -227,11 +227,11 @@ func (s *Segment) FirstTimestamp() (int64, error) {
 	if size == 0 {
 		return -1, nil
 	}
-	f, err := s.Log.Acquire()
+	f, err := s.Log.View()
 	if err != nil {
 		return -1, err
 	}
-	defer s.Log.Release()
+	defer f.Release()
 	var head [record.HeaderLen]byte
 	n, err := f.ReadAt(head[:], 0)
 	if err != nil && err != io.EOF {
@@ -468,11 +468,11 @@ func (s *Segment) Find(offset int64, size int64) (b Batch, ok bool, err error) {
 	if err != nil {
 		return b, false, err
 	}
-	f, err := s.Log.Acquire()
+	f, err := s.Log.View()
 	if err != nil {
 		return b, false, err
 	}
-	defer s.Log.Release()
+	defer f.Release()
 	sc := s.Scan(f, at, size, HeaderWindow)
 	defer sc.Close()
 	for {
@@ -492,11 +492,11 @@ func (s *Segment) Find(offset int64, size int64) (b Batch, ok bool, err error) {
 // Boundary returns the last batch boundary between the positions from and max such that all batches before it end below offset limit. from
 // must be a boundary. next is the offset after the last batch in between, or -1. first is the batch at from, if any.
 func (s *Segment) Boundary(from, max, size, limit int64) (position, next int64, first Batch, err error) {
-	f, err := s.Log.Acquire()
+	f, err := s.Log.View()
 	if err != nil {
 		return from, -1, first, err
 	}
-	defer s.Log.Release()
+	defer f.Release()
 	sc := NewScanner(f, from, size, HeaderWindow)
 	defer sc.Close()
 	first, err = sc.Next()

@@ -1,0 +1,143 @@
+package segment
+
+import (
+	"io"
+	"sync"
+
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// tail is the end of a file that is in memory and not yet written. A change needs the handle's opening lock and mu; a read needs one of
+// them. mu is never held over I/O, so a write that hangs stops no reader.
+type tail struct {
+	at    int64 // where in the file it belongs
+	since int64 // holder.sweeps when it began
+
+	mu    sync.Mutex
+	n     int
+	pages []*[pageBytes]byte // nil once the tail has ended
+}
+
+// lacks returns how many bytes of new pages the tail needs to reach a position of the file.
+func (t *tail) lacks(end int64) int64 {
+	needed := (end - t.at + pageBytes - 1) / pageBytes
+	return max(needed-int64(len(t.pages)), 0) * pageBytes
+}
+
+// put makes b the last bytes, from a position of the file on. The caller has paid for the pages.
+func (t *tail) put(b []byte, position int64) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.n = int(position - t.at)
+	for len(b) > 0 {
+		if t.n == len(t.pages)*pageBytes {
+			t.pages = append(t.pages, pages.Get().(*[pageBytes]byte))
+		}
+		n := copy(t.pages[t.n/pageBytes][t.n%pageBytes:], b)
+		t.n += n
+		b = b[n:]
+	}
+}
+
+// read copies what the tail has of a read at a position into p[from:to]. p[:from] must come from the file, and p[to:] lies beyond its
+// end. t may be nil.
+func (t *tail) read(p []byte, position int64) (from, to int) {
+	if t == nil || position+int64(len(p)) <= t.at {
+		return len(p), len(p)
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.pages == nil {
+		return len(p), len(p)
+	}
+	from = int(max(t.at-position, 0))
+	to = int(min(max(t.at+int64(t.n)-position, 0), int64(len(p))))
+	for done := from; done < to; {
+		i := int(position-t.at) + done
+		done += copy(p[done:to], t.pages[i/pageBytes][i%pageBytes:])
+	}
+	return from, to
+}
+
+// end frees the pages, and returns their size.
+func (t *tail) end() int64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	size := int64(len(t.pages)) * pageBytes
+	for _, page := range t.pages {
+		pages.Put(page)
+	}
+	t.pages = nil
+	return size
+}
+
+// View reads a file together with its tail. It pins the descriptor and no memory: each read copies from the tail what is there at that
+// moment, and takes the rest from the file.
+type View struct {
+	handle *Handle
+	file   vfs.File
+}
+
+// View is Acquire for a reader. It writes nothing, and the file may hold appends meanwhile.
+func (h *Handle) View() (View, error) {
+	f, err := h.pin(true)
+	if f == nil && err == nil {
+		h.opening.Lock()
+		f, err = h.pinOrOpen(openExisting)
+		h.opening.Unlock()
+	}
+	if err != nil {
+		return View{}, err
+	}
+	h.views.Add(1)
+	return View{h, f}, nil
+}
+
+// Release ends the view.
+func (v View) Release() {
+	v.handle.views.Add(-1)
+	v.handle.Release()
+}
+
+// Path is where the file is now.
+func (v View) Path() string { return v.handle.Path() }
+
+// ReadAt implements io.ReaderAt.
+func (v View) ReadAt(p []byte, position int64) (int, error) {
+	from, to := v.handle.tail.Load().read(p, position)
+	if from > 0 {
+		if n, err := v.file.ReadAt(p[:from], position); err != nil {
+			return n, err
+		}
+	}
+	if to < len(p) {
+		return to, io.EOF
+	}
+	return to, nil
+}
+
+// Fd returns a descriptor that has the bytes before a position, and writes the tail if that takes it.
+func (v View) Fd(end int64) (fd uintptr, ok bool) {
+	if t := v.handle.tail.Load(); t != nil && t.at < end && v.handle.WriteHeld() != nil {
+		return 0, false
+	}
+	return v.file.Fd()
+}
+
+// ReadAt fills p from a position of the file. It needs no descriptor if the tail has all of that.
+func (h *Handle) ReadAt(p []byte, position int64) error {
+	from, to := h.tail.Load().read(p, position)
+	if to < len(p) {
+		return io.EOF
+	}
+	if from == 0 {
+		return nil
+	}
+	v, err := h.View()
+	if err != nil {
+		return err
+	}
+	defer v.Release()
+	_, err = v.ReadAt(p[:from], position)
+	return err
+}

@@ -1,0 +1,103 @@
+package logdir
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// TestWhatAJournaledAppendWaitsFor: a round has a small and a large append, and one slow sync.
+func TestWhatAJournaledAppendWaitsFor(t *testing.T) {
+	for slow, want := range map[string]string{"*.log": "0s 1s", "millrace-journal.*": "1s 1s", "d1": "1s 1s"} {
+		synctest.Test(t, func(t *testing.T) {
+			mem := vfs.NewMem()
+			fail := vfs.NewFail(mem)
+			n := newNode(t, fail, nil)
+			defer n.close()
+			n.host("t", idT, 2)
+			n.appendAll(2, "a")
+			n.appendAll(2, "b")
+			time.Sleep(time.Second)
+			fail.Add(&vfs.Rule{Ops: vfs.OpSync | vfs.OpSyncDir, Path: slow, Hook: delay(time.Second), Times: 1})
+			n.d.sync.dirDue.Store(slow == "d1")
+			begun := time.Now()
+			large := n.topics["t"][1].write(strings.Repeat("x", journalShare))
+			check(t, "small", n.append("t", 0, "c/0"), nil)
+			small, disk := time.Since(begun), mem.CrashClone(vfs.CrashOptions{})
+			check(t, "large", <-large, nil)
+			check(t, "answers with a slow "+slow, fmt.Sprint(small, time.Since(begun)), want)
+
+			after := newNode(t, disk, nil)
+			defer after.close()
+			after.host("t", idT, 2)
+			after.wantAll(1, "a", "b", "c")
+		})
+	}
+}
+
+// TestALongRoundDoesNotHang while its syncs return. One that does not return is still found.
+func TestALongRoundDoesNotHang(t *testing.T) {
+	for name, c := range map[string]struct{ logs, segments, hung int }{
+		"many logs":        {4 * syncsAtOnce, 1, 0},
+		"many segments":    {1, 4, 0},
+		"one of many logs": {4 * syncsAtOnce, 1, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			fail := vfs.NewFail(vfs.NewMem())
+			n := newNode(t, fail, nil)
+			defer n.close()
+			n.host("t", idT, c.logs, "internal.segment.bytes", "100")
+			for range c.segments - 1 {
+				n.topics["t"][0].write("x")
+			}
+			fail.Add(&vfs.Rule{Ops: vfs.OpSync, Path: "*.log", Hook: delay(2 * time.Second)})
+			fail.Add(&vfs.Rule{Ops: vfs.OpSync, Path: "d1/t-0/*.log", Hook: delay(time.Duration(c.hung) * 20 * time.Second)})
+			begun := time.Now()
+			n.appendAll(c.logs, "x")
+			check(t, name+": a long round", time.Since(begun) > n.d.config.SyncStallTimeout, true)
+			check(t, name, fmt.Sprint(n.stalls.Load(), n.resumes.Load()), fmt.Sprint(c.hung, c.hung))
+		})
+	}
+}
+
+// TestDrainsGoBySize: a half grows with the number of its logs, as far as the memory and the disk allow.
+func TestDrainsGoBySize(t *testing.T) {
+	const usual = 2 * drainBytes
+	for name, c := range map[string]struct {
+		logs       int
+		disk, want int64
+		draining   bool
+	}{
+		"one log":               {1, 1 << 30, usual, false},
+		"some logs":             {8, 1 << 30, 8 * drainBytes, false},
+		"many logs":             {24, 1 << 30, 16 << 20 / journalMemoryShare, false},
+		"a small disk":          {8, 16 << 20, usual, false},
+		"the other half in use": {8, 1 << 30, 16 << 20 / journalMemoryShare, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			mem := vfs.NewMem()
+			mem.SetCapacity(c.disk)
+			fail := vfs.NewFail(mem)
+			n := newNode(t, fail, nil)
+			defer n.close()
+			n.d.journal.limit = usual
+			n.host("t", idT, c.logs)
+			n.appendAll(c.logs, "new files")
+			n.appendAll(c.logs, "a new run")
+			n.d.journal.halves[0].draining.Store(c.draining)
+			syncs := &vfs.Rule{Ops: vfs.OpSync, Path: "*.log"}
+			fail.Add(syncs)
+			for fail.Hits(syncs) == 0 {
+				n.appendAll(c.logs, strings.Repeat("x", 2000))
+				synctest.Wait()
+			}
+			if used := n.d.journal.halves[1].used; used > c.want || used < c.want*9/10 {
+				t.Errorf("%s: logs were synced after %d bytes, want %d", name, used, c.want)
+			}
+		})
+	}
+}
