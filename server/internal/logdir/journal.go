@@ -230,7 +230,7 @@ func (j *journal) drained(h *half) {
 	switch {
 	case err == nil:
 		clear(h.parts)
-		h.draining.Store(false)
+		j.free(h)
 	case commitlog.IsHeld(err), vfs.IsOutOfFiles(err):
 		if commitlog.IsHeld(err) {
 			d.room.ranFull(err)
@@ -238,6 +238,27 @@ func (j *journal) drained(h *half) {
 		d.After(FullProbe, func() { j.drained(h) })
 	default:
 		d.Fail(fmt.Errorf("sync what the journal holds: %w", err))
+	}
+}
+
+// free lets the next run use a drained half. After a short run it first cuts off what earlier runs have left behind it. Without that:
+// 1. a log of an earlier run is truncated, 2. the floor forgets this four runs later, 3. a crash tears a first round that covers all of
+// the short run, and 4. the start replays the earlier run over the new records. No round covers a run of half the usual size.
+func (j *journal) free(h *half) {
+	var err error
+	if h.file != nil && h.used < j.limit/2 {
+		h.size = h.used
+		if err = h.file.Truncate(h.used); err == nil {
+			err = h.file.Sync()
+		}
+	}
+	switch {
+	case err == nil:
+		h.draining.Store(false)
+	case isFull(err):
+		j.dir.After(FullProbe, func() { j.free(h) })
+	default:
+		j.dir.Fail(fmt.Errorf("shorten the journal of small appends: %w", err))
 	}
 }
 

@@ -432,3 +432,41 @@ func FuzzJournal(f *testing.F) {
 		}
 	})
 }
+
+// TestTornFrameOverShortRuns: a torn first frame can cover all of the short runs before it. A start must not find an old, longer run
+// behind them: the floor has forgotten which of its logs were cut since.
+func TestTornFrameOverShortRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewMem()
+		n := newNode(t, mem, nil)
+		n.host("t", idT, 2)
+		for range 6 {
+			n.appendAll(2, "old")
+		}
+		cut := func(partition int) {
+			release, err := n.log(partition).Settle(0)
+			check(t, "settle", err, nil)
+			check(t, "cut", n.log(partition).log.TruncateTo(0), nil)
+			release()
+		}
+		cut(0)
+		for range 6 {
+			n.appendAll(1, "new")
+		}
+		for range 6 { // each begins a run of one frame
+			cut(1)
+			time.Sleep(2 * barredMost)
+			check(t, "append", n.append("t", 1, "direct"), nil)
+			synctest.Wait()
+			check(t, "append", n.append("t", 1, "journaled"), nil)
+		}
+		check(t, "rewrite the floor", n.d.CompactFloor(), nil)
+		disk, name, data := n.crashed(mem)
+		data[100] ^= 1
+		check(t, "tear", vfs.WriteFileAtomic(disk, name, data), nil)
+		n = newNode(t, disk, nil)
+		defer n.close()
+		n.host("t", idT, 2)
+		n.wantAll(1, slices.Repeat([]string{"new"}, 6)...)
+	})
+}
