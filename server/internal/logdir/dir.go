@@ -137,7 +137,7 @@ func New(o Options) *Dir {
 	d.stall.dir, d.room.dir, d.filer.dir = d, d, d
 	if o.Budget != nil {
 		d.room.tailMemory = min(heldMost, o.Budget.Limit()/heldShare)
-		d.journal.maxBytes = min(journalHalfMax, o.Budget.Limit()/journalMemoryShare)
+		d.journal.memory = o.Budget.Limit()
 		// Nothing is held until the reserve exists.
 		d.handles.SetHolding(segment.Holding{Budget: o.Budget, AtLimit: d.room.reserveForTails, WithReserve: d.WithReserve, Later: d.After})
 	}
@@ -217,7 +217,7 @@ type Stats struct {
 	Damage int64
 	// Held is the memory, in bytes, for appends that are durable in the journal and not yet written to their segments.
 	Held int64
-	// Syncs is how long the syncs of a round took together, which is what an acknowledgement waits for.
+	// Syncs is how long the syncs of a round took together, which is the most that an acknowledgement waits for.
 	Syncs Latency
 	// Free and Total are the bytes of the file system, or -1 if they are unknown.
 	Free, Total int64

@@ -62,8 +62,8 @@ type journal struct {
 	// barred are the replicas that were removed, or whose files changed, after the current run took bytes of them. They wait for the next
 	// run.
 	barred map[kafka.TopicIDPartition]struct{}
-	// limit is the usual size of a half: journalHalf, except in tests. It may grow to maxBytes, if that is more.
-	limit, maxBytes int64
+	limit  int64 // the usual size of a half: journalHalf, except in tests
+	memory int64 // the directory's part of the memory budget
 	// frames counts what was written, for tests.
 	frames atomic.Int64
 }
@@ -88,7 +88,7 @@ const (
 
 	// journalHalf is the usual size of a half. With many logs it grows until a drain syncs drainBytes of the average log, since small
 	// syncs cost several times the CPU for each byte. A start after a crash reads both halves into memory, so a half grows at most to
-	// journalHalfMax, and to 1/journalMemoryShare of the memory budget.
+	// journalHalfMax, and to 1/journalMemoryShare of the directory's part of the memory budget.
 	journalHalf        = 32 << 20
 	drainBytes         = 128 << 10
 	journalHalfMax     = 128 << 20
@@ -182,8 +182,8 @@ func sectors(n int64) int64 { return (n + journalSector - 1) &^ (journalSector -
 // yet, the current one grows as far as it may.
 func (j *journal) makeRoom(n int64) bool {
 	current, largest := &j.halves[j.at], j.limit
-	if j.dir.room.affords(2 * j.maxBytes) {
-		largest = max(largest, j.maxBytes)
+	if grown := min(journalHalfMax, j.memory/journalMemoryShare); j.dir.room.affords(2 * grown) {
+		largest = max(largest, grown)
 	}
 	drainAt := min(max(j.limit, int64(len(current.parts))*drainBytes), largest)
 	if used := current.used + n; (j.run == 0 || used > drainAt) && !j.turn() && used > largest {
