@@ -4,11 +4,11 @@
 // it and asks for a sync; the directory reports back when more of the log is flushed.
 //
 //	owner                          Dir                                       disk
-//	Admit, BeforeWrite, append ──► segment, or a buffer under load
+//	Admit, BeforeWrite, append ──► segment, or its tail in memory under load
 //	QueueSync, StartSync ────────► round ─┬─ small appends of many logs ───► journal      one fdatasync
 //	                                      ├─ every other dirty log ────────► segments     in parallel
 //	                                      └─ how far each log is flushed ──► floor
-//	Notices.Flushed ◄───────────── end of the round
+//	Notices.Flushed ◄───────────── end of the journal's sync, or of the round
 //	                               a half of the journal is full ──────────► segments, then floor (drain)
 //	                               timers ─────────────────────────────────► checkpoints
 //	Stop, Close ─────────────────► closed logs ────────────────────────────► manifest, clean-shutdown marker
@@ -25,6 +25,9 @@
 //  2. It writes floor entries for the logs that it synced directly.
 //  3. It notifies the owners, which move their watermarks and answer requests.
 //
+// The logs that the journal took need no floor entry, so their owners are notified as soon as it is synced. The next round begins when
+// all syncs have ended.
+//
 // So acknowledged data is always synced, in its log or in the journal. For data in the journal, the journal is the floor. For other
 // data, the floor entry is in the page cache, and reaches the disk with the next round or after 50 ms. A start writes the journal
 // into the logs and syncs them before it opens them.
@@ -40,7 +43,7 @@
 //   - A bit flips in the floor. That entry is ignored with a warning, and the one before it applies. A lower floor detects less
 //     damage, but never reports damage that does not exist.
 //   - A bit flips in the journal. That frame is ignored with a warning. Nothing is lost if the logs have its bytes; after a kill they
-//     have all but the last half second. Otherwise a later frame of the log, or its floor, reveals the gap as damage.
+//     have all but the last five seconds. Otherwise a later frame of the log, or its floor, reveals the gap as damage.
 //   - A crash interrupts retention or DeleteRecords. The new log starts are saved, in one durable write for the directory, before any
 //     segment below them is renamed. So a log that begins above its saved start has lost segments: reads of those are refused and logged.
 //   - Files of a log are removed. While the node runs, the next round, drain, checkpoint, append or retention pass notices that the
@@ -63,6 +66,7 @@
 //	millrace-compaction-basis  what compaction has removed from each log (basis.go)
 //	millrace-manifest          a summary of every log at a clean stop, so that a start opens none of them (manifest.go)
 //	millrace-reserve           space that is given up when the disk is full (reserve.go)
+//	millrace-reserve.tails     more of it, for the tails of many busy logs; it exists while the node runs (reserve_tails.go)
 //	millrace-stamp             when the directory was last in use, which tells it from an older copy (stamp.go)
 //	millrace-without-metadata  the logs may be of another history; later millrace-uncompared (replica/restored_history.go)
 //
