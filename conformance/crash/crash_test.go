@@ -50,6 +50,7 @@ type world struct {
 	made    []string // topics that were acknowledged as created
 	serving []time.Duration
 	early   int    // kills while the node was starting
+	replays int    // starts that found records which only the journal had
 	power   *power // what is cut with each kill, nil when it is the process alone
 }
 
@@ -169,6 +170,9 @@ func (w *world) start(t *testing.T) {
 		}
 	}
 	w.serving = append(w.serving, time.Since(begun))
+	if strings.Contains(w.node.Output(), "what the journal alone had") {
+		w.replays++
+	}
 }
 
 // killEarly starts the node and kills it at some moment of its start.
@@ -207,6 +211,9 @@ func (w *world) createTopics(t *testing.T) {
 		if err := create(c, topic.name, topic.partitions, topic.configs); err != nil {
 			t.Fatal(err)
 		}
+	}
+	if err := createBallast(c); err != nil {
+		t.Fatal(err)
 	}
 	if err := create(c, "probe", 1, nil); err != nil {
 		t.Fatal(err)
@@ -277,6 +284,9 @@ func (w *world) load(t *testing.T, i int) {
 		write(inFlight)
 		all.Wait()
 	}
+	if i%2 == 0 {
+		writeBallast(t, c)
+	}
 	write(1 << 30)
 	all.Go(func() {
 		name := fmt.Sprintf("made-%d", i)
@@ -315,6 +325,10 @@ func (w *world) report(t *testing.T, n int) {
 		n, w.early, acked, resent, len(w.made), w.serving[len(w.serving)/2].Round(time.Millisecond), w.serving[len(w.serving)-1].Round(time.Millisecond), servingWithin)
 	if idle > 0 || resent == 0 {
 		t.Errorf("%d writers were never answered, %d batches were sent again: the kills hit nothing", idle, resent)
+	}
+	t.Logf("%d starts completed logs from the journal", w.replays)
+	if n >= 10 && w.replays == 0 {
+		testrun.TimedOut(t, "the node was too slow to come under load, so no kill met appends in memory")
 	}
 	if slowest := slices.Max(w.serving); slowest > servingWithin {
 		testrun.TimedOut(t, "the node acknowledged its first record %v after a start, want at most %v", slowest, servingWithin)
