@@ -14,7 +14,8 @@ import (
 // prove checks the batches between two positions of a segment before they are first served: the disk may have changed them since an
 // earlier process wrote them. It returns where the good batches end, and the offset after them. If the first batch is bad, the error
 // is that of a damaged offset. Reads of bad batches are refused from then on, and Damaged reports it.
-func (l *Log) prove(h *hot, seg *segment.Segment, f io.ReaderAt, position, stop, offset int64, cuts uint32, segs []*segment.Segment) (good, next int64, err error) {
+func (l *Log) prove(h *hot, seg *segment.Segment, f io.ReaderAt, position, stop, offset int64, cuts uint32,
+	segs []*segment.Segment) (good, next int64, err error) {
 	p := proof{gaps: l.Config().Compact, follows: offset, behind: l.end.Load(), chain: l.epochChain(h, segs)}
 	p.compacted = max(l.compacted.Load(), l.sparse.Load())
 	if i := find(segs, seg.Base); i+1 < len(segs) {

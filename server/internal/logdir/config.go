@@ -54,7 +54,8 @@ func BrokerKeys() []config.Key {
 		{Name: "log.sync.stall.timeout.ms", Type: config.Long, Default: config.Value("5000"), Valid: config.AtLeast(100), Importance: config.Medium,
 			Doc: "How long a sync of the disk, or a write to a log, may hang before the node gives up the leadership of the partitions in that directory."},
 		{Name: "log.reserve.bytes", Type: config.Long, Default: config.Value("16777216"), Valid: config.AtLeast(0), Importance: config.Medium,
-			Doc: "The size of the file kept in each log directory so that checkpoints, deletion and a restart still work when the disk is full. Writes are refused before it is touched. " +
+			Doc: "The size of the file kept in each log directory so that checkpoints, deletion and a restart still work when " +
+				"the disk is full. Writes are refused before it is touched. " +
 				"Under load, small appends of class disk wait in memory, up to half of this size. If they need more and the disk has much " +
 				"space, a second file reserves it, up to 32 MiB in all. With 0 there is no reserve and no buffering."},
 	}
