@@ -199,7 +199,9 @@ func (p follower) takeFlushAwaited(awaited bool) {
 // appendFetched appends the leader's records, and schedules the flush that the topic's class asks for.
 func (p follower) appendFetched(epoch int32, records []byte) (err error) {
 	if err = p.beforeCopied(len(records)); err == nil {
-		_, err = p.log.Follow(epoch).Append(records, time.Now())
+		// A leader that does not await the flush counts the append, which must then survive a kill.
+		hold := p.leaderAwaits.Load() && p.dir.UnderLoad()
+		_, err = p.log.Follow(epoch).Holding(hold).Append(records, time.Now())
 	}
 	if errors.Is(err, commitlog.ErrUnexpectedOffset) && p.log.StartOffset() == p.log.EndOffset() {
 		err = p.beginWithin(epoch, records)

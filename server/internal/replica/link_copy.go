@@ -136,7 +136,7 @@ func (c *linkLead) store(a *linklead.Action, wake *wakes) error {
 		if err := p.beforeCopied(len(a.Batches)); err != nil {
 			return err
 		}
-		info, err := p.log.Link(a.Role.Epoch).Append(a.Batches, time.Now())
+		info, err := p.log.Link(a.Role.Epoch).Holding(p.Durable() && p.dir.UnderLoad()).Append(a.Batches, time.Now())
 		if err != nil {
 			return err
 		}
