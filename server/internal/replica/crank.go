@@ -29,6 +29,9 @@ type Crank struct {
 	// Skipped, if set, is called for each partition that a fetch has left out as idle. The error says what a full walk would have found
 	// there, or in a partition that a check of lag has left out.
 	Skipped func(missed error)
+	// UnderLoad makes logs hold small appends in memory, and JournalBytes is the size of a half of the journal (logdir.Simulation).
+	UnderLoad    bool
+	JournalBytes int64
 	// Broken plants bugs, to show that the simulator finds them. It acts only in a build with the tag "planted".
 	Broken Broken
 }
@@ -70,7 +73,8 @@ func (m *Manager) Turn(c *Crank) {
 		m.tiers.Simulate(c.After)
 	}
 	for _, d := range m.dirs {
-		d.Simulate(logdir.Simulation{After: c.After, Now: m.wall, SkipSyncs: m.broken(AcksUnsynced)})
+		d.Simulate(logdir.Simulation{After: c.After, Now: m.wall, SkipSyncs: m.broken(AcksUnsynced),
+			AlwaysUnderLoad: c.UnderLoad, JournalBytes: c.JournalBytes})
 	}
 }
 

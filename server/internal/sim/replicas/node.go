@@ -9,6 +9,7 @@ import (
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/budget"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/replica"
 	"github.com/millrace-io/millrace/server/internal/tier"
@@ -89,6 +90,11 @@ func (n *node) start() {
 	if w.mix != nil {
 		n.equip(&o)
 	}
+	// In two lives of three a broker is under load: its logs hold their tails, and its journal is drained often.
+	loaded, journalBytes := (n.life+int(n.id))%3 != 0, int64(0)
+	if loaded {
+		o.Budget, o.Broker.ReserveBytes, journalBytes = budget.New(64<<20), 64<<10, 16<<10
+	}
 	n.m = replica.New(o)
 	now := func() time.Duration { return w.now }
 	sleep := func(d time.Duration) { w.run(w.now + d) }
@@ -100,6 +106,7 @@ func (n *node) start() {
 	}
 	n.m.Turn(&replica.Crank{
 		Now: now, Begun: firstMoment, Broken: w.Broken, Examine: w.examine, Sleep: sleep, After: after, Skipped: n.skipped,
+		UnderLoad: loaded, JournalBytes: journalBytes,
 	})
 	w.note("broker %d starts", n.id)
 	if err := n.m.Load(context.Background(), nil); err != nil {
@@ -116,6 +123,9 @@ func (n *node) crash(after *vfs.Mem) {
 		return
 	}
 	n.disk.SetSyncHook(nil)
+	if n.m.Dirs()[0].Held > 0 {
+		n.w.report.LostTails++
+	}
 	n.end()
 	n.disk = after
 	n.w.report.Crashes++

@@ -74,7 +74,7 @@ type Report struct {
 	Slow                                                                          [maxSlowEvents]int
 	Compacted, Tiered, Restores, Compared, Emptied, Recalled                      int
 	Witnessed, Excused                                                            int
-	Differing, Skipped                                                            int
+	Differing, Skipped, LostTails                                                 int
 	Hash                                                                          uint64
 }
 

@@ -45,6 +45,10 @@ func TestSeeds(t *testing.T) {
 		sum.Refused += r.Refused
 		sum.Late += r.Late
 		sum.Skipped += r.Skipped
+		sum.LostTails += r.LostTails
+	}
+	if ran >= 20 && sum.LostTails == 0 {
+		t.Error("no broker crashed with appends in memory")
 	}
 	t.Logf("%d seeds in %v: %+v", ran, time.Since(begun).Round(time.Millisecond), sum)
 	if ran >= 10 && sum.Skipped < 100*int(ran) {
