@@ -213,7 +213,7 @@ func (v *view) copyFactor(source *wire.CreateTopicsRequestTopics) int16 {
 	}
 	least := v.staticInt("default.replication.factor", 1)
 	for factor := min(int(source.ReplicationFactor), v.image.NumBrokers()); factor > int(least); factor-- {
-		if _, err := v.newPlacer().place(factor); err == nil {
+		if _, err := v.newPlacer(nil).place(1, factor); err == nil {
 			return int16(factor)
 		}
 	}

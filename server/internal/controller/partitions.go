@@ -69,18 +69,20 @@ func (v *view) addPartitions(t *wire.CreatePartitionsRequestTopics) ([]record, e
 		return nil, err
 	}
 	factor := len(topic.Partitions[0].Replicas)
+	var partitions [][]int32
+	for _, a := range t.Assignments {
+		partitions = append(partitions, a.BrokerIDs)
+	}
+	if t.Assignments == nil {
+		var err error
+		if partitions, err = v.newPlacer(topic.Partitions).place(additional, factor); err != nil {
+			return nil, err
+		}
+	}
 	var records []record
-	p := v.newPlacer()
-	for i := range additional {
-		var replicas []int32
+	for i, replicas := range partitions {
 		if t.Assignments != nil {
-			replicas = t.Assignments[i].BrokerIDs
 			if err := v.checkAssignment(replicas, factor); err != nil {
-				return nil, err
-			}
-		} else {
-			var err error
-			if replicas, err = p.place(factor); err != nil {
 				return nil, err
 			}
 		}

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"slices"
 
@@ -8,77 +9,96 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// placer spreads replicas over brokers and racks, as Kafka's striped placer does (KIP-36, KIP-631):
+// placer spreads the partitions of one topic over brokers and racks (KIP-36, KIP-631):
 //
-//   - racks are taken in turn, each partition one rack further than the one before, so that leaders and
-//     replicas are even over racks;
-//   - inside a rack brokers are taken in turn; fenced ones come last, as do those that are held for their settings;
+//   - the broker that leads the fewest partitions of the topic leads the next one;
 //   - a partition never has two replicas on one broker, nor two in one rack while another rack is free;
-//   - where there are several racks, a broker without one may stand in any of them, so it comes after all of them.
+//   - of the brokers that the racks allow, those of the best rank follow, and of these the one with the fewest replicas of the topic;
+//   - the partitions of a leader have different second replicas, so that many brokers share its load when it fails.
 //
-// It begins at a random place. Brokers whose directories are all cordoned take nothing (KIP-1066), nor do those that drain.
+// Chance decides between equals. Brokers whose directories are all cordoned take nothing (KIP-1066), nor do those that drain.
 type placer struct {
-	racks []*rack
-	// rackless are the brokers without a rack. It is nil if there are none, or if they count as one of the racks.
-	rackless *rack
-	total    int
-	// at is the rack where the next partition begins; epoch counts the partitions, and with it shifts the order
-	// in which the racks follow each other.
-	at, epoch int
+	dice *rand.Rand
+	// hosts are in an order in which the racks alternate, so that the leaders of a small topic are in different racks.
+	hosts  []*host
+	inRack []int // how many brokers of each rack are taken
 }
 
-type rack struct {
-	live, fenced ring
+// host is a broker, with what it has of the topic.
+type host struct {
+	id           int32
+	rack         int
+	rank         rank
+	leads, holds int
+	taken        bool // see placer.take
 }
 
-// ring hands out its brokers in turn, to each partition from one further on: a ring that every partition goes around as a whole
-// would else give all of them the same leader.
-type ring struct {
-	brokers   []int32
-	begin, at int
-	epoch     int // of the placer, when it was last used
-}
+// rank orders the brokers that could take a replica. Only the first rank leads.
+type rank uint8
 
-func (v *view) newPlacer() *placer {
-	byRack := make(map[string]*rack)
-	p := &placer{}
+const (
+	rankLive   rank = iota
+	rankFenced      // or held for its settings
+	// Where there are several racks, a broker without one may stand in any of them, so it comes after all of them:
+	// rankRackless is added to its rank.
+	rankRackless
+)
+
+// newPlacer returns the placer for a topic that has these partitions already.
+func (v *view) newPlacer(existing []*metadata.Partition) *placer {
+	byRack, byID := make(map[string][]*host), make(map[int32]*host)
 	others := false // a broker that is not held can lead
 	for b := range v.image.Brokers() {
 		others = others || !b.Fenced && !cordoned(b) && !Drains(v.image, b.ID) && !v.held(b.ID)
 	}
+	racksLead := false
 	for b := range v.image.Brokers() {
 		if cordoned(b) || Drains(v.image, b.ID) {
 			continue
 		}
-		name := ""
+		h, rack := &host{id: b.ID}, ""
 		if b.Rack != nil {
-			name = *b.Rack
-		}
-		r := byRack[name]
-		if r == nil {
-			r = &rack{}
-			byRack[name] = r
+			rack = *b.Rack
 		}
 		if b.Fenced || others && v.held(b.ID) {
-			r.fenced.brokers = append(r.fenced.brokers, b.ID)
-		} else {
-			r.live.brokers = append(r.live.brokers, b.ID)
+			h.rank = rankFenced
 		}
-		p.total++
+		racksLead = racksLead || rack != "" && h.rank == rankLive
+		byRack[rack] = append(byRack[rack], h)
+		byID[b.ID] = h
 	}
-	for _, r := range sorted(byRack) {
-		r.live.shuffle(v.rand)
-		r.fenced.shuffle(v.rand)
-		p.racks = append(p.racks, r)
+	if len(byRack) > 2 && racksLead {
+		for _, h := range byRack[""] {
+			h.rank += rankRackless
+		}
 	}
-	leads := func(r *rack) bool { return len(r.live.brokers) > 0 }
-	if byRack[""] != nil && len(p.racks) > 2 && slices.ContainsFunc(p.racks[1:], leads) {
-		p.rackless, p.racks = p.racks[0], p.racks[1:]
+	for _, part := range existing {
+		for i, id := range part.Replicas {
+			if h := byID[id]; h != nil {
+				h.holds++
+				if i == 0 {
+					h.leads++
+				}
+			}
+		}
 	}
-	if len(p.racks) > 0 {
-		p.at = v.rand.IntN(len(p.racks))
+	return &placer{dice: v.rand, hosts: alternate(byRack, v.rand), inRack: make([]int, len(byRack))}
+}
+
+// alternate numbers the racks, and returns their brokers in a random order in which those of each rack are evenly spaced.
+func alternate(byRack map[string][]*host, dice *rand.Rand) (all []*host) {
+	position, number := make(map[*host]float64), 0
+	for _, hosts := range sorted(byRack) {
+		offset := dice.Float64()
+		for i, slot := range dice.Perm(len(hosts)) {
+			hosts[i].rack = number
+			position[hosts[i]] = (float64(slot) + offset) / float64(len(hosts))
+		}
+		all = append(all, hosts...)
+		number++
 	}
-	return p
+	slices.SortStableFunc(all, func(a, b *host) int { return cmp.Compare(position[a], position[b]) })
+	return all
 }
 
 // cordoned reports whether no directory of the broker takes new replicas.
@@ -94,81 +114,102 @@ func cordoned(b *metadata.Broker) bool {
 	return true
 }
 
-func (r *ring) shuffle(dice *rand.Rand) {
-	dice.Shuffle(len(r.brokers), func(i, j int) { r.brokers[i], r.brokers[j] = r.brokers[j], r.brokers[i] })
-}
-
-// next yields a broker that is not taken yet, -1 when all are.
-func (r *ring) next(epoch int, taken []int32) int32 {
-	if r.epoch != epoch {
-		r.epoch, r.at = epoch, 0
-		r.begin++
+// place returns the replicas of count further partitions, each with its leader first.
+func (p *placer) place(count, factor int) ([][]int32, error) {
+	const unable = "Unable to replicate the partition %d time(s): "
+	leaders := slices.DeleteFunc(slices.Clone(p.hosts), func(h *host) bool { return h.rank != rankLive })
+	switch refuse := kafka.InvalidReplicationFactor.Errorf; {
+	case factor <= 0:
+		return nil, refuse(unable+"the replication factor must be positive", factor)
+	case len(leaders) == 0:
+		return nil, refuse(unable+"all brokers are fenced or cordoned", factor)
+	case factor > len(p.hosts):
+		return nil, refuse(unable+"registered brokers with a directory that takes new replicas: %d", factor, len(p.hosts))
 	}
-	for range r.brokers {
-		b := r.brokers[(r.begin+r.at)%len(r.brokers)]
-		r.at++
-		if !slices.Contains(taken, b) {
-			return b
+	first := p.dice.IntN(len(leaders))
+	leaders = slices.Concat(leaders[first:], leaders[:first])
+	partitions := make([][]*host, count)
+	for i := range partitions {
+		leader := slices.MinFunc(leaders, func(a, b *host) int { return cmp.Compare(a.leads, b.leads) })
+		leader.leads++
+		leader.holds++
+		partitions[i] = make([]*host, factor)
+		partitions[i][0] = leader
+	}
+	// The last partitions have no choice if their leaders are the brokers that lack replicas. A further pass corrects that in earlier
+	// ones. Each change lowers the sum of the squares of holds, so the passes end.
+	for changed := true; changed; {
+		changed = false
+		for _, replicas := range partitions {
+			changed = p.chooseFollowers(replicas) || changed
 		}
 	}
-	return kafka.NoNode
+	return inFailoverOrder(partitions), nil
 }
 
-// place returns the replicas of the next partition, the leader first.
-func (p *placer) place(factor int) ([]int32, error) {
-	fail := func(why string, args ...any) ([]int32, error) {
-		return nil, kafka.InvalidReplicationFactor.Errorf("Unable to replicate the partition %d time(s): "+why, append([]any{factor}, args...)...)
+// chooseFollowers puts the best broker in each position behind the leader, and reports whether one has changed. A position may be nil.
+func (p *placer) chooseFollowers(replicas []*host) (changed bool) {
+	for _, h := range replicas {
+		p.take(h, true)
 	}
-	if factor <= 0 {
-		return fail("the replication factor must be positive")
-	}
-	live := 0
-	for _, r := range p.racks {
-		live += len(r.live.brokers)
-	}
-	switch {
-	case live == 0:
-		return fail("all brokers are fenced or cordoned")
-	case factor > p.total:
-		return fail("registered brokers with a directory that takes new replicas: %d", p.total)
-	}
-	replicas := make([]int32, 0, factor)
-	// The leader must be live: begin at the next rack that has such a broker.
-	start := p.at
-	for len(p.racks[start%len(p.racks)].live.brokers) == 0 {
-		start++
-	}
-	p.at = (start + 1) % len(p.racks)
-	p.epoch++
-	shift := p.epoch / len(p.racks) // once around, the racks follow in another order
-	for step := 0; len(replicas) < factor; step++ {
-		n := start
-		if step > 0 && len(p.racks) > 1 {
-			round := step / len(p.racks)
-			if in := step % len(p.racks); in > 0 {
-				n = start + 1 + (in-1+shift)%(len(p.racks)-1)
-			} else {
-				n = start + round*len(p.racks)
+	for i := 1; i < len(replicas); i++ {
+		best := replicas[i]
+		if best != nil {
+			p.take(best, false)
+			best.holds--
+		}
+		first := p.dice.IntN(len(p.hosts))
+		for n := range p.hosts {
+			if h := p.hosts[(first+n)%len(p.hosts)]; !h.taken && (best == nil || p.better(h, best)) {
+				best = h
 			}
 		}
-		replicas = p.racks[n%len(p.racks)].add(p.epoch, replicas)
-		if p.rackless != nil && (step+1)%len(p.racks) == 0 && len(replicas) < factor {
-			replicas = p.rackless.add(p.epoch, replicas)
-		}
+		p.take(best, true)
+		best.holds++
+		changed = changed || best != replicas[i]
+		replicas[i] = best
 	}
-	return replicas, nil
+	for _, h := range replicas {
+		p.take(h, false)
+	}
+	return changed
 }
 
-// add appends the rack's next broker to the replicas, unless they have all of its brokers.
-func (r *rack) add(epoch int, replicas []int32) []int32 {
-	b := r.live.next(epoch, replicas)
-	if b == kafka.NoNode {
-		b = r.fenced.next(epoch, replicas)
+// take notes whether a broker has a replica of the partition whose followers are being chosen.
+func (p *placer) take(h *host, taken bool) {
+	if h == nil {
+		return
 	}
-	if b == kafka.NoNode {
-		return replicas
+	h.taken = taken
+	if taken {
+		p.inRack[h.rack]++
+	} else {
+		p.inRack[h.rack]--
 	}
-	return append(replicas, b)
+}
+
+func (p *placer) better(a, b *host) bool {
+	return cmp.Or(p.inRack[a.rack]-p.inRack[b.rack], cmp.Compare(a.rank, b.rank), a.holds-b.holds) < 0
+}
+
+// inFailoverOrder returns the ids of the replicas. The second of a partition is the follower that succeeds its leader least often.
+func inFailoverOrder(partitions [][]*host) [][]int32 {
+	type succession struct{ leader, next int32 }
+	counts, ids := make(map[succession]int), make([][]int32, len(partitions))
+	for i, replicas := range partitions {
+		leader, followers := replicas[0].id, replicas[1:]
+		slices.SortStableFunc(followers, func(a, b *host) int {
+			return cmp.Or(cmp.Compare(a.rank, b.rank), counts[succession{leader, a.id}]-counts[succession{leader, b.id}])
+		})
+		if len(followers) > 0 {
+			counts[succession{leader, followers[0].id}]++
+		}
+		ids[i] = make([]int32, len(replicas))
+		for position, h := range replicas {
+			ids[i][position] = h.id
+		}
+	}
+	return ids
 }
 
 // directory is where a new replica goes as far as the controller can say: into the only directory that is free,

@@ -157,15 +157,8 @@ func (v *view) assign(t *wire.CreateTopicsRequestTopics) (partitions [][]int32, 
 		if count == -1 {
 			count = int32(v.staticInt("num.partitions", 1))
 		}
-		p := v.newPlacer()
-		for range count {
-			replicas, err := p.place(int(factor))
-			if err != nil {
-				return nil, 0, err
-			}
-			partitions = append(partitions, replicas)
-		}
-		return partitions, factor, nil
+		partitions, err = v.newPlacer(nil).place(int(count), int(factor))
+		return partitions, factor, err
 	}
 	if t.ReplicationFactor != -1 {
 		return nil, 0, kafka.InvalidRequest.Errorf("replicas are assigned by hand, so the replication factor must be -1, not %d", t.ReplicationFactor)
