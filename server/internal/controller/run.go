@@ -210,11 +210,7 @@ func (c *Controller) Tick(now time.Time) time.Time {
 		if !ok {
 			break
 		}
-		if s := l.sessions[stale]; s.replaced || !s.heard && c.former == kafka.NoNode { // as after a stop of the whole cluster: nothing to warn of
-			c.log.Info("fencing a broker whose process before has ended", "broker", stale)
-		} else {
-			c.log.Warn("fencing a broker that was silent for too long", "broker", stale, "timeout", c.sessionTimeout)
-		}
+		c.logFencing(stale, l.sessions[stale], now)
 		if err := c.propose(v.fence(stale).records, nil); err != nil {
 			if c.lead != l || l.broken {
 				return c.idle(now)

@@ -470,8 +470,27 @@ func TestARestartOfTheWholeClusterWarnsOfNothing(t *testing.T) {
 	}
 	k.c.Refused(2) // no new process of it came
 	k.c.Tick(k.now)
-	if !strings.Contains(k.warned.String(), "silent for too long\" broker=2") {
+	if !strings.Contains(k.warned.String(), "refuses connections\" broker=2") {
 		t.Errorf("nothing is said of the end of broker 2:\n%s", &k.warned)
+	}
+}
+
+func TestTheLogSaysWhyABrokerIsFenced(t *testing.T) {
+	for want, event := range map[string]func(*Controller, int32){
+		"refuses connections":   (*Controller).Refused,
+		"its connection closed": (*Controller).Disconnected,
+		"silent for too long":   (*Controller).Connected,
+	} {
+		k := newCluster(t, 1, nil)
+		k.join(7, 1, "")
+		event(k.c, 7)
+		for range 30 {
+			k.now = k.now.Add(100 * time.Millisecond)
+			k.c.Tick(k.now)
+		}
+		if !strings.Contains(k.warned.String(), want) {
+			t.Errorf("want %q in:\n%s", want, &k.warned)
+		}
 	}
 }
 

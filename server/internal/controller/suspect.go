@@ -1,6 +1,10 @@
 package controller
 
-import "time"
+import (
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+)
 
 // Disconnected says that the connection to a broker was closed. That makes it a suspect: it is fenced after half a second of
 // silence instead of a whole session, unless it is heard of again. One that sends its heartbeats less often has the time of two of them.
@@ -49,5 +53,21 @@ func (c *Controller) suspect(broker int32, after time.Duration) {
 	if s.deadline.IsZero() || at.Before(s.deadline) {
 		s.deadline = at
 		c.nudge()
+	}
+}
+
+// logFencing logs why the session of a broker has ended. The lock is held.
+func (c *Controller) logFencing(broker int32, s *session, now time.Time) {
+	switch silent := now.Sub(s.last); {
+	case s.replaced || !s.heard && c.former == kafka.NoNode: // as after a stop of the whole cluster: nothing to warn of
+		c.log.Info("fencing a broker whose process before has ended", "broker", broker)
+	case c.refused[broker]:
+		c.log.Warn("fencing a broker whose port refuses connections", "broker", broker)
+	case silent >= c.sessionTimeout:
+		c.log.Warn("fencing a broker that was silent for too long", "broker", broker, "timeout", c.sessionTimeout)
+	case !s.heard && broker == c.former:
+		c.log.Warn("fencing a broker that fell silent together with the controller of its node", "broker", broker)
+	default:
+		c.log.Warn("fencing a broker that is silent since its connection closed", "broker", broker, "silent", silent.Round(time.Millisecond))
 	}
 }
