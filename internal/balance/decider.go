@@ -251,6 +251,15 @@ func (d *Decider) fill(m *model, decision *Decision) {
 			d.leading = d.leading || d.filling // a broker that got replicas gets its share of the leaders, too
 		}
 	}
+	// The last new brokers keep their state until the leaders are shared, so that the next controller would continue.
+	fills := func(move Move) bool { return move.Why.Reason == Filling }
+	if len(decision.Filled) > 0 && !slices.ContainsFunc(m.moves, fills) && !slices.ContainsFunc(decision.Underway, fills) {
+		began := len(m.moves)
+		if m.shareLeaders() {
+			decision.Filled = nil
+		}
+		d.leading = d.leading || len(m.moves) > began
+	}
 }
 
 // even repairs racks and evens out all brokers, within the budget of a day. The decider does not know what its predecessor moved, so it

@@ -18,7 +18,8 @@
 //
 //  1. must.go: directories that are nearly full, internal topics with too few replicas, brokers that drain.
 //  2. spread.go: new brokers get their share. In mode [Even] racks are repaired, and all brokers are evened out.
-//  3. leaders.go: leaders move away from brokers that serve much more than the others.
+//  3. topics.go: when the new brokers have their replicas, the leaders of each topic are evened out by their number.
+//  4. leaders.go: leaders move away from brokers that serve much more than the others.
 //
 // decider.go turns the planned moves into those that begin now (slots.go), and remembers what must outlast one decision. All of that
 // memory may be lost with the controller: the next one is then more cautious, or at worst tries a cancelled move again.

@@ -46,6 +46,10 @@ func (m *model) lead(i int32, position int, why Why) {
 	p.places[0] = next
 	m.brokers[p.leader].served -= m.servedBy(i)
 	m.brokers[next.broker].served += m.servedBy(i)
+	if t := m.topics; t != nil && t.leads != nil {
+		t.leads[topicOn{t.of[i], p.leader}]--
+		t.leads[topicOn{t.of[i], next.broker}]++
+	}
 	p.leader = next.broker
 	m.plan(Move{Index: int(i), At: m.Partitions[i].At, Kind: Lead, Why: why})
 }
@@ -96,6 +100,18 @@ func (m *model) evict() {
 	}
 }
 
+// mayChangeLeader reports whether a partition's leader may move although it does not have to.
+func (m *model) mayChangeLeader(i int32) bool {
+	p := &m.parts[i]
+	return p.fixed == 0 && !p.kept && !m.Partitions[i].Internal && m.brokers[p.leader].leads()
+}
+
+// mayLead reports whether a replica may be the target of such a move.
+func (m *model) mayLead(i int32, on place) bool {
+	to := &m.brokers[on.broker]
+	return !on.behind && to.leads() && m.level(on) <= fullLevel && m.misfit(i, to).Reason == 0
+}
+
 // evenLeaders moves leaders until every broker serves about the mean. Unless the series is running it begins only for a hot broker.
 // It reports whether it planned a move.
 func (m *model) evenLeaders(running bool) bool {
@@ -104,6 +120,7 @@ func (m *model) evenLeaders(running bool) bool {
 	if m.KeepLeaders || m.away() != nil || !running && !slices.ContainsFunc(m.brokers, hot) {
 		return false
 	}
+	m.countLeads()
 	began, tried := len(m.moves), make([]bool, len(m.brokers))
 	for moved := false; !m.enough(began, leadersAtOnce); {
 		var worst *broker
@@ -136,16 +153,18 @@ func (m *model) evenLeader(b *broker, mean float64) bool {
 		for j := (m.turn + round) % rounds; j < len(b.parts); j += rounds {
 			i := b.parts[j]
 			p := &m.parts[i]
-			if p.fixed != 0 || p.kept || p.led || (p.leader == b.at) != (b.served > mean) || m.Partitions[i].Internal {
+			if !m.mayChangeLeader(i) || p.led || (p.leader == b.at) != (b.served > mean) {
 				continue
 			}
 			from, q := &m.brokers[p.leader], m.servedBy(i)
 			for position, on := range p.places {
 				to := &m.brokers[on.broker]
 				margin := from.served - to.served - q
-				if (from == b || to == b) && margin > tolerance/5*mean && q*margin > most &&
-					!on.behind && from.leads() && to.leads() && m.level(on) <= fullLevel && m.misfit(i, to).Reason == 0 {
-					best, bestPosition, most = i, position, q*margin
+				if from != b && to != b || margin <= tolerance/5*mean || q*margin <= most {
+					continue
+				}
+				if score := q * margin * m.keepsTopicEven(i, from, to); score > most && m.mayLead(i, on) {
+					best, bestPosition, most = i, position, score
 				}
 			}
 		}

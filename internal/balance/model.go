@@ -37,6 +37,7 @@ type model struct {
 	sum     load // the same without that floor
 	whole   bool // it makes a whole plan, in which a partition may move again
 	bug     bug
+	topics  *topics // nil until byTopic
 
 	moves []Move
 	waits []Wait
@@ -123,6 +124,22 @@ func (m *model) addBroker(b Broker) int32 {
 
 func (m *model) broker(id int32) *broker { return &m.brokers[m.index[id]] }
 
+// storeReported adds the brokers that only partitions name, and counts the replicas whose directories are known. The directories of the
+// others are guessed afterwards, by the room that is left.
+func (m *model) storeReported() {
+	for i := range m.Partitions {
+		for _, r := range m.Partitions[i].Replicas {
+			at, known := m.index[r.Broker]
+			if !known {
+				at = m.addBroker(Broker{ID: r.Broker, Presence: Gone})
+			}
+			if b := &m.brokers[at]; b.reported(r) {
+				m.store(b, r, m.Partitions[i].Size)
+			}
+		}
+	}
+}
+
 func (m *model) placeReplicas() {
 	count := 0
 	for i := range m.Partitions {
@@ -131,17 +148,18 @@ func (m *model) placeReplicas() {
 	for i := range m.brokers {
 		m.brokers[i].parts = make([]int32, 0, count/len(m.brokers)*4/3)
 	}
+	m.storeReported()
 	places := make([]place, 0, count)
 	for i := range m.Partitions {
 		given, p, first := &m.Partitions[i], &m.parts[i], len(places)
 		p.leader = -1
 		for _, r := range given.Replicas {
-			at, known := m.index[r.Broker]
-			if !known {
-				at = m.addBroker(Broker{ID: r.Broker, Presence: Gone})
-			}
+			at := m.index[r.Broker]
 			b := &m.brokers[at]
-			in := m.store(b, r, given.Size)
+			in := r.Dir
+			if !b.reported(r) {
+				in = m.store(b, r, given.Size)
+			}
 			if r.Adding || r.Removing {
 				p.fixed = Moving
 			}
@@ -213,6 +231,7 @@ func (m *model) replace(i int32, position int, to *broker) {
 	to.dirs[arrived.dir].arriving += size
 	to.parts = append(to.parts, i)
 	to.change(p.q, 1)
+	m.topics.count(i, to, 1)
 	if position < 0 {
 		p.places = append(p.places, arrived)
 		return
@@ -220,6 +239,7 @@ func (m *model) replace(i int32, position int, to *broker) {
 	from := &m.brokers[p.places[position].broker]
 	from.dirs[p.places[position].dir].leaving += size
 	from.change(p.q, -1)
+	m.topics.count(i, from, -1)
 	p.places[position] = arrived
 	if p.leader == from.at {
 		p.leader = -1

@@ -48,6 +48,9 @@ func Plan(c Cluster) Proposal {
 		}
 		s.run()
 		s.explain()
+		if s.running {
+			m.shareLeaders()
+		}
 		m.evenLeaders(s.running)
 		for i := range m.brokers {
 			if b := &m.brokers[i]; b.rackless && b.Unfit != "" {

@@ -52,9 +52,12 @@ func (b *broker) fits(size int64, limit float64) bool {
 	return in != NoDir && b.dirs[in].fits(size, limit)
 }
 
+// reported reports whether the directory of a replica is known.
+func (b *broker) reported(r Replica) bool { return r.Dir >= 0 && int(r.Dir) < len(b.dirs) }
+
 // dirOf returns the directory that has a replica, or will have it.
 func (b *broker) dirOf(r Replica) int16 {
-	if r.Dir >= 0 && int(r.Dir) < len(b.dirs) {
+	if b.reported(r) {
 		return r.Dir
 	}
 	return max(b.roomiest(), 0)

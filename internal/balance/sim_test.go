@@ -149,7 +149,9 @@ func (w *world) settle() (decision Decision, err error) {
 
 // checkEnd wants a reason for everything that is left undone.
 func (w *world) checkEnd(decision Decision) error {
-	if slices.ContainsFunc(decision.Underway, func(move Move) bool { return move.Copied < move.Bytes }) && decision.Left.Replicas > 0 {
+	down := func(id int32) bool { return w.brokers[id].Presence != Up }
+	stuck := func(move Move) bool { return move.Copied < move.Bytes || slices.ContainsFunc(move.Replicas, down) }
+	if slices.ContainsFunc(decision.Underway, stuck) && decision.Left.Replicas > 0 {
 		return nil // a broker died during a move, and the rest waits for that
 	}
 	c := w.cluster()

@@ -185,6 +185,10 @@ func (s *series) scan(n need, pair choice, first, stride int, best *choice) {
 		if gained < leastGain*p.cost || gained <= best.score*p.cost || !s.helps(n, p, to) {
 			continue
 		}
+		score := gained / p.cost * s.wanted(i, from, to)
+		if score <= best.score {
+			continue
+		}
 		position := p.find(from)
 		if position < 0 || p.find(to) >= 0 || s.racksGained(p.places, step{position, to}) < 0 {
 			continue
@@ -196,7 +200,7 @@ func (s *series) scan(n need, pair choice, first, stride int, best *choice) {
 			}
 			continue
 		}
-		*best = choice{i, from, to, gained / p.cost}
+		*best = choice{i, from, to, score}
 	}
 }
 

@@ -15,6 +15,7 @@ const (
 	SharedRack
 	Uneven
 	HotLeader
+	TopicLeaders
 	ByHand
 	TargetFull // also a reason to wait, where the move is not the decider's own
 	TargetLost // likewise
@@ -42,7 +43,7 @@ const (
 
 var reasonLabels = [...]string{
 	Draining: "drain", DiskFull: "disk_full", TooFewReplicas: "too_few_replicas", Filling: "fill", SharedRack: "shared_rack", Uneven: "uneven",
-	HotLeader: "hot_leader", ByHand: "by_hand", TargetFull: "target_full", TargetLost: "target_lost",
+	HotLeader: "hot_leader", TopicLeaders: "topic_leaders", ByHand: "by_hand", TargetFull: "target_full", TargetLost: "target_lost",
 	Behind: "behind", NoLeader: "no_leader", Moving: "moving", Cancelled: "cancelled", Reassigned: "reassigned", TooFast: "too_fast",
 	NoBroker: "no_broker", NoRack: "no_rack", NoRoom: "no_room", Cordoned: "cordoned", Held: "held", OtherData: "other_data",
 	BrokerAway: "broker_away", Budget: "budget", Coarse: "coarse", Misfit: "misfit",
@@ -55,7 +56,7 @@ func (r Reason) String() string { return reasonLabels[r] }
 type Why struct {
 	Reason        Reason
 	Broker, Other int32
-	Has, OtherHas int    // percent; for TooFewReplicas a number of replicas
+	Has, OtherHas int    // percent; for TooFewReplicas and TopicLeaders a count
 	Text          string // the sentence of Misfit
 }
 
@@ -79,6 +80,8 @@ func (w Why) String() string {
 		return fmt.Sprintf("broker %d has %d %% of its fair share, broker %d has %d %%", w.Broker, w.Has, w.Other, w.OtherHas)
 	case HotLeader:
 		return fmt.Sprintf("broker %d serves %d %% of the mean, broker %d serves %d %%", w.Broker, w.Has, w.Other, w.OtherHas)
+	case TopicLeaders:
+		return fmt.Sprintf("broker %d leads %d partitions of the topic, broker %d leads %d", w.Broker, w.Has, w.Other, w.OtherHas)
 	case ByHand:
 		return "reassigned by hand, or by an earlier controller"
 	case TargetFull:

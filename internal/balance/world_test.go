@@ -3,6 +3,7 @@ package balance
 import (
 	"fmt"
 	"math"
+	"math/bits"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -143,7 +144,10 @@ func (w *world) disturb() {
 	}
 }
 
-func partitionAt(i int) kafka.TopicIDPartition { return kafka.TopicIDPartition{Partition: int32(i)} }
+// partitionAt names a partition. The topics have 16, 16, 32, 64, … partitions.
+func partitionAt(i int) kafka.TopicIDPartition {
+	return kafka.TopicIDPartition{TopicID: kafka.TopicID{byte(bits.Len(uint(i / 16)))}, Partition: int32(i)}
+}
 
 // pass lets time go by: replicas copy, leaders fail over, and some brokers report.
 func (w *world) pass(elapsed time.Duration) {

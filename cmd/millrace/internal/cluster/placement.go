@@ -84,6 +84,7 @@ func (l *placement) replica(topic string, partition, broker int32) (*balance.Par
 func (l *placement) addTopic(t kmsg.MetadataResponseTopic) {
 	for _, p := range t.Partitions {
 		one := balance.Partition{Leader: p.Leader, Internal: t.IsInternal}
+		one.At = kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p.Partition}
 		for _, id := range p.Replicas {
 			one.Replicas = append(one.Replicas, balance.Replica{Broker: id, Dir: balance.NoDir, Behind: !slices.Contains(p.ISR, id)})
 			if l.broker(id) == nil {
