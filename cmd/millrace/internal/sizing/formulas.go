@@ -34,9 +34,13 @@ const (
 	// A sync costs more on a broker with more replicas, up to twice as much with busyReplicas. That is not extrapolated.
 	busyReplicas = 100
 
-	idleCost      = 0.01 // cores of one node
-	nodeMemory    = 60 * mB
-	replicaMemory = 1.6 * 1024
+	idleCost   = 0.01 // cores of one node
+	nodeMemory = 60 * mB
+
+	// What a partition takes even while it is idle. BenchmarkLargeCluster measures it.
+	metadataMemory    = 0.3 * kB // on every broker
+	replicaMemory     = 1.6 * kB
+	replicationMemory = 4.8 * kB // more for a replica that leads others or follows
 )
 
 // model is a load on a machine. Its methods are the formulas; rates are those of the whole cluster at the peak.
@@ -126,12 +130,21 @@ func (m model) usage(brokers, partitions int) Usage {
 		Received:   m.received().value,
 		Sent:       m.sent().value,
 		Cores:      m.work().value + syncCores + n*idleCost,
-		Memory:     n*nodeMemory + replicas*replicaMemory,
+		Memory:     n*nodeMemory + idleMemory(brokers, partitions, m.Replicas),
 	}
 }
 
 // approaching is about x while that is small, and never reaches the bound.
 func approaching(x, bound float64) float64 { return x / (1 + x/bound) }
+
+// idleMemory returns what partitions without traffic take on all brokers together.
+func idleMemory(brokers, partitions, replicas int) float64 {
+	each := replicaMemory
+	if replicas > 1 {
+		each += replicationMemory
+	}
+	return float64(partitions) * (float64(brokers)*metadataMemory + float64(replicas)*each)
+}
 
 // partitionsFor returns the partitions of a topic that takes the whole load: a multiple of the brokers, so that all lead equally many.
 func (m model) partitionsFor(brokers int) int {

@@ -167,3 +167,22 @@ func FuzzUnits(f *testing.F) {
 		}
 	})
 }
+
+func TestIdlePartitionsTakeMemory(t *testing.T) {
+	for _, c := range []struct {
+		write    float64
+		replicas int
+		want     string
+	}{
+		{0, 1, "it takes 94 MB of memory, 34 MB of that for the partitions"},
+		{0, 3, "it takes 138 MB of memory, 78 MB of that for the partitions"},
+		{mB, 3, "it takes 138 MB, and"},
+	} {
+		p := planOf(t, func(l *Load, _ *Machine) {
+			l.Write, l.Brokers, l.Partitions, l.Replicas = c.write, 40, 100_000, c.replicas
+		})
+		if !strings.Contains(p.String(), c.want) {
+			t.Errorf("want %q in:\n%s", c.want, p)
+		}
+	}
+}

@@ -22,6 +22,8 @@ func (p *Plan) String() string {
 	if p.Usage == nil {
 		fmt.Fprintf(&b, "A broker has %s and leads %s. --write adds disks, network and processors.\n",
 			counted(float64(p.Partitions*p.load.Replicas)/float64(p.Brokers), "replica"), digits(float64(p.Partitions)/float64(p.Brokers)))
+		idle := idleMemory(p.Brokers, p.Partitions, p.load.Replicas) / float64(p.Brokers)
+		fmt.Fprintf(&b, "Without traffic it takes %s of memory, %s of that for the partitions.\n", sizeText(nodeMemory+idle), sizeText(idle))
 		return b.String()
 	}
 	if p.Tiered > 0 {
