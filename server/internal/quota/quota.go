@@ -10,11 +10,13 @@
 //
 // An account is credited its limit each second, and saves at most one second's credit. So a faster client is slowed down at once, and over
 // half a minute exceeds its limit by at most 4 %. It may spend more than it has, and then waits until that is paid.
+// A debt is bounded, and ends when the limit of its account changes.
 package quota
 
 import (
 	"maps"
 	"math"
+	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -37,10 +39,12 @@ const (
 // Names are those that Kafka gives the kinds.
 var Names = [kinds]string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate"}
 
-// saved is how long an account may save its credit, and longest is the longest that a client waits.
+// saved is how long an account may save its credit, longest is the longest that a client waits at a time, and owed is the longest that
+// a debt lasts. For request time that is the window over which Kafka measures.
 var (
 	saved   = [kinds]time.Duration{time.Second, time.Second, time.Second, 10 * time.Second, 10 * time.Second}
 	longest = [kinds]time.Duration{time.Hour, time.Hour, time.Second, time.Hour, time.Hour}
+	owed    = [kinds]time.Duration{time.Hour, time.Hour, 10 * time.Second, time.Hour, time.Hour}
 )
 
 // Who names a client. In a limit, a nil part is absent, and an empty one matches all clients.
@@ -89,6 +93,9 @@ type account struct {
 
 // Rates are the limits and the accounts of a node. Its methods are safe for concurrent use.
 type Rates struct {
+	// Work measures what RequestTime limits.
+	Work WorkClock
+
 	limits atomic.Pointer[[kinds]map[entity]float64]
 
 	mu       sync.Mutex
@@ -97,18 +104,22 @@ type Rates struct {
 }
 
 // balance is until when the spending of an account is paid, in nanoseconds since the first use of the package.
-type balance struct{ paid atomic.Int64 }
+type balance struct {
+	paid  atomic.Int64
+	limit float64 // at which the spending was turned into time
+}
 
 var epoch = time.Now()
 
 // New returns rates without a limit.
 func New() *Rates {
 	r := &Rates{accounts: make(map[account]*balance), sweepAt: 1024}
+	r.Work.processors = runtime.GOMAXPROCS(0)
 	r.limits.Store(new([kinds]map[entity]float64))
 	return r
 }
 
-// Set replaces all limits. What clients have spent is not forgotten.
+// Set replaces all limits. An account whose limit stays keeps its balance.
 func (r *Rates) Set(limits []Limit) {
 	next := new([kinds]map[entity]float64)
 	for _, l := range limits {
@@ -189,13 +200,13 @@ func (r *Rates) book(kind Kind, user, client string, amount float64, now time.Ti
 	if seconds := amount / limit; seconds < math.MaxInt64/float64(4*time.Second) && limit > 0 {
 		costs = time.Duration(seconds * float64(time.Second))
 	}
-	b, at := r.balance(of, now), int64(now.Sub(epoch))
+	b, at := r.balance(of, limit, now), int64(now.Sub(epoch))
 	for {
 		was := b.paid.Load()
 		if first && was > at {
 			return min(time.Duration(was-at), longest[kind])
 		}
-		is := max(was, at-int64(saved[kind])) + int64(costs)
+		is := min(max(was, at-int64(saved[kind]))+int64(costs), at+int64(owed[kind]))
 		if b.paid.CompareAndSwap(was, is) {
 			if first {
 				return 0
@@ -206,11 +217,11 @@ func (r *Rates) book(kind Kind, user, client string, amount float64, now time.Ti
 }
 
 // balance returns that of an account, and now and then forgets the accounts that have saved all they can.
-func (r *Rates) balance(of account, now time.Time) *balance {
+func (r *Rates) balance(of account, limit float64, now time.Time) *balance {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	b := r.accounts[of]
-	if b != nil {
+	if b != nil && b.limit == limit {
 		return b
 	}
 	at := int64(now.Sub(epoch))
@@ -218,7 +229,7 @@ func (r *Rates) balance(of account, now time.Time) *balance {
 		maps.DeleteFunc(r.accounts, func(of account, b *balance) bool { return b.paid.Load() <= at-int64(saved[of.kind]) })
 		r.sweepAt = max(1024, 2*len(r.accounts))
 	}
-	b = &balance{}
+	b = &balance{limit: limit}
 	b.paid.Store(at - int64(saved[of.kind]))
 	r.accounts[of] = b
 	return b

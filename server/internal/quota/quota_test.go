@@ -128,3 +128,24 @@ func BenchmarkWithoutLimits(b *testing.B) {
 		r.Spend(Produce, "alice", "app", 1, epoch)
 	}
 }
+
+func TestEveryDebtEnds(t *testing.T) {
+	for kind := range kinds {
+		r, now := New(), time.Now()
+		set := func(value float64) { r.Set([]Limit{{Who: Who{User: is("")}, IP: is(""), Kind: kind, Value: value}}) }
+		waits := func(user string, after time.Duration) bool { return r.Spend(kind, user, "", 0, now.Add(after)) > 0 }
+		set(1)
+		for range 10 {
+			r.Spend(kind, "alice", "", 1e6, now)
+			r.Spend(kind, "bob", "", 1e6, now)
+		}
+		set(1)
+		if !waits("alice", owed[kind]-time.Second) || waits("alice", owed[kind]) {
+			t.Errorf("%s: a large debt does not last for %v", Names[kind], owed[kind])
+		}
+		set(1e9)
+		if waits("bob", time.Second) {
+			t.Errorf("%s: a debt outlasts its limit", Names[kind])
+		}
+	}
+}
