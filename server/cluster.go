@@ -46,8 +46,9 @@ func (s *Server) connect(n *node) error {
 		return nil
 	})
 	type enter = func(context.Context, net.Conn, peer.Endpoint) (net.Conn, time.Time, error)
-	pool := func(over peer.Network, enter enter, locate func(node int32) (peer.Endpoint, bool)) *peer.Pool {
-		p := peer.New(peer.Options{NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Network: over, Locate: locate, Enter: enter, Lend: n.budget.Lend, Log: s.log})
+	pool := func(over peer.Network, enter enter, dial time.Duration, locate func(node int32) (peer.Endpoint, bool)) *peer.Pool {
+		p := peer.New(peer.Options{NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Network: over, Locate: locate, Enter: enter,
+			DialTimeout: dial, Lend: n.budget.Lend, Log: s.log})
 		s.onClose("the connections to other nodes", func(context.Context) error {
 			p.Close()
 			return nil
@@ -55,8 +56,8 @@ func (s *Server) connect(n *node) error {
 		return p
 	}
 	n.others = newControllers(s)
-	n.controllers = pool(s.network, toControllers, n.others.at)
-	n.brokers = pool(s.brokerNetwork(n), toBrokers, func(id int32) (peer.Endpoint, bool) {
+	n.controllers = pool(s.network, toControllers, s.controllerTimeout(), n.others.at)
+	n.brokers = pool(s.brokerNetwork(n), toBrokers, 0, func(id int32) (peer.Endpoint, bool) {
 		b := n.loader.Image().Broker(id)
 		if b == nil {
 			return peer.Endpoint{}, false

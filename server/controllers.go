@@ -158,6 +158,11 @@ func (c *Config) controllerListener() string {
 	return c.ControllerListener
 }
 
+// controllerTimeout is how long a connection to a controller, or a heartbeat, may take.
+func (s *Server) controllerTimeout() time.Duration {
+	return quorum.ParseTimeouts(s.cfg.values.int).Effective().Request
+}
+
 // open opens the metadata log. A node that has none gets it from the leader first: it is a broker alone, a controller that was
 // formatted to get its vote later, or one whose metadata was moved aside.
 func (c *controllers) open(ctx context.Context, n *node, machine quorum.StateMachine) (*quorum.Node, error) {
@@ -165,6 +170,7 @@ func (c *controllers) open(ctx context.Context, n *node, machine quorum.StateMac
 	o := quorum.Options{FS: s.fs, Dir: s.cfg.MetadataLogDir, NodeID: s.cfg.NodeID, DirectoryID: n.dirs.metadata, StateMachine: machine, Log: s.log,
 		Config: quorum.ParseConfig(s.cfg.values.int), Voters: c.static(), Observer: !s.cfg.Controller,
 		Ask:           func(ctx context.Context, to int32, r wire.Message) (wire.Message, error) { return c.ask(ctx, n, to, r) },
+		BrokerSession: s.cfg.values.millis("broker.session.timeout.ms"),
 		Contacts:      c.contacts,
 		History:       func() kafka.UUID { return historyOf(n.loader.Image()) },
 		VotersChanged: func(voters quorum.Voters) { c.changed(n, voters) },

@@ -294,6 +294,7 @@ func (s *Server) newBroker(n *node) *broker.Broker {
 		MetadataDir: n.dirs.metadata, InternalTopics: api.InternalFactors(v.int), Settings: s.fitSettings(n),
 		Config: broker.Config{
 			HeartbeatInterval:   v.millis("broker.heartbeat.interval.ms"),
+			HeartbeatTimeout:    s.controllerTimeout(),
 			RegistrationTimeout: v.millis("initial.broker.registration.timeout.ms"),
 			ControlledShutdown:  v.bool("controlled.shutdown.enable"),
 			ForwardTimeout:      v.millis("request.timeout.ms"),

@@ -196,9 +196,9 @@ func (b *Broker) live(ctx context.Context) {
 }
 
 // ask sends one request to the controller, in this node's own name. A heartbeat that hangs is worth less than
-// the next one, so it may take one session at most.
+// the next one, so its time is bounded.
 func (b *Broker) ask(ctx context.Context, request wire.Message) (response wire.Message, offset int64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, max(8*b.o.Config.HeartbeatInterval, time.Second))
+	ctx, cancel := context.WithTimeout(ctx, max(8*b.o.Config.HeartbeatInterval, b.o.Config.HeartbeatTimeout))
 	defer cancel()
 	return b.o.Controller.Decide(ctx, b.self(), request, request.Info().MaxVersion)
 }

@@ -11,6 +11,8 @@ type Config struct {
 	// HeartbeatInterval is the time between two heartbeats to the controller. The default is 250 ms where Kafka's is 2 s, so that a failure is
 	// noticed soon.
 	HeartbeatInterval time.Duration
+	// HeartbeatTimeout is how long the answer to a heartbeat or a registration may take, unless eight intervals are longer.
+	HeartbeatTimeout time.Duration
 	// RegistrationTimeout is how long the first registration may take before the node gives up.
 	RegistrationTimeout time.Duration
 	// ControlledShutdown says whether the broker hands its leaderships over before it stops.

@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/quorum"
 )
 
 // Liveness: Kafka's own defaults, 2 s and 9 s, cannot give a fast failover.
@@ -19,8 +20,9 @@ const (
 	defaultHeartbeatIntervalMs = 250
 	// defaultSuspectTimeout is the patience with a broker whose connection was closed.
 	defaultSuspectTimeout = 500 * time.Millisecond
-	// leaderSilence is how long a controller is silent before the quorum elects another one (silence in package quorum).
-	leaderSilence = 800 * time.Millisecond
+	// leaderSilence is how long a controller is silent at least before the quorum elects another one. Leases rest on it, so it does not
+	// follow this node's setting: another voter may have a lower one.
+	leaderSilence = quorum.MinFetchTimeout
 )
 
 // registerBroker begins an incarnation of a broker: it gets an epoch (the offset of its record) and is fenced

@@ -22,11 +22,11 @@ func (n *Node) AddVoter(ctx context.Context, v Voter, wait bool) error {
 		}
 		o := n.observers[v.ID]
 		switch {
-		case o == nil || time.Since(o.heard) > caughtUpWithin:
+		case o == nil || time.Since(o.heard) > caughtUpWithin+n.o.Config.Timeouts.slack():
 			return nil, kafka.RequestTimedOut.Errorf("node %d does not follow the metadata log: start it first, with controller.quorum.bootstrap.servers", v.ID)
 		case o.directory != v.DirectoryID:
 			return nil, kafka.InvalidRequest.Errorf("the metadata directory of node %d is %s, not %s", v.ID, o.directory, v.DirectoryID)
-		case time.Since(o.caughtUp) > caughtUpWithin:
+		case time.Since(o.caughtUp) > caughtUpWithin+n.o.Config.Timeouts.slack():
 			return nil, kafka.RequestTimedOut.Errorf("node %d is still behind: it has the metadata up to offset %d of %d", v.ID, o.end, n.high.Load())
 		}
 		return with(now, v.record()), nil

@@ -1,13 +1,14 @@
 package quorum
 
 import (
+	"strconv"
 	"time"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/amount"
 )
 
-// Config says how the metadata log is kept.
+// Config says how the metadata log is kept, and how long the controllers may take.
 type Config struct {
 	// SnapshotMaxBytes and SnapshotMaxInterval say when a snapshot is due: after so many bytes of records, or so long after the last
 	// one when there are new records. An interval of 0 means never.
@@ -20,6 +21,8 @@ type Config struct {
 	// SegmentBytes and SegmentTime say when the log begins a new segment: only whole segments can be deleted.
 	SegmentBytes int64
 	SegmentTime  time.Duration
+
+	Timeouts Timeouts
 }
 
 // DefaultConfig returns Kafka's defaults.
@@ -42,12 +45,13 @@ func ParseConfig(number func(key string) int64) Config {
 		SnapshotMaxBytes: number("metadata.log.max.record.bytes.between.snapshots"), SnapshotMaxInterval: millis("metadata.log.max.snapshot.interval.ms"),
 		RetentionBytes: number("metadata.max.retention.bytes"), RetentionTime: millis("metadata.max.retention.ms"),
 		SegmentBytes: number("metadata.log.segment.bytes"), SegmentTime: millis("metadata.log.segment.ms"),
+		Timeouts: ParseTimeouts(number),
 	}
 }
 
 // BrokerKeys returns the settings that act in this room.
 func BrokerKeys() []config.Key {
-	return []config.Key{
+	keys := []config.Key{
 		{Name: "metadata.log.max.record.bytes.between.snapshots", Type: config.Long, Default: config.Value("20971520"), Valid: config.AtLeast(1), Importance: config.High,
 			Doc: "After how many bytes of metadata records a snapshot is taken."},
 		{Name: "metadata.log.max.snapshot.interval.ms", Type: config.Long, Default: config.Value("3600000"), Valid: config.AtLeast(0), Importance: config.High,
@@ -61,4 +65,10 @@ func BrokerKeys() []config.Key {
 		{Name: "metadata.max.retention.ms", Type: config.Long, Default: config.Value("604800000"), Importance: config.High,
 			Doc: "How old a snapshot of the metadata may grow, the newest excepted, before it is deleted with the log below the next; -1 is no limit."},
 	}
+	for _, k := range timeoutKeys {
+		ms := strconv.FormatInt(k.field(&defaultTimeouts).Milliseconds(), 10)
+		keys = append(keys, config.Key{Name: k.name, Type: config.Int, Default: config.Value(ms), Valid: config.AtLeast(0),
+			Importance: k.importance, Doc: k.doc})
+	}
+	return keys
 }

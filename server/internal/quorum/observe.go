@@ -24,7 +24,7 @@ type Ask = func(ctx context.Context, to int32, request wire.Message) (wire.Messa
 const (
 	// fetchWait is how long a leader may keep a Fetch while there is nothing new. An observer hears of it as often at least.
 	fetchWait = 500 * time.Millisecond
-	// fetchPatience is how much longer an observer waits before it asks another controller.
+	// fetchPatience is how much longer an observer waits at least before it asks another controller.
 	fetchPatience = 500 * time.Millisecond
 	fetchBytes    = 4 << 20
 	fetchPause    = 50 * time.Millisecond
@@ -51,8 +51,8 @@ func (e *notLeading) Error() string {
 }
 
 // fetchMetadata asks a controller for the committed batches from an offset on. A node without any metadata passes an epoch below 0.
-func fetchMetadata(ctx context.Context, ask Ask, from int32, next Fetch) (*fetched, error) {
-	ctx, cancel := context.WithTimeout(ctx, fetchWait+fetchPatience)
+func fetchMetadata(ctx context.Context, o *Options, from int32, next Fetch) (*fetched, error) {
+	ctx, cancel := context.WithTimeout(ctx, o.fetchTimeout())
 	defer cancel()
 	request := wire.NewFetchRequest()
 	request.ReplicaID, request.ReplicaState.ReplicaID = next.Node, next.Node
@@ -61,7 +61,7 @@ func fetchMetadata(ctx context.Context, ask Ask, from int32, next Fetch) (*fetch
 	request.Topics = []wire.FetchRequestTopics{{TopicID: kafka.MetadataTopicID, Topic: kafka.MetadataTopic, Partitions: []wire.FetchRequestPartitions{{
 		CurrentLeaderEpoch: kafka.NoEpoch, FetchOffset: next.Offset, LastFetchedEpoch: next.LastEpoch, LogStartOffset: -1,
 		PartitionMaxBytes: fetchBytes, ReplicaDirectoryID: next.Directory, HighWatermark: next.Offset, FlushedOffset: -1}}}}
-	answer, err := ask(ctx, from, request)
+	answer, err := o.Ask(ctx, from, request)
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +199,7 @@ func Join(ctx context.Context, o Options) error {
 }
 
 func join(ctx context.Context, o Options, dir string, from int32) error {
-	f, err := fetchMetadata(ctx, o.Ask, from, Fetch{Node: o.NodeID, Directory: o.DirectoryID, LastEpoch: kafka.NoEpoch})
+	f, err := fetchMetadata(ctx, &o, from, Fetch{Node: o.NodeID, Directory: o.DirectoryID, LastEpoch: kafka.NoEpoch})
 	if err != nil {
 		return err
 	}
@@ -223,6 +223,7 @@ func (n *Node) observe() {
 	g := guide{contacts: n.o.Contacts, leader: kafka.NoNode}
 	var failures streak.Streak
 	pause, led := fetchPause, time.Now()
+	timeouts := n.o.Config.Timeouts.Effective()
 	for n.waitFetches() {
 		to, ok := g.ask()
 		err := errors.New("no controller is known")
@@ -246,13 +247,15 @@ func (n *Node) observe() {
 			n.mu.Unlock()
 		}
 		// A leader that was deposed a moment ago lacks the newest batches, too.
-		if errors.As(err, new(historyError)) && time.Since(led) > 2*silence {
+		if errors.As(err, new(historyError)) && time.Since(led) > 2*timeouts.Fetch {
 			n.mu.Lock()
 			n.step.obstruct(err.Error())
 			n.mu.Unlock()
 		}
 		if ok {
-			n.Suspect(to)
+			if errors.As(err, new(*notLeading)) || time.Since(led) >= timeouts.slack() {
+				n.Suspect(to)
+			}
 			if g.failed(to, err) {
 				continue
 			}
@@ -262,7 +265,7 @@ func (n *Node) observe() {
 		case <-time.After(pause):
 		case <-n.ctx.Done():
 		}
-		if time.Since(led) > electionWithin {
+		if time.Since(led) > electionWithin+timeouts.slack() {
 			pause = min(2*pause, fetchWait)
 		}
 	}
@@ -290,7 +293,7 @@ func (n *Node) fetch(from int32) error {
 	n.mu.Lock()
 	next := n.step.NextFetch()
 	n.mu.Unlock()
-	f, err := fetchMetadata(n.ctx, n.o.Ask, from, next)
+	f, err := fetchMetadata(n.ctx, &n.o, from, next)
 	if err != nil {
 		return err
 	}

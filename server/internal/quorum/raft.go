@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -66,12 +68,32 @@ type quietLogger struct{ log *slog.Logger }
 func (q quietLogger) Debug(v ...any)                   {}
 func (q quietLogger) Debugf(format string, v ...any)   {}
 func (q quietLogger) Info(v ...any)                    { q.log.Debug(fmt.Sprint(v...)) }
-func (q quietLogger) Infof(format string, v ...any)    { q.log.Debug(fmt.Sprintf(format, v...)) }
+func (q quietLogger) Infof(format string, v ...any)    { q.log.Debug(withNodeIDs(format, v)) }
 func (q quietLogger) Warning(v ...any)                 { q.log.Warn(fmt.Sprint(v...)) }
-func (q quietLogger) Warningf(format string, v ...any) { q.log.Warn(fmt.Sprintf(format, v...)) }
+func (q quietLogger) Warningf(format string, v ...any) { q.log.Warn(withNodeIDs(format, v)) }
 func (q quietLogger) Error(v ...any)                   { q.log.Error(fmt.Sprint(v...)) }
-func (q quietLogger) Errorf(format string, v ...any)   { q.log.Error(fmt.Sprintf(format, v...)) }
+func (q quietLogger) Errorf(format string, v ...any)   { q.log.Error(withNodeIDs(format, v)) }
 func (q quietLogger) Fatal(v ...any)                   { panic(fmt.Sprint(v...)) }
-func (q quietLogger) Fatalf(format string, v ...any)   { panic(fmt.Sprintf(format, v...)) }
+func (q quietLogger) Fatalf(format string, v ...any)   { panic(withNodeIDs(format, v)) }
 func (q quietLogger) Panic(v ...any)                   { panic(fmt.Sprint(v...)) }
-func (q quietLogger) Panicf(format string, v ...any)   { panic(fmt.Sprintf(format, v...)) }
+func (q quietLogger) Panicf(format string, v ...any)   { panic(withNodeIDs(format, v)) }
+
+var formatVerb = regexp.MustCompile(`%[^a-zA-Z%]*[a-zA-Z]`)
+
+// withNodeIDs formats a line of Raft, which prints its own ids with %x, with the ids of the nodes instead.
+func withNodeIDs(format string, args []any) string {
+	args, at := slices.Clone(args), -1
+	format = formatVerb.ReplaceAllStringFunc(format, func(verb string) string {
+		at++
+		if verb != "%x" || at >= len(args) {
+			return verb
+		}
+		id, ok := args[at].(uint64)
+		if !ok {
+			return verb
+		}
+		args[at] = nodeOf(id)
+		return "node %d"
+	})
+	return fmt.Sprintf(format, args...)
+}

@@ -57,6 +57,8 @@ type Options struct {
 	Log           *slog.Logger
 	// Config says how the log is kept; the zero value means DefaultConfig.
 	Config Config
+	// BrokerSession is broker.session.timeout.ms.
+	BrokerSession time.Duration
 	// Failed is called once, from a goroutine of the node, when the node stops because its disk or its state machine failed.
 	Failed func(error)
 }
@@ -145,6 +147,7 @@ func Open(o Options) (*Node, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
+	o.Config.Timeouts.logRaised(o.Log)
 	if o.History == nil {
 		o.History = func() kafka.UUID { return kafka.UUID{} }
 	}
@@ -191,7 +194,7 @@ func (n *Node) open(found Found) (err error) {
 	crand.Read(seed[:])
 	dice := rand.New(rand.NewPCG(binary.LittleEndian.Uint64(seed[:]), binary.LittleEndian.Uint64(seed[8:])))
 	n.step, err = NewStep(StepOptions{NodeID: n.o.NodeID, DirectoryID: n.o.DirectoryID, Static: n.static(), Observer: n.o.Observer,
-		Joined: joined(n.store.fs, n.store.dir), Rand: dice, Log: n.log}, found)
+		Joined: joined(n.store.fs, n.store.dir), Rand: dice, Log: n.log, Timeouts: n.o.Config.Timeouts}, found)
 	if err != nil {
 		return err
 	}

@@ -18,14 +18,11 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// The timers of an election. A leader that is silent for silence is forgotten; the first campaign follows after a random part
+// The timers of an election. A leader that is silent for Timeouts.Fetch is forgotten; the first campaign follows after a random part
 // of firstCampaign, and each later one after about twice as long.
 const (
 	beat          = 100 * time.Millisecond
-	checkBeats    = 8 // after so many a leader looks whether a majority answers
-	silence       = 800 * time.Millisecond
 	firstCampaign = 100 * time.Millisecond
-	lastCampaign  = 800 * time.Millisecond
 	// hung is how long the disk may finish no write while one is waiting. After that a leader hands over to another voter, and a voter
 	// does not campaign. A disk that takes a second for each sync is fast enough: one write of a leader takes two syncs at most.
 	hung = 4 * time.Second
@@ -46,9 +43,10 @@ type StepOptions struct {
 	Static Voters
 	Rand   *rand.Rand // draws the pauses before campaigns
 	// Kept is how many entries below a snapshot stay in memory, for voters that are a little behind; 0 means keptEntries.
-	Kept   uint64
-	Log    *slog.Logger
-	Broken Broken
+	Kept     uint64
+	Log      *slog.Logger
+	Broken   Broken
+	Timeouts Timeouts
 	// Observer says that the node is no controller, and does not vote even if the log names it.
 	Observer bool
 	// Joined says that the node got its metadata from others.
@@ -246,6 +244,7 @@ func NewStep(o StepOptions, found Found) (*Step, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
+	o.Timeouts = o.Timeouts.Effective()
 	s := &Step{o: o, memory: raft.NewMemoryStorage(), static: o.Static, end: found.End, begun: -1, checked: make(map[uint64]checkpoint),
 		leader: Leadership{kafka.NoNode, found.Vote.Epoch}, committed: found.Snapshot.ID.end}
 	s.announced, s.refused = s.leader, Leadership{kafka.NoNode, kafka.NoEpoch}
@@ -291,6 +290,7 @@ func NewStep(o StepOptions, found Found) (*Step, error) {
 	if err := s.memory.SetHardState(&pb.HardState{Term: ptr(s.term), Vote: ptr(s.vote), Commit: ptr(applied)}); err != nil {
 		return nil, err
 	}
+	checkBeats := int(o.Timeouts.Fetch / beat) // after so many a leader looks whether a majority answers
 	var err error
 	s.raw, err = raft.NewRawNode(&raft.Config{ID: raftID(o.NodeID), ElectionTick: checkBeats, HeartbeatTick: 1, Storage: s.memory, Applied: applied,
 		MaxSizePerMsg: 1 << 20, MaxInflightMsgs: 256, MaxUncommittedEntriesSize: math.MaxInt64, MaxCommittedSizePerReady: 8 << 20,
@@ -343,7 +343,7 @@ func (s *Step) Tick(now time.Duration, wallMs int64) {
 		}
 	case !s.votes: // an observer learns from its fetches that the leader is gone
 	case leader != raft.None:
-		if now-s.heardAt >= silence {
+		if now-s.heardAt >= s.o.Timeouts.Fetch {
 			s.forget()
 		}
 	case now >= s.campaignAt:
@@ -361,7 +361,7 @@ func (s *Step) Tick(now time.Duration, wallMs int64) {
 
 // hangs reports whether the disk has finished no write for too long.
 func (s *Step) hangs() bool {
-	return len(s.writes) > 0 && !s.wrote && s.now-s.wroteAt >= hung && !s.o.Broken.has(LeadsHung)
+	return len(s.writes) > 0 && !s.wrote && s.now-s.wroteAt >= hung+s.o.Timeouts.slack() && !s.o.Broken.has(LeadsHung)
 }
 
 // handOver transfers the leadership while this leader's disk hangs, since entries that the others have committed wait here, and so do
@@ -385,12 +385,16 @@ func (s *Step) relax() {
 		}
 		return
 	}
-	within := min(firstCampaign<<min(s.campaigns, 8), lastCampaign)
+	within := min(firstCampaign<<min(s.campaigns, 24), s.o.Timeouts.Backoff)
 	s.campaignAt = s.now + time.Duration(s.o.Rand.Int64N(int64(within)))
 	if s.campaigns > 0 {
 		s.campaignAt += within / 2
 	}
 }
+
+// awaitElection postpones the next campaign after this node has voted, for itself or another. relax has allowed firstCampaign already.
+// A pre-vote needs no such wait: it begins no epoch, so its late answers count for the next one.
+func (s *Step) awaitElection() { s.campaignAt += s.o.Timeouts.Election - firstCampaign }
 
 // forget takes the leader for gone.
 func (s *Step) forget() {
@@ -443,6 +447,7 @@ func (s *Step) Receive(sender Sender, m Message) {
 			s.granted = append(s.granted, from)
 		}
 	}
+	before, _, _ := s.state()
 	if s.holds(sender, m) {
 		s.release()
 	} else if err := s.raw.Step(m); err != nil {
@@ -455,6 +460,9 @@ func (s *Step) Receive(sender Sender, m Message) {
 	if status := s.raw.BasicStatus(); m.GetType() == pb.MsgVote && status.HardState.GetVote() == m.GetFrom() {
 		s.campaigns = max(s.campaigns, 2) // it may win: the next campaign of this node is not at once
 		s.relax()
+		s.awaitElection()
+	} else if status.RaftState == raft.StateCandidate && before != raft.StateCandidate {
+		s.awaitElection()
 	}
 	c := s.checked[m.GetFrom()]
 	c.heard = s.now
@@ -811,9 +819,9 @@ func (s *Step) next() time.Duration {
 		return s.now + time.Hour
 	case leader != raft.None:
 		if s.heard {
-			return s.now + silence
+			return s.now + s.o.Timeouts.Fetch
 		}
-		return s.heardAt + silence
+		return s.heardAt + s.o.Timeouts.Fetch
 	}
 	return s.campaignAt
 }

@@ -17,6 +17,11 @@ import (
 // voting is a voter of three with a log of so many batches after its snapshot. None of them is committed.
 func voting(t *testing.T, batches int) *Step {
 	t.Helper()
+	return votingWith(t, batches, StepOptions{})
+}
+
+func votingWith(t *testing.T, batches int, o StepOptions) *Step {
+	t.Helper()
 	found := Found{Vote: Vote{Epoch: 1, For: kafka.NoNode}, Snapshot: SnapshotPosition{SnapshotID{end: 1, epoch: 0}, 1}, End: 1}
 	for i := range batches {
 		o := record.NewBuilderOptions()
@@ -26,7 +31,8 @@ func voting(t *testing.T, batches int) *Step {
 		found.Entries = append(found.Entries, Entry{uint64(i + 2), b.Build(nil)})
 		found.End++
 	}
-	s, err := NewStep(StepOptions{NodeID: 1, Static: VotersOf(Voter{ID: 1}, Voter{ID: 2}, Voter{ID: 3}), Rand: rand.New(rand.NewPCG(1, 1))}, found)
+	o.NodeID, o.Static, o.Rand = 1, VotersOf(Voter{ID: 1}, Voter{ID: 2}, Voter{ID: 3}), rand.New(rand.NewPCG(1, 1))
+	s, err := NewStep(o, found)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,0 +1,82 @@
+package quorum
+
+import (
+	"cmp"
+	"log/slog"
+	"time"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/amount"
+)
+
+// MinFetchTimeout is the default of Timeouts.Fetch, and its lowest value.
+const MinFetchTimeout = 800 * time.Millisecond
+
+// Timeouts say how long a node waits for the controllers. The zero value means the defaults.
+type Timeouts struct {
+	// Fetch is how long a follower waits for its leader, and a leader for a majority.
+	Fetch time.Duration
+	// Election is how long a voter that has cast a vote waits for the result before it campaigns.
+	Election time.Duration
+	// Backoff is the longest mean pause between two campaigns.
+	Backoff time.Duration
+	// Request is how long a connection to a controller, or a broker's heartbeat, may take.
+	Request time.Duration
+}
+
+var defaultTimeouts = Timeouts{Fetch: MinFetchTimeout, Election: firstCampaign, Backoff: 800 * time.Millisecond, Request: 2 * time.Second}
+
+// timeoutKeys are the settings of Timeouts.
+var timeoutKeys = []struct {
+	name       string
+	field      func(*Timeouts) *time.Duration
+	importance config.Importance
+	doc        string
+}{
+	{"controller.quorum.fetch.timeout.ms", func(t *Timeouts) *time.Duration { return &t.Fetch }, config.High,
+		"How long the active controller may be silent before another is elected; at least 800. The quorum's other timeouts rise with it."},
+	{"controller.quorum.election.timeout.ms", func(t *Timeouts) *time.Duration { return &t.Election }, config.High,
+		"How long an election may take before the next begins; at least an eighth of controller.quorum.fetch.timeout.ms."},
+	{"controller.quorum.election.backoff.max.ms", func(t *Timeouts) *time.Duration { return &t.Backoff }, config.High,
+		"Up to which mean the random pause between two campaigns of a controller grows; at least 100."},
+	{"controller.quorum.request.timeout.ms", func(t *Timeouts) *time.Duration { return &t.Request }, config.Medium,
+		"How long a node waits to connect to a controller, and for the answer to a heartbeat; at least controller.quorum.fetch.timeout.ms."},
+}
+
+// ParseTimeouts returns the timeouts as their keys set them.
+func ParseTimeouts(number func(key string) int64) (t Timeouts) {
+	for _, k := range timeoutKeys {
+		*k.field(&t) = amount.Millis(number(k.name))
+	}
+	return t
+}
+
+// Effective raises each timeout to its lowest value.
+func (t Timeouts) Effective() Timeouts {
+	t = cmp.Or(t, defaultTimeouts)
+	t.Fetch = max(t.Fetch, MinFetchTimeout)
+	t.Election = max(t.Election, t.Fetch/8)
+	t.Backoff = max(t.Backoff, firstCampaign)
+	t.Request = max(t.Request, t.Fetch)
+	return t
+}
+
+// logRaised names the settings that Effective overrides.
+func (t Timeouts) logRaised(log *slog.Logger) {
+	t = cmp.Or(t, defaultTimeouts)
+	effective := t.Effective()
+	for _, k := range timeoutKeys {
+		if set, used := *k.field(&t), *k.field(&effective); set != used && set != *k.field(&defaultTimeouts) {
+			log.Warn("a timeout is set below its lowest value, which applies instead", "key", k.name, "set", set, "applies", used)
+		}
+	}
+}
+
+// slack is by how much Fetch was raised. The other waits for a slow node or disk are longer by as much.
+func (t Timeouts) slack() time.Duration { return max(t.Fetch-MinFetchTimeout, 0) }
+
+// fetchTimeout is how long an observer waits for one Fetch. It is bounded by the session: a broker that waits for a hung leader
+// does not find the next one, which would fence it.
+func (o *Options) fetchTimeout() time.Duration {
+	return fetchWait + max(fetchPatience, min(fetchPatience+o.Config.Timeouts.slack(), o.BrokerSession/4))
+}
