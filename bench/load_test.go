@@ -84,7 +84,7 @@ func TestSeveralBrokers(t *testing.T) {
 
 func TestWrongFlags(t *testing.T) {
 	for _, flags := range []string{"-mode both", "-acks 2", "-compression bz2", "-record-size 4", "-raw -mode e2e", "-transaction 1s -acks 1",
-		"-idempotent -raw", "more"} {
+		"-idempotent -raw", "-file-calls", "more"} {
 		cmd := self(t, append([]string{"load"}, strings.Fields(flags)...)...)
 		cmd.Run()
 		if code := cmd.ProcessState.ExitCode(); code != 2 {

@@ -79,8 +79,15 @@ func run(ctx context.Context, o options) (Figures, error) {
 	if !warms {
 		go start()
 	}
+	over := time.After(o.duration)
+	var fileCalls float64
+	if o.fileCalls {
+		if fileCalls, err = countFileCalls(o.brokerPids, o.duration); err != nil {
+			return Figures{}, err
+		}
+	}
 	select {
-	case <-time.After(o.duration):
+	case <-over:
 	case err = <-ended:
 		ended <- err
 	}
@@ -90,5 +97,9 @@ func run(ctx context.Context, o options) (Figures, error) {
 	if err := errors.Join(<-ended, usageErr); err != nil {
 		return Figures{}, err
 	}
-	return m.figures(before, after), nil
+	f := m.figures(before, after)
+	if batches := m.batches.Load(); batches > 0 {
+		f.FileCalls = fileCalls * f.Seconds / float64(batches)
+	}
+	return f, nil
 }

@@ -30,6 +30,7 @@ type Figures struct {
 	Cores      float64 `json:"broker_cores"`
 	RSS        float64 `json:"broker_rss_MB"`
 	Written    float64 `json:"broker_bytes_written_per_byte"` // to files, as the kernel counts them: in whole pages
+	FileCalls  float64 `json:"broker_file_calls_per_batch,omitempty"`
 	Client     float64 `json:"client_cpu_s_per_GB"`
 	Errors     int64   `json:"errors"`
 	FirstError string  `json:"first_error,omitempty"`
@@ -41,6 +42,9 @@ func (f Figures) String() string {
 	if f.RSS > 0 {
 		text += fmt.Sprintf("broker: %.2f CPU s/GB (%.2f in user mode), %.2f cores, %.0f MB resident\n", f.CPU, f.User, f.Cores, f.RSS)
 	}
+	if f.FileCalls > 0 {
+		text += fmt.Sprintf("broker: %.2f reads and writes of files for each batch\n", f.FileCalls)
+	}
 	return text
 }
 
@@ -51,6 +55,7 @@ type meter struct {
 	took              time.Duration
 	client, clientEnd time.Duration
 	ops, records      atomic.Int64
+	batches           atomic.Int64 // that franz-go has produced
 	values, sent      atomic.Int64 // bytes
 	latencies         histogram
 	errors            atomic.Int64

@@ -24,7 +24,7 @@ type options struct {
 	tls                               *tls.Config // nil: plaintext
 	rate                              float64
 	warmup, duration, transaction     time.Duration
-	raw, json, idempotent             bool
+	raw, json, idempotent, fileCalls  bool
 }
 
 func parse(args []string, stderr io.Writer) (options, error) {
@@ -62,6 +62,7 @@ func parse(args []string, stderr io.Writer) (options, error) {
 		o.tls, err = TLS(file)
 		return err
 	})
+	f.BoolVar(&o.fileCalls, "file-calls", false, "count the brokers' reads and writes of files for each batch; needs perf and root")
 	f.BoolVar(&o.json, "json", false, "print the figures as one line of JSON")
 	if err := f.Parse(args); err != nil {
 		return o, err
@@ -92,6 +93,8 @@ func (o options) check(rest []string) error {
 		return errors.New("-raw works with produce and consume only")
 	case o.transaction > 0 && (o.raw || o.mode != "produce" || o.acks != "all"):
 		return errors.New("-transaction works with -mode produce and -acks all, without -raw")
+	case o.fileCalls && (o.raw || o.mode == "consume" || len(o.brokerPids) == 0):
+		return errors.New("-file-calls works with a producer and -broker-pid, without -raw")
 	case o.idempotent && (o.raw || o.mode == "consume" || o.acks != "all" || o.inflight != 5):
 		return errors.New("-idempotent works with a producer and -acks all, without -raw and -inflight")
 	}

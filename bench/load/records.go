@@ -26,9 +26,9 @@ func produce(ctx context.Context, o options, t topic, m *meter) error {
 	return clients.Wait()
 }
 
-func producer(o options) (*kgo.Client, error) {
+func producer(o options, m *meter) (*kgo.Client, error) {
 	all := []kgo.Opt{
-		kgo.DefaultProduceTopic(o.topic), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
+		kgo.DefaultProduceTopic(o.topic), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()), kgo.WithHooks(m),
 		kgo.ProducerBatchMaxBytes(int32(o.batchBytes)), kgo.ProducerBatchCompression(codecs[o.codec].codec), kgo.RequiredAcks(acknowledgements[o.acks].option),
 		kgo.MaxBufferedRecords(1 << 30), kgo.MaxBufferedBytes(64 << 20), kgo.RecordDeliveryTimeout(time.Minute), kgo.ProducerLinger(0),
 	}
@@ -43,7 +43,7 @@ func producer(o options) (*kgo.Client, error) {
 // produceRecords lets one franz-go client send records until the context ends. The first eight bytes of a value are the time when it was
 // due, for endToEnd.
 func produceRecords(ctx context.Context, o options, m *meter) error {
-	client, err := producer(o)
+	client, err := producer(o, m)
 	if err != nil {
 		return err
 	}
