@@ -82,9 +82,6 @@ type Conn struct {
 	unsent int64
 	// muted is until when nothing is read, since the client was faster than its quotas; zero: it was not.
 	muted time.Time
-	// returned is the number of the last request whose handler has returned, and returnedAt when: noted where time is limited.
-	returned   uint64
-	returnedAt time.Time
 }
 
 // queueMax is how many requests of a connection may be running or have an unsent response: the node stops reading from a client
@@ -238,7 +235,7 @@ func (c *Conn) run(frame []byte) error {
 		c.begun++
 		number := c.begun
 		r.number = number
-		c.chargeProduce(r)
+		c.chargeArrival(r)
 		c.handleCounted(r)
 		c.leaves(number)
 	}

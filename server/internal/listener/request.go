@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
 // Handler runs requests; package api implements it.
@@ -26,6 +27,7 @@ type Request struct {
 	frameLen int
 	number   uint64        // among those of the connection
 	throttle time.Duration // what the client is to wait, as far as that is known before the answer
+	work     quota.Work    // runs only where request time is limited
 	exempt   bool          // from quotas
 	weight   int64         // lent for what the handler makes of the request
 	size     int64         // bytes of the response

@@ -10,7 +10,7 @@ import (
 
 // A client that exceeds its quotas is answered at once, with the time that it has to wait, and the node does not read from it for that
 // time (KIP-219). Only its own connection waits. Produce is charged when it arrives, since nothing more is read until the wait is
-// over. Fetch is charged by the size of its response, and request time by what the connection's own goroutine spent on the request.
+// over. Fetch is charged by the size of its response, and request time by the quota.WorkClock while the handler runs.
 
 // user is the client's name in quotas.
 func (c *Conn) user() string {
@@ -18,8 +18,11 @@ func (c *Conn) user() string {
 	return name
 }
 
-// chargeProduce charges a request that has just come.
-func (c *Conn) chargeProduce(r *Request) {
+// chargeArrival charges a request whose handler is called next, and starts its time.
+func (c *Conn) chargeArrival(r *Request) {
+	if rates := c.l.cfg.Quotas.Rates; rates.Limits(quota.RequestTime) {
+		r.work = rates.Work.Begin()
+	}
 	if r.Header.Key != wire.KeyProduce || !c.l.cfg.Quotas.Rates.Limits(quota.Produce) {
 		return
 	}
@@ -47,6 +50,7 @@ func c32(n float64, limited bool) (int32, bool) { return int32(min(max(n, 1), 1<
 
 // chargeAnswer charges a request that is complete, and puts the throttle time into its response. The lock is held.
 func (c *Conn) chargeAnswer(r *Request) {
+	r.work.End()
 	rates := c.l.cfg.Quotas.Rates
 	fetched, timed := (r.Header.Key == wire.KeyFetch || r.Header.Key == wire.KeyShareFetch) && rates.Limits(quota.Fetch), rates.Limits(quota.RequestTime)
 	if !fetched && !timed && r.throttle == 0 || r.exempt || r.failure != nil || r.Header.Key >= wire.FirstPrivate || r.Header.Key == wire.KeyWriteTxnMarkers {
@@ -57,11 +61,7 @@ func (c *Conn) chargeAnswer(r *Request) {
 		wait = max(wait, rates.Spend(quota.Fetch, c.user(), r.Header.ClientID, float64(r.size), now))
 	}
 	if timed {
-		busy := now.Sub(r.Received)
-		if r.number == c.returned && r.Header.Key != wire.KeyMetadata { // it was left to wait, or to another goroutine
-			busy = c.returnedAt.Sub(r.Received)
-		}
-		wait = max(wait, rates.Spend(quota.RequestTime, c.user(), r.Header.ClientID, 100*busy.Seconds(), now))
+		wait = max(wait, rates.Spend(quota.RequestTime, c.user(), r.Header.ClientID, 100*r.work.Took().Seconds(), now))
 	}
 	if wait <= 0 {
 		return
@@ -72,15 +72,17 @@ func (c *Conn) chargeAnswer(r *Request) {
 	c.mute(wait)
 }
 
-// leaves notes that the handler of a request has returned. A request that is complete may be another's by now, so it goes by number.
+// leaves stops the time of a request whose handler has returned. A request that is complete may be another's by now, so it goes by
+// number. The time of Metadata runs on, because another goroutine builds its response.
 func (c *Conn) leaves(number uint64) {
 	if !c.l.cfg.Quotas.Rates.Limits(quota.RequestTime) {
 		return
 	}
-	now := time.Now()
 	c.mu.Lock()
-	c.returned, c.returnedAt = number, now
-	c.mu.Unlock()
+	defer c.mu.Unlock()
+	if last := len(c.queue) - 1; last >= 0 && c.queue[last].number == number && c.queue[last].Header.Key != wire.KeyMetadata {
+		c.queue[last].work.End()
+	}
 }
 
 // mute makes the reader wait. The lock is held.

@@ -3,6 +3,7 @@ package listener
 import (
 	"encoding/binary"
 	"net"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -98,6 +99,55 @@ func TestBusyClientsWait(t *testing.T) {
 		}
 		if took := time.Since(begun); took < 15600*time.Millisecond || took > 15700*time.Millisecond {
 			t.Errorf("with 10 %% of the time, 150 ms of work and three waits of 5 s took %s", took)
+		}
+	})
+}
+
+// Many requests wait in their handlers at once, as for a lock. A quota of all processors cannot be exceeded.
+func TestRequestsAreChargedNoMoreThanTheProcessorsGive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		processors := runtime.GOMAXPROCS(0)
+		quotas := limited(quota.RequestTime, float64(100*processors))
+		n := prepare(t, Config{Quotas: quotas}, func(r *Request) {
+			time.Sleep(900 * time.Millisecond)
+			echo(r)
+		})
+		go n.Serve(n.memory)
+		t.Cleanup(n.stop)
+		var clients []*client
+		for range 4 * processors {
+			clients = append(clients, n.pipe())
+		}
+		begun := time.Now()
+		for id := range int32(2) {
+			for _, c := range clients {
+				c.send(frame(wire.KeyHeartbeat, 4, id))
+			}
+			for _, c := range clients {
+				c.want(id)
+			}
+		}
+		if took := time.Since(begun); took != 1800*time.Millisecond {
+			t.Errorf("two requests of 900 ms took %s", took)
+		}
+	})
+}
+
+// A request waits for its turn behind one that is parked.
+func TestWaitingInTheQueueCostsNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := prepare(t, Config{Quotas: limited(quota.RequestTime, 10)}, func(r *Request) {
+			time.AfterFunc(5*time.Second, func() { r.Complete(answer(r)) })
+		})
+		go n.Serve(n.memory)
+		t.Cleanup(n.stop)
+		c, begun := n.pipe(), time.Now()
+		c.send(frame(wire.KeyHeartbeat, 4, 1), frame(wire.KeyHeartbeat, 4, 2))
+		c.want(1, 2)
+		c.send(frame(wire.KeyHeartbeat, 4, 3))
+		c.want(3)
+		if took := time.Since(begun); took != 15*time.Second {
+			t.Errorf("three waits of 5 s took %s", took)
 		}
 	})
 }
