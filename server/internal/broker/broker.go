@@ -48,7 +48,8 @@ type Options struct {
 
 // Replicas is the part of replica.Manager that the broker drives.
 type Replicas interface {
-	Apply(image *metadata.Image, delta *metadata.Delta)
+	ApplyPromptly(image *metadata.Image, delta *metadata.Delta)
+	AwaitCreated(ctx context.Context)
 	SetBrokerEpoch(epoch int64)
 }
 

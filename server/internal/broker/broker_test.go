@@ -124,12 +124,19 @@ func of[T wire.Message](c *fakeController) []T {
 
 // fakeReplicas counts what it is handed.
 type fakeReplicas struct {
-	applied []int64
-	epoch   int64
+	creation time.Duration // how long new logs take
+	applied  []int64
+	epoch    int64
 }
 
-func (r *fakeReplicas) Apply(image *metadata.Image, _ *metadata.Delta) {
+func (r *fakeReplicas) ApplyPromptly(image *metadata.Image, _ *metadata.Delta) {
 	r.applied = append(r.applied, image.Offset())
+}
+func (r *fakeReplicas) AwaitCreated(ctx context.Context) {
+	select {
+	case <-time.After(r.creation):
+	case <-ctx.Done():
+	}
 }
 func (r *fakeReplicas) SetBrokerEpoch(epoch int64) { r.epoch = epoch }
 
@@ -507,4 +514,35 @@ func TestAStalledSyncIsToldToReadinessAndLeadersMoveOnlyWhereTheyCan(t *testing.
 		}
 		b.Close()
 	})
+}
+
+func TestOnlyARequestThatCreatesPartitionsWaitsForTheirLogs(t *testing.T) {
+	for _, row := range []struct {
+		request        wire.Message
+		creation, want time.Duration
+	}{
+		{&wire.CreateTopicsRequest{}, time.Second, time.Second},
+		{&wire.CreatePartitionsRequest{}, time.Hour, catchUpLimit},
+		{&wire.ElectLeadersRequest{}, time.Hour, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b, c, r := newTestBroker(t)
+			defer b.Close()
+			info := row.request.Info()
+			r.creation = row.creation
+			c.answer = func(m wire.Message) (wire.Message, error) {
+				if m.Info().Type != info.Type {
+					return nil, nil
+				}
+				return wire.NewResponse(wire.APIKey(info.Type)), nil
+			}
+			b.Loaded(Recovered{Replicas: r})
+			b.Start()
+			<-b.Ready()
+			began := time.Now()
+			if _, err := b.Forward(t.Context(), b.self(), row.request, info.MaxVersion); err != nil || time.Since(began) != row.want {
+				t.Errorf("%s is answered after %v: %v", info.Name, time.Since(began), err)
+			}
+		})
+	}
 }

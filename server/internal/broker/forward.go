@@ -20,8 +20,22 @@ func (b *Broker) Forward(ctx context.Context, caller controller.Caller, request 
 	response, offset, err := b.retry(ctx, b.newForwarded(caller, request, version).attempt)
 	if err == nil {
 		b.await(ctx, offset)
+		b.awaitLogs(ctx, request)
 	}
 	return response, err
+}
+
+// awaitLogs waits for this broker's new logs after a request that creates partitions, but not for long.
+func (b *Broker) awaitLogs(ctx context.Context, request wire.Message) {
+	if b.Image() == nil { // the replicas may not be loaded
+		return
+	}
+	switch request.(type) {
+	case *wire.CreateTopicsRequest, *wire.CreatePartitionsRequest:
+		ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
+		defer cancel()
+		b.replicas.AwaitCreated(ctx)
+	}
 }
 
 // carry sends a request of the broker itself, which its epochs protect from arriving late. It does not wait for the metadata.

@@ -28,7 +28,7 @@ type publisher struct {
 //
 //  1. the replicas: partitions appear, change and go, with their configurations;
 //  2. the coordinators, which lead where their partition's replica leads;
-//  3. requests, which see the image from now on and find the partitions it promises;
+//  3. requests, which see the image from now on and find the partitions it promises, unless very many are being created;
 //  4. the lifecycle and the lease: the next heartbeat reports how far this broker has come.
 func (b *Broker) Publish(image *metadata.Image, delta *metadata.Delta) {
 	p := &b.publisher
@@ -109,7 +109,7 @@ func tailless(parts []kafka.TopicIDPartition) (all []wire.BrokerRegistrationRequ
 
 // hand gives an image to every room, in order. Called with the publisher's mu held.
 func (b *Broker) hand(image *metadata.Image, delta *metadata.Delta) {
-	b.replicas.Apply(image, delta)
+	b.replicas.ApplyPromptly(image, delta)
 	for _, c := range b.coordinators {
 		c.Publish(image, delta)
 	}

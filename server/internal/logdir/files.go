@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -19,6 +20,7 @@ type filer struct {
 
 	mu      sync.Mutex
 	jobs    []*Job
+	urgent  []func() // see QueueUrgent
 	running bool
 	// progress counts finished jobs and created logs. If it does not move, the disk hangs.
 	progress atomic.Int64
@@ -56,6 +58,33 @@ func (d *Dir) Queue(do func()) *Job {
 	return j
 }
 
+// QueueUrgent runs do ahead of the jobs that wait, and between the logs of a job that creates many. Urgent functions may overlap.
+func (d *Dir) QueueUrgent(do func()) {
+	if d.tasks.crank != nil { // the simulator holds the queue with a job, which nothing may pass
+		d.Queue(do)
+		return
+	}
+	f := &d.filer
+	f.mu.Lock()
+	f.urgent = append(f.urgent, do)
+	first := len(f.urgent) == 1
+	f.mu.Unlock()
+	if first {
+		d.Queue(f.runUrgent)
+	}
+}
+
+func (f *filer) runUrgent() {
+	f.mu.Lock()
+	due := f.urgent
+	f.urgent = nil
+	f.mu.Unlock()
+	for _, do := range due {
+		do()
+		f.progress.Add(1)
+	}
+}
+
 func (f *filer) run() {
 	defer f.dir.tasks.running.Done()
 	for {
@@ -68,6 +97,7 @@ func (f *filer) run() {
 		j := f.jobs[0]
 		f.jobs = f.jobs[1:]
 		f.mu.Unlock()
+		f.runUrgent()
 		j.do()
 		f.progress.Add(1)
 		close(j.over)
@@ -82,18 +112,20 @@ const (
 )
 
 // Await waits for jobs, except those in a directory that seems to hang or that has many logs to remove. It ignores nil jobs, and
-// changes the slice. Calls must not overlap.
-func Await(jobs []*Job) {
+// changes the slice. It returns early when ctx ends. Calls must not overlap.
+func Await(ctx context.Context, jobs []*Job) {
 	for _, j := range slices.DeleteFunc(jobs, func(j *Job) bool { return j == nil || j.filer.removals.Load() > removalsAwaited }) {
-		j.await()
+		j.await(ctx)
 	}
 }
 
-func (j *Job) await() {
+func (j *Job) await(ctx context.Context) {
 	f := j.filer
 	for seen := f.progress.Load(); f.hungAt != seen+1; seen = f.progress.Load() {
 		select {
 		case <-j.over:
+			return
+		case <-ctx.Done():
 			return
 		case <-time.After(filesPatience):
 			f.hungAt = seen + 1
@@ -122,6 +154,7 @@ func (d *Dir) Create(logs []*Log, config commitlog.Config, stop func() bool) (sk
 			left.Add(1)
 			return
 		}
+		d.filer.runUrgent()
 		if l := logs[i]; !d.Offline() {
 			var err error
 			if l.log, err = d.create(l, l.name.String(), config); err != nil {

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"time"
 
 	"github.com/millrace-io/millrace/kafka"
@@ -14,7 +15,7 @@ import (
 // aside as strays the loaded logs that it does not place here. Later calls take only locks that guard memory. They wait while logs are
 // created or deleted, but not for a hung disk or for the deletion of a large topic.
 func (m *Manager) Apply(image *metadata.Image, delta *metadata.Delta) {
-	logdir.Await(m.shaping(func(wake *wakes) { m.apply(image, delta, wake) }))
+	logdir.Await(context.Background(), m.shaping(func(wake *wakes) { m.apply(image, delta, wake) }))
 }
 
 // shaping runs a change under shape, and returns the jobs that it has queued.
@@ -204,7 +205,7 @@ func (m *Manager) applyTopic(image *metadata.Image, now *metadata.Topic, wake *w
 		case !mine && p != nil:
 			m.remove(p, wake)
 		case !mine:
-		case m.making[kafka.TopicIDPartition{TopicID: now.ID, Partition: int32(n)}]:
+		case m.making.blocks(now, int32(n)):
 		case p != nil && (m.outdated(p, part) || p.becameCopy(part)):
 			m.retire(p, wake)
 			fresh = append(fresh, m.replaceLog(p, part))

@@ -230,7 +230,7 @@ func (m *Manager) takeBack(p *Partition, now *metadata.Topic) bool {
 	removed := m.jobs[len(m.jobs)-1]
 	next := newPartition(p.topic, p.index)
 	next.putIn(d, d.NewLog(p.tp(), p.topic.id))
-	m.making[p.key()] = true
+	m.making.add(p)
 	m.jobs = append(m.jobs, d.Queue(func() {
 		if removed != nil { // maybe in another directory. A start that found both logs would keep the longer one
 			removed.Wait()

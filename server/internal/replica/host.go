@@ -83,7 +83,7 @@ func (m *Manager) hostNow(fresh []*Partition, now *metadata.Topic, wake *wakes) 
 func (m *Manager) hostLater(fresh []*Partition, now *metadata.Topic) {
 	m.placeAll(fresh, now, func(d *logDir, parts []*Partition) {
 		for _, p := range parts {
-			m.making[p.key()] = true
+			m.making.add(p)
 		}
 		m.jobs = append(m.jobs, d.Queue(func() {
 			m.create(d, parts)
@@ -113,7 +113,7 @@ func (m *Manager) appear(parts []*Partition) {
 	now, deleted := image.TopicByID(t.id), m.topics.byID(t.id) != t
 	var here []*Partition
 	for _, p := range parts {
-		delete(m.making, p.key())
+		m.making.remove(p)
 		if part := now.Partition(p.index); deleted || part == nil || !part.HasReplica(m.nodeID) {
 			m.deleteLog(p)
 			continue
@@ -131,6 +131,9 @@ func (m *Manager) appear(parts []*Partition) {
 	}
 	if deleted && now != nil { // a copy has the id of the deleted topic, and its replicas have waited for these
 		m.applyTopic(image, now, wake)
+	}
+	if next := image.Topic(t.name); next != nil && next.ID != t.id { // and so have those of a new topic with its name
+		m.applyTopic(image, next, wake)
 	}
 }
 

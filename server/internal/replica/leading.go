@@ -73,7 +73,11 @@ func (p *Partition) resetLead(old, r *role) {
 		}
 		p.epochInLog.Store(-1)
 		m.leads(p, true)
-		p.dir.Queue(func() { // do not wait for an append: followers ask, and existing records may become committed
+		queue := p.dir.QueueUrgent
+		if old.replicas == nil { // the first role: a new topic may bring thousands
+			queue = func(do func()) { p.dir.Queue(do) }
+		}
+		queue(func() { // do not wait for an append: followers ask, and existing records may become committed
 			err := p.dir.Patiently(func() error { return p.beginEpoch(r) }) // an empty partition gets no other chance
 			if err != nil && err != commitlog.ErrWriter {
 				p.readFailed(err)

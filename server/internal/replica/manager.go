@@ -57,7 +57,7 @@ type Manager struct {
 	// shape is held while replicas are added and removed, and over no I/O except in the first Apply. It guards making, the replicas whose
 	// logs are being created, and jobs, which Apply waits for.
 	shape  sync.Mutex
-	making map[kafka.TopicIDPartition]bool
+	making making
 	// earlier are the replicas of the first image whose logs belong to an earlier copy (link_generation.go).
 	earlier []*Partition
 	jobs    []*logdir.Job
@@ -109,7 +109,7 @@ const defaultHandles = 1024
 func New(o Options) *Manager {
 	m := &Manager{
 		nodeID: o.NodeID, cluster: o.Cluster, log: o.Log, broker: o.Broker, config: o.TopicConfig,
-		topics: newDirectory(), sessions: fetchsession.New(o.Broker.SessionSlots, o.Broker.SessionPartitions), making: map[kafka.TopicIDPartition]bool{},
+		topics: newDirectory(), sessions: fetchsession.New(o.Broker.SessionSlots, o.Broker.SessionPartitions),
 		peers: o.Peers, begun: time.Now(), led: map[*Partition]struct{}{}, arrivalRate: o.ArrivalRate,
 	}
 	m.Offsets, m.witnesses = m.Given(Confirmed{}), map[int32]*witness{}
