@@ -2,7 +2,6 @@ package replicas
 
 import (
 	"errors"
-	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -66,15 +65,7 @@ func TestPlantedBugsOfCopiesAreFound(t *testing.T) {
 		{"forgets its lag", Options{Broken: replica.ForgetsLag}, "which was deleted"},
 	} {
 		t.Run(bug.name, func(t *testing.T) {
-			for seed := number("SIM_SEED", 1); seed <= 500; seed++ {
-				if _, err := runLinkedTables(t, seed, bug.Options); err != nil {
-					if t.Logf("found by %v", err); !regexp.MustCompile(bug.says).MatchString(err.Error()) {
-						t.Errorf("want a violation that says %q", bug.says)
-					}
-					return
-				}
-			}
-			t.Error("not found within 500 seeds")
+			findPlanted(t, bug.Options, bug.says, func(seed uint64, o Options) (Report, error) { return runLinkedTables(t, seed, o) })
 		})
 	}
 }

@@ -119,18 +119,12 @@ func TestPlantedBugsOfMovesAreFound(t *testing.T) {
 		{"replaces a leader without asking it", Options{Bug: HandsNothingOver}, "", "although nothing had failed"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			for seed := number("SIM_SEED", 1); seed <= 500; seed++ {
+			findPlanted(t, c.bugs, c.says, func(seed uint64, o Options) (Report, error) {
 				if c.mix != "" && !slices.Contains(strings.Fields(mixOf(seed)), c.mix) {
-					continue
+					return Report{}, nil
 				}
-				if r, err := RunDrawn(seed, c.bugs); err != nil {
-					if t.Logf("%s: found by %v", r.Mix, err); !strings.Contains(err.Error(), c.says) {
-						t.Errorf("want a violation that says %q", c.says)
-					}
-					return
-				}
-			}
-			t.Error("not found within 500 seeds")
+				return RunDrawn(seed, o)
+			})
 		})
 	}
 }
