@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"bufio"
 	"bytes"
 	"cmp"
 	"encoding/binary"
@@ -9,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"log/slog"
+	"math"
 	"os"
 	"path"
 	"slices"
@@ -26,13 +28,14 @@ type journalFrameView struct {
 	entries  []journalEntry
 }
 
-// journalEntry is a run of bytes of a log. The bytes are part of what was read.
+// journalEntry is a run of bytes of a log. The bytes are part of the frame, and begin at inFrame.
 type journalEntry struct {
 	id             kafka.TopicID
 	partition      kafka.TopicPartition
 	base, position int64
 	end            int64
 	bytes          []byte
+	inFrame        int
 }
 
 // replayJournal writes the journal in dir into the logs in into, which may be the same directory. ends has the offset that each log reaches
@@ -42,6 +45,7 @@ func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (ends map[ka
 	if err != nil {
 		return nil, bad, err
 	}
+	defer r.close()
 	if bad > 0 {
 		log.Warn("frames of the journal do not check and are ignored; a log that lacks their bytes is reported as damaged if the durable floor or a later frame reveals the gap", "dir", dir, "frames", bad)
 	}
@@ -55,69 +59,121 @@ func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (ends map[ka
 	return r.ends, bad, nil
 }
 
-// readJournal reads the journal in one directory for logs in another, or the same.
+// readJournal lists what the journal in one directory has for logs in another, or the same. The caller closes the result.
 func readJournal(fsys vfs.FS, dir, into string) (r *replay, bad int, err error) {
-	var frames, newest []journalFrameView // newest are those of the half that was written to last
-	for _, name := range journalFiles {
-		data, err := vfs.ReadFile(fsys, path.Join(dir, name))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		if err != nil {
-			return nil, 0, err
-		}
-		more, lost := parseJournal(data)
-		frames, bad = append(frames, more...), bad+lost
-		if len(more) > 0 && (len(newest) == 0 || more[0].run > newest[0].run) {
-			newest = more
-		}
-	}
-	if len(newest) > 0 {
-		// These earlier frames of the run are missing. In the other half that is normal: a new run may have begun to overwrite them.
-		bad += int(newest[0].sequence)
-	}
-	slices.SortStableFunc(frames, func(a, b journalFrameView) int {
-		return cmp.Or(cmp.Compare(a.run, b.run), cmp.Compare(a.sequence, b.sequence))
-	})
-	data, err := vfs.ReadFile(fsys, path.Join(dir, floorFile))
+	floor, err := vfs.ReadFile(fsys, path.Join(dir, floorFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, bad, err
+		return nil, 0, err
 	}
-	ended := parseEnded(data)
-	r = &replay{fs: fsys, dir: into, ids: map[kafka.TopicPartition]kafka.TopicID{}, runs: map[replayFile][]journalEntry{}, ends: map[kafka.TopicIDPartition]int64{}}
-	for _, f := range frames {
-		for _, e := range f.entries {
-			if run, over := ended[kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}]; over && f.run <= run {
-				continue
-			}
-			if err := r.take(e); err != nil {
-				return nil, bad, err
-			}
-		}
+	r = &replay{
+		fs: fsys, dir: into, ended: parseEnded(floor), ids: map[kafka.TopicPartition]kafka.TopicID{},
+		runs: map[replayFile][]replayRun{}, ends: map[kafka.TopicIDPartition]int64{},
+	}
+	if bad, err = r.read(dir); err != nil {
+		r.close()
+		return nil, bad, err
 	}
 	return r, bad, nil
 }
 
-// parseJournal returns the frames of the last run in a half. Frames of an earlier run may follow them, and are skipped. If a crash tore the
-// first frame of a run, the earlier run's are returned, which is harmless because the logs have their bytes. bad counts the bad frames that
-// good ones follow; a bad frame at the end is a torn write.
-func parseJournal(data []byte) (frames []journalFrameView, bad int) {
-	for at := 0; at+journalFrameHeader <= len(data); {
-		f, size, ok := parseFrame(data[at:])
-		if n := len(frames); ok && n > 0 {
-			last := &frames[n-1]
-			if ok = f.run == last.run && f.sequence > last.sequence; ok {
-				bad += int(f.sequence - last.sequence - 1)
-			}
-		}
-		if !ok {
-			at += journalSector
+// read takes the entries of both halves, the older run first.
+func (r *replay) read(dir string) (bad int, err error) {
+	var scans []*frameScanner
+	for half, name := range journalFiles {
+		f, err := r.fs.OpenFile(path.Join(dir, name), os.O_RDONLY, 0)
+		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		frames = append(frames, f)
-		at += int(sectors(int64(size)))
+		if err != nil {
+			return 0, err
+		}
+		r.halves[half] = f
+		if s := scanFrames(f, uint8(half)); s.next() {
+			scans = append(scans, s)
+		} else if s.err != nil {
+			return 0, s.err
+		}
 	}
-	return frames, bad
+	slices.SortFunc(scans, func(a, b *frameScanner) int { return cmp.Compare(a.frame.run, b.frame.run) })
+	if len(scans) > 0 {
+		// These earlier frames of the newest run are missing. In the other half that is normal: a new run may have begun to overwrite them.
+		bad = int(scans[len(scans)-1].frame.sequence)
+	}
+	for _, s := range scans {
+		for more := true; more; more = s.next() {
+			for _, e := range s.frame.entries {
+				if err := r.take(s, e); err != nil {
+					return bad, err
+				}
+			}
+		}
+		if s.err != nil {
+			return bad, s.err
+		}
+		bad += s.bad
+	}
+	return bad, nil
+}
+
+func (r *replay) close() {
+	for _, f := range r.halves {
+		if f != nil {
+			f.Close()
+		}
+	}
+}
+
+// frameScanner reads the frames of the last run in a half, one at a time. Frames of an earlier run may follow them, and are skipped. If a
+// crash tore the first frame of a run, it reads the earlier run's, which is harmless because the logs have their bytes.
+type frameScanner struct {
+	in   *bufio.Reader
+	half uint8
+	// frame is valid until the next one is read. It begins at position at, and has size bytes; 0 before the first.
+	frame journalFrameView
+	at    int64
+	size  int
+	// bad counts the bad frames that good ones follow; a bad frame at the end is a torn write.
+	bad int
+	err error
+}
+
+func scanFrames(f io.ReaderAt, half uint8) *frameScanner {
+	return &frameScanner{in: bufio.NewReaderSize(io.NewSectionReader(f, 0, math.MaxInt64), journalFrameHeader+journalFrame), half: half}
+}
+
+// next reads the next frame. It returns false at the end of the file, and after an error.
+func (s *frameScanner) next() bool {
+	for skip := sectors(int64(s.size)); s.err == nil; skip = journalSector {
+		s.at += skip
+		if _, s.err = s.in.Discard(int(skip)); s.err != nil {
+			break
+		}
+		f, size, ok := parseFrame(s.peek())
+		if !ok || s.size > 0 && (f.run != s.frame.run || f.sequence <= s.frame.sequence) {
+			continue
+		}
+		if s.size > 0 {
+			s.bad += int(f.sequence - s.frame.sequence - 1)
+		}
+		s.frame, s.size = f, size
+		return true
+	}
+	if s.err == io.EOF {
+		s.err = nil
+	}
+	return false
+}
+
+// peek returns as many bytes as the header at the current position announces. A damaged one may announce more than the file has.
+func (s *frameScanner) peek() []byte {
+	b, err := s.in.Peek(journalFrameHeader)
+	if err == nil && string(b[:8]) == journalMagic {
+		b, err = s.in.Peek(journalFrameHeader + int(min(binary.BigEndian.Uint32(b[24:]), journalFrame)))
+	}
+	if err != io.EOF {
+		s.err = err
+	}
+	return b
 }
 
 // parseFrame reads the frame at the beginning of b.
@@ -149,6 +205,7 @@ func parseFrame(b []byte) (f journalFrameView, size int, ok bool) {
 			return f, 0, false
 		}
 		e.partition = kafka.TopicPartition{Topic: string(rest[:name]), Partition: partition}
+		e.inFrame = len(b) - len(rest) + name
 		e.bytes, rest = rest[name:name+length], rest[name+length:]
 		f.entries = append(f.entries, e)
 	}
@@ -157,12 +214,21 @@ func parseFrame(b []byte) (f journalFrameView, size int, ok bool) {
 
 // replay collects what is to be written, by file.
 type replay struct {
-	fs    vfs.FS
-	dir   string
-	ids   map[kafka.TopicPartition]kafka.TopicID // the topic id in each log's directory
-	files []replayFile                           // in the order of their first entry
-	runs  map[replayFile][]journalEntry
-	ends  map[kafka.TopicIDPartition]int64
+	fs     vfs.FS
+	dir    string
+	ids    map[kafka.TopicPartition]kafka.TopicID // the topic id in each log's directory
+	files  []replayFile                           // in the order of their first entry
+	runs   map[replayFile][]replayRun
+	halves [2]vfs.File
+	ended  map[kafka.TopicIDPartition]uint64 // as floor.ended
+	ends   map[kafka.TopicIDPartition]int64
+}
+
+// replayRun says where an entry's bytes belong in their segment, and where they are in the journal. There may be millions.
+type replayRun struct {
+	position, at int64
+	length       int32
+	half         uint8
 }
 
 type replayFile struct {
@@ -170,8 +236,12 @@ type replayFile struct {
 	base      int64
 }
 
-// take adds an entry, unless its directory belongs to another topic by now.
-func (r *replay) take(e journalEntry) error {
+// take adds an entry of the scanner's frame, unless it was cancelled or its directory belongs to another topic by now.
+func (r *replay) take(s *frameScanner, e journalEntry) error {
+	log := kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}
+	if run, over := r.ended[log]; over && s.frame.run <= run {
+		return nil
+	}
 	id, known := r.ids[e.partition]
 	if !known {
 		var err error
@@ -192,8 +262,7 @@ func (r *replay) take(e journalEntry) error {
 	if r.runs[f] == nil {
 		r.files = append(r.files, f)
 	}
-	r.runs[f] = append(r.runs[f], e)
-	log := kafka.TopicIDPartition{TopicID: id, Partition: e.partition.Partition}
+	r.runs[f] = append(r.runs[f], replayRun{position: e.position, at: s.at + int64(e.inFrame), length: int32(len(e.bytes)), half: s.half})
 	r.ends[log] = max(r.ends[log], e.end)
 	return nil
 }
@@ -216,8 +285,8 @@ func (r *replay) applyFile(file replayFile) (written int64, err error) {
 		return 0, err
 	}
 	defer f.Close()
-	written, err = r.differing(f, file, func(e journalEntry) error {
-		_, err := f.WriteAt(e.bytes, e.position)
+	written, err = r.differing(f, file, func(b []byte, position int64) error {
+		_, err := f.WriteAt(b, position)
 		return err
 	})
 	if err != nil {
@@ -240,21 +309,25 @@ func (r *replay) name(file replayFile) string {
 }
 
 // differing calls do for each run of bytes that differs from the file, and returns their total size.
-func (r *replay) differing(f vfs.File, file replayFile, do func(journalEntry) error) (n int64, err error) {
-	var there []byte
+func (r *replay) differing(f vfs.File, file replayFile, do func(b []byte, position int64) error) (n int64, err error) {
+	var there, want []byte
 	for _, e := range r.runs[file] {
-		there = slices.Grow(there[:0], len(e.bytes))[:len(e.bytes)]
+		want = slices.Grow(want[:0], int(e.length))[:e.length]
+		if _, err := r.halves[e.half].ReadAt(want, e.at); err != nil {
+			return n, err
+		}
+		there = slices.Grow(there[:0], len(want))[:len(want)]
 		read, err := f.ReadAt(there, e.position)
 		if err != nil && err != io.EOF {
 			return n, err
 		}
-		if read == len(e.bytes) && bytes.Equal(there, e.bytes) {
+		if bytes.Equal(there[:read], want) {
 			continue
 		}
-		if err := do(e); err != nil {
+		if err := do(want, e.position); err != nil {
 			return n, err
 		}
-		n += int64(len(e.bytes))
+		n += int64(e.length)
 	}
 	return n, nil
 }

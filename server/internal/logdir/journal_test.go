@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"bytes"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -183,6 +184,15 @@ func (n *node) crashed(mem *vfs.Mem) (disk *vfs.Mem, name string, data []byte) {
 	return disk, name, data
 }
 
+// parseJournal returns the frames of a half. Of their entries' bytes only the lengths stay valid.
+func parseJournal(data []byte) (frames []journalFrameView, bad int) {
+	s := scanFrames(bytes.NewReader(data), 0)
+	for s.next() {
+		frames = append(frames, s.frame)
+	}
+	return frames, s.bad
+}
+
 // TestDamagedJournal: a frame that does not check, with others behind it, is told and counted; the log that lacks what it
 // held is offline rather than shorter.
 func TestDamagedJournal(t *testing.T) {
@@ -281,6 +291,7 @@ func TestTornFrame(t *testing.T) {
 		{"older frames behind", slices.Concat(frame(9, 0), whole[journalSector:]), 1, 0},
 		{"the first one of a run torn", slices.Concat(make([]byte, journalSector), whole[journalSector:]), 2, 0},
 		{"one in the middle", slices.Concat(whole[:journalSector], make([]byte, journalSector), whole[2*journalSector:]), 2, 1},
+		{"a length beyond the file", slices.Concat(whole[:journalSector+24], []byte{0xff}, whole[journalSector+25:]), 2, 1},
 		{"nothing", nil, 0, 0},
 	} {
 		frames, bad := parseJournal(c.data)

@@ -52,6 +52,7 @@ func JournalLacks(fsys vfs.FS, dir string) (map[string]int64, error) {
 	if err != nil {
 		return nil, err
 	}
+	defer r.close()
 	lacks := map[string]int64{}
 	for _, file := range r.files {
 		f, err := r.open(file, os.O_RDONLY)
@@ -61,7 +62,7 @@ func JournalLacks(fsys vfs.FS, dir string) (map[string]int64, error) {
 		if f == nil {
 			continue
 		}
-		n, err := r.differing(f, file, func(journalEntry) error { return nil })
+		n, err := r.differing(f, file, func([]byte, int64) error { return nil })
 		f.Close()
 		if err != nil {
 			return nil, err
