@@ -271,6 +271,9 @@ func (l *Log) write(h *hot, c *Config, batches []byte, last, maxTimestamp int64,
 	h.sinceSnap += int64(len(batches))
 
 	l.view.Lock()
+	if hold {
+		l.heldEnd.Store(last + 1)
+	}
 	l.end.Store(last + 1)
 	l.size += int64(len(batches))
 	l.maxTime = max(l.maxTime, maxTimestamp)

@@ -279,6 +279,10 @@ func (l *Log) needsJournal() bool {
 	return l.hot != nil && slices.ContainsFunc(l.hot.dirty, (*segment.Segment).NeedsJournal)
 }
 
+// HeldEnd returns the offset after the last append that may have been held in memory. Until Flushed reaches it, a kill of the process may
+// lose the unflushed records.
+func (l *Log) HeldEnd() int64 { return l.heldEnd.Load() }
+
 // WriteHeld writes the appends that are held in memory into their file. They stay in memory if that fails.
 func (l *Log) WriteHeld() error {
 	l.view.Lock()

@@ -35,7 +35,7 @@ func (l *Log) heal(err error) bool {
 	return healed
 }
 
-// healLocked is heal for a caller that holds mu. An error means that no file descriptor was free, and that nothing was changed.
+// healLocked is heal for a caller that holds mu. An error means that a descriptor or space was lacking, and that nothing was changed.
 func (l *Log) healLocked(h *hot, err error) (healed bool, passing error) {
 	var corrupt *segment.CorruptIndexError
 	if !errors.As(err, &corrupt) {
@@ -55,7 +55,7 @@ func (l *Log) healLocked(h *hot, err error) (healed bool, passing error) {
 			}
 			return err
 		})
-		if vfs.IsOutOfFiles(err) {
+		if vfs.IsOutOfFiles(err) || IsHeld(err) {
 			return false, err
 		}
 		h.noteUnindexed(seg)

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"fmt"
 	"hash/fnv"
 	"log/slog"
@@ -91,6 +92,8 @@ type Log struct {
 
 	// Offsets; changed under mu. Invariant: recovery <= flushed <= end, start <= end.
 	start, end, flushed, recovery atomic.Int64
+	// heldEnd is what HeldEnd returns. It rises before end.
+	heldEnd atomic.Int64
 	// saved is the start offset that the owner has saved: segments wholly below it may be deleted. It is above every offset if the
 	// owner does not save the start.
 	saved atomic.Int64
@@ -713,6 +716,7 @@ func (l *Log) Close(now time.Time) (Summary, error) {
 		return l.summary(), l.failed
 	}
 	if err := l.Err(); err != nil {
+		h.rescue(err)
 		l.abandon(h)
 		l.mu.Unlock()
 		return Summary{}, err
@@ -733,6 +737,7 @@ func (l *Log) Close(now time.Time) (Summary, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil {
+		h.rescue(err)
 		l.abandon(h)
 		return Summary{}, err
 	}
@@ -742,6 +747,19 @@ func (l *Log) Close(now time.Time) (Summary, error) {
 	l.drop(h)
 	l.closed = true
 	return l.summary(), nil
+}
+
+// rescue syncs what only the journal has of a log that cannot be closed, since the journal may forget the log next. It leaves a failed
+// disk alone. mu is held.
+func (h *hot) rescue(cause error) {
+	if errors.Is(cause, ErrIO) && !passes(cause) {
+		return
+	}
+	for _, seg := range h.segs {
+		if seg.NeedsJournal() {
+			seg.Log.Sync() // the caller reports the cause
+		}
+	}
 }
 
 // abandon closes the files of a log that failed. mu is held.

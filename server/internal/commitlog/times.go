@@ -73,11 +73,11 @@ func (l *Log) searchTime(seg *segment.Segment, ts, start int64) (at TimestampOff
 	if err != nil {
 		return fail(err)
 	}
-	f, err := seg.Log.Acquire()
+	f, err := seg.Log.View()
 	if err != nil {
 		return fail(err)
 	}
-	defer seg.Log.Release()
+	defer f.Release()
 	sc := seg.Scan(f, near, seg.Size(), segment.HeaderWindow)
 	defer sc.Close()
 	claimed := before.Timestamp >= 0 && before.Offset >= start

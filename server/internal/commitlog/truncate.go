@@ -139,6 +139,7 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 func (l *Log) cutTo(h *hot, end int64) {
 	l.generation++
 	l.end.Store(end)
+	l.heldEnd.Store(min(l.heldEnd.Load(), end))
 	l.flushed.Store(min(l.flushed.Load(), end))
 	l.recovery.Store(min(l.recovery.Load(), end))
 	l.lastEpoch.Store(h.epochs.latest())

@@ -120,6 +120,9 @@ type Dir struct {
 	unopenedMu sync.Mutex
 	unopened   map[kafka.TopicIDPartition]int64
 
+	// memory is the directory's part of the memory budget.
+	memory int64
+
 	startup
 }
 
@@ -136,8 +139,7 @@ func New(o Options) *Dir {
 	d.journal.init(d)
 	d.stall.dir, d.room.dir, d.filer.dir = d, d, d
 	if o.Budget != nil {
-		d.room.tailMemory = min(heldMost, o.Budget.Limit()/heldShare)
-		d.journal.memory = o.Budget.Limit()
+		d.memory = o.Budget.Limit()
 		// Nothing is held until the reserve exists.
 		d.handles.SetHolding(segment.Holding{Budget: o.Budget, AtLimit: d.room.reserveForTails, WithReserve: d.WithReserve, Later: d.After})
 	}

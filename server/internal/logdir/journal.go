@@ -63,7 +63,7 @@ type journal struct {
 	// run.
 	barred map[kafka.TopicIDPartition]struct{}
 	limit  int64 // the usual size of a half: journalHalf, except in tests
-	memory int64 // the directory's part of the memory budget
+	most   int64 // journalHalfMax, except in tests
 	// frames counts what was written, for tests.
 	frames atomic.Int64
 }
@@ -87,7 +87,7 @@ const (
 	journalSector      = vfs.DirectSector
 
 	// journalHalf is the usual size of a half. With many logs it grows until a drain syncs drainBytes of the average log, since small
-	// syncs cost several times the CPU for each byte. A start after a crash reads both halves into memory, so a half grows at most to
+	// syncs cost several times the CPU for each byte. A start after a crash lists all entries in memory, so a half grows at most to
 	// journalHalfMax, and to 1/journalMemoryShare of the directory's part of the memory budget.
 	journalHalf        = 32 << 20
 	drainBytes         = 128 << 10
@@ -115,7 +115,7 @@ var journalFiles = [2]string{"millrace-journal.0", "millrace-journal.1"}
 
 func (j *journal) init(d *Dir) {
 	j.now = time.Now
-	j.dir, j.limit = d, journalHalf
+	j.dir, j.limit, j.most = d, journalHalf, journalHalfMax
 	for i := range j.halves {
 		j.halves[i].path = d.File(journalFiles[i])
 	}
@@ -181,10 +181,7 @@ func sectors(n int64) int64 { return (n + journalSector - 1) &^ (journalSector -
 // makeRoom makes n bytes fit into the current half. When that is worth a drain it switches to the other half. If the other is not free
 // yet, the current one grows as far as it may.
 func (j *journal) makeRoom(n int64) bool {
-	current, largest := &j.halves[j.at], j.limit
-	if grown := min(journalHalfMax, j.memory/journalMemoryShare); j.dir.room.affords(2 * grown) {
-		largest = max(largest, grown)
-	}
+	current, largest := &j.halves[j.at], j.largest()
 	drainAt := min(max(j.limit, int64(len(current.parts))*drainBytes), largest)
 	if used := current.used + n; (j.run == 0 || used > drainAt) && !j.turn() && used > largest {
 		return false
@@ -194,6 +191,14 @@ func (j *journal) makeRoom(n int64) bool {
 		return j.dir.Admit(int(grows)) == nil
 	}
 	return true
+}
+
+// largest is the size that a half may grow to now.
+func (j *journal) largest() int64 {
+	if grown := min(j.most, j.dir.memory/journalMemoryShare); j.dir.room.affords(2 * grown) {
+		return max(j.limit, grown)
+	}
+	return j.limit
 }
 
 // turn begins a new run in the other half, if that is free.
@@ -244,9 +249,11 @@ func (j *journal) drained(h *half) {
 // free lets the next run use a drained half. After a short run it first cuts off what earlier runs have left behind it. Without that:
 // 1. a log of an earlier run is truncated, 2. the floor forgets this four runs later, 3. a crash tears a first round that covers all of
 // the short run, and 4. the start replays the earlier run over the new records. No round covers a run of half the usual size.
+//
+// The same cut gives back the space of a grown half that the disk no longer affords.
 func (j *journal) free(h *half) {
 	var err error
-	if h.file != nil && h.used < j.limit/2 {
+	if h.file != nil && (h.used < j.limit/2 || h.size > j.largest()) {
 		h.size = h.used
 		if err = h.file.Truncate(h.used); err == nil {
 			err = h.file.Sync()

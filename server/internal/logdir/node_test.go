@@ -58,15 +58,20 @@ var (
 // appendedFiles matches the files whose sync an acknowledgement may depend on: segments and the journal.
 const appendedFiles = "*[0-9l].[0-9l]*"
 
+func testConfig() Config {
+	c := ParseConfig(config.NewTable(BrokerKeys()...).Values(func(string) string { return "" }))
+	c.ReserveBytes = 256 << 10
+	return c
+}
+
 // newNode loads the directory d1.
 func newNode(t testing.TB, fsys vfs.FS, change func(*Options)) *node {
 	t.Helper()
 	n := &node{t: t, logs: &lockedBuffer{}, topics: map[string][]*testReplica{}}
 	o := Options{
 		Path: "d1", Handles: segment.NewHandles(fsys, 1024), Host: n, Log: slog.New(slog.NewTextHandler(n.logs, nil)), Budget: budget.New(16 << 20),
-		Config: ParseConfig(config.NewTable(BrokerKeys()...).Values(func(string) string { return "" })),
+		Config: testConfig(),
 	}
-	o.Config.ReserveBytes = 256 << 10
 	if change != nil {
 		change(&o)
 	}

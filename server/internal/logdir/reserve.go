@@ -30,8 +30,6 @@ type room struct {
 	full      atomic.Bool
 	tight     atomic.Bool
 	free      atomic.Int64 // at the last measurement
-	// tailMemory is how much the memory budget lets the logs hold.
-	tailMemory int64
 
 	mu sync.Mutex
 	// given is true while the reserve file is deleted.

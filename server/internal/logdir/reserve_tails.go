@@ -13,10 +13,13 @@ import (
 
 const (
 	tailReserveFile = "millrace-reserve.tails"
-	// The tails of a directory take at most heldMost bytes, and 1/heldShare of the memory budget.
+	// The tails of a directory take at most heldMost bytes, and 1/heldShare of its part of the memory budget.
 	heldMost  = 32 << 20
 	heldShare = 8
 )
+
+// tailMemory is how much the memory budget lets the logs hold.
+func (r *room) tailMemory() int64 { return min(heldMost, r.dir.memory/heldShare) }
 
 // limitTails lets the logs hold as much as is reserved for them. The caller holds mu.
 func (r *room) limitTails() {
@@ -24,7 +27,7 @@ func (r *room) limitTails() {
 	if r.given {
 		reserved = 0
 	}
-	r.dir.handles.LimitHeld(min(reserved, r.tailMemory))
+	r.dir.handles.LimitHeld(min(reserved, r.tailMemory()))
 }
 
 // reserveForTails makes the second file. After a failure the limit stays as it is.
@@ -32,7 +35,7 @@ func (r *room) reserveForTails() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d := r.dir
-	size := r.tailMemory - d.config.ReserveBytes/2
+	size := r.tailMemory() - d.config.ReserveBytes/2
 	if size <= r.tailReserve || r.given || !r.affords(size) {
 		return
 	}

@@ -49,7 +49,7 @@ func (s Set) Load(ctx context.Context, report func(done, total int)) error {
 	errs := make([]error, len(s))
 	var all sync.WaitGroup
 	for i, d := range s {
-		d.journal.memory /= int64(len(s)) // the directories replay their journals at the same time
+		d.memory /= int64(len(s))
 		all.Go(func() { d.found, errs[i] = d.load(ctx, p) })
 	}
 	all.Wait()

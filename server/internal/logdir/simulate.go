@@ -29,7 +29,7 @@ func (d *Dir) Simulate(s Simulation) {
 		d.journal.now, d.stamp.now = s.Now, s.Now
 	}
 	if s.JournalBytes > 0 {
-		d.journal.limit, d.journal.memory = s.JournalBytes, 0
+		d.journal.limit, d.journal.most = s.JournalBytes, s.JournalBytes
 	}
 	if s.AlwaysUnderLoad {
 		d.sync.heavy.always = true

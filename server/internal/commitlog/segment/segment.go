@@ -435,8 +435,8 @@ func (s *Segment) SyncIndexes() error {
 	return s.Txns.Sync()
 }
 
-// Pinned runs f with the log file and its indexes open, so that f cannot fail half-way for lack of a descriptor. An error that is not f's
-// means that f did not run.
+// Pinned runs f with the log file and its indexes open, so that f cannot fail half-way for lack of a descriptor, or of space for the
+// tail. An error that is not f's means that f did not run.
 func (s *Segment) Pinned(f func() error) error {
 	for _, h := range []*Handle{s.Log, s.Offsets.index.h, s.Times.index.h, s.Txns.h} {
 		_, err := h.Acquire()
@@ -446,7 +446,7 @@ func (s *Segment) Pinned(f func() error) error {
 		switch {
 		case err == nil:
 			defer h.Release()
-		case vfs.IsOutOfFiles(err):
+		case vfs.IsOutOfFiles(err), errors.Is(err, ErrHeld):
 			return err
 		}
 		// f meets any other error itself, if it needs the file.

@@ -1,0 +1,127 @@
+package logdir
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace-io/millrace/server/internal/budget"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// TestATailWithoutSpace: a tail that cannot be written stops no lookup, and a truncation can be tried again.
+func TestATailWithoutSpace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fail := vfs.NewFail(vfs.NewMem())
+		n := newNode(t, fail, nil)
+		defer n.close()
+		n.host("t", idT, 1)
+		n.appendAll(1, "a")
+		l := n.log(0)
+		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Err: syscall.ENOSPC, Path: "*.log"})
+		check(t, "follow", n.topics["t"][0].follow("b"), nil)
+		check(t, "held up to", l.log.HeldEnd(), 2)
+		_, _, err := l.log.OffsetForTimestamp(0, 2)
+		check(t, "an offset by time", err, nil)
+		_, _, err = l.log.MaxTimestampOffset(2)
+		check(t, "the greatest time", err, nil)
+		release, err := l.Settle(1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer release()
+		l.WriteFailed(l.log.TruncateTo(1))
+		check(t, "offline", n.d.Offline(), false)
+		fail.Clear()
+		check(t, "a truncation with space", l.log.TruncateTo(1), nil)
+		check(t, "held after it", l.log.HeldEnd(), 1)
+		n.wantAll(1, "a")
+	})
+}
+
+// TestTailOfALogThatDoesNotClose: a stop deletes the journal although a log's directory was moved away. Put back, it must be whole.
+func TestTailOfALogThatDoesNotClose(t *testing.T) {
+	for name, notice := range map[string]func(*Dir){"the stop finds it": func(*Dir) {}, "found before": func(d *Dir) { d.Checkpoint() }} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mem := vfs.NewMem()
+				n := newNode(t, mem, nil)
+				n.host("t", idT, 1)
+				for _, value := range rounds(3) {
+					n.appendAll(1, value)
+				}
+				check(t, "move", mem.Rename("d1/t-0", "d1/away"), nil)
+				notice(n.d)
+				n.close()
+				disk := mem.CrashClone(vfs.CrashOptions{})
+				check(t, "put back", disk.Rename("d1/away", "d1/t-0"), nil)
+				n = newNode(t, disk, nil)
+				defer n.close()
+				n.host("t", idT, 1)
+				n.wantAll(1, rounds(3)...)
+			})
+		})
+	}
+}
+
+// TestTailsOfAllDirectoriesShareTheirMemory: otherwise four directories take half of the budget, and followers can borrow none.
+func TestTailsOfAllDirectoriesShareTheirMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		memory := budget.New(1 << 20)
+		var set Set
+		var nodes []*node
+		for _, path := range []string{"d1", "d2", "d3", "d4"} {
+			mem, n := vfs.NewMem(), &node{t: t, topics: map[string][]*testReplica{}}
+			check(t, path, mem.MkdirAll(path, 0o755), nil)
+			n.d = New(Options{
+				Path: path, Handles: segment.NewHandles(mem, 64), Host: n, Log: slog.New(slog.DiscardHandler),
+				Budget: memory, Config: testConfig(),
+			})
+			n.d.Simulate(Simulation{AlwaysUnderLoad: true})
+			set, nodes = append(set, n.d), append(nodes, n)
+		}
+		check(t, "load", set.Load(context.Background(), nil), nil)
+		for _, n := range nodes {
+			defer n.close()
+			n.host("t", idT, 4)
+			for range 4 {
+				n.appendAll(4, strings.Repeat("x", 8000))
+			}
+		}
+		if held := memory.InUse(); held == 0 || held > memory.Limit()/heldShare {
+			t.Errorf("the tails take %d bytes of %d", held, memory.Limit())
+		}
+	})
+}
+
+// TestAGrownJournalShrinks when its disk fills.
+func TestAGrownJournalShrinks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const logs, usual = 8, 2 * drainBytes
+		mem := vfs.NewMem()
+		n := newNode(t, mem, nil)
+		defer n.close()
+		n.d.journal.limit = usual
+		n.host("t", idT, logs)
+		write := func() (size int64) {
+			for range 40 {
+				n.appendAll(logs, strings.Repeat("x", 8000))
+				time.Sleep(time.Millisecond)
+			}
+			for _, name := range journalFiles {
+				data, _ := vfs.ReadFile(mem, "d1/"+name)
+				size += int64(len(data))
+			}
+			return size
+		}
+		check(t, "grown", write() > 4*usual, true)
+		mem.SetCapacity(24 << 20)
+		n.d.room.allowance.Store(0)
+		check(t, "shrunk", write() <= 2*usual, true)
+	})
+}
