@@ -228,7 +228,7 @@ func (p *Partition) beforeCopied(bytes int) error {
 // syncCopied follows it, and schedules the flush that the topic's class asks for.
 func (p *Partition) syncCopied() {
 	// The class is read again: a change of it flushes only what was appended before.
-	if p.flushAwaited() || p.log.EndOffset()-p.log.Flushed() >= p.LogConfig().FlushMessages {
+	if p.flushAwaited() || !p.kept(p.log.EndOffset(), p.log.Flushed()) {
 		p.disk.QueueSync()
 	} else {
 		p.disk.SyncEventually()

@@ -38,10 +38,12 @@ func (p *Partition) position() int64 {
 }
 
 // kept reports whether the records before a position are as safe on this replica as the class promises, given how much is flushed. In class
-// cache, the append that reaches flush.messages waits for the disk, as in Kafka; with 1, every append does.
+// cache, the append that reaches flush.messages waits for the disk, as in Kafka; with 1, every append does. So do appends
+// that class disk left in memory before a change of the class.
 func (p *Partition) kept(position, flushed int64) bool {
 	s := p.topic.settings.Load()
-	return flushed >= position || s.Durability == DurabilityCache && position-flushed < s.log.FlushMessages
+	return flushed >= position ||
+		s.Durability == DurabilityCache && position-flushed < s.log.FlushMessages && flushed >= p.log.HeldEnd()
 }
 
 // raise moves the high watermark forward. With followers, replication.Lead says how far. A sole replica commits what it has, as long as
