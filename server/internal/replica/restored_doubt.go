@@ -67,13 +67,13 @@ func (x *reading) doubtFor(q replication.Question, end int64) replication.Doubt 
 
 // raiseDispute follows a fetch that shows records which this leader lacks.
 func (x *reading) raiseDispute() {
-	d := x.doubt.Load()
+	d, m := x.doubt.Load(), x.dir.manager
 	if d == nil || !x.as.electable(x.req.ReplicaID) {
 		return
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	d.dispute.Raise(x.req.ReplicaID, x.dir.manager.now())
+	d.dispute.Raise(x.req.ReplicaID, m.now(), m.broker.BrokerSession)
 	x.changed() // consumers get no watermark from now on
 }
 

@@ -14,6 +14,11 @@ import (
 type doubted struct{ *clique }
 
 func inDoubt(t *testing.T, name string, run func(*testing.T, doubted)) {
+	inDoubtWith(t, name, nil, run)
+}
+
+// inDoubtWith changes the options of the leader.
+func inDoubtWith(t *testing.T, name string, change func(*Options), run func(*testing.T, doubted)) {
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			disk := vfs.NewMem()
@@ -27,7 +32,7 @@ func inDoubt(t *testing.T, name string, run func(*testing.T, doubted)) {
 			c.reach(false)
 			check(t, "append", c.nodes[2].append("t", 0, 1, "b").Err, nil)
 			c.nodes[1].close()
-			c.start(1, disk, nil)
+			c.start(1, disk, change)
 			c.elect(1, 1, 2)
 			run(t, c)
 		})
@@ -45,6 +50,11 @@ func (c doubted) elect(leader int32, isr ...int32) {
 	change := wire.NewPartitionChangeRecord()
 	change.TopicID, change.PartitionID, change.Leader, change.Isr = idT, 0, leader, isr
 	c.apply(change)
+}
+
+// beyond returns the leader's answer to a consumer that has read "b".
+func (c doubted) beyond() kafka.ErrorCode {
+	return kafka.CodeOf(c.nodes[1].fetch(fetchOf("t", 2)).Responses[0].Err)
 }
 
 // expect checks the log of a follower, its objections, and how often it has set records aside.
@@ -69,17 +79,26 @@ func TestALeaderThatHasJustStarted(t *testing.T) {
 		c.expect(1, 0, 0, "a", "b")
 	})
 	inDoubt(t, "reports nothing as missing while a follower objects", func(t *testing.T, c doubted) {
-		beyond := func() kafka.ErrorCode { return kafka.CodeOf(c.nodes[1].fetch(fetchOf("t", 2)).Responses[0].Err) }
 		c.reach(true)
-		check(t, "during the objection", beyond(), kafka.NotLeaderOrFollower)
+		check(t, "during the objection", c.beyond(), kafka.NotLeaderOrFollower)
 		time.Sleep(6 * time.Second)
-		check(t, "after the follower has agreed", beyond(), kafka.OffsetOutOfRange)
+		check(t, "after the follower has agreed", c.beyond(), kafka.OffsetOutOfRange)
 	})
 	inDoubt(t, "reports nothing as missing when a follower without an epoch is ahead", func(t *testing.T, c doubted) {
 		ahead := fetchOf("t", 5)
 		ahead.ReplicaID, ahead.ReplicaEpoch = 2, -1
 		c.nodes[1].fetch(ahead)
 		check(t, "a consumer", kafka.CodeOf(c.nodes[1].fetch(fetchOf("t", 5)).Responses[0].Err), kafka.NotLeaderOrFollower)
+	})
+	const session = 18 * time.Second
+	longLease := func(o *Options) { o.Broker.BrokerSession = session }
+	inDoubtWith(t, "reports nothing as missing for a whole lease after an objection", longLease, func(t *testing.T, c doubted) {
+		c.reach(true)
+		c.reach(false)
+		time.Sleep(session - time.Second)
+		check(t, "at the end of the lease", c.beyond(), kafka.NotLeaderOrFollower)
+		time.Sleep(5 * time.Second)
+		check(t, "with a later lease", c.beyond(), kafka.OffsetOutOfRange)
 	})
 	inDoubt(t, "keeps what it has acknowledged with acks=1", func(t *testing.T, c doubted) {
 		check(t, "acks=1", c.nodes[1].append("t", 0, 1, "c").Err, nil)

@@ -75,12 +75,15 @@ type Dispute struct {
 	until time.Duration
 }
 
-// Raise follows an answer that a follower may object to.
-func (d *Dispute) Raise(node int32, now time.Duration) {
+// objectionDelay is how long an objection may take to reach the controller.
+const objectionDelay = 3 * time.Second
+
+// Raise follows an answer that a follower may object to. The dispute outlasts a lease that is granted before the objection arrives.
+func (d *Dispute) Raise(node int32, now, lease time.Duration) {
 	if now >= d.until {
 		d.followers = nil
 	}
-	d.until = now + yieldPatience
+	d.until = now + max(yieldPatience, objectionDelay+lease)
 	if !slices.Contains(d.followers, node) {
 		d.followers = append(d.followers, node)
 	}
