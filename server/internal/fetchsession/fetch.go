@@ -133,7 +133,7 @@ func (c *Cache) advance(s *session, f *Fetch) ([]Partition, error) {
 	case s.usesIDs != req.ByID:
 		return nil, kafka.FetchSessionTopicIDError
 	}
-	s.waiter = nil
+	s.dropRequest()
 	for i := range req.Partitions {
 		s.set(&req.Partitions[i]).request.named = true
 	}
@@ -147,6 +147,7 @@ func (c *Cache) advance(s *session, f *Fetch) ([]Partition, error) {
 	}
 	if len(s.partitions) == 0 {
 		c.remove(s.id)
+		s.close()
 		return req.Partitions, nil // answered outside of a session
 	}
 	if !c.resize(s) {
@@ -156,6 +157,7 @@ func (c *Cache) advance(s *session, f *Fetch) ([]Partition, error) {
 	s.epoch = NextEpoch(s.epoch)
 	f.session = s
 	partitions := f.listActive(req.Terms)
+	s.mayWait = true
 	s.lastFetch.Store(int64(req.At)) // last: it counts only for the entries that are still idle
 	return partitions, nil
 }
@@ -167,7 +169,7 @@ type Waiter interface {
 	Overtaken()
 }
 
-// Wait notes that the request waits until End. It returns false if the request is overtaken already.
+// Wait notes that the request waits until End. It returns false if the request is overtaken or cancelled already.
 func (f *Fetch) Wait(w Waiter) bool {
 	s := f.session
 	if s == nil {
@@ -175,14 +177,27 @@ func (f *Fetch) Wait(w Waiter) bool {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if f.overtaken() {
+	if f.overtaken() || !s.mayWait {
 		return false
 	}
-	s.waiter = w
+	s.waiter, s.mayWait = w, false
 	for _, watch := range s.unjoined {
 		watch.Join(w)
 	}
 	return true
+}
+
+// Cancel takes the place of End for a request whose client has gone.
+func (f *Fetch) Cancel() {
+	s := f.session
+	if s == nil {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !f.overtaken() {
+		s.dropRequest()
+	}
 }
 
 // Resume returns the partitions to read after a wait. They include those that have become active meanwhile.
@@ -196,7 +211,7 @@ func (f *Fetch) Resume(terms Terms) []Partition {
 	if f.overtaken() {
 		return nil
 	}
-	s.waiter = nil
+	s.dropRequest()
 	for i := range f.buffer {
 		f.buffer[i].entry.missing = !f.buffer[i].Waited
 	}
@@ -224,7 +239,8 @@ func End[R any](c *Cache, f *Fetch, responses []R, result func(*R) Result, now t
 	} else if f.overtaken() {
 		return responses, s.id, kafka.InvalidFetchSessionEpoch
 	}
-	s.waiter, kept = nil, responses[:0]
+	s.dropRequest()
+	kept = responses[:0]
 	for i := range responses {
 		r := result(&responses[i])
 		p := s.partitions[s.keyOf(r.Topic, r.TopicID, r.Partition)]

@@ -116,7 +116,7 @@ func (s *session) activate(e *Entry) {
 	s.active.push(e)
 	if s.waiter != nil {
 		w.Join(s.waiter)
-	} else {
+	} else if s.mayWait {
 		s.unjoined = append(s.unjoined, w)
 	}
 	w.Stop()
@@ -161,7 +161,6 @@ func (f *Fetch) listActive(terms Terms) []Partition {
 	for s.idle.head != nil && f.request.At-s.idle.head.idleSince >= IdleMax {
 		s.activate(s.idle.head)
 	}
-	s.unjoined = slices.Delete(s.unjoined, 0, len(s.unjoined))
 	for e := s.active.head; e != nil; e = e.next {
 		f.sorted = append(f.sorted, e)
 	}

@@ -28,8 +28,10 @@ type session struct {
 	epoch int32 // of the next request
 	// waiter is the last request while it waits for records.
 	waiter Waiter
-	// unjoined are the watches that have stopped since the last request listed its partitions. Without it: 1. a fetch skips an idle
-	// entry, 2. a record activates it, 3. the fetch begins to wait, and misses the record.
+	// mayWait is true while the last request has listed its partitions and can still begin to wait.
+	mayWait bool
+	// unjoined are the watches that have stopped in that time. Without it: 1. a fetch skips an idle entry, 2. a record activates it,
+	// 3. the fetch begins to wait, and misses the record.
 	unjoined []Watch
 	terms    Terms
 	closed   bool
@@ -40,6 +42,12 @@ type session struct {
 	// idleTopics counts the idle entries by topic. polled is when PollIdleTopics last visited them.
 	idleTopics map[string]int
 	polled     time.Duration
+}
+
+// dropRequest forgets the last request, so that a session whose client has gone keeps no replica in memory. The caller holds mu.
+func (s *session) dropRequest() {
+	clear(s.unjoined)
+	s.waiter, s.mayWait, s.unjoined = nil, false, s.unjoined[:0]
 }
 
 // sessionKey names a partition within a session: by id where the session uses ids, by name otherwise.

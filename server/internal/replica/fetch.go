@@ -55,7 +55,7 @@ func (m *Manager) Fetch(req *FetchRequest) {
 	req.confirmed = Confirmed{leased: req.ReplicaID == consumerReplica && m.hasLease()}
 	req.items, req.Err = m.sessions.Begin(&req.session, fetchsession.Request{
 		ID: req.SessionID, Epoch: req.SessionEpoch, ByID: req.Version >= 13, Follower: req.ReplicaID >= 0,
-		Partitions: req.Partitions, Forgotten: req.Forgotten, Terms: m.terms(req), At: m.now(),
+		Partitions: req.Partitions, Forgotten: req.Forgotten, Terms: m.terms(req, req.confirmed.leased), At: m.now(),
 	}, now)
 	if req.Err != nil {
 		req.Done(req)
@@ -125,7 +125,8 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 	}
 	req.releaseResponses()
 	if !req.parked.CompareAndSwap(nil, f) {
-		req.Done(req) // cancelled while it read
+		req.session.Cancel() // cancelled while it read
+		req.Done(req)
 		return
 	}
 	wait := req.MaxWait
@@ -223,13 +224,14 @@ func (m *Manager) CancelFetch(req *FetchRequest) {
 		return
 	}
 	f.end()
+	req.session.Cancel()
 	req.Responses = req.Responses[:0]
 	req.Done(req)
 }
 
 // finishFetch answers a fetch that waited with what there is now.
 func (m *Manager) finishFetch(req *FetchRequest) {
-	req.items = req.session.Resume(m.terms(req))
+	req.items = req.session.Resume(m.terms(req, req.confirmed.leased && m.hasLease()))
 	m.readAll(req, true, nil)
 	m.endFetch(req)
 }

@@ -44,8 +44,9 @@ func (p *Partition) lastIdle() *idleWatch {
 	return p.waiting.idle[len(p.waiting.idle)-1]
 }
 
-// terms returns what the answers to a request depend on, and no partition announces.
-func (m *Manager) terms(req *FetchRequest) fetchsession.Terms {
+// terms returns what the answers to a request depend on, and no partition announces. Before the first read, leased must be what mayIdle
+// goes by, or a partition would become idle under terms that the end of the lease does not change.
+func (m *Manager) terms(req *FetchRequest, leased bool) fetchsession.Terms {
 	t := fetchsession.Terms{Reader: fetchsession.Reader{
 		ReplicaID: req.ReplicaID, ReplicaEpoch: req.ReplicaEpoch, Version: req.Version, ReadCommitted: req.Isolation == kafka.ReadCommitted,
 		ClientID: req.ClientID, Rack: req.Rack, Principal: req.Principal,
@@ -54,7 +55,7 @@ func (m *Manager) terms(req *FetchRequest) fetchsession.Terms {
 		t.Denied = req.Authorize != nil && !req.Authorize("")
 		return t
 	}
-	t.Leased = req.confirmed.leased && m.hasLease() || m.broken(IdlesWithoutLease)
+	t.Leased = leased || m.broken(IdlesWithoutLease)
 	if req.Authorize != nil || m.broker.FromFollowers && req.Rack != "" { // the authorizer gets each image before the manager
 		t.Metadata = m.image.Load().Offset()
 	}
