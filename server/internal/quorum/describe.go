@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/kafka"
@@ -41,6 +42,15 @@ func (n *Node) Describe() Status {
 	defer n.mu.Unlock()
 	now := time.Now()
 	s := Status{Leader: n.leader.Node, Epoch: n.leader.Epoch, HighWatermark: n.high.Load(), KRaftVersion: n.KRaftVersion()}
+	s.Voters = n.describeVoters(now)
+	if n.accept {
+		s.Observers = n.describeObservers(now)
+	}
+	return s
+}
+
+// describeVoters returns what this node knows of the voters. mu is held.
+func (n *Node) describeVoters(now time.Time) (all []Replica) {
 	stamp := func(at time.Duration) int64 {
 		if at == 0 {
 			return -1
@@ -52,10 +62,24 @@ func (n *Node) Describe() Status {
 		if v.ID == n.o.NodeID {
 			r.LastFetchMs, r.LastCaughtUpMs = now.UnixMilli(), n.caughtUpMs(now)
 		}
-		s.Voters = append(s.Voters, r)
+		all = append(all, r)
 	}
-	if n.accept {
-		s.Observers = n.describeObservers(now)
+	return all
+}
+
+// MajoritySilence returns for how long a leader has not heard a majority of its voters; 0 and false if it never has.
+func MajoritySilence(voters []Replica, now time.Time) (time.Duration, bool) {
+	if len(voters) <= 1 {
+		return 0, true
 	}
-	return s
+	var heard []int64
+	for _, v := range voters {
+		heard = append(heard, v.LastFetchMs)
+	}
+	slices.Sort(heard)
+	last := heard[(len(heard)-1)/2] // a majority was heard then or later
+	if last < 0 {
+		return 0, false
+	}
+	return time.Duration(max(0, now.UnixMilli()-last)) * time.Millisecond, true
 }

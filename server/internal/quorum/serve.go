@@ -88,8 +88,11 @@ func (n *Node) Fetch(ctx context.Context, f Fetch) (Fetched, error) {
 		if f.Node >= 0 {
 			n.heard(f, answer.HighWatermark)
 		}
-		if late || answer.Snapshot != nil || f.Offset < answer.HighWatermark {
+		if answer.Snapshot != nil || f.Offset < answer.HighWatermark {
 			return answer, nil
+		}
+		if late {
+			return answer, n.checkFollowed()
 		}
 		select {
 		case <-parked:
@@ -99,6 +102,22 @@ func (n *Node) Fetch(ctx context.Context, f Fetch) (Fetched, error) {
 			return answer, kafka.RequestTimedOut.Errorf("%v", context.Cause(ctx))
 		}
 	}
+}
+
+// checkFollowed returns an error if the other voters may have another leader. An observer then asks them, and keeps this leader
+// meanwhile. Raft takes up to twice the fetch timeout to step down. If that is raised, the next controller would fence the brokers
+// that still wait here.
+func (n *Node) checkFollowed() error {
+	if n.o.Config.Timeouts.slack() == 0 {
+		return nil
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	now := time.Now()
+	if silence, _ := MajoritySilence(n.describeVoters(now), now); silence >= MinFetchTimeout { // the others may have the lowest timeout
+		return kafka.RequestTimedOut.Errorf("node %d has heard no majority of the controllers for %v", n.o.NodeID, silence)
+	}
+	return nil
 }
 
 // heard notes how far an observer is.

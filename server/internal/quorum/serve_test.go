@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -36,6 +37,43 @@ func TestUnknownNodeIDsTakeBoundedMemory(t *testing.T) {
 		}
 		if len(n.directories) != 0 {
 			t.Errorf("the directories of %d nodes without a vote are kept", len(n.directories))
+		}
+	})
+}
+
+func TestALeaderWithoutAMajorityMakesObserversAskTheOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		voters := []Voter{{ID: 1, DirectoryID: kafka.DirectoryID{1}}, {ID: 2, DirectoryID: kafka.DirectoryID{2}}}
+		var nodes [3]atomic.Pointer[Node]
+		var cut atomic.Bool
+		for _, v := range voters {
+			disk := vfs.NewMem()
+			if err := Format(disk, "/meta", nil, voters); err != nil {
+				t.Fatal(err)
+			}
+			n, _ := start(t, disk, func(o *Options) {
+				o.NodeID, o.DirectoryID, o.Config.Timeouts.Fetch = v.ID, v.DirectoryID, 10*time.Second
+				o.Send = func(from Sender, to int32, messages []Message) {
+					if other := nodes[to].Load(); other != nil && !cut.Load() {
+						go other.Receive(from, messages)
+					}
+				}
+			})
+			defer stop(t, n)
+			nodes[v.ID].Store(n)
+		}
+		time.Sleep(time.Minute)
+		leader, epoch := nodes[1].Load().Leader()
+		if leader == kafka.NoNode {
+			t.Fatal("nobody leads")
+		}
+		n := nodes[leader].Load()
+		for _, want := range []kafka.ErrorCode{kafka.None, kafka.RequestTimedOut, kafka.None} {
+			cut.Store(want != kafka.None)
+			_, err := n.Fetch(t.Context(), Fetch{Node: 9, Offset: n.high.Load(), LastEpoch: epoch, Wait: time.Second})
+			if kafka.CodeOf(err) != want {
+				t.Errorf("cut off: %v; got %v, want %v", cut.Load(), err, want)
+			}
 		}
 	})
 }
