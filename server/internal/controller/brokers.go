@@ -404,6 +404,7 @@ type session struct {
 	// that this process is starved, never that the broker is dead while its judge lives: no silence ends the session.
 	own      bool
 	last     time.Time
+	excused  time.Duration // how much of the silence since then does not count (excuseSilence)
 	pace     time.Duration // about the time from one heartbeat to the next; some come early
 	deadline time.Time     // of a suspect; zero for others
 	offset   int64         // of the metadata that the broker has applied
@@ -435,6 +436,7 @@ func (s sessions) touch(id int32, now time.Time) *session {
 		e.pace = max(now.Sub(e.last), e.pace/2)
 	}
 	e.heard, e.replaced, e.last, e.deadline = true, false, now, time.Time{}
+	e.excused = 0
 	return e
 }
 
@@ -446,7 +448,7 @@ func (s sessions) valid(id int32, now time.Time, timeout time.Duration) bool {
 }
 
 func (e *session) expiry(timeout time.Duration) time.Time {
-	t := e.last.Add(timeout)
+	t := e.last.Add(timeout + e.excused)
 	if !e.deadline.IsZero() && e.deadline.Before(t) {
 		return e.deadline
 	}

@@ -1,7 +1,6 @@
 package controller
 
 import (
-	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -47,18 +46,31 @@ func (c *Controller) followed(now time.Time) (time.Time, bool) {
 	if len(status.Voters) <= 1 {
 		return now, true
 	}
-	var heard []int64
-	for _, v := range status.Voters {
-		heard = append(heard, v.LastFetchMs)
-	}
-	slices.Sort(heard)
-	last := heard[(len(heard)-1)/2] // a majority was heard then or later
-	if last < 0 {
+	silence, heard := quorum.MajoritySilence(status.Voters, now)
+	if !heard {
 		return now, false
 	}
-	followed := now.Add(-time.Duration(max(0, now.UnixMilli()-last)) * time.Millisecond) // keeps the monotonic clock of now
+	followed := now.Add(-silence) // keeps the monotonic clock of now
 	c.lead.notePause(now)
 	return followed, followed.After(c.lead.resumed.Add(pauseEcho))
+}
+
+// excuseSilence stops the sessions while no majority of the voters is heard. The fault is then most likely in this node's network. No
+// fencing could be committed now, and afterwards it would hit every broker. The lock is held.
+func (c *Controller) excuseSilence(now time.Time) {
+	l := c.lead
+	followed, _ := c.followed(now)
+	if now.Sub(followed) < pauseMin {
+		return
+	}
+	for _, s := range l.sessions {
+		more := max(0, min(now.Sub(followed), now.Sub(l.excusedAt), now.Sub(s.last)))
+		s.excused += more
+		if !s.deadline.IsZero() {
+			s.deadline = s.deadline.Add(more)
+		}
+	}
+	l.excusedAt = now
 }
 
 // notePause records that the process has just resumed, if the loop is overdue.

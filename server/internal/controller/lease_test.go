@@ -73,3 +73,26 @@ func TestALeaseDoesNotWaitForUncommittedRecords(t *testing.T) {
 		t.Errorf("the response rests on offset %d, and %d is committed: %v", offset, committed.Offset(), err)
 	}
 }
+
+// With a fetch timeout above the session, a controller stays in office through an outage of its network.
+func TestSessionsStandStillWhileNoMajorityIsHeard(t *testing.T) {
+	k := newCluster(t, 1, nil)
+	k.join(1, 1, "")
+	k.join(2, 1, "")
+	q := &voters{fakeLog: &k.log, k: k, heard: [2]time.Time{k.now}}
+	k.c.quorum = q
+	for end := k.now.Add(5 * time.Second); k.now.Before(end); k.c.Tick(k.now) {
+		k.now = k.now.Add(30 * time.Millisecond)
+	}
+	if fenced := k.c.timedOut.Load(); fenced != 0 {
+		t.Fatalf("a controller that hears nobody has fenced %d brokers", fenced)
+	}
+	for end := k.now.Add(2100 * time.Millisecond); k.now.Before(end); k.c.Tick(k.now) {
+		k.now = k.now.Add(100 * time.Millisecond)
+		q.heard[0] = k.now
+		k.beat(1, false, false)
+	}
+	if image := k.c.lead.image; image.Broker(1).Fenced || !image.Broker(2).Fenced {
+		t.Errorf("a session later, only broker 2 should be fenced: %+v, %+v", image.Broker(1), image.Broker(2))
+	}
+}

@@ -76,6 +76,8 @@ type leadership struct {
 	stampedAt time.Time
 	// resumed is when the process last resumed after a pause.
 	resumed time.Time
+	// excusedAt is up to when the sessions were extended for a pause, or by excuseSilence.
+	excusedAt time.Time
 	// reconfigured are the topics with new settings that electUnclean has not looked at, "" for all of them.
 	reconfigured map[string]bool
 	spread       spreading
@@ -201,9 +203,15 @@ func (c *Controller) Tick(now time.Time) time.Time {
 		return c.idle(now)
 	}
 	l.notePause(now)
+	var late time.Duration
 	if !l.wakeAt.IsZero() {
-		l.sessions.slept(now.Sub(l.wakeAt))
+		late = now.Sub(l.wakeAt)
 	}
+	l.sessions.slept(late)
+	if late >= punctual { // the same time must not be added twice
+		l.excusedAt = now
+	}
+	c.excuseSilence(now)
 	for {
 		v := c.view(now)
 		stale, ok := v.staleBroker()
