@@ -47,8 +47,11 @@ func Plan(c Cluster) Proposal {
 			s.repairRacks()
 		}
 		s.run()
-		s.explain()
-		if s.running {
+		blocked := s.explain()
+		filled := func(b broker) bool {
+			return b.State == Fill && b.leads() && b.takes() && !slices.Contains(blocked, &m.brokers[b.at])
+		}
+		if s.running || slices.ContainsFunc(m.brokers, filled) {
 			m.shareLeaders()
 		}
 		m.evenLeaders(s.running)

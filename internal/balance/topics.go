@@ -89,6 +89,12 @@ func (m *model) shareLeaders() (more bool) {
 	}
 	m.countServed()
 	t, began := m.countLeads(), len(m.moves)
+	for i := range m.parts { // a partition counts for its first replica, which gets it back
+		if p := &m.parts[i]; len(p.places) > 0 && p.places[0].broker != p.leader && m.brokers[p.places[0].broker].Presence != Gone {
+			t.leads[topicOn{t.of[i], p.leader}]--
+			t.leads[topicOn{t.of[i], p.places[0].broker}]++
+		}
+	}
 	for _, parts := range t.parts {
 		// The largest differences go first, so that few leaders move between brokers that both have too many.
 		for least := len(parts); least >= 2; {

@@ -116,3 +116,28 @@ func TestTopicsDoNotMakeAFillCopyMore(t *testing.T) {
 		}
 	}
 }
+
+func TestLeadersThatWillGoBackAreNotCountedForTheirStandIn(t *testing.T) {
+	for name, presence := range map[string]Presence{"away": Away, "catching up": Up} {
+		c := small(3, 30, []int32{1, 2, 3})
+		c.Brokers = []Broker{{ID: 1, Presence: presence}, {ID: 2}, {ID: 3, State: Fill}}
+		for i := range c.Partitions {
+			p := &c.Partitions[i]
+			p.At.TopicID, p.Replicas[0].Behind = kafka.TopicID{}, true
+			p.Replicas = slices.Concat(p.Replicas[i%3:], p.Replicas[:i%3])
+			p.Leader = max(p.Replicas[0].Broker, 2)
+		}
+		if got := summary(new(Decider).Decide(*c, noon)); got != "1 filled" {
+			t.Errorf("each broker is first in 10 partitions, and broker 1 is %s: %s", name, got)
+		}
+	}
+}
+
+func TestAPlanHasTheLeadersThatANewBrokerStillLacks(t *testing.T) {
+	c := small(2, 10, []int32{1, 2})
+	c.each(func(p *Partition) { p.At.TopicID, p.Served = kafka.TopicID{}, 0 })
+	c.Brokers = []Broker{{ID: 1}, {ID: 2, State: Fill}}
+	if planned, decided := len(Plan(*c).Moves), len(new(Decider).Decide(*c, noon).Moves); planned != 5 || decided != 5 {
+		t.Errorf("the plan has %d moves and the decision %d, want 5", planned, decided)
+	}
+}
