@@ -517,13 +517,23 @@ func TestAStalledSyncIsToldToReadinessAndLeadersMoveOnlyWhereTheyCan(t *testing.
 }
 
 func TestOnlyARequestThatCreatesPartitionsWaitsForTheirLogs(t *testing.T) {
+	created := func(code kafka.ErrorCode) wire.Message {
+		return &wire.CreateTopicsResponse{Topics: []wire.CreateTopicsResponseTopics{{ErrorCode: code}}}
+	}
+	added := func(code kafka.ErrorCode) wire.Message {
+		return &wire.CreatePartitionsResponse{Results: []wire.CreatePartitionsResponseResults{{ErrorCode: code}}}
+	}
 	for _, row := range []struct {
-		request        wire.Message
-		creation, want time.Duration
+		request, response wire.Message
+		creation, want    time.Duration
 	}{
-		{&wire.CreateTopicsRequest{}, time.Second, time.Second},
-		{&wire.CreatePartitionsRequest{}, time.Hour, catchUpLimit},
-		{&wire.ElectLeadersRequest{}, time.Hour, 0},
+		{&wire.CreateTopicsRequest{}, created(kafka.None), time.Second, time.Second},
+		{&wire.CreateTopicsRequest{}, created(kafka.TopicAlreadyExists), time.Hour, 0},
+		{&wire.CreateTopicsRequest{ValidateOnly: true}, created(kafka.None), time.Hour, 0},
+		{&wire.CreatePartitionsRequest{}, added(kafka.None), time.Hour, catchUpLimit},
+		{&wire.CreatePartitionsRequest{}, added(kafka.InvalidPartitions), time.Hour, 0},
+		{&wire.CreatePartitionsRequest{ValidateOnly: true}, added(kafka.None), time.Hour, 0},
+		{&wire.ElectLeadersRequest{}, &wire.ElectLeadersResponse{}, time.Hour, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			b, c, r := newTestBroker(t)
@@ -534,7 +544,7 @@ func TestOnlyARequestThatCreatesPartitionsWaitsForTheirLogs(t *testing.T) {
 				if m.Info().Type != info.Type {
 					return nil, nil
 				}
-				return wire.NewResponse(wire.APIKey(info.Type)), nil
+				return row.response, nil
 			}
 			b.Loaded(Recovered{Replicas: r})
 			b.Start()

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -20,22 +21,33 @@ func (b *Broker) Forward(ctx context.Context, caller controller.Caller, request 
 	response, offset, err := b.retry(ctx, b.newForwarded(caller, request, version).attempt)
 	if err == nil {
 		b.await(ctx, offset)
-		b.awaitLogs(ctx, request)
+		b.awaitLogs(ctx, request, response)
 	}
 	return response, err
 }
 
 // awaitLogs waits for this broker's new logs after a request that creates partitions, but not for long.
-func (b *Broker) awaitLogs(ctx context.Context, request wire.Message) {
-	if b.Image() == nil { // the replicas may not be loaded
+func (b *Broker) awaitLogs(ctx context.Context, request, response wire.Message) {
+	if b.Image() == nil || !createdPartitions(request, response) { // without an image the replicas may not be loaded
 		return
 	}
-	switch request.(type) {
-	case *wire.CreateTopicsRequest, *wire.CreatePartitionsRequest:
-		ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
-		defer cancel()
-		b.replicas.AwaitCreated(ctx)
+	ctx, cancel := context.WithTimeout(ctx, catchUpLimit)
+	defer cancel()
+	b.replicas.AwaitCreated(ctx)
+}
+
+func createdPartitions(request, response wire.Message) bool {
+	switch request := request.(type) {
+	case *wire.CreateTopicsRequest:
+		r, ok := response.(*wire.CreateTopicsResponse)
+		return ok && !request.ValidateOnly &&
+			slices.ContainsFunc(r.Topics, func(t wire.CreateTopicsResponseTopics) bool { return t.ErrorCode == kafka.None })
+	case *wire.CreatePartitionsRequest:
+		r, ok := response.(*wire.CreatePartitionsResponse)
+		return ok && !request.ValidateOnly &&
+			slices.ContainsFunc(r.Results, func(t wire.CreatePartitionsResponseResults) bool { return t.ErrorCode == kafka.None })
 	}
+	return false
 }
 
 // carry sends a request of the broker itself, which its epochs protect from arriving late. It does not wait for the metadata.
