@@ -77,6 +77,9 @@ func Check(ctx context.Context, paths []string, o CheckOptions, found func(Check
 		}
 		found(c.log(l))
 	}
+	for _, f := range c.journals {
+		found(Checked{Dir: f.Path, Findings: []Finding{f}})
+	}
 	for _, dir := range c.missing {
 		found(Checked{Dir: dir, Findings: []Finding{{commitlog.Damaged.String(), dir, -1, -1, "the directory of this log is missing"}}})
 	}
@@ -94,6 +97,7 @@ type checking struct {
 	floors   map[string]floors // by log directory
 	logs     []string
 	missing  []string
+	journals []Finding
 	progress Progress
 	before   int64 // bytes of the logs that were checked
 }
@@ -113,15 +117,15 @@ func (c *checking) readFloors(logDir string) {
 	c.floors[logDir] = f
 }
 
-// floor is how far a log is known to have been on the disk: 0 when nothing says so, and also when the journal still holds
-// the end of the log.
+// floor is how far a log is known to have been on the disk: 0 when nothing says so. While the journal holds the end of the log, only
+// the recovery point speaks of its files.
 func (c *checking) floor(dir string, tp kafka.TopicPartition) int64 {
+	f := c.floors[path.Dir(dir)]
 	for file := range c.lacks {
 		if path.Dir(file) == dir {
-			return 0
+			return f.byName[tp]
 		}
 	}
-	f := c.floors[path.Dir(dir)]
 	id, err := commitlog.ReadPartitionMetadata(c.o.FS, dir)
 	if err != nil {
 		return f.byName[tp]
@@ -186,11 +190,14 @@ func (c *checking) add(dir, logDir string) error {
 		}
 		c.readImage(logDir)
 		c.readFloors(logDir)
-		lacks, err := logdir.JournalLacks(c.o.FS, logDir)
+		journal, err := logdir.InspectJournal(c.o.FS, logDir)
 		if err != nil {
 			return err
 		}
-		maps.Copy(c.lacks, lacks)
+		maps.Copy(c.lacks, journal.Lacks)
+		if journal.BadFrames > 0 {
+			c.journals = append(c.journals, Finding{commitlog.Damaged.String(), logDir, -1, -1, badFrames(logDir, journal.BadFrames)})
+		}
 	}
 	entries, err := c.o.FS.ReadDir(dir)
 	if err != nil {

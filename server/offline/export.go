@@ -57,7 +57,8 @@ func Export(ctx context.Context, o ExportOptions) (*Moved, error) {
 	if err := n.replay(o.FS, o.Node.metadataDir()); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(n.twice(), n.tiered(), n.linked()); err != nil {
+	_, err = n.journals(o.FS)
+	if err := errors.Join(err, n.twice(), n.tiered(), n.linked()); err != nil {
 		return nil, err
 	}
 	targets, err := Lock(o.FS, o.To...)

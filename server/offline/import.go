@@ -195,7 +195,7 @@ func (i *importer) plan() (err error) {
 	if err := n.replay(i.o.FS, metadataFrom); err != nil {
 		return err
 	}
-	if err := errors.Join(n.check(), n.twice(), n.tiered()); err != nil {
+	if err := errors.Join(n.check(), n.twice(), n.tiered(), n.withoutJournals(i.o.FS)); err != nil {
 		return err
 	}
 	i.landings = n.lay(i.o.Node.logDirs(), i.o.Node.metadataDir())

@@ -325,8 +325,13 @@ func (l *Log) syncFiles() error {
 	defer l.view.Unlock()
 	h := l.hot
 	switch {
-	case h == nil || h != f.hot || f.generation != l.generation:
-		return nil // it was truncated or dropped meanwhile
+	case h != f.hot: // it was dropped meanwhile, and the sync may have opened its files again
+		for i := range f.n {
+			f.part(i).seg.Log.Close()
+		}
+		return nil
+	case f.generation != l.generation:
+		return nil // it was truncated meanwhile
 	case err != nil:
 		err = ioError(fmt.Errorf("%s: flush: %w", l.tp, err))
 		if l.failed == nil && !IsHeld(err) && !vfs.IsOutOfFiles(err) {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math"
 	"path"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -749,7 +750,7 @@ func (l *Log) Close(now time.Time) (Summary, error) {
 	return l.summary(), nil
 }
 
-// rescue syncs what only the journal has of a log that cannot be closed, since the journal may forget the log next. It leaves a failed
+// rescue syncs what only the journal has of a log that ends without a flush, since the journal may forget the log next. It leaves a failed
 // disk alone. mu is held.
 func (h *hot) rescue(cause error) {
 	if errors.Is(cause, ErrIO) && !passes(cause) {
@@ -782,6 +783,9 @@ func (l *Log) Leave(name string) (renamed string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.WriteHeld() // the directory may be kept; a deletion must work on a full disk too
+	if l.hot != nil && !strings.HasSuffix(name, DeleteDirSuffix) {
+		l.hot.rescue(l.Err())
+	}
 	dir := l.Dir()
 	renamed = path.Join(path.Dir(dir), name)
 	err = l.fs().Rename(dir, renamed)

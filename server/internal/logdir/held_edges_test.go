@@ -125,3 +125,54 @@ func TestAGrownJournalShrinks(t *testing.T) {
 		check(t, "shrunk", write() <= 2*usual, true)
 	})
 }
+
+// TestASyncBesideADeletion leaves no file open, which would keep its space.
+func TestASyncBesideADeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fail := vfs.NewFail(vfs.NewMem())
+		n := newNode(t, fail, nil)
+		defer n.close()
+		n.host("t", idT, 1, "internal.segment.bytes", "1000")
+		for _, value := range rounds(3) {
+			n.appendAll(1, value)
+		}
+		synctest.Wait()
+		n.topics["t"][0].write(strings.Repeat("x", 800)) // into a second segment
+		fail.Add(&vfs.Rule{Ops: vfs.OpSync, Path: "*.log", Hook: delay(100 * time.Millisecond)})
+		n.log(0).Remove(func() {
+			time.Sleep(time.Millisecond)
+			n.log(0).log.Delete(time.Now())
+		})
+		time.Sleep(time.Second)
+		check(t, "open files", n.d.handles.Open(), 0)
+	})
+}
+
+type unlimited struct{}
+
+func (unlimited) Wait(context.Context, int) error { return nil }
+
+func TestAMoveAndAScrubSeeTheTail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		target := vfs.NewMem()
+		from, to := newNode(t, vfs.NewMem(), nil), newNode(t, target, nil)
+		defer from.close()
+		defer to.close()
+		from.host("t", idT, 1)
+		c, err := to.d.BeginCopy(from.log(0), func(err error) error { return err })
+		check(t, "begin", err, nil)
+		for _, value := range rounds(3) {
+			from.appendAll(1, value)
+			_, err = c.Step()
+			check(t, "step", err, nil)
+		}
+		_, err = c.Finish()
+		check(t, "finish", err, nil)
+		check(t, "held", from.d.Stats().Held > 0, true)
+		check(t, "scrub", from.log(0).log.Scrub(t.Context(), unlimited{}), nil)
+		after := newNode(t, target.CrashClone(vfs.CrashOptions{}), nil)
+		defer after.close()
+		after.host("t", idT, 1)
+		after.wantAll(1, rounds(3)...)
+	})
+}

@@ -223,7 +223,7 @@ func killedWithReserves(t *testing.T, mem *vfs.Mem) *vfs.Mem {
 	return disk
 }
 
-// TestALogThatIsKeptHasItsTail: the journal forgets a removed log, so its files must be whole, whichever comes first.
+// TestALogThatIsKeptHasItsTail: the journal forgets a removed log, so its files must be durable, whichever comes first.
 func TestALogThatIsKeptHasItsTail(t *testing.T) {
 	for dir, leave := range map[string]func(l *Log){
 		"t-0":  func(l *Log) { l.Remove(func() {}) },
@@ -239,7 +239,8 @@ func TestALogThatIsKeptHasItsTail(t *testing.T) {
 			}
 			leave(n.log(0))
 			synctest.Wait()
-			data, _ := vfs.ReadFile(mem, "d1/"+dir+"/00000000000000000000.log")
+			check(t, "sync", mem.SyncDir("d1"), nil)
+			data, _ := vfs.ReadFile(mem.CrashClone(vfs.CrashOptions{}), "d1/"+dir+"/00000000000000000000.log")
 			check(t, dir, len(data), 3*len(batchOf("x")))
 		})
 	}

@@ -62,8 +62,9 @@ type journal struct {
 	// barred are the replicas that were removed, or whose files changed, after the current run took bytes of them. They wait for the next
 	// run.
 	barred map[kafka.TopicIDPartition]struct{}
-	limit  int64 // the usual size of a half: journalHalf, except in tests
-	most   int64 // journalHalfMax, except in tests
+	kept   map[string]bool // the names of the kept files (journal_kept.go)
+	limit  int64           // the usual size of a half: journalHalf, except in tests
+	most   int64           // journalHalfMax, except in tests
 	// frames counts what was written, for tests.
 	frames atomic.Int64
 }
@@ -276,14 +277,7 @@ func (d *Dir) syncJournaled(parts []*Log) error {
 		// What is flushed now lies in the file or in the journal, and the sync that follows covers both.
 		floors[i] = l.log.Flushed()
 	}
-	errs := make([]error, len(parts))
-	for at := 0; at < len(parts); at += drainsAtOnce {
-		some := parts[at:min(at+drainsAtOnce, len(parts))]
-		for _, l := range some {
-			l.log.WriteBack()
-		}
-		inParallel(len(some), d.tasks.atOnce(drainsAtOnce), func(i int) { errs[at+i] = some[i].log.SyncFiles() })
-	}
+	errs := d.syncFiles(parts, func() {})
 	notices := d.host.Notices()
 	defer notices.Deliver()
 	for i, err := range errs {
@@ -309,6 +303,20 @@ func (d *Dir) syncJournaled(parts []*Log) error {
 	return d.floor.sync()
 }
 
+// syncFiles syncs what only the journal has of the logs, a few at a time, and returns the error of each.
+func (d *Dir) syncFiles(logs []*Log, progress func()) []error {
+	errs := make([]error, len(logs))
+	for at := 0; at < len(logs); at += drainsAtOnce {
+		some := logs[at:min(at+drainsAtOnce, len(logs))]
+		for _, l := range some {
+			l.log.WriteBack()
+		}
+		inParallel(len(some), d.tasks.atOnce(drainsAtOnce), func(i int) { errs[at+i] = some[i].log.SyncFiles() })
+		progress()
+	}
+	return errs
+}
+
 // endedReplica is a replica that was deleted or moved away; run is the last one of the journal that may have bytes of it, 0
 // for none.
 type endedReplica struct {
@@ -327,16 +335,22 @@ func (j *journal) bar(log kafka.TopicIDPartition) {
 // end cancels what the floor and the journal have of removed replicas.
 func (j *journal) end(gone []goneReplica) error {
 	ended := make([]endedReplica, 0, len(gone))
+	var journaled []*Log
+	var kept []string
 	for _, g := range gone {
+		kept = append(kept, keptFile(g.key))
 		e := endedReplica{log: g.key}
 		if g.log != nil && g.log.journaled != 0 {
-			// The log's directory may be kept, and a kill from now on would leave it without its tail. On a full disk the end comes first.
-			g.log.log.WriteHeld()
-			j.dir.stall.progress()
+			journaled = append(journaled, g.log)
 			e.run = j.run
 			j.bar(g.key)
 		}
 		ended = append(ended, e)
+	}
+	// Their directories may be set aside, and must be whole after a crash. On a full disk the end comes first.
+	j.dir.syncFiles(journaled, j.dir.stall.progress)
+	if err := j.dropKept(kept); err != nil {
+		return err
 	}
 	return j.dir.floor.end(ended)
 }
@@ -484,18 +498,23 @@ func (j *journal) open(h *half) error {
 }
 
 func appendJournalEntry(b []byte, it *syncItem, part int, run commitlog.Run) ([]byte, error) {
-	name := it.log.name
-	b = append(b, it.log.id[:]...)
-	b = binary.BigEndian.AppendUint32(b, uint32(name.Partition))
-	b = binary.BigEndian.AppendUint64(b, uint64(run.Base))
-	b = binary.BigEndian.AppendUint64(b, uint64(run.Position))
-	b = binary.BigEndian.AppendUint64(b, uint64(it.flush.End()))
-	b = binary.BigEndian.AppendUint32(b, uint32(run.Length))
-	b = binary.BigEndian.AppendUint16(b, uint16(len(name.Topic)))
-	b = append(b, name.Topic...)
+	e := journalEntry{id: it.log.id, partition: it.log.name, base: run.Base, position: run.Position, end: it.flush.End()}
+	b = e.appendHeader(b, run.Length)
 	at := len(b)
 	b = b[:at+run.Length]
 	return b, it.flush.ReadRun(part, run, b[at:])
+}
+
+// appendHeader appends all of an entry but its bytes.
+func (e *journalEntry) appendHeader(b []byte, length int) []byte {
+	b = append(b, e.id[:]...)
+	b = binary.BigEndian.AppendUint32(b, uint32(e.partition.Partition))
+	b = binary.BigEndian.AppendUint64(b, uint64(e.base))
+	b = binary.BigEndian.AppendUint64(b, uint64(e.position))
+	b = binary.BigEndian.AppendUint64(b, uint64(e.end))
+	b = binary.BigEndian.AppendUint32(b, uint32(length))
+	b = binary.BigEndian.AppendUint16(b, uint16(len(e.partition.Topic)))
+	return append(b, e.partition.Topic...)
 }
 
 // sealFrame fills in the header of a frame.

@@ -23,9 +23,9 @@ func TestJournalOfAnEarlierRelease(t *testing.T) {
 		data, err := fs.ReadFile(fixture, f.Name)
 		check(t, f.Name, errors.Join(err, mem.MkdirAll(path.Dir(f.Name), 0o755), vfs.WriteFile(mem, f.Name, data)), nil)
 	}
-	lacks, err := JournalLacks(mem, "d1")
-	if err != nil || len(lacks) != 2 {
-		t.Fatalf("the logs that need the journal: %v, %v", lacks, err)
+	state, err := InspectJournal(mem, "d1")
+	if err != nil || len(state.Lacks) != 2 {
+		t.Fatalf("the logs that need the journal: %v, %v", state, err)
 	}
 	n := newNode(t, mem, nil)
 	defer n.close()

@@ -38,6 +38,10 @@ type journalEntry struct {
 	inFrame        int
 }
 
+func (e *journalEntry) key() kafka.TopicIDPartition {
+	return kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}
+}
+
 // replayJournal writes the journal in dir into the logs in into, which may be the same directory. ends has the offset that each log reaches
 // at least, which is its floor. bad counts the frames with a wrong checksum that other frames of their run follow.
 func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (ends map[kafka.TopicIDPartition]int64, bad int, err error) {
@@ -76,10 +80,13 @@ func readJournal(fsys vfs.FS, dir, into string) (r *replay, bad int, err error) 
 	return r, bad, nil
 }
 
-// read takes the entries of both halves, the older run first.
+// read takes the entries of the kept files, and of both halves, the older run first.
 func (r *replay) read(dir string) (bad int, err error) {
+	if err := r.readKept(dir); err != nil {
+		return 0, err
+	}
 	var scans []*frameScanner
-	for half, name := range journalFiles {
+	for _, name := range journalFiles {
 		f, err := r.fs.OpenFile(path.Join(dir, name), os.O_RDONLY, 0)
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
@@ -87,8 +94,8 @@ func (r *replay) read(dir string) (bad int, err error) {
 		if err != nil {
 			return 0, err
 		}
-		r.halves[half] = f
-		if s := scanFrames(f, uint8(half)); s.next() {
+		r.sources = append(r.sources, f)
+		if s := scanFrames(f, int32(len(r.sources)-1)); s.next() {
 			scans = append(scans, s)
 		} else if s.err != nil {
 			return 0, s.err
@@ -100,34 +107,49 @@ func (r *replay) read(dir string) (bad int, err error) {
 		bad = int(scans[len(scans)-1].frame.sequence)
 	}
 	for _, s := range scans {
-		for more := true; more; more = s.next() {
-			for _, e := range s.frame.entries {
-				if err := r.take(s, e); err != nil {
-					return bad, err
-				}
-			}
-		}
-		if s.err != nil {
-			return bad, s.err
+		if err := r.takeAll(s, r.ended); err != nil {
+			return bad, err
 		}
 		bad += s.bad
 	}
 	return bad, nil
 }
 
-func (r *replay) close() {
-	for _, f := range r.halves {
-		if f != nil {
-			f.Close()
+// takeAll takes the entries from the scanner's frame on, except those that ended cancels.
+func (r *replay) takeAll(s *frameScanner, ended map[kafka.TopicIDPartition]uint64) error {
+	for more := true; more; more = s.next() {
+		for _, e := range s.frame.entries {
+			if run, over := ended[e.key()]; over && s.frame.run <= run {
+				continue
+			}
+			if err := r.take(s, e); err != nil {
+				return err
+			}
 		}
+	}
+	return s.err
+}
+
+// isAway reports whether a log has no directory, and lists it if so.
+func (r *replay) isAway(tp kafka.TopicPartition) bool {
+	if _, err := r.fs.Stat(path.Join(r.dir, tp.String())); !errors.Is(err, fs.ErrNotExist) {
+		return false
+	}
+	r.away = append(r.away, tp)
+	return true
+}
+
+func (r *replay) close() {
+	for _, f := range r.sources {
+		f.Close()
 	}
 }
 
 // frameScanner reads the frames of the last run in a half, one at a time. Frames of an earlier run may follow them, and are skipped. If a
 // crash tore the first frame of a run, it reads the earlier run's, which is harmless because the logs have their bytes.
 type frameScanner struct {
-	in   *bufio.Reader
-	half uint8
+	in     *bufio.Reader
+	source int32
 	// frame is valid until the next one is read. It begins at position at, and has size bytes; 0 before the first.
 	frame journalFrameView
 	at    int64
@@ -137,8 +159,8 @@ type frameScanner struct {
 	err error
 }
 
-func scanFrames(f io.ReaderAt, half uint8) *frameScanner {
-	return &frameScanner{in: bufio.NewReaderSize(io.NewSectionReader(f, 0, math.MaxInt64), journalFrameHeader+journalFrame), half: half}
+func scanFrames(f io.ReaderAt, source int32) *frameScanner {
+	return &frameScanner{in: bufio.NewReaderSize(io.NewSectionReader(f, 0, math.MaxInt64), journalFrameHeader+journalFrame), source: source}
 }
 
 // next reads the next frame. It returns false at the end of the file, and after an error.
@@ -214,21 +236,22 @@ func parseFrame(b []byte) (f journalFrameView, size int, ok bool) {
 
 // replay collects what is to be written, by file.
 type replay struct {
-	fs     vfs.FS
-	dir    string
-	ids    map[kafka.TopicPartition]kafka.TopicID // the topic id in each log's directory
-	files  []replayFile                           // in the order of their first entry
-	runs   map[replayFile][]replayRun
-	halves [2]vfs.File
-	ended  map[kafka.TopicIDPartition]uint64 // as floor.ended
-	ends   map[kafka.TopicIDPartition]int64
+	fs      vfs.FS
+	dir     string
+	ids     map[kafka.TopicPartition]kafka.TopicID // the topic id in each log's directory
+	files   []replayFile                           // in the order of their first entry
+	runs    map[replayFile][]replayRun
+	sources []vfs.File // the halves and the kept files
+	away    []kafka.TopicPartition
+	ended   map[kafka.TopicIDPartition]uint64 // as floor.ended
+	ends    map[kafka.TopicIDPartition]int64
 }
 
 // replayRun says where an entry's bytes belong in their segment, and where they are in the journal. There may be millions.
 type replayRun struct {
 	position, at int64
 	length       int32
-	half         uint8
+	source       int32
 }
 
 type replayFile struct {
@@ -236,12 +259,9 @@ type replayFile struct {
 	base      int64
 }
 
-// take adds an entry of the scanner's frame, unless it was cancelled or its directory belongs to another topic by now.
+// take adds an entry of the scanner's frame, unless its directory belongs to another topic by now.
 func (r *replay) take(s *frameScanner, e journalEntry) error {
-	log := kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}
-	if run, over := r.ended[log]; over && s.frame.run <= run {
-		return nil
-	}
+	log := e.key()
 	id, known := r.ids[e.partition]
 	if !known {
 		var err error
@@ -262,7 +282,8 @@ func (r *replay) take(s *frameScanner, e journalEntry) error {
 	if r.runs[f] == nil {
 		r.files = append(r.files, f)
 	}
-	r.runs[f] = append(r.runs[f], replayRun{position: e.position, at: s.at + int64(e.inFrame), length: int32(len(e.bytes)), half: s.half})
+	run := replayRun{position: e.position, at: s.at + int64(e.inFrame), length: int32(len(e.bytes)), source: s.source}
+	r.runs[f] = append(r.runs[f], run)
 	r.ends[log] = max(r.ends[log], e.end)
 	return nil
 }
@@ -313,7 +334,7 @@ func (r *replay) differing(f vfs.File, file replayFile, do func(b []byte, positi
 	var there, want []byte
 	for _, e := range r.runs[file] {
 		want = slices.Grow(want[:0], int(e.length))[:e.length]
-		if _, err := r.halves[e.half].ReadAt(want, e.at); err != nil {
+		if _, err := r.sources[e.source].ReadAt(want, e.at); err != nil {
 			return n, err
 		}
 		there = slices.Grow(there[:0], len(want))[:len(want)]

@@ -77,6 +77,9 @@ func (d *Dir) load(ctx context.Context, p *progress) (map[kafka.TopicPartition]*
 	}
 	d.tailless = sortedKeys(floor.cached)
 	d.noteMissing(floors, found)
+	if err := d.journal.keepMissing(); err != nil {
+		return nil, err
+	}
 	// This precedes the new floor. A log from Apache Kafka may begin above its saved start, which with a floor would count as damage.
 	if err := d.saveFoundStarts(found, starts); err != nil {
 		return nil, err
@@ -96,7 +99,7 @@ func (d *Dir) load(ctx context.Context, p *progress) (map[kafka.TopicPartition]*
 		})
 	})
 	if err == nil {
-		err = removeJournal(d.fs, d.Path) // the logs have all of it, and the floors say so
+		err = removeJournal(d.fs, d.Path) // the logs and the kept files have all of it, and the floors say so
 	}
 	if err != nil {
 		return nil, err

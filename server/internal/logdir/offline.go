@@ -46,18 +46,31 @@ func ReplayJournal(fsys vfs.FS, from, into string) error {
 	return err
 }
 
-// JournalLacks returns, by file name, how many bytes the next start will copy from the journal into each segment. It changes nothing.
-func JournalLacks(fsys vfs.FS, dir string) (map[string]int64, error) {
-	r, _, err := readJournal(fsys, dir, dir)
+// JournalState is what the next start will find in the journal.
+type JournalState struct {
+	// Lacks has, by file name, how many bytes it will copy into each segment.
+	Lacks map[string]int64
+	// Away are the logs that have entries and no directory. One may be listed twice.
+	Away []kafka.TopicPartition
+	// BadFrames counts the frames with a wrong checksum that others follow.
+	BadFrames int
+}
+
+// InspectJournal changes nothing.
+func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
+	r, bad, err := readJournal(fsys, dir, dir)
 	if err != nil {
-		return nil, err
+		return JournalState{}, err
 	}
 	defer r.close()
 	lacks := map[string]int64{}
 	for _, file := range r.files {
+		if r.isAway(file.partition) {
+			continue
+		}
 		f, err := r.open(file, os.O_RDONLY)
 		if err != nil {
-			return nil, err
+			return JournalState{}, err
 		}
 		if f == nil {
 			continue
@@ -65,11 +78,11 @@ func JournalLacks(fsys vfs.FS, dir string) (map[string]int64, error) {
 		n, err := r.differing(f, file, func([]byte, int64) error { return nil })
 		f.Close()
 		if err != nil {
-			return nil, err
+			return JournalState{}, err
 		}
 		if n > 0 {
 			lacks[r.name(file)] = n
 		}
 	}
-	return lacks, nil
+	return JournalState{Lacks: lacks, Away: r.away, BadFrames: bad}, nil
 }

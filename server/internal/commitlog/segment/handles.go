@@ -268,7 +268,7 @@ func (h *Handle) Moved(path string) {
 
 // Remove unlinks the file. Readers that have pinned it can continue. A missing file is not an error.
 func (h *Handle) Remove() error {
-	if h.views.Load() > 0 {
+	if h.views.Load() > 1 { // one is that of the tail
 		h.WriteHeld() // if it fails, so do their reads
 	}
 	err := h.cache.fsys.Remove(h.Path())

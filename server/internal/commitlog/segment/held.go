@@ -58,6 +58,7 @@ var ErrHeld = errors.New("the disk has no space for bytes that are held in memor
 type holder struct {
 	Holding
 	bytes, limit atomic.Int64 // of all pages
+	tails        atomic.Int64 // each pins a descriptor; together at most half of the limit of Handles
 	metLimit     atomic.Bool  // since the last sweep
 	// sweeps counts the sweeps, and is the clock of the tails. lastHeld is its value at the last held append.
 	sweeps, lastHeld atomic.Int64
@@ -183,12 +184,27 @@ func (h *Handle) Hold(b []byte, at int64) (bool, error) {
 	return true, nil
 }
 
-// beginTail gives the file a tail that is paid for up to end. It returns nil if there is no memory, or if the file is acquired.
+// beginTail gives the file a tail that is paid for up to end. It returns nil without memory or a descriptor, or if the file is acquired.
 func (h *Handle) beginTail(at, end int64) *tail {
 	o := &h.cache.holder
 	t := &tail{at: at, since: o.sweeps.Load()}
 	if !o.take(t.lacks(end)) {
 		return nil
+	}
+	if o.tails.Add(1) > int64(h.cache.limit/2) || !h.attach(t) {
+		o.tails.Add(-1)
+		o.release(t.lacks(end))
+		return nil
+	}
+	o.note(h)
+	return t
+}
+
+// attach makes t the tail, unless the file is acquired or cannot be opened. The write that follows then reports the error.
+func (h *Handle) attach(t *tail) bool {
+	var err error
+	if t.view, err = h.asView(h.pinOrOpen(openExisting)); err != nil {
+		return false
 	}
 	h.cache.mu.Lock()
 	acquired := h.pins > h.views.Load()
@@ -197,11 +213,9 @@ func (h *Handle) beginTail(at, end int64) *tail {
 	}
 	h.cache.mu.Unlock()
 	if acquired {
-		o.release(t.lacks(end))
-		return nil
+		t.view.Release()
 	}
-	o.note(h)
-	return t
+	return !acquired
 }
 
 // WriteHeld writes the tail.
@@ -263,5 +277,7 @@ func (h *Handle) writeTail() error {
 func (h *Handle) endTail() {
 	if t := h.tail.Swap(nil); t != nil {
 		h.cache.holder.release(t.end())
+		h.cache.holder.tails.Add(-1)
+		t.view.Release()
 	}
 }

@@ -12,6 +12,7 @@ import (
 type tail struct {
 	at    int64 // where in the file it belongs
 	since int64 // holder.sweeps when it began
+	view  View  // keeps the file open: one that was moved away could not be opened again
 
 	mu    sync.Mutex
 	n     int
@@ -80,12 +81,16 @@ type View struct {
 
 // View is Acquire for a reader. It writes nothing, and the file may hold appends meanwhile.
 func (h *Handle) View() (View, error) {
-	f, err := h.pin(true)
-	if f == nil && err == nil {
-		h.opening.Lock()
-		f, err = h.pinOrOpen(openExisting)
-		h.opening.Unlock()
+	if f, err := h.pin(true); f != nil || err != nil {
+		return h.asView(f, err)
 	}
+	h.opening.Lock()
+	defer h.opening.Unlock()
+	return h.asView(h.pinOrOpen(openExisting))
+}
+
+// asView makes a view of a new pin.
+func (h *Handle) asView(f vfs.File, err error) (View, error) {
 	if err != nil {
 		return View{}, err
 	}

@@ -1,0 +1,175 @@
+package logdir
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// A start deletes the journal, which may have the only copy of the last records of a log whose directory was moved away. So it first
+// copies that log's entries into a kept file, in the format of a half. The start that finds the log again replays the file and deletes it.
+// The end of the replica deletes it too.
+//
+// Its entries name the floor of the missing log, and apply only to that floor: a release that ignores the file may have run since.
+
+const keptPrefix = "millrace-journal.kept."
+
+func keptFile(log kafka.TopicIDPartition) string {
+	return fmt.Sprintf("%s%x-%d", keptPrefix, log.TopicID[:], log.Partition)
+}
+
+// listKept returns the names of the kept files in a directory, finished or not.
+func listKept(fsys vfs.FS, dir string) (names []string, err error) {
+	entries, err := fsys.ReadDir(dir)
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), keptPrefix) {
+			names = append(names, e.Name())
+		}
+	}
+	return names, err
+}
+
+// readKept takes the entries of the kept files whose logs are back.
+func (r *replay) readKept(dir string) error {
+	names, err := listKept(r.fs, dir)
+	if err != nil || len(names) == 0 {
+		return err
+	}
+	floors, err := ReadFloors(r.fs, dir)
+	for _, name := range names {
+		if err == nil {
+			err = r.readKeptFile(path.Join(dir, name), floors)
+		}
+	}
+	return err
+}
+
+func (r *replay) readKeptFile(name string, floors map[kafka.TopicIDPartition]int64) error {
+	f, err := r.fs.OpenFile(name, os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	s := scanFrames(f, int32(len(r.sources)))
+	if !s.next() || len(s.frame.entries) == 0 {
+		return cmp.Or(s.err, f.Close())
+	}
+	if e := s.frame.entries[0]; floors[e.key()] != e.end || r.isAway(e.partition) {
+		return f.Close()
+	}
+	r.sources = append(r.sources, f)
+	return r.takeAll(s, nil)
+}
+
+// keepMissing leaves a kept file for each missing log that has entries, and for no other. It precedes the floor of a start.
+func (j *journal) keepMissing() error {
+	d := j.dir
+	if d.clean {
+		return nil
+	}
+	j.kept = map[string]bool{}
+	if err := j.writeAllKept(); isFull(err) {
+		d.log.Error("the disk has no space to keep the last records of logs whose directories are missing", "dir", d.Path, "err", err)
+	} else if err != nil {
+		return err
+	}
+	names, err := listKept(d.fs, d.Path)
+	if err != nil {
+		return err
+	}
+	needless := map[string]bool{}
+	for _, name := range names {
+		j.kept[name], needless[name] = true, true
+	}
+	for log := range d.missing {
+		delete(needless, keptFile(log))
+	}
+	return j.dropKept(slices.DeleteFunc(names, func(name string) bool { return !needless[name] }))
+}
+
+func (j *journal) writeAllKept() error {
+	d := j.dir
+	if len(d.missing) == 0 {
+		return nil
+	}
+	r, _, err := readJournal(d.fs, d.Path, d.Path)
+	if err != nil {
+		return err
+	}
+	defer r.close()
+	files := map[kafka.TopicIDPartition][]replayFile{}
+	for _, f := range r.files {
+		log := kafka.TopicIDPartition{TopicID: r.ids[f.partition], Partition: f.partition.Partition}
+		if d.missing[log] > 0 && r.isAway(f.partition) {
+			files[log] = append(files[log], f)
+		}
+	}
+	for _, log := range sortedKeys(files) {
+		if err := r.writeKept(d.File(keptFile(log)), files[log], d.missing[log]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// writeKept copies the entries of one log's segments into a durable file.
+func (r *replay) writeKept(name string, files []replayFile, floor int64) error {
+	f, err := r.fs.OpenFile(name+".tmp", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o644)
+	if err != nil {
+		return err
+	}
+	if err := cmp.Or(r.copyEntries(f, files, floor), f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return cmp.Or(r.fs.Rename(name+".tmp", name), r.fs.SyncDir(r.dir))
+}
+
+func (r *replay) copyEntries(to vfs.File, files []replayFile, floor int64) error {
+	frame := make([]byte, journalFrameHeader, journalFrame)
+	at, sequence, entries := int64(0), uint32(0), uint32(0)
+	for _, file := range files {
+		for i, run := range r.runs[file] {
+			e := journalEntry{id: r.ids[file.partition], partition: file.partition, base: file.base, position: run.position, end: floor}
+			frame = append(e.appendHeader(frame, int(run.length)), make([]byte, run.length)...)
+			if _, err := r.sources[run.source].ReadAt(frame[len(frame)-int(run.length):], run.at); err != nil {
+				return err
+			}
+			entries++
+			if len(frame) < journalBigShare && i+1 < len(r.runs[file]) {
+				continue
+			}
+			sealFrame(frame, 1, sequence, entries)
+			if _, err := to.WriteAt(frame, at); err != nil {
+				return err
+			}
+			at += sectors(int64(len(frame)))
+			frame, sequence, entries = frame[:journalFrameHeader], sequence+1, 0
+		}
+	}
+	return nil
+}
+
+// dropKept deletes those of the named kept files that exist, durably.
+func (j *journal) dropKept(names []string) error {
+	d, before := j.dir, len(j.kept)
+	for _, name := range names {
+		if !j.kept[name] {
+			continue
+		}
+		if err := d.fs.Remove(d.File(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		delete(j.kept, name)
+	}
+	if len(j.kept) == before {
+		return nil
+	}
+	return d.Patiently(func() error { return d.fs.SyncDir(d.Path) })
+}

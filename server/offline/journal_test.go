@@ -1,0 +1,82 @@
+package offline
+
+import (
+	"archive/zip"
+	"fmt"
+	"io/fs"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// crashedNode is stoppedNode with logs in /k/a, of which t-0 and t-1 have their last records only in the journal.
+func crashedNode(t *testing.T) *vfs.Mem {
+	disk := vfs.NewMem()
+	stoppedNode(t, disk, false)
+	fixture, err := zip.OpenReader("../internal/logdir/testdata/journal-161ef72c.zip")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer fixture.Close()
+	for _, f := range fixture.File {
+		data, err := fs.ReadFile(fixture, f.Name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		write(t, disk, "/k/a"+strings.TrimPrefix(f.Name, "d1"), string(data))
+	}
+	return disk
+}
+
+func flip(t *testing.T, disk vfs.FS, name string, at int) {
+	data, err := vfs.ReadFile(disk, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	data[at] ^= 0x40
+	write(t, disk, name, string(data))
+}
+
+// TestToolsAfterACrash: no tool reports success while it leaves acknowledged records behind.
+func TestToolsAfterACrash(t *testing.T) {
+	export := func(disk vfs.FS) string {
+		node := importOptions(disk, false, "/k/a", "/k/b").Node
+		_, err := Export(t.Context(), ExportOptions{FS: disk, To: []string{"/x", "/y"}, Node: node})
+		return fmt.Sprint(err)
+	}
+	takeOver := func(disk vfs.FS) string {
+		_, err := Import(t.Context(), importOptions(disk, true, "/x"))
+		return fmt.Sprint(err)
+	}
+	check := func(disk vfs.FS) (said string) {
+		err := Check(t.Context(), []string{"/k/a/t-0"}, CheckOptions{FS: disk}, func(c Checked) { said += fmt.Sprint(c.Findings) })
+		return fmt.Sprint(said, err)
+	}
+	nothing := func(vfs.FS) {}
+	badFrame := func(disk vfs.FS) { flip(t, disk, "/k/a/millrace-journal.0", 600) }
+	moved := func(disk vfs.FS) { disk.Rename("/k/a/t-0", "/k/b/t-0") }
+	badLength := func(disk vfs.FS) {
+		flip(t, disk, "/k/a/t-0/00000000000000000000.log", 9)
+		write(t, disk, "/k/a/recovery-point-offset-checkpoint", "0\n1\nt 0 5\n")
+	}
+	for name, c := range map[string]struct {
+		tool func(vfs.FS) string
+		harm func(vfs.FS)
+		want string
+	}{
+		"export":                  {export, nothing, "<nil>"},
+		"export with a bad frame": {export, badFrame, "1 bad frames"},
+		"export of a moved log":   {export, moved, "move it back"},
+		"import":                  {takeOver, nothing, "only in its journal"},
+		"import of a moved log":   {takeOver, moved, "move it back"},
+		"check with a bad frame":  {check, badFrame, "1 bad frames"},
+		"check of old records":    {check, badLength, "{damaged"},
+	} {
+		disk := crashedNode(t)
+		c.harm(disk)
+		if said := c.tool(disk); !strings.Contains(said, c.want) {
+			t.Errorf("%s: %s, want %q", name, said, c.want)
+		}
+	}
+}
