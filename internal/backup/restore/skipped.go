@@ -9,8 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -87,6 +90,7 @@ func (r *Restore) checkSkipped(ctx context.Context, c *cluster) error {
 
 // mayLoseMarker reports whether a copy has a hole ahead that may have the marker of a copied transaction. The backup shows such a
 // transaction as undecided. If it has lost those records too, only the copy knows of it: its unstable offsets then overlap a hole.
+// Records above the high watermark may stay or go, so they count both as copied and as ahead.
 func (r *Restore) mayLoseMarker(ctx context.Context, t *topic) (bool, error) {
 	holes := map[kafka.TopicPartition][]format.Hole{}
 	for _, h := range r.view.Index.Holes {
@@ -104,11 +108,43 @@ func (r *Restore) mayLoseMarker(ctx context.Context, t *topic) (bool, error) {
 	if err != nil {
 		return false, err
 	}
+	written, err := r.logEnds(ctx, t.Name, partitions)
+	if err != nil {
+		return false, err
+	}
 	undecided := slices.Contains(r.reading.undecided, t.original)
 	return slices.ContainsFunc(partitions, func(tp kafka.TopicPartition) bool {
-		unstable := func(h format.Hole) bool { return max(h.First, stable[tp]) < min(h.Next, ends[tp]) }
+		unstable := func(h format.Hole) bool { return max(h.First, stable[tp]) < min(h.Next, max(ends[tp], written[tp])) }
 		return holes[tp][len(holes[tp])-1].Next > ends[tp] && (undecided || slices.ContainsFunc(holes[tp], unstable))
 	}), nil
+}
+
+// debuggingReplica is the replica id for which ListOffsets returns the end of the log instead of the high watermark.
+const debuggingReplica = -2
+
+// logEnds returns where the leaders' logs of some partitions of a topic end.
+func (r *Restore) logEnds(ctx context.Context, topic string, partitions []kafka.TopicPartition) (offsets.Map, error) {
+	request, asked := kmsg.NewPtrListOffsetsRequest(), kmsg.ListOffsetsRequestTopic{Topic: topic}
+	for _, tp := range partitions {
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Partition, p.Timestamp = tp.Partition, kafka.TimestampLatest
+		asked.Partitions = append(asked.Partitions, p)
+	}
+	request.ReplicaID, request.Topics = debuggingReplica, []kmsg.ListOffsetsRequestTopic{asked}
+	response, err := request.RequestWith(ctx, r.o.Client)
+	if err != nil {
+		return nil, err
+	}
+	ends := offsets.Map{}
+	for _, t := range response.Topics {
+		for _, p := range t.Partitions {
+			if err := faults.Code(p.ErrorCode, nil); err != nil {
+				return nil, fmt.Errorf("the end of %s-%d: %w", topic, p.Partition, err)
+			}
+			ends[kafka.TopicPartition{Topic: topic, Partition: p.Partition}] = p.Offset
+		}
+	}
+	return ends, nil
 }
 
 // refuseCopies says how topics are copied anew. why has a verb for their names.
