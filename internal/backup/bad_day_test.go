@@ -159,7 +159,14 @@ func (d *badDay) start(renewNow ...string) {
 	ctx, cancel := context.WithCancel(d.Context())
 	o, ended := d.options, make(chan error, 1)
 	o.RenewNow, d.ended = renewNow, ended
-	go func() { ended <- d.runWriter(ctx, o) }()
+	go func() {
+		err := d.runWriter(ctx, o)
+		if strings.Contains(fmt.Sprint(err), "with both --keep and --thin") {
+			o.Thin = NoThinning
+			err = d.runWriter(ctx, o)
+		}
+		ended <- err
+	}()
 	d.stop = func() {
 		d.runs()
 		cancel()
@@ -254,7 +261,7 @@ func (d *badDay) outcomes(wanted func(number int64) bool) map[int64]outcome {
 		if !kept.Has(l.Number) || !wanted(l.Number) {
 			continue
 		}
-		if p, err := b.Point(d.Context(), l.Number); !format.IsLoss(err) {
+		if p, err := b.Point(d.Context(), l.Number); !format.Unavailable(err) {
 			all[l.Number] = d.restore(b, must(p, err))
 		}
 	}
@@ -268,13 +275,17 @@ func (d *badDay) judgeStatusAndPlan(known bool) {
 	d.require(d.key != "" || s.Faults == nil && len(s.Warnings) == len(d.warnings()), "status of a whole backup: %+v", s)
 	b, err := format.Open(d.Context(), d.command(4))
 	d.require(err == nil, "open: %v", err)
-	p, notes, err := restore.Choose(d.Context(), b, time.Time{}, format.Exact)
+	p, notes, err := restore.Choose(d.Context(), b, restore.Request{SkipDamaged: true})
 	if errors.Is(err, format.ErrNoPoint) {
 		d.require(d.key != "" && (s.Faults != nil || s.Exact.Number == 0), "%v, but status: %+v", err, s)
 		return
 	}
 	d.require(err == nil, "choose: %v", err)
 	d.require(p.Number == s.Exact.Number || s.Faults != nil && notes != nil, "a restore takes point %d, but status: %+v", p.Number, s)
+	_, _, err = restore.Choose(d.Context(), b, restore.Request{})
+	if d.store.rotten == format.PointKey(p.Number+1) || err != nil {
+		d.require(strings.Contains(fmt.Sprint(err), "--skip-damaged"), "the plan passes an unreadable point: %v", err)
+	}
 	really := d.restore(b, p)
 	d.require(!known || really.lacking == nil || s.Faults != nil, "a restore lacks %v, but status: %+v", really.lacking, s)
 
@@ -360,7 +371,7 @@ func (d *badDay) play() {
 		points, every, d.options.Thin, d.store.unconditional, d.store.undeleting)
 
 	passing := d.chance(4)
-	d.how = []harm{loses, flips, cuts, archives, rots}[d.random.IntN(5)]
+	d.how = objectHarms[d.random.IntN(len(objectHarms))]
 	if passing {
 		d.how = []harm{loses, flips, cuts, fails}[d.random.IntN(4)]
 		d.service.spoilAnswer([]int{20, 40 * points}[d.random.IntN(2)], d.how, d.random.IntN(1<<30))
@@ -389,7 +400,7 @@ func (d *badDay) play() {
 	}
 	d.tell("the store %s %q", d.how, d.key)
 	// A listing shows no changed byte, and does not say how long a point should be.
-	hidden := d.how == flips || d.how == rots || d.how == cuts && strings.HasPrefix(d.key, format.PointsFolder)
+	hidden := d.how == flips || readErrors[d.how] != nil || d.how == cuts && strings.HasPrefix(d.key, format.PointsFolder)
 	d.judgeStatusAndPlan(!hidden)
 	before := d.outcomes(func(int64) bool { return true })
 	var verified *Verified
@@ -412,6 +423,18 @@ func (d *badDay) play() {
 	d.pass(6 + int(time.Hour/every)) // a proof is due, the upkeep notices that, and two points follow
 	d.judgeRecovery(before)
 	d.stop()
+	if readErrors[d.how] != nil {
+		d.judgeReturn()
+	}
+}
+
+// judgeReturn ends the errors of an unreadable object. The repair has only added objects, so every kept point is whole again.
+func (d *badDay) judgeReturn() {
+	mayExpire := d.key != format.IdentityKey && time.Since(d.source.began) > day
+	d.require(d.store.rotten == d.key || mayExpire, "the unreadable object was deleted")
+	d.store.rotten = ""
+	v := must(Verify(d.Context(), &client{badStore: d.store}, VerifyOptions{ReadData: 1}))
+	d.require(v.Faults == nil, "the object is back, but verify: %v", v.Faults)
 }
 
 // judgeRecovery demands a whole new point, true metrics, and that no earlier point has become worse.

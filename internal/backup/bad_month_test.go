@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"fmt"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -33,7 +34,11 @@ func (m *badMonth) restartBare() {
 func (m *badMonth) start(o Options) {
 	m.writer = must(newWriter(o))
 	m.writer.source = m.source
-	succeeds(m, m.writer.open(m.Context()))
+	if err := m.writer.open(m.Context()); o.Keep == 0 && strings.Contains(fmt.Sprint(err), "with both --keep and --thin") {
+		m.restart()
+	} else {
+		succeeds(m, err)
+	}
 }
 
 func (m *badMonth) point() {
@@ -78,12 +83,36 @@ func (m *badMonth) promised() (all []format.Header) {
 	return all
 }
 
+// restorable reads all bytes of a point, as a restore would.
+func (m *badMonth) restorable(h format.Header) bool {
+	b := must(format.Open(m.Context(), m.service))
+	p, err := b.Point(m.Context(), h.Number)
+	return err == nil && m.restore(b, p).lacking == nil
+}
+
+// restorablePeriods returns those with a kept point that can be restored, and a point that needs the harmed object.
+func (m *badMonth) restorablePeriods(kept format.Kept) (all [][]format.Header) {
+	harmed := format.NumberOf(m.key)
+	for _, points := range m.periods() {
+		if slices.ContainsFunc(points, func(h format.Header) bool { return h.Needs <= harmed && harmed <= h.Number }) &&
+			slices.ContainsFunc(points, func(h format.Header) bool { return kept.Has(h.Number) && m.restorable(h) }) {
+			all = append(all, points)
+		}
+	}
+	return all
+}
+
 func (m *badMonth) expire() {
 	ctx, before := m.Context(), m.store.keys()
 	b := must(format.Open(ctx, m.service))
 	kept := must(b.Kept(ctx))
-	_, err := Expire(ctx, m.service, ExpireOptions{Keep: []time.Duration{0, m.options.Keep}[m.random.IntN(2)]})
-	m.require(err == nil || m.key != "", "expire: %v", err)
+	restorable := m.restorablePeriods(kept)
+	expired, err := Expire(ctx, m.service, ExpireOptions{Keep: []time.Duration{0, m.options.Keep}[m.random.IntN(2)]})
+	m.require(m.key != "" || err == nil && expired.Spared == nil, "expire: %+v, %v", expired, err)
+	for _, points := range restorable {
+		m.require(slices.ContainsFunc(points, m.restorable), "after point %d, expiry has left no restorable point in the period of %+v",
+			len(m.written), points[0])
+	}
 	after, deleted := must(format.Open(ctx, m.service)), map[int64]string{}
 	for _, key := range before {
 		if _, stays := m.store.written[key]; !stays && !strings.HasPrefix(key, format.KeptFolder) {
@@ -98,7 +127,8 @@ func (m *badMonth) expire() {
 	}
 	for _, h := range m.promised() {
 		_, listed := b.Search(h.Number)
-		if m.key == format.PointKey(h.Number) && m.how != archives || !listed || !kept.Has(h.Number) && b.Lacks(h) > 0 {
+		lost := m.key == format.PointKey(h.Number) && m.how != archives && readErrors[m.how] == nil
+		if lost || !listed || !kept.Has(h.Number) && b.Lacks(h) > 0 {
 			continue
 		}
 		for n := h.Needs; n <= h.Number; n++ {
@@ -127,7 +157,7 @@ func (m *badMonth) requireOffered(b *format.Backup, h format.Header) {
 // harm prefers the objects by which expiry decides.
 func (m *badMonth) harm() {
 	keys := m.store.keys()
-	folder := []string{"", format.KeptFolder, format.SettingsFolder}[m.random.IntN(3)]
+	folder := []string{"", format.KeptFolder, format.SettingsFolder, format.PacksFolder}[m.random.IntN(4)]
 	if some := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !strings.HasPrefix(key, folder) }); len(some) > 0 {
 		keys = some
 	}
@@ -138,9 +168,10 @@ func (m *badMonth) harm() {
 			m.key = key
 		}
 	}
-	m.how = []harm{loses, flips, cuts, archives}[m.random.IntN(4)]
+	m.how = objectHarms[m.random.IntN(len(objectHarms))]
 	m.store.spoil(m.Context(), m.key, m.how, m.random.IntN(1<<30)*m.random.IntN(2)) // 0 empties it
 	m.tell("after point %d the store %s %s", len(m.written), m.how, m.key)
+	_, _ = Verify(m.Context(), m.service, VerifyOptions{ReadData: 1}) // only a reader finds a changed byte; the only point may be lost
 }
 
 func (m *badMonth) drawThin() {
@@ -196,7 +227,14 @@ func inBadMonth(t *testing.T, seed uint64, play func(*badMonth)) {
 func TestExpiryLeavesEveryPromisedPointAsItWas(t *testing.T) {
 	first := testrun.Seed(t)
 	for n := range uint64(seeds(6, 200)) {
-		inBadMonth(t, first+n, (*badMonth).play)
+		t.Run(fmt.Sprint("SEED=", first+n), func(t *testing.T) { inBadMonth(t, first+n, (*badMonth).play) })
+	}
+}
+
+// These seeds have a twin of lost settings, a point that a new writer cannot read, and a period without a successor.
+func TestExpiryLeavesThePromisedPointsWithRareSeeds(t *testing.T) {
+	for _, seed := range []uint64{635532589, 635532775, 635532803} {
+		inBadMonth(t, seed, (*badMonth).play)
 	}
 }
 
@@ -250,5 +288,29 @@ func TestExpiryLeavesThePromisedPointsInRareMonths(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) { inBadMonth(t, 1, play) })
+	}
+}
+
+func TestNoHarmToThePointOfAPeriodLetsTheOthersExpireBeforeItsTimeEnds(t *testing.T) {
+	for _, how := range objectHarms {
+		for _, folder := range []string{format.PacksFolder, format.PointsFolder} {
+			inBadMonth(t, 1, func(m *badMonth) {
+				m.options.Thin, m.options.Renew = format.Thin{Every: 3 * day, For: 6 * day}, 15*time.Hour
+				time.Sleep(time.Until(time.Now().Truncate(3 * day).Add(3*day + time.Hour)))
+				m.restart()
+				m.write(8, format.Exact)
+				m.key, m.how = must(m.service.List(m.Context(), fmt.Sprintf("%s%020d", folder, 8)))[0].Key, how
+				m.tell("the store %s %s", how, m.key)
+				m.store.spoil(m.Context(), m.key, how, 100)
+				m.restart()
+				m.write(12, format.Exact)
+				m.require(m.restorable(m.written[6]) || how == loses && folder == format.PointsFolder, "point 7 has expired")
+				if how == archives {
+					return
+				}
+				m.write(24, format.Exact)
+				m.require(m.store.written[format.PointKey(7)].IsZero(), "point 7 never expires")
+			})
+		}
 	}
 }

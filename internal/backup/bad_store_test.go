@@ -26,8 +26,16 @@ const (
 	cuts     harm = "cuts short"
 	archives harm = "archives"
 	rots     harm = "cannot read" // only an object, with an I/O error that lasts
-	fails    harm = "fails"       // only an answer; a request that changes something has done so
+	errs     harm = "answers with 500 for"
+	denies   harm = "denies"
+	fails    harm = "fails" // only an answer; a request that changes something has done so
 )
+
+// objectHarms are those that an object can suffer.
+var objectHarms = []harm{loses, flips, cuts, archives, rots, errs, denies}
+
+// readErrors has the harms that leave an object whole but unreadable.
+var readErrors = map[harm]error{rots: store.ErrBadBlocks, errs: errors.New("500 InternalError"), denies: store.ErrDenied}
 
 // badStore is another store with faults. It dates the objects by the clock of the bubble.
 type badStore struct {
@@ -38,7 +46,8 @@ type badStore struct {
 	mu       sync.Mutex
 	written  map[string]time.Time
 	archived map[string]bool // false: thawed
-	rotten   string          // a key
+	rotten   string          // the key of an unreadable object
+	rot      harm
 }
 
 func newBadStore(inner store.Store) *badStore {
@@ -67,8 +76,8 @@ func (b *badStore) spoil(ctx context.Context, key string, how harm, random int) 
 		b.archived[key] = true
 		return
 	}
-	if how == rots {
-		b.rotten = key
+	if readErrors[how] != nil {
+		b.rotten, b.rot = key, how
 		return
 	}
 	content := must(b.inner.Get(ctx, store.Ref{Key: key}, 0, 1<<20))
@@ -183,7 +192,11 @@ func (c *client) Get(ctx context.Context, ref store.Ref, position, length int64)
 	}
 	content, err := c.inner.Get(ctx, ref, position, length)
 	if ref.Key == c.rotten && len(content) > 0 {
-		return make([]byte, len(content)), fmt.Errorf("%s: %w", ref.Key, store.ErrUnreadable)
+		clear(content)
+		if c.rot != rots {
+			content = nil
+		}
+		return content, fmt.Errorf("%s: %w", ref.Key, readErrors[c.rot])
 	}
 	return spoiled(content, how, c.random), err
 }

@@ -39,4 +39,7 @@
 // again (guard.go). Two more goroutines list the store hourly and read the newest point at intervals (upkeep.go). They hand damage to the
 // writer, which gives up the broken copies (repair.go). A point that needs a known loss is never exact or loose. bad_day_test.go harms
 // any one object or answer, and compares what the commands say with what a restore gives.
+//
+// format.Read alone decides what a failed read means: the object is lost, archived or unreadable, or the store fails. Readers report the
+// first three, and the writer adds objects for them. None of them lets a point expire (spare.go, bad_month_test.go).
 package backup

@@ -25,8 +25,9 @@ type Expired struct {
 	Oldest          format.Header // all points from this one on are kept
 	Points, Objects int           // the objects include the points
 	Bytes           int64
-	Thinned         int // points before Oldest that --thin keeps
-	Locked          int // obsolete objects that Object Lock still protects
+	Thinned         int      // points before Oldest that --thin keeps
+	Locked          int      // obsolete objects that Object Lock still protects
+	Spared          []string // why points stay although their time is over
 }
 
 // Expire deletes what no kept point needs. It keeps the newest exact point, and the points within Keep of the newest one that is not
@@ -46,7 +47,6 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 	if inv.lastLoss() > 0 {
 		return nil, errors.New("nothing expires while the newest point lacks objects; run `millrace backup verify`")
 	}
-	inv.Store = store.Cautious(inv.Store) // a point that counts as lost expires, with all that only it needs
 	keep, err := inv.keep(ctx)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 	keep = max(cmp.Or(o.Keep, keep), MinKeep)
 	n, err := inv.horizon(ctx, keep)
 	if err != nil {
-		return nil, fmt.Errorf("find the points to keep: %w", err)
+		return nil, fmt.Errorf("nothing expires until the points to keep can be found: %v", err)
 	}
 	result, kept := &Expired{}, format.Kept{From: max(n.oldest.Number, inv.kept.From)}
 	if inv.newest.LastExact < kept.From {
@@ -63,7 +63,10 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 	if result.Oldest, err = inv.First(ctx, kept.From); err != nil || n.oldest.Needs <= 1 {
 		return result, err
 	}
-	thinned, err := inv.thinned(ctx, kept, n.oldest, keep)
+	if err := inv.checkSeries(ctx, n.oldest); err != nil {
+		return nil, err
+	}
+	thinned, periods, err := inv.thinned(ctx, kept, n.oldest, keep)
 	if err != nil {
 		return nil, err
 	}
@@ -71,7 +74,21 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 	for _, h := range thinned {
 		kept.Thinned = append(kept.Thinned, h.Number)
 	}
-	result.Thinned = len(thinned)
+	ranges, err := inv.spare(ctx, n, periods, o)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range ranges {
+		n.add(format.Header{Number: s.last, Needs: s.after.Needs})
+		result.Spared = append(result.Spared, s.why.Error())
+		for _, number := range inv.kept.Thinned { // `verify` goes on reporting them
+			if s.after.Number < number && number <= s.last {
+				kept.Thinned = append(kept.Thinned, number)
+			}
+		}
+	}
+	kept.Thinned = slices.Compact(slices.Sorted(slices.Values(kept.Thinned)))
+	result.Thinned, result.Spared = len(kept.Thinned), slices.Compact(result.Spared)
 	obsolete, err := inv.obsolete(ctx, result, n)
 	if err != nil {
 		return nil, err
@@ -117,13 +134,10 @@ func (inv *inventory) horizon(ctx context.Context, keep time.Duration) (n needs,
 	}
 	if h, err := inv.Header(ctx, n.oldest.LastLoose); err == nil {
 		n.oldest = h
-	} else if !format.IsLoss(err) {
+	} else if _, listed := inv.Search(n.oldest.LastLoose); listed {
 		return n, err
 	}
 	if exact := inv.newest.LastExact; 0 < exact && exact < n.oldest.Number {
-		if _, err := inv.Header(ctx, exact); errors.Is(err, store.ErrArchived) { // it cannot say what it needs
-			return n, fmt.Errorf("nothing expires while the newest exact point is archived: %w", err)
-		}
 		n.single, err = inv.headers(ctx, []int64{exact})
 	}
 	return n, err
@@ -167,5 +181,5 @@ func (inv *inventory) obsolete(ctx context.Context, result *Expired, needed need
 			}
 		}
 	}
-	return all, nil
+	return inv.spareTwins(ctx, needed, all)
 }

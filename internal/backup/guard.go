@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
@@ -26,26 +27,37 @@ func (w *writer) compare(ctx context.Context, o guarded, length int) error {
 		return nil
 	}
 	want := o.content[:min(len(o.content), length)]
-	read := func(s store.Store) error {
-		_, err := format.Read(ctx, s, o.Ref, 0, max(int64(len(want)), 1), func(got []byte) error {
+	return w.insist(ctx, func() error {
+		_, err := format.Read(ctx, store.Patient(w.Store), o.Ref, 0, max(int64(len(want)), 1), func(got []byte) error {
 			if o.content != nil && !bytes.Equal(got, want) {
 				return fmt.Errorf("%w: the store gives back other bytes than were written", format.ErrDamaged)
 			}
 			return nil
 		})
 		return err
-	}
-	return w.insist(ctx, func() error {
-		if err := read(w.Store); !errors.Is(err, store.ErrUnreadable) {
+	})
+}
+
+// unreadablePatience is how long an object must stay unreadable before the writer does without it. That may cost a new copy of all topics.
+const unreadablePatience = 30 * time.Second
+
+// outwait is compare, but waits for an unreadable object. The time doubles with each point in a row that has given one up, to about an
+// hour: if the store gives out no new object, a repair cannot help.
+func (w *writer) outwait(ctx context.Context, o guarded, length int) error {
+	for deadline := w.now().Add(unreadablePatience << min(w.givenUp, 7)); ; {
+		err := w.compare(ctx, o, length)
+		if format.StateOf(err) != format.Unreadable || !w.now().Before(deadline) {
 			return err
 		}
-		return read(store.Patient(w.Store)) // insist does not repeat a loss, and this one may pass
-	})
+		if err := w.sleep(ctx, unreadablePatience/10); err != nil {
+			return err
+		}
+	}
 }
 
 // guard reads back the objects that the next point builds on, and repairs those that are lost.
 func (w *writer) guard(ctx context.Context) error {
-	length := guardBytes
+	length, givenUp := guardBytes, 0
 	if w.now().Sub(w.guardedAll).Abs() >= upkeepInterval {
 		length, w.guardedAll = max(len(w.previous.content), len(w.storedSettings.content), length), w.now()
 	}
@@ -57,14 +69,18 @@ func (w *writer) guard(ctx context.Context) error {
 		{&w.storedSettings, w.repairSettings},
 		{&w.storedIdentity, func(ctx context.Context, _ error) error { return w.keepIdentity(ctx) }},
 	} {
-		err := w.compare(ctx, *step.object, length)
-		if format.IsLoss(err) {
+		err := w.outwait(ctx, *step.object, length)
+		if format.StateOf(err) == format.Unreadable {
+			givenUp = w.givenUp + 1
+		}
+		if format.Unavailable(err) {
 			err = step.repair(ctx, err)
 		}
 		if err != nil {
 			return err
 		}
 	}
+	w.givenUp = givenUp
 	return nil
 }
 
@@ -115,7 +131,7 @@ func (w *writer) storeSettings(ctx context.Context, encoded []byte) error {
 	}
 	w.storedSettings, w.settingsTime = guarded{ref, encoded}, w.now()
 	err = w.compare(ctx, w.storedSettings, len(encoded))
-	if format.IsLoss(err) { // the next point writes them under another key
+	if format.Unavailable(err) && !errors.Is(err, store.ErrDenied) { // the next point writes them under another key
 		w.unread = err
 		return nil
 	}
@@ -136,7 +152,7 @@ func (w *writer) keepIdentity(ctx context.Context) error {
 			return err
 		}
 		listed = slices.DeleteFunc(listed, func(o store.Object) bool { return o.Key != format.IdentityKey })
-		found, err = format.ReadIdentity(ctx, w.Store)
+		found, err = format.ReadIdentity(ctx, store.Patient(w.Store))
 		return err
 	})
 	switch {
@@ -145,8 +161,12 @@ func (w *writer) keepIdentity(ctx context.Context) error {
 	case loss == nil && len(listed) > 0:
 		w.storedIdentity = guarded{listed[0].Ref, content}
 		return nil
-	case !format.IsLoss(loss):
+	case !format.Unavailable(loss):
 		return loss
+	case format.StateOf(loss) == format.Unreadable: // it may be whole, or that of another backup
+		w.storedIdentity = guarded{}
+		w.repaired(loss, "it stays, and readers take its copy in the settings")
+		return nil
 	}
 	var err error
 	if len(listed) > 0 {

@@ -35,10 +35,13 @@ func takeInventory(ctx context.Context, s store.Store) (inv *inventory, err erro
 		if err == nil {
 			inv.newest = p
 			break
-		} else if !format.IsLoss(err) {
+		} else if !format.Unavailable(err) {
 			return nil, err
 		}
 		inv.unreadable = append(inv.unreadable, err)
+		if err := format.TooManyUnreadable(inv.unreadable); err != nil {
+			return nil, err
+		}
 	}
 	if inv.packs, err = format.Originals(ctx, inv.Store, format.PacksFolder); err != nil {
 		return nil, err
@@ -80,7 +83,7 @@ func errLostObjects(s store.Store, point int64) error {
 }
 
 func errDamagedRecords(s store.Store, point int64) error {
-	return fmt.Errorf("a check has found that records of point %d of %s are damaged", point, s)
+	return fmt.Errorf("a check has found that records of point %d of %s are damaged or unreadable", point, s)
 }
 
 // thawProbes is how many archived objects of a folder are tried. A lifecycle rule archives them all, and a thaw takes them all.
@@ -105,7 +108,7 @@ func (inv *inventory) lastArchived(ctx context.Context, h format.Header) (point 
 	for _, archived := range [][]store.Object{points, packs} {
 		for i, n := 0, min(len(archived), thawProbes); i < n; i++ {
 			err := format.Probe(ctx, inv.Store, archived[(len(archived)-1)*i/max(n-1, 1)].Ref)
-			if format.IsLoss(err) {
+			if format.Unavailable(err) {
 				point, loss = max(point, format.NumberOf(archived[len(archived)-1].Key)), cmp.Or(loss, err)
 				break
 			} else if err != nil {
@@ -141,10 +144,10 @@ func (n needs) after(point int64) int64 {
 	return max(point+1, first)
 }
 
-// headers reads those of some points. A lost point has no time, and needs only itself.
+// headers reads those of some points. An unavailable point has no time, and needs only itself.
 func (inv *inventory) headers(ctx context.Context, numbers []int64) (all []format.Header, _ error) {
 	err := format.Ahead(ctx, numbers, requestsAtOnce, inv.Header, func(number int64, h format.Header, err error) error {
-		if format.IsLoss(err) {
+		if format.Unavailable(err) {
 			h, err = format.Header{Number: number, Needs: number}, nil
 		}
 		all = append(all, h)

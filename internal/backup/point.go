@@ -183,7 +183,7 @@ func (w *writer) put(ctx context.Context, key string, content []byte) (ref store
 			return cmp.Or(err, fmt.Errorf("%s/%s exists, but is not listed", w.Store, key))
 		}
 		ref = found[0].Ref
-		_, err = format.Read(ctx, store.Cautious(w.Store), ref, 0, int64(len(content))+1, func(stored []byte) error {
+		_, err = format.Read(ctx, w.Store, ref, 0, int64(len(content))+1, func(stored []byte) error {
 			if !bytes.Equal(stored, content) {
 				return format.ErrDamaged
 			}
@@ -191,6 +191,9 @@ func (w *writer) put(ctx context.Context, key string, content []byte) (ref store
 		})
 		if errors.Is(err, format.ErrDamaged) {
 			return w.errRival(key)
+		}
+		if format.StateOf(err) == format.Unreadable && store.Temporary(err) { // only its bytes can say who wrote it, so the writer waits
+			return errors.New(err.Error())
 		}
 		return err
 	})
@@ -211,7 +214,7 @@ func (w *writer) insist(ctx context.Context, request func() error) error {
 			return err
 		}
 		w.Metrics.storeErrors.Add(1)
-		if !store.Temporary(err) || format.IsLoss(err) || w.Once && try == onceTries {
+		if !store.Temporary(err) || format.Unavailable(err) || w.Once && try == onceTries {
 			return err
 		}
 		w.Log.Warn("a request to the backup's store failed; retrying", "error", err)

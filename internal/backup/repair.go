@@ -30,7 +30,7 @@ func (inv *inventory) damage(ctx context.Context) (d damage, _ error) {
 		d.cause = cmp.Or(cmp.Or(inv.unreadable...), errLostObjects(inv.Store, d.upTo))
 	}
 	switch point, err := inv.lastArchived(ctx, inv.newest.Header); {
-	case format.IsLoss(err):
+	case format.Unavailable(err):
 		d.upTo, d.cause = max(d.upTo, point), err
 	case err != nil:
 		return d, err

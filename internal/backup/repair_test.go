@@ -308,7 +308,7 @@ func (m *memory) failReads(of string, times int) {
 			return nil
 		}
 		times--
-		return store.ErrUnreadable
+		return store.ErrBadBlocks
 	}
 }
 
@@ -325,8 +325,9 @@ func TestAnIOErrorThatPassesLetsNoThinnedPointExpire(t *testing.T) {
 		if _, stays := m.objects[key]; !stays {
 			t.Fatalf("%s has expired", key)
 		}
-		_, err := Expire(ctx, m, ExpireOptions{})
-		says(t, err, store.ErrUnreadable.Error())
+		says(t, must(Verify(ctx, m, VerifyOptions{})).Faults, key)
+		m.failReads(key, 0)
+		same(t, must(Verify(ctx, m, VerifyOptions{ReadData: 1})).Faults, nil)
 	})
 }
 
@@ -335,7 +336,7 @@ func TestAnIOErrorThatPassesCausesNoRepairAndIsNoRival(t *testing.T) {
 		m := newMemory()
 		w, point := (&steady{partitions: 1}).start(t, m)
 		point()
-		m.failReads(format.PointKey(1), 4)
+		m.failReads(format.PointKey(1), 30)
 		same(t, point().Kind, format.Exact)
 		same(t, w.Metrics.repairs.Load(), 0)
 		m.failReads(w.previous.Key, 4)

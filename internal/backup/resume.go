@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
@@ -55,6 +56,9 @@ func (w *writer) open(ctx context.Context) error {
 func (w *writer) adopt(inv *inventory, v *view) error {
 	if w.identity = inv.Identity; w.identity != (format.Identity{}) {
 		return w.sameCluster(v)
+	}
+	if format.StateOf(inv.IdentityLoss) == format.Unreadable { // a new identity would differ from it when it is back
+		return inv.IdentityLoss
 	}
 	same := func(t format.Topic) bool { return v.topics[t.Name].id == t.ID }
 	if len(inv.Points) > 0 && !slices.ContainsFunc(inv.newest.Topics, same) {
@@ -108,6 +112,9 @@ func (w *writer) resume(ctx context.Context, inv *inventory) error {
 	if err != nil {
 		return err
 	}
+	if err := w.checkInheritance(ctx, inv, keep); err != nil {
+		return err
+	}
 	w.Keep, w.Renew = cmp.Or(w.Keep, keep), cmp.Or(w.Renew, p.Renew) // a default would expire points that the user wants
 	w.keptFrom.Store(inv.kept.From)
 	w.Metrics.missed.Store(p.Missed)
@@ -138,6 +145,35 @@ func (w *writer) resume(ctx context.Context, inv *inventory) error {
 	w.groups = w.ofCopiedTopics(p.Groups)
 	w.found(d)
 	return nil
+}
+
+// checkInheritance refuses to guess --keep or --thin if an unreadable object may have longer ones: points would expire by the guess.
+func (w *writer) checkInheritance(ctx context.Context, inv *inventory, keep time.Duration) error {
+	if w.Keep != 0 && w.Thin != (format.Thin{}) {
+		return nil
+	}
+	unread := format.FirstUnreadable(inv.unreadable...)
+	if unread != nil {
+		all, err := format.Originals(ctx, inv.Store, format.SettingsFolder)
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(all, func(o store.Object) bool { return format.NumberOf(o.Key) > inv.newest.Number }) {
+			unread = nil // each run begins with settings, so the readable point is of the same run
+		}
+	}
+	if unread == nil && cmp.Or(w.Keep, keep) < inv.newest.Keep {
+		_, loss, err := inv.SettingsNear(ctx, inv.newest)
+		if err != nil {
+			return err
+		}
+		unread = format.FirstUnreadable(loss)
+	}
+	if unread == nil {
+		return nil
+	}
+	return fmt.Errorf("%w; it has the options of the last run. If the error lasts, start `millrace backup run` once "+
+		"with both --keep and --thin, which may be off", unread)
 }
 
 // resumeSettings reads those of the last point. Of the settings of another point it takes only the options.

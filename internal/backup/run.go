@@ -65,6 +65,7 @@ type writer struct {
 	unconditional                            bool // the store ignores If-None-Match
 	previous, storedSettings, storedIdentity guarded
 	settingsTime, guardedAll                 time.Time
+	givenUp                                  int   // for how many points in a row guard has done without an unreadable object
 	unread                                   error // why the settings of the next point could not be read back
 	tallies                                  []format.Tally
 	repairs                                  int

@@ -10,7 +10,6 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 // clockSkewMax is how far the writer's clock may be ahead of the store's. S3 refuses requests beyond that.
@@ -63,7 +62,12 @@ func (inv *inventory) status(ctx context.Context) (*Status, error) {
 	s := &Status{Identity: inv.Identity, Newest: p.Header, Topics: len(p.Topics), Groups: len(p.Groups), Missed: p.Missed,
 		Keep: p.Keep, Renew: p.Renew, Reasons: p.Reasons, Warnings: slices.Clone(p.Warnings),
 		Thinned: len(inv.kept.Thinned), checks: inv.checks}
-	if inv.IdentityLoss != nil {
+	if inv.kept.Loss != nil {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("%v; expired points count as kept until more points expire", inv.kept.Loss))
+	}
+	if format.StateOf(inv.IdentityLoss) == format.Unreadable {
+		s.Warnings = append(s.Warnings, fmt.Sprintf("%v; restores do without it", inv.IdentityLoss))
+	} else if inv.IdentityLoss != nil {
 		s.Warnings = append(s.Warnings,
 			fmt.Sprintf("%v; restores do without it, and `millrace backup run` writes it again", inv.IdentityLoss))
 	}
@@ -121,7 +125,7 @@ func (s *Status) MissedSince(ctx context.Context, from store.Store, since time.T
 	for _, l := range b.Points[i:] {
 		if before, err := b.Point(ctx, l.Number); err == nil {
 			return max(0, s.Missed-before.Missed), nil
-		} else if !format.IsLoss(err) {
+		} else if !format.Unavailable(err) {
 			return 0, err
 		}
 	}
@@ -132,18 +136,26 @@ func (s *Status) MissedSince(ctx context.Context, from store.Store, since time.T
 func (s *Status) readPoints(ctx context.Context, inv *inventory) error {
 	for _, number := range slices.Compact([]int64{0, s.Newest.LastExact, s.Newest.LastLoose, s.Newest.Number})[1:] {
 		p, err := inv.Point(ctx, number)
-		if format.IsLoss(err) {
+		if format.Unavailable(err) {
 			s.Faults = append(s.Faults, err.Error())
 			continue
 		} else if err != nil {
 			return err
 		}
-		faults, err := s.check(ctx, inv, p)
+		a, err := inv.assess(ctx, p)
 		if err != nil {
 			return err
 		}
-		if len(faults) > 0 {
-			s.Faults, s.Broken = append(s.Faults, faults...), append(s.Broken, number)
+		if a.settings != nil {
+			s.Writer = a.settings.Writer
+		}
+		for _, warning := range a.warnings {
+			if !slices.Contains(s.Warnings, warning) {
+				s.Warnings = append(s.Warnings, warning)
+			}
+		}
+		if len(a.faults) > 0 {
+			s.Faults, s.Broken = append(s.Faults, a.faults...), append(s.Broken, number)
 		}
 		if number == s.Newest.LastExact {
 			s.Exact = p.Header
@@ -169,46 +181,6 @@ func (s *Status) readPoints(ctx context.Context, inv *inventory) error {
 	}
 	s.Gaps, err = inv.gaps(ctx)
 	return err
-}
-
-// check returns the faults of a point.
-func (s *Status) check(ctx context.Context, inv *inventory, p *format.Point) (faults []string, _ error) {
-	fault := func(text string, args ...any) {
-		faults = append(faults, fmt.Sprintf("the %s point of %s ", p.Kind, format.Stamp(p.Time))+fmt.Sprintf(text, args...))
-	}
-	settings, loss, err := inv.SettingsNear(ctx, p)
-	if err != nil {
-		return nil, err
-	}
-	if settings != nil {
-		s.Writer = settings.Writer
-	}
-	if loss != nil {
-		fault("lacks the settings of all topics: %v", loss)
-	}
-	if inv.Lacks(p.Header) > 0 || p.LastShortTally(inv.packs) > 0 {
-		fault("lacks objects; `millrace backup verify` names the topics")
-	}
-	var broken []string
-	for _, c := range inv.checks {
-		broken = append(broken, brokenTopics(p, c)...)
-	}
-	if len(broken) > 0 {
-		slices.Sort(broken)
-		fault("has damaged records of %s; `millrace backup verify` names the times", kafka.SomeOf(slices.Compact(broken)))
-	}
-	switch _, err := inv.lastArchived(ctx, p.Header); {
-	case format.IsLoss(err):
-		fault("needs archived objects; thaw them, and end the lifecycle rule: %v", err)
-	case err != nil:
-		return nil, err
-	}
-	if i := slices.IndexFunc(inv.packs, func(o store.Object) bool { return format.NumberOf(o.Key) >= p.Needs }); i >= 0 {
-		if err := format.Probe(ctx, inv.Store, inv.packs[i].Ref); errors.Is(err, store.ErrDenied) {
-			fault("needs an object that cannot be read: %v", err)
-		}
-	}
-	return faults, nil
 }
 
 func (s *Status) readLock(ctx context.Context, from store.Store) (err error) {

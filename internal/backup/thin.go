@@ -48,37 +48,48 @@ func (o *Options) checkListed() error {
 	return nil
 }
 
-// thin returns the points before oldest that stay, sorted. They follow from the points alone, so no lost record lets them expire.
-func (inv *inventory) thin(ctx context.Context, t format.Thin, oldest format.Header, keep time.Duration) (all []format.Header, _ error) {
+// period is one period of --thin.
+type period struct {
+	before, last format.Header   // the last readable points up to its beginning and up to its end
+	unplaced     []error         // of the unavailable points that follow last; they may belong to the period
+	chosen       []format.Header // the points that stay
+}
+
+// periods returns those that --thin keeps, oldest first. They follow from the points alone, so no lost record lets a point expire.
+func (inv *inventory) periods(ctx context.Context, t format.Thin, oldest format.Header, keep time.Duration) (all []period, _ error) {
 	first, err := inv.First(ctx, 1)
 	if err != nil {
 		return nil, err
 	}
+	// The period of oldest counts too, since its last exact point may be an earlier one. So does the one before first, which may have
+	// unreadable points.
 	var ends []time.Time
-	limit := oldest.Time.Add(keep - t.For)
-	// The period of oldest counts too, since its last exact point may be an earlier one.
-	for end := oldest.Time.Truncate(t.Every).Add(t.Every); end.After(limit) && !end.Before(first.Time); end = end.Add(-t.Every) {
+	end, limit := oldest.Time.Truncate(t.Every).Add(t.Every), oldest.Time.Add(keep-t.For)
+	for ; end.After(limit) && !end.Add(t.Every).Before(first.Time); end = end.Add(-t.Every) {
 		ends = append(ends, end)
 	}
-	choose := func(ctx context.Context, end time.Time) ([]format.Header, error) {
-		return inv.ofPeriod(ctx, end, t.Every)
+	slices.Reverse(ends)
+	before, _, err := inv.Last(ctx, end)
+	if err != nil {
+		return nil, err
 	}
-	err = format.Ahead(ctx, ends, requestsAtOnce, choose, func(_ time.Time, chosen []format.Header, err error) error {
-		all = append(all, chosen...)
+	choose := func(ctx context.Context, end time.Time) (p period, err error) {
+		if p.last, p.unplaced, err = inv.Last(ctx, end); err == nil {
+			p.chosen, err = inv.ofPeriod(ctx, p.last, end, t.Every)
+		}
+		return p, err
+	}
+	err = format.Ahead(ctx, ends, requestsAtOnce, choose, func(_ time.Time, p period, err error) error {
+		p.before, before = before, p.last
+		all = append(all, p)
 		return err
 	})
-	all = slices.DeleteFunc(all, func(h format.Header) bool { return h.Number == 0 || h.Number >= oldest.Number })
-	slices.SortFunc(all, func(a, b format.Header) int { return cmp.Compare(a.Number, b.Number) })
-	return slices.CompactFunc(all, func(a, b format.Header) bool { return a.Number == b.Number }), err
+	return all, err
 }
 
 // ofPeriod returns the last point of a period, and an earlier whole one if that is not whole. After a change of --thin, the last
 // points may be there only because a later one needs their packs.
-func (inv *inventory) ofPeriod(ctx context.Context, end time.Time, period time.Duration) ([]format.Header, error) {
-	last, _, err := inv.Last(ctx, end)
-	if err != nil {
-		return nil, err
-	}
+func (inv *inventory) ofPeriod(ctx context.Context, last format.Header, end time.Time, period time.Duration) ([]format.Header, error) {
 	h, err := inv.bestUpTo(ctx, last, end.Add(-period))
 	if err != nil || h.Number > 0 && inv.Lacks(h) == 0 {
 		return []format.Header{h}, err
@@ -91,7 +102,7 @@ func (inv *inventory) ofPeriod(ctx context.Context, end time.Time, period time.D
 		if err == nil {
 			earlier, err = inv.bestUpTo(ctx, earlier, end.Add(-period))
 		}
-		if !format.IsLoss(err) && (err != nil || earlier.Number > 0 && inv.Lacks(earlier) == 0) {
+		if !format.Unavailable(err) && (err != nil || earlier.Number > 0 && inv.Lacks(earlier) == 0) {
 			return []format.Header{earlier, h}, err
 		}
 	}
@@ -118,38 +129,44 @@ func (inv *inventory) bestUpTo(ctx context.Context, last format.Header, after ti
 		if err == nil && !inv.kept.Has(number) && inv.Lacks(h) > 0 { // a whole point counts even if the record has lost its list
 			continue
 		}
-		if !format.IsLoss(err) && (err != nil || number == last.LastLoose || h.Time.After(after)) {
+		if !format.Unavailable(err) && (err != nil || number == last.LastLoose || h.Time.After(after)) {
 			return h, err
 		}
 	}
 	return format.Header{}, nil
 }
 
-// thinned returns the points that stay before kept.From.
-func (inv *inventory) thinned(ctx context.Context, kept format.Kept, oldest format.Header, keep time.Duration) ([]format.Header, error) {
+// thinned returns the points that stay before kept.From, sorted, and the periods from which it has chosen them.
+func (inv *inventory) thinned(ctx context.Context, kept format.Kept, oldest format.Header, keep time.Duration) (
+	all []format.Header, periods []period, _ error) {
 	settings, err := inv.Settings(ctx, inv.newest) // those of another point may have another --thin
 	if err != nil {
-		return nil, fmt.Errorf("nothing expires without the settings of the newest point: %w", err)
+		return nil, nil, fmt.Errorf("nothing expires without the settings of the newest point: %v", err)
 	}
 	t := settings.Writer.Thin
-	if t.For == 0 && (t == NoThinning || len(inv.kept.Thinned) == 0) && kept.Key() != inv.kept.Key() {
-		return nil, nil
+	switch archived := func(l format.Listed) bool { return l.Archived }; {
+	case t.For == 0 && t != NoThinning && inv.kept.Loss != nil:
+		return nil, nil, fmt.Errorf("nothing expires without the list of the thinned points, until a run has --thin: %v", inv.kept.Loss)
+	case t.For == 0 && (len(inv.kept.Thinned) == 0 || t == NoThinning && kept.Key() != inv.kept.Key()):
+		return nil, nil, nil
+	case slices.ContainsFunc(inv.Points, archived): // a lifecycle rule archives them all, and each search would try each
+		return nil, nil, errors.New("nothing expires while points are archived and --thin keeps some")
+	case t.For > 0:
+		if periods, err = inv.periods(ctx, t, oldest, keep); err != nil {
+			return nil, nil, err
+		}
 	}
-	// An archived point cannot say what it needs, and a thaw would bring it back.
-	if slices.ContainsFunc(inv.Points, func(l format.Listed) bool { return l.Archived }) && (t.For > 0 || len(inv.kept.Thinned) > 0) {
-		return nil, errors.New("nothing expires while points are archived and --thin keeps some")
+	for _, p := range periods {
+		all = append(all, p.chosen...)
 	}
-	if t.For == 0 {
-		return inv.headers(ctx, inv.kept.Thinned)
+	all = slices.DeleteFunc(all, func(h format.Header) bool { return h.Number == 0 || h.Number >= oldest.Number })
+	if t.For == 0 || kept.From == inv.kept.From { // what the record lists stays until there is a later one
+		recorded, err := inv.headers(ctx, inv.kept.Thinned)
+		if err != nil {
+			return nil, nil, err
+		}
+		all = append(all, recorded...)
 	}
-	chosen, err := inv.thin(ctx, t, oldest, keep)
-	if err != nil || kept.From > inv.kept.From {
-		return chosen, err
-	}
-	numbers := slices.Clone(inv.kept.Thinned) // what the record lists stays until there is a later one
-	for _, h := range chosen {
-		numbers = append(numbers, h.Number)
-	}
-	slices.Sort(numbers)
-	return inv.headers(ctx, slices.Compact(numbers))
+	slices.SortStableFunc(all, func(a, b format.Header) int { return cmp.Compare(a.Number, b.Number) })
+	return slices.CompactFunc(all, func(a, b format.Header) bool { return a.Number == b.Number }), periods, nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 const (
@@ -74,13 +75,19 @@ func (w *writer) upkeep(ctx context.Context) (_ []format.Check, faults []string)
 	if inv.newest.Number <= w.resumedAt { // the --thin of an earlier run does not go with the --keep of this one
 		return s.checks, s.Faults
 	}
-	_, err = inv.expire(ctx, ExpireOptions{Keep: w.Keep})
+	expired, err := inv.expire(ctx, ExpireOptions{Keep: w.Keep})
 	w.keptFrom.Store(inv.kept.From)
-	if errors.Is(err, store.ErrDenied) {
+	var obstacles []string
+	switch {
+	case errors.Is(err, store.ErrDenied):
 		w.Log.Info("old points stay, because this key may not delete; run `millrace backup expire` with another key", "error", err)
-	} else if err != nil {
+	case err != nil:
 		w.failed(ctx, "old points could not be expired", err)
+		obstacles = []string{err.Error()}
+	default:
+		obstacles = expired.Spared
 	}
+	w.Watchdog.expired(obstacles)
 	return s.checks, s.Faults
 }
 
@@ -98,6 +105,9 @@ func (w *writer) inspect(ctx context.Context) (*inventory, *Status, error) {
 	w.Metrics.provedMs.Store(max(s.Proved.UnixMilli(), 0))
 	w.Watchdog.inspected(s.Faults, s.Warnings[len(inv.newest.Warnings):]) // wrote has the warnings of a newer point
 	d, err := inv.damage(ctx)
+	if format.StateOf(d.cause) == format.Unreadable { // the guard and the proof wait to see whether that lasts
+		return nil, s, nil
+	}
 	if d.cause != nil {
 		w.found(d)
 		return nil, s, nil
@@ -156,25 +166,64 @@ func (w *writer) prove(ctx context.Context) error {
 	if p.Number == 0 || p.Kind == format.Partial || time.Since(inv.lastProof()) < w.Prove {
 		return nil
 	}
-	x, err := inv.Survey(ctx, p, p.Topics, format.Bytes, nil)
+	holes, err := inv.lastingHoles(ctx, p)
 	if err != nil {
 		return err
 	}
-	if len(x.Holes) == 0 {
+	if len(holes) == 0 {
 		if _, err := inv.Settings(ctx, p); err != nil {
 			return err
 		}
-		return inv.Record(ctx, format.Check{Point: p.Number, Whole: true}) // the next glance of the upkeep sees it
+	} else {
+		d := damage{cause: format.Lacking(p, holes)}
+		for _, h := range holes {
+			d.checks = append(d.checks, format.Check{Point: h.Point, Copy: h.Copy})
+		}
+		w.found(d)
 	}
-	d, copies := damage{cause: format.Lacking(p, x.Holes)}, map[int64][]format.CopyID{}
-	for _, h := range x.Holes {
-		d.checks, copies[h.Point] = append(d.checks, format.Check{Point: h.Point, Copy: h.Copy}), append(copies[h.Point], h.Copy)
+	return inv.recordProof(ctx, p, holes) // the next glance of the upkeep sees it
+}
+
+// recordProof stores what a reading of all records of a point has found.
+func (inv *inventory) recordProof(ctx context.Context, p *format.Point, holes []format.Hole) error {
+	if len(holes) == 0 {
+		return inv.Record(ctx, format.Check{Point: p.Number, Whole: true})
 	}
-	w.found(d)
+	copies := map[int64][]format.CopyID{}
+	for _, h := range holes {
+		copies[h.Point] = append(copies[h.Point], h.Copy)
+	}
 	for _, point := range slices.Sorted(maps.Keys(copies)) {
 		if err := inv.RecordDamage(ctx, point, copies[point]); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// lastingHoles reads a point, and after a pause reads its damaged topics again if an object was unreadable. It fails if the store does
+// not give out the newest packs either, since it would not give out a new copy.
+func (inv *inventory) lastingHoles(ctx context.Context, p *format.Point) ([]format.Hole, error) {
+	x, err := inv.Survey(ctx, p, p.Topics, format.Bytes, nil)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(x.Holes, func(h format.Hole) bool { return format.StateOf(h.Cause) == format.Unreadable }) {
+		return x.Holes, nil
+	}
+	if err := retry.Sleep(ctx, unreadablePatience); err != nil {
+		return nil, err
+	}
+	if failures := inv.probe(ctx, inv.packs[max(len(inv.packs)-packProbes, 0):]); len(failures) == packProbes {
+		return nil, failures[0]
+	}
+	damaged := map[string]bool{}
+	for _, h := range x.Holes {
+		damaged[h.Topic] = true
+	}
+	topics := slices.DeleteFunc(slices.Clone(p.Topics), func(t format.Topic) bool { return !damaged[t.Name] })
+	if x, err = inv.Survey(ctx, p, topics, format.Bytes, nil); err != nil {
+		return nil, err
+	}
+	return x.Holes, nil
 }

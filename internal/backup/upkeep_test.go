@@ -47,8 +47,11 @@ func TestEveryKeptPointIsWhole(t *testing.T) {
 			}
 			left := r.rnd.Intn(60)
 			r.store.fail = func(operation, _ string) error {
+				if operation != "delete" {
+					return nil
+				}
 				left--
-				if operation == "delete" && left < 0 {
+				if left < 0 {
 					return store.ErrDenied
 				}
 				return nil
@@ -186,8 +189,8 @@ func TestTheWriterStops(t *testing.T) {
 		"another backup writes":      func(r *trial) { r.restart(); r.point() },
 		"last point has disappeared": func(r *trial) { clear(r.store.objects) },
 		"refuses the request": func(r *trial) { // once, after the packs are stored
-			r.store.fail = func(_, key string) error {
-				if !strings.HasPrefix(key, format.PointsFolder) {
+			r.store.fail = func(operation, key string) error {
+				if operation != "put" || !strings.HasPrefix(key, format.PointsFolder) {
 					return nil
 				}
 				r.store.fail = newMemory().fail

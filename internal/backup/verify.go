@@ -21,6 +21,7 @@ import (
 // VerifyOptions configure Verify.
 type VerifyOptions struct {
 	ReadData float64 // the share of the packs to read, from 0 to 1; each run takes another sample
+	DryRun   bool    // record and withdraw no check
 	Progress func(done, total int)
 }
 
@@ -31,19 +32,27 @@ type Verified struct {
 	Faults                   []Fault
 	Affected                 []string // the topics that the newest point, or the newest exact one, cannot restore
 	Archived                 bool     // some faults end with a thaw
+	Unreadable               bool     // some objects may be whole
 	Unrecorded               error    // why `status` and the writer do not learn of damaged bytes
 }
+
+var errDryRun = errors.New("this is a dry run")
 
 // Advice says what to do about the faults. None of it takes a second writer, or changes a point.
 func (v *Verified) Advice() (all []string) {
 	if v.Archived {
 		all = append(all, "Thaw the archived objects before a restore, and end the lifecycle rule that archives them.")
 	}
+	if v.Unreadable {
+		all = append(all, "An unreadable object may be whole: check its rights, its key and the disk, and verify again.")
+	}
 	switch topics := kafka.SomeOf(v.Affected); {
 	case len(v.Faults) == 0:
 		return nil
 	case topics == "":
 		all = append(all, "The records of the newest point are whole. The faults end when the affected points expire.")
+	case errors.Is(v.Unrecorded, errDryRun):
+		all = append(all, fmt.Sprintf("Verify again without --dry-run, so that the backup copies %s anew.", topics))
 	case v.Unrecorded != nil:
 		all = append(all, fmt.Sprintf("The damage could not be recorded for the backup (%v). Stop the backup, and start it once with "+
 			"its usual flags and --renew-now %s.", v.Unrecorded, strings.Join(v.Affected, ",")))
@@ -135,6 +144,12 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 	if inv.IdentityLoss != nil {
 		v.found(math.MaxInt64, inv.IdentityLoss)
 	}
+	if inv.kept.Loss != nil {
+		v.found(math.MaxInt64, inv.kept.Loss)
+	}
+	if o.DryRun {
+		v.result.Unrecorded = errDryRun
+	}
 	points := slices.DeleteFunc(slices.Clone(inv.Points), func(l format.Listed) bool { return !needed.has(l.Number) })
 	done, previous := 0, int64(0)
 	read := func(ctx context.Context, l format.Listed) (*format.Point, error) { return inv.Point(ctx, l.Number) }
@@ -201,7 +216,7 @@ func (v *verifier) finish(ctx context.Context) (_ *Verified, err error) {
 func (v *verifier) withdrawChecks(ctx context.Context) {
 	for _, c := range v.checks {
 		faulty := slices.ContainsFunc(v.findings, func(f *openFault) bool { return f.point == c.Point })
-		if !c.Whole && v.reread[c.Point] && !faulty {
+		if !c.Whole && v.reread[c.Point] && !faulty && !v.DryRun {
 			_ = v.Store.Delete(ctx, c.Object.Ref)
 		}
 	}
@@ -209,18 +224,19 @@ func (v *verifier) withdrawChecks(ctx context.Context) {
 
 func (v *verifier) found(point int64, problem error) *openFault {
 	f := &openFault{Fault: Fault{Problem: problem.Error()}, point: point, topics: map[string]bool{}}
-	v.result.Archived = v.result.Archived || errors.Is(problem, store.ErrArchived)
+	v.result.Archived = v.result.Archived || format.StateOf(problem) == format.Archived
+	v.result.Unreadable = v.result.Unreadable || format.StateOf(problem) == format.Unreadable
 	v.findings = append(v.findings, f)
 	return f
 }
 
 func (v *verifier) check(ctx context.Context, l format.Listed, p *format.Point, err error) error {
 	whole := err == nil
-	if format.IsLoss(err) {
-		f := v.found(l.Number, fmt.Errorf("the point written at %s is lost: %w", format.Stamp(l.Modified), err))
-		if p, err = v.Contents(ctx, l.Number); format.IsLoss(err) { // later points need only the contents
+	if format.Unavailable(err) {
+		f := v.found(l.Number, fmt.Errorf("the point written at %s cannot be read: %w", format.Stamp(l.Modified), err))
+		if p, err = v.Contents(ctx, l.Number); format.Unavailable(err) { // later points need only the contents
 			v.lostPoint = f
-			if errors.Is(err, format.ErrDamaged) {
+			if errors.Is(err, format.ErrDamaged) || format.StateOf(err) == format.Unreadable {
 				f.hidden = []format.CopyID{format.AnyCopy}
 			}
 			return nil
@@ -235,7 +251,7 @@ func (v *verifier) check(ctx context.Context, l format.Listed, p *format.Point, 
 	v.result.Points++
 	if _, seen := v.settings[p.Settings]; !seen {
 		v.settings[p.Settings] = nil
-		if _, err := v.Settings(ctx, p); format.IsLoss(err) {
+		if _, err := v.Settings(ctx, p); format.Unavailable(err) {
 			v.settings[p.Settings] = v.found(format.NumberOf(p.Settings.Key), err)
 		} else if err != nil {
 			return err
@@ -350,7 +366,7 @@ func (v *verifier) checkPacks(ctx context.Context, p *format.Point) error {
 // checkPack fills in c, and returns how many bytes it has read. It runs concurrently.
 func (v *verifier) checkPack(ctx context.Context, c *packCheck, windows map[format.CopyID]window) (_ int, err error) {
 	size, err := format.Readable(ctx, v.Store, v.packs, c.Pack)
-	if err != nil && !format.IsLoss(err) {
+	if err != nil && !format.Unavailable(err) {
 		return 0, err
 	}
 	c.problem, c.hidden, c.read = err, err == nil, c.read && size > 0
@@ -364,7 +380,7 @@ func (v *verifier) checkPack(ctx context.Context, c *packCheck, windows map[form
 			}
 			return nil
 		}
-		if data, err = format.Read(ctx, v.Store, c.Ref, 0, c.Size, whole); err != nil && !format.IsLoss(err) {
+		if data, err = format.Read(ctx, v.Store, c.Ref, 0, c.Size, whole); err != nil && !format.Unavailable(err) {
 			return 0, err
 		} else if err != nil && !errors.Is(err, format.ErrDamaged) { // the pieces would only say that they are short
 			c.problem = cmp.Or(c.problem, err)
@@ -374,7 +390,7 @@ func (v *verifier) checkPack(ctx context.Context, c *packCheck, windows map[form
 	for i, piece := range c.Pieces {
 		if piece.Length > 0 && piece.Position+piece.Length > size {
 			c.bad[i] = true
-		} else if c.read {
+		} else if c.read && piece.Length > 0 {
 			if err := c.checkPiece(piece, data, windows[piece.Copy], &d); err != nil {
 				c.problem, c.bad[i] = cmp.Or(c.problem, err), true
 			}

@@ -36,6 +36,7 @@ type Watchdog struct {
 	progress         int64     // grows with each such point, and with the bytes of a backup that catches up
 	faults, warnings []string  // of the last inspection
 	unproven         error     // why the last proof has not ended
+	unexpired        []string  // why the last expiry has left old points
 	requests         int       // to the store, under way
 	failure          error     // of the last of them, or of Run
 	missing          error     // the loss that has ended Run, until the next point
@@ -94,7 +95,7 @@ func (d *Watchdog) request() (done func(error)) {
 // ended takes the error of Run. An object that the writer has missed is a finding at once.
 func (d *Watchdog) ended(err error) {
 	d.update(func() { d.failure = err })
-	if d != nil && d.board != nil && format.IsLoss(err) {
+	if d != nil && d.board != nil && format.Unavailable(err) {
 		d.update(func() { d.missing = err })
 		d.board.Ask(context.Background())
 	}
@@ -107,6 +108,9 @@ func (d *Watchdog) inspected(faults, warnings []string) {
 
 // proved takes the error that has interrupted a proof, or nil.
 func (d *Watchdog) proved(err error) { d.update(func() { d.unproven = err }) }
+
+// expired takes the reasons for which an expiry has left old points.
+func (d *Watchdog) expired(obstacles []string) { d.update(func() { d.unexpired = obstacles }) }
 
 // repaired takes the loss of an object, and what the writer does about it.
 func (d *Watchdog) repaired(cause error, how string) {
@@ -133,6 +137,9 @@ func (d *Watchdog) lookAtPoints(_ context.Context, r *finding.Round) error {
 	warnings := slices.Concat(d.newest.Warnings, d.warnings)
 	if d.unproven != nil {
 		warnings = append(warnings, "the newest point could not be read for its proof: "+d.unproven.Error())
+	}
+	if len(d.unexpired) > 0 {
+		warnings = append(warnings, "old points stay: "+d.unexpired[0])
 	}
 	if len(warnings) > 0 {
 		r.See(finding.BackupIncomplete, d.subject, d.sentence("has warnings", warnings...))

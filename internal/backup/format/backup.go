@@ -44,9 +44,10 @@ var ErrNoBackup = errors.New("there is no backup")
 func PointKey(number int64) string { return fmt.Sprintf("%s%020d", PointsFolder, number) }
 
 // NewPackKey returns an unused key for a pack that a point will list.
-func NewPackKey(point int64) string { return packPrefix(point) + rand.Text()[:16] }
+func NewPackKey(point int64) string { return PackPrefix(point) + rand.Text()[:16] }
 
-func packPrefix(point int64) string { return fmt.Sprintf("%s%020d-", PacksFolder, point) }
+// PackPrefix begins the keys of the packs of a point.
+func PackPrefix(point int64) string { return fmt.Sprintf("%s%020d-", PacksFolder, point) }
 
 // NumberOf returns the number of the point that a key belongs to, or 0 for a foreign key.
 func NumberOf(key string) int64 {
@@ -138,7 +139,7 @@ func Open(ctx context.Context, s store.Store) (*Backup, error) {
 	switch {
 	case errors.Is(err, errNoIdentity) && len(points) == 0:
 		return nil, fmt.Errorf("%w at %s", ErrNoBackup, s)
-	case IsLoss(err):
+	case Unavailable(err):
 		b.IdentityLoss = err
 		err = b.recoverIdentity(ctx)
 	}

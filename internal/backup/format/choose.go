@@ -37,7 +37,7 @@ func (b *Backup) Choose(ctx context.Context, at time.Time, accept Kind) (c Choic
 		switch {
 		case errors.Is(err, ErrNoPoint):
 			return b.thinnedBefore(ctx, c, number, accept, err)
-		case !IsLoss(err):
+		case !Unavailable(err):
 			return c, err
 		}
 		c.Unreadable = append(c.Unreadable, err)
@@ -64,7 +64,7 @@ func (b *Backup) thinnedBefore(ctx context.Context, c Choice, number int64, acce
 	i, _ := slices.BinarySearch(kept.Thinned, number)
 	for _, earlier := range slices.Backward(kept.Thinned[:i]) {
 		switch p, err := b.Point(ctx, earlier); {
-		case IsLoss(err):
+		case Unavailable(err):
 			c.Unreadable = append(c.Unreadable, err)
 		case err != nil || p.Kind <= accept:
 			c.Point = p
@@ -77,9 +77,15 @@ func (b *Backup) thinnedBefore(ctx context.Context, c Choice, number int64, acce
 // First returns the first readable header from a number on, or the zero header.
 func (b *Backup) First(ctx context.Context, from int64) (Header, error) {
 	i, _ := b.Search(from)
+	var skipped []error
 	for _, l := range b.Points[i:] {
-		if h, err := b.Header(ctx, l.Number); !IsLoss(err) {
+		h, err := b.Header(ctx, l.Number)
+		if !Unavailable(err) {
 			return h, err
+		}
+		skipped = append(skipped, err)
+		if err := TooManyUnreadable(skipped); err != nil {
+			return Header{}, err
 		}
 	}
 	return Header{}, nil
@@ -88,7 +94,7 @@ func (b *Backup) First(ctx context.Context, from int64) (Header, error) {
 // Unexpired reads the point that a user's request means. If expiry has deleted objects of it, the error is ErrNoPoint, and not a loss.
 func (b *Backup) Unexpired(ctx context.Context, number int64) (*Point, error) {
 	p, err := b.Point(ctx, number)
-	if IsLoss(err) || err == nil && b.Lacks(p.Header) > 0 {
+	if Unavailable(err) && StateOf(err) != Unreadable || err == nil && b.Lacks(p.Header) > 0 {
 		if kept, err := b.Kept(ctx); err == nil && !kept.Has(number) {
 			return nil, fmt.Errorf("%w: point %d, the last that fits, has expired", ErrNoPoint, number)
 		}
@@ -129,10 +135,13 @@ func (b *Backup) Last(ctx context.Context, at time.Time) (last Header, unreadabl
 
 func (b *Backup) lastReadable(ctx context.Context, of []Listed) (h Header, skipped []error, err error) {
 	for i := len(of) - 1; i >= 0; i-- {
-		if h, err = b.Header(ctx, of[i].Number); !IsLoss(err) {
+		if h, err = b.Header(ctx, of[i].Number); !Unavailable(err) {
 			return h, skipped, err
 		}
 		skipped = append(skipped, err)
+		if err := TooManyUnreadable(skipped); err != nil {
+			return Header{}, nil, err
+		}
 	}
 	return Header{}, skipped, nil
 }

@@ -38,7 +38,7 @@ func fixture() (Identity, *Point, *Settings, []byte) {
 		Quotas: []Quota{{map[string]*string{"user": new("app"), "client-id": nil}, map[string]float64{"producer_byte_rate": 1e6}}},
 		Users:  []User{{"app", 1, 4096, []byte("salt"), []byte("stored"), []byte("server")}}}
 	p := &Point{Header: Header{7, Partial, second(70), 4, 5, 6},
-		Packs: []Pack{{store.Ref{Key: packPrefix(7) + "A-RUN", Version: "v1"}, size,
+		Packs: []Pack{{store.Ref{Key: PackPrefix(7) + "A-RUN", Version: "v1"}, size,
 			[]Piece{{11, 39, 42, 0, size, 1234, Checksum(batch), 3, true}, {11, 42, 45, size, 0, -1, 0, 3, false}}}},
 		Settings: store.Ref{Key: SettingsKey(4, must(json.Marshal(s))), Version: "v2"}, SettingsTime: second(40),
 		Topics: []Topic{{"orders", kafka.TopicID{1, 2}, true, []Partition{{Cut{11, 40, 44, 43, 7}, 8,
@@ -71,7 +71,7 @@ func TestANewerVersionIsNotDamage(t *testing.T) {
 	_, ofPoint := DecodePoint(data)
 	_, ofIdentity := decodeIdentity(id.Encode())
 	for _, err := range []error{ofPoint, ofIdentity} {
-		if err == nil || IsLoss(err) || !strings.Contains(err.Error(), "use a newer release") {
+		if err == nil || Unavailable(err) || !strings.Contains(err.Error(), "use a newer release") {
 			t.Error(err)
 		}
 	}
@@ -187,7 +187,7 @@ func TestTheIndexFindsEachOffsetAndNamesWhatALostPointAffects(t *testing.T) {
 		}
 	}
 	_, err := b.Index(t.Context(), p, p.Topics, nil)
-	if !IsLoss(err) || !strings.Contains(err.Error(), "lacks records of short: ") || !strings.Contains(err.Error(), PointKey(2)) {
+	if !Unavailable(err) || !strings.Contains(err.Error(), "lacks records of short: ") || !strings.Contains(err.Error(), PointKey(2)) {
 		t.Error(err)
 	}
 }

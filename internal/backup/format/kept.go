@@ -15,6 +15,7 @@ type Kept struct {
 	From    int64   // this point and all later ones
 	Exact   int64   // an earlier point that stays as the newest exact one, or 0
 	Thinned []int64 // the earlier points that --thin keeps, sorted
+	Loss    error   // why the record was not read
 }
 
 // Has reports whether a point is kept.
@@ -50,7 +51,7 @@ func (k *Kept) decode(data []byte) error {
 	return nil
 }
 
-// Kept returns what the last expiry has kept. If its record is damaged, all points count as kept, so that no thinned one expires.
+// Kept returns what the last expiry has kept. If its record is unavailable, all points count as kept, so that no thinned one expires.
 func (b *Backup) Kept(ctx context.Context) (Kept, error) {
 	all, err := Originals(ctx, b.Store, KeptFolder)
 	kept, last := Kept{From: 1}, -1
@@ -64,8 +65,8 @@ func (b *Backup) Kept(ctx context.Context) (Kept, error) {
 	if err != nil || last < 0 || all[last].Size == 0 {
 		return kept, err
 	}
-	if _, err = Read(ctx, b.Store, all[last].Ref, 0, keptBytesMax, kept.decode); IsLoss(err) {
-		return Kept{From: 1}, nil
+	if _, err = Read(ctx, b.Store, all[last].Ref, 0, keptBytesMax, kept.decode); Unavailable(err) {
+		return Kept{From: 1, Loss: err}, nil
 	}
 	return kept, err
 }

@@ -130,7 +130,7 @@ func (b *Backup) Settings(ctx context.Context, p *Point) (*Settings, error) {
 // whole ones, or nil.
 func (b *Backup) SettingsNear(ctx context.Context, p *Point) (_ *Settings, loss, _ error) {
 	s, loss := b.readSettings(ctx, p.Settings)
-	if !IsLoss(loss) {
+	if !Unavailable(loss) {
 		return s, nil, loss
 	}
 	s, key, err := b.nearestSettings(ctx, p.Number, sumOf(p.Settings.Key))
@@ -138,6 +138,18 @@ func (b *Backup) SettingsNear(ctx context.Context, p *Point) (_ *Settings, loss,
 		return s, nil, nil
 	}
 	return s, loss, err
+}
+
+// Twin returns the key of the object with the same content that takes the place of a point's unavailable settings, or "".
+func (b *Backup) Twin(ctx context.Context, p *Point) (string, error) {
+	if _, err := b.readSettings(ctx, p.Settings); !Unavailable(err) {
+		return "", err
+	}
+	_, key, err := b.nearestSettings(ctx, p.Number, sumOf(p.Settings.Key))
+	if sumOf(key) != sumOf(p.Settings.Key) {
+		key = ""
+	}
+	return key, err
 }
 
 // sumOf returns the end of a key of settings, from the dash on.
@@ -158,7 +170,7 @@ func (b *Backup) nearestSettings(ctx context.Context, point int64, sum string) (
 	slices.Reverse(all) // a lifecycle rule has archived the newest twin last
 	slices.SortStableFunc(all, func(x, y store.Object) int { return cmp.Compare(distance(x), distance(y)) })
 	for _, o := range all[:min(len(all), substitutesMax)] {
-		if s, err := b.readSettings(ctx, o.Ref); !IsLoss(err) {
+		if s, err := b.readSettings(ctx, o.Ref); !Unavailable(err) {
 			return s, o.Key, err
 		}
 	}

@@ -106,7 +106,7 @@ func (b *Backup) Survey(ctx context.Context, p *Point, topics []Topic, depth Dep
 		}
 		if err == nil {
 			s.add(contents)
-		} else if IsLoss(err) {
+		} else if Unavailable(err) {
 			s.lost, s.lostPoint, err = err, l.Number, nil
 		}
 		return err
@@ -134,7 +134,7 @@ func (s *survey) probe(ctx context.Context) error {
 	if s.depth != Listings || len(s.Packs) == 0 {
 		return nil
 	}
-	if err := Probe(ctx, s.backup.Store, s.Packs[0].Ref); !store.Temporary(err) {
+	if err := Probe(ctx, s.backup.Store, s.Packs[0].Ref); Unavailable(err) || !store.Temporary(err) {
 		return err
 	}
 	return nil
@@ -170,7 +170,7 @@ func (s *survey) checkPack(ctx context.Context, pack Pack, needed []int, read bo
 		return nil
 	}
 	size, err := Readable(ctx, s.backup.Store, s.packs, pack)
-	if err != nil && !IsLoss(err) {
+	if err != nil && !Unavailable(err) {
 		return err
 	}
 	for len(needed) > 0 {
@@ -190,7 +190,7 @@ func (s *survey) checkPack(ctx context.Context, pack Pack, needed []int, read bo
 				return nil
 			}
 			data, failure = Read(ctx, s.backup.Store, pack.Ref, from, pack.Pieces[needed[n-1]].end()-from, check)
-			if failure != nil && !IsLoss(failure) {
+			if failure != nil && !Unavailable(failure) {
 				return failure
 			}
 		}
@@ -199,11 +199,11 @@ func (s *survey) checkPack(ctx context.Context, pack Pack, needed []int, read bo
 			case piece.end() > size:
 				lose(i, err)
 			case !read || failure == nil:
-			case !errors.Is(failure, ErrDamaged):
-				lose(i, failure)
-			default:
-				if _, err := piece.In(data, from); err != nil {
+			default: // the checksum decides, since a bad sector leaves the other pieces whole
+				if _, err := piece.In(data, from); err != nil && errors.Is(failure, ErrDamaged) {
 					lose(i, err)
+				} else if err != nil {
+					lose(i, failure)
 				}
 			}
 		}

@@ -40,7 +40,7 @@ func (p *Point) Count(before []Tally, run string) {
 // LastShortTally returns the last point of the last tally whose packs are not all in a sorted listing, or 0.
 func (p *Point) LastShortTally(packs []store.Object) int64 {
 	for _, t := range slices.Backward(p.Tallies) {
-		from, to := packPrefix(t.First), packPrefix(t.Last+1)
+		from, to := PackPrefix(t.First), PackPrefix(t.Last+1)
 		for i := sort.Search(len(packs), func(i int) bool { return packs[i].Key >= from }); i < len(packs) && packs[i].Key < to; i++ {
 			if strings.HasSuffix(packs[i].Key, t.Run) {
 				t.Bytes -= packs[i].Size

@@ -42,7 +42,7 @@ func (b *Backup) Wipes(ctx context.Context, upTo *Point) (wipes []Wipe, _ error)
 		}
 		next = d.Point + 1
 		p, err := b.Point(ctx, d.Point)
-		if IsLoss(err) { // it may have expired
+		if Unavailable(err) { // it may have expired
 			continue
 		} else if err != nil {
 			return nil, err

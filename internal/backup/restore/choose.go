@@ -100,7 +100,7 @@ func (r *Restore) choosePoint(ctx context.Context) error {
 		r.point, err = r.lastOfDeleted(ctx, r.o.Topics[0])
 	} else {
 		var notes []string
-		r.point, notes, err = Choose(ctx, r.o.Backup, r.o.At, r.o.Accept)
+		r.point, notes, err = Choose(ctx, r.o.Backup, r.o.Request)
 		r.Plan.Notes = append(r.Plan.Notes, notes...)
 	}
 	if err == nil && !r.o.offsetsAlone() {

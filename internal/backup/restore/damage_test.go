@@ -86,9 +86,9 @@ func TestAStoppedRestoreContinuesPastDamageAtTheStartInTheMiddleAndAtTheEnd(t *t
 
 // withALostAbort returns a backup in which the pack with the abort marker at offset 5 is damaged, and its producer commits later.
 // A second flip mends those packs.
-func withALostAbort(t *testing.T) (dir string, lost []string) {
+func withALostAbort(t *testing.T, settings ...string) (dir string, lost []string) {
 	old, dir := start(t), t.TempDir()
-	old.CreateTopic("orders", 1)
+	old.CreateTopic("orders", 1, settings...)
 	p := old.producer(kgo.TransactionalID("app"))
 	transact := func(word string) {
 		check(p.BeginTransaction())
@@ -131,8 +131,22 @@ func TestATransactionWhoseMarkerMayBeLostIsMissingAndNeverCommitted(t *testing.T
 
 func TestARestoreDoesNotContinueATransactionThatIsNowInsideAHole(t *testing.T) {
 	t.Parallel()
-	dir, lost := withALostAbort(t)
-	s := start(t, kafkatest.Property("replica.fetch.response.max.bytes", "1")) // the copy gets each batch before the damage
+	refusesTransactionInHole(t, start(t, batchByBatch))
+}
+
+func TestARestoreSeesTheTransactionsOfItsCopyAboveTheHighWatermark(t *testing.T) {
+	t.Parallel()
+	s := start(t, batchByBatch, kafkatest.Brokers(3), kafkatest.Property("default.replication.factor", "3"))
+	s.StopNode(3) // the high watermark stands still with too few replicas in sync
+	refusesTransactionInHole(t, s, "min.insync.replicas", "3")
+	same(t, must(s.admin.ListEndOffsets(s.ctx, "orders"))["orders"][0].Offset, 0)
+}
+
+// batchByBatch gives a copy each batch before the damage.
+var batchByBatch = kafkatest.Property("replica.fetch.response.max.bytes", "1")
+
+func refusesTransactionInHole(t *testing.T, s *site, settings ...string) {
+	dir, lost := withALostAbort(t, settings...)
 	s.refuses(s.open(dir), restore.Request{}, "read-only")
 	for _, pack := range must(filepath.Glob(dir + "/packs/*")) {
 		if pack < lost[0] {
@@ -260,7 +274,7 @@ func TestLostSettingsKeepNoRecordBack(t *testing.T) {
 	s.has("orders", "0:a")
 }
 
-func TestThePlanNamesTheTopicsThatTheSettingsOfAnotherPointCompact(t *testing.T) {
+func TestTheSettingsOfAnotherPointCompactNoTopic(t *testing.T) {
 	t.Parallel()
 	s, dir := start(t), t.TempDir()
 	s.CreateTopic("orders", 1, "cleanup.policy", "compact")
@@ -269,5 +283,7 @@ func TestThePlanNamesTheTopicsThatTheSettingsOfAnotherPointCompact(t *testing.T)
 	s.write(s.client, "orders", "k1 k2")
 	s.backUp(dir)
 	check(os.Remove(must(filepath.Glob(dir + "/settings/*"))[1]))
-	says(t, s.restore(s.open(dir), restore.Request{Prefix: "near."}).Notes, "nearest point compact near.orders, .* loses the earlier")
+	says(t, s.restore(s.open(dir), restore.Request{Prefix: "near."}).Notes, "nearest point compacts orders")
+	same(t, s.setting(configs.Topic, "near.orders", "cleanup.policy"), "delete")
+	s.has("near.orders", "0:k1 1:k2")
 }

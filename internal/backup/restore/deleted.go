@@ -77,6 +77,9 @@ func (r *Restore) deletions(ctx context.Context, name string) (points []int64, _
 	if err != nil {
 		return nil, err
 	}
+	if err := r.o.checkPassed(c); err != nil {
+		return nil, err
+	}
 	for _, err := range c.Unreadable {
 		r.Plan.note("a newer point cannot be read: %v", err)
 	}
@@ -118,7 +121,10 @@ func (r *Restore) original(ctx context.Context, name string, points []int64) (*f
 			break
 		}
 		p, err := r.o.Backup.Point(ctx, number)
-		if format.IsLoss(err) { // it may have expired
+		if err := r.o.checkPassed(format.Choice{Point: chosen, Unreadable: []error{err}}); err != nil {
+			return nil, err
+		}
+		if format.Unavailable(err) { // it may have expired
 			r.Plan.note("an earlier topic of this name may have had more records: %v", err)
 			break
 		} else if err != nil {

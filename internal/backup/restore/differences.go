@@ -57,10 +57,6 @@ func (r *Restore) noteHistory() {
 	if names := r.names(func(t *topic) bool { return t.has("compact") && t.bytes > 0 }); len(names) > 0 {
 		r.Plan.note("%s may get back records that compaction had removed, also the values of deleted keys. They can be read until "+
 			"the next compaction, which `millrace topic compact TOPIC` makes at once", kafka.SomeOf(names))
-		if r.reading.borrowed {
-			r.Plan.note("the settings of the nearest point compact %s, already during the restore. A topic that was not compacted at this "+
-				"point loses the earlier records of each key; `millrace backup serve` gives out all of them", kafka.SomeOf(names))
-		}
 	}
 }
 

@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/serve"
-	"github.com/millrace-io/millrace/internal/backup/store"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -19,9 +19,13 @@ import (
 // A point gets a note if it is older than the requested time by atSlack, or than the present by newestSlack.
 const atSlack, newestSlack = time.Minute, 5 * time.Minute
 
-// Choose returns the last point of a kind at or before a time, with notes about newer points.
-func Choose(ctx context.Context, b *format.Backup, at time.Time, accept format.Kind) (_ *format.Point, notes []string, _ error) {
-	c, err := b.Choose(ctx, at, accept)
+// Choose returns the last point of the request's kind at or before its time, with notes about newer points.
+func Choose(ctx context.Context, b *format.Backup, q Request) (_ *format.Point, notes []string, _ error) {
+	at := q.At
+	c, err := b.Choose(ctx, at, q.Accept)
+	if err == nil {
+		err = q.checkPassed(c)
+	}
 	for _, h := range c.Newer {
 		notes = append(notes, fmt.Sprintf("--accept %s takes the newer point of %s", h.Kind, format.Stamp(h.Time)))
 	}
@@ -52,6 +56,14 @@ func Choose(ctx context.Context, b *format.Backup, at time.Time, accept format.K
 	return c.Point, notes, nil
 }
 
+// checkPassed refuses a choice that has passed over a point which may be whole, unless the request skips damage.
+func (q *Request) checkPassed(c format.Choice) error {
+	if err := format.FirstUnreadable(c.Unreadable...); err != nil && !q.SkipDamaged {
+		return fmt.Errorf("%w; %s--skip-damaged takes the point of %s", err, mayBeWhole, format.Stamp(c.Point.Time))
+	}
+	return nil
+}
+
 // nextKept returns the first kept point after a time, or the zero header. It serves a hint, so it has no error.
 func nextKept(ctx context.Context, b *format.Backup, at time.Time) format.Header {
 	last, _, err := b.Last(ctx, at)
@@ -74,7 +86,6 @@ type Reading struct {
 
 	request   Request
 	undecided []string // the topics with transactions that are missing because their markers may be
-	borrowed  bool     // the settings are those of another point
 }
 
 // Read reads the settings of a point, and locates the records of the requested topics. With SkipDamaged it also reads all these
@@ -106,7 +117,9 @@ func Read(ctx context.Context, b *format.Backup, p *format.Point, q Request, pro
 		depth = format.Bytes
 	}
 	index, err := b.Survey(ctx, p, chosen, depth, progress)
-	if err != nil {
+	if format.Unavailable(err) {
+		return nil, fmt.Errorf("%w; %s", err, pastDamage(err))
+	} else if err != nil {
 		return nil, err
 	}
 	if q.SkipDamaged {
@@ -124,17 +137,19 @@ func (g *Reading) note(format string, args ...any) {
 	g.Notes = append(g.Notes, fmt.Sprintf(format, args...))
 }
 
-// readSettings falls back on those of another point. Its limits may be of another topic with the name, so none of them applies.
+// readSettings falls back on those of another point. They may be of another topic with the name, so none that removes records applies.
 func (g *Reading) readSettings(ctx context.Context, b *format.Backup) error {
 	settings, loss, err := b.SettingsNear(ctx, g.Point)
 	g.Settings = settings
 	if err != nil || loss == nil {
 		return err
 	}
-	const unlimited = "Topics get retention.ms and retention.bytes of -1; check their settings, and the ACLs"
+	const unlimited = "Topics get cleanup.policy=delete, and retention.ms and retention.bytes of -1; check their settings, and the ACLs"
 	switch {
+	case format.StateOf(loss) == format.Unreadable && !g.request.SkipDamaged:
+		return fmt.Errorf("the settings of all topics at %s: %w; %s--skip-damaged does without them",
+			format.Stamp(g.Point.Time), loss, mayBeWhole)
 	case settings != nil:
-		g.borrowed = true
 		g.note("the settings of this point are lost, and those of the nearest point take their place (%v). %s", loss, unlimited)
 	case g.request.SkipDamaged:
 		g.Settings = &format.Settings{}
@@ -143,15 +158,23 @@ func (g *Reading) readSettings(ctx context.Context, b *format.Backup) error {
 		return fmt.Errorf("the settings of all topics at %s: %w; --skip-damaged restores the records without settings, users and ACLs",
 			format.Stamp(g.Point.Time), loss)
 	}
+	var compacted []string
 	topics := map[string]format.TopicSettings{}
 	for _, t := range g.Point.Topics {
 		s, configs := g.Settings.Topics[t.Name], map[string]string{}
 		maps.Copy(configs, s.Configs)
-		configs[keyRetention], configs[keySize] = "-1", "-1"
+		if strings.Contains(s.Value(keyCleanup), "compact") {
+			compacted = append(compacted, t.Name)
+		}
+		configs[keyCleanup], configs[keyRetention], configs[keySize] = "delete", "-1", "-1"
 		s.Configs = configs
 		topics[t.Name] = s
 	}
 	g.Settings.Topics = topics
+	if len(compacted) > 0 {
+		g.note("the nearest point compacts %s. If that is right for this point, set cleanup.policy after the restore, "+
+			"and before Connect or a schema registry starts", strings.Join(compacted, ", "))
+	}
 	return nil
 }
 
@@ -216,10 +239,16 @@ func (g *Reading) Damage(wanted func(topic string) bool) (missing []Missing, ref
 	return missing, nil
 }
 
+// mayBeWhole begins the advice about an unreadable object.
+const mayBeWhole = "it may be whole, so check its rights, its key and the disk, and repeat the command. Otherwise "
+
 // pastDamage says how a restore gets past a loss.
 func pastDamage(loss error) string {
 	const ways = "--skip-damaged restores all that is whole, and lists the missing offsets; --exclude leaves topics out"
-	if errors.Is(loss, store.ErrArchived) {
+	switch format.StateOf(loss) {
+	case format.Unreadable:
+		return mayBeWhole + ways
+	case format.Archived:
 		return "thaw the archived objects and repeat the command. Otherwise " + ways
 	}
 	return ways

@@ -137,7 +137,7 @@ func Prepare(ctx context.Context, o Options) (*Restore, error) {
 		r.check, r.openSource} {
 		if err := step(ctx); err != nil {
 			r.Close()
-			if r.Plan.Continues && format.IsLoss(err) {
+			if r.Plan.Continues && format.Unavailable(err) {
 				err = fmt.Errorf("%w; %s", err, giveUp(r.Plan.Link))
 			}
 			return nil, explainRights(err)

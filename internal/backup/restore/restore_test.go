@@ -221,7 +221,7 @@ func TestAnOutageOfTheStoreAndACrashInTheMiddleOfTheCopy(t *testing.T) {
 	ctx, kill := context.WithCancel(fresh.ctx)
 	defer kill()
 	_, err := fresh.try(ctx, restore.Options{Backup: b, Patience: time.Minute, Progress: func(p restore.Progress) {
-		if p.Done > 0 && p.Done < p.Total && p.Note == "the bucket is away" {
+		if p.Done > 0 && p.Done < p.Total && strings.Contains(p.Note, "the bucket is away") {
 			kill()
 		}
 	}})

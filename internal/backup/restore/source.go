@@ -70,9 +70,12 @@ func (r *Restore) openSource(ctx context.Context) error {
 }
 
 func (s *source) failed(err error) {
-	if format.IsLoss(err) {
+	switch format.StateOf(err) {
+	case format.Lost, format.Archived:
 		s.loss.CompareAndSwap(nil, &err)
-	} else {
+	case format.Unreadable: // the brokers ask again until the restore's patience ends
+		s.trouble.Store(new(fmt.Errorf("%w; %s", err, pastDamage(err))))
+	default:
 		s.trouble.Store(&err)
 	}
 }

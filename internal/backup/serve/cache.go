@@ -78,9 +78,9 @@ func (c *cache) load(s span) *extent {
 	}
 	c.reading.Go(func() {
 		c.places <- struct{}{}
-		e.data, e.err = c.view.Store.Get(c.ctx, c.view.Index.Packs[s.pack].Ref, s.from, s.to-s.from)
+		e.data, e.err = format.Read(c.ctx, c.view.Store, c.view.Index.Packs[s.pack].Ref, s.from, s.to-s.from, nil)
 		<-c.places
-		if e.err != nil {
+		if e.err != nil && format.StateOf(e.err) != format.Unreadable { // a bad sector leaves the other pieces whole
 			c.forget(e)
 		}
 		close(e.done)
@@ -110,17 +110,17 @@ func (c *cache) drop(e *extent) {
 // piece waits for an extent, and returns the checked bytes of a piece in it.
 func (c *cache) piece(e *extent, l format.Located) (data []byte, err error) {
 	<-e.done
-	if err = e.err; err == nil {
+	if err = e.err; err == nil || format.StateOf(err) == format.Unreadable {
 		data, err = l.In(e.data, e.from)
 	}
-	if format.IsLoss(err) {
+	if format.Unavailable(err) {
 		c.forget(e)
 		var again [][]byte
 		if again, err = c.view.Index.Read(c.ctx, l); err == nil { // only the answer was wrong
 			return again[0], nil
 		}
 	}
-	if format.IsLoss(err) {
+	if format.Unavailable(err) {
 		err = c.view.Loss(l.Pack, err)
 	}
 	return data, err

@@ -311,3 +311,27 @@ func BenchmarkSmallTransactions(b *testing.B) {
 		s.fetch(request, false)
 	}
 }
+
+// scratched cannot read one byte of each pack.
+type scratched struct {
+	store.Store
+	at int64
+}
+
+func (s scratched) Get(ctx context.Context, ref store.Ref, position, length int64) ([]byte, error) {
+	data, err := s.Store.Get(ctx, ref, position, length)
+	if i := s.at - position; strings.HasPrefix(ref.Key, format.PacksFolder) && 0 <= i && i < int64(len(data)) {
+		data[i]++
+		return data, store.ErrBadBlocks
+	}
+	return data, err
+}
+
+func TestABadSectorBetweenTwoPiecesKeepsNeitherBack(t *testing.T) {
+	w := newWorld(t, 3)
+	w.pack("a")
+	w.Store = scratched{w.Store, w.point.Packs[0].Size / 2}
+	if got := advance(t, w.serve(), true, kafka.ReadUncommitted, 1000, map[int32]int64{0: 0, 2: 0}); len(got) != 2 {
+		t.Errorf("got the offsets %v", got)
+	}
+}

@@ -147,7 +147,7 @@ func (d *directory) salvage(ctx context.Context, f *os.File, content []byte, pos
 		_, err := d.read(f, block, position)
 		if err = cmp.Or(ctx.Err(), err); isMediaError(err) {
 			clear(block)
-			unreadable = fmt.Errorf("%w: %w", ErrUnreadable, err)
+			unreadable = fmt.Errorf("%w: %w", ErrBadBlocks, err)
 		} else if err != nil {
 			return err
 		}

@@ -58,18 +58,3 @@ func (p patient) Delete(ctx context.Context, ref Ref) error {
 func (p patient) Retention(ctx context.Context) (time.Duration, error) {
 	return repeat(ctx, func() (time.Duration, error) { return p.Store.Retention(ctx) })
 }
-
-// cautious hides ErrUnreadable.
-type cautious struct{ Store }
-
-// Cautious returns a store whose I/O errors never count as damage. It is for decisions that cannot be undone: a mount that is away for
-// some seconds answers as a bad sector does.
-func Cautious(s Store) Store { return cautious{s} }
-
-func (c cautious) Get(ctx context.Context, ref Ref, position, length int64) ([]byte, error) {
-	content, err := c.Store.Get(ctx, ref, position, length)
-	if errors.Is(err, ErrUnreadable) {
-		return nil, errors.New(err.Error())
-	}
-	return content, err
-}

@@ -2,7 +2,6 @@ package store_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
@@ -26,11 +25,14 @@ func failingAt(root string, bad int64, times int) store.Store {
 	}))
 }
 
-func TestABadSectorIsDamageOfItsOwnBytesUnlessTheErrorPasses(t *testing.T) {
+func TestABadSectorMakesItsOwnBytesUnreadableUnlessTheErrorPasses(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		root, content := t.TempDir(), bytes.Repeat([]byte("record"), 4096)
 		ref, err := failingAt(root, 0, 0).Put(t.Context(), "packs/a", content)
 		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := failingAt(root, 0, 0).Put(t.Context(), format.IdentityKey, content); err != nil {
 			t.Fatal(err)
 		}
 		const bad, always = 9000, 1000
@@ -44,9 +46,9 @@ func TestABadSectorIsDamageOfItsOwnBytesUnlessTheErrorPasses(t *testing.T) {
 				_, err := piece.In(data, 100)
 				return err
 			})
-			named := errors.Is(err, format.ErrDamaged) && strings.Contains(fmt.Sprint(err), syscall.EIO.Error())
+			named := format.StateOf(err) == format.Unreadable && strings.Contains(fmt.Sprint(err), syscall.EIO.Error())
 			if c.lost && !named || !c.lost && err != nil {
-				t.Errorf("%+v: loss %t: %v", c, format.IsLoss(err), err)
+				t.Errorf("%+v: loss %t: %v", c, format.Unavailable(err), err)
 			}
 		}
 	})

@@ -19,8 +19,8 @@ var (
 	ErrArchived = errors.New("the object is archived, and cannot be read until it is thawed")
 )
 
-// ErrUnreadable comes with the bytes of a Get, which have zeros where the disk has failed. It may be temporary.
-var ErrUnreadable = errors.New("the disk cannot read some bytes")
+// ErrBadBlocks comes with the bytes of a Get, which have zeros where the disk has failed. It may be temporary.
+var ErrBadBlocks = errors.New("the disk cannot read some bytes")
 
 // Ref names one version of an object.
 type Ref struct {

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -11,9 +12,22 @@ import (
 	"github.com/millrace-io/millrace/internal/backup/store"
 )
 
+// expiredJSON is the output of `backup expire --output json`.
+type expiredJSON struct {
+	DryRun  bool       `json:"dryRun"`
+	Points  int        `json:"points"`
+	Objects int        `json:"objects"`
+	Bytes   int64      `json:"bytes"`
+	Oldest  *time.Time `json:"oldest"`
+	Thinned int        `json:"thinned"`
+	Locked  int        `json:"locked"`
+	Spared  []string   `json:"spared"`
+}
+
 func expireCommand() *cobra.Command {
 	var (
 		o   backup.ExpireOptions
+		out command.OutputFlag
 		yes command.YesFlag
 	)
 	cmd := &cobra.Command{
@@ -24,9 +38,11 @@ newest one that is not partial. So a backup that has stopped loses nothing.`,
 		Example: `  millrace backup expire --plan
   millrace backup expire s3://acme/prod --keep 3d`,
 	}
+	out.Flag(cmd, "text")
 	yes.Flag(cmd)
 	cmd.Flags().Var(span{&o.Keep}, "keep", "how long a point is kept; at least 1d (default: as the backup was run)")
 	cmd.Flags().BoolVar(&o.Plan, "plan", false, "count what would be deleted, and delete nothing")
+	cmd.Flags().BoolVar(&o.Plan, "dry-run", false, "the same as --plan")
 	return onStore(cmd, func(s store.Store) error {
 		if o.Keep > 0 && !o.Plan {
 			if err := yes.Ask(cmd, "Delete the points of %s that are older than %s?", s, span{&o.Keep}); err != nil {
@@ -40,6 +56,10 @@ newest one that is not partial. So a backup that has stopped loses nothing.`,
 		if err != nil {
 			return err
 		}
+		if out.JSON {
+			return command.PrintJSON(w,
+				expiredJSON{o.Plan, e.Points, e.Objects, e.Bytes, timeOf(e.Oldest), e.Thinned, e.Locked, list(e.Spared)})
+		}
 		fmt.Fprintf(w, "%s %s: %s, %s.\n", map[bool]string{true: "Would expire", false: "Expired"}[o.Plan],
 			count(e.Points, "point"), count(e.Objects, "object"), command.Size(e.Bytes))
 		if e.Oldest.Number > 0 {
@@ -51,6 +71,7 @@ newest one that is not partial. So a backup that has stopped loses nothing.`,
 		if e.Locked > 0 {
 			fmt.Fprintf(w, "Object Lock still holds %s.\n", count(e.Locked, "object"))
 		}
+		printEach(w, "Some old points stay:", e.Spared)
 		return nil
 	})
 }

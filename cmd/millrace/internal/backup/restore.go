@@ -93,6 +93,7 @@ func (r *restoring) flags(cmd *cobra.Command) {
 	f := cmd.Flags()
 	f.StringVar(&r.from, "from", "", "the `LOCATION` of the backup (default $"+locationVariable+", or "+locationKey+" of the profile)")
 	f.BoolVar(&r.plan, "plan", false, "make the checks, and change nothing")
+	f.BoolVar(&r.plan, "dry-run", false, "the same as --plan")
 	f.StringVar(&r.As, "as", "", "restore the topic under another `NAME`, and leave its groups alone")
 	f.StringSliceVar(&r.without, "without", nil, "`PARTS` to leave out: groups, defaults, quotas, users, acls")
 	f.BoolVar(&r.SkipDamaged, "skip-damaged", false, skipDamagedHelp)
@@ -165,7 +166,7 @@ func (r *restoring) into(cmd *cobra.Command, cl *command.Cluster, _ []string) er
 	line.End()
 	printEach(cmd.ErrOrStderr(), "millrace:", prepared.Plan.Notes[planned:])
 	if err != nil {
-		if !format.IsLoss(err) {
+		if !format.Unavailable(err) {
 			fmt.Fprintln(cmd.ErrOrStderr(), "millrace: the restore is unfinished; the same command continues it")
 		}
 		return err

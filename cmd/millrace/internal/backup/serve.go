@@ -83,7 +83,8 @@ func readPoint(cmd *cobra.Command, s store.Store, when moment, q restore.Request
 	if err != nil {
 		return nil, err
 	}
-	point, notes, err := restore.Choose(cmd.Context(), b, at, accept)
+	q.At, q.Accept = at, accept
+	point, notes, err := restore.Choose(cmd.Context(), b, q)
 	if err != nil {
 		return nil, err
 	}

@@ -46,6 +46,7 @@ it includes the markers of transactions and records that compaction has removed.
 	out.Flag(cmd, "text")
 	when.flags(cmd)
 	cmd.Flags().StringSliceVar(&q.Topics, "topics", nil, "the `TOPICS` to show, as names or regular expressions (default: all)")
+	cmd.Flags().BoolVar(&q.SkipDamaged, "skip-damaged", false, skipDamagedHelp)
 	return onStore(cmd, func(s store.Store) error {
 		g, err := readPoint(cmd, s, when, q)
 		if err != nil {

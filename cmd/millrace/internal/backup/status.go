@@ -100,14 +100,18 @@ type gapJSON struct {
 	To   time.Time `json:"to"`
 }
 
-func jsonOf(s *backup.Status) statusJSON {
-	at := func(h format.Header) *time.Time {
-		if h.Number == 0 {
-			return nil
-		}
-		return new(h.Time.UTC())
+// timeOf returns nil if there is no such point.
+func timeOf(h format.Header) *time.Time {
+	if h.Number == 0 {
+		return nil
 	}
-	list := func(texts []string) []string { return append([]string{}, texts...) }
+	return new(h.Time.UTC())
+}
+
+// list keeps an empty list from being printed as null.
+func list(texts []string) []string { return append([]string{}, texts...) }
+
+func jsonOf(s *backup.Status) statusJSON {
 	deleted := map[string]time.Time{}
 	for _, d := range s.Deleted {
 		deleted[d.Name] = d.Time.UTC()
@@ -120,8 +124,8 @@ func jsonOf(s *backup.Status) statusJSON {
 	if !s.Proved.IsZero() {
 		proved = new(s.Proved.UTC())
 	}
-	return statusJSON{s.ClusterID, at(s.Oldest), at(s.Exact), at(s.Loose), at(s.Newest), s.Topics, s.Groups, s.Bytes, s.Missed,
-		s.Keep.Milliseconds(), s.Lock.Milliseconds(), deleted, list(s.Reasons), list(s.Warnings), list(s.Faults),
+	return statusJSON{s.ClusterID, timeOf(s.Oldest), timeOf(s.Exact), timeOf(s.Loose), timeOf(s.Newest), s.Topics, s.Groups, s.Bytes,
+		s.Missed, s.Keep.Milliseconds(), s.Lock.Milliseconds(), deleted, list(s.Reasons), list(s.Warnings), list(s.Faults),
 		gaps, s.Thinned, proved, s.Writer.LeftOut()}
 }
 
@@ -162,7 +166,7 @@ func printStatus(w io.Writer, s *backup.Status, newest format.Header) {
 		row("Then", fmt.Sprintf("a point of each %s, for %s", span{&t.Every}, span{&t.For}))
 	}
 	if !s.Proved.IsZero() {
-		row("Proved", format.Stamp(s.Proved)+", when the newest point was read whole")
+		row("Proved", format.Stamp(s.Proved)+", when a point was last read whole")
 	}
 	if text := s.Writer.LeftOut(); text != "" {
 		row("Left out", text)

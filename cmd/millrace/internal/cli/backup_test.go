@@ -47,6 +47,7 @@ func TestBackupFromRunToUndelete(t *testing.T) {
 	offline(0, "0 faults", "backup verify --read-data 100%")
 	offline(2, "from 0% to 100%", "backup verify --read-data 0.1")
 	offline(0, "Would expire 0 points", "backup expire --plan")
+	offline(0, `"dryRun":true,"points":0,.*"spared":\[\]`, "backup expire --dry-run --output json")
 
 	s.refuses(1, "these topics exist: orders", "backup restore --plan"+from)
 	s.refuses(1, "none is exact at or before", "backup restore --at -2d"+from)
@@ -78,6 +79,7 @@ func TestBackupFromRunToUndelete(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(dir, "packs")); err != nil {
 		t.Fatal(err)
 	}
+	offline(1, `"faults":\[{"problem":.*"orders".*without --dry-run`, "backup verify --dry-run --output json")
 	offline(1, "(?s)fault: .*orders.*--skip-damaged", "backup verify")
 	if code, out, errs := s.try("", "backup", "run", "--once", dir); code != 0 {
 		t.Fatal(out, errs)

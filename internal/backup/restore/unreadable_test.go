@@ -1,0 +1,30 @@
+package restore_test
+
+import (
+	"context"
+	"errors"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/restore"
+)
+
+func TestARestoreWaitsForAnUnreadablePackAndSkipsItOnRequest(t *testing.T) {
+	t.Parallel()
+	dir, packs := inPacks(t, "a", "b", "c")
+	s := start(t)
+	b := s.open(dir)
+	b.Store = flaky{b.Store, func(pack string) bool { return filepath.Base(pack) != filepath.Base(packs[1]) }}
+	ctx, stop := context.WithCancel(s.ctx)
+	defer stop()
+	_, err := s.try(ctx, restore.Options{Backup: b, Patience: time.Minute, Progress: func(p restore.Progress) {
+		if strings.Contains(p.Note, "--skip-damaged") {
+			stop()
+		}
+	}})
+	same(t, errors.Is(err, context.Canceled), true)
+	same(t, s.restore(b, restore.Request{SkipDamaged: true}).Missing, []restore.Missing{{Topic: "orders", First: 1, Last: 1}})
+	s.has("orders", "0:a 2:c")
+}
