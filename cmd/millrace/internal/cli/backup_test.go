@@ -79,7 +79,7 @@ func TestBackupFromRunToUndelete(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(dir, "packs")); err != nil {
 		t.Fatal(err)
 	}
-	offline(1, `"faults":\[{"problem":.*"orders".*without --dry-run`, "backup verify --dry-run --output json")
+	offline(1, `"faults":\[{"problem":.*"orders".*"advice":`, "backup verify --dry-run --output json")
 	offline(1, "(?s)fault: .*orders.*--skip-damaged", "backup verify")
 	if code, out, errs := s.try("", "backup", "run", "--once", dir); code != 0 {
 		t.Fatal(out, errs)
