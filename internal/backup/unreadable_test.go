@@ -137,3 +137,24 @@ func TestOldPointsStayWhileTheOneThatTakesTheirPlaceIsDamaged(t *testing.T) {
 		})
 	}
 }
+
+func TestTheLossOfAllTopicsShowsWithoutThePointOfTheirDeletion(t *testing.T) {
+	withPoints(t, 3, func(t *testing.T, m *memory, w *writer, point func() *format.Header) {
+		ctx := t.Context()
+		w.source = recreated{w.source.(*steady)}
+		for range 3 {
+			m.now = m.now.Add(time.Minute)
+			w.follow(ctx, m.now)
+			point()
+		}
+		inv := must(takeInventory(ctx, m))
+		for _, err := range []error{nil, store.ErrMissing, store.ErrArchived, store.ErrDenied, errReset} {
+			m.refuseReads(format.PointKey(inv.newest.Deleted[0].Point), err)
+			wipes := must(inv.Wipes(ctx, inv.newest))
+			if len(wipes) != 1 {
+				t.Fatalf("%v: %+v", err, wipes)
+			}
+			same(t, must(inv.Choose(ctx, wipes[0].Before, format.Exact)).Point.Number, 3)
+		}
+	})
+}

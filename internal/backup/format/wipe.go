@@ -41,7 +41,7 @@ func (b *Backup) Wipes(ctx context.Context, upTo *Point) (wipes []Wipe, _ error)
 			continue
 		}
 		next = d.Point + 1
-		p, err := b.Point(ctx, d.Point)
+		p, err := b.atOrJustBefore(ctx, d.Point)
 		if Unavailable(err) { // it may have expired
 			continue
 		} else if err != nil {
@@ -51,12 +51,25 @@ func (b *Backup) Wipes(ctx context.Context, upTo *Point) (wipes []Wipe, _ error)
 		for _, t := range p.Topics {
 			last = max(last, lastPoint[t.ID])
 		}
-		if last == p.Number {
+		if last == d.Point {
 			before := p.Time.Add(-time.Millisecond) // the next point may have the same time
+			if p.Number < d.Point && p.Time.Before(d.Time) {
+				before = p.Time
+			}
 			wipes = append(wipes, Wipe{before, len(p.Topics), !slices.ContainsFunc(p.Topics, gone)})
 		}
 		next = max(next, last)
 	}
 	slices.Reverse(wipes)
 	return wipes, nil
+}
+
+// atOrJustBefore reads a point. If that is unavailable, it reads the nearest of the listed points that directly precede it.
+func (b *Backup) atOrJustBefore(ctx context.Context, number int64) (*Point, error) {
+	for n := number; ; n-- {
+		p, err := b.Point(ctx, n)
+		if _, listed := b.Search(n - 1); !Unavailable(err) || !listed || number-n == unreadableMax {
+			return p, err
+		}
+	}
 }
