@@ -329,14 +329,48 @@ func (r *Restore) checkDefaults(ctx context.Context, c *cluster) error {
 		return err
 	}
 	maps.DeleteFunc(r.defaults, func(key, value string) bool { return current.Value(key) != nil && *current.Value(key) == value })
+	r.keepMinInSync(c, current.Value(keyMinInSync))
 	others := slices.DeleteFunc(slices.Sorted(maps.Keys(c.topics)), func(name string) bool { return r.created(name, c.topics[name]) })
 	if keys := kafka.SomeOf(slices.Sorted(maps.Keys(r.defaults))); keys != "" && len(others) > 0 {
 		r.Plan.refuse("the backup's defaults (%s) would also apply to %s; --without defaults keeps this cluster's",
 			keys, kafka.SomeOf(others))
 	} else if keys != "" {
-		r.Plan.note("the cluster gets the backup's defaults: %s", keys)
+		r.Plan.note("the cluster gets the backup's defaults: %s", describeDefaults(r.defaults, current))
 	}
 	return nil
+}
+
+// keepMinInSync leaves this cluster its higher min.insync.replicas, unless a restored topic has too few replicas for it. A backup has
+// that default even if nobody has set it, because controllers store it.
+func (r *Restore) keepMinInSync(c *cluster, current *string) {
+	restored, err := strconv.Atoi(r.defaults[keyMinInSync])
+	if err != nil || current == nil {
+		return
+	}
+	here, _ := strconv.Atoi(*current)
+	if here <= restored {
+		return
+	}
+	if few := r.names(func(t *topic) bool { return t.Configs[keyMinInSync] == "" && c.replicas(t) < here }); len(few) > 0 {
+		r.Plan.note("%s would have fewer than %d replicas, so %s falls to %d for the whole cluster, and acks=all waits for fewer copies",
+			kafka.SomeOf(few), here, keyMinInSync, restored)
+		return
+	}
+	delete(r.defaults, keyMinInSync)
+	r.Plan.note("the cluster keeps %s=%d; the backup's default is %d", keyMinInSync, here, restored)
+}
+
+// describeDefaults lists all new values, with those that they replace.
+func describeDefaults(defaults map[string]string, current configs.Entries) string {
+	var texts []string
+	for _, key := range slices.Sorted(maps.Keys(defaults)) {
+		text := key + "=" + defaults[key]
+		if now := current.Value(key); now != nil {
+			text += " (now " + *now + ")"
+		}
+		texts = append(texts, text)
+	}
+	return strings.Join(texts, ", ")
 }
 
 func (r *Restore) setDefaults(ctx context.Context) error {

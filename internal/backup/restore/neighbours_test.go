@@ -305,3 +305,17 @@ func TestThePlanRaisesNoLimitThatDoesNotApply(t *testing.T) {
 		says(t, fresh.setting(configs.Topic, topic, "cleanup.policy")+" "+fresh.setting(configs.Topic, topic, "retention.ms"), want)
 	}
 }
+
+func TestARestoreLowersMinInSyncOnlyForTopicsWithFewerReplicas(t *testing.T) {
+	t.Parallel()
+	old := start(t)
+	old.CreateTopic("orders", 1)
+	old.write(old.client, "orders", "a")
+	b := old.backUp(t.TempDir())
+	for factor, note := range map[string]string{"2": "keeps min.insync.replicas=2", "1": `min.insync.replicas=1 \(now 2\)`} {
+		s := start(t, kafkatest.Brokers(2), kafkatest.Property("default.replication.factor", factor),
+			kafkatest.Property("min.insync.replicas", "2"))
+		says(t, s.restore(b, restore.Request{}).Notes, note)
+		same(t, s.setting(configs.Topic, "orders", "min.insync.replicas"), factor)
+	}
+}
