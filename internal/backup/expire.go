@@ -18,6 +18,8 @@ type ExpireOptions struct {
 	Keep     time.Duration // 0: that of the writer
 	Plan     bool          // change nothing
 	Progress func(done, total int)
+
+	awaitProof bool // the last proved point and all later ones stay
 }
 
 // Expired is what Expire has deleted, or would delete.
@@ -52,11 +54,15 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 		return nil, err
 	}
 	keep = max(cmp.Or(o.Keep, keep), MinKeep)
+	result := &Expired{}
 	n, err := inv.horizon(ctx, keep)
+	if err == nil && o.awaitProof {
+		n.oldest, result.Spared, err = inv.holdForProof(ctx, n.oldest)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("nothing expires until the points to keep can be found: %v", err)
 	}
-	result, kept := &Expired{}, format.Kept{From: max(n.oldest.Number, inv.kept.From)}
+	kept := format.Kept{From: max(n.oldest.Number, inv.kept.From)}
 	if inv.newest.LastExact < kept.From {
 		kept.Exact = inv.newest.LastExact
 	}

@@ -51,6 +51,7 @@ type Options struct {
 	Rate  int64         // bytes per second; 0 for no limit
 	Once  bool          // end after one exact point
 
+	ProveGiven   bool          // otherwise Prove is a default, and a shorter Keep takes its place
 	Existing     bool          // fail with format.ErrNoBackup instead of beginning a backup
 	StopPatience time.Duration // how long the last point may take after a stop; 0: 20 seconds
 

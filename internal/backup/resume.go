@@ -34,6 +34,9 @@ func (w *writer) open(ctx context.Context) error {
 		return err
 	}
 	w.Keep, w.Renew = cmp.Or(w.Keep, DefaultKeep), cmp.Or(w.Renew, DefaultRenew)
+	if !w.ProveGiven {
+		w.Prove = min(w.Prove, w.Keep)
+	}
 	if err := w.checkThin(); err != nil {
 		return err
 	}

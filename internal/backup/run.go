@@ -216,8 +216,16 @@ func (w *writer) once(ctx context.Context) error {
 		var faults []string
 		var healed bool
 		if w.why == nil && !renewing { // the upkeep reads back what the point needs
+			if w.Prove > 0 {
+				if err := w.prove(ctx); err != nil {
+					return fmt.Errorf("the last point is exact, but could not be read for its proof: %w", err)
+				}
+			}
 			_, faults = w.upkeep(ctx)
 			healed = w.heal()
+		}
+		if healed { // the proof may have taken hours
+			busy = w.now()
 		}
 		switch stuck := w.now().Sub(busy) > oncePatience; {
 		case w.why == nil && !renewing && len(faults) == 0 && !healed:

@@ -29,6 +29,23 @@ type spared struct {
 	why   error
 }
 
+// holdForProof moves the oldest kept point back to the last proved one, since no listing shows that later ones have changed bytes.
+// It returns the zero header if no point of the series is proved, and a reason if the proof is over a day late.
+func (inv *inventory) holdForProof(ctx context.Context, oldest format.Header) (_ format.Header, late []string, err error) {
+	proof, _ := inv.proof()
+	if oldest.Number <= proof.Point {
+		return oldest, nil, nil
+	}
+	if since := inv.lastProof(); oldest.Time.Sub(since) > day {
+		late = []string{fmt.Sprintf("the proof of --prove has read no point after %s whole", format.Stamp(since))}
+	}
+	if proof.Point < inv.kept.From {
+		return format.Header{}, late, nil
+	}
+	oldest, err = inv.Header(ctx, proof.Point)
+	return oldest, late, err
+}
+
 // checkSeries fails unless both ends of the kept series are restorable.
 func (inv *inventory) checkSeries(ctx context.Context, oldest format.Header) error {
 	for _, number := range []int64{cmp.Or(oldest.LastLoose, oldest.Number), inv.newest.LastLoose} {

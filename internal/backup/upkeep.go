@@ -75,7 +75,7 @@ func (w *writer) upkeep(ctx context.Context) (_ []format.Check, faults []string)
 	if inv.newest.Number <= w.resumedAt { // the --thin of an earlier run does not go with the --keep of this one
 		return s.checks, s.Faults
 	}
-	expired, err := inv.expire(ctx, ExpireOptions{Keep: w.Keep})
+	expired, err := inv.expire(ctx, ExpireOptions{Keep: w.Keep, awaitProof: 0 < w.Prove && w.Prove <= w.Keep})
 	w.keptFrom.Store(inv.kept.From)
 	var obstacles []string
 	switch {
@@ -122,9 +122,14 @@ func (w *writer) failed(ctx context.Context, text string, err error) {
 	}
 }
 
-// lastProof returns when a point was last read whole, or else when the oldest one was written.
+// lastProof returns when the last proved point was written, or else the oldest one. The time of its check would not do, because
+// thinning proves old points.
 func (inv *inventory) lastProof() time.Time {
-	if c, proved := inv.proof(); proved {
+	c, proved := inv.proof()
+	if i, listed := inv.Search(c.Point); listed {
+		return inv.Points[i].Modified
+	}
+	if proved {
 		return c.Object.Modified
 	}
 	return inv.Points[0].Modified

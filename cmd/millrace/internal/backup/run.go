@@ -56,12 +56,14 @@ store, and writes or copies again what that has lost. If two runs write to one l
 		"the age at which records that the cluster still has are copied anew (default: as in the last run, at first 14d)")
 	f.StringVar(&thin, "thin", "",
 		"after --keep, keep a point of each period: `PERIOD:TIME`, such as 1d:365d, or off (default: as in the last run, at first off)")
-	f.Var(optionalSpan{span{&o.Prove}}, "prove", "the time between two readings of the whole newest point, or off")
+	f.Var(optionalSpan{span{&o.Prove}}, "prove",
+		"the time between two readings of the whole newest point, or off; a shorter --keep shortens the default")
 	f.StringVar(&rate, "rate", "", "the most `BYTES` to read in a second, such as 50MiB (default: no limit)")
 	f.BoolVar(&o.Once, "once", false, "end after one exact point")
 	f.BoolVar(&o.Existing, "existing", false, "fail if the location has no backup, as when its disk is not mounted")
 	f.StringVar(&address, "metrics", "", "serve /metrics and /findings at `HOST:PORT`")
 	command.RunLogged(cmd, "warn", func(cmd *cobra.Command, args []string, log command.Logger) (err error) {
+		o.ProveGiven = f.Changed("prove")
 		if o.Rate, err = parseRate(rate); err != nil {
 			return err
 		}

@@ -1,0 +1,77 @@
+package backup
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+)
+
+// proveIfAsked takes the place of keepProving.
+func (m *badMonth) proveIfAsked() {
+	select {
+	case <-m.writer.proveNow:
+		succeeds(m, m.writer.prove(m.Context()))
+	default:
+	}
+}
+
+func TestTheWriterKeepsAWholePointUntilALaterOneIsProved(t *testing.T) {
+	for _, good := range []int{1, 9} { // before and after the first proof
+		inBadMonth(t, 1, func(m *badMonth) {
+			ctx := m.Context()
+			m.options.Prove, m.options.Renew = DefaultProve, 15*time.Hour
+			m.restart()
+			goodPoints := func(n int) {
+				for range n {
+					m.point()
+					m.writer.upkeep(ctx)
+					m.proveIfAsked()
+				}
+			}
+			goodPoints(good)
+			for range 12 { // the store changes each new pack, and the proof is slow
+				m.point()
+				for _, o := range must(m.service.List(ctx, format.PackPrefix(m.writer.last.Number))) {
+					m.store.spoil(ctx, o.Key, flips, 30)
+				}
+				m.writer.upkeep(ctx)
+				m.require(slices.ContainsFunc(m.written, m.restorable), "no whole point is left after point %d", len(m.written))
+			}
+			says(m, must(Expire(ctx, m.service, ExpireOptions{awaitProof: true})).Spared, "has read no point after")
+			goodPoints(12)
+			m.require(!slices.ContainsFunc(m.written[:good], m.restorable), "the old points never expire")
+		})
+	}
+}
+
+func TestASingleRunProvesAndHeals(t *testing.T) {
+	for _, prove := range []time.Duration{0, time.Hour, DefaultProve} {
+		inBadMonth(t, 1, func(m *badMonth) {
+			ctx := m.Context()
+			m.options.Prove, m.options.ProveGiven, m.options.Renew = prove, true, DefaultRenew
+			m.restart()
+			m.write(5, format.Exact)
+			m.store.spoil(ctx, must(m.service.List(ctx, format.PacksFolder))[0].Key, flips, 30)
+			m.restart()
+			succeeds(m, m.writer.once(ctx))
+			due := prove == time.Hour
+			m.require(m.restorable(m.writer.last.Header) == due, "with --prove %v, the last point is whole: %v", prove, !due)
+		})
+	}
+}
+
+func TestTheProofOfAnOldPointDoesNotPutOffThatOfTheNewest(t *testing.T) {
+	inBadMonth(t, 1, func(m *badMonth) {
+		ctx := m.Context()
+		m.options.Prove, m.options.Keep = day, DefaultKeep
+		m.restart()
+		m.write(6, format.Exact)
+		must(m.service.Put(ctx, format.Check{Point: 1, Whole: true}.Key(), nil)) // as thinning does
+		m.writer.upkeep(ctx)
+		m.proveIfAsked()
+		proof, _ := must(takeInventory(ctx, m.service)).proof()
+		same(m, proof.Point, 6)
+	})
+}
