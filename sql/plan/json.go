@@ -273,6 +273,8 @@ func (n name) fits(s string) int {
 	return fitsNot
 }
 
+func (n name) isPayload() bool { return n.fits("payload") != fitsNot }
+
 // find returns the place of a member in the object that begins at i; from is 0 if there is none. The last one of a name counts, and one with
 // the same case goes before others.
 func (n name) find(s string, i int) (from, to int) {
@@ -289,11 +291,15 @@ func (n name) find(s string, i int) (from, to int) {
 
 // member returns a member of an object as JSON, "" if there is none.
 func (v Value) member(n name) string {
-	if v.Kind != JSON {
-		return ""
+	if v.Kind == JSON {
+		if from, to := n.find(v.s, 0); to > 0 {
+			return v.s[from:to]
+		}
 	}
-	from, to := n.find(v.s, 0)
-	return v.s[from:to]
+	if v.payload && n.isPayload() {
+		return view(v.AppendJSON(nil))
+	}
+	return ""
 }
 
 // elements calls visit for each element, and returns their number; -1 if the value is no array.

@@ -24,6 +24,8 @@ type Datum struct {
 	Bytes []byte // nil is null
 	Form  Form
 	Err   error // why bytes that have a schema were not decoded
+	// Payload marks the payload of Connect's JSON with a schema. The name payload finds all of it, unless it has such a field.
+	Payload bool
 }
 
 // Record is a decoded record.
@@ -158,6 +160,9 @@ func (s *Source) Fill(row []Value, r *Record) error {
 func (s *Source) split(d Datum) error {
 	for _, c := range s.fields {
 		c.fit, c.json = fitsFolded, ""
+		if d.Payload && c.written && c.name.isPayload() {
+			c.json, c.seen = view(d.Bytes), true
+		}
 	}
 	text := view(d.Bytes)
 	from := begin(text)
@@ -167,7 +172,9 @@ func (s *Source) split(d Datum) error {
 	case d.Form >= Guessed:
 		return errBinary
 	case from == len(text) || text[from] != '{':
-		s.texts++
+		if !slices.ContainsFunc(s.fields, func(c *column) bool { return c.json != "" }) {
+			s.texts++
+		}
 		return nil
 	}
 	end := skipObject(text, from, 0, func(member string, from, to int) {
@@ -197,7 +204,9 @@ func (d Datum) value() Value {
 	}
 	if from := begin(text); d.Form != Plain || from < len(text) && (text[from] == '{' || text[from] == '[') {
 		if json, valid := document(text); valid {
-			return fromJSON(json)
+			v := fromJSON(json)
+			v.payload = d.Payload
+			return v
 		}
 	}
 	return plainText(text)

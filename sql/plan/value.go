@@ -47,6 +47,7 @@ type Value struct {
 	// untyped marks a text that takes the type of what it is compared with: a constant in quotes, a header, a key or a value without a format.
 	untyped bool
 	origin  origin
+	payload bool     // see Datum.Payload
 	scale   int32    // digits behind the point; of an interval: months
 	n       int64    // the digits of an exact number, the bits of a float, microseconds, 1 for true
 	s       string   // text, JSON or bytes

@@ -38,7 +38,7 @@ func openAll(ctx context.Context, cfg Config, s *syntax.Select, shared *progress
 		if t.Select != nil {
 			in, err = openSelects(t.Select)
 		} else {
-			in, err = open(ctx, cfg, t, s.Source)
+			in, err = open(ctx, cfg, t)
 		}
 		if err != nil {
 			return nil, err

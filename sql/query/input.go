@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"time"
 
@@ -83,13 +82,10 @@ func (in *input) problems() []string {
 	}
 }
 
-func open(ctx context.Context, cfg Config, t syntax.Table, statement string) (in *input, err error) {
+func open(ctx context.Context, cfg Config, t syntax.Table) (in *input, err error) {
 	in = &input{name: t.Topic, keys: keyReader{format: t.KeyFormat},
 		topic: &scan.Topic{Client: cfg.Client, Committed: true, Patience: cfg.Patience}, decoder: decode.New(ctx, cfg.Schemas)}
 	in.decoder.Account.Bytes, in.decoder.ByGUID = cfg.Budget.Memory, cfg.SchemaByGUID
-	if namesPayload.MatchString(payloadColumn.ReplaceAllString(statement, "")) {
-		in.decoder.Envelopes = decode.Aliased
-	}
 	if cfg.Admit != nil {
 		if in.mask, err = cfg.Admit(t.Topic); err != nil {
 			return nil, err
@@ -111,13 +107,6 @@ func open(ctx context.Context, cfg Config, t syntax.Table, statement string) (in
 	}
 	return in, nil
 }
-
-var (
-	// namesPayload matches a statement that may reach a row of Connect by its stored path, as in payload.after.id.
-	namesPayload = regexp.MustCompile(`(?i)\bpayload\b`)
-	// payloadColumn matches a column of that name in a captured table, as an outbox has it.
-	payloadColumn = regexp.MustCompile(`(?i)\b(after|before)"?\s*(\.|->>?|\[)\s*["']?payload\b`)
-)
 
 func (in *input) partitions() []int32 {
 	return slices.Sorted(slices.Values(in.topic.Detail.Partitions.Numbers()))

@@ -17,8 +17,6 @@ type Envelopes int
 const (
 	// Unwrapped is the payload, with decimals as numbers and times in ISO 8601.
 	Unwrapped Envelopes = iota
-	// Aliased is Unwrapped with one more field, payload, that has all others. A row that has a field of this name gets none.
-	Aliased
 	// Wrapped is the text as it is stored.
 	Wrapped
 )
@@ -179,9 +177,6 @@ func (d *Decoder) unwrap(b []byte) ([]byte, error) {
 	d.written = 0
 	w := payloadWriter{Decoder: d, in: payload}
 	w.value(root)
-	if d.Envelopes == Aliased && root.field([]byte(`"payload"`)) == nil {
-		w.alias()
-	}
 	if !d.affords(w.out) {
 		return nil, d.Account.Err()
 	}
@@ -258,14 +253,4 @@ func (w *payloadWriter) member(of *connectType) {
 	} else {
 		w.value(of.field(name))
 	}
-}
-
-// alias adds the field payload to what was written.
-func (w *payloadWriter) alias() {
-	row := w.out
-	w.out = []byte("{")
-	if row[0] == '{' {
-		w.out = append(w.out, row[1:len(row)-1]...)
-	}
-	w.out = append(append(appendName(w.out, "payload"), row...), '}')
 }

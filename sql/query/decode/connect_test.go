@@ -75,23 +75,15 @@ func TestOnlyEnvelopesOfConnectAreUnwrapped(t *testing.T) {
 			t.Errorf("%s is %s; want %q", text, got.Bytes, want)
 		}
 	}
-	d := New(t.Context(), nil)
-	d.Envelopes = Aliased
-	if got := d.Open([]byte(enveloped(decimalOf(2), `"fQ=="`))); string(got.Bytes) != `{"a":1.25,"payload":{"a":1.25}}` {
-		t.Errorf("with the alias: %s", got.Bytes)
-	}
 }
 
 func FuzzConnect(f *testing.F) {
 	for _, c := range logicalValues {
-		f.Add([]byte(enveloped(c.schema, c.stored)), false)
+		f.Add([]byte(enveloped(c.schema, c.stored)))
 	}
-	f.Add([]byte(`{"schema":{"type":"struct","fields":[null]},"payload":{}}`), true)
-	f.Fuzz(func(t *testing.T, text []byte, aliased bool) {
+	f.Add([]byte(`{"schema":{"type":"struct","fields":[null]},"payload":{}}`))
+	f.Fuzz(func(t *testing.T, text []byte) {
 		d := New(t.Context(), nil)
-		if aliased {
-			d.Envelopes = Aliased
-		}
 		if got := d.Read(ValuePart, text, nil); got.Language == Connect && !(json.Valid(text) && json.Valid(got.Bytes)) {
 			t.Errorf("%q is %q", text, got.Bytes)
 		}

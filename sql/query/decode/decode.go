@@ -62,7 +62,7 @@ type Opened struct {
 }
 
 func decoded(json []byte, language format.Type, id int) Opened {
-	return Opened{Datum: plan.Datum{Bytes: json, Form: plan.Schema}, Language: language, ID: id}
+	return Opened{Datum: plan.Datum{Bytes: json, Form: plan.Schema, Payload: language == Connect}, Language: language, ID: id}
 }
 
 // NewAccount returns the account of a row or a record that may take so many bytes; 0 for no limit.
