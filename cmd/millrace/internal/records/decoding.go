@@ -105,6 +105,10 @@ func (o *recordJSON) decoding(cmd *cobra.Command, format string, asJSON bool,
 		}
 		headers = appendHeaders(headers[:0], r)
 		r.Key, r.Value = text(decode.KeyPart, r.Key), text(decode.ValuePart, r.Value) // a copy would have no delivery count
+		// An interrupt may have ended a lookup, and a group commits what is printed.
+		if err := cmd.Context().Err(); err != nil {
+			return err
+		}
 		return print(r)
 	}, nil
 }
