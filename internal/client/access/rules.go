@@ -147,13 +147,29 @@ func AddRules(ctx context.Context, to kmsg.Requestor, rules []Rule) error {
 // RemoveRules removes the rules that equal the given ones, and returns them. An empty host matches every host, and the permission
 // "any" matches both permissions.
 func RemoveRules(ctx context.Context, to kmsg.Requestor, like []Rule) (removed []Rule, err error) {
+	return RemoveMatching(ctx, to, filtersOf(like)...)
+}
+
+// RulesLike returns what RemoveRules would remove.
+func RulesLike(ctx context.Context, to kmsg.Requestor, like []Rule) (all []Rule, _ error) {
+	for _, f := range filtersOf(like) {
+		rules, err := Matching(ctx, to, f)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, rules...)
+	}
+	return all, nil
+}
+
+func filtersOf(like []Rule) []Filter {
 	filters := make([]Filter, len(like))
 	for i, r := range like {
 		if filters[i] = r.Filter(); r.Host == "" {
 			filters[i].Host = nil
 		}
 	}
-	return RemoveMatching(ctx, to, filters...)
+	return filters
 }
 
 // RemoveMatching removes the rules that filters select, and returns them.

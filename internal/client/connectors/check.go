@@ -29,6 +29,8 @@ type Move struct {
 	Resume        bool          // a paused or stopped connector may move, which starts it
 	Settle        time.Duration // how long the offsets of a stopped connector must stay the same
 	Report        func(string)  // gets a sentence for each step that is done, and for each warning of the target
+	// DryRun ends Run after its checks.
+	DryRun bool
 }
 
 // Verdict says what would become of a connector on the target. Its sentences have no secret of the configuration.

@@ -64,6 +64,9 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 	}
 	there := target.Config != nil
 	switch {
+	case origin.stopped() && origin.marked() && m.DryRun:
+		m.Report(fmt.Sprintf("Would undo an unfinished move to %s, and resume %s on %s.", m.From, m.Name, m.To))
+		return nil
 	case origin.stopped() && origin.marked(): // even if the target seems to run: it may have been told to stop
 		m.Report(fmt.Sprintf("An unfinished move to %s is undone: %s continues at its own offsets.", m.From, m.To))
 		if err := m.resume(ctx, origin, target); err != nil {
@@ -90,6 +93,10 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 			return err
 		}
 		agreed = &have
+	}
+	if m.DryRun {
+		m.Report(fmt.Sprintf("Would stop %s on %s, and run it with its offsets on %s.", m.Name, m.From, m.To))
+		return nil
 	}
 	if err := m.carry(ctx, origin, target, agreed); err != nil {
 		return Unfinished{err}

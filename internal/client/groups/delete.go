@@ -3,6 +3,7 @@ package groups
 import (
 	"context"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -38,5 +39,24 @@ func Delete(ctx context.Context, client *kgo.Client, names ...string) map[string
 		}
 		return unsettled
 	})
+	return failed
+}
+
+// CheckDelete returns the errors that Delete would, or access.ErrUnknown, and deletes nothing.
+func CheckDelete(ctx context.Context, client *kgo.Client, names ...string) map[string]error {
+	failed := make(map[string]error)
+	all, err := List(ctx, client, nil, nil)
+	for _, name := range names {
+		switch g := Find(all, name); {
+		case err != nil:
+			failed[name] = faults.Explain(err)
+		case g == nil:
+			failed[name] = kerr.GroupIDNotFound
+		case !g.Idle():
+			failed[name] = kerr.NonEmptyGroup
+		default:
+			failed[name] = g.Allows(ctx, client, kmsg.ACLOperationDelete)
+		}
+	}
 	return failed
 }

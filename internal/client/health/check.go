@@ -26,6 +26,8 @@ func Check(ctx context.Context, client *kgo.Client) (*Report, error) {
 // Examiner checks a cluster repeatedly. It keeps a connection to each broker, and remembers since when it has seen each fault. Its
 // methods may be called concurrently, and take turns.
 type Examiner struct {
+	CheckOnly bool // Mute, Unmute and Forget change nothing
+
 	client   *kgo.Client
 	patience time.Duration
 	busy     chan struct{} // holds a value while a method runs, and guards the fields below

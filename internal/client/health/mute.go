@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -42,6 +43,9 @@ func (e *Examiner) Forget(ctx context.Context, service string) error {
 
 // submit sends a submission through a broker that takes it. During an upgrade, those of an earlier release skip it.
 func (e *Examiner) submit(ctx context.Context, s finding.Submission) error {
+	if e.CheckOnly {
+		return e.checkSubmission(ctx, s)
+	}
 	if err := e.enter(ctx); err != nil {
 		return err
 	}
@@ -70,6 +74,25 @@ func (e *Examiner) submit(ctx context.Context, s finding.Submission) error {
 	}
 	if _, taken := tagOf(&response.UnknownTags, finding.SubmissionTag); !taken {
 		return ErrNoMutes
+	}
+	return nil
+}
+
+// checkSubmission compares a submission with the mutes and the roster of the active controller.
+func (e *Examiner) checkSubmission(ctx context.Context, s finding.Submission) error {
+	report, err := e.Check(ctx)
+	ends := func(m finding.Mute) bool { return m.Code == s.Unmute.Code && m.Subject == s.Unmute.Subject }
+	switch {
+	case err != nil:
+		return err
+	case !report.Reporting:
+		return ErrNoMutes
+	case !report.Judged:
+		return errors.New("the active controller has not reported its mutes and services")
+	case s.Unmute != nil && !slices.ContainsFunc(report.Mutes, ends):
+		return fmt.Errorf("no mute has the code %q and the subject %q", s.Unmute.Code, s.Unmute.Subject)
+	case s.Forget != "" && !slices.ContainsFunc(report.Services, func(known finding.Service) bool { return known.Name == s.Forget }):
+		return fmt.Errorf("the cluster knows no service %q", s.Forget)
 	}
 	return nil
 }

@@ -75,6 +75,9 @@ func (l *Link) Back(ctx context.Context, names []string, cut int64) ([]Return, e
 	if err := l.relink(ctx, shortened, map[string]string{kafka.TopicLink: l.Name, kafka.TopicLinkCut: fmt.Sprint(cut)}); err != nil {
 		return nil, err
 	}
+	if l.CheckOnly {
+		return all, nil
+	}
 	if err := l.awaitClosed(ctx, slices.Concat(whole, shortened)); err != nil {
 		return nil, fmt.Errorf("the topics are linked, but writes may be under way while `millrace link status %s` says closing: %w", l.Name, err)
 	}

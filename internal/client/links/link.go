@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
@@ -48,9 +49,10 @@ func refusef(format string, args ...any) error { return &Refusal{fmt.Sprintf(for
 
 // Link is a link that exists.
 type Link struct {
-	Name     string
-	Settings map[string]string // as they were when it was opened; a secret is ""
-	client   *kgo.Client
+	Name      string
+	Settings  map[string]string // as they were when it was opened; a secret is ""
+	CheckOnly bool              // Pause, Resume, Restart, Back and Delete make their checks and change nothing
+	client    *kgo.Client
 }
 
 func (l *Link) paused() bool { return config.IsTrue(l.Settings[kafka.LinkPaused]) }
@@ -81,7 +83,7 @@ func List(ctx context.Context, client *kgo.Client) ([]string, error) {
 func Open(ctx context.Context, client *kgo.Client, name string) (*Link, error) {
 	all, err := describe(ctx, client, resourceLink, []string{name})
 	if settings := all[name]; settings != nil {
-		return &Link{name, settings, client}, nil
+		return &Link{Name: name, Settings: settings, client: client}, nil
 	}
 	names, listErr := List(ctx, client)
 	switch {
@@ -130,7 +132,7 @@ func (l *Link) Alter(ctx context.Context, set map[string]string, unset []string,
 
 // Delete deletes the link. The brokers refuse that while it has copies.
 func (l *Link) Delete(ctx context.Context) error {
-	if err := alter(ctx, l.client, false, change(resourceLink, l.Name, nil, kafka.LinkServers)); err != nil {
+	if err := alter(ctx, l.client, l.CheckOnly, change(resourceLink, l.Name, nil, kafka.LinkServers)); err != nil || l.CheckOnly {
 		return err
 	}
 	return awaitSettings(ctx, l.client, resourceLink, []string{l.Name}, func(s map[string]string) bool { return s == nil })
@@ -226,8 +228,12 @@ func (l *Link) alterCopies(ctx context.Context, topics []string, set map[string]
 }
 
 func (l *Link) apply(ctx context.Context, changes ...resourceChange) error {
-	err := alter(ctx, l.client, false, changes...)
-	if err == nil && len(changes) > 0 {
+	if l.CheckOnly && len(changes) == 1 && changes[0].ResourceType == resourceLink {
+		// To validate a link, a broker tries its source. A pause needs no source.
+		return access.OnCluster(ctx, l.client, kmsg.ACLOperationAlterConfigs)
+	}
+	err := alter(ctx, l.client, l.CheckOnly, changes...)
+	if err == nil && !l.CheckOnly && len(changes) > 0 {
 		settle(ctx, l.client, changes[len(changes)-1])
 	}
 	return err

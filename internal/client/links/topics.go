@@ -164,7 +164,7 @@ func (l *Link) relink(ctx context.Context, topics localTopics, set map[string]st
 		for ; n < len(topics) && partitions+topics[n].partitions <= partitionsAtOnce; n++ {
 			partitions += topics[n].partitions
 		}
-		if err := alter(ctx, l.client, false, changeTopics(topics[:n].names(), set, unset...)...); err != nil {
+		if err := alter(ctx, l.client, l.CheckOnly, changeTopics(topics[:n].names(), set, unset...)...); err != nil {
 			return err
 		}
 		topics = topics[n:]

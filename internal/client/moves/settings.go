@@ -13,18 +13,23 @@ import (
 // ErrUnsupported is the error of a cluster that would store a setting of the balancer and not act on it.
 var ErrUnsupported = errors.New("the cluster has no balancer: it is Apache Kafka, or not all of its nodes run a Millrace that has one")
 
-// SetMode sets balance.mode of the cluster.
-func SetMode(ctx context.Context, client *kgo.Client, mode string) error {
-	return set(ctx, client, "", "balance.mode", mode)
+// SetMode sets balance.mode of the cluster. With checkOnly the cluster checks the request and changes nothing.
+func SetMode(ctx context.Context, client *kgo.Client, mode string, checkOnly bool) error {
+	return set(ctx, client, "", "balance.mode", mode, checkOnly)
 }
 
 // SetBroker sets balance.broker of one broker, which may be down. An empty value deletes the setting.
 func SetBroker(ctx context.Context, client *kgo.Client, id int32, value string) error {
-	return set(ctx, client, strconv.Itoa(int(id)), "balance.broker", value)
+	return set(ctx, client, strconv.Itoa(int(id)), "balance.broker", value, false)
+}
+
+// CheckBroker has the cluster check the request of SetBroker, and changes nothing.
+func CheckBroker(ctx context.Context, client *kgo.Client, id int32, value string) error {
+	return set(ctx, client, strconv.Itoa(int(id)), "balance.broker", value, true)
 }
 
 // set changes one setting through the first broker that answers. The client library would send it to the broker that it is about.
-func set(ctx context.Context, client *kgo.Client, resource, key, value string) error {
+func set(ctx context.Context, client *kgo.Client, resource, key, value string, checkOnly bool) error {
 	status, err := Read(ctx, client)
 	if err != nil {
 		return err
@@ -42,7 +47,7 @@ func set(ctx context.Context, client *kgo.Client, resource, key, value string) e
 			continue
 		}
 		var refused map[string]error
-		editor := configs.Editor{To: client.Broker(int(b.ID)), Kind: configs.Broker}
+		editor := configs.Editor{To: client.Broker(int(b.ID)), Kind: configs.Broker, CheckOnly: checkOnly}
 		if refused, err = editor.AlterEach(ctx, map[string][]configs.Change{resource: {change}}); err == nil {
 			return refused[resource]
 		}

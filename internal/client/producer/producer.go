@@ -123,8 +123,8 @@ func (p *Producer) Produce(ctx context.Context, r *kgo.Record, promise Promise) 
 
 // add puts a record into a lane.
 func (p *Producer) add(ctx context.Context, e entry) error {
-	if size := record.HeaderLen + e.size; size > p.RequestSize {
-		return detail(kerr.MessageTooLarge, "The message is %d bytes when serialized which is larger than %d, which is the value of the max.request.size configuration.", size, p.RequestSize)
+	if err := p.fits(e.size); err != nil {
+		return err
 	}
 	t := p.topics[e.record.Topic]
 	if t == nil {
@@ -273,4 +273,15 @@ func (p *Producer) rouse() {
 // detail is the error of a code with a text of its own.
 func detail(code *kerr.Error, format string, args ...any) error {
 	return &kadm.ErrAndMessage{Err: code, ErrMessage: fmt.Sprintf(format, args...)}
+}
+
+// Check returns the error of a record that is too large for a request. It needs no Start.
+func (p *Producer) Check(r *kgo.Record) error { return p.fits(sizeOf(r)) }
+
+func (p *Producer) fits(recordSize int) error {
+	if size := record.HeaderLen + recordSize; size > p.RequestSize {
+		return detail(kerr.MessageTooLarge, "The message is %d bytes when serialized which is larger than %d, "+
+			"which is the value of the max.request.size configuration.", size, p.RequestSize)
+	}
+	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"io"
+	"net/http"
 	"strconv"
 	"strings"
 )
@@ -30,11 +31,7 @@ func (s *Service) Call(ctx context.Context, method, path string, body any) (out 
 		return nil, nil, err
 	}
 	defer answer.Body.Close()
-	for _, line := range answer.Header.Values("Warning") {
-		if text, err := strconv.Unquote(strings.TrimPrefix(line, "299 - ")); err == nil {
-			warnings = append(warnings, text)
-		}
-	}
+	warnings = Warnings(answer.Header)
 	if out, err = io.ReadAll(answer.Body); err != nil || answer.StatusCode < 300 {
 		return out, warnings, err
 	}
@@ -46,4 +43,14 @@ func (s *Service) Call(ctx context.Context, method, path string, body any) (out 
 		}
 	}
 	return nil, warnings, &Refusal{answer.StatusCode, said.Message}
+}
+
+// Warnings returns the texts of the Warning headers of an answer.
+func Warnings(h http.Header) (warnings []string) {
+	for _, line := range h.Values("Warning") {
+		if text, err := strconv.Unquote(strings.TrimPrefix(line, "299 - ")); err == nil {
+			warnings = append(warnings, text)
+		}
+	}
+	return warnings
 }

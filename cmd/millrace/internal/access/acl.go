@@ -155,6 +155,7 @@ func aclAddCommand(word string, permission kmsg.ACLPermissionType) *cobra.Comman
 		Example: "  millrace acl " + word + " orders write topic:orders*", Args: command.Arguments(3, 3, aclRuleUse), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	c.ControllerFlag(cmd)
 	cmd.Flags().StringVar(&host, "host", "*", "the client address that the entry applies to")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -168,15 +169,29 @@ func aclAddCommand(word string, permission kmsg.ACLPermissionType) *cobra.Comman
 		}
 		defer cl.Close()
 		added := withPermission(rules, permission)
-		if err := access.AddRules(cmd.Context(), cl.Requestor(), added); err != nil {
+		if err := addRules(cmd, cl, added); err != nil {
 			return err
 		}
 		for _, r := range added {
-			fmt.Fprintf(cmd.OutOrStdout(), "Added: %s\n", r)
+			fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", command.Did(cmd, "Added", "Would add"), r)
 		}
 		return nil
 	}
 	return cmd
+}
+
+// addRules adds the entries of one principal.
+func addRules(cmd *cobra.Command, cl *command.Cluster, rules []access.Rule) error {
+	if !command.DryRun(cmd) {
+		return access.AddRules(cmd.Context(), cl.Requestor(), rules)
+	}
+	if kind, name, _ := strings.Cut(rules[0].Principal, ":"); kind == "" || name == "" {
+		return fmt.Errorf("the principal %q is not of the form type:name", rules[0].Principal)
+	}
+	if _, err := access.RulesLike(cmd.Context(), cl.Requestor(), rules); err != nil { // fails without an authorizer
+		return err
+	}
+	return cl.May(cmd, kmsg.ACLOperationAlter)
 }
 
 func aclRemoveCommand() *cobra.Command {
@@ -191,6 +206,7 @@ func aclRemoveCommand() *cobra.Command {
 		Example: "  millrace acl remove orders write topic:orders*", Args: command.Arguments(3, 3, aclRuleUse), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	c.ControllerFlag(cmd)
 	cmd.Flags().StringVar(&host, "host", "", "only entries that apply to this client address")
 	yes.Flag(cmd)
@@ -207,12 +223,19 @@ func aclRemoveCommand() *cobra.Command {
 		if err := yes.Ask(cmd, "Remove the entries that allow or deny %s?", strings.Join(args, " ")); err != nil {
 			return err
 		}
-		removed, err := access.RemoveRules(cmd.Context(), cl.Requestor(), withPermission(rules, kmsg.ACLPermissionTypeAny))
+		remove := access.RemoveRules
+		if command.DryRun(cmd) {
+			if err := cl.May(cmd, kmsg.ACLOperationAlter); err != nil {
+				return err
+			}
+			remove = access.RulesLike
+		}
+		removed, err := remove(cmd.Context(), cl.Requestor(), withPermission(rules, kmsg.ACLPermissionTypeAny))
 		for _, r := range removed {
-			fmt.Fprintf(cmd.OutOrStdout(), "Removed: %s\n", r)
+			fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", command.Did(cmd, "Removed", "Would remove"), r)
 		}
 		if err == nil && len(removed) == 0 {
-			return fmt.Errorf("there is no such entry; `%s` shows those about the resource", c.Suggest("acl", "list", args[2]))
+			return fmt.Errorf("there is no such entry; %s shows those about the resource", c.Suggest("acl", "list", args[2]))
 		}
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 
 func aclExplainCommand() *cobra.Command {
 	var (
+		out  command.OutputFlag
 		c    command.Connection
 		host string
 	)
@@ -30,6 +31,7 @@ It ends with 0 when the operation is allowed and with 1 when it is denied.`,
 		Args:    command.Arguments(3, 3, aclRuleUse), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	c.Flags(cmd)
+	out.Flag(cmd, "text")
 	cmd.Flags().StringVar(&host, "host", "", "the address that the client comes from; without it entries for one address do not count")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		asked, err := parseACLRule(args, host)
@@ -58,13 +60,25 @@ It ends with 0 when the operation is allowed and with 1 when it is denied.`,
 			word = "may not"
 			why += settings.proviso(asked[0], rules)
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "%s %s %s %s: %s\n", asked[0].Principal, word, access.Word(asked[0].Operation), asked[0].Resource, why)
+		d := decision{asked[0].Principal, access.Word(asked[0].Operation), asked[0].Resource.String(), allowed, why}
+		if err := out.Print(cmd, d, fmt.Sprintf("%s %s %s %s: %s\n", d.Principal, word, d.Operation, d.Resource, why)); err != nil {
+			return err
+		}
 		if !allowed {
 			return command.ExitCode(1)
 		}
 		return nil
 	}
 	return cmd
+}
+
+// decision is what `acl explain --output json` prints.
+type decision struct {
+	Principal string `json:"principal"`
+	Operation string `json:"operation"`
+	Resource  string `json:"resource"`
+	Allowed   bool   `json:"allowed"`
+	Why       string `json:"why"`
 }
 
 // authorizerSettings are what decides beside the entries.

@@ -20,6 +20,7 @@ import (
 
 func aclLearnCommand() *cobra.Command {
 	var (
+		out   command.OutputFlag
 		c     command.Connection
 		topic string
 	)
@@ -28,7 +29,7 @@ func aclLearnCommand() *cobra.Command {
 		Long: `Learn reads the log of decisions and prints the commands that allow each principal what it did, and nothing more. Let the clients run for a
 while on nodes with these settings before:
 
-  authorizer.class.Name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+  authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
   audit.topic=audit
   authorizer.learning=true
 
@@ -36,6 +37,7 @@ Then run the commands, and take authorizer.learning away.`,
 		Example: "  millrace acl learn\n  millrace acl learn orders | sh", ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	c.Flags(cmd)
+	out.Flag(cmd, "text")
 	cmd.Flags().StringVar(&topic, "topic", "audit", "the topic that audit.topic names")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		cl, err := c.Open(cmd, nil)
@@ -69,11 +71,22 @@ Then run the commands, and take authorizer.learning away.`,
 				cmd.PrintErrf("Left out: %s %s %s %q. An entry cannot have this name alone.\n", r.Principal, strings.Join(words, ","), strings.ToLower(r.Kind.String()), r.Name)
 				continue
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "%s acl allow %s %s %s\n", c.Called, command.Quoted(r.Principal), strings.Join(words, ","), command.Quoted(r.Resource.String()))
+			p := proposal{r.Principal, words, r.Resource.String()}
+			text := fmt.Sprintln(c.Called, "acl allow", command.Quoted(p.Principal), strings.Join(words, ","), command.Quoted(p.Resource))
+			if err := out.Print(cmd, p, text); err != nil {
+				return err
+			}
 		}
 		return nil
 	}
 	return cmd
+}
+
+// proposal is a line of `acl learn --output json`.
+type proposal struct {
+	Principal  string   `json:"principal"`
+	Operations []string `json:"operations"`
+	Resource   string   `json:"resource"`
 }
 
 // decisions reads the log of decisions to its end.

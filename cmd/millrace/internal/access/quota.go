@@ -126,6 +126,7 @@ func quotaSetCommand() *cobra.Command {
 		Args: command.Arguments(2, -1, "an owner and a quota, such as user=orders produce=10MiB"), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		of, rest, err := parseQuota(args)
 		if err != nil {
@@ -168,6 +169,7 @@ func quotaRemoveCommand() *cobra.Command {
 		Args: command.Arguments(1, -1, "an owner, such as user=orders"), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	yes.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		of, words, err := parseQuota(args)
@@ -205,9 +207,9 @@ func alterQuota(cmd *cobra.Command, c *command.Connection, of kadm.ClientQuotaEn
 		return err
 	}
 	defer cl.Close()
-	if err := access.AlterQuotas(cmd.Context(), cl.Client, of, ops, false); err != nil {
+	if err := access.AlterQuotas(cmd.Context(), cl.Client, of, ops, command.DryRun(cmd)); err != nil {
 		return err
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "Altered the quotas of %s.\n", quotaOwner(of))
+	fmt.Fprintf(cmd.OutOrStdout(), "%s the quotas of %s.\n", command.Did(cmd, "Altered", "Would alter"), quotaOwner(of))
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/access"
@@ -45,8 +46,12 @@ func userAddCommand() *cobra.Command {
 		Args: command.Arguments(1, 1, "the name of a user"), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	cmd.Flags().BoolVar(&stdin, "password-stdin", false, "read the password from the input")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if args[0] == "" {
+			return errors.New("the name of the user is empty")
+		}
 		password := rand.Text()
 		if stdin {
 			text, err := io.ReadAll(io.LimitReader(cmd.InOrStdin(), 4096))
@@ -63,6 +68,12 @@ func userAddCommand() *cobra.Command {
 			return err
 		}
 		defer cl.Close()
+		if command.DryRun(cmd) {
+			if err := cl.May(cmd, kmsg.ACLOperationAlter); err != nil {
+				return err
+			}
+			return command.Would(cmd, "give the user %s a new password", args[0])
+		}
 		if err := access.SetPassword(cmd.Context(), cl.Admin, args[0], password, scramMechanisms...); err != nil {
 			return err
 		}
@@ -115,6 +126,7 @@ func userRemoveCommand() *cobra.Command {
 		Args: command.Arguments(1, 1, "the name of a user"), ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	yes.Flag(cmd)
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, args []string) error {
 		users, err := cl.Admin.DescribeUserSCRAMs(cmd.Context(), args[0])
@@ -123,6 +135,12 @@ func userRemoveCommand() *cobra.Command {
 		}
 		if u := users[args[0]]; u.Err != nil {
 			return fmt.Errorf("there is no user %s: %w", args[0], u.Err)
+		}
+		if command.DryRun(cmd) {
+			if err := cl.May(cmd, kmsg.ACLOperationAlter); err != nil {
+				return err
+			}
+			return command.Would(cmd, "remove the user %s", args[0])
 		}
 		if err := yes.Ask(cmd, "Remove the user %s? Clients can no longer log in with it.", args[0]); err != nil {
 			return err

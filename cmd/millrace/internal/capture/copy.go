@@ -1,6 +1,7 @@
 package capture
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -72,6 +73,7 @@ It does not stop the connector's first snapshot.`,
 
 func (s *signaler) flags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&s.name, "name", "", "the `NAME` of the connector (default the only one that captures changes)")
+	command.DryRunFlag(cmd)
 	s.Flags(cmd)
 }
 
@@ -79,6 +81,9 @@ func (s *signaler) copy(cmd *cobra.Command, tables []string) error {
 	id, err := s.send(cmd, "execute-snapshot", tables)
 	if err != nil {
 		return err
+	}
+	if command.DryRun(cmd) {
+		return command.Would(cmd, "restart the task of %s, and copy %s", s.name, strings.Join(tables, ", "))
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "Connector %s copies %s. `millrace capture cancel` stops that.\n", s.name, strings.Join(tables, ", "))
 	if s.noWait {
@@ -131,6 +136,9 @@ func (s *signaler) cancel(cmd *cobra.Command, tables []string) error {
 	id, err := s.send(cmd, "stop-snapshot", tables)
 	if err != nil {
 		return err
+	}
+	if command.DryRun(cmd) {
+		return command.Would(cmd, "restart the task of %s, and stop copying %s", s.name, cmp.Or(strings.Join(tables, ", "), "all tables"))
 	}
 	return s.outcome(cmd, id, func(r *connect.Report) string {
 		return fmt.Sprintf("Connector %s has taken the request. Tables left to copy: %d.", s.name, r.Figures[remaining])
@@ -216,6 +224,9 @@ func (s *signaler) send(cmd *cobra.Command, kind string, tables []string) (id in
 	list = slices.DeleteFunc(list, func(earlier signal) bool { return earlier.ID <= report.Figures[lastSignal] })
 	text, _ := json.Marshal(append(list, signal{id, kind, s.dataOf(tables)})) // numbers, texts and valid JSON
 	props[signalsKey] = string(text)
+	if command.DryRun(cmd) {
+		return id, nil
+	}
 	return id, s.Put(cmd, props)
 }
 

@@ -30,10 +30,18 @@ var kafkaFlags = map[string]string{
 	"group reset-offsets":       "use `millrace group reset GROUP`",
 }
 
-// flagHint returns what to type in place of an unknown flag that users know from Kafka's scripts, "" for other flags.
+// flagHint returns what to type in place of an unknown flag that users know from Kafka's scripts or other commands, or "".
 func flagHint(cmd *cobra.Command, flag string) string {
 	if hint := kafkaFlags[strings.TrimPrefix(cmd.CommandPath(), "millrace ")+" "+flag]; hint != "" {
 		return hint
+	}
+	if cmd.Flags().Lookup("dry-run") != nil {
+		switch flag {
+		case "plan":
+			return "use --dry-run"
+		case "execute":
+			return "the command acts without it, and --dry-run only checks"
+		}
 	}
 	if (flag == "topic" || flag == "group") && strings.Contains(cmd.Use, " "+strings.ToUpper(flag)) {
 		return fmt.Sprintf("the %s is an argument: `%s %s`", flag, cmd.Parent().CommandPath(), cmd.Use)

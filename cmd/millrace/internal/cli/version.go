@@ -10,15 +10,19 @@ import (
 )
 
 func versionCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "version",
-		Short: "Print the version of this binary",
-		Args:  command.Arguments(0, 0, "no argument"),
+	var out command.OutputFlag
+	cmd := &cobra.Command{
+		Use:     "version",
+		Short:   "Print the version of this binary",
+		Example: "  millrace version --output json",
+		Args:    command.Arguments(0, 0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := fmt.Fprint(cmd.OutOrStdout(), versionLine())
-			return err
+			return out.Print(cmd, map[string]string{"version": command.Version(), "kafka": command.KafkaLevel,
+				"go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH}, versionLine())
 		},
 	}
+	out.Flag(cmd, "text")
+	return cmd
 }
 
 func versionLine() string {

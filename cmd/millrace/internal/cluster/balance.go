@@ -39,6 +39,7 @@ fair share, which follows its disks and its rack. --moves, --file, --execute and
 		Args: command.Arguments(0, 0, "no argument"),
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	p.out.Flag(cmd, "table")
 	f := cmd.Flags()
 	f.StringVar(&mode, "mode", "", "set balance.mode of the cluster: off, needed or even")
@@ -65,10 +66,18 @@ fair share, which follows its disks and its rack. --moves, --file, --execute and
 			return err
 		}
 		defer cl.Close()
-		if slices.ContainsFunc(planning, f.Changed) {
+		if slices.ContainsFunc(planning, f.Changed) || command.DryRun(cmd) && mode == "" {
 			return p.run(cmd, cl)
 		}
-		return showBalance(cmd.Context(), cmd.OutOrStdout(), cl, mode, p.out.JSON)
+		if mode != "" {
+			if err := moves.SetMode(cmd.Context(), cl.Client, mode, command.DryRun(cmd)); err != nil {
+				return faults.Explain(err)
+			}
+		}
+		if command.DryRun(cmd) && !p.out.JSON {
+			return command.Would(cmd, "set balance.mode=%s", mode)
+		}
+		return showBalance(cmd.Context(), cmd.OutOrStdout(), cl, p.out.JSON)
 	}
 	return cmd
 }
@@ -97,13 +106,8 @@ type balanceMove struct {
 	ByHand    bool   `json:"byHand"`
 }
 
-// showBalance sets the mode unless that is empty, and prints the state.
-func showBalance(ctx context.Context, w io.Writer, cl *command.Cluster, mode string, json bool) error {
-	if mode != "" {
-		if err := moves.SetMode(ctx, cl.Client, mode); err != nil {
-			return faults.Explain(err)
-		}
-	}
+// showBalance prints the state of the balancer.
+func showBalance(ctx context.Context, w io.Writer, cl *command.Cluster, json bool) error {
 	s, err := moves.Read(ctx, cl.Client)
 	if err != nil {
 		return faults.Explain(err)

@@ -36,6 +36,7 @@ Drain refuses if the other brokers are too few for the replicas, or have too lit
 		Args: command.Arguments(1, 1, "the id of a broker"),
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	cmd.Flags().BoolVar(&cancel, "cancel", false, "end the drain; the broker gets its share again, unless balancing is off")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		id, err := strconv.ParseInt(args[0], 10, 32)
@@ -77,6 +78,13 @@ func (d drainer) of(status *moves.Status) *moves.Broker {
 	return nil
 }
 
+func (d drainer) set(ctx context.Context, value string) error {
+	if command.DryRun(d.cmd) {
+		return moves.CheckBroker(ctx, d.Client, d.id, value)
+	}
+	return moves.SetBroker(ctx, d.Client, d.id, value)
+}
+
 func (d drainer) cancel(ctx context.Context, status *moves.Status) error {
 	if d.of(status).Setting != balance.Drain.String() {
 		return fmt.Errorf("broker %d does not drain", d.id)
@@ -85,17 +93,17 @@ func (d drainer) cancel(ctx context.Context, status *moves.Status) error {
 	if status.Mode == balance.Off.String() {
 		next, then = balance.Open, "Balancing is off, so the replicas that have left do not come back."
 	}
-	if err := moves.SetBroker(ctx, d.Client, d.id, next.String()); err != nil {
+	if err := d.set(ctx, next.String()); err != nil {
 		return faults.Explain(err)
 	}
-	fmt.Fprintf(d.cmd.OutOrStdout(), "Broker %d no longer drains. %s\n", d.id, then)
+	fmt.Fprintf(d.cmd.OutOrStdout(), "Broker %d %s. %s\n", d.id, command.Did(d.cmd, "no longer drains", "would no longer drain"), then)
 	return nil
 }
 
 func (d drainer) drain(ctx context.Context, status *moves.Status) error {
 	b, out := d.of(status), d.cmd.OutOrStdout()
 	if b.Setting != balance.Drain.String() {
-		if err := moves.SetBroker(ctx, d.Client, d.id, balance.Drain.String()); err != nil {
+		if err := d.set(ctx, balance.Drain.String()); err != nil {
 			return faults.Explain(err)
 		}
 	}
@@ -105,6 +113,9 @@ func (d drainer) drain(ctx context.Context, status *moves.Status) error {
 	}
 	if warning := voterWarning(voters, d.id); warning != "" {
 		fmt.Fprintln(d.cmd.ErrOrStderr(), warning)
+	}
+	if command.DryRun(d.cmd) {
+		return command.Would(d.cmd, "drain broker %d: %s", d.id, holdings(b))
 	}
 	if b.Replicas > 0 {
 		fmt.Fprintf(out, "Broker %d drains: %s. Ctrl-C leaves it to the cluster; --cancel ends it.\n", d.id, holdings(b))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/health"
@@ -18,6 +19,12 @@ func examining(c *command.Connection, do func(*cobra.Command, *health.Examiner, 
 	return c.Run(func(cmd *cobra.Command, cl *command.Cluster, args []string) error {
 		e := health.NewExaminer(cl.Client, health.Patience)
 		defer e.Close()
+		e.CheckOnly = command.DryRun(cmd)
+		if e.CheckOnly {
+			if err := cl.May(cmd, kmsg.ACLOperationAlterConfigs); err != nil {
+				return err
+			}
+		}
 		return do(cmd, e, args)
 	})
 }
@@ -58,6 +65,7 @@ any finding, as for planned work, covers all that come. Muting needs AlterConfig
 		ValidArgsFunction: completeCodes,
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	cmd.Flags().StringVar(&lasts, "for", "", "how long the mute lasts: a `DURATION` such as 30m, 4h or 2d")
 	cmd.RegisterFlagCompletionFunc("for", cobra.NoFileCompletions)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -78,7 +86,8 @@ any finding, as for planned work, covers all that come. Muting needs AlterConfig
 			if n := subjectsOf(covered); n > 0 {
 				covers = fmt.Sprintf("It covers %s, and ends early if that gets worse.", command.Plural(n, "finding"))
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Muted %s until %s. %s\n", strings.Join(args, " "), Clock(new(time.Now().Add(duration))), covers)
+			fmt.Fprintf(cmd.OutOrStdout(), "%s %s until %s. %s\n", command.Did(cmd, "Muted", "Would mute"),
+				strings.Join(args, " "), Clock(new(time.Now().Add(duration))), covers)
 			return nil
 		})(cmd, args)
 	}
@@ -118,12 +127,13 @@ func unmuteCommand() *cobra.Command {
 		ValidArgsFunction: completeCodes,
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	cmd.RunE = examining(&c, func(cmd *cobra.Command, e *health.Examiner, args []string) error {
 		code, subject := codeAndSubject(args)
 		if err := e.Unmute(cmd.Context(), code, subject); err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "Ended the mute of %s.\n", strings.Join(args, " "))
+		fmt.Fprintf(cmd.OutOrStdout(), "%s the mute of %s.\n", command.Did(cmd, "Ended", "Would end"), strings.Join(args, " "))
 		return nil
 	})
 	return cmd
@@ -147,6 +157,7 @@ still runs enters the list again with its next report. Forgetting needs AlterCon
 		},
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	cmd.RunE = examining(&c, func(cmd *cobra.Command, e *health.Examiner, args []string) error {
 		if args[0] == "" {
 			return command.Usagef("the name of the service is empty")
@@ -154,7 +165,7 @@ still runs enters the list again with its next report. Forgetting needs AlterCon
 		if err := e.Forget(cmd.Context(), args[0]); err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "Forgot the service %s.\n", args[0])
+		fmt.Fprintf(cmd.OutOrStdout(), "%s the service %s.\n", command.Did(cmd, "Forgot", "Would forget"), args[0])
 		return nil
 	})
 	return cmd

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/balance"
@@ -54,11 +55,14 @@ func (p *planFlags) run(cmd *cobra.Command, cl *command.Cluster) error {
 	} else {
 		plan.print(cmd.OutOrStdout(), p)
 	}
-	if err == nil && p.file != "" {
+	if err == nil && p.file != "" && !command.DryRun(cmd) {
 		err = os.WriteFile(p.file, []byte(plan.reassignments().Wanted().File(nil)+"\n"), 0o644)
 	}
 	if err != nil || !p.execute {
 		return err
+	}
+	if command.DryRun(cmd) {
+		return cmp.Or(cl.May(cmd, kmsg.ACLOperationAlter), p.leftBehind(plan))
 	}
 	return p.carryOut(cmd, cl, plan)
 }
@@ -74,16 +78,22 @@ func (p *planFlags) carryOut(cmd *cobra.Command, cl *command.Cluster, plan plann
 	if !p.out.JSON && len(plan.Moves) > 0 {
 		fmt.Fprintf(cmd.OutOrStdout(), "Reassigned %s.\n", command.Plural(int64(len(plan.Moves)-skipped), "partition"))
 	}
+	if skipped > 0 {
+		return fmt.Errorf("%s changed meanwhile, and did not move; the same command plans anew",
+			command.Plural(int64(skipped), "partition"))
+	}
+	return p.leftBehind(plan)
+}
+
+// leftBehind returns an error if the plan does not empty the brokers of --without.
+func (p *planFlags) leftBehind(plan plannedPlacement) error {
 	stay := 0
 	for _, w := range plan.Waits {
 		if w.Index >= 0 && slices.Contains(p.without, w.Broker) {
 			stay++
 		}
 	}
-	switch {
-	case skipped > 0:
-		return fmt.Errorf("%s changed meanwhile, and did not move; the same command plans anew", command.Plural(int64(skipped), "partition"))
-	case stay > 0:
+	if stay > 0 {
 		return fmt.Errorf("%s could not leave the brokers of --without", command.Plural(int64(stay), "replica"))
 	}
 	return nil

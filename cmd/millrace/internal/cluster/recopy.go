@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -35,6 +36,7 @@ last comparison in place of this one.`,
 		ValidArgsFunction: command.CompleteTopics(&c, 1),
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	yes.Flag(cmd)
 	cmd.Flags().Int32Var(&node, "node", 0, "the `id` of the broker whose replica is replaced")
 	cmd.Flags().BoolVar(&ask.BelowMinISR, "below-min-isr", false,
@@ -62,12 +64,28 @@ last comparison in place of this one.`,
 		case !slices.Contains(detail.Replicas, node):
 			return fmt.Errorf("node %d has no replica of %s; its replicas are on %s", node, p, command.JoinIDs(detail.Replicas))
 		}
+		if command.DryRun(cmd) {
+			return checkRecopy(cmd, cl, p, node, detail.ISR)
+		}
 		if err := yes.Ask(cmd, "Set the replica of %s on node %d aside, and copy it anew?", p, node); err != nil {
 			return err
 		}
 		return verifier{Cluster: cl, cmd: cmd}.recopy(p, node, ask)
 	})
 	return cmd
+}
+
+// checkRecopy is the dry run. To answer a watch, the node checks the user's right, the replica and its disk.
+func checkRecopy(cmd *cobra.Command, cl *command.Cluster, p replicas.Partition, node int32, inSync []int32) error {
+	_, err := replicas.Recopy(cmd.Context(), cl.Client, p, node, verifyproto.RecopyAsk{Watch: true})
+	if err == nil && !slices.ContainsFunc(inSync, func(id int32) bool { return id != node }) {
+		err = errors.New("no other replica is in sync")
+	}
+	if err != nil {
+		return fmt.Errorf("cannot copy %s anew on node %d: %w", p, node, faults.Explain(err))
+	}
+	command.Unchecked(cmd, "min.insync.replicas, free space, and damage in the replicas")
+	return command.Would(cmd, "set the replica of %s on node %d aside, and copy it anew", p, node)
 }
 
 func (v verifier) recopy(p replicas.Partition, node int32, ask verifyproto.RecopyAsk) error {

@@ -27,6 +27,20 @@ func Complete(cmd *cobra.Command, c *Connection, word string, list func(context.
 	return slices.DeleteFunc(list(ctx, cl), func(name string) bool { return !strings.HasPrefix(name, word) })
 }
 
+// CompleteFrom completes the first `most` arguments, or all if most is -1, with the names that list gets from a service.
+func CompleteFrom(most int, list func(*cobra.Command) []string) cobra.CompletionFunc {
+	return func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
+		if most >= 0 && len(args) >= most {
+			return nil, cobra.ShellCompDirectiveDefault
+		}
+		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
+		defer cancel()
+		cmd.SetContext(ctx)
+		unfit := func(name string) bool { return !strings.HasPrefix(name, word) || slices.Contains(args, name) }
+		return slices.DeleteFunc(list(cmd), unfit), cobra.ShellCompDirectiveNoFileComp
+	}
+}
+
 // completeArguments completes the first `most` arguments, or all if most is -1. It leaves out names that are already on the
 // command line.
 func completeArguments(c *Connection, most int, list func(context.Context, *Cluster) []string) cobra.CompletionFunc {

@@ -21,6 +21,7 @@ import (
 type PropertyFlags struct {
 	file, profile string
 	Properties    []string
+	Implied       []string // by other flags or by the command; they override Properties, and no suggestion repeats them
 }
 
 // Flags adds them to a command: to its own flags, or to those that its subcommands have as well.
@@ -40,7 +41,7 @@ func (f *PropertyFlags) Flags(cmd *cobra.Command, set *pflag.FlagSet, what strin
 // propertyFlagsOf returns what a command was given.
 func propertyFlagsOf(cmd *cobra.Command) *PropertyFlags {
 	words, _ := cmd.Flags().GetStringArray("property")
-	return &PropertyFlags{FlagText(cmd, "command-config"), FlagText(cmd, "profile"), words}
+	return &PropertyFlags{file: FlagText(cmd, "command-config"), profile: FlagText(cmd, "profile"), Properties: words}
 }
 
 // Given reports whether the command line names a file, a profile or a property.
@@ -74,7 +75,7 @@ func (f *PropertyFlags) Read() (*readProperties, error) {
 		}
 		file, r.from = r.profile.File, "the profile "+r.profile.name
 	}
-	for _, word := range f.Properties {
+	for _, word := range slices.Concat(f.Properties, f.Implied) {
 		key, value, ok := strings.Cut(word, "=")
 		if !ok {
 			return nil, Usagef("--property is %q; it is KEY=VALUE", word)

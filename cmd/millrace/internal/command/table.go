@@ -99,6 +99,18 @@ func (o *OutputFlag) Flag(cmd *cobra.Command, plain string) {
 	cmd.RegisterFlagCompletionFunc("output", cobra.FixedCompletions([]string{plain, "json"}, cobra.ShellCompDirectiveNoFileComp))
 }
 
+// Print prints the object as JSON, or else the text.
+func (o OutputFlag) Print(cmd *cobra.Command, object any, text string) error {
+	if o.JSON {
+		return PrintJSON(cmd.OutOrStdout(), object)
+	}
+	_, err := io.WriteString(cmd.OutOrStdout(), text)
+	return err
+}
+
+// List returns the items as a list that is [] in JSON when it is empty, and not null.
+func List[T any](items []T) []T { return append([]T{}, items...) }
+
 // outputValue is the pflag.Value of --output.
 type outputValue struct {
 	flag  *OutputFlag

@@ -22,9 +22,9 @@ func (f *YesFlag) Flag(cmd *cobra.Command) {
 	cmd.Flags().BoolVarP(&f.Yes, "yes", "y", false, "do not ask")
 }
 
-// Ask asks on a terminal, unless --yes is given. It returns an error that ends the command if the answer is not yes.
+// Ask asks on a terminal, unless --yes or --dry-run is given. It returns an error that ends the command if the answer is not yes.
 func (f *YesFlag) Ask(cmd *cobra.Command, format string, args ...any) error {
-	if f.Yes || !Interactive(cmd) {
+	if f.Yes || DryRun(cmd) || !Interactive(cmd) {
 		return nil
 	}
 	if ok, err := confirm(cmd, fmt.Sprintf(format, args...)); err != nil || !ok {

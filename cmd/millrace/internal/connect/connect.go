@@ -5,10 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/http"
+	"maps"
 	"net/url"
 	"path/filepath"
-	"slices"
 	"strings"
 	"syscall"
 
@@ -16,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/client/connectors"
 	"github.com/millrace-io/millrace/internal/client/service"
 )
 
@@ -36,23 +36,38 @@ of Apache Kafka.`,
 	cmd.PersistentFlags().String("url", "", command.BesideWorker.Usage("the `URL` of a worker's REST API; with a name and password as http://NAME:PASSWORD@HOST:PORT"))
 	new(command.PropertyFlags).Flags(cmd, cmd.PersistentFlags(), "connect.url, connect.ssl.* or ssl.*, and basic.auth.user.info")
 	cmd.AddCommand(workerCommand(), c.list(), c.plugins(), c.create(), c.status(), c.explain(), c.offsets(), c.replay(), c.delete(),
-		checkCommand(), moveCommand(), tryCommand(), fromLogstashCommand())
+		c.show(), c.reset(), checkCommand(), moveCommand(), tryCommand(), fromLogstashCommand())
 	for _, do := range []struct{ verb, method, path, short, done string }{
 		{"pause", "PUT", "/pause", "Pause a connector; its tasks stay on their workers", "Paused"},
 		{"resume", "PUT", "/resume", "Resume a paused or stopped connector", "Resumed"},
 		{"stop", "PUT", "/stop", "Stop a connector and end its tasks", "Stopped"},
 		{"restart", "POST", "/restart?includeTasks=true", "Restart a connector with all its tasks", "Restarted"},
 	} {
-		cmd.AddCommand(&cobra.Command{
+		steer := &cobra.Command{
 			Use: do.verb + " NAME", Short: do.short, Example: "  millrace connect " + do.verb + " lines", Args: command.Arguments(1, 1, "the name of a connector"),
 			RunE: func(cmd *cobra.Command, args []string) error {
+				if command.DryRun(cmd) {
+					if _, err := c.config(cmd, args[0]); err != nil {
+						return err
+					}
+					return command.Would(cmd, "%s connector %s", do.verb, args[0])
+				}
 				if _, err := c.call(cmd, do.method, "/connectors/"+url.PathEscape(args[0])+do.path, nil); err != nil {
 					return err
 				}
 				fmt.Fprintf(cmd.OutOrStdout(), "%s connector %s.\n", do.done, args[0])
 				return nil
 			},
-		})
+		}
+		command.DryRunFlag(steer)
+		cmd.AddCommand(steer)
+	}
+	for _, sub := range cmd.Commands() {
+		if strings.Contains(sub.Use, " [NAME…]") {
+			sub.ValidArgsFunction = command.CompleteFrom(-1, c.names)
+		} else if strings.Contains(sub.Use, " NAME") && sub.Name() != "create" {
+			sub.ValidArgsFunction = command.CompleteFrom(1, c.names)
+		}
 	}
 	return cmd
 }
@@ -73,6 +88,27 @@ func (workerClient) call(cmd *cobra.Command, method, path string, body any) ([]b
 		fmt.Fprintln(cmd.ErrOrStderr(), "Warning:", text)
 	}
 	return out, unreached(err, "url")
+}
+
+// read decodes the answer to a GET.
+func (c workerClient) read(cmd *cobra.Command, path string, into any) error {
+	text, err := c.call(cmd, "GET", path, nil)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(text, into)
+}
+
+// config returns the configuration of a connector that must exist.
+func (c workerClient) config(cmd *cobra.Command, name string) (config map[string]string, err error) {
+	err = c.read(cmd, "/connectors/"+url.PathEscape(name)+"/config", &config)
+	return config, err
+}
+
+// names returns the connectors for a completion, and none after an error.
+func (c workerClient) names(cmd *cobra.Command) (all []string) {
+	_ = c.read(cmd, "/connectors", &all)
+	return all
 }
 
 // unreached explains the error of a request to the worker that a flag names.
@@ -97,76 +133,11 @@ type workerError struct {
 
 func (e *workerError) Error() string { return e.message }
 
-type connectStatus struct {
-	Name      string
-	Type      string
-	Connector connectState
-	Tasks     []struct {
-		ID int
-		connectState
-	}
-}
-
-type connectState struct {
-	State, Trace string
-	Worker       string `json:"worker_id"`
-}
-
-// summary returns the worst state of a connector and its tasks, and what the tasks do.
-func (s connectStatus) summary() (state, tasks string) {
-	state = strings.ToLower(s.Connector.State)
-	running, trouble := 0, ""
-	for _, task := range s.Tasks {
-		line, _, _ := strings.Cut(task.Trace, "\n")
-		switch {
-		case task.State == "FAILED": // the connector's own state stays RUNNING
-			state = "failed"
-		case service.Retrying(line):
-			if state == "running" {
-				state, trouble = "retrying", fmt.Sprintf("; task %d is %s", task.ID, line)
-			}
-		case task.State == "RUNNING" || task.State == "PAUSED":
-			if task.State == "RUNNING" {
-				running++
-			}
-			if line != "" && trouble == "" {
-				trouble = fmt.Sprintf("; task %d has %s", task.ID, line)
-			}
-		}
-	}
-	return state, fmt.Sprintf("%d of %d run%s", running, len(s.Tasks), trouble)
-}
-
-func (c workerClient) list() *cobra.Command {
-	return &cobra.Command{
-		Use: "list", Short: "List the connectors", Args: command.Arguments(0, 0, "no argument"),
-		Long: `List prints each connector with its state. The state is failed if the connector or any of its tasks has failed,
-and retrying if a task moves no data because of an error. Skipped records are named beside the tasks.
-"millrace connect explain NAME" says more.`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			out, err := c.call(cmd, "GET", "/connectors?expand=status", nil)
-			if err != nil {
-				return err
-			}
-			var all map[string]struct{ Status connectStatus }
-			if err := json.Unmarshal(out, &all); err != nil {
-				return err
-			}
-			t := command.NewTable("CONNECTOR", "TYPE", "STATE", "TASKS")
-			for _, name := range command.SortedKeys(all) {
-				s := all[name].Status
-				state, tasks := s.summary()
-				t.Add(name, s.Type, state, tasks)
-			}
-			t.Print(cmd.OutOrStdout())
-			return nil
-		},
-	}
-}
-
 func (c workerClient) plugins() *cobra.Command {
-	return &cobra.Command{
+	var output command.OutputFlag
+	cmd := &cobra.Command{
 		Use: "plugins", Short: "List the classes of connectors that a worker has", Args: command.Arguments(0, 0, "no argument"),
+		Example: "  millrace connect plugins",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out, err := c.call(cmd, "GET", "/connector-plugins", nil)
 			if err != nil {
@@ -176,14 +147,15 @@ func (c workerClient) plugins() *cobra.Command {
 			if err := json.Unmarshal(out, &all); err != nil {
 				return err
 			}
-			t := command.NewTable("TYPE", "CLASS", "VERSION")
+			t := output.Listing(cmd, "TYPE", "CLASS", "VERSION")
 			for _, p := range all {
-				t.Add(p.Type, p.Class, p.Version)
+				t.Add(map[string]string{"type": p.Type, "class": p.Class, "version": p.Version}, p.Type, p.Class, p.Version)
 			}
-			t.Print(cmd.OutOrStdout())
-			return nil
+			return t.End("")
 		},
 	}
+	output.Flag(cmd, "table")
+	return cmd
 }
 
 func (c workerClient) create() *cobra.Command {
@@ -226,6 +198,12 @@ in a file, a relative path begins beside that file.`,
 			if config["name"] == "" {
 				return command.Usagef("millrace connect create needs a name; `millrace connect create --help` shows how")
 			}
+			if err := connectors.RefuseHidden(config); err != nil {
+				return fmt.Errorf("%w; `millrace connect show --secrets` prints it", err)
+			}
+			if command.DryRun(cmd) {
+				return Setup{}.checkPut(cmd, config)
+			}
 			if _, err := c.call(cmd, "PUT", "/connectors/"+url.PathEscape(config["name"])+"/config", config); err != nil {
 				return err
 			}
@@ -234,6 +212,7 @@ in a file, a relative path begins beside that file.`,
 		},
 	}
 	cmd.Flags().StringVar(&file, "file", "", "a `FILE` with the configuration: properties, or JSON")
+	command.DryRunFlag(cmd)
 	return cmd
 }
 
@@ -260,7 +239,7 @@ func (c workerClient) delete() *cobra.Command {
 		Use: "delete NAME", Example: "  millrace connect delete lines", Short: "Remove a connector; its topics and positions stay", Args: command.Arguments(1, 1, "the name of a connector"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path := "/connectors/" + url.PathEscape(args[0])
-			if !yes.Yes && command.Interactive(cmd) {
+			if command.DryRun(cmd) || !yes.Yes && command.Interactive(cmd) {
 				if _, err := c.call(cmd, "GET", path, nil); err != nil { // an unknown name needs no question
 					return err
 				}
@@ -272,10 +251,12 @@ func (c workerClient) delete() *cobra.Command {
 			if out, err := c.call(cmd, "GET", path+"/explain", nil); err == nil { // a worker of Apache Kafka lacks the route
 				_ = json.Unmarshal(out, &explained)
 			}
-			if _, err := c.call(cmd, "DELETE", path, nil); err != nil {
-				return err
+			if !command.DryRun(cmd) {
+				if _, err := c.call(cmd, "DELETE", path, nil); err != nil {
+					return err
+				}
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Deleted connector %s.\n", args[0])
+			fmt.Fprintf(cmd.OutOrStdout(), "%s connector %s.\n", command.Did(cmd, "Deleted", "Would delete"), args[0])
 			for _, sentence := range explained.Leaves {
 				fmt.Fprintln(cmd.OutOrStdout(), sentence)
 			}
@@ -283,98 +264,40 @@ func (c workerClient) delete() *cobra.Command {
 		},
 	}
 	yes.Flag(cmd)
+	command.DryRunFlag(cmd)
 	return cmd
 }
 
-func (c workerClient) status() *cobra.Command {
-	return &cobra.Command{
-		Use: "status NAME", Example: "  millrace connect status lines", Short: "Show the status of a connector and its tasks",
-		Args: command.Arguments(1, 1, "the name of a connector"),
+func (c workerClient) show() *cobra.Command {
+	var output command.OutputFlag
+	var secrets bool
+	cmd := &cobra.Command{
+		Use: "show NAME", Short: "Print the configuration of a connector", Args: command.Arguments(1, 1, "the name of a connector"),
+		Long: `Show prints [hidden] for each value that may have a secret.
+With --secrets --output json it prints a file for "connect create".`,
+		Example: "  millrace connect show lines\n  millrace connect show lines --secrets --output json > lines.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			out, err := c.call(cmd, "GET", "/connectors/"+url.PathEscape(args[0])+"/status", nil)
+			config, err := c.config(cmd, args[0])
 			if err != nil {
 				return err
 			}
-			var s connectStatus
-			if err := json.Unmarshal(out, &s); err != nil {
-				return err
-			}
-			table := command.NewTable("PART", "STATE", "WORKER")
-			table.Add("connector", strings.ToLower(s.Connector.State), s.Connector.Worker)
-			traces := []string{}
-			if s.Connector.Trace != "" {
-				traces = append(traces, "connector: "+s.Connector.Trace)
-			}
-			for _, t := range s.Tasks {
-				table.Add(fmt.Sprintf("task %d", t.ID), strings.ToLower(t.State), t.Worker)
-				if t.Trace != "" {
-					traces = append(traces, fmt.Sprintf("task %d: %s", t.ID, t.Trace))
+			if !secrets {
+				var declared []connectors.Setting // none from a worker before Kafka 3.2
+				_ = c.read(cmd, "/connector-plugins/"+url.PathEscape(config["connector.class"])+"/config", &declared)
+				shown := connectors.WithoutSecrets(config, declared)
+				if !maps.Equal(shown, config) {
+					cmd.PrintErrln("Values that may have a secret are hidden; --secrets prints them.")
 				}
+				config = shown
 			}
-			table.Print(cmd.OutOrStdout())
-			for _, trace := range traces {
-				fmt.Fprintf(cmd.OutOrStdout(), "\n%s\n", strings.TrimSpace(trace))
+			var text strings.Builder
+			for _, key := range command.SortedKeys(config) {
+				fmt.Fprintf(&text, "%s=%s\n", key, config[key])
 			}
-			return nil
+			return output.Print(cmd, config, text.String())
 		},
 	}
-}
-
-func (c workerClient) explain() *cobra.Command {
-	return &cobra.Command{
-		Use: "explain NAME", Example: "  millrace connect explain lines", Aliases: []string{"logs"}, Short: "Say why a connector does not run, and what happened to its tasks", Args: command.Arguments(1, 1, "the name of a connector"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			out, err := c.call(cmd, "GET", "/connectors/"+url.PathEscape(args[0])+"/explain", nil)
-			var refused *workerError
-			if errors.As(err, &refused) && refused.status == http.StatusNotFound && !strings.Contains(refused.message, args[0]) {
-				return c.status().RunE(cmd, args) // a worker of Apache Kafka has no more to say
-			}
-			if err != nil {
-				return err
-			}
-			var e struct {
-				Summary                    string
-				Findings, Progress, Events []string
-			}
-			if err := json.Unmarshal(out, &e); err != nil {
-				return err
-			}
-			w := cmd.OutOrStdout()
-			fmt.Fprintln(w, e.Summary)
-			for _, f := range append(e.Findings, e.Progress...) {
-				fmt.Fprintln(w, "  "+f)
-			}
-			if len(e.Events) > 0 {
-				fmt.Fprintf(w, "\n%s\n", strings.Join(e.Events, "\n"))
-			}
-			return nil
-		},
-	}
-}
-
-func (c workerClient) offsets() *cobra.Command {
-	return &cobra.Command{
-		Use: "offsets NAME", Example: "  millrace connect offsets lines", Short: "Show where a connector is in its source, or in its topics", Args: command.Arguments(1, 1, "the name of a connector"),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			out, err := c.call(cmd, "GET", "/connectors/"+url.PathEscape(args[0])+"/offsets", nil)
-			if err != nil {
-				return err
-			}
-			var all struct {
-				Offsets []struct{ Partition, Offset json.RawMessage }
-			}
-			if err := json.Unmarshal(out, &all); err != nil {
-				return err
-			}
-			lines := make([]string, 0, len(all.Offsets))
-			for _, o := range all.Offsets {
-				lines = append(lines, fmt.Sprintf("%s at %s", o.Partition, o.Offset))
-			}
-			slices.Sort(lines)
-			for _, line := range lines {
-				fmt.Fprintln(cmd.OutOrStdout(), line)
-			}
-			return nil
-		},
-	}
+	output.Flag(cmd, "text")
+	cmd.Flags().BoolVar(&secrets, "secrets", false, "also print passwords, and other values that may have a secret")
+	return cmd
 }

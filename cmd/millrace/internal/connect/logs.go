@@ -32,26 +32,32 @@ For the segment files of partitions, see "millrace log".`,
   millrace logs add nginx /var/log/nginx/access.log --to http://localhost:9200`,
 		Args: cobra.ArbitraryArgs, RunE: command.Parent,
 	}
-	cmd.AddCommand(logsAddCommand(), &cobra.Command{
+	var out command.OutputFlag
+	recipes := &cobra.Command{
 		Use: "recipes", Short: "List the formats that logs add knows", Example: "  millrace logs recipes", Args: command.Arguments(0, 0, "no argument"),
-		Run: func(cmd *cobra.Command, _ []string) {
-			t := command.NewTable("RECIPE", "READS")
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			t := out.Listing(cmd, "RECIPE", "READS")
 			for _, r := range logstash.Recipes() {
-				t.Add(r.Name, r.Doc)
+				t.Add(map[string]string{"recipe": r.Name, "reads": r.Doc}, r.Name, r.Doc)
 			}
-			t.Print(cmd.OutOrStdout())
+			return t.End("")
 		},
-	}, &cobra.Command{
+	}
+	show := &cobra.Command{
 		Use: "show RECIPE", Short: "Print the pipeline of a recipe, to copy and change", Example: "  millrace logs show nginx > nginx.conf",
 		Args: command.Arguments(1, 1, "the name of a recipe"), ValidArgsFunction: completeRecipes,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := logstash.FindRecipe(args[0])
 			if err == nil {
-				_, err = fmt.Fprint(cmd.OutOrStdout(), r.Pipeline(r.Name))
+				pipeline := r.Pipeline(r.Name)
+				err = out.Print(cmd, map[string]string{"recipe": r.Name, "pipeline": pipeline}, pipeline)
 			}
 			return err
 		},
-	})
+	}
+	out.Flag(recipes, "table")
+	out.Flag(show, "text")
+	cmd.AddCommand(logsAddCommand(), recipes, show)
 	return cmd
 }
 
@@ -95,6 +101,7 @@ If the cluster has no template for the data stream, add puts one. Run again with
 	f.StringArrayVar(&a.settings, "set", nil, "a setting of the sink as `KEY=VALUE`, such as connection.api.key=…")
 	f.BoolVar(&a.noTemplate, "no-template", false, "do not ask the cluster for its template, and put none")
 	a.Flags(cmd)
+	command.DryRunFlag(cmd)
 	return cmd
 }
 
@@ -130,6 +137,13 @@ func (a *logsAdder) run(cmd *cobra.Command, recipe string, places []string) erro
 		} else if faults != nil {
 			return errors.New(strings.Join(faults, "\n"))
 		}
+	}
+	if command.DryRun(cmd) {
+		if !a.noTemplate {
+			command.Unchecked(cmd, "the template of the data stream")
+		}
+		return command.Would(cmd, "configure %d connectors. %s into topic %s",
+			len(connectors), describeSources(cmd, plan.Sources), plan.Topic)
 	}
 	var sentences []string
 	if !a.noTemplate {

@@ -39,7 +39,7 @@ It lists what was not moved, with file and line, and then ends with the exit cod
 			if err != nil {
 				return err
 			}
-			if err := writeMoved(moved.Files, force); err != nil {
+			if err := writeMoved(cmd, moved.Files, force); err != nil {
 				return err
 			}
 			return printMoved(cmd.OutOrStdout(), moved)
@@ -49,6 +49,7 @@ It lists what was not moved, with file and line, and then ends with the exit cod
 	cmd.Flags().StringVar(&p.Name, "name", "", "the `NAME` of the topic, the connectors and the files (default that of the pipeline)")
 	cmd.Flags().StringArrayVar(&p.Sincedb, "sincedb", nil, "a sincedb `FILE` of Logstash, or their directory: files are read from where Logstash stopped")
 	cmd.Flags().BoolVar(&force, "force", false, "replace files that exist")
+	command.DryRunFlag(cmd)
 	return cmd
 }
 
@@ -74,11 +75,14 @@ func sincedbFiles(names []string) (files []string, err error) {
 	return files, nil
 }
 
-func writeMoved(files []logstash.File, force bool) error {
+func writeMoved(cmd *cobra.Command, files []logstash.File, force bool) error {
 	for _, f := range files {
 		if _, err := os.Lstat(f.Name); err == nil && !force {
 			return fmt.Errorf("%s exists, so nothing was written; --force replaces it", f.Name)
 		}
+	}
+	if command.DryRun(cmd) {
+		return command.Would(cmd, "write %s", command.Plural(int64(len(files)), "file"))
 	}
 	for _, f := range files {
 		if err := os.WriteFile(f.Name, f.Content, 0o600); err != nil { // it may have passwords

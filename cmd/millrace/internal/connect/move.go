@@ -46,6 +46,7 @@ func (r *route) with(cmd *cobra.Command, do func(connectors.Move) error) error {
 }
 
 func checkCommand() *cobra.Command {
+	var out command.OutputFlag
 	var r route
 	cmd := &cobra.Command{
 		Use: "check [NAME…]", Short: "Say which connectors of one worker another can run, and which can move there",
@@ -54,14 +55,26 @@ that worker can run it, whether "millrace connect move" would move it, and the r
 		Example: `  millrace connect check --url http://old-worker:8083`,
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, names []string) error {
-			return r.with(cmd, func(m connectors.Move) error { return check(cmd, m, names) })
+			return r.with(cmd, func(m connectors.Move) error { return check(cmd, out, m, names) })
 		},
 	}
 	r.flags(cmd)
+	out.Flag(cmd, "table")
 	return cmd
 }
 
-func check(cmd *cobra.Command, m connectors.Move, names []string) (err error) {
+// checkedLine is a line of `connect check --output json`.
+type checkedLine struct {
+	Connector string   `json:"connector"`
+	Class     string   `json:"class"`
+	Runs      bool     `json:"runs"`
+	Moves     bool     `json:"moves"`
+	Errors    []string `json:"errors"`
+	Obstacles []string `json:"obstacles"`
+	Warnings  []string `json:"warnings"`
+}
+
+func check(cmd *cobra.Command, out command.OutputFlag, m connectors.Move, names []string) (err error) {
 	if len(names) == 0 {
 		if names, err = m.From.Names(cmd.Context()); err != nil {
 			return err
@@ -69,12 +82,12 @@ func check(cmd *cobra.Command, m connectors.Move, names []string) (err error) {
 		slices.Sort(names)
 	}
 	w := cmd.OutOrStdout()
-	if len(names) == 0 {
+	if len(names) == 0 && !out.JSON {
 		fmt.Fprintf(w, "%s has no connectors.\n", m.From)
 		return nil
 	}
 	word := map[bool]string{true: "yes", false: "no"}
-	t, all := command.NewTable("CONNECTOR", "CLASS", "RUNS", "MOVES"), true
+	t, all := out.Listing(cmd, "CONNECTOR", "CLASS", "RUNS", "MOVES"), true
 	var reasons string
 	for _, m.Name = range names {
 		v, err := m.Check(cmd.Context())
@@ -83,13 +96,17 @@ func check(cmd *cobra.Command, m connectors.Move, names []string) (err error) {
 		}
 		runs := len(v.Errors) == 0
 		all = all && runs
-		t.Add(m.Name, v.Class, word[runs], word[runs && len(v.Obstacles) == 0])
+		line := checkedLine{m.Name, v.Class, runs, runs && len(v.Obstacles) == 0,
+			command.List(v.Errors), command.List(v.Obstacles), command.List(v.Warnings)}
+		t.Add(line, m.Name, v.Class, word[runs], word[line.Moves])
 		for _, sentence := range slices.Concat(v.Errors, v.Obstacles, v.Warnings) {
 			reasons += "\n" + m.Name + ": " + sentence
 		}
 	}
-	t.Print(w)
-	if reasons != "" {
+	if err := t.End(""); err != nil {
+		return err
+	}
+	if reasons != "" && !out.JSON {
 		fmt.Fprintln(w, reasons)
 	}
 	if !all {
@@ -127,6 +144,7 @@ The two never run at once. After an interruption the same command continues, and
 			}
 			return r.with(cmd, func(m connectors.Move) error {
 				m.Name, m.Changes, m.Resume, m.Settle = args[0], changes, resume, settle
+				m.DryRun = command.DryRun(cmd)
 				m.Report = func(sentence string) { fmt.Fprintln(cmd.OutOrStdout(), sentence) }
 				err := m.Run(cmd.Context())
 				if _, begun := errors.AsType[connectors.Unfinished](err); begun {
@@ -140,5 +158,6 @@ The two never run at once. After an interruption the same command continues, and
 	r.flags(cmd)
 	cmd.Flags().BoolVar(&resume, "resume", false, "also move a connector that is paused or stopped, which starts it")
 	cmd.Flags().DurationVar(&settle, "settle", 2*time.Second, "how long the offsets of the stopped connector must stay the same before they are copied")
+	command.DryRunFlag(cmd)
 	return cmd
 }

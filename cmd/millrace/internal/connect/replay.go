@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/connectors"
 )
 
 func (c workerClient) replay() *cobra.Command {
@@ -23,6 +25,9 @@ records that are there when it begins, and the next replay goes on behind them.`
   millrace connect replay search --to orders-again`,
 		Args: command.Arguments(1, 1, "the name of a connector"),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if command.DryRun(cmd) {
+				return c.checkReplay(cmd, args[0], to)
+			}
 			ask := map[string]any{"topic": to}
 			total := map[string]int{}
 			tell := func() {
@@ -66,5 +71,22 @@ records that are there when it begins, and the next replay goes on behind them.`
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "the `TOPIC` for all of them")
+	command.DryRunFlag(cmd)
 	return cmd
+}
+
+// checkReplay is the dry run. Only the worker reads the queue, and it does so only to replay.
+func (c workerClient) checkReplay(cmd *cobra.Command, name, to string) error {
+	config, err := c.config(cmd, name)
+	queue := connectors.DeadLetterTopic(config)
+	switch {
+	case err != nil:
+		return err
+	case queue == "":
+		return fmt.Errorf("connector %s has no dead-letter queue: errors.deadletterqueue.topic.name is not set", name)
+	case queue == to:
+		return fmt.Errorf("%s is the dead-letter queue itself", to)
+	}
+	command.Unchecked(cmd, "the records of the queue, their topics, and whether this worker can replay")
+	return command.Would(cmd, "put the new records of %s back to %s", queue, cmp.Or(to, "their topics"))
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -22,13 +23,11 @@ func (Setup) Flags(cmd *cobra.Command) {
 
 // get decodes an answer, and reports whether the worker has the path.
 func (s Setup) get(cmd *cobra.Command, path string, into any) (found bool, err error) {
-	text, err := s.call(cmd, "GET", path, nil)
+	err = s.read(cmd, path, into)
 	if refused, ok := errors.AsType[*workerError](err); ok && refused.status == http.StatusNotFound {
 		return false, nil
-	} else if err != nil {
-		return false, err
 	}
-	return true, json.Unmarshal(text, into)
+	return err == nil, err
 }
 
 // ClusterID returns the id of the worker's Kafka cluster.
@@ -50,6 +49,26 @@ func (s Setup) Stored(cmd *cobra.Command, name string) (props map[string]string,
 func (s Setup) Put(cmd *cobra.Command, props map[string]string) error {
 	_, err := s.call(cmd, "PUT", "/connectors/"+url.PathEscape(props["name"])+"/config", props)
 	return err
+}
+
+// checkPut is the dry run of Put.
+func (s Setup) checkPut(cmd *cobra.Command, props map[string]string) error {
+	if props["connector.class"] == "" {
+		return errors.New("the configuration has no connector.class")
+	}
+	if faults, err := s.Validate(cmd, props); err != nil {
+		return err
+	} else if faults != nil {
+		return errors.New(strings.Join(faults, "\n"))
+	}
+	stored, err := s.Stored(cmd, props["name"])
+	if err != nil {
+		return err
+	}
+	if stored != nil {
+		return command.Would(cmd, "replace the configuration of connector %s", props["name"])
+	}
+	return command.Would(cmd, "create connector %s", props["name"])
 }
 
 // Report is what a worker says about a connector.

@@ -29,6 +29,7 @@ func deleteCommand() *cobra.Command {
 		ValidArgsFunction: command.CompleteGroups(&c, -1),
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	yes.Flag(cmd)
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "a group that does not exist is not an error")
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
@@ -37,11 +38,15 @@ func deleteCommand() *cobra.Command {
 			return err
 		}
 		var failures command.Failures
-		failed := groups.Delete(cmd.Context(), cl.Client, names...)
+		remove := groups.Delete
+		if command.DryRun(cmd) {
+			remove = groups.CheckDelete
+		}
+		failed := remove(cmd.Context(), cl.Client, names...)
 		for _, name := range names {
-			switch err := failed[name]; {
+			switch err := command.Permitted(cmd, failed[name]); {
 			case err == nil:
-				fmt.Fprintf(cmd.OutOrStdout(), "Deleted group %s.\n", name)
+				fmt.Fprintf(cmd.OutOrStdout(), "%s group %s.\n", command.Did(cmd, "Deleted", "Would delete"), name)
 			case errors.Is(err, kerr.GroupIDNotFound) && ifExists:
 			case errors.Is(err, kerr.GroupIDNotFound):
 				failures.Add("there is no group %s; --if-exists ignores that", name)

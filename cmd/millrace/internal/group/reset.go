@@ -9,9 +9,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
+	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
@@ -75,6 +77,7 @@ does not exist yet is created as a share group.`,
 	for _, name := range []string{"by", "shift"} {
 		cmd.RegisterFlagCompletionFunc(name, cobra.NoFileCompletions)
 	}
+	command.DryRunFlag(cmd)
 	return cmd
 }
 
@@ -148,6 +151,12 @@ func groupReset(cmd *cobra.Command, o resetOptions, group string, topics []strin
 	if err := r.makePlan(cmd.Context(), topics); err != nil {
 		return err
 	}
+	if command.DryRun(cmd) {
+		o.execute = false
+		if err := command.Permitted(cmd, r.allowed(cmd.Context())); err != nil {
+			return fmt.Errorf("group %s was not reset: %w", group, err)
+		}
+	}
 	var failures command.Failures
 	if o.execute {
 		refused, err := groups.Commit(cmd.Context(), cl.Admin, g, r.plan.Offsets())
@@ -164,6 +173,8 @@ func groupReset(cmd *cobra.Command, o resetOptions, group string, topics []strin
 		return err
 	}
 	switch done := len(r.plan) - len(r.failed); {
+	case command.DryRun(cmd):
+		cmd.PrintErrln("Nothing was changed; --execute without --dry-run does it.")
 	case !o.execute:
 		cmd.PrintErrln("Nothing was changed; --execute does it.")
 	case !o.out.JSON && done > 0:
@@ -172,7 +183,7 @@ func groupReset(cmd *cobra.Command, o resetOptions, group string, topics []strin
 	return failures.Error()
 }
 
-// checkReset finds the group, and checks that it has no members; a dry run only warns of them. A reset creates a group that does not exist.
+// checkReset finds the group, and checks that it has no members; a plan only warns of them. A reset creates a group that does not exist.
 func checkReset(cmd *cobra.Command, c *command.Cluster, name string, o resetOptions) (*groups.Group, error) {
 	all, err := c.Groups(cmd.Context())
 	if err != nil {
@@ -188,7 +199,7 @@ func checkReset(cmd *cobra.Command, c *command.Cluster, name string, o resetOpti
 		return nil, fmt.Errorf("group %s is no share group, but of type %s; leave out --share to reset it", name, g.Type)
 	case g.Idle():
 		return g, nil
-	case o.execute:
+	case o.execute || command.DryRun(cmd):
 		return nil, fmt.Errorf("group %s has members (it is %s), which would overwrite the new offsets; stop them, then reset it", name, g.State)
 	}
 	cmd.PrintErrf("Group %s has members (it is %s); it can be reset when they have stopped.\n", name, g.State)
@@ -202,6 +213,16 @@ type groupResetter struct {
 	target groups.Target
 	plan   groups.Plan
 	failed map[kafka.TopicPartition]error // of the commit
+}
+
+// allowed checks the rights that the commit needs.
+func (r *groupResetter) allowed(ctx context.Context) error {
+	for _, topic := range command.SortedKeys(offsets.ByTopic(r.plan.Offsets().Sorted())) {
+		if err := access.OnTopic(ctx, r.Client, topic, kmsg.ACLOperationRead); err != nil {
+			return fmt.Errorf("topic %s: %w", topic, err)
+		}
+	}
+	return r.group.Allows(ctx, r.Client, kmsg.ACLOperationRead)
 }
 
 // makePlan fills the plan.

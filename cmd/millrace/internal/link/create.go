@@ -52,7 +52,7 @@ func (s *linkShape) flags(cmd *cobra.Command) {
 	f.StringVar(&s.profile, "from-profile", "", "the `NAME` of a profile, in place of --config")
 	f.StringArrayVar(&s.set, "set", nil, "a setting of the link, as `KEY=VALUE`; overrides --config; may be repeated")
 	f.BoolVar(&s.brokerFiles, "broker-files", false, "the paths of key stores are those on the brokers; otherwise the stores are read here and sent")
-	f.BoolVar(&s.plan, "plan", false, "have a broker try the source and the rights there, and store nothing")
+	planFlags(cmd, &s.plan, "have a broker try the source and the rights there, and store nothing")
 	command.Exclusive(cmd, "config", "from-profile")
 	cmd.MarkFlagFilename("config", "properties")
 	cmd.RegisterFlagCompletionFunc("set", cobra.NoFileCompletions)

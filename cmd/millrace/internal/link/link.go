@@ -47,6 +47,7 @@ func withLink(cmd *cobra.Command, c *command.Connection, name string, do func(*l
 	if err != nil {
 		return err
 	}
+	l.CheckOnly = command.DryRun(cmd)
 	return do(l)
 }
 
@@ -116,16 +117,23 @@ func pauseCommand() *cobra.Command {
 		ValidArgsFunction: completeLink(&c, itsCopies),
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return withLink(cmd, &c, args[0], func(l *links.Link) error {
-			if err := l.Pause(cmd.Context(), args[1:]); err != nil {
+			if err := command.Permitted(cmd, l.Pause(cmd.Context(), args[1:])); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Paused %s.\n", linkOrTopics(args))
+			fmt.Fprintf(cmd.OutOrStdout(), "%s %s.\n", command.Did(cmd, "Paused", "Would pause"), linkOrTopics(args))
 			return nil
 		})
 	}
 	return cmd
+}
+
+// planFlags adds --plan, and --dry-run with the same meaning.
+func planFlags(cmd *cobra.Command, plan *bool, help string) {
+	cmd.Flags().BoolVar(plan, "plan", false, help)
+	cmd.Flags().BoolVar(plan, "dry-run", false, "the same as --plan")
 }
 
 // cutFlag adds --cut to a command.
@@ -151,6 +159,7 @@ func resumeCommand() *cobra.Command {
 		ValidArgsFunction: completeLink(&c, itsCopies),
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	yes.Flag(cmd)
 	cutFlag(cmd, &cut)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -163,10 +172,10 @@ func resumeCommand() *cobra.Command {
 					return err
 				}
 			}
-			if err := l.Resume(cmd.Context(), args[1:], int64(cut)); err != nil {
+			if err := command.Permitted(cmd, l.Resume(cmd.Context(), args[1:], int64(cut))); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Resumed %s.\n", linkOrTopics(args))
+			fmt.Fprintf(cmd.OutOrStdout(), "%s %s.\n", command.Did(cmd, "Resumed", "Would resume"), linkOrTopics(args))
 			return nil
 		})
 	}
@@ -188,6 +197,7 @@ and for a compacted one whose copy was behind for too long. Nothing is deleted w
 		ValidArgsFunction: completeLink(&c, itsCopies),
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	yes.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return withLink(cmd, &c, args[0], func(l *links.Link) error {
@@ -196,6 +206,9 @@ and for a compacted one whose copy was behind for too long. Nothing is deleted w
 			}
 			if err := l.Restart(cmd.Context(), args[1:]); err != nil {
 				return err
+			}
+			if l.CheckOnly {
+				return command.Would(cmd, "delete the records of %s here, and copy them anew", someTopics(args[1:]))
 			}
 			if config.IsTrue(l.Settings[kafka.LinkPaused]) {
 				fmt.Fprintf(cmd.OutOrStdout(), "The link is paused. The restart of %s begins after %s.\n",
@@ -224,6 +237,7 @@ func deleteCommand() *cobra.Command {
 		ValidArgsFunction: completeLink(&c, nil),
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	yes.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		return withLink(cmd, &c, args[0], func(l *links.Link) error {
@@ -233,7 +247,7 @@ func deleteCommand() *cobra.Command {
 			if err := l.Delete(cmd.Context()); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Deleted the link %s.\n", l.Name)
+			fmt.Fprintf(cmd.OutOrStdout(), "%s the link %s.\n", command.Did(cmd, "Deleted", "Would delete"), l.Name)
 			return nil
 		})
 	}

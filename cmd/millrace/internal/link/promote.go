@@ -43,13 +43,14 @@ matches. It names the replicas, settings, ACLs and quotas that differ. --plan ma
 	yes.Flag(cmd)
 	f := cmd.Flags()
 	f.BoolVar(&all, "all", false, "promote all copies of the link")
-	f.BoolVar(&plan, "plan", false, "show what keeps the promotion back, and change nothing")
+	planFlags(cmd, &plan, "show what keeps the promotion back, and change nothing")
 	f.BoolVar(&choice.Force, "force", false, "wait for nothing")
 	f.BoolVar(&choice.IgnoreMembers, "ignore-members", false, "do not wait for groups that have members at the source")
 	f.BoolVar(&choice.IgnoreGroups, "ignore-groups", false, "promote although groups have offsets at the source that the link does not copy")
 	f.DurationVar(&wait, "wait", time.Minute, "how long to wait for the source before giving up")
 	command.Exclusive(cmd, "force", "wait")
 	command.Exclusive(cmd, "force", "plan")
+	command.Exclusive(cmd, "force", "dry-run")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		choice.Topics = args[1:]
 		if err := topicsOrAll(cmd, choice.Topics, all); err != nil {
@@ -157,6 +158,7 @@ may have records that the other side never copied, or has deleted. --plan counts
 		ValidArgsFunction: completeLink(&c, anyTopics),
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	out.Flag(cmd, "table")
 	yes.Flag(cmd)
 	cutFlag(cmd, &cut)
@@ -178,7 +180,7 @@ may have records that the other side never copied, or has deleted. --plan counts
 			if err != nil {
 				return err
 			}
-			err = printReturns(cmd.OutOrStdout(), out, l.Name, returns, plan)
+			err = printReturns(cmd.OutOrStdout(), out, l.Name, returns, plan || l.CheckOnly)
 			if err == nil && plan && slices.ContainsFunc(returns, func(r links.Return) bool { return r.Lost > 0 }) {
 				return command.ExitCode(1)
 			}

@@ -3,6 +3,7 @@ package mirror
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -41,6 +42,7 @@ Nothing is stopped: when the lost region is back, the flows carry on.`,
 	}
 	cmd.Flags().DurationVar(&wait, "wait", time.Minute, "how long to wait for records on their way")
 	cmd.Flags().BoolVar(&acceptGaps, "accept-gaps", false, acceptGapsUsage)
+	command.DryRunFlag(cmd)
 	return cmd
 }
 
@@ -73,6 +75,7 @@ needs flows back to REGION, which copy what was written elsewhere meanwhile.`,
 	}
 	cmd.Flags().DurationVar(&wait, "wait", 10*time.Minute, "how long to wait for records on their way")
 	cmd.Flags().BoolVar(&acceptGaps, "accept-gaps", false, acceptGapsUsage)
+	command.DryRunFlag(cmd)
 	return cmd
 }
 
@@ -82,7 +85,24 @@ func takeOver(cmd *cobra.Command, args []string, wait time.Duration) (*mirror.Ta
 		return nil, err
 	}
 	r := mirror.Runner{Layout: layout, Client: command.ConnectClient}
+	if command.DryRun(cmd) {
+		return lookAhead(cmd, &r, args[1])
+	}
 	return r.Promote(cmd.Context(), args[1], wait) // faults.Explain would drop the names of topics and groups
+}
+
+// lookAhead is the dry run: it measures the flows into a region once.
+func lookAhead(cmd *cobra.Command, r *mirror.Runner, region string) (*mirror.Takeover, error) {
+	flows, err := r.Status(cmd.Context())
+	if err != nil {
+		return nil, err
+	}
+	flows = slices.DeleteFunc(flows, func(s mirror.Status) bool { return s.Target != region })
+	if len(flows) == 0 {
+		return nil, fmt.Errorf("no flow leads to %s; the file has the clusters %s", region, strings.Join(r.Layout.Clusters, ", "))
+	}
+	command.Unchecked(cmd, "the groups, their members and their offsets")
+	return &mirror.Takeover{Flows: flows}, nil
 }
 
 // ready says what clients find in the region, and fails if records are missing.
@@ -105,6 +125,9 @@ func ready(cmd *cobra.Command, region string, t *mirror.Takeover, acceptGaps boo
 	}
 	if n := t.Lost(); n > 0 && !acceptGaps {
 		return fmt.Errorf("%s will never have the records of %d offsets; all else is ready, and --accept-gaps accepts the loss", region, n)
+	}
+	if command.DryRun(cmd) {
+		return command.Would(cmd, "commit the offsets of groups in %s", region)
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "Clients can go to %s.\n", region)
 	return nil
@@ -133,6 +156,7 @@ func printDoubts(cmd *cobra.Command, flows []mirror.Status) {
 }
 
 func verifyCommand() *cobra.Command {
+	var out command.OutputFlag
 	var topics []string
 	cmd := &cobra.Command{
 		Use:   "verify FILE",
@@ -153,10 +177,10 @@ difference. Of compacted topics it compares the last value of each key.`,
 			if err != nil {
 				return err
 			}
-			t := command.NewTable("FLOW", ">COMPARED", ">COPIED TWICE", ">DIFFERENCES")
+			t := out.Listing(cmd, "FLOW", ">COMPARED", ">COPIED TWICE", ">DIFFERENCES")
 			var errs []error
 			for _, f := range flows {
-				t.Add(f.Flow, f.Records, f.Twice, len(f.Differences))
+				t.Add(newVerifiedJSON(f), f.Flow, f.Records, f.Twice, len(f.Differences))
 				if f.Err != nil {
 					errs = append(errs, fmt.Errorf("%s: %w", f.Flow, faults.Explain(f.Err)))
 				}
@@ -172,10 +196,10 @@ difference. Of compacted topics it compares the last value of each key.`,
 					errs = append(errs, fmt.Errorf("%s: %s", f.Flow, d))
 				}
 			}
-			t.Print(cmd.OutOrStdout())
-			return errors.Join(errs...)
+			return errors.Join(append(errs, t.End(""))...)
 		},
 	}
 	cmd.Flags().StringSliceVar(&topics, "topic", nil, "the topics to compare, by their names in the source; by default all that are copied")
+	out.Flag(cmd, "table")
 	return cmd
 }

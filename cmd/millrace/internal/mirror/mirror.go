@@ -35,7 +35,8 @@ func Command() *cobra.Command {
 }
 
 func planCommand() *cobra.Command {
-	return &cobra.Command{
+	var out command.OutputFlag
+	cmd := &cobra.Command{
 		Use:   "plan FILE",
 		Short: "Draw the flows of a file and prove that no record goes round",
 		Long: `Plan reads a file and reaches no cluster. It draws the flows, and says why no record can come back to where it was. If one can, it
@@ -51,7 +52,9 @@ names the way and fails.`,
 			if err != nil {
 				return err
 			}
-			fmt.Fprint(cmd.OutOrStdout(), plan)
+			if err := out.Print(cmd, newPlanJSON(plan), plan.String()); err != nil {
+				return err
+			}
 			var faults []error
 			for _, fault := range plan.Faults {
 				faults = append(faults, errors.New(fault))
@@ -59,6 +62,8 @@ names the way and fails.`,
 			return errors.Join(faults...)
 		},
 	}
+	out.Flag(cmd, "text")
+	return cmd
 }
 
 // readLayout reads a file for MirrorMaker 2, whose mirror another program may run with handlers of its own.
@@ -124,7 +129,8 @@ func runMirror(cmd *cobra.Command, file string, clusters []string, metrics strin
 }
 
 func statusCommand() *cobra.Command {
-	return &cobra.Command{
+	var out command.OutputFlag
+	cmd := &cobra.Command{
 		Use:   "status FILE",
 		Short: "Show how far each flow is",
 		Long: `Status compares the positions that flows have stored with the ends of the topics that they copy: how many records the target does
@@ -156,13 +162,17 @@ table says how many records a group would read again at most if it went on in an
 					cmd.PrintErrf("millrace: %s: %v\n", f.Flow, err)
 				}
 			}
-			t.Print(cmd.OutOrStdout())
+			if !out.JSON {
+				t.Print(cmd.OutOrStdout())
+			}
 			printGaps(cmd, flows)
 			groups, err := r.Groups(cmd.Context())
 			if err != nil {
 				errs = append(errs, faults.Explain(err))
 			}
-			if len(groups) > 0 {
+			if out.JSON {
+				errs = append(errs, command.PrintJSON(cmd.OutOrStdout(), newStatusJSON(flows, groups)))
+			} else if len(groups) > 0 {
 				fmt.Fprintln(cmd.OutOrStdout())
 				t := command.NewTable("GROUP", "GOING ON IN", ">READS AGAIN AT MOST")
 				for _, g := range groups {
@@ -173,6 +183,8 @@ table says how many records a group would read again at most if it went on in an
 			return errors.Join(errs...)
 		},
 	}
+	out.Flag(cmd, "table")
+	return cmd
 }
 
 // Script is Kafka's script that starts MirrorMaker 2.

@@ -13,6 +13,7 @@ import (
 )
 
 func SimulateCommand() *cobra.Command {
+	var out command.OutputFlag
 	var o simulate.Options
 	cmd := &cobra.Command{
 		Use:   "simulate",
@@ -29,16 +30,26 @@ the command prints the last events and exits with 1.`,
 			if !cmd.Flags().Changed("seed") {
 				o.Seed = rand.Uint64N(1e9)
 			}
-			return runSimulation(cmd, o)
+			return runSimulation(cmd, o, out)
 		},
 	}
 	cmd.Flags().Uint64Var(&o.Seed, "seed", 0, "the number that decides the run (default: a random one)")
 	cmd.Flags().IntVar(&o.Nodes, "nodes", simulate.MinNodes, fmt.Sprintf("how many nodes, from %d to %d", simulate.MinNodes, simulate.MaxNodes))
 	cmd.Flags().StringVar(&o.Bug, "plant", "", "plant a bug, to see it found: "+strings.Join(simulate.Bugs(), " or "))
+	out.Flag(cmd, "text")
 	return cmd
 }
 
-func runSimulation(cmd *cobra.Command, o simulate.Options) error {
+// simulated is what `simulate --output json` prints.
+type simulated struct {
+	Seed       uint64   `json:"seed"`
+	Parts      []string `json:"parts"`
+	Hash       string   `json:"hash"`
+	Violation  *string  `json:"violation"`
+	LastEvents []string `json:"lastEvents,omitempty"`
+}
+
+func runSimulation(cmd *cobra.Command, o simulate.Options, out command.OutputFlag) error {
 	switch {
 	case o.Nodes < simulate.MinNodes || o.Nodes > simulate.MaxNodes:
 		return command.Usagef("--nodes is a number from %d to %d, not %d", simulate.MinNodes, simulate.MaxNodes, o.Nodes)
@@ -49,14 +60,16 @@ func runSimulation(cmd *cobra.Command, o simulate.Options) error {
 	if err != nil {
 		return err
 	}
+	j := simulated{Seed: o.Seed, Parts: result.Parts, Hash: fmt.Sprintf("%016x", result.Hash)}
 	var text strings.Builder
 	fmt.Fprintf(&text, "Seed %d\n%s\n", o.Seed, strings.Join(result.Parts, "\n"))
 	if v := result.Violation; v != nil {
+		j.Violation, j.LastEvents = &v.What, v.Last
 		fmt.Fprintf(&text, "\nThe last events:\n%s\n\nViolation at %.3f s: %s\n", strings.Join(v.Last, "\n"), v.At.Seconds(), v.What)
 	} else {
 		text.WriteString("All invariants held.\n")
 	}
-	if _, err := fmt.Fprintf(cmd.OutOrStdout(), "%s%016x\n", &text, result.Hash); err != nil {
+	if err := out.Print(cmd, j, text.String()+j.Hash+"\n"); err != nil {
 		return err
 	}
 	if result.Violation != nil {

@@ -4,7 +4,6 @@ package node
 
 import (
 	"fmt"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -109,7 +108,17 @@ func storageFormatCommand() *cobra.Command {
 	return cmd
 }
 
+// directoryLine is a line of `storage info --output json`.
+type directoryLine struct {
+	Dir         string `json:"dir"`
+	ClusterID   string `json:"clusterId,omitempty"`
+	Node        *int32 `json:"node,omitempty"`
+	DirectoryID string `json:"directoryId,omitempty"`
+	Problem     string `json:"problem,omitempty"`
+}
+
 func storageInfoCommand() *cobra.Command {
+	var out command.OutputFlag
 	var config configFlags
 	cmd := &cobra.Command{
 		Use:     "info",
@@ -121,18 +130,18 @@ func storageInfoCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
-			fmt.Fprintln(w, "DIRECTORY\tCLUSTER\tNODE\tDIRECTORY ID\tSTATE")
+			list := out.Listing(cmd, "DIRECTORY", "CLUSTER", "NODE", "DIRECTORY ID", "STATE")
 			problems := 0
 			for _, d := range offline.Inspect(cfg.FormatOptions()) {
 				if d.Problem != nil {
 					problems++
-					fmt.Fprintf(w, "%s\t-\t-\t-\t%s\n", d.Path, d.Problem)
+					list.Add(directoryLine{Dir: d.Path, Problem: d.Problem.Error()}, d.Path, "-", "-", "-", d.Problem)
 					continue
 				}
-				fmt.Fprintf(w, "%s\t%s\t%d\t%s\tformatted\n", d.Path, d.ClusterID, d.NodeID, d.DirectoryID)
+				line := directoryLine{Dir: d.Path, ClusterID: d.ClusterID, Node: &d.NodeID, DirectoryID: d.DirectoryID.String()}
+				list.Add(line, d.Path, d.ClusterID, d.NodeID, d.DirectoryID, "formatted")
 			}
-			if err := w.Flush(); err != nil {
+			if err := list.End(""); err != nil {
 				return err
 			}
 			if problems > 0 {
@@ -142,17 +151,22 @@ func storageInfoCommand() *cobra.Command {
 		},
 	}
 	config.register(cmd)
+	out.Flag(cmd, "table")
 	return cmd
 }
 
 func storageRandomUUIDCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "random-uuid",
-		Short: "Print a new id, for --cluster-id",
-		Args:  command.Arguments(0, 0, "no argument"),
+	var out command.OutputFlag
+	cmd := &cobra.Command{
+		Use:     "random-uuid",
+		Short:   "Print a new id, for --cluster-id",
+		Example: "  millrace storage random-uuid",
+		Args:    command.Arguments(0, 0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), kafka.NewUUID())
-			return err
+			id := kafka.NewUUID().String()
+			return out.Print(cmd, map[string]string{"id": id}, id+"\n")
 		},
 	}
+	out.Flag(cmd, "text")
+	return cmd
 }

@@ -107,7 +107,7 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 		}
 	}
 	if o.isolation != "" {
-		o.Properties = append(o.Properties, "isolation.level="+o.isolation)
+		o.Implied = append(o.Implied, "isolation.level="+o.isolation)
 	}
 	warn := func(format string, args ...any) { cmd.PrintErrf("millrace: "+format+"\n", args...) }
 	if o.group != "" {
@@ -119,7 +119,7 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 	if err != nil {
 		return err
 	}
-	o.Properties = append(o.Properties, "allow.auto.create.topics=false") // reading must not create a mistyped or deleted topic
+	o.Implied = append(o.Implied, "allow.auto.create.topics=false") // reading must not create a mistyped or deleted topic
 	r := &reader{topic: topic, out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<16), most: o.count, warn: warn,
 		outages: newOutages(cmd.ErrOrStderr())}
 	r.print = r.text(parts)

@@ -37,9 +37,9 @@ func (o *consumeOptions) checkGroup(cmd *cobra.Command, from offsets.Position) e
 	}
 	switch {
 	case from.Kind == offsets.Start:
-		o.Properties = append(o.Properties, "auto.offset.reset=earliest")
+		o.Implied = append(o.Implied, "auto.offset.reset=earliest")
 	case from.Kind == offsets.End:
-		o.Properties = append(o.Properties, "auto.offset.reset=latest")
+		o.Implied = append(o.Implied, "auto.offset.reset=latest")
 	default:
 		return command.Usagef("with --group, --from is start or end: where the group begins that has no offsets yet; `millrace group reset` sets others")
 	}

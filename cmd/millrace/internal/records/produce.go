@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -116,12 +117,13 @@ hold bytes. Topic, partition and offset say where a record came from, and are ig
 	cmd.RegisterFlagCompletionFunc("input", cobra.FixedCompletions(inputFormats, cobra.ShellCompDirectiveNoFileComp))
 	cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions([]string{"none", "gzip", "snappy", "lz4", "zstd"}, cobra.ShellCompDirectiveNoFileComp))
 	cmd.RegisterFlagCompletionFunc("acks", cobra.FixedCompletions([]string{"all", "1", "0"}, cobra.ShellCompDirectiveNoFileComp))
+	command.DryRunFlag(cmd)
 	return cmd
 }
 
 // producerProperties translates the flags into producer properties. They override --property and the file.
 func (o *produceOptions) producerProperties() error {
-	add := func(key, value string) { o.Properties = append(o.Properties, key+"="+value) }
+	add := func(key, value string) { o.Implied = append(o.Implied, key+"="+value) }
 	if o.compression != "" {
 		add("compression.type", o.compression)
 	}
@@ -231,13 +233,14 @@ func produce(cmd *cobra.Command, o produceOptions, topic string, files []string)
 	in.hint = !cmd.Flags().Changed("input") && !o.hasSeparator
 	in.note = func(text string) { cmd.PrintErrln("millrace:", text) }
 	o.schemas.rows = o.input == "csv"
-	if in.parse, err = o.schemas.encoding(cmd.Context(), topic, in.parse); err != nil {
+	if in.parse, err = o.schemas.encoding(cmd, topic, in.parse); err != nil {
 		return err
 	}
 	w := &writer{topic: topic, partition: max(o.partition, 0), rate: o.rate, keepGoing: o.keepGoing, failed: make(chan struct{})}
-	batchGiven := false
+	batchGiven, compressed := false, false
 	w.Cluster, err = o.Open(cmd, func(p dial.Properties) ([]kgo.Opt, error) {
 		_, batchGiven = p["batch.size"]
+		compressed = cmp.Or(p["compression.type"], "none") != "none"
 		records, options, err := dial.Producer(p)
 		if err != nil {
 			return nil, err
@@ -262,6 +265,13 @@ func produce(cmd *cobra.Command, o produceOptions, topic string, files []string)
 	}
 	if o.input != "json" && o.input != "files" && !o.quiet { // these two have the bytes that the user wants
 		o.schemas.warnOfSubject(cmd, topic)
+	}
+	if command.DryRun(cmd) {
+		if w.check, err = w.checker(cmd, compressed); err != nil {
+			return err
+		}
+		w.rate, w.began = 0, time.Now()
+		return w.finish(cmd, w.send(cmd.Context(), in), o)
 	}
 	if !batchGiven { // larger batches than Kafka's, as the lines are there already
 		w.records.BatchSize = min(in.Most, w.messageMost(cmd.Context()))
@@ -321,6 +331,8 @@ func Writable(cmd *cobra.Command, c *command.Cluster, name string, noCreate bool
 			deadline, exists = time.Now().Add(lagTimeout), true
 		case unknown && noCreate, time.Now().After(deadline):
 			return 0, noTopic(ctx, c, name)
+		case unknown && command.DryRun(cmd):
+			return checkCreation(cmd, c, name)
 		case unknown && !request.AllowAutoTopicCreation:
 			deadline, request.AllowAutoTopicCreation = time.Now().Add(creationTimeout), true
 		}
@@ -377,7 +389,8 @@ type writer struct {
 	keepGoing bool
 	began     time.Time
 	records   *producer.Producer
-	failed    chan struct{} // closed when the first record has failed
+	check     func(*kgo.Record) error // takes the place of records in a dry run
+	failed    chan struct{}           // closed when the first record has failed
 
 	mu                           sync.Mutex
 	read, written, bytes, losses int64
@@ -495,6 +508,10 @@ func (w *writer) send(ctx context.Context, in *Input) error {
 		w.last = n.at
 		w.mu.Unlock()
 		at := n.at
+		if w.check != nil {
+			w.settle(n.record, at, w.check(n.record))
+			continue
+		}
 		w.records.Produce(uninterrupted, n.record, func(r *kgo.Record, err error) { w.settle(r, at, err) })
 	}
 }
@@ -578,15 +595,18 @@ type produced struct {
 	Lost    int64   `json:"lost"`
 	Bytes   int64   `json:"bytes"` // of keys and values
 	Seconds float64 `json:"seconds"`
+	DryRun  bool    `json:"dryRun,omitempty"`
 }
 
 // finish says what became of everything, and returns the error that the command ends with.
 func (w *writer) finish(cmd *cobra.Command, err error, o produceOptions) error {
 	if o.out.JSON {
-		line := produced{w.topic, w.read, w.written, w.losses, w.bytes, time.Since(w.began).Seconds()}
+		line := produced{w.topic, w.read, w.written, w.losses, w.bytes, time.Since(w.began).Seconds(), w.check != nil}
 		if err := command.PrintJSON(cmd.OutOrStdout(), line); err != nil {
 			return err
 		}
+	} else if w.check != nil {
+		cmd.Printf("Would write %s (%s) to %s.\n", command.Plural(w.written, "record"), command.Size(w.bytes), w.topic)
 	} else if !o.quiet && command.Terminal(cmd.ErrOrStderr()) {
 		cmd.PrintErrln(w.summary() + ".")
 	}
@@ -601,7 +621,7 @@ func (w *writer) finish(cmd *cobra.Command, err error, o produceOptions) error {
 		failures.Add("%w", err)
 	}
 	if len(failures) > 0 {
-		if w.read > 0 {
+		if w.read > 0 && w.check == nil {
 			failures.Add("stopped after %s: %s read, %s written", w.last, command.Plural(w.read, "record"), command.Grouped(w.written))
 		}
 		return failures.Error()

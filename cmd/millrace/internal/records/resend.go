@@ -4,9 +4,11 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/transfer"
 )
@@ -105,6 +107,11 @@ If records are missing, the command says so and exits with 3.`,
 		}
 		if _, err := cl.Topic(cmd.Context(), args[1]); err != nil {
 			return err
+		}
+		if send.dryRun {
+			if err := command.Permitted(cmd, access.OnTopic(cmd.Context(), cl.Client, args[1], kmsg.ACLOperationWrite)); err != nil {
+				return fmt.Errorf("topic %s: %w", args[1], err)
+			}
 		}
 		writer, closeWriter, err := send.writer(cmd, &o.Connection,
 			fmt.Sprintf("Send up to %s of %s to %s?", command.Plural(s.Most(), "record"), args[0], args[1]))

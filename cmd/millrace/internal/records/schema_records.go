@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/subjects"
 	"github.com/millrace-io/millrace/registry/format"
 	"github.com/millrace-io/millrace/registry/serde"
+	"github.com/millrace-io/millrace/sql/query/decode"
 )
 
 // recordSchemas are the flags of `produce` for records with schemas.
@@ -41,8 +43,13 @@ func (o *recordSchemas) flags(cmd *cobra.Command) {
 
 func (o *recordSchemas) given() bool { return o.key != "" || o.value != "" }
 
-// open returns the writer of a schema, and nil for no name.
-func (o *recordSchemas) open(ctx context.Context, name string, references []string, options ...serde.Option) (*serde.Serde, error) {
+// open returns the writer of keys or of values, and nil if they have no schema.
+func (o *recordSchemas) open(cmd *cobra.Command, topic string, part decode.Part) (*serde.Serde, error) {
+	ctx, name, references := cmd.Context(), o.value, o.references
+	var options []serde.Option
+	if part == decode.KeyPart {
+		name, references, options = o.key, nil, []serde.Option{serde.Key()}
+	}
 	if name == "" {
 		return nil, nil
 	}
@@ -62,6 +69,13 @@ func (o *recordSchemas) open(ctx context.Context, name string, references []stri
 	case references != nil:
 		return nil, command.Usagef("--reference is for a file; the subject %s has its references", source)
 	}
+	if id == 0 && command.DryRun(cmd) {
+		id = math.MaxInt32 // a writer that has an id registers nothing
+		draft := subjects.Draft{Subject: registry.Subject(topic, "", part == decode.KeyPart), Schema: s}
+		if err := checkSchema(cmd, registry, topic, source, draft); err != nil {
+			return nil, err
+		}
+	}
 	made, err := registry.Serde(ctx, s, append(options, serde.Registered(id), serde.Message(message))...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -73,7 +87,7 @@ func (o *recordSchemas) open(ctx context.Context, name string, references []stri
 type parser = func(text []byte) (*kgo.Record, error)
 
 // encoding has a parser's records written by their schemas.
-func (o *recordSchemas) encoding(ctx context.Context, topic string, parse parser) (parser, error) {
+func (o *recordSchemas) encoding(cmd *cobra.Command, topic string, parse parser) (parser, error) {
 	switch {
 	case o.value == "" && o.references != nil:
 		return nil, command.Usagef("--reference needs --value-schema")
@@ -82,11 +96,12 @@ func (o *recordSchemas) encoding(ctx context.Context, topic string, parse parser
 	case !o.given():
 		return parse, nil
 	}
-	key, err := o.open(ctx, o.key, nil, serde.Key())
+	ctx := cmd.Context()
+	key, err := o.open(cmd, topic, decode.KeyPart)
 	if err != nil {
 		return nil, err
 	}
-	value, err := o.open(ctx, o.value, o.references)
+	value, err := o.open(cmd, topic, decode.ValuePart)
 	if err != nil {
 		return nil, err
 	}

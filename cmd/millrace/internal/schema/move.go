@@ -40,6 +40,8 @@ it: into another registry of any make, with the same ids.`,
 		}),
 	}
 	r.Flag(cmd)
+	new(command.OutputFlag).Flag(cmd, "lines")
+	cmd.Flag("output").Usage = "both print one object of JSON in each line"
 	return cmd
 }
 
@@ -70,10 +72,14 @@ with the same id stays; an id that has another schema there is an error, and not
 			if err != nil {
 				return err
 			}
+			if command.DryRun(cmd) {
+				return checkImport(cmd, client, all)
+			}
 			return importSchemas(cmd, client, all)
 		},
 	}
 	r.Flag(cmd)
+	command.DryRunFlag(cmd)
 	return cmd
 }
 

@@ -56,6 +56,14 @@ func (f *RegistryFlag) run(do func(*cobra.Command, *sr.Client, []string) error) 
 	}
 }
 
+// subjectNames returns the subjects for a completion, and none after an error.
+func (f *RegistryFlag) subjectNames(cmd *cobra.Command) (all []string) {
+	if client, err := f.Client(); err == nil {
+		all, _ = client.Subjects(cmd.Context())
+	}
+	return all
+}
+
 // The commands send many requests to the registry.
 var ask = subjects.Ask
 

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"os"
@@ -31,6 +30,7 @@ func Command() *cobra.Command {
 		RunE:    command.Parent,
 	}
 	cmd.AddCommand(listCommand(), showCommand(), registerCommand(), checkCommand(), diffCommand(), deleteCommand(), exportCommand(), importCommand())
+	cmd.AddCommand(compatibilityCommand())
 	return cmd
 }
 
@@ -172,6 +172,7 @@ func showCommand() *cobra.Command {
 	out.Flag(cmd, "text")
 	cmd.Flags().IntVar(&id, "id", 0, "the id of the schema, in place of a subject")
 	cmd.Flags().Lookup("id").DefValue = "0"
+	cmd.ValidArgsFunction = command.CompleteFrom(1, r.subjectNames)
 	return cmd
 }
 
@@ -196,6 +197,13 @@ func registerCommand() *cobra.Command {
 				return err
 			}
 			draft := subjects.Draft{Subject: args[0], Schema: s, Normalize: f.normalize}
+			if command.DryRun(cmd) {
+				outcome, err := CheckRegister(cmd, client, args[1], draft)
+				if err == nil {
+					cmd.Println(outcome)
+				}
+				return err
+			}
 			made, err := draft.Register(cmd.Context(), client)
 			if refusal, ok := errors.AsType[*sr.ResponseError](err); ok && refusal.StatusCode == http.StatusConflict {
 				if compatible, reasons, err := draft.Check(cmd.Context(), client); err == nil && !compatible {
@@ -210,10 +218,13 @@ func registerCommand() *cobra.Command {
 		}),
 	}
 	f.flags(cmd)
+	command.DryRunFlag(cmd)
+	cmd.ValidArgsFunction = command.CompleteFrom(1, f.subjectNames)
 	return cmd
 }
 
 func checkCommand() *cobra.Command {
+	var out command.OutputFlag
 	var f schemaFileFlags
 	cmd := &cobra.Command{
 		Use:   "check SUBJECT FILE",
@@ -231,15 +242,24 @@ level. It registers nothing, and exits with 1 if the schema is incompatible.`,
 			if err != nil {
 				return ExplainRegistry(err)
 			}
+			v := verdict{args[0], compatible, command.List(reasons)}
 			if compatible {
-				cmd.Printf("%s can be the next version of %s.\n", args[1], args[0])
-				return nil
+				return out.Print(cmd, v, fmt.Sprintf("%s can be the next version of %s.\n", args[1], args[0]))
 			}
-			return incompatible(args[1], args[0], reasons)
+			return errors.Join(out.Print(cmd, v, ""), incompatible(args[1], args[0], reasons))
 		}),
 	}
 	f.flags(cmd)
+	out.Flag(cmd, "text")
+	cmd.ValidArgsFunction = command.CompleteFrom(1, f.subjectNames)
 	return cmd
+}
+
+// verdict is what `schema check --output json` prints.
+type verdict struct {
+	Subject    string   `json:"subject"`
+	Compatible bool     `json:"compatible"`
+	Reasons    []string `json:"reasons"`
 }
 
 // incompatible is the error of a schema that the subject's compatibility level refuses.
@@ -266,6 +286,7 @@ func explainSubject(ctx context.Context, client *sr.Client, arg string, err erro
 }
 
 func diffCommand() *cobra.Command {
+	var out command.OutputFlag
 	var f schemaFileFlags
 	cmd := &cobra.Command{
 		Use:   "diff OLD NEW",
@@ -305,15 +326,17 @@ it has found something.`,
 			if kinds[0] != kinds[1] {
 				return fmt.Errorf("%s is of type %s and %s of type %s: neither reads records of the other", args[0], kinds[0], args[1], kinds[1])
 			}
-			return printDifferences(cmd.OutOrStdout(), both[0], both[1])
+			return printDifferences(cmd, out, both[0], both[1])
 		},
 	}
 	f.flags(cmd)
+	out.Flag(cmd, "text")
 	return cmd
 }
 
-func printDifferences(w io.Writer, old, new format.Parsed) error {
+func printDifferences(cmd *cobra.Command, out command.OutputFlag, old, new format.Parsed) error {
 	found := false
+	w, byDirection := &strings.Builder{}, map[string][]string{}
 	for _, direction := range []struct {
 		what           string
 		reader, writer format.Parsed
@@ -322,6 +345,8 @@ func printDifferences(w io.Writer, old, new format.Parsed) error {
 		{"backward: new readers, old records", new, old, [2]string{"new", "old"}},
 		{"forward: old readers, new records", old, new, [2]string{"old", "new"}},
 	} {
+		key, _, _ := strings.Cut(direction.what, ":")
+		byDirection[key] = []string{}
 		differences := direction.reader.Differences(direction.writer, false)
 		if len(differences) == 0 {
 			fmt.Fprintf(w, "%s: all can be read\n", direction.what)
@@ -330,8 +355,13 @@ func printDifferences(w io.Writer, old, new format.Parsed) error {
 		found = true
 		fmt.Fprintf(w, "%s:\n", direction.what)
 		for _, d := range differences {
-			fmt.Fprintf(w, "  %s\n", subjects.Sentence(d.Describe(direction.names[0], direction.names[1])))
+			sentence := subjects.Sentence(d.Describe(direction.names[0], direction.names[1]))
+			byDirection[key] = append(byDirection[key], sentence)
+			fmt.Fprintf(w, "  %s\n", sentence)
 		}
+	}
+	if err := out.Print(cmd, byDirection, w.String()); err != nil {
+		return err
 	}
 	if found {
 		return command.ExitCode(1)
@@ -351,6 +381,9 @@ With --permanent they are gone, and records with their ids cannot be read any mo
 		Example: "  millrace schema delete orders-value:3\n  millrace schema delete orders-value --permanent",
 		Args:    command.Arguments(1, 1, "a subject"),
 		RunE: r.run(func(cmd *cobra.Command, client *sr.Client, args []string) error {
+			if command.DryRun(cmd) {
+				return explainSubject(cmd.Context(), client, args[0], checkDelete(cmd, client, args[0], permanent))
+			}
 			if permanent {
 				if err := yes.Ask(cmd, "Delete %s permanently? Records with its schemas can no longer be read.", args[0]); err != nil {
 					return err
@@ -392,5 +425,7 @@ With --permanent they are gone, and records with their ids cannot be read any mo
 	r.Flag(cmd)
 	yes.Flag(cmd)
 	cmd.Flags().BoolVar(&permanent, "permanent", false, "delete permanently: records with these ids cannot be read any more")
+	command.DryRunFlag(cmd)
+	cmd.ValidArgsFunction = command.CompleteFrom(1, r.subjectNames)
 	return cmd
 }

@@ -38,6 +38,7 @@ Records that are younger than min.compaction.lag.ms stay as they are, and so do 
 		ValidArgsFunction: command.CompleteTopics(&c, -1),
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
 		var failures command.Failures
 		for _, name := range names {
@@ -73,12 +74,16 @@ func compactTopic(cmd *cobra.Command, c *command.Cluster, name string) error {
 	}
 	before := total(look())
 	asked := time.Now().UnixMilli()
-	err = config.AlterConfigs(ctx, c, entity, map[string]string{compactionRequested: strconv.FormatInt(asked, 10)}, nil, false)
+	request := map[string]string{compactionRequested: strconv.FormatInt(asked, 10)}
+	err = config.AlterConfigs(ctx, c, entity, request, nil, command.DryRun(cmd))
 	if errors.Is(err, kerr.InvalidConfig) {
 		return fmt.Errorf("topic %s: its brokers compact when they like: they don't know %s, as Millrace nodes do: %w", name, compactionRequested, err)
 	}
 	if err != nil {
 		return err
+	}
+	if command.DryRun(cmd) {
+		return command.Would(cmd, "compact topic %s, which has %s", name, command.Size(before.Size))
 	}
 	defer func() { // also after the command was interrupted
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)

@@ -8,8 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/topics"
 )
 
@@ -33,6 +35,7 @@ Either all of the topics exist and are deleted, or none is.
 		ValidArgsFunction: command.CompleteTopics(&c, -1),
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	yes.Flag(cmd)
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "a topic that does not exist is not an error")
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
@@ -53,7 +56,7 @@ Either all of the topics exist and are deleted, or none is.
 		if err := yes.Ask(cmd, "Only a backup can undo this. Delete %s and all records in it?", strings.Join(existing, ", ")); err != nil {
 			return err
 		}
-		deleted, err := topics.Delete(cmd.Context(), cl.Client, existing...)
+		deleted, err := deleteTopics(cmd, cl, existing)
 		if err != nil {
 			return err
 		}
@@ -63,9 +66,21 @@ Either all of the topics exist and are deleted, or none is.
 				failures.Add("topic %s was not deleted: %w", topic.Name, topic.Err)
 				continue
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Deleted topic %s.\n", topic.Name)
+			fmt.Fprintf(cmd.OutOrStdout(), "%s topic %s.\n", command.Did(cmd, "Deleted", "Would delete"), topic.Name)
 		}
 		return failures.Error()
 	})
 	return cmd
+}
+
+func deleteTopics(cmd *cobra.Command, cl *command.Cluster, names []string) (results []topics.Result, _ error) {
+	if !command.DryRun(cmd) {
+		return topics.Delete(cmd.Context(), cl.Client, names...)
+	}
+	for _, name := range names {
+		err := access.OnTopic(cmd.Context(), cl.Client, name, kmsg.ACLOperationDelete)
+		results = append(results, topics.Result{Name: name, Err: command.Permitted(cmd, err)})
+	}
+	command.Unchecked(cmd, "delete.topic.enable of the controllers")
+	return results, nil
 }

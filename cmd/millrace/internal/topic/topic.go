@@ -22,7 +22,7 @@ func Command() *cobra.Command {
 		RunE:    command.Parent,
 	}
 	cmd.AddCommand(createCommand(), listCommand(), describeCommand(), alterCommand(), compactCommand(), deleteCommand(),
-		backup.UndeleteCommand())
+		trimCommand(), backup.UndeleteCommand())
 	return cmd
 }
 

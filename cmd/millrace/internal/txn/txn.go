@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/txns"
@@ -182,6 +183,7 @@ knows. At a terminal it asks first; in a script it does not.`,
 		Args:    command.Arguments(2, 2, "a partition as TOPIC/PARTITION and the offset that the transaction begins at"),
 	}
 	c.Flags(cmd)
+	command.DryRunFlag(cmd)
 	yes.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		at := strings.LastIndexByte(args[0], '/')
@@ -203,6 +205,12 @@ knows. At a terminal it asks first; in a script it does not.`,
 		for _, one := range producers {
 			if one.CurrentTxnStartOffset != offset {
 				continue
+			}
+			if command.DryRun(cmd) {
+				if err := cl.May(cmd, kmsg.ACLOperationAlter, kmsg.ACLOperationClusterAction); err != nil {
+					return err
+				}
+				return command.Would(cmd, "abort the transaction of producer %d in %s", one.ProducerID, args[0])
 			}
 			if err := yes.Ask(cmd, "Abort the transaction of producer %d in %s?", one.ProducerID, args[0]); err != nil {
 				return err

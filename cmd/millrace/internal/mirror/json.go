@@ -1,0 +1,101 @@
+package mirror
+
+import (
+	"fmt"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/mirror"
+)
+
+// flowName begins the JSON of a flow.
+type flowName struct {
+	Source string `json:"source"`
+	Target string `json:"target"`
+}
+
+// planJSON is what `mirror plan --output json` prints.
+type planJSON struct {
+	Flows  []flowName `json:"flows"`
+	Proof  []string   `json:"proof"`
+	Faults []string   `json:"faults"`
+	Unread []string   `json:"unread"`
+}
+
+func newPlanJSON(p *mirror.Plan) planJSON {
+	j := planJSON{[]flowName{}, command.List(p.Proof), command.List(p.Faults), command.List(p.Unread)}
+	for _, f := range p.Flows {
+		j.Flows = append(j.Flows, flowName{f.Source, f.Target})
+	}
+	return j
+}
+
+// statusJSON is what `mirror status --output json` prints.
+type statusJSON struct {
+	Flows  []flowJSON  `json:"flows"`
+	Groups []groupJSON `json:"groups"`
+}
+
+// flowJSON has null for its numbers after an error.
+type flowJSON struct {
+	flowName
+	Topics   *int     `json:"topics"`
+	Behind   *int64   `json:"behind"`
+	BehindMs *int64   `json:"behindMs"`
+	Lost     *int64   `json:"lost"`
+	Gaps     []string `json:"gaps"`
+	Doubt    string   `json:"doubt,omitempty"`
+	Error    string   `json:"error,omitempty"`
+}
+
+// groupJSON says how many records a group would read again in a region.
+type groupJSON struct {
+	Group  string `json:"group"`
+	Region string `json:"region"`
+	Again  int64  `json:"again"`
+}
+
+func newStatusJSON(flows []mirror.Status, readers []mirror.GroupStatus) statusJSON {
+	j := statusJSON{[]flowJSON{}, []groupJSON{}}
+	for _, f := range flows {
+		one := flowJSON{flowName: flowName{f.Source, f.Target}, Gaps: sentences(f.Gaps), Error: message(f.Err)}
+		if f.Err == nil {
+			one.Topics, one.Behind, one.BehindMs, one.Lost = &f.Topics, &f.Records, new(f.Behind.Milliseconds()), new(f.Lost())
+			one.Doubt = message(f.Doubt())
+		}
+		j.Flows = append(j.Flows, one)
+	}
+	for _, g := range readers {
+		j.Groups = append(j.Groups, groupJSON(g))
+	}
+	return j
+}
+
+// verifiedJSON is a line of `mirror verify --output json`.
+type verifiedJSON struct {
+	flowName
+	Compared    int64    `json:"compared"`
+	Twice       int64    `json:"twice"`
+	Unplaced    int64    `json:"unplaced"`
+	Differences []string `json:"differences"`
+	Error       string   `json:"error,omitempty"`
+}
+
+func newVerifiedJSON(f mirror.Verified) verifiedJSON {
+	return verifiedJSON{flowName{f.Source, f.Target}, f.Records, f.Twice, f.Unplaced, sentences(f.Differences), message(f.Err)}
+}
+
+func sentences[T fmt.Stringer](items []T) []string {
+	all := make([]string, len(items))
+	for i, item := range items {
+		all[i] = item.String()
+	}
+	return all
+}
+
+func message(err error) string {
+	if err == nil {
+		return ""
+	}
+	return faults.Explain(err).Error()
+}

@@ -1,0 +1,127 @@
+package topic
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/topics"
+)
+
+func trimCommand() *cobra.Command {
+	var (
+		c            command.Connection
+		yes          command.YesFlag
+		before, list string
+	)
+	cmd := &cobra.Command{
+		Use:   "trim TOPIC --before POSITION",
+		Short: "Delete the oldest records of a topic",
+		Long: `Trim deletes the records before a position. The topic, its settings and the offsets of groups stay.
+At a terminal it asks first; in a script it does not.`,
+		Example: `  millrace topic trim orders --before @-24h --dry-run
+  millrace topic trim orders --partition 3 --before 4711
+  millrace topic trim orders --before end`,
+		Args:              command.Arguments(1, 1, "the name of a topic"),
+		ValidArgsFunction: command.CompleteTopics(&c, 1),
+	}
+	c.Flags(cmd)
+	yes.Flag(cmd)
+	command.DryRunFlag(cmd)
+	cmd.Flags().StringVar(&before, "before", "", "the `POSITION` of the first record that stays: "+command.PositionHelp)
+	cmd.Flags().StringVarP(&list, "partition", "p", "", "the partitions to trim, such as 0,2-4 (default all)")
+	var to offsets.Position
+	cmd.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
+		switch {
+		case before == "":
+			return command.Usagef("say which records go with --before; --before end deletes all")
+		case strings.TrimSpace(list) == "" && cmd.Flags().Changed("partition"):
+			return command.Usagef("--partition is empty; leave it out to trim all partitions")
+		}
+		to, err = command.ParsePosition("--before", before, time.Now())
+		return err
+	}
+	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, args []string) error {
+		starts, count, err := planTrim(cmd, cl, args[0], list, to)
+		if err != nil {
+			return err
+		}
+		what := fmt.Sprintf("the records of %s in %s", command.Plural(count, "offset"), args[0])
+		if command.DryRun(cmd) {
+			if err := command.Permitted(cmd, access.OnTopic(cmd.Context(), cl.Client, args[0], kmsg.ACLOperationDelete)); err != nil {
+				return err
+			}
+			return command.Would(cmd, "delete %s", what)
+		}
+		if err := yes.Ask(cmd, "Only a backup can undo this. Delete %s?", what); err != nil {
+			return err
+		}
+		if err := trim(cmd, cl, starts); err != nil {
+			return err
+		}
+		fmt.Fprintf(cmd.OutOrStdout(), "Deleted %s.\n", what)
+		return nil
+	})
+	return cmd
+}
+
+// planTrim returns the new starts of some partitions, and how many offsets lie before them.
+func planTrim(cmd *cobra.Command, cl *command.Cluster, name, list string, to offsets.Position) (kadm.Offsets, int64, error) {
+	ctx := cmd.Context()
+	detail, err := cl.Topic(ctx, name)
+	if err != nil {
+		return nil, 0, err
+	}
+	partitions, err := command.ParsePartitions("--partition", list, detail.Partitions.Numbers())
+	if err != nil {
+		return nil, 0, err
+	}
+	settings, _ := configs.Query{Kind: configs.Topic}.Of(ctx, cl.Client, name) // without them, the leaders refuse
+	if command.OrNull(settings.Value("cleanup.policy")) == "compact" {
+		return nil, 0, topics.Untrimmable(name)
+	}
+	spans, err := cl.Leaders(false).Spans(ctx, offsets.Partitions(name, partitions...))
+	if err != nil {
+		return nil, 0, err
+	}
+	starts, count := kadm.Offsets{}, int64(0)
+	found, err := scan.Find(ctx, cl.Leaders(false), to, spans)
+	for _, tp := range found.Sorted() {
+		at, span := found[tp], spans[tp]
+		if at > span.End {
+			return nil, 0, fmt.Errorf("offset %d is beyond the end of partition %d, which is %d", at, tp.Partition, span.End)
+		}
+		if at > span.Start {
+			starts.AddOffset(name, tp.Partition, at, -1)
+			count += at - span.Start
+		}
+	}
+	return starts, count, err
+}
+
+func trim(cmd *cobra.Command, cl *command.Cluster, starts kadm.Offsets) error {
+	answers, err := cl.Admin.DeleteRecords(cmd.Context(), starts)
+	failures := command.Failures{faults.Explain(err)}
+	var trimmed []int32
+	for _, p := range answers.Sorted() {
+		if p.Err != nil {
+			failures.Add("partition %d of %s: %w", p.Partition, p.Topic, faults.Explain(p.Err))
+		} else {
+			trimmed = append(trimmed, p.Partition)
+		}
+	}
+	if failures.Error() != nil && trimmed != nil {
+		failures.Add("the partitions %s were trimmed", command.JoinIDs(trimmed))
+	}
+	return failures.Error()
+}
