@@ -15,7 +15,7 @@ import (
 // loggedFields are the fields of a request that the log of changes may have. Passwords, records and schemas are not among them.
 var loggedFields = []string{
 	"name", "partition", "partitions", "replicas", "total", "reset", "topics", "to", "acls", "entity", "values", "compatibility",
-	"force", "ignoreMembers", "cut",
+	"force", "ignoreMembers", "cut", "topic",
 }
 
 // settingFields hold settings. Of brokers and connectors only the names are logged, since any value may be a secret.
@@ -64,7 +64,7 @@ func detailsOf(to route, body map[string]json.RawMessage) string {
 		case string(value) == "null":
 		case slices.Contains(loggedFields, name), name == "value" && to.need.kind == rights.Groups:
 			details[name] = value
-		case slices.Contains(settingFields, name) && to.need.kind == rights.Topics:
+		case slices.Contains(settingFields, name) && (to.need.kind == rights.Topics || to.need.kind == rights.Groups):
 			details[name] = value
 		case slices.Contains(settingFields, name):
 			var settings map[string]json.RawMessage

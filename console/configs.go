@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 func (c *Console) configRoutes() []route {
@@ -21,15 +22,17 @@ func (c *Console) configRoutes() []route {
 		answers("PATCH /api/brokers/{id}/configs", manageCluster, c.changeBrokerConfigs),
 		answers("GET /api/topics/{topic}/configs", viewTopic, c.topicConfigs),
 		answers("PATCH /api/topics/{topic}/configs", manageTopic, c.changeTopicConfigs),
+		answers("GET /api/groups/{group}/configs", viewGroup, c.groupConfigs),
+		answers("PATCH /api/groups/{group}/configs", manageGroup, c.changeGroupConfigs),
 	}
 }
 
-// configLine is a configuration of a topic or a broker.
+// configLine is a configuration of a topic, a group or a broker.
 type configLine struct {
 	Name      string   `json:"name"`
 	Value     *string  `json:"value"`   // null of a secret
 	Default   *string  `json:"default"` // what holds when the value is reset; null where it is unknown
-	Source    string   `json:"source"`  // topic, broker, cluster, file or default
+	Source    string   `json:"source"`  // topic, group, broker, cluster, file or default
 	ReadOnly  bool     `json:"readOnly"`
 	Sensitive bool     `json:"sensitive"`
 	Type      string   `json:"type"`
@@ -40,6 +43,7 @@ type configLine struct {
 // sources are the words for where a value comes from.
 var sources = map[kmsg.ConfigSource]string{
 	kmsg.ConfigSourceDynamicTopicConfig:         "topic",
+	kmsg.ConfigSourceGroupConfig:                "group",
 	kmsg.ConfigSourceDynamicBrokerConfig:        "broker",
 	kmsg.ConfigSourceDynamicDefaultBrokerConfig: "cluster",
 	kmsg.ConfigSourceStaticBrokerConfig:         "file",
@@ -66,6 +70,8 @@ func (c *Console) topicOwner(r *call) (owner, error) {
 	return owner{kmsg.ConfigResourceTypeTopic, r.PathValue("topic")}, nil
 }
 
+func groupOwner(r *call) (owner, error) { return owner{configs.Group, r.PathValue("group")}, nil }
+
 func (c *Console) brokerOwner(r *call) (owner, error) {
 	id, err := strconv.ParseInt(r.PathValue("id"), 10, 32)
 	if err != nil || id < 0 {
@@ -83,6 +89,8 @@ func (c *Console) brokerOwner(r *call) (owner, error) {
 
 func (c *Console) topicConfigs(r *call) (any, error)        { return c.showConfigs(r, c.topicOwner) }
 func (c *Console) changeTopicConfigs(r *call) (any, error)  { return c.changeConfigs(r, c.topicOwner) }
+func (c *Console) groupConfigs(r *call) (any, error)        { return c.showConfigs(r, groupOwner) }
+func (c *Console) changeGroupConfigs(r *call) (any, error)  { return c.changeConfigs(r, groupOwner) }
 func (c *Console) brokerConfigs(r *call) (any, error)       { return c.showConfigs(r, c.brokerOwner) }
 func (c *Console) changeBrokerConfigs(r *call) (any, error) { return c.changeConfigs(r, c.brokerOwner) }
 
@@ -97,7 +105,11 @@ func (c *Console) showConfigs(r *call, of func(*call) (owner, error)) (any, erro
 	}
 	list := []configLine{}
 	for _, entry := range entries {
-		list = append(list, newConfigLine(entry, o.kind))
+		line := newConfigLine(entry, o.kind)
+		if o.kind == configs.Group {
+			r.guardLetterSetting(&line)
+		}
+		list = append(list, line)
 	}
 	return map[string]any{"configs": list}, nil
 }
@@ -112,7 +124,10 @@ func newConfigLine(entry configs.Entry, of kmsg.ConfigResourceType) configLine {
 		line.Values = []string{"true", "false"}
 	}
 	own := kmsg.ConfigSourceDynamicTopicConfig
-	if of == kmsg.ConfigResourceTypeBroker {
+	switch of {
+	case configs.Group:
+		own = kmsg.ConfigSourceGroupConfig
+	case configs.Broker:
 		own = kmsg.ConfigSourceDynamicBrokerConfig
 	}
 	for _, s := range entry.ConfigSynonyms {
@@ -135,12 +150,18 @@ func (c *Console) changeConfigs(r *call, of func(*call) (owner, error)) (any, er
 	if len(ask.Set)+len(ask.Reset) == 0 {
 		return nil, errInvalid.with("The request changes nothing: set has names with values, reset has names.")
 	}
-	if err := r.requireForLinkKeys(slices.AppendSeq(slices.Clone(ask.Reset), maps.Keys(ask.Set))); err != nil {
+	keys := slices.AppendSeq(slices.Clone(ask.Reset), maps.Keys(ask.Set))
+	if err := r.requireForLinkKeys(keys); err != nil {
 		return nil, err
 	}
 	o, err := of(r)
 	if err != nil {
 		return nil, err
+	}
+	if o.kind == configs.Group && slices.ContainsFunc(keys, isLetterSetting) {
+		if err := r.require(manageCluster, ""); err != nil {
+			return nil, err
+		}
 	}
 	defer c.changed()
 	return done{}, configs.Editor{To: c.client, Kind: o.kind}.Alter(r.ctx, o.name, configs.Changes(ask.Set, ask.Reset)...)
@@ -150,6 +171,7 @@ func (c *Console) changeConfigs(r *call, of func(*call) (owner, error)) (any, er
 type retention struct {
 	cleanup *string
 	ms      *int64
+	link    string // of a copy
 }
 
 func (c *Console) askRetention(ctx context.Context) (map[string]retention, error) {
@@ -163,10 +185,11 @@ func (c *Console) askRetention(ctx context.Context) (map[string]retention, error
 }
 
 func (c *Console) retentionOf(ctx context.Context, topics []string) (map[string]retention, error) {
-	described, err := configs.Query{Kind: configs.Topic, Keys: []string{"cleanup.policy", "retention.ms"}}.Describe(ctx, c.client, topics...)
+	keys := []string{"cleanup.policy", "retention.ms", kafka.TopicLink}
+	described, err := configs.Query{Kind: configs.Topic, Keys: keys}.Describe(ctx, c.client, topics...)
 	all := make(map[string]retention, len(described))
 	for name, d := range described {
-		r := retention{cleanup: d.Value("cleanup.policy")}
+		r := retention{cleanup: d.Value("cleanup.policy"), link: *cmp.Or(d.Value(kafka.TopicLink), new(""))}
 		if ms, err := strconv.ParseInt(*cmp.Or(d.Value("retention.ms"), new("")), 10, 64); err == nil {
 			r.ms = &ms
 		}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/millrace-io/millrace/internal/client/connectors"
 	connectapi "github.com/millrace-io/millrace/internal/client/service"
 	"github.com/millrace-io/millrace/internal/redact"
 )
@@ -28,6 +29,10 @@ func (c *Console) connectRoutes() []route {
 		answers("POST /api/connect/{cluster}/connectors/{connector}/stop", operateConnector, c.withWorker(steerConnector("PUT", "stop"))),
 		answers("POST /api/connect/{cluster}/connectors/{connector}/restart", operateConnector, c.withWorker(restartConnector)),
 		answers("POST /api/connect/{cluster}/connectors/{connector}/tasks/{task}/restart", operateConnector, c.withWorker(restartTask)),
+		answers("GET /api/connect/{cluster}/connectors/{connector}/offsets", viewConnector, c.withWorker(connectorOffsets)),
+		answers("DELETE /api/connect/{cluster}/connectors/{connector}/offsets", manageConnector, c.withWorker(resetConnector)),
+		answers("PATCH /api/connect/{cluster}/connectors/{connector}/offsets", manageConnector, c.withWorker(moveConnector)),
+		answers("POST /api/connect/{cluster}/connectors/{connector}/replay", manageConnector, c.withWorker(replayConnector)),
 	}
 }
 
@@ -45,6 +50,7 @@ type connectorView struct {
 	Tasks  []taskLine        `json:"tasks"`
 	Topics []string          `json:"topics,omitempty"`
 	Config map[string]string `json:"config,omitempty"`
+	Shown  map[string]string `json:"shown,omitempty"` // Config without what may be a secret
 }
 
 type taskLine struct {
@@ -177,8 +183,9 @@ func showConnector(r *call, w *service) (any, error) {
 		return nil, statusErr
 	}
 	v := r.connector(name, status, info)
-	if err := hideSecrets(r, w, info.Config); err != nil {
-		return nil, err
+	v.Shown = withoutSecrets(r, w, info.Config)
+	if r.readOnly { // users who can change it need the secrets, since they write the whole configuration back
+		info.Config = v.Shown
 	}
 	v.Config, v.Topics = info.Config, append([]string{}, topics[name].Topics...)
 	slices.Sort(v.Topics)
@@ -188,33 +195,24 @@ func showConnector(r *call, w *service) (any, error) {
 func connectorConfig(r *call, w *service) (any, error) {
 	config := map[string]string{}
 	err := w.call(r.ctx, "GET", pathOf("connectors", r.PathValue("connector"), "config"), nil, &config)
-	if err == nil {
-		err = hideSecrets(r, w, config)
+	if err == nil && r.readOnly {
+		config = withoutSecrets(r, w, config)
 	}
 	return map[string]any{"config": config}, err
 }
 
-// hideSecrets removes what may be a secret from the configuration of a connector, for users who cannot change it.
-// Users who can change it need the secrets, since they write the whole configuration back.
-func hideSecrets(r *call, w *service, config map[string]string) error {
-	if !r.readOnly {
-		return nil
-	}
-	var settings []struct{ Name, Type string }
+// withoutSecrets returns the configuration of a connector without what may be a secret.
+func withoutSecrets(r *call, w *service, config map[string]string) map[string]string {
+	var declared []connectors.Setting
 	if class := config["connector.class"]; class != "" {
-		err := w.call(r.ctx, "GET", pathOf("connector-plugins", class, "config"), nil, &settings)
-		if err != nil && !missing(err) { // of a worker before Kafka 3.2, or without the plugin
-			return err
+		err := w.call(r.ctx, "GET", pathOf("connector-plugins", class, "config"), nil, &declared)
+		if err != nil && !missing(err) { // a worker before Kafka 3.2 has none; after another error, any key may be a password
+			for name := range config {
+				declared = append(declared, connectors.Setting{Name: name, Type: "PASSWORD"})
+			}
 		}
 	}
-	declared := make(map[string]string)
-	for _, s := range settings {
-		declared[s.Name] = s.Type
-	}
-	for name, value := range config {
-		config[name] = redact.Setting(name, value, declared[name])
-	}
-	return nil
+	return connectors.WithoutSecrets(config, declared)
 }
 
 // configureConnector makes a connector, or gives one another configuration.
@@ -225,7 +223,11 @@ func configureConnector(r *call, w *service) (any, error) {
 	if err := r.decode(&ask); err != nil {
 		return nil, err
 	}
-	return done{}, w.call(r.ctx, "PUT", pathOf("connectors", r.PathValue("connector"), "config"), ask.Config, nil)
+	if err := connectors.RefuseHidden(ask.Config); err != nil {
+		return nil, errInvalid.with("%v.", err)
+	}
+	answer := new(warned)
+	return answer, w.call(r.ctx, "PUT", pathOf("connectors", r.PathValue("connector"), "config"), ask.Config, answer)
 }
 
 // validateConnector has the worker validate a configuration, and returns its answer: a definition and a value for each key.

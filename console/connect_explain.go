@@ -13,6 +13,7 @@ type connectorExplanation struct {
 	Findings []string `json:"findings"`
 	Events   []string `json:"events"`
 	Progress []string `json:"progress,omitempty"`
+	Leaves   []string `json:"leaves,omitempty"` // what stays behind if it is deleted
 }
 
 // explainConnector passes on the sentences of the worker. A worker of Apache Kafka has none, so there they are the causes of failures.
@@ -32,7 +33,7 @@ func explainConnector(r *call, w *service) (any, error) {
 		}
 		known := redact.Secrets(config)
 		e.Summary = redact.Text(e.Summary, known...)
-		for _, sentences := range [][]string{e.Findings, e.Events, e.Progress} {
+		for _, sentences := range [][]string{e.Findings, e.Events, e.Progress, e.Leaves} {
 			for i := range sentences {
 				sentences[i] = redact.Text(sentences[i], known...)
 			}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -134,4 +135,19 @@ func (c *Console) resendLetters(r *call) (any, error) {
 		}
 		return nil
 	})
+}
+
+// isLetterSetting reports whether a key of a group is about its dead letters. These keys copy records from one topic to another, past
+// the rights and masks of both, so a change needs the right to manage the cluster.
+func isLetterSetting(key string) bool { return strings.Contains(key, "errors.deadletterqueue.") }
+
+// guardLetterSetting marks a setting that the user may not change, and hides the name of a topic that the user may not see.
+func (r *call) guardLetterSetting(line *configLine) {
+	if !isLetterSetting(line.Name) {
+		return
+	}
+	line.ReadOnly = line.ReadOnly || !r.may(manageCluster, "")
+	if strings.HasSuffix(line.Name, ".topic.name") && line.Source == "group" && line.Value != nil && !r.may(viewTopic, *line.Value) {
+		line.Value, line.Sensitive = nil, true
+	}
 }

@@ -21,6 +21,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -248,4 +250,38 @@ func TestAWriterUsesOnlySchemasOfItsOwn(t *testing.T) {
 		s.by("ada", "POST /api/topics/shop/records", body, status)
 		s.by("admin", "POST /api/topics/shop/records", body, 200)
 	}
+}
+
+func TestTheOwnerOfAGroupCannotRedirectItsDeadLetters(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	s := openGuarded(t, console.Config{Kafka: c.KafkaOpts()}, "role.a.users=ada\nrole.a.manage=group:w\n")
+	const letters = `{"set":{"errors.deadletterqueue.topic.name":"dlq.bank"}}`
+	s.by("admin", "POST /api/topics", `{"name":"dlq.bank","configs":{"errors.deadletterqueue.group.enable":"true"}}`, 200)
+	s.by("ada", "PATCH /api/groups/w/configs", `{"set":{"share.delivery.count.limit":"3"}}`, 200)
+	s.by("ada", "PATCH /api/groups/w/configs", letters, 403)
+	s.by("admin", "PATCH /api/groups/w/configs", letters, 200)
+	names := func(user string) bool {
+		return strings.Contains(s.by(user, "GET /api/groups/w/configs", "", 200), "dlq.bank")
+	}
+	testrun.Await(t, time.Minute, "the setting", func() bool { return names("admin") })
+	if names("ada") {
+		t.Error("the settings name a topic that the user may not see")
+	}
+}
+
+func TestOnlyTheManagerOfAConnectorSeesItsOffsets(t *testing.T) {
+	t.Parallel()
+	worker := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		io.WriteString(w, map[string]string{
+			"/connectors/a/offsets": `{"offsets":[{"partition":{},"offset":{"lsn":9007199254740993}}]}`,
+			"/connectors/a/explain": `{"leaves":["The slot stays."]}`,
+		}[r.URL.Path])
+	}))
+	defer worker.Close()
+	s := openGuarded(t, console.Config{Kafka: kafkatest.Start(t).KafkaOpts(), Connect: []console.Service{{Name: "c", URL: worker.URL}}},
+		"role.a.users=ada\nrole.a.operate=connector:a\n")
+	s.by("admin", "GET /api/connect/c/connectors/a/offsets", "", 200, `"{\"lsn\":9007199254740993}"`)
+	s.by("ada", "GET /api/connect/c/connectors/a/offsets", "", 403)
+	s.by("ada", "GET /api/connect/c/connectors/a/explain", "", 200, "The slot stays.")
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	connectapi "github.com/millrace-io/millrace/internal/client/service"
 	"github.com/millrace-io/millrace/internal/redact"
 )
 
@@ -56,6 +57,11 @@ func pathOf(parts ...string) string {
 	return b.String()
 }
 
+// warned takes the warnings of an answer in place of its body.
+type warned struct {
+	Warnings []string `json:"warnings,omitempty"`
+}
+
 // call sends a request, whose path may have a query, and reads the answer. Either may be nil.
 func (s *service) call(ctx context.Context, method, path string, in, out any) error {
 	var body io.Reader
@@ -91,6 +97,10 @@ func (s *service) call(ctx context.Context, method, path string, in, out any) er
 	}
 	if answer.StatusCode >= 300 {
 		return s.refused(answer.StatusCode, text)
+	}
+	if w, is := out.(*warned); is {
+		w.Warnings = connectapi.Warnings(answer.Header)
+		return nil
 	}
 	if out == nil || len(text) == 0 {
 		return nil

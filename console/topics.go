@@ -44,7 +44,8 @@ type topicLine struct {
 	OutOfSync       int      `json:"outOfSync"` // either, or both
 	Cleanup         *string  `json:"cleanup"`
 	RetentionMs     *int64   `json:"retentionMs"`
-	Rate            *float64 `json:"rate"` // records a second
+	Rate            *float64 `json:"rate"`             // records a second
+	CopyOf          string   `json:"copyOf,omitempty"` // the link that writes the topic
 }
 
 // topicView is the answer of GET /api/topics/{topic}.
@@ -175,7 +176,7 @@ func partitionsOf(t kadm.TopicDetail, at *logBounds, sizes offsets.Map) (partiti
 	return partitions
 }
 
-func (l *topicLine) keep(r retention) { l.Cleanup, l.RetentionMs = r.cleanup, r.ms }
+func (l *topicLine) keep(r retention) { l.Cleanup, l.RetentionMs, l.CopyOf = r.cleanup, r.ms, r.link }
 
 // topic returns the topic of a request's path as the cluster has it now.
 func (c *Console) topic(r *call) (kadm.TopicDetail, error) {
@@ -393,9 +394,7 @@ func (c *Console) purgeTopic(r *call) (any, error) {
 		}
 	}
 	if errors.Is(err, kerr.PolicyViolation) {
-		return nil, fault{http.StatusBadRequest, kerr.PolicyViolation.Message}.with(
-			"%s is compacted, so its records cannot be deleted by offset. "+
-				"Write a tombstone for each key, or set cleanup.policy to compact,delete first.", t.Topic)
+		return nil, fault{http.StatusBadRequest, kerr.PolicyViolation.Message}.with("%v.", topics.Untrimmable(t.Topic))
 	}
 	if err != nil && len(purged) > 0 {
 		refused := c.problem(err) // after a timeout, the others may be purged, too

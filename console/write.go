@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"math"
@@ -14,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
@@ -83,6 +85,12 @@ func (c *Console) writeRecord(r *call) (any, error) {
 		record.Headers = append(record.Headers, header)
 	}
 	if err := c.writer.ProduceSync(r.ctx, record).FirstErr(); err != nil {
+		if errors.Is(err, kerr.InvalidRecord) && record.Key == nil { // the client drops the broker's message
+			kept, _ := c.retentionOf(r.ctx, []string{record.Topic})
+			if policy := kept[record.Topic].cleanup; policy != nil && strings.Contains(*policy, "compact") {
+				err = withMessage(err, "A compacted topic takes no record without a key.")
+			}
+		}
 		return nil, err
 	}
 	return map[string]int64{"partition": int64(record.Partition), "offset": record.Offset, "timestamp": record.Timestamp.UnixMilli()}, nil

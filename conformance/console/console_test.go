@@ -174,6 +174,11 @@ func TestGroupIsResetAfterAPreview(t *testing.T) {
 	p.click("Reset offsets")
 	p.choose("Reset to", "Shift by")
 	p.fill("Records", "-5")
+	p.fill("Partition", "7")
+	p.click("Preview")
+	p.see("has no partition 7")
+	p.fill("Partition", "0")
+	p.pictures("reset-partition")
 	p.click("Preview")
 	p.see("5 records will be consumed again.")
 	offset := func() int64 {

@@ -48,7 +48,7 @@ func TestADeadJobIsFoundAndSentBack(t *testing.T) {
 	kafka, web, _ := up(t)
 	for _, line := range []string{
 		"topic create dlq.jobs --config errors.deadletterqueue.group.enable=true",
-		"config set group w share.auto.offset.reset=earliest errors.deadletterqueue.topic.name=dlq.jobs",
+		"config set group w share.auto.offset.reset=earliest share.retry.backoff.ms=2000 errors.deadletterqueue.topic.name=dlq.jobs",
 		"produce jobs",
 		"kafka-console-share-consumer --topic jobs --group w --reject --max-messages 1",
 		"consume dlq.jobs --follow --count 1",
@@ -59,7 +59,10 @@ func TestADeadJobIsFoundAndSentBack(t *testing.T) {
 	}
 	p := open(t, web)
 	p.visit("/groups/w")
-	p.see("1 dead job.", "Offset rejected by client.")
+	p.see("1 dead job.", "Offset rejected by client.", "doubling up to", "Delivery limit")
+	p.click("Settings")
+	p.see("share.retry.backoff.max.ms")
+	p.pictures("queue")
 	p.click("Send back")
 	p.click("Send 1 job back")
 	p.see("Sent 1 job back.")

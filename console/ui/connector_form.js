@@ -96,8 +96,9 @@ function form({ title, label, workers, name, config }) {
     if (!config && (await get(path('connect', worker, 'connectors'))).connectors.some(c => c.name === called)) {
       throw new Error(`A connector ${called} exists already.`)
     }
-    await put(path('connect', worker, 'connectors', called, 'config'), { config: wanted })
+    const { warnings = [] } = await put(path('connect', worker, 'connectors', called, 'config'), { config: wanted })
     say(config ? `Configured ${called}.` : `Created connector ${called}.`)
+    for (const text of warnings) say(`Warning: ${text}`)
     return { worker, name: called }
   }
 

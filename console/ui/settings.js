@@ -1,4 +1,4 @@
-// The table of settings of a topic or a broker.
+// The table of settings of a topic, a group or a broker.
 
 import { patch } from './api.js'
 import { area, choice, dialog, field, input, tick } from './dialog.js'
@@ -18,15 +18,16 @@ function rank({ name, source }, own) {
   return (source === own ? 0 : source === 'default' ? 200 : 100) + place
 }
 
-// settings draws the table. address is that of the configs in the API; own is the source of values that can be reset there: topic or broker.
-export function settings(page, configs, address, own) {
-  const onlySet = page.query.has('set'), change = own === 'topic' ? changer('topics', 'manage', page.params.topic) : changer('cluster')
+// settings draws the table. address is that of the configs in the API; own is the source of values that can be reset there: topic, group or broker.
+// id is that of a table.
+export function settings(page, configs, address, own, id = '') {
+  const onlySet = page.query.has('set'), change = own === 'broker' ? changer('cluster') : changer(`${own}s`, 'manage', page.params[own])
   const rows = configs.filter(c => !onlySet || c.source !== 'default').sort((a, b) => rank(a, own) - rank(b, own))
   return [
-    h('div', { class: 'tools' }, finder(page, 'Find a setting'),
-      h('label', { class: 'tick' }, h('input', { type: 'checkbox', checked: onlySet, onchange: e => page.ask({ set: e.target.checked && 'yes', page: '' }) }), 'Only changed settings')),
+    h('div', { class: 'tools' }, finder(page, 'Find a setting', id),
+      h('label', { class: 'tick' }, h('input', { type: 'checkbox', checked: onlySet, onchange: e => page.ask({ set: e.target.checked && 'yes', [id + 'page']: '' }) }), 'Only changed settings')),
     table(page, {
-      name: 'Settings', rows, key: c => c.name, noun: 'setting', text: c => `${c.name} ${c.value ?? ''} ${c.doc ?? ''}`,
+      name: 'Settings', id, rows, key: c => c.name, noun: 'setting', text: c => `${c.name} ${c.value ?? ''} ${c.doc ?? ''}`,
       empty: onlySet ? 'All settings have their defaults.' : 'There are no settings.',
       columns: [
         { title: 'Setting', by: c => c.name, cell: c => h(c.source === 'default' ? 'span' : 'strong', { class: 'line', title: c.name }, breakable(c.name)) },

@@ -18,7 +18,8 @@ const order = new Intl.Collator('en', { numeric: true })
 //	text     row => the text that a search looks through
 //	noun     what a row is, for counts
 //	empty    the text when there are no rows
-export function table(page, { name, id = '', columns, rows, key, text, noun = 'row', empty }) {
+//	select   a selection, which gives each row a checkbox
+export function table(page, { name, id = '', columns, rows, key, text, noun = 'row', empty, select }) {
   const query = page.query
   const found = search(rows, query.get(id + 'find'), text, key)
   const [column, down] = chosen(columns, query.get(id + 'sort'))
@@ -38,12 +39,13 @@ export function table(page, { name, id = '', columns, rows, key, text, noun = 'r
   return [
     h('div', { class: 'scroll', tabindex: 0, role: 'region', 'aria-label': name },
       h('table',
-        h('thead', h('tr', columns.map(c => {
+        h('thead', h('tr', select && h('th', { class: 'select' }, select.box('Choose all that match', found)), columns.map(c => {
           const chosen = c === column
           return h('th', { scope: 'col', class: kind(c), 'aria-sort': chosen && (down ? 'descending' : 'ascending') },
             c.by ? h('button', { type: 'button', onclick: () => page.ask({ [id + 'sort']: next(c, chosen, down), [id + 'page']: '' }) }, c.title) : c.title)
         }))),
-        h('tbody', sorted.slice(from, from + rowsAtOnce).map(row => h('tr', { key: key(row) }, columns.map(c => h('td', { class: kind(c) }, c.cell(row)))))))),
+        h('tbody', sorted.slice(from, from + rowsAtOnce).map(row => h('tr', { key: key(row) },
+          select && h('td', { class: 'select' }, select.box(`Choose ${row.name}`, [row])), columns.map(c => h('td', { class: kind(c) }, c.cell(row)))))))),
     pages > 1 && h('div', { class: 'pages' },
       h('span', `${count(from + 1)}–${count(Math.min(from + rowsAtOnce, sorted.length))} of ${plural(sorted.length, noun)}`),
       h('button', { type: 'button', disabled: at === 1, onclick: () => leaf(at - 1) }, 'Previous'),

@@ -3,26 +3,28 @@
 import { get, path, post, query, remove } from '../api.js'
 import { bytesIn, delayGraph, graphs, lagGraph, loadHistory, readGraph, recordsIn } from '../chart.js'
 import { editConnector } from '../connector_form.js'
+import { offsetsSection, replay } from '../connector_offsets.js'
 import { dialog } from '../dialog.js'
 import { h } from '../dom.js'
 import { visible } from '../format.js'
-import { changer, copier, facts, heading, link, menu, more, named, notice, problem, say, section, worded } from '../parts.js'
+import { button, changer, copier, facts, heading, link, menu, more, named, notice, problem, say, section, worded } from '../parts.js'
 import { write } from '../properties.js'
 import { may } from '../session.js'
 import { table } from '../table.js'
-import { connectorState, failedTasks } from './connectors.js'
+import { connectorState, deletion, failedTasks, leftBehind } from './connectors.js'
 
 const address = ({ params }, ...rest) => path('connect', params.worker, 'connectors', params.connector, ...rest)
 
 export default {
   title: ({ params }) => params.connector,
-  every: 5_000,
+  every: { connector: 5_000, explanation: 5_000, history: 5_000, offsets: 30_000 },
   loads: page => {
     let asked // the history needs the connector, and a reload of all shares one request
     const connector = signal => asked ??= get(address(page), signal)
     return {
       connector,
       explanation: signal => get(address(page, 'explain'), signal),
+      ...manages(page) && { offsets: signal => get(address(page, 'offsets'), signal) },
       history: async signal => {
         const of = trafficOf(page.data.connector ?? await connector(signal))
         return of && loadHistory(page, of)(signal)
@@ -43,9 +45,24 @@ export default {
       page.data.history && Object.values(page.data.history.recent).some(mean => mean !== null) && (c.group ? graphs(page, lagGraph, readGraph, delayGraph) : graphs(page, ...[recordsIn, bytesIn].map(g => ({ ...g, title: `${g.title} ${c.topics[0]}` })))),
       section('Tasks', tasks(page, c)),
       page.data.explanation?.events.length > 0 && more('What happened last', h('ul', { class: 'events' }, page.data.explanation.events.toReversed().map(e => h('li', visible(e))))),
-      h('section', h('div', { class: 'tools' }, h('h2', 'Configuration'), copier(() => write(c.config ?? {}))), h('pre', { class: 'value', tabindex: 0 }, write(c.config ?? {}))),
+      manages(page) && offsetsSection(page, address(page)),
+      configuration(page, c),
     ]),
   ],
+}
+
+const manages = ({ params }) => may('connectors', 'manage', params.connector)
+
+// configuration hides what may be a secret until a click. Copy takes what is on the screen.
+function configuration(page, { config = {}, shown = {} }) {
+  const text = write(page.memory.revealed ? config : shown)
+  const toggle = () => {
+    page.memory.revealed = !page.memory.revealed
+    page.draw()
+  }
+  return h('section', h('div', { class: 'tools' }, h('h2', 'Configuration'), copier(() => text),
+    write(config) !== write(shown) && button(page.memory.revealed ? 'Hide secrets' : 'Show hidden values', toggle, { class: 'quiet' })),
+  h('pre', { class: 'value', tabindex: 0 }, text))
 }
 
 // trafficOf returns the address of what has the connector's history: the group of a sink, or the first topic of a source.
@@ -65,11 +82,13 @@ const tasks = (page, { tasks }) => table(page, {
 
 function actions(page, c) {
   const change = changer('connectors', 'manage', c.name), run = operate(page)
+  const queue = c.type === 'sink' && c.config?.['errors.deadletterqueue.topic.name']
   return [
     failedTasks(c).length > 0 ? run('Restart failed', () => restart(page, '/restart' + query({ failed: 'true' })), { class: 'main' }) : run('Restart', () => restart(page, '/restart')),
     c.state === 'paused' || c.state === 'stopped' ? run('Resume', () => steer(page, '/resume', 'Resuming the connector.')) : run('Pause', () => steer(page, '/pause', 'Pausing the connector.')),
     change('Configure', async () => { if (await editConnector(page.params.worker, page.params.connector, c.config)) page.load() }),
     menu(failedTasks(c).length > 0 && run('Restart all', () => restart(page, '/restart')), c.state !== 'stopped' && run('Stop', () => steer(page, '/stop', 'Stopping the connector.')),
+      queue && change('Replay dead letters', () => replay(address(page), queue)),
       change('Delete', () => drop(page), { class: 'danger' })),
   ]
 }
@@ -109,10 +128,10 @@ async function restart(page, what) {
 }
 
 async function drop(page) {
-  const name = page.params.connector
+  const name = page.params.connector, left = await leftBehind(address(page))
   const done = await dialog({
     title: ['Delete connector ', named(name)],
-    fields: () => h('p', 'This deletes its configuration. Records that it has copied stay. A new connector with the same name continues from its offsets.'),
+    fields: () => [h('p', `This deletes its configuration. ${deletion}`), left],
     button: 'Delete connector', danger: true, act: () => remove(address(page)),
   })
   if (!done) return

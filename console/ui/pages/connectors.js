@@ -1,11 +1,13 @@
 // The connectors of all Connect clusters, with the state of their tasks.
 
-import { get, path } from '../api.js'
+import { get, path, post, remove } from '../api.js'
 import { known } from '../cluster.js'
 import { createConnector } from '../connector_form.js'
 import { h } from '../dom.js'
 import { cut, plural } from '../format.js'
-import { changer, heading, link, named, nothing, problem, state } from '../parts.js'
+import { changer, heading, link, named, nothing, notice, problem, state, worded } from '../parts.js'
+import { selection } from '../selection.js'
+import { may } from '../session.js'
 import { finder, table } from '../table.js'
 
 const change = changer('connectors')
@@ -38,19 +40,36 @@ export async function loadConnectors(signal) {
 // failedTasks returns the failed tasks of a connector, or the connector itself if it failed.
 export const failedTasks = connector => connector.state === 'failed' ? [connector] : connector.tasks.filter(t => t.state === 'failed')
 
+const address = c => path('connect', c.cluster, 'connectors', c.name)
+
+export const deletion = 'Records that a connector has copied stay. A new connector with the same name continues from its offsets.'
+
+// leftBehind says what a deleted connector leaves in other systems, such as a slot that makes a database keep its log.
+export const leftBehind = address => get(`${address}/explain`).then(
+  ({ leaves = [] }) => leaves.map(sentence => notice('warn', worded(sentence))),
+  failure => notice('warn', `It is unknown what the connector leaves behind. ${failure.message}`))
+
+const actions = ({ tools, action, chosen }) => tools(
+  ['Pause', 'Resume', 'Stop', 'Restart'].map(verb => action(verb, { act: c => post(`${address(c)}/${verb.toLowerCase()}`) })),
+  chosen.every(c => may('connectors', 'manage', c.name)) && action('Delete', {
+    fields: h('p', `This deletes their configurations. ${deletion}`), danger: true, about: c => leftBehind(address(c)), act: c => remove(address(c)),
+  }))
+
 function list(page, workers) {
   const rows = workers.flatMap(w => (w.connectors ?? []).map(c => ({ ...c, cluster: w.worker })))
+  const select = selection(page, rows.filter(c => may('connectors', 'operate', c.name)), address, 'connector')
   return [
     workers.filter(w => w.failure).map(w => problem(w.failure, () => page.load(), workers.length > 1 && `(${w.worker})`)),
-    rows.length > 0 && h('div', { class: 'tools' }, finder(page, 'Find a connector')),
+    rows.length > 0 && h('div', { class: 'tools' }, finder(page, 'Find a connector'), select && actions(select)),
     (rows.length > 0 || workers.some(w => w.connectors)) && table(page, {
       name: 'Connectors', rows, key: c => `${c.cluster}/${c.name}`, text: c => `${c.name} ${c.class} ${c.worst} ${c.cluster}`, noun: 'connector', empty: 'There are no connectors.',
+      select,
       columns: [
         { title: 'Connector', by: c => c.name, cell: c => link(path('connectors', c.cluster, c.name), named(c.name)) },
         { title: 'State', whole: true, by: c => c.worst, cell: c => connectorState(c.worst) },
         { title: 'Tasks', by: c => failedTasks(c).length, cell: tasks },
         { title: 'Type', minor: true, by: c => c.type, cell: c => c.group ? ['sink, group ', link(path('groups', c.group), named(c.group))] : c.type },
-        { title: 'Class', minor: true, by: c => short(c.class), cell: c => named(short(c.class)) },
+        { title: 'Class', minor: true, whole: true, by: c => short(c.class), cell: c => named(short(c.class)) },
         workers.length > 1 && { title: 'Cluster', minor: true, by: c => c.cluster, cell: c => named(c.cluster) },
       ].filter(Boolean),
     }),

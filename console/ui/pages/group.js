@@ -5,8 +5,9 @@ import { delayGraph, graphs, lagGraph, loadHistory, readGraph } from '../chart.j
 import { lettersNotice, lettersSection } from '../dead_letters.js'
 import { choice, dialog, field, input } from '../dialog.js'
 import { h } from '../dom.js'
-import { clock, count, lasted, plural, ranges, rate, time, visible } from '../format.js'
+import { clock, count, lasted, plural, ranges, rate, span, time, visible } from '../format.js'
 import { changer, facts, heading, link, menu, more, named, nothing, notice, numbers, say, section } from '../parts.js'
+import { settings } from '../settings.js'
 import { finder, table } from '../table.js'
 import { readTime } from '../typed.js'
 import { conditions, lag } from './groups.js'
@@ -15,10 +16,11 @@ const address = ({ params }, ...rest) => path('groups', params.group, ...rest)
 
 export default {
   title: ({ params }) => params.group,
-  every: { group: 2_000, history: 3_000, explanation: 10_000, letters: 30_000 },
+  every: { group: 2_000, history: 3_000, explanation: 10_000, letters: 30_000, configs: 30_000 },
   loads: page => ({
     group: signal => get(address(page), signal), history: loadHistory(page, address(page)), explanation: signal => get(address(page, 'explain'), signal),
     letters: signal => get(address(page, 'dead-letters'), signal),
+    configs: signal => get(address(page, 'configs'), signal).then(withDelay),
   }),
   draw: page => [
     heading(named(page.params.group), page.data.group && actions(page, page.data.group)),
@@ -26,11 +28,13 @@ export default {
       why(group, page.data.explanation),
       lettersNotice(page.data.letters),
       totals(group, page.data.explanation),
-      group.type === 'share' && lettersSection(page),
+      group.type === 'share' && [page.data.configs && queue(page.data.configs.configs), lettersSection(page)],
       graphs(page, lagGraph, readGraph, delayGraph),
       section('Partitions', offsets(page, group)),
       section('Members', members(page, group)),
       section('What happened last', page.part('explanation', events)),
+      group.type !== 'classic' && more('Settings', page.part('configs', ({ configs }) =>
+        settings(page, configs.filter(c => applies(c.name, group.type)), address(page, 'configs'), 'group', 'settings.'))),
       more('Details', facts(['State', group.state], group.type && ['Type', group.type], group.assignor && ['Assignor', group.assignor], group.epoch !== null && ['Epoch', group.epoch],
         ['Coordinator', link(path('brokers', group.coordinator), `Broker ${group.coordinator}`)])),
     ]),
@@ -43,6 +47,27 @@ function actions(page, group) {
     change('Reset offsets', () => reset(page, group)),
     menu(topicsOf(group).length > 1 && change('Delete offsets', () => deleteOffsets(page, group), { class: 'danger' }), change('Delete group', () => drop(page, group), { class: 'danger' })),
   ]
+}
+
+// A broker lists the settings of the retry delay only where they are set, since Apache Kafka lacks them.
+const delayDefaults = [
+  { name: 'share.retry.backoff.ms', value: '0', doc: 'How long a job waits after its first failure. It needs Millrace brokers.' },
+  { name: 'share.retry.backoff.max.ms', value: '60000', doc: 'The longest wait of a job. It needs Millrace brokers.' },
+].map(c => ({ ...c, source: 'default' }))
+const withDelay = ({ configs }) => ({ configs: [...configs, ...delayDefaults.filter(d => !configs.some(c => c.name === d.name))] })
+
+const applies = (key, type) => key.startsWith(`${type}.`) || type === 'share' && key.startsWith('errors.')
+
+// queue says what a share group does with a job that fails.
+function queue(configs) {
+  const entry = name => configs.find(c => c.name === name), number = name => Number(entry(name)?.value)
+  const delay = number('share.retry.backoff.ms'), longest = number('share.retry.backoff.max.ms')
+  const limit = number('share.delivery.count.limit'), lock = number('share.record.lock.duration.ms')
+  const { value: topic, sensitive } = entry('errors.deadletterqueue.topic.name') ?? {}
+  return facts(
+    ['Retry delay', delay > 0 ? [span(delay), longest > delay && `, doubling up to ${span(longest)}`] : 'none'],
+    limit > 0 && ['Delivery limit', count(limit)], lock > 0 && ['Time for a job', span(lock)],
+    ['Dead letters', topic ? link(path('topics', topic), named(topic)) : sensitive ? 'in a topic that you may not see' : 'not kept'])
 }
 
 const verdict = finding => finding && notice({ bad: 'bad', good: 'good' }[conditions[finding.condition]] ?? 'warn',
@@ -118,21 +143,24 @@ async function reset(page, group) {
   const title = ['Reset offsets of ', named(group.name)]
   if (group.memberList.length > 0) return dialog({ title, fields: () => busy(group) })
   const topics = inputsOf(group)
+  const single = now => now.topic || topics.length <= 1
   const done = await dialog({
     title,
     fields: now => [
       topics.length > 0
         ? field('Topic', choice('topic', '', [['', topics.length === 1 ? topics[0] : `all ${topics.length} topics`], ...topics.length === 1 ? [] : topics]))
         : field('Topic', input('topic', '', { required: true }), 'The group has no committed offsets, so enter a topic.'),
+      single(now) && field('Partition', input('partition', '', { type: 'number', min: 0, placeholder: 'all' })),
       field('Reset to', choice('to', 'earliest', [['earliest', 'Earliest'], ['latest', 'Latest'], ['time', 'Time'], ['offset', 'Offset'], ['shift', 'Shift by']])),
       now.to === 'time' && field('Time', input('time', '', { required: true, placeholder: '2 hours ago' }),
         readTime(now.time ?? '') === null ? 'Such as 2026-02-03 14:05, 14:05 or 2 hours ago' : `That is ${time(readTime(now.time)).slice(0, 19)} in the time zone of the browser.`),
-      now.to === 'offset' && field('Offset', input('offset', '', { type: 'number', min: 0, required: true }), 'The same in all partitions'),
+      now.to === 'offset' && field('Offset', input('offset', '', { type: 'number', min: 0, required: true }), !now.partition && 'The same in all partitions'),
       now.to === 'shift' && field('Records', input('shift', '', { type: 'number', required: true, placeholder: '-100' }), 'A negative number moves back'),
     ],
     button: 'Preview',
     act: given => preview(page, {
-      topics: (given.topic ? [given.topic] : topics).map(topic => ({ topic })), to: given.to,
+      topics: (given.topic ? [given.topic] : topics).map(topic => ({ topic, partitions: given.partition ? [Number(given.partition)] : undefined })),
+      to: given.to,
       value: given.to === 'time' ? typedTime(given.time) : given.to === 'offset' ? Number(given.offset) : given.to === 'shift' ? Number(given.shift) : undefined,
     }),
   })

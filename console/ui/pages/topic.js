@@ -7,7 +7,7 @@ import { bytes, count, plural, rate } from '../format.js'
 import { changer, facts, heading, link, menu, named, say, state, tabs } from '../parts.js'
 import { may } from '../session.js'
 import { afterDeletion } from './backup.js'
-import { retention } from './topics.js'
+import { held, retention } from './topics.js'
 
 export const loadTopic = ({ params }) => signal => get(path('topics', params.topic), signal)
 
@@ -30,10 +30,8 @@ export function top(page, tab, ...actions) {
 
 const about = (t, address) => facts(
   ['Records', count(t.records)], ['Records/s', link(`${address}/partitions`, rate(t.rate))], ['Size', bytes(t.size)], ['Partitions', count(t.partitions)], ['Replicas', count(t.replicas)],
-  ['Retention', retention(t)], t.outOfSync > 0 && ['Out of sync', state(plural(t.outOfSync, 'partition'), t.offline > 0 ? 'bad' : 'busy')])
-
-// held describes the data of a topic, for the dialogs that delete it.
-const held = t => [h('strong', t.records === null ? 'all records' : plural(t.records, 'record')), ` in ${plural(t.partitions, 'partition')}${t.size === null ? '' : `, ${bytes(t.size)}`}`]
+  ['Retention', retention(t)], t.copyOf && ['Copy of', [link('/links', named(t.copyOf)), ', read-only until it is promoted']],
+  t.outOfSync > 0 && ['Out of sync', state(plural(t.outOfSync, 'partition'), t.offline > 0 ? 'bad' : 'busy')])
 
 async function grow(page, t) {
   const done = await dialog({

@@ -1,6 +1,6 @@
 // All topics.
 
-import { get, path, post } from '../api.js'
+import { get, patch, path, post, remove } from '../api.js'
 import { known } from '../cluster.js'
 import { area, choice, dialog, field, input, row } from '../dialog.js'
 import { h } from '../dom.js'
@@ -8,8 +8,10 @@ import { firstSteps } from '../first_steps.js'
 import { bytes, count, plural, rate, span } from '../format.js'
 import { changer, heading, link, named, say } from '../parts.js'
 import { read } from '../properties.js'
+import { selection } from '../selection.js'
 import { may } from '../session.js'
 import { finder, table } from '../table.js'
+import { afterDeletion } from './backup.js'
 
 const change = changer('topics')
 
@@ -21,13 +23,16 @@ export default {
     heading('Topics', change('Create topic', async () => { if (await create()) page.load() }, { class: 'main' })),
     page.part('topics', ({ topics }) => {
       const internal = page.query.has('internal'), hidden = topics.filter(t => t.internal).length
+      const select = selection(page, topics.filter(t => !t.internal && may('topics', 'manage', t.name)), t => t.name, 'topic')
       return [
         topics.length > 0 && h('div', { class: 'tools' }, finder(page, 'Find a topic'),
-          hidden > 0 && h('label', { class: 'tick' }, h('input', { type: 'checkbox', checked: internal, onchange: e => page.ask({ internal: e.target.checked && 'yes', page: '' }) }), `With ${plural(hidden, 'internal topic')}`)),
+          hidden > 0 && h('label', { class: 'tick' }, h('input', { type: 'checkbox', checked: internal, onchange: e => page.ask({ internal: e.target.checked && 'yes', page: '' }) }), `With ${plural(hidden, 'internal topic')}`),
+          select && actions(page, select)),
         hidden === topics.length && !internal ? firstSteps(page) : table(page, {
           name: 'Topics', rows: internal ? topics : topics.filter(t => !t.internal), key: t => t.name, text: t => t.name, noun: 'topic', empty: 'There are no topics.',
+          select,
           columns: [
-            { title: 'Topic', by: t => t.name, cell: t => link(home(t.name), named(t.name)) },
+            { title: 'Topic', by: t => t.name, cell: t => [link(home(t.name), named(t.name)), t.copyOf && h('small', ' copy of ', named(t.copyOf))] },
             { title: 'Records', number: true, by: t => t.records, cell: t => count(t.records) },
             { title: 'Records/s', number: true, by: t => t.rate, cell: t => h('span', { class: !t.rate && 'muted' }, rate(t.rate)) },
             { title: 'Size', number: true, by: t => t.size, cell: t => bytes(t.size) },
@@ -41,6 +46,24 @@ export default {
     }),
   ],
 }
+
+// held describes the data of a topic, for the dialogs that delete it.
+export const held = t => [h('strong', t.records === null ? 'all records' : plural(t.records, 'record')),
+  ` in ${plural(t.partitions, 'partition')}${t.size === null ? '' : `, ${bytes(t.size)}`}`]
+
+const actions = (page, { tools, action }) => tools(
+  action('Configure', {
+    fields: field('Settings', area('set', '', { rows: 3, required: true, placeholder: 'retention.ms=86400000' }), 'One name=value per line'),
+    act: async (t, { set }) => patch(path('topics', t.name, 'configs'), { set: read(set) }),
+  }),
+  action('Empty', {
+    fields: h('p', 'This deletes their records and cannot be undone. The topics, their settings and committed offsets stay.'),
+    danger: true, about: held, act: t => post(path('topics', t.name, 'purge')),
+  }),
+  action('Delete', {
+    fields: h('p', 'This deletes their records, settings and committed offsets.'),
+    danger: true, about: async t => [held(t), await afterDeletion(t.name, page.signal)], act: t => remove(path('topics', t.name)),
+  }))
 
 // load shows the names first: offsets, sizes and settings of many topics take a while.
 async function load(page, signal) {

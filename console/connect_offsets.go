@@ -1,0 +1,74 @@
+package console
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+)
+
+// connectorOffset has its two objects of JSON as texts, because a browser would round their large numbers.
+type connectorOffset struct {
+	Partition string `json:"partition"`
+	Offset    string `json:"offset"`
+}
+
+// workerOffset is a connectorOffset as a worker has it.
+type workerOffset struct {
+	Partition json.RawMessage `json:"partition"`
+	Offset    json.RawMessage `json:"offset"`
+}
+
+func connectorOffsets(r *call, w *service) (any, error) {
+	name := r.PathValue("connector")
+	if r.readOnly { // the offset of a source may have an address with a login, or the key of a row
+		return nil, r.require(manageConnector, name)
+	}
+	var all struct{ Offsets []workerOffset }
+	err := w.call(r.ctx, "GET", pathOf("connectors", name, "offsets"), nil, &all)
+	list := []connectorOffset{}
+	for _, o := range all.Offsets {
+		list = append(list, connectorOffset{string(o.Partition), string(o.Offset)})
+	}
+	slices.SortFunc(list, func(a, b connectorOffset) int { return strings.Compare(a.Partition, b.Partition) })
+	return map[string][]connectorOffset{"offsets": list}, err
+}
+
+// resetConnector deletes all offsets of a stopped connector.
+func resetConnector(r *call, w *service) (any, error) {
+	return done{}, w.call(r.ctx, "DELETE", pathOf("connectors", r.PathValue("connector"), "offsets"), nil, nil)
+}
+
+// moveConnector sets the offset of one partition of a stopped connector. The text null deletes it.
+func moveConnector(r *call, w *service) (any, error) {
+	var ask struct {
+		Of     string `json:"of"` // the log of changes would keep a field named partition
+		Offset string `json:"offset"`
+	}
+	if err := r.decode(&ask); err != nil {
+		return nil, err
+	}
+	change := workerOffset{[]byte(ask.Of), []byte(ask.Offset)}
+	if !json.Valid(change.Partition) || !json.Valid(change.Offset) {
+		return nil, errInvalid.with("The partition and the offset must be JSON.")
+	}
+	body := map[string][]workerOffset{"offsets": {change}}
+	return done{}, w.call(r.ctx, "PATCH", pathOf("connectors", r.PathValue("connector"), "offsets"), body, nil)
+}
+
+// replayConnector puts a part of a sink's dead letters back. While the answer has more, the next request passes on its until.
+func replayConnector(r *call, w *service) (any, error) {
+	var ask struct {
+		Topic string          `json:"topic,omitempty"`
+		Until map[int32]int64 `json:"until,omitempty"`
+	}
+	if err := r.decode(&ask); err != nil {
+		return nil, err
+	}
+	name := r.PathValue("connector")
+	var answer json.RawMessage
+	err := w.call(r.ctx, "POST", pathOf("connectors", name, "replay"), ask, &answer)
+	if missing(err) && w.call(r.ctx, "GET", pathOf("connectors", name), nil, nil) == nil {
+		return nil, errInvalid.with("This worker cannot replay: it is one of Apache Kafka, or an older one.")
+	}
+	return answer, err
+}
