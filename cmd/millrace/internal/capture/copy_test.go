@@ -12,6 +12,11 @@ func TestCopyAndCancelLeaveSignalsUntilTheyAreTaken(t *testing.T) {
 	if f.stored["message.prefix.exclude.list"] != ".*" {
 		t.Errorf("a new connector takes the messages of any user: %v", f.stored)
 	}
+	f.run(t, "copy orders --dry-run", "and copy orders.\n<nil>")
+	f.run(t, "cancel --dry-run", "stop copying all tables.\n<nil>")
+	if list := f.stored[signalsKey]; list != "" {
+		t.Errorf("a dry run has sent %s", list)
+	}
 	f.run(t, "copy orders sales.* --where id>5 --no-wait", "Connector shop copies orders, sales.*.")
 	f.run(t, "copy items --no-wait", "<nil>")
 	const first = `"type":"execute-snapshot","data":{"data-collections":["public\\.orders","sales\\..*"],` +
@@ -33,6 +38,7 @@ func TestCopyAndCancelLeaveSignalsUntilTheyAreTaken(t *testing.T) {
 	f.nextSignals = `[{"id":9000000000000000,"type":"stop-snapshot"}]`
 	f.run(t, "copy orders", "may be incomplete")
 	f.missing = []string{"no table to capture matches typo"}
+	f.run(t, "copy typo --dry-run", "matches typo")
 	f.run(t, "copy typo", "matches typo\nnothing was changed")
 	f.stored["slot.drop.on.stop"] = "true"
 	f.run(t, "copy orders", "must not restart")

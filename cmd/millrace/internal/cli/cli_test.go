@@ -144,6 +144,9 @@ func TestAServerWantsItsDirectoriesFormatted(t *testing.T) {
 	if code, _, stderr := millrace(t, "storage", "format", "--config", file, "--cluster-id", "other", "-g"); code != 1 || !strings.Contains(stderr, "belongs to the cluster "+id) {
 		t.Errorf("another cluster: code %d, %q", code, stderr)
 	}
+	if _, out, _ := millrace(t, "storage", "info", "--config", file, "-o", "json"); strings.Count(out, `"clusterId":"`+id) != 2 {
+		t.Errorf("as JSON: %s", out)
+	}
 	if code, out, _ := millrace(t, "storage", "info", "--config", file); code != 0 || strings.Count(out, id) != 2 {
 		t.Errorf("info: code %d, %q", code, out)
 	}

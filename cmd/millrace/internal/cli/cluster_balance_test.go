@@ -65,6 +65,9 @@ func TestDrainAndMode(t *testing.T) {
 	s.is(s.run("", "cluster", "balance"), "Balancing is off; only brokers that drain are emptied. Nothing moves.\n")
 	s.until(`note +balance +balancing is off[^$]*--mode needed`, "doctor")
 	s.fails(1, "the cluster has no broker 7", "", "cluster", "drain", "7")
+	s.tells(0, "cluster drain 1 --dry-run", "Would drain broker 1")
+	s.tells(0, "cluster balance --execute --without 1 --dry-run", "To move")
+	s.agree()
 	s.fails(1, "broker 1 does not drain", "", "cluster", "drain", "1", "--cancel")
 
 	code, out, stderr := s.try("", "cluster", "drain", "1")
@@ -76,6 +79,7 @@ func TestDrainAndMode(t *testing.T) {
 	s.fails(1, "12 of its partitions have up to 2 replicas, and the brokers that would remain are 1", "", "cluster", "drain", "2")
 
 	s.matches(s.run("", "cluster", "balance", "--mode", "needed"), `^Balancing is on \(needed\)`)
+	s.says("would no longer drain", "cluster drain 1 --cancel --dry-run")
 	s.is(s.run("", "cluster", "drain", "1", "--cancel"), "Broker 1 no longer drains. It gets its share again.\n")
 	s.until(`\n +1 +broker,controller +up .* 8\n`, "cluster", "status")
 	s.is(s.run("", "consume", "t"), "one\ntwo\n")

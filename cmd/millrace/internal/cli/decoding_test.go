@@ -1,7 +1,11 @@
 package cli_test
 
 import (
+	"context"
 	"encoding/hex"
+	"errors"
+	"fmt"
+	"net/http"
 	"net/http/httptest"
 	"net/url"
 	"os"
@@ -11,7 +15,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/cli"
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/registry"
 )
 
@@ -22,8 +28,8 @@ type withRegistry struct {
 	url, dir string
 }
 
-func newRegistryShell(t *testing.T) withRegistry {
-	s, server := newShell(t), httptest.NewUnstartedServer(nil)
+func newRegistryShell(t *testing.T, options ...kafkatest.Option) withRegistry {
+	s, server := newShell(t, options...), httptest.NewUnstartedServer(nil)
 	address := "http://" + server.Listener.Addr().String()
 	r, err := registry.New(registry.Config{Kafka: s.cluster.KafkaOpts(), URL: address})
 	if err == nil {
@@ -155,5 +161,54 @@ func TestASchemaDecidesTheTypesOfCSV(t *testing.T) {
 			map[bool]string{false: `,"ok":false`}[name == "p.proto"]+"}\n")
 		// The schema is named though the records have its id.
 		s.tells(0, "export "+name+" --where zip='80331' --registry "+s.url+" --value-schema "+s.file(name, c.schema), `"offset":1`)
+	}
+}
+
+func TestThePayloadOfConnectHasItsNameAndNoCopy(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.cluster.CreateTopic("t", 3)
+	for p, payload := range []string{`{"a":1}`, `{"payload":"own"}`, `"text"`} {
+		record := `{"schema":{"type":"int32"},"payload":7}|{"schema":{"type":"struct"},"payload":` + payload + "}"
+		s.run(record, "produce", "t", "-K", "|", "-p", fmt.Sprint(p))
+	}
+	for statement, want := range map[string]string{
+		"key, value as payload from t where rowpartition = 0":                  `{"key":7,"payload":{"a":1}}`,
+		"key.payload as k, payload.a, value from t where rowpartition = 0":     `{"k":7,"a":1,"value":{"a":1}}`,
+		"value->'payload'->'a' as a from t where rowpartition = 0":             `{"a":1}`,
+		"v.payload.a from (select value as v from t where rowpartition = 0) x": `{"a":1}`,
+		"payload, value.payload as again from t where rowpartition = 1":        `{"payload":"own","again":"own"}`,
+		"payload, value from t where rowpartition = 2":                         `{"payload":"text","value":"text"}`,
+	} {
+		if _, out, said := s.try("", "sql", "select "+statement, "-o", "json", "--registry", "off"); out != want+"\n" {
+			t.Errorf("%s: %s%s", statement, out, said)
+		}
+	}
+}
+
+func TestAnInterruptedLookupPrintsAndCommitsNothing(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	const framed = "\x00\x00\x00\x00\x01\x02\n"
+	s.cluster.CreateTopic("t", 1)
+	s.run(framed, "produce", "t")
+	s.run("", "config", "set", "group", "share", "share.auto.offset.reset=earliest")
+	for _, kind := range []string{"group", "share"} {
+		ctx, interrupt := context.WithCancel(t.Context())
+		slow := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			interrupt()
+			<-r.Context().Done()
+		}))
+		var out strings.Builder
+		root := cli.Root()
+		root.SetOut(&out)
+		root.SetArgs([]string{"consume", "t", "--follow", "--" + kind, kind, "--registry", slow.URL, "-b", s.cluster.Addrs()[0]})
+		err := root.ExecuteContext(ctx)
+		slow.CloseClientConnections()
+		slow.Close()
+		if !errors.Is(err, context.Canceled) || out.Len() > 0 {
+			t.Fatalf("--%s printed %q: %v", kind, &out, err)
+		}
+		s.is(s.run("", "consume", "t", "--"+kind, kind, "--registry", "off", "-n", "1"), framed)
 	}
 }

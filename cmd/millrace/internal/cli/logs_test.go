@@ -105,7 +105,9 @@ func TestLogsReachAnIndex(t *testing.T) {
 	add := "logs add --url " + url + " --to " + index.URL
 	run(1, "did you mean nginx?", add+" ngnix a.log")
 	run(1, "batch.size", add+" nginx a.log --set batch.size=many")
+	run(0, "Would configure 2 connectors", add+" nginx b.log --dry-run")
 	run(0, "Following 1 file into topic logs-nginx. Documents go to the data stream logs-nginx.access-default.", add+" nginx a.log")
+	run(1, "Would write 3 files", "connect from-logstash old.conf --name web --dry-run")
 	run(1, "old.conf:1  redis:", "connect from-logstash old.conf --name web")
 	run(1, "web.conf exists", "connect from-logstash old.conf --name web")
 	run(0, "is configured", "connect create --url "+url+" --file web-in-1.json")

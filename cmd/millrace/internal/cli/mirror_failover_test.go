@@ -47,6 +47,9 @@ func TestADrill(t *testing.T) {
 	if code, _, errs := command(t, "mirror", "promote", file, "B", "--wait", "0s"); code != 1 || !strings.Contains(errs, "B does not have 1 records") && !strings.Contains(errs, "has stored nothing yet") {
 		t.Errorf("before the mirror runs: %d %q", code, errs)
 	}
+	if code, out, errs := command(t, "mirror", "promote", file, "B", "--dry-run"); code != 1 {
+		t.Errorf("a dry run before the mirror runs: %d %q %q", code, out, errs)
+	}
 	stop := background(t, "mirror", "run", file)
 	if code, out, errs := command(t, "mirror", "promote", file, "B"); code != 0 || !strings.Contains(out, "Clients can go to B.") {
 		t.Errorf("%d %q %q", code, out, errs)
@@ -70,11 +73,18 @@ func TestADrill(t *testing.T) {
 	if _, err := kadm.NewClient(a.Client()).DeleteRecords(t.Context(), kadm.Offsets{"t": {0: {Topic: "t", At: 2}}}); err != nil {
 		t.Fatal(err)
 	}
-	for line, want := range map[string]int{"status": 0, "verify": 1, "promote B": 1, "promote B --accept-gaps": 0, "failback B": 1} {
+	for verb, want := range map[string]string{
+		"plan": `{"source":"A","target":"B"}`, "status": `"lost":1`, "verify": `"differences":["t-0`,
+	} {
+		_, out, _ := command(t, "mirror", verb, file, "-o", "json")
+		hasJSON(t, verb, out, want)
+	}
+	for line, want := range map[string]int{"status": 0, "verify": 1, "promote B": 1, "promote B --accept-gaps": 0, "failback B": 1,
+		"promote B --dry-run": 1, "promote B --accept-gaps --dry-run": 0, "failback B --dry-run": 1} {
 		words := strings.Fields(line)
 		code, out, errs := command(t, append([]string{"mirror", words[0], file}, words[1:]...)...)
 		named := strings.Contains(errs, "A->B: t-0: offsets 1 to 1 were deleted before they were copied")
-		if code != want || !named || code != 0 && strings.Contains(out, "Clients can go") {
+		if code != want || !named || (code != 0 || strings.Contains(line, "--dry-run")) && strings.Contains(out, "Clients can go") {
 			t.Errorf("%s after a loss: %d %q %q", line, code, out, errs)
 		}
 	}

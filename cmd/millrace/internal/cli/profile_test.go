@@ -65,6 +65,7 @@ var withProfile = map[string]string{
 	"logs add":      "nginx none.log --to http://127.0.0.1:1 --no-template",
 	"backup expire": "", "backup list": "", "backup restore": "", "backup run": "", "backup serve": "", "backup show": "",
 	"backup status": "", "backup verify": "",
+	"connect reset": "none-such", "connect show": "none-such", "schema compatibility": "none-such", "topic trim": "none-such --before end",
 	"cluster verify": "", "cluster recopy": "t 0 --node 1 --yes",
 	"cluster mute": "node.down --for 1m", "cluster unmute": "node.down none-such", "cluster forget": "none-such",
 	"cluster balance": "", "cluster drain": "99", "cluster roll": "--dry-run true {id}",

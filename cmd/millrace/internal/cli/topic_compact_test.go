@@ -40,6 +40,10 @@ func TestTopicCompact(t *testing.T) {
 	if out := s.run("", "topic", "describe", "customers"); !strings.Contains(out, "UNCOMPACTED") {
 		t.Errorf("it is not shown:\n%s", out)
 	}
+	s.says("^Would compact topic customers", "topic compact customers --dry-run")
+	if out := s.run("", "topic", "describe", "customers"); strings.Contains(out, "compaction.requested") {
+		t.Errorf("after a dry run: %s", out)
+	}
 	if out := s.run("", "topic", "compact", "customers"); !strings.HasPrefix(out, "Compacted topic customers: ") || strings.Contains(out, "not compacted") {
 		t.Errorf("it said %q", out)
 	}

@@ -48,6 +48,7 @@ func TestTransactionCommands(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.hang("t", time.Now().Add(-time.Hour))
+	s.says("^Would abort the transaction of producer 4711", "txn abort t/0 1 --dry-run")
 
 	for command, want := range map[string]string{
 		"txn list":                        `^TRANSACTIONAL ID  STATE    PRODUCER  COORDINATOR\nx                 Ongoing +\d+            1\n$`,

@@ -291,6 +291,14 @@ func TestASinkMovesWithNewSettings(t *testing.T) {
 	a.must(t, "create n connector.class=Numbers")
 	a.must(t, "create copy connector.class=FileStreamSink topics=numbers file="+dir+"/a")
 	testrun.Await(t, time.Minute, "the first lines", func() bool { return len(lines("a")) > 0 })
+	a.refuses(t, "move n --dry-run --to "+b.url, "cannot move")
+	planned := a.must(t, "move copy --same-converters --dry-run --to "+b.url)
+	if there := b.get(t, "/connectors"); !strings.Contains(planned, "Would stop copy") || strings.Contains(there, "copy") {
+		t.Errorf("the dry run printed %q, and the target has %s", planned, there)
+	}
+	if out := a.must(t, "check copy -o json --to "+b.url); !json.Valid([]byte(out)) || !strings.Contains(out, `"runs":true,"moves":false`) {
+		t.Errorf("check printed %s", out)
+	}
 	a.must(t, "move copy key.converter=StringConverter value.converter=StringConverter file="+dir+"/b --settle 20ms --to "+b.url)
 	testrun.Await(t, time.Minute, "more lines", func() bool { return len(lines("b")) > 1 })
 	all := append(lines("a"), lines("b")[0])

@@ -140,6 +140,7 @@ func TestRecopyKeepsTheLastInSyncReplica(t *testing.T) {
 		s.refuses("has no partition 1", "cluster", "recopy", "orders", "1", "--node", "1")
 		s.refuses("node 3 has no replica", "cluster", "recopy", "orders", "0", "--node", "3")
 		s.forge(2)
+		s.prints(s.millrace("cluster", "recopy", "orders", "0", "--node", "2", "--below-min-isr", "--dry-run"), "Would set the replica")
 		s.prints(s.exits(1, "cluster", "verify", "orders"), "No majority agrees", "recopy orders 0 --node 1", "recopy orders 0 --node 2")
 		s.cluster.StopNode(2)
 		s.awaitISR(1)

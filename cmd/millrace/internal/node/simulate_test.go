@@ -30,6 +30,9 @@ func TestASimulationEndsWithTheHashOfItsSeed(t *testing.T) {
 	if again, _, _ := simulation(t, "--seed", "7", "--nodes", "5"); again != out {
 		t.Errorf("the same seed gives\n%s\nand\n%s", out, again)
 	}
+	if j, _, _ := simulation(t, "--seed", "7", "--nodes", "5", "-o", "json"); !strings.Contains(j, `"hash":"`+strings.TrimSpace(hash)) {
+		t.Errorf("as JSON: %s", j)
+	}
 	if _, other, _ := simulation(t, "--seed", "8", "--nodes", "5"); other == hash {
 		t.Error("another seed gives the same hash")
 	}
