@@ -1,6 +1,7 @@
 package command
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 
@@ -74,3 +75,11 @@ func Usagef(format string, args ...any) error { return UsageError{fmt.Errorf(for
 type ExitCode int
 
 func (c ExitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
+
+// Failures collects the errors of a command that continues after each one.
+type Failures []error
+
+func (f *Failures) Add(format string, args ...any) { *f = append(*f, fmt.Errorf(format, args...)) }
+
+// Error returns one error of one sentence for each failure, and nil when there was none.
+func (f Failures) Error() error { return errors.Join(f...) }
