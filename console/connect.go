@@ -3,6 +3,7 @@ package console
 import (
 	"cmp"
 	"context"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -50,7 +51,7 @@ type connectorView struct {
 	Tasks  []taskLine        `json:"tasks"`
 	Topics []string          `json:"topics,omitempty"`
 	Config map[string]string `json:"config,omitempty"`
-	Shown  map[string]string `json:"shown,omitempty"` // Config without what may be a secret
+	Hidden map[string]string `json:"hidden,omitempty"` // what a page shows at first for those of Config that may have a secret
 }
 
 type taskLine struct {
@@ -183,10 +184,11 @@ func showConnector(r *call, w *service) (any, error) {
 		return nil, statusErr
 	}
 	v := r.connector(name, status, info)
-	v.Shown = withoutSecrets(r, w, info.Config)
+	v.Hidden = withoutSecrets(r, w, info.Config)
 	if r.readOnly { // users who can change it need the secrets, since they write the whole configuration back
-		info.Config = v.Shown
+		info.Config = maps.Clone(v.Hidden)
 	}
+	maps.DeleteFunc(v.Hidden, func(key, shown string) bool { return shown == info.Config[key] })
 	v.Config, v.Topics = info.Config, append([]string{}, topics[name].Topics...)
 	slices.Sort(v.Topics)
 	return v, nil

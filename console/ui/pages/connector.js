@@ -54,14 +54,14 @@ export default {
 const manages = ({ params }) => may('connectors', 'manage', params.connector)
 
 // configuration hides what may be a secret until a click. Copy takes what is on the screen.
-function configuration(page, { config = {}, shown = {} }) {
-  const text = write(page.memory.revealed ? config : shown)
+function configuration(page, { config = {}, hidden }) {
+  const text = write(page.memory.revealed ? config : { ...config, ...hidden })
   const toggle = () => {
     page.memory.revealed = !page.memory.revealed
     page.draw()
   }
   return h('section', h('div', { class: 'tools' }, h('h2', 'Configuration'), copier(() => text),
-    write(config) !== write(shown) && button(page.memory.revealed ? 'Hide secrets' : 'Show hidden values', toggle, { class: 'quiet' })),
+    hidden && button(page.memory.revealed ? 'Hide secrets' : 'Show hidden values', toggle, { class: 'quiet' })),
   h('pre', { class: 'value', tabindex: 0 }, text))
 }
 
