@@ -29,9 +29,7 @@ type ExportOptions struct {
 //
 // meta.properties of the directory with the metadata comes last: a run that was killed leaves what Kafka does not start on.
 func Export(ctx context.Context, o ExportOptions) (*Moved, error) {
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
+	o.FS = diskOf(o.FS, o.Node.DryRun)
 	if len(o.To) == 0 {
 		return nil, errors.New("name the directory to export to")
 	}
@@ -99,6 +97,10 @@ func (e *exporter) run() (*Moved, error) {
 		return nil, err
 	}
 	moved := &Moved{ClusterID: n.clusterID, NodeID: n.nodeID, Topics: n.image.NumTopics(), Partitions: n.image.NumPartitions(), Bytes: e.transfer.progress.BytesTotal}
+	if e.o.Node.DryRun {
+		_, moved.LeftOut = n.kafkaRecords(n.changes(landings, n.directoryIDs(landings, e.o.To, metadataTo)))
+		return moved, nil
+	}
 	into := map[string][]*stoppedDir{}
 	for _, l := range landings {
 		into[l.to] = append(into[l.to], l.from)

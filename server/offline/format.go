@@ -42,6 +42,8 @@ type FormatOptions struct {
 	Credentials []Credential
 	// IgnoreFormatted leaves directories that belong to this cluster and node already as they are.
 	IgnoreFormatted bool
+	// DryRun has Format, Import and Export make their checks, and change nothing.
+	DryRun bool
 
 	// FS is the disk, nil for the machine's.
 	FS vfs.FS
@@ -68,9 +70,7 @@ func (o FormatOptions) Directories() []string {
 // cluster or node are never touched. The metadata directory comes last, so that a format that was interrupted is
 // done again rather than taken for whole.
 func Format(o FormatOptions) (formatted []string, err error) {
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
+	o.FS = diskOf(o.FS, o.DryRun)
 	if o.ClusterID == "" {
 		return nil, errors.New("a cluster id is needed to format directories; millrace storage random-uuid draws one")
 	}
@@ -102,6 +102,9 @@ func Format(o FormatOptions) (formatted []string, err error) {
 		if !o.IgnoreFormatted {
 			return nil, fmt.Errorf("%s is formatted already; --ignore-formatted leaves such directories as they are", dir)
 		}
+	}
+	if o.DryRun {
+		return missing, nil
 	}
 	for _, dir := range missing {
 		p := Properties{ClusterID: o.ClusterID, NodeID: o.NodeID, DirectoryID: kafka.NewUUID()}

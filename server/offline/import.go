@@ -69,9 +69,7 @@ var ErrImporting = errors.New("an import that was not finished")
 // Every possible check comes before the first write. The metadata directory gets its meta.properties last, so that a killed run can be
 // repeated: a copy starts over, and a move continues.
 func Import(ctx context.Context, o ImportOptions) (*Moved, error) {
-	if o.FS == nil {
-		o.FS = vfs.OS
-	}
+	o.FS = diskOf(o.FS, o.Node.DryRun)
 	for i := range o.From {
 		o.From[i] = filepath.Clean(o.From[i])
 	}
@@ -100,6 +98,10 @@ func Import(ctx context.Context, o ImportOptions) (*Moved, error) {
 	}
 	if err := i.plan(); err != nil {
 		return nil, err
+	}
+	if n := i.node; o.Node.DryRun {
+		return &Moved{ClusterID: n.clusterID, NodeID: n.nodeID, Topics: n.image.NumTopics(), Partitions: n.image.NumPartitions(),
+			Bytes: i.transfer.progress.BytesTotal}, nil
 	}
 	return i.run()
 }

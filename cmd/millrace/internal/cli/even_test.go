@@ -37,8 +37,7 @@ var (
 	notInTheConsole = listed(`cluster balance, cluster drain, cluster forget, cluster recopy, link alter, schema import, topic compact,
 		txn abort`)
 	// uneven commands lack their flag.
-	uneven = listed(`backup expire, backup restore, backup verify, topic undelete,
-		storage export, storage format, storage import, up start-node, up stop-node`)
+	uneven = listed(`backup expire, backup restore, backup verify, topic undelete`)
 )
 
 func listed(text string) []string { return regexp.MustCompile(`,\s+`).Split(text, -1) }

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"io/fs"
 	"math/rand"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -69,6 +71,22 @@ func TestFilesOfAStoppedNode(t *testing.T) {
 	base := t.TempDir()
 	dir := filepath.Join(base, "data")
 	file := nodeFile(t, dir)
+	files := func() (all []string) {
+		filepath.Walk(base, func(path string, info fs.FileInfo, _ error) error {
+			all = append(all, fmt.Sprint(path, info.Size(), info.ModTime()))
+			return nil
+		})
+		return all
+	}
+	dryRun := func(want string, args ...string) {
+		t.Helper()
+		before := files()
+		_, out, said := command(t, append(args, "--dry-run")...)
+		if after := files(); !strings.Contains(out+said, want) || !slices.Equal(before, after) {
+			t.Fatalf("%v: %s%s\nbefore %v\nafter %v", args, out, said, before, after)
+		}
+	}
+	dryRun("Would format "+dir, "storage", "format", "-c", file)
 	if code, _, stderr := command(t, "storage", "format", "-c", file); code != 0 {
 		t.Fatal(stderr)
 	}
@@ -110,10 +128,13 @@ func TestFilesOfAStoppedNode(t *testing.T) {
 	}
 
 	out, in := filepath.Join(base, "out"), filepath.Join(base, "in")
+	dryRun("Would export node", "storage", "export", "-c", file, "--to", out)
 	if code, stdout, stderr := command(t, "storage", "export", "-c", file, "--to", out); code != 0 || !strings.Contains(stdout, "1 topics, 1 partitions") || !strings.Contains(stdout, "log.dirs="+out) {
 		t.Fatalf("export: code %d\n%s%s", code, stdout, stderr)
 	}
 	moved := nodeFile(t, in)
+	dryRun("is not empty", "storage", "export", "-c", file, "--to", out)
+	dryRun("Would import node", "storage", "import", "--from", out, "-c", moved, "--move")
 	if code, stdout, stderr := command(t, "storage", "import", "--from", out, "-c", moved, "--move"); code != 0 || !strings.Contains(stdout, "millrace server "+moved) {
 		t.Fatalf("import: code %d\n%s%s", code, stdout, stderr)
 	}

@@ -48,11 +48,13 @@ func TestUpStopsAndStartsOneNode(t *testing.T) {
 	eventually("CONNECTOR", "connect", "list", "--url", worker)
 	eventually(`"replicationFactor":3`, "topic", "list", "connect-configs", "-o", "json", "-b", brokers)
 
+	says(0, "Node 1 would stop. 3 of 3 nodes run.", "up", "stop-node", "1", "--data-dir", dir, "--dry-run")
 	says(1, "there is no node 4", "up", "stop-node", "4", "--data-dir", dir)
 	eventually("Created", "topic", "create", "single", "--assignment", "1", "-b", brokers)
 	Agree(t, strings.Split(brokers, ",")...)
 	says(0, "Node 1 is stopped. 2 of 3 nodes run.\nNode 1 has the only replica of partitions of single.",
 		"up", "stop-node", "1", "--data-dir", dir)
+	says(0, "Node 1 would start.", "up", "start-node", "1", "--data-dir", dir, "--dry-run")
 	says(0, "Node 1 is already stopped.", "up", "stop-node", "1", "--data-dir", dir)
 	first, _, _ := strings.Cut(brokers, ",")
 	says(1, "no broker answers", "topic", "list", "-b", first)

@@ -43,6 +43,16 @@ func (c *configFlags) load(cmd *cobra.Command) (*server.Config, error) {
 	return server.LoadConfig(c.file, c.overrides...)
 }
 
+// formatOptions returns the options of a command that writes directories.
+func formatOptions(cmd *cobra.Command, cfg *server.Config) offline.FormatOptions {
+	o := cfg.FormatOptions()
+	o.DryRun = command.DryRun(cmd)
+	if o.DryRun {
+		command.Unchecked(cmd, "whether this user may write new directories")
+	}
+	return o
+}
+
 func storageFormatCommand() *cobra.Command {
 	var (
 		config  configFlags
@@ -66,7 +76,7 @@ func storageFormatCommand() *cobra.Command {
 			if cmd.Flags().Changed("release-version") {
 				request.Release = &release
 			}
-			o := cfg.FormatOptions()
+			o := formatOptions(cmd, cfg)
 			begins, err := request.Complete(&o)
 			if err != nil {
 				return err
@@ -77,13 +87,16 @@ func storageFormatCommand() *cobra.Command {
 						o.NodeID, command.Called(cmd))
 				}
 				o.ClusterID = kafka.NewUUID().String()
-				if len(cfg.Voters) > 1 || len(o.Voters) > 1 {
+				if o.DryRun {
+					cmd.PrintErrln("This would begin a new cluster, with another random id than the one below.")
+				} else if len(cfg.Voters) > 1 || len(o.Voters) > 1 {
 					cmd.PrintErrf("This begins a new cluster. Format its other nodes with --cluster-id %s.\n", o.ClusterID)
 				}
 			}
 			formatted, err := offline.Format(o)
 			for _, dir := range formatted {
-				fmt.Fprintf(cmd.OutOrStdout(), "Formatted %s for cluster %s with metadata.version %s.\n", dir, o.ClusterID, begins.Name)
+				fmt.Fprintf(cmd.OutOrStdout(), "%s %s for cluster %s with metadata.version %s.\n",
+					command.Did(cmd, "Formatted", "Would format"), dir, o.ClusterID, begins.Name)
 			}
 			if err == nil && len(formatted) == 0 {
 				fmt.Fprintln(cmd.OutOrStdout(), "All of the log directories are formatted already.")
@@ -105,6 +118,7 @@ func storageFormatCommand() *cobra.Command {
 	command.Exclusive(cmd, "standalone", "initial-controllers")
 	command.Exclusive(cmd, "standalone", "no-initial-controllers")
 	command.Exclusive(cmd, "initial-controllers", "no-initial-controllers")
+	command.DryRunFlag(cmd)
 	return cmd
 }
 

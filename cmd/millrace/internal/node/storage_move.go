@@ -39,7 +39,8 @@ An import that was interrupted is run again with the same command.`,
 				return err
 			}
 			bar := command.NewProgress(cmd.ErrOrStderr())
-			moved, err := offline.Import(cmd.Context(), offline.ImportOptions{From: from, Node: cfg.FormatOptions(), Move: move, Progress: shownOn(bar)})
+			moved, err := offline.Import(cmd.Context(),
+				offline.ImportOptions{From: from, Node: formatOptions(cmd, cfg), Move: move, Progress: shownOn(bar)})
 			bar.End()
 			if err != nil {
 				return err
@@ -48,7 +49,10 @@ An import that was interrupted is run again with the same command.`,
 			if moved.Already {
 				fmt.Fprintln(out, "An earlier run had imported everything.")
 			} else {
-				reportMove(out, "Imported", moved)
+				reportMove(out, command.Did(cmd, "Imported", "Would import"), moved)
+			}
+			if command.DryRun(cmd) {
+				return nil
 			}
 			fmt.Fprintf(out, "Start the node:  millrace server %s\n", config.file)
 			return nil
@@ -57,6 +61,7 @@ An import that was interrupted is run again with the same command.`,
 	config.register(cmd)
 	cmd.Flags().StringSliceVar(&from, "from", nil, "the log directories of the Kafka node, and its metadata.log.dir, with commas between them")
 	cmd.Flags().BoolVar(&move, "move", false, "move rather than copy: nothing is left for Kafka to start on")
+	command.DryRunFlag(cmd)
 	return cmd
 }
 
@@ -81,13 +86,17 @@ log.dirs set to them. What only Millrace has is left out, and said.`,
 				return err
 			}
 			bar := command.NewProgress(cmd.ErrOrStderr())
-			moved, err := offline.Export(cmd.Context(), offline.ExportOptions{Node: cfg.FormatOptions(), To: to, Progress: shownOn(bar)})
+			moved, err := offline.Export(cmd.Context(),
+				offline.ExportOptions{Node: formatOptions(cmd, cfg), To: to, Progress: shownOn(bar)})
 			bar.End()
 			if err != nil {
 				return err
 			}
 			out := cmd.OutOrStdout()
-			reportMove(out, "Exported", moved)
+			reportMove(out, command.Did(cmd, "Exported", "Would export"), moved)
+			if command.DryRun(cmd) {
+				return nil
+			}
 			fmt.Fprintf(out, "Start Apache Kafka with %s and log.dirs=%s", config.file, strings.Join(to, ","))
 			if cfg.MetadataLogDir != cfg.LogDirs[0] {
 				fmt.Fprintf(out, ", metadata.log.dir=%s", to[0])
@@ -98,6 +107,7 @@ log.dirs set to them. What only Millrace has is left out, and said.`,
 	}
 	config.register(cmd)
 	cmd.Flags().StringSliceVar(&to, "to", nil, "the empty directories to write, with commas between them")
+	command.DryRunFlag(cmd)
 	return cmd
 }
 

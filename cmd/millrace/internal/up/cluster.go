@@ -124,12 +124,18 @@ func (c *localCluster) obey(ctx context.Context, r nodeRequest) (string, error) 
 	switch runs := c.running[i].Load() != nil; {
 	case r.Start && runs:
 		state = "is already up"
+	case r.Start && r.Check != 0:
+		state = "would start"
 	case r.Start:
 		state, err = "is up", c.start(ctx, i)
 	case !runs:
 		state = "is already stopped"
 	case len(c.nodes()) < majority: // a start returns once there is a majority, so one start must be enough for that
 		err = fmt.Errorf("node %d keeps running, as the cluster has no majority; start a node first, or stop all with Ctrl-C", r.Node)
+	case r.Check != 0 && len(c.nodes()) == majority:
+		state = "would stop, and leave no majority"
+	case r.Check != 0:
+		state = "would stop"
 	default:
 		state, err = "is stopped", c.stop(ctx, i)
 	}

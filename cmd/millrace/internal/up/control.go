@@ -29,6 +29,8 @@ const ControlDir, controlSocket = "control", "socket"
 type nodeRequest struct {
 	Node  int
 	Start bool
+	// Check takes the place of Node in a dry run. An `up` of an earlier release then finds no node, where it would ignore a flag.
+	Check int
 }
 
 type nodeReply struct {
@@ -53,7 +55,14 @@ It works on the same machine and for the same user only, through a socket in the
 			if err != nil {
 				return command.Usagef("the id of a node is a number such as 2, not %q", args[0])
 			}
-			reply, err := askUp(cmd.Context(), dir, nodeRequest{id, start})
+			if command.DryRun(cmd) {
+				reply, err := askUp(cmd.Context(), dir, nodeRequest{Check: id, Start: start})
+				if err == nil {
+					fmt.Fprintln(cmd.OutOrStdout(), reply.Text)
+				}
+				return err
+			}
+			reply, err := askUp(cmd.Context(), dir, nodeRequest{Node: id, Start: start})
 			if err == nil {
 				fmt.Fprintf(cmd.OutOrStdout(), "%s\n`%s cluster status%s` shows the cluster.\n", reply.Text, command.Called(cmd), reply.Flags)
 			}
@@ -69,6 +78,7 @@ It works on the same machine and for the same user only, through a socket in the
 The node copies what it has missed from the others.`
 	}
 	cmd.Flags().StringVar(&dir, "data-dir", "", `the --data-dir of "millrace up", if it has one`)
+	command.DryRunFlag(cmd)
 	return cmd
 }
 

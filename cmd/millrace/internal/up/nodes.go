@@ -104,6 +104,7 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 	if socket != nil {
 		controlled.Go(func() {
 			socket.serve(serving, func(r nodeRequest) nodeReply {
+				r.Node = cmp.Or(r.Check, r.Node)
 				var offline string
 				if !r.Start {
 					offline = offlineWithout(serving, guests.inside(), r.Node)
@@ -113,7 +114,9 @@ func upNodes(cmd *cobra.Command, o upOptions) error {
 					return nodeReply{Error: err.Error()}
 				}
 				text += offline
-				fmt.Fprintln(cmd.OutOrStdout(), text)
+				if r.Check == 0 {
+					fmt.Fprintln(cmd.OutOrStdout(), text)
+				}
 				return nodeReply{Text: text, Flags: bootstrapFlag(clientAddress(local.nodes()[0], guests.by)) + guests.by.flag()}
 			})
 		})
