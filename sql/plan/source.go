@@ -255,14 +255,16 @@ const fieldsMost = 1000
 
 // Shape is what some records of a topic look like.
 type Shape struct {
-	fields []string // in the order in which they came first
-	keys   bool     // some records have a key
-	others bool     // some values are no objects
+	fields  []string // in the order in which they came first
+	keys    bool     // some records have a key
+	others  bool     // some values are no objects
+	payload bool     // some values have the name payload; see Datum.Payload
 }
 
 // Add looks at one more record.
 func (s *Shape) Add(r *Record) {
 	s.keys = s.keys || r.Key.Bytes != nil
+	s.payload = s.payload || r.Value.Payload
 	v := r.Value.value()
 	if v.Kind != JSON || v.s[0] != '{' {
 		s.others = s.others || v.Kind != Null
@@ -276,5 +278,5 @@ func (s *Shape) Add(r *Record) {
 }
 
 func (s *Shape) has(n name) bool {
-	return slices.ContainsFunc(s.fields, func(field string) bool { return n.fits(field) != fitsNot })
+	return s.payload && n.isPayload() || slices.ContainsFunc(s.fields, func(field string) bool { return n.fits(field) != fitsNot })
 }

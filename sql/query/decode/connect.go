@@ -163,24 +163,26 @@ func (d *Decoder) connectSchema(text []byte) *connectType {
 	return root
 }
 
-// unwrap returns the payload of Connect's JSON. For another text it returns neither JSON nor an error.
-func (d *Decoder) unwrap(b []byte) ([]byte, error) {
+// unwrap returns the payload of Connect's JSON. For another text it returns neither bytes nor an error.
+func (d *Decoder) unwrap(b []byte) (Opened, error) {
 	e, is := splitEnvelope(b)
 	if !is {
-		return nil, nil
+		return Opened{}, nil
 	}
 	defer d.Account.Reset()
 	root, payload := d.connectSchema(b[e.schema[0]:e.schema[1]]), b[e.payload[0]:e.payload[1]]
 	if root == nil || !json.Valid(payload) {
-		return nil, d.Account.Err()
+		return Opened{}, d.Account.Err()
 	}
 	d.written = 0
 	w := payloadWriter{Decoder: d, in: payload}
 	w.value(root)
 	if !d.affords(w.out) {
-		return nil, d.Account.Err()
+		return Opened{}, d.Account.Err()
 	}
-	return w.out, nil
+	opened := decoded(w.out, Connect, 0)
+	opened.Payload = root.field([]byte(`"payload"`)) == nil
+	return opened, nil
 }
 
 // payloadWriter copies valid JSON, and replaces the values that have a logical type. A value that does not fit its type stays as it is.

@@ -62,7 +62,7 @@ type Opened struct {
 }
 
 func decoded(json []byte, language format.Type, id int) Opened {
-	return Opened{Datum: plan.Datum{Bytes: json, Form: plan.Schema, Payload: language == Connect}, Language: language, ID: id}
+	return Opened{Datum: plan.Datum{Bytes: json, Form: plan.Schema}, Language: language, ID: id}
 }
 
 // NewAccount returns the account of a row or a record that may take so many bytes; 0 for no limit.
@@ -147,8 +147,8 @@ func (d *Decoder) text(b []byte) Opened {
 		return Opened{Datum: plan.Datum{Bytes: b}}
 	}
 	payload, err := d.unwrap(b)
-	if payload != nil {
-		return decoded(payload, Connect, 0)
+	if payload.Bytes != nil {
+		return payload
 	}
 	if err != nil {
 		err = fmt.Errorf("decoding it by the schema that it has: %w", err)

@@ -172,7 +172,16 @@ func TestThePayloadOfConnectHasItsNameAndNoCopy(t *testing.T) {
 		record := `{"schema":{"type":"int32"},"payload":7}|{"schema":{"type":"struct"},"payload":` + payload + "}"
 		s.run(record, "produce", "t", "-K", "|", "-p", fmt.Sprint(p))
 	}
+	s.cluster.CreateTopic("plain", 1)
+	s.run(`{"a":1}`, "produce", "plain")
+	s.cluster.CreateTopic("c", 1)
+	s.run(`{"schema":{"type":"struct"},"payload":{"a":1}}`, "produce", "c")
+	s.cluster.CreateTopic("outbox", 1)
+	s.run(`{"schema":{"type":"struct","fields":[{"field":"payload","type":"string"}]},"payload":{"a":1}}`, "produce", "outbox")
 	for statement, want := range map[string]string{
+		"payload.a from c join plain using (a)":                                `{"a":1}`,
+		"count(*) from t where 1 in (select payload.a from c)":                 `{"count":3}`,
+		"payload from outbox":                                                  `{"payload":null}`,
 		"key, value as payload from t where rowpartition = 0":                  `{"key":7,"payload":{"a":1}}`,
 		"key.payload as k, payload.a, value from t where rowpartition = 0":     `{"k":7,"a":1,"value":{"a":1}}`,
 		"value->'payload'->'a' as a from t where rowpartition = 0":             `{"a":1}`,
