@@ -394,7 +394,8 @@ func (c *Console) purgeTopic(r *call) (any, error) {
 		}
 	}
 	if errors.Is(err, kerr.PolicyViolation) {
-		return nil, fault{http.StatusBadRequest, kerr.PolicyViolation.Message}.with("%v.", topics.Untrimmable(t.Topic))
+		policy, _ := topics.PolicyOf(r.ctx, c.client, t.Topic) // the answer has no message
+		return nil, cmp.Or(policy.CheckTrim(), err)
 	}
 	if err != nil && len(purged) > 0 {
 		refused := c.problem(err) // after a timeout, the others may be purged, too

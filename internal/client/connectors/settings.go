@@ -3,6 +3,7 @@ package connectors
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -25,11 +26,17 @@ func WithoutSecrets(config map[string]string, declared []Setting) map[string]str
 	return shown
 }
 
-// RefuseHidden returns an error for a copy of what WithoutSecrets has shown, which would replace a password.
+// shortened matches an address whose login, path or parameters are hidden.
+var shortened = regexp.MustCompile(`^\S+:/.*[/?#;]` + regexp.QuoteMeta(redact.Hidden))
+
+// RefuseHidden returns an error for a copy of what WithoutSecrets has shown, which would replace the real values.
+// Only the replacement of a MaskField may be that word.
 func RefuseHidden(config map[string]string) error {
 	for _, name := range slices.Sorted(maps.Keys(config)) {
-		if value := config[name]; value == redact.Hidden && redact.IsSecret(name) || strings.Contains(value, "//"+redact.Hidden+"@") {
-			return fmt.Errorf("%s has %s in place of its secret", name, redact.Hidden)
+		transform, replaces := strings.CutSuffix(name, ".replacement")
+		masks := replaces && strings.Contains(config[transform+".type"], "MaskField")
+		if value := strings.TrimSpace(config[name]); value == redact.Hidden && !masks || shortened.MatchString(value) {
+			return fmt.Errorf("%s has %s in place of its value", name, redact.Hidden)
 		}
 	}
 	return nil

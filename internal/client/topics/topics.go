@@ -138,12 +138,6 @@ func Delete(ctx context.Context, to kmsg.Requestor, names ...string) (results []
 	return results, nil
 }
 
-// Untrimmable explains the POLICY_VIOLATION of a request to delete records.
-func Untrimmable(topic string) error {
-	return fmt.Errorf("%s is compacted, so its records cannot be deleted by offset. "+
-		"Write a tombstone for each key, or set cleanup.policy to compact,delete first", topic)
-}
-
 // timeoutMs is how long the controller may take: 30 s, or less if the caller gives up sooner.
 func timeoutMs(ctx context.Context) int32 {
 	timeout := 30 * time.Second

@@ -15,9 +15,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/amount"
-	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/topics"
 	"github.com/millrace-io/millrace/internal/record"
 )
 
@@ -155,12 +155,11 @@ func (b *returner) refusal(ctx context.Context, topic string) error {
 			return err
 		}
 	}
-	const key = "cleanup.policy"
-	settings, _ := configs.Query{Kind: configs.Topic, Keys: []string{key}}.Of(ctx, b.client, topic) // a writer may lack this right
-	if policy := settings.Value(key); policy != nil && strings.Contains(*policy, "compact") {
+	policy, _ := topics.PolicyOf(ctx, b.client, topic) // a writer may lack this right
+	if policy.Compacted() {
 		return fmt.Errorf("%s is compacted, so an old record would replace the newer value of its key", topic)
 	}
-	return nil
+	return policy.CheckWrite()
 }
 
 // sendTo sends the jobs of one topic.

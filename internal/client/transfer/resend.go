@@ -13,7 +13,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/scan"
-	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/internal/client/topics"
 )
 
 const (
@@ -41,6 +41,7 @@ type Resender struct {
 
 	writer        *live.Writer
 	topic         string
+	policy        topics.Policy
 	samePartition bool
 	stored        func(number int64) // nil, or called for each record that has arrived; the first call of Write has number 0
 
@@ -53,14 +54,15 @@ type Resender struct {
 // NewResender checks the target, which must exist. The writer must leave a record in the partition that it names. A nil writer makes a
 // dry run, which counts the records as written.
 func NewResender(ctx context.Context, from *scan.Topic, target string, writer *live.Writer) (*Resender, error) {
-	if kafka.IsInternalTopic(target) {
-		return nil, fmt.Errorf("only the brokers write to %s: %w", target, kerr.InvalidTopicException)
+	policy, _ := topics.PolicyOf(ctx, from.Client, target) // a writer needs no right to read the settings
+	if err := policy.CheckWrite(); err != nil {
+		return nil, err
 	}
 	to, err := scan.Describe(ctx, from.Client, target)
 	if err != nil {
 		return nil, err
 	}
-	return &Resender{writer: writer, topic: target, samePartition: len(to.Partitions) == len(from.Detail.Partitions)}, nil
+	return &Resender{writer: writer, topic: target, policy: policy, samePartition: len(to.Partitions) == len(from.Detail.Partitions)}, nil
 }
 
 // Write implements Sink.
@@ -94,6 +96,10 @@ func (s *Resender) Flush(ctx context.Context) (failure error) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), windowTimeout)
 		defer cancel()
 		results = s.writer.ProduceSync(ctx, s.window...)
+	} else {
+		for i, r := range s.window {
+			results[i].Err = s.policy.CheckKey(r.Key)
+		}
 	}
 	for i, result := range results {
 		switch {

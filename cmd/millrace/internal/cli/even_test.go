@@ -125,6 +125,10 @@ func TestJSONAndCompletionOfTheServices(t *testing.T) {
 	if _, _, said := s.command("consume nosuch --group g"); !strings.Contains(said, "topic list") || strings.Contains(said, "--property") {
 		t.Errorf("the hint is %s", said)
 	}
+	s.command(`connect create c $DIR/sink.json db.password=a\.b`)
+	if _, out, _ := s.command("connect show c --secrets"); !strings.Contains(out, `db.password=a\\.b`) {
+		t.Errorf("create would not read this back: %s", out)
+	}
 	s.refuses(2, "use --dry-run", "topic delete log --plan")
 }
 

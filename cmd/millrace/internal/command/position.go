@@ -2,6 +2,7 @@ package command
 
 import (
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -32,7 +33,7 @@ func ParsePosition(flag, text string, now time.Time) (offsets.Position, error) {
 	case err != nil:
 		return offsets.Position{}, Usagef("%s is %q; it is %s", flag, text, PositionHelp)
 	case n < 0 || strings.HasPrefix(text, "-"):
-		return offsets.Position{Kind: offsets.BeforeEnd, N: -n}, nil
+		return offsets.Position{Kind: offsets.BeforeEnd, N: -max(n, -math.MaxInt64)}, nil
 	}
 	return offsets.Position{Kind: offsets.Offset, N: n}, nil
 }

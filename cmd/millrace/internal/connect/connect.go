@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/client/connectors"
 	"github.com/millrace-io/millrace/internal/client/service"
@@ -274,7 +275,7 @@ func (c workerClient) show() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "show NAME", Short: "Print the configuration of a connector", Args: command.Arguments(1, 1, "the name of a connector"),
 		Long: `Show prints [hidden] for each value that may have a secret.
-With --secrets --output json it prints a file for "connect create".`,
+With --secrets it prints a file for "connect create".`,
 		Example: "  millrace connect show lines\n  millrace connect show lines --secrets --output json > lines.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			config, err := c.config(cmd, args[0])
@@ -290,14 +291,21 @@ With --secrets --output json it prints a file for "connect create".`,
 				}
 				config = shown
 			}
-			var text strings.Builder
-			for _, key := range command.SortedKeys(config) {
-				fmt.Fprintf(&text, "%s=%s\n", key, config[key])
-			}
-			return output.Print(cmd, config, text.String())
+			return output.Print(cmd, config, propertiesText(config))
 		},
 	}
 	output.Flag(cmd, "text")
 	cmd.Flags().BoolVar(&secrets, "secrets", false, "also print passwords, and other values that may have a secret")
 	return cmd
+}
+
+// propertiesText returns settings with the escapes that "connect create" reads.
+func propertiesText(settings map[string]string) string {
+	var all config.Properties
+	for _, key := range command.SortedKeys(settings) {
+		all.Set(key, settings[key])
+	}
+	var text strings.Builder
+	_, _ = all.WriteTo(&text) // a builder does not fail
+	return text.String()
 }

@@ -1,9 +1,7 @@
 package records
 
 import (
-	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -18,7 +16,6 @@ import (
 	"github.com/millrace-io/millrace/internal/client/subjects"
 	"github.com/millrace-io/millrace/internal/client/topics"
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/registry/serde"
 )
 
@@ -65,21 +62,20 @@ func (w *writer) checker(cmd *cobra.Command, compressed bool) (func(*kgo.Record)
 	if err := command.Permitted(cmd, access.OnTopic(ctx, w.Client, w.topic, kmsg.ACLOperationWrite)); err != nil {
 		return nil, fmt.Errorf("topic %s: %w", w.topic, err)
 	}
-	settings, err := configs.Query{Kind: configs.Topic}.Of(ctx, w.Client, w.topic)
+	policy, err := topics.PolicyOf(ctx, w.Client, w.topic)
 	if err != nil {
 		command.Unchecked(cmd, "the settings of the topic")
 	}
-	if link := settings.Value(kafka.TopicLink); link != nil && *link != "" {
-		return nil, fmt.Errorf("topic %s is a copy of the link %s, and read-only until it is promoted", w.topic, *link)
+	if err := policy.CheckWrite(); err != nil {
+		return nil, err
 	}
-	compacted := strings.Contains(command.OrNull(settings.Value("cleanup.policy")), "compact")
 	maxBytes := w.messageMost(ctx)
 	if compressed {
 		command.Unchecked(cmd, "max.message.bytes, which counts compressed bytes")
 	}
 	return func(r *kgo.Record) error {
-		if compacted && r.Key == nil {
-			return errors.New("a compacted topic takes no record without a key")
+		if err := policy.CheckKey(r.Key); err != nil {
+			return err
 		}
 		alone := record.NewBuilder(record.NewBuilderOptions())
 		alone.Append(record.Record{Key: r.Key, Value: r.Value, Headers: appendHeaders(nil, r)})

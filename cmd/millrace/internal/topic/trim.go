@@ -11,7 +11,6 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/access"
-	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
@@ -28,6 +27,7 @@ func trimCommand() *cobra.Command {
 		Use:   "trim TOPIC --before POSITION",
 		Short: "Delete the oldest records of a topic",
 		Long: `Trim deletes the records before a position. The topic, its settings and the offsets of groups stay.
+--before -N keeps the last N committed records of each partition. A time in the future is refused.
 At a terminal it asks first; in a script it does not.`,
 		Example: `  millrace topic trim orders --before @-24h --dry-run
   millrace topic trim orders --partition 3 --before 4711
@@ -49,6 +49,9 @@ At a terminal it asks first; in a script it does not.`,
 			return command.Usagef("--partition is empty; leave it out to trim all partitions")
 		}
 		to, err = command.ParsePosition("--before", before, time.Now())
+		if to.Kind == offsets.Time && to.N > time.Now().UnixMilli() {
+			return command.Usagef("--before %s is in the future, so all records would go; a time ago has a minus, as in @-24h", before)
+		}
 		return err
 	}
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, args []string) error {
@@ -86,16 +89,20 @@ func planTrim(cmd *cobra.Command, cl *command.Cluster, name, list string, to off
 	if err != nil {
 		return nil, 0, err
 	}
-	settings, _ := configs.Query{Kind: configs.Topic}.Of(ctx, cl.Client, name) // without them, the leaders refuse
-	if command.OrNull(settings.Value("cleanup.policy")) == "compact" {
-		return nil, 0, topics.Untrimmable(name)
+	policy, err := topics.PolicyOf(ctx, cl.Client, name)
+	if err != nil && command.DryRun(cmd) { // in the action, the leaders refuse
+		command.Unchecked(cmd, "the settings of the topic")
 	}
-	spans, err := cl.Leaders(false).Spans(ctx, offsets.Partitions(name, partitions...))
+	if err := policy.CheckTrim(); err != nil {
+		return nil, 0, err
+	}
+	leaders := cl.Leaders(to.Kind == offsets.BeforeEnd) // records of aborted and open transactions do not count among the last
+	spans, err := leaders.Spans(ctx, offsets.Partitions(name, partitions...))
 	if err != nil {
 		return nil, 0, err
 	}
 	starts, count := kadm.Offsets{}, int64(0)
-	found, err := scan.Find(ctx, cl.Leaders(false), to, spans)
+	found, err := scan.Find(ctx, leaders, to, spans)
 	for _, tp := range found.Sorted() {
 		at, span := found[tp], spans[tp]
 		if at > span.End {
