@@ -17,8 +17,6 @@ type Envelopes int
 const (
 	// Unwrapped is the payload, with decimals as numbers and times in ISO 8601.
 	Unwrapped Envelopes = iota
-	// Aliased is Unwrapped with one more field, payload, that has all others. A row that has a field of this name gets none.
-	Aliased
 	// Wrapped is the text as it is stored.
 	Wrapped
 )
@@ -165,27 +163,26 @@ func (d *Decoder) connectSchema(text []byte) *connectType {
 	return root
 }
 
-// unwrap returns the payload of Connect's JSON. For another text it returns neither JSON nor an error.
-func (d *Decoder) unwrap(b []byte) ([]byte, error) {
+// unwrap returns the payload of Connect's JSON. For another text it returns neither bytes nor an error.
+func (d *Decoder) unwrap(b []byte) (Opened, error) {
 	e, is := splitEnvelope(b)
 	if !is {
-		return nil, nil
+		return Opened{}, nil
 	}
 	defer d.Account.Reset()
 	root, payload := d.connectSchema(b[e.schema[0]:e.schema[1]]), b[e.payload[0]:e.payload[1]]
 	if root == nil || !json.Valid(payload) {
-		return nil, d.Account.Err()
+		return Opened{}, d.Account.Err()
 	}
 	d.written = 0
 	w := payloadWriter{Decoder: d, in: payload}
 	w.value(root)
-	if d.Envelopes == Aliased && root.field([]byte(`"payload"`)) == nil {
-		w.alias()
-	}
 	if !d.affords(w.out) {
-		return nil, d.Account.Err()
+		return Opened{}, d.Account.Err()
 	}
-	return w.out, nil
+	opened := decoded(w.out, Connect, 0)
+	opened.Payload = root.field([]byte(`"payload"`)) == nil
+	return opened, nil
 }
 
 // payloadWriter copies valid JSON, and replaces the values that have a logical type. A value that does not fit its type stays as it is.
@@ -258,14 +255,4 @@ func (w *payloadWriter) member(of *connectType) {
 	} else {
 		w.value(of.field(name))
 	}
-}
-
-// alias adds the field payload to what was written.
-func (w *payloadWriter) alias() {
-	row := w.out
-	w.out = []byte("{")
-	if row[0] == '{' {
-		w.out = append(w.out, row[1:len(row)-1]...)
-	}
-	w.out = append(append(appendName(w.out, "payload"), row...), '}')
 }

@@ -147,8 +147,8 @@ func (d *Decoder) text(b []byte) Opened {
 		return Opened{Datum: plan.Datum{Bytes: b}}
 	}
 	payload, err := d.unwrap(b)
-	if payload != nil {
-		return decoded(payload, Connect, 0)
+	if payload.Bytes != nil {
+		return payload
 	}
 	if err != nil {
 		err = fmt.Errorf("decoding it by the schema that it has: %w", err)

@@ -4,7 +4,6 @@ package node
 
 import (
 	"fmt"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -44,6 +43,16 @@ func (c *configFlags) load(cmd *cobra.Command) (*server.Config, error) {
 	return server.LoadConfig(c.file, c.overrides...)
 }
 
+// formatOptions returns the options of a command that writes directories.
+func formatOptions(cmd *cobra.Command, cfg *server.Config) offline.FormatOptions {
+	o := cfg.FormatOptions()
+	o.DryRun = command.DryRun(cmd)
+	if o.DryRun {
+		command.Unchecked(cmd, "whether this user may write new directories")
+	}
+	return o
+}
+
 func storageFormatCommand() *cobra.Command {
 	var (
 		config  configFlags
@@ -67,7 +76,7 @@ func storageFormatCommand() *cobra.Command {
 			if cmd.Flags().Changed("release-version") {
 				request.Release = &release
 			}
-			o := cfg.FormatOptions()
+			o := formatOptions(cmd, cfg)
 			begins, err := request.Complete(&o)
 			if err != nil {
 				return err
@@ -78,13 +87,16 @@ func storageFormatCommand() *cobra.Command {
 						o.NodeID, command.Called(cmd))
 				}
 				o.ClusterID = kafka.NewUUID().String()
-				if len(cfg.Voters) > 1 || len(o.Voters) > 1 {
+				if o.DryRun {
+					cmd.PrintErrln("This would begin a new cluster, with another random id than the one below.")
+				} else if len(cfg.Voters) > 1 || len(o.Voters) > 1 {
 					cmd.PrintErrf("This begins a new cluster. Format its other nodes with --cluster-id %s.\n", o.ClusterID)
 				}
 			}
 			formatted, err := offline.Format(o)
 			for _, dir := range formatted {
-				fmt.Fprintf(cmd.OutOrStdout(), "Formatted %s for cluster %s with metadata.version %s.\n", dir, o.ClusterID, begins.Name)
+				fmt.Fprintf(cmd.OutOrStdout(), "%s %s for cluster %s with metadata.version %s.\n",
+					command.Did(cmd, "Formatted", "Would format"), dir, o.ClusterID, begins.Name)
 			}
 			if err == nil && len(formatted) == 0 {
 				fmt.Fprintln(cmd.OutOrStdout(), "All of the log directories are formatted already.")
@@ -106,10 +118,21 @@ func storageFormatCommand() *cobra.Command {
 	command.Exclusive(cmd, "standalone", "initial-controllers")
 	command.Exclusive(cmd, "standalone", "no-initial-controllers")
 	command.Exclusive(cmd, "initial-controllers", "no-initial-controllers")
+	command.DryRunFlag(cmd)
 	return cmd
 }
 
+// directoryLine is a line of `storage info --output json`.
+type directoryLine struct {
+	Dir         string `json:"dir"`
+	ClusterID   string `json:"clusterId,omitempty"`
+	Node        *int32 `json:"node,omitempty"`
+	DirectoryID string `json:"directoryId,omitempty"`
+	Problem     string `json:"problem,omitempty"`
+}
+
 func storageInfoCommand() *cobra.Command {
+	var out command.OutputFlag
 	var config configFlags
 	cmd := &cobra.Command{
 		Use:     "info",
@@ -121,18 +144,18 @@ func storageInfoCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			w := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 0, 2, ' ', 0)
-			fmt.Fprintln(w, "DIRECTORY\tCLUSTER\tNODE\tDIRECTORY ID\tSTATE")
+			list := out.Listing(cmd, "DIRECTORY", "CLUSTER", "NODE", "DIRECTORY ID", "STATE")
 			problems := 0
 			for _, d := range offline.Inspect(cfg.FormatOptions()) {
 				if d.Problem != nil {
 					problems++
-					fmt.Fprintf(w, "%s\t-\t-\t-\t%s\n", d.Path, d.Problem)
+					list.Add(directoryLine{Dir: d.Path, Problem: d.Problem.Error()}, d.Path, "-", "-", "-", d.Problem)
 					continue
 				}
-				fmt.Fprintf(w, "%s\t%s\t%d\t%s\tformatted\n", d.Path, d.ClusterID, d.NodeID, d.DirectoryID)
+				line := directoryLine{Dir: d.Path, ClusterID: d.ClusterID, Node: &d.NodeID, DirectoryID: d.DirectoryID.String()}
+				list.Add(line, d.Path, d.ClusterID, d.NodeID, d.DirectoryID, "formatted")
 			}
-			if err := w.Flush(); err != nil {
+			if err := list.End(""); err != nil {
 				return err
 			}
 			if problems > 0 {
@@ -142,17 +165,22 @@ func storageInfoCommand() *cobra.Command {
 		},
 	}
 	config.register(cmd)
+	out.Flag(cmd, "table")
 	return cmd
 }
 
 func storageRandomUUIDCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "random-uuid",
-		Short: "Print a new id, for --cluster-id",
-		Args:  command.Arguments(0, 0, "no argument"),
+	var out command.OutputFlag
+	cmd := &cobra.Command{
+		Use:     "random-uuid",
+		Short:   "Print a new id, for --cluster-id",
+		Example: "  millrace storage random-uuid",
+		Args:    command.Arguments(0, 0, "no argument"),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			_, err := fmt.Fprintln(cmd.OutOrStdout(), kafka.NewUUID())
-			return err
+			id := kafka.NewUUID().String()
+			return out.Print(cmd, map[string]string{"id": id}, id+"\n")
 		},
 	}
+	out.Flag(cmd, "text")
+	return cmd
 }

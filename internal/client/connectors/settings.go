@@ -1,0 +1,48 @@
+package connectors
+
+import (
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/internal/redact"
+)
+
+// Setting is an item of a worker's answer to GET /connector-plugins/CLASS/config.
+type Setting struct{ Name, Type string }
+
+// WithoutSecrets returns a configuration in which all that may be a secret is hidden. Without declarations it hides more.
+func WithoutSecrets(config map[string]string, declared []Setting) map[string]string {
+	types := make(map[string]string)
+	for _, s := range declared {
+		types[s.Name] = s.Type
+	}
+	shown := make(map[string]string, len(config))
+	for name, value := range config {
+		shown[name] = redact.Setting(name, value, types[name])
+	}
+	return shown
+}
+
+// shortened matches an address whose login, path or parameters are hidden.
+var shortened = regexp.MustCompile(`^\S+:/.*[/?#;]` + regexp.QuoteMeta(redact.Hidden))
+
+// RefuseHidden returns an error for a copy of what WithoutSecrets has shown, which would replace the real values.
+// Only the replacement of a MaskField may be that word.
+func RefuseHidden(config map[string]string) error {
+	for _, name := range slices.Sorted(maps.Keys(config)) {
+		transform, replaces := strings.CutSuffix(name, ".replacement")
+		masks := replaces && strings.Contains(config[transform+".type"], "MaskField")
+		if value := strings.TrimSpace(config[name]); value == redact.Hidden && !masks || shortened.MatchString(value) {
+			return fmt.Errorf("%s has %s in place of its value", name, redact.Hidden)
+		}
+	}
+	return nil
+}
+
+// DeadLetterTopic returns the dead-letter queue of a sink, or "".
+func DeadLetterTopic(config map[string]string) string {
+	return strings.TrimSpace(config["errors.deadletterqueue.topic.name"])
+}
