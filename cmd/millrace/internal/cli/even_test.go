@@ -36,8 +36,6 @@ var (
 	// notInTheConsole are the other operations that only a command has.
 	notInTheConsole = listed(`cluster balance, cluster drain, cluster forget, cluster recopy, link alter, schema import, topic compact,
 		txn abort`)
-	// uneven commands lack their flag.
-	uneven = listed(`backup expire, backup restore, backup verify, topic undelete`)
 )
 
 func listed(text string) []string { return regexp.MustCompile(`,\s+`).Split(text, -1) }
@@ -64,7 +62,6 @@ func TestEveryCommandIsEven(t *testing.T) {
 	for name, c := range all {
 		rows := slices.DeleteFunc(slices.Clone(operations), func(o operation) bool { return !strings.HasPrefix(o.command, name+" ") })
 		switch {
-		case slices.Contains(uneven, name):
 		case slices.Contains(serving, name):
 		case slices.Contains(showing, name):
 			if f := c.Flag("output"); f == nil || f.Shorthand != "o" || f.Value.Set("json") != nil {
