@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -30,6 +31,7 @@ type applying struct {
 	applier  Applier
 	watch    bool
 	interval time.Duration
+	probes   string
 }
 
 func Command() *cobra.Command {
@@ -61,6 +63,7 @@ It ends with 1 if a resource has failed, and with --dry-run also if one differs.
 	f.BoolVar(&a.applier.DryRun, "dry-run", false, "show the differences, have the cluster check them, and change nothing")
 	f.BoolVarP(&a.watch, "watch", "w", false, "keep running, and apply again when the files change and after each --interval")
 	f.DurationVar(&a.interval, "interval", 5*time.Minute, "with --watch, the longest time between two runs")
+	f.StringVar(&a.probes, "probes", "", "with --watch, answer /healthz and /readyz at `HOST:PORT`; it is ready after a run without a failure")
 	cmd.RegisterFlagCompletionFunc("connect", cobra.NoFileCompletions)
 	return cmd
 }
@@ -73,6 +76,8 @@ func (a *applying) run(cmd *cobra.Command) error {
 		return command.Usagef("--watch reads the files again and again, so it does not go together with -f -")
 	case !a.watch && cmd.Flags().Changed("interval"):
 		return command.Usagef("--interval needs --watch")
+	case !a.watch && a.probes != "":
+		return command.Usagef("--probes needs --watch")
 	case a.interval < time.Second:
 		return command.Usagef("--interval is %v; it is at least 1s", a.interval)
 	case a.watch:
@@ -101,6 +106,14 @@ func (a *applying) keepApplying(cmd *cobra.Command) (fatal error) {
 	if _, err := a.Read(); err != nil {
 		return err
 	}
+	var applied atomic.Bool
+	if a.probes != "" {
+		stop, err := serveProbes(cmd, a.probes, applied.Load)
+		if err != nil {
+			return err
+		}
+		defer stop()
+	}
 	ctx, cancel := context.WithCancel(cmd.Context())
 	defer cancel()
 	first := true
@@ -118,7 +131,8 @@ func (a *applying) keepApplying(cmd *cobra.Command) (fatal error) {
 			}
 		}
 		first = false
-		return err == nil && tally[Failed] == 0
+		applied.Store(err == nil && tally[Failed] == 0)
+		return applied.Load()
 	})
 	return fatal
 }
