@@ -40,7 +40,7 @@ func (w *Worker) awaitCluster(ctx context.Context, topic string, step func() err
 	if !w.waits {
 		return step()
 	}
-	return faults.Await(ctx, w.log, step)
+	return faults.AwaitTopic(ctx, w.log, topic, step)
 }
 
 // ownClient returns the options of the worker's own clients, without Config.Kafka.

@@ -186,7 +186,7 @@ func serveRegistry(cmd *cobra.Command, file string, log command.Logger) (err err
 	defer func() { reports.Stop(err) }()
 	started := reports.Board.Begin(finding.ServiceStartStalled, reports.Subject(),
 		"the start of the schema registry "+f.URL+" waits for the topic "+r.Topic())
-	if err := faults.Await(cmd.Context(), log, func() error { return r.Start(cmd.Context()) }); err != nil {
+	if err := faults.AwaitTopic(cmd.Context(), log, r.Topic(), func() error { return r.Start(cmd.Context()) }); err != nil {
 		if cmd.Context().Err() != nil {
 			return nil
 		}
