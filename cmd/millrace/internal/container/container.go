@@ -104,7 +104,11 @@ func checkBroker(s *variables.Settings) error {
 		if _, set := s.Values[key]; other != nil || !set {
 			return s.Explain(err)
 		}
-		s.Warnings = append(s.Warnings, fmt.Sprintf("%s is ignored, as Kafka ignores it; did you mean the setting %s", s.Name(key), meant))
+		if len(key) > 4 {
+			s.Warnings = append(s.Warnings, fmt.Sprintf("%s is ignored, as Kafka ignores it; did you mean the setting %s", s.Name(key), meant))
+		} else { // any two short words are near each other, as host and port are
+			s.Ignored = append(s.Ignored, s.Name(key))
+		}
 		delete(s.Values, key)
 	}
 }
@@ -131,7 +135,7 @@ func writePrivate(name string, content io.WriterTo) error {
 	}
 	defer os.Remove(file.Name())
 	_, err = content.WriteTo(file)
-	if err := cmp.Or(err, file.Close()); err != nil {
+	if err := cmp.Or(err, file.Sync(), file.Close()); err != nil {
 		return fmt.Errorf("cannot write %s: %w", name, err)
 	}
 	return os.Rename(file.Name(), name)

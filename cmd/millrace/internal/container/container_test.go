@@ -19,7 +19,6 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/container/variables"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
-	"github.com/millrace-io/millrace/internal/jaas"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server"
 	"github.com/millrace-io/millrace/server/offline"
@@ -106,10 +105,11 @@ func admin(t *testing.T, address string) *kadm.Client {
 
 func TestPrintChangesNothingAndNamesWhatDoesNotAct(t *testing.T) {
 	b, out := newBox(t, "KAFKA_NUM_PARTITIONS=7 KAFKA_AUTO_CREATE_TOPIC_ENABLE=false KAFKA_NUM_IO_THREADS=2 KAFKA_JMX_PORT=1"), commandtest.NewOutput()
+	b.env += " KAFKA_HOST=kafka"
 	if err := b.command(out, "configure", "--print").Execute(); err != nil {
 		t.Fatal(err)
 	}
-	wantText(t, out.String(), "\nnum.partitions=7\n", "no effect here: KAFKA_JMX_PORT, KAFKA_NUM_IO_THREADS\n",
+	wantText(t, out.String(), "\nnum.partitions=7\n", "no effect here: KAFKA_HOST, KAFKA_JMX_PORT, KAFKA_NUM_IO_THREADS\n",
 		"KAFKA_AUTO_CREATE_TOPIC_ENABLE is ignored, as Kafka ignores it; did you mean the setting auto.create.topics.enable?")
 	if left, _ := os.ReadDir(b.dir); len(left) > 0 || strings.Contains(out.String(), "auto.create.topic.enable") {
 		t.Errorf("the directory has %v, and the output is:\n%s", left, out)
@@ -339,32 +339,14 @@ func testThreeVoters(t *testing.T, formatted bool) {
 	}
 }
 
-func TestBitnamisUsersLogIn(t *testing.T) {
-	address := testrun.Address(t)
-	await, _ := newBox(t, `KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://%s KAFKA_CLIENT_USERS=ada,bob KAFKA_CLIENT_PASSWORDS=one,t"w=o]`, address).start()
-	await(lastLine)
-	for mechanism, class := range map[string]string{"PLAIN": "PlainLoginModule", "SCRAM-SHA-256": "ScramLoginModule", "SCRAM-SHA-512": "ScramLoginModule"} {
-		for password, right := range map[string]bool{`t"w=o]`: true, "bitnami": false} {
-			module := jaas.Module{Class: class, Options: map[string]string{"username": "bob", "password": password}}
-			client, err := dial.Open(t.Context(), dial.Properties{
-				"bootstrap.servers": address, "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": mechanism, "sasl.jaas.config": module.Text(),
-			})
-			if err == nil {
-				client.Close()
-			}
-			if (err == nil) != right {
-				t.Errorf("%s with the password %s: %v", mechanism, password, err)
-			}
-		}
-	}
-}
-
-func TestSiblingsAnswer(t *testing.T) {
-	at := testrun.Addresses(t, 4)
+func TestSiblingsWaitForTheirClusterAndTheirRights(t *testing.T) {
+	at := testrun.Addresses(t, 5)
 	registry, _ := newBox(t, `SCHEMA_REGISTRY_KAFKASTORE_BOOTSTRAP_SERVERS=PLAINTEXT://%s SCHEMA_REGISTRY_LISTENERS=http://%s
 		SCHEMA_REGISTRY_HOST_NAME=127.0.0.1`, at[0], at[1]).start()
 	registry("waiting for the cluster")
-	broker, _ := newBox(t, "KAFKA_LISTENERS=PLAINTEXT://%s KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0", at[0]).start()
+	broker, _ := newBox(t, `KAFKA_LISTENERS=PLAINTEXT://%s,SASL_PLAINTEXT://%s KAFKA_GROUP_INITIAL_REBALANCE_DELAY_MS=0
+		KAFKA_AUTHORIZER_CLASS_NAME=org.apache.kafka.metadata.authorizer.StandardAuthorizer KAFKA_SUPER_USERS=User:ada
+		KAFKA_CLIENT_USERS=ada KAFKA_CLIENT_PASSWORDS=one`, at[0], at[4]).start()
 	broker(lastLine)
 	proxy, _ := newBox(t, "KAFKA_REST_BOOTSTRAP_SERVERS=%s KAFKA_REST_LISTENERS=http://%s", at[0], at[2]).start()
 	worker, _ := newBox(t, `CONNECT_BOOTSTRAP_SERVERS=%s CONNECT_LISTENERS=http://%s CONNECT_GROUP_ID=g CONNECT_CONFIG_STORAGE_TOPIC=c
@@ -372,6 +354,16 @@ func TestSiblingsAnswer(t *testing.T) {
 		CONNECT_OFFSET_STORAGE_REPLICATION_FACTOR=1 CONNECT_STATUS_STORAGE_REPLICATION_FACTOR=1
 		CONNECT_KEY_CONVERTER=org.apache.kafka.connect.storage.StringConverter
 		CONNECT_VALUE_CONVERTER=org.apache.kafka.connect.storage.StringConverter`, at[0], at[3]).start()
+	registry("needs Create, DescribeConfigs, Read and Write on the topic _schemas")
+	worker("needs Create, DescribeConfigs, Read and Write on the topic c")
+	ada, err := logIn(t, at[4], "PLAIN", "ada:one")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rights := kadm.NewACLs().Allow("User:ANONYMOUS").Topics("*").Groups("*").ResourcePatternType(kadm.ACLPatternLiteral)
+	if _, err := ada.CreateACLs(t.Context(), rights.Operations(kadm.OpCreate, kadm.OpDescribeConfigs, kadm.OpRead, kadm.OpWrite)); err != nil {
+		t.Fatal(err)
+	}
 	registry("The schema registry answers")
 	proxy("The REST proxy answers")
 	worker("The worker runs")

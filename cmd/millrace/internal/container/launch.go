@@ -100,7 +100,27 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 	if strings.HasSuffix(stored, "=") { // the node refuses an id with the padding, which kafka-storage may have stored
 		cluster = ""
 	}
-	return node.RunManaged(cmd, cfg, log, cluster, func() { fmt.Fprintf(cmd.OutOrStdout(), readyLines, cfg.NodeID) })
+	users := new(scramUsers)
+	if !s.KeepsUsers {
+		if users, err = listUsers(format.MetadataLogDir, s.Credentials); err != nil {
+			return err
+		}
+	}
+	ready := func(node.Passwords) error {
+		fmt.Fprintf(cmd.OutOrStdout(), readyLines, cfg.NodeID)
+		return nil
+	}
+	err = node.RunInContainer(cmd, cfg, log, cluster, func(p node.Passwords) error {
+		if err := users.update(cmd.Context(), p, log); err != nil {
+			return err
+		}
+		return ready(p)
+	})
+	if !errors.Is(err, errRevoked) {
+		return err
+	}
+	log.Info("starting again, so that no connection keeps a revoked login")
+	return node.RunInContainer(cmd, cfg, log, cluster, ready)
 }
 
 // storedCluster returns the id in the first formatted directory, or "". The node reports directories that are damaged or differ.

@@ -26,9 +26,26 @@ const allowPlaintext = "ALLOW_PLAINTEXT_LISTENER"
 
 func bitnamiSecurity() []string { return slices.Concat(certificateVariables, loginVariables) }
 
-func (t *translation) isBitnami() bool {
+func (t *translation) findBitnami() {
 	_, plaintext := t.left[allowPlaintext]
-	return plaintext || t.mounted(path.Base(bitnamiFile)) != "" || t.first(append(bitnamiSecurity(), bitnamiPrefix)) != ""
+	certain := t.mountedProperties() != "" || t.first(append(bitnamiSecurity(), bitnamiPrefix)) != ""
+	t.bitnami, t.guessed = certain || plaintext, plaintext && !certain
+}
+
+// setupMark is the line with which the image's setup.sh marks its copy of the translated properties.
+const setupMark = "# setup.sh has written this file"
+
+// mountedProperties returns the user's server.properties in one of Bitnami's places, or "".
+func (t *translation) mountedProperties() string {
+	if file := t.mounted(path.Base(bitnamiFile)); file != bitnamiOwnFile || t.hasOwnFile() {
+		return file
+	}
+	return ""
+}
+
+func (t *translation) hasOwnFile() bool {
+	text, _ := t.text(bitnamiOwnFile) // readFile reports the error
+	return t.exists(bitnamiOwnFile) && !strings.Contains(text, setupMark)
 }
 
 // first returns a variable that is left, has a value and begins with one of the prefixes, or "".

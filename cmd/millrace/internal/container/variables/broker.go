@@ -27,8 +27,8 @@ func (t *translation) readBroker(jaasFile bool) error {
 			t.ClusterID, t.ClusterVariable = strings.TrimSpace(t.take(name)), name
 		}
 	}
-	if file := t.mounted(path.Base(bitnamiFile)); file != "" {
-		if file != bitnamiOwnFile && t.exists(bitnamiOwnFile) {
+	if file := t.mountedProperties(); file != "" {
+		if file != bitnamiOwnFile && t.hasOwnFile() {
 			t.warn("%s is not read: %s takes its place", bitnamiOwnFile, file)
 		}
 		if err := t.readFile(file); err != nil {
@@ -36,6 +36,7 @@ func (t *translation) readBroker(jaasFile bool) error {
 		}
 		if file != bitnamiOwnFile || t.get("process.roles")+t.get("zookeeper.connect") != "" {
 			t.choose("%s replaces the variables", file)
+			t.KeepsUsers = true
 			t.findJAASFile(jaasFile)
 			return t.complete()
 		}

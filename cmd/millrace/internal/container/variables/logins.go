@@ -10,7 +10,7 @@ import (
 	"github.com/millrace-io/millrace/internal/jaas"
 )
 
-// A Credential is a user of SCRAM that a new cluster begins with.
+// A Credential is a user of SCRAM that the variables name.
 type Credential struct{ Mechanism, User, Password string }
 
 type user struct{ name, password string }
@@ -43,7 +43,10 @@ func (t *translation) readLogins(jaasFile bool) error {
 	if err != nil || len(guarded)+len(clients) == 0 {
 		return err
 	}
-	t.setDefault(mechanismsKey, "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512")
+	if t.get(mechanismsKey) == "" {
+		t.set(mechanismsKey, "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", "")
+		t.choose("no variable sets %s, so they are %s, as in Bitnami's image", mechanismsKey, t.get(mechanismsKey))
+	}
 	for _, mechanism := range t.list(mechanismsKey) {
 		t.addCredentials(mechanism, clients...)
 	}
@@ -155,17 +158,17 @@ func (t *translation) addCredentials(mechanism string, users ...user) {
 	}
 }
 
-// checkCredentials keeps the users of SCRAM only for a controller that begins a cluster alone, since it writes them when it formats.
+// checkCredentials keeps the users of SCRAM only for a single controller. Several could have different variables.
 func (t *translation) checkCredentials() error {
 	switch {
 	case len(t.Credentials) == 0:
 		return nil
 	case !slices.Contains(t.list("process.roles"), "controller"):
 		t.choose("the users of SCRAM come from the variables of the controller, not from those of this broker")
-	case t.hasMetadata():
-		t.choose("the users of SCRAM are those in the stored metadata; kafka-configs changes them")
 	case len(t.list(votersKey)) == 1 || t.get(votersKey)+t.get(bootstrapKey) == "":
 		return nil
+	case t.hasMetadata():
+		t.warn("with several controllers, the variables change only the users of PLAIN; kafka-configs changes and removes those of SCRAM")
 	case !slices.Contains(t.list(mechanismsKey), "PLAIN") || isSCRAM(t.get("sasl.mechanism.inter.broker.protocol")) ||
 		isSCRAM(t.get("sasl.mechanism.controller.protocol")):
 		return errors.New("only a single controller in controller.quorum.voters can create the users of SCRAM at its first start: put PLAIN " +
@@ -173,6 +176,6 @@ func (t *translation) checkCredentials() error {
 	default:
 		t.warn("KAFKA_CLIENT_USERS can log in with PLAIN only: with several controllers, add users of SCRAM with kafka-configs")
 	}
-	t.Credentials = nil
+	t.Credentials, t.KeepsUsers = nil, true
 	return nil
 }

@@ -1,7 +1,10 @@
 package variables
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -70,10 +73,10 @@ func (t *translation) chooseService() error {
 }
 
 func (t *translation) readService() error {
-	jaasFile := t.takeJAASOption("KAFKA_OPTS")
 	if t.Service == Broker {
-		return t.readBroker(jaasFile)
+		return t.readBroker(t.takeJAASFile())
 	}
+	t.takeJAASOption("KAFKA_OPTS")
 	var java []string
 	if t.Service == Connect {
 		java = []string{"CONNECT_PLUGIN_PATH", "CONNECT_PRODUCER_INTERCEPTOR_CLASSES", "CONNECT_CONSUMER_INTERCEPTOR_CLASSES"}
@@ -101,4 +104,20 @@ func (t *translation) takeJAASOption(name string) bool {
 		t.take(name)
 	}
 	return named
+}
+
+// jaasPath matches the last option that names a JAAS file.
+var jaasPath = regexp.MustCompile(`(?s).*-Djava\.security\.auth\.login\.config=["'=]*(?:file:)?([^\s"']+)`)
+
+// takeJAASFile reports whether KAFKA_OPTS names a JAAS file that exists. Older images of Bitnami wrote that file from the variables.
+func (t *translation) takeJAASFile() bool {
+	match := jaasPath.FindStringSubmatch(t.left["KAFKA_OPTS"])
+	if !t.takeJAASOption("KAFKA_OPTS") || match == nil {
+		return false
+	}
+	if _, err := t.text(match[1]); errors.Is(err, fs.ErrNotExist) {
+		t.warn("KAFKA_OPTS names the JAAS file %s, which does not exist; the other settings give the logins", match[1])
+		return false
+	}
+	return true
 }

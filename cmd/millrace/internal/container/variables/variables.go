@@ -36,6 +36,7 @@ type Settings struct {
 	ClusterID, ClusterVariable string // both are empty if no variable names the cluster
 	JAASFile                   string // a mounted file that KAFKA_OPTS does not name
 	Credentials                []Credential
+	KeepsUsers                 bool     // the variables do not decide which users of SCRAM there are
 	Founding                   []string // key=value, over the properties while several voters begin their cluster
 }
 
@@ -48,13 +49,15 @@ type translation struct {
 	Settings
 	left    map[string]string // the variables that no step has taken yet
 	bitnami bool
+	// guessed says that only ALLOW_PLAINTEXT_LISTENER suggests Bitnami's image. Files for other images often have it left over.
+	guessed bool
 }
 
 // Translate returns the settings of a container. An error names the variable or the file that is refused.
 func Translate(c Container) (*Settings, error) {
 	t := &translation{Container: c, left: environment(c.Env)}
 	t.Values, t.Origins = make(map[string]string), make(map[string]string)
-	t.bitnami = t.isBitnami()
+	t.findBitnami()
 	for _, step := range []func() error{t.refuseCommands, t.chooseService, t.readLogLevel, t.readService} {
 		if err := step(); err != nil {
 			return nil, err
@@ -109,11 +112,15 @@ func (s *Settings) Explain(err error) error {
 	return fmt.Errorf("%w (%s)", err, strings.Join(sources, ", "))
 }
 
+// environment returns the variables that a user may have set.
 func environment(env []string) map[string]string {
 	values := make(map[string]string)
 	for _, entry := range env {
 		name, value, _ := strings.Cut(entry, "=")
-		values[name] = value
+		isLink := strings.HasSuffix(name, "_PORT") && strings.HasPrefix(value, "tcp://") // Kubernetes sets one for each Service
+		if !isLink && name != "KAFKA_CONF_FILE" {                                        // the image sets that one
+			values[name] = value
+		}
 	}
 	return values
 }

@@ -45,6 +45,7 @@ const (
 	sasl      = "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:7000 "
 	tls       = "KAFKA_CFG_LISTENERS=WEB://:7000 KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=WEB:SSL "
 	ada       = "KAFKA_CLIENT_USERS=ada KAFKA_CLIENT_PASSWORDS=pw "
+	leftOver  = "ALLOW_PLAINTEXT_LISTENER=yes KAFKA_LISTENERS=SSL://:7000 KAFKA_SSL_KEYSTORE_LOCATION=/k "
 	certs     = "/opt/bitnami/kafka/config/certs/"
 )
 
@@ -157,7 +158,20 @@ var translated = []struct {
 		ssl.client.auth=requested !ssl.keystore.password`},
 	{name: "SCRAM", env: sasl + ada, want: "sasl.enabled.mechanisms=PLAIN,SCRAM-SHA-256,SCRAM-SHA-512",
 		says: "users: [{SCRAM-SHA-256 ada pw} {SCRAM-SHA-512 ada pw}]"},
-	{name: "SCRAM with metadata", env: sasl + ada, files: files{dataDirs[0] + "/bootstrap.checkpoint": ""}, says: "users: []"},
+	{name: "SCRAM with metadata", env: sasl + ada, files: files{dataDirs[0] + "/bootstrap.checkpoint": ""}, says: "users: [{SCRAM"},
+	{name: "SCRAM with the metadata of three voters", env: three + ada + "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=IN:SASL_PLAINTEXT",
+		files: files{dataDirs[0] + "/bootstrap.checkpoint": ""}, says: "change only the users of PLAIN"},
+	{name: "chosen mechanisms", env: sasl + ada, says: "no variable sets sasl.enabled.mechanisms"},
+	{name: "a JAAS file replaces the users", env: sasl + ada + `KAFKA_OPTS=-Djava.security.auth.login.config=="/j"`, files: files{"/j": ""},
+		want: "!listener.name.sasl_plaintext.plain.sasl.jaas.config"},
+	{name: "a left-over variable asks for no certificate", env: leftOver, want: "!ssl.client.auth", says: "need no certificate"},
+	{name: "Bitnami's variables ask for one", env: leftOver + "KAFKA_CFG_A=1", want: "ssl.client.auth=required", says: "so it is required"},
+	{name: "Bitnami's files ask for one", env: leftOver, files: files{certs + "kafka.truststore.jks": ""}, want: "ssl.client.auth=required"},
+	{name: "the file of setup.sh", env: sasl + ada, files: files{bitnamiOwnFile: setupMark + "\nprocess.roles=broker"}, says: "users: [{SCRAM"},
+	{name: "variables of Kubernetes and of the image", env: "SCHEMA_REGISTRY_PORT=tcp://h:1 KAFKA_PORT=tcp://h:2 KAFKA_CONF_FILE=/f",
+		want: "!port !conf.file", says: "ignored: [] level: info service: broker"},
+	{name: "data beside the volume", says: "outside the volume",
+		files: files{dataDirs[3] + "/meta.properties": "", "/proc/self/mountinfo": "21 20 8:1 /volume " + dataDirs[0]}},
 	{name: "SCRAM with three voters", env: three + ada + "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=IN:SASL_PLAINTEXT", says: "PLAIN only"},
 	{name: "Bitnami's JAAS file", env: sasl, files: files{"/bitnami/kafka/config/kafka_jaas.conf": ""},
 		want: "!listener.name.sasl_plaintext.plain.sasl.jaas.config", says: "JAAS: /bitnami/kafka/config/kafka_jaas.conf"},
@@ -314,5 +328,12 @@ func TestPlaintextCanBeForbidden(t *testing.T) {
 		if err == nil || !strings.Contains(err.Error(), "neither TLS nor SASL: PLAINTEXT") {
 			t.Errorf("%s: %v", value, err)
 		}
+	}
+}
+
+func TestAMissingJAASFileLeavesTheUsers(t *testing.T) {
+	s, err := translate(sasl+ada+"KAFKA_OPTS=-Djava.security.auth.login.config=/j", nil)
+	if err != nil || !strings.Contains(s.Values[moduleKey("SASL_PLAINTEXT", "PLAIN")], "user_ada") {
+		t.Errorf("got %+v (%v)", s, err)
 	}
 }

@@ -1,0 +1,84 @@
+//go:build unix
+
+package container
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/internal/jaas"
+	"github.com/millrace-io/millrace/internal/testrun"
+)
+
+// logIn takes a login as USER:PASSWORD.
+func logIn(t *testing.T, address, mechanism, login string) (*kadm.Client, error) {
+	user, password, _ := strings.Cut(login, ":")
+	module := jaas.Module{Class: "ScramLoginModule", Options: map[string]string{"username": user, "password": password}}
+	if mechanism == "PLAIN" {
+		module.Class = "PlainLoginModule"
+	}
+	client, err := dial.Open(t.Context(), dial.Properties{
+		"bootstrap.servers": address, "security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": mechanism, "sasl.jaas.config": module.Text(),
+	})
+	if err != nil {
+		return nil, err
+	}
+	t.Cleanup(client.Close)
+	return kadm.NewClient(client), nil
+}
+
+func TestBitnamisUsersFollowTheVariables(t *testing.T) {
+	address := testrun.Address(t)
+	b := newBox(t, "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://%s KAFKA_CONNECTION_FAILED_AUTHENTICATION_DELAY_MS=0", address)
+	for _, start := range []struct {
+		users, passwords, accepted, refused string
+		restarts                            bool
+	}{
+		{"ada,bob", `one,t"w=o]`, `ada:one bob:t"w=o]`, "bob:bitnami", false},
+		{"ada", "one", "ada:one", `bob:t"w=o]`, true},
+		{"ada", "new", "ada:new", "ada:one", true},
+		{"ada,eve", "new,three", "ada:new eve:three", "", false},
+	} {
+		b.env += " KAFKA_CLIENT_USERS=" + start.users + " KAFKA_CLIENT_PASSWORDS=" + start.passwords
+		await, stop := b.start()
+		if said := await(lastLine); strings.Contains(said, "starting again") != start.restarts {
+			t.Errorf("%+v printed:\n%s", start, said)
+		}
+		for _, mechanism := range []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"} {
+			for login := range strings.FieldsSeq(start.accepted + " " + start.refused) {
+				if _, err := logIn(t, address, mechanism, login); (err != nil) != (login == start.refused) {
+					t.Errorf("%+v: %s with %s: %v", start, login, mechanism, err)
+				}
+			}
+		}
+		stop()
+	}
+
+	// Earlier releases wrote no such file, so their users cannot be told from those of kafka-configs.
+	if err := os.Remove(filepath.Join(b.dir, "data", usersFile)); err != nil {
+		t.Fatal(err)
+	}
+	b.env += " KAFKA_CLIENT_USERS=ada KAFKA_CLIENT_PASSWORDS=newer"
+	await, _ := b.start()
+	wantText(t, await(lastLine), "until kafka-configs removes them: eve")
+	for _, login := range []string{"ada:newer", "eve:three"} {
+		if _, err := logIn(t, address, "SCRAM-SHA-512", login); err != nil {
+			t.Errorf("%s: %v", login, err)
+		}
+	}
+}
+
+func TestAControllerWithoutABrokerRemovesItsLastUser(t *testing.T) {
+	b := newBox(t, `KAFKA_PROCESS_ROLES=controller KAFKA_NODE_ID=1 KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
+		KAFKA_LISTENERS=CONTROLLER://%s KAFKA_CONTROLLER_QUORUM_VOTERS=1@%[1]s`, testrun.Address(t))
+	await, stop := (&box{t, b.dir, b.env + " KAFKA_CLIENT_USERS=ada KAFKA_CLIENT_PASSWORDS=one"}).start()
+	await(lastLine)
+	stop()
+	await, _ = b.start()
+	wantText(t, await(lastLine), "removed a user")
+}

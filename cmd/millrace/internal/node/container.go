@@ -1,0 +1,42 @@
+//go:build unix
+
+package node
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/server"
+)
+
+// Passwords are the users of SCRAM in the cluster of a node that serves.
+type Passwords interface {
+	ScramUsers(ctx context.Context, mechanism string) ([]string, error)
+	SetPassword(ctx context.Context, mechanism, user, password string) (changed bool, err error)
+}
+
+// RunInContainer is Run under a process manager, for the cluster of an id unless that is empty. An error of ready stops the node.
+//
+// Its signature does not name server.Server or server.Option. A package that names them compiles 2,000 generic functions of the node again.
+func RunInContainer(cmd *cobra.Command, cfg *server.Config, log command.Logger, cluster string, ready func(Passwords) error) error {
+	options := []server.Option{server.Managed()}
+	if cluster != "" {
+		options = append(options, server.OfCluster(cluster))
+	}
+	ctx, stop := context.WithCancel(cmd.Context())
+	defer stop()
+	defer cmd.SetContext(cmd.Context())
+	cmd.SetContext(ctx)
+	var refusal error
+	err := Run(cmd, cfg, log, options, func(s *server.Server) (leave func()) {
+		if err := ready(s); err != nil && ctx.Err() == nil {
+			refusal = err
+			stop()
+		}
+		return func() {}
+	})
+	return cmp.Or(err, refusal)
+}
