@@ -102,6 +102,7 @@ func (m *manifest) takeChecksum() any {
 
 func TestChartEqualsKustomize(t *testing.T) {
 	chart := chartForHelm(t)
+	const java = "connectJava.enabled=true,connectJava.image=kafka-connect"
 	const more = "brokers.enabled=true,outside.enabled=true,monitoring.enabled=true,mirror.enabled=true,restProxy.enabled=true"
 	for _, c := range []struct{ set, resources, components string }{
 		{"", ".", ""},
@@ -110,10 +111,13 @@ func TestChartEqualsKustomize(t *testing.T) {
 		{"outside.enabled=true", ".", "outside"},
 		{"monitoring.enabled=true,console.enabled=false", "nodes, registry, connect", "monitoring"},
 		{more, "., mirror, rest-proxy", "brokers, outside, monitoring"},
-		{"tls.enabled=true", "secure, secure-guests", ""},
-		{"tls.enabled=true,brokers.enabled=true", "secure, secure-guests", "brokers"},
-		{"tls.enabled=true,outside.enabled=true", "secure, secure-guests", "outside"},
-		{"tls.enabled=true,tls.logins=true," + more, "secure, secure-http, mirror", "brokers, outside, monitoring"},
+		{"tls.enabled=true", "secure, secure-guests, secure-apply", ""},
+		{"tls.enabled=true,brokers.enabled=true", "secure, secure-guests, secure-apply", "brokers"},
+		{"tls.enabled=true,outside.enabled=true", "secure, secure-guests, secure-apply", "outside"},
+		{"tls.enabled=true,tls.logins=true," + more, "secure, secure-http, secure-http-apply, mirror", "brokers, outside, monitoring"},
+		{"tls.enabled=true,scram.enabled=true,apply.serviceRights=false," + java, "secure, secure-guests, secure-connect-java", "scram"},
+		{"tls.enabled=true,tls.logins=true,scram.enabled=true," + java + "," + more,
+			"secure, secure-http, secure-http-apply, secure-http-connect-java, mirror", "brokers, scram-outside, monitoring"},
 	} {
 		got, err := helmTemplate(t, chart, "", "--set="+c.set)
 		if err != nil {
@@ -231,6 +235,9 @@ func TestChartRefusesByName(t *testing.T) {
 		"nodes.resources.limit.memory=1Gi":                             "limit",
 		"brokers.replicas=many":                                        "replicas",
 		"tls.enabled=no":                                               "enabled",
+		"scram.enabled=true":                                           "scram.enabled needs tls.enabled",
+		"scram.outsideProtocol=PLAINTEXT":                              "outsideProtocol",
+		"connectJava.enabled=true":                                     "connectJava.image is required",
 		"tls.logins=true":                                              "tls.logins needs tls.enabled",
 		"tls.enabled=true,restProxy.enabled=true":                      "needs tls.logins",
 		"nodes.settings.a b=1":                                         `"a b", which is not the name of a setting`,
@@ -298,6 +305,27 @@ func TestChartRefusesABackupThatCannotWork(t *testing.T) {
 		_, err := helmTemplate(t, chart, `backup: {enabled: true, url: "s3://b/p"}`, "--set="+set)
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v; want an error with %q", set, err, want)
+		}
+	}
+}
+
+// `helm template` looks nothing up, so a template of the test passes the objects of the cluster.
+func TestChartKeepsTheIDOfItsVolumes(t *testing.T) {
+	chartForHelm(t)
+	files, err := currentChart()
+	call := `{{ include "millrace.refuseOtherId" (list "OLD" .Values.global.claims (default dict .Values.global.nodes)) }}`
+	chart := packChart(t, append(slices.Clone(files), entry{name: "templates/call.yaml", data: []byte(call)}), err)
+	const claims = "claims: [{metadata: {name: data-millrace-1}}]"
+	for cluster, want := range map[string]string{
+		claims: "--set clusterId=OLD",
+		claims + ", nodes: {status: {readyReplicas: 1}}": "never changes",
+		claims + ", nodes: {status: {replicas: 3}}":      "<nil>",
+		"claims: [{metadata: {name: data-postgres-0}}]":  "<nil>",
+	} {
+		objects, err := helmTemplate(t, chart, "global: {"+cluster+"}")
+		wantText(t, cluster, fmt.Sprint(err), want)
+		if err == nil {
+			wantText(t, "the ConfigMap", objects["ConfigMap/millrace-cluster"].json("metadata"), `"helm.sh/resource-policy":"keep"`)
 		}
 	}
 }

@@ -28,7 +28,10 @@ func (r variant) insert(values []*chartValue) error {
 			}
 		}
 	}
-	for _, m := range r.objects {
+	for id, m := range r.objects {
+		if strings.Contains(id, "/millrace-apply") { // it has no switch, and runs if it has work
+			m.keepIf(`include "millrace.applies" $`)
+		}
 		m.insertChecksums()
 		m.refuseOverridden()
 	}
@@ -63,13 +66,17 @@ func (m *manifest) set(place string, a chartAction) {
 	parent[key] = a
 }
 
+func (m *manifest) keepIf(condition string) {
+	m.open, m.close = "{{- if "+condition+" }}\n", "{{- end }}\n"
+}
+
 func (m *manifest) insert(v *chartValue) error {
 	if v.kind == "switch" {
-		m.open, m.close = "{{- if "+valueOf(v.name)+" }}\n", "{{- end }}\n"
+		m.keepIf(valueOf(v.name))
 		return nil
 	}
 	parent, key := m.locate(v.place)
-	if parent == nil {
+	if parent == nil || v.kind == "image" && parent[key] != "millrace" {
 		return nil
 	}
 	var preset any
@@ -89,6 +96,13 @@ func (v *chartValue) replace(field any) (action, preset any) {
 		return chartAction{asScalar, `include "millrace.clusterId" $`}, ""
 	case v.kind == "image":
 		return chartAction{asScalar, `include "millrace.image" $`}, field
+	case v.kind == "required":
+		return chartAction{asScalar, fmt.Sprintf(`required "%s is required" %s`, v.name, value)}, ""
+	case v.kind == "specs":
+		return chartAction{asOptional, fmt.Sprintf(`include "millrace.specs" (list $ %q %s)`, v.name, value)}, none
+	case v.kind == "rights":
+		file, _ := field.(string) // only a secure cluster has it
+		return chartAction{asOptional, `include "millrace.rights" (list $ ` + quoteText(file) + ")"}, true
 	case v.kind == "settings":
 		return chartAction{asText, fmt.Sprintf(`include "millrace.properties" (list $ %q %s %s)`, v.name, value, quoteText(field))}, none
 	case v.kind == "list" && field == nil:

@@ -10,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 	"sigs.k8s.io/kustomize/api/krusty"
+	"sigs.k8s.io/kustomize/api/resmap"
 	"sigs.k8s.io/kustomize/kyaml/filesys"
 )
 
@@ -40,7 +41,8 @@ func renderVariants(source fs.FS, values []*chartValue) ([]variant, error) {
 	if err != nil {
 		return nil, err
 	}
-	usual, err := kustomize(tree, []string{"."}, nil)
+	k := kustomizer{tree, make(map[string]resmap.ResMap)}
+	usual, err := k.objects([]string{"."}, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -64,7 +66,7 @@ func renderVariants(source fs.FS, values []*chartValue) ([]variant, error) {
 		}
 		resources, components := directoriesOf(on)
 		resources = slices.DeleteFunc(resources, lacks)
-		objects, err := kustomize(tree, resources, components)
+		objects, err := k.objects(resources, components)
 		if err != nil {
 			return nil, err
 		}
@@ -77,16 +79,25 @@ func renderVariants(source fs.FS, values []*chartValue) ([]variant, error) {
 func directoriesOf(on map[string]bool) (resources, components []string) {
 	switch {
 	case !on["tls.enabled"]:
-		resources = []string{"nodes", "registry", "connect", "console", "rest-proxy", "mirror", "backup"}
+		resources = []string{"nodes", "registry", "connect", "console", "rest-proxy", "mirror", "backup", "apply", "connect-java"}
 	case !on["tls.logins"]:
-		resources = []string{"secure", "secure-guests", "mirror", "secure-backup"}
+		resources = []string{"secure", "secure-guests", "mirror", "secure-backup", "secure-apply", "secure-connect-java"}
 	default:
-		resources = []string{"secure", "secure-http", "mirror", "secure-backup"}
+		resources = []string{"secure", "secure-http", "mirror", "secure-backup", "secure-http-apply", "secure-http-connect-java"}
 	}
-	for _, component := range []string{"brokers", "outside", "monitoring"} {
-		if on[component+".enabled"] {
-			components = append(components, component)
-		}
+	if on["brokers.enabled"] {
+		components = append(components, "brokers")
+	}
+	switch scram := on["scram.enabled"] && on["tls.enabled"]; {
+	case scram && on["outside.enabled"]:
+		components = append(components, "scram-outside")
+	case scram:
+		components = append(components, "scram")
+	case on["outside.enabled"]:
+		components = append(components, "outside")
+	}
+	if on["monitoring.enabled"] {
+		components = append(components, "monitoring")
 	}
 	return resources, components
 }
@@ -110,8 +121,26 @@ func copyManifests(source fs.FS) (filesys.FileSystem, error) {
 // at once, and a pod that is not updated yet could not start again.
 var hashedName = regexp.MustCompile(`\b(millrace[a-z-]*)-[2456789bcdfghkmt]{10}\b`)
 
-// kustomize renders directories of the manifests, and returns the objects by id.
-func kustomize(tree filesys.FileSystem, resources, components []string) (map[string]*manifest, error) {
+// A kustomizer renders each kustomization once. Switches that need tls.enabled give the same one without it.
+type kustomizer struct {
+	tree     filesys.FileSystem
+	rendered map[string]resmap.ResMap
+}
+
+func (k kustomizer) render(kustomization string) (rendered resmap.ResMap, err error) {
+	if rendered = k.rendered[kustomization]; rendered != nil {
+		return rendered, nil
+	}
+	if err := k.tree.WriteFile("/chart/kustomization.yaml", []byte(kustomization)); err != nil {
+		return nil, err
+	}
+	rendered, err = krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(k.tree, "/chart")
+	k.rendered[kustomization] = rendered
+	return rendered, err
+}
+
+// objects renders directories of the manifests, and returns new objects by id.
+func (k kustomizer) objects(resources, components []string) (map[string]*manifest, error) {
 	text := "namespace: " + chartNamespace + "\nresources:\n"
 	for i, dir := range slices.Concat(resources, components) {
 		if i == len(resources) {
@@ -119,10 +148,7 @@ func kustomize(tree filesys.FileSystem, resources, components []string) (map[str
 		}
 		text += "- ../" + manifestsDir + "/" + dir + "\n"
 	}
-	if err := tree.WriteFile("/chart/kustomization.yaml", []byte(text)); err != nil {
-		return nil, err
-	}
-	rendered, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(tree, "/chart")
+	rendered, err := k.render(text)
 	if err != nil {
 		return nil, fmt.Errorf("kustomize %s: %w", strings.Join(slices.Concat(resources, components), ", "), err)
 	}

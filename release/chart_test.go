@@ -111,12 +111,12 @@ func TestEachChartValueHasAPlaceAndIsDocumented(t *testing.T) {
 	}
 }
 
-// changedManifests returns deploy/ without outside, monitoring and the backup, and with a text replaced in some files.
+// changedManifests returns deploy/ without its newer directories, and with a text replaced in some files.
 func changedManifests(t *testing.T, old, with string, in ...string) fs.FS {
 	t.Helper()
 	tree := fstest.MapFS{}
 	err := fs.WalkDir(os.DirFS(".."), manifestsDir, func(name string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() || regexp.MustCompile(`(outside|monitoring|backup)/`).MatchString(name) {
+		if err != nil || d.IsDir() || regexp.MustCompile(`(outside|monitoring|backup|scram|apply|java)/`).MatchString(name) {
 			return err
 		}
 		data, err := os.ReadFile("../" + name)
@@ -141,7 +141,7 @@ func TestChartFollowsItsManifests(t *testing.T) {
 	defaults := chartFile(t, files, "values.yaml")
 	for place, want := range map[string]string{
 		"storage/size": `"7Gi"`, "image/repository": `"registry.example.com/millrace"`, "clusterId": `""`, "outside": "null", "monitoring": "null",
-		"registry/enabled": "true", "restProxy/enabled": "false", "brokers/enabled": "false", "backup": "null",
+		"registry/enabled": "true", "restProxy/enabled": "false", "brokers/enabled": "false", "backup": "null", "apply": "null",
 	} {
 		if got := defaults.json(place); got != want {
 			t.Errorf("%s is %s; want %s", place, got, want)

@@ -36,6 +36,10 @@ var chartSchemas = map[string]string{
 	"list":     `{"type": "array", "items": {"type": "object"}}`,                 // is appended
 	"flags":    `{"type": "array", "items": {"type": "string"}}`,                 // is appended
 	"map":      `{"type": "object", "additionalProperties": {"type": "string"}}`, // is merged
+	"required": `{"type": "string"}`,                                             // has no default
+	"protocol": `{"enum": ["SASL_SSL", "SSL"]}`,
+	"specs":    `{"type": "object", "additionalProperties": {"type": "object"}}`, // becomes a file of `millrace apply`
+	"rights":   `{"type": "boolean"}`,                                            // keeps such a file
 	"resources": `{"type": "object", "additionalProperties": false,
 		"properties": {"requests": {"type": "object"}, "limits": {"type": "object"}}}`,
 }
@@ -46,6 +50,7 @@ const portSchema = `{"type": "integer", "minimum": 1, "maximum": 65535}`
 var chartParts = [][2]string{
 	{"nodes", "millrace(-broker)?"}, {"registry", "millrace-registry"}, {"connect", "millrace-connect"}, {"console", "millrace-console"},
 	{"restProxy", "millrace-rest-proxy"}, {"mirror", "millrace-mirror"}, {"backup", "millrace-backup"},
+	{"connectJava", "millrace-connect-java"}, {"apply", "millrace-apply"},
 }
 
 func readChartValues() (values []*chartValue, err error) {

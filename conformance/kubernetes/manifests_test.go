@@ -39,6 +39,10 @@ func TestManifests(t *testing.T) {
 		"more brokers, secure":      Compose(t, []string{"secure"}, []string{"brokers"}, ""),
 		"outside and monitoring":    Compose(t, []string{"nodes", "backup"}, []string{"outside", "monitoring"}, ""),
 		"outside, secure":           Compose(t, []string{"secure"}, []string{"brokers", "outside"}, ""),
+		"apply and Java":            Compose(t, []string{"apply", "connect-java"}, nil, ""),
+		"passwords":                 Compose(t, []string{"secure", "secure-apply", "secure-connect-java"}, []string{"scram"}, ""),
+		"passwords outside":         Compose(t, []string{"secure"}, []string{"brokers", "scram-outside"}, ""),
+		"apply and Java, logins":    Compose(t, []string{"secure-http-apply", "secure-http-connect-java"}, nil, ""),
 		"on the way to TLS":         Compose(t, []string{"secure", "secure-http"}, []string{"brokers", "to-secure/listeners", "to-secure/plaintext", "to-secure/detour"}, ""),
 		"everything, as it is used": Compose(t, []string{"."}, []string{"brokers"}, "namespace: streams\nimages:\n  - name: millrace\n    newName: registry.example.com/millrace\n    newTag: \"1\"\n"),
 	} {
@@ -114,7 +118,7 @@ func checkWorkload(t *testing.T, o *Objects, w Workload) {
 			}
 		}
 		for _, probe := range []*core.Probe{c.StartupProbe, c.ReadinessProbe, c.LivenessProbe} {
-			if probe != nil && (probe.HTTPGet == nil || portOf(c, probe.HTTPGet.Port.StrVal) == 0) {
+			if probe != nil && portOf(c, probedPort(probe)) == 0 {
 				t.Errorf("%s has a probe without a port of its own: %+v", w.Name, probe)
 			}
 		}
@@ -132,6 +136,17 @@ func checkWorkload(t *testing.T, o *Objects, w Workload) {
 	if len(volumes) > 0 {
 		t.Errorf("%s does not mount %v", w.Name, slices.Collect(maps.Keys(volumes)))
 	}
+}
+
+// probedPort returns the name of a probe's port, and "" unless the probe has exactly one way to ask.
+func probedPort(p *core.Probe) string {
+	switch {
+	case p.HTTPGet != nil && p.TCPSocket == nil:
+		return p.HTTPGet.Port.StrVal
+	case p.HTTPGet == nil && p.TCPSocket != nil:
+		return p.TCPSocket.Port.StrVal
+	}
+	return ""
 }
 
 // checkSelectors: Services, budgets and policies are about pods that there are, and no two sets take each other's.

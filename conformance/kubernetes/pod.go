@@ -326,8 +326,8 @@ func (p *Pod) prepareEnv() {
 	}
 }
 
-// run starts the container: the entry point of the image with the arguments of the manifest.
-func (p *Pod) run() {
+// Command returns the entry point of the image with arguments, in the container.
+func (p *Pod) Command(args ...string) *exec.Cmd {
 	chroot, err := exec.LookPath("chroot")
 	if err != nil {
 		p.c.t.Fatal(err)
@@ -338,7 +338,7 @@ func (p *Pod) run() {
 		groups = fmt.Sprint(*group)
 	}
 	command := append(p.box.enter(), chroot, fmt.Sprintf("--userspec=%d:%d", *spec.SecurityContext.RunAsUser, *spec.SecurityContext.RunAsGroup), "--groups="+groups, p.root, "/millrace")
-	for _, arg := range spec.Containers[0].Args {
+	for _, arg := range args {
 		command = append(command, expand(arg, p.env))
 	}
 	cmd := exec.Command(command[0], command[1:]...)
@@ -346,7 +346,12 @@ func (p *Pod) run() {
 	for name, value := range p.env {
 		cmd.Env = append(cmd.Env, name+"="+value)
 	}
-	started := process.Start(p.c.t, p.Name, cmd)
+	return cmd
+}
+
+// run starts the container.
+func (p *Pod) run() {
+	started := process.Start(p.c.t, p.Name, p.Command(p.template.Spec.Containers[0].Args...))
 	p.mu.Lock()
 	p.process = started
 	p.mu.Unlock()

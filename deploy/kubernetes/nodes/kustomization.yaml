@@ -13,3 +13,7 @@ configMapGenerator:
   - name: millrace-cluster
     literals:
       - id=hbOvxMKCRmO8ZDvNs3AlwQ
+    # The volumes stay after `helm uninstall`, so their id stays too.
+    options:
+      annotations:
+        helm.sh/resource-policy: keep

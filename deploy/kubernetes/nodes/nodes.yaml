@@ -79,6 +79,9 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            # ../secure mounts a profile there, for the commands of `kubectl exec`.
+            - name: XDG_CONFIG_HOME
+              value: /etc/xdg
           ports:
             - name: clients
               containerPort: 9092

@@ -9,6 +9,9 @@ configMapGenerator:
     behavior: replace
     files:
       - server.properties
+  - name: millrace-profile
+    files:
+      - default.properties
 patches:
   - path: tls.yaml
     target:

@@ -10,7 +10,12 @@ spec:
           volumeMounts:
             - name: tls
               mountPath: /etc/millrace-tls
+            - name: profile
+              mountPath: /etc/xdg/millrace/profiles
       volumes:
         - name: tls
           secret:
             secretName: millrace-tls
+        - name: profile
+          configMap:
+            name: millrace-profile

@@ -78,7 +78,27 @@ log.retention.hours, and a list is joined by commas. toJson writes 604800000 whe
   {{- include "millrace.flatten" (list $settings "nodes.settings" "" (first .).Values.nodes.settings) }}
   {{- range rest . }}
     {{- if hasKey $settings . }}
-      {{- fail (printf "nodes.settings has %s, which brokers.enabled or outside.enabled overrides; remove it" .) }}
+      {{- fail (printf "nodes.settings has %s, which brokers.enabled, outside.enabled or scram.enabled overrides; remove it" .) }}
     {{- end }}
+  {{- end }}
+{{- end }}
+
+{{/*
+(list ID CLAIMS NODES): decides about a clusterId that differs from the ID of the last install. NODES is the StatefulSet.
+While it has no ready pod, the ID itself may be the mistake, so it can change. The nodes refuse a wrong one.
+*/}}
+{{- define "millrace.refuseOtherId" }}
+  {{- $id := index . 0 }}{{ $nodes := index . 2 }}
+  {{- $volumes := list }}
+  {{- range index . 1 }}
+    {{- if regexMatch `^data-millrace-(broker-)?\d+$` .metadata.name }}
+      {{- $volumes = append $volumes .metadata.name }}
+    {{- end }}
+  {{- end }}
+  {{- if ($nodes.status).readyReplicas }}
+    {{- fail (printf "clusterId is %s in this cluster, and never changes: the nodes would refuse their volumes" $id) }}
+  {{- else if and $volumes (not $nodes) }}
+    {{- fail (print "the volumes " (join ", " $volumes) " were last installed with another id. To keep their records: --set clusterId=" $id
+      ". For a new cluster, use another namespace") }}
   {{- end }}
 {{- end }}

@@ -6,6 +6,20 @@
 {{- if and .Values.restProxy.enabled $tls.enabled (not $tls.logins) }}
   {{- fail "restProxy.enabled with tls.enabled needs tls.logins: without a login, all pods would have the rights of the proxy" }}
 {{- end }}
+{{- if and (.Values.scram).enabled (not $tls.enabled) }}
+  {{- fail "scram.enabled needs tls.enabled" }}
+{{- end }}
+{{- with .Values.apply }}
+  {{- if gt (int .replicas) 1 }}
+    {{- fail "apply.replicas is 0 or 1: two processes would undo each other's changes" }}
+  {{- else if and .replicas .schemas (not $.Values.registry.enabled) }}
+    {{- fail "apply.schemas needs registry.enabled" }}
+  {{- else if and .replicas .connectors (not $.Values.connect.enabled) }}
+    {{- fail "apply.connectors needs connect.enabled" }}
+  {{- else if and .users (not $tls.enabled) }}
+    {{- fail "apply.users needs tls.enabled: without it, no client logs in and no ACL acts" }}
+  {{- end }}
+{{- end }}
 {{- if (.Values.backup).enabled }}
   {{- $backup := .Values.backup }}
   {{- if not $backup.url }}
@@ -34,7 +48,8 @@
 {{- /* Changes that a running cluster does not survive. `helm template` finds no objects here. */}}
 {{- with lookup "v1" "ConfigMap" .Release.Namespace "millrace-cluster" }}
   {{- if ne .data.id (include "millrace.clusterId" $) }}
-    {{- fail (printf "clusterId is %s in this cluster, and never changes: the nodes would refuse their volumes" .data.id) }}
+    {{- $claims := (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace "").items }}
+    {{- include "millrace.refuseOtherId" (list .data.id $claims (lookup "apps/v1" "StatefulSet" $.Release.Namespace "millrace")) }}
   {{- end }}
 {{- end }}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace "millrace" }}

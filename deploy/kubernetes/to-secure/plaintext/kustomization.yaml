@@ -1,6 +1,11 @@
 # The usual ports stay without TLS, and their clients keep all rights. List it after ../listeners.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
+configMapGenerator:
+  - name: millrace-profile
+    behavior: replace
+    literals:
+      - default.properties=security.protocol=PLAINTEXT
 patches:
   - target:
       kind: StatefulSet

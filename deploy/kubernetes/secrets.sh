@@ -1,0 +1,51 @@
+#!/bin/sh
+# secrets.sh DIRECTORY NAMESPACE [ADDRESS...] | kubectl apply --server-side -f -
+#
+# Prints the Secrets of a secure cluster, where there is no cert-manager. An ADDRESS is the IP address of a machine, for clients outside.
+# DIRECTORY keeps the CA and the users of the HTTP ports. Each run issues new certificates, which are valid for 825 days.
+set -eu
+if [ $# -lt 2 ]; then
+	echo "usage: $0 DIRECTORY NAMESPACE [ADDRESS...]" >&2
+	exit 2
+fi
+umask 077
+mkdir -p "$1"
+cd "$1"
+namespace=$2
+shift 2
+
+# issue NAME OPTION...: writes NAME.key and NAME.crt.
+issue() {
+	name=$1
+	shift
+	openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out "$name.key"
+	openssl req -x509 -config /dev/null -key "$name.key" -subj "/CN=$name" -out "$name.crt" -addext subjectKeyIdentifier=hash "$@"
+}
+
+# certify USER OPTION...: writes USER.pem, with the key and the certificate.
+certify() {
+	issue "$@" -days 825 -CA ca.crt -CAkey ca.key -addext extendedKeyUsage=serverAuth,clientAuth -addext authorityKeyIdentifier=keyid
+	cat "$1.key" "$1.crt" >"$1.pem"
+}
+
+# secret NAME KEY=FILE...
+secret() {
+	printf -- '---\napiVersion: v1\nkind: Secret\nmetadata: {name: %s, namespace: "%s"}\ndata:\n' "$1" "$namespace"
+	shift
+	for entry; do echo "  ${entry%=*}: $(openssl base64 -A -in "${entry#*=}")"; done
+}
+
+[ -e ca.crt ] || issue ca -days 3650 -addext basicConstraints=critical,CA:true -addext keyUsage=critical,keyCertSign
+[ -e users ] || printf 'guests: %s\nadmin: %s\n' "$(openssl rand -hex 16)" "$(openssl rand -hex 16)" >users
+nodes="DNS:millrace.$namespace.svc,DNS:*.millrace-nodes.$namespace.svc"
+for address; do nodes="$nodes,IP:$address"; done
+services=DNS:localhost
+for service in registry connect console rest-proxy; do services="$services,DNS:millrace-$service.$namespace.svc"; done
+certify millrace -addext "subjectAltName=$nodes"
+certify guests -addext "subjectAltName=$services"
+certify backup
+
+secret millrace-tls tls-combined.pem=millrace.pem ca.crt=ca.crt
+secret millrace-guests-tls tls-combined.pem=guests.pem ca.crt=ca.crt
+secret millrace-backup-tls tls-combined.pem=backup.pem ca.crt=ca.crt
+secret millrace-guests-users users=users
