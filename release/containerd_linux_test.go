@@ -61,7 +61,9 @@ func composeServices(t *testing.T) (files []entry) {
 }
 
 func TestTheKafkaImageUnderContainerd(t *testing.T) {
-	for _, part := range []string{"one_node", "ci_service", "separate_roles", "three_nodes", "testcontainers", "siblings", "logins"} {
+	for _, part := range []string{
+		"one_node", "ci_service", "start_scripts", "separate_roles", "three_nodes", "testcontainers", "siblings", "logins",
+	} {
 		t.Run(part, func(t *testing.T) {
 			dir := t.TempDir()
 			if err := writeFiles(dir, composeServices(t)); err != nil {

@@ -61,6 +61,11 @@ func (r *release) writeImages(images ...taggedImage) error {
 		return err
 	}
 	r.images = append(r.images, images...)
+	if r.docker {
+		if err := r.writeForDocker(name, images); err != nil {
+			return err
+		}
+	}
 	return r.write(name+".oci.tar", func(w io.Writer) error { return writeTar(w, r.time, withDirectories(entries)) })
 }
 

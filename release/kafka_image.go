@@ -42,7 +42,7 @@ var writableDirs = []string{
 	"opt/kafka", "opt/bitnami/kafka", "var/log/kafka", // KAFKA_LOG_DIRS may lie in these, which Kafka's images can write
 }
 
-// writeKafkaImage writes the image under two tags that differ in the user, and the sources that must be offered with it.
+// writeKafkaImage writes the image for two users, and the sources that must be offered with it.
 func writeKafkaImage(ctx context.Context, r *release) error {
 	tools, err := r.kafkaTools(ctx)
 	if err != nil {
@@ -70,6 +70,8 @@ func writeKafkaImage(ctx context.Context, r *release) error {
 		}
 		tags = append(tags, taggedImage{"-kafka", r.version + tag.suffix, index})
 	}
+	// Modules of Testcontainers take the tag for a version of Confluent's, and some read only numbers. So 1.4.0 is also 101.4.0.
+	tags = append(tags, taggedImage{"-kafka", "10" + r.version, tags[0].index})
 	if err := r.writeImages(tags...); err != nil {
 		return err
 	}
@@ -132,12 +134,26 @@ func kafkaFiles(tools []string) []entry {
 		files = append(files, entry{name: "usr/bin/" + name, mode: 0o755, data: script(name)})
 	}
 	files = append(files, entry{name: bitnamiDir + "/entrypoint.sh", mode: 0o755, data: script("entrypoint.sh")})
+	files = append(files, entry{name: bitnamiDir + "/setup.sh", mode: 0o755, data: script("setup.sh")})
+	client := []byte("bootstrap.servers=localhost:9092\n")
+	for _, e := range []entry{
+		{name: "server", data: script("server.properties")}, {name: "producer", data: client}, {name: "consumer", data: client},
+	} {
+		name := "opt/kafka/config/" + e.name + ".properties"
+		files = append(files, entry{name: name, mode: 0o664, data: e.data, owner: kafkaUser, rootGroup: true})
+	}
+	link("__cacert_entrypoint.sh", "/"+bitnamiDir+"/entrypoint.sh")
 	link("entrypoint.sh", "/"+bitnamiDir+"/entrypoint.sh")
 	link("run.sh", "/"+scriptsDir+"/run")
-	link("etc/kafka/docker/run", "/"+scriptsDir+"/run")
+	for _, name := range []string{"run", "configure", "bash-config"} {
+		link("etc/kafka/docker/"+name, "/"+scriptsDir+"/"+name)
+	}
+	link("etc/kafka/docker/configureDefaults", "/"+scriptsDir+"/ensure")
+	link("etc/kafka/docker/launch", "/"+scriptsDir+"/run") // Apache's launch writes the properties itself
 	link(bitnamiDir+"/run.sh", "/"+scriptsDir+"/run")
 	link("bin", "usr/bin")
 	link("usr/bin/ub", "cub")
+	link("usr/bin/dub", "cub")
 	link("usr/bin/sh", "bash") // BusyBox's shell would prefer its own nc to the script
 	for _, name := range applets {
 		link("usr/bin/"+name, "busybox")
@@ -157,9 +173,11 @@ func (r *release) kafkaImageConfig(user int) v1.Config {
 		labels["org.opencontainers.image.licenses"] += " AND " + p.license
 	}
 	return v1.Config{
-		User:         fmt.Sprintf("%d:0", user),
-		Cmd:          []string{"/etc/kafka/docker/run"},
-		Env:          []string{"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/opt/bitnami/kafka/bin"},
+		User: fmt.Sprintf("%d:0", user),
+		Cmd:  []string{"/etc/kafka/docker/run"},
+		Env: []string{
+			"PATH=/usr/local/bin:/usr/sbin:/usr/bin:/opt/bitnami/kafka/bin", "KAFKA_CONF_FILE=/opt/bitnami/kafka/config/server.properties",
+		},
 		WorkingDir:   "/" + kafkaHome,
 		ExposedPorts: map[string]struct{}{"9092/tcp": {}},
 		Labels:       labels,

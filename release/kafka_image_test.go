@@ -16,6 +16,7 @@ import (
 	"github.com/blakesmith/ar"
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 )
 
@@ -59,19 +60,24 @@ func TestTheKafkaImage(t *testing.T) {
 		o.pins = pins
 		return o.out, build(t.Context(), o, io.Discard)
 	}
-	dist := must(buildWith("--push", repository))
-	if again := must(buildWith()); !bytes.Equal(fileIn(t, dist, sumsFile), fileIn(t, again, sumsFile)) {
+	dist := must(buildWith("--docker", "--push", repository))
+	if again := must(buildWith("--docker", "--push", repository)); !bytes.Equal(fileIn(t, dist, sumsFile), fileIn(t, again, sumsFile)) {
 		t.Error("two builds differ")
 	}
-	tags := []string{"1.4.0", "1.4.0-bitnami"}
+	tags := []string{"1.4.0", "1.4.0-bitnami", "101.4.0"}
 	for i, index := range openImages(t, dist, "millrace-kafka-1.4.0.oci.tar", tags...) {
 		pushed := must(remote.Head(must(name.NewTag(repository+"-kafka:"+tags[i])), remote.WithAuth(registryLogin)))
 		if err := validate.Index(index); err != nil || pushed.Digest != must(index.Digest()) {
 			t.Errorf("the registry has %s for %s (%v)", pushed.Digest, tags[i], err)
 		}
 		image := must(index.Image(must(index.IndexManifest()).Manifests[0].Digest))
+		archive := dist + "/millrace-kafka-1.4.0-" + runtime.GOARCH + ".docker.tar"
+		loaded := must(tarball.ImageFromPath(archive, new(must(name.NewTag(repository+"-kafka:"+tags[i])))))
+		if err := validate.Image(loaded); err != nil || must(loaded.ConfigName()) != must(image.ConfigName()) {
+			t.Errorf("Docker's archive has another image for %s (%v)", tags[i], err)
+		}
 		c := must(image.ConfigFile()).Config
-		if c.User != fmt.Sprintf("%d:0", 1000+i) || c.Entrypoint != nil || c.Volumes != nil || c.Cmd[0] != "/etc/kafka/docker/run" {
+		if c.User != fmt.Sprintf("%d:0", 1000+i%2) || c.Entrypoint != nil || c.Volumes != nil || c.Cmd[0] != "/etc/kafka/docker/run" {
 			t.Errorf("the configuration is %+v", c)
 		}
 		wantText(t, "the licenses", c.Labels["org.opencontainers.image.licenses"], "Apache-2.0 AND GPL-3.0", "GPL-2.0", "LGPL")
@@ -98,6 +104,8 @@ func checkKafkaFiles(t *testing.T, files map[string]unpacked) {
 		"usr/share/doc/glibc/COPYING.LIB": "the license of glibc", "usr/share/doc/SOURCES": "busybox 1-2: GPL-2.0-only",
 		"etc/confluent/docker/launch": "exec millrace container launch", "usr/bin/cub": "kafka-ready",
 		"opt/bitnami/scripts/kafka/entrypoint.sh": `exec "$@"`, "entrypoint.sh": "kafka/entrypoint.sh", "run.sh": "docker/run",
+		"__cacert_entrypoint.sh": "kafka/entrypoint.sh", "opt/bitnami/scripts/kafka/setup.sh": "docker/configure", "usr/bin/dub": "cub",
+		"opt/kafka/config/server.properties": "process.roles", "opt/kafka/config/producer.properties": "bootstrap.servers",
 	} {
 		wantText(t, name, files[name].data+files[name].Linkname, want)
 	}
@@ -116,6 +124,8 @@ func TestScriptsOfTheKafkaImage(t *testing.T) {
 	writeFiles(bin, []entry{
 		{name: "busybox", mode: 0o755, data: []byte("#!/bin/sh\necho busybox \"$@\"")},
 		{name: "kafka-broker-api-versions", mode: 0o755, data: []byte("#!/bin/sh\n[ $2 = k:1 ] && printf 'k:1 (id: %d rack: null) -> (\\n' 1 2")},
+		{name: "wget", mode: 0o755, data: []byte("#!/bin/sh\n[ $4 = http://r:1/config ]")},
+		{name: "nc", mode: 0o755, data: must(kafkaScripts.ReadFile(kafkaImage + "/nc"))},
 		{name: "client.properties", data: []byte("bootstrap.servers=k:1\n")},
 	})
 	for line, want := range map[string]string{
@@ -124,6 +134,8 @@ func TestScriptsOfTheKafkaImage(t *testing.T) {
 		"cub kafka-ready -b k:1 2 30": "<nil>", "cub kafka-ready 2 30 --bootstrap_broker_list=k:1": "<nil>",
 		"cub kafka-ready 1 30 -c " + bin + "/client.properties": "<nil>", "cub kafka-ready 3 1 -b k:1": "of 3 brokers after 1 s\nexit status 1",
 		"cub kafka-ready 1 1 -z zk:2181": "-z is not supported", "cub zk-ready": "is not supported", "cub kafka-ready 1 1 -b": "needs a value",
+		"cub sr-ready r 1 30": "<nil>", "cub sr-ready r 2 0": "r:2/config does not answer", "cub sr-ready r 1 1 --secure": "without options",
+		"cub wait " + open + " 30s": "<nil>", "cub wait 127.0.0.1 0 0": "exit status 1", "cub ensure PATH": "<nil>", "cub ensure NO_X": "not set",
 		"zookeeper-server-start absent": "busybox nc -ll -p 2181 -e true",
 	} {
 		cmd := exec.CommandContext(t.Context(), "bash", strings.Fields(kafkaImage+"/"+line)...)

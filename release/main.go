@@ -46,6 +46,7 @@ type options struct {
 	push          string
 	debs          string
 	pins          string // of the files in debs
+	docker        bool
 	architectures []string
 	only          []string
 }
@@ -108,6 +109,7 @@ func parse(args []string, help io.Writer) (o options, err error) {
 	f.StringVar(&o.out, "out", "../dist", "the `directory` for the files")
 	f.StringVar(&o.push, "push", "", "push the image to `REGISTRY/NAME`, with the version as its tag, and the second to NAME-kafka")
 	f.StringVar(&o.debs, "debs", "", "the `directory` with the files of debian.sha256, for the image millrace-kafka")
+	f.BoolVar(&o.docker, "docker", false, "also write each image as an archive for docker load, with its name")
 	arch := f.String("arch", "amd64,arm64", "the `architectures`")
 	only := f.String("only", strings.Join(names, ","), "the `products` to build")
 	if err := f.Parse(args); err != nil {
@@ -134,6 +136,9 @@ func parse(args []string, help io.Writer) (o options, err error) {
 		return o, errors.New("the product " + kafkaImage + " needs --debs")
 	case o.debs == "":
 		o.only = slices.DeleteFunc(o.only, func(name string) bool { return name == kafkaImage })
+	}
+	if o.docker && !slices.Contains(o.only, "image") && o.debs == "" {
+		return o, errors.New("--docker needs the image, which --only leaves out")
 	}
 	if o.pins = debianPins; o.push == "" {
 		return o, nil

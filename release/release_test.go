@@ -258,6 +258,7 @@ func TestRefusals(t *testing.T) {
 		"--version=1.3.0":                        "--commit v1.3.0 builds that release",
 		"--arch=x86_64":                          "it takes amd64, arm64",
 		"--only=apk":                             `--only has "apk"`,
+		"--docker --only=deb":                    "--docker needs the image",
 		"--only=kafka-image":                     "needs --debs",
 		"--debs=. --only=deb":                    "--only leaves out",
 		"--debs=. --commit=HEAD":                 "--debs lacks a file of release/debian.sha256",

@@ -31,12 +31,8 @@ jobs:
       - name: Download the files of release/debian.sha256
         run: |
           mkdir "$RUNNER_TEMP/debs"
-          docker run --rm --volume "$RUNNER_TEMP/debs:/debs" --workdir /debs debian:12 sh -ec '
-            sed -i "s/^Types: deb$/Types: deb deb-src/" /etc/apt/sources.list.d/debian.sources
-            dpkg --add-architecture arm64
-            apt-get update
-            apt-get download bash-static:amd64 bash-static:arm64 busybox-static:amd64 busybox-static:arm64
-            apt-get source --download-only bash busybox glibc'
+          docker run --rm --volume "$RUNNER_TEMP/debs:/debs" --volume "$PWD/release:/release:ro" debian:12 \
+            /release/fetch-debs /debs amd64 arm64
       - name: Log in to the registry
         run: |
           docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"

@@ -1,3 +1,3 @@
 #!/bin/bash
-# Start scripts for Bitnami's image pass run.sh to this script. Here run.sh also writes the properties.
+# Start scripts pass their command to the entry point of Bitnami's or Apache's image. Here that command also writes the properties.
 exec "$@"

@@ -2,7 +2,8 @@
 # this file sets $archive, and needs a new network namespace beside those that daemon.sh asks for.
 . "$(dirname "${BASH_SOURCE[0]}")/daemon.sh"
 ctr images import --base-name registry.example.com/millrace-kafka "$archive" >/dev/null
-image=$(ctr images list --quiet | grep '^registry.*millrace-kafka:' | grep -v bitnami)
+image=$(ctr images list --quiet | grep '^registry.*millrace-kafka:' | grep bitnami)
+image=${image%-bitnami}
 ip link set lo up
 ip link add name bridge0 type bridge
 ip address add 192.0.2.1/24 dev bridge0

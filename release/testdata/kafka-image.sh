@@ -40,6 +40,22 @@ ci_service() {
 	remove kafka
 }
 
+# Each script gives new topics seven partitions in its own way.
+start_scripts() {
+	local script bitnami=/opt/bitnami/scripts/kafka apache=/etc/kafka/docker config=/opt/kafka/config
+	for script in "$bitnami/setup.sh && echo num.partitions=7 >>\$KAFKA_CONF_FILE && $bitnami/run.sh" \
+		"KAFKA_NUM_PARTITIONS=7 /__cacert_entrypoint.sh $apache/run" \
+		". $apache/configureDefaults; . $apache/configure; export KAFKA_NUM_PARTITIONS=7; . $apache/launch" \
+		"kafka-storage.sh format --standalone -t 4L6g3nShT-eMCtK--X86sw -c $config/server.properties &&
+			kafka-server-start.sh $config/server.properties --override num.partitions=7"; do
+		start kafka -- bash -c "$script"
+		inside kafka bash -ec "dub wait localhost 9092 60
+			kafka-topics --bootstrap-server localhost:9092 --command-config $config/producer.properties --create --topic orders
+			kafka-topics --bootstrap-server localhost:9092 --describe" | grep 'PartitionCount: 7' >/dev/null || fail "the script $script"
+		remove kafka
+	done
+}
+
 # Three controllers begin a cluster, and a broker finds them by the same list of voters.
 separate_roles() {
 	local id all=(KAFKA_CONTROLLER_QUORUM_VOTERS=1@c1:9093,2@c2:9093,3@c3:9093 KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER)
@@ -115,8 +131,8 @@ siblings() {
 		CONNECT_{CONFIG,OFFSET,STATUS}_STORAGE_REPLICATION_FACTOR=1 CONNECT_{KEY,VALUE}_CONVERTER=org.apache.kafka.connect.json.JsonConverter \
 		CONNECT_CONFIG_STORAGE_TOPIC=configs CONNECT_OFFSET_STORAGE_TOPIC=offsets CONNECT_STATUS_STORAGE_TOPIC=status
 	start kafka @kafka.env
-	for url in registry:8081/subjects proxy:8082/topics connect:8083/connectors; do
-		await inside kafka wget -q -O /dev/null "http://$url" || fail "$url does not answer"
+	for check in 'sr-ready registry 8081' 'kr-ready proxy 8082' 'connect-ready connect 8083'; do
+		inside kafka cub $check 60 || fail "cub $check"
 	done
 	for name in registry proxy connect kafka; do stop $name; done
 }
