@@ -125,7 +125,6 @@ func TestScriptsOfTheKafkaImage(t *testing.T) {
 		{name: "busybox", mode: 0o755, data: []byte("#!/bin/sh\necho busybox \"$@\"")},
 		{name: "kafka-broker-api-versions", mode: 0o755, data: []byte("#!/bin/sh\n[ $2 = k:1 ] && printf 'k:1 (id: %d rack: null) -> (\\n' 1 2")},
 		{name: "wget", mode: 0o755, data: []byte("#!/bin/sh\n[ $4 = http://r:1/config ]")},
-		{name: "nc", mode: 0o755, data: must(kafkaScripts.ReadFile(kafkaImage + "/nc"))},
 		{name: "client.properties", data: []byte("bootstrap.servers=k:1\n")},
 	})
 	for line, want := range map[string]string{
