@@ -57,8 +57,11 @@ func (p Properties) Bootstrap() ([]string, error) {
 			server = after
 		}
 		host, port, err := net.SplitHostPort(server)
-		if n, portErr := strconv.Atoi(port); err != nil || portErr != nil || host == "" || n < 1 || n > 65535 {
+		if n, portErr := strconv.Atoi(port); err != nil || portErr != nil || n < 1 || n > 65535 {
 			return nil, fmt.Errorf("the bootstrap server %q is not HOST:PORT, such as %s", server, DefaultBootstrap)
+		}
+		if host == "" { // as in Kafka
+			server = "localhost:" + port
 		}
 		servers = append(servers, server)
 	}

@@ -65,7 +65,7 @@ func TestBootstrap(t *testing.T) {
 		"a":               `the bootstrap server "a" is not HOST:PORT`,
 		"a:b":             `the bootstrap server "a:b" is not HOST:PORT`,
 		"a:70000":         `the bootstrap server "a:70000" is not HOST:PORT`,
-		":1":              `the bootstrap server ":1" is not HOST:PORT`,
+		":1":              "localhost:1",
 		",":               "it is a list of HOST:PORT",
 	} {
 		servers, err := Properties{"bootstrap.servers": value}.Bootstrap()

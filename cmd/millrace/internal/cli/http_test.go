@@ -119,7 +119,11 @@ func edges(t *testing.T, logins bool) []edge {
 	internal := testrun.Address(t)
 	figures, mirrorLog := run("mirror run --metrics 127.0.0.1:0", "Metrics are at ", "clusters=a,b\n"+under("a.")+under("b.")+
 		"a->b.enabled=true\na->b.topics=none\nemit.heartbeats.enabled=false\ndedicated.mode.enable.internal.rest=true\nlisteners=http://"+internal)
+	probes := testrun.Address(t)
+	_, applyLog := run("apply --watch --probes "+probes+" -b "+kafka["bootstrap.servers"]+" -f", "1 created",
+		"{apiVersion: kafka.strimzi.io/v1, kind: KafkaTopic, metadata: {name: declared}, spec: {}}")
 	return append(all,
+		edge{name: "the probes of apply", source: cli + "apply/probes.go", url: "http://" + probes, read: "/healthz", log: applyLog},
 		edge{name: "the figures of a mirror", source: cli + "command/metrics.go", url: strings.TrimSuffix(figures, "/metrics"), read: "/metrics", log: mirrorLog},
 		edge{name: "the workers of a mirror", source: mirrorWorkers, url: "http://" + internal, change: "/connectors/x/tasks", log: mirrorLog})
 }

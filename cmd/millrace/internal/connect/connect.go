@@ -229,7 +229,11 @@ in a file, a relative path begins beside that file.`,
 			if _, err := c.call(cmd, "PUT", "/connectors/"+url.PathEscape(config["name"])+"/config", config); err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "Connector %s is configured; `millrace connect status %s` shows its tasks.\n", config["name"], config["name"])
+			same := ""
+			if cmd.Flag("url").Changed { // the URL may have a password, so it is not printed
+				same = " with the same --url"
+			}
+			fmt.Fprintf(cmd.OutOrStdout(), "Connector %s is configured; `millrace connect status %[1]s`%s shows its tasks.\n", config["name"], same)
 			return nil
 		},
 	}

@@ -11,20 +11,6 @@ import (
 	"github.com/millrace-io/millrace/server"
 )
 
-// RunManaged is Run under a process manager, for the cluster of an id unless that is empty.
-//
-// Its signature does not name server.Server or server.Option. A package that names them compiles 2,000 generic functions of the node again.
-func RunManaged(cmd *cobra.Command, cfg *server.Config, log command.Logger, cluster string, ready func()) error {
-	options := []server.Option{server.Managed()}
-	if cluster != "" {
-		options = append(options, server.OfCluster(cluster))
-	}
-	return Run(cmd, cfg, log, options, func(*server.Server) (leave func()) {
-		ready()
-		return func() {}
-	})
-}
-
 // Run starts a node, says that it is up, and stops it when the context of the command ends (Ctrl-C) or when
 // the node fails. What ready returns is called before the node stops.
 func Run(cmd *cobra.Command, cfg *server.Config, log command.Logger, options []server.Option, ready func(*server.Server) (leave func())) error {

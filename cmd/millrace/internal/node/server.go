@@ -64,8 +64,8 @@ pod, the node serves until its replicas have moved to other brokers, and then le
 	return cmd
 }
 
-// ServeFile runs a node from a properties file, and logs as text from the level info on. Like RunManaged, it hides the node's types from
-// its caller, which inlining would undo.
+// ServeFile runs a node from a properties file, and logs as text from the level info on. Like RunInContainer, it hides the node's types
+// from its caller, which inlining would undo.
 //
 //go:noinline
 func ServeFile(cmd *cobra.Command, file string, overrides []string) error {
