@@ -15,9 +15,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// ScramUsers returns the users that have a password for a mechanism, such as SCRAM-SHA-512.
-func (s *Server) ScramUsers(ctx context.Context, mechanism string) (users []string, err error) {
-	image, err := s.alterPasswords(ctx, new(wire.AlterUserScramCredentialsRequest))
+// ContainerPasswords is for `millrace container`, which has no login for its own node. Other programs use a Kafka client.
+func (s *Server) ContainerPasswords() login.Passwords { return passwords{s} }
+
+type passwords struct{ server *Server }
+
+func (p passwords) Users(ctx context.Context, mechanism string) (users []string, err error) {
+	image, err := p.server.alterPasswords(ctx, new(wire.AlterUserScramCredentialsRequest))
 	if err != nil {
 		return nil, err
 	}
@@ -29,35 +33,34 @@ func (s *Server) ScramUsers(ctx context.Context, mechanism string) (users []stri
 	return users, nil
 }
 
-// SetPassword gives a user a password for a mechanism of SCRAM, and reports whether that is a change. The empty password removes it.
-// The node asks the controller itself, so it needs no login.
-func (s *Server) SetPassword(ctx context.Context, mechanism, user, password string) (changed bool, err error) {
-	number := login.ScramNumber(mechanism)
-	if !login.IsMechanism(number) {
-		return false, fmt.Errorf("%s is not a mechanism of SCRAM", mechanism)
-	}
-	request := new(wire.AlterUserScramCredentialsRequest)
-	image, err := s.alterPasswords(ctx, new(wire.AlterUserScramCredentialsRequest))
+func (p passwords) Has(ctx context.Context, mechanism, user, password string) (bool, error) {
+	image, err := p.server.alterPasswords(ctx, new(wire.AlterUserScramCredentialsRequest))
 	if err != nil {
 		return false, err
 	}
-	switch stored := image.ScramCredential(user, number); {
-	case stored == nil && password == "":
-		return false, nil
+	if stored := image.ScramCredential(user, login.ScramNumber(mechanism)); stored != nil {
+		return password != "" && login.HasPassword(stored, password), nil
+	}
+	return password == "", nil
+}
+
+func (p passwords) Set(ctx context.Context, mechanism, user, password string) (err error) {
+	request := new(wire.AlterUserScramCredentialsRequest)
+	switch number := login.ScramNumber(mechanism); {
+	case !login.IsMechanism(number):
+		return fmt.Errorf("%s is not a mechanism of SCRAM", mechanism)
 	case password == "":
 		request.Deletions = []wire.AlterUserScramCredentialsRequestDeletions{{Name: user, Mechanism: number}}
-	case stored != nil && login.HasPassword(stored, password):
-		return false, nil
 	default:
 		u := wire.AlterUserScramCredentialsRequestUpsertions{Name: user, Mechanism: number, Iterations: login.MinIterations}
 		u.Salt = []byte(rand.Text())
 		if u.SaltedPassword, err = login.SaltPassword(number, password, u.Salt, u.Iterations); err != nil {
-			return false, err
+			return err
 		}
 		request.Upsertions = append(request.Upsertions, u)
 	}
-	_, err = s.alterPasswords(ctx, request)
-	return err == nil, err
+	_, err = p.server.alterPasswords(ctx, request)
+	return err
 }
 
 // alterPasswords returns an image that has all that the controller knew at its answer. An empty request only waits for such an image:

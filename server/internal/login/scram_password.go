@@ -1,11 +1,19 @@
 package login
 
 import (
+	"context"
 	"crypto/hmac"
 	"crypto/pbkdf2"
 
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
+
+// Passwords are the users of SCRAM in the cluster of a node that serves. The empty password stands for a user that does not exist.
+type Passwords interface {
+	Users(ctx context.Context, mechanism string) ([]string, error)
+	Has(ctx context.Context, mechanism, user, password string) (bool, error)
+	Set(ctx context.Context, mechanism, user, password string) error
+}
 
 // ScramNumber returns the number that a mechanism has in records, and 0 for a name that is not one of SCRAM.
 func ScramNumber(name string) int8 { return map[string]int8{scramSHA256: 1, scramSHA512: 2}[name] }

@@ -100,15 +100,16 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 	if strings.HasSuffix(stored, "=") { // the node refuses an id with the padding, which kafka-storage may have stored
 		cluster = ""
 	}
-	users := new(scramUsers)
-	if !s.KeepsUsers {
-		if users, err = listUsers(format.MetadataLogDir, s.Credentials); err != nil {
-			return err
-		}
-	}
 	ready := func(node.Passwords) error {
 		fmt.Fprintf(cmd.OutOrStdout(), readyLines, cfg.NodeID)
 		return nil
+	}
+	if s.KeepsUsers {
+		return node.RunInContainer(cmd, cfg, log, cluster, ready)
+	}
+	users, err := listUsers(format.MetadataLogDir, s.Credentials)
+	if err != nil {
+		return err
 	}
 	err = node.RunInContainer(cmd, cfg, log, cluster, func(p node.Passwords) error {
 		if err := users.update(cmd.Context(), p, log); err != nil {

@@ -5,6 +5,9 @@ package container
 import (
 	"bytes"
 	"context"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -19,15 +22,27 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
 )
 
-// usersFile, in the directory of the metadata log, lists the logins that variables have created. It tells a user that has left the
-// variables from one that kafka-configs has added. A login is listed before the node starts, and until it is removed.
+// usersFile, in the directory of the metadata log, lists the logins of the variables at the last start. Only a change of the variables
+// acts, so no start brings back what kafka-configs has revoked. A login is listed before it is created, and until it is removed.
 //
-//	[{"mechanism":"SCRAM-SHA-512","user":"ada"}]
+//	[{"mechanism":"SCRAM-SHA-512","user":"ada","salt":"TEXT","hash":"BASE64"}]
 const usersFile = ".container-users.json"
 
 type login struct {
 	Mechanism string `json:"mechanism"`
 	User      string `json:"user"`
+}
+
+// An entry of the file has the hash of the variables' password, or none until the cluster has got that password.
+type entry struct {
+	login
+	Salt string `json:"salt"`
+	Hash []byte `json:"hash"`
+}
+
+// hash is as costly to guess from as the credential in the metadata log.
+func (e *entry) hash(password string) ([]byte, error) {
+	return pbkdf2.Key(sha256.New, password, []byte(e.Salt), 4096, sha256.Size)
 }
 
 // errRevoked asks for a second start. The node serves before it can change a password, and a client may have used the old one by then.
@@ -37,65 +52,80 @@ var errRevoked = errors.New("a password was revoked")
 type scramUsers struct {
 	file      string
 	passwords map[login]string // of the variables
-	listed    []login          // in the file
+	listed    []entry
+	saved     []byte // the text of the file; nil if there is none
 }
 
-// listUsers adds the logins of the variables to those of the file.
-func listUsers(dir string, credentials []variables.Credential) (*scramUsers, error) {
-	u := &scramUsers{file: filepath.Join(dir, usersFile), passwords: make(map[login]string)}
-	text, err := os.ReadFile(u.file)
-	if err == nil {
-		err = json.Unmarshal(text, &u.listed)
+// listUsers adds the logins of the variables to those of the file. Without a file, the variables count as unchanged: the directory was
+// formatted from them, now or by a release that wrote no file.
+func listUsers(dir string, credentials []variables.Credential) (u *scramUsers, err error) {
+	u = &scramUsers{file: filepath.Join(dir, usersFile), passwords: make(map[login]string), listed: []entry{}}
+	if u.saved, err = os.ReadFile(u.file); err == nil {
+		err = json.Unmarshal(u.saved, &u.listed)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("cannot read %s: %w; without this file, a user that has left the variables stays", u.file, err)
 	}
-	all := slices.Clone(u.listed)
 	for _, c := range credentials {
-		l := login{c.Mechanism, c.User}
-		u.passwords[l] = c.Password
-		if !slices.Contains(all, l) {
-			all = append(all, l)
+		e := entry{login: login{c.Mechanism, c.User}, Salt: rand.Text()}
+		u.passwords[e.login] = c.Password
+		if u.saved == nil {
+			if e.Hash, err = e.hash(c.Password); err != nil {
+				return nil, err
+			}
+		}
+		if !u.lists(e.login) {
+			u.listed = append(u.listed, e)
 		}
 	}
-	return u, u.list(all)
+	if len(credentials) == 0 { // the node may have yet to create the directory
+		return u, nil
+	}
+	return u, u.save()
 }
 
-func (u *scramUsers) list(logins []login) error {
-	if slices.Equal(logins, u.listed) {
-		return nil
-	}
-	text, err := json.Marshal(logins)
-	if err != nil {
+func (u *scramUsers) lists(l login) bool {
+	return slices.ContainsFunc(u.listed, func(e entry) bool { return e.login == l })
+}
+
+func (u *scramUsers) save() error {
+	text, err := json.Marshal(u.listed)
+	if err != nil || bytes.Equal(text, u.saved) {
 		return err
 	}
-	u.listed = logins
+	u.saved = text
 	return writePrivate(u.file, bytes.NewReader(text))
 }
 
-// update gives the cluster the passwords of the variables, and removes the other listed logins. It may return errRevoked.
+// update gives the cluster what has changed in the variables. It may return errRevoked.
 func (u *scramUsers) update(ctx context.Context, cluster node.Passwords, log command.Logger) (result error) {
-	var others []string
-	for _, l := range u.listed {
-		before, err := cluster.ScramUsers(ctx, l.Mechanism)
-		if err != nil {
-			return fmt.Errorf("cannot list the users of %s: %w", l.Mechanism, err)
+	if len(u.listed) == 0 { // a full disk must not stop a node that has no users
+		if err := u.save(); err != nil {
+			log.Warn("the next start cannot tell which users are new in the variables", "error", err)
 		}
-		switch changed, err := cluster.SetPassword(ctx, l.Mechanism, l.User, u.passwords[l]); {
+		return nil
+	}
+	var others []string
+	for i, e := range u.listed {
+		before, err := cluster.Users(ctx, e.Mechanism)
+		if err != nil {
+			return fmt.Errorf("cannot list the users of %s: %w", e.Mechanism, err)
+		}
+		switch changed, err := u.listed[i].follow(ctx, cluster, u.passwords[e.login], log); {
 		case err != nil:
-			return fmt.Errorf("cannot update the user %s of %s: %w", l.User, l.Mechanism, err)
+			return fmt.Errorf("cannot update the user %s of %s: %w", e.User, e.Mechanism, err)
 		case !changed:
-		case u.passwords[l] == "":
-			log.Warn("removed a user that the variables no longer have", "user", l.User, "mechanism", l.Mechanism)
+		case u.passwords[e.login] == "":
+			log.Warn("removed a user that the variables no longer have", "user", e.User, "mechanism", e.Mechanism)
 			result = errRevoked
-		case slices.Contains(before, l.User):
-			log.Warn("replaced a password by that of the variables", "user", l.User, "mechanism", l.Mechanism)
+		case slices.Contains(before, e.User):
+			log.Warn("replaced a password by that of the variables", "user", e.User, "mechanism", e.Mechanism)
 			result = errRevoked
 		default:
-			log.Info("created a user of the variables", "user", l.User, "mechanism", l.Mechanism)
+			log.Info("created a user of the variables", "user", e.User, "mechanism", e.Mechanism)
 		}
 		for _, user := range before {
-			if !slices.Contains(u.listed, login{l.Mechanism, user}) && !slices.Contains(others, user) {
+			if !u.lists(login{e.Mechanism, user}) && !slices.Contains(others, user) {
 				others = append(others, user)
 			}
 		}
@@ -103,8 +133,26 @@ func (u *scramUsers) update(ctx context.Context, cluster node.Passwords, log com
 	if len(others) > 0 {
 		log.Warn("no variable has these users of SCRAM, which can log in until kafka-configs removes them: " + strings.Join(others, ", "))
 	}
-	if err := u.list(slices.DeleteFunc(slices.Clone(u.listed), func(l login) bool { return u.passwords[l] == "" })); err != nil {
+	u.listed = slices.DeleteFunc(u.listed, func(e entry) bool { return u.passwords[e.login] == "" })
+	if err := u.save(); err != nil {
 		return err
 	}
 	return result
+}
+
+// follow gives the cluster a password unless it is that of the last start, and reports whether the cluster has changed.
+func (e *entry) follow(ctx context.Context, cluster node.Passwords, password string, log command.Logger) (changed bool, err error) {
+	last := e.Hash
+	if e.Hash, err = e.hash(password); err != nil {
+		return false, err
+	}
+	if has, err := cluster.Has(ctx, e.Mechanism, e.User, password); has || err != nil {
+		return false, err
+	}
+	if bytes.Equal(last, e.Hash) {
+		log.Warn("the cluster has another password than the variables, or none, and keeps that; a new password in the variables replaces it",
+			"user", e.User, "mechanism", e.Mechanism)
+		return false, nil
+	}
+	return true, cluster.Set(ctx, e.Mechanism, e.User, password)
 }

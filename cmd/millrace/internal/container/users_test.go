@@ -63,20 +63,58 @@ func TestBitnamisUsersFollowTheVariables(t *testing.T) {
 	if err := os.Remove(filepath.Join(b.dir, "data", usersFile)); err != nil {
 		t.Fatal(err)
 	}
-	b.env += " KAFKA_CLIENT_USERS=ada KAFKA_CLIENT_PASSWORDS=newer"
+	b.env += " KAFKA_CLIENT_USERS=ada KAFKA_CLIENT_PASSWORDS=new"
 	await, _ := b.start()
 	wantText(t, await(lastLine), "until kafka-configs removes them: eve")
-	for _, login := range []string{"ada:newer", "eve:three"} {
+	for _, login := range []string{"ada:new", "eve:three"} {
 		if _, err := logIn(t, address, "SCRAM-SHA-512", login); err != nil {
 			t.Errorf("%s: %v", login, err)
 		}
 	}
 }
 
-func TestAControllerWithoutABrokerRemovesItsLastUser(t *testing.T) {
+func TestAStartBringsNoRevokedLoginBack(t *testing.T) {
+	const mechanism = "SCRAM-SHA-512"
+	address := testrun.Address(t)
+	b := newBox(t, `KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://%s KAFKA_CONNECTION_FAILED_AUTHENTICATION_DELAY_MS=0
+		KAFKA_CLIENT_USERS=ada,bob KAFKA_CLIENT_PASSWORDS=leaked,two`, address)
+	await, stop := b.start()
+	await(lastLine)
+	client, err := logIn(t, address, mechanism, "ada:leaked")
+	if err == nil {
+		_, err = client.AlterUserSCRAMs(t.Context(), []kadm.DeleteSCRAM{{User: "bob", Mechanism: kadm.ScramSha512}},
+			[]kadm.UpsertSCRAM{{User: "ada", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "good"}})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	stop()
+	acceptsOnly := func(event, accepted string) {
+		await, stop := b.start()
+		defer stop()
+		wantText(t, await(lastLine), "another password than the variables")
+		for _, login := range []string{"ada:leaked", "ada:good", "ada:new", "bob:two"} {
+			if _, err := logIn(t, address, mechanism, login); (err == nil) != (login == accepted) {
+				t.Errorf("after %s, %s: %v", event, login, err)
+			}
+		}
+	}
+	acceptsOnly("a restart", "ada:good")
+	if err := os.Remove(filepath.Join(b.dir, "data", usersFile)); err != nil {
+		t.Fatal(err)
+	}
+	acceptsOnly("an upgrade", "ada:good")
+	b.env += " KAFKA_CLIENT_PASSWORDS=new,two"
+	acceptsOnly("a change of the variables", "ada:new")
+}
+
+func TestAControllerWithoutABrokerGetsAndLosesItsOnlyUser(t *testing.T) {
 	b := newBox(t, `KAFKA_PROCESS_ROLES=controller KAFKA_NODE_ID=1 KAFKA_CONTROLLER_LISTENER_NAMES=CONTROLLER
 		KAFKA_LISTENERS=CONTROLLER://%s KAFKA_CONTROLLER_QUORUM_VOTERS=1@%[1]s`, testrun.Address(t))
-	await, stop := (&box{t, b.dir, b.env + " KAFKA_CLIENT_USERS=ada KAFKA_CLIENT_PASSWORDS=one"}).start()
+	await, stop := b.start()
+	await(lastLine)
+	stop()
+	await, stop = (&box{t, b.dir, b.env + " KAFKA_CLIENT_USERS=ada KAFKA_CLIENT_PASSWORDS=one"}).start()
 	await(lastLine)
 	stop()
 	await, _ = b.start()

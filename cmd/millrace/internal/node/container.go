@@ -12,10 +12,11 @@ import (
 	"github.com/millrace-io/millrace/server"
 )
 
-// Passwords are the users of SCRAM in the cluster of a node that serves.
+// Passwords are the users of SCRAM in the cluster of a node that serves. The empty password stands for a user that does not exist.
 type Passwords interface {
-	ScramUsers(ctx context.Context, mechanism string) ([]string, error)
-	SetPassword(ctx context.Context, mechanism, user, password string) (changed bool, err error)
+	Users(ctx context.Context, mechanism string) ([]string, error)
+	Has(ctx context.Context, mechanism, user, password string) (bool, error)
+	Set(ctx context.Context, mechanism, user, password string) error
 }
 
 // RunInContainer is Run under a process manager, for the cluster of an id unless that is empty. An error of ready stops the node.
@@ -32,7 +33,7 @@ func RunInContainer(cmd *cobra.Command, cfg *server.Config, log command.Logger, 
 	cmd.SetContext(ctx)
 	var refusal error
 	err := Run(cmd, cfg, log, options, func(s *server.Server) (leave func()) {
-		if err := ready(s); err != nil && ctx.Err() == nil {
+		if err := ready(s.ContainerPasswords()); err != nil && ctx.Err() == nil {
 			refusal = err
 			stop()
 		}

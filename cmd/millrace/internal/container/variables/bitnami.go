@@ -26,10 +26,9 @@ const allowPlaintext = "ALLOW_PLAINTEXT_LISTENER"
 
 func bitnamiSecurity() []string { return slices.Concat(certificateVariables, loginVariables) }
 
-func (t *translation) findBitnami() {
+func (t *translation) isBitnami() bool {
 	_, plaintext := t.left[allowPlaintext]
-	certain := t.mountedProperties() != "" || t.first(append(bitnamiSecurity(), bitnamiPrefix)) != ""
-	t.bitnami, t.guessed = certain || plaintext, plaintext && !certain
+	return plaintext || t.mountedProperties() != "" || t.first(append(bitnamiSecurity(), bitnamiPrefix)) != ""
 }
 
 // setupMark is the line with which the image's setup.sh marks its copy of the translated properties.
