@@ -34,9 +34,13 @@ const declared = `configMapGenerator:
           class: FileStreamSource, config: {file: /etc/hosts, topic: orders}}}
 `
 
-// createSecrets runs the script of the manual.
+// createSecrets runs the script of the manual, and again as for a renewal, without the address.
 func (c *Cluster) createSecrets() {
-	out, err := exec.Command(filepath.Join(Manifests(c.t), "secrets.sh"), c.t.TempDir(), c.Namespace, gateway).Output()
+	script, dir := filepath.Join(Manifests(c.t), "secrets.sh"), c.t.TempDir()
+	if err := exec.Command(script, dir, c.Namespace, gateway).Run(); err != nil {
+		c.t.Fatal(err)
+	}
+	out, err := exec.Command(script, dir, c.Namespace).Output()
 	if err != nil {
 		c.t.Fatal(err)
 	}

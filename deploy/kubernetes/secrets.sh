@@ -2,7 +2,7 @@
 # secrets.sh DIRECTORY NAMESPACE [ADDRESS...] | kubectl apply --server-side -f -
 #
 # Prints the Secrets of a secure cluster, where there is no cert-manager. An ADDRESS is the IP address of a machine, for clients outside.
-# DIRECTORY keeps the CA and the users of the HTTP ports. Each run issues new certificates, which are valid for 825 days.
+# DIRECTORY keeps the CA, the last addresses and the users of the HTTP ports. Each run issues certificates that are valid for 825 days.
 set -eu
 if [ $# -lt 2 ]; then
 	echo "usage: $0 DIRECTORY NAMESPACE [ADDRESS...]" >&2
@@ -35,10 +35,14 @@ secret() {
 	for entry; do echo "  ${entry%=*}: $(openssl base64 -A -in "${entry#*=}")"; done
 }
 
-[ -e ca.crt ] || issue ca -days 3650 -addext basicConstraints=critical,CA:true -addext keyUsage=critical,keyCertSign
+if [ ! -e ca.crt ]; then
+	echo "$0: creating a new CA in $PWD. To renew the certificates of a cluster, name the directory of its first run" >&2
+	issue ca -days 3650 -addext basicConstraints=critical,CA:true -addext keyUsage=critical,keyCertSign
+fi
 [ -e users ] || printf 'guests: %s\nadmin: %s\n' "$(openssl rand -hex 16)" "$(openssl rand -hex 16)" >users
 nodes="DNS:millrace.$namespace.svc,DNS:*.millrace-nodes.$namespace.svc"
-for address; do nodes="$nodes,IP:$address"; done
+[ $# = 0 ] || printf ',IP:%s' "$@" >addresses
+[ ! -e addresses ] || nodes=$nodes$(cat addresses)
 services=DNS:localhost
 for service in registry connect console rest-proxy; do services="$services,DNS:millrace-$service.$namespace.svc"; done
 certify millrace -addext "subjectAltName=$nodes"
