@@ -35,7 +35,8 @@ func declared(t *testing.T, chart, set string) (map[string]*manifest, string) {
 func TestChartDeclaresResources(t *testing.T) {
 	chart := chartForHelm(t)
 	_, before := declared(t, chart, "")
-	resources, after := declared(t, chart, "apply.topics.007.config.cleanup.policy=compact")
+	resources, after := declared(t, chart, "apply.topics.007.config.cleanup.policy=compact,"+
+		"apply.users.old.state=absent,apply.users.old.authentication.password=tea")
 	if before == after {
 		t.Error("a new topic does not replace the pod, so --wait would not wait for the topic")
 	}
@@ -43,6 +44,7 @@ func TestChartDeclaresResources(t *testing.T) {
 		{"KafkaTopic/orders", "spec", `{"config":{"retention.ms":"604800000"},"partitions":12}`},
 		{"KafkaTopic/007", "spec/config", `{"cleanup.policy":"compact"}`},
 		{"KafkaUser/shop", "spec/authentication/password", `"${dir:/etc/millrace-passwords:shop}"`},
+		{"KafkaUser/old", "spec/authentication", `{}`},
 		{"Schema/orders-value", "apiVersion", `"millrace.io/v1"`},
 		{"KafkaConnector/clicks", "spec/class", `"DatagenConnector"`},
 	} {
@@ -63,7 +65,7 @@ func TestChartGrantsRightsOnlyToWhatRuns(t *testing.T) {
 		"registry.enabled=false,connect.enabled=false,console.enabled=false,apply.replicas=0": "",
 	} {
 		resources, _ := declared(t, chart, set)
-		maps.DeleteFunc(resources, func(_ string, m *manifest) bool { return !strings.Contains(m.json("metadata"), "create-only") })
+		maps.DeleteFunc(resources, func(_ string, m *manifest) bool { return !strings.Contains(m.json("spec"), `"*"`) })
 		if got := strings.Join(slices.Sorted(maps.Keys(resources)), " "); got != want {
 			t.Errorf("%s grants rights to %q; want %q", set, got, want)
 		}
@@ -73,6 +75,10 @@ func TestChartGrantsRightsOnlyToWhatRuns(t *testing.T) {
 func TestChartRefusesResourcesThatCannotAct(t *testing.T) {
 	chart := chartForHelm(t)
 	for set, want := range map[string]string{
+		"apply.users.admin.authorization.type=simple":        "no ACL limits it",
+		"nodes.settings.super.users=User:a; User:shop":       "no ACL limits it",
+		"apply.users.guests.quotas.producerByteRate=1":       "needs authorization",
+		"nodes.settings.allow.everyone.if.no.acl.found=true": "locks out",
 		"apply.replicas=2":                             "0 or 1",
 		"registry.enabled=false":                       "apply.schemas needs",
 		"connect.enabled=false":                        "apply.connectors needs",
@@ -85,4 +91,12 @@ func TestChartRefusesResourcesThatCannotAct(t *testing.T) {
 	}
 	_, err := helmTemplate(t, chart, "apply: {users: {ada: {}}}")
 	wantText(t, "a user without TLS", fmt.Sprint(err), "apply.users needs tls.enabled")
+}
+
+// An upgrade with the values of an earlier release must change no ACL.
+func TestChartGrantsNothingUnasked(t *testing.T) {
+	objects := must(helmTemplate(t, chartForHelm(t), "{tls: {enabled: true}, backup: {enabled: true, url: 's3://b/p'}}"))
+	if objects["Deployment/millrace-apply"] != nil {
+		t.Error("the chart starts millrace-apply")
+	}
 }

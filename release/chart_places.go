@@ -102,7 +102,7 @@ func (v *chartValue) replace(field any) (action, preset any) {
 		return chartAction{asOptional, fmt.Sprintf(`include "millrace.specs" (list $ %q %s)`, v.name, value)}, none
 	case v.kind == "rights":
 		file, _ := field.(string) // only a secure cluster has it
-		return chartAction{asOptional, `include "millrace.rights" (list $ ` + quoteText(file) + ")"}, true
+		return chartAction{asOptional, `include "millrace.rights" (list $ ` + quoteText(file) + ")"}, false
 	case v.kind == "settings":
 		return chartAction{asText, fmt.Sprintf(`include "millrace.properties" (list $ %q %s %s)`, v.name, value, quoteText(field))}, none
 	case v.kind == "list" && field == nil:

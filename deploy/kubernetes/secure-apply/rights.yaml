@@ -1,10 +1,8 @@
-# The first rights of the services. They cannot change ACLs, users or brokers. A user that has ACLs already keeps them.
+# The rights of the services. They cannot change ACLs, users or brokers. These replace the other ACLs of the user.
 apiVersion: kafka.strimzi.io/v1
 kind: KafkaUser
 metadata:
   name: guests
-  annotations:
-    millrace.io/create-only: "true"
 spec:
   authorization:
     type: simple

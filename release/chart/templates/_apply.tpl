@@ -1,7 +1,7 @@
 {{/* Is not empty if the pod of `millrace apply` has work. */}}
 {{- define "millrace.applies" }}
   {{- with .Values.apply }}
-    {{- if or .topics .users .schemas .connectors (and .serviceRights $.Values.tls.enabled) }}true{{ end }}
+    {{- if or .topics .users .schemas .connectors .serviceRights }}true{{ end }}
   {{- end }}
 {{- end }}
 
@@ -17,7 +17,9 @@
       {{- include "millrace.flatten" (list $config (print $value "." $name ".config") "" $spec.config) }}
       {{- $_ := set $spec "config" $config }}
     {{- end }}
-    {{- if and $spec.authentication (ne (toString $spec.state) "absent") }}
+    {{- if eq (toString $spec.state) "absent" }}
+      {{- $_ := unset (default dict $spec.authentication) "password" }}
+    {{- else if $spec.authentication }}
       {{- include "millrace.authentication" (list $root $name $spec.authentication) }}
     {{- end }}
     {{- print "---\n" (toYaml (dict "apiVersion" $version "kind" $kind "metadata" (dict "name" $name) "spec" $spec) | trimSuffix "\n") "\n" }}
@@ -38,12 +40,12 @@
   {{- end }}
 {{- end }}
 
-{{/* (list $ FILE): the first rights of the services, which FILE has, and those of the backup. An entry of apply.users replaces them. */}}
+{{/* (list $ FILE): the rights of the services, which FILE has, and those of the backup. An entry of apply.users replaces them. */}}
 {{- define "millrace.rights" }}
   {{- $v := (first .).Values }}
   {{- $declared := default dict $v.apply.users }}
   {{- $services := or $v.registry.enabled $v.connect.enabled $v.connectJava.enabled $v.console.enabled $v.restProxy.enabled }}
-  {{- if and $v.tls.enabled $v.apply.serviceRights }}
+  {{- if $v.apply.serviceRights }}
     {{- if and $services (not (hasKey $declared "guests")) }}
       {{- last . }}
     {{- end }}
@@ -53,8 +55,6 @@ apiVersion: kafka.strimzi.io/v1
 kind: KafkaUser
 metadata:
   name: backup
-  annotations:
-    millrace.io/create-only: "true"
 spec:
   authorization:
     type: simple
@@ -63,6 +63,24 @@ spec:
       - {resource: {type: group, name: "*"}, operations: [Describe, DescribeConfigs]}
       - {resource: {type: transactionalId, name: "*"}, operations: [Describe]}
       - {resource: {type: cluster}, operations: [Describe, DescribeConfigs]}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
+{{/* Refuses ACLs that would not do what they say. */}}
+{{- define "millrace.checkRights" }}
+  {{- $apply := .Values.apply }}{{ $settings := dict }}
+  {{- include "millrace.flatten" (list $settings "nodes.settings" "" .Values.nodes.settings) }}
+  {{- if and $apply.serviceRights (eq (get $settings "allow.everyone.if.no.acl.found" | lower) "true") }}
+    {{- fail "apply.serviceRights gives every topic an ACL, which locks out the clients that rely on allow.everyone.if.no.acl.found" }}
+  {{- end }}
+  {{- $super := get $settings "super.users" | default "User:millrace;User:admin" | nospace | splitList ";" }}
+  {{- range $name, $spec := $apply.users }}
+    {{- if eq (toString $spec.state) "absent" }}
+    {{- else if and $spec.authorization (has (print "User:" $name) $super) }}
+      {{- fail (printf "apply.users.%s is in super.users, so no ACL limits it; choose another name, or leave authorization out" $name) }}
+    {{- else if and $apply.serviceRights (has $name (list "guests" "backup")) (not $spec.authorization) }}
+      {{- fail (printf "apply.users.%s takes the place of apply.serviceRights for this user, so it needs authorization" $name) }}
     {{- end }}
   {{- end }}
 {{- end }}

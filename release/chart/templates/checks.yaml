@@ -18,7 +18,10 @@
     {{- fail "apply.connectors needs connect.enabled" }}
   {{- else if and .users (not $tls.enabled) }}
     {{- fail "apply.users needs tls.enabled: without it, no client logs in and no ACL acts" }}
+  {{- else if and .serviceRights (not $tls.enabled) }}
+    {{- fail "apply.serviceRights needs tls.enabled" }}
   {{- end }}
+  {{- include "millrace.checkRights" $ }}
 {{- end }}
 {{- if (.Values.backup).enabled }}
   {{- $backup := .Values.backup }}

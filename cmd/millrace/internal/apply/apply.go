@@ -97,14 +97,7 @@ func (j job) target() string {
 
 func jobsOf[R any](all []R, header func(*R) manifest.Header, planner func(context.Context, *view, *R) (plan, error)) (jobs []job) {
 	for i := range all {
-		h := header(&all[i])
-		jobs = append(jobs, job{h, func(ctx context.Context, v *view) (plan, error) {
-			p, err := planner(ctx, v, &all[i])
-			if h.CreateOnly && !p.creates && len(p.steps) > 0 {
-				p = plan{notes: []string{"it differs, and stays as it is because of millrace.io/create-only"}}
-			}
-			return p, err
-		}})
+		jobs = append(jobs, job{header(&all[i]), func(ctx context.Context, v *view) (plan, error) { return planner(ctx, v, &all[i]) }})
 	}
 	return jobs
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply"
-	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/service"
@@ -248,19 +247,5 @@ func TestARefusalOfTheWorkerShowsNoSecret(t *testing.T) {
 	got := fmt.Sprint(s.apply(&apply.Applier{}, s.resources("", "KafkaConnector c {class: C, config: {api.token: honeycomb}}")))
 	if !strings.Contains(got, "Invalid value [hidden] for") {
 		t.Error(got)
-	}
-}
-
-func TestCreateOnlyWidensNoRights(t *testing.T) {
-	s := newStage(t)
-	for _, operation := range []string{"Read", "All"} {
-		set, _, err := manifest.Source{Paths: []string{manifest.Stdin}, Input: strings.NewReader(`
-{apiVersion: kafka.strimzi.io/v1, kind: KafkaUser, metadata: {name: once, annotations: {millrace.io/create-only: "true"}},
- spec: {authorization: {type: simple, acls: [{resource: {type: topic, name: t}, operations: [` + operation + `]}]}}}`)}.Read()
-		said := s.apply(new(apply.Applier), must(set, err))
-		if strings.Contains(said, "it differs") != (operation == "All") {
-			t.Errorf("with %s: %s", operation, said)
-		}
-		s.is(s.state("once"), "rule allow User:@ read topic:t")
 	}
 }

@@ -116,7 +116,6 @@ func (r *reader) resource(h Header, version string, m mapping) {
 		r.set.Skipped = append(r.set.Skipped, Skipped{h, why})
 		return
 	}
-	h.CreateOnly = metadata.get("annotations").mapping().get("millrace.io/create-only").flag(false)
 	one := resource{h, version, m.get("spec").mapping()}
 	switch h.Kind {
 	case KindTopic:

@@ -19,8 +19,6 @@ type Header struct {
 	Line int
 	// Absent is spec.state: absent.
 	Absent bool
-	// CreateOnly is the annotation millrace.io/create-only: what exists stays as it is.
-	CreateOnly bool
 	// Notes name the fields that have no effect.
 	Notes []string
 }
