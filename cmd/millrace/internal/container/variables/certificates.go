@@ -22,7 +22,11 @@ func (t *translation) readCertificates() error {
 		return err
 	}
 	asked := t.get("ssl.client.auth") == "required"
-	t.setMissing("ssl.client.auth", "required", clientAuth)
+	if _, set := t.Values["ssl.client.auth"]; !set {
+		t.set("ssl.client.auth", "required", clientAuth)
+		t.choose("clients of SSL listeners need a certificate, as in Bitnami's image, which a file or a variable such as %s selects; "+
+			"%s=none admits clients without one", allowPlaintext, clientAuth)
+	}
 	for _, name := range encrypted {
 		if err := t.readClientAuth(ofListener(name, "ssl.client.auth"), "KAFKA_TLS_"+name+"_CLIENT_AUTH"); err != nil {
 			return err

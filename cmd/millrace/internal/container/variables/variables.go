@@ -36,6 +36,7 @@ type Settings struct {
 	ClusterID, ClusterVariable string // both are empty if no variable names the cluster
 	JAASFile                   string // a mounted file that KAFKA_OPTS does not name
 	Credentials                []Credential
+	KeepsUsers                 bool     // the variables do not decide which users of SCRAM there are
 	Founding                   []string // key=value, over the properties while several voters begin their cluster
 }
 
@@ -109,11 +110,15 @@ func (s *Settings) Explain(err error) error {
 	return fmt.Errorf("%w (%s)", err, strings.Join(sources, ", "))
 }
 
+// environment returns the variables that a user may have set.
 func environment(env []string) map[string]string {
 	values := make(map[string]string)
 	for _, entry := range env {
 		name, value, _ := strings.Cut(entry, "=")
-		values[name] = value
+		isLink := strings.HasSuffix(name, "_PORT") && strings.HasPrefix(value, "tcp://") // Kubernetes sets one for each Service
+		if !isLink && name != "KAFKA_CONF_FILE" {                                        // the image sets that one
+			values[name] = value
+		}
 	}
 	return values
 }

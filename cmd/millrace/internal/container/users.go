@@ -1,0 +1,158 @@
+//go:build unix
+
+package container
+
+import (
+	"bytes"
+	"context"
+	"crypto/pbkdf2"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/container/variables"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
+)
+
+// usersFile, in the directory of the metadata log, lists the logins of the variables at the last start. Only a change of the variables
+// acts, so no start brings back what kafka-configs has revoked. A login is listed before it is created, and until it is removed.
+//
+//	[{"mechanism":"SCRAM-SHA-512","user":"ada","salt":"TEXT","hash":"BASE64"}]
+const usersFile = ".container-users.json"
+
+type login struct {
+	Mechanism string `json:"mechanism"`
+	User      string `json:"user"`
+}
+
+// An entry of the file has the hash of the variables' password, or none until the cluster has got that password.
+type entry struct {
+	login
+	Salt string `json:"salt"`
+	Hash []byte `json:"hash"`
+}
+
+// hash is as costly to guess from as the credential in the metadata log.
+func (e *entry) hash(password string) ([]byte, error) {
+	return pbkdf2.Key(sha256.New, password, []byte(e.Salt), 4096, sha256.Size)
+}
+
+// errRevoked asks for a second start. The node serves before it can change a password, and a client may have used the old one by then.
+var errRevoked = errors.New("a password was revoked")
+
+// scramUsers are the users of SCRAM that the variables have now, or had before.
+type scramUsers struct {
+	file      string
+	passwords map[login]string // of the variables
+	listed    []entry
+	saved     []byte // the text of the file; nil if there is none
+}
+
+// listUsers adds the logins of the variables to those of the file. Without a file, the variables count as unchanged: the directory was
+// formatted from them, now or by a release that wrote no file.
+func listUsers(dir string, credentials []variables.Credential) (u *scramUsers, err error) {
+	u = &scramUsers{file: filepath.Join(dir, usersFile), passwords: make(map[login]string), listed: []entry{}}
+	if u.saved, err = os.ReadFile(u.file); err == nil {
+		err = json.Unmarshal(u.saved, &u.listed)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("cannot read %s: %w; without this file, a user that has left the variables stays", u.file, err)
+	}
+	for _, c := range credentials {
+		e := entry{login: login{c.Mechanism, c.User}, Salt: rand.Text()}
+		u.passwords[e.login] = c.Password
+		if u.saved == nil {
+			if e.Hash, err = e.hash(c.Password); err != nil {
+				return nil, err
+			}
+		}
+		if !u.lists(e.login) {
+			u.listed = append(u.listed, e)
+		}
+	}
+	if len(credentials) == 0 { // the node may have yet to create the directory
+		return u, nil
+	}
+	return u, u.save()
+}
+
+func (u *scramUsers) lists(l login) bool {
+	return slices.ContainsFunc(u.listed, func(e entry) bool { return e.login == l })
+}
+
+func (u *scramUsers) save() error {
+	text, err := json.Marshal(u.listed)
+	if err != nil || bytes.Equal(text, u.saved) {
+		return err
+	}
+	u.saved = text
+	return writePrivate(u.file, bytes.NewReader(text))
+}
+
+// update gives the cluster what has changed in the variables. It may return errRevoked.
+func (u *scramUsers) update(ctx context.Context, cluster node.Passwords, log command.Logger) (result error) {
+	if len(u.listed) == 0 { // a full disk must not stop a node that has no users
+		if err := u.save(); err != nil {
+			log.Warn("the next start cannot tell which users are new in the variables", "error", err)
+		}
+		return nil
+	}
+	var others []string
+	for i, e := range u.listed {
+		before, err := cluster.Users(ctx, e.Mechanism)
+		if err != nil {
+			return fmt.Errorf("cannot list the users of %s: %w", e.Mechanism, err)
+		}
+		switch changed, err := u.listed[i].follow(ctx, cluster, u.passwords[e.login], log); {
+		case err != nil:
+			return fmt.Errorf("cannot update the user %s of %s: %w", e.User, e.Mechanism, err)
+		case !changed:
+		case u.passwords[e.login] == "":
+			log.Warn("removed a user that the variables no longer have", "user", e.User, "mechanism", e.Mechanism)
+			result = errRevoked
+		case slices.Contains(before, e.User):
+			log.Warn("replaced a password by that of the variables", "user", e.User, "mechanism", e.Mechanism)
+			result = errRevoked
+		default:
+			log.Info("created a user of the variables", "user", e.User, "mechanism", e.Mechanism)
+		}
+		for _, user := range before {
+			if !u.lists(login{e.Mechanism, user}) && !slices.Contains(others, user) {
+				others = append(others, user)
+			}
+		}
+	}
+	if len(others) > 0 {
+		log.Warn("no variable has these users of SCRAM, which can log in until kafka-configs removes them: " + strings.Join(others, ", "))
+	}
+	u.listed = slices.DeleteFunc(u.listed, func(e entry) bool { return u.passwords[e.login] == "" })
+	if err := u.save(); err != nil {
+		return err
+	}
+	return result
+}
+
+// follow gives the cluster a password unless it is that of the last start, and reports whether the cluster has changed.
+func (e *entry) follow(ctx context.Context, cluster node.Passwords, password string, log command.Logger) (changed bool, err error) {
+	last := e.Hash
+	if e.Hash, err = e.hash(password); err != nil {
+		return false, err
+	}
+	if has, err := cluster.Has(ctx, e.Mechanism, e.User, password); has || err != nil {
+		return false, err
+	}
+	if bytes.Equal(last, e.Hash) {
+		log.Warn("the cluster has another password than the variables, or none, and keeps that; a new password in the variables replaces it",
+			"user", e.User, "mechanism", e.Mechanism)
+		return false, nil
+	}
+	return true, cluster.Set(ctx, e.Mechanism, e.User, password)
+}
