@@ -20,6 +20,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/container/variables"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // usersFile, in the directory of the metadata log, lists the logins of the variables at the last start. Only a change of the variables
@@ -56,8 +57,8 @@ type scramUsers struct {
 	saved     []byte // the text of the file; nil if there is none
 }
 
-// listUsers adds the logins of the variables to those of the file. Without a file, the variables count as unchanged: the directory was
-// formatted from them, now or by a release that wrote no file.
+// listUsers adds the logins of the variables to those of the file. If a release that wrote no file has run on the directory, the
+// variables count as unchanged.
 func listUsers(dir string, credentials []variables.Credential) (u *scramUsers, err error) {
 	u = &scramUsers{file: filepath.Join(dir, usersFile), passwords: make(map[login]string), listed: []entry{}}
 	if u.saved, err = os.ReadFile(u.file); err == nil {
@@ -66,10 +67,11 @@ func listUsers(dir string, credentials []variables.Credential) (u *scramUsers, e
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("cannot read %s: %w; without this file, a user that has left the variables stays", u.file, err)
 	}
+	unchanged := u.saved == nil && !onlyFormatted(dir)
 	for _, c := range credentials {
 		e := entry{login: login{c.Mechanism, c.User}, Salt: rand.Text()}
 		u.passwords[e.login] = c.Password
-		if u.saved == nil {
+		if unchanged {
 			if e.Hash, err = e.hash(c.Password); err != nil {
 				return nil, err
 			}
@@ -82,6 +84,16 @@ func listUsers(dir string, credentials []variables.Credential) (u *scramUsers, e
 		return u, nil
 	}
 	return u, u.save()
+}
+
+// onlyFormatted reports whether no node has run on a directory, so that no login can have been revoked there.
+func onlyFormatted(dir string) bool {
+	const firstSnapshot = "00000000000000000000-0000000000.checkpoint"
+	files, err := os.ReadDir(filepath.Join(dir, kafka.MetadataTopic+"-0"))
+	if err != nil {
+		return errors.Is(err, fs.ErrNotExist)
+	}
+	return !slices.ContainsFunc(files, func(f fs.DirEntry) bool { return f.Name() != firstSnapshot })
 }
 
 func (u *scramUsers) lists(l login) bool {

@@ -10,9 +10,11 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/commandtest"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/jaas"
 	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/server"
 )
 
 // logIn takes a login as USER:PASSWORD.
@@ -119,4 +121,24 @@ func TestAControllerWithoutABrokerGetsAndLosesItsOnlyUser(t *testing.T) {
 	stop()
 	await, _ = b.start()
 	wantText(t, await(lastLine), "removed a user")
+}
+
+func TestADirectoryThatAScriptFormattedGetsTheUsers(t *testing.T) {
+	address := testrun.Address(t)
+	b := newBox(t, "KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://%s KAFKA_CLIENT_USERS=ada KAFKA_CLIENT_PASSWORDS=one", address)
+	if err := b.command(commandtest.NewOutput(), "configure", "--file", b.file()).Execute(); err != nil {
+		t.Fatal(err)
+	}
+	cfg, err := server.LoadConfig(b.file())
+	if err == nil {
+		err = formatWith(cfg.FormatOptions(), "4L6g3nShT-eMCtK--X86sw", nil)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	await, _ := b.start()
+	said := await(lastLine)
+	if _, err := logIn(t, address, "SCRAM-SHA-512", "ada:one"); err != nil {
+		t.Errorf("%v\n%s", err, said)
+	}
 }
