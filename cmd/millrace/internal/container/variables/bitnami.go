@@ -26,9 +26,10 @@ const allowPlaintext = "ALLOW_PLAINTEXT_LISTENER"
 
 func bitnamiSecurity() []string { return slices.Concat(certificateVariables, loginVariables) }
 
-func (t *translation) isBitnami() bool {
+func (t *translation) findBitnami() {
 	_, plaintext := t.left[allowPlaintext]
-	return plaintext || t.mountedProperties() != "" || t.first(append(bitnamiSecurity(), bitnamiPrefix)) != ""
+	certain := t.mountedProperties() != "" || t.first(append(bitnamiSecurity(), bitnamiPrefix)) != ""
+	t.bitnami, t.guessed = certain || plaintext, plaintext && !certain
 }
 
 // setupMark is the line with which the image's setup.sh marks its copy of the translated properties.

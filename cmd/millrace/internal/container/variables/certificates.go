@@ -22,10 +22,13 @@ func (t *translation) readCertificates() error {
 		return err
 	}
 	asked := t.get("ssl.client.auth") == "required"
-	if _, set := t.Values["ssl.client.auth"]; !set {
+	switch _, set := t.Values["ssl.client.auth"]; {
+	case set:
+	case t.guessed && t.mounted("certs") == "":
+		t.warn("clients of SSL listeners need no certificate, as in Kafka; for Bitnami's default, set %s=required", clientAuth)
+	default:
 		t.set("ssl.client.auth", "required", clientAuth)
-		t.choose("clients of SSL listeners need a certificate, as in Bitnami's image, which a file or a variable such as %s selects; "+
-			"%s=none admits clients without one", allowPlaintext, clientAuth)
+		t.choose("no variable sets ssl.client.auth, so it is required, as in Bitnami's image; %s changes that", clientAuth)
 	}
 	for _, name := range encrypted {
 		if err := t.readClientAuth(ofListener(name, "ssl.client.auth"), "KAFKA_TLS_"+name+"_CLIENT_AUTH"); err != nil {

@@ -49,13 +49,15 @@ type translation struct {
 	Settings
 	left    map[string]string // the variables that no step has taken yet
 	bitnami bool
+	// guessed says that only ALLOW_PLAINTEXT_LISTENER suggests Bitnami's image. Files for other images often have it left over.
+	guessed bool
 }
 
 // Translate returns the settings of a container. An error names the variable or the file that is refused.
 func Translate(c Container) (*Settings, error) {
 	t := &translation{Container: c, left: environment(c.Env)}
 	t.Values, t.Origins = make(map[string]string), make(map[string]string)
-	t.bitnami = t.isBitnami()
+	t.findBitnami()
 	for _, step := range []func() error{t.refuseCommands, t.chooseService, t.readLogLevel, t.readService} {
 		if err := step(); err != nil {
 			return nil, err
