@@ -56,15 +56,16 @@ func (c *Controller) followed(now time.Time) (time.Time, bool) {
 }
 
 // excuseSilence stops the sessions while no majority of the voters is heard. The fault is then most likely in this node's network. No
-// fencing could be committed now, and afterwards it would hit every broker. The lock is held.
-func (c *Controller) excuseSilence(now time.Time) {
+// fencing could be committed now, and afterwards it would hit every broker. late is what sessions.slept has just added.
+// The lock is held.
+func (c *Controller) excuseSilence(now time.Time, late time.Duration) {
 	l := c.lead
 	followed, _ := c.followed(now)
 	if now.Sub(followed) < pauseMin {
 		return
 	}
 	for _, s := range l.sessions {
-		more := max(0, min(now.Sub(followed), now.Sub(l.excusedAt), now.Sub(s.last)))
+		more := max(0, min(now.Sub(followed)-late, now.Sub(l.excusedAt)-late, now.Sub(s.last)))
 		s.excused += more
 		if !s.deadline.IsZero() {
 			s.deadline = s.deadline.Add(more)

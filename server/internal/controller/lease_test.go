@@ -76,13 +76,18 @@ func TestALeaseDoesNotWaitForUncommittedRecords(t *testing.T) {
 
 // With a fetch timeout above the session, a controller stays in office through an outage of its network.
 func TestSessionsStandStillWhileNoMajorityIsHeard(t *testing.T) {
+	t.Run("a punctual loop", func(t *testing.T) { sessionsStandStill(t, 30*time.Millisecond) })
+	t.Run("a late loop", func(t *testing.T) { sessionsStandStill(t, 400*time.Millisecond) })
+}
+
+func sessionsStandStill(t *testing.T, tick time.Duration) {
 	k := newCluster(t, 1, nil)
 	k.join(1, 1, "")
 	k.join(2, 1, "")
 	q := &voters{fakeLog: &k.log, k: k, heard: [2]time.Time{k.now}}
 	k.c.quorum = q
 	for end := k.now.Add(5 * time.Second); k.now.Before(end); k.c.Tick(k.now) {
-		k.now = k.now.Add(30 * time.Millisecond)
+		k.now = k.now.Add(tick)
 	}
 	if fenced := k.c.timedOut.Load(); fenced != 0 {
 		t.Fatalf("a controller that hears nobody has fenced %d brokers", fenced)

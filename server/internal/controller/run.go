@@ -76,7 +76,7 @@ type leadership struct {
 	stampedAt time.Time
 	// resumed is when the process last resumed after a pause.
 	resumed time.Time
-	// excusedAt is up to when the sessions were extended for a pause, or by excuseSilence.
+	// excusedAt is up to when excuseSilence has extended the sessions.
 	excusedAt time.Time
 	// reconfigured are the topics with new settings that electUnclean has not looked at, "" for all of them.
 	reconfigured map[string]bool
@@ -204,14 +204,11 @@ func (c *Controller) Tick(now time.Time) time.Time {
 	}
 	l.notePause(now)
 	var late time.Duration
-	if !l.wakeAt.IsZero() {
+	if !l.wakeAt.IsZero() && now.Sub(l.wakeAt) >= punctual {
 		late = now.Sub(l.wakeAt)
 	}
 	l.sessions.slept(late)
-	if late >= punctual { // the same time must not be added twice
-		l.excusedAt = now
-	}
-	c.excuseSilence(now)
+	c.excuseSilence(now, late)
 	for {
 		v := c.view(now)
 		stale, ok := v.staleBroker()
