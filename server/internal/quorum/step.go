@@ -464,9 +464,11 @@ func (s *Step) Receive(sender Sender, m Message) {
 	} else if status.RaftState == raft.StateCandidate && before != raft.StateCandidate {
 		s.awaitElection()
 	}
-	c := s.checked[m.GetFrom()]
-	c.heard = s.now
-	s.checked[m.GetFrom()] = c
+	if kind := m.GetType(); kind != pb.MsgPreVote && kind != pb.MsgVote { // leases count from heard, and a candidate follows no leader
+		c := s.checked[m.GetFrom()]
+		c.heard = s.now
+		s.checked[m.GetFrom()] = c
+	}
 	if len(m.GetEntries()) > 0 {
 		s.collect() // they may change the voters, which matters for the next message
 	}

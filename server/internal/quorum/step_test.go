@@ -216,3 +216,18 @@ func TestACandidateThatHasJustStartedWaitsForTheOtherVoters(t *testing.T) {
 		}
 	}
 }
+
+// A voter campaigns because it does not hear this node. No lease may count from that.
+func TestAVoterThatCampaignsDoesNotCountAsHeard(t *testing.T) {
+	for kind, want := range map[pb.MessageType]time.Duration{
+		pb.MsgPreVote: 0, pb.MsgVote: 0,
+		pb.MsgVoteResp: time.Millisecond, pb.MsgHeartbeatResp: time.Millisecond, pb.MsgAppResp: time.Millisecond,
+	} {
+		s := voting(t, 0)
+		s.Tick(time.Millisecond, 0)
+		s.Receive(Sender{}, &pb.Message{Type: kind.Enum(), From: ptr(raftID(2)), To: ptr(raftID(1)), Term: ptr(uint64(1))})
+		if got := s.checked[raftID(2)].heard; got != want {
+			t.Errorf("%v: heard at %v, want %v", kind, got, want)
+		}
+	}
+}
