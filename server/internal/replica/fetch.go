@@ -339,7 +339,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 				r.LogStartOffset = p.log.StartOffset() // where the follower restarts (replication.Follower)
 			}
 			if r.Err != errMayBeBehind { // else this broker's metadata may be the stale one
-				r.Leader = m.hint(r.Topic, r.Partition, r.Err)
+				r.Leader = m.hint(r.Topic, r.Partition, req.ReplicaID, r.Err)
 			}
 			answer = true
 			continue

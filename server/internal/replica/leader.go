@@ -83,7 +83,7 @@ func (m *Manager) appendEntry(req *AppendRequest, e *AppendEntry, now time.Time,
 // refuse answers an entry with an error. An error in the records themselves takes precedence: Kafka checks them before it looks at the
 // partition, and then reports nothing about the partition.
 func (m *Manager) refuse(req *AppendRequest, e *AppendEntry, err error) {
-	e.Err, e.Leader = err, m.hint(e.Topic, e.Partition, err)
+	e.Err, e.Leader = err, m.hint(e.Topic, e.Partition, consumerReplica, err)
 	if req.Origin != commitlog.Client {
 		return
 	}

@@ -90,3 +90,20 @@ func TestATopicIsDeletedAndCreatedAgainWhileItsLogsAreCreated(t *testing.T) {
 		})
 	}
 }
+
+func TestALeaderWithoutItsLogSendsNoClientToItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, disk := slowCreator(t)
+		defer n.close()
+		n.applyPromptly(topicRecords("t", idT, 200)...)
+		appended := n.append("t", 0, 1, "a")
+		check(t, "the error", kafka.CodeOf(appended.Err), kafka.NotLeaderOrFollower)
+		check(t, "a producer's hint", appended.Leader, LeaderHint{})
+		check(t, "a consumer's hint", n.fetch(fetchOf("t", 0)).Responses[0].Leader, LeaderHint{})
+		probe := fetchOf("t", probeOffset)
+		probe.ReplicaID = 2
+		check(t, "a former leader's hint", n.fetch(probe).Responses[0].Leader, LeaderHint{Known: true, Leader: 1})
+		n.m.AwaitCreated(t.Context())
+		disk.Clear()
+	})
+}

@@ -239,14 +239,16 @@ func (m *Manager) TopicNameByID(id kafka.TopicID) string {
 	return ""
 }
 
-// hint names the leader, for an error that means "not here" or "not in that epoch".
-func (m *Manager) hint(name string, partition int32, err error) LeaderHint {
+// hint names the leader, for an error that means "not here" or "not in that epoch". A leader that cannot serve yet does not name itself
+// to a client, which would retry at once. Another replica learns from that hint that it was replaced (confirm.go).
+func (m *Manager) hint(name string, partition, replicaID int32, err error) LeaderHint {
 	if err == ErrLinked { // with a hint, clients would retry at once
 		return LeaderHint{}
 	}
-	switch kafka.CodeOf(err) {
+	switch code := kafka.CodeOf(err); code {
 	case kafka.NotLeaderOrFollower, kafka.FencedLeaderEpoch:
-		if p := m.image.Load().Topic(name).Partition(partition); p != nil {
+		p := m.image.Load().Topic(name).Partition(partition)
+		if p != nil && (p.Leader != m.nodeID || code == kafka.FencedLeaderEpoch || replicaID >= 0) {
 			return LeaderHint{Known: true, Leader: p.Leader, Epoch: p.LeaderEpoch}
 		}
 	}
