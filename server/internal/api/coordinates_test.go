@@ -22,6 +22,8 @@ type unheard struct{ nobody }
 
 func (unheard) Current() bool { return false }
 
+func (unheard) LongestTerm() time.Duration { return 0 }
+
 // otherReplica is node 2. It names the leader of every partition, or does not answer while that is nil.
 type otherReplica struct {
 	leader atomic.Pointer[replica.LeaderHint]

@@ -17,11 +17,12 @@ const (
 	suspectTerm = 500 * time.Millisecond
 )
 
-// leased is the lease of a broker. Broker.mu guards all but ends.
+// leased is the lease of a broker. Broker.mu guards all but ends and term.
 type leased struct {
 	metadata.Lease
 	made time.Time
 	ends atomic.Int64 // Until, in nanoseconds since made
+	term atomic.Int64 // LongestTerm
 
 	lastSent time.Time // when the last heartbeat was sent that the controller accepted
 	epoch    int32     // of the quorum at that time
@@ -58,6 +59,9 @@ func (l *leased) Granted(now time.Time) bool { return !l.suspected(now) && l.Lea
 
 // Current implements replica.Lease.
 func (b *Broker) Current() bool { return int64(time.Since(b.lease.made)) < b.lease.ends.Load() }
+
+// LongestTerm implements replica.Lease.
+func (b *Broker) LongestTerm() time.Duration { return time.Duration(b.lease.term.Load()) }
 
 // beforeHeartbeat ends the lease if the heartbeat asks the controller to move this broker's leaderships.
 func (b *Broker) beforeHeartbeat(request *wire.BrokerHeartbeatRequest, now time.Time) {
@@ -106,6 +110,7 @@ func (b *Broker) publishLease(now time.Time) {
 	if l.suspected(until) {
 		until = l.suspectAt
 	}
+	l.term.Store(int64(l.LongestTerm()))
 	l.ends.Store(int64(until.Sub(l.made)))
 	if l.Granted(now) {
 		l.confirmed = b.Image()

@@ -159,3 +159,13 @@ func TestALeaseCountsFromTheRequest(t *testing.T) {
 		l.currentAfter(0, false, "after an old response")
 	})
 }
+
+func TestAShorterGrantKeepsTheLongestTerm(t *testing.T) {
+	b, _, _ := newTestBroker(t)
+	for _, ms := range []int32{2000, 18_000, 0} {
+		b.afterHeartbeat(&wire.BrokerHeartbeatRequest{}, time.Now(), &wire.BrokerHeartbeatResponse{Leases: true, LeaseMs: ms}, 0, nil)
+	}
+	if got := b.LongestTerm(); got != 18*time.Second {
+		t.Errorf("the longest term is %v", got)
+	}
+}

@@ -16,6 +16,7 @@ type Lease struct {
 	until   time.Time
 	applied int64   // offset of the newest image that the broker acts on
 	pending []grant // wait for metadata, oldest first
+	longest time.Duration
 }
 
 type grant struct {
@@ -27,6 +28,7 @@ type grant struct {
 func (l *Lease) Grant(sent time.Time, term time.Duration, offset int64) {
 	l.pending = slices.DeleteFunc(l.pending, func(g grant) bool { return !g.until.After(sent) })
 	l.pending = append(l.pending, grant{sent.Add(term), offset})
+	l.longest = max(l.longest, term)
 	l.Applied(l.applied)
 }
 
@@ -55,6 +57,9 @@ func (l *Lease) EndBy(t time.Time) {
 
 // Until returns the end of the lease.
 func (l *Lease) Until() time.Time { return l.until }
+
+// LongestTerm returns the longest term of any grant so far.
+func (l *Lease) LongestTerm() time.Duration { return l.longest }
 
 // Granted reports whether the controller has granted a lease for now, whether or not the metadata has arrived.
 func (l *Lease) Granted(now time.Time) bool {

@@ -103,7 +103,7 @@ func TestASessionThatIsEmptiedWhileAFetchReads(t *testing.T) {
 
 // endingLease is current for a number of questions.
 type endingLease struct {
-	Cluster
+	leasedCluster
 	left atomic.Int32
 }
 
@@ -147,4 +147,28 @@ func TestAnAbandonedSessionKeepsNoDeletedReplica(t *testing.T) {
 			check(s.t, name+": the replica is in memory", replica.Value() != nil, false)
 		})
 	}
+}
+
+// A session takes waitMu under its own lock, so all its partitions would wait for the disk.
+func TestCollectOpensNoColdLog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNode(t, vfs.NewMem(), nil).load()
+		defer n.close()
+		n.apply(topicRecords("t", idT, 1)...)
+		check(t, "append", n.append("t", 0, -1, "a").Err, nil)
+		p := n.partition("t")
+		for offset, woken := range []int{1, 0} {
+			check(t, "sync", p.log.SyncFiles(), nil)
+			_, err := p.log.PrepareCheckpoint()
+			check(t, "checkpoint", err, nil)
+			p.log.Cool()
+			check(t, "open before", p.log.Hot(), false)
+			f, wake := new(parkedFetch), new(wakes)
+			f.watch(&watcher{fetch: f, interest: interest{partition: p, offset: int64(offset), view: viewStable}})
+			p.collect(wake)
+			f.end()
+			check(t, "open afterwards", p.log.Hot(), false)
+			check(t, "fetches to look again", len(wake.fetches), woken)
+		}
+	})
 }

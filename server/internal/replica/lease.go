@@ -15,6 +15,8 @@ type Lease interface {
 	// Current reports whether the controller has confirmed this broker within the last session, and Apply has got the metadata that
 	// the controller had then. It does not block.
 	Current() bool
+	// LongestTerm returns the longest lease that a controller has granted to this process. It does not block.
+	LongestTerm() time.Duration
 }
 
 // ErrInDoubt takes the place of an answer that only the actual leader of a partition can give, when this broker cannot tell
@@ -27,6 +29,13 @@ var errMayBeBehind = kafka.NotLeaderOrFollower.Errorf("this broker cannot tell w
 func (m *Manager) hasLease() bool {
 	lease, ok := m.cluster.(Lease)
 	return !ok || lease.Current()
+}
+
+func (m *Manager) leaseTerm() time.Duration {
+	if lease, ok := m.cluster.(Lease); ok {
+		return lease.LongestTerm()
+	}
+	return 0
 }
 
 // checkLeader returns nil if no other replica had committed records when the request arrived that this one, which leads in a

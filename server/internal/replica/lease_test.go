@@ -14,7 +14,10 @@ import (
 type leasedCluster struct {
 	Cluster
 	expired atomic.Bool
+	term    time.Duration
 }
+
+func (c *leasedCluster) LongestTerm() time.Duration { return c.term }
 
 func (c *leasedCluster) Current() bool { return !c.expired.Load() }
 

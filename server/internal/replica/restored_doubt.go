@@ -73,7 +73,7 @@ func (x *reading) raiseDispute() {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	d.dispute.Raise(x.req.ReplicaID, m.now(), m.broker.BrokerSession)
+	d.dispute.Raise(x.req.ReplicaID, m.now(), m.leaseTerm())
 	x.changed() // consumers get no watermark from now on
 }
 
@@ -85,7 +85,7 @@ func (p *Partition) disputed() bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return d.dispute.Open(p.dir.manager.now())
+	return d.dispute.Open(p.dir.manager.now(), p.dir.manager.leaseTerm())
 }
 
 // agreedInDoubt follows a fetch that has agreed with this leader's log. The caller holds mu.

@@ -91,7 +91,7 @@ func TestALeaderThatHasJustStarted(t *testing.T) {
 		check(t, "a consumer", kafka.CodeOf(c.nodes[1].fetch(fetchOf("t", 5)).Responses[0].Err), kafka.NotLeaderOrFollower)
 	})
 	const session = 18 * time.Second
-	longLease := func(o *Options) { o.Broker.BrokerSession = session }
+	longLease := func(o *Options) { o.Cluster = &leasedCluster{Cluster: o.Cluster, term: session} }
 	inDoubtWith(t, "reports nothing as missing for a whole lease after an objection", longLease, func(t *testing.T, c doubted) {
 		c.reach(true)
 		c.reach(false)

@@ -115,6 +115,9 @@ func (p *Partition) collect(w *wakes) {
 		limit := high
 		switch x.view {
 		case viewStable:
+			if stable < 0 && !p.log.Hot() {
+				break // the fetch opens the log itself, outside waitMu, if the watermark has passed it
+			}
 			if stable < 0 && known {
 				stable, known = p.log.LastStableNow(high)
 			}

@@ -71,19 +71,19 @@ func (y *Yield) ActAlone(now time.Duration) bool {
 // records, 4. the old leader still has its lease, and answers a consumer that their offsets are out of range.
 type Dispute struct {
 	followers []int32
-	// until ends a dispute with followers that have stopped. One that objects keeps fetching.
-	until time.Duration
+	// raised is the time of the last Raise. A follower that objects keeps fetching, and a dispute with one that has stopped ends.
+	raised time.Duration
 }
 
 // objectionDelay is how long an objection may take to reach the controller.
 const objectionDelay = 3 * time.Second
 
-// Raise follows an answer that a follower may object to. The dispute outlasts a lease that is granted before the objection arrives.
+// Raise follows an answer that a follower may object to.
 func (d *Dispute) Raise(node int32, now, lease time.Duration) {
-	if now >= d.until {
+	if !d.Open(now, lease) {
 		d.followers = nil
 	}
-	d.until = now + max(yieldPatience, objectionDelay+lease)
+	d.raised = now
 	if !slices.Contains(d.followers, node) {
 		d.followers = append(d.followers, node)
 	}
@@ -94,5 +94,8 @@ func (d *Dispute) Agreed(node int32) {
 	d.followers = slices.DeleteFunc(d.followers, func(id int32) bool { return id == node })
 }
 
-// Open reports whether a follower may be objecting.
-func (d *Dispute) Open(now time.Duration) bool { return len(d.followers) > 0 && now < d.until }
+// Open reports whether a follower may be objecting. The dispute outlasts a lease that is granted before the objection arrives.
+// lease is the longest term so far, which a broker that has just started may learn only after Raise.
+func (d *Dispute) Open(now, lease time.Duration) bool {
+	return len(d.followers) > 0 && now < d.raised+max(yieldPatience, objectionDelay+lease)
+}

@@ -248,6 +248,9 @@ func (n *node) Current() bool {
 	return n.w.Bug == KeepsLease || n.w.head.clock().Before(n.lease.Until())
 }
 
+// LongestTerm implements replica.Lease.
+func (n *node) LongestTerm() time.Duration { return n.lease.LongestTerm() }
+
 // tell has the newest image come to the broker in a while.
 func (n *node) tell() {
 	if n.m == nil || n.told {
