@@ -72,14 +72,19 @@ type job struct {
 func (j *job) hasCopy() bool { return j.key != nil || j.value != nil }
 
 // clockSkew is how far the clock of a producer may be ahead of the broker's.
-const clockSkew = time.Minute
+const clockSkew = time.Second
 
-// is reports whether the record at the job's offset is the one that has died. A letter names its topic, which may have been created again.
-func (j *job) is(r *scan.Record) bool {
-	if j.hasCopy() {
-		return bytes.Equal(j.key, r.Key) && bytes.Equal(j.value, r.Value)
+// mismatch says why the record at the job's offset may not be the one that has died, or returns "". A letter has only the name of its
+// topic, which may have been created again.
+func (j *job) mismatch(r *scan.Record) string {
+	switch ahead := r.Timestamp - j.letter.timestamp; {
+	case j.hasCopy() && !(bytes.Equal(j.key, r.Key) && bytes.Equal(j.value, r.Value)):
+		return "is another record now"
+	case !j.hasCopy() && ahead > clockSkew.Milliseconds():
+		return fmt.Sprintf("is %v newer than the letter, so the topic was created again, or the producer's clock is ahead",
+			time.UnixMilli(r.Timestamp).Sub(time.UnixMilli(j.letter.timestamp)))
 	}
-	return r.Timestamp <= j.letter.timestamp+clockSkew.Milliseconds()
+	return ""
 }
 
 // returner is the sink of letters. It collects those of one round of fetches, and then sends their records.
@@ -89,11 +94,12 @@ type returner struct {
 	earlier map[receipt]bool
 	sent    map[identity]bool // in this run
 
-	waiting  map[identity]*job
+	waiting  []*job
 	receipts []receipt // to be written
 
 	targets       map[string]int64 // how many records each topic has got
 	copies, twins int64
+	guesses       int64 // jobs that no copy has confirmed
 	outcome       Progress
 }
 
@@ -108,18 +114,8 @@ func (b *returner) Write(_ context.Context, r *scan.Record) error {
 	fmt.Fprintf(sum, "%s %v %d ", l.Topic, l.Origin(), len(r.Key))
 	sum.Write(r.Key)
 	sum.Write(r.Value)
-	switch id := identity(sum.Sum(nil)); {
-	case b.sent[id]:
-		b.twins++
-		b.receipts = append(b.receipts, receiptOf(r))
-	case b.waiting[id] != nil:
-		b.waiting[id].twins = append(b.waiting[id].twins, receiptOf(r))
-	default:
-		if b.waiting == nil {
-			b.waiting = make(map[identity]*job)
-		}
-		b.waiting[id] = &job{Letter: l, identity: id, letter: receiptOf(r), key: bytes.Clone(r.Key), value: bytes.Clone(r.Value)}
-	}
+	b.waiting = append(b.waiting,
+		&job{Letter: l, identity: identity(sum.Sum(nil)), letter: receiptOf(r), key: bytes.Clone(r.Key), value: bytes.Clone(r.Value)})
 	return nil
 }
 
@@ -186,9 +182,20 @@ func (b *returner) sendTo(ctx context.Context, topic string, jobs []*job) error 
 	var underWay []*job // in the order of the resender's calls of Write
 	out := &Resender{writer: b.Writer, topic: topic, samePartition: true}
 	out.stored = func(number int64) { b.arrived(underWay[number], starts) }
-	send := func(j *job, r *scan.Record) error {
-		underWay = append(underWay, j)
-		return out.Write(ctx, r)
+	first := make(map[identity]*job)
+	send := func(j *job, r *scan.Record) error { // only letters that fit the record can be twins
+		switch {
+		case b.sent[j.identity]:
+			b.twins++
+			b.receipts = append(b.receipts, j.letter)
+		case first[j.identity] != nil:
+			first[j.identity].twins = append(first[j.identity].twins, j.letter)
+		default:
+			first[j.identity] = j
+			underWay = append(underWay, j)
+			return out.Write(ctx, r)
+		}
+		return nil
 	}
 	unread := make(map[Place][]*job)
 	origin.Chosen = []Place{}
@@ -209,8 +216,8 @@ func (b *returner) sendTo(ctx context.Context, topic string, jobs []*job) error 
 	}
 	read, err := origin.Run(ctx, Each(func(r *scan.Record) error {
 		for _, j := range unread[placeOf(r)] {
-			if !j.is(r) {
-				b.outcome.mention("The letter %v stays: %v of %s is another record now.", j.letter.Place, j.Origin(), topic)
+			if why := j.mismatch(r); why != "" {
+				b.outcome.mention("The letter %v stays: %v of %s %s.", j.letter.Place, j.Origin(), topic, why)
 			} else if err := send(j, r); err != nil {
 				return err
 			}
@@ -236,6 +243,9 @@ func (b *returner) arrived(j *job, starts map[int32]int64) {
 	if j.Offset < starts[j.Partition] {
 		b.copies++
 	}
+	if !j.hasCopy() {
+		b.guesses++
+	}
 }
 
 // conclude adds what has become of the letters to the progress of reading them.
@@ -250,6 +260,10 @@ func (b *returner) conclude(p Progress) Progress {
 	if b.copies > 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("Retention has deleted %s; the copies in the letters have no headers.",
 			amount.Of(b.copies, "original")))
+	}
+	if b.guesses > 0 {
+		p.Notes = append(p.Notes, fmt.Sprintf("Only offset and time identify %s, since the letters have no copy. "+
+			"In a topic that was created again, these can be other records.", amount.Of(b.guesses, "job")))
 	}
 	if b.twins > 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("The queue has %s of the same jobs; each job counts once.", amount.Of(b.twins, "more letter")))

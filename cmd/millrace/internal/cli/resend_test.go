@@ -133,8 +133,30 @@ func TestDeadLettersGoBackOnce(t *testing.T) {
 	for i := range jobs {
 		s.write(&kgo.Record{Topic: "jobs", Partition: 1, Value: fmt.Append(nil, i), Timestamp: time.Now().Add(10 * time.Minute)})
 	}
-	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "1/0 of jobs is another record now", "1/2 of jobs is another record now")
+	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "1/0 of jobs is another record now", "newer than the letter")
 	s.run("", "config", "set", "topic", "jobs", "cleanup.policy=compact")
 	s.agree()
 	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "jobs is compacted")
+}
+
+func TestALetterWithoutACopyAfterItsTopicWasCreatedAgain(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.cluster.CreateTopic("jobs", 1)
+	s.cluster.CreateTopic("dlq.jobs", 1, "errors.deadletterqueue.group.enable", "true")
+	s.run("", "config", "set", "group", "w", "errors.deadletterqueue.topic.name=dlq.jobs")
+	s.agree()
+	now := time.Now()
+	letter := func(at time.Time) *kgo.Record {
+		r := &kgo.Record{Topic: "dlq.jobs", Timestamp: at}
+		for key, value := range map[string]string{"group": "w", "topic": "jobs", "partition": "0", "offset": "0"} {
+			r.Headers = append(r.Headers, kgo.RecordHeader{Key: "__dlq.errors." + key, Value: []byte(value)})
+		}
+		return r
+	}
+	s.write(letter(now.Add(-2*time.Second)), &kgo.Record{Topic: "jobs", Value: []byte("new"), Timestamp: now})
+	s.tells(3, "group resend w", "Sent 0 jobs back.", "The letter 0/0 stays", "2s newer than the letter")
+	s.write(letter(now), letter(now))
+	s.tells(3, "group resend w", "Sent 1 job back.", "The letter 0/0 stays", "1 more letter", "Only offset and time identify 1 job")
+	s.tells(3, "group resend w", "Sent 0 jobs back.", "Left out 2 letters")
 }
