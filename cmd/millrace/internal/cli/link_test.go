@@ -172,6 +172,7 @@ func TestACopyStopsWhereItHasMoreThanTheSource(t *testing.T) {
 	if code, out, _ := old.try("", "link", "verify", "us"); code != 1 || !strings.Contains(out, "partition 0, offset 3: the source has other records") {
 		t.Errorf("code %d\n%s", code, out)
 	}
+	old.says("and delete up to 1 record of each partition", "link resume us orders --cut 1 --dry-run")
 	old.says("Resumed orders", "link resume us orders --cut 1")
 	old.comesToSay(`copying +4 +4 `, "link status us orders")
 	old.says("the same: 3 records", "link verify us")
@@ -192,6 +193,9 @@ func TestLinkCommandLines(t *testing.T) {
 	s.refuses(2, "do not go together", "link promote eu orders --all")
 	s.refuses(2, "do not go together", "link promote eu orders --force --plan")
 	s.refuses(2, "needs the names of the topics", "link resume eu --cut 3")
+	for _, line := range []string{"promote eu orders", "alter eu --topics a", "create eu --from " + itself} {
+		s.refuses(2, "do not go together", "link "+line+" --dry-run --plan=false")
+	}
 	s.refuses(2, "nothing to alter", "link alter eu")
 	s.refuses(2, "number of bytes", "link create eu --rate fast --from "+itself)
 	s.refuses(2, "did you mean security.protocol?", "link create eu --config "+file("security.protocl=SSL\n"))

@@ -50,6 +50,11 @@ func TestADrill(t *testing.T) {
 	if code, out, errs := command(t, "mirror", "promote", file, "B", "--dry-run"); code != 1 {
 		t.Errorf("a dry run before the mirror runs: %d %q %q", code, out, errs)
 	}
+	for _, flag := range []string{"--dry-run", "--wait=0s"} {
+		if code, out, errs := command(t, "mirror", "promote", file, "B", "--accept-gaps", flag); code != 1 {
+			t.Errorf("--accept-gaps %s before the mirror runs: %d %q %q", flag, code, out, errs)
+		}
+	}
 	stop := background(t, "mirror", "run", file)
 	if code, out, errs := command(t, "mirror", "promote", file, "B"); code != 0 || !strings.Contains(out, "Clients can go to B.") {
 		t.Errorf("%d %q %q", code, out, errs)

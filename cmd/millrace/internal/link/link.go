@@ -134,6 +134,7 @@ func pauseCommand() *cobra.Command {
 func planFlags(cmd *cobra.Command, plan *bool, help string) {
 	cmd.Flags().BoolVar(plan, "plan", false, help)
 	cmd.Flags().BoolVar(plan, "dry-run", false, "the same as --plan")
+	command.Exclusive(cmd, "plan", "dry-run") // the later one would override the other
 }
 
 // cutFlag adds --cut to a command.
@@ -174,6 +175,10 @@ func resumeCommand() *cobra.Command {
 			}
 			if err := command.Permitted(cmd, l.Resume(cmd.Context(), args[1:], int64(cut))); err != nil {
 				return err
+			}
+			if l.CheckOnly && cut > 0 {
+				return command.Would(cmd, "resume %s, and delete up to %s of each partition",
+					linkOrTopics(args), command.Plural(int64(cut), "record"))
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "%s %s.\n", command.Did(cmd, "Resumed", "Would resume"), linkOrTopics(args))
 			return nil

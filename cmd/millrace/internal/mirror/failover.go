@@ -101,6 +101,11 @@ func lookAhead(cmd *cobra.Command, r *mirror.Runner, region string) (*mirror.Tak
 	if len(flows) == 0 {
 		return nil, fmt.Errorf("no flow leads to %s; the file has the clusters %s", region, strings.Join(r.Layout.Clusters, ", "))
 	}
+	for _, f := range flows {
+		if f.Err != nil && !f.Away { // --accept-gaps does not help with a flow that has never run, or with a target that is down
+			return nil, fmt.Errorf("%s cannot be measured: %w", f.Flow, f.Err)
+		}
+	}
 	command.Unchecked(cmd, "the groups, their members and their offsets")
 	return &mirror.Takeover{Flows: flows}, nil
 }
