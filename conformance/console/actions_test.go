@@ -1,10 +1,13 @@
 package console
 
 import (
+	"fmt"
 	"path/filepath"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/conformance/process"
 )
 
 func TestOneActionOnSeveralTopics(t *testing.T) {
@@ -76,4 +79,72 @@ func TestSecretsOffsetsAndDeadLettersOfAConnector(t *testing.T) {
 	p.click("Replay dead letters")
 	p.click("Replay")
 	p.see("Put 1 record back.")
+}
+
+// hold keeps the page's requests to addresses with an ending back, until the result is called.
+func (p *tab) hold(ending string) (release func()) {
+	until[bool](p, "hold requests", `(() => {
+  const fetch = window.fetch, gate = new Promise(resolve => { window.release = resolve })
+  window.fetch = (url, options) => url.endsWith(`+quote(ending)+`) ? gate.then(() => fetch(url, options)) : fetch(url, options)
+  return true
+})()`)
+	return func() { until[bool](p, "release requests", "window.release() ?? true") }
+}
+
+func TestAnActionOnSeveralRowsDoesWhatItsDialogShows(t *testing.T) {
+	worker := process.FreeAddr(t)
+	kafka, web, _ := up(t, "--connect", worker)
+	c := client(t, kafka)
+	create(t, c, "a", 1, nil)
+	create(t, c, "b", 1, map[string]*string{"min.compaction.lag.ms": new("5000")})
+	begin := func(t *testing.T) *tab {
+		p := open(t, web)
+		p.visit("/topics")
+		p.tick("Choose a")
+		p.tick("Choose b")
+		return p
+	}
+	t.Run("corrected settings reach all rows", func(t *testing.T) {
+		p := begin(t)
+		p.click("Configure")
+		p.fill("Settings", "max.compaction.lag.ms=1000")
+		p.click("Configure 2 topics")
+		p.see("1 of 2 failed.")
+		p.fill("Settings", "max.compaction.lag.ms=9000")
+		p.click("Configure 2 topics")
+		p.see("Configure 2 topics: done.")
+		value := `(await (await fetch('/api/topics/a/configs')).json()).configs.find(c => c.name === 'max.compaction.lag.ms').value`
+		if got := until[string](p, "the setting", value); got != "9000" {
+			t.Errorf("a has %s", got)
+		}
+	})
+	t.Run("a deletion waits for its warnings, and ends with its dialog", func(t *testing.T) {
+		p := begin(t)
+		release := p.hold("/b/backup")
+		p.click("Delete")
+		p.fill("Type 2 topics to confirm", "2 topics")
+		const disabled = `document.querySelector('dialog button.danger').disabled`
+		if until[string](p, "the button", "String("+disabled+")") != "true" {
+			t.Error("the button works before the warnings are there")
+		}
+		release()
+		until[bool](p, "the button works", "!"+disabled)
+		release = p.hold("/topics/a")
+		p.click("Delete 2 topics")
+		p.see("Working…")
+		p.keys("\x1b\x1b\x1b") // a page can refuse only the first Escape
+		until[bool](p, "the dialog closes", "!document.querySelector('dialog')")
+		release()
+		p.see("Delete 2 topics: stopped after 1.")
+		p.visit("/topics")
+		p.tick("Choose b")
+	})
+	t.Run("connectors of one name show their clusters", func(t *testing.T) {
+		send(t, "PUT", web+"/api/connect/connect/connectors/archive/config", fileSink(filepath.Join(t.TempDir(), "out"), "b"))
+		p := open(t, beside(t, fmt.Sprintf("kafka.bootstrap.servers=%s\nconnect.old.url=http://%s\nconnect.new.url=http://%[2]s\n", kafka, worker)))
+		p.visit("/connectors")
+		p.tick("Choose archive (old)")
+		p.click("Delete")
+		p.see("archive (old)")
+	})
 }

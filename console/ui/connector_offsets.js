@@ -62,8 +62,9 @@ export async function replay(address, queue) {
       ]
     },
     button: 'Replay',
-    act: async ({ topic }) => {
+    act: async ({ topic }, isOpen) => {
       for (let step = { more: true }; step.more; redraw()) {
+        if (!isOpen()) throw new Error(`The replay stopped after ${plural(total, 'record')}.`)
         step = await post(`${address}/replay`, { topic, until: step.until })
         for (const n of Object.values(step.topics)) total += n
       }

@@ -2,7 +2,7 @@
 
 import { h, render } from './dom.js'
 import { visible } from './format.js'
-import { named, problem } from './parts.js'
+import { named, problem, say } from './parts.js'
 
 let opened = 0 // for unique ids: a dialog can open another
 
@@ -11,11 +11,13 @@ let opened = 0 // for unique ids: a dialog can open another
 //	title   the heading
 //	fields  (values, redraw) => the content; values are the current values of the form by name
 //	button  the label of the submit button, or a function that returns it; without it there is only Close
-//	act     values => the work, maybe async. If it throws, the dialog shows the error and stays open; it also stays open after false
+//	act     (values, isOpen) => the work, maybe async. After an error, which it shows, or after false the dialog stays open.
+//	        A second Escape or Back closes it during the work, so work in steps ends when isOpen() is false
+//	ready   () => false while the user cannot decide yet
 //	danger  true if the act loses something
 //	type    a name that must be typed before the button works, for acts that delete data
 //	wide    true for a dialog with a table or a large text
-export function dialog({ title, fields, button: label, act, danger, type, wide }) {
+export function dialog({ title, fields, button: label, act, ready = () => true, danger, type, wide }) {
   const box = document.createElement('dialog'), id = `dialog-${++opened}`
   let failure, busy = false, result, button
 
@@ -33,7 +35,7 @@ export function dialog({ title, fields, button: label, act, danger, type, wide }
       failure && problem(failure),
       h('div', { class: 'actions' },
         h('button', { type: 'button', disabled: busy, onclick: () => box.close() }, button ? 'Cancel' : 'Close'),
-        button && h('button', { class: danger ? 'danger' : 'main', disabled: busy || (type !== undefined && now.typed !== type && now.typed !== visible(type)) }, busy ? 'Working…' : button))))
+        button && h('button', { class: danger ? 'danger' : 'main', disabled: busy || !ready() || (type !== undefined && now.typed !== type && now.typed !== visible(type)) }, busy ? 'Working…' : button))))
   }
   const submit = async event => {
     event.preventDefault()
@@ -43,13 +45,14 @@ export function dialog({ title, fields, button: label, act, danger, type, wide }
     failure = undefined
     draw()
     try {
-      result = await act(given)
+      result = await act(given, () => box.open)
       if (result !== false) {
         result ??= true
         box.close()
       }
     } catch (e) {
       failure = e
+      if (!box.open) say(e.message)
     }
     busy = false
     draw()

@@ -5,8 +5,9 @@ import { h } from './dom.js'
 import { plural } from './format.js'
 import { button, loading, named, say, state } from './parts.js'
 
-// selection returns the ticked rows of those that can be chosen. Each row has a name. A table takes the result as its option select.
-export function selection(page, rows, key, noun) {
+// selection returns the ticked rows of those that can be chosen. A table takes the result as its option select.
+// label returns a text that tells a row from all others.
+export function selection(page, rows, key, noun, label = row => row.name) {
   const keys = page.memory.ticked ??= new Set(), open = new Set(rows.map(key))
   for (const k of keys) if (!open.has(k)) keys.delete(k) // a new row with the name of a deleted one is not ticked
   const chosen = rows.filter(row => keys.has(key(row)))
@@ -15,30 +16,31 @@ export function selection(page, rows, key, noun) {
     page.draw()
   }
   return open.size > 0 && {
-    chosen,
-    box(label, some) {
+    chosen, label,
+    box(title, some) {
       some = some.filter(row => open.has(key(row)))
       const checked = some.every(row => keys.has(key(row)))
-      return some.length > 0 && h('input', { type: 'checkbox', 'aria-label': label, checked, onchange: e => set(some, e.target.checked) })
+      return some.length > 0 && h('input', { type: 'checkbox', 'aria-label': title, checked, onchange: e => set(some, e.target.checked) })
     },
     tools: (...buttons) => chosen.length > 0 &&
       [h('span', { class: 'push muted' }, `${plural(chosen.length, noun)} chosen`), buttons, button('Clear', () => set(chosen, false), { class: 'quiet' })],
     action: (verb, options) => button(verb, async () => {
-      set(await forEach(chosen, verb, plural(chosen.length, noun), options), false)
+      set(await forEach(chosen, verb, plural(chosen.length, noun), { label, ...options }), false)
       page.load()
     }, { class: options.danger && 'danger' }),
   }
 }
 
-// forEach lists the rows in a dialog, acts on one after the other, and returns those that succeeded. A repeat takes only the others.
+// forEach lists the rows in a dialog, acts on one after the other, and returns those that succeeded. A repeat with the same values
+// takes only the others.
 //
 //	fields  the content above the list
 //	about   async row => what the user should know of a row before the action
 //	act     async (row, values of the form)
 //	danger  true if the action loses something; the user then types what, such as “2 topics”
-async function forEach(rows, verb, what, { fields, about, act, danger }) {
+async function forEach(rows, verb, what, { label, fields, about, act, danger }) {
   const title = `${verb} ${what}`, done = new Set(), notes = new Map(), failures = new Map()
-  let redraw, closed = false
+  let redraw, applied, closed = false
   const lookUp = async () => {
     for (const row of rows) {
       if (closed) return
@@ -48,22 +50,27 @@ async function forEach(rows, verb, what, { fields, about, act, danger }) {
   }
   const note = row => done.has(row) ? state('done', 'good') : failures.has(row) ? h('span', { class: 'bad' }, failures.get(row))
     : about && (notes.get(row) ?? loading())
-  const all = await dialog({
-    title, button: title, danger, wide: Boolean(about), type: danger ? what : undefined,
+  await dialog({
+    title, button: title, danger, wide: Boolean(about), type: danger ? what : undefined, ready: () => !about || notes.size === rows.length,
     fields: (_, draw) => {
       if (!redraw && about) lookUp()
       redraw = draw
-      return [fields, h('table', h('tbody', rows.map(row => h('tr', h('td', named(row.name)), h('td', note(row))))))]
+      return [fields, h('table', h('tbody', rows.map(row => h('tr', h('td', named(label(row))), h('td', note(row))))))]
     },
-    act: async values => {
+    act: async (values, isOpen) => {
+      if (applied !== JSON.stringify(values)) done.clear()
+      applied = JSON.stringify(values)
+      failures.clear()
       for (const row of rows.filter(row => !done.has(row))) {
+        if (!isOpen()) break
         await act(row, values).then(() => done.add(row), e => failures.set(row, e.message))
         redraw()
       }
-      if (done.size < rows.length) throw new Error(`${rows.length - done.size} of ${rows.length} failed. The button repeats only those.`)
+      if (done.size === rows.length) return say(`${title}: done.`)
+      if (!isOpen()) throw new Error(`${title}: stopped after ${done.size}.`)
+      throw new Error(`${failures.size} of ${rows.length} failed. With the same input, the button repeats only those.`)
     },
   })
   closed = true
-  if (all) say(`${title}: done.`)
   return [...done]
 }

@@ -45,7 +45,7 @@ export function table(page, { name, id = '', columns, rows, key, text, noun = 'r
             c.by ? h('button', { type: 'button', onclick: () => page.ask({ [id + 'sort']: next(c, chosen, down), [id + 'page']: '' }) }, c.title) : c.title)
         }))),
         h('tbody', sorted.slice(from, from + rowsAtOnce).map(row => h('tr', { key: key(row) },
-          select && h('td', { class: 'select' }, select.box(`Choose ${row.name}`, [row])), columns.map(c => h('td', { class: kind(c) }, c.cell(row)))))))),
+          select && h('td', { class: 'select' }, select.box(`Choose ${select.label(row)}`, [row])), columns.map(c => h('td', { class: kind(c) }, c.cell(row)))))))),
     pages > 1 && h('div', { class: 'pages' },
       h('span', `${count(from + 1)}–${count(Math.min(from + rowsAtOnce, sorted.length))} of ${plural(sorted.length, noun)}`),
       h('button', { type: 'button', disabled: at === 1, onclick: () => leaf(at - 1) }, 'Previous'),

@@ -57,7 +57,8 @@ const actions = ({ tools, action, chosen }) => tools(
 
 function list(page, workers) {
   const rows = workers.flatMap(w => (w.connectors ?? []).map(c => ({ ...c, cluster: w.worker })))
-  const select = selection(page, rows.filter(c => may('connectors', 'operate', c.name)), address, 'connector')
+  const select = selection(page, rows.filter(c => may('connectors', 'operate', c.name)), address, 'connector',
+    c => workers.length > 1 ? `${c.name} (${c.cluster})` : c.name)
   return [
     workers.filter(w => w.failure).map(w => problem(w.failure, () => page.load(), workers.length > 1 && `(${w.worker})`)),
     rows.length > 0 && h('div', { class: 'tools' }, finder(page, 'Find a connector'), select && actions(select)),
