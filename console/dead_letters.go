@@ -97,6 +97,7 @@ func (c *Console) resendLetters(r *call) (any, error) {
 	var ask struct {
 		Records []string `json:"records"` // null for all
 		Again   bool     `json:"again"`
+		Guess   bool     `json:"guess"`
 		DryRun  bool     `json:"dryRun"`
 	}
 	if err := r.decode(&ask); err != nil {
@@ -116,7 +117,8 @@ func (c *Console) resendLetters(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	how := transfer.Return{Chosen: chosen, Again: ask.Again, Writer: c.writerUnless(ask.DryRun), Admit: func(topic string) error {
+	how := transfer.Return{Chosen: chosen, Again: ask.Again, Guess: ask.Guess, Writer: c.writerUnless(ask.DryRun)}
+	how.Admit = func(topic string) error {
 		if !r.may(writeTopic, topic) {
 			return errors.New("your user lacks the right to write their topic")
 		}
@@ -125,7 +127,7 @@ func (c *Console) resendLetters(r *call) (any, error) {
 			return errors.New("parts of their topic are hidden from your user, who may also write the dead-letter topic")
 		}
 		return nil
-	}}
+	}
 	return c.newJob(r, func(j *job) error {
 		if !ask.DryRun {
 			j.alone = q.Group

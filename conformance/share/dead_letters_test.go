@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // TestDeadLetterQueue rejects records, and reads them from the dead-letter queue of the group (KIP-1191).
@@ -81,8 +82,12 @@ func TestDeadLetterQueue(t *testing.T) {
 			records = append(records, text)
 		})
 	}
+	var extra string // behind Kafka's headers
+	if os.Getenv("SHARE_SERVER") != "kafka" {
+		extra = " topic.id=" + kafka.TopicID(topics["requests"].ID).String()
+	}
 	for i, got := range records {
-		if want := fmt.Sprintf("record-%d topic=requests partition=0 offset=%[1]d group=of.requests delivery.count=1 message=Offset rejected by client.", i+3); got != want {
+		if want := fmt.Sprintf("record-%d topic=requests partition=0 offset=%[1]d group=of.requests delivery.count=1 message=Offset rejected by client.", i+3) + extra; got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	}

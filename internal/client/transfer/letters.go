@@ -11,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // Letter is what a dead letter says of a record that a share group has archived (KIP-1191).
@@ -21,6 +22,8 @@ type Letter struct {
 	Offset     int64  `json:"offset"`
 	Deliveries int    `json:"deliveries"`
 	Cause      string `json:"cause"`
+
+	topicID kafka.TopicID // zero in letters of Kafka and of older releases
 }
 
 // Origin returns the place of the record in its topic.
@@ -35,6 +38,8 @@ func ParseLetter(headers []record.RecordHeader) (l Letter, is bool) {
 			l.Group = value
 		case "__dlq.errors.topic":
 			l.Topic = value
+		case "__dlq.errors.topic.id":
+			l.topicID, _ = kafka.ParseUUID(value) // an invalid id proves as little as none
 		case "__dlq.errors.partition":
 			partition = value
 		case "__dlq.errors.offset":

@@ -15,16 +15,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/topics"
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // Return says which dead letters go back.
 type Return struct {
 	Chosen []Place      // of the dead-letter topic; nil for all
 	Again  bool         // also those that were sent back before
+	Guess  bool         // also those with neither a copy nor a topic id, by offset and time
 	Writer *live.Writer // as for NewResender; nil makes a dry run
 	// Admit, unless nil, is asked for each topic before anything is read from it. Its error leaves the letters of that topic.
 	Admit func(topic string) error
@@ -74,15 +77,27 @@ func (j *job) hasCopy() bool { return j.key != nil || j.value != nil }
 // clockSkew is how far the clock of a producer may be ahead of the broker's.
 const clockSkew = time.Second
 
-// mismatch says why the record at the job's offset may not be the one that has died, or returns "". A letter has only the name of its
-// topic, which may have been created again.
-func (j *job) mismatch(r *scan.Record) string {
-	switch ahead := r.Timestamp - j.letter.timestamp; {
+// isOf reports whether the letter has the id of a topic.
+func (j *job) isOf(topic kafka.TopicID) bool { return j.topicID == topic && topic != kafka.TopicID{} }
+
+// mismatch says why the record at the job's offset may not be the one that has died, or returns "". A topic with another id can be a
+// restored or linked one, so there a copy may still confirm the record.
+func (j *job) mismatch(r *scan.Record, topic kafka.TopicID, guess bool) string {
+	replaced := cursor.Differ(j.topicID, topic)
+	newer := r.Timestamp-j.letter.timestamp > clockSkew.Milliseconds()
+	switch {
 	case j.hasCopy() && !(bytes.Equal(j.key, r.Key) && bytes.Equal(j.value, r.Value)):
 		return "is another record now"
-	case !j.hasCopy() && ahead > clockSkew.Milliseconds():
+	case replaced && (!j.hasCopy() || newer):
+		return "is in a topic that was created again: its id is not the letter's"
+	case j.hasCopy() || j.isOf(topic):
+		return ""
+	case newer:
 		return fmt.Sprintf("is %v newer than the letter, so the topic was created again, or the producer's clock is ahead",
 			time.UnixMilli(r.Timestamp).Sub(time.UnixMilli(j.letter.timestamp)))
+	case !guess:
+		return "may be another record, since the letter has neither a copy nor the topic's id. " +
+			"If the topic was not created again since, `millrace group resend --guess` sends it"
 	}
 	return ""
 }
@@ -99,7 +114,7 @@ type returner struct {
 
 	targets       map[string]int64 // how many records each topic has got
 	copies, twins int64
-	guesses       int64 // jobs that no copy has confirmed
+	guesses       int64 // jobs that neither a copy nor an id has confirmed
 	outcome       Progress
 }
 
@@ -175,13 +190,14 @@ func (b *returner) sendTo(ctx context.Context, topic string, jobs []*job) error 
 	slices.SortFunc(jobs, func(x, y *job) int {
 		return cmp.Or(comparePlaces(x.Origin(), y.Origin()), comparePlaces(x.letter.Place, y.letter.Place))
 	})
+	id := kafka.TopicID(origin.Topic.Detail.ID)
 	starts := make(map[int32]int64)
 	for _, r := range origin.Ranges {
 		starts[r.Partition] = r.From
 	}
 	var underWay []*job // in the order of the resender's calls of Write
 	out := &Resender{writer: b.Writer, topic: topic, samePartition: true}
-	out.stored = func(number int64) { b.arrived(underWay[number], starts) }
+	out.stored = func(number int64) { b.arrived(underWay[number], id, starts) }
 	first := make(map[identity]*job)
 	send := func(j *job, r *scan.Record) error { // only letters that fit the record can be twins
 		switch {
@@ -216,7 +232,7 @@ func (b *returner) sendTo(ctx context.Context, topic string, jobs []*job) error 
 	}
 	read, err := origin.Run(ctx, Each(func(r *scan.Record) error {
 		for _, j := range unread[placeOf(r)] {
-			if why := j.mismatch(r); why != "" {
+			if why := j.mismatch(r, id, b.Guess); why != "" {
 				b.outcome.mention("The letter %v stays: %v of %s %s.", j.letter.Place, j.Origin(), topic, why)
 			} else if err := send(j, r); err != nil {
 				return err
@@ -234,7 +250,7 @@ func (b *returner) sendTo(ctx context.Context, topic string, jobs []*job) error 
 }
 
 // arrived counts a job that its topic has acknowledged.
-func (b *returner) arrived(j *job, starts map[int32]int64) {
+func (b *returner) arrived(j *job, topic kafka.TopicID, starts map[int32]int64) {
 	b.sent[j.identity] = true
 	b.receipts = append(append(b.receipts, j.letter), j.twins...)
 	b.twins += int64(len(j.twins))
@@ -243,7 +259,7 @@ func (b *returner) arrived(j *job, starts map[int32]int64) {
 	if j.Offset < starts[j.Partition] {
 		b.copies++
 	}
-	if !j.hasCopy() {
+	if !j.hasCopy() && !j.isOf(topic) {
 		b.guesses++
 	}
 }
@@ -262,7 +278,7 @@ func (b *returner) conclude(p Progress) Progress {
 			amount.Of(b.copies, "original")))
 	}
 	if b.guesses > 0 {
-		p.Notes = append(p.Notes, fmt.Sprintf("Only offset and time identify %s, since the letters have no copy. "+
+		p.Notes = append(p.Notes, fmt.Sprintf("Only offset and time identify %s, since the letters have no copy and no topic id. "+
 			"In a topic that was created again, these can be other records.", amount.Of(b.guesses, "job")))
 	}
 	if b.twins > 0 {

@@ -135,6 +135,7 @@ func (p *partition) writeDeadLetters(records []DeadLetter) error {
 	}
 	settings := p.m.settings(p.group)
 	b := deadLetterBatch{p: p, most: most, topic: []byte(p.topicName()), partition: []byte(strconv.Itoa(int(p.partition))), group: []byte(p.group)}
+	b.topicID = []byte(p.topic.String())
 	b.Reset(record.NewBuilderOptions())
 	for _, r := range records {
 		next := r.First
@@ -218,10 +219,11 @@ type deadLetterBatch struct {
 	p                       *partition
 	most                    int
 	topic, partition, group []byte
+	topicID                 []byte
 }
 
 // add adds a record with the headers of KIP-1191. It writes the batch before if that is full. The record has a key and a value if there is an
-// original to copy.
+// original to copy. The headers that Kafka lacks come last, and only where they fit: they never cost a letter or its copy.
 func (b *deadLetterBatch) add(l *DeadLetter, offset int64, original *record.Record) error {
 	reason := "Offset delivery count exceeded the threshold."
 	if l.Rejected {
@@ -239,11 +241,16 @@ func (b *deadLetterBatch) add(l *DeadLetter, offset int64, original *record.Reco
 		r.Key, r.Value = original.Key, original.Value
 	}
 	const slack = 32 // for fields whose size depends on the position in the batch
-	if record.HeaderLen+record.Size(&r, 0, 0)+slack > b.most {
+	fits := func() bool { return record.HeaderLen+record.Size(&r, 0, 0)+slack <= b.most }
+	extras := []record.RecordHeader{{Key: []byte("__dlq.errors.topic.id"), Value: b.topicID}}
+	if !fits() {
 		why := fmt.Sprintf("Its %d bytes are too large for max.message.bytes of the dead-letter topic.", len(r.Key)+len(r.Value))
 		r.Key, r.Value = nil, nil
-		r.Headers = append(r.Headers, record.RecordHeader{Key: []byte("__dlq.errors.copy.omitted"), Value: []byte(why)})
-		if record.HeaderLen+record.Size(&r, 0, 0)+slack > b.most {
+		extras = append(extras, record.RecordHeader{Key: []byte("__dlq.errors.copy.omitted"), Value: []byte(why)})
+	}
+	for _, h := range extras {
+		r.Headers = append(r.Headers, h)
+		if !fits() {
 			r.Headers = r.Headers[:len(r.Headers)-1]
 		}
 	}

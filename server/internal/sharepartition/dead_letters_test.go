@@ -3,6 +3,7 @@ package sharepartition
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -52,12 +53,14 @@ func TestDeadLetters(t *testing.T) {
 		defer n.close()
 		n.shares.o.DeadLetters = queue
 		n.apply(&wire.FeatureLevelRecord{Name: metadata.ShareVersionFeature, FeatureLevel: 2})
+		id := " topic.id=" + topicT.String()
 		n.join("a", 1)
 		n.append(0, 20)
 		check(t, "records", n.fetch("a", 100, 1e9), "0: 0-19*1")
 		check(t, "reject", n.acknowledge("a", 0, 3, 3, ackReject), kafka.None)
 		synctest.Wait()
-		check(t, "the queue", strings.Join(queue.records, "\n"), "g/0 4 topic=t partition=0 offset=3 group=g delivery.count=1 message=Offset rejected by client.")
+		check(t, "the queue", strings.Join(queue.records, "\n"),
+			"g/0 4 topic=t partition=0 offset=3 group=g delivery.count=1 message=Offset rejected by client."+id)
 		check(t, "release", n.acknowledge("a", 0, 4, 19, ackRelease), kafka.None)
 		check(t, "accept", n.acknowledge("a", 0, 0, 2, ackAccept), kafka.None)
 		synctest.Wait()
@@ -68,7 +71,8 @@ func TestDeadLetters(t *testing.T) {
 		check(t, "release", n.acknowledge("a", 0, 4, 19, ackRelease), kafka.None)
 		synctest.Wait()
 		check(t, "records in the queue", len(queue.records), 17)
-		check(t, "the last record", queue.records[16], "g/0 20 topic=t partition=0 offset=19 group=g delivery.count=2 message=Offset delivery count exceeded the threshold.")
+		check(t, "the last record", queue.records[16],
+			"g/0 20 topic=t partition=0 offset=19 group=g delivery.count=2 message=Offset delivery count exceeded the threshold."+id)
 		for _, size := range queue.sizes {
 			if size > queue.most {
 				t.Errorf("a batch of %d bytes", size)
@@ -84,4 +88,17 @@ func TestDeadLetters(t *testing.T) {
 		synctest.Wait()
 		check(t, "stored start offset", n.persister.state("g", topicT, 0).start, 21)
 	})
+}
+
+func TestTheTopicIDNeverCostsALetterItsCopy(t *testing.T) {
+	var forms []string
+	for size := 1; size < 1000; size++ {
+		b := deadLetterBatch{most: 1000, topicID: []byte(topicT.String())}
+		b.Reset(record.NewBuilderOptions())
+		check(t, "add", b.add(&DeadLetter{}, 0, &record.Record{Value: make([]byte, size)}), nil)
+		batch := string(b.Build(nil))
+		check(t, "it fits", len(batch) <= b.most, true)
+		forms = append(forms, fmt.Sprintf("copy=%t id=%t", !strings.Contains(batch, "copy.omitted"), strings.Contains(batch, "topic.id")))
+	}
+	check(t, "by size", strings.Join(slices.Compact(forms), ", "), "copy=true id=true, copy=true id=false, copy=false id=true")
 }

@@ -96,6 +96,7 @@ func TestDeadLettersGoBackOnce(t *testing.T) {
 		headers := []kgo.RecordHeader{{Key: "trace", Value: []byte{0, byte(i)}}, {Key: "none"}}
 		jobs = append(jobs, &kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("k"), Value: []byte(value), Headers: headers})
 	}
+	jobs[2].Timestamp = time.Now().Add(10 * time.Minute) // its letter has no copy, and the id outweighs the time
 	s.write(jobs...)
 	s.reject(3)
 	s.tells(0, "consume dlq.jobs -F %h", "__dlq.errors.copy.omitted=Its 3005 bytes are too large")
@@ -131,15 +132,21 @@ func TestDeadLettersGoBackOnce(t *testing.T) {
 	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "there is no topic jobs")
 	s.cluster.CreateTopic("jobs", 2)
 	for i := range jobs {
-		s.write(&kgo.Record{Topic: "jobs", Partition: 1, Value: fmt.Append(nil, i), Timestamp: time.Now().Add(10 * time.Minute)})
+		s.write(&kgo.Record{Topic: "jobs", Partition: 1, Value: fmt.Append(nil, i), Timestamp: time.Now().Add(-10 * time.Minute)})
 	}
-	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "1/0 of jobs is another record now", "newer than the letter")
+	s.tells(3, "group resend w --again --guess", "Sent 0 jobs back.", "1/0 of jobs is another record now", "its id is not the letter's")
+	for ahead, want := range map[time.Duration]string{-time.Hour: "Would send 1 job back.", 10 * time.Minute: "Would send 0 jobs back."} {
+		s.run("", "topic", "delete", "jobs")
+		s.cluster.CreateTopic("jobs", 2)
+		s.write(&kgo.Record{Topic: "jobs", Partition: 1, Key: jobs[0].Key, Value: jobs[0].Value, Timestamp: time.Now().Add(ahead)})
+		s.tells(3, "group resend w --again --dry-run", want) // a restored record, or a new one that looks the same
+	}
 	s.run("", "config", "set", "topic", "jobs", "cleanup.policy=compact")
 	s.agree()
 	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "jobs is compacted")
 }
 
-func TestALetterWithoutACopyAfterItsTopicWasCreatedAgain(t *testing.T) {
+func TestALetterWithoutCopyAndIDNeedsGuess(t *testing.T) {
 	t.Parallel()
 	s := newShell(t)
 	s.cluster.CreateTopic("jobs", 1)
@@ -157,6 +164,7 @@ func TestALetterWithoutACopyAfterItsTopicWasCreatedAgain(t *testing.T) {
 	s.write(letter(now.Add(-2*time.Second)), &kgo.Record{Topic: "jobs", Value: []byte("new"), Timestamp: now})
 	s.tells(3, "group resend w", "Sent 0 jobs back.", "The letter 0/0 stays", "2s newer than the letter")
 	s.write(letter(now), letter(now))
-	s.tells(3, "group resend w", "Sent 1 job back.", "The letter 0/0 stays", "1 more letter", "Only offset and time identify 1 job")
+	s.tells(3, "group resend w", "Sent 0 jobs back.", "neither a copy nor the topic's id", "--guess")
+	s.tells(3, "group resend w --guess", "Sent 1 job back.", "The letter 0/0 stays", "1 more letter", "Only offset and time identify 1 job")
 	s.tells(3, "group resend w", "Sent 0 jobs back.", "Left out 2 letters")
 }
