@@ -59,7 +59,9 @@ func (s selection) run(ctx context.Context, to transfer.Sink, report func(transf
 	p, err := s.Run(ctx, to, report)
 	if s.where != nil {
 		p.Problems = append(p.Problems, s.where.Problems()...)
+		p.Note(s.where.Notes()...)
 	}
+	p.Note(s.decoder.Notes()...)
 	return p, err
 }
 

@@ -115,8 +115,9 @@ func (c *Console) searchRecords(r *call) (any, error) {
 		next.at[l.partition] = s.position(l)
 	}
 	v.Next, v.Scanned, v.Problems, v.Notes = next.String(), s.searched(), append([]string{}, s.Problems...), append([]string{}, w.notes...)
+	v.Notes = append(v.Notes, d.Notes()...)
 	if w.where != nil {
-		v.Problems, v.Notes = append(v.Problems, w.where.Problems()...), append(v.Notes, w.where.Notes()...)
+		v.Problems, v.Notes = append(v.Problems, w.where.Problems()...), slices.Compact(append(v.Notes, w.where.Notes()...))
 	}
 	return v, nil
 }

@@ -54,7 +54,7 @@ export async function watch(title, t, outcome, { label, act } = {}) {
 }
 
 // report says how a transfer has ended that no dialog shows.
-const report = (title, t, outcome) => t.state === 'done' && !t.problems ? say(outcome(t))
+const report = (title, t, outcome) => t.state === 'done' && !t.problems && !t.notes ? say(outcome(t))
   : dialog({ title, fields: () => [h('p', outcome(t)), remarks(t)] })
 
 const placesOf = records => records.map(r => `${r.partition}/${r.offset}`)

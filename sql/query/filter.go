@@ -76,4 +76,4 @@ func (f *Filter) Problems() []string {
 }
 
 // Notes returns hints, such as a field that no record had.
-func (f *Filter) Notes() []string { return f.plan.Notes() }
+func (f *Filter) Notes() []string { return append(f.in.decoder.Notes(), f.plan.Notes()...) }

@@ -182,7 +182,8 @@ func (q *Query) Stream(ctx context.Context, emit func(Row) error, flush func() e
 	}
 	a := &q.answer
 	for _, in := range q.topics() {
-		a.Incomplete, a.Notes = append(a.Incomplete, in.problems()...), slices.Concat(a.Notes, in.notes, in.keys.notes(in.name))
+		a.Incomplete = append(a.Incomplete, in.problems()...)
+		a.Notes = slices.Concat(a.Notes, in.notes, in.keys.notes(in.name), in.decoder.Notes())
 	}
 	a.Notes = append(a.Notes, q.plan.Notes()...)
 	a.Read, a.Bytes, a.Took = q.meter.Read, q.meter.Fetched, time.Since(began)

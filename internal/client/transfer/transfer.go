@@ -103,6 +103,15 @@ func (p *Progress) mention(format string, args ...any) {
 	}
 }
 
+// Note adds the notes that the progress lacks.
+func (p *Progress) Note(texts ...string) {
+	for _, text := range texts {
+		if !slices.Contains(p.Notes, text) {
+			p.Notes = append(p.Notes, text)
+		}
+	}
+}
+
 var errLimit = errors.New("the transfer has its limit")
 
 // Run gives the selected records to a sink, those of one partition in order. If it returns no error and no Problems, all have arrived.

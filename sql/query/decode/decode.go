@@ -88,6 +88,7 @@ type Decoder struct {
 	unknown map[reference]error // the registry does not have them
 	away    error
 	awayAt  time.Time
+	unsure  bool // an integer was guessed because the registry was away
 }
 
 // New returns a decoder. Without a lookup, records with schemas are binary.
@@ -119,6 +120,15 @@ func (d *Decoder) Read(part Part, b []byte, headers []record.RecordHeader) Opene
 	return opened
 }
 
+// Notes returns sentences about guesses that may be wrong, and that no Err has reported.
+func (d *Decoder) Notes() []string {
+	if !d.unsure {
+		return nil
+	}
+	return []string{"The schema registry cannot be asked, so keys or values of 8 bytes were read as integers. " +
+		"If they have a schema, the result is wrong."}
+}
+
 func braced(b []byte) bool { return len(b) > 0 && b[0] == '{' && b[len(b)-1] == '}' }
 
 // guess decodes bytes that say by themselves what they are.
@@ -133,6 +143,7 @@ func (d *Decoder) guess(b []byte) Opened {
 		opened.Datum = plan.Datum{Bytes: strconv.AppendInt(nil, int64(int32(binary.BigEndian.Uint32(b))), 10), Form: plan.Guessed}
 	case len(b) == 8:
 		opened.Datum = plan.Datum{Bytes: strconv.AppendInt(nil, int64(binary.BigEndian.Uint64(b)), 10), Form: plan.Guessed}
+		d.unsure = d.unsure || errors.Is(err, errAway)
 	case errors.Is(err, errUnknown):
 		opened.Datum = plan.Datum{Bytes: b, Form: plan.Binary}
 	default:

@@ -58,6 +58,7 @@ func (r reference) String() string { return cmp.Or(r.guid, fmt.Sprint(r.id)) }
 
 var (
 	errUnknown = errors.New("the registry has no schema")
+	errAway    = errors.New("the schema registry cannot be asked")
 	errZero    = fmt.Errorf("%w 0", errUnknown)
 	wireFormat sr.ConfluentHeader
 )
@@ -86,10 +87,7 @@ func (d *Decoder) Use(part Part, name string, find Finder) error {
 // byDeclared decodes bytes by the schema that Use or a header names. If there is none, it returns neither JSON nor an error.
 func (d *Decoder) byDeclared(part Part, b []byte, headers []record.RecordHeader) (Opened, error) {
 	if s := d.named[part]; s != nil {
-		if s.language == format.JSON && len(b) > 0 && b[0] == 0 { // it has an id in front. The other languages refuse it themselves
-			return Opened{}, nil
-		}
-		return d.decode(s, s.index, b)
+		return d.decodeBare(s, s.index, b)
 	}
 	var named []byte
 	for _, h := range headers {
@@ -113,6 +111,15 @@ func (d *Decoder) byDeclared(part Part, b []byte, headers []record.RecordHeader)
 		if index, _, err = wireFormat.DecodeIndex(rest, format.MaxDepth); err != nil {
 			return Opened{}, fmt.Errorf("its header %s names no message: %w", part.Header(), err)
 		}
+	}
+	return d.decodeBare(s, index, b)
+}
+
+// decodeBare is decode for bytes that should have no id in front. JSON with an id gets neither a result nor an error; the other languages
+// refuse an id themselves.
+func (d *Decoder) decodeBare(s *schema, index []int, b []byte) (Opened, error) {
+	if s.language == format.JSON && len(b) > 0 && b[0] == 0 {
+		return Opened{}, nil
 	}
 	return d.decode(s, index, b)
 }
@@ -183,7 +190,7 @@ func (d *Decoder) find(r reference) (*schema, error) {
 		return nil, d.unknown[r]
 	}
 	if err != nil {
-		d.away, d.awayAt = fmt.Errorf("the schema registry cannot be asked: %w", err), time.Now()
+		d.away, d.awayAt = fmt.Errorf("%w: %w", errAway, err), time.Now()
 		return nil, d.away
 	}
 	s = d.schemaOf(parsed, r.String())

@@ -221,3 +221,46 @@ func TestAnInterruptedLookupPrintsAndCommitsNothing(t *testing.T) {
 		s.is(s.run("", "consume", "t", "--"+kind, kind, "--registry", "off", "-n", "1"), framed)
 	}
 }
+
+func TestAnIntegerThatIsGuessedWithoutTheRegistryHasANote(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	refusing := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	defer refusing.Close()
+	s.cluster.CreateTopic("t", 1)
+	s.write(&kgo.Record{Topic: "t", Key: []byte("\x00\x00\x00\x00\x01\xa0\x9c\x01"), Value: []byte("{}")}) // 10000 in Avro
+	const note = "were read as integers"
+	for _, line := range []string{"export t -o csv", "export t --where key=10000", "resend t t --where key=10000 --dry-run"} {
+		s.tells(0, line+" --registry "+refusing.URL, note)
+	}
+	s.fails(0, note, "", "sql", "select key from t", "-o", "json", "--registry", refusing.URL)
+	pages := s.console(console.Config{Registry: &console.Service{URL: refusing.URL}})
+	if got := pages.do("GET", "/api/topics/t/records", nil, nil); !strings.Contains(got, note) {
+		t.Errorf("the search answers %s", got)
+	}
+	for search, want := range map[string]string{"": note, "?where=" + url.QueryEscape("nope = 1"): "has a field"} {
+		var view struct{ ID string }
+		pages.do("POST", "/api/topics/t/export"+search, object{"format": "csv"}, &view)
+		pages.do("GET", "/api/transfers/"+view.ID+"/file", nil, nil)
+		if got := pages.do("GET", "/api/transfers/"+view.ID, nil, nil); !strings.Contains(got, want) {
+			t.Errorf("the export%s ends with %s", search, got)
+		}
+	}
+}
+
+func TestASchemasIDInFrontAndInAHeader(t *testing.T) {
+	t.Parallel()
+	s := newRegistryShell(t)
+	s.cluster.CreateTopic("t", 1)
+	schema := s.file("j.json", `{"type":"object"}`)
+	for i, c := range [][2]string{{"--value-schema", "__key_schema_id"}, {"--key-schema", "__value_schema_id"}} {
+		s.fails(0, "", `{"a":1}`, "produce", "t", "-k", "{}", "-H", "__key_schema_id=x", "-H", "__value_schema_id=x",
+			c[0], schema, "--registry", s.url)
+		if left := s.stored("t")[i].Headers; len(left) != 1 || left[0].Key != c[1] {
+			t.Errorf("%s leaves the headers %q", c[0], left)
+		}
+	}
+	framed := s.stored("t")[0].Value
+	s.write(&kgo.Record{Topic: "t", Value: framed, Headers: []kgo.RecordHeader{{Key: "__value_schema_id", Value: framed[:5]}}})
+	s.tells(0, "export t --where a=1 --registry "+s.url, `"offset":2`)
+}

@@ -31,6 +31,8 @@ func TestResendAndExportChooseRecords(t *testing.T) {
 	s := newShell(t)
 	s.cluster.CreateTopic("orders", 2)
 	s.cluster.CreateTopic("twin", 2)
+	s.tells(2, "resend orders twin --partition=", "--partition is empty")
+	s.tells(2, "resend orders twin --count=0", "--count is 0")
 	s.cluster.CreateTopic("small", 1, "max.message.bytes", "200")
 	s.run(`007:{"n":1}`+"\n"+`b:{"n":2}`+"\n"+`c:{"n":"x"}`+"\n", "produce", "orders", "-p", "1", "-K", ":", "-H", "h=v")
 	aborting := s.cluster.Client(kgo.TransactionalID("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))

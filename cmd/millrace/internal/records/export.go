@@ -39,6 +39,7 @@ that a spreadsheet would run or rewrite gets an apostrophe in front. If records 
 
 func export(cmd *cobra.Command, o *selectionFlags, topic, output string) error {
 	file := transfer.NewJSON(cmd.OutOrStdout(), topic)
+	guesses := func() []string { return nil }
 	switch output {
 	case "json":
 	case "csv":
@@ -46,6 +47,7 @@ func export(cmd *cobra.Command, o *selectionFlags, topic, output string) error {
 		if err != nil {
 			return err
 		}
+		guesses = d.Notes
 		warn := doubts(cmd)
 		file = transfer.NewCSV(cmd.OutOrStdout(), func(r *scan.Record) record.Record {
 			key, value := d.Read(decode.KeyPart, r.Key, r.Headers), d.Read(decode.ValuePart, r.Value, r.Headers)
@@ -65,6 +67,7 @@ func export(cmd *cobra.Command, o *selectionFlags, topic, output string) error {
 		return err
 	}
 	p, err := o.run(cmd, s, file)
+	p.Note(guesses()...)
 	if err == nil && command.Terminal(cmd.ErrOrStderr()) {
 		cmd.PrintErrf("Exported %s of %s.\n", command.Plural(p.Written, "record"), command.Grouped(p.Read))
 	}

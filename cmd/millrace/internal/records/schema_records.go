@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -119,6 +120,11 @@ func (o *recordSchemas) encoding(cmd *cobra.Command, topic string, parse parser)
 			if r.Value, err = o.encode(ctx, value, topic, r.Value); err != nil {
 				return nil, fmt.Errorf("the value: %w", schema.ExplainRegistry(err))
 			}
+		}
+		if err == nil { // the id now stands in front, and readers would prefer that of a header
+			r.Headers = slices.DeleteFunc(r.Headers, func(h kgo.RecordHeader) bool {
+				return key != nil && h.Key == decode.KeyPart.Header() || value != nil && h.Key == decode.ValuePart.Header()
+			})
 		}
 		return r, err
 	}, nil

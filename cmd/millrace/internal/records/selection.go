@@ -69,8 +69,11 @@ func chosenRecords(cmd *cobra.Command, words []string) ([]transfer.Place, error)
 
 // choose returns what the flags select of a topic now.
 func (o *selectionFlags) choose(cmd *cobra.Command, cl *command.Cluster, topic string) (s transfer.Selection, err error) {
-	if o.count < 0 {
+	if o.count <= 0 && cmd.Flags().Changed("count") {
 		return s, command.Usagef("--count is %d; it is how many records to take at most", o.count)
+	}
+	if o.partitions == "" && cmd.Flags().Changed("partition") {
+		return s, command.Usagef("--partition is empty; leave it out for all partitions")
 	}
 	s.Limit = o.count
 	if s.Chosen, err = chosenRecords(cmd, o.records); err != nil {
