@@ -31,6 +31,8 @@ func TestResendAndExportChooseRecords(t *testing.T) {
 	s := newShell(t)
 	s.cluster.CreateTopic("orders", 2)
 	s.cluster.CreateTopic("twin", 2)
+	s.tells(2, "resend orders twin --partition=", "--partition is empty")
+	s.tells(2, "resend orders twin --count=0", "--count is 0")
 	s.cluster.CreateTopic("small", 1, "max.message.bytes", "200")
 	s.run(`007:{"n":1}`+"\n"+`b:{"n":2}`+"\n"+`c:{"n":"x"}`+"\n", "produce", "orders", "-p", "1", "-K", ":", "-H", "h=v")
 	aborting := s.cluster.Client(kgo.TransactionalID("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -96,6 +98,7 @@ func TestDeadLettersGoBackOnce(t *testing.T) {
 		headers := []kgo.RecordHeader{{Key: "trace", Value: []byte{0, byte(i)}}, {Key: "none"}}
 		jobs = append(jobs, &kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("k"), Value: []byte(value), Headers: headers})
 	}
+	jobs[2].Timestamp = time.Now().Add(10 * time.Minute) // its letter has no copy, and the id outweighs the time
 	s.write(jobs...)
 	s.reject(3)
 	s.tells(0, "consume dlq.jobs -F %h", "__dlq.errors.copy.omitted=Its 3005 bytes are too large")
@@ -131,10 +134,39 @@ func TestDeadLettersGoBackOnce(t *testing.T) {
 	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "there is no topic jobs")
 	s.cluster.CreateTopic("jobs", 2)
 	for i := range jobs {
-		s.write(&kgo.Record{Topic: "jobs", Partition: 1, Value: fmt.Append(nil, i), Timestamp: time.Now().Add(10 * time.Minute)})
+		s.write(&kgo.Record{Topic: "jobs", Partition: 1, Value: fmt.Append(nil, i), Timestamp: time.Now().Add(-10 * time.Minute)})
 	}
-	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "1/0 of jobs is another record now", "1/2 of jobs is another record now")
+	s.tells(3, "group resend w --again --guess", "Sent 0 jobs back.", "1/0 of jobs is another record now", "its id is not the letter's")
+	for ahead, want := range map[time.Duration]string{-time.Hour: "Would send 1 job back.", 10 * time.Minute: "Would send 0 jobs back."} {
+		s.run("", "topic", "delete", "jobs")
+		s.cluster.CreateTopic("jobs", 2)
+		s.write(&kgo.Record{Topic: "jobs", Partition: 1, Key: jobs[0].Key, Value: jobs[0].Value, Timestamp: time.Now().Add(ahead)})
+		s.tells(3, "group resend w --again --dry-run", want) // a restored record, or a new one that looks the same
+	}
 	s.run("", "config", "set", "topic", "jobs", "cleanup.policy=compact")
 	s.agree()
 	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "jobs is compacted")
+}
+
+func TestALetterWithoutCopyAndIDNeedsGuess(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.cluster.CreateTopic("jobs", 1)
+	s.cluster.CreateTopic("dlq.jobs", 1, "errors.deadletterqueue.group.enable", "true")
+	s.run("", "config", "set", "group", "w", "errors.deadletterqueue.topic.name=dlq.jobs")
+	s.agree()
+	now := time.Now()
+	letter := func(at time.Time) *kgo.Record {
+		r := &kgo.Record{Topic: "dlq.jobs", Timestamp: at}
+		for key, value := range map[string]string{"group": "w", "topic": "jobs", "partition": "0", "offset": "0"} {
+			r.Headers = append(r.Headers, kgo.RecordHeader{Key: "__dlq.errors." + key, Value: []byte(value)})
+		}
+		return r
+	}
+	s.write(letter(now.Add(-2*time.Second)), &kgo.Record{Topic: "jobs", Value: []byte("new"), Timestamp: now})
+	s.tells(3, "group resend w", "Sent 0 jobs back.", "The letter 0/0 stays", "2s newer than the letter")
+	s.write(letter(now), letter(now))
+	s.tells(3, "group resend w", "Sent 0 jobs back.", "neither a copy nor the topic's id", "--guess")
+	s.tells(3, "group resend w --guess", "Sent 1 job back.", "The letter 0/0 stays", "1 more letter", "Only offset and time identify 1 job")
+	s.tells(3, "group resend w", "Sent 0 jobs back.", "Left out 2 letters")
 }
