@@ -4,21 +4,29 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"maps"
+	"math"
 	"os"
 	"path"
 	"slices"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
 // A start deletes the journal, which may have the only copy of the last records of a log whose directory was moved away. So it first
-// copies that log's entries into a kept file, in the format of a half. The start that finds the log again replays the file and deletes it.
-// The end of the replica deletes it too.
+// copies that log's entries into a kept file, in the format of a half. The operator may then put anything in the log's place, such as a
+// backup or the directory of another replica. Two rules cover that:
 //
-// Its entries name the floor of the missing log, and apply only to that floor: a release that ignores the file may have run since.
+//  1. The file stays until the log opens and reaches its floor, or the replica ends.
+//  2. Its bytes only fill in what a segment lacks. A segment that contradicts them gets none.
+//
+// Its entries name the floor of the log, and apply only to that floor: a release that ignores the file may have run since.
 
 const keptPrefix = "millrace-journal.kept."
 
@@ -49,7 +57,76 @@ func (r *replay) readKept(dir string) error {
 			err = r.readKeptFile(path.Join(dir, name), floors)
 		}
 	}
-	return err
+	if err != nil {
+		return err
+	}
+	var fitting []replayFile
+	for _, file := range r.files {
+		switch fits, err := r.fits(file); {
+		case err != nil:
+			return err
+		case fits:
+			fitting = append(fitting, file)
+		default:
+			delete(r.runs, file)
+		}
+	}
+	r.files = fitting
+	return nil
+}
+
+// fits reports whether the entries of a segment leave no hole in it, repeat no offset of the next one, and change only the zeros that a
+// power cut leaves.
+func (r *replay) fits(file replayFile) (bool, error) {
+	f, err := r.open(file, os.O_RDONLY)
+	if f == nil {
+		return false, err
+	}
+	defer f.Close()
+	info, err := r.fs.Stat(r.name(file))
+	if err != nil {
+		return false, err
+	}
+	next, err := r.nextBase(file)
+	if err != nil {
+		return false, err
+	}
+	fits, size := true, info.Size()
+	_, err = r.differing(f, file, func(want []byte, position int64) error {
+		there := make([]byte, len(want))
+		if _, err := f.ReadAt(there, position); err != nil && err != io.EOF {
+			return err
+		}
+		fits = fits && position <= size && lastBaseOffset(want) < next &&
+			slices.EqualFunc(there, want, func(has, wanted byte) bool { return has == wanted || has == 0 })
+		size = max(size, position+int64(len(want)))
+		return nil
+	})
+	return fits, err
+}
+
+// nextBase returns the offset at which the following segment begins, or the greatest offset.
+func (r *replay) nextBase(file replayFile) (int64, error) {
+	entries, err := r.fs.ReadDir(path.Dir(r.name(file)))
+	next := int64(math.MaxInt64)
+	for _, e := range entries {
+		if base, kind, state, ok := segment.ParseFileName(e.Name()); ok && kind == segment.LogSuffix && state == "" && base > file.base {
+			next = min(next, base)
+		}
+	}
+	return next, err
+}
+
+// lastBaseOffset returns the offset at which the last of some whole batches begins.
+func lastBaseOffset(batches []byte) (offset int64) {
+	for len(batches) > 0 {
+		batch, rest, err := record.Next(batches)
+		if err != nil {
+			break
+		}
+		offset, batches = batch.BaseOffset(), rest
+	}
+	return offset
 }
 
 func (r *replay) readKeptFile(name string, floors map[kafka.TopicIDPartition]int64) error {
@@ -68,15 +145,18 @@ func (r *replay) readKeptFile(name string, floors map[kafka.TopicIDPartition]int
 	return r.takeAll(s, nil)
 }
 
-// keepMissing leaves a kept file for each missing log that has entries, and for no other. It precedes the floor of a start.
+// keepMissing leaves a kept file for each missing or damaged log that has entries, and for no other. It precedes the floor of a start.
 func (j *journal) keepMissing() error {
 	d := j.dir
 	if d.clean {
 		return nil
 	}
 	j.kept = map[string]bool{}
-	if err := j.writeAllKept(); isFull(err) {
-		d.log.Error("the disk has no space to keep the last records of logs whose directories are missing", "dir", d.Path, "err", err)
+	floors := map[kafka.TopicIDPartition]int64{}
+	maps.Copy(floors, d.missing)
+	maps.Copy(floors, d.unopened)
+	if err := d.WithReserve(func() error { return j.writeAllKept(floors) }); isFull(err) {
+		d.log.Error("the disk has no space to keep the last records of logs that are missing or damaged", "dir", d.Path, "err", err)
 	} else if err != nil {
 		return err
 	}
@@ -88,31 +168,35 @@ func (j *journal) keepMissing() error {
 	for _, name := range names {
 		j.kept[name], needless[name] = true, true
 	}
-	for log := range d.missing {
+	for log := range floors {
 		delete(needless, keptFile(log))
 	}
 	return j.dropKept(slices.DeleteFunc(names, func(name string) bool { return !needless[name] }))
 }
 
-func (j *journal) writeAllKept() error {
+// writeAllKept copies what the halves have of these logs. One that an earlier start has kept was offline since, and has nothing newer.
+func (j *journal) writeAllKept(floors map[kafka.TopicIDPartition]int64) error {
 	d := j.dir
-	if len(d.missing) == 0 {
+	if len(floors) == 0 {
 		return nil
 	}
-	r, _, err := readJournal(d.fs, d.Path, d.Path)
+	r, err := newReplay(d.fs, d.Path, d.Path)
 	if err != nil {
 		return err
 	}
 	defer r.close()
+	if _, err := r.readHalves(d.Path); err != nil {
+		return err
+	}
 	files := map[kafka.TopicIDPartition][]replayFile{}
 	for _, f := range r.files {
 		log := kafka.TopicIDPartition{TopicID: r.ids[f.partition], Partition: f.partition.Partition}
-		if d.missing[log] > 0 && r.isAway(f.partition) {
+		if floors[log] > 0 {
 			files[log] = append(files[log], f)
 		}
 	}
 	for _, log := range sortedKeys(files) {
-		if err := r.writeKept(d.File(keptFile(log)), files[log], d.missing[log]); err != nil {
+		if err := r.writeKept(d.File(keptFile(log)), files[log], floors[log]); err != nil {
 			return err
 		}
 	}

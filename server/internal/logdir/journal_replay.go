@@ -65,26 +65,32 @@ func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (ends map[ka
 
 // readJournal lists what the journal in one directory has for logs in another, or the same. The caller closes the result.
 func readJournal(fsys vfs.FS, dir, into string) (r *replay, bad int, err error) {
-	floor, err := vfs.ReadFile(fsys, path.Join(dir, floorFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if r, err = newReplay(fsys, dir, into); err != nil {
 		return nil, 0, err
 	}
-	r = &replay{
-		fs: fsys, dir: into, ended: parseEnded(floor), ids: map[kafka.TopicPartition]kafka.TopicID{},
-		runs: map[replayFile][]replayRun{}, ends: map[kafka.TopicIDPartition]int64{},
+	if err = r.readKept(dir); err == nil {
+		bad, err = r.readHalves(dir)
 	}
-	if bad, err = r.read(dir); err != nil {
+	if err != nil {
 		r.close()
 		return nil, bad, err
 	}
 	return r, bad, nil
 }
 
-// read takes the entries of the kept files, and of both halves, the older run first.
-func (r *replay) read(dir string) (bad int, err error) {
-	if err := r.readKept(dir); err != nil {
-		return 0, err
+func newReplay(fsys vfs.FS, dir, into string) (*replay, error) {
+	floor, err := vfs.ReadFile(fsys, path.Join(dir, floorFile))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
+	return &replay{
+		fs: fsys, dir: into, ended: parseEnded(floor), ids: map[kafka.TopicPartition]kafka.TopicID{},
+		runs: map[replayFile][]replayRun{}, ends: map[kafka.TopicIDPartition]int64{},
+	}, nil
+}
+
+// readHalves takes the entries of both halves, the older run first.
+func (r *replay) readHalves(dir string) (bad int, err error) {
 	var scans []*frameScanner
 	for _, name := range journalFiles {
 		f, err := r.fs.OpenFile(path.Join(dir, name), os.O_RDONLY, 0)
