@@ -4,27 +4,20 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
-	"math"
 	"os"
 	"path"
 	"slices"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
 // A start deletes the journal, which may have the only copy of the last records of a log whose directory was moved away. So it first
-// copies that log's entries into a kept file, in the format of a half. The operator may then put anything in the log's place, such as a
-// backup or the directory of another replica. Two rules cover that:
-//
-//  1. The file stays until the log opens and reaches its floor, or the replica ends.
-//  2. Its bytes only fill in what a segment lacks. A segment that contradicts them gets none.
+// copies that log's entries into a kept file, in the format of a half. The file stays until the log opens and reaches its floor, or
+// the replica ends: a directory of the right name may be an old or partial copy.
 //
 // Its entries name the floor of the log, and apply only to that floor: a release that ignores the file may have run since.
 
@@ -57,76 +50,7 @@ func (r *replay) readKept(dir string) error {
 			err = r.readKeptFile(path.Join(dir, name), floors)
 		}
 	}
-	if err != nil {
-		return err
-	}
-	var fitting []replayFile
-	for _, file := range r.files {
-		switch fits, err := r.fits(file); {
-		case err != nil:
-			return err
-		case fits:
-			fitting = append(fitting, file)
-		default:
-			delete(r.runs, file)
-		}
-	}
-	r.files = fitting
-	return nil
-}
-
-// fits reports whether the entries of a segment leave no hole in it, repeat no offset of the next one, and change only the zeros that a
-// power cut leaves.
-func (r *replay) fits(file replayFile) (bool, error) {
-	f, err := r.open(file, os.O_RDONLY)
-	if f == nil {
-		return false, err
-	}
-	defer f.Close()
-	info, err := r.fs.Stat(r.name(file))
-	if err != nil {
-		return false, err
-	}
-	next, err := r.nextBase(file)
-	if err != nil {
-		return false, err
-	}
-	fits, size := true, info.Size()
-	_, err = r.differing(f, file, func(want []byte, position int64) error {
-		there := make([]byte, len(want))
-		if _, err := f.ReadAt(there, position); err != nil && err != io.EOF {
-			return err
-		}
-		fits = fits && position <= size && lastBaseOffset(want) < next &&
-			slices.EqualFunc(there, want, func(has, wanted byte) bool { return has == wanted || has == 0 })
-		size = max(size, position+int64(len(want)))
-		return nil
-	})
-	return fits, err
-}
-
-// nextBase returns the offset at which the following segment begins, or the greatest offset.
-func (r *replay) nextBase(file replayFile) (int64, error) {
-	entries, err := r.fs.ReadDir(path.Dir(r.name(file)))
-	next := int64(math.MaxInt64)
-	for _, e := range entries {
-		if base, kind, state, ok := segment.ParseFileName(e.Name()); ok && kind == segment.LogSuffix && state == "" && base > file.base {
-			next = min(next, base)
-		}
-	}
-	return next, err
-}
-
-// lastBaseOffset returns the offset at which the last of some whole batches begins.
-func lastBaseOffset(batches []byte) (offset int64) {
-	for len(batches) > 0 {
-		batch, rest, err := record.Next(batches)
-		if err != nil {
-			break
-		}
-		offset, batches = batch.BaseOffset(), rest
-	}
-	return offset
+	return err
 }
 
 func (r *replay) readKeptFile(name string, floors map[kafka.TopicIDPartition]int64) error {

@@ -57,8 +57,8 @@ func putBack(t *testing.T, disk vfs.FS) {
 	check(t, "put back", errors.Join(disk.RemoveAll("d1/t-0"), disk.Rename("d1/away", "d1/t-0")), nil)
 }
 
-// TestKeptBytesChangeNoOtherCopy: the broker's advice for a missing log is to restore it from a copy.
-func TestKeptBytesChangeNoOtherCopy(t *testing.T) {
+// TestAReplayChangesNoOtherCopy: the broker's advice for a missing log is to restore it from a copy.
+func TestAReplayChangesNoOtherCopy(t *testing.T) {
 	few, many := []string{"a", "b", "c"}, slices.Repeat([]string{strings.Repeat("x", 20000)}, 60)
 	for name, c := range map[string]struct{ own, copied []string }{
 		"newer records":   {few, []string{"a", "B", "C", "D"}},
@@ -66,21 +66,25 @@ func TestKeptBytesChangeNoOtherCopy(t *testing.T) {
 		"an earlier roll": {many, many},
 		"too old":         {few, nil},
 	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				disk := killedWithALogAway(t, c.own)
-				startWithALogOffline(t, disk)
-				restoreCopy(t, disk, c.copied, 1<<20)
-				before, _ := vfs.ReadFile(disk, firstSegment)
-				if c.copied == nil {
-					startWithALogOffline(t, disk)
-				} else {
-					startWhole(t, disk, c.copied)
-				}
-				after, _ := vfs.ReadFile(disk, firstSegment)
-				check(t, "the segment is unchanged", bytes.Equal(before, after), true)
+		for earlier := range 2 {
+			t.Run(fmt.Sprint(name, " at start ", earlier), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					disk := killedWithALogAway(t, c.own)
+					for range earlier {
+						startWithALogOffline(t, disk)
+					}
+					restoreCopy(t, disk, c.copied, 1<<20)
+					before, _ := vfs.ReadFile(disk, firstSegment)
+					if c.copied == nil {
+						startWithALogOffline(t, disk)
+					} else {
+						startWhole(t, disk, c.copied)
+					}
+					after, _ := vfs.ReadFile(disk, firstSegment)
+					check(t, "the segment is unchanged", bytes.Equal(before, after), true)
+				})
 			})
-		})
+		}
 	}
 }
 

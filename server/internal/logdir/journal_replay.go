@@ -53,6 +53,7 @@ func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (ends map[ka
 	if bad > 0 {
 		log.Warn("frames of the journal do not check and are ignored; a log that lacks their bytes is reported as damaged if the durable floor or a later frame reveals the gap", "dir", dir, "frames", bad)
 	}
+	r.log = log
 	written, err := r.apply()
 	if err != nil {
 		return nil, bad, fmt.Errorf("write the journal of %s into the logs: %w", dir, err)
@@ -75,6 +76,7 @@ func readJournal(fsys vfs.FS, dir, into string) (r *replay, bad int, err error) 
 		r.close()
 		return nil, bad, err
 	}
+	r.lostFrames = bad > 0
 	return r, bad, nil
 }
 
@@ -85,7 +87,7 @@ func newReplay(fsys vfs.FS, dir, into string) (*replay, error) {
 	}
 	return &replay{
 		fs: fsys, dir: into, ended: parseEnded(floor), ids: map[kafka.TopicPartition]kafka.TopicID{},
-		runs: map[replayFile][]replayRun{}, ends: map[kafka.TopicIDPartition]int64{},
+		runs: map[replayFile][]replayRun{}, ends: map[kafka.TopicIDPartition]int64{}, log: slog.New(slog.DiscardHandler),
 	}, nil
 }
 
@@ -251,6 +253,9 @@ type replay struct {
 	away    []kafka.TopicPartition
 	ended   map[kafka.TopicIDPartition]uint64 // as floor.ended
 	ends    map[kafka.TopicIDPartition]int64
+
+	lostFrames bool
+	log        *slog.Logger
 }
 
 // replayRun says where an entry's bytes belong in their segment, and where they are in the journal. There may be millions.
@@ -323,12 +328,23 @@ func (r *replay) applyFile(file replayFile) (written int64, err error) {
 }
 
 // open returns nil for a missing file. Retention has deleted it: a segment's name is durable before the journal has bytes of it.
+// It also returns nil for a file that the entries do not fit. The floor then decides whether the log is whole.
 func (r *replay) open(file replayFile, flag int) (vfs.File, error) {
 	f, err := r.fs.OpenFile(r.name(file), flag, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	return f, err
+	if err != nil {
+		return nil, err
+	}
+	fits, err := r.fits(f, file)
+	if err == nil && fits {
+		return f, nil
+	}
+	if err == nil {
+		r.log.Warn("a segment was replaced or cut short; the journal's records do not fit it and are left out", "file", r.name(file))
+	}
+	return nil, cmp.Or(err, f.Close())
 }
 
 func (r *replay) name(file replayFile) string {

@@ -1,0 +1,116 @@
+package logdir
+
+import (
+	"bytes"
+	"encoding/binary"
+	"io"
+	"math"
+	"path"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// Where a batch's length field ends, and where its checksum begins. The checksum does not cover the fields before it.
+const batchLengthEnd, batchChecksumAt = 12, 17
+
+// fits reports whether a file can be the segment that the entries were written for. The operator may have put a backup, or the directory
+// of another replica, in a log's place. Entries never replace another intact batch, and never repeat offsets of the next segment. They
+// leave a hole only where the journal has lost frames.
+func (r *replay) fits(f vfs.File, file replayFile) (bool, error) {
+	info, err := r.fs.Stat(r.name(file))
+	if err != nil {
+		return false, err
+	}
+	walk := batchWalk{file: f, size: info.Size()}
+	fits, end, last := true, info.Size(), int64(-1)
+	_, err = r.differing(f, file, func(want []byte, position int64) error {
+		other, err := walk.hasOther(want, position)
+		fits = fits && !other && (position <= end || r.lostFrames)
+		end, last = max(end, position+int64(len(want))), max(last, lastBaseOffset(want))
+		return err
+	})
+	if err != nil || last < 0 {
+		return fits, err
+	}
+	next, err := r.nextBase(file)
+	return fits && last < next, err
+}
+
+// batchWalk follows the length fields of a segment's batches from its beginning, as far as they make sense.
+type batchWalk struct {
+	file     io.ReaderAt
+	at, size int64
+}
+
+// hasOther reports whether a write of want would touch an intact batch that is not among its own. Positions must ascend.
+func (w *batchWalk) hasOther(want []byte, position int64) (bool, error) {
+	if written, err := w.isWritten(want, position); !written {
+		return false, err
+	}
+	var head [batchLengthEnd]byte
+	for w.at < min(position+int64(len(want)), w.size-batchLengthEnd) {
+		if _, err := w.file.ReadAt(head[:], w.at); err != nil {
+			return false, err
+		}
+		at, n := w.at, batchLengthEnd+int64(binary.BigEndian.Uint32(head[batchLengthEnd-4:]))
+		if n <= batchChecksumAt || at+n > w.size {
+			break
+		}
+		if w.at += n; w.at <= position {
+			continue
+		}
+		b := make([]byte, n)
+		if _, err := w.file.ReadAt(b, at); err != nil {
+			return false, err
+		}
+		if batch, _, err := record.Next(b); err == nil && batch.CheckCRC() == nil && !bytes.Contains(want, b[batchChecksumAt:]) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// isWritten reports whether the file has bytes in the place of want that are neither those nor zeros. That spares most starts the walk.
+func (w *batchWalk) isWritten(want []byte, position int64) (bool, error) {
+	if position >= w.size {
+		return false, nil
+	}
+	there := make([]byte, min(int64(len(want)), w.size-position))
+	if _, err := w.file.ReadAt(there, position); err != nil {
+		return false, err
+	}
+	for i, b := range there {
+		if b != 0 && b != want[i] {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// nextBase returns the offset at which the next segment with records begins, or the greatest offset.
+func (r *replay) nextBase(file replayFile) (int64, error) {
+	entries, err := r.fs.ReadDir(path.Dir(r.name(file)))
+	next := int64(math.MaxInt64)
+	for _, e := range entries {
+		if base, kind, state, ok := segment.ParseFileName(e.Name()); ok && kind == segment.LogSuffix && state == "" && base > file.base {
+			if info, err := r.fs.Stat(r.name(replayFile{file.partition, base})); err == nil && info.Size() > 0 {
+				next = min(next, base)
+			}
+		}
+	}
+	return next, err
+}
+
+// lastBaseOffset returns the offset at which the last of some whole batches begins.
+func lastBaseOffset(batches []byte) (offset int64) {
+	for len(batches) > 0 {
+		batch, rest, err := record.Next(batches)
+		if err != nil {
+			break
+		}
+		offset, batches = batch.BaseOffset(), rest
+	}
+	return offset
+}
