@@ -21,6 +21,10 @@ func (s *stopped) journals(fsys vfs.FS) (needed []string, err error) {
 				return nil, fmt.Errorf("%s lies in %s, but the journal of %s has its last records; if you moved it by hand, move it back, "+
 					"and otherwise start the node and stop it cleanly", tp, s.dirs[i].path, d.path)
 			}
+			if s.image.Topic(tp.Topic) != nil {
+				return nil, fmt.Errorf("%s is missing from %s, whose journal has its last records; if you moved it by hand, put it back, "+
+					"and otherwise start the node, which reports a lost log, and stop it cleanly", tp, d.path)
+			}
 		}
 		if journal.BadFrames > 0 {
 			return nil, errors.New(badFrames(d.path, journal.BadFrames))

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -77,6 +80,24 @@ func TestToolsAfterACrash(t *testing.T) {
 		c.harm(disk)
 		if said := c.tool(disk); !strings.Contains(said, c.want) {
 			t.Errorf("%s: %s, want %q", name, said, c.want)
+		}
+	}
+}
+
+// TestALogOutsideOfTheNode is refused, unless its topic was deleted.
+func TestALogOutsideOfTheNode(t *testing.T) {
+	disk := crashedNode(t)
+	if err := disk.Rename("/k/a/t-0", "/k/away"); err != nil {
+		t.Fatal(err)
+	}
+	for topic, want := range map[string]string{"t": "put it back", "other": "<nil>"} {
+		d := metadata.NewDelta(metadata.Empty())
+		if err := d.Replay(&wire.TopicRecord{Name: topic, TopicID: kafka.TopicID{15: 1}}); err != nil {
+			t.Fatal(err)
+		}
+		n := &stopped{image: d.Apply(1, 1, 0), dirs: []*stoppedDir{{path: "/k/a"}}}
+		if _, err := n.journals(disk); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("with the topic %s: %v, want %q", topic, err, want)
 		}
 	}
 }
