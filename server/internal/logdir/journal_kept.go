@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"slices"
@@ -15,10 +16,10 @@ import (
 )
 
 // A start deletes the journal, which may have the only copy of the last records of a log whose directory was moved away. So it first
-// copies that log's entries into a kept file, in the format of a half. The start that finds the log again replays the file and deletes it.
-// The end of the replica deletes it too.
+// copies that log's entries into a kept file, in the format of a half. The file stays until the log opens and reaches its floor, or
+// the replica ends: a directory of the right name may be an old or partial copy.
 //
-// Its entries name the floor of the missing log, and apply only to that floor: a release that ignores the file may have run since.
+// Its entries name the floor of the log, and apply only to that floor: a release that ignores the file may have run since.
 
 const keptPrefix = "millrace-journal.kept."
 
@@ -68,15 +69,18 @@ func (r *replay) readKeptFile(name string, floors map[kafka.TopicIDPartition]int
 	return r.takeAll(s, nil)
 }
 
-// keepMissing leaves a kept file for each missing log that has entries, and for no other. It precedes the floor of a start.
+// keepMissing leaves a kept file for each missing or damaged log that has entries, and for no other. It precedes the floor of a start.
 func (j *journal) keepMissing() error {
 	d := j.dir
 	if d.clean {
 		return nil
 	}
 	j.kept = map[string]bool{}
-	if err := j.writeAllKept(); isFull(err) {
-		d.log.Error("the disk has no space to keep the last records of logs whose directories are missing", "dir", d.Path, "err", err)
+	floors := map[kafka.TopicIDPartition]int64{}
+	maps.Copy(floors, d.missing)
+	maps.Copy(floors, d.unopened)
+	if err := d.WithReserve(func() error { return j.writeAllKept(floors) }); isFull(err) {
+		d.log.Error("the disk has no space to keep the last records of logs that are missing or damaged", "dir", d.Path, "err", err)
 	} else if err != nil {
 		return err
 	}
@@ -88,31 +92,35 @@ func (j *journal) keepMissing() error {
 	for _, name := range names {
 		j.kept[name], needless[name] = true, true
 	}
-	for log := range d.missing {
+	for log := range floors {
 		delete(needless, keptFile(log))
 	}
 	return j.dropKept(slices.DeleteFunc(names, func(name string) bool { return !needless[name] }))
 }
 
-func (j *journal) writeAllKept() error {
+// writeAllKept copies what the halves have of these logs. One that an earlier start has kept was offline since, and has nothing newer.
+func (j *journal) writeAllKept(floors map[kafka.TopicIDPartition]int64) error {
 	d := j.dir
-	if len(d.missing) == 0 {
+	if len(floors) == 0 {
 		return nil
 	}
-	r, _, err := readJournal(d.fs, d.Path, d.Path)
+	r, err := newReplay(d.fs, d.Path, d.Path)
 	if err != nil {
 		return err
 	}
 	defer r.close()
+	if _, err := r.readHalves(d.Path); err != nil {
+		return err
+	}
 	files := map[kafka.TopicIDPartition][]replayFile{}
 	for _, f := range r.files {
 		log := kafka.TopicIDPartition{TopicID: r.ids[f.partition], Partition: f.partition.Partition}
-		if d.missing[log] > 0 && r.isAway(f.partition) {
+		if floors[log] > 0 {
 			files[log] = append(files[log], f)
 		}
 	}
 	for _, log := range sortedKeys(files) {
-		if err := r.writeKept(d.File(keptFile(log)), files[log], d.missing[log]); err != nil {
+		if err := r.writeKept(d.File(keptFile(log)), files[log], floors[log]); err != nil {
 			return err
 		}
 	}
