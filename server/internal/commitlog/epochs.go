@@ -164,7 +164,11 @@ func (l *Log) DropFalsePast() {
 	tiered := l.Config().Tiered
 	l.view.Lock()
 	defer l.view.Unlock()
-	if l.hot != nil && !tiered {
+	switch {
+	case tiered:
+	case l.hot == nil:
+		l.falsePast = true
+	default:
 		l.hot.epochs.forgetPast()
 	}
 }

@@ -127,6 +127,7 @@ type Log struct {
 	oldestTime int64
 	generation uint32 // counts truncations: a flush that began before one does not count
 	closed     bool
+	falsePast  bool  // DropFalsePast found the log cold, so the next use drops the past
 	failed     error // why nothing can be written any more
 }
 

@@ -280,6 +280,10 @@ func (l *Log) publish(h *hot) error {
 	l.view.Lock()
 	l.size, l.maxTime, l.oldestTime = size, greatest, oldest
 	h.marks.add(mark{offset: l.end.Load(), seg: h.active(), position: h.active().Size()})
+	if l.falsePast {
+		h.epochs.forgetPast()
+		l.falsePast = false
+	}
 	l.hot = h
 	l.view.Unlock()
 	return nil

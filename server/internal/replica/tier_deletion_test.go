@@ -72,6 +72,18 @@ func TestALateDeletionSparesATopicThatIsTieredAgain(t *testing.T) {
 
 // In the next period, epochs below the start would say that object storage has those records (tier/trimmed.go).
 func TestALogForgetsTheEpochsBelowItsStartWhenTieringEnds(t *testing.T) {
+	t.Run("in use", func(t *testing.T) { endTiering(t, func(*node) {}) })
+	t.Run("cold", func(t *testing.T) {
+		endTiering(t, func(n *node) {
+			until(n.t, "the log is cold", func() bool {
+				n.trim()
+				return !n.partition("t").log.Hot()
+			})
+		})
+	})
+}
+
+func endTiering(t *testing.T, before func(*node)) {
 	synctest.Test(t, func(t *testing.T) {
 		n := tieredNode(t, vfs.NewMem(), tier.NewMemory(), nil)
 		defer n.close()
@@ -86,6 +98,7 @@ func TestALogForgetsTheEpochsBelowItsStartWhenTieringEnds(t *testing.T) {
 		}
 		n.apply(settingsOfT("retention.ms", "3600000")...)
 		check(t, "a past after another change", hasPast(), true)
+		before(n)
 		n.apply(settingsOfT("remote.log.delete.on.disable", "true", "remote.storage.enable", "false")...)
 		check(t, "a past without tiering", hasPast(), false)
 	})
