@@ -111,15 +111,23 @@ func (r *Restore) difference(t *topic, here kmsg.CreateTopicsResponseTopicConfig
 	return ""
 }
 
-// restoresDefault reports whether the restore gives the cluster a default with the value of a topic's setting. The brokers' key for a
-// setting has another name, but the same last word.
+// brokerKeys has the brokers' key for each setting of a topic that is not carried, unless it has the same name, or that with "log.".
+var brokerKeys = map[string]string{
+	"file.delete.delay.ms":      "log.segment.delete.delay.ms",
+	"flush.messages":            "log.flush.interval.messages",
+	"flush.ms":                  "log.flush.interval.ms",
+	"min.cleanable.dirty.ratio": "log.cleaner.min.cleanable.ratio",
+	"segment.index.bytes":       "log.index.size.max.bytes",
+	"segment.jitter.ms":         "log.roll.jitter.ms",
+	"segment.ms":                "log.roll.ms",
+}
+
+// restoresDefault reports whether the restore gives the cluster a default with the value of a topic's setting.
 func (r *Restore) restoresDefault(key, value string) bool {
-	for name, restored := range r.defaults {
-		if restored == value && strings.HasSuffix(name, key[strings.LastIndexByte(key, '.')+1:]) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc([]string{key, "log." + key, brokerKeys[key]}, func(name string) bool {
+		restored, has := r.defaults[name]
+		return has && sameValue(restored, value)
+	})
 }
 
 // sameValue also accepts a fraction in another spelling, such as Java's 1.0E-4.

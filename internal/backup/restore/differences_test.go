@@ -20,6 +20,7 @@ func TestThePlanNamesEachSettingThatDiffersAndNoOther(t *testing.T) {
 		kafkatest.Property("log.message.timestamp.after.max.ms", "7777"), kafkatest.Property("message.max.bytes", "5000"))
 	fresh := start(t, kafkatest.Property("log.cleaner.min.cleanable.ratio", "0.1"))
 	old.set(configs.Broker, "", "log.segment.bytes", "2000000")
+	old.set(configs.Broker, "", "log.flush.interval.ms", "3600000") // the value and the last word of segment.ms
 	old.CreateTopic("orders", 1)
 	notes := strings.Join(fresh.restore(old.backUp(t.TempDir()), restore.Request{}).Notes, "\n")
 	for _, e := range must(configs.Query{Kind: configs.Topic}.Of(old.ctx, old.client, "orders")) {
@@ -30,6 +31,21 @@ func TestThePlanNamesEachSettingThatDiffersAndNoOther(t *testing.T) {
 		}
 	}
 	says(t, notes, "segment.ms was 3600000", "it was 604800000 in orders")
+}
+
+func TestThePlanNamesNoDifferenceThatTheRestoredDefaultsRemove(t *testing.T) {
+	t.Parallel()
+	old := start(t)
+	for _, key := range []string{"log.segment.delete.delay.ms", "log.flush.interval.messages", "log.flush.interval.ms",
+		"log.index.size.max.bytes", "log.roll.jitter.ms", "log.roll.ms", "log.index.interval.bytes"} {
+		old.set(configs.Broker, "", key, "50000")
+	}
+	old.set(configs.Broker, "", "log.cleaner.min.cleanable.ratio", "0.30")
+	old.set(configs.Broker, "", "compression.type", "zstd")
+	old.CreateTopic("orders", 1)
+	if notes := strings.Join(start(t).restore(old.backUp(t.TempDir()), restore.Request{}).Notes, "\n"); strings.Contains(notes, "orders: ") {
+		t.Error(notes)
+	}
 }
 
 func TestACopyIsNotOpenToAUserWhoIsDeniedTheOriginal(t *testing.T) {
