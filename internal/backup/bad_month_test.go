@@ -102,13 +102,43 @@ func (m *badMonth) restorablePeriods(kept format.Kept) (all [][]format.Header) {
 	return all
 }
 
+// harmedAfterProof reports whether one of some points was read whole, and is no longer. Expiry does not read it again.
+func (m *badMonth) harmedAfterProof(points []format.Header) bool {
+	return slices.ContainsFunc(must(format.Checks(m.Context(), m.service)), func(c format.Check) bool {
+		return c.Whole && slices.ContainsFunc(points, func(h format.Header) bool { return h.Number == c.Point && !m.restorable(h) })
+	})
+}
+
+// watchProvedPoint returns the check for after an expiry: the series has lost no point from the last proved one on, and it still has a
+// restorable point.
+func (m *badMonth) watchProvedPoint(before format.Kept) func() {
+	hasWhole := func(kept format.Kept) bool {
+		return slices.ContainsFunc(m.written, func(h format.Header) bool {
+			return h.Number >= kept.From && h.Kind != format.Partial && m.restorable(h)
+		})
+	}
+	hadWhole := m.key != "" && hasWhole(before) && !m.harmedAfterProof(m.written[max(before.From, 1)-1:])
+	return func() {
+		inv := must(takeInventory(m.Context(), m.service))
+		m.require(!hadWhole || hasWhole(inv.kept), "after point %d, expiry has left no restorable point", len(m.written))
+		proof, _ := inv.proof()
+		m.require(inv.kept.From <= max(before.From, proof.Point), "points before %d have expired, and the last proved one is %d",
+			inv.kept.From, proof.Point)
+	}
+}
+
 func (m *badMonth) expire() {
 	ctx, before := m.Context(), m.store.keys()
 	b := must(format.Open(ctx, m.service))
 	kept := must(b.Kept(ctx))
 	restorable := m.restorablePeriods(kept)
-	expired, err := Expire(ctx, m.service, ExpireOptions{Keep: []time.Duration{0, m.options.Keep}[m.random.IntN(2)]})
-	m.require(m.key != "" || err == nil && expired.Spared == nil, "expire: %+v, %v", expired, err)
+	if m.options.Prove > 0 {
+		defer m.watchProvedPoint(kept)()
+		restorable = slices.DeleteFunc(restorable, m.harmedAfterProof)
+	}
+	o := ExpireOptions{Keep: []time.Duration{0, m.options.Keep}[m.random.IntN(2)], awaitProof: m.options.Prove > 0 && m.chance(2)}
+	expired, err := Expire(ctx, m.service, o)
+	m.require(m.key != "" || err == nil && (expired.Spared == nil || o.awaitProof), "expire: %+v, %v", expired, err)
 	for _, points := range restorable {
 		m.require(slices.ContainsFunc(points, m.restorable), "after point %d, expiry has left no restorable point in the period of %+v",
 			len(m.written), points[0])
@@ -171,7 +201,9 @@ func (m *badMonth) harm() {
 	m.how = objectHarms[m.random.IntN(len(objectHarms))]
 	m.store.spoil(m.Context(), m.key, m.how, m.random.IntN(1<<30)*m.random.IntN(2)) // 0 empties it
 	m.tell("after point %d the store %s %s", len(m.written), m.how, m.key)
-	_, _ = Verify(m.Context(), m.service, VerifyOptions{ReadData: 1}) // only a reader finds a changed byte; the only point may be lost
+	if m.options.Prove == 0 { // only a reader finds a changed byte
+		_, _ = Verify(m.Context(), m.service, VerifyOptions{ReadData: 1}) // the only point may be lost
+	}
 }
 
 func (m *badMonth) drawThin() {
@@ -211,6 +243,12 @@ func (m *badMonth) play() {
 	}
 }
 
+// playUnread has a writer with --prove whose proofs never end, and nobody verifies the backup.
+func (m *badMonth) playUnread() {
+	m.options.Prove = DefaultProve
+	m.play()
+}
+
 func inBadMonth(t *testing.T, seed uint64, play func(*badMonth)) {
 	synctest.Test(t, func(t *testing.T) {
 		m := &badMonth{badDay: badDay{T: t, random: rand.New(rand.NewPCG(seed, 67)), store: newBadStore(newMemory())}}
@@ -228,6 +266,7 @@ func TestExpiryLeavesEveryPromisedPointAsItWas(t *testing.T) {
 	first := testrun.Seed(t)
 	for n := range uint64(seeds(6, 200)) {
 		t.Run(fmt.Sprint("SEED=", first+n), func(t *testing.T) { inBadMonth(t, first+n, (*badMonth).play) })
+		t.Run(fmt.Sprint("unread,SEED=", first+n), func(t *testing.T) { inBadMonth(t, first+n, (*badMonth).playUnread) })
 	}
 }
 
@@ -235,6 +274,13 @@ func TestExpiryLeavesEveryPromisedPointAsItWas(t *testing.T) {
 func TestExpiryLeavesThePromisedPointsWithRareSeeds(t *testing.T) {
 	for _, seed := range []uint64{635532589, 635532775, 635532803} {
 		inBadMonth(t, seed, (*badMonth).play)
+	}
+}
+
+// With these seeds, only objects from before a period would go, and its point has damage that nothing has read.
+func TestExpiryLeavesWhatTheWholePointsOfAPeriodNeedOfEarlierOnes(t *testing.T) {
+	for _, seed := range []uint64{62644116, 1524712200} {
+		inBadMonth(t, seed, (*badMonth).playUnread)
 	}
 }
 

@@ -19,7 +19,7 @@ type ExpireOptions struct {
 	Plan     bool          // change nothing
 	Progress func(done, total int)
 
-	awaitProof bool // the last proved point and all later ones stay
+	awaitProof bool // the caller makes the proofs; otherwise expiry makes one that it needs
 }
 
 // Expired is what Expire has deleted, or would delete.
@@ -56,11 +56,11 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 	keep = max(cmp.Or(o.Keep, keep), MinKeep)
 	result := &Expired{}
 	n, err := inv.horizon(ctx, keep)
-	if err == nil && o.awaitProof {
-		n.oldest, result.Spared, err = inv.holdForProof(ctx, n.oldest)
-	}
 	if err != nil {
 		return nil, fmt.Errorf("nothing expires until the points to keep can be found: %v", err)
+	}
+	if n.oldest, result.Spared, err = inv.holdForProof(ctx, n.oldest, o); err != nil {
+		return nil, fmt.Errorf("nothing expires without a proved point: %v", err)
 	}
 	kept := format.Kept{From: max(n.oldest.Number, inv.kept.From)}
 	if inv.newest.LastExact < kept.From {

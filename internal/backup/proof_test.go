@@ -46,6 +46,36 @@ func TestTheWriterKeepsAWholePointUntilALaterOneIsProved(t *testing.T) {
 	}
 }
 
+func TestTheCommandKeepsAWholePointUnlessTheWriterDoesWithoutProofs(t *testing.T) {
+	for prove, keeps := range map[time.Duration]bool{0: false, day: true, 7 * day: true, 8 * day: false} {
+		inBadMonth(t, 1, func(m *badMonth) {
+			ctx := m.Context()
+			m.options.Prove, m.options.ProveGiven, m.options.Keep, m.options.Renew = prove, true, 7*day, 15*time.Hour
+			m.restart()
+			for range 9 {
+				m.point()
+			}
+			objects := m.store.keys()
+			planned := must(Expire(ctx, m.service, ExpireOptions{Keep: day, Plan: true}))
+			m.require(slices.Equal(objects, m.store.keys()), "the plan has changed the store")
+			expired := must(Expire(ctx, m.service, ExpireOptions{Keep: day}))
+			m.require(expired.Points > 0 && expired.Points == planned.Points, "before the first proof: %+v, planned %+v", expired, planned)
+			for range 9 {
+				m.point()
+				for _, o := range must(m.service.List(ctx, format.PackPrefix(m.writer.last.Number))) {
+					m.store.spoil(ctx, o.Key, flips, 30)
+				}
+			}
+			for _, plan := range []bool{true, false} {
+				_, err := Expire(ctx, m.service, ExpireOptions{Keep: day, Plan: plan})
+				m.require((err != nil) == keeps, "--prove %v, plan %v: %v", prove, plan, err)
+			}
+			same(m, slices.ContainsFunc(m.written, m.restorable), keeps)
+			same(m, len(must(ReadStatus(ctx, m.service)).Faults) > 0, keeps)
+		})
+	}
+}
+
 func TestASingleRunProvesAndHeals(t *testing.T) {
 	for _, prove := range []time.Duration{0, time.Hour, DefaultProve} {
 		inBadMonth(t, 1, func(m *badMonth) {

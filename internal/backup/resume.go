@@ -42,7 +42,7 @@ func (w *writer) open(ctx context.Context) error {
 	}
 	own := &w.settings.Writer
 	own.Identity, own.Started, own.Topics, own.Exclude, own.Thin = w.identity, w.started, w.Topics, w.Exclude, w.Thin
-	own.Keep = 0
+	own.Keep, own.Proves = 0, 0 < w.Prove && w.Prove <= w.Keep
 	if w.Thin.For > w.Keep {
 		own.Keep = w.Keep
 	}

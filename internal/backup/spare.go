@@ -29,12 +29,24 @@ type spared struct {
 	why   error
 }
 
-// holdForProof moves the oldest kept point back to the last proved one, since no listing shows that later ones have changed bytes.
-// It returns the zero header if no point of the series is proved, and a reason if the proof is over a day late.
-func (inv *inventory) holdForProof(ctx context.Context, oldest format.Header) (_ format.Header, late []string, err error) {
+// holdForProof returns an oldest kept point that leaves a proved one in the series, since no listing shows changed bytes. It proves the
+// newest point, or with awaitProof goes back to the last proved one. Then it returns the zero header if the series has none, and a
+// reason if the proof is over a day late.
+func (inv *inventory) holdForProof(ctx context.Context, oldest format.Header, o ExpireOptions) (_ format.Header, late []string, _ error) {
 	proof, _ := inv.proof()
-	if oldest.Number <= proof.Point {
+	if oldest.Number <= proof.Point || oldest.Needs <= 1 && !o.awaitProof {
 		return oldest, nil, nil
+	}
+	settings, loss, err := inv.SettingsNear(ctx, inv.newest)
+	if err != nil || loss == nil && !settings.Writer.Proves {
+		return oldest, nil, err
+	}
+	if !o.awaitProof {
+		doubt, err := inv.doubt(ctx, inv.newest.LastLoose)
+		if doubt == nil && err == nil {
+			doubt, err = inv.doubtRecords(ctx, inv.newest.LastLoose, o)
+		}
+		return oldest, nil, cmp.Or(err, doubt)
 	}
 	if since := inv.lastProof(); oldest.Time.Sub(since) > day {
 		late = []string{fmt.Sprintf("the proof of --prove has read no point after %s whole", format.Stamp(since))}
@@ -124,7 +136,7 @@ func (inv *inventory) sparePeriod(ctx context.Context, n needs, p period, o Expi
 	case s.why != nil || err != nil:
 	case !slices.ContainsFunc(p.chosen, func(h format.Header) bool { return h.Number == successor }):
 		s.why = fmt.Errorf("point %d could not be read a moment ago", successor)
-	case p.last.Number < inv.newest.Number && inv.wouldExpire(n, p.before.Number+1, s.last): // until a period ends, its point changes
+	case p.last.Number < inv.newest.Number: // until a period ends, its point changes
 		s.why, err = inv.doubtRecords(ctx, successor, o)
 	}
 	return s, err

@@ -75,7 +75,7 @@ func (w *writer) upkeep(ctx context.Context) (_ []format.Check, faults []string)
 	if inv.newest.Number <= w.resumedAt { // the --thin of an earlier run does not go with the --keep of this one
 		return s.checks, s.Faults
 	}
-	expired, err := inv.expire(ctx, ExpireOptions{Keep: w.Keep, awaitProof: 0 < w.Prove && w.Prove <= w.Keep})
+	expired, err := inv.expire(ctx, ExpireOptions{Keep: w.Keep, awaitProof: true})
 	w.keptFrom.Store(inv.kept.From)
 	var obstacles []string
 	switch {

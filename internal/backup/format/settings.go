@@ -38,6 +38,8 @@ type Writer struct {
 
 	// Keep is --keep if Thin.For is longer. The point then has that time in its place, because releases without --thin expire by it.
 	Keep time.Duration `json:"keepNs,omitempty"`
+	// Proves says that --prove is on and at most --keep. No expiry then passes the last proved point.
+	Proves bool `json:"proves,omitempty"`
 }
 
 // Thin says which points stay after --keep: the last one of each period, for a time. The zero value leaves the thinned points as

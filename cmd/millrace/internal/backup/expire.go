@@ -34,7 +34,8 @@ func expireCommand() *cobra.Command {
 		Use:   "expire [LOCATION]",
 		Short: "Delete old points, and the records that only they need",
 		Long: `Expire is for a backup whose own key may not delete. It keeps the newest exact point, and all points within --keep of the
-newest one that is not partial. So a backup that has stopped loses nothing.`,
+newest one that is not partial. So a backup that has stopped loses nothing. Before the last point that --prove has read
+expires, it reads all records of the newest one.`,
 		Example: `  millrace backup expire --plan
   millrace backup expire s3://acme/prod --keep 3d`,
 	}
