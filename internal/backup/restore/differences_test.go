@@ -43,7 +43,8 @@ func TestThePlanNamesNoDifferenceThatTheRestoredDefaultsRemove(t *testing.T) {
 	old.set(configs.Broker, "", "log.cleaner.min.cleanable.ratio", "0.30")
 	old.set(configs.Broker, "", "compression.type", "zstd")
 	old.CreateTopic("orders", 1)
-	if notes := strings.Join(start(t).restore(old.backUp(t.TempDir()), restore.Request{}).Notes, "\n"); strings.Contains(notes, "orders: ") {
+	notes := strings.Join(start(t).restore(old.backUp(t.TempDir()), restore.Request{}).Notes, "\n")
+	if strings.Contains(notes, "orders: ") {
 		t.Error(notes)
 	}
 }
