@@ -105,3 +105,75 @@ func TestTheProofOfAnOldPointDoesNotPutOffThatOfTheNewest(t *testing.T) {
 		same(m, proof.Point, 6)
 	})
 }
+
+// loseProvedEnd writes points, proves the last one, and loses some from the end while no writer runs.
+func (m *badMonth) loseProvedEnd(points, lost int) {
+	m.options.Prove, m.options.Renew = DefaultProve, time.Hour
+	m.restart()
+	for range points {
+		m.point()
+	}
+	succeeds(m, m.writer.prove(m.Context()))
+	for _, h := range m.written[points-lost:] {
+		m.store.spoil(m.Context(), format.PointKey(h.Number), loses, 0)
+	}
+	m.written = m.written[:points-lost]
+}
+
+func TestTheProofOfALostPointCountsForNoOther(t *testing.T) {
+	for name, c := range map[string]struct {
+		lost int
+		o    ExpireOptions
+	}{
+		"run, one point":      {1, ExpireOptions{awaitProof: true}},
+		"run, many points":    {8, ExpireOptions{awaitProof: true}},
+		"expire, one point":   {1, ExpireOptions{}},
+		"expire, many points": {8, ExpireOptions{}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBadMonth(t, 1, func(m *badMonth) {
+				ctx := m.Context()
+				m.loseProvedEnd(12, c.lost)
+				m.restart()
+				for range 10 { // the store changes each new pack
+					m.point()
+					for _, o := range must(m.service.List(ctx, format.PackPrefix(m.writer.last.Number))) {
+						m.store.spoil(ctx, o.Key, flips, 30)
+					}
+					_, err := Expire(ctx, m.service, c.o)
+					m.require(slices.ContainsFunc(m.written, m.restorable), "no whole point after %d: %v", len(m.written), err)
+				}
+				m.require(must(ReadStatus(ctx, m.service)).Proved.IsZero(), "status shows the proof of the lost point")
+				for range 12 {
+					m.point()
+					m.writer.upkeep(ctx)
+					m.proveIfAsked()
+				}
+				m.require(!m.restorable(m.written[0]), "the old points never expire")
+			})
+		})
+	}
+}
+
+func TestThinningReadsThePointThatHasTheNumberOfALostProvedOne(t *testing.T) {
+	inBadMonth(t, 1, func(m *badMonth) {
+		ctx := m.Context()
+		m.loseProvedEnd(6, 1)
+		m.restart()
+		m.point()
+		for _, o := range must(m.service.List(ctx, format.PackPrefix(6))) {
+			m.store.spoil(ctx, o.Key, flips, 30)
+		}
+		doubt := must(must(takeInventory(ctx, m.service)).doubtRecords(ctx, 6, ExpireOptions{}))
+		m.require(doubt != nil, "the damaged point counts as whole")
+	})
+}
+
+func TestVerifyFindsALostLastPointByItsCheck(t *testing.T) {
+	inBadMonth(t, 1, func(m *badMonth) {
+		m.loseProvedEnd(6, 1)
+		faults := must(Verify(m.Context(), m.service, VerifyOptions{})).Faults
+		m.require(len(faults) == 1, "faults: %v", faults)
+		says(m, []string{faults[0].Problem}, "lacks the points 6 to 6")
+	})
+}

@@ -160,7 +160,7 @@ func (inv *inventory) doubtKinds(ctx context.Context, first, last int64) (doubt,
 
 // doubtRecords reads all records of a point, unless a check says that they were whole. It returns what the point lacks, or nil.
 func (inv *inventory) doubtRecords(ctx context.Context, number int64, o ExpireOptions) (doubt, _ error) {
-	if slices.ContainsFunc(inv.checks, func(c format.Check) bool { return c.Whole && c.Point == number }) {
+	if slices.ContainsFunc(inv.checks, func(c format.Check) bool { return c.Point == number && inv.isProof(c) }) {
 		return nil, nil
 	}
 	p, err := inv.Point(ctx, number)

@@ -138,11 +138,20 @@ func (inv *inventory) lastProof() time.Time {
 // proof returns the last check that has found a point whole.
 func (inv *inventory) proof() (_ format.Check, exists bool) {
 	for _, c := range slices.Backward(inv.checks) {
-		if c.Whole {
+		if inv.isProof(c) {
 			return c, true
 		}
 	}
 	return format.Check{}, false
+}
+
+// isProof reports whether a check has found whole a point that is listed or has expired. The check of a lost point proves nothing, also
+// after a run has given its number to a new point.
+func (inv *inventory) isProof(c format.Check) bool {
+	if i, listed := inv.Search(c.Point); listed {
+		return c.Whole && !c.Object.Modified.Before(inv.Points[i].Modified)
+	}
+	return c.Whole && !inv.kept.Has(c.Point)
 }
 
 // keepProving reads the newest point whenever the upkeep asks for that, until ctx ends. A proof may take hours.

@@ -172,12 +172,15 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 	return v.finish(ctx)
 }
 
-// checkEnd finds lost points after the last listed one. The writer stores a pack only when the point before is durable.
+// checkEnd finds lost points after the last listed one. A pack follows the point before its own, and a check follows its point.
 func (v *verifier) checkEnd(ctx context.Context) error {
 	last := v.Points[len(v.Points)-1].Number
 	written := last
 	for _, o := range v.packs {
 		written = max(written, format.NumberOf(o.Key)-1)
+	}
+	for _, c := range v.checks {
+		written = max(written, c.Point)
 	}
 	if written == last {
 		return nil
