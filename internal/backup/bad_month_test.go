@@ -121,9 +121,8 @@ func (m *badMonth) watchProvedPoint(before format.Kept) func() {
 	return func() {
 		inv := must(takeInventory(m.Context(), m.service))
 		m.require(!hadWhole || hasWhole(inv.kept), "after point %d, expiry has left no restorable point", len(m.written))
-		proof, _ := inv.proof()
-		m.require(inv.kept.From <= max(before.From, proof.Point), "points before %d have expired, and the last proved one is %d",
-			inv.kept.From, proof.Point)
+		m.require(inv.kept.From <= max(before.From, inv.proof.Point), "points before %d have expired, and the last proved one is %d",
+			inv.kept.From, inv.proof.Point)
 	}
 }
 

@@ -171,7 +171,6 @@ func (inv *inventory) obsolete(ctx context.Context, result *Expired, needed need
 	if err != nil && !errors.Is(err, store.ErrDenied) {
 		return nil, err
 	}
-	proof, _ := inv.proof() // it says when the next one is due
 	for _, folder := range []string{format.PointsFolder, format.PacksFolder, format.SettingsFolder, format.KeptFolder, format.CheckPrefix} {
 		objects, err := inv.Store.List(ctx, folder)
 		if err != nil {
@@ -179,7 +178,7 @@ func (inv *inventory) obsolete(ctx context.Context, result *Expired, needed need
 		}
 		for _, o := range objects {
 			switch n := format.NumberOf(o.Key); {
-			case n == 0 || needed.has(n) || o.Key == proof.Object.Key:
+			case n == 0 || needed.has(n) || o.Key == inv.proof.Object.Key: // the proof says when the next one is due
 			case lock > 0 && !o.DeleteMarker && time.Since(o.Modified) < lock+clockSkewMax:
 				result.Locked++
 			default:

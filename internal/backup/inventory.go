@@ -23,6 +23,7 @@ type inventory struct {
 	unreadable []error        // of the points after it
 	packs      []store.Object // the originals, by key
 	checks     []format.Check
+	proof      format.Check // the last one that counts, or zero
 }
 
 func takeInventory(ctx context.Context, s store.Store) (inv *inventory, err error) {
@@ -49,7 +50,10 @@ func takeInventory(ctx context.Context, s store.Store) (inv *inventory, err erro
 	if inv.checks, err = format.Checks(ctx, inv.Store); err != nil {
 		return nil, err
 	}
-	inv.kept, err = inv.Kept(ctx) // last, because an expiry records it before it deletes
+	if inv.kept, err = inv.Kept(ctx); err != nil { // the last listing, because an expiry records it before it deletes
+		return nil, err
+	}
+	inv.proof, err = inv.findProof(ctx)
 	return inv, err
 }
 

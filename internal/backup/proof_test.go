@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
 )
 
 // proveIfAsked takes the place of keepProving.
@@ -98,11 +99,10 @@ func TestTheProofOfAnOldPointDoesNotPutOffThatOfTheNewest(t *testing.T) {
 		m.options.Prove, m.options.Keep = day, DefaultKeep
 		m.restart()
 		m.write(6, format.Exact)
-		must(m.service.Put(ctx, format.Check{Point: 1, Whole: true}.Key(), nil)) // as thinning does
+		must(m.service.Put(ctx, must(must(format.Open(ctx, m.service)).Point(ctx, 1)).Proof().Key(), nil)) // as thinning does
 		m.writer.upkeep(ctx)
 		m.proveIfAsked()
-		proof, _ := must(takeInventory(ctx, m.service)).proof()
-		same(m, proof.Point, 6)
+		same(m, must(takeInventory(ctx, m.service)).proof.Point, 6)
 	})
 }
 
@@ -175,5 +175,69 @@ func TestVerifyFindsALostLastPointByItsCheck(t *testing.T) {
 		faults := must(Verify(m.Context(), m.service, VerifyOptions{})).Faults
 		m.require(len(faults) == 1, "faults: %v", faults)
 		says(m, []string{faults[0].Problem}, "lacks the points 6 to 6")
+	})
+}
+
+func TestACopyWithNewTimesHasTheSameProofs(t *testing.T) {
+	for name, order := range map[string]func(*badMonth, []string){
+		"checks first": func(*badMonth, []string) {},
+		"checks last":  func(_ *badMonth, keys []string) { slices.Reverse(keys) },
+		"shuffled": func(m *badMonth, keys []string) {
+			m.random.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inBadMonth(t, 1, func(m *badMonth) {
+				ctx := m.Context()
+				m.loseProvedEnd(6, 1)
+				same(m, must(must(takeInventory(ctx, m.service)).doubtRecords(ctx, 3, ExpireOptions{})), nil)
+				m.restart()
+				m.point()
+				for _, o := range must(m.service.List(ctx, format.PackPrefix(6))) {
+					m.store.spoil(ctx, o.Key, flips, 30)
+				}
+				for _, pause := range []time.Duration{0, time.Second, time.Hour, day} {
+					copied, keys := &client{badStore: newBadStore(newMemory())}, m.store.keys()
+					order(m, keys)
+					for _, key := range keys {
+						time.Sleep(pause)
+						must(copied.Put(ctx, key, must(m.service.Get(ctx, store.Ref{Key: key}, 0, 1<<20))))
+					}
+					inv := must(takeInventory(ctx, copied))
+					same(m, inv.proof.Point, 3)
+					m.require(must(inv.doubtRecords(ctx, 6, ExpireOptions{})) != nil, "the damaged point counts as whole")
+				}
+			})
+		})
+	}
+}
+
+func TestAPointWithTheNumberAndTheTimeOfALostOneGetsItsOwnProof(t *testing.T) {
+	inBadMonth(t, 1, func(m *badMonth) {
+		ctx := m.Context()
+		m.loseProvedEnd(6, 1)
+		lost := m.writer.last.Time
+		m.restart()
+		m.writer.follow(ctx, m.writer.now())
+		c, _ := m.writer.bestCut(ctx)
+		succeeds(m, m.writer.write(ctx, &cut{c.kind, lost, c.spans, c.groups}, nil))
+		same(m, m.writer.last.Time, lost)
+		same(m, must(takeInventory(ctx, m.service)).proof.Point, 0)
+		succeeds(m, m.writer.prove(ctx))
+		same(m, must(takeInventory(ctx, m.service)).proof.Point, 6)
+	})
+}
+
+func TestTheDamageOfALostPointStopsNoRestoreAndVerifyWithdrawsIt(t *testing.T) {
+	inBadMonth(t, 1, func(m *badMonth) {
+		ctx := m.Context()
+		m.loseProvedEnd(6, 1)
+		must(m.service.Put(ctx, format.Check{Point: 6}.Key(), nil))
+		m.restart()
+		m.point()
+		says(m, must(ReadStatus(ctx, m.service)).Faults, "damaged records")
+		m.require(m.restorable(m.writer.last.Header), "the new point cannot be restored")
+		same(m, len(must(Verify(ctx, m.service, VerifyOptions{})).Faults), 0)
+		same(m, len(must(ReadStatus(ctx, m.service)).Faults), 0)
 	})
 }

@@ -33,8 +33,7 @@ type spared struct {
 // newest point, or with awaitProof goes back to the last proved one. Then it returns the zero header if the series has none, and a
 // reason if the proof is over a day late.
 func (inv *inventory) holdForProof(ctx context.Context, oldest format.Header, o ExpireOptions) (_ format.Header, late []string, _ error) {
-	proof, _ := inv.proof()
-	if oldest.Number <= proof.Point || oldest.Needs <= 1 && !o.awaitProof {
+	if oldest.Number <= inv.proof.Point || oldest.Needs <= 1 && !o.awaitProof {
 		return oldest, nil, nil
 	}
 	settings, loss, err := inv.SettingsNear(ctx, inv.newest)
@@ -51,10 +50,10 @@ func (inv *inventory) holdForProof(ctx context.Context, oldest format.Header, o 
 	if since := inv.lastProof(); oldest.Time.Sub(since) > day {
 		late = []string{fmt.Sprintf("the proof of --prove has read no point after %s whole", format.Stamp(since))}
 	}
-	if proof.Point < inv.kept.From {
+	if inv.proof.Point < inv.kept.From {
 		return format.Header{}, late, nil
 	}
-	oldest, err = inv.Header(ctx, proof.Point)
+	oldest, err = inv.Header(ctx, inv.proof.Point)
 	return oldest, late, err
 }
 
@@ -160,12 +159,13 @@ func (inv *inventory) doubtKinds(ctx context.Context, first, last int64) (doubt,
 
 // doubtRecords reads all records of a point, unless a check says that they were whole. It returns what the point lacks, or nil.
 func (inv *inventory) doubtRecords(ctx context.Context, number int64, o ExpireOptions) (doubt, _ error) {
-	if slices.ContainsFunc(inv.checks, func(c format.Check) bool { return c.Point == number && inv.isProof(c) }) {
-		return nil, nil
-	}
 	p, err := inv.Point(ctx, number)
 	if err != nil {
 		return nil, err
+	}
+	proof := p.Proof().Key()
+	if slices.ContainsFunc(inv.checks, func(c format.Check) bool { return c.Object.Key == proof }) {
+		return nil, nil
 	}
 	holes, err := inv.lastingHoles(ctx, p)
 	if err == nil && !o.Plan {

@@ -61,7 +61,7 @@ func (inv *inventory) status(ctx context.Context) (*Status, error) {
 	p := inv.newest
 	s := &Status{Identity: inv.Identity, Newest: p.Header, Topics: len(p.Topics), Groups: len(p.Groups), Missed: p.Missed,
 		Keep: p.Keep, Renew: p.Renew, Reasons: p.Reasons, Warnings: slices.Clone(p.Warnings),
-		Thinned: len(inv.kept.Thinned), checks: inv.checks}
+		Thinned: len(inv.kept.Thinned), Proved: inv.proof.Object.Modified, checks: inv.checks}
 	if inv.kept.Loss != nil {
 		s.Warnings = append(s.Warnings, fmt.Sprintf("%v; expired points count as kept until more points expire", inv.kept.Loss))
 	}
@@ -70,9 +70,6 @@ func (inv *inventory) status(ctx context.Context) (*Status, error) {
 	} else if inv.IdentityLoss != nil {
 		s.Warnings = append(s.Warnings,
 			fmt.Sprintf("%v; restores do without it, and `millrace backup run` writes it again", inv.IdentityLoss))
-	}
-	if c, proved := inv.proof(); proved {
-		s.Proved = c.Object.Modified
 	}
 	s.Deleted = slices.DeleteFunc(slices.Clone(p.Deleted), func(d format.Deleted) bool { return !inv.kept.Has(d.Point) })
 	for _, t := range p.Topics {

@@ -125,33 +125,38 @@ func (w *writer) failed(ctx context.Context, text string, err error) {
 // lastProof returns when the last proved point was written, or else the oldest one. The time of its check would not do, because
 // thinning proves old points.
 func (inv *inventory) lastProof() time.Time {
-	c, proved := inv.proof()
-	if i, listed := inv.Search(c.Point); listed {
+	if i, listed := inv.Search(inv.proof.Point); listed {
 		return inv.Points[i].Modified
 	}
-	if proved {
-		return c.Object.Modified
+	if inv.proof.Whole {
+		return inv.proof.Object.Modified
 	}
 	return inv.Points[0].Modified
 }
 
-// proof returns the last check that has found a point whole.
-func (inv *inventory) proof() (_ format.Check, exists bool) {
+// findProof returns the last proof that matches its point, or the zero check. That of an expired point has nothing to match: it says
+// when the next one is due, and lets no kept point expire.
+func (inv *inventory) findProof(ctx context.Context) (format.Check, error) {
+	var unavailable []error
 	for _, c := range slices.Backward(inv.checks) {
-		if inv.isProof(c) {
-			return c, true
+		if !c.Whole {
+			continue
+		}
+		if _, listed := inv.Search(c.Point); !listed && !inv.kept.Has(c.Point) {
+			return c, nil
+		}
+		switch matches, err := inv.Matches(ctx, c); {
+		case matches:
+			return c, nil
+		case format.Unavailable(err):
+			if unavailable = append(unavailable, err); format.TooManyUnreadable(unavailable) != nil {
+				return format.Check{}, nil
+			}
+		case err != nil:
+			return format.Check{}, err
 		}
 	}
-	return format.Check{}, false
-}
-
-// isProof reports whether a check has found whole a point that is listed or has expired. The check of a lost point proves nothing, also
-// after a run has given its number to a new point.
-func (inv *inventory) isProof(c format.Check) bool {
-	if i, listed := inv.Search(c.Point); listed {
-		return c.Whole && !c.Object.Modified.Before(inv.Points[i].Modified)
-	}
-	return c.Whole && !inv.kept.Has(c.Point)
+	return format.Check{}, nil
 }
 
 // keepProving reads the newest point whenever the upkeep asks for that, until ctx ends. A proof may take hours.
@@ -201,7 +206,7 @@ func (w *writer) prove(ctx context.Context) error {
 // recordProof stores what a reading of all records of a point has found.
 func (inv *inventory) recordProof(ctx context.Context, p *format.Point, holes []format.Hole) error {
 	if len(holes) == 0 {
-		return inv.Record(ctx, format.Check{Point: p.Number, Whole: true})
+		return inv.Record(ctx, p.Proof())
 	}
 	copies := map[int64][]format.CopyID{}
 	for _, h := range holes {

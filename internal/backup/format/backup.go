@@ -215,7 +215,9 @@ func (b *Backup) Header(ctx context.Context, number int64) (h Header, _ error) {
 // Point reads a whole point.
 func (b *Backup) Point(ctx context.Context, number int64) (p *Point, _ error) {
 	err := b.read(ctx, number, headerLen+2*partBytesMax, func(_ rawHeader, data []byte) (err error) {
-		p, err = DecodePoint(data)
+		if p, err = DecodePoint(data); err == nil {
+			p.Digest = digestOf(data)
+		}
 		return err
 	})
 	return p, err

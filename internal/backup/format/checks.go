@@ -2,6 +2,8 @@ package format
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
@@ -18,12 +20,23 @@ const AnyCopy CopyID = 0
 // checksMax is how many damaged copies of a point get a check each.
 const checksMax = 8
 
+// Digest tells a point from a lost one that had its number. It covers the header, and so the checksums of both parts. The time alone
+// would not do: it stands still while the writer's clock is behind.
+type Digest uint64
+
+func digestOf(point []byte) Digest {
+	sum := sha256.Sum256(point[:headerLen])
+	return Digest(binary.BigEndian.Uint64(sum[:]))
+}
+
 // Check is an empty object that records what a reader of all bytes has found. No listing shows a changed byte, so `status`, a plan and
 // the writer learn of it in this way.
 type Check struct {
 	Point int64
 	Whole bool   // the point was read whole; otherwise pieces that it lists are damaged
 	Copy  CopyID // of these pieces
+	// Digest is that of the whole point. Damage has none, because it may be in the header.
+	Digest Digest
 
 	Object store.Object // set by Checks
 }
@@ -31,7 +44,7 @@ type Check struct {
 // Key returns the key of the check.
 func (c Check) Key() string {
 	if c.Whole {
-		return fmt.Sprintf("%s%020d-whole", CheckPrefix, c.Point)
+		return fmt.Sprintf("%s%020d-whole-%016x", CheckPrefix, c.Point, c.Digest)
 	}
 	return fmt.Sprintf("%s%020d-damaged-%d", CheckPrefix, c.Point, c.Copy)
 }
@@ -47,12 +60,27 @@ func Checks(ctx context.Context, s store.Store) (all []Check, _ error) {
 	for _, o := range objects {
 		c := Check{Object: o}
 		n, _ := fmt.Sscanf(o.Key, CheckPrefix+"%d-damaged-%d", &c.Point, &c.Copy)
-		c.Whole = n == 1
+		if n < 2 {
+			n, _ = fmt.Sscanf(o.Key, CheckPrefix+"%d-whole-%x", &c.Point, &c.Digest)
+			c.Whole = n == 2
+		}
 		if c.Key() == o.Key {
 			all = append(all, c)
 		}
 	}
 	return all, err
+}
+
+// Proof returns the check which says that the point was read whole.
+func (p *Point) Proof() Check { return Check{Point: p.Number, Whole: true, Digest: p.Digest} }
+
+// Matches reports whether a proof is that of the point that now has its number.
+func (b *Backup) Matches(ctx context.Context, proof Check) (matches bool, _ error) {
+	err := b.read(ctx, proof.Point, headerLen, func(_ rawHeader, data []byte) error {
+		matches = digestOf(data) == proof.Digest
+		return nil
+	})
+	return matches, err
 }
 
 // Record stores a check.

@@ -54,6 +54,10 @@ func TestTheFixtureOfVersion1IsRead(t *testing.T) {
 	ctx := t.Context()
 	b := must(Open(ctx, must(store.Open("testdata/v1"))))
 	p := must(b.Point(ctx, 7))
+	if key := p.Proof().Key(); key != "check-00000000000000000007-whole-69dd047fe4c8c704" {
+		t.Errorf("the key of its proof is %s", key)
+	}
+	p.Digest = 0 // it is not encoded
 	x := must(b.Index(ctx, p, p.Topics, nil))
 	for _, pair := range [][2]any{{b.Identity, id}, {p, point}, {must(DecodePoint(must(point.Encode()))), point},
 		{must(b.Settings(ctx, p)), settings}, {must(x.Read(ctx, slices.Collect(x.Pieces(11, 0))...)), [][]byte{batch}}} {

@@ -53,7 +53,8 @@ func (h Header) Last(accept Kind) int64 {
 // Point is a moment that can be restored. The last point is also the whole state of the writer.
 type Point struct {
 	Header
-	Packs []Pack // written since the point before
+	Digest Digest // set by Backup.Point
+	Packs  []Pack // written since the point before
 
 	Settings     store.Ref
 	SettingsTime time.Time // when that object was written
