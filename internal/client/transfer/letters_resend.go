@@ -27,7 +27,7 @@ import (
 type Return struct {
 	Chosen []Place      // of the dead-letter topic; nil for all
 	Again  bool         // also those that were sent back before
-	Guess  bool         // also those with neither a copy nor a topic id, by offset and time
+	Guess  bool         // also those whose record or topic is in doubt
 	Writer *live.Writer // as for NewResender; nil makes a dry run
 	// Admit, unless nil, is asked for each topic before anything is read from it. Its error leaves the letters of that topic.
 	Admit func(topic string) error
@@ -69,6 +69,7 @@ type job struct {
 	identity
 	letter     receipt
 	twins      []receipt
+	evidence   evidence
 	key, value []byte // of the copy
 }
 
@@ -77,29 +78,50 @@ func (j *job) hasCopy() bool { return j.key != nil || j.value != nil }
 // clockSkew is how far the clock of a producer may be ahead of the broker's.
 const clockSkew = time.Second
 
-// isOf reports whether the letter has the id of a topic.
-func (j *job) isOf(topic kafka.TopicID) bool { return j.topicID == topic && topic != kafka.TopicID{} }
+// evidence is how sure it is that a resend would write the job that has died, to its own topic.
+type evidence int
 
-// mismatch says why the record at the job's offset may not be the one that has died, or returns "". A topic with another id can be a
-// restored or linked one, so there a copy may still confirm the record.
-func (j *job) mismatch(r *scan.Record, topic kafka.TopicID, guess bool) string {
+const (
+	refuted  evidence = iota
+	doubtful          // it is sent only as a guess
+	confirmed
+)
+
+// weigh compares the letter with its topic, and with the record at its offset, which is nil if retention has deleted it. It gives a reason
+// unless the job is confirmed.
+//
+// An id alone decides nothing. A topic with another id can be a restored or linked one, and a log that loses its tail keeps its id and
+// uses the offsets again.
+func (j *job) weigh(r *scan.Record, topic kafka.TopicID) (_ evidence, why string) {
+	const otherID = " is in a topic that was created again, or is a copy: its id is not the letter's"
+	at := fmt.Sprintf("%v of %s", j.Origin(), j.Topic)
 	replaced := cursor.Differ(j.topicID, topic)
-	newer := r.Timestamp-j.letter.timestamp > clockSkew.Milliseconds()
+	switch {
+	case r == nil && !j.hasCopy():
+		return refuted, fmt.Sprintf("%s has deleted its record %v, and the letter has no copy", j.Topic, j.Origin())
+	case r == nil && replaced:
+		return doubtful, at + otherID
+	case r == nil:
+		return confirmed, ""
+	}
+	same := j.topicID == topic && topic != kafka.TopicID{}
+	ahead := time.UnixMilli(r.Timestamp).Sub(time.UnixMilli(j.letter.timestamp))
+	newer := func(cause string) string {
+		return fmt.Sprintf("%s is %v newer than the letter, so %s, or the producer's clock is ahead", at, ahead, cause)
+	}
 	switch {
 	case j.hasCopy() && !(bytes.Equal(j.key, r.Key) && bytes.Equal(j.value, r.Value)):
-		return "is another record now"
-	case replaced && (!j.hasCopy() || newer):
-		return "is in a topic that was created again: its id is not the letter's"
-	case j.hasCopy() || j.isOf(topic):
-		return ""
-	case newer:
-		return fmt.Sprintf("is %v newer than the letter, so the topic was created again, or the producer's clock is ahead",
-			time.UnixMilli(r.Timestamp).Sub(time.UnixMilli(j.letter.timestamp)))
-	case !guess:
-		return "may be another record, since the letter has neither a copy nor the topic's id. " +
-			"If the topic was not created again since, `millrace group resend --guess` sends it"
+		return refuted, at + " is another record now"
+	case replaced && (!j.hasCopy() || ahead > clockSkew):
+		return refuted, at + otherID
+	case j.hasCopy(), same && ahead <= clockSkew:
+		return confirmed, ""
+	case same:
+		return doubtful, newer("the partition has lost records")
+	case ahead > clockSkew:
+		return refuted, newer("the topic was created again")
 	}
-	return ""
+	return doubtful, at + " may be another record, since the letter has neither a copy nor the topic's id"
 }
 
 // returner is the sink of letters. It collects those of one round of fetches, and then sends their records.
@@ -114,7 +136,7 @@ type returner struct {
 
 	targets       map[string]int64 // how many records each topic has got
 	copies, twins int64
-	guesses       int64 // jobs that neither a copy nor an id has confirmed
+	guesses       int64 // doubtful jobs
 	outcome       Progress
 }
 
@@ -197,10 +219,20 @@ func (b *returner) sendTo(ctx context.Context, topic string, jobs []*job) error 
 	}
 	var underWay []*job // in the order of the resender's calls of Write
 	out := &Resender{writer: b.Writer, topic: topic, samePartition: true}
-	out.stored = func(number int64) { b.arrived(underWay[number], id, starts) }
+	out.stored = func(number int64) { b.arrived(underWay[number], starts) }
 	first := make(map[identity]*job)
-	send := func(j *job, r *scan.Record) error { // only letters that fit the record can be twins
+	send := func(j *job, r *scan.Record) error {
+		var why string
+		j.evidence, why = j.weigh(r, id)
+		if r == nil {
+			r = &scan.Record{Record: record.Record{Offset: j.Offset, Key: j.key, Value: j.value}, Partition: j.Partition}
+		}
 		switch {
+		case j.evidence == refuted:
+			b.outcome.mention("The letter %v stays: %s.", j.letter.Place, why)
+		case j.evidence == doubtful && !b.Guess:
+			b.outcome.mention("The letter %v stays: %s. If it is the right job for this topic, "+
+				"`millrace group resend` sends it with `--guess --record %[1]v`.", j.letter.Place, why)
 		case b.sent[j.identity]:
 			b.twins++
 			b.receipts = append(b.receipts, j.letter)
@@ -216,25 +248,16 @@ func (b *returner) sendTo(ctx context.Context, topic string, jobs []*job) error 
 	unread := make(map[Place][]*job)
 	origin.Chosen = []Place{}
 	for _, j := range jobs {
-		switch {
-		case j.Offset >= starts[j.Partition]:
+		if j.Offset >= starts[j.Partition] {
 			origin.Chosen = append(origin.Chosen, j.Origin())
 			unread[j.Origin()] = append(unread[j.Origin()], j)
-		case !j.hasCopy():
-			b.outcome.mention("The letter %v stays: %s has deleted its record %v, and the letter has no copy.",
-				j.letter.Place, topic, j.Origin())
-		default:
-			copied := record.Record{Offset: j.Offset, Key: j.key, Value: j.value}
-			if err := send(j, &scan.Record{Record: copied, Partition: j.Partition}); err != nil {
-				return err
-			}
+		} else if err := send(j, nil); err != nil {
+			return err
 		}
 	}
 	read, err := origin.Run(ctx, Each(func(r *scan.Record) error {
 		for _, j := range unread[placeOf(r)] {
-			if why := j.mismatch(r, id, b.Guess); why != "" {
-				b.outcome.mention("The letter %v stays: %v of %s %s.", j.letter.Place, j.Origin(), topic, why)
-			} else if err := send(j, r); err != nil {
+			if err := send(j, r); err != nil {
 				return err
 			}
 		}
@@ -250,7 +273,7 @@ func (b *returner) sendTo(ctx context.Context, topic string, jobs []*job) error 
 }
 
 // arrived counts a job that its topic has acknowledged.
-func (b *returner) arrived(j *job, topic kafka.TopicID, starts map[int32]int64) {
+func (b *returner) arrived(j *job, starts map[int32]int64) {
 	b.sent[j.identity] = true
 	b.receipts = append(append(b.receipts, j.letter), j.twins...)
 	b.twins += int64(len(j.twins))
@@ -259,7 +282,7 @@ func (b *returner) arrived(j *job, topic kafka.TopicID, starts map[int32]int64) 
 	if j.Offset < starts[j.Partition] {
 		b.copies++
 	}
-	if !j.hasCopy() && !j.isOf(topic) {
+	if j.evidence == doubtful {
 		b.guesses++
 	}
 }
@@ -278,8 +301,8 @@ func (b *returner) conclude(p Progress) Progress {
 			amount.Of(b.copies, "original")))
 	}
 	if b.guesses > 0 {
-		p.Notes = append(p.Notes, fmt.Sprintf("Only offset and time identify %s, since the letters have no copy and no topic id. "+
-			"In a topic that was created again, these can be other records.", amount.Of(b.guesses, "job")))
+		p.Notes = append(p.Notes, fmt.Sprintf("The result has %s on a guess. "+
+			"In a topic that was created again or has lost records, a guess can be an unrelated record.", amount.Of(b.guesses, "job")))
 	}
 	if b.twins > 0 {
 		p.Notes = append(p.Notes, fmt.Sprintf("The queue has %s of the same jobs; each job counts once.", amount.Of(b.twins, "more letter")))

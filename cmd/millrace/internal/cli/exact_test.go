@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/console"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/restproxy"
 )
 
@@ -219,6 +220,68 @@ func TestRecordsKeepTheirBytesOnEveryWay(t *testing.T) {
 			}
 		}
 	}
+}
+
+// Whatever has become of a job's offset, a resend writes that job to the topic that it died in, or its letter stays dead.
+func TestADeadLetterBringsBackItsOwnJobOrStays(t *testing.T) {
+	t.Parallel()
+	s, dice, died := newQueueShell(t), rand.New(rand.NewPCG(testrun.Seed(t), 0)), time.Now().Add(-time.Hour)
+	client := s.cluster.Client()
+	detail, err := scan.Describe(t.Context(), client, "jobs")
+	if err != nil {
+		t.Fatal(err)
+	}
+	ids := map[string]kafka.TopicID{"own": kafka.TopicID(detail.ID), "other": {1}, "no": {}}
+	returns := map[string]bool{
+		"deleted, own id, copy": true, "deleted, no id, copy": true,
+		"kept, own id, copy": true, "kept, no id, copy": true, "kept, other id, copy": true, "kept, own id, bare": true,
+	}
+	var records, letters []*kgo.Record
+	var start kadm.Offsets
+	jobs := make(map[string]*kgo.Record)
+	for _, fate := range []string{"deleted", "kept", "reused"} { // a log that has lost its tail gives the offsets to newer records
+		for _, id := range []string{"own", "other", "no"} {
+			for _, form := range []string{"copy", "bare"} {
+				name := fmt.Sprintf("%s, %s id, %s", fate, id, form)
+				job := &kgo.Record{Topic: "jobs", Key: []byte(name), Value: anyBytes(dice), Timestamp: died}
+				letter, there := letterOf(len(records), ids[id], died), job
+				if form == "copy" {
+					letter.Key, letter.Value = job.Key, job.Value
+				}
+				switch fate {
+				case "deleted":
+					start.AddOffset("jobs", 0, int64(len(records)+1), -1)
+				case "kept":
+					job.Headers = []kgo.RecordHeader{{Key: string(anyBytes(dice)), Value: anyBytes(dice)}}
+				case "reused":
+					there = &kgo.Record{Topic: "jobs", Key: []byte("a stranger at " + name), Timestamp: died.Add(time.Minute)}
+				}
+				jobs[name], records, letters = job, append(records, there), append(letters, letter)
+			}
+		}
+	}
+	dice.Shuffle(len(letters), func(i, j int) { letters[i], letters[j] = letters[j], letters[i] })
+	s.write(append(letters, records...)...)
+	if _, err := kadm.NewClient(client).DeleteRecords(t.Context(), start); err != nil {
+		t.Fatal(err)
+	}
+	before := len(s.stored("jobs"))
+	s.tells(3, "group resend w --dry-run", fmt.Sprintf("Would send %d jobs back.", len(returns)))
+	s.tells(3, "group resend w", fmt.Sprintf("Sent %d jobs back.", len(returns)))
+	if dead := strings.Count(s.run("", "group", "dead-letters", "w", "-o", "json"), "\n"); dead != len(letters)-len(returns) {
+		t.Errorf("%d of %d letters stay, and %d jobs should return", dead, len(letters), len(returns))
+	}
+	for _, r := range s.stored("jobs")[before:] {
+		name := string(r.Key)
+		if !returns[name] || !reflect.DeepEqual(contentOf(r), contentOf(jobs[name])) {
+			t.Errorf("the resend has written %.80q", contentOf(r))
+		}
+		delete(returns, name)
+	}
+	if len(returns) > 0 {
+		t.Errorf("these jobs are missing: %v", returns)
+	}
+	s.tells(3, "group resend w --guess", "Sent 3 jobs back.", "3 jobs on a guess") // one of each fate
 }
 
 // contentOf returns the key, the value and the headers of a record. Null differs from empty.

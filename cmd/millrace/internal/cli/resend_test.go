@@ -12,7 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // tells runs a command that ends with a code, and prints the texts on stdout or stderr.
@@ -98,7 +100,7 @@ func TestDeadLettersGoBackOnce(t *testing.T) {
 		headers := []kgo.RecordHeader{{Key: "trace", Value: []byte{0, byte(i)}}, {Key: "none"}}
 		jobs = append(jobs, &kgo.Record{Topic: "jobs", Partition: 1, Key: []byte("k"), Value: []byte(value), Headers: headers})
 	}
-	jobs[2].Timestamp = time.Now().Add(10 * time.Minute) // its letter has no copy, and the id outweighs the time
+	jobs[3].Timestamp = time.Now().Add(10 * time.Minute) // the copy in its letter outweighs the time
 	s.write(jobs...)
 	s.reject(3)
 	s.tells(0, "consume dlq.jobs -F %h", "__dlq.errors.copy.omitted=Its 3005 bytes are too large")
@@ -148,25 +150,69 @@ func TestDeadLettersGoBackOnce(t *testing.T) {
 	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "jobs is compacted")
 }
 
-func TestALetterWithoutCopyAndIDNeedsGuess(t *testing.T) {
-	t.Parallel()
+// newQueueShell has the topic jobs, and the group w with the dead-letter topic dlq.jobs.
+func newQueueShell(t *testing.T) *shell {
 	s := newShell(t)
 	s.cluster.CreateTopic("jobs", 1)
 	s.cluster.CreateTopic("dlq.jobs", 1, "errors.deadletterqueue.group.enable", "true")
 	s.run("", "config", "set", "group", "w", "errors.deadletterqueue.topic.name=dlq.jobs")
 	s.agree()
-	now := time.Now()
-	letter := func(at time.Time) *kgo.Record {
-		r := &kgo.Record{Topic: "dlq.jobs", Timestamp: at}
-		for key, value := range map[string]string{"group": "w", "topic": "jobs", "partition": "0", "offset": "0"} {
-			r.Headers = append(r.Headers, kgo.RecordHeader{Key: "__dlq.errors." + key, Value: []byte(value)})
-		}
-		return r
+	return s
+}
+
+// letterOf returns a letter without a copy for a record of jobs. It lacks the id if that is zero.
+func letterOf(offset int, id kafka.TopicID, at time.Time) *kgo.Record {
+	headers := map[string]string{"group": "w", "topic": "jobs", "partition": "0", "offset": fmt.Sprint(offset)}
+	if id != (kafka.TopicID{}) {
+		headers["topic.id"] = id.String()
 	}
+	r := &kgo.Record{Topic: "dlq.jobs", Timestamp: at}
+	for key, value := range headers {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: "__dlq.errors." + key, Value: []byte(value)})
+	}
+	return r
+}
+
+func TestTheConsoleGuessesOnlyIfAsked(t *testing.T) {
+	t.Parallel()
+	s, now := newQueueShell(t), time.Now()
+	detail, err := scan.Describe(t.Context(), s.cluster.Client(), "jobs")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.write(letterOf(0, kafka.TopicID{}, now), &kgo.Record{Topic: "jobs", Value: []byte("no id"), Timestamp: now},
+		letterOf(1, kafka.TopicID(detail.ID), now), &kgo.Record{Topic: "jobs", Value: []byte("ahead"), Timestamp: now.Add(time.Minute)})
+	pages := s.console(console.Config{})
+	for _, c := range []struct {
+		ask    object
+		says   string
+		stored int
+	}{
+		{object{}, "--guess", 2},
+		{object{"guess": true, "dryRun": true}, "2 jobs on a guess", 2},
+		{object{"guess": true}, "2 jobs on a guess", 4},
+		{object{"guess": true}, `"skipped":2`, 4},
+	} {
+		var view struct{ ID, State string }
+		last := pages.do("POST", "/api/groups/w/resend", c.ask, &view)
+		testrun.Await(t, time.Minute, "the end of the resend", func() bool {
+			last = pages.do("GET", "/api/transfers/"+view.ID, nil, &view)
+			return view.State != "running"
+		})
+		if stored := len(s.stored("jobs")); stored != c.stored || !strings.Contains(last, c.says) {
+			t.Errorf("%v leaves %d records, and ends with %s", c.ask, stored, last)
+		}
+	}
+}
+
+func TestALetterWithoutCopyAndIDNeedsGuess(t *testing.T) {
+	t.Parallel()
+	s, now := newQueueShell(t), time.Now()
+	letter := func(at time.Time) *kgo.Record { return letterOf(0, kafka.TopicID{}, at) }
 	s.write(letter(now.Add(-2*time.Second)), &kgo.Record{Topic: "jobs", Value: []byte("new"), Timestamp: now})
 	s.tells(3, "group resend w", "Sent 0 jobs back.", "The letter 0/0 stays", "2s newer than the letter")
 	s.write(letter(now), letter(now))
 	s.tells(3, "group resend w", "Sent 0 jobs back.", "neither a copy nor the topic's id", "--guess")
-	s.tells(3, "group resend w --guess", "Sent 1 job back.", "The letter 0/0 stays", "1 more letter", "Only offset and time identify 1 job")
+	s.tells(3, "group resend w --guess", "Sent 1 job back.", "The letter 0/0 stays", "1 more letter", "1 job on a guess")
 	s.tells(3, "group resend w", "Sent 0 jobs back.", "Left out 2 letters")
 }

@@ -95,7 +95,7 @@ was sent, so a repeat sends only new letters. If letters must stay, the command 
 	cmd.Flags().StringSliceVar(&records, "record", nil, "only these letters, each as `PARTITION/OFFSET` in the dead-letter topic")
 	cmd.Flags().BoolVar(&how.Again, "again", false, "also send those that were sent back before")
 	cmd.Flags().BoolVar(&how.Guess, "guess", false,
-		"also send those with neither a copy nor a topic id; in a topic that was created again, this sends unrelated records")
+		"also send those in doubt; in a topic that was created again or has lost records, this sends unrelated records")
 	cmd.RunE = onQueue(&c, func(cmd *cobra.Command, q *transfer.Queue) (err error) {
 		if how.Chosen, err = chosenRecords(cmd, records); err != nil {
 			return err
