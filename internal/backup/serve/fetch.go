@@ -107,8 +107,10 @@ func (f *fetch) placeholder(c *cursor) *record.Header {
 	return h
 }
 
-// takeRuns reports whether it has taken all steps.
+// takeRuns reports whether it has taken all steps. A consumer gets the batches before a failed piece, and the error with its next
+// fetch. Its other partitions go on after a loss; any other failure may take seconds for each of them.
 func (f *fetch) takeRuns(runs []*run) bool {
+	all := true
 	for _, r := range runs {
 		for _, step := range r.steps {
 			c := step.cursor
@@ -118,13 +120,20 @@ func (f *fetch) takeRuns(runs []*run) bool {
 			if c.full {
 				continue
 			}
-			if err := f.take(c, r.extent, step.Located); err != nil {
+			err := f.take(c, r.extent, step.Located)
+			if err == nil {
+				continue
+			}
+			if f.link || len(c.parts) == 0 {
 				c.answer.Err, c.parts = f.storageError(err), nil
+			}
+			if f.link || format.StateOf(err) != format.Lost {
 				return false
 			}
+			c.full, all = true, false
 		}
 	}
-	return true
+	return all
 }
 
 // take adds the batches of a piece to an answer, as far as they fit. The first batch of a response always does (KIP-74).

@@ -335,3 +335,20 @@ func TestABadSectorBetweenTwoPiecesKeepsNeitherBack(t *testing.T) {
 		t.Errorf("got the offsets %v", got)
 	}
 }
+
+func TestAConsumerGetsTheRecordsBeforeDamageAndThoseOfOtherPartitions(t *testing.T) {
+	w := newWorld(t, 2)
+	w.pack("a")
+	w.pack("b")
+	w.pack("c")
+	w.point.Packs[1].Pieces[0].CRC++
+	s, offsets := w.serve(), map[int32]int64{0: 0}
+	if got := advance(t, s, false, kafka.ReadCommitted, 1000, offsets); len(got) != 1 || offsets[0] != 1 {
+		t.Errorf("got the offsets %v, and stands at %v", got, offsets)
+	}
+	for _, p := range received(t, s, fetchOf(1000, map[int32]int64{0: 1, 1: 1}), false) {
+		if damaged := p.PartitionIndex == 0; damaged != (p.ErrorCode == kafka.KafkaStorageError) || damaged != (len(p.Records) == 0) {
+			t.Errorf("answered %+v", p)
+		}
+	}
+}
