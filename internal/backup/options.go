@@ -95,6 +95,10 @@ func (o *Options) complete() (p patterns, err error) {
 	case o.Renew != 0 && o.Renew < MinRenew:
 		return p, errors.New("--renew must be at least an hour")
 	}
+	exclude, err := format.ParseExclude(o.Exclude...)
+	if err != nil {
+		return p, fmt.Errorf("--exclude: %w", err)
+	}
 	parse := func(flag string, list []string, otherwise string) linkproto.Patterns {
 		parsed, failed := linkproto.ParsePatterns(cmp.Or(strings.Join(list, ","), otherwise))
 		if failed != nil {
@@ -102,7 +106,7 @@ func (o *Options) complete() (p patterns, err error) {
 		}
 		return parsed
 	}
-	p = patterns{parse("--topics", o.Topics, ""), parse("--exclude", o.Exclude, ""), parse("--positions", o.Positions, DefaultPositions),
+	p = patterns{parse("--topics", o.Topics, ""), exclude, parse("--positions", o.Positions, DefaultPositions),
 		parse("--schemas", o.Schemas, DefaultSchemas), parse("--renew-now", o.RenewNow, "")}
 	return p, err
 }

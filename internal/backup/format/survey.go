@@ -35,7 +35,8 @@ type Hole struct {
 	Copy        CopyID
 	First, Next int64
 	Point       int64 // that lists the pieces; the last that may, if the point itself is lost
-	Cause       error
+	Cause       error // of its first offsets
+	Curable     error // of its first archived or unreadable object, or nil
 }
 
 // survey builds an index.
@@ -268,11 +269,15 @@ func (s *survey) hole(c *indexedCopy, next, point int64, cause error) {
 	c.covered, next = next, min(next, c.cut.End)
 	switch {
 	case first >= next:
+		return
 	case c.lastHole > 0 && s.Holes[c.lastHole-1].Next == first:
 		s.Holes[c.lastHole-1].Next, s.Holes[c.lastHole-1].Point = next, point
 	default:
-		s.Holes = append(s.Holes, Hole{c.partition, c.cut.Copy, first, next, point, cause})
+		s.Holes = append(s.Holes, Hole{c.partition, c.cut.Copy, first, next, point, cause, nil})
 		c.lastHole = len(s.Holes)
+	}
+	if h := &s.Holes[c.lastHole-1]; h.Curable == nil && StateOf(cause) != Lost {
+		h.Curable = cause
 	}
 }
 
@@ -291,7 +296,7 @@ func (x *Index) sortHoles() {
 	joined := x.Holes[:0]
 	for _, h := range x.Holes {
 		if last := len(joined) - 1; last >= 0 && joined[last].Copy == h.Copy && joined[last].Next == h.First {
-			joined[last].Next = h.Next
+			joined[last].Next, joined[last].Curable = h.Next, cmp.Or(joined[last].Curable, h.Curable)
 		} else {
 			joined = append(joined, h)
 		}

@@ -287,3 +287,15 @@ func TestTheSettingsOfAnotherPointCompactNoTopic(t *testing.T) {
 	same(t, s.setting(configs.Topic, "near.orders", "cleanup.policy"), "delete")
 	s.has("near.orders", "0:k1 1:k2")
 }
+
+func TestTheDotOfAnExcludedNameMatchesOnlyADot(t *testing.T) {
+	t.Parallel()
+	s, dir := start(t), t.TempDir()
+	for _, name := range []string{"a.log", "a-log", "b.log", "b-log", "c-log"} {
+		s.CreateTopic(name, 1)
+	}
+	check(backup.Run(s.ctx, backup.Options{Client: s.KafkaOpts(), Store: must(store.Open(dir)), Once: true, Exclude: []string{"a.log"}}))
+	fresh := start(t)
+	fresh.restore(s.open(dir), restore.Request{Exclude: []string{"b.log", "c.*"}})
+	same(t, must(fresh.admin.ListTopics(s.ctx)).Names(), []string{"a-log", "b-log"})
+}

@@ -12,7 +12,6 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/serve"
-	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -186,7 +185,7 @@ func (g *Reading) choose() (chosen []format.Topic, err error) {
 		}
 	}
 	for _, pattern := range g.request.Exclude {
-		parsed, err := linkproto.ParsePatterns(pattern)
+		parsed, err := format.ParseExclude(pattern)
 		if err != nil {
 			return nil, fmt.Errorf("--exclude: %w", err)
 		}
@@ -231,6 +230,10 @@ func (g *Reading) Damage(wanted func(topic string) bool) (missing []Missing, ref
 		missing, offsets = append(missing, Missing{h.Topic, h.Partition, h.First, h.Next - 1}), offsets+h.Next-h.First
 	}
 	lacking := format.Lacking(g.Point, holes)
+	i := slices.IndexFunc(holes, func(h format.Hole) bool { return h.Curable != nil })
+	if i >= 0 && format.StateOf(lacking) == format.Lost {
+		lacking = fmt.Errorf("%v; also: %w", lacking, holes[i].Curable)
+	}
 	if !g.request.SkipDamaged {
 		return missing, fmt.Errorf("%w; %s", lacking, pastDamage(lacking))
 	}

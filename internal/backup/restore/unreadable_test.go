@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/restore"
 )
 
@@ -27,4 +28,19 @@ func TestARestoreWaitsForAnUnreadablePackAndSkipsItOnRequest(t *testing.T) {
 	same(t, errors.Is(err, context.Canceled), true)
 	same(t, s.restore(b, restore.Request{SkipDamaged: true}).Missing, []restore.Missing{{Topic: "orders", First: 1, Last: 1}})
 	s.has("orders", "0:a 2:c")
+}
+
+func TestALostPackDoesNotHideThatAnotherMayBeWhole(t *testing.T) {
+	t.Parallel()
+	dir, packs := inPacks(t, "a", "b", "c")
+	flip(packs[0])
+	s := start(t)
+	for _, unreadable := range packs[1:3] { // in the same hole, and in its own
+		b := s.open(dir)
+		b.Store = flaky{b.Store, func(pack string) bool { return filepath.Base(pack) != filepath.Base(unreadable) }}
+		for point := range int64(3) {
+			check(b.Record(s.ctx, format.Check{Point: point + 1}))
+		}
+		s.refuses(b, restore.Request{}, "wrong checksum", filepath.Base(unreadable), "may be whole")
+	}
 }
