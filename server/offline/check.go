@@ -104,14 +104,15 @@ type checking struct {
 
 // floors say how far the logs of a directory were on the disk.
 type floors struct {
-	byID   map[kafka.TopicIDPartition]int64
-	byName map[kafka.TopicPartition]int64
+	byID      map[kafka.TopicIDPartition]int64
+	byName    map[kafka.TopicPartition]int64
+	journaled map[kafka.TopicIDPartition]int64
 }
 
 // readFloors reads how far the logs of a directory are known to have been on the disk. What cannot be read is left out, as
 // it is by a start of the node.
-func (c *checking) readFloors(logDir string) {
-	var f floors
+func (c *checking) readFloors(logDir string, journal logdir.JournalState) {
+	f := floors{journaled: journal.Ends}
 	f.byID, _ = logdir.ReadFloors(c.o.FS, logDir)
 	f.byName, _ = logdir.ReadRecoveryPoints(c.o.FS, logDir)
 	c.floors[logDir] = f
@@ -130,7 +131,8 @@ func (c *checking) floor(dir string, tp kafka.TopicPartition) int64 {
 	if err != nil {
 		return f.byName[tp]
 	}
-	return max(f.byName[tp], f.byID[kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}])
+	log := kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}
+	return max(f.byName[tp], f.byID[log], f.journaled[log])
 }
 
 // find adds the logs of a path.
@@ -189,11 +191,11 @@ func (c *checking) add(dir, logDir string) error {
 			c.locks = append(c.locks, locks...)
 		}
 		c.readImage(logDir)
-		c.readFloors(logDir)
 		journal, err := logdir.InspectJournal(c.o.FS, logDir)
 		if err != nil {
 			return err
 		}
+		c.readFloors(logDir, journal)
 		maps.Copy(c.lacks, journal.Lacks)
 		if journal.BadFrames > 0 {
 			c.journals = append(c.journals, Finding{commitlog.Damaged.String(), logDir, -1, -1, badFrames(logDir, journal.BadFrames)})

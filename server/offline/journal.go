@@ -29,6 +29,10 @@ func (s *stopped) journals(fsys vfs.FS) (needed []string, err error) {
 		if journal.BadFrames > 0 {
 			return nil, errors.New(badFrames(d.path, journal.BadFrames))
 		}
+		if len(journal.Unfit) > 0 {
+			return nil, fmt.Errorf("the journal has records that do not fit %s, which was replaced or cut short; "+
+				"start the node, which reports a log that lacks records, and stop it cleanly", journal.Unfit[0])
+		}
 		if len(journal.Lacks) > 0 {
 			needed = append(needed, d.path)
 		}

@@ -59,6 +59,11 @@ func TestToolsAfterACrash(t *testing.T) {
 	nothing := func(vfs.FS) {}
 	badFrame := func(disk vfs.FS) { flip(t, disk, "/k/a/millrace-journal.0", 600) }
 	moved := func(disk vfs.FS) { disk.Rename("/k/a/t-0", "/k/b/t-0") }
+	short := func(disk vfs.FS) { write(t, disk, "/k/a/t-0/00000000000000000000.log", "") }
+	shortWithoutFloor := func(disk vfs.FS) { // as when the last appends went only to the journal
+		short(disk)
+		disk.Remove("/k/a/millrace-durable-floor")
+	}
 	badLength := func(disk vfs.FS) {
 		flip(t, disk, "/k/a/t-0/00000000000000000000.log", 9)
 		write(t, disk, "/k/a/recovery-point-offset-checkpoint", "0\n1\nt 0 5\n")
@@ -74,6 +79,9 @@ func TestToolsAfterACrash(t *testing.T) {
 		"import":                  {takeOver, nothing, "only in its journal"},
 		"import of a moved log":   {takeOver, moved, "move it back"},
 		"check with a bad frame":  {check, badFrame, "1 bad frames"},
+		"export of a short log":   {export, short, "do not fit"},
+		"import of a short log":   {takeOver, short, "do not fit"},
+		"check of a short log":    {check, shortWithoutFloor, "{damaged"},
 		"check of old records":    {check, badLength, "{damaged"},
 	} {
 		disk := crashedNode(t)

@@ -52,6 +52,10 @@ type JournalState struct {
 	Lacks map[string]int64
 	// Away are the logs that have entries and no directory. One may be listed twice.
 	Away []kafka.TopicPartition
+	// Unfit are the segments that their entries do not fit. A start leaves those entries out.
+	Unfit []string
+	// Ends has the offset that each log must reach.
+	Ends map[kafka.TopicIDPartition]int64
 	// BadFrames counts the frames with a wrong checksum that others follow.
 	BadFrames int
 }
@@ -64,6 +68,7 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 	}
 	defer r.close()
 	lacks := map[string]int64{}
+	var unfit []string
 	for _, file := range r.files {
 		if r.isAway(file.partition) {
 			continue
@@ -73,6 +78,9 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 			return JournalState{}, err
 		}
 		if f == nil {
+			if _, err := fsys.Stat(r.name(file)); err == nil {
+				unfit = append(unfit, r.name(file))
+			}
 			continue
 		}
 		n, err := r.differing(f, file, func([]byte, int64) error { return nil })
@@ -84,5 +92,5 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 			lacks[r.name(file)] = n
 		}
 	}
-	return JournalState{Lacks: lacks, Away: r.away, BadFrames: bad}, nil
+	return JournalState{Lacks: lacks, Away: r.away, Unfit: unfit, Ends: r.ends, BadFrames: bad}, nil
 }
