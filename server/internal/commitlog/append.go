@@ -256,8 +256,13 @@ func (l *Log) write(h *hot, c *Config, batches []byte, last, maxTimestamp int64,
 			return l.fail("note a producer", err)
 		}
 	}
-	at := seg.Size()
+	at, undone := seg.Size(), seg.Undone()
 	if err := seg.Append(batches, c.IndexIntervalBytes, hold, now); err != nil {
+		if seg.Undone() != undone { // the cut needs a sync, also if the log rolls, cools or closes next
+			l.view.Lock()
+			h.noteDirty(seg)
+			l.view.Unlock()
+		}
 		if passes(err) && !errors.Is(err, segment.ErrPartial) { // nothing was written
 			return ioError(fmt.Errorf("%s: append: %w", l.tp, err))
 		}

@@ -39,6 +39,7 @@ type flushPart struct {
 	seg        *segment.Segment
 	size, from int64
 	settled    bool
+	undone     uint32
 }
 
 func (f *Flush) part(i int) *flushPart {
@@ -68,7 +69,7 @@ func (l *Log) beginFlush() (Flush, bool) {
 		epochs: h.epochs.changed || h.epochs.saving}
 	f.at, _ = h.marks.find(f.end)
 	for _, seg := range h.dirty {
-		p := flushPart{seg: seg}
+		p := flushPart{seg: seg, undone: seg.Undone()}
 		p.size, p.from, p.settled = seg.Loose()
 		if f.n < len(f.first) {
 			f.first[f.n] = p
@@ -250,7 +251,7 @@ func (l *Log) EndFlush(f Flush, err error) (flushed int64) {
 func (f *Flush) filesSynced(h *hot) {
 	clean := 0
 	for i := range f.n {
-		if p := f.part(i); p.seg.MarkSynced(p.size) {
+		if p := f.part(i); p.seg.MarkSyncedSince(p.size, p.undone) {
 			clean++
 		}
 	}

@@ -203,7 +203,7 @@ func (c *heldCrash) verify(t *testing.T) {
 	n.host("t", idT, heldLogs)
 	for p, want := range c.flushed {
 		got, err := n.read(int32(p))
-		if err != nil || len(got) < len(want) || !slices.Equal(got[:len(want)], want) || n.d.Damage() > 0 {
+		if err != nil || len(got) < len(want) || !slices.Equal(got[:len(want)], want) || n.d.Damage() > 0 || n.skippedASegment() {
 			t.Fatalf("after %s, partition %d has %.8q (%v), want %.8q\n%s", c.what, p, got, err, want, n.logs)
 		}
 	}

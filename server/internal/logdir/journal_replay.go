@@ -342,7 +342,7 @@ func (r *replay) open(file replayFile, flag int) (vfs.File, error) {
 		return f, nil
 	}
 	if err == nil {
-		r.log.Warn("a segment was replaced or cut short; the journal's records do not fit it and are left out", "file", r.name(file))
+		r.log.Warn(unfitWarning, "file", r.name(file))
 	}
 	return nil, cmp.Or(err, f.Close())
 }

@@ -118,6 +118,7 @@ func TestJournalOutlivesTheLogs(t *testing.T) {
 					t.Errorf("%d rounds, start %d: told of a journal: %v\n%s", many, start, told, n.logs)
 				}
 				check(t, "damage", n.d.Stats().Damage, 0)
+				check(t, "skipped a segment", n.skippedASegment(), false)
 				again := disk.CrashClone(vfs.CrashOptions{Rand: rand.New(rand.NewPCG(uint64(many), 0))})
 				n.close()
 				disk = again

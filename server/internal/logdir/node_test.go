@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -82,6 +83,9 @@ func newNode(t testing.TB, fsys vfs.FS, change func(*Options)) *node {
 	}
 	return n
 }
+
+// skippedASegment reports whether the start left records of the journal out. No crash alone may cause that.
+func (n *node) skippedASegment() bool { return strings.Contains(n.logs.String(), unfitWarning) }
 
 func (n *node) close() {
 	n.t.Helper()

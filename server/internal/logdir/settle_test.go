@@ -112,6 +112,9 @@ func (r *cutRun) lost() (problems []string) {
 		if got, err := n.read(1); err != nil || len(got) < len(c.old)+len(c.fresh) {
 			problems = append(problems, fmt.Sprintf("clone %d, %s: the other log: %v, %q", i, c.what, err, got))
 		}
+		if n.skippedASegment() {
+			problems = append(problems, fmt.Sprintf("clone %d, %s: %s", i, c.what, unfitWarning))
+		}
 		if damage := n.d.Stats().Damage; damage != 0 {
 			problems = append(problems, fmt.Sprintf("clone %d, %s: %d damages", i, c.what, damage))
 		}

@@ -67,7 +67,7 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 	}
 	s.mu.Lock()
 	s.size = r.Size
-	s.synced = 0 // it may have been read from the page cache, so it needs a sync
+	s.synced, s.settled = 0, false // its bytes, and a cut by the last process, may be only in the page cache
 	s.mu.Unlock()
 	return r, nil
 }
@@ -130,11 +130,11 @@ func (s *Segment) trustIndex(f io.ReaderAt, trusted, size int64) (OffsetEntry, e
 // append meanwhile. An error means a bad batch or a failed read.
 func (s *Segment) Reindex(indexInterval int, check func(b *Batch, bytes func() ([]byte, error)) error) error {
 	s.mu.Lock()
-	size, synced := s.size, s.synced
+	size, synced, settled := s.size, s.synced, s.settled
 	s.mu.Unlock()
 	r, err := s.Recover(0, indexInterval, check)
 	s.mu.Lock()
-	s.size, s.synced = size, synced
+	s.size, s.synced, s.settled = size, synced, settled
 	s.mu.Unlock()
 	if err == nil && r.Size < size {
 		err = fmt.Errorf("%s: position %d: %w", s.Log.Path(), r.Size, r.Bad)

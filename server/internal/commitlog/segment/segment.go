@@ -46,6 +46,7 @@ type Segment struct {
 	// truncation.
 	journaled int64
 	settled   bool
+	undone    uint32 // counts the failed writes that were cut off
 	// uncheckedFrom and uncheckedTo enclose the bytes that no reader of this process has checked (unchecked.go).
 	uncheckedFrom, uncheckedTo int64
 }
@@ -126,11 +127,22 @@ func (s *Segment) Synced() int64 {
 }
 
 // MarkSynced says that the first n bytes are durable, and reports whether these are all.
-func (s *Segment) MarkSynced(n int64) (all bool) {
+func (s *Segment) MarkSynced(n int64) (all bool) { return s.MarkSyncedSince(n, s.Undone()) }
+
+// Undone counts the failed writes that were cut off.
+func (s *Segment) Undone() uint32 {
 	s.mu.Lock()
-	s.synced = max(s.synced, min(n, s.size))
-	s.settled = true
-	all = s.synced == s.size
+	defer s.mu.Unlock()
+	return s.undone
+}
+
+// MarkSyncedSince is MarkSynced for a sync beside appends. undone is what Undone returned before it: a later cut needs another sync.
+func (s *Segment) MarkSyncedSince(n int64, undone uint32) (all bool) {
+	s.mu.Lock()
+	if undone == s.undone {
+		s.synced, s.settled = max(s.synced, min(n, s.size)), true
+	}
+	all = s.settled && s.synced == s.size
 	s.mu.Unlock()
 	if all {
 		s.Log.MarkClean()
@@ -166,6 +178,7 @@ func (s *Segment) Unsynced() {
 	s.mu.Lock()
 	s.synced = min(s.synced, max(s.size-1, 0))
 	s.settled = false
+	s.undone++
 	s.mu.Unlock()
 }
 
@@ -354,7 +367,7 @@ func (s *Segment) write(b []byte, at int64) error {
 	defer s.Log.Release()
 	s.Log.MarkDirty()
 	if _, err := f.WriteAt(b, at); err != nil {
-		s.Unsynced()
+		defer s.Unsynced() // after the cut, which a sync that begins earlier may miss
 		if cut := f.Truncate(at); cut != nil {
 			return fmt.Errorf("%w: %w (then: %w)", ErrPartial, err, cut)
 		}

@@ -1,0 +1,132 @@
+package logdir
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+func batchAt(offset int64, value string) []byte {
+	batch := record.Batch(batchOf(value))
+	batch.SetBaseOffset(offset)
+	batch.SetLeaderEpoch(0)
+	return batch
+}
+
+// TestACutIsDurableBeforeTheJournalTakesItsPlace: a batch that a power cut brought back would make the segment look like another copy.
+// Each case leaves the records a and b, and behind them a batch that is on the disk and was cut without a sync.
+func TestACutIsDurableBeforeTheJournalTakesItsPlace(t *testing.T) {
+	for name, cut := range map[string]func(*testing.T) (*node, *vfs.Mem){
+		"of an append that fails during a flush": cutDuringAFlush,
+		"of an append before the log cools":      cutBeforeCooling,
+		"by a process that is killed":            cutBeforeAKill,
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n, mem := cut(t)
+				n.appendAll(1, "c")
+				disk := mem.CrashClone(vfs.CrashOptions{})
+				n.close()
+				startWhole(t, disk, []string{"a", "b", "c"})
+			})
+		})
+	}
+}
+
+func cutDuringAFlush(t *testing.T) (*node, *vfs.Mem) {
+	return cutOfAnAppend(t, func(l *commitlog.Log, refuse func()) {
+		flush, _ := l.BeginFlush()
+		check(t, "sync", flush.Sync(), nil)
+		refuse()
+		l.EndFlush(flush, nil)
+	})
+}
+
+func cutBeforeCooling(t *testing.T) (*node, *vfs.Mem) {
+	return cutOfAnAppend(t, func(l *commitlog.Log, refuse func()) {
+		check(t, "sync", l.SyncFiles(), nil)
+		refuse()
+		l.Cool()
+	})
+}
+
+// cutOfAnAppend lets the disk fill in an append of two batches. The first one reaches the disk before it is cut off.
+func cutOfAnAppend(t *testing.T, around func(l *commitlog.Log, refuse func())) (*node, *vfs.Mem) {
+	mem := vfs.NewMem()
+	fail := vfs.NewFail(mem)
+	n := newNode(t, fail, nil)
+	n.host("t", idT, 1)
+	n.appendAll(1, "a")
+	n.appendAll(1, "b")
+	l, stale := n.log(0).log, batchAt(2, "refused")
+	f, err := mem.OpenFile(firstSegment, os.O_RDWR, 0)
+	check(t, "open", err, nil)
+	defer f.Close()
+	around(l, func() {
+		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: "*.log", Bytes: int64(len(stale)), Times: 1, Err: syscall.ENOSPC})
+		fail.Add(&vfs.Rule{Ops: vfs.OpTruncate, Path: "*.log", Times: 1, Hook: func(vfs.Op, string) { check(t, "sync", f.Sync(), nil) }})
+		_, err := l.AppendFollower(slices.Concat(stale, batchAt(3, "refused")), time.Now())
+		check(t, "refused", isFull(err), true)
+	})
+	return n, mem
+}
+
+func cutBeforeAKill(t *testing.T) (*node, *vfs.Mem) {
+	mem := vfs.NewMem()
+	n := newNode(t, mem, nil)
+	n.host("t", idT, 1)
+	n.appendAll(1, "a")
+	n.appendAll(1, "b")
+	restart := func(between func()) {
+		mem = killed(mem)
+		n.close()
+		between()
+		n = newNode(t, mem, nil)
+		n.host("t", idT, 1)
+	}
+	restart(func() {}) // a replay would sync the file
+	restart(func() {
+		f, err := mem.OpenFile(firstSegment, os.O_RDWR, 0)
+		check(t, "open", err, nil)
+		size, _ := f.Size()
+		_, err = f.WriteAt(batchAt(2, "cut"), size)
+		check(t, "cut", errors.Join(err, f.Sync(), f.Truncate(size), f.Close()), nil)
+	})
+	n.d.Checkpoint()
+	return n, mem
+}
+
+// TestAFlippedBitMakesNoOtherCopy: the journal still fits its segment, wherever the bit is.
+func TestAFlippedBitMakesNoOtherCopy(t *testing.T) {
+	mem := vfs.NewMem()
+	n := newNode(t, mem, nil)
+	n.host("t", idT, 1)
+	for _, value := range rounds(3) {
+		n.appendAll(1, value)
+	}
+	check(t, "write", n.log(0).log.WriteHeld(), nil)
+	disk := killed(mem)
+	n.close()
+	whole, _ := vfs.ReadFile(disk, firstSegment)
+	r, _, err := readJournal(disk, "d1", "d1")
+	check(t, "read", err, nil)
+	defer r.close()
+	for bit := range 8 * len(whole) {
+		flipped := slices.Clone(whole)
+		flipped[bit/8] ^= 1 << (bit % 8)
+		check(t, "flip", vfs.WriteFile(disk, firstSegment, flipped), nil)
+		f, err := r.open(r.files[0], os.O_RDONLY)
+		if f == nil {
+			t.Fatalf("bit %d: the segment is skipped: %v", bit, err)
+		}
+		f.Close()
+	}
+}
