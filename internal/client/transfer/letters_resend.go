@@ -45,7 +45,7 @@ func (q *Queue) Resend(ctx context.Context, how Return, report func(Progress) er
 	s.Chosen = how.Chosen
 	back := &returner{Queue: q, Return: how, sent: make(map[identity]bool), targets: make(map[string]int64)}
 	if how.Writer == nil {
-		back.earlier, err = q.readReceipts(ctx)
+		back.earlier, err = q.tryReceipts(ctx)
 	} else {
 		back.earlier, err = q.openReceipts(ctx, how.Writer)
 	}
@@ -188,8 +188,13 @@ func (b *returner) refusal(ctx context.Context, topic string) error {
 			return err
 		}
 	}
-	policy, _ := topics.PolicyOf(ctx, b.client, topic) // a writer may lack this right
-	if policy.Compacted() {
+	policy, err := topics.PolicyOf(ctx, b.client, topic)
+	switch {
+	case errors.Is(err, kerr.UnknownTopicOrPartition):
+		return fmt.Errorf("there is no topic %s", topic)
+	case err != nil:
+		return fmt.Errorf("%s may be compacted, and reading its settings (DESCRIBE_CONFIGS) has failed: %w", topic, err)
+	case policy.Compacted():
 		return fmt.Errorf("%s is compacted, so an old record would replace the newer value of its key", topic)
 	}
 	return policy.CheckWrite()
@@ -202,9 +207,8 @@ func (b *returner) sendTo(ctx context.Context, topic string, jobs []*job) error 
 		return nil
 	}
 	origin, err := selectAll(ctx, b.client, topic)
-	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		b.outcome.mention("Letters stay: there is no topic %s.", topic)
-		return nil
+	if err == nil && b.Writer == nil {
+		err = b.mayWrite(ctx, topic)
 	}
 	if err != nil {
 		return err

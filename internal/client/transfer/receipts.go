@@ -8,7 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/scan"
@@ -58,6 +60,23 @@ func (q *Queue) readExistingReceipts(ctx context.Context) (map[receipt]bool, err
 		return nil, fmt.Errorf("cannot read %s, which says what was sent back before: %w", q.Receipts(), err)
 	}
 	return all, nil
+}
+
+// tryReceipts is openReceipts for a dry run. If the topic is missing, it does not check the right to create it.
+func (q *Queue) tryReceipts(ctx context.Context) (map[receipt]bool, error) {
+	all, err := q.readReceipts(ctx)
+	if all == nil {
+		return nil, err
+	}
+	return all, q.mayWrite(ctx, q.Receipts())
+}
+
+// mayWrite returns the refusal that a write to a topic would get, if the cluster reports rights.
+func (q *Queue) mayWrite(ctx context.Context, topic string) error {
+	if err := access.OnTopic(ctx, q.client, topic, kmsg.ACLOperationWrite); err != nil && !errors.Is(err, access.ErrUnknown) {
+		return fmt.Errorf("cannot write to %s: %w", topic, err)
+	}
+	return nil
 }
 
 // creationTimeout is how long the brokers may take to learn of the new topic.

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/kafkatest"
 )
 
 // tells runs a command that ends with a code, and prints the texts on stdout or stderr.
@@ -151,8 +152,8 @@ func TestDeadLettersGoBackOnce(t *testing.T) {
 }
 
 // newQueueShell has the topic jobs, and the group w with the dead-letter topic dlq.jobs.
-func newQueueShell(t *testing.T) *shell {
-	s := newShell(t)
+func newQueueShell(t *testing.T, options ...kafkatest.Option) *shell {
+	s := newShell(t, options...)
 	s.cluster.CreateTopic("jobs", 1)
 	s.cluster.CreateTopic("dlq.jobs", 1, "errors.deadletterqueue.group.enable", "true")
 	s.run("", "config", "set", "group", "w", "errors.deadletterqueue.topic.name=dlq.jobs")
@@ -171,6 +172,45 @@ func letterOf(offset int, id kafka.TopicID, at time.Time) *kgo.Record {
 		r.Headers = append(r.Headers, kgo.RecordHeader{Key: "__dlq.errors." + key, Value: []byte(value)})
 	}
 	return r
+}
+
+func TestAResendAndItsDryRunNeedTheSameRights(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		topic, rights, cleanup, says string
+		code                         int
+	}{
+		{"jobs", "read,write", "compact", "jobs may be compacted", 3},
+		{"jobs", "read,describe-configs", "delete", "to jobs:", 1},
+		{"dlq.jobs.receipts", "read", "delete", "dlq.jobs.receipts", 1},
+	} {
+		s := newQueueShell(t, kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+			kafkatest.Property("allow.everyone.if.no.acl.found", "true"))
+		s.cluster.CreateTopic("dlq.jobs.receipts", 1)
+		s.run("", "config", "set", "topic", "jobs", "cleanup.policy="+c.cleanup)
+		letter := letterOf(0, kafka.TopicID{}, time.Now())
+		letter.Key, letter.Value = []byte("k"), []byte("old")
+		s.write(letter, &kgo.Record{Topic: "jobs", Key: letter.Key, Value: letter.Value})
+		s.run("", "acl", "allow", "*", c.rights, "topic:"+c.topic)
+		s.agree()
+		s.tells(c.code, "group resend w --dry-run", "Would send 0 jobs back.", c.says)
+		s.tells(c.code, "group resend w --guess", "Sent 0 jobs back.", c.says)
+		if stored := len(s.stored("jobs")); stored != 1 {
+			t.Errorf("%+v: jobs has %d records", c, stored)
+		}
+	}
+}
+
+func TestALetterStaysWithoutItsOffsetOrTopic(t *testing.T) {
+	t.Parallel()
+	s := newQueueShell(t)
+	letter := letterOf(5, kafka.TopicID{}, time.Now())
+	letter.Value = []byte("copy")
+	s.write(letter)
+	s.tells(3, "group resend w --guess", "Sent 0 jobs back.", "jobs has no record 0/5")
+	s.run("", "topic", "delete", "jobs", "--yes")
+	s.agree()
+	s.tells(3, "group resend w", "Sent 0 jobs back.", "there is no topic jobs")
 }
 
 func TestTheConsoleGuessesOnlyIfAsked(t *testing.T) {
