@@ -54,6 +54,7 @@ func (s *shell) commit(group, topic string, offsets ...int64) {
 	if err := kadm.NewClient(client).CommitAllOffsets(s.t.Context(), group, all); err != nil {
 		s.t.Fatal(err)
 	}
+	s.run("", "group", "list") // waits for all coordinators, which on a busy disk takes longer than Kafka's tools allow
 }
 
 const (
