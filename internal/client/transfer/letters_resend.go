@@ -63,6 +63,15 @@ func (q *Queue) Resend(ctx context.Context, how Return, report func(Progress) er
 // identity is equal for two letters of one job. A broker writes a letter twice if the partition's leader changes at that moment.
 type identity [16]byte
 
+// identify takes the record that is sent, and the topic that it comes from. The letters of one job can differ in their copy and their id.
+func identify(topic string, id kafka.TopicID, r *scan.Record) identity {
+	sum := sha256.New()
+	fmt.Fprintf(sum, "%s %v %v %d ", topic, id, placeOf(r), len(r.Key))
+	sum.Write(r.Key)
+	sum.Write(r.Value)
+	return identity(sum.Sum(nil))
+}
+
 // job is a record to send back.
 type job struct {
 	Letter
@@ -147,12 +156,7 @@ func (b *returner) Write(_ context.Context, r *scan.Record) error {
 		return nil
 	}
 	l, _ := ParseLetter(r.Headers)
-	sum := sha256.New()
-	fmt.Fprintf(sum, "%s %v %d ", l.Topic, l.Origin(), len(r.Key))
-	sum.Write(r.Key)
-	sum.Write(r.Value)
-	b.waiting = append(b.waiting,
-		&job{Letter: l, identity: identity(sum.Sum(nil)), letter: receiptOf(r), key: bytes.Clone(r.Key), value: bytes.Clone(r.Value)})
+	b.waiting = append(b.waiting, &job{Letter: l, letter: receiptOf(r), key: bytes.Clone(r.Key), value: bytes.Clone(r.Value)})
 	return nil
 }
 
@@ -228,9 +232,12 @@ func (b *returner) sendTo(ctx context.Context, topic string, jobs []*job) error 
 	send := func(j *job, r *scan.Record) error {
 		var why string
 		j.evidence, why = j.weigh(r, id)
+		from := id
 		if r == nil {
+			from = cmp.Or(j.topicID, id)
 			r = &scan.Record{Record: record.Record{Offset: j.Offset, Key: j.key, Value: j.value}, Partition: j.Partition}
 		}
+		j.identity = identify(topic, from, r)
 		switch {
 		case j.evidence == refuted:
 			b.outcome.mention("The letter %v stays: %s.", j.letter.Place, why)

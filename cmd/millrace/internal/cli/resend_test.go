@@ -256,3 +256,41 @@ func TestALetterWithoutCopyAndIDNeedsGuess(t *testing.T) {
 	s.tells(3, "group resend w --guess", "Sent 1 job back.", "The letter 0/0 stays", "1 more letter", "1 job on a guess")
 	s.tells(3, "group resend w", "Sent 0 jobs back.", "Left out 2 letters")
 }
+
+func TestWhichLettersAreOfOneJob(t *testing.T) {
+	t.Parallel()
+	s, now := newQueueShell(t), time.Now()
+	detail, err := scan.Describe(t.Context(), s.cluster.Client(), "jobs")
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, former, none, value := kafka.TopicID(detail.ID), kafka.TopicID{1}, kafka.TopicID{}, []byte("job")
+	const deleted, kept = 0, 1
+	s.write(&kgo.Record{Topic: "jobs", Value: value, Timestamp: now}, &kgo.Record{Topic: "jobs", Value: value, Timestamp: now})
+	s.run("", "topic", "trim", "jobs", "--before", "1", "--yes")
+	for i, c := range []struct {
+		name   string
+		offset int
+		id     kafka.TopicID // of the second letter; the first has the topic's own, and a copy
+		copied []byte
+		jobs   int
+	}{
+		{"one lacks the copy", kept, own, nil, 1},
+		{"one lacks the id", kept, none, value, 1},
+		{"a restored topic", kept, former, value, 1},
+		{"equal letters of a deleted record", deleted, own, value, 1},
+		{"one of a deleted record lacks the id", deleted, none, value, 1},
+		{"an offset that was used again", deleted, own, []byte("other"), 2},
+		{"a topic that was created again", deleted, former, value, 2},
+	} {
+		first, second := letterOf(c.offset, own, now), letterOf(c.offset, c.id, now)
+		first.Value, second.Value = value, c.copied
+		s.write(first, second)
+		before := len(s.stored("jobs"))
+		s.tells(0, "group resend w --guess", "Sent ")
+		s.tells(0, "group resend w --guess", fmt.Sprintf("Left out %d letters", 2*(i+1)))
+		if sent := len(s.stored("jobs")) - before; sent != c.jobs {
+			t.Errorf("%s: %d jobs came back, want %d", c.name, sent, c.jobs)
+		}
+	}
+}
