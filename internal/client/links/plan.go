@@ -207,10 +207,13 @@ func (l *Link) localOffsets(ctx context.Context, source *sourceView) kadm.FetchO
 	ctx, cancel := context.WithTimeout(ctx, brokerPatience)
 	defer cancel()
 	admin := kadm.NewClient(l.client)
-	listed, _ := admin.ListGroups(ctx) // first, since a question about offsets creates the topic of the groups
+	listed, err := admin.ListGroups(ctx) // first, since a question about offsets creates the topic of the groups
 	groups := slices.DeleteFunc(listed.Groups(), func(id string) bool { return !copied.Match(id) && theirs[id] == nil })
-	if len(groups) == 0 {
-		return nil
+	switch {
+	case len(groups) > 0:
+		return admin.FetchManyOffsets(ctx, groups...)
+	case err != nil:
+		return kadm.FetchOffsetsResponses{} // with nil, judgeRound would not look for missing offsets
 	}
-	return admin.FetchManyOffsets(ctx, groups...)
+	return nil
 }
