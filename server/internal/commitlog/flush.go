@@ -258,7 +258,7 @@ func (f *Flush) filesSynced(h *hot) {
 	if clean > 0 {
 		dirty := h.dirty[:0]
 		for _, seg := range h.dirty {
-			if seg.Synced() < seg.Size() {
+			if size, _, settled := seg.Loose(); !settled || seg.Synced() < size {
 				dirty = append(dirty, seg)
 			}
 		}

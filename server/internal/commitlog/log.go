@@ -551,13 +551,13 @@ func (l *Log) roll(h *hot, now time.Time) error {
 	if err := l.nameFirst(h); err != nil {
 		return l.fail("sync the directory of a new log", err)
 	}
-	seg, err := l.createSegment(base, now)
-	if err != nil {
-		return l.fail("begin a segment", err)
-	}
 	largest, err := old.LargestTimestamp()
 	if err != nil {
 		return l.fail("seal a segment", err)
+	}
+	seg, err := l.createSegment(base, now)
+	if err != nil {
+		return l.undoRoll(h, base, err)
 	}
 	l.view.Lock()
 	if len(h.segs) == 1 {
@@ -569,6 +569,18 @@ func (l *Log) roll(h *hot, now time.Time) error {
 	h.noteUnindexed(old)
 	l.segments.Store(int32(len(h.segs)))
 	return nil
+}
+
+// undoRoll removes the file of a segment that could not be begun. The old segment may take more batches, and a start would end the log at
+// the empty one. The next flush makes the removal durable. mu is held.
+func (l *Log) undoRoll(h *hot, base int64, cause error) error {
+	if err := l.fs().Remove(l.path(segment.FileName(base, segment.LogSuffix))); err != nil && !isMissing(err) {
+		return l.broken("begin a segment", errors.Join(cause, err))
+	}
+	l.view.Lock()
+	h.dirSeq++
+	l.view.Unlock()
+	return l.fail("begin a segment", cause)
 }
 
 // present makes sure that the file of the active segment still exists. A file that was unlinked while open takes every write and every
@@ -647,6 +659,9 @@ func (l *Log) Cool() bool {
 	l.mu.Unlock()
 	if err == nil {
 		err = l.checkpoint()
+	}
+	if err == nil {
+		err = l.syncFiles() // what a recovery has read or a failed append has cut
 	}
 	if err != nil {
 		return false

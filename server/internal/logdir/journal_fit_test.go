@@ -27,6 +27,7 @@ func TestACutIsDurableBeforeTheJournalTakesItsPlace(t *testing.T) {
 	for name, cut := range map[string]func(*testing.T) (*node, *vfs.Mem){
 		"of an append that fails during a flush": cutDuringAFlush,
 		"of an append before the log cools":      cutBeforeCooling,
+		"of the first append to a segment":       cutToNothing,
 		"by a process that is killed":            cutBeforeAKill,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -58,6 +59,16 @@ func cutBeforeCooling(t *testing.T) (*node, *vfs.Mem) {
 	})
 }
 
+func cutToNothing(t *testing.T) (*node, *vfs.Mem) {
+	return cutOfAnAppend(t, func(l *commitlog.Log, refuse func()) {
+		flush, _ := l.BeginFlush()
+		check(t, "roll", errors.Join(flush.Sync(), l.Roll(time.Now())), nil)
+		refuse()
+		l.EndFlush(flush, nil)
+		l.Cool()
+	})
+}
+
 // cutOfAnAppend lets the disk fill in an append of two batches. The first one reaches the disk before it is cut off.
 func cutOfAnAppend(t *testing.T, around func(l *commitlog.Log, refuse func())) (*node, *vfs.Mem) {
 	mem := vfs.NewMem()
@@ -67,12 +78,14 @@ func cutOfAnAppend(t *testing.T, around func(l *commitlog.Log, refuse func())) (
 	n.appendAll(1, "a")
 	n.appendAll(1, "b")
 	l, stale := n.log(0).log, batchAt(2, "refused")
-	f, err := mem.OpenFile(firstSegment, os.O_RDWR, 0)
-	check(t, "open", err, nil)
-	defer f.Close()
+	sync := func(_ vfs.Op, name string) {
+		f, err := mem.OpenFile(name, os.O_RDWR, 0)
+		check(t, "open", err, nil)
+		check(t, "sync", errors.Join(f.Sync(), f.Close()), nil)
+	}
 	around(l, func() {
 		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: "*.log", Bytes: int64(len(stale)), Times: 1, Err: syscall.ENOSPC})
-		fail.Add(&vfs.Rule{Ops: vfs.OpTruncate, Path: "*.log", Times: 1, Hook: func(vfs.Op, string) { check(t, "sync", f.Sync(), nil) }})
+		fail.Add(&vfs.Rule{Ops: vfs.OpTruncate, Path: "*.log", Times: 1, Hook: sync})
 		_, err := l.AppendFollower(slices.Concat(stale, batchAt(3, "refused")), time.Now())
 		check(t, "refused", isFull(err), true)
 	})
@@ -102,6 +115,39 @@ func cutBeforeAKill(t *testing.T) (*node, *vfs.Mem) {
 	})
 	n.d.Checkpoint()
 	return n, mem
+}
+
+// TestACutOfAWholeLogBeforeAKill: the start takes the log for a new one, and a checkpoint leaves its first flush only the batch.
+func TestACutOfAWholeLogBeforeAKill(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewMem()
+		n := newNode(t, mem, nil)
+		n.host("t", idT, 1)
+		mem = killed(mem)
+		n.close()
+		f, err := mem.OpenFile(firstSegment, os.O_RDWR|os.O_CREATE, 0o644)
+		check(t, "open", err, nil)
+		_, err = f.WriteAt(batchAt(0, "cut"), 0)
+		check(t, "cut", errors.Join(err, f.Sync(), f.Truncate(0), f.Close()), nil)
+		n = newNode(t, mem, nil)
+		n.host("t", idT, 1)
+		done := n.topics["t"][0].write("a/0")
+		_, err = n.log(0).log.PrepareCheckpoint()
+		n.d.StartSync()
+		check(t, "append", errors.Join(err, <-done), nil)
+		disk := mem.CrashClone(vfs.CrashOptions{})
+		n.close()
+		startWhole(t, disk, []string{"a"})
+	})
+}
+
+// TestAnIdleLogCoolsAfterACrash: its last segment needs a sync, which no append asks for.
+func TestAnIdleLogCoolsAfterACrash(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, _ := cutBeforeAKill(t)
+		defer n.close()
+		check(t, "cold", n.log(0).log.Cool(), true)
+	})
 }
 
 // TestAFlippedBitMakesNoOtherCopy: the journal still fits its segment, wherever the bit is.

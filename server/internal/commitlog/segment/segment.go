@@ -66,8 +66,13 @@ func New(handles *Handles, dir string, base int64) *Segment {
 
 // Create makes the log file of a new segment; the indexes are made when there is something to write to them.
 // preallocate is how many bytes to reserve on the disk, 0 for none.
-func Create(handles *Handles, dir string, base int64, preallocate int64, now time.Time) (*Segment, error) {
+func Create(handles *Handles, dir string, base int64, preallocate int64, now time.Time) (_ *Segment, err error) {
 	s := New(handles, dir, base)
+	defer func() {
+		if err != nil {
+			s.Close() // an open file keeps its space, also when it is removed
+		}
+	}()
 	f, err := s.Log.AcquireOrCreate()
 	if err != nil {
 		return nil, err
@@ -96,7 +101,7 @@ func Create(handles *Handles, dir string, base int64, preallocate int64, now tim
 // Open takes the segment as it is: size bytes that end with a whole batch, last written at modified.
 func (s *Segment) Open(size int64, modified, now time.Time) {
 	s.mu.Lock()
-	s.size, s.synced, s.journaled, s.settled = size, size, 0, true
+	s.size, s.synced, s.journaled, s.settled = size, size, 0, size > 0 // a start syncs no empty log, which may have been cut
 	s.uncheckedFrom, s.uncheckedTo = 0, size
 	s.modified, s.created = modified.UnixMilli(), modified.UnixMilli()
 	if !now.IsZero() {
