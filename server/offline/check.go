@@ -107,12 +107,13 @@ type floors struct {
 	byID      map[kafka.TopicIDPartition]int64
 	byName    map[kafka.TopicPartition]int64
 	journaled map[kafka.TopicIDPartition]int64
+	completes map[kafka.TopicPartition]int64
 }
 
 // readFloors reads how far the logs of a directory are known to have been on the disk. What cannot be read is left out, as
 // it is by a start of the node.
 func (c *checking) readFloors(logDir string, journal logdir.JournalState) {
-	f := floors{journaled: journal.Ends}
+	f := floors{journaled: journal.Ends, completes: journal.Completes}
 	f.byID, _ = logdir.ReadFloors(c.o.FS, logDir)
 	f.byName, _ = logdir.ReadRecoveryPoints(c.o.FS, logDir)
 	c.floors[logDir] = f
@@ -122,17 +123,15 @@ func (c *checking) readFloors(logDir string, journal logdir.JournalState) {
 // the recovery point speaks of its files.
 func (c *checking) floor(dir string, tp kafka.TopicPartition) int64 {
 	f := c.floors[path.Dir(dir)]
-	for file := range c.lacks {
-		if path.Dir(file) == dir {
-			return f.byName[tp]
-		}
-	}
 	id, err := commitlog.ReadPartitionMetadata(c.o.FS, dir)
 	if err != nil {
 		return f.byName[tp]
 	}
 	log := kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}
-	return max(f.byName[tp], f.byID[log], f.journaled[log])
+	if end := max(f.byID[log], f.journaled[log]); end > f.completes[tp] {
+		return max(f.byName[tp], end)
+	}
+	return f.byName[tp]
 }
 
 // find adds the logs of a path.

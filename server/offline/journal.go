@@ -30,7 +30,7 @@ func (s *stopped) journals(fsys vfs.FS) (needed []string, err error) {
 			return nil, errors.New(badFrames(d.path, journal.BadFrames))
 		}
 		if len(journal.Unfit) > 0 {
-			return nil, fmt.Errorf("the journal has records that do not fit %s, which was replaced or cut short; "+
+			return nil, fmt.Errorf("the journal has records that do not fit %s, which was removed, replaced or cut short; "+
 				"start the node, which reports a log that lacks records, and stop it cleanly", journal.Unfit[0])
 		}
 		if len(journal.Lacks) > 0 {

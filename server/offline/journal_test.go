@@ -2,13 +2,16 @@ package offline
 
 import (
 	"archive/zip"
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"io/fs"
 	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -41,6 +44,18 @@ func flip(t *testing.T, disk vfs.FS, name string, at int) {
 	write(t, disk, name, string(data))
 }
 
+// raiseFloor appends an entry for t-0 to the durable floor.
+func raiseFloor(t *testing.T, disk vfs.FS, to uint64) {
+	id, idErr := commitlog.ReadPartitionMetadata(disk, "/k/a/t-0")
+	floor, err := vfs.ReadFile(disk, "/k/a/millrace-durable-floor")
+	if err != nil || idErr != nil {
+		t.Fatal(err, idErr)
+	}
+	entry := binary.BigEndian.AppendUint64(append(id[:], 0, 0, 0, 0), to)
+	entry = binary.BigEndian.AppendUint32(entry, crc32.Checksum(entry, crc32.MakeTable(crc32.Castagnoli)))
+	write(t, disk, "/k/a/millrace-durable-floor", string(floor)+string(entry))
+}
+
 // TestToolsAfterACrash: no tool reports success while it leaves acknowledged records behind.
 func TestToolsAfterACrash(t *testing.T) {
 	export := func(disk vfs.FS) string {
@@ -64,6 +79,13 @@ func TestToolsAfterACrash(t *testing.T) {
 		short(disk)
 		disk.Remove("/k/a/millrace-durable-floor")
 	}
+	gone := func(disk vfs.FS) { disk.Remove("/k/a/t-0/00000000000000000000.log") }
+	retired := func(disk vfs.FS) {
+		gone(disk)
+		write(t, disk, "/k/a/t-0/00000000000000000099.log", "")
+		write(t, disk, "/k/a/log-start-offset-checkpoint", "0\n1\nt 0 99\n")
+	}
+	older := func(disk vfs.FS) { raiseFloor(t, disk, 99) } // a large append, which no journal takes, followed the copy
 	badLength := func(disk vfs.FS) {
 		flip(t, disk, "/k/a/t-0/00000000000000000000.log", 9)
 		write(t, disk, "/k/a/recovery-point-offset-checkpoint", "0\n1\nt 0 5\n")
@@ -82,6 +104,9 @@ func TestToolsAfterACrash(t *testing.T) {
 		"export of a short log":   {export, short, "do not fit"},
 		"import of a short log":   {takeOver, short, "do not fit"},
 		"check of a short log":    {check, shortWithoutFloor, "{damaged"},
+		"export without segment":  {export, gone, "do not fit"},
+		"export after retention":  {export, retired, "<nil>"},
+		"check of an older copy":  {check, older, "{damaged"},
 		"check of old records":    {check, badLength, "{damaged"},
 	} {
 		disk := crashedNode(t)
@@ -89,6 +114,9 @@ func TestToolsAfterACrash(t *testing.T) {
 		if said := c.tool(disk); !strings.Contains(said, c.want) {
 			t.Errorf("%s: %s, want %q", name, said, c.want)
 		}
+	}
+	if said := check(crashedNode(t)); strings.Contains(said, "{damaged") {
+		t.Errorf("check after a crash alone: %s", said)
 	}
 }
 

@@ -88,6 +88,7 @@ func newReplay(fsys vfs.FS, dir, into string) (*replay, error) {
 	return &replay{
 		fs: fsys, dir: into, ended: parseEnded(floor), ids: map[kafka.TopicPartition]kafka.TopicID{},
 		runs: map[replayFile][]replayRun{}, ends: map[kafka.TopicIDPartition]int64{}, log: slog.New(slog.DiscardHandler),
+		reaches: map[replayFile]int64{},
 	}, nil
 }
 
@@ -253,6 +254,7 @@ type replay struct {
 	away    []kafka.TopicPartition
 	ended   map[kafka.TopicIDPartition]uint64 // as floor.ended
 	ends    map[kafka.TopicIDPartition]int64
+	reaches map[replayFile]int64 // the log's end at the last entry of each file
 
 	lostFrames bool
 	log        *slog.Logger
@@ -296,6 +298,7 @@ func (r *replay) take(s *frameScanner, e journalEntry) error {
 	run := replayRun{position: e.position, at: s.at + int64(e.inFrame), length: int32(len(e.bytes)), source: s.source}
 	r.runs[f] = append(r.runs[f], run)
 	r.ends[log] = max(r.ends[log], e.end)
+	r.reaches[f] = max(r.reaches[f], e.end)
 	return nil
 }
 

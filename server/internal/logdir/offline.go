@@ -50,9 +50,11 @@ func ReplayJournal(fsys vfs.FS, from, into string) error {
 type JournalState struct {
 	// Lacks has, by file name, how many bytes it will copy into each segment.
 	Lacks map[string]int64
+	// Completes has the offset up to which these bytes complete each log.
+	Completes map[kafka.TopicPartition]int64
 	// Away are the logs that have entries and no directory. One may be listed twice.
 	Away []kafka.TopicPartition
-	// Unfit are the segments that their entries do not fit. A start leaves those entries out.
+	// Unfit are the segments that their entries do not fit, or that are missing above the log's start. A start leaves those entries out.
 	Unfit []string
 	// Ends has the offset that each log must reach.
 	Ends map[kafka.TopicIDPartition]int64
@@ -67,7 +69,8 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 		return JournalState{}, err
 	}
 	defer r.close()
-	lacks := map[string]int64{}
+	starts, _ := readOffsets(fsys, path.Join(dir, startOffsetFile)) // without them nothing explains a missing segment
+	lacks, completes := map[string]int64{}, map[kafka.TopicPartition]int64{}
 	var unfit []string
 	for _, file := range r.files {
 		if r.isAway(file.partition) {
@@ -78,7 +81,7 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 			return JournalState{}, err
 		}
 		if f == nil {
-			if _, err := fsys.Stat(r.name(file)); err == nil {
+			if _, err := fsys.Stat(r.name(file)); err == nil || r.reaches[file] > starts[file.partition] {
 				unfit = append(unfit, r.name(file))
 			}
 			continue
@@ -90,7 +93,8 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 		}
 		if n > 0 {
 			lacks[r.name(file)] = n
+			completes[file.partition] = max(completes[file.partition], r.reaches[file])
 		}
 	}
-	return JournalState{Lacks: lacks, Away: r.away, Unfit: unfit, Ends: r.ends, BadFrames: bad}, nil
+	return JournalState{Lacks: lacks, Completes: completes, Away: r.away, Unfit: unfit, Ends: r.ends, BadFrames: bad}, nil
 }
