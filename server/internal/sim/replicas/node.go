@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/budget"
+	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/replica"
 	"github.com/millrace-io/millrace/server/internal/tier"
@@ -95,6 +96,7 @@ func (n *node) start() {
 	if loaded {
 		o.Budget, o.Broker.ReserveBytes, journalBytes = budget.New(64<<20), 64<<10, 16<<10
 	}
+	n.checkJournal()
 	n.m = replica.New(o)
 	now := func() time.Duration { return w.now }
 	sleep := func(d time.Duration) { w.run(w.now + d) }
@@ -114,6 +116,15 @@ func (n *node) start() {
 		return
 	}
 	n.later(w.between(time.Millisecond, 30*time.Millisecond), n.beat)
+}
+
+// checkJournal requires that the journal fits its segments. No event replaces a single log, and a flipped bit makes no other copy.
+func (n *node) checkJournal() {
+	if journal, err := logdir.InspectJournal(n.disk, logDir); err != nil {
+		n.w.fail("the journal of node %d cannot be read: %v", n.id, err)
+	} else if len(journal.Unfit) > 0 {
+		n.w.fail("the journal of node %d does not fit %s", n.id, journal.Unfit[0])
+	}
 }
 
 // crash ends the broker, and starts it again on what is left of its disk.
