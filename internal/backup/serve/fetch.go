@@ -107,10 +107,9 @@ func (f *fetch) placeholder(c *cursor) *record.Header {
 	return h
 }
 
-// takeRuns reports whether it has taken all steps. A consumer gets the batches before a failed piece, and the error with its next
+// takeRuns reports whether the fetch may go on. A consumer gets the batches before a failed piece, and the error with its next
 // fetch. Its other partitions go on after a loss; any other failure may take seconds for each of them.
 func (f *fetch) takeRuns(runs []*run) bool {
-	all := true
 	for _, r := range runs {
 		for _, step := range r.steps {
 			c := step.cursor
@@ -130,10 +129,10 @@ func (f *fetch) takeRuns(runs []*run) bool {
 			if f.link || format.StateOf(err) != format.Lost {
 				return false
 			}
-			c.full, all = true, false
+			c.full = true
 		}
 	}
-	return all
+	return true
 }
 
 // take adds the batches of a piece to an answer, as far as they fit. The first batch of a response always does (KIP-74).

@@ -352,3 +352,17 @@ func TestAConsumerGetsTheRecordsBeforeDamageAndThoseOfOtherPartitions(t *testing
 		}
 	}
 }
+
+func TestThePiecesBehindDamageKeepNoOtherPartitionBack(t *testing.T) {
+	w := newWorld(t, 2)
+	const last = windowRuns / 2
+	for range last + 1 {
+		w.pack("a")
+	}
+	w.point.Packs[0].Pieces[0].CRC++
+	for _, p := range received(t, w.serve(), fetchOf(1000, map[int32]int64{0: 0, 1: last}), false) {
+		if damaged := p.PartitionIndex == 0; damaged != (p.ErrorCode == kafka.KafkaStorageError) || damaged != (len(p.Records) == 0) {
+			t.Errorf("answered %+v", p)
+		}
+	}
+}

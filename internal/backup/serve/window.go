@@ -46,6 +46,9 @@ func (q *queue) Pop() any {
 func (s *Server) window(cursors []*cursor) (runs []*run) {
 	q := make(queue, 0, len(cursors))
 	for _, c := range cursors {
+		if c.full {
+			continue
+		}
 		if l, found := s.view.Index.Find(c.log.Copy, c.offset); found && c.offset < c.log.End {
 			q = append(q, step{l, c})
 		} else {
