@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -156,5 +157,28 @@ func TestTheLossOfAllTopicsShowsWithoutThePointOfTheirDeletion(t *testing.T) {
 			}
 			same(t, must(inv.Choose(ctx, wipes[0].Before, format.Exact)).Point.Number, 3)
 		}
+	})
+}
+
+func TestTheProofRecordsEachOfSeveralDamagedPacksInARow(t *testing.T) {
+	withPoints(t, 4, func(t *testing.T, m *memory, w *writer, _ func() *format.Header) {
+		ctx := t.Context()
+		time.Sleep(time.Hour)
+		flip := func(o store.Object) {
+			content := slices.Clone(must(m.Get(ctx, o.Ref, 0, o.Size)))
+			succeeds(t, m.Delete(ctx, o.Ref))
+			must(m.Put(ctx, o.Key, spoiled(content, flips, 30)))
+		}
+		packs := must(m.List(ctx, format.PacksFolder))[:3]
+		for _, o := range packs {
+			flip(o)
+		}
+		succeeds(t, w.prove(ctx))
+		for _, o := range slices.Backward(packs) { // the operator replaces each from a second copy
+			says(t, must(ReadStatus(ctx, m)).Faults, "damaged records")
+			flip(o)
+			must(Verify(ctx, m, VerifyOptions{}))
+		}
+		same(t, must(ReadStatus(ctx, m)).Faults, nil)
 	})
 }

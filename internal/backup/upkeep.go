@@ -211,6 +211,9 @@ func (inv *inventory) recordProof(ctx context.Context, p *format.Point, holes []
 	copies := map[int64][]format.CopyID{}
 	for _, h := range holes {
 		copies[h.Point] = append(copies[h.Point], h.Copy)
+		for _, point := range h.Hidden {
+			copies[point] = append(copies[point], h.Copy)
+		}
 	}
 	for _, point := range slices.Sorted(maps.Keys(copies)) {
 		if err := inv.RecordDamage(ctx, point, copies[point]); err != nil {

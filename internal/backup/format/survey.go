@@ -37,6 +37,8 @@ type Hole struct {
 	Point       int64 // that lists the pieces; the last that may, if the point itself is lost
 	Cause       error // of its first offsets
 	Curable     error // of its first archived or unreadable object, or nil
+	// Hidden has the points with damage in the range that a listing may not show. Each needs its own check.
+	Hidden []int64
 }
 
 // survey builds an index.
@@ -273,11 +275,15 @@ func (s *survey) hole(c *indexedCopy, next, point int64, cause error) {
 	case c.lastHole > 0 && s.Holes[c.lastHole-1].Next == first:
 		s.Holes[c.lastHole-1].Next, s.Holes[c.lastHole-1].Point = next, point
 	default:
-		s.Holes = append(s.Holes, Hole{c.partition, c.cut.Copy, first, next, point, cause, nil})
+		s.Holes = append(s.Holes, Hole{c.partition, c.cut.Copy, first, next, point, cause, nil, nil})
 		c.lastHole = len(s.Holes)
 	}
-	if h := &s.Holes[c.lastHole-1]; h.Curable == nil && StateOf(cause) != Lost {
+	h := &s.Holes[c.lastHole-1]
+	if h.Curable == nil && StateOf(cause) != Lost {
 		h.Curable = cause
+	}
+	if errors.Is(cause, ErrDamaged) || StateOf(cause) == Unreadable {
+		h.Hidden = append(h.Hidden, point)
 	}
 }
 
