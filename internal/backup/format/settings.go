@@ -61,7 +61,7 @@ func (w Writer) LeftOut() string {
 	if len(flags) == 0 {
 		return ""
 	}
-	text := "the backup has only the topics of " + strings.Join(flags, " ")
+	text := "the backup was written with " + strings.Join(flags, " ")
 	if len(w.Dropped) > 0 {
 		text += "; only earlier points have " + kafka.SomeOf(w.Dropped)
 	}

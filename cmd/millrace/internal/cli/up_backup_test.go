@@ -85,7 +85,7 @@ func TestUpBacksUpAndUndeletes(t *testing.T) {
 	whileUp(t, "--backup off", func(_ *commandtest.Output, to string) {
 		wantOutput(t, 2, "no backup is named", "topic undelete orders"+to)
 		wantOutput(t, 1, "backup/", "cluster forget backup/"+location+to) // it has never enrolled, so the cluster does not miss it
-		wantOutput(t, 0, "only the topics of", "backup run --once --narrow --exclude orders "+location+to)
+		wantOutput(t, 0, "written with --exclude orders", "backup run --once --narrow --exclude orders "+location+to)
 	})
 	whileUp(t, "--backup "+location, func(*commandtest.Output, string) {})
 	wantOutput(t, 0, `"leftOut":""`, "backup status --output json "+location)
