@@ -108,12 +108,14 @@ type floors struct {
 	byName    map[kafka.TopicPartition]int64
 	journaled map[kafka.TopicIDPartition]int64
 	completes map[kafka.TopicPartition]int64
+
+	contradicted map[kafka.TopicPartition]*commitlog.Damage
 }
 
 // readFloors reads how far the logs of a directory are known to have been on the disk. What cannot be read is left out, as
 // it is by a start of the node.
 func (c *checking) readFloors(logDir string, journal logdir.JournalState) {
-	f := floors{journaled: journal.Ends, completes: journal.Completes}
+	f := floors{journaled: journal.Ends, completes: journal.Completes, contradicted: journal.Contradicted}
 	f.byID, _ = logdir.ReadFloors(c.o.FS, logDir)
 	f.byName, _ = logdir.ReadRecoveryPoints(c.o.FS, logDir)
 	c.floors[logDir] = f
@@ -243,6 +245,9 @@ func (c *checking) log(dir string) Checked {
 	checked := Checked{Dir: dir, Segments: r.Segments, Batches: r.Batches, Records: r.Records, Bytes: r.Bytes, StartsAt: r.StartOffset, EndsAt: r.EndOffset, CannotSay: r.Err}
 	for _, f := range r.Findings {
 		checked.Findings = append(checked.Findings, Finding{f.Severity.String(), path.Join(dir, f.File), f.Position, f.Offset, f.Problem})
+	}
+	if d := c.floors[path.Dir(dir)].contradicted[tp]; d != nil {
+		checked.Findings = append(checked.Findings, Finding{commitlog.Damaged.String(), d.File, d.Position, d.From, d.Cause.Error()})
 	}
 	for _, file := range slices.Sorted(maps.Keys(c.lacks)) {
 		if path.Dir(file) == dir {

@@ -33,6 +33,9 @@ func (s *stopped) journals(fsys vfs.FS) (needed []string, err error) {
 			return nil, fmt.Errorf("the journal has records that do not fit %s, which was removed, replaced or cut short; "+
 				"start the node, which reports a log that lacks records, and stop it cleanly", journal.Unfit[0])
 		}
+		for _, damage := range journal.Contradicted {
+			return nil, damage
+		}
 		if len(journal.Lacks) > 0 {
 			needed = append(needed, d.path)
 		}

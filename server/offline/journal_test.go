@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
@@ -86,6 +87,13 @@ func TestToolsAfterACrash(t *testing.T) {
 		write(t, disk, "/k/a/log-start-offset-checkpoint", "0\n1\nt 0 99\n")
 	}
 	older := func(disk vfs.FS) { raiseFloor(t, disk, 99) } // a large append, which no journal takes, followed the copy
+	stale := func(disk vfs.FS) {
+		b := record.NewBuilder(record.NewBuilderOptions())
+		for range 99 {
+			b.Append(record.Record{Value: []byte("stale")})
+		}
+		write(t, disk, "/k/a/t-0/00000000000000000000.log", string(b.Build(nil)))
+	}
 	badLength := func(disk vfs.FS) {
 		flip(t, disk, "/k/a/t-0/00000000000000000000.log", 9)
 		write(t, disk, "/k/a/recovery-point-offset-checkpoint", "0\n1\nt 0 5\n")
@@ -107,6 +115,7 @@ func TestToolsAfterACrash(t *testing.T) {
 		"export without segment":  {export, gone, "do not fit"},
 		"export after retention":  {export, retired, "<nil>"},
 		"check of an older copy":  {check, older, "{damaged"},
+		"check of a stale batch":  {check, stale, "the journal has other records"},
 		"check of old records":    {check, badLength, "{damaged"},
 	} {
 		disk := crashedNode(t)

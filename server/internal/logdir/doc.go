@@ -40,6 +40,8 @@
 //     above the floor, in a compacted log too: the log has marked itself before such a hole could arise (commitlog/unflushed.go).
 //   - A bit flips in a log, or the disk lies about a sync. That leaves a bad batch below the floor, which is damage. The log goes
 //     offline, nothing is cut, and the broker logs what to do. The other logs are served.
+//   - A log has other records than the journal at the same offset, and not from a later leader epoch. That is damage too
+//     (journal_compare.go).
 //   - A bit flips in the floor. That entry is ignored with a warning, and the one before it applies. A lower floor detects less
 //     damage, but never reports damage that does not exist.
 //   - A bit flips in the journal. That frame is ignored with a warning. Nothing is lost if the logs have its bytes; after a kill they

@@ -65,6 +65,8 @@ type journal struct {
 	kept   map[string]bool // the names of the kept files (journal_kept.go)
 	limit  int64           // the usual size of a half: journalHalf, except in tests
 	most   int64           // journalHalfMax, except in tests
+	// contradicted is true if the start found a log that only the journal shows to be damaged. Its entries must be kept.
+	contradicted atomic.Bool
 	// frames counts what was written, for tests.
 	frames atomic.Int64
 }

@@ -5,10 +5,8 @@ import (
 	"encoding/binary"
 	"io"
 	"math"
-	"path"
 
 	"github.com/millrace-io/millrace/internal/record"
-	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -93,10 +91,10 @@ func (w *batchWalk) isWritten(want []byte, position int64) (bool, error) {
 
 // nextBase returns the offset at which the next segment with records begins, or the greatest offset.
 func (r *replay) nextBase(file replayFile) (int64, error) {
-	entries, err := r.fs.ReadDir(path.Dir(r.name(file)))
+	bases, err := r.segments(file.partition)
 	next := int64(math.MaxInt64)
-	for _, e := range entries {
-		if base, kind, state, ok := segment.ParseFileName(e.Name()); ok && kind == segment.LogSuffix && state == "" && base > file.base {
+	for _, base := range bases {
+		if base > file.base {
 			if info, err := r.fs.Stat(r.name(replayFile{file.partition, base})); err == nil && info.Size() > 0 {
 				next = min(next, base)
 			}

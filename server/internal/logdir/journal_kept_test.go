@@ -16,12 +16,16 @@ import (
 
 const firstSegment = "d1/t-0/00000000000000000000.log"
 
-// restoreCopy puts the directory of another replica, which has these records, in the place of t-0.
+// restoreCopy puts the directory of another replica, which has these records, in the place of t-0. A new leader wrote "B".
 func restoreCopy(t *testing.T, disk vfs.FS, values []string, segmentBytes int) {
 	other := vfs.NewMem()
 	n := newNode(t, other, nil)
 	n.host("t", idT, 1, "segment.bytes", fmt.Sprint(segmentBytes))
 	for _, value := range values {
+		if r := n.topics["t"][0]; value == "B" {
+			r.epoch++
+			r.log.SetWriter(r.epoch, true)
+		}
 		n.appendAll(1, value)
 	}
 	n.close()

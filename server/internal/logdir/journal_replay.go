@@ -42,26 +42,26 @@ func (e *journalEntry) key() kafka.TopicIDPartition {
 	return kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}
 }
 
-// replayJournal writes the journal in dir into the logs in into, which may be the same directory. ends has the offset that each log reaches
-// at least, which is its floor. bad counts the frames with a wrong checksum that other frames of their run follow.
-func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (ends map[kafka.TopicIDPartition]int64, bad int, err error) {
-	r, bad, err := readJournal(fsys, dir, into)
+// replayJournal writes the journal in dir into the logs in into, which may be the same directory. The caller closes the result.
+// bad counts the frames with a wrong checksum that other frames of their run follow.
+func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (r *replay, bad int, err error) {
+	r, bad, err = readJournal(fsys, dir, into)
 	if err != nil {
 		return nil, bad, err
 	}
-	defer r.close()
 	if bad > 0 {
 		log.Warn("frames of the journal do not check and are ignored; a log that lacks their bytes is reported as damaged if the durable floor or a later frame reveals the gap", "dir", dir, "frames", bad)
 	}
 	r.log = log
 	written, err := r.apply()
 	if err != nil {
+		r.close()
 		return nil, bad, fmt.Errorf("write the journal of %s into the logs: %w", dir, err)
 	}
 	if written > 0 {
 		log.Info("wrote into the logs what the journal alone had of them", "dir", dir, "bytes", written, "segments", len(r.files))
 	}
-	return r.ends, bad, nil
+	return r, bad, nil
 }
 
 // readJournal lists what the journal in one directory has for logs in another, or the same. The caller closes the result.
@@ -88,7 +88,7 @@ func newReplay(fsys vfs.FS, dir, into string) (*replay, error) {
 	return &replay{
 		fs: fsys, dir: into, ended: parseEnded(floor), ids: map[kafka.TopicPartition]kafka.TopicID{},
 		runs: map[replayFile][]replayRun{}, ends: map[kafka.TopicIDPartition]int64{}, log: slog.New(slog.DiscardHandler),
-		reaches: map[replayFile]int64{},
+		reaches: map[replayFile]int64{}, filesOf: map[kafka.TopicPartition][]int{},
 	}, nil
 }
 
@@ -249,6 +249,8 @@ type replay struct {
 	dir     string
 	ids     map[kafka.TopicPartition]kafka.TopicID // the topic id in each log's directory
 	files   []replayFile                           // in the order of their first entry
+	fitted  []bool                                 // for each of files, whether its entries were found to fit
+	filesOf map[kafka.TopicPartition][]int         // indexes into files
 	runs    map[replayFile][]replayRun
 	sources []vfs.File // the halves and the kept files
 	away    []kafka.TopicPartition
@@ -293,7 +295,8 @@ func (r *replay) take(s *frameScanner, e journalEntry) error {
 	}
 	f := replayFile{e.partition, e.base}
 	if r.runs[f] == nil {
-		r.files = append(r.files, f)
+		r.filesOf[e.partition] = append(r.filesOf[e.partition], len(r.files))
+		r.files, r.fitted = append(r.files, f), append(r.fitted, false)
 	}
 	run := replayRun{position: e.position, at: s.at + int64(e.inFrame), length: int32(len(e.bytes)), source: s.source}
 	r.runs[f] = append(r.runs[f], run)
@@ -306,7 +309,7 @@ func (r *replay) take(s *frameScanner, e journalEntry) error {
 func (r *replay) apply() (written int64, err error) {
 	errs, counts := make([]error, len(r.files)), make([]int64, len(r.files))
 	inParallel(len(r.files), syncsAtOnce, func(i int) {
-		counts[i], errs[i] = r.applyFile(r.files[i])
+		counts[i], errs[i] = r.applyFile(i)
 	})
 	for _, n := range counts {
 		written += n
@@ -314,12 +317,14 @@ func (r *replay) apply() (written int64, err error) {
 	return written, errors.Join(errs...)
 }
 
-func (r *replay) applyFile(file replayFile) (written int64, err error) {
+func (r *replay) applyFile(i int) (written int64, err error) {
+	file := r.files[i]
 	f, err := r.open(file, os.O_RDWR)
 	if f == nil {
 		return 0, err
 	}
 	defer f.Close()
+	r.fitted[i] = true
 	written, err = r.differing(f, file, func(b []byte, position int64) error {
 		_, err := f.WriteAt(b, position)
 		return err
@@ -331,7 +336,7 @@ func (r *replay) applyFile(file replayFile) (written int64, err error) {
 }
 
 // open returns nil for a missing file. Retention has deleted it: a segment's name is durable before the journal has bytes of it.
-// It also returns nil for a file that the entries do not fit. The floor then decides whether the log is whole.
+// It also returns nil for a file that the entries do not fit. The floor and compare then decide whether the log is whole.
 func (r *replay) open(file replayFile, flag int) (vfs.File, error) {
 	f, err := r.fs.OpenFile(r.name(file), flag, 0)
 	if errors.Is(err, fs.ErrNotExist) {

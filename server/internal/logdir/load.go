@@ -130,19 +130,20 @@ func (d *Dir) noteMissing(floors map[kafka.TopicIDPartition]int64, found map[kaf
 	}
 }
 
-// replay writes the journal into the logs, and raises their floors accordingly.
-func (d *Dir) replay(floors map[kafka.TopicIDPartition]int64) error {
-	return d.WithReserve(func() error {
-		ends, bad, err := replayJournal(d.fs, d.Path, d.Path, d.log)
-		if err != nil {
+// replay writes the journal into the logs, and raises their floors accordingly. The caller closes the result.
+func (d *Dir) replay(floors map[kafka.TopicIDPartition]int64) (r *replay, err error) {
+	err = d.WithReserve(func() (err error) {
+		var bad int
+		if r, bad, err = replayJournal(d.fs, d.Path, d.Path, d.log); err != nil {
 			return err
 		}
 		d.damage.Add(int64(bad))
-		for log, end := range ends {
+		for log, end := range r.ends {
 			floors[log] = max(floors[log], end)
 		}
 		return nil
 	})
+	return r, err
 }
 
 // openLogs opens the logs of the directory: after a clean stop from the manifest, without touching their files, and otherwise one by one.
@@ -167,10 +168,12 @@ func (d *Dir) openLogs(ctx context.Context, floors map[kafka.TopicIDPartition]in
 		found, starts = d.openCold(entries, highs, p)
 		return found, starts, nil
 	}
+	journal := &replay{}
 	if !d.clean {
-		if err := d.replay(floors); err != nil {
+		if journal, err = d.replay(floors); err != nil {
 			return nil, nil, err
 		}
+		defer journal.close()
 	}
 	points, err := d.readCheckpoint(recoveryPointFile, "the logs of the directory are read from their beginning")
 	if err != nil {
@@ -189,7 +192,7 @@ func (d *Dir) openLogs(ctx context.Context, floors map[kafka.TopicIDPartition]in
 	if _, err := d.fs.Stat(d.File(startOffsetFile)); err != nil {
 		d.startsSaved = false // the operator has removed it
 	}
-	found, err = d.openEach(ctx, noted{floors, points, starts}, p)
+	found, err = d.openEach(ctx, noted{floors, points, starts, journal}, p)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -239,6 +242,7 @@ func (d *Dir) takeManifest() (entries []manifestEntry, err error) {
 type noted struct {
 	floors         map[kafka.TopicIDPartition]int64 // the durable floor, with what the journal had
 	points, starts map[kafka.TopicPartition]int64   // recovery points and log starts, of the checkpoints
+	journal        *replay                          // empty after a clean stop
 }
 
 // openEach opens every log that has a directory, several at a time. It stops at the first disk error.
@@ -349,6 +353,14 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n noted) (*Log, error) {
 		l.log, err = commitlog.Open(o, time.Now())
 		return err
 	})
+	if err == nil {
+		if err = n.journal.compare(tp); err != nil {
+			l.log.Abandon()
+		}
+	}
+	if errors.Is(err, errContradicted) {
+		d.journal.contradicted.Store(true)
+	}
 	switch {
 	case err == nil:
 		return l, nil

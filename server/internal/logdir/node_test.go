@@ -131,6 +131,7 @@ func logConfig(settings ...string) commitlog.Config {
 type testReplica struct {
 	*Log
 	config commitlog.Config
+	epoch  int32
 
 	mu      sync.Mutex
 	waiting map[chan error]int64 // appends, with the offset that must be flushed
@@ -213,7 +214,7 @@ func (r *testReplica) write(value string) <-chan error {
 	var info commitlog.AppendInfo
 	err := cmp.Or(r.dir.Admit(len(batch)), r.BeforeWrite(true))
 	if err == nil {
-		info, err = r.log.Append(batch, commitlog.AppendOptions{ProduceVersion: 12, Hold: r.dir.UnderLoad()}, time.Now())
+		info, err = r.log.Append(batch, commitlog.AppendOptions{LeaderEpoch: r.epoch, ProduceVersion: 12, Hold: r.dir.UnderLoad()}, time.Now())
 	}
 	if err != nil {
 		done <- cmp.Or(r.WriteFailed(err), err)

@@ -8,6 +8,7 @@ import (
 	"path"
 
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -42,7 +43,10 @@ func FromKafka(fsys vfs.FS, dir string) bool {
 // ReplayJournal completes logs that were copied from the directory from into the directory into, with the bytes that only the journal has.
 // The logs are durable when it returns. Without a journal it does nothing.
 func ReplayJournal(fsys vfs.FS, from, into string) error {
-	_, _, err := replayJournal(fsys, from, into, slog.New(slog.DiscardHandler))
+	r, _, err := replayJournal(fsys, from, into, slog.New(slog.DiscardHandler))
+	if err == nil {
+		r.close()
+	}
 	return err
 }
 
@@ -56,6 +60,8 @@ type JournalState struct {
 	Away []kafka.TopicPartition
 	// Unfit are the segments that their entries do not fit, or that are missing above the log's start. A start leaves those entries out.
 	Unfit []string
+	// Contradicted are the logs that have other records than the journal at the same offset.
+	Contradicted map[kafka.TopicPartition]*commitlog.Damage
 	// Ends has the offset that each log must reach.
 	Ends map[kafka.TopicIDPartition]int64
 	// BadFrames counts the frames with a wrong checksum that others follow.
@@ -72,7 +78,7 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 	starts, _ := readOffsets(fsys, path.Join(dir, startOffsetFile)) // without them nothing explains a missing segment
 	lacks, completes := map[string]int64{}, map[kafka.TopicPartition]int64{}
 	var unfit []string
-	for _, file := range r.files {
+	for i, file := range r.files {
 		if r.isAway(file.partition) {
 			continue
 		}
@@ -86,6 +92,7 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 			}
 			continue
 		}
+		r.fitted[i] = true
 		n, err := r.differing(f, file, func([]byte, int64) error { return nil })
 		f.Close()
 		if err != nil {
@@ -96,5 +103,16 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 			completes[file.partition] = max(completes[file.partition], r.reaches[file])
 		}
 	}
-	return JournalState{Lacks: lacks, Completes: completes, Away: r.away, Unfit: unfit, Ends: r.ends, BadFrames: bad}, nil
+	contradicted := map[kafka.TopicPartition]*commitlog.Damage{}
+	for tp := range r.filesOf {
+		err := r.compare(tp)
+		if damage, ok := errors.AsType[*commitlog.Damage](err); ok {
+			contradicted[tp] = damage
+		} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return JournalState{}, err
+		}
+	}
+	return JournalState{
+		Lacks: lacks, Completes: completes, Away: r.away, Unfit: unfit, Contradicted: contradicted, Ends: r.ends, BadFrames: bad,
+	}, nil
 }

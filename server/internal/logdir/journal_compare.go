@@ -1,0 +1,143 @@
+package logdir
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
+)
+
+// The floor says how far a log must reach, not with which records. So after recovery each batch of the journal is compared with what the
+// log has at its offsets, in whichever segment. A log that contradicts the journal is damaged. The journal does not overwrite it: a stale
+// batch that a crash brought back looks like a copy that the operator restored. The kept file lets later starts find the same.
+
+var errContradicted = errors.New("the journal has other records at this offset")
+
+// compare returns a *commitlog.Damage if a log contradicts the journal. It does not read a segment for the entries that fit it.
+func (r *replay) compare(tp kafka.TopicPartition) error {
+	if len(r.filesOf[tp]) == 0 {
+		return nil
+	}
+	bases, err := r.segments(tp)
+	if err != nil {
+		return err
+	}
+	for _, i := range r.filesOf[tp] {
+		file := r.files[i]
+		for at, base := range bases {
+			apart := base >= r.reaches[file] || at+1 < len(bases) && bases[at+1] <= file.base
+			if apart || base == file.base && r.fitted[i] {
+				continue
+			}
+			if err := r.compareSegment(r.runs[file], replayFile{tp, base}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// segments returns the base offsets of a log's segments, in order.
+func (r *replay) segments(tp kafka.TopicPartition) (bases []int64, err error) {
+	entries, err := r.fs.ReadDir(path.Join(r.dir, tp.String()))
+	for _, e := range entries {
+		if base, kind, state, ok := segment.ParseFileName(e.Name()); ok && kind == segment.LogSuffix && state == "" {
+			bases = append(bases, base)
+		}
+	}
+	slices.Sort(bases)
+	return bases, err
+}
+
+// compareSegment goes through the journal's batches and the segment's side by side, as far as the segment can be read.
+func (r *replay) compareSegment(runs []replayRun, file replayFile) error {
+	f, err := r.fs.OpenFile(r.name(file), os.O_RDONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	size, err := f.Size()
+	if err != nil {
+		return err
+	}
+	scanner, journal := segment.NewScanner(f, 0, size, segment.BatchWindow), journalBatches{replay: r, runs: runs}
+	defer scanner.Close()
+	var have segment.Batch
+	want, err := journal.next()
+	if err == nil {
+		have, err = scanner.Next()
+	}
+	for err == nil {
+		if from := max(have.BaseOffset, want.BaseOffset()); from <= min(have.LastOffset(), want.LastOffset()) {
+			var raw []byte
+			if raw, err = scanner.Bytes(); err != nil {
+				break
+			}
+			if b, _, err := record.Next(raw); err == nil && contradicts(b, want) {
+				return &commitlog.Damage{
+					Partition: file.partition, From: from, To: -1, File: r.name(file), Position: have.Position, Cause: errContradicted,
+				}
+			}
+		}
+		if have.LastOffset() < want.LastOffset() {
+			have, err = scanner.Next()
+		} else {
+			want, err = journal.next()
+		}
+	}
+	if err == io.EOF || segment.IsBad(err) {
+		return nil
+	}
+	return err
+}
+
+// contradicts reports whether a log's batch may not stand for a batch of the journal with which it shares an offset.
+func contradicts(have, want record.Batch) bool {
+	switch {
+	case have.LeaderEpoch() > want.LeaderEpoch():
+		return false
+	case have.Count() == 0 || want.Count() == 0: // compaction ends a segment with an empty batch of its own
+		return false
+	case have.BaseOffset() != want.BaseOffset() || have.LastOffset() != want.LastOffset():
+		return true
+	case slices.Equal(have[batchChecksumAt:], want[batchChecksumAt:]):
+		return false
+	}
+	sameOrigin := have.LeaderEpoch() == want.LeaderEpoch() && have.ProducerID() == want.ProducerID() &&
+		have.ProducerEpoch() == want.ProducerEpoch() && have.BaseSequence() == want.BaseSequence()
+	// Compaction keeps a batch's offsets and origin. It removes records, or only sets a delete horizon.
+	thinned := min(have.Count(), want.Count()) <= want.LastOffsetDelta()
+	marked := (have.HasDeleteHorizon() || want.HasDeleteHorizon()) && have.MaxTimestamp() == want.MaxTimestamp()
+	return !sameOrigin || !thinned && !marked
+}
+
+// journalBatches reads the batches of some runs, one at a time.
+type journalBatches struct {
+	replay *replay
+	runs   []replayRun
+	rest   []byte
+}
+
+// next returns io.EOF after the last batch.
+func (j *journalBatches) next() (record.Batch, error) {
+	for {
+		if b, rest, _ := record.Next(j.rest); b != nil {
+			j.rest = rest
+			return b, nil
+		}
+		if len(j.runs) == 0 {
+			return nil, io.EOF
+		}
+		run := j.runs[0]
+		j.runs, j.rest = j.runs[1:], make([]byte, run.length)
+		if _, err := j.replay.sources[run.source].ReadAt(j.rest, run.at); err != nil {
+			return nil, err
+		}
+	}
+}
