@@ -141,7 +141,7 @@ var loadsExempt = []loadRow{
 		commitlog.generationSuffix commitlog.gapsSuffix commitlog.unflushedSuffix
 		tier.startSuffix tier.droppedSuffix tier.branchSuffix tier.trimmedSuffix tier.copiesSuffix tier.periodsSuffix
 		commitlog.DeleteDirSuffix commitlog.FutureDirSuffix commitlog.StrayDirSuffix
-		logdir.lockFile logdir.reserveFile quorum.reserveFile replica.unregisteredFile replica.uncomparedFile`)),
+		logdir.lockFile logdir.reserveFile logdir.tailReserveFile quorum.reserveFile replica.unregisteredFile replica.uncomparedFile`)),
 	exempt("a start removes it, or completes the one step that it is of", strings.Fields(`
 		commitlog.pendingFile commitlog.restartFile segment.DeletedSuffix segment.CleanedSuffix segment.SwapSuffix tier.tmpSuffix`)),
 }
