@@ -1,15 +1,9 @@
 package links
 
 import (
-	"context"
-	"errors"
-	"net"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/millrace-io/millrace/internal/wire"
-	"github.com/millrace-io/millrace/kafka"
 )
 
 func TestEqualEndsAreEnoughOnlyIfTheLogsWereCompared(t *testing.T) {
@@ -29,21 +23,5 @@ func TestEqualEndsAreEnoughOnlyIfTheLogsWereCompared(t *testing.T) {
 		if blocks := len(all) == 1 && all[0].Blocks; blocks != c.blocks {
 			t.Errorf("%s: found %+v", name, all)
 		}
-	}
-}
-
-func TestAGroupThatIsLeftAloneBlocksIfGroupsCannotBeListed(t *testing.T) {
-	away := func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("the broker is away") }
-	client, err := kgo.NewClient(kgo.SeedBrokers("127.0.0.1:0"), kgo.Dialer(away), kgo.RequestRetries(0))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer client.Close()
-	l, all := Link{Settings: map[string]string{kafka.LinkGroups: "app"}, client: client}, findings{}
-	e := &evidence{chosen: localTopics{{name: "t"}}, round: new(report)}
-	e.round.CopiedGroups = []wire.DescribeConfigsResponseCopiedGroups{{GroupID: "app", Topics: []string{"t"}, Note: leftAlone}}
-	e.offsets = l.localOffsets(t.Context(), &sourceView{DescribeConfigsResponseSource: new(wire.DescribeConfigsResponseSource)})
-	if l.judgeRound(&all, e); len(blocking(all)) != 1 {
-		t.Errorf("got %v", all)
 	}
 }

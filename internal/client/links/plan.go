@@ -207,13 +207,10 @@ func (l *Link) localOffsets(ctx context.Context, source *sourceView) kadm.FetchO
 	ctx, cancel := context.WithTimeout(ctx, brokerPatience)
 	defer cancel()
 	admin := kadm.NewClient(l.client)
-	listed, err := admin.ListGroups(ctx) // first, since a question about offsets creates the topic of the groups
+	listed, _ := admin.ListGroups(ctx) // first, since a question about offsets creates the topic of the groups
 	groups := slices.DeleteFunc(listed.Groups(), func(id string) bool { return !copied.Match(id) && theirs[id] == nil })
-	switch {
-	case len(groups) > 0:
-		return admin.FetchManyOffsets(ctx, groups...)
-	case err != nil:
+	if len(groups) == 0 { // also if the list has failed, or hides groups from this user
 		return kadm.FetchOffsetsResponses{} // with nil, judgeRound would not look for missing offsets
 	}
-	return nil
+	return admin.FetchManyOffsets(ctx, groups...)
 }

@@ -1,0 +1,20 @@
+package links
+
+import (
+	"context"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// JudgeLeftAlone returns what blocks a promotion if the link has left a group alone, and reports no pending offsets.
+func JudgeLeftAlone(ctx context.Context, client *kgo.Client) []Finding {
+	l, all := Link{Settings: map[string]string{kafka.LinkGroups: "app"}, client: client}, findings{}
+	e := &evidence{chosen: localTopics{{name: "t"}}, round: new(report)}
+	e.round.CopiedGroups = []wire.DescribeConfigsResponseCopiedGroups{{GroupID: "app", Topics: []string{"t"}, Note: leftAlone}}
+	e.offsets = l.localOffsets(ctx, &sourceView{DescribeConfigsResponseSource: new(wire.DescribeConfigsResponseSource)})
+	l.judgeRound(&all, e)
+	return blocking(all)
+}
