@@ -25,6 +25,8 @@ func IsLink(clientID string) bool { return strings.HasPrefix(clientID, clientPre
 const (
 	// GroupsUnknown begins the note of a source that did not report all groups with their offsets.
 	GroupsUnknown = "the source did not report all groups"
+	// GroupsHidden is the note for a user that may not see the source's groups.
+	GroupsHidden = "the groups of the source were not checked, which needs DESCRIBE on this cluster"
 	// Uncommitted begins the note that names the copies whose source has records above its high watermark. A link cannot read those,
 	// and the source has acknowledged them to producers with acks=1.
 	Uncommitted = "the source has records that too few of its replicas have stored"

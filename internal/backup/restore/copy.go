@@ -143,7 +143,8 @@ func (r *Restore) promote(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var loss error // the link compares the end of a complete copy with the point, so it may meet damage here too
-	done, err := r.link.Promote(ctx, links.Choice{Topics: pending}, r.o.Patience, func(obstacles []links.Finding) {
+	choice := links.Choice{Topics: pending, FromBackup: true}
+	done, err := r.link.Promote(ctx, choice, r.o.Patience, func(obstacles []links.Finding) {
 		r.o.Progress(Progress{Step: "promoting the topics", Note: obstacles[0].String()})
 		if loss = r.loss(); loss != nil {
 			cancel()

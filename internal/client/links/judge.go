@@ -118,6 +118,8 @@ func (l *Link) judge(e *evidence) []Finding {
 		switch {
 		case strings.HasPrefix(note, linkproto.GroupsUnknown) && !e.IgnoreGroups:
 			all.waitFor("", "%s; --ignore-groups accepts that for the groups that the link does not copy", note)
+		case note == linkproto.GroupsHidden && !e.IgnoreGroups && !e.FromBackup:
+			all.refuse("", "%s; --ignore-groups accepts that", note)
 		case strings.HasPrefix(note, linkproto.Uncommitted):
 			all.waitFor("", "%s", note)
 		case strings.HasPrefix(note, linkproto.UncommittedLate):

@@ -34,6 +34,7 @@ type Choice struct {
 	Topics        []string // none: all copies of the link, and no topic that it matches may be missing
 	IgnoreMembers bool     // groups may have members at the source
 	IgnoreGroups  bool     // groups that the link does not copy may lose their offsets
+	FromBackup    bool     // the source has no groups but those that the link copies, and no members
 	Force         bool     // nothing is waited for
 }
 

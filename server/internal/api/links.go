@@ -244,9 +244,13 @@ func (c *call) describeLink(name string, asked *wire.DescribeConfigsRequestLink,
 	}
 	if asked.Source {
 		// A caller that reads records needs only the offsets. The rest has the source's ACLs and users, which need DESCRIBE here, too.
-		offsetsOnly := len(asked.Reads) > 0 || !c.allowed(OpDescribe, ResCluster, clusterName)
-		if state.Source, err = links.View(c.Context, name, asked.Topics, offsetsOnly); err != nil {
+		reads := len(asked.Reads) > 0
+		denied := !reads && !c.allowed(OpDescribe, ResCluster, clusterName)
+		if state.Source, err = links.View(c.Context, name, asked.Topics, reads || denied); err != nil {
 			return err
+		}
+		if denied {
+			state.Source.Notes = append(state.Source.Notes, linkproto.GroupsHidden)
 		}
 	}
 	if len(asked.Reads) == 0 {
