@@ -283,7 +283,7 @@ func (d *badDay) judgeStatusAndPlan(known bool) {
 	d.require(err == nil, "choose: %v", err)
 	d.require(p.Number == s.Exact.Number || s.Faults != nil && notes != nil, "a restore takes point %d, but status: %+v", p.Number, s)
 	_, _, err = restore.Choose(d.Context(), b, restore.Request{})
-	if d.store.rotten == format.PointKey(p.Number+1) || err != nil {
+	if d.store.rotten[format.PointKey(p.Number+1)] != "" || err != nil {
 		d.require(strings.Contains(fmt.Sprint(err), "--skip-damaged"), "the plan passes an unreadable point: %v", err)
 	}
 	really := d.restore(b, p)
@@ -431,8 +431,8 @@ func (d *badDay) play() {
 // judgeReturn ends the errors of an unreadable object. The repair has only added objects, so every kept point is whole again.
 func (d *badDay) judgeReturn() {
 	mayExpire := d.key != format.IdentityKey && time.Since(d.source.began) > day
-	d.require(d.store.rotten == d.key || mayExpire, "the unreadable object was deleted")
-	d.store.rotten = ""
+	d.require(d.store.rotten[d.key] != "" || mayExpire, "the unreadable object was deleted")
+	clear(d.store.rotten)
 	v := must(Verify(d.Context(), &client{badStore: d.store}, VerifyOptions{ReadData: 1}))
 	d.require(v.Faults == nil, "the object is back, but verify: %v", v.Faults)
 }

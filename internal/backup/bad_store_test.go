@@ -46,12 +46,11 @@ type badStore struct {
 	mu       sync.Mutex
 	written  map[string]time.Time
 	archived map[string]bool // false: thawed
-	rotten   string          // the key of an unreadable object
-	rot      harm
+	rotten   map[string]harm // the unreadable objects
 }
 
 func newBadStore(inner store.Store) *badStore {
-	return &badStore{inner: inner, written: map[string]time.Time{}, archived: map[string]bool{}}
+	return &badStore{inner: inner, written: map[string]time.Time{}, archived: map[string]bool{}, rotten: map[string]harm{}}
 }
 
 func (b *badStore) keys() []string {
@@ -77,7 +76,7 @@ func (b *badStore) spoil(ctx context.Context, key string, how harm, random int) 
 		return
 	}
 	if readErrors[how] != nil {
-		b.rotten, b.rot = key, how
+		b.rotten[key] = how
 		return
 	}
 	content := must(b.inner.Get(ctx, store.Ref{Key: key}, 0, 1<<20))
@@ -191,12 +190,12 @@ func (c *client) Get(ctx context.Context, ref store.Ref, position, length int64)
 		return nil, fmt.Errorf("%s: %w", ref.Key, store.ErrArchived)
 	}
 	content, err := c.inner.Get(ctx, ref, position, length)
-	if ref.Key == c.rotten && len(content) > 0 {
+	if rot := c.rotten[ref.Key]; rot != "" && len(content) > 0 {
 		clear(content)
-		if c.rot != rots {
+		if rot != rots {
 			content = nil
 		}
-		return content, fmt.Errorf("%s: %w", ref.Key, readErrors[c.rot])
+		return content, fmt.Errorf("%s: %w", ref.Key, readErrors[rot])
 	}
 	return spoiled(content, how, c.random), err
 }
@@ -225,9 +224,7 @@ func (c *client) Delete(ctx context.Context, ref store.Ref) error {
 	defer c.mu.Unlock()
 	delete(c.written, ref.Key)
 	delete(c.archived, ref.Key)
-	if ref.Key == c.rotten {
-		c.rotten = ""
-	}
+	delete(c.rotten, ref.Key)
 	return answer(how, c.inner.Delete(ctx, ref))
 }
 

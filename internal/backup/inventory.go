@@ -90,10 +90,8 @@ func errDamagedRecords(s store.Store, point int64) error {
 	return fmt.Errorf("a check has found that records of point %d of %s are damaged or unreadable", point, s)
 }
 
-// thawProbes is how many archived objects of a folder are tried. A lifecycle rule archives them all, and a thaw takes them all.
-const thawProbes = 8
-
-// lastArchived returns the loss if a point needs an archived object, and the last point with one.
+// lastArchived returns the loss if a point needs an archived object, and the last point with one. It tries each, because
+// a thaw goes object by object.
 func (inv *inventory) lastArchived(ctx context.Context, h format.Header) (point int64, loss error) {
 	var points, packs []store.Object
 	needed := func(o store.Object) bool {
@@ -109,15 +107,15 @@ func (inv *inventory) lastArchived(ctx context.Context, h format.Header) (point 
 			packs = append(packs, o)
 		}
 	}
+	probe := func(ctx context.Context, o store.Object) (struct{}, error) {
+		return struct{}{}, format.Probe(ctx, inv.Store, o.Ref)
+	}
 	for _, archived := range [][]store.Object{points, packs} {
-		for i, n := 0, min(len(archived), thawProbes); i < n; i++ {
-			err := format.Probe(ctx, inv.Store, archived[(len(archived)-1)*i/max(n-1, 1)].Ref)
-			if format.Unavailable(err) {
-				point, loss = max(point, format.NumberOf(archived[len(archived)-1].Key)), cmp.Or(loss, err)
-				break
-			} else if err != nil {
-				return 0, err
-			}
+		err := format.Ahead(ctx, archived, requestsAtOnce, probe, func(_ store.Object, _ struct{}, err error) error { return err })
+		if format.Unavailable(err) {
+			point, loss = max(point, format.NumberOf(archived[len(archived)-1].Key)), cmp.Or(loss, err)
+		} else if err != nil {
+			return 0, err
 		}
 	}
 	return point, loss

@@ -88,6 +88,8 @@ type openFault struct {
 	topics map[string]bool
 	hidden []format.CopyID // the copies whose damage no listing shows
 	newest []string        // the topics that it takes from the points that `status` checks
+	// next is the next lost point, if no cut lies between them. Either may have listed the pieces that are missing after it.
+	next *openFault
 }
 
 func (v *verifier) affects(f *openFault, p *format.Point, topic string) {
@@ -115,6 +117,7 @@ type verifier struct {
 	result    Verified
 	findings  []*openFault
 	lostPoint *openFault // the last point that could not be read
+	lastCut   int64      // the last point whose cuts were checked
 	unlisted  *openFault // pieces are missing although no point is
 	copies    map[format.CopyID]*coverage
 	settings  map[store.Ref]*openFault // nil for those that are whole
@@ -155,7 +158,7 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 	read := func(ctx context.Context, l format.Listed) (*format.Point, error) { return inv.Point(ctx, l.Number) }
 	err = format.Ahead(ctx, points, requestsAtOnce, read, func(l format.Listed, p *format.Point, err error) error {
 		if first := needed.after(previous); first < l.Number {
-			v.lostPoint = v.found(l.Number-1, fmt.Errorf("%s lacks the points %d to %d", s, first, l.Number-1))
+			v.losePoint(v.found(l.Number-1, fmt.Errorf("%s lacks the points %d to %d", s, first, l.Number-1)))
 		}
 		done, previous = done+1, l.Number
 		if o.Progress != nil {
@@ -199,13 +202,18 @@ func (v *verifier) finish(ctx context.Context) (_ *Verified, err error) {
 		return nil, err
 	}
 	needed, err := v.needed(ctx)
+	for _, f := range slices.Backward(v.findings) {
+		if f.Topics = slices.Sorted(maps.Keys(f.topics)); len(f.Topics) == 0 && f.next != nil {
+			f.Topics, f.From, f.To = f.next.Topics, f.next.From, f.next.To
+		}
+	}
 	for _, f := range v.findings {
-		f.Topics = slices.Sorted(maps.Keys(f.topics))
 		if v.kept.Key() != before.Key() && !needed.has(f.point) {
 			continue
 		}
 		v.result.Faults, v.result.Affected = append(v.result.Faults, f.Fault), append(v.result.Affected, f.newest...)
-		if len(f.Topics) > 0 && v.result.Unrecorded == nil {
+		// No cut says what needs an object after the last readable point.
+		if (len(f.Topics) > 0 || f.point > v.newest.Number) && v.result.Unrecorded == nil {
 			v.result.Unrecorded = v.RecordDamage(ctx, f.point, f.hidden)
 		}
 	}
@@ -233,12 +241,19 @@ func (v *verifier) found(point int64, problem error) *openFault {
 	return f
 }
 
+func (v *verifier) losePoint(f *openFault) {
+	if v.lostPoint != nil && v.lostPoint.point > v.lastCut {
+		v.lostPoint.next = f
+	}
+	v.lostPoint = f
+}
+
 func (v *verifier) check(ctx context.Context, l format.Listed, p *format.Point, err error) error {
 	whole := err == nil
 	if format.Unavailable(err) {
 		f := v.found(l.Number, fmt.Errorf("the point written at %s cannot be read: %w", format.Stamp(l.Modified), err))
 		if p, err = v.Contents(ctx, l.Number); format.Unavailable(err) { // later points need only the contents
-			v.lostPoint = f
+			v.losePoint(f)
 			if errors.Is(err, format.ErrDamaged) || format.StateOf(err) == format.Unreadable {
 				f.hidden = []format.CopyID{format.AnyCopy}
 			}
@@ -252,6 +267,7 @@ func (v *verifier) check(ctx context.Context, l format.Listed, p *format.Point, 
 		return err
 	}
 	v.result.Points++
+	v.lastCut = p.Number
 	if _, seen := v.settings[p.Settings]; !seen {
 		v.settings[p.Settings] = nil
 		if _, err := v.Settings(ctx, p); format.Unavailable(err) {
