@@ -166,3 +166,15 @@ func TestALostPointHidesNoDamageOfAnEarlierOne(t *testing.T) {
 		}
 	}
 }
+
+func TestRecordsAreRestoredWhileTheIdentityAndAllSettingsAreUnreadable(t *testing.T) {
+	withBadObjects(t, 1, 3, func(d *badObjects) {
+		d.spoil(format.IdentityKey, rots)
+		d.spoil(format.PointKey(2), denies)
+		for _, o := range must(d.service.List(d.Context(), format.SettingsFolder)) {
+			d.spoil(o.Key, rots)
+		}
+		d.verifyAll()
+		d.judge()
+	})
+}

@@ -80,7 +80,8 @@ func Read(ctx context.Context, s store.Store, ref store.Ref, position, length in
 	return nil, fmt.Errorf("the answers of the store differ; the last: %v", err)
 }
 
-// givesOutAnother tells the failure of one object from that of the store. It tries backup.json, and then the newest settings.
+// givesOutAnother tells the failure of one object from that of the store. It tries backup.json, the newest settings, and last the newest
+// points, whose listing is long.
 func givesOutAnother(ctx context.Context, s store.Store, failed string) bool {
 	readable := func(o store.Object) bool {
 		if o.Key == failed {
@@ -92,8 +93,16 @@ func givesOutAnother(ctx context.Context, s store.Store, failed string) bool {
 	if readable(store.Object{Ref: store.Ref{Key: IdentityKey}}) {
 		return true
 	}
-	all, err := Originals(ctx, s, SettingsFolder)
-	return cmp.Or(err, ctx.Err()) == nil && slices.ContainsFunc(all[max(len(all)-2, 0):], readable)
+	for _, folder := range []string{SettingsFolder, PointsFolder} {
+		all, err := Originals(ctx, s, folder)
+		if cmp.Or(err, ctx.Err()) != nil {
+			return false
+		}
+		if slices.ContainsFunc(all[max(len(all)-2, 0):], readable) {
+			return true
+		}
+	}
+	return false
 }
 
 // unreadableMax is how many unreadable points a search passes. Each takes seconds, and a backup may have a million.
