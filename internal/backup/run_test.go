@@ -182,9 +182,16 @@ func TestAnUncleanElectionBeginsANewCopy(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, kafkatest.Brokers(2), kafkatest.Controllers(1))
 	must(s.admin.DeleteTopic(s.ctx, "orders"))
-	must(s.admin.CreateTopic(s.ctx, 1, 2,
+	created := must(s.admin.CreateTopic(s.ctx, 1, 2,
 		map[string]*string{"unclean.leader.election.enable": new("true"), "min.insync.replicas": new("1")}, "orders"))
 	brokers := must(s.admin.ListBrokers(s.ctx)).NodeIDs()
+	for _, id := range brokers { // a producer keeps the first topic id that it learns
+		testrun.Await(t, time.Minute, "the new topic on each broker", func() bool {
+			request := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("orders")}}}
+			response, err := request.RequestWith(s.ctx, s.client.Broker(int(id)))
+			return err == nil && response.Topics[0].TopicID == created.ID
+		})
+	}
 	produce := func(values ...string) {
 		s.client = s.Client(append(producing(), kgo.DisableIdempotentWrite(), kgo.MetadataMinAge(50*time.Millisecond))...)
 		s.produce("orders", 0, values...)
