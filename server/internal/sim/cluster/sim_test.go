@@ -70,6 +70,13 @@ func TestSeedsOfSlowEvents(t *testing.T) {
 	}
 }
 
+// The leader of an epoch and all its electors lose their disks before it has committed anything.
+func TestAnEpochWithoutATraceMayBeUsedAgain(t *testing.T) {
+	if _, err := RunSlow(1527155489, 0); err != nil {
+		t.Fatal(err)
+	}
+}
+
 func TestPlantedBugsOfSlowEventsAreFound(t *testing.T) {
 	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for name, broken := range map[string]quorum.Broken{

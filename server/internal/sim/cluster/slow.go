@@ -3,11 +3,13 @@ package cluster
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -179,6 +181,10 @@ func (w *world) exchange(voters []int32) {
 		if !slices.ContainsFunc(w.nodes, func(n *node) bool { return !n.observes() && n.forgot == nil && n.tip == newest }) {
 			w.excuse("no voter with its own disk is known to have all")
 		}
+		// An epoch that has committed nothing may have left no trace but on the lost disks, and is then used again.
+		maps.DeleteFunc(w.leaders, func(epoch, leader int32) bool {
+			return epoch > record.Batch(newest.batch).LeaderEpoch() && w.nodes[leader-1].forgot != nil
+		})
 	})
 }
 
