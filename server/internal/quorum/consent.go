@@ -61,6 +61,8 @@ func (s *Step) holds(sender Sender, m Message) bool {
 		}
 		return false
 	case kind == pb.MsgPreVoteResp && state == raft.StatePreCandidate && m.GetTerm() == term+1:
+	case kind == pb.MsgPreVoteResp:
+		return true // it answers another pre-vote and is dropped: Raft would count it for the present one
 	case kind == pb.MsgVoteResp && state == raft.StateCandidate && m.GetTerm() == term:
 	case kind == pb.MsgAppResp && state == raft.StateLeader && m.GetTerm() == term && m.GetIndex() >= s.begunAt && s.votersChanged():
 	default:

@@ -70,10 +70,14 @@ func TestSeedsOfSlowEvents(t *testing.T) {
 	}
 }
 
-// The leader of an epoch and all its electors lose their disks before it has committed anything.
-func TestAnEpochWithoutATraceMayBeUsedAgain(t *testing.T) {
-	if _, err := RunSlow(1527155489, 0); err != nil {
-		t.Fatal(err)
+func TestRareSlowEvents(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a leader and its electors lose their disks before the first commit": 1527155489,
+		"an empty voter gets a late answer to its earlier pre-vote":          55000726,
+	} {
+		if _, err := RunSlow(seed, 0); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
 	}
 }
 
