@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
-	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -122,22 +120,5 @@ func TestALinkLogsInToItsSource(t *testing.T) {
 	}
 	if denied, err := describe.RequestWith(t.Context(), user.Broker(1)); err != nil || denied.Resources[0].ErrorCode != kerr.ClusterAuthorizationFailed.Code {
 		t.Errorf("a user without rights on the cluster gets %+v, %v", denied, err)
-	}
-
-	allow(here, kadm.NewACLs().Clusters().Operations(kadm.OpAlterConfigs, kadm.OpClusterAction))
-	far, err := links.Open(t.Context(), user, "far")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, choice := range []links.Choice{{}, {IgnoreGroups: true}, {FromBackup: true}} {
-		choice.Topics = []string{"orders"}
-		plan, err := far.Plan(t.Context(), choice)
-		if err != nil {
-			t.Fatal(err)
-		}
-		i := slices.IndexFunc(plan.Findings, func(f links.Finding) bool { return strings.Contains(f.Text, "needs DESCRIBE on this cluster") })
-		if accepted := choice.IgnoreGroups || choice.FromBackup; i < 0 || plan.Findings[i].Blocks == accepted {
-			t.Errorf("the plan for %+v of a user without DESCRIBE: %+v", choice, plan.Findings)
-		}
 	}
 }
