@@ -35,6 +35,9 @@ func (dryDisk) SyncDir(string) error     { return nil }
 func (dryDisk) Rename(_, _ string) error { return errDryRun }
 
 func (d dryDisk) OpenFile(name string, flag int, perm fs.FileMode) (vfs.File, error) {
+	if flag == os.O_RDWR { // a segment is opened so also for reading; a write then fails
+		flag = os.O_RDONLY
+	}
 	if flag&(os.O_WRONLY|os.O_RDWR|os.O_CREATE|os.O_TRUNC) != 0 {
 		return nil, &fs.PathError{Op: "open", Path: name, Err: errDryRun}
 	}
