@@ -242,7 +242,7 @@ func (m *badMonth) play() {
 	}
 }
 
-// playUnread has a writer with --prove whose proofs never end, and nobody verifies the backup.
+// playUnread has a writer with --prove whose proofs never end, and `verify` never runs.
 func (m *badMonth) playUnread() {
 	m.options.Prove = DefaultProve
 	m.play()

@@ -24,7 +24,7 @@ const (
 
 var errUnreadable = errors.New("the object is unreadable, although the store gives out others")
 
-// StateOf returns the state that the error of a read stands for.
+// StateOf returns the state that the error of a read indicates.
 func StateOf(err error) State {
 	switch {
 	case err == nil:

@@ -341,7 +341,7 @@ func (r *Restore) checkDefaults(ctx context.Context, c *cluster) error {
 }
 
 // keepMinInSync leaves this cluster its higher min.insync.replicas, unless a restored topic has too few replicas for it. A backup has
-// that default even if nobody has set it, because controllers store it.
+// that default even if no user has set it, because controllers store it.
 func (r *Restore) keepMinInSync(c *cluster, current *string) {
 	restored, err := strconv.Atoi(r.defaults[keyMinInSync])
 	if err != nil || current == nil {

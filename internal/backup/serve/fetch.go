@@ -107,8 +107,8 @@ func (f *fetch) placeholder(c *cursor) *record.Header {
 	return h
 }
 
-// takeRuns reports whether the fetch may go on. A consumer gets the batches before a failed piece, and the error with its next
-// fetch. Its other partitions go on after a loss; any other failure may take seconds for each of them.
+// takeRuns reports whether the fetch may continue. A consumer gets the batches before a failed piece, and the error with its next
+// fetch. Its other partitions continue after a loss; any other failure may take seconds for each of them.
 func (f *fetch) takeRuns(runs []*run) bool {
 	for _, r := range runs {
 		for _, step := range r.steps {

@@ -12,7 +12,7 @@ import (
 	"github.com/millrace-io/millrace/server"
 )
 
-// Passwords are the users of SCRAM in the cluster of a node that serves. The empty password stands for a user that does not exist.
+// Passwords are the users of SCRAM in the cluster of a node that serves. An empty password marks a user that does not exist.
 type Passwords interface {
 	Users(ctx context.Context, mechanism string) ([]string, error)
 	Has(ctx context.Context, mechanism, user, password string) (bool, error)
