@@ -30,7 +30,7 @@ const (
 func partitionRows(disk, apache system) []row {
 	const single = "-mode produce -raw -acks all -batch-bytes 1 -inflight 1"
 	const client = "-acks all -idempotent -clients 2 -record-size 1000 "
-	const paced = client + "-mode e2e -rate 10000 -warmup 3s"
+	const paced = client + "-mode e2e -rate 10000 -warmup 10s"
 	ours, both := []system{disk}, []system{disk, apache}
 	return []row{
 		{name: writeAlone, partitions: 1, load: single, systems: ours},
@@ -38,8 +38,8 @@ func partitionRows(disk, apache system) []row {
 		{name: pacedFew, partitions: 6, load: paced, systems: ours},
 		{name: pacedMany, partitions: 1000, load: paced, systems: ours},
 		{name: pacedTraced, partitions: 1000, load: paced + " -file-calls", systems: ours},
-		{name: fullHundred, partitions: 100, load: client + "-warmup 3s", systems: both},
-		{name: fullThousand, partitions: 1000, load: client + "-warmup 6s", systems: both},
+		{name: fullHundred, partitions: 100, load: client + "-warmup 5s", systems: both},
+		{name: fullThousand, partitions: 1000, load: client + "-warmup 10s", systems: both},
 	}
 }
 
