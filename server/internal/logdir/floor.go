@@ -120,12 +120,14 @@ func parseFloors(data []byte) (floors map[kafka.TopicIDPartition]int64, bad int,
 		return floors, 0, nil // a crash before the first sync
 	}
 	header := data[:floorHeaderSize]
-	if string(header[:8]) == floorMagic {
-		if v := binary.BigEndian.Uint16(header[8:]); v != floorVersion {
-			return nil, 0, fmt.Errorf("%s has version %d and this build reads %d: start the version of Millrace that wrote it", floorFile, v, floorVersion)
-		}
-	} else {
+	// A header that has the checksum of this version is of this version, with a flipped bit.
+	ours := string(header[28:]) == string(appendFloorHeader(nil)[28:])
+	switch v := binary.BigEndian.Uint16(header[8:]); {
+	case string(header[:8]) != floorMagic, v != floorVersion && ours:
 		bad++ // the entries have their own checksums, and their size has never changed
+	case v != floorVersion:
+		return nil, 0, fmt.Errorf("%s has version %d and this build reads %d: start the version of Millrace that wrote it",
+			floorFile, v, floorVersion)
 	}
 	lost, _ := eachFloor(data, func(log kafka.TopicIDPartition, flushed int64) {
 		if log.Partition < 0 {

@@ -1,7 +1,9 @@
 package logdir
 
 import (
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -198,7 +200,18 @@ func TestFloorEntries(t *testing.T) {
 	floors, _, _ = parseFloors(b)
 	check(t, "back again", fmt.Sprint(floors[t0], parseEnded(b)[t0]), "2 9")
 	b[9]++
+	binary.BigEndian.PutUint32(b[28:], crc32.Checksum(b[:28], castagnoli))
 	if _, _, err = parseFloors(b); err == nil {
 		t.Error("an unknown version was read")
+	}
+}
+
+// TestAFlippedBitInTheHeaderOfTheFloor keeps no directory offline.
+func TestAFlippedBitInTheHeaderOfTheFloor(t *testing.T) {
+	for bit := range 8 * floorHeaderSize {
+		data := appendFloor(appendFloorHeader(nil), idT, 0, 7)
+		data[bit/8] ^= 1 << (bit % 8)
+		floors, _, err := parseFloors(data)
+		check(t, fmt.Sprint("bit ", bit), fmt.Sprint(floors[kafka.TopicIDPartition{TopicID: idT}], err), "7 <nil>")
 	}
 }
