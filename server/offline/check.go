@@ -107,10 +107,16 @@ type floors struct {
 	byID      map[kafka.TopicIDPartition]int64
 	byName    map[kafka.TopicPartition]int64
 	journaled map[kafka.TopicIDPartition]int64
-	completes map[kafka.TopicPartition]int64
+	completes map[kafka.TopicPartition]commitlog.Offsets
 
 	contradicted map[kafka.TopicPartition]*commitlog.Damage
+
+	starts         map[kafka.TopicPartition]int64
+	startsComplete bool // as logdir.ReadStarts
 }
+
+// of returns how far a log was durable, in its files or in the journal.
+func (f floors) of(log kafka.TopicIDPartition) int64 { return max(f.byID[log], f.journaled[log]) }
 
 // readFloors reads how far the logs of a directory are known to have been on the disk. What cannot be read is left out, as
 // it is by a start of the node.
@@ -118,6 +124,7 @@ func (c *checking) readFloors(logDir string, journal logdir.JournalState) {
 	f := floors{journaled: journal.Ends, completes: journal.Completes, contradicted: journal.Contradicted}
 	f.byID, _ = logdir.ReadFloors(c.o.FS, logDir)
 	f.byName, _ = logdir.ReadRecoveryPoints(c.o.FS, logDir)
+	f.starts, f.startsComplete, _ = logdir.ReadStarts(c.o.FS, logDir)
 	c.floors[logDir] = f
 }
 
@@ -130,7 +137,7 @@ func (c *checking) floor(dir string, tp kafka.TopicPartition) int64 {
 		return f.byName[tp]
 	}
 	log := kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}
-	if end := max(f.byID[log], f.journaled[log]); end > f.completes[tp] {
+	if end := f.of(log); end > f.completes[tp].To {
 		return max(f.byName[tp], end)
 	}
 	return f.byName[tp]
@@ -162,18 +169,30 @@ func (c *checking) find(dir string) error {
 			}
 		}
 	}
-	for tp, point := range c.floors[dir].byName {
-		if point > 0 && !there[tp] && c.image != nil && c.image.Topic(tp.Topic).Partition(tp.Partition) != nil {
-			c.missing = append(c.missing, path.Join(dir, tp.String()))
-		}
-	}
-	slices.Sort(c.missing)
+	c.findMissing(dir, there)
 	if len(c.logs) == before {
 		if _, err := ReadProperties(c.o.FS, dir); err != nil {
 			return fmt.Errorf("%s is neither the directory of a partition, whose name ends in its number, nor a log directory", dir)
 		}
 	}
 	return nil
+}
+
+// findMissing adds the logs that had records in a log directory and are not there.
+func (c *checking) findMissing(logDir string, there map[kafka.TopicPartition]bool) {
+	if c.image == nil {
+		return
+	}
+	f := c.floors[logDir]
+	for t := range c.image.Topics() {
+		for number := range int32(len(t.Partitions)) {
+			tp, log := kafka.TopicPartition{Topic: t.Name, Partition: number}, kafka.TopicIDPartition{TopicID: t.ID, Partition: number}
+			if !there[tp] && max(f.byName[tp], f.of(log)) > 0 {
+				c.missing = append(c.missing, path.Join(logDir, tp.String()))
+			}
+		}
+	}
+	slices.Sort(c.missing)
 }
 
 // add adds a log, whose log directory must not be in use.
@@ -225,9 +244,8 @@ func (c *checking) readImage(logDir string) {
 	}
 }
 
-// log verifies one log.
-func (c *checking) log(dir string) Checked {
-	tp, _ := commitlog.ParseDirName(path.Base(dir))
+// options returns what the metadata and the log directory say of a log.
+func (c *checking) options(dir string, tp kafka.TopicPartition) commitlog.CheckOptions {
 	o := commitlog.CheckOptions{Compacted: c.o.Compacted, Deep: c.o.Deep, Progress: func(read, _ int64) { c.tell(c.before + read) }}
 	if tp.Topic != kafka.MetadataTopic {
 		o.Floor = c.floor(dir, tp)
@@ -241,7 +259,13 @@ func (c *checking) log(dir string) Checked {
 	if compacted, err := logdir.ReadCompacted(c.o.FS, path.Dir(dir)); err == nil {
 		o.CompactedTo = compacted[tp]
 	}
-	r := commitlog.Check(c.o.FS, dir, o)
+	return o
+}
+
+// log verifies one log.
+func (c *checking) log(dir string) Checked {
+	tp, _ := commitlog.ParseDirName(path.Base(dir))
+	r := commitlog.Check(c.o.FS, dir, c.options(dir, tp))
 	checked := Checked{Dir: dir, Segments: r.Segments, Batches: r.Batches, Records: r.Records, Bytes: r.Bytes, StartsAt: r.StartOffset, EndsAt: r.EndOffset, CannotSay: r.Err}
 	for _, f := range r.Findings {
 		checked.Findings = append(checked.Findings, Finding{f.Severity.String(), path.Join(dir, f.File), f.Position, f.Offset, f.Problem})

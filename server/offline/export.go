@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -60,7 +59,7 @@ func Export(ctx context.Context, o ExportOptions) (*Moved, error) {
 	if err := errors.Join(err, n.twice(), n.tiered(), n.linked()); err != nil {
 		return nil, err
 	}
-	if err := n.reachFloors(ctx, o.FS); err != nil {
+	if err := n.whole(ctx, o.FS); err != nil {
 		return nil, err
 	}
 	targets, err := Lock(o.FS, o.To...)
@@ -75,34 +74,6 @@ func Export(ctx context.Context, o ExportOptions) (*Moved, error) {
 	}
 	e := &exporter{o: o, node: n, transfer: transfer{ctx: ctx, fs: o.FS, report: o.Progress}}
 	return e.run()
-}
-
-// reachFloors returns an error if Check finds that the log of a topic ends below its floor. Kafka would take it for whole.
-func (s *stopped) reachFloors(ctx context.Context, fsys vfs.FS) error {
-	c := &checking{ctx: ctx, o: CheckOptions{FS: fsys}, image: s.image, floors: map[string]floors{}}
-	for _, d := range s.dirs {
-		journal, err := logdir.InspectJournal(fsys, d.path)
-		if err != nil {
-			return err
-		}
-		c.readFloors(d.path, journal)
-		for _, name := range d.logs {
-			tp, isLog := commitlog.ParseDirName(name)
-			if !isLog || s.image.Topic(tp.Topic) == nil {
-				continue
-			}
-			dir := path.Join(d.path, name)
-			checked := c.log(dir)
-			if err := errors.Join(ctx.Err(), checked.CannotSay); err != nil {
-				return fmt.Errorf("check %s: %w", dir, err)
-			}
-			if floor := c.floor(dir, tp); checked.EndsAt < floor {
-				return fmt.Errorf("%s lacks the records from offset %d on, and was on the disk up to offset %d; "+
-					"run `millrace log check` on it, and restore it from a newer copy or delete its topic", dir, checked.EndsAt, floor-1)
-			}
-		}
-	}
-	return nil
 }
 
 // exporter is one run of an export.

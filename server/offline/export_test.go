@@ -1,12 +1,15 @@
 package offline
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -22,6 +25,13 @@ func registerTopic(t *testing.T, disk vfs.FS) {
 	d := metadata.NewDelta(n.image)
 	if err := d.Replay(&wire.TopicRecord{Name: "t", TopicID: id}); err != nil {
 		t.Fatal(err)
+	}
+	for i := range int32(4) { // t-3 has no log yet
+		dir, err := ReadProperties(disk, []string{"/k/a", "/k/b"}[i/3])
+		p := &wire.PartitionRecord{TopicID: id, PartitionID: i, Replicas: []int32{1}, Directories: []kafka.DirectoryID{dir.DirectoryID}}
+		if err := errors.Join(err, d.Replay(p)); err != nil {
+			t.Fatal(err)
+		}
 	}
 	n.image, n.stored.EndOffset, n.stored.Epoch = d.Apply(9, 1, 0), 10, 1
 	records, _ := n.kafkaRecords(nil)
@@ -40,6 +50,85 @@ func TestExportOfAnOlderCopy(t *testing.T) {
 		_, err := Export(t.Context(), ExportOptions{FS: disk, To: []string{"/x", "/y"}, Node: node})
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("with the floor %d: %v, want %q", floor, err, want)
+		}
+	}
+}
+
+// TestExportLeavesNoAcknowledgedRecordBehind: t-0 needs the journal, and t-2 does not. Their first ten batches have one size.
+func TestExportLeavesNoAcknowledgedRecordBehind(t *testing.T) {
+	const batch = 77
+	var disk *vfs.Mem
+	var dirs []string
+	file := func(log string, base int) string {
+		return "/k/a/" + log + "/" + segment.FileName(int64(base), segment.LogSuffix)
+	}
+	lose := func(from, to int) {
+		data, _ := vfs.ReadFile(disk, file("t-2", 0))
+		disk.Remove(file("t-2", 0))
+		if from > 0 {
+			write(t, disk, file("t-2", 0), string(data[:from*batch]))
+		}
+		write(t, disk, file("t-2", to), string(data[to*batch:]))
+	}
+	for name, c := range map[string]struct {
+		harm func()
+		want string
+	}{
+		"nothing":               {func() {}, "<nil>"},
+		"a lost log":            {func() { disk.RemoveAll("/k/a/t-2") }, "t-2 is missing"},
+		"a directory not named": {func() { dirs = dirs[:1] }, "name all directories"},
+		"another topic id":      {func() { commitlog.WritePartitionMetadata(disk, "/k/a/t-0", kafka.TopicID{1}) }, "t-0 is missing"},
+		"a lost first segment":  {func() { lose(0, 4) }, "from offset 0"},
+		"a lost middle segment": {func() { lose(2, 4) }, "from offset 2"},
+		"a flipped record":      {func() { flip(t, disk, file("t-2", 0), 2*batch-3) }, "from offset 1"},
+		"a flipped length":      {func() { flip(t, disk, file("t-0", 0), 9) }, "from offset 0"},
+		"a flip that is mended": {func() { flip(t, disk, file("t-0", 0), 10*batch-3) }, "<nil>"},
+		"a moved log":           {func() { disk.Rename("/k/a/t-2", "/k/b/t-2") }, "<nil>"},
+		"a moved short log": {func() {
+			write(t, disk, file("t-2", 0), "")
+			disk.Rename("/k/a/t-2", "/k/b/t-2")
+		}, "from offset 0"},
+		"an emptied directory": {func() {
+			disk.RemoveAll("/k/a/t-2")
+			disk.MkdirAll("/k/a/t-2", 0o755)
+		}, "from offset 0"},
+		"deleted records": {func() {
+			lose(2, 4)
+			write(t, disk, "/k/a/log-start-offset-checkpoint", "0\n1\nt 2 4\n")
+		}, "<nil>"},
+		"a torn end": {func() {
+			write(t, disk, file("t-2", 13), "torn")
+			write(t, disk, file("t-2", 20), "")
+		}, "<nil>"},
+	} {
+		for _, dry := range []bool{true, false} {
+			disk, dirs = crashedNode(t), []string{"/k/a", "/k/b"}
+			registerTopic(t, disk)
+			c.harm()
+			node := importOptions(disk, false, dirs...).Node
+			node.DryRun = dry
+			_, err := Export(t.Context(), ExportOptions{FS: disk, To: []string{"/x", "/y"}, Node: node})
+			if !strings.Contains(fmt.Sprint(err), c.want) {
+				t.Errorf("%s, dry run %t: %v, want %q", name, dry, err, c.want)
+			}
+		}
+	}
+}
+
+// TestCheckOfALostLog: before its first recovery point, only the floor and the journal know of it.
+func TestCheckOfALostLog(t *testing.T) {
+	for _, dir := range []string{"/k/a/t-0", "/k/a/t-2"} {
+		disk := crashedNode(t)
+		registerTopic(t, disk)
+		disk.RemoveAll(dir)
+		reports := 0
+		err := Check(t.Context(), []string{"/k/a"}, CheckOptions{FS: disk}, func(c Checked) {
+			if c.Dir == dir && !c.OK() {
+				reports++
+			}
+		})
+		if err != nil || reports != 1 {
+			t.Errorf("%s is reported %d times: %v", dir, reports, err)
 		}
 	}
 }

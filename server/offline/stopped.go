@@ -160,11 +160,19 @@ func (s *stopped) voters() (ids []int32) {
 func (s *stopped) checkDirectories() error {
 	for t := range s.image.Topics() {
 		for number, p := range t.Partitions {
-			id, ok := p.Directory(s.nodeID)
-			if ok && !kafka.IsReservedDirectory(id) && !slices.ContainsFunc(s.dirs, func(d *stoppedDir) bool { return d.id == id }) {
-				return fmt.Errorf("%s-%d lies in the log directory with the id %s, which is not among those named: name all directories of the node", t.Name, number, id)
+			if err := s.checkDirectory(kafka.TopicPartition{Topic: t.Name, Partition: int32(number)}, p); err != nil {
+				return err
 			}
 		}
+	}
+	return nil
+}
+
+func (s *stopped) checkDirectory(tp kafka.TopicPartition, p *metadata.Partition) error {
+	id, ok := p.Directory(s.nodeID)
+	if ok && !kafka.IsReservedDirectory(id) && !slices.ContainsFunc(s.dirs, func(d *stoppedDir) bool { return d.id == id }) {
+		return fmt.Errorf("%s lies in the log directory with the id %s, which is not among those named: "+
+			"name all directories of the node", tp, id)
 	}
 	return nil
 }

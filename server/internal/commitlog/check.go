@@ -55,6 +55,9 @@ func (f Finding) String() string {
 	return s + ": " + f.Problem
 }
 
+// Offsets is a range of offsets. To is not part of it.
+type Offsets struct{ From, To int64 }
+
 // Report is what Check found in one directory.
 type Report struct {
 	Partition   kafka.TopicPartition
@@ -65,7 +68,8 @@ type Report struct {
 	StartOffset int64 // of the first segment
 	EndOffset   int64 // behind the last good batch
 	Findings    []Finding
-	Err         error // why not everything could be looked at
+	Lost        []Offsets // that are missing between segments, or lie in bad batches
+	Err         error     // why not everything could be looked at
 }
 
 // OK reports whether the check was complete and found nothing.
@@ -160,10 +164,15 @@ func (c *checker) run() error {
 	for i, base := range logs {
 		if i > 0 && base != c.chain.next && (!c.chain.mayGap() || base < c.chain.next) {
 			c.tell(Damaged, segment.FileName(base, segment.LogSuffix), -1, base, "the segment before it ends at offset %d", c.chain.next)
+			c.r.Lost = append(c.r.Lost, Offsets{min(base, c.chain.next), max(base, c.chain.next)})
 			c.chain.next = base
 		}
 		c.chain.next = max(c.chain.next, base)
-		if err := c.segment(base, beside, i == len(logs)-1); err != nil {
+		next := int64(math.MaxInt64)
+		if i+1 < len(logs) {
+			next = logs[i+1]
+		}
+		if err := c.segment(base, next, beside); err != nil {
 			return err
 		}
 	}
@@ -279,8 +288,9 @@ func (c *checker) smallFiles() error {
 // trimDir leaves the directory out of a message whose finding names the file.
 func trimDir(err error, dir string) string { return strings.ReplaceAll(err.Error(), dir+"/", "") }
 
-// segment verifies one segment with its indexes.
-func (c *checker) segment(base int64, beside map[string]bool, last bool) error {
+// segment verifies one segment with its indexes. next is the base of the next one, or the greatest offset.
+func (c *checker) segment(base, next int64, beside map[string]bool) error {
+	last := next == math.MaxInt64
 	c.r.Segments++
 	seg := segment.New(c.handles, c.dir, base)
 	defer seg.Close()
@@ -320,6 +330,7 @@ func (c *checker) segment(base int64, beside map[string]bool, last bool) error {
 				severity = Torn
 			}
 			c.tell(severity, name, sc.Position(), c.chain.next, "%v; %d bytes from here on cannot be read", err, size-sc.Position())
+			c.r.Lost = append(c.r.Lost, Offsets{c.chain.next, next})
 			break
 		}
 		c.r.Batches++
@@ -330,9 +341,10 @@ func (c *checker) segment(base int64, beside map[string]bool, last bool) error {
 		if last && b.End() == size && b.LastOffset() >= c.o.Floor {
 			severity = Torn
 		}
-		sound := true
+		sound, from := true, c.chain.next
 		c.chain.problems(&b, bytes, func(problem string) {
 			sound = false
+			c.r.Lost = append(c.r.Lost, Offsets{from, max(from, b.LastOffset()) + 1})
 			c.tell(severity, name, b.Position, b.BaseOffset, "%s", problem)
 		})
 		if sound {

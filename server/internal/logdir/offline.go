@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -23,6 +24,17 @@ func ReadFloors(fsys vfs.FS, dir string) (map[kafka.TopicIDPartition]int64, erro
 // ReadRecoveryPoints returns the same by topic name, as of the last checkpoint.
 func ReadRecoveryPoints(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64, error) {
 	return readOffsets(fsys, path.Join(dir, recoveryPointFile))
+}
+
+// ReadStarts returns the saved log starts. complete is true if no segment was deleted before its log's start was saved.
+func ReadStarts(fsys vfs.FS, dir string) (starts map[kafka.TopicPartition]int64, complete bool, err error) {
+	floor, _, _, err := openFloor(fsys, dir)
+	if err != nil {
+		return nil, false, err
+	}
+	_, missing := fsys.Stat(path.Join(dir, startOffsetFile))
+	starts, err = readOffsets(fsys, path.Join(dir, startOffsetFile))
+	return starts, floor.savesStarts && missing == nil && err == nil, err
 }
 
 // ReadCompacted returns how far each log was compacted, whatever the topic's policy is now. Below that offset, gaps are normal.
@@ -54,8 +66,8 @@ func ReplayJournal(fsys vfs.FS, from, into string) error {
 type JournalState struct {
 	// Lacks has, by file name, how many bytes it will copy into each segment.
 	Lacks map[string]int64
-	// Completes has the offset up to which these bytes complete each log.
-	Completes map[kafka.TopicPartition]int64
+	// Completes has the offsets of each log from the first of these bytes to the last.
+	Completes map[kafka.TopicPartition]commitlog.Offsets
 	// Away are the logs that have entries and no directory. One may be listed twice.
 	Away []kafka.TopicPartition
 	// Unfit are the segments that their entries do not fit, or that are missing above the log's start. A start leaves those entries out.
@@ -76,7 +88,7 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 	}
 	defer r.close()
 	starts, _ := readOffsets(fsys, path.Join(dir, startOffsetFile)) // without them nothing explains a missing segment
-	lacks, completes := map[string]int64{}, map[kafka.TopicPartition]int64{}
+	lacks, completes := map[string]int64{}, map[kafka.TopicPartition]commitlog.Offsets{}
 	var unfit []string
 	for i, file := range r.files {
 		if r.isAway(file.partition) {
@@ -93,14 +105,21 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 			continue
 		}
 		r.fitted[i] = true
-		n, err := r.differing(f, file, func([]byte, int64) error { return nil })
+		n, err := r.differing(f, file, func(batches []byte, _ int64) error {
+			offsets, known := completes[file.partition]
+			if first, _, err := record.Split(batches); !known && err == nil {
+				offsets.From = first.BaseOffset
+			}
+			offsets.To = max(offsets.To, r.reaches[file])
+			completes[file.partition] = offsets
+			return nil
+		})
 		f.Close()
 		if err != nil {
 			return JournalState{}, err
 		}
 		if n > 0 {
 			lacks[r.name(file)] = n
-			completes[file.partition] = max(completes[file.partition], r.reaches[file])
 		}
 	}
 	contradicted := map[kafka.TopicPartition]*commitlog.Damage{}

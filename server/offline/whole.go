@@ -1,0 +1,87 @@
+package offline
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"path"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/logdir"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// whole returns an error unless each replica of the node has all records from its start to its floor, in its files or in the journal.
+// Kafka knows no floor: it creates a missing log, reads over a hole, and cuts a log at a bad batch.
+func (s *stopped) whole(ctx context.Context, fsys vfs.FS) error {
+	c := &checking{ctx: ctx, o: CheckOptions{FS: fsys}, image: s.image, floors: map[string]floors{}}
+	dirs := map[string]string{}
+	for _, d := range s.dirs {
+		journal, err := logdir.InspectJournal(fsys, d.path)
+		if err != nil {
+			return err
+		}
+		c.readFloors(d.path, journal)
+		for _, name := range d.logs {
+			dirs[name] = path.Join(d.path, name)
+		}
+	}
+	for t := range s.image.Topics() {
+		for number, p := range t.Partitions {
+			if !p.HasReplica(s.nodeID) {
+				continue
+			}
+			tp := kafka.TopicPartition{Topic: t.Name, Partition: int32(number)}
+			if err := cmp.Or(ctx.Err(), s.wholeReplica(c, t, tp, dirs[tp.String()])); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// wholeReplica is whole for one replica. dir is the directory with its name, or "".
+func (s *stopped) wholeReplica(c *checking, t *metadata.Topic, tp kafka.TopicPartition, dir string) error {
+	var durable commitlog.Offsets
+	for _, f := range c.floors { // the operator may have moved the log
+		durable.From = max(durable.From, f.starts[tp])
+		durable.To = max(durable.To, f.byName[tp], f.of(kafka.TopicIDPartition{TopicID: t.ID, Partition: tp.Partition}))
+	}
+	if dir != "" {
+		if id, err := commitlog.ReadPartitionMetadata(c.o.FS, dir); err != nil || id == t.ID {
+			return c.has(dir, tp, durable)
+		}
+	}
+	if durable.To > 0 {
+		return fmt.Errorf("the log of %s is missing or has another topic id, and was on the disk up to offset %d; if you moved it, "+
+			"put it back, and otherwise start the node, which reports a lost log, and stop it cleanly", tp, durable.To-1)
+	}
+	return s.checkDirectory(tp, t.Partition(tp.Partition))
+}
+
+// has returns an error if a log lacks some of these offsets, and the journal does not complete it.
+func (c *checking) has(dir string, tp kafka.TopicPartition, durable commitlog.Offsets) error {
+	o, f := c.options(dir, tp), c.floors[path.Dir(dir)]
+	r := commitlog.Check(c.o.FS, dir, o)
+	if r.Err != nil {
+		return fmt.Errorf("check %s: %w", dir, r.Err)
+	}
+	lost, inFiles := r.Lost, durable.To
+	if f.startsComplete && !o.Compacted && o.CompactedTo <= durable.From {
+		lost = append(lost, commitlog.Offsets{To: r.StartOffset})
+	}
+	if journaled := f.completes[tp]; journaled.To >= durable.To {
+		inFiles = journaled.From
+	} else {
+		lost = append(lost, commitlog.Offsets{From: r.EndOffset, To: durable.To})
+	}
+	for _, offsets := range lost {
+		if from := max(offsets.From, durable.From); from < min(offsets.To, inFiles) {
+			return fmt.Errorf("%s lacks records from offset %d on, and was on the disk up to offset %d; start the node, and stop it "+
+				"cleanly; if they stay missing, restore the log from a copy, or delete them or the topic", dir, from, durable.To-1)
+		}
+	}
+	return nil
+}
