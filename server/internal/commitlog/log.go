@@ -779,15 +779,6 @@ func (h *hot) rescue(cause error) {
 	}
 }
 
-// Abandon closes a log that was just opened and must not be used. It writes nothing.
-func (l *Log) Abandon() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.hot != nil {
-		l.abandon(l.hot)
-	}
-}
-
 // abandon closes the files of a log that failed. mu is held.
 func (l *Log) abandon(h *hot) {
 	l.view.Lock()

@@ -576,6 +576,11 @@ func (sc *scan) cut(i int, r segment.Recovery) error {
 		}
 		sc.end, r.Next, r.Size = j.from, j.from, j.position
 	}
+	for _, later := range sc.segs[i+1:] {
+		if err := sc.removable(later); err != nil {
+			return err
+		}
+	}
 	l.logger.Warn("the log ended with writes that were not complete; they were cut", "partition", l.tp, "offset", r.Next,
 		"file", seg.Log.Path(), "position", r.Size, "bytes", r.FileSize-r.Size, "segments_behind", len(sc.segs)-1-i, "why", r.Bad)
 	for j := len(sc.segs) - 1; j > i; j-- {
@@ -591,6 +596,26 @@ func (sc *scan) cut(i int, r segment.Recovery) error {
 	sc.h.noteUnindexed(seg)
 	seg.UnsyncedIndexes()
 	return nil
+}
+
+// removable returns damage if a segment behind a cut has a batch below the floor. Two segments then have those offsets, and either may
+// have the acknowledged records.
+func (sc *scan) removable(seg *segment.Segment) error {
+	if seg.Base >= sc.floor {
+		return nil
+	}
+	found := false
+	err := eachHeaderIn(seg, seg.Base, sc.floor, func(*segment.Batch, func() ([]byte, error)) error {
+		found = true
+		return io.EOF
+	})
+	switch {
+	case found:
+		return sc.damage(seg.Base, sc.floor, seg, 0, errors.New("an earlier segment has these offsets too"))
+	case segment.IsBad(err):
+		return nil
+	}
+	return ioError(err)
 }
 
 // drop removes the segments before the one at i. They lie below the log's start and are followed by a hole: retention had

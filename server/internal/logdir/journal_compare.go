@@ -13,7 +13,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// The floor says how far a log must reach, not with which records. So after recovery each batch of the journal is compared with what the
+// The floor says how far a log must reach, not with which records. So before recovery each batch of the journal is compared with what the
 // log has at its offsets, in whichever segment. A log that contradicts the journal is damaged. The journal does not overwrite it: a stale
 // batch that a crash brought back looks like a copy that the operator restored. The kept file lets later starts find the same.
 
@@ -35,7 +35,7 @@ func (r *replay) compare(tp kafka.TopicPartition) error {
 			if apart || base == file.base && r.fitted[i] {
 				continue
 			}
-			if err := r.compareSegment(r.runs[file], replayFile{tp, base}); err != nil {
+			if err := r.compareSegment(r.runs[file], replayFile{tp, file.id, base}); err != nil {
 				return err
 			}
 		}

@@ -41,6 +41,9 @@ func plantStale(t *testing.T, seed uint64) (disk *vfs.Mem, values []string) {
 	for i := range len(values) - from + random.IntN(2) {
 		stale = append(stale, batchAt(int64(from+i), strings.Repeat("s", random.IntN(9)))...)
 	}
+	if seed%3 == 0 {
+		stale = append(stale, "the rest of an overwritten batch"...)
+	}
 	if seed%2 == 0 {
 		check(t, "plant", vfs.WriteFile(disk, firstSegment, slices.Concat(good, stale)), nil)
 	} else { // as a failed roll might leave them
@@ -50,18 +53,68 @@ func plantStale(t *testing.T, seed uint64) (disk *vfs.Mem, values []string) {
 	return disk, values
 }
 
+// segmentSizes returns those of t-0, by name.
+func segmentSizes(t *testing.T, disk vfs.FS) map[string]int64 {
+	entries, err := disk.ReadDir("d1/t-0")
+	check(t, "list", err, nil)
+	sizes := map[string]int64{}
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && strings.HasSuffix(e.Name(), segment.LogSuffix) {
+			sizes[e.Name()] = info.Size()
+		}
+	}
+	return sizes
+}
+
+// wantNothingCut checks the promise of damageAdvice.
+func wantNothingCut(t *testing.T, disk vfs.FS, before map[string]int64) {
+	t.Helper()
+	after := segmentSizes(t, disk)
+	for name, size := range before {
+		if after[name] < size {
+			t.Errorf("%s had %d bytes and has %d", name, size, after[name])
+		}
+	}
+}
+
+// TestStaleBatchesThatReachTheFloor do not replace the next segment, whether or not the journal has records of it.
+func TestStaleBatchesThatReachTheFloor(t *testing.T) {
+	for name, values := range map[string][]string{"synced directly": {"b"}, "in the journal": {"b", "c"}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mem := vfs.NewMem()
+				n := newNode(t, mem, nil)
+				n.host("t", idT, 2)
+				n.appendAll(2, "a")
+				check(t, "roll", n.log(0).log.Roll(time.Now()), nil)
+				for _, value := range values {
+					n.appendAll(2, value)
+				}
+				disk, good := killed(mem), batchAt(0, "a/0")
+				n.close()
+				check(t, "plant", vfs.WriteFile(disk, firstSegment, slices.Concat(good, batchAt(1, "stale"), batchAt(2, "stale"))), nil)
+				startWithALogOffline(t, disk)
+				check(t, "repair", vfs.WriteFile(disk, firstSegment, good), nil)
+				startWhole(t, disk, append([]string{"a"}, values...))
+			})
+		})
+	}
+}
+
 // TestAStaleBatchIsNeverServed: the log is damaged at every start, until it is restored.
 func TestAStaleBatchIsNeverServed(t *testing.T) {
 	for seed := range uint64(20) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				disk, values := plantStale(t, seed)
+				before := segmentSizes(t, disk)
 				for start := range 3 {
 					n := newNode(t, disk, nil)
 					n.host("t", idT, 2)
 					served, _ := n.read(0)
 					check(t, "served", served, []string{})
 					check(t, "advice", strings.Contains(n.logs.String(), damageAdvice), true)
+					wantNothingCut(t, disk, before)
 					check(t, "records of the other", len(n.values(1)), len(values))
 					if start == 0 {
 						disk = killed(disk)

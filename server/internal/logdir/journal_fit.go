@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -61,15 +62,22 @@ func (w *batchWalk) hasOther(want []byte, position int64) (bool, error) {
 		if w.at += n; w.at <= position {
 			continue
 		}
-		b := make([]byte, n)
-		if _, err := w.file.ReadAt(b, at); err != nil {
-			return false, err
-		}
-		if batch, _, err := record.Next(b); err == nil && batch.CheckCRC() == nil && !bytes.Contains(want, b[batchChecksumAt:]) {
-			return true, nil
+		if other, err := w.isOther(want, at); other || err != nil && !segment.IsBad(err) {
+			return other, err
 		}
 	}
 	return false, nil
+}
+
+// isOther reports whether the batch at a position is intact and not part of want.
+func (w *batchWalk) isOther(want []byte, position int64) (bool, error) {
+	scanner := segment.NewScanner(w.file, position, w.size, segment.HeaderWindow)
+	defer scanner.Close()
+	if _, err := scanner.Next(); err != nil {
+		return false, err
+	}
+	b, err := scanner.Bytes()
+	return err == nil && segment.CheckCRC(b) == nil && !bytes.Contains(want, b[batchChecksumAt:]), err
 }
 
 // isWritten reports whether the file has bytes in the place of want that are neither those nor zeros. That spares most starts the walk.
@@ -95,7 +103,7 @@ func (r *replay) nextBase(file replayFile) (int64, error) {
 	next := int64(math.MaxInt64)
 	for _, base := range bases {
 		if base > file.base {
-			if info, err := r.fs.Stat(r.name(replayFile{file.partition, base})); err == nil && info.Size() > 0 {
+			if info, err := r.fs.Stat(r.name(replayFile{file.partition, file.id, base})); err == nil && info.Size() > 0 {
 				next = min(next, base)
 			}
 		}

@@ -1,8 +1,11 @@
 package logdir
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"os"
+	"runtime"
 	"slices"
 	"syscall"
 	"testing"
@@ -175,4 +178,24 @@ func TestAFlippedBitMakesNoOtherCopy(t *testing.T) {
 		}
 		f.Close()
 	}
+}
+
+// TestAFlippedLengthTakesNoMemory: a node that dies of its start never starts again.
+func TestAFlippedLengthTakesNoMemory(t *testing.T) {
+	const claimed = 32 << 20
+	want, data := batchAt(0, "a"), make([]byte, claimed+1<<10)
+	copy(data, want)
+	data[batchLengthEnd-4] ^= claimed >> 24
+	walk := batchWalk{file: bytes.NewReader(data), size: int64(len(data))}
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	other, err := walk.hasOther(want, 0)
+	runtime.ReadMemStats(&after)
+	check(t, "another batch", fmt.Sprint(other, err), "false <nil>")
+	check(t, "little memory", after.TotalAlloc-before.TotalAlloc < claimed/2, true)
+
+	data = batchAt(0, string(data))
+	walk = batchWalk{file: bytes.NewReader(data), size: int64(len(data))}
+	other, err = walk.hasOther(want, 0)
+	check(t, "an intact batch of that size", fmt.Sprint(other, err), "true <nil>")
 }

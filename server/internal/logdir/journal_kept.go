@@ -113,8 +113,8 @@ func (j *journal) writeAllKept(floors map[kafka.TopicIDPartition]int64) error {
 		return err
 	}
 	files := map[kafka.TopicIDPartition][]replayFile{}
-	for _, f := range r.files {
-		log := kafka.TopicIDPartition{TopicID: r.ids[f.partition], Partition: f.partition.Partition}
+	for _, f := range slices.Concat(r.files, r.displaced) {
+		log := kafka.TopicIDPartition{TopicID: f.id, Partition: f.partition.Partition}
 		if floors[log] > 0 {
 			files[log] = append(files[log], f)
 		}
@@ -144,7 +144,7 @@ func (r *replay) copyEntries(to vfs.File, files []replayFile, floor int64) error
 	at, sequence, entries := int64(0), uint32(0), uint32(0)
 	for _, file := range files {
 		for i, run := range r.runs[file] {
-			e := journalEntry{id: r.ids[file.partition], partition: file.partition, base: file.base, position: run.position, end: floor}
+			e := journalEntry{id: file.id, partition: file.partition, base: file.base, position: run.position, end: floor}
 			frame = append(e.appendHeader(frame, int(run.length)), make([]byte, run.length)...)
 			if _, err := r.sources[run.source].ReadAt(frame[len(frame)-int(run.length):], run.at); err != nil {
 				return err

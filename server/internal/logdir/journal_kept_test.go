@@ -11,6 +11,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -97,6 +98,10 @@ func TestKeptBytesOutlastAWrongDirectory(t *testing.T) {
 	for name, wrong := range map[string]func(*testing.T, vfs.FS){
 		"empty":       func(t *testing.T, disk vfs.FS) { check(t, "mkdir", disk.MkdirAll("d1/t-0", 0o755), nil) },
 		"an old copy": func(t *testing.T, disk vfs.FS) { restoreCopy(t, disk, nil, 1<<20) },
+		"another topic id": func(t *testing.T, disk vfs.FS) {
+			restoreCopy(t, disk, rounds(1), 1<<20)
+			check(t, "id", commitlog.WritePartitionMetadata(disk, "d1/t-0", idU), nil)
+		},
 		"no segment": func(t *testing.T, disk vfs.FS) {
 			restoreCopy(t, disk, rounds(1), 1<<20)
 			check(t, "remove", disk.Remove(firstSegment), nil)

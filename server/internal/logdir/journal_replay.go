@@ -245,18 +245,19 @@ func parseFrame(b []byte) (f journalFrameView, size int, ok bool) {
 
 // replay collects what is to be written, by file.
 type replay struct {
-	fs      vfs.FS
-	dir     string
-	ids     map[kafka.TopicPartition]kafka.TopicID // the topic id in each log's directory
-	files   []replayFile                           // in the order of their first entry
-	fitted  []bool                                 // for each of files, whether its entries were found to fit
-	filesOf map[kafka.TopicPartition][]int         // indexes into files
-	runs    map[replayFile][]replayRun
-	sources []vfs.File // the halves and the kept files
-	away    []kafka.TopicPartition
-	ended   map[kafka.TopicIDPartition]uint64 // as floor.ended
-	ends    map[kafka.TopicIDPartition]int64
-	reaches map[replayFile]int64 // the log's end at the last entry of each file
+	fs        vfs.FS
+	dir       string
+	ids       map[kafka.TopicPartition]kafka.TopicID // the topic id in each log's directory
+	files     []replayFile                           // in the order of their first entry
+	fitted    []bool                                 // for each of files, whether its entries were found to fit
+	filesOf   map[kafka.TopicPartition][]int         // indexes into files
+	displaced []replayFile                           // not among files, because their directory has another topic id
+	runs      map[replayFile][]replayRun
+	sources   []vfs.File // the halves and the kept files
+	away      []kafka.TopicPartition
+	ended     map[kafka.TopicIDPartition]uint64 // as floor.ended
+	ends      map[kafka.TopicIDPartition]int64
+	reaches   map[replayFile]int64 // the log's end at the last entry of each file
 
 	lostFrames bool
 	log        *slog.Logger
@@ -271,10 +272,11 @@ type replayRun struct {
 
 type replayFile struct {
 	partition kafka.TopicPartition
+	id        kafka.TopicID
 	base      int64
 }
 
-// take adds an entry of the scanner's frame, unless its directory belongs to another topic by now.
+// take adds an entry of the scanner's frame. If its directory has another topic id, the entry's log counts as missing.
 func (r *replay) take(s *frameScanner, e journalEntry) error {
 	log := e.key()
 	id, known := r.ids[e.partition]
@@ -290,11 +292,12 @@ func (r *replay) take(s *frameScanner, e journalEntry) error {
 		}
 		r.ids[e.partition] = id
 	}
-	if id != e.id {
-		return nil
-	}
-	f := replayFile{e.partition, e.base}
-	if r.runs[f] == nil {
+	f := replayFile{e.partition, e.id, e.base}
+	switch {
+	case r.runs[f] != nil:
+	case id != e.id:
+		r.displaced = append(r.displaced, f)
+	default:
 		r.filesOf[e.partition] = append(r.filesOf[e.partition], len(r.files))
 		r.files, r.fitted = append(r.files, f), append(r.fitted, false)
 	}

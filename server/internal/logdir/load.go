@@ -349,14 +349,11 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n noted) (*Log, error) {
 	if start, ok := n.starts[tp]; ok {
 		o.StartOffset = start
 	}
-	err = d.WithReserve(func() (err error) {
-		l.log, err = commitlog.Open(o, time.Now())
-		return err
-	})
-	if err == nil {
-		if err = n.journal.compare(tp); err != nil {
-			l.log.Abandon()
-		}
+	if err = n.journal.compare(tp); err == nil { // first, since recovery cuts what follows a stale batch
+		err = d.WithReserve(func() (err error) {
+			l.log, err = commitlog.Open(o, time.Now())
+			return err
+		})
 	}
 	if errors.Is(err, errContradicted) {
 		d.journal.contradicted.Store(true)

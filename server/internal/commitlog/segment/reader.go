@@ -159,7 +159,31 @@ func (s *Scanner) Next() (Batch, error) {
 }
 
 // Bytes returns the bytes of the batch that Next returned last. They are valid until the next call.
-func (s *Scanner) Bytes() ([]byte, error) { return s.at(s.current.Position, s.current.Length) }
+func (s *Scanner) Bytes() ([]byte, error) {
+	if s.current.Length > max(trustedLength, cap(s.buf)) {
+		if err := s.checkInPieces(); err != nil {
+			return nil, err
+		}
+	}
+	return s.at(s.current.Position, s.current.Length)
+}
+
+// trustedLength is the most memory that a batch gets before its checksum is verified. A flipped length may claim the whole segment.
+const trustedLength = 16 << 20
+
+// checkInPieces verifies the checksum of the current batch with little memory.
+func (s *Scanner) checkInPieces() error {
+	const attributesAt, magicAt = 21, 16
+	b := &s.current
+	sum, from := crc32.New(crc32.MakeTable(crc32.Castagnoli)), b.Position+attributesAt
+	if b.Magic < 2 {
+		sum, from = crc32.NewIEEE(), b.Position+magicAt
+	}
+	if _, err := io.Copy(sum, io.NewSectionReader(s.r, from, b.End()-from)); err != nil || sum.Sum32() == b.CRC {
+		return err
+	}
+	return &record.CorruptError{Offset: b.BaseOffset, Reason: fmt.Sprintf("it claims %d bytes, which do not match its checksum", b.Length)}
+}
 
 // Close gives the buffer back.
 func (s *Scanner) Close() {

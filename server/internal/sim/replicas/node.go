@@ -118,12 +118,15 @@ func (n *node) start() {
 	n.later(w.between(time.Millisecond, 30*time.Millisecond), n.beat)
 }
 
-// checkJournal requires that the journal fits its segments. No event replaces a single log, and a flipped bit makes no other copy.
+// checkJournal requires that the journal fits its segments, and that no log contradicts it. No event replaces a single log, and a
+// flipped bit makes no other copy.
 func (n *node) checkJournal() {
 	if journal, err := logdir.InspectJournal(n.disk, logDir); err != nil {
 		n.w.fail("the journal of node %d cannot be read: %v", n.id, err)
 	} else if len(journal.Unfit) > 0 {
 		n.w.fail("the journal of node %d does not fit %s", n.id, journal.Unfit[0])
+	} else if len(journal.Contradicted) > 0 {
+		n.w.fail("logs of node %d contradict its journal: %v", n.id, journal.Contradicted)
 	}
 }
 
