@@ -28,6 +28,18 @@ type ticking struct {
 	steady
 	began time.Time
 	tick  time.Duration
+
+	// changing adds "rare", which seldom grows, and "anew", which is created again and again. A fetch then gives a renewal only
+	// renewalBatches.
+	changing       bool
+	renewalBatches int64
+}
+
+const ticksOfAnew = 7
+
+// nameWithID differs for the topics that have had a name.
+func nameWithID(topic string, id kafka.TopicID) string {
+	return topic + strings.Repeat("'", int(id[1]))
 }
 
 var tickingTopics = []string{"idle", "long", "short"}
@@ -63,6 +75,10 @@ func (s *ticking) span(topic string) (start, end int64) {
 	switch end = 3 + s.ticks(); topic {
 	case "idle":
 		return 0, 3
+	case "rare":
+		return 0, end / 5
+	case "anew":
+		return 0, s.ticks() % ticksOfAnew
 	case "short":
 		return max(0, end-5), end
 	}
@@ -73,6 +89,10 @@ func (s *ticking) view(context.Context) (*view, error) {
 	v := &view{clusterID: "ticking", topics: map[string]topicView{}, txnCoordinators: []leader{{}}}
 	for i, name := range tickingTopics {
 		v.topics[name] = topicView{kafka.TopicID{byte(i + 1)}, 1, make([]leader, 1)}
+	}
+	if s.changing {
+		v.topics["rare"] = topicView{kafka.TopicID{4}, 1, make([]leader, 1)}
+		v.topics["anew"] = topicView{kafka.TopicID{5, byte(s.ticks() / ticksOfAnew)}, 1, make([]leader, 1)}
 	}
 	return v, nil
 }
@@ -104,8 +124,15 @@ func (s *ticking) fetch(_ context.Context, copies []*logCopy, _ int) (all []fetc
 		if c.Next < f.start {
 			f.err = errOutOfRange
 		}
-		for offset := c.Next; offset < f.high; offset++ {
-			f.batches = append(f.batches, tickingBatch(c.of.topic.name, offset)...)
+		if t := c.of.topic; t.name == "anew" && int64(t.id[1]) != s.ticks()/ticksOfAnew {
+			f.err = errChanged
+		}
+		end := f.high
+		if s.changing && c == c.of.renewal {
+			end = min(end, c.Next+s.renewalBatches)
+		}
+		for offset := c.Next; offset < end; offset++ {
+			f.batches = append(f.batches, tickingBatch(nameWithID(c.of.topic.name, c.of.topic.id), offset)...)
 		}
 		all = append(all, f)
 	}
@@ -133,8 +160,8 @@ func (d *badDay) tell(text string, args ...any) {
 }
 
 func (d *badDay) require(ok bool, text string, args ...any) {
-	d.Helper()
 	if !ok {
+		d.Helper()
 		d.Fatalf("%s\nafter: %s", fmt.Sprintf(text, args...), strings.Join(d.history, "; "))
 	}
 }
@@ -205,20 +232,26 @@ func (d *badDay) command(requests int) *client {
 type outcome struct {
 	time    time.Time
 	lacking []string // the topics that lack records or their settings
+	missing []restore.Missing
+	records map[int64]bool // by serialOf
 }
+
+func (o outcome) within(from, to time.Time) bool { return !o.time.Before(from) && !o.time.After(to) }
 
 // restore reads a point as a restore with --skip-damaged does, and compares each record with the source's.
 func (d *badDay) restore(b *format.Backup, p *format.Point) outcome {
 	g, err := restore.Read(d.Context(), b, p, restore.Request{SkipDamaged: true}, nil)
 	d.require(err == nil, "point %d with --skip-damaged: %v", p.Number, err)
 	missing, _ := g.Damage(func(string) bool { return true })
-	o := outcome{time: p.Time}
+	o := outcome{time: p.Time, missing: missing, records: map[int64]bool{}}
 	for _, t := range g.View.Topics {
 		cut, got := t.Partitions[0].Cut, map[int64]int{}
 		batches := batchesOf(g.View.Index, cut)
 		d.judgeTransactions(p, batches)
 		for _, batch := range batches {
-			d.require(batch.MaxTimestamp() == serialOf(t.Name, batch.BaseOffset()), "point %d has a wrong record in %s", p.Number, t.Name)
+			serial := serialOf(nameWithID(t.Name, t.ID), batch.BaseOffset())
+			o.records[serial] = true
+			d.require(batch.MaxTimestamp() == serial, "point %d has a wrong record in %s", p.Number, t.Name)
 			got[batch.BaseOffset()]++
 		}
 		whole := t.Configs["retention.ms"] == "" // the settings of another point have it
@@ -315,7 +348,7 @@ func (d *badDay) verify(really map[int64]outcome, readOnly bool) *Verified {
 	for number, o := range really {
 		var named []string
 		for _, f := range v.Faults {
-			if !o.time.Before(f.From) && !o.time.After(f.To) {
+			if o.within(f.From, f.To) {
 				named = append(named, f.Topics...)
 			}
 		}

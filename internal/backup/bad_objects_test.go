@@ -72,9 +72,9 @@ func (d *badObjects) sawAll() {
 
 func (d *badObjects) prove() {
 	inv := must(takeInventory(d.Context(), d.service))
-	if holes, err := inv.lastingHoles(d.Context(), inv.newest); err == nil && inv.newest.Number == d.last {
+	if x, err := inv.readRecords(d.Context(), inv.newest); err == nil && inv.newest.Number == d.last {
 		d.tell("a proof")
-		succeeds(d, inv.recordProof(d.Context(), inv.newest, holes))
+		succeeds(d, inv.recordProof(d.Context(), inv.newest, x.Losses))
 		d.sawAll()
 	}
 }

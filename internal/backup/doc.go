@@ -42,4 +42,8 @@
 //
 // format.Read alone decides what a failed read means: the object is lost, archived or unreadable, or the store fails. Readers report the
 // first three, and the writer adds objects for them. None of them lets a point expire (spare.go, bad_month_test.go).
+//
+// format.Scan alone decides which offsets such objects take from a point. A restore, its plan, a proof and Verify all run it. `status`
+// and expiry cannot read every point, so they judge by listings and checks, and may doubt a whole point (restorable.go).
+// bad_life_test.go compares them all with restores, while several objects are bad and the writer goes on.
 package backup

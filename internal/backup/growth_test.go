@@ -120,6 +120,23 @@ func TestTenTimesThePartitionsOrPointsCostNoMoreThanTheyMust(t *testing.T) {
 	same(t, base["point"].requests, 5) // a pack, the three objects that the point builds on, the point
 }
 
+func TestTheLossOfAllPacksTakesFewGapsAndEachPackIsNamed(t *testing.T) {
+	const points = 300
+	m, ctx := History(t, points, 2, 1), t.Context()
+	for _, o := range must(m.List(ctx, format.PacksFolder)) {
+		delete(m.objects, o.Key)
+	}
+	scan := format.Scan{Backup: must(format.Open(ctx, m)), Depth: format.Listings, Visit: func(format.Scanned) error { return nil }}
+	succeeds(t, scan.Run(ctx, 1, points))
+	gaps := scan.Gaps(1)
+	same(t, []int64{int64(len(gaps)), gaps[len(gaps)-1].Next}, []int64{65, points})
+	faults := must(Verify(ctx, m, VerifyOptions{})).Faults
+	same(t, len(faults), points)
+	for _, f := range faults {
+		same(t, f.Topics, []string{"t"})
+	}
+}
+
 func TestFetchingPausesWhileTheStoreIsSlow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		release, sealed := make(chan struct{}), atomic.Int32{}

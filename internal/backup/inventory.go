@@ -130,20 +130,27 @@ type needs struct {
 func (n *needs) add(single ...format.Header) {
 	n.single = append(n.single, single...)
 	slices.SortFunc(n.single, func(a, b format.Header) int { return cmp.Compare(a.Number, b.Number) })
-	for i := len(n.single) - 2; i >= 0; i-- { // after looks only at the next one, and a lost point must not hide what later ones need
+	for i := len(n.single) - 2; i >= 0; i-- { // has looks only at the next one, and a lost point must not hide what later ones need
 		n.single[i].Needs = min(n.single[i].Needs, n.single[i+1].Needs)
 	}
 }
 
-func (n needs) has(point int64) bool { return n.after(point-1) == point }
+func (n needs) has(point int64) bool {
+	i := sort.Search(len(n.single), func(i int) bool { return n.single[i].Number >= point })
+	return point >= n.oldest.Needs || i < len(n.single) && point >= n.single[i].Needs
+}
 
-// after returns the first needed point after one.
-func (n needs) after(point int64) int64 {
-	first := n.oldest.Needs
-	if i := sort.Search(len(n.single), func(i int) bool { return n.single[i].Number > point }); i < len(n.single) {
-		first = min(first, n.single[i].Needs)
+// runs returns the first and the last number of each run of needed points, up to the newest.
+func (n needs) runs(newest int64) (all [][2]int64) {
+	for _, h := range append(slices.Clone(n.single), format.Header{Number: newest, Needs: n.oldest.Needs}) {
+		first := max(min(h.Needs, n.oldest.Needs), 1)
+		if last := len(all) - 1; last >= 0 && first <= all[last][1]+1 {
+			all[last][1] = h.Number
+		} else {
+			all = append(all, [2]int64{first, h.Number})
+		}
 	}
-	return max(point+1, first)
+	return all
 }
 
 // headers reads those of some points. An unavailable point has no time, and needs only itself.

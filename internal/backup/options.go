@@ -32,7 +32,7 @@ const (
 // AllTopics is the pattern with which a run does not inherit the selection of the last one.
 const AllTopics = ".*"
 
-// Options configure Run. Only Client and Store are required. Lists of topics have names or regular expressions, as for a link.
+// Options configure Run. Only Client and Store are required. Lists of topics have names or regular expressions.
 type Options struct {
 	Client []kgo.Opt
 	Store  store.Store
@@ -75,10 +75,18 @@ type Progress struct {
 }
 
 // patterns are the compiled lists of Options.
-type patterns struct{ topics, exclude, positions, schemas, renewNow linkproto.Patterns }
+type patterns struct {
+	topics, exclude, positions, schemas, renewNow linkproto.Patterns
+	formerTopics                                  linkproto.Patterns // as 161ef72c read --topics: a dot in a name matches any character
+}
 
 func (p patterns) selects(topic string) bool {
 	return (len(p.topics) == 0 || p.topics.Match(topic)) && !p.exclude.Match(topic)
+}
+
+// onlyFormerly reports whether a topic is not selected, although 161ef72c took it.
+func (p patterns) onlyFormerly(topic string) bool {
+	return p.formerTopics.Match(topic) && !p.topics.Match(topic) && !p.exclude.Match(topic)
 }
 
 var errShortKeep = errors.New("--keep must be at least a day")
@@ -95,7 +103,11 @@ func (o *Options) complete() (p patterns, err error) {
 	case o.Renew != 0 && o.Renew < MinRenew:
 		return p, errors.New("--renew must be at least an hour")
 	}
-	exclude, err := format.ParseExclude(o.Exclude...)
+	topics, err := format.ParseTopics(o.Topics...)
+	if err != nil {
+		return p, fmt.Errorf("--topics: %w", err)
+	}
+	exclude, err := format.ParseTopics(o.Exclude...)
 	if err != nil {
 		return p, fmt.Errorf("--exclude: %w", err)
 	}
@@ -106,7 +118,7 @@ func (o *Options) complete() (p patterns, err error) {
 		}
 		return parsed
 	}
-	p = patterns{parse("--topics", o.Topics, ""), exclude, parse("--positions", o.Positions, DefaultPositions),
-		parse("--schemas", o.Schemas, DefaultSchemas), parse("--renew-now", o.RenewNow, "")}
+	p = patterns{topics, exclude, parse("--positions", o.Positions, DefaultPositions),
+		parse("--schemas", o.Schemas, DefaultSchemas), parse("--renew-now", o.RenewNow, ""), parse("--topics", o.Topics, "")}
 	return p, err
 }

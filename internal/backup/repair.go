@@ -35,8 +35,9 @@ func (inv *inventory) damage(ctx context.Context) (d damage, _ error) {
 	case err != nil:
 		return d, err
 	}
+	copies := slices.Collect(inv.newest.Copies) // a damaged renewal must not replace a whole copy
 	for _, c := range inv.checks {
-		if !c.Whole && c.Point >= inv.newest.Needs && len(brokenTopics(inv.newest, c)) > 0 {
+		if !c.Whole && c.Point <= inv.newest.Number && slices.ContainsFunc(copies, damage{checks: []format.Check{c}}.breaks) {
 			d.checks, d.cause = append(d.checks, c), cmp.Or(d.cause, errDamagedRecords(inv.Store, c.Point))
 		}
 	}

@@ -2,6 +2,7 @@ package backup
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 func TestTheNextPointWritesALostObjectAgainAndCopiesNothingAnew(t *testing.T) {
@@ -86,6 +88,26 @@ func TestOneRunFailsIfTheStoreDoesNotGiveBackWhatItTakes(t *testing.T) {
 		w, _ := (&steady{partitions: 1, end: 1}).start(t, s.memory)
 		w.Store = s
 		says(t, w.once(t.Context()), want)
+	}
+}
+
+func TestANameInTopicsMatchesOnlyItselfAndNoBackupShrinksByThat(t *testing.T) {
+	for _, narrow := range []bool{false, true} {
+		var log strings.Builder
+		m, source := newMemory(), &steady{partitions: 1}
+		w, point := source.start(t, m)
+		point()
+		p := must(must(format.Open(t.Context(), m)).Point(t.Context(), w.last.Number))
+		p.Topics = []format.Topic{{Name: "a-b", ID: kafka.TopicID{2}, Partitions: p.Topics[0].Partitions}}
+		p.Groups = nil
+		m.objects[format.PointKey(p.Number)] = stored{must(p.Encode()), m.now}
+
+		w = must(newWriter(Options{Store: m, Topics: []string{"a.b"}, Narrow: narrow, Log: slog.New(slog.NewTextHandler(&log, nil))}))
+		w.source = source
+		succeeds(t, w.open(t.Context()))
+		same(t, []bool{w.selects("a.b"), w.selects("a-b"), w.selects("a_b"), w.selects("a_b")}, []bool{true, !narrow, false, false})
+		same(t, slices.Contains(w.settings.Writer.Topics, "a-b"), !narrow)
+		same(t, []int{strings.Count(log.String(), "topic=a-b"), strings.Count(log.String(), "topic=a_b")}, []int{1, 1})
 	}
 }
 

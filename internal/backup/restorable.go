@@ -39,7 +39,8 @@ func (inv *inventory) assess(ctx context.Context, p *format.Point) (a assessment
 	}
 	if len(broken) > 0 {
 		slices.Sort(broken)
-		fault("has unreadable or damaged records of %s; `millrace backup verify` names the times", kafka.SomeOf(slices.Compact(broken)))
+		fault("may need unreadable or damaged records of %s; `millrace backup verify` names the topics and times",
+			kafka.SomeOf(slices.Compact(broken)))
 	}
 	switch _, err := inv.lastArchived(ctx, p.Header); {
 	case format.Unavailable(err):

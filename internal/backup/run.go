@@ -30,6 +30,7 @@ const (
 type writer struct {
 	Options
 	patterns patterns
+	warned   *sync.Map // the topics that selects has logged; nil until the selection is final
 	source   source
 	now      func() time.Time
 	sleep    func(context.Context, time.Duration) error
@@ -86,9 +87,6 @@ func newWriter(o Options) (*writer, error) {
 	w.started, w.inspectNow, w.proveNow = time.Now().UTC(), make(chan struct{}, 1), make(chan struct{}, 1)
 	return w, err
 }
-
-// selects follows the options that the writer inherits when it opens the backup.
-func (w *writer) selects(topic string) bool { return w.patterns.selects(topic) }
 
 // Run copies a cluster until ctx ends, and then writes a last point. It continues from the last point in the store, and expires
 // old points. With Once it returns nil only after an exact point.

@@ -8,6 +8,19 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
+// selects follows the options that the writer inherits when it opens the backup. It may run on any goroutine.
+func (w *writer) selects(topic string) bool {
+	if w.patterns.selects(topic) {
+		return true
+	}
+	if w.warned != nil && w.patterns.onlyFormerly(topic) {
+		if _, again := w.warned.LoadOrStore(topic, true); !again {
+			w.Log.Warn("the backup leaves out a topic, because a dot in a name of --topics now matches only a dot", "topic", topic)
+		}
+	}
+	return false
+}
+
 // inherit takes from the last run the options that this one does not give.
 func (w *writer) inherit(last format.Writer) (err error) {
 	if w.Thin == (format.Thin{}) {
@@ -21,14 +34,21 @@ func (w *writer) inherit(last format.Writer) (err error) {
 }
 
 // dropTopics returns the topics that earlier points have and new ones will lack. It refuses to add to them without Narrow: one run
-// with other flags would take topics out of every later point.
-func (w *writer) dropTopics(last format.Writer, p *format.Point) ([]string, error) {
-	var names []string
+// with other flags would take topics out of every later point. A topic that 161ef72c took with the same flags is added to them.
+func (w *writer) dropTopics(last format.Writer, p *format.Point) (names []string, err error) {
 	for _, t := range p.Topics {
-		deleted := slices.ContainsFunc(p.Deleted, func(d format.Deleted) bool { return d.ID == t.ID })
-		if !deleted && !w.patterns.selects(t.Name) {
+		switch deleted := slices.ContainsFunc(p.Deleted, func(d format.Deleted) bool { return d.ID == t.ID }); {
+		case deleted || w.patterns.selects(t.Name):
+		case !w.Narrow && w.patterns.onlyFormerly(t.Name):
+			w.Log.Warn("a dot in a name of --topics now matches only a dot; the backup keeps a topic that it already has. "+
+				"Add it to --topics, or give --narrow", "topic", t.Name)
+			w.Topics = append(slices.Clip(w.Topics), t.Name)
+		default:
 			names = append(names, t.Name)
 		}
+	}
+	if w.patterns, err = w.complete(); err != nil {
+		return nil, err
 	}
 	if len(names) > 0 && !w.Narrow {
 		return nil, fmt.Errorf("%s has the topics %s, which --topics and --exclude now leave out; "+

@@ -145,7 +145,7 @@ func (inv *inventory) sparePeriod(ctx context.Context, n needs, p period, o Expi
 // without it does not count it in LastExact and LastLoose.
 func (inv *inventory) doubtKinds(ctx context.Context, first, last int64) (doubt, _ error) {
 	read := func(ctx context.Context, l format.Listed) (format.Header, error) { return inv.Header(ctx, l.Number) }
-	err := format.Ahead(ctx, inv.between(first, last), requestsAtOnce, read, func(_ format.Listed, _ format.Header, err error) error {
+	err := format.Ahead(ctx, inv.Between(first, last), requestsAtOnce, read, func(_ format.Listed, _ format.Header, err error) error {
 		if format.StateOf(err) == format.Lost {
 			return nil
 		}
@@ -167,12 +167,15 @@ func (inv *inventory) doubtRecords(ctx context.Context, number int64, o ExpireOp
 	if slices.ContainsFunc(inv.checks, func(c format.Check) bool { return c.Object.Key == proof }) {
 		return nil, nil
 	}
-	holes, err := inv.lastingHoles(ctx, p)
-	if err == nil && !o.Plan {
-		err = inv.recordProof(ctx, p, holes)
+	x, err := inv.readRecords(ctx, p)
+	if err != nil {
+		return nil, err
 	}
-	if len(holes) > 0 {
-		doubt = format.Lacking(p, holes)
+	if !o.Plan {
+		err = inv.recordProof(ctx, p, x.Losses)
+	}
+	if len(x.Holes) > 0 {
+		doubt = format.Lacking(p, x.Holes)
 	}
 	return doubt, err
 }
@@ -195,13 +198,7 @@ func (inv *inventory) successor(ctx context.Context, p period) (int64, error) {
 
 // wouldExpire reports whether a range has a point that nothing needs.
 func (inv *inventory) wouldExpire(n needs, first, last int64) bool {
-	return slices.ContainsFunc(inv.between(first, last), func(l format.Listed) bool { return !n.has(l.Number) })
-}
-
-func (inv *inventory) between(first, last int64) []format.Listed {
-	from, _ := inv.Search(first)
-	to, _ := inv.Search(last + 1)
-	return inv.Points[min(from, to):to]
+	return slices.ContainsFunc(inv.Between(first, last), func(l format.Listed) bool { return !n.has(l.Number) })
 }
 
 // spareTwins takes out of the obsolete objects the settings that a kept point reads in place of its own.

@@ -3,7 +3,6 @@ package backup
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"time"
 
@@ -185,53 +184,41 @@ func (w *writer) prove(ctx context.Context) error {
 	if p.Number == 0 || p.Kind == format.Partial || time.Since(inv.lastProof()) < w.Prove {
 		return nil
 	}
-	holes, err := inv.lastingHoles(ctx, p)
+	x, err := inv.readRecords(ctx, p)
 	if err != nil {
 		return err
 	}
-	if len(holes) == 0 {
+	if len(x.Holes) == 0 {
 		if _, err := inv.Settings(ctx, p); err != nil {
 			return err
 		}
 	} else {
-		d := damage{cause: format.Lacking(p, holes)}
-		for _, h := range holes {
+		d := damage{cause: format.Lacking(p, x.Holes)}
+		for _, h := range x.Holes {
 			d.checks = append(d.checks, format.Check{Point: h.Point, Copy: h.Copy})
 		}
 		w.found(d)
 	}
-	return inv.recordProof(ctx, p, holes) // the next glance of the upkeep sees it
+	return inv.recordProof(ctx, p, x.Losses) // the next glance of the upkeep sees it
 }
 
 // recordProof stores what a reading of all records of a point has found.
-func (inv *inventory) recordProof(ctx context.Context, p *format.Point, holes []format.Hole) error {
-	if len(holes) == 0 {
+func (inv *inventory) recordProof(ctx context.Context, p *format.Point, losses []*format.Loss) error {
+	if len(losses) == 0 {
 		return inv.Record(ctx, p.Proof())
 	}
-	copies := map[int64][]format.CopyID{}
-	for _, h := range holes {
-		copies[h.Point] = append(copies[h.Point], h.Copy)
-		for _, point := range h.Hidden {
-			copies[point] = append(copies[point], h.Copy)
-		}
-	}
-	for _, point := range slices.Sorted(maps.Keys(copies)) {
-		if err := inv.RecordDamage(ctx, point, copies[point]); err != nil {
-			return err
-		}
-	}
-	return nil
+	return inv.RecordDamage(ctx, losses...)
 }
 
-// lastingHoles reads a point, and after a pause reads its damaged topics again if an object was unreadable. It fails if the store does
+// readRecords reads a point, and after a pause reads its damaged topics again if an object was unreadable. It fails if the store does
 // not give out the newest packs either, since it would not give out a new copy.
-func (inv *inventory) lastingHoles(ctx context.Context, p *format.Point) ([]format.Hole, error) {
+func (inv *inventory) readRecords(ctx context.Context, p *format.Point) (*format.Index, error) {
 	x, err := inv.Survey(ctx, p, p.Topics, format.Bytes, nil)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(x.Holes, func(h format.Hole) bool { return format.StateOf(h.Cause) == format.Unreadable }) {
-		return x.Holes, nil
+	if !slices.ContainsFunc(x.Losses, func(l *format.Loss) bool { return format.StateOf(l.Cause) == format.Unreadable }) {
+		return x, nil
 	}
 	if err := retry.Sleep(ctx, unreadablePatience); err != nil {
 		return nil, err
@@ -244,8 +231,5 @@ func (inv *inventory) lastingHoles(ctx context.Context, p *format.Point) ([]form
 		damaged[h.Topic] = true
 	}
 	topics := slices.DeleteFunc(slices.Clone(p.Topics), func(t format.Topic) bool { return !damaged[t.Name] })
-	if x, err = inv.Survey(ctx, p, topics, format.Bytes, nil); err != nil {
-		return nil, err
-	}
-	return x.Holes, nil
+	return inv.Survey(ctx, p, topics, format.Bytes, nil)
 }

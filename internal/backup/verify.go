@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
@@ -30,7 +30,8 @@ type Verified struct {
 	Points, Packs, PacksRead int
 	BytesRead                int64
 	Faults                   []Fault
-	Affected                 []string // the topics that the newest point, or the newest exact one, cannot restore
+	Affected                 []string // the topics that the newest point of some kind cannot restore
+	NewestLost               bool     // such a point cannot be read itself
 	Archived                 bool     // some faults end with a thaw
 	Unreadable               bool     // some objects may be whole
 	Unrecorded               error    // why `status` and the writer do not learn of damaged bytes
@@ -49,6 +50,8 @@ func (v *Verified) Advice() (all []string) {
 	switch topics := kafka.SomeOf(v.Affected); {
 	case len(v.Faults) == 0:
 		return nil
+	case topics == "" && v.NewestLost:
+		all = append(all, "One of the newest points cannot be read, so a restore may take an earlier one. Run the backup for a new point.")
 	case topics == "":
 		all = append(all, "The records of the newest point are whole. The faults end when the affected points expire.")
 	case errors.Is(v.Unrecorded, errDryRun):
@@ -83,46 +86,35 @@ func (f Fault) String() string {
 
 // openFault is a fault whose effects are being collected.
 type openFault struct {
-	Fault
-	point  int64 // that the object belongs to
-	topics map[string]bool
-	hidden []format.CopyID // the copies whose damage no listing shows
-	newest []string        // the topics that it takes from the points that `status` checks
-	// next is the next lost point, if no cut lies between them. Either may have listed the pieces that are missing after it.
-	next *openFault
+	*format.Loss
+	topics   map[string]bool
+	from, to *format.Header // nil without topics
+	builtOn  bool           // later points would need it
 }
 
-func (v *verifier) affects(f *openFault, p *format.Point, topic string) {
-	f.topics[topic], f.From, f.To = true, cmp.Or(f.From, p.Time), p.Time
-	if p.Number == v.newest.Number || p.Number == v.newest.LastExact {
-		f.newest = append(f.newest, topic)
-	}
+// gapUse says which points need the gaps of a copy. The cuts of a copy move forward, so each marks only its ends.
+type gapUse struct {
+	topic string
+	// By the index of the gap: the first point whose cut reaches it, and the last one whose cut begins with it, or nil.
+	from, to []*format.Header
 }
 
-// coverage is what the points so far list of a copy.
-type coverage struct {
-	next  int64
-	holes []hole
-}
-
-type hole struct {
-	from, to int64
-	cause    *openFault // nil if no lost object explains it
-}
-
-// verifier passes once over the points, oldest first. Its memory grows with the copies, and not with their pieces.
+// verifier adds up, by object, what a scan says about the cuts of all kept points.
 type verifier struct {
 	*inventory
 	VerifyOptions
-	result    Verified
-	findings  []*openFault
-	lostPoint *openFault // the last point that could not be read
-	lastCut   int64      // the last point whose cuts were checked
-	unlisted  *openFault // pieces are missing although no point is
-	copies    map[format.CopyID]*coverage
-	settings  map[store.Ref]*openFault // nil for those that are whole
-	reread    map[int64]bool           // the points whose packs were read because of a check
-	sample    float64                  // a pack is read whenever this passes a whole number
+	scan     format.Scan
+	findings []*openFault
+	byLoss   map[*format.Loss]*openFault
+	uses     map[format.CopyID]*gapUse
+	settings map[store.Ref]*format.Loss // nil for those that are whole
+	reread   map[int64]bool             // the points whose packs were read because of a check
+	awaited  []int64                    // the newest point of each kind, until it is checked
+
+	mu      sync.Mutex         // for the readers of packs
+	result  Verified           // they set PacksRead and BytesRead
+	sample  float64            // a pack is read whenever this passes a whole number
+	commits map[int64][]string // by point, the topics that break rule 1
 }
 
 // Verify checks that the objects of all kept points exist, and that each copy is continuous. In the packs that it reads, it checks
@@ -142,37 +134,146 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 	if err != nil {
 		return nil, err
 	}
-	v := &verifier{inventory: inv, VerifyOptions: o, copies: map[format.CopyID]*coverage{}, settings: map[store.Ref]*openFault{},
-		reread: map[int64]bool{}, sample: rand.Float64()}
-	if inv.IdentityLoss != nil {
-		v.found(math.MaxInt64, inv.IdentityLoss)
-	}
-	if inv.kept.Loss != nil {
-		v.found(math.MaxInt64, inv.kept.Loss)
+	v := &verifier{inventory: inv, VerifyOptions: o, byLoss: map[*format.Loss]*openFault{}, uses: map[format.CopyID]*gapUse{},
+		settings: map[store.Ref]*format.Loss{}, reread: map[int64]bool{}, sample: rand.Float64(), commits: map[int64][]string{},
+		awaited: []int64{inv.newest.LastExact, inv.newest.LastLoose, inv.newest.Number}}
+	for _, cause := range []error{inv.IdentityLoss, inv.kept.Loss} {
+		if cause != nil {
+			v.found(&format.Loss{Point: math.MaxInt64, Cause: cause})
+		}
 	}
 	if o.DryRun {
 		v.result.Unrecorded = errDryRun
 	}
-	points := slices.DeleteFunc(slices.Clone(inv.Points), func(l format.Listed) bool { return !needed.has(l.Number) })
-	done, previous := 0, int64(0)
-	read := func(ctx context.Context, l format.Listed) (*format.Point, error) { return inv.Point(ctx, l.Number) }
-	err = format.Ahead(ctx, points, requestsAtOnce, read, func(l format.Listed, p *format.Point, err error) error {
-		if first := needed.after(previous); first < l.Number {
-			v.losePoint(v.found(l.Number-1, fmt.Errorf("%s lacks the points %d to %d", s, first, l.Number-1)))
+	v.scan = format.Scan{Backup: inv.Backup, Depth: format.Listings, Packs: inv.packs, Checks: inv.checks, States: true, Reads: v.reads,
+		Visit: func(found format.Scanned) error { return v.check(ctx, found) }}
+	for _, run := range needed.runs(inv.Points[len(inv.Points)-1].Number) {
+		if err := v.scan.Run(ctx, run[0], run[1]); err != nil {
+			return nil, err
 		}
-		done, previous = done+1, l.Number
-		if o.Progress != nil {
-			o.Progress(done, len(points))
-		}
-		return v.check(ctx, l, p, err)
-	})
-	if err != nil {
-		return nil, err
 	}
 	if err := v.checkEnd(ctx); err != nil {
 		return nil, err
 	}
+	v.addGaps()
 	return v.finish(ctx)
+}
+
+func (v *verifier) found(loss *format.Loss) *openFault {
+	if v.byLoss[loss] == nil {
+		v.byLoss[loss] = &openFault{Loss: loss, topics: map[string]bool{}}
+		v.findings = append(v.findings, v.byLoss[loss])
+	}
+	return v.byLoss[loss]
+}
+
+func (f *openFault) affects(topic string, from, to *format.Header) {
+	if f.topics[topic] = true; f.from == nil || from.Number < f.from.Number {
+		f.from = from
+	}
+	f.to = later(f.to, to)
+}
+
+// later returns the later of two points, which may be nil.
+func later(a, b *format.Header) *format.Header {
+	if a == nil || b != nil && b.Number > a.Number {
+		return b
+	}
+	return a
+}
+
+func (v *verifier) check(ctx context.Context, found format.Scanned) error {
+	for _, loss := range found.Losses {
+		v.found(loss).builtOn = loss.Point > v.newest.Number // no state says what needs it
+	}
+	p := found.Point
+	if p == nil {
+		return nil
+	}
+	if i, _ := v.Search(p.Number); v.Progress != nil {
+		v.Progress(i+1, len(v.Points))
+	}
+	if v.result.Packs += len(p.Packs); format.Damaged(v.checks, p.Number) {
+		v.reread[p.Number] = true
+	}
+	if !found.Whole || !v.kept.Has(p.Number) {
+		return nil
+	}
+	if _, seen := v.settings[p.Settings]; !seen {
+		v.settings[p.Settings] = nil
+		if _, err := v.Settings(ctx, p); format.Unavailable(err) {
+			v.settings[p.Settings] = v.found(&format.Loss{Point: format.NumberOf(p.Settings.Key), Cause: err}).Loss
+		} else if err != nil {
+			return err
+		}
+	}
+	v.result.Points++
+	v.checkTopics(p)
+	return nil
+}
+
+func (v *verifier) checkTopics(p *format.Point) {
+	v.mu.Lock()
+	commits := v.commits[p.Number]
+	v.mu.Unlock()
+	h, settings := new(p.Header), v.settings[p.Settings]
+	for _, t := range p.Topics {
+		if settings != nil {
+			v.found(settings).affects(t.Name, h, h)
+		}
+		commit := slices.Contains(commits, t.Name)
+		if commit {
+			split := fmt.Errorf("point %d is called exact, but a transaction committed during its cut", p.Number)
+			v.found(&format.Loss{Point: p.Number, Cause: split}).affects(t.Name, h, h)
+		}
+		if (v.markGaps(h, t) || settings != nil || commit) && slices.Contains(v.awaited, p.Number) {
+			v.result.Affected = append(v.result.Affected, t.Name)
+		}
+	}
+	v.awaited = slices.DeleteFunc(v.awaited, func(number int64) bool { return number == p.Number || number == 0 })
+}
+
+// markGaps reports whether the cuts of a topic have gaps.
+func (v *verifier) markGaps(h *format.Header, t format.Topic) (lacks bool) {
+	for _, part := range t.Partitions {
+		from, to := v.scan.Lacks(part.Cut)
+		if from == to {
+			continue
+		}
+		if v.uses[part.Copy] == nil {
+			v.uses[part.Copy] = &gapUse{topic: t.Name}
+		}
+		use := v.uses[part.Copy]
+		for len(use.from) < to {
+			use.from, use.to = append(use.from, h), append(use.to, nil)
+		}
+		use.to[from], lacks = h, true
+	}
+	return lacks
+}
+
+// addGaps adds the effects of the gaps to the faults that cause them.
+func (v *verifier) addGaps() {
+	for _, id := range slices.Sorted(maps.Keys(v.uses)) {
+		use := v.uses[id]
+		var to *format.Header
+		for i, from := range use.from {
+			if to = later(to, use.to[i]); to == nil || to.Number < from.Number {
+				continue
+			}
+			for _, loss := range v.scan.Gaps(id)[i].Losses {
+				v.found(loss).affects(use.topic, from, to)
+			}
+		}
+	}
+	for c := range v.newest.Copies { // no cut has a renewal yet, or the offsets after the last cut
+		from, to := v.scan.Lacks(format.Cut{Copy: c.ID, Start: c.First, End: c.Next})
+		for _, gap := range v.scan.Gaps(c.ID)[from:to] {
+			for _, loss := range gap.Losses {
+				v.found(loss).builtOn = true
+			}
+		}
+	}
 }
 
 // checkEnd finds lost points after the last listed one. A pack follows the point before its own, and a check follows its point.
@@ -190,136 +291,47 @@ func (v *verifier) checkEnd(ctx context.Context) error {
 	}
 	found, err := format.Originals(ctx, v.Store, format.PointKey(written)) // it may be newer than the listing of the points
 	if err == nil && len(found) == 0 {
-		v.found(written, fmt.Errorf("%s lacks the points %d to %d", v.Store, last+1, written))
+		v.found(v.MissingPoints(last+1, written))
+		v.result.NewestLost = true
 	}
 	return err
 }
 
-// finish drops the findings that an expiry during the verification explains.
+// finish drops the findings that an expiry during the verification explains, and brings the checks in step with the others.
 func (v *verifier) finish(ctx context.Context) (_ *Verified, err error) {
 	before := v.kept
 	if v.kept, err = v.Kept(ctx); err != nil {
 		return nil, err
 	}
 	needed, err := v.needed(ctx)
-	for _, f := range slices.Backward(v.findings) {
-		if f.Topics = slices.Sorted(maps.Keys(f.topics)); len(f.Topics) == 0 && f.next != nil {
-			f.Topics, f.From, f.To = f.next.Topics, f.next.From, f.next.To
-		}
+	if err != nil {
+		return nil, err
 	}
+	r, expired := &v.result, v.kept.Key() != before.Key()
 	for _, f := range v.findings {
-		if v.kept.Key() != before.Key() && !needed.has(f.point) {
+		delete(v.reread, f.Point)
+		if expired && !needed.has(f.Point) {
 			continue
 		}
-		v.result.Faults, v.result.Affected = append(v.result.Faults, f.Fault), append(v.result.Affected, f.newest...)
-		// No cut says what needs an object after the last readable point.
-		if (len(f.Topics) > 0 || f.point > v.newest.Number) && v.result.Unrecorded == nil {
-			v.result.Unrecorded = v.RecordDamage(ctx, f.point, f.hidden)
+		fault, state := Fault{Problem: f.Cause.Error(), Topics: slices.Sorted(maps.Keys(f.topics))}, format.StateOf(f.Cause)
+		if f.from != nil {
+			fault.From, fault.To = f.from.Time, f.to.Time
+		}
+		r.Faults = append(r.Faults, fault)
+		r.Archived, r.Unreadable = r.Archived || state == format.Archived, r.Unreadable || state == format.Unreadable
+		if (f.from != nil || f.builtOn) && r.Unrecorded == nil {
+			r.Unrecorded = v.RecordDamage(ctx, f.Loss)
 		}
 	}
-	slices.Sort(v.result.Affected)
-	v.result.Affected = slices.Compact(v.result.Affected)
-	v.withdrawChecks(ctx)
-	return &v.result, err
-}
-
-// withdrawChecks deletes the checks about objects that are whole again, as after a copy from another store. If that is refused, they stay.
-func (v *verifier) withdrawChecks(ctx context.Context) {
+	r.Affected = slices.Compact(slices.Sorted(slices.Values(r.Affected)))
+	r.NewestLost = r.NewestLost || len(v.awaited)+len(v.unreadable) > 0
+	// The other checks are about objects that are whole again, as after a copy from another store. If the store refuses, they stay.
 	for _, c := range v.checks {
-		faulty := slices.ContainsFunc(v.findings, func(f *openFault) bool { return f.point == c.Point })
-		if !c.Whole && v.reread[c.Point] && !faulty && !v.DryRun {
+		if !c.Whole && v.reread[c.Point] && !v.DryRun {
 			_ = v.Store.Delete(ctx, c.Object.Ref)
 		}
 	}
-}
-
-func (v *verifier) found(point int64, problem error) *openFault {
-	f := &openFault{Fault: Fault{Problem: problem.Error()}, point: point, topics: map[string]bool{}}
-	v.result.Archived = v.result.Archived || format.StateOf(problem) == format.Archived
-	v.result.Unreadable = v.result.Unreadable || format.StateOf(problem) == format.Unreadable
-	v.findings = append(v.findings, f)
-	return f
-}
-
-func (v *verifier) losePoint(f *openFault) {
-	if v.lostPoint != nil && v.lostPoint.point > v.lastCut {
-		v.lostPoint.next = f
-	}
-	v.lostPoint = f
-}
-
-func (v *verifier) check(ctx context.Context, l format.Listed, p *format.Point, err error) error {
-	whole := err == nil
-	if format.Unavailable(err) {
-		f := v.found(l.Number, fmt.Errorf("the point written at %s cannot be read: %w", format.Stamp(l.Modified), err))
-		if p, err = v.Contents(ctx, l.Number); format.Unavailable(err) { // later points need only the contents
-			v.losePoint(f)
-			if errors.Is(err, format.ErrDamaged) || format.StateOf(err) == format.Unreadable {
-				f.hidden = []format.CopyID{format.AnyCopy}
-			}
-			return nil
-		}
-	}
-	if err != nil {
-		return err
-	}
-	if err := v.checkPacks(ctx, p); err != nil || !whole || !v.kept.Has(p.Number) {
-		return err
-	}
-	v.result.Points++
-	v.lastCut = p.Number
-	if _, seen := v.settings[p.Settings]; !seen {
-		v.settings[p.Settings] = nil
-		if _, err := v.Settings(ctx, p); format.Unavailable(err) {
-			v.settings[p.Settings] = v.found(format.NumberOf(p.Settings.Key), err)
-		} else if err != nil {
-			return err
-		}
-	}
-	for _, t := range p.Topics {
-		if f := v.settings[p.Settings]; f != nil {
-			v.affects(f, p, t.Name)
-		}
-		for _, part := range t.Partitions {
-			v.checkCut(p, t.Name, part.Cut)
-		}
-	}
-	return nil
-}
-
-// reach returns the coverage of a copy, with a hole up to an offset that its pieces have not reached.
-func (v *verifier) reach(id format.CopyID, offset int64) *coverage {
-	c := v.copies[id]
-	if c == nil {
-		c = &coverage{}
-		v.copies[id] = c
-	}
-	if c.next < offset {
-		c.holes, c.next = append(c.holes, hole{c.next, offset, v.lostPoint}), offset
-	}
-	return c
-}
-
-func (v *verifier) checkCut(p *format.Point, topic string, cut format.Cut) {
-	for _, h := range v.reach(cut.Copy, cut.End).holes {
-		if max(h.from, cut.Start) >= min(h.to, cut.End) {
-			continue
-		}
-		if h.cause == nil && v.unlisted == nil {
-			v.unlisted = v.found(math.MaxInt64, errors.New("no point lists some pieces"))
-		}
-		v.affects(cmp.Or(h.cause, v.unlisted), p, topic)
-	}
-}
-
-// packCheck is the result for one pack.
-type packCheck struct {
-	format.Pack
-	read    bool
-	problem error
-	hidden  bool         // the listing does not show it
-	bad     map[int]bool // by index of the piece
-	split   []string     // the topics that break rule 1
+	return r, nil
 }
 
 // window is where an exact point must have no commit marker.
@@ -340,95 +352,39 @@ func windowsOf(p *format.Point) map[format.CopyID]window {
 	return all
 }
 
-func (v *verifier) checkPacks(ctx context.Context, p *format.Point) error {
-	checks, windows := make([]*packCheck, len(p.Packs)), windowsOf(p)
-	reread := format.Damaged(v.checks, p.Number)
-	if reread {
-		v.reread[p.Number] = true
+// reads takes the sample of the packs, for Scan.Reads.
+func (v *verifier) reads(p *format.Point, must bool) func(format.Piece, []byte) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	before := v.sample
+	v.sample += v.ReadData
+	first := v.ReadData > 0 && v.result.PacksRead == 0 // a small backup has a sample, too
+	if !must && !first && v.ReadData < 1 && int(v.sample) == int(before) {
+		return nil
 	}
-	for i, pack := range p.Packs {
-		before := v.sample
-		v.sample += v.ReadData
-		first := v.ReadData > 0 && v.result.Packs == 0 // a small backup has a sample, too
-		read := first || reread || v.ReadData == 1 || int(v.sample) > int(before)
-		checks[i] = &packCheck{Pack: pack, read: read, bad: map[int]bool{}}
-		v.result.Packs++
-	}
-	check := func(ctx context.Context, c *packCheck) (int, error) { return v.checkPack(ctx, c, windows) }
-	return format.Ahead(ctx, checks, uploadsMax, check, func(c *packCheck, bytes int, err error) error {
-		v.result.BytesRead += int64(bytes)
-		if c.read {
-			v.result.PacksRead++
-		}
-		var f *openFault
-		if c.problem != nil {
-			f = v.found(p.Number, fmt.Errorf("%s/%s: %w", v.Store, c.Key, c.problem))
-		}
-		for i, piece := range c.Pieces {
-			covered := v.reach(piece.Copy, piece.First)
-			covered.next = max(covered.next, piece.Next)
-			if c.bad[i] {
-				covered.holes = append(covered.holes, hole{piece.First, piece.Next, f})
-				if c.hidden {
-					f.hidden = append(f.hidden, piece.Copy)
-				}
-			}
-		}
-		for _, topic := range c.split {
-			split := fmt.Errorf("point %d is called exact, but a transaction committed during its cut", p.Number)
-			v.affects(v.found(p.Number, split), p, topic)
+	v.result.PacksRead++
+	windows := windowsOf(p)
+	var d record.Decompressor
+	return func(piece format.Piece, batches []byte) error {
+		commit, err := checkBatches(piece, batches, windows[piece.Copy], &d)
+		v.mu.Lock()
+		defer v.mu.Unlock()
+		if v.result.BytesRead += piece.Length; commit {
+			v.commits[p.Number] = append(v.commits[p.Number], windows[piece.Copy].topic)
 		}
 		return err
-	})
+	}
 }
 
-// checkPack fills in c, and returns how many bytes it has read. It runs concurrently.
-func (v *verifier) checkPack(ctx context.Context, c *packCheck, windows map[format.CopyID]window) (_ int, err error) {
-	size, err := format.Readable(ctx, v.Store, v.packs, c.Pack)
-	if err != nil && !format.Unavailable(err) {
-		return 0, err
-	}
-	c.problem, c.hidden, c.read = err, err == nil, c.read && size > 0
-	var data []byte
-	if c.read {
-		whole := func(data []byte) error {
-			for _, piece := range c.Pieces {
-				if _, err := piece.In(data, 0); err != nil {
-					return err
-				}
-			}
-			return nil
-		}
-		if data, err = format.Read(ctx, v.Store, c.Ref, 0, c.Size, whole); err != nil && !format.Unavailable(err) {
-			return 0, err
-		} else if err != nil && !errors.Is(err, format.ErrDamaged) { // the pieces would only say that they are short
-			c.problem = cmp.Or(c.problem, err)
-		}
-	}
-	var d record.Decompressor
-	for i, piece := range c.Pieces {
-		if piece.Length > 0 && piece.Position+piece.Length > size {
-			c.bad[i] = true
-		} else if c.read && piece.Length > 0 {
-			if err := c.checkPiece(piece, data, windows[piece.Copy], &d); err != nil {
-				c.problem, c.bad[i] = cmp.Or(c.problem, err), true
-			}
-		}
-	}
-	return len(data), nil
-}
-
-func (c *packCheck) checkPiece(piece format.Piece, pack []byte, w window, d *record.Decompressor) error {
-	batches, err := piece.In(pack, 0)
+// checkBatches checks the checksums and offsets in a piece, and reports whether it has a commit marker within a window.
+func checkBatches(piece format.Piece, batches []byte, w window, d *record.Decompressor) (commit bool, _ error) {
 	for next := piece.First; len(batches) > 0; {
 		h, rest, err := record.SplitChecked(batches)
 		if err != nil || h.NextOffset() <= next || h.NextOffset() > piece.Next {
-			return fmt.Errorf("%w: the batch after offset %d is invalid", format.ErrDamaged, next-1)
+			return commit, fmt.Errorf("%w: the batch after offset %d is invalid", format.ErrDamaged, next-1)
 		}
-		if w.from <= h.BaseOffset && h.BaseOffset < w.to && isCommit(&h, batches[:h.Length], d) && !slices.Contains(c.split, w.topic) {
-			c.split = append(c.split, w.topic)
-		}
+		commit = commit || w.from <= h.BaseOffset && h.BaseOffset < w.to && isCommit(&h, batches[:h.Length], d)
 		batches, next = rest, h.NextOffset()
 	}
-	return err
+	return commit, nil
 }

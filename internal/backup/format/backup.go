@@ -184,6 +184,13 @@ func (b *Backup) Search(number int64) (int, bool) {
 	return slices.BinarySearchFunc(b.Points, number, func(l Listed, n int64) int { return cmp.Compare(l.Number, n) })
 }
 
+// Between returns the listed points from first to last.
+func (b *Backup) Between(first, last int64) []Listed {
+	from, _ := b.Search(first)
+	to, _ := b.Search(last + 1)
+	return b.Points[min(from, to):to]
+}
+
 // read passes the first bytes of a point to decode, which may be called twice.
 func (b *Backup) read(ctx context.Context, number, length int64, decode func(rawHeader, []byte) error) error {
 	i, ok := b.Search(number)

@@ -6,7 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
+	"sort"
 
 	"github.com/millrace-io/millrace/internal/backup/store"
 )
@@ -17,7 +17,7 @@ const CheckPrefix = "check-"
 // AnyCopy stands for all copies of which a point lists pieces.
 const AnyCopy CopyID = 0
 
-// checksMax is how many damaged copies of a point get a check each.
+// checksMax is how many damaged copies of a pack get a check each.
 const checksMax = 8
 
 // Digest tells a point from a lost one that had its number. It covers the header, and so the checksums of both parts. The time alone
@@ -91,21 +91,20 @@ func (b *Backup) Record(ctx context.Context, c Check) error {
 	return nil
 }
 
-// RecordDamage stores the checks for the copies of which a point lists damaged pieces.
-func (b *Backup) RecordDamage(ctx context.Context, point int64, copies []CopyID) error {
-	copies = slices.Compact(slices.Sorted(slices.Values(copies)))
-	if len(copies) > checksMax {
-		copies = []CopyID{AnyCopy}
-	}
-	for _, id := range copies {
-		if err := b.Record(ctx, Check{Point: point, Copy: id}); err != nil {
-			return err
+// RecordDamage stores the checks for what no listing shows of some losses.
+func (b *Backup) RecordDamage(ctx context.Context, losses ...*Loss) error {
+	for _, loss := range losses {
+		for _, id := range loss.hidden {
+			if err := b.Record(ctx, Check{Point: loss.Point, Copy: id}); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-// Damaged reports whether a check has found damage in what a point lists.
+// Damaged reports whether a check has found damage in what a point lists. The checks are sorted by key, so damage precedes a proof.
 func Damaged(checks []Check, point int64) bool {
-	return slices.ContainsFunc(checks, func(c Check) bool { return !c.Whole && c.Point == point })
+	i := sort.Search(len(checks), func(i int) bool { return checks[i].Point >= point })
+	return i < len(checks) && checks[i].Point == point && !checks[i].Whole
 }

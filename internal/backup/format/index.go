@@ -17,8 +17,9 @@ const blockPieces = 64
 // Index locates the pieces of a point. It is safe for concurrent use.
 // A piece takes about 20 bytes. Beyond 64 MiB these are in a temporary file, and half a byte stays in memory.
 type Index struct {
-	Packs []IndexedPack // those with a needed piece, in the order in which they were written
-	Holes []Hole        // by partition and offset
+	Packs  []IndexedPack // those with a needed piece, in the order in which they were written
+	Holes  []Hole        // by partition and offset
+	Losses []*Loss       // the causes of the holes
 
 	backup *Backup
 	shelf  shelf
@@ -41,8 +42,6 @@ type Located struct {
 type indexedCopy struct {
 	partition kafka.TopicPartition
 	cut       Cut
-	covered   int64 // the pieces reach from cut.Start to here, apart from the holes
-	lastHole  int   // its position in Holes, counted from 1
 	bytes     int64
 
 	// A block is a run of encoded pieces, each after the index of its pack.

@@ -70,6 +70,19 @@ type Point struct {
 	Warnings    []string      // what else the backup lacks
 }
 
+// Copies yields the copies that the writer goes on with, including the renewals.
+func (p *Point) Copies(yield func(Copy) bool) {
+	for _, t := range p.Topics {
+		for _, part := range t.Partitions {
+			for _, c := range part.Copies {
+				if !yield(c) {
+					return
+				}
+			}
+		}
+	}
+}
+
 // Topic is a topic of a point.
 type Topic struct {
 	Name       string

@@ -185,7 +185,7 @@ func (g *Reading) choose() (chosen []format.Topic, err error) {
 		}
 	}
 	for _, pattern := range g.request.Exclude {
-		parsed, err := format.ParseExclude(pattern)
+		parsed, err := format.ParseTopics(pattern)
 		if err != nil {
 			return nil, fmt.Errorf("--exclude: %w", err)
 		}

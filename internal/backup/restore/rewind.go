@@ -244,7 +244,7 @@ func (r *Restore) checkState(c *cluster, group string, staying map[string]format
 			!slices.ContainsFunc(r.point.Groups, longer)
 	}
 	left := slices.DeleteFunc(slices.Sorted(maps.Keys(staying)), func(name string) bool { return !isState(name) })
-	excluded, _ := format.ParseExclude(r.o.Exclude...) // Read has checked them
+	excluded, _ := format.ParseTopics(r.o.Exclude...) // Read has checked them
 	unsaved := slices.DeleteFunc(slices.Sorted(maps.Keys(c.topics)), func(name string) bool {
 		return !isState(name) || topicOf(r.point, name).Name != "" || excluded.Match(name)
 	})

@@ -8,8 +8,8 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// ParseExclude reads values of --exclude. A valid name matches only itself: as a regular expression, a.b would also leave out a-b.
-func ParseExclude(values ...string) (linkproto.Patterns, error) {
+// ParseTopics reads values of --topics or --exclude. A valid name matches only itself: as a regular expression, a.b would match a-b.
+func ParseTopics(values ...string) (linkproto.Patterns, error) {
 	all := config.ParseList(strings.Join(values, ","))
 	for i, text := range all {
 		if kafka.CheckTopicName(text) == nil {
