@@ -185,7 +185,7 @@ func (l *badLife) play() {
 	l.judgeReports()
 	for _, h := range l.written {
 		o, readable := l.really[h.Number]
-		l.require(time.Since(h.Time) > l.options.Keep || readable && o.lacking == nil, "all is mended, but point %d: %v", h.Number, o.lacking)
+		l.require(time.Since(h.Time) > l.options.Keep || readable && o.lacking == nil, "mended, %d lacks %v", h.Number, o.lacking)
 	}
 }
 

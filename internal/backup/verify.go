@@ -168,7 +168,8 @@ func (v *verifier) found(loss *format.Loss) *openFault {
 }
 
 func (f *openFault) affects(topic string, from, to *format.Header) {
-	if f.topics[topic] = true; f.from == nil || from.Number < f.from.Number {
+	f.topics[topic] = true
+	if f.from == nil || from.Number < f.from.Number {
 		f.from = from
 	}
 	f.to = later(f.to, to)
@@ -193,7 +194,8 @@ func (v *verifier) check(ctx context.Context, found format.Scanned) error {
 	if i, _ := v.Search(p.Number); v.Progress != nil {
 		v.Progress(i+1, len(v.Points))
 	}
-	if v.result.Packs += len(p.Packs); format.Damaged(v.checks, p.Number) {
+	v.result.Packs += len(p.Packs)
+	if format.Damaged(v.checks, p.Number) {
 		v.reread[p.Number] = true
 	}
 	if !found.Whole || !v.kept.Has(p.Number) {
@@ -216,7 +218,8 @@ func (v *verifier) checkTopics(p *format.Point) {
 	v.mu.Lock()
 	commits := v.commits[p.Number]
 	v.mu.Unlock()
-	h, settings := new(p.Header), v.settings[p.Settings]
+	h := new(p.Header)
+	settings := v.settings[p.Settings]
 	for _, t := range p.Topics {
 		if settings != nil {
 			v.found(settings).affects(t.Name, h, h)
@@ -247,7 +250,8 @@ func (v *verifier) markGaps(h *format.Header, t format.Topic) (lacks bool) {
 		for len(use.from) < to {
 			use.from, use.to = append(use.from, h), append(use.to, nil)
 		}
-		use.to[from], lacks = h, true
+		use.to[from] = h
+		lacks = true
 	}
 	return lacks
 }
@@ -258,7 +262,8 @@ func (v *verifier) addGaps() {
 		use := v.uses[id]
 		var to *format.Header
 		for i, from := range use.from {
-			if to = later(to, use.to[i]); to == nil || to.Number < from.Number {
+			to = later(to, use.to[i])
+			if to == nil || to.Number < from.Number {
 				continue
 			}
 			for _, loss := range v.scan.Gaps(id)[i].Losses {
@@ -307,7 +312,8 @@ func (v *verifier) finish(ctx context.Context) (_ *Verified, err error) {
 	if err != nil {
 		return nil, err
 	}
-	r, expired := &v.result, v.kept.Key() != before.Key()
+	r := &v.result
+	expired := v.kept.Key() != before.Key()
 	for _, f := range v.findings {
 		delete(v.reread, f.Point)
 		if expired && !needed.has(f.Point) {
@@ -369,7 +375,8 @@ func (v *verifier) reads(p *format.Point, must bool) func(format.Piece, []byte) 
 		commit, err := checkBatches(piece, batches, windows[piece.Copy], &d)
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		if v.result.BytesRead += piece.Length; commit {
+		v.result.BytesRead += piece.Length
+		if commit {
 			v.commits[p.Number] = append(v.commits[p.Number], windows[piece.Copy].topic)
 		}
 		return err

@@ -53,7 +53,9 @@ type scannedPack struct {
 // Run scans the points from first to last. A further call must be for later points, which need none of those in between.
 func (s *Scan) Run(ctx context.Context, first, last int64) error {
 	s.since = first
-	width, expected, readers := contentsAtOnce, first, make(chan struct{}, packReadsAtOnce)
+	expected := first
+	readers := make(chan struct{}, packReadsAtOnce)
+	width := contentsAtOnce
 	if s.States {
 		width = pointsAtOnce
 	}
@@ -79,7 +81,8 @@ func (s *Scan) Run(ctx context.Context, first, last int64) error {
 
 // MissingPoints returns the loss of points that the store does not list.
 func (b *Backup) MissingPoints(first, last int64) *Loss {
-	return &Loss{Point: last, Cause: fmt.Errorf("%s lacks the points %d to %d: %w", b.Store, first, last, store.ErrMissing)}
+	cause := fmt.Errorf("%s lacks the points %d to %d; %s: %w", b.Store, first, last, PointKey(last), store.ErrMissing)
+	return &Loss{Point: last, Cause: cause}
 }
 
 func (s *Scan) enter(found Scanned) error {

@@ -53,7 +53,8 @@ func Lacking(p *Point, holes []Hole) error {
 // Survey is Index for a backup that may be damaged. The index has the pieces that were not found damaged, and Holes has the others.
 func (b *Backup) Survey(ctx context.Context, p *Point, topics []Topic, depth Depth, progress func(done, total int)) (*Index, error) {
 	x := &Index{backup: b, shelf: shelf{inMemory: shelfChunksInMemory}, copies: map[CopyID]*indexedCopy{}}
-	s, first := &Scan{Backup: b, Depth: depth, Skips: x.skips}, p.Number+1
+	s := &Scan{Backup: b, Depth: depth, Skips: x.skips}
+	first := p.Number + 1
 	for _, t := range topics {
 		for i, part := range t.Partitions {
 			if part.Start < part.End {
@@ -119,7 +120,8 @@ func (x *Index) addHoles(v *Coverage) {
 				if _, seen := losses[loss]; !seen {
 					losses[loss], x.Losses = StateOf(loss.Cause), append(x.Losses, loss)
 				}
-				if h.Point = loss.Point; h.Curable == nil && losses[loss] != Lost {
+				h.Point = loss.Point
+				if h.Curable == nil && losses[loss] != Lost {
 					h.Curable = loss.Cause
 				}
 			}
