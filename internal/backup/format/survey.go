@@ -112,23 +112,34 @@ func (x *Index) addPacks(p *Point) {
 
 func (x *Index) addHoles(v *Coverage) {
 	losses := map[*Loss]State{}
+	curable := map[[2]*Loss]error{} // by the first and the last loss of a gap; many partitions share a long row of lost points
 	for id, c := range x.copies {
 		from, to := v.Lacks(c.cut)
 		for _, gap := range v.Gaps(id)[from:to] {
 			h := Hole{TopicPartition: c.partition, Copy: id, First: gap.First, Next: min(gap.Next, c.cut.End), Cause: gap.Losses[0].Cause}
-			for _, loss := range gap.Losses {
-				if _, seen := losses[loss]; !seen {
-					losses[loss], x.Losses = StateOf(loss.Cause), append(x.Losses, loss)
-				}
-				h.Point = loss.Point
-				if h.Curable == nil && losses[loss] != Lost {
-					h.Curable = loss.Cause
-				}
+			ends := [2]*Loss{gap.Losses[0], gap.Losses[len(gap.Losses)-1]}
+			if _, seen := curable[ends]; !seen {
+				curable[ends] = x.addLosses(gap.Losses, losses)
 			}
+			h.Point, h.Curable = ends[1].Point, curable[ends]
 			x.Holes = append(x.Holes, h)
 		}
 	}
 	x.sortHoles()
+}
+
+// addLosses adds those that have no state yet. It returns the cause of the first archived or unreadable one, or nil.
+func (x *Index) addLosses(losses []*Loss, states map[*Loss]State) (curable error) {
+	for _, loss := range losses {
+		if _, seen := states[loss]; !seen {
+			states[loss] = StateOf(loss.Cause)
+			x.Losses = append(x.Losses, loss)
+		}
+		if curable == nil && states[loss] != Lost {
+			curable = loss.Cause
+		}
+	}
+	return curable
 }
 
 // sortHoles also joins neighbours.
