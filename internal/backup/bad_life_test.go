@@ -153,7 +153,6 @@ func (l *badLife) upkeep() {
 
 func (l *badLife) play() {
 	l.options.Prove, l.options.Keep = time.Duration(l.random.IntN(2))*day, time.Duration(1+l.random.IntN(2))*day
-	l.options.Keep += time.Hour // of two points with one time, only the later one stays at exactly that age
 	l.drawThin()
 	l.restart()
 	for range 5 {
@@ -185,7 +184,7 @@ func (l *badLife) play() {
 	l.judgeReports()
 	for _, h := range l.written {
 		o, readable := l.really[h.Number]
-		l.require(time.Since(h.Time) > l.options.Keep || readable && o.lacking == nil, "mended, %d lacks %v", h.Number, o.lacking)
+		l.require(!l.withinKeep(h) || readable && o.lacking == nil, "mended, %d lacks %v", h.Number, o.lacking)
 	}
 }
 
@@ -240,12 +239,45 @@ func TestOfTwoLostPointsVerifyNamesTheOneWithPiecesOfAnIdleRenewal(t *testing.T)
 }
 
 func TestADamagedRenewalNeverReplacesAWholeCopy(t *testing.T) {
-	inBadMonth(t, 1, func(m *badMonth) {
-		l, listing := renewing(m)
-		pack := must(must(format.Open(l.Context(), l.service)).Point(l.Context(), listing)).Packs[0]
-		i := slices.IndexFunc(pack.Pieces, func(p format.Piece) bool { return p.Copy == l.writer.topics["idle"].partitions[0].renewal.ID })
-		l.store.spoil(l.Context(), pack.Key, flips, 8*int(pack.Pieces[i].Position))
-		l.restoreAll()
-		l.judgeHealing()
-	})
+	catchUp := func(l *badLife) {
+		l.source.renewalBatches = 1 << 20
+		l.writer.renew(l.Context())
+		same(l, l.writer.harm(), nil)
+		for range 2 {
+			l.step("a point", l.writePoint)
+			same(l, l.really[l.writer.last.Number].lacking, nil)
+		}
+	}
+	for name, play := range map[string]func(*badLife){
+		"a point comes first": (*badLife).judgeHealing,
+		"it catches up before the next point": func(l *badLife) {
+			l.judgeReports()
+			l.upkeep()
+			catchUp(l)
+		},
+		"verify may not write": func(l *badLife) {
+			v := must(Verify(l.Context(), &client{badStore: l.store, readOnly: true}, VerifyOptions{ReadData: 1}))
+			if _, topics, found := strings.Cut(strings.Join(v.Advice(), " "), "--renew-now "); found {
+				l.options.RenewNow = []string{strings.TrimSuffix(topics, ".")}
+				l.restartWriter()
+			}
+			l.tell("advice: %v", v.Advice())
+			catchUp(l)
+		},
+		"a dry run": func(l *badLife) {
+			v := must(Verify(l.Context(), l.service, VerifyOptions{ReadData: 1, DryRun: true}))
+			says(l, v.Advice(), "without --dry-run, so that the backup copies idle anew")
+		},
+	} {
+		t.Run(name, func(t *testing.T) { inBadMonth(t, 1, func(m *badMonth) { play(withDamagedRenewal(m)) }) })
+	}
+}
+
+func withDamagedRenewal(m *badMonth) *badLife {
+	l, listing := renewing(m)
+	pack := must(must(format.Open(l.Context(), l.service)).Point(l.Context(), listing)).Packs[0]
+	i := slices.IndexFunc(pack.Pieces, func(p format.Piece) bool { return p.Copy == l.writer.topics["idle"].partitions[0].renewal.ID })
+	l.store.spoil(l.Context(), pack.Key, flips, 8*int(pack.Pieces[i].Position))
+	l.restoreAll()
+	return l
 }

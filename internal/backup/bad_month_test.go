@@ -63,11 +63,20 @@ func (m *badMonth) periods() map[int64][]format.Header {
 	return all
 }
 
+// withinKeep reports whether --keep protects a point. At exactly that age, a later point with the same time may take its place.
+func (m *badMonth) withinKeep(h format.Header) bool {
+	age := m.written[len(m.written)-1].Time.Sub(h.Time)
+	replaces := func(o format.Header) bool {
+		return o.Number > h.Number && o.Time.Equal(h.Time) && o.Kind != format.Partial
+	}
+	return age < m.options.Keep || age == m.options.Keep && !slices.ContainsFunc(m.written, replaces)
+}
+
 // promised returns the points that the manual says are kept.
 func (m *badMonth) promised() (all []format.Header) {
 	last := m.written[len(m.written)-1]
 	for _, h := range m.written {
-		if h.Number == last.LastExact || last.Time.Sub(h.Time) <= m.options.Keep {
+		if h.Number == last.LastExact || m.withinKeep(h) {
 			all = append(all, h)
 		}
 	}

@@ -97,7 +97,7 @@ func (w *writer) renew(ctx context.Context) bool {
 	}
 	progress := w.round(ctx, copies)
 	for _, c := range copies {
-		if p := c.of; c == p.renewal && c.err == nil && c.Next >= p.current.Next {
+		if p := c.of; c == p.renewal && c.err == nil && c.Next >= p.current.Next && !w.broken(c) {
 			p.current, p.renewal = c, nil
 		}
 	}

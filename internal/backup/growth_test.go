@@ -3,6 +3,7 @@ package backup
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -135,6 +136,28 @@ func TestTheLossOfAllPacksTakesFewGapsAndEachPackIsNamed(t *testing.T) {
 	for _, f := range faults {
 		same(t, f.Topics, []string{"t"})
 	}
+}
+
+// A lifecycle rule archives all old points.
+func TestTheMemoryOfVerifyDoesNotGrowWithBadPointsTimesTopics(t *testing.T) {
+	testrun.Sequential(t)
+	const bad, topics = 1000, 1000
+	m, ctx := History(t, 1, topics, 1), t.Context()
+	p := must(must(format.Open(ctx, m)).Point(ctx, 1))
+	parts := p.Topics[0].Partitions
+	p.Topics, p.Packs, p.Groups = nil, nil, nil
+	for i := range parts {
+		p.Topics = append(p.Topics, format.Topic{Name: fmt.Sprintf("t%04d", i), Partitions: parts[i : i+1]})
+	}
+	for ; p.Number <= bad; p.Number++ {
+		m.objects[format.PointKey(p.Number)] = stored{[]byte("bad"), m.now}
+	}
+	m.objects[format.PointKey(p.Number)] = stored{must(p.Encode()), m.now}
+	var faults []Fault
+	bytes := testrun.Allocated(func() { faults = must(Verify(ctx, m, VerifyOptions{DryRun: true})).Faults })
+	same(t, []int{len(faults), len(faults[0].Topics), len(faults[bad-1].Topics)}, []int{bad, topics, topics})
+	t.Logf("verify allocates %d bytes", bytes)
+	same(t, bytes < 16*bad*topics, true) // a string has 16
 }
 
 func TestFetchingPausesWhileTheStoreIsSlow(t *testing.T) {

@@ -35,7 +35,10 @@ func (inv *inventory) damage(ctx context.Context) (d damage, _ error) {
 	case err != nil:
 		return d, err
 	}
-	copies := slices.Collect(inv.newest.Copies) // a damaged renewal must not replace a whole copy
+	var copies []format.Copy
+	for _, c := range inv.newest.Copies { // a damaged renewal must not replace a whole copy
+		copies = append(copies, c)
+	}
 	for _, c := range inv.checks {
 		if !c.Whole && c.Point <= inv.newest.Number && slices.ContainsFunc(copies, damage{checks: []format.Check{c}}.breaks) {
 			d.checks, d.cause = append(d.checks, c), cmp.Or(d.cause, errDamagedRecords(inv.Store, c.Point))
@@ -60,6 +63,13 @@ func (w *writer) harm() error {
 		return w.damage.cause
 	}
 	return nil
+}
+
+// broken reports whether damage that is not yet healed breaks a copy.
+func (w *writer) broken(c *logCopy) bool {
+	w.damageMu.Lock()
+	defer w.damageMu.Unlock()
+	return w.damage.breaks(c.Copy)
 }
 
 // heal gives up the broken copies, so that new ones begin. The points are partial until those have caught up.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"math"
 	"math/rand/v2"
@@ -32,6 +33,7 @@ type Verified struct {
 	Faults                   []Fault
 	Affected                 []string // the topics that the newest point of some kind cannot restore
 	NewestLost               bool     // such a point cannot be read itself
+	Endangered               []string // the topics that later points will lack unless the writer learns of the damage
 	Archived                 bool     // some faults end with a thaw
 	Unreadable               bool     // some objects may be whole
 	Unrecorded               error    // why `status` and the writer do not learn of damaged bytes
@@ -47,7 +49,11 @@ func (v *Verified) Advice() (all []string) {
 	if v.Unreadable {
 		all = append(all, "An unreadable object may be whole: check its rights, its key and the disk, and verify again.")
 	}
-	switch topics := kafka.SomeOf(v.Affected); {
+	anew := v.Affected
+	if v.Unrecorded != nil {
+		anew = slices.Compact(slices.Sorted(slices.Values(slices.Concat(anew, v.Endangered))))
+	}
+	switch topics := kafka.SomeOf(anew); {
 	case len(v.Faults) == 0:
 		return nil
 	case topics == "" && v.NewestLost:
@@ -58,7 +64,7 @@ func (v *Verified) Advice() (all []string) {
 		all = append(all, fmt.Sprintf("Verify again without --dry-run, so that the backup copies %s anew.", topics))
 	case v.Unrecorded != nil:
 		all = append(all, fmt.Sprintf("The damage could not be recorded for the backup (%v). Stop the backup, and start it once with "+
-			"its usual flags and --renew-now %s.", v.Unrecorded, strings.Join(v.Affected, ",")))
+			"its usual flags and --renew-now %s.", v.Unrecorded, strings.Join(anew, ",")))
 	default:
 		all = append(all,
 			fmt.Sprintf("The running backup copies %s anew by itself, within an hour; a stopped one does at its start.", topics))
@@ -87,7 +93,14 @@ func (f Fault) String() string {
 // openFault is a fault whose effects are being collected.
 type openFault struct {
 	*format.Loss
+	*effects
+}
+
+// effects are those of one fault, or of lost points in a row: a gap has all of these as its cause, or none.
+type effects struct {
+	faults   int
 	topics   map[string]bool
+	sorted   []string       // the topics; finish sets it
 	from, to *format.Header // nil without topics
 	builtOn  bool           // later points would need it
 }
@@ -106,6 +119,7 @@ type verifier struct {
 	scan     format.Scan
 	findings []*openFault
 	byLoss   map[*format.Loss]*openFault
+	row      *effects // of the lost points that the scan has just passed, or nil
 	uses     map[format.CopyID]*gapUse
 	settings map[store.Ref]*format.Loss // nil for those that are whole
 	reread   map[int64]bool             // the points whose packs were read because of a check
@@ -148,6 +162,7 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 	v.scan = format.Scan{Backup: inv.Backup, Depth: format.Listings, Packs: inv.packs, Checks: inv.checks, States: true, Reads: v.reads,
 		Visit: func(found format.Scanned) error { return v.check(ctx, found) }}
 	for _, run := range needed.runs(inv.Points[len(inv.Points)-1].Number) {
+		v.row = nil
 		if err := v.scan.Run(ctx, run[0], run[1]); err != nil {
 			return nil, err
 		}
@@ -161,13 +176,35 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 
 func (v *verifier) found(loss *format.Loss) *openFault {
 	if v.byLoss[loss] == nil {
-		v.byLoss[loss] = &openFault{Loss: loss, topics: map[string]bool{}}
+		v.byLoss[loss] = &openFault{loss, &effects{faults: 1, topics: map[string]bool{}}}
 		v.findings = append(v.findings, v.byLoss[loss])
 	}
 	return v.byLoss[loss]
 }
 
-func (f *openFault) affects(topic string, from, to *format.Header) {
+// causes yields the effects of the losses of a gap, each once.
+func (v *verifier) causes(gap format.Gap) iter.Seq[*effects] {
+	return func(yield func(*effects) bool) {
+		for i := 0; i < len(gap.Losses); {
+			e := v.found(gap.Losses[i]).effects
+			if !yield(e) {
+				return
+			}
+			i += e.faults
+		}
+	}
+}
+
+// extendRow lets a lost point share the effects of the lost points right before it.
+func (v *verifier) extendRow(f *openFault) {
+	if v.row != nil {
+		f.effects = v.row
+		f.faults++
+	}
+	v.row = f.effects
+}
+
+func (f *effects) affects(topic string, from, to *format.Header) {
 	f.topics[topic] = true
 	if f.from == nil || from.Number < f.from.Number {
 		f.from = from
@@ -189,8 +226,10 @@ func (v *verifier) check(ctx context.Context, found format.Scanned) error {
 	}
 	p := found.Point
 	if p == nil {
+		v.extendRow(v.found(found.Losses[0]))
 		return nil
 	}
+	v.row = nil
 	if i, _ := v.Search(p.Number); v.Progress != nil {
 		v.Progress(i+1, len(v.Points))
 	}
@@ -266,19 +305,23 @@ func (v *verifier) addGaps() {
 			if to == nil || to.Number < from.Number {
 				continue
 			}
-			for _, loss := range v.scan.Gaps(id)[i].Losses {
-				v.found(loss).affects(use.topic, from, to)
+			for e := range v.causes(v.scan.Gaps(id)[i]) {
+				e.affects(use.topic, from, to)
 			}
 		}
 	}
-	for c := range v.newest.Copies { // no cut has a renewal yet, or the offsets after the last cut
+	for topic, c := range v.newest.Copies { // no cut has a renewal yet, or the offsets after the last cut
 		from, to := v.scan.Lacks(format.Cut{Copy: c.ID, Start: c.First, End: c.Next})
+		if from < to {
+			v.result.Endangered = append(v.result.Endangered, topic)
+		}
 		for _, gap := range v.scan.Gaps(c.ID)[from:to] {
-			for _, loss := range gap.Losses {
-				v.found(loss).builtOn = true
+			for e := range v.causes(gap) {
+				e.builtOn = true
 			}
 		}
 	}
+	v.result.Endangered = slices.Compact(v.result.Endangered)
 }
 
 // checkEnd finds lost points after the last listed one. A pack follows the point before its own, and a check follows its point.
@@ -319,7 +362,11 @@ func (v *verifier) finish(ctx context.Context) (_ *Verified, err error) {
 		if expired && !needed.has(f.Point) {
 			continue
 		}
-		fault, state := Fault{Problem: f.Cause.Error(), Topics: slices.Sorted(maps.Keys(f.topics))}, format.StateOf(f.Cause)
+		if f.sorted == nil {
+			f.sorted = slices.Sorted(maps.Keys(f.topics))
+		}
+		fault := Fault{Problem: f.Cause.Error(), Topics: f.sorted}
+		state := format.StateOf(f.Cause)
 		if f.from != nil {
 			fault.From, fault.To = f.from.Time, f.to.Time
 		}

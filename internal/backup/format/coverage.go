@@ -111,7 +111,7 @@ func (v *Coverage) add(found Scanned) {
 		p.Packs[i].Pieces = whole
 	}
 	if found.Whole { // its state says how far each copy has come, also an idle one or a renewal
-		for c := range p.Copies {
+		for _, c := range p.Copies {
 			v.reach(c.ID, c.Next)
 		}
 		v.since = p.Number

@@ -70,12 +70,12 @@ type Point struct {
 	Warnings    []string      // what else the backup lacks
 }
 
-// Copies yields the copies that the writer goes on with, including the renewals.
-func (p *Point) Copies(yield func(Copy) bool) {
+// Copies yields the copies that the writer goes on with, including the renewals, each after its topic.
+func (p *Point) Copies(yield func(string, Copy) bool) {
 	for _, t := range p.Topics {
 		for _, part := range t.Partitions {
 			for _, c := range part.Copies {
-				if !yield(c) {
+				if !yield(t.Name, c) {
 					return
 				}
 			}
