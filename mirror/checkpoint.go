@@ -155,8 +155,8 @@ func (k checkpointKey) compare(l checkpointKey) int {
 }
 
 // translation loads the earlier checkpoints of the groups; nil means all groups.
-func (client Client) translation(ctx context.Context, c connect.Config, groups []string) (k *translation, err error) {
-	k = &translation{c: c, groups: groups, last: map[checkpointKey]checkpoint{}, ids: live.IDs{}, anew: map[string]bool{},
+func (client Client) translation(ctx context.Context, c connect.Config, groups []string) (_ *translation, err error) {
+	k := &translation{c: c, groups: groups, last: map[checkpointKey]checkpoint{}, ids: live.IDs{}, anew: map[string]bool{},
 		stale: map[string]bool{}, index: index{}, reverse: index{}}
 	if k.flow, err = flowOf(c); err != nil {
 		return nil, err

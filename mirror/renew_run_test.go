@@ -32,6 +32,10 @@ func TestANewCopyThatPassesAnOldOffsetBeforeItsFirstSyncSkipsNothing(t *testing.
 	inBubble(t, mirror.CheckANewCopyThatPassesAnOldOffsetBeforeItsFirstSyncSkipsNothing)
 }
 
+func TestUnreadableCheckpointsAreAnError(t *testing.T) {
+	inBubble(t, mirror.CheckUnreadableCheckpointsAreAnError)
+}
+
 func TestACopierSaysThatItsSourceIsDown(t *testing.T) {
 	inBubble(t, mirror.CheckACopierSaysThatItsSourceIsDown)
 }

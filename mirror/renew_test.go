@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -279,5 +280,19 @@ func TestARecordOfADeletedCopyNeverGetsTheIDOfTheNewOne(t *testing.T) {
 				t.Errorf("%s: record %d has the id %d, want %d", name, i, d.id[0], r.want)
 			}
 		}
+	}
+}
+
+func CheckUnreadableCheckpointsAreAnError(t *testing.T, c Cluster) {
+	config, err := checkpointKeys.Parse(map[string]string{"source.cluster.alias": "A", "target.cluster.alias": "B",
+		"source.cluster.bootstrap.servers": c.Addrs()[0], "target.cluster.bootstrap.servers": c.Addrs()[0]})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	client := Client(func(map[string]string) ([]kgo.Opt, error) { return c.KafkaOpts(), nil })
+	if _, err := client.translation(ctx, config, nil); !errors.Is(err, connect.ErrRetriable) {
+		t.Fatalf("got %v, want a retriable error", err)
 	}
 }
