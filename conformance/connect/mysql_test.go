@@ -4,17 +4,12 @@ import (
 	"database/sql"
 	"fmt"
 	"maps"
-	"net"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"github.com/go-sql-driver/mysql"
-
-	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/conformance/mysqlserver"
 	sdk "github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/connectors/postgres"
 	"github.com/millrace-io/millrace/connect/connecttest"
@@ -49,63 +44,24 @@ func TestMySQL(t *testing.T) {
 
 // mysqlServer has the defaults that do the most harm: no strict mode, Latin-1, and a small packet.
 type mysqlServer struct {
-	product, addr, data string
-	databases           int
+	*mysqlserver.Server
+	product   string
+	databases int
 }
 
-// mysqld returns MySQL's server: the program that MYSQLD names, or that of conda-forge.
-func mysqld(t *testing.T) string {
-	testrun.NeedsLong(t)
-	if path := os.Getenv("MYSQLD"); path != "" {
-		return path
+func startMySQL(t *testing.T, name string) *mysqlServer {
+	product := mysqlserver.MariaDB
+	if name == "MySQL" {
+		testrun.NeedsLong(t)
+		product = mysqlserver.MySQL9
 	}
-	dir := filepath.Join(t.TempDir(), "mysql")
-	if out, err := exec.Command("micromamba", "create", "-qy", "-p", dir, "-c", "conda-forge", "mysql-server").CombinedOutput(); err != nil {
-		t.Fatalf("installing MySQL: %v\n%s", err, out)
-	}
-	return filepath.Join(dir, "bin", "mysqld")
+	return &mysqlServer{product: name, Server: mysqlserver.Start(t, product, "--skip-log-bin", "--innodb-flush-log-at-trx-commit=0",
+		"--performance-schema="+product.Choose("ON", "OFF"), "--sql-mode=", "--character-set-server=latin1", "--max-allowed-packet=1M")}
 }
 
-func startMySQL(t *testing.T, product string) *mysqlServer {
-	s := &mysqlServer{product: product, addr: process.FreeAddr(t), data: filepath.Join(t.TempDir(), "data")}
-	args := []string{"--no-defaults", "--datadir=" + s.data, "--tmpdir=" + t.TempDir(),
-		"--innodb-flush-log-at-trx-commit=0", "--skip-log-bin"}
-	if os.Getuid() == 0 {
-		args = append(args, "--user=root")
-	}
-	program, missing := exec.LookPath("mariadbd")
-	install := exec.Command("mariadb-install-db", append(args, "--auth-root-authentication-method=normal", "--skip-test-db")...)
-	if product == "MySQL" {
-		program = mysqld(t)
-		install = exec.Command(program, append(args, "--initialize-insecure")...)
-	} else {
-		testrun.Needs(t, "MariaDB", missing == nil)
-	}
-	if out, err := install.CombinedOutput(); err != nil {
-		t.Fatalf("%s: %v\n%s", install, err, out)
-	}
-	host, port, _ := net.SplitHostPort(s.addr)
-	server := process.Start(t, product, exec.Command(program, append(args, "--bind-address="+host, "--port="+port, "--socket=socket",
-		"--loose-mysqlx=OFF", "--loose-log-warnings=0",
-		"--sql-mode=", "--character-set-server=latin1", "--max-allowed-packet=1M", "--default-time-zone=+00:00")...))
-	pool := s.pool(t, "")
-	eventually(t, product+" to start", func() bool { return server.Exited() || pool.Ping() == nil })
-	if server.Exited() {
-		t.Fatal(server.Output())
-	}
-	return s
-}
-
-// pool has one session of root.
+// pool has one session of root, which ends with the case.
 func (s *mysqlServer) pool(t *testing.T, database string) *sql.DB {
-	config := mysql.NewConfig()
-	config.User, config.Addr, config.DBName, config.MultiStatements = "root", s.addr, database, true
-	connector, err := mysql.NewConnector(config)
-	if err != nil {
-		t.Fatal(err)
-	}
-	pool := sql.OpenDB(connector)
-	pool.SetMaxOpenConns(1)
+	pool := s.Open(database)
 	t.Cleanup(func() { pool.Close() })
 	return pool
 }
@@ -131,7 +87,7 @@ func (db *mysqlDatabase) session() *mysqlDatabase {
 
 // expand replaces $db, $addr and $url.
 func (db *mysqlDatabase) expand(text string) string {
-	return strings.NewReplacer("$db", db.name, "$addr", db.addr, "$url", "jdbc:mysql://"+db.addr+"/"+db.name).Replace(text)
+	return strings.NewReplacer("$db", db.name, "$addr", db.Addr, "$url", "jdbc:mysql://"+db.Addr+"/"+db.name).Replace(text)
 }
 
 // exec may be called from any goroutine.
@@ -237,7 +193,7 @@ func testMySQLTLS(t *testing.T, db *mysqlDatabase) {
 	outcomes := map[string]string{"": "", "useSSL=true": "TLS", "requireSSL=true": "TLS", "sslMode=VERIFY_CA": "TLS", "useCompression": ""}
 	if db.product == "MySQL" {
 		db.exec("ALTER USER $db REQUIRE SSL")
-		trust := "&trustCertificateKeyStoreUrl=file:" + filepath.Join(db.data, "ca.pem")
+		trust := "&trustCertificateKeyStoreUrl=file:" + filepath.Join(db.Dir, "ca.pem")
 		outcomes = map[string]string{"": "", "useSSL=true": "", "useSSL=false": "denied", "sslMode=VERIFY_CA": "x509",
 			"sslMode=VERIFY_CA" + trust: "", "sslMode=VERIFY_IDENTITY" + trust: "x509"}
 	}

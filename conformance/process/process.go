@@ -197,6 +197,24 @@ func reserve(t testing.TB, addr string) bool {
 	return true
 }
 
+// Scratch returns a directory that other users may enter, in memory if there is room. A container may have only 64 MB there, which
+// the servers of other tests need too.
+func Scratch(t testing.TB) string {
+	parent, memory := "", syscall.Statfs_t{}
+	if syscall.Statfs("/dev/shm", &memory) == nil && memory.Bavail*uint64(memory.Bsize) > 4<<30 {
+		parent = "/dev/shm"
+	}
+	dir, err := os.MkdirTemp(parent, "millrace")
+	if err == nil {
+		t.Cleanup(func() { os.RemoveAll(dir) })
+		err = os.Chmod(dir, 0o777)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
 // Run runs a command to its end within a time limit and returns what it printed.
 func Run(within time.Duration, name string, args ...string) (stdout, stderr string, err error) {
 	return RunInput(within, "", name, args...)

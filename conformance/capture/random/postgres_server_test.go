@@ -34,32 +34,11 @@ func findPostgres(major int) (string, error) {
 	if bin := os.Getenv(fmt.Sprint("POSTGRES_", major)); bin != "" {
 		return bin, nil
 	}
-	unlock, err := cache.Lock("postgresql")
-	if err != nil {
-		return "", err
-	}
-	defer unlock()
-	prefix := filepath.Join(os.TempDir(), fmt.Sprint("millrace-postgresql-", major)) // the user postgres cannot enter the cache
 	debian := fmt.Sprintf("/usr/lib/postgresql/%d/bin", major)
 	if _, err := os.Stat(debian + "/initdb"); err == nil {
 		return debian, nil
 	}
-	if linked, _ := filepath.Glob(prefix + "/conda-meta/postgresql-*.json"); linked != nil { // an interrupted installation lacks it
-		return prefix + "/bin", nil
-	}
-	if _, err := exec.LookPath("micromamba"); err != nil {
-		return "", nil
-	}
-	var complaint string
-	for range 3 { // a download may fail
-		os.RemoveAll(prefix)
-		_, complaint, err = process.Run(3*time.Minute, "micromamba", "create", "-qy", "-p", prefix, "-c", "conda-forge",
-			fmt.Sprint("postgresql=", major))
-		if err == nil {
-			return prefix + "/bin", nil
-		}
-	}
-	return "", fmt.Errorf("installing PostgreSQL %d: %w\n%s", major, err, complaint)
+	return cache.Conda("postgresql", "postgresql", fmt.Sprint(major))
 }
 
 const serverSettings = `
@@ -131,7 +110,7 @@ type server struct {
 
 // newServer returns a server that has no data yet.
 func (in *installation) newServer(t *testing.T) *server {
-	return &server{installation: in, t: t, dir: scratch(t) + "/data", addr: process.FreeAddr(t)}
+	return &server{installation: in, t: t, dir: process.Scratch(t) + "/data", addr: process.FreeAddr(t)}
 }
 
 func (in *installation) startServer(t *testing.T) *server {

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -29,26 +28,8 @@ type cluster struct {
 	copies func() (*server, error)
 }
 
-// scratch returns a directory that other users may enter, in memory if there is room. A container may have only 64 MB there, which
-// the servers of other tests need too.
-func scratch(t testing.TB) string {
-	parent, memory := "", syscall.Statfs_t{}
-	if syscall.Statfs("/dev/shm", &memory) == nil && memory.Bavail*uint64(memory.Bsize) > 4<<30 {
-		parent = "/dev/shm"
-	}
-	dir, err := os.MkdirTemp(parent, "capture")
-	if err == nil {
-		t.Cleanup(func() { os.RemoveAll(dir) })
-		err = os.Chmod(dir, 0o777)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return dir
-}
-
 func startCluster(t *testing.T) *cluster {
-	c, dir := &cluster{binary: os.Getenv("MILLRACE"), broker: process.FreeAddr(t)}, scratch(t)
+	c, dir := &cluster{binary: os.Getenv("MILLRACE"), broker: process.FreeAddr(t)}, process.Scratch(t)
 	if c.binary == "" {
 		c.binary = node.Binary(t)
 	}
@@ -97,7 +78,7 @@ memory.budget.bytes=67108864
 
 // newWorker returns a worker that is not started yet.
 func (l *lane) newWorker(exact bool) *worker {
-	w := &worker{lane: l, url: "http://" + process.FreeAddr(l.t), file: filepath.Join(scratch(l.t), "worker.properties")}
+	w := &worker{lane: l, url: "http://" + process.FreeAddr(l.t), file: filepath.Join(process.Scratch(l.t), "worker.properties")}
 	support := "disabled"
 	if exact {
 		support = "enabled"
