@@ -10,7 +10,7 @@
 //
 // The files:
 //
-//	sessions and batches   task.go  errand.go
+//	sessions and batches   task.go  config.go  duty.go  errand.go
 //	copies of tables       job.go  signal.go  pace.go
 //	the report             progress.go  warnings.go  lag.go  lookout.go  vigil.go
 package capture

@@ -2,6 +2,10 @@ package capture
 
 import "slices"
 
+// OffsetBytes is the size up to which new jobs may fill an offset. The offsets topic takes records of 1 MB, and the task would fail
+// at each start with a larger one.
+const OffsetBytes = 900_000
+
 // Job is the rest of the copy of one table. Its JSON is part of stored offsets. The database chooses the type that identifies a table.
 type Job[ID comparable] struct {
 	Table  ID       `json:"table"`

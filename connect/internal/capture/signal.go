@@ -60,6 +60,17 @@ func (c *Copies[ID]) TakeListed(config connect.Config) (fresh []Signal) {
 	return fresh
 }
 
+// Answer tells the user whether a signal was carried out, and reports the same. err is the result of Obey.
+func (t *Task) Answer(sig Signal, err error) (obeyed bool) {
+	if err != nil {
+		t.Refuse("The signal %.100q was not carried out: %v", sig.ID, err)
+		return false
+	}
+	t.Refusal = ""
+	t.Host.Event("a signal has come", "id", sig.ID, "type", sig.Kind, "data", fmt.Sprintf("%.500s", sig.Data))
+	return true
+}
+
 // request is the data of a signal about snapshots.
 type request struct {
 	Tables     []string `json:"data-collections"`

@@ -168,6 +168,17 @@ type BadRow struct{ Err error }
 func (b BadRow) Error() string { return b.Err.Error() }
 func (b BadRow) Unwrap() error { return b.Err }
 
+// sizeError has the class connect.ErrTooLarge, so the worker does not restart the task for it.
+type sizeError string
+
+func (e sizeError) Error() string { return string(e) }
+func (e sizeError) Unwrap() error { return connect.ErrTooLarge }
+
+// TooLarge returns the error of a row or a message that can never be read whole.
+func TooLarge(format string, args ...any) error {
+	return BadRow{Err: sizeError(fmt.Sprintf(format, args...))}
+}
+
 // Tolerate returns nil for a BadRow that the settings allow to skip.
 func (t *Task) Tolerate(err error) error {
 	if _, bad := errors.AsType[BadRow](err); !bad || OnFailure.Get(t.Config) == "fail" {

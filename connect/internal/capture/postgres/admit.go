@@ -25,17 +25,6 @@ const (
 	notCaptured = "it is not captured"
 )
 
-// sizeError has the class connect.ErrTooLarge, so the worker does not restart the task for it.
-type sizeError string
-
-func (e sizeError) Error() string { return string(e) }
-func (e sizeError) Unwrap() error { return connect.ErrTooLarge }
-
-// tooLarge returns the error of a row or a message that can never be read whole.
-func tooLarge(format string, args ...any) error {
-	return capture.BadRow{Err: sizeError(fmt.Sprintf(format, args...))}
-}
-
 // admit reserves the memory of a value in a large message. It returns why the value is left out, or "".
 func admit(m *pgwire.Message, size int, reserve func(bytes int) error) (reason string) {
 	err := reserve(copies * size)
@@ -75,7 +64,7 @@ func (k *catalog) admitRows(t *table, reserve func(bytes int) error, before func
 func (t *table) checkWhole(row []envelope.Cell) error {
 	for i, cell := range row {
 		if reason, omitted := pgwire.Omitted(cell.Text); omitted && t.writer.Uses(i) {
-			return tooLarge("table %s, column %s, key %s: %s. Or leave the column out with column.exclude.list, "+
+			return capture.TooLarge("table %s, column %s, key %s: %s. Or leave the column out with column.exclude.list, "+
 				"or skip the row with %s=warn", t.relation, t.columns[i].Name, t.writer.KeyText(row), reason, capture.OnFailure.Info().Name)
 		}
 	}
@@ -136,7 +125,7 @@ func (f *follower) admitMessage(m *pgwire.Message) {
 		return refusal
 	})
 	if captured && refusal != "" {
-		f.stream.unfit = tooLarge("a message with the prefix %.100q: %s. Or leave it out with message.prefix.exclude.list", prefix, refusal)
+		f.stream.unfit = capture.TooLarge("a message with the prefix %.100q: %s. Or leave it out with message.prefix.exclude.list", prefix, refusal)
 	}
 }
 

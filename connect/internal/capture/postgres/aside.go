@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 )
 
 // aside is a connection beside those of the session. One goroutine at a time uses it, and opens it again after a failure.
@@ -120,7 +121,7 @@ func (f *follower) takeLook(l look) error {
 }
 
 func (f *follower) heartbeat() error {
-	if query := heartbeatQuery.Get(f.c); query != "" && !f.beating.Busy() {
+	if query := capture.HeartbeatQuery.Get(f.c); query != "" && !f.beating.Busy() {
 		f.beating.Start(f.ctx, f.Task, "running heartbeat.action.query", func(ctx context.Context) error {
 			k, err := f.beater.open(ctx)
 			if err == nil {

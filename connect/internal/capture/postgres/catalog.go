@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/capture/pgtypes"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 	"github.com/millrace-io/millrace/connect/internal/pgwire"
@@ -110,7 +111,7 @@ func (k *catalog) list(frame *envelope.Frame) (listing, error) {
 			&t.readable, &t.owned, &t.restricted, &t.estimate, &t.member, &t.inSchema, &t.addedBy,
 			&t.primary, &t.indexed, &t.shown, &t.filtered, &t.stored, &t.virtual, &t.narrowedElsewhere, &t.publishedElsewhere, &t.limitedElsewhere,
 			&allTables, &viaRoot, &t.rewritten, &t.renamed, &t.attachedBy)
-		t.captured, t.signals = frame.Captures(t.schema, t.name), t.String() == signalTable.Get(k.c)
+		t.captured, t.signals = frame.Captures(t.schema, t.name), t.String() == capture.SignalTable.Get(k.c)
 		if t.captured {
 			t.topic = frame.TopicOf(t.schema, t.name)
 		}

@@ -28,9 +28,10 @@ var Source = connect.Source{
 		plugin, slotName, slotDrop, slotFailover, slotParams, slotRetries, slotDelay, mismatch, flushMode, flushSource, statusInterval,
 		retainedLimit,
 		publicationName, publicationMode, viaRoot, identities,
-		snapshotMode, snapshotData, snapshotStream, snapshotOnGap, snapshotTables, overrides, snapshotDelay, streamDelay, lockTimeout,
-		runLimit, signalTable, capture.SignalList, chunkRows, tableInterval, requiredTables, heartbeatInterval, heartbeatQuery, reselect,
-		capture.OnFailure, capture.MaxRetries, capture.RetryWait, batchRecords, capture.PollInterval,
+		snapshotMode, capture.SnapshotData, capture.SnapshotStream, capture.SnapshotOnGap, capture.SnapshotTables, capture.Overrides,
+		capture.SnapshotDelay, streamDelay, lockTimeout, runLimit, capture.SignalTable, capture.SignalList, capture.ChunkRows,
+		tableInterval, requiredTables, capture.HeartbeatInterval, capture.HeartbeatQuery, reselect,
+		capture.OnFailure, capture.MaxRetries, capture.RetryWait, capture.BatchRecords, capture.PollInterval,
 	}, otherKeys, envelope.Config, pgtypes.Config),
 	Validate: validate, Probe: probe, Inspect: inspect, Open: open, CheckOffsets: checkOffsets,
 	ExactlyOnce:   func(connect.Config) bool { return true },
@@ -110,35 +111,18 @@ var (
 		"When the tables are copied: at the first start, at each start (always), also after the slot was lost (when_needed), "+
 			"or not at all (no_data, never). initial_only reads no log.",
 		connect.AnyCase("initial", "always", "when_needed", "no_data", "never", "initial_only", "configuration_based"))
-	snapshotData   = connect.Optional("snapshot.mode.configuration.based.snapshot.data", false, "Whether that mode copies the tables.")
-	snapshotStream = connect.Optional("snapshot.mode.configuration.based.start.stream", false, "Whether that mode reads the log.")
-	snapshotOnGap  = connect.Optional("snapshot.mode.configuration.based.snapshot.on.data.error", false,
-		"Whether that mode copies the tables after the slot was lost.")
-	snapshotTables = connect.Optional("snapshot.include.collection.list", "",
-		"The captured tables that are copied, as regular expressions for SCHEMA.TABLE. Empty: all.",
-		envelope.CheckPatterns)
-	overrides = connect.Optional("snapshot.select.statement.overrides", []string(nil),
-		"The tables, as SCHEMA.TABLE, that are copied with a query of their own.")
-	snapshotDelay = connect.Optional("snapshot.delay.ms", time.Duration(0), "The pause before the first snapshot.", connect.AtLeast(0))
-	streamDelay   = connect.Optional("streaming.delay.ms", time.Duration(0), "The pause after a snapshot.", connect.AtLeast(0))
-	lockTimeout   = connect.Optional("snapshot.lock.timeout.ms", 10*time.Second,
+	streamDelay = connect.Optional("streaming.delay.ms", time.Duration(0), "The pause after a snapshot.", connect.AtLeast(0))
+	lockTimeout = connect.Optional("snapshot.lock.timeout.ms", 10*time.Second,
 		"How long the task waits for the lock of a table before it tries again.", connect.AtLeast(0), connect.AtMost(1<<31-1))
 	runLimit = connect.Optional("snapshot.transaction.max.ms", 10*time.Minute,
 		"After this time a snapshot goes on in a new transaction, so that vacuum can work. Debezium lacks this key.", connect.AtLeast(1))
-	signalTable = connect.Optional("signal.data.collection", "", "The table, as SCHEMA.TABLE, whose new rows ask for snapshots.")
-	chunkRows   = connect.Optional("incremental.snapshot.chunk.size", 1024, "The most rows that an incremental snapshot reads at once.",
-		connect.AtLeast(1))
 )
 
 // Records.
 var (
-	heartbeatInterval = connect.Optional("heartbeat.interval.ms", time.Duration(0),
-		"How often a record goes to the heartbeat topic. 0: never. The slot advances without heartbeats.", connect.AtLeast(0))
-	heartbeatQuery = connect.Optional("heartbeat.action.query", "", "SQL that runs with each heartbeat.")
-	reselect       = connect.Optional("reselect.unavailable.values", false,
+	reselect = connect.Optional("reselect.unavailable.values", false,
 		"Whether a large value that an update did not change is read from its table, in place of the placeholder. "+
 			"The log waits for that query. Debezium has this key in a post-processor.")
-	batchRecords = connect.Optional("max.batch.size", 2048, "The number of records that completes a batch for the worker.", connect.AtLeast(1))
 )
 
 const noJava = "Java classes do not run here; keep this connector on a worker of Apache Kafka, or remove the key."
@@ -199,29 +183,7 @@ func matching(pattern, expected string) connect.Option {
 	})
 }
 
-// mode is what snapshot.mode asks for.
-type mode struct {
-	copies  bool // at the first start
-	always  bool // at each start
-	onGap   bool // when changes are missing
-	streams bool
-}
-
-func modeOf(c connect.Config) mode {
-	switch snapshotMode.Get(c) {
-	case "always":
-		return mode{copies: true, always: true, onGap: true, streams: true}
-	case "when_needed":
-		return mode{copies: true, onGap: true, streams: true}
-	case "no_data", "never":
-		return mode{streams: true}
-	case "initial_only":
-		return mode{copies: true}
-	case "configuration_based":
-		return mode{copies: snapshotData.Get(c), onGap: snapshotOnGap.Get(c), streams: snapshotStream.Get(c)}
-	}
-	return mode{copies: true, streams: true}
-}
+func modeOf(c connect.Config) capture.Mode { return capture.ModeOf(c, snapshotMode.Get(c)) }
 
 func advancesSlot(c connect.Config) bool {
 	if flushMode.IsSet(c) {
@@ -230,27 +192,12 @@ func advancesSlot(c connect.Config) bool {
 	return flushSource.Get(c)
 }
 
-// overrideOf returns the user's query for a table, or "".
-func overrideOf(c connect.Config, table string) string {
-	for _, name := range overrides.Get(c) {
-		if name == table || strings.ReplaceAll(name, `"`, "") == table {
-			query, _ := c.Lookup(overrides.Info().Name + "." + name)
-			return strings.TrimSpace(query)
-		}
-	}
-	return ""
-}
-
 func keyError(key connect.Setting, format string, args ...any) connect.KeyError {
 	return connect.KeyError{Key: key.Info().Name, Err: fmt.Errorf(format, args...)}
 }
 
 func validate(_ context.Context, c connect.Config) (all []connect.KeyError) {
-	for _, name := range overrides.Get(c) {
-		if overrideOf(c, name) == "" {
-			all = append(all, keyError(overrides, "%s.%s is missing", overrides.Info().Name, name))
-		}
-	}
+	all = capture.CheckOverrides(c)
 	if _, err := quietFrame(c); err != nil {
 		own, named := errors.AsType[connect.KeyError](err)
 		if !named {

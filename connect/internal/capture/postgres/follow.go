@@ -27,7 +27,7 @@ const (
 type follower struct {
 	*session
 	stream  *stream
-	duties  []duty
+	duties  capture.Duties
 	lookout *capture.Lookout
 	socket  net.Conn // of the log
 	wire    *pgwire.Reader
@@ -53,16 +53,9 @@ type follower struct {
 	nextChunk    time.Time // the earliest time to try a chunk again
 }
 
-// duty is something that is done at intervals, between two messages.
-type duty struct {
-	interval time.Duration
-	do       func() error
-	next     time.Time
-}
-
 // follow reads the log until a blocking snapshot is due.
 func (s *session) follow() (err error) {
-	f := &follower{session: s, stream: newStream(s.format, &s.output, signalTable.Get(s.c)), socket: s.log.Conn(), wire: s.logWire,
+	f := &follower{session: s, stream: newStream(s.format, &s.output, capture.SignalTable.Get(s.c)), socket: s.log.Conn(), wire: s.logWire,
 		heard: time.Now(), beater: aside{c: s.c}, reader: aside{c: s.c}}
 	if f.readerFormat, err = quietFormat(s.c); err != nil {
 		return err
@@ -78,14 +71,14 @@ func (s *session) follow() (err error) {
 		f.steps++ // the worker says why it takes no batch
 		f.lookout.Passed(f.standing(waited))
 	}
-	f.duties = []duty{
-		{interval: min(time.Second, statusInterval.Get(s.c)), do: f.status},
-		{interval: statusInterval.Get(s.c), do: func() error { s.Host.RequestCommit(); return nil }},
-		{interval: tableInterval.Get(s.c), do: f.refresh, next: time.Now().Add(tableInterval.Get(s.c))},
-		{interval: quietLimit, do: f.checkSender},
+	f.duties = capture.Duties{
+		{Interval: min(time.Second, statusInterval.Get(s.c)), Do: f.status},
+		{Interval: statusInterval.Get(s.c), Do: func() error { s.Host.RequestCommit(); return nil }},
+		{Interval: tableInterval.Get(s.c), Do: f.refresh, Next: time.Now().Add(tableInterval.Get(s.c))},
+		{Interval: quietLimit, Do: f.checkSender},
 	}
-	if interval := heartbeatInterval.Get(s.c); interval > 0 {
-		f.duties = append(f.duties, duty{interval: interval, do: f.heartbeat})
+	if interval := capture.HeartbeatInterval.Get(s.c); interval > 0 {
+		f.duties = append(f.duties, capture.Duty{Interval: interval, Do: f.heartbeat})
 	}
 	if err := f.startReplication(); err != nil {
 		return fmt.Errorf("starting to read the slot %s: %w", slotName.Get(s.c), err)
@@ -136,18 +129,9 @@ func (f *follower) startReplication() error {
 
 // turn does what is due, reads a batch, and hands it over.
 func (f *follower) turn() error {
-	wake := time.Now().Add(time.Second)
-	for i := range f.duties {
-		d := &f.duties[i]
-		if !time.Now().Before(d.next) {
-			if err := d.do(); err != nil {
-				return err
-			}
-			d.next = time.Now().Add(d.interval)
-		}
-		if d.next.Before(wake) {
-			wake = d.next
-		}
+	wake, err := f.duties.Do()
+	if err != nil {
+		return err
 	}
 	if err := f.collect(); err != nil {
 		return err

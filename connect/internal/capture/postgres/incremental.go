@@ -21,13 +21,7 @@ const (
 
 // obey carries out a signal, and reports whether it could.
 func (s *session) obey(sig capture.Signal) bool {
-	if err := s.at.obey(sig, s.listing); err != nil {
-		s.Refuse("The signal %.100q was not carried out: %v", sig.ID, err)
-		return false
-	}
-	s.Refusal = ""
-	s.Host.Event("a signal has come", "id", sig.ID, "type", sig.Kind, "data", fmt.Sprintf("%.500s", sig.Data))
-	return true
+	return s.Answer(sig, s.at.obey(sig, s.listing))
 }
 
 // obeyAll carries out the signals that the stream has read.
@@ -145,7 +139,7 @@ type chunkErrand struct {
 func (f *follower) orderChunk() {
 	w, j := &f.stream.window, f.at.Incremental[0]
 	if w.table != j.Table {
-		*w = window{table: j.Table, pace: capture.NewPace(chunkRows.Get(f.c))}
+		*w = window{table: j.Table, pace: capture.NewPace(capture.ChunkRows.Get(f.c))}
 	}
 	w.reading = true
 	e := chunkErrand{job: j, from: f.byOID[j.Table], pace: w.pace, sent: slices.Clone(w.sent), memory: f.Host.NewReservation(),

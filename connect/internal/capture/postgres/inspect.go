@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/finding"
@@ -16,7 +17,7 @@ import (
 
 // inspect reports on the slot and the publication. It does not depend on the task, because a slot grows when no task runs.
 func inspect(ctx context.Context, c connect.Config) (r connect.Report, err error) {
-	if !modeOf(c).streams {
+	if !modeOf(c).Streams {
 		return r, nil
 	}
 	if !slotDrop.Get(c) {
@@ -130,8 +131,8 @@ func (l listing) findings(c connect.Config) (all findings) {
 		"Add them to the lists; each gets a topic of its own.", heirs)
 	shared := l.sharingTopics()
 	all.add(len(shared) > 0, sharedTopics, shared)
-	all.add(signalTable.Get(c) != "" && !slices.ContainsFunc(l, func(t *listed) bool { return t.signals }),
-		"The table %s of signal.data.collection does not exist.", signalTable.Get(c))
+	all.add(capture.SignalTable.Get(c) != "" && !slices.ContainsFunc(l, func(t *listed) bool { return t.signals }),
+		"The table %s of signal.data.collection does not exist.", capture.SignalTable.Get(c))
 	return all
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
@@ -162,7 +163,7 @@ func (l listing) matching(expressions string) (found listing, err error) {
 
 // toCopy returns the tables of a snapshot that no signal has asked for.
 func (l listing) toCopy(c connect.Config) (listing, error) {
-	if expressions, _ := c.Lookup(snapshotTables.Info().Name); strings.TrimSpace(expressions) != "" {
+	if expressions, _ := c.Lookup(capture.SnapshotTables.Info().Name); strings.TrimSpace(expressions) != "" {
 		return l.matching(expressions)
 	}
 	return l.copyable(), nil

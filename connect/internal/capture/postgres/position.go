@@ -9,7 +9,6 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture"
-	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
 type lsn = pglogrepl.LSN
@@ -63,11 +62,9 @@ type state struct {
 	Runs runs `json:"runs,omitzero"`
 }
 
-// offsetBytes is the size up to which new jobs may fill an offset. The offsets topic takes records of 1 MB, and the task would fail
-// at each start with a larger one.
-const offsetBytes = 900_000
-
-func (s *state) fits() bool { return len((&position{state: *s}).fields().JSON()) <= offsetBytes }
+func (s *state) fits() bool {
+	return len((&position{state: *s}).fields().JSON()) <= capture.OffsetBytes
+}
 
 // job is the rest of the copy of the table with an OID.
 type job = capture.Job[uint32]
@@ -155,16 +152,5 @@ func parsePosition(f connect.Fields) (p position, err error) {
 }
 
 func checkOffsets(c connect.Config, at map[*connect.Partition]connect.Fields) error {
-	for partition, f := range at {
-		if f == nil {
-			continue
-		}
-		if prefix := envelope.TopicPrefix.Get(c); len(partition.Fields()) != 1 || partition.Fields().Text("server") != prefix {
-			return fmt.Errorf(`the partition must be {"server": %q}`, prefix)
-		}
-		if _, err := parsePosition(f); err != nil {
-			return err
-		}
-	}
-	return nil
+	return capture.CheckOffsets(c, at, parsePosition)
 }

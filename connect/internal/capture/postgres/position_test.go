@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 )
 
 // offsets are as Debezium and users write them. nil: refused.
@@ -112,7 +113,7 @@ func TestAPositionWithManyTablesFitsARecord(t *testing.T) {
 	}
 	p := position{state: state{Runs: runs{Open: true}}}
 	fits := func() {
-		if size := len(p.fields().JSON()); size > offsetBytes {
+		if size := len(p.fields().JSON()); size > capture.OffsetBytes {
 			t.Errorf("%d bytes with %d tables to copy", size, len(p.Snapshot))
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 )
 
 // survey is what the validation and the inspection read from the database.
@@ -29,7 +30,7 @@ func (k *catalog) survey() (s survey, err error) {
 	if s.publication, err = k.findPublication(); err != nil {
 		return s, err
 	}
-	if s.tables, err = k.list(frame); err != nil || !modeOf(k.c).streams {
+	if s.tables, err = k.list(frame); err != nil || !modeOf(k.c).Streams {
 		return s, err
 	}
 	if s.slot, err = k.slot(); err != nil {
@@ -45,11 +46,11 @@ func (k *catalog) survey() (s survey, err error) {
 }
 
 // checkServer refuses a server that cannot do what the settings ask for.
-func (k *catalog) checkServer(m mode) error {
+func (k *catalog) checkServer(m capture.Mode) error {
 	switch major := k.server.major; {
 	case major < 13:
 		return keyError(hostname, "the connector needs PostgreSQL 13 or later, and the server has version %d", major)
-	case major < 16 && k.server.standby && m.streams:
+	case major < 16 && k.server.standby && m.Streams:
 		return keyError(hostname, "the server is a standby, and only those of PostgreSQL 16 or later can send changes; name the primary")
 	case k.server.standby && slotFailover.Get(k.c):
 		return keyError(slotFailover, "the server is a standby, and slot.failover needs the primary")
@@ -59,7 +60,7 @@ func (k *catalog) checkServer(m mode) error {
 		return keyError(slotParams, "slot.stream.params needs PostgreSQL 16 or later, and the server has version %d", major)
 	}
 	var level string
-	if err := k.db.QueryRow(k.ctx, "SHOW wal_level").Scan(&level); err != nil || level == "logical" || !m.streams {
+	if err := k.db.QueryRow(k.ctx, "SHOW wal_level").Scan(&level); err != nil || level == "logical" || !m.Streams {
 		return err
 	}
 	return keyError(hostname, "wal_level is %s, and must be logical. Run this, and restart the server:\nALTER SYSTEM SET wal_level = logical;", level)
@@ -85,7 +86,7 @@ func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
 	defer k.close()
 	m := modeOf(c)
 	note(k.checkServer(m))
-	if m.streams {
+	if m.Streams {
 		note(checkReplication(ctx, c))
 	}
 	s, err := k.survey()
@@ -103,10 +104,10 @@ func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
 	if shared := s.withTopics(c).sharingTopics(); len(shared) > 0 && requiredTables.Get(c) != "" { // a file of Debezium runs, with a finding
 		note(keyError(requiredTables, sharedTopics, shared))
 	}
-	if m.copies && initialStatements.Get(c) == "" { // these may change the role
+	if m.Copies && initialStatements.Get(c) == "" { // these may change the role
 		note(s.checkReading(c))
 	}
-	if m.streams {
+	if m.Streams {
 		for _, err := range s.checkStreaming(c) {
 			note(err)
 		}
@@ -221,7 +222,7 @@ func (s survey) viaRoot(c connect.Config) bool {
 
 // withTopics returns the tables without the partitions whose rows will go to the topic of an ancestor, once that is published.
 func (s survey) withTopics(c connect.Config) listing {
-	if !modeOf(c).streams || !s.viaRoot(c) {
+	if !modeOf(c).Streams || !s.viaRoot(c) {
 		return s.tables
 	}
 	captured := s.tables.where(func(t *listed) bool { return t.captured && t.logged }).byOID()

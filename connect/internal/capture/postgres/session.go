@@ -45,12 +45,12 @@ func (t *task) session(ctx context.Context) (pause time.Duration, err error) {
 		return 0, err
 	}
 	defer k.close()
-	s := &session{task: t, catalog: k, most: batchRecords.Get(t.Config), waiting: func(time.Duration) {}}
+	s := &session{task: t, catalog: k, most: capture.BatchRecords.Get(t.Config), waiting: func(time.Duration) {}}
 	t.format.catalog = s.catalog
 	if err := s.checkServer(t.mode); err != nil {
 		return 0, err
 	}
-	if t.mode.streams {
+	if t.mode.Streams {
 		if s.log, s.logWire, err = dialLog(ctx, t.Config); err != nil {
 			return 0, err
 		}
@@ -66,7 +66,7 @@ func (t *task) session(ctx context.Context) (pause time.Duration, err error) {
 		}
 		t.Host.RequestCommit()
 		return streamDelay.Get(t.Config), nil
-	case t.mode.streams:
+	case t.mode.Streams:
 		return 0, s.follow()
 	}
 	s.Succeeded()
@@ -82,13 +82,13 @@ func (s *session) start() (exported string, err error) {
 			return "", err
 		}
 	}
-	anew := first && s.mode.copies || len(s.at.Snapshot) == 0 && s.mode.copies && (s.at.initial || s.mode.always && !s.started)
-	if s.mode.streams {
+	anew := first && s.mode.Copies || len(s.at.Snapshot) == 0 && s.mode.Copies && (s.at.initial || s.mode.Always && !s.started)
+	if s.mode.Streams {
 		var gap bool
 		if exported, gap, err = s.attach(first); err != nil {
 			return "", err
 		}
-		anew = anew || gap && s.mode.onGap
+		anew = anew || gap && s.mode.OnGap
 	}
 	if anew {
 		s.at.Filter = 0 // no table joins, because the snapshot copies all
@@ -107,7 +107,7 @@ func (s *session) start() (exported string, err error) {
 		if err := s.planSnapshot(first && (exported != "" || s.Host.Transactional())); err != nil {
 			return "", err
 		}
-	case s.at.initial && !s.mode.copies && !s.mode.onGap: // the user has given up the snapshot
+	case s.at.initial && !s.mode.Copies && !s.mode.OnGap: // the user has given up the snapshot
 		s.at.Snapshot, s.at.Runs = nil, runs{}
 	case s.at.orphaned:
 		s.replaceOrphans()
@@ -116,7 +116,7 @@ func (s *session) start() (exported string, err error) {
 	}
 	for _, sig := range s.at.TakeListed(s.c) {
 		switch {
-		case !s.mode.streams:
+		case !s.mode.Streams:
 			s.Refuse("The signal %s was not carried out: with snapshot.mode=%s the task reads no log", sig.ID, snapshotMode.Get(s.c))
 		case !anew || len(s.at.Snapshot) < len(s.byOID): // a snapshot of all tables serves all that was asked for before it
 			s.obey(sig)
@@ -165,7 +165,7 @@ func (s *session) adopt(tables listing) (joined listing, err error) {
 	s.byOID = s.listing.copyable().byOID()
 	gone := func(j job) bool { return s.byOID[j.Table] == nil }
 	s.at.Snapshot, s.at.Incremental = slices.DeleteFunc(s.at.Snapshot, gone), slices.DeleteFunc(s.at.Incremental, gone)
-	if !s.mode.streams {
+	if !s.mode.Streams {
 		return nil, nil
 	}
 	before := s.at.state
@@ -173,7 +173,7 @@ func (s *session) adopt(tables listing) (joined listing, err error) {
 	if len(joined) == 0 {
 		return nil, nil
 	}
-	if !s.mode.copies {
+	if !s.mode.Copies {
 		s.Warn("tables have joined, and snapshot.mode does not copy them: their topics may lack earlier changes", "tables", joined.String())
 		return nil, nil
 	}
@@ -226,7 +226,7 @@ func (s *session) planCopies(joined listing) error {
 func (s *session) with(jobs []job) state {
 	next := s.at.state
 	for _, j := range jobs {
-		if overrideOf(s.c, s.byOID[j.Table].String()) != "" {
+		if capture.OverrideOf(s.c, s.byOID[j.Table].String()) != "" {
 			next.Snapshot = capture.Enqueue(next.Snapshot, j)
 		} else {
 			next.Incremental = capture.Enqueue(next.Incremental, j)

@@ -121,7 +121,7 @@ func TestSignals(t *testing.T) {
 
 func TestASignalThatWouldOverfillTheOffsetIsRefused(t *testing.T) {
 	var s position
-	data := fmt.Sprintf(`{"data-collections":["s.*"],"additional-conditions":[{"data-collection":"s.*","filter":"%*d"}]}`, offsetBytes/2, 1)
+	data := fmt.Sprintf(`{"data-collections":["s.*"],"additional-conditions":[{"data-collection":"s.*","filter":"%*d"}]}`, capture.OffsetBytes/2, 1)
 	if err := s.obey(capture.Signal{ID: "id", Kind: "execute-snapshot", Data: data}, shop()); err == nil || s.Incremental != nil {
 		t.Errorf("%d jobs: %v", len(s.Incremental), err)
 	}

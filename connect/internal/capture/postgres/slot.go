@@ -112,7 +112,7 @@ func (s *session) moveOver(found *slot, h history) error {
 // acceptGap forgets the place in the log, or returns the error that fails the task.
 func (s *session) acceptGap(why string, dropped bool) error {
 	what := fmt.Sprintf("changes after %s are missing: the slot %s %s", s.at.commit, slotName.Get(s.c), why)
-	if !s.mode.onGap && !(dropped && slotDrop.Get(s.c)) {
+	if !s.mode.OnGap && !(dropped && slotDrop.Get(s.c)) {
 		return fmt.Errorf("%s. Set snapshot.mode=when_needed to copy the tables again; rows that were deleted meanwhile stay in the topics", what)
 	}
 	s.Warn(what)

@@ -150,7 +150,7 @@ func (r *run) prepare(from *listed, j *job) (t *table, query string, err error) 
 	if _, err := r.db.Exec(r.ctx, "ROLLBACK TO unlocked"); err != nil { // frees the lock of the table before
 		return nil, "", err
 	}
-	query = cmp.Or(j.Query, restrict(overrideOf(r.c, from.String()), j.Filter))
+	query = cmp.Or(j.Query, restrict(capture.OverrideOf(r.c, from.String()), j.Filter))
 	d, err := r.lock(from)
 	if err == nil && query != "" {
 		d, err = r.overridden(d, query)

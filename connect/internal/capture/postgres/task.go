@@ -16,7 +16,7 @@ import (
 // task is what outlasts sessions.
 type task struct {
 	*capture.Task
-	mode   mode
+	mode   capture.Mode
 	stored atomic.Uint64 // lsn_commit of the last position that the worker has stored
 
 	// Only the goroutine of the sessions uses these.
@@ -48,12 +48,12 @@ func (t *task) Committed(_ context.Context, at map[*connect.Partition]connect.Fi
 }
 
 func (t *task) run(ctx context.Context) error {
-	if t.Handed == nil && t.mode.copies {
-		_ = retry.Sleep(ctx, snapshotDelay.Get(t.Config)) // Run looks at ctx
+	if t.Handed == nil && t.mode.Copies {
+		_ = retry.Sleep(ctx, capture.SnapshotDelay.Get(t.Config)) // Run looks at ctx
 	}
 	t.slotFree = time.Now()
 	err := t.Run(ctx, t)
-	if err == nil && slotDrop.Get(t.Config) && t.started && t.mode.streams {
+	if err == nil && slotDrop.Get(t.Config) && t.started && t.mode.Streams {
 		t.dropSlot(context.WithoutCancel(ctx))
 	}
 	return err
