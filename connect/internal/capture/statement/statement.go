@@ -1,0 +1,76 @@
+// Package statement finds the verb and the target tables of a statement in the log of MySQL or MariaDB.
+//
+// It has no grammar. The server has accepted each statement, so a few keywords tell all that change capture needs.
+package statement
+
+import "strings"
+
+// Kind is what a statement does.
+type Kind uint8
+
+// The kinds.
+const (
+	Unknown Kind = iota // its tables are all names in it
+	Inert               // changes no table that can be captured. It may have a password, so it is never published
+
+	Begin
+	Commit
+	Rollback
+	Savepoint
+	RollbackTo
+	XAStart
+	XAEnd
+	XAPrepare
+	XACommit
+	XACommitOnePhase
+	XARollback
+
+	Write // changes rows of some of its tables. Without tables it calls a routine, which may change any
+
+	CreateTable
+	AlterTable
+	RenameTable
+	DropTable
+	Truncate
+	DropDatabase
+	Definition // of a database, view, trigger, routine, event or sequence
+)
+
+// Defines reports whether the kind is DDL of a database.
+func (k Kind) Defines() bool { return k >= CreateTable }
+
+// Session has what the meaning of a statement depends on.
+type Session struct {
+	Database  string
+	SQLMode   uint64 // as in a query event
+	MariaDB   bool
+	LowerCase bool // lower_case_table_names=1
+}
+
+// Statement is what Parse has found.
+type Statement struct {
+	Kind     Kind
+	Database string // of the first object that it names, or else the session's
+	Tables   []Name
+	Renames  []Rename // in the order in which they act
+	Label    string   // a savepoint in lower case, or an XA transaction as X'6a',X'',1
+	Unlogged bool     // it is DDL that may add or remove rows, for which the log has no events
+}
+
+// Name names a table.
+type Name struct{ Database, Table string }
+
+func (n Name) String() string { return n.Database + "." + n.Table }
+
+// Rename gives a table another name.
+type Rename struct{ From, To Name }
+
+// Shadows is a regular expression for the names of the tables that gh-ost and pt-online-schema-change create.
+const Shadows = `_.+_(gho|ghc|ghk|del|new|old)`
+
+// Migrates reports whether gh-ost or pt-online-schema-change puts its copy of a table in that table's place.
+func (r Rename) Migrates() bool {
+	// The second tool adds underscores until the name is free.
+	extra, percona := strings.CutSuffix(r.From.Table, "_"+r.To.Table+"_new")
+	return r.From.Database == r.To.Database && (r.From.Table == "_"+r.To.Table+"_gho" || percona && strings.Trim(extra, "_") == "")
+}
