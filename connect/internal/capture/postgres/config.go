@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -32,7 +31,7 @@ var Source = connect.Source{
 		capture.SnapshotDelay, streamDelay, lockTimeout, runLimit, capture.SignalTable, capture.SignalList, capture.ChunkRows,
 		tableInterval, requiredTables, capture.HeartbeatInterval, capture.HeartbeatQuery, reselect,
 		capture.OnFailure, capture.MaxRetries, capture.RetryWait, capture.BatchRecords, capture.PollInterval,
-	}, otherKeys, envelope.Config, pgtypes.Config),
+	}, otherKeys, capture.OtherKeys, envelope.Config, pgtypes.Config),
 	Validate: validate, Probe: probe, Inspect: inspect, Open: open, CheckOffsets: checkOffsets,
 	ExactlyOnce:   func(connect.Config) bool { return true },
 	InFlightBytes: 2 << 20, // enough for 200 MB/s where a write takes 10 ms
@@ -100,9 +99,7 @@ var (
 		connect.Check(func(items []string) error { _, err := parseIdentities(items); return err }))
 	tableInterval = connect.Optional("table.poll.interval.ms", 30*time.Second,
 		"How often the task looks for new tables. Debezium lacks this key.", connect.AtLeast(1))
-	requiredTables = connect.Optional("table.required.list", "",
-		"Regular expressions that must each match a captured table when the connector is created or changed. Debezium lacks this key.",
-		envelope.CheckPatterns)
+	requiredTables = capture.RequiredTables
 )
 
 // Snapshots.
@@ -125,46 +122,22 @@ var (
 			"The log waits for that query. Debezium has this key in a post-processor.")
 )
 
-const noJava = "Java classes do not run here; keep this connector on a worker of Apache Kafka, or remove the key."
-
 var otherKeys = connect.ConfigDef{
-	connect.Family("snapshot.select.statement.overrides.*", "The query for one of these tables."),
-
-	connect.Refused("converters", noJava),
-	connect.Refused("post.processors", "In place of ReselectColumnsPostProcessor, set reselect.unavailable.values=true. "+noJava),
-	connect.Refused("sourceinfo.struct.maker", noJava, "io.debezium.connector.postgresql.PostgresSourceInfoStructMaker"),
+	connect.Refused("converters", capture.NoJava),
+	connect.Refused("post.processors", "In place of ReselectColumnsPostProcessor, set reselect.unavailable.values=true. "+capture.NoJava),
+	connect.Refused("sourceinfo.struct.maker", capture.NoJava, "io.debezium.connector.postgresql.PostgresSourceInfoStructMaker"),
 	connect.Refused("database.sslfactory", "Set database.sslmode and database.sslrootcert.", "org.postgresql.ssl.LibPQFactory"),
 	connect.Refused("database.*, driver.*", "The JDBC driver is not used; remove its parameters. TLS is set with database.sslmode."),
-	connect.Refused("snapshot.query.mode", "Use snapshot.select.statement.overrides.", "select_all"),
 	connect.Refused("snapshot.locking.mode", "A snapshot takes the lock of a SELECT, and yields it to DDL.", "none", "shared"),
-	connect.Refused("signal.enabled.channels",
-		"Run millrace capture copy, or insert signals into the table of signal.data.collection.", "source"),
-	connect.Refused("notification.enabled.channels", "GET /connectors/NAME/explain has the progress of snapshots.", "log"),
 	connect.Refused("xmin.fetch.interval.ms", "The field source.xmin is always null.", "0"),
-	connect.Refused("openlineage.integration.enabled", "The connector reports no lineage.", "false"),
-	connect.Refused("guardrail.collections.max", "Limit the tables with table.include.list.", "0"),
 	connect.Refused("slot.seek.to.known.offset.on.start", "Set offset.mismatch.strategy=trust_offset.", "false"),
 
-	connect.Ignored("max.queue.size, max.queue.size.in.bytes, query.fetch.size, snapshot.fetch.size, poll.dispatch.interval.ms, queue.provider.*",
-		"Rows and changes are read as fast as the worker takes them."),
-	connect.Ignored("snapshot.max.threads, snapshot.max.threads.multiplier, legacy.snapshot.max.threads, snapshot.tables.order.by.row.count",
-		"Tables are copied one after the other, in the order of table.include.list."),
 	connect.Ignored("snapshot.isolation.mode", "A snapshot reads in REPEATABLE READ, which makes no writer wait."),
-	connect.Ignored("read.only, incremental.snapshot.watermarking.strategy, incremental.snapshot.allow.schema.changes, signal.emit.failure.*",
-		"An incremental snapshot writes nothing to the database, and follows changes of the columns."),
-	connect.Ignored("schema.refresh.mode, include.schema.changes, include.schema.comments, schema.history.internal, schema.history.internal.*, "+
-		"database.history, database.history.*, snapshot.mode.configuration.based.snapshot.schema, "+
-		"snapshot.mode.configuration.based.snapshot.on.schema.error", "The log describes each table, so there is no history of schemas."),
+	connect.Ignored("schema.refresh.mode, include.schema.changes, include.schema.comments", "The log describes each table, and has no DDL."),
 	connect.Ignored("database.server.id, database.include.list, database.exclude.list, database.whitelist",
 		"Debezium 3 does not read it for PostgreSQL either: topic.prefix and database.dbname count."),
-	connect.Ignored("database.tcpKeepAlive", "TCP keep-alive is always on."),
 	connect.Ignored("table.ignore.builtin", "The log has no changes of system tables."),
-	connect.Ignored("custom.metric.tags, custom.sanitize.pattern, executor.shutdown.timeout.ms, connection.validation.timeout.ms, "+
-		"lsn.flush.timeout.ms, lsn.flush.timeout.action, statistics.metrics.enabled, memory.management.*, internal.*",
-		"It tunes the threads, memory, logs or MBeans of Java."),
-	connect.Ignored("snapshot.mode.custom.name, snapshot.query.mode.custom.name, snapshot.locking.mode.custom.name, signal.poll.interval.ms, "+
-		"signal.kafka.*, signal.consumer.*, signal.file, notification.sink.topic.name, openlineage.integration.*, guardrail.collections.limit.action",
-		"It belongs to a mode or a channel that is refused."),
+	connect.Ignored("lsn.flush.timeout.ms, lsn.flush.timeout.action", "It tunes a thread of Java."),
 }
 
 func checkPlugin(name string) error {
@@ -192,18 +165,9 @@ func advancesSlot(c connect.Config) bool {
 	return flushSource.Get(c)
 }
 
-func keyError(key connect.Setting, format string, args ...any) connect.KeyError {
-	return connect.KeyError{Key: key.Info().Name, Err: fmt.Errorf(format, args...)}
-}
+var keyError = capture.KeyError
 
-func validate(_ context.Context, c connect.Config) (all []connect.KeyError) {
-	all = capture.CheckOverrides(c)
-	if _, err := quietFrame(c); err != nil {
-		own, named := errors.AsType[connect.KeyError](err)
-		if !named {
-			own = keyError(envelope.TopicPrefix, "%w", err)
-		}
-		all = append(all, own)
-	}
-	return all
+func validate(_ context.Context, c connect.Config) []connect.KeyError {
+	_, err := quietFrame(c)
+	return append(capture.CheckOverrides(c), capture.KeyErrors(envelope.TopicPrefix, err)...)
 }

@@ -4,6 +4,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
@@ -21,7 +22,7 @@ WHERE c.relkind = 'r' AND attnum > 0 AND NOT attisdropped AND attgenerated = '' 
 GROUP BY c.oid`
 
 // miskeyed names the tables for which message.key.columns chooses a column outside the replica identity.
-func (k *catalog) miskeyed(s survey) (all findings, err error) {
+func (k *catalog) miskeyed(s survey) (all capture.Findings, err error) {
 	if !hasOwnKeys(k.c) {
 		return nil, nil
 	}
@@ -47,7 +48,7 @@ func (k *catalog) miskeyed(s survey) (all findings, err error) {
 		return err
 	})
 	wrong := s.tables.where(func(t *listed) bool { return found[t.oid] })
-	all.add(len(wrong) > 0, "Deletions from %s have null in their key, so a sink keeps the rows: message.key.columns names "+
+	all.Add(len(wrong) > 0, "Deletions from %s have null in their key, so a sink keeps the rows: message.key.columns names "+
 		"a column outside the replica identity. %s", wrong, s.fullAdvice(wrong))
 	return all, err
 }

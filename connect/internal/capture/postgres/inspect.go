@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture"
@@ -73,35 +71,8 @@ func (s *slot) describe(c connect.Config, r *connect.Report) {
 	}
 }
 
-type findings []string
-
-func (f *findings) add(is bool, format string, args ...any) {
-	if is {
-		*f = append(*f, fmt.Sprintf(format, args...))
-	}
-}
-
-// listItem is an expression of a list: see envelope.ParsePatterns.
-var listItem = regexp.MustCompile(`(\\,|[^,])+`)
-
 // unmatched returns the expressions of a list that match no copyable table.
-func (l listing) unmatched(list string) (all []string) {
-	copyable, names := l.copyable(), map[string]bool{}
-	for _, t := range copyable {
-		escaped := regexp.QuoteMeta(t.String())
-		names[escaped], names[strings.ReplaceAll(escaped, `\.`, ".")] = true, true
-	}
-	for _, expression := range listItem.FindAllString(list, -1) {
-		expression = strings.TrimSpace(expression)
-		if expression == "" || names[expression] { // a long list has plain names, and matching each with all tables would take its square
-			continue
-		}
-		if found, err := copyable.matching(expression); len(found) == 0 && err == nil {
-			all = append(all, expression)
-		}
-	}
-	return all
-}
+func (l listing) unmatched(list string) []string { return capture.Unmatched(list, l.copyable()) }
 
 // matchesPartitions reports whether an expression that matches no copyable table matches partitions of a published one.
 func (l listing) matchesPartitions(expression string) bool {
@@ -112,12 +83,9 @@ func (l listing) matchesPartitions(expression string) bool {
 const onlyPartitions = "%s matches only partitions that have no topic of their own: the publication has their changes under the name of " +
 	"their partitioned table. Name that table instead."
 
-const sharedTopics = "The tables %s share topics, so a sink mixes their rows: a topic has _ for each character other than " +
-	"a-z, A-Z, 0-9, the dot and the hyphen. Capture them with separate connectors, or rename them."
-
 // findings names the settings that match no table, and the tables that the lists overlook.
-func (l listing) findings(c connect.Config) (all findings) {
-	all.add(len(l.copyable()) == 0, "No table matches the lists of schemas and tables.")
+func (l listing) findings(c connect.Config) (all capture.Findings) {
+	all.Add(len(l.copyable()) == 0, "No table matches the lists of schemas and tables.")
 	list := envelope.List(c, "table.include.list")
 	for _, expression := range l.unmatched(list) {
 		if l.matchesPartitions(expression) {
@@ -127,41 +95,41 @@ func (l listing) findings(c connect.Config) (all findings) {
 		}
 	}
 	heirs := l.heirs()
-	all.add(len(heirs) > 0, "The rows of %s are not captured: these tables inherit from a captured table, and the lists lack them. "+
+	all.Add(len(heirs) > 0, "The rows of %s are not captured: these tables inherit from a captured table, and the lists lack them. "+
 		"Add them to the lists; each gets a topic of its own.", heirs)
 	shared := l.sharingTopics()
-	all.add(len(shared) > 0, sharedTopics, shared)
-	all.add(capture.SignalTable.Get(c) != "" && !slices.ContainsFunc(l, func(t *listed) bool { return t.signals }),
+	all.Add(len(shared) > 0, capture.SharedTopics, shared)
+	all.Add(capture.SignalTable.Get(c) != "" && !slices.ContainsFunc(l, func(t *listed) bool { return t.signals }),
 		"The table %s of signal.data.collection does not exist.", capture.SignalTable.Get(c))
 	return all
 }
 
 // findings names what makes changes go missing, or the application's statements fail, while the task runs without an error.
-func (s survey) findings(c connect.Config) (all findings) {
+func (s survey) findings(c connect.Config) (all capture.Findings) {
 	p, name := s.publication, publicationName.Get(c)
 	silent := s.tables.silent()
-	all.add(len(silent) > 0, "The changes of %s are not captured: the publication %s does not have them under a captured name. "+
+	all.Add(len(silent) > 0, "The changes of %s are not captured: the publication %s does not have them under a captured name. "+
 		"The connector adds only logged tables that have a replica identity and belong to its user, "+
 		"and only with publication.autocreate.mode=filtered.", silent, name)
 	published := s.tables.where(func(t *listed) bool { return t.published })
 	for _, text := range s.tables.hindered(published, p.generated).sentences("UPDATE and DELETE fail on %s: %s", name) {
-		all.add(p.updates || p.deletes, "%s", oneLine(text))
+		all.Add(p.updates || p.deletes, "%s", oneLine(text))
 	}
 	plan, _ := planSetup(c, s.server, p, s.tables, nil) // the task reports its error
 	for _, text := range plan.hindered.sentences("The connector does not publish %s, because UPDATE and DELETE would fail: %s", name) {
 		all = append(all, oneLine(text))
 	}
-	all.add(len(plan.harmed) > 0, notAutoset+".", plan.harmed)
-	all.add(s.server.standby && !s.feedback, "The server is a standby without hot_standby_feedback, so a vacuum on the primary can "+
+	all.Add(len(plan.harmed) > 0, notAutoset+".", plan.harmed)
+	all.Add(s.server.standby && !s.feedback, "The server is a standby without hot_standby_feedback, so a vacuum on the primary can "+
 		"invalidate the slot. Set hot_standby_feedback=on there.")
 	broken := s.tables.unidentified(published)
-	all.add(len(broken) > 0 && (p.updates || p.deletes), "UPDATE and DELETE fail on %s: a table of the publication %s needs "+
+	all.Add(len(broken) > 0 && (p.updates || p.deletes), "UPDATE and DELETE fail on %s: a table of the publication %s needs "+
 		"a primary key or REPLICA IDENTITY FULL.", broken, name)
 	keyless := s.tables.streamed().where(func(t *listed) bool { return t.keyLost })
-	all.add(len(keyless) > 0, "Deletions from %s have null in their key, so a sink keeps the rows: the replica identity is an index "+
+	all.Add(len(keyless) > 0, "Deletions from %s have null in their key, so a sink keeps the rows: the replica identity is an index "+
 		"that lacks a column of the primary key. %s", keyless, s.fullAdvice(keyless))
-	all.add(!p.inserts || !p.updates || !p.deletes, "The publication %s does not publish all of INSERT, UPDATE and DELETE.", name)
-	all.add(viaRoot.IsSet(c) && viaRoot.Get(c) != p.viaRoot && slices.ContainsFunc(s.tables, func(t *listed) bool { return t.partitioned }),
+	all.Add(!p.inserts || !p.updates || !p.deletes, "The publication %s does not publish all of INSERT, UPDATE and DELETE.", name)
+	all.Add(viaRoot.IsSet(c) && viaRoot.Get(c) != p.viaRoot && slices.ContainsFunc(s.tables, func(t *listed) bool { return t.partitioned }),
 		"publish.via.partition.root does not act: the publication %s exists with publish_via_partition_root = %t.", name, p.viaRoot)
 	return all
 }

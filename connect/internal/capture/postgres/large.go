@@ -7,6 +7,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/capture/pgtypes"
 )
 
@@ -26,7 +27,7 @@ type largeColumn struct {
 }
 
 // erasable names the captured columns whose unchanged values may become null or empty, which no sink can tell from a change.
-func (k *catalog) erasable(s survey) (all findings, err error) {
+func (k *catalog) erasable(s survey) (all capture.Findings, err error) {
 	if reselect.Get(k.c) {
 		return nil, nil
 	}
@@ -57,7 +58,7 @@ func (k *catalog) erasable(s survey) (all findings, err error) {
 		}
 	}
 	erased := tables.where(func(t *listed) bool { return found[t.oid] })
-	all.add(len(erased) > 0, "Updates of %s can erase a large value in sinks: in some columns (%.200s), an unchanged value has no "+
+	all.Add(len(erased) > 0, "Updates of %s can erase a large value in sinks: in some columns (%.200s), an unchanged value has no "+
 		"placeholder, and becomes null or empty. %s Or set reselect.unavailable.values=true.",
 		erased, strings.Join(slices.Sorted(maps.Keys(names)), ", "), s.fullAdvice(erased))
 	return all, nil

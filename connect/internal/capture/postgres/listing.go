@@ -119,16 +119,7 @@ func (t *listed) within(tables map[uint32]*listed) bool {
 }
 
 // String names the first tables.
-func (l listing) String() string {
-	var names []string
-	for _, t := range l[:min(len(l), 5)] {
-		names = append(names, strings.ReplaceAll(t.String(), "\n", " ")) // the next line of a refusal is SQL
-	}
-	if len(l) > len(names) {
-		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(l)-len(names))
-	}
-	return strings.Join(names, ", ")
-}
+func (l listing) String() string { return capture.Names(l) }
 
 // sql returns a line for each table. format takes its quoted name.
 func (l listing) sql(format string, more ...any) string {

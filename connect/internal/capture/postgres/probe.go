@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
@@ -69,13 +68,7 @@ func (k *catalog) checkServer(m capture.Mode) error {
 // probe finds all that would keep a task from running, or would harm the database. It changes nothing. SQL that is missing follows an
 // error's sentence, on lines of its own.
 func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
-	note := func(err error) {
-		if own, named := errors.AsType[connect.KeyError](err); named {
-			all = append(all, own)
-		} else if err != nil {
-			all = append(all, keyError(hostname, "%w", err))
-		}
-	}
+	note := func(err error) { all = append(all, capture.KeyErrors(hostname, err)...) }
 	ctx, cancel := context.WithTimeout(ctx, 25*time.Second)
 	defer cancel()
 	k, err := dial(ctx, c)
@@ -102,7 +95,7 @@ func probe(ctx context.Context, c connect.Config) (all []connect.KeyError) {
 		}
 	}
 	if shared := s.withTopics(c).sharingTopics(); len(shared) > 0 && requiredTables.Get(c) != "" { // a file of Debezium runs, with a finding
-		note(keyError(requiredTables, sharedTopics, shared))
+		note(keyError(requiredTables, capture.SharedTopics, shared))
 	}
 	if m.Copies && initialStatements.Get(c) == "" { // these may change the role
 		note(s.checkReading(c))
