@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -95,7 +96,8 @@ func parseAddress(text string) (dialect, error) {
 	case "postgresql", "postgres":
 		return parsePostgres(text)
 	case "mysql", "mariadb":
-		return parseMySQL(text)
+		address, err := mywire.Parse(text)
+		return &mysqlAddress{address}, err
 	}
 	return nil, fmt.Errorf("only PostgreSQL, MySQL and MariaDB are supported, not %q; "+
 		"run Java's connector on a worker of Apache Kafka for other databases", kind)
@@ -123,15 +125,4 @@ func redial(ctx context.Context, t *connect.TaskContext, c connect.Config, db se
 			return err
 		}
 	}
-}
-
-// flagOf reads a boolean parameter in any case. One without a value is true, as ssl is for the JDBC driver.
-func flagOf(name, value string) (bool, error) {
-	switch strings.ToLower(value) {
-	case "", "true":
-		return true, nil
-	case "false":
-		return false, nil
-	}
-	return false, fmt.Errorf("the parameter %s must be true or false", name)
 }

@@ -4,8 +4,9 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/millrace-io/millrace/connect/internal/mywire"
 )
 
 // errorClass says what a task does after an error.
@@ -36,13 +37,16 @@ func classify(err error) errorClass {
 	if answer, ok := errors.AsType[*pgconn.PgError](err); ok {
 		return postgresClass(answer)
 	}
-	if answer, ok := errors.AsType[*mysql.MySQLError](err); ok {
+	if answer, ok := errors.AsType[*mywire.Error](err); ok {
 		return mysqlClass(answer)
+	}
+	if errors.Is(err, mywire.ErrNoRow) {
+		return fatal
 	}
 	return transient // the connection
 }
 
-func mysqlClass(answer *mysql.MySQLError) errorClass {
+func mysqlClass(answer *mywire.Error) errorClass {
 	// A trigger's SIGNAL may have any number and state. The class 45 is for that alone, and no server sends numbers this high.
 	const ownNumbers = 20_000
 	if string(answer.SQLState[:2]) == "45" {
@@ -72,7 +76,7 @@ func mysqlClass(answer *mysql.MySQLError) errorClass {
 
 // mysqlCode returns the number of an error of MySQL, and 0 for any other.
 func mysqlCode(err error) uint16 {
-	if answer, ok := errors.AsType[*mysql.MySQLError](err); ok {
+	if answer, ok := errors.AsType[*mywire.Error](err); ok {
 		return answer.Number
 	}
 	return 0

@@ -3,7 +3,7 @@ package jdbc
 import (
 	"testing"
 
-	"github.com/go-sql-driver/mysql"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
 )
 
 func TestTheSignalOfATriggerRefusesOneRecord(t *testing.T) {
@@ -15,7 +15,7 @@ func TestTheSignalOfATriggerRefusesOneRecord(t *testing.T) {
 		{30001, "45000", badRecord}, {1205, "45000", badRecord}, {1146, "45001", badRecord}, {20001, "HY000", badRecord},
 		{1205, "HY000", transient}, {30001, "40001", transient}, {1146, "42S02", fatal},
 	} {
-		if got := classify(&mysql.MySQLError{Number: c.number, SQLState: [5]byte([]byte(c.state))}); got != c.want {
+		if got := classify(&mywire.Error{Number: c.number, SQLState: [5]byte([]byte(c.state))}); got != c.want {
 			t.Errorf("%d with %s has the class %d, want %d", c.number, c.state, got, c.want)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/pgwire"
@@ -25,15 +24,14 @@ type intake struct {
 	ctx    context.Context // of the task
 	memory *connect.Reservation
 
-	kept     int   // for the records of this Poll
-	last     int   // for the last of them, which may wait for the next Poll
-	received int   // bytes from MySQL since the last row
-	refused  error // a row can never fit, so the task fails
+	kept    int   // for the records of this Poll
+	last    int   // for the last of them, which may wait for the next Poll
+	refused error // a row can never fit, so the task fails
 }
 
 // begin releases the records of the last Poll, which the worker has converted.
 func (in *intake) begin(holdsRecord bool) {
-	in.kept, in.received = 0, 0
+	in.kept = 0
 	if holdsRecord {
 		in.kept = in.last
 	}
@@ -63,7 +61,7 @@ func (in *intake) admit(row [][]byte) error {
 		size += len(text)
 	}
 	err := in.expect(size)
-	in.last, in.received = recordCopies*size, 0
+	in.last = recordCopies * size
 	in.kept += in.last
 	return err
 }
@@ -86,29 +84,4 @@ func (in *intake) onLarge(m *pgwire.Message) error {
 	}
 	m.Row(func(_, size int) string { return fmt.Sprint(size, " bytes") })
 	return nil
-}
-
-// dialMySQL opens a connection whose reads are reserved. MySQL sends a row in packets, so its size is not known in advance.
-func (in *intake) dialMySQL(ctx context.Context, network, address string) (net.Conn, error) {
-	conn, err := new(net.Dialer).DialContext(ctx, network, address)
-	if err != nil {
-		return nil, err
-	}
-	return reservedConn{conn, in}, nil
-}
-
-type reservedConn struct {
-	net.Conn
-	intake *intake
-}
-
-func (c reservedConn) Read(b []byte) (int, error) {
-	if size := c.intake.received + len(b); size >= pgwire.Large {
-		if err := c.intake.expect(size); err != nil {
-			return 0, err
-		}
-	}
-	n, err := c.Conn.Read(b)
-	c.intake.received += n
-	return n, err
 }

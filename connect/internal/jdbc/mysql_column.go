@@ -34,7 +34,7 @@ func (s *mysqlReader) resultColumn(t *table, name, kind string, precision, scale
 		return v, err
 	}
 	switch {
-	case kind == "YEAR" && !s.address.off("yearIsDateType"):
+	case kind == "YEAR" && s.address.Parameter("yearIsDateType") != "false":
 		date := s.withZeroDates(s.decoder.date)
 		c.schema = connect.DateSchema
 		c.decode = func(text string) (connect.Value, error) { return date(fmt.Sprintf("%04s-01-01", text)) }
@@ -94,9 +94,9 @@ func (s *mysqlReader) withZeroDates(decode decodeFunc) decodeFunc {
 		switch {
 		case !isZeroDate(text):
 			return decode(text)
-		case s.address.zeroDates == "converttonull":
+		case s.address.ZeroDates == "converttonull":
 			return connect.Value{}, nil
-		case s.address.zeroDates == "round":
+		case s.address.ZeroDates == "round":
 			return decode(strings.ReplaceAll(strings.Replace(text, "0000-", "0001-", 1), "-00", "-01"))
 		}
 		return connect.Value{}, errors.New("the value is a zero date; add zeroDateTimeBehavior=CONVERT_TO_NULL to connection.url")

@@ -44,7 +44,7 @@ const (
 // checkProcessRight reads a table that needs the right, and does not delay the renewal of InnoDB's list.
 func (s *mysqlReader) checkProcessRight() error {
 	const denied = 1227
-	_, err := s.all(s.ctx, "SELECT page_size FROM information_schema.innodb_cmp")
+	_, err := s.conn.All(s.ctx, "SELECT page_size FROM information_schema.innodb_cmp")
 	if mysqlCode(err) == denied {
 		return errorf(fatal, "the user may not see open transactions, so rows that are committed late would be missed; "+
 			"run GRANT PROCESS ON *.* TO the user, or accept that with transaction.wait.max.ms=0")
@@ -84,7 +84,7 @@ func (s *mysqlReader) blockers(t *table) (open, awaited []transaction, err error
 // leave each other a gap.
 func (s *mysqlReader) listActivity() error {
 	now := mysqlActivity{at: time.Now()}
-	statements, err := s.all(s.ctx, statementsQuery)
+	statements, err := s.conn.All(s.ctx, statementsQuery)
 	if err != nil {
 		return err
 	}
@@ -104,10 +104,10 @@ func (s *mysqlReader) listActivity() error {
 }
 
 func (s *mysqlReader) listTransactions(mark int64) (open []transaction, fresh bool, err error) {
-	if err := s.exec(s.ctx, "START TRANSACTION WITH CONSISTENT SNAPSHOT"); err != nil {
+	if err := s.conn.Exec(s.ctx, "START TRANSACTION WITH CONSISTENT SNAPSHOT"); err != nil {
 		return nil, false, err
 	}
-	rows, err := s.all(s.ctx, fmt.Sprintf(innodbQuery, mark))
+	rows, err := s.conn.All(s.ctx, fmt.Sprintf(innodbQuery, mark))
 	if err != nil {
 		return nil, false, err
 	}
@@ -119,5 +119,5 @@ func (s *mysqlReader) listTransactions(mark int64) (open []transaction, fresh bo
 			open = append(open, transaction{ID: id, Owner: "connection " + connection + ", since " + started, Heir: true, Relevant: true})
 		}
 	}
-	return open, fresh, s.exec(s.ctx, "COMMIT")
+	return open, fresh, s.conn.Exec(s.ctx, "COMMIT")
 }

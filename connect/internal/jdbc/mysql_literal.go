@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
 )
 
 // mysqlTypes has the types of new columns that differ from those of sqlType. A moment gets a DATETIME, since TIMESTAMP ends in 2038.
@@ -52,7 +53,7 @@ func (s *mysqlWriter) term(st *statement, f field, column string) (_ string, err
 	case kind == "BYTEA" && (!numeric || c.declared == "bit"):
 		return "X'" + hex.EncodeToString(f.value.Bytes()) + "'", nil
 	case kind == "VARBIT" && c.declared == "bit":
-		return "b" + mysqlString(f.value.Str()), nil
+		return "b" + mywire.String(f.value.Str()), nil
 	case kind == "BOOLEAN" && numeric:
 		return f.value.String(), nil
 	case f.key && c.anyCase:
@@ -77,7 +78,7 @@ func (s *mysqlWriter) term(st *statement, f field, column string) (_ string, err
 	if err := s.checkRounding(st, f, column, text); err != nil || numeric && (!c.rounds || !strings.ContainsAny(text, "eE")) {
 		return text, err
 	}
-	return mysqlString(text), nil
+	return mywire.String(text), nil
 }
 
 func (s *mysqlWriter) text(f field, c columnType) string {

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/pgwire"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
 )
 
 // mysqlReading lets a result wait for a slow worker, and lets a position be a zero date. Other modes stay, for the user's query.
@@ -26,9 +26,9 @@ func (a *mysqlAddress) catalog(ctx context.Context, c connect.Config) (all []cat
 	}
 	defer m.hangUp()
 	like := func(key *connect.Key[string]) string {
-		return " AND table_schema LIKE " + mysqlString(cmp.Or(key.Get(c), "%"))
+		return " AND table_schema LIKE " + mywire.String(cmp.Or(key.Get(c), "%"))
 	}
-	rows, err := m.all(ctx, mysqlTables+like(catalogPattern)+like(schemaPattern)+" ORDER BY 1, 2")
+	rows, err := m.conn.All(ctx, mysqlTables+like(catalogPattern)+like(schemaPattern)+" ORDER BY 1, 2")
 	everywhere := a.database() == "" || catalogPattern.Get(c) != "" || schemaPattern.Get(c) != ""
 	named, patterns := whitelist.Get(c), includeList.Get(c)
 	for i, r := range rows {
@@ -59,7 +59,7 @@ type mysqlReader struct {
 }
 
 func (a *mysqlAddress) reader(s *source) reader {
-	session := mysqlSession{address: a, dialer: s.intake.dialMySQL}
+	session := mysqlSession{address: a, reserve: s.intake.expect}
 	return &mysqlReader{source: s, mysqlSession: session, declared: map[*table][]mysqlColumn{}}
 }
 
@@ -69,7 +69,7 @@ func (s *mysqlReader) dial(ctx context.Context) error {
 		return err
 	}
 	level := strings.NewReplacer("DEFAULT", "REPEATABLE READ", "_", " ").Replace(isolation.Get(s.c))
-	err := s.exec(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL "+level)
+	err := s.conn.Exec(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL "+level)
 	if err == nil && mode.Get(s.c) != "bulk" && maxWait.Get(s.c) != 0 {
 		err = s.checkProcessRight()
 	}
@@ -80,7 +80,7 @@ func (s *mysqlReader) dial(ctx context.Context) error {
 }
 
 func (s *mysqlReader) now() (time.Time, error) {
-	row, err := s.one(s.ctx, "SELECT UTC_TIMESTAMP(6)")
+	row, err := s.conn.One(s.ctx, "SELECT UTC_TIMESTAMP(6)")
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -160,14 +160,14 @@ func (s *mysqlReader) idTerm(q *selection, text string) string {
 	if q.numericID && plainNumber.MatchString(text) {
 		return text
 	}
-	return mysqlString(text)
+	return mywire.String(text)
 }
 
 func (s *mysqlReader) timeTerm(q *selection, text string) string {
 	if t, err := parseTime(text, time.UTC); err == nil {
 		text = s.timeText(t.Truncate(time.Microsecond), q.zonedTimes)
 	}
-	return mysqlString(text)
+	return mywire.String(text)
 }
 
 // query prepares its statement, because only the binary protocol has all digits of a FLOAT.
@@ -211,10 +211,10 @@ func (c *mysqlCursor) next() ([][]byte, error) {
 		return nil, err
 	}
 	for i, v := range c.values {
-		if cap(c.row[i]) >= pgwire.Large { // it is no longer reserved
+		if cap(c.row[i]) >= mywire.Large { // it is no longer reserved
 			c.row[i] = nil
 		}
-		text := appendDriverValue(c.row[i][:0], v)
+		text := mywire.AppendValue(c.row[i][:0], v)
 		switch {
 		case v == nil:
 			text = nil

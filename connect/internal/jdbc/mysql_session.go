@@ -1,34 +1,24 @@
 package jdbc
 
 import (
-	"cmp"
 	"context"
-	"database/sql/driver"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
-
-	"github.com/go-sql-driver/mysql"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
 )
 
-// mysqlConn is a connection of the driver. The pool of database/sql would replace it unnoticed, and lose the session's settings.
-type mysqlConn interface {
-	driver.Conn
-	driver.ConnPrepareContext
-	driver.ExecerContext
-	driver.QueryerContext
-	driver.Validator
-}
+// mysqlAddress is the dialect of MySQL and MariaDB.
+type mysqlAddress struct{ *mywire.Address }
+
+func (a *mysqlAddress) database() string { return a.Database }
+func (a *mysqlAddress) isReadOnly() bool { return false }
 
 // mysqlSession is what the source's and the sink's sessions share.
 //
@@ -37,8 +27,8 @@ type mysqlConn interface {
 type mysqlSession struct {
 	address *mysqlAddress
 	writes  bool
-	conn    mysqlConn                                                            // nil: not connected
-	dialer  func(ctx context.Context, network, address string) (net.Conn, error) // nil: the driver's
+	conn    *mywire.Conn         // nil: not connected
+	reserve func(size int) error // for a large row; may be nil
 
 	local        *time.Location // db.timezone
 	offset       int            // of the session, in seconds east of UTC
@@ -50,22 +40,21 @@ type mysqlSession struct {
 
 // login connects to the first host that answers. A sink prefers one that takes writes. settings follow SET.
 func (m *mysqlSession) login(ctx context.Context, c connect.Config, application, settings string) (err error) {
-	config := m.address.config.Clone()
+	address := *m.address.Address
 	if user.IsSet(c) {
-		config.User = user.Get(c)
+		address.User = user.Get(c)
 	}
 	if password.IsSet(c) {
-		config.Passwd = string(password.Get(c))
+		address.Password = string(password.Get(c))
 	}
-	config.ConnectionAttributes, config.MultiStatements = "program_name:"+application, m.writes
-	config.DialFunc = m.dialer
-	config.AllowFallbackToPlaintext = m.address.sslMode == "PREFERRED"
-	if config.TLS, err = m.address.tlsConfig(); err != nil {
-		return errorf(fatal, "the TLS parameters of connection.url: %w", err)
-	}
-	for _, config.Addr = range m.address.hosts {
+	options := mywire.Options{Program: application, MultiStatements: m.writes, Reserve: m.reserve}
+	var host string
+	for _, host = range address.Hosts {
 		_ = m.hangUp()
-		if err = m.loginAt(ctx, config, settings); err == nil && m.writes && m.replica && len(m.address.hosts) > 1 {
+		if m.conn, err = address.Dial(ctx, host, options); err != nil {
+			continue
+		}
+		if err = m.setUp(ctx, settings); err == nil && m.writes && m.replica && len(address.Hosts) > 1 {
 			err = errors.New("the server is read-only")
 		}
 		if err == nil {
@@ -73,33 +62,17 @@ func (m *mysqlSession) login(ctx context.Context, c connect.Config, application,
 		}
 	}
 	_ = m.hangUp()
-	if errors.Is(err, mysql.ErrNoTLS) || errors.Is(err, mysql.ErrUnknownPlugin) || errors.Is(err, mysql.ErrCleartextPassword) {
+	if errors.Is(err, mywire.ErrSettings) {
 		err = errorf(fatal, "%w", err)
 	}
-	return fmt.Errorf("connecting to %s: %w", config.Addr, err)
+	return fmt.Errorf("connecting to %s: %w", host, err)
 }
 
-func (m *mysqlSession) loginAt(ctx context.Context, config *mysql.Config, settings string) error {
-	if config.Timeout > 0 { // the driver does not apply it to the handshake
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, config.Timeout)
-		defer cancel()
-	}
-	connector, err := mysql.NewConnector(config)
-	if err != nil {
-		return err
-	}
-	conn, err := connector.Connect(ctx)
-	if err != nil {
-		return err
-	}
-	m.conn, m.offset = conn.(mysqlConn), m.currentOffset()
-	if variables := m.address.parameters.Get("sessionVariables"); variables != "" {
-		if err := m.exec(ctx, "SET "+variables); err != nil {
-			return fmt.Errorf("sessionVariables: %w", err)
-		}
-	}
-	facts, err := m.one(ctx, `SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW()),
+func (m *mysqlSession) setUp(ctx context.Context, settings string) error {
+	ctx, cancel := m.address.WithConnectTimeout(ctx)
+	defer cancel()
+	m.offset = m.currentOffset()
+	facts, err := m.conn.One(ctx, `SELECT TIMESTAMPDIFF(SECOND, UTC_TIMESTAMP(), NOW()),
 		@@max_allowed_packet, @@lower_case_table_names, @@read_only`)
 	if err != nil {
 		return err
@@ -107,7 +80,7 @@ func (m *mysqlSession) loginAt(ctx context.Context, config *mysql.Config, settin
 	m.serverOffset, _ = strconv.Atoi(facts[0])
 	m.maxPacket, _ = strconv.Atoi(facts[1])
 	m.anyCase, m.replica = facts[2] != "0", facts[3] != "0" && facts[3] != "OFF"
-	return m.exec(ctx, "SET NAMES utf8mb4, autocommit = 1, completion_type = 'NO_CHAIN', sql_select_limit = "+largestInteger+
+	return m.conn.Exec(ctx, "SET NAMES utf8mb4, autocommit = 1, completion_type = 'NO_CHAIN', sql_select_limit = "+largestInteger+
 		", time_zone = '"+m.offsetText()+"', "+settings)
 }
 
@@ -140,67 +113,9 @@ func (m *mysqlSession) hangUp() error {
 	return nil
 }
 
-func (m *mysqlSession) quote(parts ...string) string {
-	return joinEach(parts, ".", func(name string) string { return "`" + strings.ReplaceAll(name, "`", "``") + "`" })
-}
-
-// mysqlString returns a literal that means the same in each sql_mode.
-func mysqlString(text string) string {
-	if strings.ContainsAny(text, "\\\x00") || !utf8.ValidString(text) {
-		return "_utf8mb4 X'" + hex.EncodeToString([]byte(text)) + "'"
-	}
-	return "'" + strings.ReplaceAll(text, "'", "''") + "'"
-}
+func (m *mysqlSession) quote(parts ...string) string { return mywire.Quote(parts...) }
 
 var plainNumber = regexp.MustCompile(`^-?\d+(\.\d+)?([eE][+-]?\d{1,3})?$`)
-
-func (m *mysqlSession) exec(ctx context.Context, sql string) error {
-	_, err := m.conn.ExecContext(ctx, sql, nil)
-	return err
-}
-
-// all returns the rows of a small result. Null is "".
-func (m *mysqlSession) all(ctx context.Context, sql string) (out [][]string, err error) {
-	rows, err := m.conn.QueryContext(ctx, sql, nil)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	values := make([]driver.Value, len(rows.Columns()))
-	for {
-		if err := rows.Next(values); err == io.EOF {
-			return out, nil
-		} else if err != nil {
-			return nil, err
-		}
-		row := make([]string, len(values))
-		for i, v := range values {
-			row[i] = string(appendDriverValue(nil, v))
-		}
-		out = append(out, row)
-	}
-}
-
-// one returns the first row of a result.
-func (m *mysqlSession) one(ctx context.Context, sql string) ([]string, error) {
-	rows, err := m.all(ctx, sql)
-	if len(rows) == 0 {
-		return nil, cmp.Or(err, errorf(fatal, "%s returned no row", sql))
-	}
-	return rows[0], nil
-}
-
-func appendDriverValue(dst []byte, v driver.Value) []byte {
-	switch v := v.(type) {
-	case nil:
-		return dst
-	case []byte:
-		return append(dst, v...)
-	case int64:
-		return strconv.AppendInt(dst, v, 10)
-	}
-	return fmt.Append(dst, v)
-}
 
 // mysqlColumn is a column in the catalog.
 type mysqlColumn struct {
@@ -213,7 +128,7 @@ var mysqlDeclaration = regexp.MustCompile(`^(\w*)(?:\((\d+)(?:,(\d+))?\))?`)
 
 // showColumns describes a table or view, whose name is quoted.
 func (m *mysqlSession) showColumns(ctx context.Context, table string) (all []mysqlColumn, err error) {
-	rows, err := m.all(ctx, "SHOW FULL COLUMNS FROM "+table)
+	rows, err := m.conn.All(ctx, "SHOW FULL COLUMNS FROM "+table)
 	for _, r := range rows { // Field, Type, Collation, Null, Key, Default, Extra
 		c := mysqlColumn{name: r[0], notNull: r[3] == "NO", primary: r[4] == "PRI", serial: strings.Contains(r[6], "auto_increment")}
 		c.invisible = strings.Contains(r[6], "INVISIBLE")

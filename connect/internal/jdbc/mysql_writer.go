@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/millrace-io/millrace/connect/internal/mywire"
 )
 
 type mysqlWriter struct {
@@ -30,7 +32,7 @@ func (s *mysqlWriter) dial(ctx context.Context) error {
 	if err := s.login(ctx, s.c, sinkApplication, "sql_mode = '"+modes+"'"); err != nil {
 		return err
 	}
-	best, err := s.one(ctx, `SELECT collation_name FROM information_schema.collations
+	best, err := s.conn.One(ctx, `SELECT collation_name FROM information_schema.collations
 		WHERE collation_name IN ('utf8mb4_0900_bin', 'utf8mb4_nopad_bin', 'utf8mb4_bin') ORDER BY LENGTH(collation_name) DESC`)
 	if err == nil {
 		err = s.avoidGapLocks(ctx)
@@ -46,14 +48,14 @@ func (s *mysqlWriter) dial(ctx context.Context) error {
 // avoidGapLocks sets READ COMMITTED. In REPEATABLE READ the deletion of a missing row, as by each tombstone, locks the gap between
 // two rows, so tasks with different keys deadlock. A binary log of statements does not allow the lower level.
 func (s *mysqlWriter) avoidGapLocks(ctx context.Context) error {
-	if strings.Contains(strings.ToLower(s.address.parameters.Get("sessionVariables")), "_isolation") {
+	if strings.Contains(strings.ToLower(s.address.Parameter("sessionVariables")), "_isolation") {
 		return nil
 	}
-	statements, err := s.all(ctx, "SHOW VARIABLES WHERE Variable_name = 'binlog_format' AND Value = 'STATEMENT'")
+	statements, err := s.conn.All(ctx, "SHOW VARIABLES WHERE Variable_name = 'binlog_format' AND Value = 'STATEMENT'")
 	if err != nil || len(statements) > 0 {
 		return err
 	}
-	return s.exec(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
+	return s.conn.Exec(ctx, "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED")
 }
 
 func (s *mysqlWriter) lookUp(ctx context.Context, name string) (*target, error) {
@@ -65,8 +67,8 @@ func (s *mysqlWriter) lookUp(ctx context.Context, name string) (*target, error) 
 		return nil, errorf(fatal, "%q is neither DATABASE.TABLE nor a table in the database of connection.url, of at most 64 characters; "+
 			"set table.name.format, or rename topics with the RegexRouter transform", name)
 	}
-	similar, err := s.all(ctx, mysqlTables+" AND table_schema = "+mysqlString(database)+
-		" AND LOWER(table_name) = LOWER("+mysqlString(table)+")")
+	similar, err := s.conn.All(ctx, mysqlTables+" AND table_schema = "+mywire.String(database)+
+		" AND LOWER(table_name) = LOWER("+mywire.String(table)+")")
 	if err != nil {
 		return nil, err
 	}
@@ -86,8 +88,8 @@ func (s *mysqlWriter) lookUp(ctx context.Context, name string) (*target, error) 
 		return nil, errorf(fatal, "%q and %q both map to the table %s; rename one with the RegexRouter transform", other, table, t.name)
 	}
 	s.writers[t.name] = table
-	engines, err := s.all(ctx, "SELECT 1 FROM information_schema.tables JOIN information_schema.engines USING (engine)"+
-		" WHERE transactions = 'NO' AND table_schema = "+mysqlString(similar[at][0])+" AND table_name = "+mysqlString(similar[at][1]))
+	engines, err := s.conn.All(ctx, "SELECT 1 FROM information_schema.tables JOIN information_schema.engines USING (engine)"+
+		" WHERE transactions = 'NO' AND table_schema = "+mywire.String(similar[at][0])+" AND table_name = "+mywire.String(similar[at][1]))
 	if err != nil {
 		return nil, err
 	}
@@ -104,7 +106,7 @@ func (s *mysqlWriter) describe(ctx context.Context, t *target) error {
 	for _, c := range columns {
 		t.columns[strings.ToLower(c.name)] = c.columnType
 	}
-	parts, err := s.all(ctx, "SHOW INDEX FROM "+t.name+" WHERE Non_unique = 0")
+	parts, err := s.conn.All(ctx, "SHOW INDEX FROM "+t.name+" WHERE Non_unique = 0")
 	byName := map[string][]string{}
 	for _, r := range parts {
 		index, column := r[2], r[4]
@@ -129,7 +131,7 @@ func (s *mysqlWriter) definition(t *target, parts []string) string {
 
 func (s *mysqlWriter) define(ctx context.Context, sql string) (raced bool, err error) {
 	const duplicateColumn = 1060
-	err = s.exec(ctx, sql)
+	err = s.conn.Exec(ctx, sql)
 	return mysqlCode(err) == duplicateColumn, err
 }
 
@@ -151,16 +153,16 @@ func (s *mysqlWriter) onConflict(t *target, keys, others []string) (string, erro
 const largestInteger = "18446744073709551615"
 
 func (s *mysqlWriter) transact(ctx context.Context, f func() error) error {
-	if err := s.exec(ctx, "BEGIN"); err != nil {
+	if err := s.conn.Exec(ctx, "BEGIN"); err != nil {
 		return err
 	}
 	if err := f(); err != nil {
-		if s.exec(ctx, "ROLLBACK") != nil {
+		if s.conn.Exec(ctx, "ROLLBACK") != nil {
 			_ = s.hangUp()
 		}
 		return err
 	}
-	return s.exec(ctx, "COMMIT")
+	return s.conn.Exec(ctx, "COMMIT")
 }
 
 func (s *mysqlWriter) send(ctx context.Context, all []*statement) (matched int64, err error) {

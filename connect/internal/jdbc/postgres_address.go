@@ -15,6 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
 )
 
 // renamedParameters maps parameters of the JDBC driver, and those of libpq, to the names that pgx has for them.
@@ -102,7 +103,7 @@ func (a *postgresAddress) translate(jdbc url.Values) (out url.Values, err error)
 			out.Set(renamedParameters[name], value)
 		case slices.Contains(inertParameters, name):
 		case name == "ssl":
-			if on, err := flagOf(name, value); err != nil {
+			if on, err := mywire.Flag(name, value); err != nil {
 				return nil, err
 			} else if on && jdbc.Get("sslfactory") == nonValidating {
 				fallback("sslmode", "require")
@@ -110,7 +111,7 @@ func (a *postgresAddress) translate(jdbc url.Values) (out url.Values, err error)
 				fallback("sslmode", "verify-full")
 			}
 		case name == "readOnly":
-			if a.readOnly, err = flagOf(name, value); err != nil {
+			if a.readOnly, err = mywire.Flag(name, value); err != nil {
 				return nil, err
 			}
 		case name == "sslfactory":

@@ -1,4 +1,4 @@
-package jdbc
+package mywire
 
 import (
 	"cmp"
@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/url"
 	"regexp"
 	"slices"
@@ -19,19 +20,21 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/ssl"
 )
 
-// mysqlAddress is a connection.url of MySQL's or MariaDB's Connector/J.
-type mysqlAddress struct {
-	hosts      []string      // tried in order
-	config     *mysql.Config // without the host and TLS
+// Address is a URL of MySQL's or MariaDB's Connector/J.
+type Address struct {
+	Hosts                    []string // each with its port
+	User, Password, Database string
+	SSLMode                  string // DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY
+	ZeroDates                string // exception, converttonull or round
+
+	config     *mysql.Config // without the fields above
 	parameters url.Values    // those that act, under MySQL's names; booleans are true or false
-	sslMode    string
-	zeroDates  string // exception, converttonull or round
 }
 
 var (
-	// mysqlInert tune the Java drivers, or set what the connectors decide: text is UTF-8, db.timezone is the zone, a lost connection
+	// inertNames tune the Java drivers, or set what the connectors decide: text is UTF-8, db.timezone is the zone, a lost connection
 	// is made again, and TINYINT(1) is a number.
-	mysqlInert = strings.Fields(`allowMultiQueries alwaysSendSetIsolation autoReconnect autoReconnectForPools cacheCallableStmts
+	inertNames = strings.Fields(`allowMultiQueries alwaysSendSetIsolation autoReconnect autoReconnectForPools cacheCallableStmts
 		cachePrepStmts cacheResultSetMetadata cacheServerConfiguration characterEncoding characterSetResults connectionTimeZone
 		defaultFetchSize elideSetAutoCommits failOverReadOnly initialTimeout logger logSlowQueries maintainTimeStats maxAllowedPacket
 		maxReconnects netTimeoutForStreamingResults nullCatalogMeansCurrent nullDatabaseMeansCurrent nullNamePatternMatchesAll
@@ -39,18 +42,18 @@ var (
 		tcpKeepAlive tcpNoDelay tinyInt1isBit useBulkStmts useCursorFetch useInformationSchema useJDBCCompliantTimezoneShift
 		useLegacyDatetimeCode useLocalSessionState useLocalTransactionState useServerPrepStmts useTimezone useUnicode
 		allowLoadLocalInfile allowLocalInfile allowUrlInLocalInfile autoDeserialize`)
-	mysqlFlags = strings.Fields(`useSSL requireSSL verifyServerCertificate trustServerCertificate disableSslHostnameVerification
+	flagNames = strings.Fields(`useSSL requireSSL verifyServerCertificate trustServerCertificate disableSslHostnameVerification
 		allowPublicKeyRetrieval useCompression yearIsDateType`)
-	mysqlTexts = strings.Fields(`user password sslMode zeroDateTimeBehavior sessionVariables connectTimeout socketTimeout`)
+	textNames = strings.Fields(`user password sslMode zeroDateTimeBehavior sessionVariables connectTimeout socketTimeout`)
 
-	// mysqlStores maps parameters to the keys of package ssl.
-	mysqlStores = map[string]string{
+	// storeKeys maps parameters to the keys of package ssl.
+	storeKeys = map[string]string{
 		"trustCertificateKeyStoreUrl": "truststore.location", "clientCertificateKeyStoreUrl": "keystore.location",
 		"trustCertificateKeyStoreType": "truststore.type", "clientCertificateKeyStoreType": "keystore.type",
 		"trustCertificateKeyStorePassword": "truststore.password", "clientCertificateKeyStorePassword": "keystore.password",
 		"tlsVersions": "enabled.protocols",
 	}
-	mysqlAliases = map[string]string{
+	aliases = map[string]string{
 		"useSsl": "useSSL", "enabledTLSProtocols": "tlsVersions", "enabledSslProtocolSuites": "tlsVersions",
 		"serverSslCert": "trustCertificateKeyStoreUrl", "trustStore": "trustCertificateKeyStoreUrl",
 		"trustStoreType": "trustCertificateKeyStoreType", "trustStorePassword": "trustCertificateKeyStorePassword",
@@ -62,56 +65,72 @@ var (
 		"VERIFY_CA": "VERIFY_CA", "VERIFY_IDENTITY": "VERIFY_IDENTITY", "VERIFY_FULL": "VERIFY_IDENTITY",
 	}
 
-	mysqlURL  = regexp.MustCompile(`^(mysql|mariadb)(?::sequential)?://([^/?]*@)?([^/?@]+)((?:/[^/?;&=#]*)?(?:\?[^#]*)?)$`)
-	mysqlHost = regexp.MustCompile(`^([\w.-]+|\[[\da-fA-F:.]+\])(:\d{1,5})?$`)
+	urlForm  = regexp.MustCompile(`^(mysql|mariadb)(?::sequential)?://([^/?]*@)?([^/?@]+)((?:/[^/?;&=#]*)?(?:\?[^#]*)?)$`)
+	hostForm = regexp.MustCompile(`^([\w.-]+|\[[\da-fA-F:.]+\])(:\d{1,5})?$`)
 
-	errMySQLAddress = errors.New("expected an address such as jdbc:mysql://HOST:3306/DATABASE?NAME=VALUE&NAME=VALUE")
+	errAddress = errors.New("expected an address such as jdbc:mysql://HOST:3306/DATABASE?NAME=VALUE&NAME=VALUE")
 )
 
-func parseMySQL(text string) (*mysqlAddress, error) {
-	m := mysqlURL.FindStringSubmatch(text)
+// Parse reads a URL without its prefix "jdbc:". No error contains a password.
+func Parse(text string) (*Address, error) {
+	m := urlForm.FindStringSubmatch(text)
 	if m == nil {
-		return nil, errMySQLAddress
+		return nil, errAddress
 	}
 	scheme, login, hosts, rest := m[1], m[2], m[3], m[4]
 	u, err := url.Parse("//" + login + "host" + rest)
 	if err != nil {
-		return nil, errMySQLAddress
+		return nil, errAddress
 	}
-	a := &mysqlAddress{config: mysql.NewConfig(), parameters: url.Values{}}
-	for host := range strings.SplitSeq(hosts, ",") {
-		parts := mysqlHost.FindStringSubmatch(host)
-		if parts == nil {
-			return nil, errMySQLAddress
-		}
-		a.hosts = append(a.hosts, parts[1]+cmp.Or(parts[2], ":3306"))
+	parameters, err := url.ParseQuery(u.RawQuery)
+	if err != nil {
+		return nil, errAddress
 	}
-	if err := a.collect(u.RawQuery); err != nil {
+	a, err := NewAddress(strings.Split(hosts, ","), parameters, scheme == "mariadb")
+	if err != nil {
 		return nil, err
 	}
-	return a, errors.Join(a.configure(u), a.chooseTLS(scheme == "mariadb"))
+	secret, _ := u.User.Password()
+	a.User, a.Password = cmp.Or(u.User.Username(), a.User), cmp.Or(secret, a.Password)
+	a.Database = strings.TrimPrefix(u.Path, "/")
+	return a, nil
 }
 
-// collect checks the names of the parameters, and keeps those that act.
-func (a *mysqlAddress) collect(query string) error {
-	given, err := url.ParseQuery(query)
-	if err != nil {
-		return errMySQLAddress
+// NewAddress makes an address of the parts of a URL. A host may lack its port. The two drivers differ in their defaults for TLS.
+func NewAddress(hosts []string, parameters url.Values, mariadb bool) (*Address, error) {
+	a := &Address{config: mysql.NewConfig(), parameters: url.Values{}}
+	for _, host := range hosts {
+		parts := hostForm.FindStringSubmatch(host)
+		if parts == nil {
+			return nil, errAddress
+		}
+		a.Hosts = append(a.Hosts, parts[1]+cmp.Or(parts[2], ":3306"))
 	}
+	if err := a.collect(parameters); err != nil {
+		return nil, err
+	}
+	return a, errors.Join(a.configure(), a.chooseTLS(mariadb))
+}
+
+// Parameter returns a parameter by MySQL's name for it. A boolean is "true", "false" or "".
+func (a *Address) Parameter(name string) string { return a.parameters.Get(name) }
+
+// collect checks the names of the parameters, and keeps those that act.
+func (a *Address) collect(given url.Values) error {
 	for _, written := range slices.Sorted(maps.Keys(given)) {
-		name, value := cmp.Or(mysqlAliases[written], written), given.Get(written)
+		name, value := cmp.Or(aliases[written], written), given.Get(written)
 		switch {
-		case slices.Contains(mysqlInert, name) && !strings.Contains(value, "?"):
+		case slices.Contains(inertNames, name) && !strings.Contains(value, "?"):
 			continue
 		case len(slices.Compact(given[written])) > 1 || a.parameters.Has(name):
 			return fmt.Errorf("the parameter %s is set twice; remove one", name)
-		case slices.Contains(mysqlFlags, name):
-			on, err := flagOf(name, value)
+		case slices.Contains(flagNames, name):
+			on, err := Flag(name, value)
 			if err != nil {
 				return err
 			}
 			value = strconv.FormatBool(on)
-		case !slices.Contains(mysqlTexts, name) && mysqlStores[name] == "":
+		case !slices.Contains(textNames, name) && storeKeys[name] == "":
 			return fmt.Errorf("the parameter %s is not supported; remove it", name)
 		}
 		a.parameters.Set(name, value)
@@ -119,14 +138,13 @@ func (a *mysqlAddress) collect(query string) error {
 	return nil
 }
 
-func (a *mysqlAddress) on(flag string) bool  { return a.parameters.Get(flag) == "true" }
-func (a *mysqlAddress) off(flag string) bool { return a.parameters.Get(flag) == "false" }
+func (a *Address) on(flag string) bool  { return a.parameters.Get(flag) == "true" }
+func (a *Address) off(flag string) bool { return a.parameters.Get(flag) == "false" }
 
-func (a *mysqlAddress) configure(u *url.URL) error {
+func (a *Address) configure() error {
 	c, p := a.config, a.parameters
-	secret, _ := u.User.Password()
-	c.User, c.Passwd = cmp.Or(u.User.Username(), p.Get("user")), cmp.Or(secret, p.Get("password"))
-	c.DBName, c.Logger, c.ClientFoundRows = strings.TrimPrefix(u.Path, "/"), &mysql.NopLogger{}, true
+	a.User, a.Password = p.Get("user"), p.Get("password")
+	c.Logger, c.ClientFoundRows = &mysql.NopLogger{}, true
 	c.MaxAllowedPacket = 1 << 30 // the largest that a server allows
 	connecting, err1 := strconv.ParseUint(cmp.Or(p.Get("connectTimeout"), "30000"), 10, 31)
 	waiting, err2 := strconv.ParseUint(cmp.Or(p.Get("socketTimeout"), "0"), 10, 31)
@@ -135,8 +153,8 @@ func (a *mysqlAddress) configure(u *url.URL) error {
 	}
 	c.Timeout, c.ReadTimeout = time.Duration(connecting)*time.Millisecond, time.Duration(waiting)*time.Millisecond
 	c.WriteTimeout = c.ReadTimeout
-	a.zeroDates = strings.ToLower(strings.ReplaceAll(cmp.Or(p.Get("zeroDateTimeBehavior"), "exception"), "_", ""))
-	if !slices.Contains([]string{"exception", "converttonull", "round"}, a.zeroDates) {
+	a.ZeroDates = strings.ToLower(strings.ReplaceAll(cmp.Or(p.Get("zeroDateTimeBehavior"), "exception"), "_", ""))
+	if !slices.Contains([]string{"exception", "converttonull", "round"}, a.ZeroDates) {
 		return errors.New("the parameter zeroDateTimeBehavior must be EXCEPTION, CONVERT_TO_NULL or ROUND")
 	}
 	if strings.Contains(strings.ToLower(p.Get("sessionVariables")), "time_zone") {
@@ -146,7 +164,7 @@ func (a *mysqlAddress) configure(u *url.URL) error {
 }
 
 // chooseTLS sets the mode. A parameter that asks for TLS never leaves a way to plain text, although useSSL=true does so in Java.
-func (a *mysqlAddress) chooseTLS(mariadb bool) error {
+func (a *Address) chooseTLS(mariadb bool) error {
 	p := a.parameters
 	trusts := p.Has("trustCertificateKeyStoreUrl")
 	verifies := a.on("verifyServerCertificate") || trusts && !a.off("verifyServerCertificate")
@@ -154,23 +172,23 @@ func (a *mysqlAddress) chooseTLS(mariadb bool) error {
 		p.Has("tlsVersions") && !a.off("useSSL")
 	switch {
 	case p.Has("sslMode"):
-		a.sslMode = sslModes[strings.ToUpper(strings.ReplaceAll(p.Get("sslMode"), "-", "_"))]
+		a.SSLMode = sslModes[strings.ToUpper(strings.ReplaceAll(p.Get("sslMode"), "-", "_"))]
 	case a.off("useSSL"):
-		a.sslMode = "DISABLED"
+		a.SSLMode = "DISABLED"
 	case !asks:
-		a.sslMode = "PREFERRED"
+		a.SSLMode = "PREFERRED"
 	case a.on("trustServerCertificate"), !mariadb && !verifies:
-		a.sslMode = "REQUIRED"
+		a.SSLMode = "REQUIRED"
 	case !mariadb || a.on("disableSslHostnameVerification"):
-		a.sslMode = "VERIFY_CA"
+		a.SSLMode = "VERIFY_CA"
 	default:
-		a.sslMode = "VERIFY_IDENTITY"
+		a.SSLMode = "VERIFY_IDENTITY"
 	}
-	plain := a.sslMode == "DISABLED" || a.sslMode == "PREFERRED"
+	plain := a.SSLMode == "DISABLED" || a.SSLMode == "PREFERRED"
 	switch {
-	case a.sslMode == "":
+	case a.SSLMode == "":
 		return errors.New("the parameter sslMode must be DISABLED, PREFERRED, REQUIRED, VERIFY_CA or VERIFY_IDENTITY")
-	case plain && asks, verifies && a.sslMode == "REQUIRED":
+	case plain && asks, verifies && a.SSLMode == "REQUIRED":
 		return errors.New("one parameter asks for TLS or a verified server, and another does without; set sslMode=VERIFY_CA, or remove one")
 	case plain && a.off("allowPublicKeyRetrieval"):
 		return errors.New("allowPublicKeyRetrieval=false is supported only with TLS; set sslMode=REQUIRED, or remove it")
@@ -179,12 +197,12 @@ func (a *mysqlAddress) chooseTLS(mariadb bool) error {
 }
 
 // tlsConfig reads the stores. It returns nil for plain text.
-func (a *mysqlAddress) tlsConfig() (*tls.Config, error) {
-	if a.sslMode == "DISABLED" {
+func (a *Address) tlsConfig(host string) (*tls.Config, error) {
+	if a.SSLMode == "DISABLED" {
 		return nil, nil
 	}
 	var c connect.Config
-	for name, key := range mysqlStores {
+	for name, key := range storeKeys {
 		value := a.parameters.Get(name)
 		if strings.HasSuffix(key, ".location") {
 			value = strings.TrimPrefix(strings.TrimPrefix(value, "file://"), "file:")
@@ -196,15 +214,27 @@ func (a *mysqlAddress) tlsConfig() (*tls.Config, error) {
 	if found := ssl.Keys("").Review(c.Map()); len(found) > 0 {
 		return nil, errors.New(found[0].Message)
 	}
-	if a.sslMode == "VERIFY_CA" {
+	if a.SSLMode == "VERIFY_CA" {
 		c = c.With("ssl.endpoint.identification.algorithm", "")
 	}
 	t, err := ssl.Config(c, "")
-	if err == nil && !strings.HasPrefix(a.sslMode, "VERIFY") {
+	if err != nil {
+		return nil, err
+	}
+	if !strings.HasPrefix(a.SSLMode, "VERIFY") {
 		t.InsecureSkipVerify = true
 	}
+	t.ServerName, _, err = net.SplitHostPort(host)
 	return t, err
 }
 
-func (a *mysqlAddress) database() string { return a.config.DBName }
-func (a *mysqlAddress) isReadOnly() bool { return false }
+// Flag reads a boolean parameter of a JDBC URL, in any case. One without a value is true.
+func Flag(name, value string) (bool, error) {
+	switch strings.ToLower(value) {
+	case "", "true":
+		return true, nil
+	case "false":
+		return false, nil
+	}
+	return false, fmt.Errorf("the parameter %s must be true or false", name)
+}
