@@ -1,0 +1,163 @@
+package binlog
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"math/bits"
+
+	"github.com/klauspost/compress/zstd"
+)
+
+const (
+	// payloadHeadSize is how much of a payload is read at once. The checksum of one that fits is verified before its first event.
+	payloadHeadSize = 512 << 10
+
+	windowLogMin  = 17        // a block must fit
+	windowSizeMax = 128 << 20 // that of zstd's highest level
+
+	withZstd     = 0
+	uncompressed = 255
+)
+
+// payload reads a transaction that MySQL has compressed. Its events have neither checksums nor offsets.
+//
+//	for each field: type │ length │ value, all length-encoded │ 0 │ the events in one zstd frame
+type payload struct {
+	left  int64 // the inflated bytes of the events that have not begun
+	inner frame
+
+	buffer []byte
+	stored storedBytes
+	zstd   *zstd.Decoder
+	events io.Reader // zstd or stored
+}
+
+// storedBytes are the bytes of a payload: first those in memory, and then those in the connection.
+type storedBytes struct {
+	head bytes.Reader
+	tail *frame
+}
+
+func (s *storedBytes) Read(p []byte) (int, error) {
+	if s.head.Len() > 0 {
+		return s.head.Read(p)
+	}
+	return s.tail.Read(p)
+}
+
+// Read reads inflated bytes. It tells a lost connection from damaged data, which zstd reports alike.
+func (p *payload) Read(b []byte) (int, error) {
+	n, err := p.events.Read(b)
+	switch {
+	case err == nil:
+		return n, nil
+	case p.stored.tail.failed != nil:
+		return n, p.stored.tail.failed
+	}
+	return n, fmt.Errorf("%w: zstd: %v", ErrCorrupt, err)
+}
+
+// readPayload opens a payload, and reads its first event.
+func (r *Reader) readPayload(f *frame) error {
+	p := &r.payload
+	if f == &p.inner {
+		return errMalformed
+	}
+	if p.buffer == nil {
+		p.buffer = make([]byte, payloadHeadSize)
+	}
+	c := cursor{rest: p.buffer[:min(f.left, payloadHeadSize)]}
+	err := f.fill(c.rest)
+	if err == nil && f.left == 0 {
+		err = f.finish(nil)
+	}
+	if err != nil {
+		return err
+	}
+	method, size := c.payloadFields()
+	p.stored.head.Reset(c.rest)
+	p.stored.tail = f
+	switch {
+	case c.bad:
+		return errMalformed
+	case method == uncompressed:
+		p.left, p.events = int64(len(c.rest))+f.left, &p.stored
+	case method == withZstd:
+		p.left = size
+		if err := p.openZstd(c.rest, &r.memory); err != nil {
+			return err
+		}
+	default:
+		r.event.Kind, r.event.Reason = Incident, fmt.Sprintf("a transaction is compressed with the unknown method %d", method)
+		return nil
+	}
+	return r.readInner()
+}
+
+func (c *cursor) payloadFields() (method uint64, size int64) {
+	const methodField, sizeField = 2, 3
+	for field := c.packed(); field != 0; field = c.packed() {
+		switch value := (cursor{rest: c.field()}); field {
+		case methodField:
+			method = value.packed()
+		case sizeField:
+			size = int64(value.packed())
+		}
+	}
+	return method, size
+}
+
+// openZstd reserves the window of the frame that begins in head. The server declares the window of its compression level even for
+// a small transaction. No match reaches back beyond the start of the data, so the declared size is first lowered to that.
+func (p *payload) openZstd(head []byte, m *memory) (err error) {
+	const descriptorAt, exponentBase = 5, 10 // RFC 8878, 3.1.1.1.2
+	var header zstd.Header
+	if header.Decode(head) != nil || header.Skippable || p.left <= 0 {
+		return errMalformed
+	}
+	window := header.WindowSize
+	if header.SingleSegment {
+		window = header.FrameContentSize
+	} else if log := max(bits.Len64(uint64(p.left)), windowLogMin); 1<<log < window {
+		window, head[descriptorAt] = 1<<log, byte(log-exponentBase)<<3
+	}
+	if window > windowSizeMax {
+		return errMalformed
+	}
+	if window > 1<<windowLogMin {
+		if err := m.hold(forPayload, 2*int(window)); err != nil { // the decoder has room for two
+			return err
+		}
+		p.zstd = nil
+	}
+	if p.zstd == nil { // without concurrency it has no goroutine, and needs no Close
+		limit := zstd.WithDecoderMaxWindow(max(window, 1<<windowLogMin))
+		if p.zstd, err = zstd.NewReader(nil, limit, zstd.WithDecoderConcurrency(1), zstd.WithDecoderLowmem(false)); err != nil {
+			return err
+		}
+	}
+	p.events = p.zstd
+	return p.zstd.Reset(&p.stored)
+}
+
+// readInner reads the next event of the payload.
+func (r *Reader) readInner() error {
+	p, f := &r.payload, &r.payload.inner
+	if err := f.begin(p, false); err != nil {
+		return err
+	}
+	if p.left -= f.size; p.left < 0 {
+		return errMalformed
+	}
+	r.event.At, r.event.End = r.at, r.end
+	if err := r.read(f); err != nil {
+		return err
+	}
+	err := f.finish(r.discarded[:])
+	if p.left == 0 && r.memory.held[forPayload] > 0 {
+		p.zstd, p.events = nil, nil
+		r.memory.release(forPayload)
+	}
+	return err
+}
