@@ -30,7 +30,6 @@ var (
 		"The first part of the name of the heartbeat topic.", connect.Check(checkTopicPart), connect.Formerly("heartbeat.topics.prefix"))
 	heartbeatName = connect.Optional("topic.heartbeat.name", "", "The whole name of the heartbeat topic.", connect.Check(checkTopicPart))
 
-	schemaLists  = oldLists("schema", "schemas")
 	tableLists   = oldLists("table", "tables, as schema.table,")
 	columnLists  = oldLists("column", "columns, as schema.table.column,")
 	messageLists = newLists("message.prefix", "prefixes of messages")
@@ -61,19 +60,37 @@ var (
 			"unless its column is NOT NULL or in the key.", connect.AnyCase("fail", "warn", "skip"))
 )
 
-// Config has the keys that New reads.
-var Config = connect.ConfigDef{
-	TopicPrefix, topicDelimiter, transactionTopic, heartbeatPrefix, heartbeatName,
-	schemaLists.include, schemaLists.exclude, tableLists.include, tableLists.exclude,
-	columnLists.include, columnLists.exclude, messageLists.include, messageLists.exclude,
+// Dialect has what differs between Debezium's connectors.
+type Dialect struct {
+	Name    string            // in records
+	Config  connect.ConfigDef // the keys that New reads
+	schemas lists
+}
+
+// The dialects. A database of MySQL or MariaDB is what this package calls a schema.
+var (
+	PostgreSQL = newDialect("postgresql", "schema", "SchemaTopicNamingStrategy", messageLists.include, messageLists.exclude)
+	MySQL      = newDialect("mysql", "database", "DefaultTopicNamingStrategy")
+	MariaDB    = &Dialect{"mariadb", MySQL.Config, MySQL.schemas}
+)
+
+func newDialect(name, schema, naming string, own ...connect.Setting) *Dialect {
+	schemas := oldLists(schema, schema+"s")
+	return &Dialect{name, slices.Concat(connect.ConfigDef{
+		TopicPrefix, topicDelimiter, transactionTopic, heartbeatPrefix, heartbeatName,
+		schemas.include, schemas.exclude, tableLists.include, tableLists.exclude, columnLists.include, columnLists.exclude,
+		connect.Refused("topic.naming.strategy", "Rename topics with the transform RegexRouter or ByLogicalTableRouter.",
+			"io.debezium.schema."+naming),
+	}, own, recordKeys), schemas}
+}
+
+var recordKeys = connect.ConfigDef{
 	keyColumns, typedColumns, typedTypes, tombstones, skippedOps, skipUnchanged, transactions, contextHeaders,
 	schemaNames, fieldNames, failureMode,
 	connect.Family("column.truncate.to.*.chars", "Regular expressions for columns of text or bytes that are cut to this length."),
 	connect.Family("column.mask.with.*.chars", "Regular expressions for columns of text that become this many asterisks."),
 	connect.Family("column.mask.hash.*",
 		"column.mask.hash[.v2].ALGORITHM.with.salt.SALT has regular expressions for columns of text that become their hash."),
-	connect.Refused("topic.naming.strategy", "Rename topics with the transform RegexRouter or ByLogicalTableRouter.",
-		"io.debezium.schema.SchemaTopicNamingStrategy"),
 	connect.Refused("transaction.metadata.factory", "Remove the key.", "io.debezium.pipeline.txmetadata.DefaultTransactionMetadataFactory"),
 	connect.Refused("sanitize.field.names", "Set field.name.adjustment.mode=avro instead.", "false"),
 	connect.Ignored("topic.cache.size", "Each table keeps the name of its topic."),

@@ -12,6 +12,8 @@ import (
 	"github.com/millrace-io/millrace/connect"
 )
 
+var dialect = &Dialect{"test", PostgreSQL.Config, PostgreSQL.schemas}
+
 var (
 	now    = time.Unix(1, 2003)
 	source = connect.StringValue("here")
@@ -54,7 +56,7 @@ func must[T any](v T, err error) T {
 
 func newFrame(text string) (*Frame, *strings.Builder) {
 	log := new(strings.Builder)
-	return must(New(must(Config.Parse(settings(text))), "test", connect.StringSchema, slog.New(slog.NewTextHandler(log, nil)))), log
+	return must(New(must(dialect.Config.Parse(settings(text))), dialect, connect.StringSchema, slog.New(slog.NewTextHandler(log, nil)))), log
 }
 
 // cells reads texts between commas, where - is NULL and ~ is unchanged.
@@ -287,28 +289,28 @@ func TestRefusals(t *testing.T) {
 		"column.mask.with.999999999.chars=a":        "at most",
 		"column.mask.hash.CRC.with.salt.secret=a":   "column.mask.hash.CRC.with: choose one of",
 	} {
-		_, err := Config.Parse(settings(text))
-		expectPart(t, fmt.Sprint(err, Config.Review(settings(text))), part)
+		_, err := dialect.Config.Parse(settings(text))
+		expectPart(t, fmt.Sprint(err, dialect.Config.Review(settings(text))), part)
 	}
 }
 
 func TestTheNamesOfDebezium1ActInItsFiles(t *testing.T) {
 	props := map[string]string{"database.server.name": "old", "table.whitelist": "public.a", "column.blacklist": ".*secret"}
-	c := must(Config.Parse(props))
-	f := must(New(c, "test", connect.StringSchema, nil))
+	c := must(dialect.Config.Parse(props))
+	f := must(New(c, dialect, connect.StringSchema, nil))
 	got := fmt.Sprint(f.TopicOf("public", "a"), f.Captures("public", "a"), f.Captures("public", "b"),
 		f.CapturesColumn("public", "a", "secret"))
-	expect(t, "an old file", got+List(c, "table.include.list")+fmt.Sprint(Config.Review(props)), "old.public.atrue false falsepublic.a[]")
+	expect(t, "an old file", got+List(c, "table.include.list")+fmt.Sprint(dialect.Config.Review(props)), "old.public.atrue false falsepublic.a[]")
 	props["topic.prefix"] = "new"
-	expect(t, "a new file", List(must(Config.Parse(props)), "table.include.list"), "")
-	_, err := New(must(Config.Parse(nil)), "test", connect.StringSchema, nil)
+	expect(t, "a new file", List(must(dialect.Config.Parse(props)), "table.include.list"), "")
+	_, err := New(must(dialect.Config.Parse(nil)), dialect, connect.StringSchema, nil)
 	expectPart(t, fmt.Sprint(err), `"topic.prefix" is required`)
 }
 
 func FuzzSettings(f *testing.F) {
 	f.Add(`message.key.columns=.*:v,n table.include.list=a\,b column.truncate.to.0.chars=.* column.mask.hash.MD5.with.salt.s=x`)
 	f.Fuzz(func(t *testing.T, text string) {
-		if c, err := Config.Parse(settings(text)); err != nil || checkMasks(c) != nil {
+		if c, err := dialect.Config.Parse(settings(text)); err != nil || checkMasks(c) != nil {
 			return
 		}
 		frame, _ := newFrame(text)

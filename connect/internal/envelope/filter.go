@@ -1,6 +1,7 @@
 package envelope
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -88,9 +89,9 @@ func listOf(key *connect.Key[string], c connect.Config) string {
 	return text
 }
 
-// List returns the text of a list of schemas or tables, such as table.include.list.
+// List returns the text of a list of schemas, databases or tables, such as table.include.list.
 func List(c connect.Config, name string) string {
-	return listOf(Config.Find(name).(*connect.Key[string]), c)
+	return listOf(cmp.Or(PostgreSQL.Config.Find(name), MySQL.Config.Find(name)).(*connect.Key[string]), c)
 }
 
 // WantsMessages reports whether the lists may let a message pass.

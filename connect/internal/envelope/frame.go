@@ -67,12 +67,12 @@ type Frame struct {
 	message messageSchemas
 }
 
-// New reads the keys of Config. connector is Debezium's name of the database, such as postgresql. source is the schema of the field source.
-func New(c connect.Config, connector string, source *connect.Schema, log *slog.Logger) (f *Frame, err error) {
+// New reads the keys of a dialect. source is the schema of the field source.
+func New(c connect.Config, d *Dialect, source *connect.Schema, log *slog.Logger) (f *Frame, err error) {
 	r := patternReader{c: c}
 	f = &Frame{
-		log: log, connector: connector, prefix: TopicPrefix.Get(c), delimiter: topicDelimiter.Get(c), source: source,
-		schemas: r.filter(schemaLists), tables: r.filter(tableLists), columns: r.filter(columnLists), messages: r.filter(messageLists),
+		log: log, connector: d.Name, prefix: TopicPrefix.Get(c), delimiter: topicDelimiter.Get(c), source: source,
+		schemas: r.filter(d.schemas), tables: r.filter(tableLists), columns: r.filter(columnLists), messages: r.filter(messageLists),
 		typedColumns: r.patterns(typedColumns), typedTypes: r.patterns(typedTypes),
 		schemaNames: adjustment(schemaNames.Get(c)), fieldNames: adjustment(fieldNames.Get(c)),
 		skipped: skippedOps.Get(c), tombstones: tombstones.Get(c), skipUnchanged: skipUnchanged.Get(c),
@@ -90,7 +90,7 @@ func New(c connect.Config, connector string, source *connect.Schema, log *slog.L
 		f.headers = []connect.Header{
 			{Key: "__debezium.context.connectorLogicalName", Value: connect.String(f.prefix)},
 			{Key: "__debezium.context.taskId", Value: connect.String("0")},
-			{Key: "__debezium.context.connectorName", Value: connect.String(connector)},
+			{Key: "__debezium.context.connectorName", Value: connect.String(d.Name)},
 			{Key: "__debezium.context.runId", Value: connect.String(randomUUID())},
 		}
 	}

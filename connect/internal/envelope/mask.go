@@ -127,7 +127,7 @@ func hashMask(algorithm, salt string, serialized bool) (mask, error) {
 			h.Write([]byte(v.Str()))
 		}
 		sum := hex.EncodeToString(h.Sum(nil))
-		return truncate(connect.StringValue(sum), cmp.Or(c.Length, len(sum)))
+		return truncate(connect.StringValue(sum), cmp.Or(max(c.Length, 0), len(sum)))
 	}}, nil
 }
 

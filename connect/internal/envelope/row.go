@@ -1,9 +1,12 @@
 package envelope
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/millrace-io/millrace/connect"
 )
@@ -19,6 +22,11 @@ type Row []connect.Value
 
 // ErrStale is the class of an error of Column.Decode that a newer description of the table cures. Row always returns such an error.
 var ErrStale = errors.New("the description of the table is out of date")
+
+// Caution is an error of Column.Decode whose value is Debezium's, but may surprise the user. Row logs it once for each column.
+type Caution string
+
+func (c Caution) Error() string { return string(c) }
 
 var errUnavailable = errors.New("an update lacks a large value that did not change, and its type has no placeholder")
 
@@ -50,6 +58,13 @@ func (w *Writer) Row(cells []Cell) (Row, error) {
 
 // report returns the error of a cell, or logs it if the record may have the substitute.
 func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err error) error {
+	if caution, is := errors.AsType[Caution](err); is {
+		if !slices.Contains(w.cautioned, at) {
+			w.cautioned = append(w.cautioned, at)
+			w.frame.log.Warn(string(caution), "table", w.id, "column", w.columns[at].Name, "key", w.KeyText(cells))
+		}
+		return nil
+	}
 	c, key := &w.columns[at], w.KeyText(cells)
 	if w.frame.strict || w.inKey(at) || substitute.IsNull() && !c.Zero.IsNull() || errors.Is(err, ErrStale) {
 		return fmt.Errorf("table %s, column %s, key %s: %w", w.id, c.Name, key, err)
@@ -71,6 +86,9 @@ func (w *Writer) KeyText(cells []Cell) string {
 	parts := make([]string, len(w.key.fields))
 	for i, f := range w.key.fields {
 		parts[i] = fmt.Sprintf("%s=%.200s", f.Name, cells[f.at].Text)
+		if !utf8.Valid(cells[f.at].Text) || bytes.IndexByte(cells[f.at].Text, 0) >= 0 {
+			parts[i] = fmt.Sprintf("%s=0x%.100x", f.Name, cells[f.at].Text)
+		}
 	}
 	return "(" + strings.Join(parts, ", ") + ")"
 }

@@ -3,6 +3,7 @@ package envelope
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,8 +33,11 @@ type Column struct {
 	Omitted     bool          // an old row may have null in place of the value
 
 	TypeName      string // as the database declares it
-	Length, Scale int
+	Length, Scale int    // or Undeclared
 }
+
+// Undeclared is the length or the scale of a column that has none.
+const Undeclared = math.MinInt
 
 // Writer makes the records of one version of a table.
 type Writer struct {
@@ -45,7 +49,8 @@ type Writer struct {
 	key, value projection
 	envelope   *connect.Schema
 
-	warnedOfKey bool // see oldKey
+	warnedOfKey bool  // see oldKey
+	cautioned   []int // the columns whose Caution is logged
 	// partialKeys are the schemas of oldKey, by the columns that a row lacks. A converter asks its registry about each new pointer.
 	partialKeys map[string]*connect.Schema
 }
@@ -140,7 +145,7 @@ func (w *Writer) addMask(f *field) error {
 	for _, m := range w.frame.masks {
 		if ok, err := m.columns.Match(w.id + "." + f.Name); err != nil {
 			return err
-		} else if !ok || m.cuts && f.Length <= m.length {
+		} else if !ok || m.cuts && f.Length != Undeclared && f.Length <= m.length {
 			continue
 		}
 		f.schema = f.schema.WithParams(m.param)
@@ -168,8 +173,14 @@ func (w *Writer) addType(f *field) error {
 	byType, errType := w.frame.typedTypes.Match(w.id + "." + f.TypeName)
 	if byName || byType {
 		const prefix = "__debezium.source.column."
-		f.schema = f.schema.WithParam(prefix+"type", strings.ToUpper(f.TypeName)).WithParam(prefix+"length", strconv.Itoa(f.Length)).
-			WithParam(prefix+"scale", strconv.Itoa(f.Scale)).WithParam(prefix+"name", f.Name)
+		f.schema = f.schema.WithParam(prefix+"type", strings.ToUpper(f.TypeName))
+		if f.Length != Undeclared {
+			f.schema = f.schema.WithParam(prefix+"length", strconv.Itoa(f.Length))
+		}
+		if f.Scale != Undeclared {
+			f.schema = f.schema.WithParam(prefix+"scale", strconv.Itoa(f.Scale))
+		}
+		f.schema = f.schema.WithParam(prefix+"name", f.Name)
 	}
 	return errors.Join(errName, errType)
 }

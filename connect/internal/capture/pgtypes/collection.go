@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture/logical"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
@@ -40,7 +41,7 @@ func (m *Mapping) array(element *Type, modifier int32) codec {
 		}
 		items := r.items(1)
 		if !r.done() {
-			return malformed(text, "an array")
+			return logical.Malformed(text, "an array")
 		}
 		if !schema.IsOptional() && slices.ContainsFunc(items, connect.Value.IsNull) {
 			items, r.err = slices.DeleteFunc(items, connect.Value.IsNull), cmp.Or(r.err, errNullItem)
@@ -79,7 +80,7 @@ func (r *arrayReader) items(dimension int) (items []connect.Value) {
 func (m *Mapping) unavailableArray(item codec) connect.Value {
 	var items []connect.Value
 	switch {
-	case item.schema == uuidSchema:
+	case item.schema == logical.UUID:
 		items = append(items, connect.StringValue(envelope.UUID(md5.Sum(m.placeholder), 3)))
 	case item.schema.Type() == connect.TypeInt32:
 		for _, b := range m.placeholder {
@@ -101,7 +102,7 @@ func (m *Mapping) unavailableArray(item codec) connect.Value {
 func (m *Mapping) hstore() codec {
 	schema, value := connect.MapOf(connect.StringSchema, connect.StringSchema.Optional()), connect.MapValue
 	if m.hstoreMode == "json" {
-		schema = jsonSchema
+		schema = logical.JSON
 		value = func(entries ...connect.Entry) connect.Value {
 			return connect.StringValue(string(connect.MapValue(entries...).AppendJSON(nil)))
 		}
@@ -120,7 +121,7 @@ func (m *Mapping) hstore() codec {
 			entries = append(entries, e)
 		}
 		if !s.done() {
-			return malformed(text, "an hstore")
+			return logical.Malformed(text, "an hstore")
 		}
 		return value(connect.HashOrder(entries)...), nil
 	}}
@@ -128,19 +129,19 @@ func (m *Mapping) hstore() codec {
 
 // vector reads pgvector's [1,2.5].
 func vector(name string, item codec) codec {
-	return codec{schema: named(connect.ArrayOf(item.schema), name), zero: "[]", decode: func(text []byte) (connect.Value, error) {
+	return codec{schema: logical.Named(connect.ArrayOf(item.schema), name), zero: "[]", decode: func(text []byte) (connect.Value, error) {
 		var items []connect.Value
 		s := scanner{rest: text}
 		s.list("[", ",", "]", func() { items = append(items, s.value(item, ",]")) })
 		if !s.done() {
-			return malformed(text, "a vector")
+			return logical.Malformed(text, "a vector")
 		}
 		return connect.ArrayValue(items...), nil
 	}}
 }
 
 var (
-	sparseIndex  = integer(connect.Int16Schema, connect.Int16Value)
+	sparseIndex  = number(logical.Int16)
 	sparseSchema = envelope.Struct("io.debezium.data.SparseDoubleVector", envelope.Field("dimensions", connect.Int16Schema),
 		envelope.Field("vector", connect.MapOf(connect.Int16Schema, connect.Float64Schema))).WithDoc("Sparse double vector")
 )
@@ -157,5 +158,5 @@ var sparseVector = codec{schema: sparseSchema, zero: "{}/0", decode: func(text [
 	if dimensions := s.value(sparseIndex, ""); s.done() {
 		return connect.StructValue(sparseSchema, dimensions, connect.MapValue(entries...)), nil
 	}
-	return malformed(text, "a sparse vector of at most 32767 dimensions")
+	return logical.Malformed(text, "a sparse vector of at most 32767 dimensions")
 }}

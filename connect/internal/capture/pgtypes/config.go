@@ -5,19 +5,16 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture/logical"
 )
 
 var (
-	decimalMode = connect.Optional("decimal.handling.mode", "precise",
-		"The form of numeric and money: Kafka's Decimal (precise), a double, or a string.", connect.AnyCase("precise", "double", "string"))
 	timeMode = connect.Optional("time.precision.mode", "adaptive",
 		"The form of date, time and timestamp: in the unit that the column needs (adaptive), Kafka's types in milliseconds (connect), "+
 			"ISO 8601 text (isostring), or in a fixed unit.",
 		connect.AnyCase("adaptive", "adaptive_time_microseconds", "connect", "isostring", "microseconds", "nanoseconds"))
 	intervalMode = connect.Optional("interval.handling.mode", "numeric",
 		"The form of interval: microseconds (numeric), or ISO 8601 text (string).", connect.AnyCase("numeric", "string"))
-	binaryMode = connect.Optional("binary.handling.mode", "bytes", "The form of bytea: bytes, or text in one of three encodings.",
-		connect.AnyCase("bytes", "base64", "base64-url-safe", "hex"))
 	hstoreMode  = connect.Optional("hstore.handling.mode", "json", "The form of hstore: JSON text, or a map.", connect.AnyCase("json", "map"))
 	moneyDigits = connect.Optional[int16]("money.fraction.digits", 2, "The digits of money after the point.",
 		connect.AtLeast(0), connect.AtMost(18))
@@ -29,7 +26,9 @@ var (
 )
 
 // Config has the keys that New reads.
-var Config = connect.ConfigDef{decimalMode, timeMode, intervalMode, binaryMode, hstoreMode, moneyDigits, unknownTypes, placeholder}
+var Config = connect.ConfigDef{
+	logical.DecimalMode, timeMode, intervalMode, logical.BinaryMode, hstoreMode, moneyDigits, unknownTypes, placeholder,
+}
 
 // Session has the run-time parameters under which the server writes the texts that this package reads.
 var Session = map[string]string{

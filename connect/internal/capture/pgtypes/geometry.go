@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/envelope"
+	"github.com/millrace-io/millrace/connect/internal/capture/logical"
 )
 
 // Geometries are written in the well-known binary form (WKB). PostGIS adds the reference system if the type has the flag hasSRID.
@@ -22,25 +22,6 @@ const (
 	hasSRID    = 0x20000000
 )
 
-var (
-	wkbField  = envelope.Field("wkb", connect.BytesSchema)
-	sridField = envelope.Field("srid", connect.Int32Schema.Optional())
-
-	pointSchema = shapeSchema("Point", "Geometry (POINT)", double("x"), double("y"),
-		envelope.Field("wkb", connect.BytesSchema.Optional()), sridField)
-	circleSchema    = shapeSchema("Circle", "Geometry (CIRCLE)", envelope.Field("center", pointSchema), double("radius")).Optional()
-	lineSchema      = shapeSchema("Line", "Geometry (LINE)", double("a"), double("b"), double("c")).Optional()
-	geographySchema = shapeSchema("Geography", "Geography", wkbField, sridField)
-	geometrySchema  = shapeSchema("Geometry", "Geometry", wkbField, sridField,
-		envelope.Field("extensions", connect.MapOf(connect.StringSchema, connect.StringSchema).Optional())).WithVersion(2).Optional()
-)
-
-func shapeSchema(name, doc string, fields ...connect.Field) *connect.Schema {
-	return envelope.Struct("io.debezium.data.geometry."+name, fields...).WithDoc(doc)
-}
-
-func double(name string) connect.Field { return envelope.Field(name, connect.Float64Schema) }
-
 // figure is the text of one of PostgreSQL's geometric types: its first bracket, and its numbers.
 type figure struct {
 	bracket byte
@@ -48,13 +29,13 @@ type figure struct {
 }
 
 var shapes = map[string]codec{
-	"point":   shape(pointSchema, "0,0", 2, figure.point),
-	"circle":  shape(circleSchema, "0,0,0", 3, figure.circle),
-	"line":    shape(lineSchema, "0,1,0", 3, figure.line),
-	"lseg":    shape(geometrySchema, "0,0,1,0", 4, figure.segment),
-	"box":     shape(geometrySchema, "0,0,1,1", 4, figure.box),
-	"path":    shape(geometrySchema, "0,0,1,0", 2, figure.path),
-	"polygon": shape(geometrySchema, "0,0,1,0,0,1", 2, figure.polygon),
+	"point":   shape(logical.Point, "0,0", 2, figure.point),
+	"circle":  shape(logical.Circle, "0,0,0", 3, figure.circle),
+	"line":    shape(logical.Line, "0,1,0", 3, figure.line),
+	"lseg":    shape(logical.Geometry, "0,0,1,0", 4, figure.segment),
+	"box":     shape(logical.Geometry, "0,0,1,1", 4, figure.box),
+	"path":    shape(logical.Geometry, "0,0,1,0", 2, figure.path),
+	"polygon": shape(logical.Geometry, "0,0,1,0,0,1", 2, figure.polygon),
 }
 
 // shape reads numbers between brackets and commas, such as <(1,2),3>.
@@ -69,18 +50,18 @@ func shape(s *connect.Schema, zero string, numbersMin int, value func(figure) co
 			numbers = append(numbers, v)
 		}
 		if len(numbers) < numbersMin {
-			return malformed(text, "a geometric value")
+			return logical.Malformed(text, "a geometric value")
 		}
 		return value(figure{text[0], numbers}), nil
 	}}
 }
 
 func (f figure) point() connect.Value {
-	return connect.StructValue(pointSchema, f.n[0], f.n[1], wellKnown(wkbPoint, f.n[:2]...))
+	return connect.StructValue(logical.Point, f.n[0], f.n[1], wellKnown(wkbPoint, f.n[:2]...))
 }
 
-func (f figure) circle() connect.Value { return connect.StructValue(circleSchema, f.point(), f.n[2]) }
-func (f figure) line() connect.Value   { return connect.StructValue(lineSchema, f.n[:3]...) }
+func (f figure) circle() connect.Value { return connect.StructValue(logical.Circle, f.point(), f.n[2]) }
+func (f figure) line() connect.Value   { return connect.StructValue(logical.Line, f.n[:3]...) }
 func (f figure) segment() connect.Value {
 	return geometry(wellKnown(wkbLine, f.n...), label("type", "lseg"))
 }
@@ -111,7 +92,7 @@ func label(key, value string) connect.Entry {
 }
 
 func geometry(wkb connect.Value, labels ...connect.Entry) connect.Value {
-	return connect.StructValue(geometrySchema, wkb, connect.Value{}, connect.MapValue(labels...))
+	return connect.StructValue(logical.Geometry, wkb, connect.Value{}, connect.MapValue(labels...))
 }
 
 func wellKnown(kind uint32, coordinates ...connect.Value) connect.Value {
@@ -135,7 +116,7 @@ func postGIS(s *connect.Schema) codec {
 	return codec{schema: s, zero: emptyCollection, decode: func(text []byte) (connect.Value, error) {
 		wkb, err := hex.AppendDecode(nil, text)
 		if err != nil || len(wkb) < 9 {
-			return malformed(text, "a geometry")
+			return logical.Malformed(text, "a geometry")
 		}
 		var order binary.ByteOrder = binary.BigEndian
 		if wkb[0] == 1 {

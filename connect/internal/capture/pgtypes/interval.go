@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture/logical"
 )
 
 // secondsPerMonth is a twelfth of 365.25 days.
@@ -34,9 +35,9 @@ func (s *scanner) interval() (v interval) {
 
 func (m *Mapping) interval() codec {
 	if m.intervalMode == "string" {
-		return codec{schema: named(connect.StringSchema, "time.Interval"), decode: decodeIntervalText}
+		return codec{schema: logical.Named(connect.StringSchema, "time.Interval"), decode: decodeIntervalText}
 	}
-	return codec{schema: named(connect.Int64Schema, "time.MicroDuration"), decode: decodeIntervalMicros}
+	return codec{schema: logical.Named(connect.Int64Schema, "time.MicroDuration"), decode: decodeIntervalMicros}
 }
 
 func decodeIntervalMicros(text []byte) (connect.Value, error) {
@@ -44,7 +45,7 @@ func decodeIntervalMicros(text []byte) (connect.Value, error) {
 	v := s.interval()
 	seconds := (v.years*12+v.months)*secondsPerMonth + v.days*secondsPerDay + v.seconds
 	if !s.done() || max(seconds, -seconds) >= math.MaxInt64/1_000_000 {
-		return malformed(text, "an interval that fits 64 bits of microseconds; interval.handling.mode=string keeps it")
+		return logical.Malformed(text, "an interval that fits 64 bits of microseconds; interval.handling.mode=string keeps it")
 	}
 	return connect.Int64Value(seconds*1e6 + v.micros), nil
 }
@@ -56,7 +57,7 @@ func decodeIntervalText(text []byte) (connect.Value, error) {
 	s := scanner{rest: text}
 	v := s.interval()
 	if !s.done() {
-		return malformed(text, "an interval")
+		return logical.Malformed(text, "an interval")
 	}
 	seconds := strconv.FormatFloat(float64(v.seconds%60*1e6+v.micros)/1e6, 'f', -1, 64)
 	return connect.StringValue(fmt.Sprintf("P%dY%dM%dDT%dH%dM%sS", v.years, v.months, v.days, v.seconds/3600, v.seconds/60%60, seconds)), nil

@@ -2,9 +2,8 @@
 package pgtypes
 
 import (
-	"fmt"
-
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture/logical"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
@@ -33,7 +32,8 @@ type Attribute struct {
 
 // Mapping holds the modes that the user chose. It is immutable.
 type Mapping struct {
-	decimalMode, timeMode, intervalMode, binaryMode, hstoreMode string
+	modes                    logical.Modes
+	intervalMode, hstoreMode string
 
 	moneyDigits  int
 	unknownTypes bool
@@ -43,7 +43,7 @@ type Mapping struct {
 // New reads the keys of Config.
 func New(c connect.Config) *Mapping {
 	m := &Mapping{
-		decimalMode: decimalMode.Get(c), timeMode: timeMode.Get(c), intervalMode: intervalMode.Get(c), binaryMode: binaryMode.Get(c),
+		modes: logical.NewModes(c, timeMode), intervalMode: intervalMode.Get(c),
 		hstoreMode: hstoreMode.Get(c), moneyDigits: int(moneyDigits.Get(c)), unknownTypes: unknownTypes.Get(c),
 	}
 	m.placeholder, _ = placeholderBytes(placeholder.Get(c))
@@ -117,11 +117,11 @@ func (m *Mapping) builtin(name string, modifier int32) codec {
 	case "bool":
 		return boolean
 	case "int2":
-		return integer(connect.Int16Schema, connect.Int16Value)
+		return number(logical.Int16)
 	case "int4":
-		return integer(connect.Int32Schema, connect.Int32Value)
+		return number(logical.Int32)
 	case "int8", "oid":
-		return integer(connect.Int64Schema, connect.Int64Value)
+		return number(logical.Int64)
 	case "float4":
 		return float4
 	case "float8":
@@ -134,25 +134,25 @@ func (m *Mapping) builtin(name string, modifier int32) codec {
 		"int4range", "int8range", "numrange", "daterange", "tsrange", "tstzrange":
 		return m.text(connect.StringSchema)
 	case "json", "jsonb":
-		return m.text(jsonSchema)
+		return m.text(logical.JSON)
 	case "xml":
-		return m.text(named(connect.StringSchema, "data.Xml"))
+		return m.text(logical.Named(connect.StringSchema, "data.Xml"))
 	case "uuid":
-		return m.text(uuidSchema)
+		return m.text(logical.UUID)
 	case "tsvector":
-		return m.text(named(connect.StringSchema, "data.Tsvector"))
+		return m.text(logical.Named(connect.StringSchema, "data.Tsvector"))
 	case "bytea":
 		return m.bytea()
 	case "bit", "varbit":
 		return bits(modifier)
 	case "date":
-		return m.date()
+		return instants(m.modes.Date())
 	case "time":
-		return m.time(modifier)
+		return clocks(m.modes.Time(fractionDigits(modifier)))
 	case "timestamp":
-		return m.timestamp(modifier)
+		return instants(m.modes.Timestamp(fractionDigits(modifier)))
 	case "timetz":
-		return zonedTime
+		return clocks(logical.ZonedTime)
 	case "timestamptz":
 		return zonedTimestamp(modifier)
 	case "interval":
@@ -166,13 +166,13 @@ func (m *Mapping) extension(name string) codec {
 	case "citext", "isbn":
 		return m.text(connect.StringSchema)
 	case "ltree":
-		return m.text(named(connect.StringSchema, "data.Ltree"))
+		return m.text(logical.Named(connect.StringSchema, "data.Ltree"))
 	case "hstore":
 		return m.hstore()
 	case "geometry":
-		return postGIS(geometrySchema)
+		return postGIS(logical.Geometry)
 	case "geography":
-		return postGIS(geographySchema)
+		return postGIS(logical.Geography)
 	case "vector":
 		return vector("data.DoubleVector", float8)
 	case "halfvec":
@@ -181,13 +181,4 @@ func (m *Mapping) extension(name string) codec {
 		return sparseVector
 	}
 	return codec{}
-}
-
-// named returns one of Debezium's logical types.
-func named(s *connect.Schema, name string) *connect.Schema {
-	return s.Named("io.debezium." + name).WithVersion(1)
-}
-
-func malformed(text []byte, what string) (connect.Value, error) {
-	return connect.Value{}, fmt.Errorf("%.60q is not %s", string(text), what)
 }

@@ -2,8 +2,6 @@ package pgtypes
 
 import (
 	"errors"
-	"math/big"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -117,18 +115,6 @@ func TestUnknownTypes(t *testing.T) {
 	_, err := columnOf("mood[]", "").Decode([]byte("{new,NULL}"))
 	if unknown, ok := errors.AsType[*UnknownLabel](err); !ok || unknown.Label != "new" || !errors.Is(err, envelope.ErrStale) {
 		t.Errorf("a new label gives %v", err)
-	}
-}
-
-func TestUnscaledAgreesWithBigNumbers(t *testing.T) {
-	random := rand.New(rand.NewPCG(1, 2))
-	for range 5000 {
-		n := new(big.Int).Lsh(big.NewInt(random.Int64N(5)-2), random.UintN(80))
-		n.Add(n, big.NewInt(random.Int64N(3)-1))
-		text := new(big.Rat).SetFrac(n, big.NewInt(1000)).FloatString(3 + random.IntN(3))
-		if v, err := unscaled([]byte(text), 3); err != nil || !v.Equal(connect.DecimalValue(n)) {
-			t.Fatalf("%s: %x, %v", text, v.Bytes(), err)
-		}
 	}
 }
 

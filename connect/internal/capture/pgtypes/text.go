@@ -2,20 +2,14 @@ package pgtypes
 
 import (
 	"bytes"
-	"encoding/base64"
 	"encoding/hex"
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture/logical"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
-)
-
-var (
-	jsonSchema = named(connect.StringSchema, "data.Json")
-	uuidSchema = named(connect.StringSchema, "data.Uuid")
 )
 
 func decodeString(text []byte) (connect.Value, error) { return connect.StringValue(string(text)), nil }
@@ -35,7 +29,7 @@ func enumeration(labels []string) codec {
 	for _, label := range labels {
 		values[label] = connect.StringValue(label)
 	}
-	s := named(connect.StringSchema, "data.Enum").WithParam("allowed", strings.Join(labels, ","))
+	s := logical.Named(connect.StringSchema, "data.Enum").WithParam("allowed", strings.Join(labels, ","))
 	return codec{schema: s, decode: func(text []byte) (connect.Value, error) {
 		if v, ok := values[string(text)]; ok {
 			return v, nil
@@ -45,23 +39,11 @@ func enumeration(labels []string) codec {
 }
 
 // Binary returns a copy of bytes in the form that binary.handling.mode asks for.
-func (m *Mapping) Binary(b []byte) connect.Datum { return m.binary(append([]byte{}, b...)) }
-
-func (m *Mapping) binary(b []byte) connect.Datum {
-	switch m.binaryMode {
-	case "base64":
-		return connect.String(base64.StdEncoding.EncodeToString(b))
-	case "base64-url-safe":
-		return connect.String(base64.URLEncoding.EncodeToString(b))
-	case "hex":
-		return connect.String(hex.EncodeToString(b))
-	}
-	return connect.Bytes(b)
-}
+func (m *Mapping) Binary(b []byte) connect.Datum { return m.modes.Binary(append([]byte{}, b...)) }
 
 // opaque is the codec of include.unknown.datatypes.
 func (m *Mapping) opaque() codec {
-	unavailable := m.binary(m.placeholder)
+	unavailable := m.modes.Binary(m.placeholder)
 	if unavailable.Type() == connect.TypeString {
 		unavailable = connect.String(string(m.placeholder))
 	}
@@ -76,9 +58,9 @@ func (m *Mapping) bytea() codec {
 	c.decode = func(text []byte) (connect.Value, error) {
 		b, err := hex.AppendDecode([]byte{}, bytes.TrimPrefix(text, []byte(`\x`)))
 		if err != nil {
-			return malformed(text, "bytea in hexadecimal digits")
+			return logical.Malformed(text, "bytea in hexadecimal digits")
 		}
-		return m.binary(b).Value, nil
+		return m.modes.Binary(b).Value, nil
 	}
 	return c
 }
@@ -91,14 +73,14 @@ func bits(length int32) codec {
 	if length < 0 {
 		length = math.MaxInt32
 	}
-	s := named(connect.BytesSchema, "data.Bits").WithParam("length", strconv.Itoa(int(length)))
+	s := logical.Bits(int(length))
 	return codec{schema: s, decode: func(text []byte) (connect.Value, error) {
 		digits := bytes.TrimLeft(text, "0")
 		out := make([]byte, (len(digits)+7)/8)
 		for i := range digits {
 			bit := digits[len(digits)-1-i] - '0'
 			if bit > 1 {
-				return malformed(text, "a string of bits")
+				return logical.Malformed(text, "a string of bits")
 			}
 			out[i/8] |= bit << (i % 8)
 		}

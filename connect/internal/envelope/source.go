@@ -1,0 +1,32 @@
+package envelope
+
+import (
+	"github.com/millrace-io/millrace/connect"
+)
+
+// Source returns the schema of the field source: the fields of all connectors, and then those of this one.
+func (d *Dialect) Source(own ...connect.Field) *connect.Schema {
+	text := connect.StringSchema
+	marker := optionalString.Named("io.debezium.data.Enum").WithVersion(1).WithDefault(connect.StringValue("false")).
+		WithParam("allowed", "true,first,first_in_data_collection,last_in_data_collection,last,false,incremental")
+	return Struct("io.debezium.connector."+d.Name+".Source", append([]connect.Field{
+		Field("version", text), Field("connector", text), Field("name", text), Field("ts_ms", connect.Int64Schema), Field("snapshot", marker),
+		Field("db", text), Field("sequence", optionalString), Field("ts_us", optionalInt64), Field("ts_ns", optionalInt64),
+	}, own...)...)
+}
+
+// NonZero returns a number, or null for 0.
+func NonZero(n int64) connect.Value {
+	if n == 0 {
+		return connect.Value{}
+	}
+	return connect.Int64Value(n)
+}
+
+// NonEmpty returns a text, or null for "".
+func NonEmpty(text string) connect.Value {
+	if text == "" {
+		return connect.Value{}
+	}
+	return connect.StringValue(text)
+}
