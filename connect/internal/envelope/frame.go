@@ -139,6 +139,12 @@ func (f *Frame) Rank(schema, table string) int {
 	return slices.IndexFunc(f.tables.include, func(e *javaregex.Expression) bool { ok, _ := e.Match(schema + "." + table); return ok })
 }
 
+// CapturesSchema is Captures for the lists of schemas alone.
+func (f *Frame) CapturesSchema(schema string) bool {
+	ok, _ := f.schemas.passes(schema)
+	return ok
+}
+
 // CapturesColumn is Captures for the lists of columns. A record's key has its columns whatever the lists say.
 func (f *Frame) CapturesColumn(schema, table, column string) bool {
 	ok, _ := f.columns.passes(schema + "." + table + "." + column)

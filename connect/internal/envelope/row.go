@@ -66,7 +66,7 @@ func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err erro
 		return nil
 	}
 	c, key := &w.columns[at], w.KeyText(cells)
-	if w.frame.strict || w.inKey(at) || substitute.IsNull() && !c.Zero.IsNull() || errors.Is(err, ErrStale) {
+	if w.frame.strict || w.InKey(at) || substitute.IsNull() && !c.Zero.IsNull() || errors.Is(err, ErrStale) {
 		return fmt.Errorf("table %s, column %s, key %s: %w", w.id, c.Name, key, err)
 	}
 	if cells[at].Unchanged {

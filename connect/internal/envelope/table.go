@@ -155,7 +155,7 @@ func (w *Writer) addMask(f *field) error {
 			w.frame.log.Warn("a mask does not apply to a column of this type; column.exclude.list leaves the column out",
 				"table", w.id, "column", f.Name, "type", f.TypeName)
 		}
-		if w.inKey(f.at) {
+		if w.InKey(f.at) {
 			w.frame.log.Warn("the keys of records show a masked column; message.key.columns chooses others", "table", w.id, "column", f.Name)
 		}
 		break
@@ -163,7 +163,8 @@ func (w *Writer) addMask(f *field) error {
 	return nil
 }
 
-func (w *Writer) inKey(column int) bool {
+// InKey reports whether the key has the column at this place.
+func (w *Writer) InKey(column int) bool {
 	return slices.ContainsFunc(w.key.fields, func(f field) bool { return f.at == column })
 }
 

@@ -1,0 +1,117 @@
+package mysql
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect/internal/capture/mytypes"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
+)
+
+// listed is a table of the server.
+type listed struct {
+	relation
+	rows int64 // an estimate
+}
+
+// listTables returns the tables that the user may see, without views and sequences.
+func listTables(ctx context.Context, k *mywire.Conn) (all []listed, err error) {
+	rows, err := k.All(ctx, `SELECT table_schema, table_name, table_rows FROM information_schema.tables
+		WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') AND table_schema NOT IN ('`+strings.Join(systemDatabases, "', '")+`')
+		ORDER BY 1, 2`)
+	for _, row := range rows {
+		estimate, _ := strconv.ParseInt(row[2], 10, 64)
+		all = append(all, listed{relation{row[0], row[1]}, estimate})
+	}
+	return all, err
+}
+
+const noDatabase = 1049
+
+// describe returns the present definition of a table, or nil if there is no such table.
+func describe(ctx context.Context, k *mywire.Conn, r relation) (*definition, error) {
+	d, err := describeLocked(ctx, k, r)
+	err = cmp.Or(err, k.Exec(ctx, "ROLLBACK"))
+	switch errorNumber(err) {
+	case noTable, noDatabase:
+		return nil, nil
+	case lockTimedOut:
+		err = fmt.Errorf("%w: %w", errLocked, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("reading the definition of %s: %w", r, err)
+	}
+	return d, nil
+}
+
+// describeLocked leaves a transaction open, whose lock keeps DDL from coming between the queries. That lock also reports what
+// information_schema would not: it just lacks a table that is locked or forbidden.
+func describeLocked(ctx context.Context, k *mywire.Conn, r relation) (*definition, error) {
+	const showGeneratedKeys = "/*!80030 SET show_gipk_in_create_table_and_information_schema = ON */"
+	for _, sql := range []string{showGeneratedKeys, "START TRANSACTION READ ONLY", touch(r)} {
+		if err := k.Exec(ctx, sql); err != nil {
+			return nil, err
+		}
+	}
+	d := &definition{relation: r, mariaDB: k.MariaDB()}
+	primary, err := d.readColumns(ctx, k)
+	if err != nil {
+		return nil, err
+	}
+	indexes, err := k.All(ctx, "SHOW INDEX FROM "+r.quoted())
+	d.takeKey(primary, indexes)
+	return d, err
+}
+
+// touch returns a query that only takes the shared metadata lock of a table.
+func touch(r relation) string { return "SELECT 1 FROM " + r.quoted() + " LIMIT 0" }
+
+// readColumns also returns the columns that the server marks as those of the key.
+func (d *definition) readColumns(ctx context.Context, k *mywire.Conn) (primary []int, err error) {
+	named := " = " + mywire.String(d.Database) + " AND table_name = " + mywire.String(d.Name)
+	var traits []string
+	if d.mariaDB {
+		rows, err := k.All(ctx, "SELECT table_type FROM information_schema.tables WHERE table_schema"+named+
+			" UNION ALL SELECT check_clause FROM information_schema.check_constraints WHERE constraint_schema"+named)
+		if err != nil {
+			return nil, err
+		}
+		traits = slices.Concat(rows...)
+	}
+	d.versioned = slices.Contains(traits, "SYSTEM VERSIONED")
+	err = k.Each(ctx, `SELECT column_name, column_type, character_set_name, collation_name, is_nullable, column_default, extra, column_key
+		FROM information_schema.columns WHERE table_schema`+named+" ORDER BY ordinal_position", func(row [][]byte) error {
+		if string(row[7]) == "PRI" {
+			primary = append(primary, len(d.columns))
+		}
+		d.columns = append(d.columns, mytypes.Declaration{
+			Name: string(row[0]), Type: string(row[1]), Charset: string(row[2]), Collation: string(row[3]), Nullable: string(row[4]) == "YES",
+			Default: row[5], Extra: string(row[6]), MariaDB: d.mariaDB,
+			JSON: slices.Contains(traits, "json_valid("+mywire.Quote(string(row[0]))+")"),
+		}.Attribute())
+		return nil
+	})
+	return primary, err
+}
+
+// takeKey finds the first unique index that has just the columns of primary, in the rows of SHOW INDEX.
+func (d *definition) takeKey(primary []int, parts [][]string) {
+	const nonUnique, name, column, direction, prefix = 1, 2, 4, 5, 7
+	for len(parts) > 0 {
+		first, keyed := parts[0], *d
+		for ; len(parts) > 0 && parts[0][name] == first[name]; parts = parts[1:] {
+			part := parts[0]
+			keyed.key, keyed.descending = append(keyed.key, d.index(part[column])), append(keyed.descending, part[direction] == "D")
+			keyed.unordered = keyed.unordered || part[direction] == "" || part[prefix] != ""
+		}
+		if first[nonUnique] == "0" && slices.Equal(slices.Sorted(slices.Values(keyed.key)), primary) {
+			*d = keyed
+			d.unordered = d.unordered || slices.ContainsFunc(d.key, func(at int) bool { return !d.columns[at].Sortable() })
+			return
+		}
+	}
+}

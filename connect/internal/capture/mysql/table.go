@@ -1,0 +1,152 @@
+package mysql
+
+import (
+	"cmp"
+	"encoding/binary"
+	"fmt"
+	"regexp"
+	"slices"
+
+	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+	"github.com/millrace-io/millrace/connect/internal/capture/mytypes"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
+)
+
+// relation names a table. Its JSON is part of stored offsets.
+type relation struct {
+	Database string `json:"database"`
+	Name     string `json:"name"`
+}
+
+func (r relation) String() string { return r.Database + "." + r.Name }
+func (r relation) quoted() string { return mywire.Quote(r.Database, r.Name) }
+
+// definition is what the catalog, or the log together with the catalog, says about a table. It is immutable.
+type definition struct {
+	relation
+	columns []mytypes.Attribute // one that the server keeps for itself has no name
+	// key has the columns that identify a row: the primary key, or the unique key of NOT NULL columns that the server takes for it.
+	// It is nil if there is none.
+	key []int
+
+	// The log lacks the following.
+	descending []bool // by part of the key
+	unordered  bool   // the key's index cannot give the rows in order: it is a hash, or has only the start of a column
+	versioned  bool
+	mariaDB    bool
+}
+
+func (d *definition) index(name string) int {
+	return slices.IndexFunc(d.columns, func(a mytypes.Attribute) bool { return a.Name == name })
+}
+
+// chunked reports whether the table can be copied in ranges of keys.
+func (d *definition) chunked() bool { return d.key != nil && !d.unordered }
+
+// table makes the records of one version of a table.
+type table struct {
+	definition
+	writer *envelope.Writer
+	order  string // describes the key: a stored key holds only while this stays the same
+}
+
+// rowHash names the columns in which MariaDB keeps the hashes of long unique keys.
+var rowHash = regexp.MustCompile(`^DB_ROW_HASH_\d+$`)
+
+// logged returns the table of a table map. known is from the catalog; it may be older or newer than the map, or nil.
+func (f *format) logged(m *binlog.Table, known *definition) (*table, error) {
+	known = cmp.Or(known, &definition{mariaDB: f.dialect == envelope.MariaDB})
+	d := &definition{relation: relation{m.Database, m.Name}, key: m.Key, versioned: known.versioned}
+	for _, c := range m.Columns {
+		a := mytypes.Logged(c)
+		switch at := known.index(c.Name); {
+		case at >= 0 && a.Complete(known.columns[at]):
+		case c.Type == binlog.BigInt && rowHash.MatchString(c.Name):
+			a = mytypes.Attribute{}
+		case f.types.NeedsCatalog(a, known.mariaDB) && f.frame.CapturesColumn(d.Database, d.Name, a.Name):
+			f.log.Warn("the catalog lacks a column of some changes; if it was a UUID or an address they have bytes, and if a boolean, numbers",
+				"table", d.String(), "column", a.Name)
+		}
+		d.columns = append(d.columns, a)
+	}
+	return f.table(d)
+}
+
+// table returns an error if the table cannot be captured.
+func (f *format) table(d *definition) (*table, error) {
+	if d.versioned {
+		return nil, fmt.Errorf("table %s is system-versioned, so the log has its deletions as updates: "+
+			"leave it out with table.exclude.list", d.relation)
+	}
+	t := &table{definition: *d}
+	described := envelope.Table{Schema: d.Database, Name: d.Name}
+	for _, at := range d.key {
+		described.Key = append(described.Key, d.columns[at].Name)
+		t.order += d.columns[at].Order() + " "
+	}
+	if slices.Contains(d.descending, true) {
+		t.order += fmt.Sprint(d.descending)
+	}
+	for _, a := range d.columns {
+		described.Columns = append(described.Columns, envelope.Column{Name: a.Name})
+	}
+	recordKey, err := f.frame.KeyOf(described)
+	if err != nil {
+		return nil, fmt.Errorf("table %s: %w", d.relation, err)
+	}
+	for i, a := range d.columns {
+		inKey := slices.Contains(recordKey, a.Name)
+		if a.Name == "" || !inKey && !f.frame.CapturesColumn(d.Database, d.Name, a.Name) {
+			continue
+		}
+		if described.Columns[i], err = f.types.Column(d.String(), a, inKey); err != nil {
+			return nil, fmt.Errorf("table %s, column %s: %w", d.relation, a.Name, err)
+		}
+	}
+	t.writer, err = f.frame.Table(described)
+	return t, err
+}
+
+// needs reports whether the records or the key have a column.
+func (t *table) needs(column int) bool {
+	return t.writer.Uses(column) || slices.Contains(t.key, column)
+}
+
+// cellsOf returns the cells of a row of the log, which may be nil. It reuses dst.
+func cellsOf(dst []envelope.Cell, row [][]byte) []envelope.Cell {
+	if row == nil {
+		return nil
+	}
+	dst = dst[:0]
+	for _, text := range row {
+		dst = append(dst, envelope.Cell{Text: text})
+	}
+	return dst
+}
+
+// decode converts a row, which may be nil.
+func (t *table) decode(cells []envelope.Cell) (envelope.Row, error) {
+	if cells == nil {
+		return nil, nil
+	}
+	row, err := t.writer.Row(cells[:min(len(cells), len(t.columns))])
+	if err != nil {
+		return nil, capture.BadRow{Err: err}
+	}
+	return row, nil
+}
+
+// appendKey appends bytes that identify a row. They are the same in the log and in a copy.
+func (t *table) appendKey(dst []byte, cells []envelope.Cell) []byte {
+	for _, at := range t.key {
+		dst = append(binary.AppendUvarint(dst, uint64(len(cells[at].Text))), cells[at].Text...)
+	}
+	return dst
+}
+
+// text returns a value in UTF-8.
+func (t *table) text(cells []envelope.Cell, column int) string {
+	return t.columns[column].Text(cells[column].Text)
+}
