@@ -1,9 +1,9 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,12 +30,14 @@ func listTables(ctx context.Context, k *mywire.Conn) (all []listed, err error) {
 	return all, err
 }
 
-const noDatabase = 1049
+const (
+	noDatabase       = 1049 // an error of the server
+	describeAttempts = 8
+)
 
 // describe returns the present definition of a table, or nil if there is no such table.
 func describe(ctx context.Context, k *mywire.Conn, r relation) (*definition, error) {
-	d, err := describeLocked(ctx, k, r)
-	err = cmp.Or(err, k.Exec(ctx, "ROLLBACK"))
+	d, err := readDefinition(ctx, k, r)
 	switch errorNumber(err) {
 	case noTable, noDatabase:
 		return nil, nil
@@ -48,27 +50,30 @@ func describe(ctx context.Context, k *mywire.Conn, r relation) (*definition, err
 	return d, nil
 }
 
-// describeLocked leaves a transaction open, whose lock keeps DDL from coming between the queries. That lock also reports what
-// information_schema would not: it just lacks a table that is locked or forbidden.
-func describeLocked(ctx context.Context, k *mywire.Conn, r relation) (*definition, error) {
-	const showGeneratedKeys = "/*!80030 SET show_gipk_in_create_table_and_information_schema = ON */"
-	for _, sql := range []string{showGeneratedKeys, "START TRANSACTION READ ONLY", touch(r)} {
-		if err := k.Exec(ctx, sql); err != nil {
-			return nil, err
-		}
-	}
-	d := &definition{relation: r, mariaDB: k.MariaDB()}
-	primary, err := d.readColumns(ctx, k)
-	if err != nil {
+// readDefinition holds no lock between its queries, so it repeats them until no DDL has come between. SHOW INDEX also reports why
+// information_schema lacks a table: it is gone, locked or forbidden.
+func readDefinition(ctx context.Context, k *mywire.Conn, r relation) (*definition, error) {
+	if err := k.Exec(ctx, "/*!80030 SET show_gipk_in_create_table_and_information_schema = ON */"); err != nil {
 		return nil, err
 	}
-	indexes, err := k.All(ctx, "SHOW INDEX FROM "+r.quoted())
-	d.takeKey(primary, indexes)
-	return d, err
+	var before *definition
+	for range describeAttempts {
+		indexes, err := k.All(ctx, "SHOW INDEX FROM "+r.quoted())
+		if err != nil {
+			return nil, err
+		}
+		d := &definition{relation: r, mariaDB: k.MariaDB()}
+		primary, err := d.readColumns(ctx, k)
+		if err != nil {
+			return nil, err
+		}
+		if d.takeKey(primary, indexes); d.columns != nil && reflect.DeepEqual(d, before) {
+			return d, nil
+		}
+		before = d
+	}
+	return nil, errChanged
 }
-
-// touch returns a query that only takes the shared metadata lock of a table.
-func touch(r relation) string { return "SELECT 1 FROM " + r.quoted() + " LIMIT 0" }
 
 // readColumns also returns the columns that the server marks as those of the key.
 func (d *definition) readColumns(ctx context.Context, k *mywire.Conn) (primary []int, err error) {

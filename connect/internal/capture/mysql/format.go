@@ -37,6 +37,15 @@ func newFormat(c connect.Config, log *slog.Logger) (f *format, err error) {
 	return f, err
 }
 
+// quietFrame is for code that needs only the filters.
+func quietFrame(c connect.Config) (*envelope.Frame, error) {
+	f, err := newFormat(c, slog.New(slog.DiscardHandler))
+	if err != nil {
+		return nil, err
+	}
+	return f.frame, nil
+}
+
 // systemDatabases are never captured.
 var systemDatabases = []string{"information_schema", "mysql", "performance_schema", "sys"}
 

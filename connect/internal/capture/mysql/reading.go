@@ -37,8 +37,8 @@ const (
 )
 
 // prepareReading sets the session up for a copy. If the server sorts rows itself, it must look at all bytes of the longest key.
-// It must also wait while Kafka is slow.
-const prepareReading = "SET " + mytypes.Session + ", max_sort_length = 32768, sort_buffer_size = 2097152, net_write_timeout = 86400" +
+// It waits while Kafka is slow, but not for ever: a worker that has vanished cannot release its lock.
+const prepareReading = "SET " + mytypes.Session + ", max_sort_length = 32768, sort_buffer_size = 2097152, net_write_timeout = 300" +
 	" /*!80000 , max_execution_time = 0 */"
 
 // portion has rows of a copy.
@@ -187,7 +187,7 @@ func watchLock(ctx context.Context, watch *mywire.Conn, r relation, ended <-chan
 			return ctx.Err()
 		case <-time.After(lockWatchInterval):
 		}
-		if err := execBriefly(ctx, watch, touch(r)); err != nil {
+		if err := execBriefly(ctx, watch, "SELECT 1 FROM "+r.quoted()+" LIMIT 0"); err != nil {
 			return err
 		}
 	}
