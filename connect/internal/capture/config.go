@@ -92,3 +92,8 @@ func CheckOffsets[P any](c connect.Config, at map[*connect.Partition]connect.Fie
 	}
 	return nil
 }
+
+// SnapshotUnfinished reports whether Debezium's fields of an offset say that the first snapshot is not complete.
+func SnapshotUnfinished(f connect.Fields) bool {
+	return (f["snapshot"] == true || f["snapshot"] == "INITIAL") && f["snapshot_completed"] != true && f["last_snapshot_record"] != true
+}

@@ -2,6 +2,7 @@ package capture
 
 import (
 	"context"
+	"fmt"
 )
 
 // Errand is work that runs beside the log, one at a time. Its methods are for the goroutine that reads the log. The work shares
@@ -38,4 +39,17 @@ func (e *Errand[Result]) Take() (r Result) {
 		e.cancel, e.done = nil, nil
 	}
 	return r
+}
+
+// Judge returns the error of an errand if it must fail the task. A temporary one is a finding until the errand succeeds.
+func Judge(trouble *string, what string, err error, temporary func(error) bool) error {
+	switch {
+	case err == nil:
+		*trouble = ""
+	case temporary(err):
+		*trouble = fmt.Sprintf("%s has failed, and is tried again: %v.", what, err)
+	default:
+		return fmt.Errorf("%s: %w", what, err)
+	}
+	return nil
 }

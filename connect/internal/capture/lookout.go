@@ -22,6 +22,9 @@ const (
 	stallLimit = 30 * time.Second
 )
 
+// FileStep lies between the places at which two files begin, in a log that counts bytes only within each file.
+const FileStep = 1 << 40
+
 // Server is what a Lookout asks. It has a connection of its own.
 type Server interface {
 	// LogEnd returns a place that the stream will reach once it has all that is committed now.
@@ -92,6 +95,9 @@ func (l *Lookout) tick(ctx context.Context) {
 	switch gap := l.note(end, err); {
 	case gap > 0:
 		text := fmt.Sprintf("the database, whose log is %s ahead", amount.Bytes(int64(gap)))
+		if gap > FileStep/2 {
+			text = "the database, whose log is ahead"
+		}
 		if holdup := l.server.Holdup(question); holdup != "" {
 			text += ": " + holdup
 		}

@@ -52,6 +52,9 @@ type batch struct {
 func NewTask(c connect.Config, host *connect.SourceContext, partition connect.Fields) *Task {
 	t := &Task{Host: host, Config: c, Partition: host.Partition(partition), Memory: host.NewReservation(), batches: make(chan batch)}
 	t.Warnings, t.Handed = Warnings{host.Log.Handler(), map[string]slog.Record{}}, t.Partition.Stored()
+	if t.Handed["incremental_snapshot_collections"] != nil {
+		t.Refuse("Debezium had not finished an incremental snapshot; send its signal again")
+	}
 	return t
 }
 

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -47,7 +46,7 @@ func (f *follower) hasNews() bool { return f.looking.Ready() || f.beating.Ready(
 // collect takes the results of the errands.
 func (f *follower) collect() error {
 	if f.beating.Ready() {
-		if err := f.judge(&f.beatTrouble, "heartbeat.action.query", f.beating.Take()); err != nil {
+		if err := capture.Judge(&f.beatTrouble, "heartbeat.action.query", f.beating.Take(), temporary); err != nil {
 			return err
 		}
 	}
@@ -58,19 +57,6 @@ func (f *follower) collect() error {
 	}
 	if f.reading.Ready() {
 		return f.takeChunk(f.reading.Take())
-	}
-	return nil
-}
-
-// judge returns the error of an errand if it must fail the task. A temporary one is a finding until the errand succeeds.
-func (f *follower) judge(trouble *string, what string, err error) error {
-	switch {
-	case err == nil:
-		*trouble = ""
-	case temporary(err):
-		*trouble = fmt.Sprintf("%s has failed, and is tried again: %v.", what, err)
-	default:
-		return fmt.Errorf("%s: %w", what, err)
 	}
 	return nil
 }
@@ -114,7 +100,7 @@ func (t *task) lookAside(ctx context.Context, former []uint32) (*publication, li
 
 func (f *follower) takeLook(l look) error {
 	if l.err != nil || l.number != f.looks { // a signal has made the session look meanwhile, so this listing is older
-		return f.judge(&f.lookTrouble, "The look for new tables", l.err)
+		return capture.Judge(&f.lookTrouble, "The look for new tables", l.err, temporary)
 	}
 	f.publication, f.lookTrouble = l.publication, ""
 	return f.adopt(l.tables)

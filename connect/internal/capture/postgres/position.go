@@ -142,7 +142,7 @@ func parsePosition(f connect.Fields) (p position, err error) {
 	if f["lsn_commit"] == nil && f["lsn_proc"] == nil { // of Debezium's snapshot, or of a user
 		p.commit = p.last
 	}
-	p.initial = (f["snapshot"] == true || f["snapshot"] == "INITIAL") && f["snapshot_completed"] != true && f["last_snapshot_record"] != true
+	p.initial = capture.SnapshotUnfinished(f)
 	if f["millrace"] == nil {
 		p.LastCommit = lsn(f.Int("lsn_commit"))
 	} else if err := json.Unmarshal([]byte(f.Text("millrace")), &p.state); err != nil || !p.Runs.valid() {

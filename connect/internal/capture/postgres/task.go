@@ -31,9 +31,6 @@ func open(_ context.Context, c connect.Config, host *connect.SourceContext) (_ c
 	if t.format, err = newFormat(c, slog.New(t.Warnings)); err != nil {
 		return nil, err
 	}
-	if t.Handed["incremental_snapshot_collections"] != nil {
-		t.Refuse("Debezium had not finished an incremental snapshot; send its signal again")
-	}
 	if plugin.Get(c) != "pgoutput" {
 		t.Warn("pgoutput is used in place of plugin.name; it reads the tables of a publication", "publication", publicationName.Get(c))
 	}

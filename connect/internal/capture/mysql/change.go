@@ -1,0 +1,182 @@
+package mysql
+
+import (
+	"cmp"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
+)
+
+// feed is what the stream knows of a table whose name it has met.
+type feed struct {
+	captured bool
+	signals  bool // it is signal.data.collection
+
+	logged *binlog.Table // nil before its first row, and after DDL
+	table  *table        // of logged
+	known  *definition   // the catalog's last answer
+	// changed is the start of the last transaction of this session that has changed the table.
+	changed binlog.Position
+}
+
+// uncaptured is the feed of all tables whose rows are not read.
+var uncaptured = &feed{}
+
+func (s *stream) feedOf(r relation) *feed {
+	const maxNames = 100_000 // some applications make tables with ever new names
+	f := s.feeds[r]
+	if f != nil {
+		return f
+	}
+	f = &feed{captured: s.captures(r), signals: r.String() == capture.SignalTable.Get(s.config)}
+	if !f.captured && !f.signals {
+		f = uncaptured
+	}
+	if f != uncaptured || len(s.feeds) < maxNames {
+		s.feeds[r] = f
+	}
+	return f
+}
+
+// wants reports whether the stream needs the rows of a table.
+func (s *stream) wants(database, name string) bool {
+	return s.feedOf(relation{database, name}) != uncaptured
+}
+
+// change takes a change that is committed. After an error it has added no record.
+func (s *stream) change(e *binlog.Event) (err error) {
+	t := &s.open
+	switch e.Kind {
+	case binlog.RowsQuery:
+		t.from.query = strings.ToValidUTF8(string(e.SQL), "\uFFFD")
+		return nil
+	case binlog.Incident:
+		return s.gap(e.At, e.Reason)
+	case binlog.Unreadable:
+		return s.unreadable(e)
+	}
+	repeated := t.rows < t.written || cmp.Or(cmp.Compare(e.Index, t.inherited.Events), cmp.Compare(e.Row, t.inherited.Rows)) < 0
+	records := len(s.records)
+	switch {
+	case e.Kind == binlog.Query && !repeated:
+		err = s.statement(e)
+	case !repeated:
+		err = s.row(e)
+	case e.Kind != binlog.Query && s.frame.Transactions():
+		err = s.recount(e)
+	}
+	if err != nil || repeated {
+		s.records = s.records[:records]
+	}
+	if err != nil {
+		return err
+	}
+	t.rows++
+	s.bytes += sizeOf(e)
+	return s.outside.flush()
+}
+
+func (s *stream) unreadable(e *binlog.Event) error {
+	r := relation{e.Table.Database, e.Table.Name}
+	if s.feedOf(r).captured {
+		return s.gap(e.At, e.Reason, r)
+	}
+	s.outside.Warn("a signal cannot be read; send it again", "at", e.At.String(), "reason", e.Reason)
+	return nil
+}
+
+// load returns the feed of a row, and puts its cells into s.before and s.after.
+func (s *stream) load(e *binlog.Event) (f *feed, before, after []envelope.Cell, err error) {
+	r := relation{e.Table.Database, e.Table.Name}
+	f = s.feedOf(r)
+	if f.logged != e.Table && !reflect.DeepEqual(f.logged, e.Table) { // a second reading has table maps of its own
+		if f.logged != nil { // by DDL that is not in the log
+			s.disturb(r)
+		}
+		if f.known, err = s.outside.definition(r, f.known); err != nil {
+			return nil, nil, nil, err
+		}
+		if f.table, err = s.logged(e.Table, f.known); err != nil {
+			return nil, nil, nil, err
+		}
+	}
+	f.logged, f.changed = e.Table, s.open.start
+	if before = cellsOf(s.before, e.Before); before != nil {
+		s.before = before
+	}
+	if after = cellsOf(s.after, e.After); after != nil {
+		s.after = after
+	}
+	return f, before, after, nil
+}
+
+func (s *stream) row(e *binlog.Event) error {
+	f, before, after, err := s.load(e)
+	if err == nil && f.captured {
+		err = s.write(e, f.table, before, after)
+	}
+	if err != nil {
+		return s.outside.Tolerate(err)
+	}
+	if !f.signals || e.Kind != binlog.Insert {
+		return nil
+	}
+	var texts [3]string
+	for i := range min(len(texts), len(after)) {
+		texts[i] = f.table.text(after, i)
+	}
+	return s.outside.obey(capture.Signal{ID: texts[0], Kind: texts[1], Data: texts[2]})
+}
+
+// recount makes the records of a row that is written already, so that the counts of the transaction's metadata are right.
+func (s *stream) recount(e *binlog.Event) error {
+	f, before, after, err := s.load(e)
+	if err == nil && f.captured {
+		_ = s.write(e, f.table, before, after) // a bad row was skipped the first time too
+	}
+	return err
+}
+
+// write appends the records of a row. Its error is a capture.BadRow.
+func (s *stream) write(e *binlog.Event, t *table, before, after []envelope.Cell) error {
+	old, errOld := t.decode(before)
+	row, errRow := t.decode(after)
+	if err := cmp.Or(errOld, errRow); err != nil {
+		return err
+	}
+	from := s.provenanceOf(e)
+	if s.frame.Transactions() && !s.open.announced {
+		s.records, s.open.announced = s.frame.Begin(s.records, s.open.id(), from.time), true
+	}
+	source, records := s.source(t.relation, "", from), len(s.records)
+	switch e.Kind {
+	case binlog.Insert:
+		s.records = t.writer.Create(s.records, row, source, s.now)
+	case binlog.Update:
+		s.records = t.writer.Update(s.records, old, row, source, s.now)
+	default:
+		s.records = t.writer.Delete(s.records, old, source, s.now)
+	}
+	if len(s.records) > records { // without a record, as under skipped.operations, the copy must write the row
+		s.remember(t, before)
+		s.remember(t, after)
+	}
+	return nil
+}
+
+func (s *stream) provenanceOf(e *binlog.Event) provenance {
+	t := &s.open
+	if t.from.gtid == "" && !t.gtid.IsZero() {
+		t.from.gtid = t.gtid.String()
+	}
+	p := t.from
+	p.serverID, p.file, p.pos, p.row = e.ServerID, e.At.File, uint64(e.At.Offset), e.Row
+	if p.time.IsZero() {
+		p.time = time.Unix(int64(e.Time), 0)
+	}
+	return p
+}

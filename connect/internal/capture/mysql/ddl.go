@@ -1,0 +1,148 @@
+package mysql
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+	"github.com/millrace-io/millrace/connect/internal/capture/mytypes"
+	"github.com/millrace-io/millrace/connect/internal/capture/statement"
+)
+
+func relationOf(n statement.Name) relation { return relation{n.Database, n.Table} }
+
+// statement takes a change that is logged as SQL.
+func (s *stream) statement(e *binlog.Event) (err error) {
+	st := s.parse(e)
+	var tables []relation // that are captured
+	for _, name := range st.Tables {
+		if r := relationOf(name); s.captures(r) && !slices.Contains(tables, r) {
+			tables = append(tables, r)
+			s.disturb(r)
+		}
+	}
+	s.publish(e, st, tables)
+	switch {
+	case st.Kind == statement.Write && (len(tables) > 0 || len(st.Tables) == 0):
+		return s.gap(e.At, "a session has logged a statement in place of its rows, so its binlog_format was not ROW", tables...)
+	case st.Kind == statement.Truncate && len(tables) > 0:
+		return s.truncate(e, tables[0])
+	case st.Kind == statement.DropTable:
+		s.dropped(func(r relation) bool { return slices.Contains(tables, r) })
+	case st.Kind == statement.DropDatabase:
+		s.dropped(func(r relation) bool { return r.Database == st.Database })
+	case st.Kind == statement.Unknown, st.Unlogged, e.Cut && st.Kind == statement.AlterTable:
+		if err := s.doubt(e.At, tables); err != nil {
+			return err
+		}
+	}
+	return s.join(slices.DeleteFunc(arrivals(st.Renames), func(r relation) bool { return !s.captures(r) }))
+}
+
+// publish writes the record of DDL to the topic of schema changes.
+func (s *stream) publish(e *binlog.Event, st statement.Statement, captured []relation) {
+	about := relation{Database: st.Database}
+	switch {
+	case !st.Kind.Defines():
+		return
+	case len(captured) > 0:
+		about = captured[0]
+	case !s.capturesDatabase(st.Database), len(st.Tables) > 0 && onlyCapturedDDL.Get(s.config):
+		return
+	case len(st.Tables) > 0:
+		about = relationOf(st.Tables[0])
+	}
+	s.records = s.schemaChange(s.records, about, mytypes.UTF8(e.Collation, e.SQL), s.provenanceOf(e), s.now)
+}
+
+// disturb notes that a captured table has changed in a way that gives no rows. A chunk that is read may be older than that.
+func (s *stream) disturb(r relation) {
+	f := s.feedOf(r)
+	f.logged, f.changed = nil, s.open.start
+	if s.window != nil && s.window.job.Table == r {
+		s.window = nil
+	}
+}
+
+func (s *stream) dropped(is func(relation) bool) {
+	s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool { return is(d.Table) })
+	for r, f := range s.feeds {
+		if f.captured && is(r) {
+			s.disturb(r)
+			f.table, f.known = nil, nil
+		}
+	}
+}
+
+// truncate writes a record with the schema of the table's last row, or else with that of the catalog.
+func (s *stream) truncate(e *binlog.Event, r relation) error {
+	t := s.feedOf(r).table
+	if t == nil {
+		d, err := s.outside.definition(r, nil)
+		if err != nil {
+			return err
+		}
+		if t, err = s.table(cmp.Or(d, &definition{relation: r})); err != nil {
+			return err
+		}
+	}
+	s.records = t.writer.Truncate(s.records, s.source(r, "", s.provenanceOf(e)), s.now)
+	return nil
+}
+
+// doubt notes that the rows of some tables may differ from their topics. The names that are of no table are left out.
+func (s *stream) doubt(at binlog.Position, tables []relation) error {
+	for _, r := range tables {
+		if d, err := s.outside.definition(r, &definition{}); err != nil {
+			return err
+		} else if d == nil {
+			continue
+		}
+		s.Doubts = append(slices.DeleteFunc(s.Doubts, func(d doubt) bool { return d.Table == r }), doubt{r, at.String()})
+		s.rewind(r) // the end of a copy ends the doubt
+	}
+	return nil
+}
+
+// rewind makes the copies of a table begin again.
+func (s *stream) rewind(r relation) {
+	for _, jobs := range [][]job{s.Snapshot, s.Incremental} {
+		for i := range jobs {
+			if jobs[i].Table == r {
+				jobs[i].After, jobs[i].Rows = nil, 0
+			}
+		}
+	}
+}
+
+// arrivals returns the names that other rows have after a statement. gh-ost and pt-online-schema-change swap a table with a copy that
+// has the same rows, so neither name of such a swap counts.
+func arrivals(renames []statement.Rename) (all []relation) {
+	swapped := func(table statement.Name) bool {
+		return slices.ContainsFunc(renames, func(r statement.Rename) bool { return r.From == table }) &&
+			slices.ContainsFunc(renames, func(r statement.Rename) bool { return r.To == table && r.Migrates() })
+	}
+	for _, r := range renames {
+		if r.From != r.To && !swapped(r.From) && !swapped(r.To) {
+			all = append(all, relationOf(r.To))
+		}
+	}
+	return all
+}
+
+// join plans the copies of tables that have become captured, and may have rows.
+func (s *stream) join(tables []relation) error {
+	if len(tables) == 0 {
+		return nil
+	}
+	if !s.mode.Copies {
+		s.outside.Warn("tables have joined, and snapshot.mode does not copy them: their topics may lack earlier changes",
+			"tables", fmt.Sprintf("%.500s", fmt.Sprint(tables)))
+		return nil
+	}
+	jobs, err := jobsFor(s.config, tables)
+	s.Snapshot = capture.Enqueue(s.Snapshot, jobs...)
+	return err
+}

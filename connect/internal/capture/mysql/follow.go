@@ -1,0 +1,153 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
+)
+
+const (
+	// linger is how long a record waits for others to share its batch.
+	linger = 10 * time.Millisecond
+	// pulse is how often an idle server says where it is.
+	pulse = 500 * time.Millisecond
+)
+
+// follow reads the log until that fails.
+func (s *session) follow() error {
+	p := s.stream
+	o := s.options(p.at)
+	o.ServerID, o.Heartbeat = replicaID(s.Config), pulse
+	// By file MySQL needs no search, and also sends what it has logged while gtid_mode was off. The stream then passes over the
+	// transactions that it has. MariaDB's GTIDs cannot tell those, because their numbers need not rise.
+	if p.gtids != nil && (p.server.mariaDB || p.Log == fileID{}) {
+		o.After = new(p.gtids.Clone())
+	}
+	log, stop, err := s.link.dump(s.ctx, o)
+	if err != nil {
+		return err
+	}
+	defer stop()
+	s.log, s.sight = log, &sight{link: s.link.another(), sender: s.link.sender}
+	defer s.sight.link.close()
+	lookout, stopLookout := s.Watch(s.ctx, s.sight, s.standing(), statusInterval.Get(s.Config))
+	s.lookout = lookout
+	defer stopLookout()
+	duties := capture.Duties{
+		{Interval: min(time.Second, statusInterval.Get(s.Config)), Do: s.status},
+		{Interval: statusInterval.Get(s.Config), Do: func() error { s.Host.RequestCommit(); return nil }},
+	}
+	if interval := capture.HeartbeatInterval.Get(s.Config); interval > 0 {
+		beater := s.link.another()
+		defer beater.close()
+		defer func() { _ = s.beating.Take() }()
+		duties = append(duties, capture.Duty{Interval: interval, Do: func() error { return s.heartbeat(beater) }})
+	}
+	for err == nil {
+		err = s.turn(duties)
+	}
+	if o.After != nil && errorNumber(err) == badLog && strings.Contains(err.Error(), "GTID") {
+		s.rejected = map[string]string{s.link.host: err.Error()}
+	}
+	return err
+}
+
+// turn does what is due, reads a batch, and hands it over.
+func (s *session) turn(duties capture.Duties) error {
+	wake, err := duties.Do()
+	if err != nil {
+		return err
+	}
+	if err := s.advanceCopy(s.log.Wake); err != nil {
+		return err
+	}
+	if err := s.receive(wake); err != nil || len(s.stream.records) == 0 {
+		return err
+	}
+	return s.hand()
+}
+
+// receive takes events until a time, until the first record has lingered, or until the copy can go on.
+func (s *session) receive(until time.Time) error {
+	const clockEvery = 64 // events
+	p := s.stream
+	p.now = time.Now()
+	for n := 1; ; n++ {
+		if n%clockEvery == 0 || !s.log.Wait(0) {
+			if len(p.records) > 0 && until.Sub(p.now) > linger {
+				until = p.now.Add(linger)
+			}
+			if left := time.Until(until); s.copyCanGoOn() || left <= 0 || !s.log.Wait(left) {
+				return nil
+			}
+			p.now = time.Now()
+		}
+		if err := s.take(); err != nil || p.open.phase == between && s.copyCanGoOn() {
+			return err
+		}
+	}
+}
+
+func (s *session) take() error {
+	e, err := next(s.log)
+	if err != nil {
+		return err
+	}
+	if e.Kind != binlog.Heartbeat {
+		s.steps++
+	}
+	file := s.stream.Log
+	if err := s.stream.step(e); err != nil {
+		if _, placed := errors.AsType[gapError](err); !placed {
+			err = fmt.Errorf("at %s of the log: %w", e.At, err)
+		}
+		return err
+	}
+	if e.Kind == binlog.FileStart && file != s.stream.Log { // the former file may be purged soon
+		defer s.Host.RequestCommit()
+		return s.hand()
+	}
+	return s.flush()
+}
+
+// status hands over a position that has moved without records, and tells the user where the task is.
+func (s *session) status() error {
+	if !maps.Equal(s.stream.offset(), s.Handed) {
+		if err := s.hand(); err != nil {
+			return err
+		}
+	}
+	s.report()
+	if s.stream.read.Compare(s.stream.horizon) >= 0 {
+		s.Succeeded()
+	}
+	if reason := s.sight.leave.Load(); reason != nil {
+		return *reason
+	}
+	return nil
+}
+
+func (s *session) heartbeat(beater *link) error {
+	if s.beating.Ready() {
+		if err := capture.Judge(&s.beatTrouble, "heartbeat.action.query", s.beating.Take(), temporary); err != nil {
+			return err
+		}
+	}
+	if query := capture.HeartbeatQuery.Get(s.Config); query != "" && !s.beating.Busy() {
+		s.beating.Start(s.ctx, s.Task, "running heartbeat.action.query", func(ctx context.Context) error {
+			_, err := ask(ctx, beater, queryTimeout.Get(s.Config), func(ctx context.Context, k *mywire.Conn) (struct{}, error) {
+				return struct{}{}, k.Exec(ctx, query)
+			})
+			return err
+		}, func() {})
+	}
+	s.stream.records = s.format.frame.Heartbeat(s.stream.records, time.Now())
+	return nil
+}

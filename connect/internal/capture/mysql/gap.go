@@ -1,0 +1,148 @@
+package mysql
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+)
+
+// firstEvent is the offset at which each file of the log begins.
+const firstEvent = 4
+
+func startOf(p binlog.Position) binlog.Position {
+	return binlog.Position{File: p.File, Offset: firstEvent}
+}
+
+// gapError says that the log cannot give some changes.
+type gapError struct {
+	at     binlog.Position
+	cause  string
+	tables []relation // none: all
+}
+
+func (g gapError) Error() string {
+	return fmt.Sprintf("changes of %s are missing at %s: %s. Set snapshot.mode=when_needed to copy those tables again; "+
+		"rows that were deleted meanwhile stay in their topics", g.subject(), g.at, g.cause)
+}
+
+func (g gapError) subject() string {
+	if len(g.tables) == 0 {
+		return "all tables"
+	}
+	names := make([]string, len(g.tables))
+	for i, r := range g.tables {
+		names[i] = r.String()
+	}
+	return strings.Join(names, ", ")
+}
+
+// gap returns the error of missing changes, or plans copies in their place. Without tables, any table may lack changes.
+func (s *stream) gap(at binlog.Position, cause string, tables ...relation) (err error) {
+	g := gapError{at, cause, tables}
+	if !s.mode.OnGap {
+		return g
+	}
+	if len(tables) == 0 {
+		if tables, err = s.outside.captured(); err != nil {
+			return err
+		}
+	}
+	jobs, err := jobsFor(s.config, tables)
+	if err != nil {
+		return err
+	}
+	copied := map[relation]bool{}
+	for _, j := range jobs {
+		copied[j.Table] = true
+	}
+	for _, r := range tables {
+		s.disturb(r)
+	}
+	if err := s.doubt(at, slices.DeleteFunc(slices.Clone(tables), func(r relation) bool { return copied[r] })); err != nil {
+		return err
+	}
+	s.Snapshot = capture.Enqueue(s.Snapshot, jobs...)
+	s.outside.Warn("changes are missing, so tables are copied again; rows that were deleted meanwhile stay in their topics",
+		"tables", g.subject(), "at", at.String(), "cause", cause)
+	return nil
+}
+
+// history is what a server says about its log.
+type history struct {
+	server server
+	files  []binlog.Position // the end of each, the oldest first; never empty
+	head   fileID            // of the file with the name of the position's, if there is one
+
+	purged   binlog.GTIDSet
+	executed binlog.GTIDSet // MySQL's
+	latest   []binlog.GTID  // MariaDB's last transaction of each server in each domain
+}
+
+func (h *history) end() binlog.Position { return h.files[len(h.files)-1] }
+
+// reaches reports whether the server has a file with the name of a place, and long enough.
+func (h *history) reaches(at binlog.Position) bool {
+	return slices.ContainsFunc(h.files, func(end binlog.Position) bool { return end.File == at.File && end.Offset >= at.Offset })
+}
+
+// continues reports whether the server is known to have the very file that was read up to a position.
+func (h *history) continues(p *position) bool {
+	return p.Log != fileID{} && h.reaches(p.at) && h.head.Created == p.Log.Created && h.head.Server == p.Log.Server
+}
+
+// missing says why the log cannot give all changes after a position, or returns "". behind: replication may still cure that.
+func (h *history) missing(p *position) (cause string, behind bool) {
+	identified := p.Log != fileID{}
+	sameServer := identified && p.Log.Server == h.server.id && p.Log.UUID == h.server.uuid
+	purged := p.at.Compare(startOf(h.files[0])) < 0
+	switch {
+	case sameServer && !purged && !h.continues(p): // GTIDs prove nothing then, since the server uses their numbers again
+		return "the server's log is not the one that was read, as after a reset, a restore, or a crash without sync_binlog=1", false
+	case p.gtids != nil && h.server.gtids:
+		return h.missingGTIDs(p)
+	case h.continues(p), !identified && h.reaches(p.at):
+		return "", false
+	case identified && !sameServer:
+		return "the position is in the log of another server, and a failover needs GTIDs", false
+	case purged:
+		return "the server has purged that file, and its log begins with " + h.files[0].File, false
+	}
+	return "the server's log does not have that position, and ends at " + h.end().String(), false
+}
+
+func (h *history) missingGTIDs(p *position) (cause string, behind bool) {
+	if lacked := h.lacks(p); lacked != "" && !h.continues(p) { // a server sends a transaction before it counts as executed
+		return fmt.Sprintf("the server lacks the transactions %.300s, which the topics have", lacked), true
+	}
+	if lost := h.purged.Minus(*p.gtids); !lost.IsEmpty() {
+		return fmt.Sprintf("the server has purged the log of transactions that were not read (%.300s)", lost.String()), false
+	}
+	return "", false
+}
+
+// lacks returns the transactions that are written, wholly or in part, and that the server does not have.
+func (h *history) lacks(p *position) string {
+	written := p.gtids.Clone()
+	for _, part := range p.Partial {
+		if g, err := binlog.ParseGTID(part.ID); err == nil {
+			written.Add(g)
+		}
+	}
+	if !h.server.mariaDB {
+		written = written.Minus(h.executed)
+		return written.String()
+	}
+	var lacked []string
+	for text := range strings.SplitSeq(written.String(), ",") {
+		// A promoted replica that was behind uses the same numbers again, with its own server id.
+		g, err := binlog.ParseGTID(text)
+		covers := func(l binlog.GTID) bool { return l.Domain == g.Domain && l.Server == g.Server && l.Number >= g.Number }
+		if err != nil || !slices.ContainsFunc(h.latest, covers) {
+			lacked = append(lacked, text)
+		}
+	}
+	return strings.Join(lacked, ",")
+}

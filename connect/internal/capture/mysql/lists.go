@@ -1,0 +1,85 @@
+package mysql
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
+)
+
+// lists are the settings that choose the tables whose rows are read. A position has them in place of the names of all those tables.
+type lists struct {
+	Databases    string `json:"databases,omitempty"`
+	NotDatabases string `json:"not_databases,omitempty"`
+	Tables       string `json:"tables,omitempty"`
+	NotTables    string `json:"not_tables,omitempty"`
+	Signals      string `json:"signals,omitempty"`
+}
+
+func listsOf(c connect.Config) lists {
+	return lists{envelope.List(c, "database.include.list"), envelope.List(c, "database.exclude.list"),
+		envelope.List(c, "table.include.list"), envelope.List(c, "table.exclude.list"), capture.SignalTable.Get(c)}
+}
+
+// adopt takes the current lists, which capture these tables. It returns those that the former lists did not capture.
+func (s *state) adopt(current lists, captured []relation) (joined []relation, err error) {
+	left := func(r relation) bool { return !slices.Contains(captured, r) }
+	s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool { return left(d.Table) })
+	former := s.Lists
+	s.Lists = &current
+	if former == nil || *former == current {
+		return nil, nil
+	}
+	s.Partial = nil // they count the rows of other tables, so their transactions are repeated
+	for i := range s.Prepared {
+		s.Prepared[i].Empty = false
+	}
+	kept, errDatabases := passing(captured, func(r relation) string { return r.Database }, former.Databases, former.NotDatabases)
+	kept, errTables := passing(kept, relation.String, former.Tables, former.NotTables)
+	for _, r := range captured {
+		if len(kept) > 0 && kept[0] == r {
+			kept = kept[1:]
+		} else {
+			joined = append(joined, r)
+		}
+	}
+	return joined, cmp.Or(errDatabases, errTables)
+}
+
+// passing returns the tables whose name two lists of regular expressions let pass. An empty list lets all pass.
+func passing(tables []relation, name func(relation) string, include, exclude string) (found []relation, err error) {
+	wanted, errWanted := envelope.ParsePatterns(include)
+	unwanted, errUnwanted := envelope.ParsePatterns(exclude)
+	err = cmp.Or(errWanted, errUnwanted)
+	for _, r := range tables {
+		in, errIn := wanted.Match(name(r))
+		out, errOut := unwanted.Match(name(r))
+		if err = cmp.Or(err, errIn, errOut); (in || len(wanted) == 0) && !out {
+			found = append(found, r)
+		}
+	}
+	return found, err
+}
+
+var withoutQuotes = strings.NewReplacer(`"`, "", "`", "")
+
+// matching returns the tables that a list of a signal names.
+func matching(tables []relation, expressions string) ([]relation, error) {
+	if expressions = withoutQuotes.Replace(expressions); strings.Trim(expressions, ", ") == "" {
+		return nil, nil
+	}
+	return passing(tables, relation.String, expressions, "")
+}
+
+// jobsFor returns a job for each of the tables that the settings allow to copy unasked.
+func jobsFor(c connect.Config, tables []relation) (jobs []job, err error) {
+	expressions, _ := c.Lookup(capture.SnapshotTables.Info().Name)
+	tables, err = passing(tables, relation.String, withoutQuotes.Replace(expressions), "")
+	for _, r := range tables {
+		jobs = append(jobs, job{Table: r})
+	}
+	return jobs, err
+}

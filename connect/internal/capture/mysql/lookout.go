@@ -1,0 +1,104 @@
+package mysql
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
+)
+
+// distance returns a number that grows with a place in the log.
+func distance(at binlog.Position) uint64 {
+	file, _ := strconv.ParseUint(at.File[strings.LastIndexByte(at.File, '.')+1:], 10, 64)
+	return file*capture.FileStep + uint64(at.Offset)
+}
+
+// sight implements capture.Server.
+type sight struct {
+	link   *link
+	sender uint32                // the connection that has the log
+	idle   int                   // how often in a row the server neither took nor received writes
+	behind atomic.Int64          // the lag of the server itself, as a time.Duration
+	leave  atomic.Pointer[error] // why the session should end
+}
+
+// LogEnd implements capture.Server.
+func (s *sight) LogEnd(ctx context.Context) (uint64, error) {
+	end, err := s.link.logEnd(ctx)
+	if errors.Is(err, errOtherServer) {
+		s.leave.Store(&errOtherServer)
+	}
+	if err != nil {
+		return 0, err
+	}
+	channels, err := s.link.server.channels(ctx, s.link.k)
+	if err != nil {
+		return 0, err
+	}
+	if len(hosts(s.link.c)) > 1 {
+		s.checkRole(ctx, channels)
+	}
+	var behind time.Duration
+	for _, c := range channels {
+		if !c.running {
+			return 0, fmt.Errorf("the server is a replica, and its replication does not run (%s)", cmp.Or(c.problem, "it is stopped"))
+		}
+		behind = max(behind, c.behind)
+	}
+	s.behind.Store(int64(behind))
+	return distance(end), nil
+}
+
+// checkRole ends the session if another server of database.hostname has become the primary, and this one does not follow it.
+func (s *sight) checkRole(ctx context.Context, channels []channel) {
+	const every = 5 // looks
+	own, err := describeServer(ctx, s.link.k)
+	if err != nil || !own.readOnly || slices.ContainsFunc(channels, func(c channel) bool { return c.running }) {
+		s.idle = 0
+		return
+	}
+	if s.idle++; s.idle%every != 0 {
+		return
+	}
+	for _, host := range hosts(s.link.c) {
+		if host != s.link.host && takesWrites(ctx, s.link.c, host) {
+			s.leave.Store(new(connect.Retry(fmt.Errorf("%s is read-only and does not replicate, and %s takes writes", s.link.host, host))))
+		}
+	}
+}
+
+func takesWrites(ctx context.Context, c connect.Config, host string) bool {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	k, err := dial(ctx, c, host)
+	if err != nil {
+		return false
+	}
+	defer k.Close()
+	s, err := describeServer(ctx, k)
+	return err == nil && !s.readOnly
+}
+
+// Holdup implements capture.Server. It also ends a session whose connection for the log is dead without an error.
+func (s *sight) Holdup(ctx context.Context) string {
+	row, err := ask(ctx, s.link, answerLimit, func(ctx context.Context, k *mywire.Conn) ([]string, error) {
+		return k.One(ctx, fmt.Sprintf("SELECT STATE FROM information_schema.PROCESSLIST WHERE ID = %d", s.sender))
+	})
+	if errors.Is(err, mywire.ErrNoRow) {
+		s.leave.Store(new(connect.Retry(errors.New("the server has given up the connection for its log"))))
+	}
+	if err != nil { // the next question about the end of the log reports it
+		return ""
+	}
+	return fmt.Sprintf("its sender has the state %q", row[0])
+}

@@ -1,0 +1,81 @@
+package mysql
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
+)
+
+// busy notes that the session works, or waits for the worker, while it cannot do its duties.
+func (s *session) busy() {
+	if s.steps++; time.Since(s.told) >= time.Second {
+		s.report()
+	}
+}
+
+func (s *session) report() {
+	s.told = time.Now()
+	if s.lookout != nil {
+		s.lookout.Passed(s.standing())
+		return
+	}
+	r := s.progress()
+	if !s.stream.mode.Streams && s.stream.queue() == nil {
+		r.Progress = append(r.Progress, s.Sentence("is done: with snapshot.mode=%s it reads no log", snapshotMode.Get(s.Config)))
+	}
+	s.Host.Report(r)
+}
+
+// standing returns how far the stream is.
+func (s *session) standing() capture.Stream {
+	p := s.stream
+	r := capture.Stream{Read: distance(p.read), Steps: s.steps, Place: p.at.String(), AtLeast: time.Duration(s.sight.behind.Load()),
+		Report: s.progress()}
+	switch stored := placeOf(*s.stored.Load()); {
+	case stored == p.at:
+		r.Stored = r.Read
+	case distance(stored) <= r.Read: // otherwise it is in another server's log
+		r.Stored = distance(stored)
+	}
+	if p.lastCommit != 0 && p.read.Compare(p.horizon) < 0 { // the lookout cannot know the age of a backlog
+		r.AtLeast = max(r.AtLeast, time.Since(time.Unix(p.lastCommit, 0)))
+	}
+	return r
+}
+
+func (s *session) progress() connect.Report {
+	const mostDoubts, slow = 10, time.Minute
+	p, c := s.stream, &s.copy
+	jobs := slices.Concat(p.Snapshot, p.Incremental)
+	copied := capture.Progress{Tables: len(jobs), Streaming: s.log != nil, LastSignal: p.LastSignal}
+	if len(jobs) > 0 {
+		copied.Table, copied.Rows, copied.Estimate = jobs[0].Table.String(), jobs[0].Rows, s.estimates[jobs[0].Table]
+	}
+	r := s.ReportOf(copied)
+	switch waited := time.Since(c.moved); {
+	case len(jobs) == 0:
+	case p.queue() == nil:
+		r.Progress = append(r.Progress, "The copy is paused until the signal resume-snapshot.")
+	case c.obstacle != "":
+		r.Findings = append(r.Findings, c.obstacle)
+	case c.held != nil && waited > time.Second:
+		r.Progress = append(r.Progress, fmt.Sprintf("The copy waits until the log is read up to %s.", c.held.mark))
+	case c.window != nil && len(c.chunks) == 0 && waited > slow:
+		r.Findings = append(r.Findings, fmt.Sprintf("The snapshot of %s has got no rows for %s: its query is slow, "+
+			"or the server has logged a transaction and does not commit it.", copied.Table, waited.Round(time.Second)))
+	}
+	if s.beatTrouble != "" {
+		r.Findings = append(r.Findings, s.beatTrouble)
+	}
+	for _, d := range p.Doubts[:min(len(p.Doubts), mostDoubts)] {
+		r.Findings = append(r.Findings, fmt.Sprintf("The rows of %s may differ from its topic: at %s they may have changed in a way "+
+			"that the log does not show. Copy the table with millrace capture copy; rows that were removed stay in the topic.", d.Table, d.At))
+	}
+	if more := len(p.Doubts) - mostDoubts; more > 0 {
+		r.Findings = append(r.Findings, fmt.Sprintf("The rows of further tables may differ too (%d); the offset names them.", more))
+	}
+	return r
+}

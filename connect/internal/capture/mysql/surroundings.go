@@ -1,0 +1,133 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+)
+
+const (
+	// catalogLimit is how long the log waits for the description of a table.
+	catalogLimit = 5 * time.Second
+	// copies is how often the bytes of a large row are in memory at once: as they are read, as a value, and in a record.
+	copies = 3
+)
+
+func (s *session) definition(r relation, known *definition) (*definition, error) {
+	d, err := s.link.describe(s.ctx, r, catalogLimit)
+	if s.ctx.Err() == nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errLocked) || errorNumber(err) == lockTimedOut) {
+		s.Warn("the catalog does not answer in time, so the schemas of a table's records may lack defaults", "table", r.String())
+		return known, nil
+	}
+	return d, err
+}
+
+// captured lists the tables in the order of table.include.list, since users order it by their foreign keys.
+func (s *session) captured() (tables []relation, err error) {
+	all, err := ask(s.ctx, s.link, queryTimeout.Get(s.Config), listTables)
+	s.estimates = map[relation]int64{}
+	rank := map[relation]int{}
+	for _, t := range all {
+		if r := t.relation; s.format.captures(r) {
+			tables, s.estimates[r], rank[r] = append(tables, r), t.rows, s.format.frame.Rank(r.Database, r.Name)
+		}
+	}
+	slices.SortStableFunc(tables, func(a, b relation) int { return rank[a] - rank[b] })
+	return tables, err
+}
+
+func (s *session) obey(sig capture.Signal) error {
+	tables, err := s.captured()
+	if err == nil {
+		s.obeyAmong(sig, tables)
+	}
+	return err
+}
+
+func (s *session) obeyAmong(sig capture.Signal, tables []relation) {
+	p := s.stream
+	named := func(expressions string) ([]relation, error) { return matching(tables, expressions) }
+	s.Answer(sig, p.Obey(sig, capture.Scope[relation]{Matching: named, Fits: p.fits, Initial: p.Initial}))
+}
+
+func (s *session) flush() error {
+	switch p := s.stream; {
+	case len(p.records) == 0:
+		p.bytes = 0
+		s.Memory.Release()
+	case len(p.records) >= s.most, p.bytes >= batchBytes, s.Memory.Bytes() > 0:
+		return s.hand()
+	}
+	return nil
+}
+
+func (s *session) files() ([]binlog.Position, error) {
+	return ask(s.ctx, s.link, answerLimit, logFiles)
+}
+
+func (s *session) reread(from binlog.Position, withRows bool) iter.Seq2[*binlog.Event, error] {
+	o := s.options(from)
+	o.ToEnd = true
+	if !withRows {
+		o.Captures = noRows
+	}
+	return func(yield func(*binlog.Event, error) bool) {
+		r, stop, err := s.link.dump(s.ctx, o)
+		if err != nil {
+			yield(nil, err)
+			return
+		}
+		defer stop()
+		for {
+			e, err := next(r)
+			if errorNumber(err) == badLog {
+				if files, _ := s.files(); len(files) > 0 && from.Compare(startOf(files[0])) < 0 {
+					err = fmt.Errorf("reading %s again: %w", from, errPurged)
+				}
+			}
+			if errors.Is(err, io.EOF) || !yield(e, err) || err != nil {
+				return
+			}
+			s.busy()
+		}
+	}
+}
+
+func (s *session) options(from binlog.Position) binlog.Options {
+	return binlog.Options{From: from, Captures: s.stream.wants, Queries: includeQuery.Get(s.Config), Reserve: s.reserve}
+}
+
+// next returns the next event.
+func next(r *binlog.Reader) (*binlog.Event, error) {
+	e, err := r.Next()
+	switch {
+	case errors.Is(err, connect.ErrTooLarge):
+		return nil, fmt.Errorf("%w. Or leave the table out with table.exclude.list", err)
+	case err != nil:
+		return nil, fmt.Errorf("reading the log: %w", err)
+	}
+	return e, nil
+}
+
+// reserve waits for the memory of a large event. It goes to Poll with the next batch.
+func (s *session) reserve(bytes int) error {
+	for {
+		ctx, cancel := context.WithTimeout(s.ctx, time.Second)
+		err := s.Memory.Reserve(ctx, copies*bytes-s.Memory.Bytes())
+		cancel()
+		if !errors.Is(err, context.DeadlineExceeded) || s.ctx.Err() != nil {
+			return err
+		}
+		s.stream.window = nil // the memory of a chunk is not free before the log has moved on
+		s.stopCopier()
+		s.busy()
+	}
+}

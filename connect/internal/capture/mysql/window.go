@@ -1,0 +1,165 @@
+package mysql
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
+)
+
+// windowBytes bounds the keys of a window.
+const windowBytes = 16 << 20
+
+// window merges the chunks of one table with the log.
+//
+//	log   ───────┬───────────────────────────────┬─────►
+//	           fence     a chunk is read        mark: the chunk is written
+//
+// The window opens at the stream's place, and chunks are read only once that place is a fence. So a chunk has all changes from before
+// the window, and none from after its mark. A row that has not changed in between is therefore current at the mark. Of any other row
+// the log has given a whole record, and the window has its key, so the chunk's version is left out. Keys are never ordered here.
+//
+// Closing a window is always safe: the next one has a new fence, and goes on from the last chunk that was written.
+type window struct {
+	queue *[]job
+	job   job // the first of that queue
+	fence fence
+
+	keys     map[string]struct{}
+	keyNames string // of the rows that they came from
+	bytes    int
+	key      []byte // reused
+
+	table *table // of the last chunk
+}
+
+// chunk is the next rows of a copy.
+type chunk struct {
+	portion
+	definition *definition // nil: the table is gone
+	order      string      // see capture.Job
+	passed     int64       // rows of the table before these
+	mark       binlog.Position
+	memory     *connect.Reservation
+}
+
+// currentWindow returns the window of the job that is due, and opens it if the stream is between transactions. It may return nil.
+// Before floor lie all transactions that earlier sessions have passed.
+func (s *stream) currentWindow(floor binlog.Position) *window {
+	queue := s.queue()
+	if w := s.window; w != nil && (w.queue != queue || !reflect.DeepEqual(w.job, (*queue)[0])) {
+		s.window = nil
+	}
+	if s.window != nil || queue == nil || s.open.phase != between || len(s.Partial) > 0 {
+		return s.window
+	}
+	w := &window{queue: queue, job: (*queue)[0], fence: fence{at: floor}, keys: map[string]struct{}{}}
+	if changed := s.feedOf(w.job.Table).changed; changed.File != "" && changed.Compare(floor) >= 0 {
+		w.fence.at = binlog.Position{File: changed.File, Offset: changed.Offset + 1}
+	}
+	if s.gtids != nil {
+		w.fence.gtids = new(s.gtids.Clone())
+	}
+	s.window = w
+	return w
+}
+
+// remember notes a row, which may be nil, of a record from the log.
+func (s *stream) remember(t *table, row []envelope.Cell) {
+	const perKey = 40
+	w := s.window
+	if w == nil || row == nil || w.job.Table != t.relation {
+		return
+	}
+	if w.bytes == 0 {
+		w.keyNames, w.bytes = t.keyNames(), perKey
+	}
+	if w.has(t, row) || len(w.key) == 0 { // a table without a key may repeat rows
+		return
+	}
+	w.keys[string(w.key)] = struct{}{}
+	if w.bytes += perKey + len(w.key); w.bytes > windowBytes {
+		s.window = nil
+		if w.table != nil && w.job.After == nil {
+			s.outside.Warn("a copy in one query begins again, because too many rows have changed during it", "table", t.String())
+		}
+	}
+}
+
+func (w *window) has(t *table, row []envelope.Cell) bool {
+	w.key = t.appendKey(w.key[:0], row)
+	_, found := w.keys[string(w.key)]
+	return found
+}
+
+// due reports whether the stream has reached the mark of a chunk.
+func (s *stream) due(c *chunk) bool { return s.open.phase == between && s.read.Compare(c.mark) >= 0 }
+
+// merge writes a chunk of the current window that is due. It reports whether that completes the job.
+func (s *stream) merge(c *chunk) (complete bool, err error) {
+	w := s.window
+	if w.table == nil && c.definition != nil {
+		if w.table, err = s.table(c.definition); err != nil {
+			return false, err
+		}
+	}
+	if w.table != nil && w.bytes > 0 && w.keyNames != w.table.keyNames() { // the stream has an outdated answer of the catalog
+		s.feedOf(w.job.Table).logged, s.window = nil, nil
+		return false, nil
+	}
+	if err := s.writeChunk(c); err != nil {
+		return false, err
+	}
+	w.job.Order, w.job.After, w.job.Rows = c.order, c.after, c.passed+int64(len(c.rows))
+	(*w.queue)[0] = w.job
+	if !c.last {
+		return false, nil
+	}
+	if !w.job.Narrowed() {
+		s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool { return d.Table == w.job.Table })
+	}
+	s.endJob()
+	return true, nil
+}
+
+// endJob drops the job of the window.
+func (s *stream) endJob() {
+	*s.window.queue = (*s.window.queue)[1:]
+	s.window, s.Initial = nil, s.Initial && len(s.Snapshot) > 0
+}
+
+func (s *stream) writeChunk(c *chunk) error {
+	w, records := s.window, s.records
+	from := provenance{time: s.now, file: s.at.File, pos: uint64(s.at.Offset)}
+	rows := slices.DeleteFunc(slices.Clone(c.rows), func(row []envelope.Cell) bool { return w.has(w.table, row) })
+	var source connect.Value
+	for i, cells := range rows {
+		if last := i == len(rows)-1; i < 2 || last { // the rows in between share it
+			source = s.source(w.job.Table, s.marker(i == 0 && c.passed == 0, last && c.last), from)
+		}
+		if row, err := w.table.decode(cells); err == nil {
+			records = w.table.writer.Read(records, row, source, s.now)
+		} else if err := s.outside.Tolerate(err); err != nil {
+			return err
+		}
+	}
+	s.records = records
+	return nil
+}
+
+// marker returns the field source.snapshot of a row, which may be the first or the last of its table.
+func (s *stream) marker(first, last bool) string {
+	switch {
+	case s.window.queue == &s.Incremental:
+		return "incremental"
+	case last && len(s.Snapshot) == 1:
+		return "last"
+	case last:
+		return "last_in_data_collection"
+	case first:
+		return "first_in_data_collection"
+	}
+	return "true"
+}
