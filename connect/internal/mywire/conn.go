@@ -66,12 +66,17 @@ func (c *Conn) Exec(ctx context.Context, sql string) error {
 // Each calls f with the texts of each row, which are valid during the call. NULL is nil. An error of f closes the connection,
 // because the server would send the rest of the result.
 func (c *Conn) Each(ctx context.Context, sql string, f func(row [][]byte) error) error {
+	return c.each(ctx, sql, func(_ []string, row [][]byte) error { return f(row) })
+}
+
+func (c *Conn) each(ctx context.Context, sql string, f func(names []string, row [][]byte) error) error {
 	rows, err := c.QueryContext(ctx, sql, nil)
 	if err != nil {
 		return c.cause(err)
 	}
 	defer rows.Close()
-	values := make([]driver.Value, len(rows.Columns()))
+	names := rows.Columns()
+	values := make([]driver.Value, len(names))
 	row, numbers := make([][]byte, len(values)), make([][]byte, len(values))
 	for {
 		if err := rows.Next(values); err == io.EOF {
@@ -90,7 +95,7 @@ func (c *Conn) Each(ctx context.Context, sql string, f func(row [][]byte) error)
 				row[i] = numbers[i]
 			}
 		}
-		if err := f(row); err != nil {
+		if err := f(names, row); err != nil {
 			_ = c.Close()
 			return err
 		}
@@ -104,6 +109,23 @@ func (c *Conn) All(ctx context.Context, sql string) ([][]string, error) {
 		texts := make([]string, len(row))
 		for i, text := range row {
 			texts[i] = string(text)
+		}
+		all = append(all, texts)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// Named is like All, for a result whose columns differ between versions of the server.
+func (c *Conn) Named(ctx context.Context, sql string) ([]map[string]string, error) {
+	var all []map[string]string
+	err := c.each(ctx, sql, func(names []string, row [][]byte) error {
+		texts := map[string]string{}
+		for i, text := range row {
+			texts[names[i]] = string(text)
 		}
 		all = append(all, texts)
 		return nil

@@ -53,8 +53,8 @@ func (o Options) request(ctx context.Context, conn *mywire.Conn) (*mywire.Stream
 	case o.After == nil:
 	case conn.MariaDB() && len(o.After.spans) > 0, !conn.MariaDB() && len(o.After.domains) > 0:
 		return nil, errors.New("the position has GTIDs of another product; MySQL and MariaDB cannot continue each other's log")
-	case conn.MariaDB():
-		settings += ", @slave_connect_state = " + mywire.String(o.After.String())
+	case conn.MariaDB(): // without the strict mode, a server that lacks the GTID goes on with a later one
+		settings += ", @slave_gtid_strict_mode = 1, @slave_connect_state = " + mywire.String(o.After.String())
 	}
 	if err := conn.Exec(ctx, settings); err != nil {
 		return nil, err
