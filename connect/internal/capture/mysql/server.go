@@ -1,0 +1,126 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
+)
+
+// server is what the global variables say.
+type server struct {
+	mariaDB   bool
+	version   int // 80402 for 8.4.2
+	id        uint32
+	uuid      string
+	gtids     bool // each transaction has one
+	readOnly  bool
+	lowerCase bool // names of tables are stored so
+	variables map[string]string
+}
+
+const variablesQuery = `SHOW GLOBAL VARIABLES WHERE Variable_name LIKE 'binlog%' OR Variable_name IN ('version', 'server_id', 'server_uuid',
+	'gtid_mode', 'read_only', 'lower_case_table_names', 'log_bin', 'log_slave_updates', 'log_replica_updates', 'wsrep_on', 'expire_logs_days',
+	'innodb_native_foreign_keys')`
+
+func describeServer(ctx context.Context, k *mywire.Conn) (server, error) {
+	rows, err := k.Named(ctx, variablesQuery)
+	variables := map[string]string{}
+	for _, row := range rows {
+		variables[row["Variable_name"]] = row["Value"]
+	}
+	return newServer(variables), err
+}
+
+func newServer(v map[string]string) server {
+	var major, minor, patch int
+	_, _ = fmt.Sscanf(v["version"], "%d.%d.%d", &major, &minor, &patch) // 0 is refused as too old
+	id, _ := strconv.ParseUint(v["server_id"], 10, 32)
+	mariaDB := strings.Contains(v["version"], "MariaDB")
+	return server{
+		mariaDB: mariaDB, version: major*10000 + minor*100 + patch, id: uint32(id), uuid: v["server_uuid"], variables: v,
+		gtids: mariaDB || v["gtid_mode"] == "ON", readOnly: v["read_only"] != "OFF", lowerCase: v["lower_case_table_names"] == "1",
+	}
+}
+
+func (s server) on(variable string) bool { return s.variables[variable] == "ON" }
+
+// admit returns an error for a server whose log would not have all changes whole.
+func admit(ctx context.Context, c connect.Config, k *mywire.Conn) (server, error) {
+	s, err := describeServer(ctx, k)
+	if err != nil {
+		return s, err
+	}
+	channels, err := s.channels(ctx, k)
+	return s, errors.Join(append(s.check(c, channels), err)...)
+}
+
+const useJava = "Debezium reads it on a worker of Apache Kafka; see docs/connect/java.md"
+
+// check returns all that the server lacks. SQL follows an error's sentence, on a line of its own.
+func (s server) check(c connect.Config, channels []channel) (all []error) {
+	if s.version < 80017 || s.mariaDB && s.version < 100500 {
+		return []error{fmt.Errorf("the connector needs MySQL 8.0.17 or MariaDB 10.5 or later, and the server has version %s. %s",
+			s.variables["version"], useJava)}
+	}
+	if engine := s.variables["binlog_storage_engine"]; engine != "" {
+		all = append(all, fmt.Errorf("binlog_storage_engine is %s, and the connector reads only the log that the server writes without it", engine))
+	}
+	if !s.on("log_bin") {
+		all = append(all, errors.New("log_bin is OFF, so the server has no log. Put log_bin into its option file, and restart it"))
+	}
+	for _, need := range [][2]string{{"binlog_format", "ROW"}, {"binlog_row_image", "FULL"}, {"binlog_row_metadata", "FULL"}} {
+		if name, value := need[0], need[1]; s.variables[name] != value {
+			all = append(all, fmt.Errorf("%s is %s, and must be %s. %s", name, s.variables[name], value, s.howToSet(name, value)))
+		}
+	}
+	if name := "binlog_row_value_options"; s.variables[name] != "" {
+		all = append(all, fmt.Errorf("%s is %s, and must be empty. %s", name, s.variables[name], s.howToSet(name, "''")))
+	}
+	if s.replicates(channels) && !s.on("log_replica_updates") && !s.on("log_slave_updates") {
+		all = append(all, errors.New("the server is a replica, and does not log the changes that it receives. "+
+			"Put log_slave_updates into its option file and restart it, or name the primary"))
+	}
+	if serverID.IsSet(c) && replicaID(c) == s.id {
+		all = append(all, keyError(serverID, "database.server.id is the id of the server itself; remove the key"))
+	}
+	return all
+}
+
+// howToSet returns the end of a refusal.
+func (s server) howToSet(variable, value string) string {
+	sentence, scope := "Run this", "PERSIST"
+	if s.mariaDB {
+		sentence, scope = "Put that into the server's option file, and run this", "GLOBAL"
+	}
+	after := "; open sessions keep the old value, so have the applications connect again"
+	if variable == "binlog_row_metadata" {
+		after = "; it needs no restart"
+	}
+	return fmt.Sprintf("%s%s:\nSET %s %s = %s;", sentence, after, scope, variable, value)
+}
+
+// retention returns how long the server keeps a file of the log after its last write, or 0 for no limit.
+func (s server) retention() time.Duration {
+	if s.variables["binlog_expire_logs_auto_purge"] == "OFF" {
+		return 0
+	}
+	if seconds, _ := strconv.ParseInt(s.variables["binlog_expire_logs_seconds"], 10, 64); seconds > 0 {
+		return time.Duration(seconds) * time.Second
+	}
+	days, _ := strconv.ParseFloat(s.variables["expire_logs_days"], 64)
+	return time.Duration(days * float64(24*time.Hour))
+}
+
+// statusQuery asks for the end of the log, and for its filter.
+func (s server) statusQuery() string {
+	if s.mariaDB || s.version < 80200 {
+		return "SHOW MASTER STATUS"
+	}
+	return "SHOW BINARY LOG STATUS"
+}
