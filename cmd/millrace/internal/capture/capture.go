@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -20,9 +19,9 @@ import (
 
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
-		Use: "capture", GroupID: command.ClientGroup, Short: "Copy tables of PostgreSQL and their changes into topics",
+		Use: "capture", GroupID: command.ClientGroup, Short: "Copy tables of a database and their changes into topics",
 		Long: `Capture sets up a connector that writes the rows of tables, and then each change, to a topic for each table.
-The records are Debezium's. "millrace connect" manages the connector.`,
+It reads PostgreSQL, MySQL and MariaDB. The records are Debezium's. "millrace connect" manages the connector.`,
 		Example: "  millrace capture add postgres://capture@localhost/shop --tables orders,customers",
 		Args:    cobra.ArbitraryArgs, RunE: command.Parent,
 	}
@@ -42,23 +41,26 @@ func addCommand() *cobra.Command {
 	var a adder
 	cmd := &cobra.Command{
 		Use: "add URL --tables TABLE,…", Short: "Check a database, and capture tables of it",
-		Long: `Add has the worker check wal_level, the user's rights and the tables' keys. If something is missing, it prints the SQL for it
+		Long: `Add has the worker check the server, the user's rights and the tables. If something is missing, it prints the SQL for it
 and changes nothing. Otherwise it creates the connector, and waits until that has copied the rows that the tables have.
 Run again with the same name, it adds tables and does not wait.
 
-Give a table with values of more than about 2 kB REPLICA IDENTITY FULL. Otherwise an update that leaves such a value unchanged
-has a placeholder for it, or null or an empty value for a type such as a vector. With --set reselect.unavailable.values=true
-the connector reads such a value from the table instead.
+In PostgreSQL, give a table with values of more than about 2 kB REPLICA IDENTITY FULL. Otherwise an update that leaves such a
+value unchanged has a placeholder for it, or null or an empty value for a type such as a vector.
+With --set reselect.unavailable.values=true the connector reads such a value from the table instead.
 
 The URL is postgres://USER:PASSWORD@HOST:PORT/DATABASE as the worker reaches it, and may have sslmode, sslrootcert, sslcert,
-sslkey, sslpassword, channel_binding, connect_timeout and application_name as parameters. The password may come from PGPASSWORD.`,
+sslkey, sslpassword, channel_binding, connect_timeout and application_name as parameters. The password may come from PGPASSWORD.
+With mysql:// or mariadb:// the parameters are ssl-mode and ssl-ca, and the password may come from MYSQL_PWD.`,
 		Example: `  millrace capture add postgres://capture@localhost/shop --tables orders,customers
-  millrace capture add 'postgres://capture@db/shop?sslmode=verify-full' --tables 'sales.*' --avro http://localhost:8081`,
+  millrace capture add 'postgres://capture@db/shop?sslmode=verify-full' --tables 'sales.*' --avro http://localhost:8081
+  millrace capture add mysql://capture@localhost/shop --tables orders`,
 		Args: command.Arguments(1, 1, "the URL of a database"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(cmd *cobra.Command, args []string) error { return a.run(cmd, args[0]) },
 	}
 	f := cmd.Flags()
-	f.StringSliceVar(&a.tables, "tables", nil, "the `TABLES`, each as SCHEMA.TABLE, or as TABLE in public; * matches any text")
+	f.StringSliceVar(&a.tables, "tables", nil,
+		"the `TABLES`, each as SCHEMA.TABLE, or as TABLE in public or MySQL's database; * matches any text")
 	f.StringVar(&a.name, "name", "", "the `NAME` of the connector, with which its topics begin (default that of the database)")
 	f.StringVar(&a.avro, "avro", "", "write Avro with the schema registry at this `URL`, instead of JSON with schemas")
 	f.StringArrayVar(&a.settings, "set", nil, "a setting of the connector as `KEY=VALUE`, such as snapshot.mode=no_data")
@@ -68,16 +70,21 @@ sslkey, sslpassword, channel_binding, connect_timeout and application_name as pa
 	return cmd
 }
 
-func (a *adder) run(cmd *cobra.Command, address string) error {
-	props, exists, err := a.configuration(cmd, address)
+func (a *adder) run(cmd *cobra.Command, url string) error {
+	db, err := addressOf(url)
+	if err != nil {
+		return command.Usagef("%w", err)
+	}
+	tables, levels := db.patterns(patternOf(db.database), a.tables)
+	props, exists, err := a.configuration(cmd, db, tables, levels)
 	if err != nil {
 		return err
 	}
-	if err := check(cmd, a.Setup, props, a.tables); err != nil {
+	if err := check(cmd, a.Setup, props, tables); err != nil {
 		return err
 	}
 	out, name := cmd.OutOrStdout(), props["name"]
-	what := fmt.Sprintf("%s into the topics %s.SCHEMA.TABLE", strings.Join(a.tables, ", "), props["topic.prefix"])
+	what := fmt.Sprintf("%s into the topics %s.%s.TABLE", strings.Join(a.tables, ", "), props["topic.prefix"], db.level)
 	if a.dryRun {
 		fmt.Fprintf(out, "The checks passed. Connector %s would capture %s.\n", name, what)
 		return nil
@@ -88,19 +95,18 @@ func (a *adder) run(cmd *cobra.Command, address string) error {
 	fmt.Fprintf(out, "Connector %s captures %s.\n", name, what)
 	follows := followsLog(props)
 	if !exists && follows {
-		fmt.Fprintf(out, "Its slot %s makes PostgreSQL keep the log that the connector has not read, also while it is stopped.\n",
-			props["slot.name"])
+		fmt.Fprintln(out, db.caution(props))
 	}
 	fmt.Fprintf(out, "`millrace connect explain %s` shows its progress.\n", name)
 	if a.noWait || exists { // after an update, the report may still be that of the earlier task
 		return nil
 	}
-	return await(cmd, a.Setup, name, func(r *connect.Report) string { return outcomeOf(r, follows) })
+	return await(cmd, a.Setup, name, func(r *connect.Report) string { return db.outcomeOf(r, follows) })
 }
 
-// faultsOf has the worker validate a configuration that must capture some tables.
+// faultsOf has the worker validate a configuration that must capture a table for each of some regular expressions.
 func faultsOf(cmd *cobra.Command, worker connect.Setup, props map[string]string, tables []string) ([]string, error) {
-	checked := map[string]string{"table.required.list": withTables("", tables)} // not stored: a table may be dropped later
+	checked := map[string]string{"table.required.list": extended("", tables)} // not stored: a table may be dropped later
 	maps.Copy(checked, props)
 	return worker.Validate(cmd, checked)
 }
@@ -123,11 +129,7 @@ func check(cmd *cobra.Command, worker connect.Setup, props map[string]string, ta
 }
 
 // configuration lays the command line over the connector that exists, or over the settings of a new one.
-func (a *adder) configuration(cmd *cobra.Command, address string) (props map[string]string, exists bool, err error) {
-	login, err := loginOf(address, os.Getenv("PGPASSWORD"))
-	if err != nil {
-		return nil, false, command.Usagef("%w", err)
-	}
+func (a *adder) configuration(cmd *cobra.Command, db address, tables, levels []string) (props map[string]string, exists bool, err error) {
 	if len(a.tables) == 0 || slices.Contains(a.tables, "") {
 		return nil, false, command.Usagef("millrace capture add needs --tables, such as orders,customers or 'public.*'")
 	}
@@ -135,29 +137,42 @@ func (a *adder) configuration(cmd *cobra.Command, address string) (props map[str
 	if err != nil {
 		return nil, false, err
 	}
-	name := cmp.Or(a.name, more["name"], identifier(login["database.dbname"]))
+	name := cmp.Or(a.name, more["name"], identifier(db.database))
 	if props, err = a.Stored(cmd, name); err != nil {
 		return nil, false, err
 	}
 	if exists = props != nil; exists {
-		err = checkExtension(props, login, a.avro)
+		err = db.checkExtension(props, a.avro)
 	} else {
-		var cluster string
-		cluster, err = a.ClusterID(cmd)
-		props = newConnector(name, cluster, a.avro)
+		props, err = a.initial(cmd, db.product, name, more)
 	}
 	former := props[tablesKey]
-	props[tablesKey] = withTables(former, a.tables)
-	maps.Copy(props, login)
-	if !exists && more["message.prefix.include.list"] == "" { // any user of the database may write a message, also one that is too large
-		props["message.prefix.exclude.list"] = ".*"
+	props[tablesKey] = extended(former, tables)
+	if db.readsBinlog && (!exists || props[databasesKey] != "") { // it limits include.schema.changes too
+		props[databasesKey] = extended(props[databasesKey], levels)
 	}
+	maps.Copy(props, db.login)
 	maps.Copy(props, more)
 	props["name"] = name
 	if err == nil && exists && !followsLog(props) && props[tablesKey] != former {
 		err = fmt.Errorf("the connector %s exists and copies no further tables, because its snapshot.mode reads no log; choose another --name", name)
 	}
 	return props, exists, err
+}
+
+// initial returns the settings of a new connector. more has those of --set.
+func (a *adder) initial(cmd *cobra.Command, p *product, name string, more map[string]string) (map[string]string, error) {
+	props := newConnector(p.class, name, a.avro)
+	if p.readsBinlog {
+		props["include.schema.changes"] = "false" // their topic would have the database's name, which may be in use
+		return props, nil
+	}
+	if more["message.prefix.include.list"] == "" { // any user of the database may write a message, also one that is too large
+		props["message.prefix.exclude.list"] = ".*"
+	}
+	cluster, err := a.ClusterID(cmd)
+	maps.Copy(props, slotSettings(name, cluster))
+	return props, err
 }
 
 // await shows the progress of a connector until outcome returns a sentence, and prints that after the findings.
@@ -188,12 +203,13 @@ func await(cmd *cobra.Command, worker connect.Setup, name string, outcome func(*
 	}
 }
 
-// outcomeOf returns "" until the snapshot is read. It also waits for the worker's findings about the slot and the tables.
-func outcomeOf(r *connect.Report, follows bool) string {
+// outcomeOf returns "" until the snapshot is read. It also waits for the worker's findings about the log and the tables.
+func (p *product) outcomeOf(r *connect.Report, follows bool) string {
 	left, begun := r.Figures[remaining]
-	_, inspected := r.Figures["capture_slot_retained_bytes"]
+	_, inspected := r.Figures[p.inspected]
 	switch {
-	case r.Figures["capture_streaming"] == 1 && (inspected || len(r.Findings) > 0):
+	case p.readsBinlog && left > 0:
+	case follows && r.Figures["capture_streaming"] == 1 && (inspected || len(r.Findings) > 0):
 		return "The connector now follows the changes."
 	case !follows && begun && left == 0:
 		return "The connector has read all rows."

@@ -107,7 +107,7 @@ func TestAddCreatesWaitsAndExtends(t *testing.T) {
 	f.add(t, shop+" --avro http://localhost", "does not write Avro")
 	for key, want := range map[string]string{
 		"name": "shop", tablesKey: `public\.orders,sales\..*,public\.a\$b`, "database.password": "secret",
-		"database.sslmode": "require", "decimal.handling.mode": "string", "slot.name": newConnector("shop", "one", "")["slot.name"],
+		"database.sslmode": "require", "decimal.handling.mode": "string", "slot.name": slotSettings("shop", "one")["slot.name"],
 	} {
 		if f.stored[key] != want {
 			t.Errorf("%s is %q, want %q", key, f.stored[key], want)
@@ -120,6 +120,37 @@ func TestAddCreatesWaitsAndExtends(t *testing.T) {
 	f.add(t, shop, "has no table.include.list")
 	f.stored["connector.class"] = "FileStreamSink"
 	f.add(t, shop, "is of the class FileStreamSink")
+}
+
+func TestAddTakesMySQLAndMariaDB(t *testing.T) {
+	t.Setenv("MYSQL_PWD", "secret")
+	f := &fakeWorker{}
+	f.add(t, "mariadb://ada@localhost/shop?ssl-mode=REQUIRED --tables orders", "shop.DATABASE.TABLE.\nThe server purges")
+	f.add(t, "mysql://ada@localhost:3306/sales --name shop --tables *,shop.items", "<nil>")
+	f.add(t, "mysql://ada@localhost:3307/shop --tables t", "exists and captures localhost:3306;")
+	f.add(t, shop, "is of the class")
+	for key, want := range map[string]string{
+		"connector.class": mariadb.class, tablesKey: `shop\.orders,sales\.` + notShadow + `.*,shop\.items`, databasesKey: "shop,sales",
+		"database.password": "secret", "database.ssl.mode": "REQUIRED", "slot.name": "", "message.prefix.exclude.list": "",
+	} {
+		if f.stored[key] != want {
+			t.Errorf("%s is %q, want %q", key, f.stored[key], want)
+		}
+	}
+	f.stored["connector.class"] = "MySql"
+	f.run(t, "copy orders --no-wait", "<nil>")
+	if list := f.stored[signalsKey]; !strings.Contains(list, `[".*\\.orders"]`) {
+		t.Error(list)
+	}
+}
+
+func TestAddWaitsForACopyBesideTheLog(t *testing.T) {
+	r := &connect.Report{Figures: map[string]int64{"capture_streaming": 1, mysql.inspected: 0, remaining: 1}}
+	during := mysql.outcomeOf(r, true)
+	r.Figures[remaining] = 0
+	if after := mysql.outcomeOf(r, true); during != "" || after == "" {
+		t.Errorf("%q during the copy, and %q after it", during, after)
+	}
 }
 
 func TestAddReportsAFailedTask(t *testing.T) {
@@ -138,7 +169,7 @@ func TestWhatCreatesNothing(t *testing.T) {
 	f.add(t, shop+" --dry-run", "would capture orders")
 	f.add(t, "postgres://ada@localhost/shop", "needs --tables")
 	f.add(t, "postgres://ada@localhost/shop?sslcrl=x --tables t", "parameter sslcrl")
-	for _, address := range []string{"mysql://a:secret@localhost/s", "postgres://a:secret/x@localhost/s", "postgres://localhost/s"} {
+	for _, address := range []string{"oracle://a:secret@localhost/s", "postgres://a:secret/x@localhost/s", "postgres://localhost/s"} {
 		f.add(t, address+" --tables t", errURL.Error())
 	}
 	f.missing = []string{"CREATE PUBLICATION p;", "A right is missing.\nGRANT it;"}
@@ -151,7 +182,7 @@ func TestEachConnectorOfEachClusterHasItsOwnSlot(t *testing.T) {
 	seen := map[string]bool{}
 	for _, name := range []string{"a-b", "a_b", strings.Repeat("a", 70), strings.Repeat("a", 71)} {
 		for _, cluster := range []string{"one", "two"} {
-			slot := newConnector(name, cluster, "")["slot.name"]
+			slot := slotSettings(name, cluster)["slot.name"]
 			if seen[slot] || len(slot) > 63 || slot != identifier(slot) {
 				t.Error(slot)
 			}

@@ -26,6 +26,7 @@ type signaler struct {
 	connect.Setup
 	name, where string
 	noWait      bool
+	patterns    []string // for the tables of the command line
 }
 
 // signal is an item of signal.list.
@@ -45,9 +46,10 @@ func copyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "copy TABLE…", Short: "Write the rows of captured tables to their topics again",
 		Long: `Copy has the connector read tables in chunks while it follows the changes, and waits until it has read all rows.
-It writes nothing to the database. Changes wait while a table without a key is copied.
+It writes nothing to the database. Changes may wait while a table without a key is copied.
 
-A table is SCHEMA.TABLE, or TABLE in public; * matches any text. The command changes the connector's signal.list, so its task restarts.`,
+A table is SCHEMA.TABLE, or TABLE in public; in MySQL, TABLE is that of each captured database. * matches any text.
+The command changes the connector's signal.list, so its task restarts.`,
 		Example: `  millrace capture copy orders
   millrace capture copy orders --where "created > '2026-01-01'" --name shop`,
 		Args: command.Arguments(1, 1<<20, "a table"), ValidArgsFunction: cobra.NoFileCompletions, RunE: s.copy,
@@ -98,11 +100,11 @@ func (s *signaler) copy(cmd *cobra.Command, tables []string) error {
 	if err != nil {
 		return err
 	}
-	return s.checkComplete(cmd, id, tables)
+	return s.checkComplete(cmd, id)
 }
 
 // checkComplete fails if the task may have dropped the copy of a signal: capture cancel has come since, or a table is captured no more.
-func (s *signaler) checkComplete(cmd *cobra.Command, id int64, tables []string) error {
+func (s *signaler) checkComplete(cmd *cobra.Command, id int64) error {
 	props, err := s.Stored(cmd, s.name)
 	if err != nil {
 		return err
@@ -114,7 +116,7 @@ func (s *signaler) checkComplete(cmd *cobra.Command, id int64, tables []string) 
 	if slices.ContainsFunc(list, func(later signal) bool { return later.ID > id && later.Kind == "stop-snapshot" }) {
 		return errors.New("`millrace capture cancel` has stopped copies meanwhile, so this one may be incomplete")
 	}
-	faults, err := faultsOf(cmd, s.Setup, props, tables)
+	faults, err := faultsOf(cmd, s.Setup, props, s.patterns)
 	for _, fault := range faults {
 		if strings.Contains(fault, "no table to capture matches") {
 			return fmt.Errorf("a table was dropped or has left the lists meanwhile, so its copy may be incomplete\n%s", fault)
@@ -169,7 +171,7 @@ func (s *signaler) outcome(cmd *cobra.Command, id int64, done func(*connect.Repo
 // connector returns the configuration of the connector, if a restart of its task does no harm.
 func (s *signaler) connector(cmd *cobra.Command) (map[string]string, error) {
 	if s.name == "" {
-		switch names, err := s.NamesOf(cmd, "PostgresConnector"); {
+		switch names, err := s.NamesOf(cmd, func(props map[string]string) bool { return productOf(props) != nil }); {
 		case err != nil:
 			return nil, err
 		case len(names) == 0:
@@ -183,7 +185,7 @@ func (s *signaler) connector(cmd *cobra.Command) (map[string]string, error) {
 	switch props, err := s.Stored(cmd, s.name); {
 	case err != nil:
 		return nil, err
-	case !strings.Contains(props["connector.class"], "Postgres"):
+	case productOf(props) == nil:
 		return nil, fmt.Errorf("there is no connector %s that captures changes", s.name)
 	case !followsLog(props):
 		return nil, fmt.Errorf("the connector %s takes no signals, because its snapshot.mode reads no log", s.name)
@@ -201,8 +203,9 @@ func (s *signaler) send(cmd *cobra.Command, kind string, tables []string) (id in
 	if err != nil {
 		return 0, err
 	}
+	s.patterns, _ = productOf(props).patterns(".*", tables)
 	if kind == "execute-snapshot" {
-		if err := check(cmd, s.Setup, props, tables); err != nil {
+		if err := check(cmd, s.Setup, props, s.patterns); err != nil {
 			return 0, err
 		}
 	}
@@ -222,7 +225,7 @@ func (s *signaler) send(cmd *cobra.Command, kind string, tables []string) (id in
 		id = max(id, earlier.ID+1)
 	}
 	list = slices.DeleteFunc(list, func(earlier signal) bool { return earlier.ID <= report.Figures[lastSignal] })
-	text, _ := json.Marshal(append(list, signal{id, kind, s.dataOf(tables)})) // numbers, texts and valid JSON
+	text, _ := json.Marshal(append(list, signal{id, kind, s.data()})) // numbers, texts and valid JSON
 	props[signalsKey] = string(text)
 	if command.DryRun(cmd) {
 		return id, nil
@@ -230,16 +233,14 @@ func (s *signaler) send(cmd *cobra.Command, kind string, tables []string) (id in
 	return id, s.Put(cmd, props)
 }
 
-func (s *signaler) dataOf(tables []string) json.RawMessage {
+func (s *signaler) data() json.RawMessage {
 	var data struct {
 		Tables     []string    `json:"data-collections,omitempty"`
 		Conditions []condition `json:"additional-conditions,omitempty"`
 	}
-	for _, table := range tables {
-		data.Tables = append(data.Tables, withTables("", []string{table}))
-	}
+	data.Tables = s.patterns
 	if s.where != "" {
-		data.Conditions = []condition{{withTables("", tables), s.where}}
+		data.Conditions = []condition{{extended("", s.patterns), s.where}}
 	}
 	text, _ := json.Marshal(data) // texts
 	return text

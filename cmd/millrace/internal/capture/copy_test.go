@@ -45,7 +45,8 @@ func TestCopyAndCancelLeaveSignalsUntilTheyAreTaken(t *testing.T) {
 }
 
 func TestTheParametersOfHostedServicesAct(t *testing.T) {
-	login, err := loginOf("postgres://a@localhost/s?channel_binding=require&connect_timeout=15&application_name=x", "")
+	a, err := addressOf("postgres://a@localhost/s?channel_binding=require&connect_timeout=15&application_name=x")
+	login := a.login
 	if got := login["database.channelBinding"] + login["database.connectTimeout"] + login["database.ApplicationName"]; got != "require15x" {
 		t.Errorf("%v: %v", login, err)
 	}

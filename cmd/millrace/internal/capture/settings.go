@@ -2,58 +2,60 @@ package capture
 
 import (
 	"cmp"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/url"
+	"os"
 	"regexp"
 	"strings"
 )
 
 const (
-	class     = "io.debezium.connector.postgresql.PostgresConnector"
-	tablesKey = "table.include.list"
-	usualPort = "5432"
+	tablesKey    = "table.include.list"
+	databasesKey = "database.include.list"
 )
 
 // errURL does not quote the URL, which may have a password.
-var errURL = errors.New("the database must be given as postgres://USER:PASSWORD@HOST:PORT/DATABASE; " +
+var errURL = errors.New("the database must be given as postgres://USER:PASSWORD@HOST:PORT/DATABASE, or with mysql:// or mariadb://; " +
 	"the password and the port may be left out, and special characters need %XX")
 
-// parameterKeys has the keys below "database." for the parameters of a URL.
-var parameterKeys = map[string]string{
-	"user": "user", "password": "password", "sslmode": "sslmode", "sslrootcert": "sslrootcert", "sslcert": "sslcert", "sslkey": "sslkey",
-	"sslpassword": "sslpassword", "channel_binding": "channelBinding", "connect_timeout": "connectTimeout",
-	"application_name": "ApplicationName",
+// address is the URL of a database.
+type address struct {
+	*product
+	database string
+	login    map[string]string // the connector's settings for it
 }
 
-// loginOf returns the connector's settings for the URL of a database.
-func loginOf(address, password string) (map[string]string, error) {
-	u, err := url.Parse(address)
-	if err != nil || u.Scheme != "postgres" && u.Scheme != "postgresql" || u.Hostname() == "" || len(u.Path) < 2 || u.Fragment != "" {
-		return nil, errURL
+func addressOf(text string) (a address, err error) {
+	u, err := url.Parse(text)
+	if err != nil || schemes[u.Scheme] == nil || u.Hostname() == "" || len(u.Path) < 2 || u.Fragment != "" {
+		return a, errURL
 	}
 	parameters, err := url.ParseQuery(strings.ReplaceAll(u.RawQuery, "+", "%2B")) // for libpq, + is no space
 	if err != nil {
-		return nil, errURL
+		return a, errURL
 	}
-	login := map[string]string{
-		"database.hostname": u.Hostname(), "database.port": cmp.Or(u.Port(), usualPort),
-		"database.dbname": u.Path[1:], "database.user": u.User.Username(),
+	a.product, a.database = schemes[u.Scheme], u.Path[1:]
+	a.login = map[string]string{
+		"database.hostname": u.Hostname(), "database.port": cmp.Or(u.Port(), a.usualPort), "database.user": u.User.Username(),
 	}
-	if own, _ := u.User.Password(); own+password != "" {
-		login["database.password"] = cmp.Or(own, password)
+	if !a.readsBinlog {
+		a.login["database.dbname"] = a.database
+	}
+	own, _ := u.User.Password()
+	if password := cmp.Or(own, os.Getenv(a.passwordVariable)); password != "" {
+		a.login["database.password"] = password
 	}
 	for name, values := range parameters {
-		if parameterKeys[name] == "" {
-			return nil, fmt.Errorf("the parameter %s of the URL is not supported; --set takes the connector's settings", name)
+		if a.parameters[name] == "" {
+			return a, fmt.Errorf("the parameter %s of the URL is not supported; --set takes the connector's settings", name)
 		}
-		login["database."+parameterKeys[name]] = values[len(values)-1]
+		a.login["database."+a.parameters[name]] = values[len(values)-1]
 	}
-	if login["database.user"] == "" {
-		return nil, errURL
+	if a.login["database.user"] == "" {
+		return a, errURL
 	}
-	return login, nil
+	return a, nil
 }
 
 // identifier returns a name in the characters that slots, topics and Avro allow.
@@ -67,14 +69,8 @@ func identifier(name string) string {
 }
 
 // newConnector returns the settings that do not depend on the database. registry is "" for JSON.
-func newConnector(name, cluster, registry string) map[string]string {
-	// Two connectors with one slot would each miss the changes that the other reads, so the name depends on the cluster too.
-	sum := sha256.Sum256([]byte(cluster + "/" + name))
-	slot := fmt.Sprintf("millrace_%.40s_%x", identifier(name), sum[:4])
-	props := map[string]string{
-		"connector.class": class, "topic.prefix": name, "plugin.name": "pgoutput", "slot.name": slot,
-		"publication.name": slot, "publication.autocreate.mode": "filtered", "publish.via.partition.root": "true",
-	}
+func newConnector(class, name, registry string) map[string]string {
+	props := map[string]string{"connector.class": class, "topic.prefix": name}
 	// By default both converters write a column's default in place of its NULL.
 	converter := map[string]string{
 		"": "org.apache.kafka.connect.json.JsonConverter", ".schemas.enable": "true", ".replace.null.with.default": "false",
@@ -92,15 +88,19 @@ func newConnector(name, cluster, registry string) map[string]string {
 }
 
 // checkExtension refuses to change a connector in a way that its position or its topics would not fit.
-func checkExtension(stored, login map[string]string, registry string) error {
+func (a address) checkExtension(stored map[string]string, registry string) error {
 	database := func(props map[string]string) string {
-		return props["database.hostname"] + ":" + cmp.Or(props["database.port"], usualPort) + "/" + props["database.dbname"]
+		server := props["database.hostname"] + ":" + cmp.Or(props["database.port"], a.usualPort)
+		if a.readsBinlog {
+			return server
+		}
+		return server + "/" + props["database.dbname"]
 	}
 	var why string
-	switch {
-	case !strings.Contains(stored["connector.class"], "Postgres"):
+	switch p := productOf(stored); {
+	case p == nil || p.readsBinlog != a.readsBinlog:
 		why = "is of the class " + stored["connector.class"]
-	case database(stored) != database(login):
+	case database(stored) != database(a.login):
 		why = "captures " + database(stored)
 	case stored[tablesKey] == "":
 		why = "has no " + tablesKey + " to add to"
@@ -123,13 +123,14 @@ func followsLog(props map[string]string) bool {
 	return !isSet(props, "snapshot.mode", "initial_only")
 }
 
-// withTables adds tables to a list of regular expressions.
-func withTables(list string, tables []string) string {
-	for _, table := range tables {
-		if table = strings.TrimSpace(table); !strings.Contains(table, ".") {
-			table = "public." + table
-		}
-		pattern := strings.NewReplacer(`\*`, ".*", ",", `\,`).Replace(regexp.QuoteMeta(table))
+// patternOf returns the regular expression for a name, in which * matches any text.
+func patternOf(name string) string {
+	return strings.NewReplacer(`\*`, ".*", ",", `\,`).Replace(regexp.QuoteMeta(name))
+}
+
+// extended adds regular expressions to a list.
+func extended(list string, patterns []string) string {
+	for _, pattern := range patterns {
 		if !strings.Contains(","+list+",", ","+pattern+",") {
 			list += "," + pattern
 		}

@@ -2,19 +2,18 @@ package connect
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 )
 
-// NamesOf returns the connectors whose class has a text, sorted.
-func (s Setup) NamesOf(cmd *cobra.Command, class string) (names []string, err error) {
+// NamesOf returns the connectors whose configurations are wanted.
+func (s Setup) NamesOf(cmd *cobra.Command, wanted func(props map[string]string) bool) (names []string, err error) {
 	var all map[string]struct {
 		Info struct{ Config map[string]string }
 	}
 	_, err = s.get(cmd, "/connectors?expand=info", &all)
 	for name, c := range all {
-		if strings.Contains(c.Info.Config["connector.class"], class) {
+		if wanted(c.Info.Config) {
 			names = append(names, name)
 		}
 	}
