@@ -242,6 +242,7 @@ func TestConnectorThatFails(t *testing.T) {
 	p.visit("/connectors")
 	p.click("Create connector")
 	p.fill("Name", "lines")
+	p.choose("Class", "MySQL change capture (Debezium)")
 	p.choose("Class", "Postgres change capture (Debezium)")
 	p.choose("Class", "File Stream Source")
 	p.see("Settings of this class") // they move the buttons

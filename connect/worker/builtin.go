@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/connect/connectors/s3"
 	"github.com/millrace-io/millrace/connect/connectors/syslog"
 	"github.com/millrace-io/millrace/connect/convert"
+	"github.com/millrace-io/millrace/connect/internal/capture/mysql"
 	capture "github.com/millrace-io/millrace/connect/internal/capture/postgres"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/pipeline"
@@ -24,7 +25,7 @@ import (
 // builtin lists the classes that every worker has. Those for files work in the directories that file.connectors.directories names.
 func builtin(directories []string) []any {
 	classes := []any{beats.Source, datagen.Source, elastic.Sink, http.Sink, listener.Source, postgres.Sink, postgres.Source, s3.Sink, syslog.Source}
-	classes = append(classes, capture.Source)
+	classes = append(classes, capture.Source, mysql.Source, mysql.MariaDBSource)
 	classes = slices.Insert(classes, 0, any(postgres.DebeziumSink)) // first, so that the short name JdbcSinkConnector is Confluent's
 	if slices.Equal(directories, []string{file.None}) {
 		why := file.Directories.Info().Name + " is " + file.None

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/connect/internal/capture/mysql"
 	"github.com/millrace-io/millrace/connect/internal/capture/postgres"
 	"github.com/millrace-io/millrace/connect/internal/group"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
@@ -89,6 +90,11 @@ func (w *Worker) missing(props map[string]string) (class string, runs bool) {
 	// Debezium's default is decoderbufs. A slot that it has created with that cannot be read here.
 	if c.Source != nil && c.Class() == postgres.Source.Class && !strings.EqualFold(strings.TrimSpace(props["plugin.name"]), "pgoutput") {
 		return props["connector.class"] + " for a slot of decoderbufs (plugin.name is not pgoutput)", true
+	}
+	if c.Source != nil && (c.Class() == mysql.Source.Class || c.Class() == mysql.MariaDBSource.Class) {
+		if config, _ := c.Config().Parse(props); mysql.MayBeDebeziums(config) { // Missing has parsed it
+			return props["connector.class"] + " with a history of schemas (debezium.takeover is not true)", true
+		}
 	}
 	return "", false
 }

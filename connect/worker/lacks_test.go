@@ -117,6 +117,22 @@ func TestASlotOfDecoderbufsIsLeftToDebezium(t *testing.T) {
 	}
 }
 
+func TestAConnectorWithAHistoryOfSchemasIsLeftToDebezium(t *testing.T) {
+	t.Parallel()
+	c, class, log := kafkatest.Start(t), new(counter).class(), new(keptLog)
+	class.Class = "io.debezium.connector.mysql.MySqlConnector"
+	const history = "schema.history.internal.kafka.topic"
+	n := start(t, c, shared(), class, log.of)
+	n.put("own", map[string]string{"connector.class": class.Class, "limit": "1"})
+	n.put("moved", map[string]string{"connector.class": class.Class, "limit": "1", history: "h", "debezium.takeover": "true"})
+	n.put("count", map[string]string{"connector.class": class.Class, "tasks.max": "2", "limit": "1", history: "h"})
+	lacks := func(name string) bool { return log.has(name + ` class="` + class.Class + " with a history") }
+	await(t, "the only worker to name the connector, and to run it", func() bool { return lacks("count") && n.runsAll("count") })
+	if lacks("own") || lacks("moved") {
+		t.Error("the worker declines a connector of its own")
+	}
+}
+
 // withEnv returns the settings of a worker that has the config provider env.
 func withEnv(more ...string) map[string]string {
 	return shared(append(more, "config.providers", "env", "config.providers.env.class", "EnvVarConfigProvider")...)

@@ -32,6 +32,7 @@ const (
 // before it is allocated, and is the sum over all tasks bounded? docs/reference/bounds.md has the limits.
 var bounds = []bound{
 	{"PostgresConnector", "it reserves large messages and rows", "testRowsBeyondTheMemory"},
+	{"MySqlConnector MariaDbConnector", "they reserve large events and rows", "testRowsBeyondTheMemory"},
 	{"JdbcSourceConnector", "it reserves each row", "testPostgresLargeRows testMySQLLargeRows " + ofSettings},
 	{"BeatsSourceConnector ListenSourceConnector SyslogSourceConnector", "connections borrow from the pool of senders", ofSenders},
 	{"FileStreamSourceConnector LogFileSourceConnector", "a long line is cut", "TestALongLineComesInParts"},
@@ -67,6 +68,7 @@ var waitsInPoll = map[string]string{
 	"BeatsSourceConnector": "it takes from a queue", "ListenSourceConnector": "it takes from a queue",
 	"SyslogSourceConnector": "it takes from a queue", "DatagenConnector": "it waits for a timer",
 	"PostgresConnector": "it takes from a goroutine that reports its own standstill",
+	"MySqlConnector":    "as PostgresConnector", "MariaDbConnector": "as PostgresConnector",
 }
 
 func lastName(class string) string {

@@ -111,6 +111,7 @@ func (c class) title() string {
 // families are classes whose common keys are listed once.
 var families = map[string][]string{
 	"both JDBC connectors":          {"JdbcSinkConnector", "JdbcSourceConnector"},
+	"both binary log connectors":    {"MariaDbConnector", "MySqlConnector"},
 	"all mirror connectors":         {"MirrorCheckpointConnector", "MirrorHeartbeatConnector", "MirrorSourceConnector"},
 	"all converters for a registry": {"AvroConverter", "JsonSchemaConverter", "ProtobufConverter"},
 }

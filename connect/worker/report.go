@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/internal/metrics"
@@ -22,6 +23,7 @@ const inspectInterval = 30 * time.Second
 // inspect keeps the report of a connector up to date until ctx ends. The first pauses are short, because its task is just starting.
 func (r *run) inspect(ctx context.Context, class *connect.Source, c connect.Config) {
 	defer r.inspected.Store(nil)
+	ctx = capture.WithOffsets(ctx, r.w.offsets.Of(r.unit.Connector).Load)
 	for pauses := retry.Between(500*time.Millisecond, inspectInterval); ; {
 		var report connect.Report
 		err := guarded(func() (err error) {

@@ -16,6 +16,7 @@ export const editConnector = (worker, name, config) =>
 
 // titleOf returns the name of a class for people: Jdbc Sink.
 export const titleOf = kind => kind.split('.').at(-1).replace(/(?<=.)Connector$/, '').replace(/(?<=[a-z\d])(?=[A-Z])/g, ' ')
+  .replace(/^My Sql\b/, 'MySQL').replace(/^Maria Db\b/, 'MariaDB')
 
 function classes(plugins) {
   const kinds = [...new Set(plugins.filter(p => p.type === 'source' || p.type === 'sink').map(p => p.class))]

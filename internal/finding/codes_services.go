@@ -118,6 +118,14 @@ var (
 		Meaning:  "A connector reports a problem in the other system, such as a table whose changes are not captured.",
 		Remedy:   "Do what `millrace connect explain {connector}` says.",
 	})
+	CaptureLogAtRisk = define(Kind{
+		Code:     "capture.log_at_risk",
+		Severity: Error,
+		Delay:    DefaultDelay,
+		Meaning:  "A connector is behind by half of the time for which MySQL or MariaDB keeps its log, or the log that it needs is gone.",
+		Remedy: "Get the connector running, or raise binlog_expire_logs_seconds. `millrace connect explain {connector}` shows its state, " +
+			"and how to go on after a loss.",
+	})
 	CaptureSlotGrows = define(Kind{
 		Code:     "capture.slot_grows",
 		Severity: Warning,

@@ -11,9 +11,10 @@ import (
 
 const repository = "../../../../"
 
-// elsewhere has the codes and components whose conditions need PostgreSQL, with the file and the name of their tests.
+// elsewhere has the codes and components whose conditions need a database, with the file and the name of their tests.
 var elsewhere = map[string]struct{ file, test string }{
 	"capture":              {"conformance/capture/findings_test.go", "TestAStreamThatDeliversNothingIsAFinding"},
+	"capture.log_at_risk":  {"conformance/capture/mysql_checks_test.go", "TestALogThatIsNearlyPurgedIsAFinding"},
 	"capture.slot_at_risk": {"conformance/capture/findings_test.go", "TestASlotThatIsNearlyLostIsAFinding"},
 	"capture.slot_grows":   {"conformance/capture/findings_test.go", "TestASlotThatGrowsIsAFinding"},
 }

@@ -55,7 +55,7 @@ With --nodes 3 it runs a cluster that replicates its data. "millrace up stop-nod
 With --backup it copies the cluster into a directory or a bucket, so that "millrace topic undelete" brings a deleted topic back.
 The data directory remembers the location, until --backup off.
 
-With --plugins and --kafka-home it also starts a worker of Apache Kafka for Java's connectors, such as Debezium.
+With --plugins and --kafka-home it also starts a worker of Apache Kafka for Java's connectors, such as MongoDB's.
 
 A node with settings of its own is started with "millrace server FILE.properties".`,
 		Example: `  millrace up
