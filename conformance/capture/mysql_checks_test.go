@@ -43,9 +43,9 @@ func (s checkedShop) add(flags string, want ...string) string {
 	return out
 }
 
-func (s checkedShop) awaitExplained(text string) {
-	s.rig.t.Helper()
-	s.rig.w.Until("explain to say: "+text, func() bool { return strings.Contains(s.rig.call("GET", "/explain"), text) })
+func (s checkedShop) stop() {
+	s.rig.call("PUT", "/stop")
+	s.rig.w.Until("the stop", func() bool { return s.rig.w.States("shop") == "STOPPED" })
 }
 
 func TestCaptureAddPrintsAllThatMySQLLacks(t *testing.T) {
@@ -118,17 +118,17 @@ func TestALogThatIsNearlyPurgedIsAFinding(t *testing.T) {
 	s := startCheckedShop(t, mysqlserver.MariaDB)
 	s.AddCaptureUser("capture", "secret")
 	s.add("--tables orders", "now follows the changes")
-	s.rig.stop()
+	s.stop()
 	s.Exec("INSERT INTO shop.orders VALUES (2); FLUSH BINARY LOGS; SET GLOBAL binlog_expire_logs_seconds = 2") // it purges at a rotation
 	if out := s.rig.explain(s.rig.awaitFinding("capture.log_at_risk")); !strings.Contains(out, "purges its log after 2s") {
 		t.Errorf("explain says:\n%s", out)
 	}
 	s.rig.call("PUT", "/resume")
 	s.rig.awaitFinding("")
-	s.rig.stop()
+	s.stop()
 	s.Exec("INSERT INTO shop.orders VALUES (3)")
 	s.PurgeLog()
-	s.awaitExplained("Changes are missing")
+	s.rig.says("Changes are missing")
 }
 
 // A group whose worker of Apache Kafka is away gives its connectors to Millrace's.
@@ -136,7 +136,7 @@ func TestAnOffsetOfDebeziumIsTakenOnlyOnRequest(t *testing.T) {
 	s := startCheckedShop(t, mysqlserver.MariaDB)
 	s.AddCaptureUser("capture", "secret")
 	s.add("--tables orders --set schema.history.internal.kafka.topic=history --set snapshot.mode=no_data", "now follows the changes")
-	s.rig.stop()
+	s.stop()
 	file, position := s.LogEnd()
 	offsets := fmt.Sprintf(`{"offsets":[{"partition":{"server":"shop"},"offset":{"file":%q,"pos":%d,"ts_sec":1}}]}`, file, position)
 	if code, answer := s.rig.w.Call("PATCH", "/connectors/shop/offsets", offsets); code >= 300 {
@@ -144,7 +144,7 @@ func TestAnOffsetOfDebeziumIsTakenOnlyOnRequest(t *testing.T) {
 	}
 	s.Exec("INSERT INTO shop.orders VALUES (2)")
 	s.rig.call("PUT", "/resume")
-	s.awaitExplained("set debezium.takeover=true")
+	s.rig.says("set debezium.takeover=true")
 	s.add("--tables orders --set debezium.takeover=true", "<nil>")
 	s.rig.w.Until("the change", func() bool { return len(s.rig.c.records("shop.shop.orders")) == 1 })
 }

@@ -1,14 +1,17 @@
 package mysql
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
 )
 
 // pairsOf reads KEY=VALUE between spaces.
@@ -65,6 +68,22 @@ func TestTheAddressHasAllHostsAndTheModeOfTLS(t *testing.T) {
 func TestTwoSemicolonsStandForOne(t *testing.T) {
 	if got := splitStatements("SET @a = ';;'; DO 1;"); !slices.Equal(got, []string{"SET @a = ';'", "DO 1"}) {
 		t.Errorf("%q", got)
+	}
+}
+
+func TestWhichErrorsANewConnectionMayHeal(t *testing.T) {
+	answer := func(number uint16, state string) error {
+		return &mywire.Error{Number: number, SQLState: [5]byte([]byte(state))}
+	}
+	for err, want := range map[error]bool{
+		io.ErrUnexpectedEOF: true, context.DeadlineExceeded: true, answer(1053, "08S01"): true, answer(1226, "42000"): true,
+		connect.Retry(answer(noTable, "42S02")): true,
+
+		answer(1045, "28000"): false, mywire.ErrSettings: false, errOfDebezium: false,
+	} {
+		if temporary(fmt.Errorf("connecting: %w", err)) != want {
+			t.Errorf("%v: want %t", err, want)
+		}
 	}
 }
 

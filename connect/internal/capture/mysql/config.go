@@ -35,7 +35,7 @@ func newSource(class, product string) connect.Source {
 
 var settings = slices.Concat(connect.ConfigDef{
 	hostname, port, user, password, sslMode, trustStore, trustStorePassword, keyStore, keyStorePassword, driverParameters,
-	initialStatements, connectTimeout, keepAlive, serverID, statusInterval, takeover,
+	initialStatements, connectTimeout, queryTimeout, keepAlive, serverID, statusInterval, takeover,
 	snapshotMode, capture.SnapshotData, capture.SnapshotStream, capture.SnapshotOnGap, capture.SnapshotTables, capture.SnapshotDelay,
 	capture.SignalTable, capture.SignalList, capture.ChunkRows, capture.RequiredTables,
 	schemaChanges, onlyCapturedDDL, includeQuery, capture.HeartbeatInterval, capture.HeartbeatQuery,
@@ -63,6 +63,8 @@ var (
 		"SQL that runs on each new connection, except that for the log. A semicolon separates statements; two stand for one.")
 	connectTimeout = connect.Optional("connect.timeout.ms", 30*time.Second, "How long it may take to connect.",
 		connect.AtLeast(1), connect.AtMost(math.MaxInt32))
+	queryTimeout = connect.Optional("database.query.timeout.ms", 10*time.Minute,
+		"How long a query may take, except those of a snapshot. 0: no limit.", connect.AtLeast(0))
 	keepAlive = connect.Optional("connect.keep.alive.interval.ms", time.Minute,
 		"How long the connection for the log may be silent before the task connects again.", connect.AtLeast(1))
 	serverID = connect.Optional("database.server.id", int64(0),
@@ -76,7 +78,7 @@ var (
 var (
 	snapshotMode = connect.Optional("snapshot.mode", "initial",
 		"When the tables are copied: at the first start, at each start (always), also after a gap in the log (when_needed), "+
-			"or not at all (no_data, schema_only, recovery). never begins at the oldest log. initial_only ends with the copy.",
+			"or not at all (no_data, schema_only, recovery). never begins at the oldest log. initial_only reads no log.",
 		connect.AnyCase("initial", "always", "when_needed", "no_data", "schema_only", "recovery", "schema_only_recovery", "never",
 			"initial_only", "configuration_based"))
 	schemaChanges = connect.Optional("include.schema.changes", true,
@@ -113,8 +115,8 @@ var otherKeys = connect.ConfigDef{
 	connect.Ignored("database.connectionTimeZone, database.serverTimezone, database.forceConnectionTimeZoneToSession", "Sessions use UTC."),
 	connect.Ignored("database.zeroDateTimeBehavior, database.yearIsDateType", "A snapshot gives the same values as the log."),
 	connect.Ignored("database.jdbc.driver, connector.adapter", "The connector recognizes MySQL and MariaDB by itself."),
-	connect.Ignored("connect.keep.alive, use.nongraceful.disconnect, database.query.timeout.ms, binlog.net.read.timeout, "+
-		"binlog.net.write.timeout", "The task sets its own time limits, and always connects again."),
+	connect.Ignored("connect.keep.alive, use.nongraceful.disconnect, binlog.net.read.timeout, binlog.net.write.timeout",
+		"The task sets its own time limits, and always connects again."),
 	connect.Ignored("database.dbname, database.server.id.offset, schema.include.list, schema.exclude.list, unavailable.value.placeholder",
 		"Debezium 3 has no use for it with these databases either."),
 }

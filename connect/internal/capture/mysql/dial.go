@@ -2,13 +2,17 @@ package mysql
 
 import (
 	"context"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/go-sql-driver/mysql"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/mywire"
@@ -128,6 +132,20 @@ var errorNumber = mywire.Number
 
 // temporary reports whether a new connection may heal an error.
 func temporary(err error) bool {
+	if errors.Is(err, connect.ErrRetriable) {
+		return true
+	}
+	if answer, ok := errors.AsType[*mywire.Error](err); ok {
+		const tableChanged, offline, killed, idle = 1412, 3032, 3169, 4031
+		switch answer.Number {
+		case 1040, 1041, 1135, 1203, 1226: // connections, memory, threads and quotas
+			return true
+		case lockTimedOut, timedOut, tableChanged, offline, killed, idle:
+			return true
+		}
+		return slices.Contains([]string{"08", "40", "70"}, string(answer.SQLState[:2])) // connection, rollback, interruption
+	}
 	_, network := errors.AsType[net.Error](err)
-	return network || errors.Is(err, connect.ErrRetriable) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+	return network && !errors.Is(err, mywire.ErrSettings) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, driver.ErrBadConn) || errors.Is(err, mysql.ErrInvalidConn)
 }

@@ -74,6 +74,9 @@ func (s server) check(c connect.Config, channels []channel) (all []error) {
 	if !s.on("log_bin") {
 		all = append(all, errors.New("log_bin is OFF, so the server has no log. Put log_bin into its option file, and restart it"))
 	}
+	if !modeOf(c).Streams {
+		return all
+	}
 	for _, need := range [][2]string{{"binlog_format", "ROW"}, {"binlog_row_image", "FULL"}, {"binlog_row_metadata", "FULL"}} {
 		if name, value := need[0], need[1]; s.variables[name] != value {
 			all = append(all, fmt.Errorf("%s is %s, and must be %s. %s", name, s.variables[name], value, s.howToSet(name, value)))

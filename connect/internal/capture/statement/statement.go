@@ -65,9 +65,6 @@ func (n Name) String() string { return n.Database + "." + n.Table }
 // Rename gives a table another name.
 type Rename struct{ From, To Name }
 
-// Shadows is a regular expression for the names of the tables that gh-ost and pt-online-schema-change create.
-const Shadows = `_.+_(gho|ghc|ghk|del|new|old)`
-
 // Migrates reports whether gh-ost or pt-online-schema-change puts its copy of a table in that table's place.
 func (r Rename) Migrates() bool {
 	// The second tool adds underscores until the name is free.
