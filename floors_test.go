@@ -119,7 +119,7 @@ const kafkaTools = "cmd/millrace/internal/kafkatools/..."
 
 // libraries has each outside library, with the packages that may import it.
 var libraries = map[string][]string{
-	"github.com/klauspost/compress":           {"internal/record"},
+	"github.com/klauspost/compress":           {"internal/record", "connect/internal/capture/binlog"},
 	"github.com/dlclark/regexp2/v2":           {"internal/javaregex"},
 	"github.com/pierrec/lz4":                  {"internal/record"},
 	"github.com/pavlo-v-chernykh/keystore-go": {"internal/keystore"},

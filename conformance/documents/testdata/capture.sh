@@ -1,4 +1,4 @@
-# The databases of capture-start.md, and the trial of its three copies. /var/lib is empty, and belongs to the page.
+# The databases of capture-start.md and capture-mysql.md, and the trial of three copies. /var/lib is empty, and belongs to the page.
 export PGHOST=127.0.0.1 PGUSER=postgres
 PGBIN=$(ls -d /usr/lib/postgresql/*/bin | tail -1)
 AS_POSTGRES='setpriv --reuid=postgres --regid=postgres --init-groups'
@@ -12,12 +12,15 @@ start_postgres() {
 
 restart_postgres() { kill -INT $POSTGRES; wait $POSTGRES; start_postgres; }
 
-start_databases() {
+start_mariadb() {
 	local options='--no-defaults --datadir=/var/lib/mysql --user=root'
 	mariadb-install-db $options --skip-test-db || return 1
-	mariadbd $options --bind-address=127.0.0.1 --socket=/var/lib/mysql/socket &
+	mariadbd $options --bind-address=127.0.0.1 --socket=/var/lib/mysql/socket "$@" &
 	until mysql -e 'CREATE DATABASE shop'; do kill -0 $! || return 1; sleep 0.1; done
-	mysql -e "CREATE USER copy IDENTIFIED BY 'secret'; GRANT ALL ON shop.* TO copy" &&
+}
+
+start_databases() {
+	start_mariadb && mysql -e "CREATE USER copy IDENTIFIED BY 'secret'; GRANT ALL ON shop.* TO copy" &&
 		$AS_POSTGRES "$PGBIN/initdb" -D /var/lib/postgres -A trust -E UTF8 --no-locale --no-sync &&
 		sed -i '1i host all capture all scram-sha-256' /var/lib/postgres/pg_hba.conf &&
 		start_postgres && createdb shop
