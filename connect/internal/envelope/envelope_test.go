@@ -319,3 +319,19 @@ func FuzzSettings(f *testing.F) {
 		}
 	})
 }
+
+func TestACautionKeepsItsValueAndIsLoggedOnce(t *testing.T) {
+	f, log := newFrame("event.converting.failure.handling.mode=fail")
+	table := orders()
+	table.Columns[0].Decode = func([]byte) (connect.Value, error) { return connect.Int64Value(-1), Caution("it wraps") }
+	w := must(f.Table(table))
+	expect(t, "keys", show(t, apply(w, apply(w, nil, "c \xFF,a,2"), "c 2,a,2")), "{id:-1} | {id:-1}")
+	expect(t, "warnings", fmt.Sprint(strings.Count(log.String(), "it wraps")), "1")
+	expectPart(t, log, "id=0xff")
+}
+
+func TestSchemaChange(t *testing.T) {
+	f, _ := newFrame("")
+	records := f.SchemaChange(nil, "db", "DROP TABLE t", source, now)
+	expect(t, "the record", records[0].Topic+show(t, records, "ddl", "tableChanges"), "shop{databaseName:db} DROP TABLE t []")
+}
