@@ -48,8 +48,9 @@ func (d *definition) chunked() bool { return d.key != nil && !d.unordered }
 // table makes the records of one version of a table.
 type table struct {
 	definition
-	writer *envelope.Writer
-	order  string // describes the key: a stored key holds only while this stays the same
+	identity []int // the columns of key or, if there is none, of message.key.columns
+	writer   *envelope.Writer
+	order    string // describes the key: a stored key holds only while this stays the same
 }
 
 // rowHash names the columns in which MariaDB keeps the hashes of long unique keys.
@@ -80,7 +81,7 @@ func (f *format) table(d *definition) (*table, error) {
 		return nil, fmt.Errorf("table %s is system-versioned, so the log has its deletions as updates: "+
 			"leave it out with table.exclude.list", d.relation)
 	}
-	t := &table{definition: *d}
+	t := &table{definition: *d, identity: d.key}
 	described := envelope.Table{Schema: d.Database, Name: d.Name}
 	for _, at := range d.key {
 		described.Key = append(described.Key, d.columns[at].Name)
@@ -98,6 +99,9 @@ func (f *format) table(d *definition) (*table, error) {
 	}
 	for i, a := range d.columns {
 		inKey := slices.Contains(recordKey, a.Name)
+		if inKey && d.key == nil {
+			t.identity = append(t.identity, i)
+		}
 		if a.Name == "" || !inKey && !f.frame.CapturesColumn(d.Database, d.Name, a.Name) {
 			continue
 		}
@@ -140,10 +144,18 @@ func (t *table) decode(cells []envelope.Cell) (envelope.Row, error) {
 
 // appendKey appends bytes that identify a row. They are the same in the log and in a copy.
 func (t *table) appendKey(dst []byte, cells []envelope.Cell) []byte {
-	for _, at := range t.key {
+	for _, at := range t.identity {
 		dst = append(binary.AppendUvarint(dst, uint64(len(cells[at].Text))), cells[at].Text...)
 	}
 	return dst
+}
+
+// keyNames names the columns that appendKey uses.
+func (t *table) keyNames() (names string) {
+	for _, at := range t.identity {
+		names += t.columns[at].Name + "\x00"
+	}
+	return names
 }
 
 // text returns a value in UTF-8.
