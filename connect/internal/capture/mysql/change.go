@@ -19,6 +19,8 @@ type feed struct {
 	logged *binlog.Table // nil before its first row, and after DDL
 	table  *table        // of logged
 	known  *definition   // the catalog's last answer
+	// askAgain is zero if the catalog has answered the last question.
+	askAgain time.Time
 	// changed is the start of the last transaction of this session that has changed the table.
 	changed binlog.Position
 }
@@ -89,18 +91,16 @@ func (s *stream) unreadable(e *binlog.Event) error {
 	return nil
 }
 
-// load returns the feed of a row, and puts its cells into s.before and s.after.
+// load returns the feed of a row, and its cells, which are valid until the next call.
 func (s *stream) load(e *binlog.Event) (f *feed, before, after []envelope.Cell, err error) {
 	r := relation{e.Table.Database, e.Table.Name}
 	f = s.feedOf(r)
-	if f.logged != e.Table && !reflect.DeepEqual(f.logged, e.Table) { // a second reading has table maps of its own
-		if f.logged != nil { // by DDL that is not in the log
-			s.disturb(r)
-		}
-		if f.known, err = s.outside.definition(r, f.known); err != nil {
-			return nil, nil, nil, err
-		}
-		if f.table, err = s.logged(e.Table, f.known); err != nil {
+	other := f.logged != e.Table && !reflect.DeepEqual(f.logged, e.Table) // a second reading has table maps of its own
+	if other && f.logged != nil {
+		s.disturb(r) // the DDL was not in the log
+	}
+	if other || !f.askAgain.IsZero() && s.now.After(f.askAgain) {
+		if err := s.learn(f, r, e.Table); err != nil {
 			return nil, nil, nil, err
 		}
 	}
@@ -112,6 +112,21 @@ func (s *stream) load(e *binlog.Event) (f *feed, before, after []envelope.Cell, 
 		s.after = after
 	}
 	return f, before, after, nil
+}
+
+// learn makes the table of a table map.
+func (s *stream) learn(f *feed, r relation, m *binlog.Table) error {
+	d, err := s.outside.definition(r, f.known)
+	if err != nil {
+		return err
+	}
+	f.askAgain = time.Time{}
+	if d == f.known {
+		f.askAgain = s.now.Add(time.Minute)
+	}
+	f.known = cmp.Or(d, f.known)
+	f.table, err = s.logged(m, f.known)
+	return err
 }
 
 func (s *stream) row(e *binlog.Event) error {

@@ -63,7 +63,7 @@ func (c *copier) copy(ctx context.Context, j job, f fence, deliver func(*chunk) 
 	if err != nil {
 		return err
 	}
-	if t.key == nil || j.Query != "" {
+	if !t.chunked() || j.Query != "" {
 		return c.whole(t)
 	}
 	return c.inChunks(t)

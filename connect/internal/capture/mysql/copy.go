@@ -119,7 +119,7 @@ func (s *session) writeHeld() error {
 	if err != nil {
 		return err
 	}
-	if c.held.memory.Bytes() > 0 { // a batch with a reservation is handed over at once, so the session has none
+	if c.held.memory.Bytes() > 0 { // each turn ends with an empty reservation
 		s.Memory = c.held.memory
 	}
 	c.held, c.moved, c.obstacle = nil, time.Now(), ""
@@ -142,7 +142,9 @@ func (s *session) copyFailed(err error) error {
 	switch _, ofQuery := errors.AsType[queryError](err); {
 	case errors.Is(err, errOtherServer):
 		return err
-	case errors.Is(err, errChanged), errors.Is(err, errLocked), temporary(err):
+	case errors.Is(err, errChanged) && c.obstacle == "":
+		pause = 0
+	case temporary(err):
 		pause = min(pause, time.Second)
 	case ofQuery && j.Narrowed() && number != 0 && number != tableDenied && number != columnDenied:
 		s.Refuse("The snapshot of %s with the filter %.200q is given up: %v", j.Table, cmp.Or(j.Filter, j.Query), err)

@@ -2,7 +2,6 @@ package mysql
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 
 	"github.com/millrace-io/millrace/connect/internal/capture"
@@ -139,7 +138,7 @@ func (s *stream) join(tables []relation) error {
 	}
 	if !s.mode.Copies {
 		s.outside.Warn("tables have joined, and snapshot.mode does not copy them: their topics may lack earlier changes",
-			"tables", fmt.Sprintf("%.500s", fmt.Sprint(tables)))
+			"tables", capture.Names(tables))
 		return nil
 	}
 	jobs, err := jobsFor(s.config, tables)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -88,7 +89,10 @@ func (f fence) holds(ctx context.Context, k *mywire.Conn, s server) (bool, error
 	switch {
 	case s.mariaDB:
 		visible, err := snapshotPlace(ctx, k)
-		return err == nil && visible.Compare(f.at) >= 0, err
+		if err != nil || visible.Compare(f.at) < 0 {
+			return false, err
+		}
+		return true, awaitXA(ctx, k)
 	case f.gtids != nil:
 		visible, err := selectGTIDs(ctx, k, "@@global.gtid_executed")
 		return err == nil && visible.Contains(*f.gtids), err
@@ -98,4 +102,20 @@ func (f fence) holds(ctx context.Context, k *mywire.Conn, s server) (bool, error
 		_, err = rotate(ctx, k, s)
 	}
 	return err == nil, err
+}
+
+// awaitXA is for MariaDB, whose snapshots pass an XA COMMIT a moment before its engine has committed. XA RECOVER lists the
+// transaction until then. One that stays on that list is only prepared.
+func awaitXA(ctx context.Context, k *mywire.Conn) error {
+	const pause, tries = 10 * time.Millisecond, 50
+	open, err := k.All(ctx, "XA RECOVER")
+	for try := 0; try < tries && len(open) > 0 && err == nil; try++ {
+		_ = retry.Sleep(ctx, pause) // the query looks at ctx
+		var now [][]string
+		now, err = k.All(ctx, "XA RECOVER")
+		open = slices.DeleteFunc(open, func(xid []string) bool {
+			return !slices.ContainsFunc(now, func(other []string) bool { return slices.Equal(xid, other) })
+		})
+	}
+	return err
 }

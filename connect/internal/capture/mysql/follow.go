@@ -22,14 +22,8 @@ const (
 
 // follow reads the log until that fails.
 func (s *session) follow() error {
-	p := s.stream
-	o := s.options(p.at)
-	o.ServerID, o.Heartbeat = replicaID(s.Config), pulse
-	// By file MySQL needs no search, and also sends what it has logged while gtid_mode was off. The stream then passes over the
-	// transactions that it has. MariaDB's GTIDs cannot tell those, because their numbers need not rise.
-	if p.gtids != nil && (p.server.mariaDB || p.Log == fileID{}) {
-		o.After = new(p.gtids.Clone())
-	}
+	o := s.options(s.stream.at)
+	o.ServerID, o.Heartbeat, o.After = replicaID(s.Config), pulse, s.stream.resumeAfter()
 	log, stop, err := s.link.dump(s.ctx, o)
 	if err != nil {
 		return err

@@ -32,11 +32,7 @@ func (g gapError) subject() string {
 	if len(g.tables) == 0 {
 		return "all tables"
 	}
-	names := make([]string, len(g.tables))
-	for i, r := range g.tables {
-		names[i] = r.String()
-	}
-	return strings.Join(names, ", ")
+	return capture.Names(g.tables)
 }
 
 // gap returns the error of missing changes, or plans copies in their place. Without tables, any table may lack changes.

@@ -1,7 +1,6 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -51,7 +50,7 @@ func (s *sight) LogEnd(ctx context.Context) (uint64, error) {
 	var behind time.Duration
 	for _, c := range channels {
 		if !c.running {
-			return 0, fmt.Errorf("the server is a replica, and its replication does not run (%s)", cmp.Or(c.problem, "it is stopped"))
+			return 0, fmt.Errorf("the server is a replica, and its replication does not run (%s)", c.problem)
 		}
 		behind = max(behind, c.behind)
 	}

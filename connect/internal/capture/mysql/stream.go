@@ -100,6 +100,17 @@ func newStream(c connect.Config, f *format, outside surroundings, at position) *
 		waiting: map[string]*body{}, feeds: map[relation]*feed{}}
 }
 
+// resumeAfter returns the GTIDs after which the dump must begin, or nil if it must begin at the position's place.
+//
+// By place MySQL needs no search, and also sends what it has logged while gtid_mode was off. The stream then passes over the
+// transactions that it has. MariaDB's GTIDs cannot tell those, because their numbers need not rise.
+func (s *stream) resumeAfter() *binlog.GTIDSet {
+	if s.gtids == nil || !s.server.mariaDB && s.Log != (fileID{}) {
+		return nil
+	}
+	return new(s.gtids.Clone())
+}
+
 // offset returns the position after the records.
 func (s *stream) offset() connect.Fields {
 	p := s.position

@@ -22,8 +22,12 @@ const (
 )
 
 func (s *session) definition(r relation, known *definition) (*definition, error) {
+	began := time.Now()
 	d, err := s.link.describe(s.ctx, r, catalogLimit)
-	if s.ctx.Err() == nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errLocked) || errorNumber(err) == lockTimedOut) {
+	for errors.Is(err, errLocked) && time.Since(began) < catalogLimit-time.Second { // each try waits a second
+		d, err = s.link.describe(s.ctx, r, catalogLimit)
+	}
+	if s.ctx.Err() == nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errLocked)) {
 		s.Warn("the catalog does not answer in time, so the schemas of a table's records may lack defaults", "table", r.String())
 		return known, nil
 	}
@@ -63,7 +67,7 @@ func (s *session) flush() error {
 	case len(p.records) == 0:
 		p.bytes = 0
 		s.Memory.Release()
-	case len(p.records) >= s.most, p.bytes >= batchBytes, s.Memory.Bytes() > 0:
+	case len(p.records) >= s.most, p.bytes >= batchBytes:
 		return s.hand()
 	}
 	return nil
@@ -108,13 +112,10 @@ func (s *session) options(from binlog.Position) binlog.Options {
 // next returns the next event.
 func next(r *binlog.Reader) (*binlog.Event, error) {
 	e, err := r.Next()
-	switch {
-	case errors.Is(err, connect.ErrTooLarge):
-		return nil, fmt.Errorf("%w. Or leave the table out with table.exclude.list", err)
-	case err != nil:
-		return nil, fmt.Errorf("reading the log: %w", err)
+	if errors.Is(err, connect.ErrTooLarge) {
+		err = fmt.Errorf("%w. Or leave the table out with table.exclude.list", err)
 	}
-	return e, nil
+	return e, err
 }
 
 // reserve waits for the memory of a large event. It goes to Poll with the next batch.

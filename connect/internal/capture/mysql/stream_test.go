@@ -1,0 +1,174 @@
+package mysql
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+)
+
+// benchOf returns a bench at the start of a log of MySQL. A semicolon separates the lines of a transaction, and a bar the transactions.
+func benchOf(script string, settings ...string) *bench {
+	l := newPaperLog(server{id: 1, gtids: true}, 2)
+	first := position{at: l.end, gtids: &binlog.GTIDSet{}}
+	for i, lines := range strings.Split(script, " | ") {
+		l.log(i+1, strings.Split(lines, "; ")...)
+	}
+	return newBench(benchConfig(settings...), l, first.fields())
+}
+
+// outcome reads the log, and returns the records, the jobs, the doubts and a gap.
+func (b *bench) outcome() string {
+	err := b.readAll()
+	all := b.topic
+	for _, j := range b.Snapshot {
+		all = append(all, "copy "+j.Table.Name)
+	}
+	for _, d := range b.Doubts {
+		all = append(all, "doubt "+d.Table.Name)
+	}
+	if g, is := errors.AsType[gapError](err); is {
+		all = append(all, "gap of "+g.subject())
+	} else if err != nil {
+		all = append(all, err.Error())
+	}
+	return strings.Join(all, ", ")
+}
+
+func TestWhatALogGives(t *testing.T) {
+	const whenNeeded, ddl = "snapshot.mode=when_needed", "include.schema.changes=true"
+	for _, c := range [][3]string{
+		{"BEGIN; t - 1=1; ROLLBACK | BEGIN; t - 2=2; COMMIT", "c 2=2"},
+		{"BEGIN; t - 1=1 | BEGIN; t - 2=2; COMMIT", "c 2=2"},
+		{"XA START X'61',X'',1; t - 1=1; XA END X'61',X'',1; ONE PHASE", "c 1=1"},
+		{"XA COMMIT X'61',X'',1", "gap of all tables"},
+		{"BEGIN; t - 1=1; ROLLBACK TO s; COMMIT", "gap of all tables"},
+		{"INCIDENT", "gap of all tables"},
+		{"INCIDENT | BEGIN; t - 1=1; COMMIT", "c 1=1, copy t, copy u", whenNeeded},
+		{"INCIDENT", "copy t, doubt u", whenNeeded + " snapshot.include.collection.list=shop.t"},
+		{"BEGIN; t - 1=1; u ?; t - 2=2; COMMIT", "c 1=1, gap of shop.u"},
+		{"BEGIN; u ?; u ?; COMMIT", "copy u", whenNeeded},
+		{"BEGIN; SAVEPOINT s; u ?; ROLLBACK TO s; COMMIT", ""},
+		{"BEGIN; DELETE FROM t; COMMIT", "gap of shop.t"},
+		{"BEGIN; DELETE FROM t; ROLLBACK", "gap of shop.t"},
+		{"BEGIN; DELETE FROM x; COMMIT", ""},
+		{"BEGIN; SELECT f(); COMMIT", "gap of all tables"},
+		{"TRUNCATE t | TRUNCATE x | TRUNCATE gone", "t, t"},
+		{"RENAME TABLE t TO _t_del, _t_gho TO t", ""},
+		{"DROP TABLE t | RENAME TABLE _t_new TO t", "copy t"},
+		{"RENAME TABLE t TO x, u TO t", "copy t"},
+		{"ALTER TABLE x RENAME TO t", "", "snapshot.mode=no_data"},
+		{"ALTER TABLE t DROP PARTITION p | ALTER TABLE t DROP PARTITION q", "doubt t"},
+		{"ALTER TABLE t DROP PARTITION p | DROP DATABASE shop", ""},
+		{"SHUFFLE u AT ONCE", "doubt u"},
+		{"DROP TABLE x | CREATE USER a IDENTIFIED BY 'b' | DROP TABLE mysql.y", "DROP TABLE x", ddl},
+		{"DROP TABLE x | DROP TABLE t", "DROP TABLE t", ddl + " schema.history.internal.store.only.captured.tables.ddl=true"},
+		{"BEGIN; CREATE TABLE t (id int) START TRANSACTION; t - 1=1; COMMIT", "c 1=1"},
+	} {
+		if got := benchOf(c[0], strings.Fields(c[2])...).outcome(); got != c[1] {
+			t.Errorf("%s, with %q\n got: %s\nwant: %s", c[0], c[2], got, c[1])
+		}
+	}
+}
+
+func (b *bench) expect(t *testing.T, want string) {
+	t.Helper()
+	if got := b.outcome(); got != want {
+		t.Errorf("\n got: %s\nwant: %s", got, want)
+	}
+}
+
+func TestARestartMeetsTheSameGapAndRepeatsNothing(t *testing.T) {
+	for script, gap := range map[string]string{
+		"BEGIN; t - 1=1; u ?; COMMIT":    "gap of shop.u",
+		"BEGIN; t - 1=1; ROLLBACK":       "gap of all tables",
+		"BEGIN; t - 1=1 | BEGIN; COMMIT": "gap of all tables",
+	} {
+		b := benchOf(script)
+		b.limit = 0
+		b.expect(t, "c 1=1, "+gap)
+		newBench(b.config, b.source, b.offset()).expect(t, gap)
+	}
+}
+
+func TestMetadataCountsTheRowsOfAnEarlierSession(t *testing.T) {
+	b := benchOf("BEGIN; t - 1=1; COMMIT | BEGIN; t - 2=2; t - 3=3; COMMIT", "provide.transaction.metadata=true")
+	b.Partial = []partial{{sourceUUID + ":2", 1}} // on the former server it came first
+	b.expect(t, "BEGIN 0, c 1=1 #1, END 1, c 3=3 #2, END 2")
+}
+
+func TestASignalActsOnceAndOnlyIfCommitted(t *testing.T) {
+	b := benchOf("BEGIN; x - 1=1; x - 2=2; x 2=2 -; COMMIT | BEGIN; x - 3=3; ROLLBACK", "signal.data.collection=shop.x")
+	b.Partial = []partial{{sourceUUID + ":1", 1}}
+	b.expect(t, "")
+	if len(b.signals) != 1 || b.signals[0].ID != "2" {
+		t.Errorf("signals: %v", b.signals)
+	}
+}
+
+func TestDebeziumsOffsetInsideATransaction(t *testing.T) {
+	b := benchOf("BEGIN; t - 1=1; t - 2=2; t - 3=3; t - 4=4; COMMIT | BEGIN; t - 5=5; COMMIT")
+	begin := b.source.events[2].At
+	offset := connect.Fields{"file": begin.File, "pos": begin.Offset, "event": int64(2), "row": int64(1)}
+	taken := newBench(b.config, b.source, offset)
+	newBench(b.config, b.source, taken.offset()).expect(t, "c 4=4, c 5=5")
+	offset["pos"] = begin.Offset + 10
+	newBench(b.config, b.source, offset).expect(t, "the offset lies inside a transaction; set pos to the start of one")
+}
+
+func TestGTIDsAreUsedOnlyWhileEachTransactionHasOne(t *testing.T) {
+	b := benchOf("BEGIN; COMMIT")
+	l := b.source
+	l.server.gtids = false
+	l.log(0, "BEGIN", "t - 1=1", "COMMIT")
+	if b.expect(t, "c 1=1"); b.gtids != nil {
+		t.Fatalf("after an anonymous transaction the position has %s", b.gtids)
+	}
+	l.server.gtids = true
+	l.rotate()
+	l.add(binlog.Event{Kind: binlog.PreviousGTIDs, Previous: sure(binlog.ParseGTIDSet(sourceUUID + ":1"))})
+	l.log(2, "BEGIN", "COMMIT")
+	if b.expect(t, "c 1=1"); b.offset()["gtids"] != sourceUUID+":1-2" {
+		t.Errorf("offset: %v", b.offset())
+	}
+}
+
+func TestACopyWritesARowWhoseUpdateIsSkippedAndEndsADoubt(t *testing.T) {
+	b, r := benchOf("BEGIN; t 1=1 1=2; t - 2=3; COMMIT", "skipped.operations=u"), relation{"shop", "t"}
+	b.Snapshot, b.Doubts = []job{{Table: r}}, []doubt{{Table: r}}
+	b.currentWindow(b.at)
+	b.expect(t, "c 2=3, copy t, doubt t")
+	c := &chunk{portion: portion{last: true}, definition: sure(b.definition(r, nil))}
+	c.add(eventOf("t - 1=2", "").After)
+	c.add(eventOf("t - 2=3", "").After)
+	sure(b.merge(c))
+	b.expect(t, "c 2=3, r 1=2")
+}
+
+func TestOtherListsNameTheTablesThatJoinAndRepeatAnOpenTransaction(t *testing.T) {
+	s := state{Lists: &lists{Databases: "shop", NotTables: `shop\.u`}, Partial: []partial{{"a", 1}}, Prepared: []prepared{{Empty: true}}}
+	tables := []relation{{"other", "t"}, {"shop", "t"}, {"shop", "u"}}
+	if joined := fmt.Sprint(sure(s.adopt(lists{}, tables))); joined != "[other.t shop.u]" || s.Partial != nil || s.Prepared[0].Empty {
+		t.Errorf("%s have joined, and the state is %+v", joined, s)
+	}
+	if joined := sure(s.adopt(lists{}, tables)); joined != nil {
+		t.Errorf("%s have joined again", joined)
+	}
+}
+
+func FuzzOffset(f *testing.F) {
+	f.Add(`{"file":"b.1","pos":9,"event":2,"row":1,"gtids":"0-1-5","snapshot":"INITIAL"}`)
+	f.Add(`{"file":"b.1","pos":9,"gtids":"","millrace":"{\"partial\":[{\"id\":\"0-1-6\",\"rows\":2}]}"}`)
+	f.Fuzz(func(t *testing.T, text string) {
+		fields, _ := connect.ParseFields([]byte(text))
+		if p, err := parsePosition(fields); err == nil {
+			if again := sure(parsePosition(p.fields())); !maps.Equal(again.fields(), p.fields()) {
+				t.Errorf("%v has become %v", p.fields(), again.fields())
+			}
+		}
+	})
+}
