@@ -139,14 +139,14 @@ func copiesValues(r *mysqlRig) {
 	for i, s := range samples {
 		for id, want := range s.wanted {
 			row := rows[fmt.Sprint("t", i)][id]
-			if have := row.after["v"]; want != "?" && !sameJSON(have, want) {
+			if have := row.after["v"]; want != "?" && !sameValue(have, want) {
 				r.t.Errorf("%s: %s gives %s, want %s", s.declaration, s.literals[id], have, want)
 			}
 			var schema struct {
 				Fields []struct{ Default json.RawMessage }
 			}
 			check(r.t, json.Unmarshal([]byte(row.schema), &schema))
-			if have := schema.Fields[0].Default; s.literals[id] == "DEFAULT" && !sameJSON(have, want) {
+			if have := schema.Fields[0].Default; s.literals[id] == "DEFAULT" && !sameValue(have, want) {
 				r.t.Errorf("%s: the default is %s, want %s", s.declaration, have, want)
 			}
 		}
@@ -154,8 +154,8 @@ func copiesValues(r *mysqlRig) {
 	r.w.says(r.name, "bigint.unsigned.handling.mode=precise")
 }
 
-// sameJSON allows for different escapes in texts.
-func sameJSON(have []byte, want string) bool {
+// sameValue allows for different escapes in texts.
+func sameValue(have []byte, want string) bool {
 	return string(have) == want || jsonText(have) != "" && jsonText(have) == jsonText([]byte(want))
 }
 
