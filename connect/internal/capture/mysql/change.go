@@ -177,8 +177,7 @@ func (s *stream) write(e *binlog.Event, t *table, before, after []envelope.Cell)
 		s.records = t.writer.Delete(s.records, old, source, s.now)
 	}
 	if len(s.records) > records { // without a record, as under skipped.operations, the copy must write the row
-		s.remember(t, before)
-		s.remember(t, after)
+		s.remember(t, before, after)
 	}
 	return nil
 }

@@ -149,6 +149,20 @@ func TestACopyWritesARowWhoseUpdateIsSkippedAndEndsADoubt(t *testing.T) {
 	b.expect(t, "c 2=3, r 1=2")
 }
 
+func TestACopyWithoutAKeyLeavesOutOneRowForEachThatIsRemoved(t *testing.T) {
+	b, r := benchOf("BEGIN; t 1=1 -; t 2=2 2=3; COMMIT"), relation{"shop", "t"}
+	c := &chunk{portion: portion{last: true}, definition: sure(b.definition(r, nil))}
+	c.definition.key, b.source.events[3].Table.Key, b.source.events[4].Table.Key = nil, nil, nil
+	for _, row := range []string{"1=1", "1=1", "2=2", "2=4"} {
+		c.add(eventOf("t - "+row, "").After)
+	}
+	b.Snapshot = []job{{Table: r}}
+	b.currentWindow(b.at)
+	sure(0, b.readAll())
+	sure(b.merge(c))
+	b.expect(t, "d 1=1, u 2=3, r 1=1, r 2=4")
+}
+
 func TestOtherListsNameTheTablesThatJoinAndRepeatAnOpenTransaction(t *testing.T) {
 	s := state{Lists: &lists{Databases: "shop", NotTables: `shop\.u`}, Partial: []partial{{"a", 1}}, Prepared: []prepared{{Empty: true}}}
 	tables := []relation{{"other", "t"}, {"shop", "t"}, {"shop", "u"}}

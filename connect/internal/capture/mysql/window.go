@@ -1,6 +1,9 @@
 package mysql
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
+	"hash"
 	"reflect"
 	"slices"
 
@@ -21,16 +24,20 @@ const windowBytes = 16 << 20
 // the window, and none from after its mark. A row that has not changed in between is therefore current at the mark. Of any other row
 // the log has given a whole record, and the window has its key, so the chunk's version is left out. Keys are never ordered here.
 //
+// Without a key, each row that the log has removed cancels one equal row of the copy, and one that it has added may come twice.
+// So of rows that are equal in all columns, the topic may have another number than the table.
+//
 // Closing a window is always safe: the next one has a new fence, and goes on from the last chunk that was written.
 type window struct {
 	queue *[]job
 	job   job // the first of that queue
 	fence fence
 
-	keys     map[string]struct{}
+	keys     map[string]int
 	keyNames string // of the rows that they came from
 	bytes    int
 	key      []byte // reused
+	hash     hash.Hash
 
 	table *table // of the last chunk
 }
@@ -55,7 +62,7 @@ func (s *stream) currentWindow(floor binlog.Position) *window {
 	if s.window != nil || queue == nil || s.open.phase != between || len(s.Partial) > 0 {
 		return s.window
 	}
-	w := &window{queue: queue, job: (*queue)[0], fence: fence{at: floor}, keys: map[string]struct{}{}}
+	w := &window{queue: queue, job: (*queue)[0], fence: fence{at: floor}, keys: map[string]int{}, hash: sha256.New()}
 	if changed := s.feedOf(w.job.Table).changed; changed.File != "" && changed.Compare(floor) >= 0 {
 		w.fence.at = binlog.Position{File: changed.File, Offset: changed.Offset + 1}
 	}
@@ -66,21 +73,25 @@ func (s *stream) currentWindow(floor binlog.Position) *window {
 	return w
 }
 
-// remember notes a row, which may be nil, of a record from the log.
-func (s *stream) remember(t *table, row []envelope.Cell) {
-	const perKey = 40
+// remember notes the rows, either of which may be nil, of a record from the log.
+func (s *stream) remember(t *table, before, after []envelope.Cell) {
 	w := s.window
-	if w == nil || row == nil || w.job.Table != t.relation {
+	if w == nil || w.job.Table != t.relation {
 		return
 	}
 	if w.bytes == 0 {
-		w.keyNames, w.bytes = t.keyNames(), perKey
+		w.keyNames = t.keyNames()
 	}
-	if w.has(t, row) || len(w.key) == 0 { // a table without a key may repeat rows
-		return
+	if before != nil {
+		w.identify(t, before)
+		w.count(1)
 	}
-	w.keys[string(w.key)] = struct{}{}
-	if w.bytes += perKey + len(w.key); w.bytes > windowBytes {
+	if after != nil && w.identify(t, after) {
+		w.count(1)
+	} else if after != nil && w.keys[string(w.key)] > 0 {
+		w.count(-1)
+	}
+	if w.bytes > windowBytes {
 		s.window = nil
 		if w.table != nil && w.job.After == nil {
 			s.outside.Warn("a copy in one query begins again, because too many rows have changed during it", "table", t.String())
@@ -88,10 +99,41 @@ func (s *stream) remember(t *table, row []envelope.Cell) {
 	}
 }
 
-func (w *window) has(t *table, row []envelope.Cell) bool {
-	w.key = t.appendKey(w.key[:0], row)
-	_, found := w.keys[string(w.key)]
-	return found
+// identify sets w.key to the key of a row. If the table has none, it takes a hash of the row, and returns false.
+func (w *window) identify(t *table, row []envelope.Cell) (keyed bool) {
+	if w.key = t.appendKey(w.key[:0], row); len(w.key) > 0 {
+		return true
+	}
+	w.hash.Reset()
+	for i, cell := range row {
+		if i < len(t.columns) && t.needs(i) && cell.Text != nil {
+			w.key = binary.AppendUvarint(append(w.key[:0], t.columns[i].Name...), uint64(len(cell.Text)))
+			w.hash.Write(w.key)
+			w.hash.Write(cell.Text)
+		}
+	}
+	w.key = w.hash.Sum(w.key[:0])
+	return false
+}
+
+func (w *window) count(n int) {
+	const perKey = 48
+	known := len(w.keys)
+	w.keys[string(w.key)] += n
+	w.bytes += (len(w.keys) - known) * (perKey + len(w.key))
+}
+
+// leavesOut reports whether the log has overtaken a row of a chunk.
+func (w *window) leavesOut(row []envelope.Cell) bool {
+	if len(w.keys) == 0 {
+		return false
+	}
+	keyed := w.identify(w.table, row)
+	overtaken := w.keys[string(w.key)] > 0
+	if overtaken && !keyed {
+		w.count(-1)
+	}
+	return overtaken
 }
 
 // due reports whether the stream has reached the mark of a chunk.
@@ -133,7 +175,7 @@ func (s *stream) endJob() {
 func (s *stream) writeChunk(c *chunk) error {
 	w, records := s.window, s.records
 	from := provenance{time: s.now, file: s.at.File, pos: uint64(s.at.Offset)}
-	rows := slices.DeleteFunc(slices.Clone(c.rows), func(row []envelope.Cell) bool { return w.has(w.table, row) })
+	rows := slices.DeleteFunc(slices.Clone(c.rows), w.leavesOut)
 	var source connect.Value
 	for i, cells := range rows {
 		if last := i == len(rows)-1; i < 2 || last { // the rows in between share it
