@@ -32,7 +32,7 @@ const (
 // before it is allocated, and is the sum over all tasks bounded? docs/reference/bounds.md has the limits.
 var bounds = []bound{
 	{"PostgresConnector", "it reserves large messages and rows", "testRowsBeyondTheMemory"},
-	{"MySqlConnector MariaDbConnector", "they reserve large events and rows", "testRowsBeyondTheMemory"},
+	{"MySqlConnector MariaDbConnector", "they reserve large events and rows", "TestMySQLLargeRowOfAnotherTable"},
 	{"JdbcSourceConnector", "it reserves each row", "testPostgresLargeRows testMySQLLargeRows " + ofSettings},
 	{"BeatsSourceConnector ListenSourceConnector SyslogSourceConnector", "connections borrow from the pool of senders", ofSenders},
 	{"FileStreamSourceConnector LogFileSourceConnector", "a long line is cut", "TestALongLineComesInParts"},

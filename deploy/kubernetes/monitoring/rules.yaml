@@ -87,6 +87,13 @@ spec:
             summary: balance.blocked in {{ $labels.job }}
             description: >-
               The balancer should move replicas and cannot. It is a note during a roll, and while the moves only wait for their time. `millrace doctor` names the subject and the remedy.
+        - alert: MillraceCaptureLogAtRisk
+          expr: max by (job, namespace) (millrace_findings{code="capture.log_at_risk",muted="false",severity!="note"}) > 0
+          labels: {severity: critical, code: capture.log_at_risk}
+          annotations:
+            summary: capture.log_at_risk in {{ $labels.job }}
+            description: >-
+              A connector is behind by half of the time for which MySQL or MariaDB keeps its log, or the log that it needs is gone. `millrace doctor` names the subject and the remedy.
         - alert: MillraceCaptureSlotNearlyLost
           expr: kafka_connect_capture_slot_headroom_bytes < kafka_connect_capture_slot_retained_bytes unless on (namespace) (millrace_findings{code="capture.slot_at_risk",muted="true"} > 0 unless on (namespace) millrace_findings{code="capture.slot_at_risk",muted="false",severity!="note"} > 0) or on (namespace) max by (job, namespace) (millrace_findings{code="capture.slot_at_risk",muted="false",severity!="note"}) > 0
           for: 2m

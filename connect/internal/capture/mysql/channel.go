@@ -26,8 +26,6 @@ func (s server) channels(ctx context.Context, k *mywire.Conn) (all []channel, er
 	query := "SHOW REPLICA STATUS"
 	if s.mariaDB {
 		query = "SHOW ALL SLAVES STATUS"
-	} else if s.version < 80022 {
-		query = "SHOW SLAVE STATUS"
 	}
 	rows, err := k.Named(ctx, query)
 	if s.mariaDB && errorNumber(err) == noPrivilege {

@@ -99,7 +99,7 @@ func TestWhatAServerLacks(t *testing.T) {
 		{"", running, "log_slave_updates"},
 		{"read_only=ON", stopped, "log_slave_updates"},
 		{"wsrep_on=ON", nil, "log_slave_updates"},
-		{"version=5.7.44-log", nil, "java.md"},
+		{"version=8.0.28-log", nil, "java.md"},
 		{"version=10.4.34-MariaDB", nil, "java.md"},
 		{"log_bin=OFF", nil, "restart"},
 		{"binlog_storage_engine=innodb", nil, "binlog_storage_engine"},

@@ -45,7 +45,7 @@ func (s *survey) checkID(ctx context.Context, c connect.Config) error {
 		return nil
 	}
 	query := "SHOW REPLICAS"
-	if s.server.mariaDB || s.server.version < 80022 {
+	if s.server.mariaDB {
 		query = "SHOW SLAVE HOSTS"
 	}
 	replicas, err := s.conn.All(ctx, query)

@@ -64,8 +64,8 @@ const useJava = "Debezium reads it on a worker of Apache Kafka; see docs/connect
 
 // check returns all that the server lacks. SQL follows an error's sentence, on a line of its own.
 func (s server) check(c connect.Config, channels []channel) (all []error) {
-	if s.version < 80017 || s.mariaDB && s.version < 100500 {
-		return []error{fmt.Errorf("the connector needs MySQL 8.0.17 or MariaDB 10.5 or later, and the server has version %s. %s",
+	if s.version < 80029 || s.mariaDB && s.version < 100500 { // early releases of MySQL 8.0 give YEAR no bit among the signs
+		return []error{fmt.Errorf("the connector needs MySQL 8.0.29 or MariaDB 10.5 or later, and the server has version %s. %s",
 			s.variables["version"], useJava)}
 	}
 	if engine := s.variables["binlog_storage_engine"]; engine != "" {
