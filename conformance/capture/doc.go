@@ -1,4 +1,4 @@
-// Package capture tests change capture against a real PostgreSQL, and beside Debezium in Apache Kafka's worker.
+// Package capture tests change capture against real servers of PostgreSQL, MySQL and MariaDB, and beside Debezium in Apache Kafka's worker.
 //
 // The scripts in testdata/scripts are compared as JSON with schemas, and with LONG=1 also as plain JSON and as Avro.
 // With -artifacts the records of both connectors are kept. POSTGRES_URL names a running server to use, which needs wal_level=logical,
@@ -10,4 +10,9 @@
 //
 //	PGBENCH_SECONDS=3600 go test -v -timeout 70m -run SlotKeeps ./capture
 //	SNAPSHOT_ROWS=10000000 go test -v -timeout 40m -run LargeSnapshot ./capture
+//
+// The files mysql_*_test.go have the tests of MySQL and MariaDB. They run on one product, and with LONG=1 on all:
+//
+//	LONG=1 go test -v -timeout 60m -run MySQL ./capture
+//	go test -run '^$' -bench MySQL -benchtime 1x ./capture
 package capture

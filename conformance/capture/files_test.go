@@ -92,7 +92,7 @@ func TestConnectorFiles(t *testing.T) {
 			db, w, o := newDatabase(t, server), &worker{t, shared.Worker}, outcomes[name]
 			own := strings.NewReplacer("library", name, "REGISTRY", registryURL)
 			db.exec(libraryTables)
-			props := readConnectorFile(db, name, own)
+			props := readConnectorFile(t, "testdata/files/"+name+".json", own, db.settings())
 			if o.refused != nil {
 				o.follow(t, w.try(name, props), props, own)
 			}
@@ -100,23 +100,29 @@ func TestConnectorFiles(t *testing.T) {
 			defer w.Call("DELETE", "/connectors/"+name, "")
 			w.await(name, "the stream", func() bool { return db.streams(db.name()) })
 			db.exec(own.Replace(libraryRows))
-			w.await(name, "a record with "+o.want, func() bool {
-				return slices.ContainsFunc(c.records(""), func(r *kgo.Record) bool {
-					line := fmt.Sprintf("%s %s %s %s", r.Topic, r.Key, r.Value, r.Headers)
-					return strings.Contains(line, name) && strings.Contains(line, own.Replace(o.want))
-				})
-			})
+			c.awaitRecord(w, name, own.Replace(o.want))
 		})
 	}
 }
 
-// readConnectorFile returns the settings of a file, with the test's database and slot.
-func readConnectorFile(db *database, name string, own *strings.Replacer) map[string]string {
-	text, err := os.ReadFile("testdata/files/" + name + ".json")
-	check(db.t, err)
+// awaitRecord waits for a record that has a connector's name and another text, when it is written as TOPIC KEY VALUE HEADERS.
+func (c *cluster) awaitRecord(w *worker, name, want string) {
+	w.t.Helper()
+	w.await(name, "a record with "+want, func() bool {
+		return slices.ContainsFunc(c.records(""), func(r *kgo.Record) bool {
+			line := fmt.Sprintf("%s %s %s %s", r.Topic, r.Key, r.Value, r.Headers)
+			return strings.Contains(line, name) && strings.Contains(line, want)
+		})
+	})
+}
+
+// readConnectorFile returns the settings of a file, with the database and the slot of the test's settings.
+func readConnectorFile(t *testing.T, path string, own *strings.Replacer, settings map[string]string) map[string]string {
+	text, err := os.ReadFile(path)
+	check(t, err)
 	var file struct{ Config map[string]string }
-	check(db.t, json.Unmarshal([]byte(own.Replace(string(text))), &file))
-	for key, value := range db.settings() {
+	check(t, json.Unmarshal([]byte(own.Replace(string(text))), &file))
+	for key, value := range settings {
 		if strings.HasPrefix(key, "database.") || key == "slot.name" {
 			file.Config[key] = value
 		}

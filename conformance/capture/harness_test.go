@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -19,6 +20,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/connect"
 	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const (
@@ -90,12 +92,16 @@ func (db *database) streams(slot string) bool {
 // settings returns a configuration whose slot and topic prefix have the database's name. more are settings as key=value.
 func (db *database) settings(more ...string) map[string]string {
 	password, _ := db.url.User.Password()
-	props := map[string]string{
+	return with(map[string]string{
 		"connector.class": "io.debezium.connector.postgresql.PostgresConnector", "plugin.name": "pgoutput",
 		"database.hostname": db.url.Hostname(), "database.port": db.url.Port(), "database.dbname": db.name(),
 		"database.user": db.url.User.Username(), "database.password": cmp.Or(password, "unused"),
 		"slot.name": db.name(), "topic.prefix": db.name(),
-	}
+	}, more)
+}
+
+// with adds settings, each written as key=value.
+func with(props map[string]string, more []string) map[string]string {
 	for _, pair := range more {
 		key, value, _ := strings.Cut(pair, "=")
 		props[key] = value
@@ -157,9 +163,13 @@ type worker struct {
 // worker starts Millrace's worker. more are its settings, each followed by its value.
 func (c *cluster) worker(more ...string) *worker { return c.workerIn(nil, more...) }
 
-// debezium returns the options of a JVM that has Debezium.
+// debezium returns the options of a JVM that has Debezium's connector for PostgreSQL.
 func debezium(t testing.TB, classPath ...string) []string {
-	return append(connect.JVM(t, append([]string{connect.DebeziumJars(t) + "/*"}, classPath...)...), "-Xmx1g", "-Duser.timezone=UTC")
+	return jvmWith(t, connect.DebeziumJars(t), classPath...)
+}
+
+func jvmWith(t testing.TB, jars string, classPath ...string) []string {
+	return append(connect.JVM(t, append([]string{jars + "/*"}, classPath...)...), "-Xmx1g", "-Duser.timezone=UTC")
 }
 
 // workerIn starts Apache Kafka's worker in a JVM with these options.
@@ -185,6 +195,24 @@ func (w *worker) create(name string, props map[string]string) {
 	}
 }
 
+// ask sends a request about a connector, and returns the answer as text.
+func (w *worker) ask(name, method, path string) string {
+	_, answer := w.Call(method, "/connectors/"+name+path, "")
+	return fmt.Sprint(answer)
+}
+
+// says waits until a connector's explanation matches a regular expression.
+func (w *worker) says(name, expression string) {
+	w.t.Helper()
+	want, last := regexp.MustCompile(expression), ""
+	defer func() {
+		if !want.MatchString(last) {
+			w.t.Log(last)
+		}
+	}()
+	testrun.Await(w.t, time.Minute, expression, func() bool { last = w.ask(name, "GET", "/explain"); return want.MatchString(last) })
+}
+
 // await polls until f returns true. It ends the test if the connector fails first.
 func (w *worker) await(name, what string, f func() bool) {
 	w.t.Helper()
@@ -203,12 +231,23 @@ func (w *worker) await(name, what string, f func() bool) {
 // awaitStored waits until a connector has stored a position at or after lsn. All records before that position are in their topics.
 func (w *worker) awaitStored(name string, lsn int64) {
 	w.t.Helper()
-	w.await(name, fmt.Sprint("the position ", lsn), func() bool {
-		var stored struct {
-			Offsets []struct{ Offset struct{ LSN int64 } }
-		}
-		_, answer := w.Call("GET", "/connectors/"+name+"/offsets", "")
-		text, _ := json.Marshal(answer)
-		return json.Unmarshal(text, &stored) == nil && len(stored.Offsets) > 0 && stored.Offsets[0].Offset.LSN >= lsn
-	})
+	w.await(name, fmt.Sprint("the position ", lsn), func() bool { return w.stored(name).LSN >= lsn })
+}
+
+// position has the fields of an offset of PostgreSQL, or of MySQL.
+type position struct {
+	LSN  int64
+	File string
+	Pos  int64
+}
+
+// stored returns a connector's position, which is zero if it has none.
+func (w *worker) stored(name string) position {
+	var stored struct{ Offsets []struct{ Offset position } }
+	_, answer := w.Call("GET", "/connectors/"+name+"/offsets", "")
+	text, _ := json.Marshal(answer)
+	if json.Unmarshal(text, &stored) != nil || len(stored.Offsets) == 0 {
+		return position{}
+	}
+	return stored.Offsets[0].Offset
 }

@@ -20,17 +20,23 @@ func clusterForKills(t *testing.T, exactlyOnce string, more ...string) (c *clust
 	return c, func() *worker { return c.worker(more...) }
 }
 
+// size returns the number in a variable of the environment, or else long with LONG=1, or else short.
+func size(variable string, short, long int) int {
+	if n, err := strconv.Atoi(os.Getenv(variable)); err == nil {
+		return n
+	}
+	if testrun.Long() {
+		return long
+	}
+	return short
+}
+
 // The worker is killed under four writers, first in the snapshot and then in the log. A trigger writes each change to a second table
 // too, so the loss of a change shows although a later one has replaced it. KILLS sets their number for each kind of worker.
 func TestKillsLoseNoChange(t *testing.T) {
 	t.Parallel()
 	server := connect.StartPostgres(t)
-	kills := 2
-	if n, err := strconv.Atoi(os.Getenv("KILLS")); err == nil {
-		kills = n
-	} else if testrun.Long() {
-		kills = 50
-	}
+	kills := size("KILLS", 2, 50)
 	rows := 2000 * kills
 	for _, support := range []string{"enabled", "disabled"} {
 		t.Run("exactly once "+support, func(t *testing.T) {

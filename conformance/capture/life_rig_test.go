@@ -5,10 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
-	"regexp"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -29,21 +27,11 @@ func (r rig) props(more ...string) map[string]string {
 
 func (r rig) put(more ...string) { r.w.create(r.name(), r.props(more...)) }
 
-func (r rig) call(method, path string) string {
-	_, answer := r.w.Call(method, "/connectors/"+r.name()+path, "")
-	return fmt.Sprint(answer)
-}
+func (r rig) call(method, path string) string { return r.w.ask(r.name(), method, path) }
 
-// says waits until the connector's explanation matches a regular expression.
 func (r rig) says(expression string) {
 	r.t.Helper()
-	want, last := regexp.MustCompile(expression), ""
-	defer func() {
-		if !want.MatchString(last) {
-			r.t.Log(last)
-		}
-	}()
-	testrun.Await(r.t, time.Minute, expression, func() bool { last = r.call("GET", "/explain"); return want.MatchString(last) })
+	(&worker{r.t, r.w.Worker}).says(r.name(), expression)
 }
 
 func (r rig) until(query string, args ...any) {
@@ -118,14 +106,14 @@ var scribbles = []string{
 type tally struct {
 	ops     map[string]int
 	misfits int // a read or an insertion of a row that it had, an update or a deletion of one that it lacked, or a repeated version
+	unread  int // the misfits that are the first record of their row
 	stale   int // an older version of a row after a newer one
 }
 
-// mirrors checks that the records of a table add up to its rows.
-func (r rig) mirrors(table string) tally {
-	r.t.Helper()
-	topic, rows, sum := r.name()+".public."+table, map[string]int64{}, tally{ops: map[string]int{}}
-	for _, record := range r.c.records(topic) {
+// replay returns the version of each row that the records of a topic leave.
+func (c *cluster) replay(topic string) (map[string]int64, tally) {
+	rows, seen, sum := map[string]int64{}, map[string]bool{}, tally{ops: map[string]int{}}
+	for _, record := range c.records(topic) {
 		if record.Value == nil || record.Topic != topic {
 			continue
 		}
@@ -136,7 +124,7 @@ func (r rig) mirrors(table string) tally {
 				V  int64
 			}
 		}
-		check(r.t, json.Unmarshal(record.Value, &change))
+		check(c.t, json.Unmarshal(record.Value, &change))
 		id := string(change.After.ID)
 		sum.ops[change.Op]++
 		if change.Op == "d" {
@@ -145,14 +133,24 @@ func (r rig) mirrors(table string) tally {
 		v, had := rows[id]
 		if had != (change.Op == "u" || change.Op == "d") || had && v == change.After.V {
 			sum.misfits++
+			if !seen[id] {
+				sum.unread++
+			}
 		}
-		rows[id] = change.After.V
+		rows[id], seen[id] = change.After.V, true
 		if change.Op == "d" {
 			delete(rows, id)
 		} else if change.After.V < v {
 			sum.stale++
 		}
 	}
+	return rows, sum
+}
+
+// mirrors checks that the records of a table add up to its rows.
+func (r rig) mirrors(table string) tally {
+	r.t.Helper()
+	rows, sum := r.c.replay(r.name() + ".public." + table)
 	var id string
 	var v int64
 	result, _ := r.conn.Query(r.t.Context(), "SELECT id::text, v FROM "+table)

@@ -38,17 +38,23 @@ type script struct {
 
 var setLine = regexp.MustCompile(`(?m)^-- set (.*)$`)
 
-func readScript(t *testing.T, file string, f format, server url.URL) *script {
+// parseScript returns the parts of a script, and the settings of its connectors.
+func parseScript(t *testing.T, file, prefix string, f format) (parts, settings []string) {
 	text, err := os.ReadFile(file)
 	check(t, err)
-	s := &script{name: strings.TrimSuffix(filepath.Base(file), ".sql") + "_" + f.name, format: f, db: newDatabase(t, server)}
-	s.parts, s.settings = strings.Split(string(text), "-- wait\n"), []string{"topic.prefix=" + s.name}
+	settings = []string{"topic.prefix=" + prefix}
 	for _, setting := range f.converter {
-		s.settings = append(s.settings, "key."+setting, "value."+setting)
+		settings = append(settings, "key."+setting, "value."+setting)
 	}
 	for _, line := range setLine.FindAllStringSubmatch(string(text), -1) {
-		s.settings = append(s.settings, strings.ReplaceAll(line[1], "PREFIX", s.name))
+		settings = append(settings, strings.ReplaceAll(line[1], "PREFIX", prefix))
 	}
+	return strings.Split(string(text), "-- wait\n"), settings
+}
+
+func readScript(t *testing.T, file string, f format, server url.URL) *script {
+	s := &script{name: strings.TrimSuffix(filepath.Base(file), ".sql") + "_" + f.name, format: f, db: newDatabase(t, server)}
+	s.parts, s.settings = parseScript(t, file, s.name, f)
 	s.db.exec(prelude + s.parts[0])
 	return s
 }
@@ -171,11 +177,8 @@ func (on side) transcript(s *script) (lines []string) {
 		if strings.HasSuffix(r.Topic, ".transaction") && strings.Contains(string(r.Key), fmt.Sprint(s.markID, ":")) {
 			continue // the end of the last mark's transaction may still be on its way
 		}
-		line := fmt.Sprintf("%s\t%s\t%s", r.Topic, s.format.show(r.Key), s.format.show(r.Value))
-		for _, h := range r.Headers {
-			line += fmt.Sprintf("\t%s=%s", h.Key, plainJSON.show(h.Value))
-		}
-		if line = ownTimes.ReplaceAllString(line, "$1$2"); strings.Contains(line, `"op":"r"`) {
+		line := s.format.line(r)
+		if strings.Contains(line, `"op":"r"`) {
 			line = ownSnapshot.ReplaceAllString(line, "$1$2:0")
 		} else if strings.Contains(line, `"txId":null`) {
 			line = ownStamp.ReplaceAllString(line, "$1:0")
@@ -184,6 +187,15 @@ func (on side) transcript(s *script) (lines []string) {
 	}
 	check(on.t, os.WriteFile(filepath.Join(on.t.ArtifactDir(), s.name+"."+on.name), []byte(strings.Join(lines, "\n")), 0o600))
 	return lines
+}
+
+// line writes a record without the connector's own times.
+func (f format) line(r *kgo.Record) string {
+	line := fmt.Sprintf("%s\t%s\t%s", r.Topic, f.show(r.Key), f.show(r.Value))
+	for _, h := range r.Headers {
+		line += fmt.Sprintf("\t%s=%s", h.Key, plainJSON.show(h.Value))
+	}
+	return ownTimes.ReplaceAllString(line, "$1$2")
 }
 
 func (f format) show(b []byte) string {

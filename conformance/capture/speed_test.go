@@ -18,10 +18,12 @@ const warmChanges = 400_000
 
 // BenchmarkChanges captures insertions, 100 to a transaction, as JSON without schemas. It reports the CPU time and the peak memory of
 // the worker alone. The JVM has all its compilers, and the heap and collector of Kafka's connect-distributed.sh.
-func BenchmarkChanges(b *testing.B) {
-	b.Run("millrace", func(b *testing.B) { benchmarkChanges(b, nil) })
+func BenchmarkChanges(b *testing.B) { benchmarkBoth(b, debezium(b), benchmarkChanges) }
+
+func benchmarkBoth(b *testing.B, jvm []string, run func(b *testing.B, jvm []string)) {
+	b.Run("millrace", func(b *testing.B) { run(b, nil) })
 	b.Run("debezium", func(b *testing.B) {
-		benchmarkChanges(b, append(debezium(b), "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC", "-Xms256m", "-Xmx2g"))
+		run(b, append(jvm, "-XX:TieredStopAtLevel=4", "-XX:-UseSerialGC", "-XX:+UseG1GC", "-Xms256m", "-Xmx2g"))
 	})
 }
 
@@ -31,15 +33,21 @@ func benchmarkChanges(b *testing.B, jvm []string) {
 	w := c.workerIn(jvm)
 	w.create("orders", db.settings())
 	w.await("orders", "the stream", func() bool { return db.streams(db.name()) })
-
-	end, total := c.endOf(db.name()+".public.orders"), int64(0)
-	capture := func(changes int64) {
+	w.measure(b, "orders", c.endOf(db.name()+".public.orders"), func(changes int64) {
 		db.exec(fmt.Sprintf(`DO $$ BEGIN FOR i IN 1..%d LOOP
 			INSERT INTO orders (customer, region, amount, at, note)
 				SELECT i + n, 'eu', n * 1.25, clock_timestamp(), md5((i * 100 + n)::text) FROM generate_series(1, 100) n;
 			COMMIT; END LOOP; END $$`, changes/100))
+	})
+}
+
+// measure reports the cost of the changes that write makes. end returns how many records the connector has written.
+func (w *worker) measure(b *testing.B, name string, end func() int64, write func(changes int64)) {
+	total := int64(0)
+	capture := func(changes int64) {
+		write(changes)
 		total += changes
-		w.await("orders", "the records", func() bool { return end() >= total })
+		w.await(name, "the records", func() bool { return end() >= total })
 	}
 	capture(warmChanges)
 	before := w.cpuSeconds()

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -40,7 +41,8 @@ type Verdict struct {
 	Obstacles []string // why it cannot move there, although the target can run it
 	Warnings  []string
 
-	tables []string // that a JDBC source is expected to read on the target
+	tables   []string          // that a JDBC source is expected to read on the target
+	settings map[string]string // that the move adds for the target
 }
 
 // Check changes nothing on either worker.
@@ -75,6 +77,9 @@ func (m Move) config(origin *placed) map[string]string {
 	config := maps.Clone(origin.Config)
 	maps.Copy(config, m.Changes)
 	delete(config, markKey)
+	if m.readsBinlog(origin) {
+		config[takeoverKey] = strconv.FormatBool(m.From.java())
+	}
 	return config
 }
 
@@ -86,6 +91,9 @@ func (m Move) judge(ctx context.Context, origin, target *placed) (v Verdict, err
 	}
 	if err == nil && len(v.Errors)+len(v.Obstacles) == 0 {
 		err = m.judgeTables(ctx, origin, target, &v)
+	}
+	if err == nil && len(v.Errors)+len(v.Obstacles) == 0 && m.readsBinlog(origin) {
+		err = m.judgeBinlog(ctx, origin, &v)
 	}
 	if strings.EqualFold(config["consumer.override.auto.offset.reset"], "latest") {
 		v.Warnings = append(v.Warnings, "With auto.offset.reset=latest, a partition without a committed offset skips what arrives during the move.")

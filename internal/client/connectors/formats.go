@@ -15,7 +15,9 @@ import (
 type format func(from offsets, config map[string]string, toJava bool) (offsets, error)
 
 // formats has the sources whose offsets are known on both sides.
-var formats = map[string]format{"FileStreamSource": fileOffsets, "JdbcSource": jdbcOffsets, "Postgres": captureOffsets}
+var formats = map[string]format{
+	"FileStreamSource": fileOffsets, "JdbcSource": jdbcOffsets, "Postgres": captureOffsets, "MySql": binlogOffsets, "MariaDb": binlogOffsets,
+}
 
 // shortClass returns the part of a class name that all its aliases have.
 func shortClass(class string) string {
@@ -48,6 +50,8 @@ func fileOffsets(from offsets, _ map[string]string, _ bool) (offsets, error) {
 	return from, nil
 }
 
+const snapshotUnderWay = "a snapshot is under way, which the other side cannot continue; let it finish"
+
 // captureOffsets keeps the position in PostgreSQL's log. Each side has its own fields for a snapshot that is under way.
 func captureOffsets(from offsets, _ map[string]string, _ bool) (offsets, error) {
 	for _, e := range from {
@@ -57,7 +61,7 @@ func captureOffsets(from offsets, _ map[string]string, _ bool) (offsets, error) 
 		var own struct{ Snapshot, Incremental, Runs json.RawMessage }
 		_ = json.Unmarshal([]byte(e.Offset.text("millrace")), &own) // Java's offsets lack the field
 		if own.Snapshot != nil || own.Incremental != nil || own.Runs != nil || e.Offset["incremental_snapshot_collections"] != nil {
-			return nil, differs(e, "a snapshot is under way, which the other side cannot continue; let it finish")
+			return nil, differs(e, snapshotUnderWay)
 		}
 	}
 	return from, nil

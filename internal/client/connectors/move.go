@@ -98,7 +98,9 @@ func (m Move) decide(ctx context.Context, origin, target *placed) error {
 		m.Report(fmt.Sprintf("Would stop %s on %s, and run it with its offsets on %s.", m.Name, m.From, m.To))
 		return nil
 	}
-	if err := m.carry(ctx, origin, target, agreed); err != nil {
+	config := m.config(origin)
+	maps.Copy(config, v.settings)
+	if err := m.carry(ctx, origin, target, config, agreed); err != nil {
 		return Unfinished{err}
 	}
 	if err := m.keepsTables(ctx, target, v.tables); err != nil {
@@ -147,8 +149,7 @@ func (m Move) agree(ctx context.Context, origin, target *placed) (offsets, error
 }
 
 // carry does the steps 2 to 6. agreed is the result of agree, or nil.
-func (m Move) carry(ctx context.Context, origin, target *placed, agreed *offsets) error {
-	config := m.config(origin)
+func (m Move) carry(ctx context.Context, origin, target *placed, config map[string]string, agreed *offsets) error {
 	if origin.marked() { // a user has resumed the copy of an unfinished move, so its offsets are the true ones now
 		own := maps.Clone(origin.Config)
 		delete(own, markKey)
@@ -170,7 +171,7 @@ func (m Move) carry(ctx context.Context, origin, target *placed, agreed *offsets
 		return err
 	}
 	m.Report(fmt.Sprintf("Configured %s on %s, stopped.", m.Name, m.To))
-	if err := origin.stop(ctx); err != nil {
+	if err := m.stop(ctx, origin); err != nil {
 		return err
 	}
 	m.Report(fmt.Sprintf("Stopped it on %s.", m.From))
@@ -183,6 +184,13 @@ func (m Move) carry(ctx context.Context, origin, target *placed, agreed *offsets
 		return err
 	}
 	return m.resume(ctx, origin, target)
+}
+
+func (m Move) stop(ctx context.Context, origin *placed) error {
+	if m.readsBinlog(origin) && m.To.java() {
+		return m.stopForDebezium(ctx, origin)
+	}
+	return origin.stop(ctx)
 }
 
 // settled returns the offsets that the target needs and those that it has, once the origin's have stayed the same for m.Settle.
@@ -235,13 +243,7 @@ func (m Move) resume(ctx context.Context, origin, target *placed) error {
 	if err := origin.stop(ctx); err != nil {
 		return err
 	}
-	if err := target.call(ctx, "PUT", "/resume", nil, nil); err != nil {
-		return err
-	}
-	began := time.Now()
-	if err := target.await(ctx, "started", func() (bool, error) {
-		return target.failed() || target.state() == "RUNNING" && (len(target.status.Tasks) > 0 || time.Since(began) > planning), nil
-	}); err != nil || target.failed() {
+	if err := target.resume(ctx); err != nil || target.failed() {
 		return err
 	}
 	if err := retry.Sleep(ctx, m.Settle); err != nil { // a task may fail at its first record

@@ -54,10 +54,15 @@ func (p *placed) tables(ctx context.Context) ([]string, error) {
 	return p.on.tablesOf(tasks), err
 }
 
+// plan returns the keys that a Millrace worker would add to a configuration for each task.
+func (w *Worker) plan(ctx context.Context, config map[string]string) (tasks []task, err error) {
+	_, err = w.call(ctx, "PUT", "/connector-plugins/"+url.PathEscape(config["connector.class"])+"/config/plan", config, &tasks)
+	return tasks, err
+}
+
 // plannedTables returns those that a Millrace worker would read with a configuration.
 func (w *Worker) plannedTables(ctx context.Context, config map[string]string) ([]string, error) {
-	var tasks []task
-	_, err := w.call(ctx, "PUT", "/connector-plugins/"+url.PathEscape(config["connector.class"])+"/config/plan", config, &tasks)
+	tasks, err := w.plan(ctx, config)
 	return w.tablesOf(tasks), err
 }
 

@@ -185,6 +185,17 @@ func (p *placed) stop(ctx context.Context) error {
 	})
 }
 
+// resume resumes the connector, and waits until it has a task or has failed.
+func (p *placed) resume(ctx context.Context) error {
+	if err := p.call(ctx, "PUT", "/resume", nil, nil); err != nil {
+		return err
+	}
+	began := time.Now()
+	return p.await(ctx, "started", func() (bool, error) {
+		return p.failed() || p.state() == "RUNNING" && (len(p.status.Tasks) > 0 || time.Since(began) > planning), nil
+	})
+}
+
 // configure writes a configuration. A new connector is stopped, and another keeps its state.
 func (p *placed) configure(ctx context.Context, config map[string]string) (err error) {
 	if p.Config == nil {

@@ -1,0 +1,103 @@
+package capture
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/conformance/mysqlserver"
+)
+
+// mysqlScript is a file of testdata/mysql/scripts, written like a [script]. Both connectors read its database.
+type mysqlScript struct {
+	parts      []string
+	ours, java *mysqlRig
+}
+
+// nullsKept shows a null as such, also in a column with a default.
+var nullsKept = format{converter: append([]string{"converter.replace.null.with.default=false"}, withSchemas.converter...)}
+
+// Topics, keys, values, schemas and headers must be equal, but for what transcript leaves out.
+func TestMySQLRecordsEqualDebeziums(t *testing.T) {
+	ours, java := startSide(t, "millrace", nil), startSide(t, "debezium", mysqlDebezium(t))
+	files, err := filepath.Glob("testdata/mysql/scripts/*.sql")
+	check(t, err)
+	eachProduct(t, func(t *testing.T, p mysqlserver.Product) {
+		server := mysqlserver.Start(t, p, "--max-connections=500")
+		var scripts []mysqlScript
+		for _, file := range files {
+			name := strings.TrimSuffix(filepath.Base(file), ".sql") + "_" + strings.ReplaceAll(string(p), ".", "")
+			parts, settings := parseScript(t, file, name, nullsKept)
+			r := newMySQLRig(t, name, server, ours.cluster, ours.worker)
+			s := mysqlScript{parts, r, &mysqlRig{t, name, server, r.db, &cluster{t, java.cluster.Node}, &worker{t, java.Worker}}}
+			r.exec(parts[0])
+			for _, on := range s.sides() {
+				on.put(settings...)
+				defer on.call("DELETE", "")
+			}
+			scripts = append(scripts, s)
+		}
+		for _, s := range scripts {
+			t.Run(s.ours.name, func(t *testing.T) {
+				s.run(t)
+				compareLines(t, s.java.transcript(java.name), s.ours.transcript(ours.name))
+			})
+		}
+	})
+}
+
+func (s mysqlScript) sides() []*mysqlRig { return []*mysqlRig{s.java, s.ours} }
+
+func (s mysqlScript) run(t *testing.T) {
+	for _, on := range s.sides() {
+		on.t, on.c.t, on.w.t = t, t, t
+		on.awaitPosition()
+	}
+	s.java.w.await(s.java.name, "both streams", func() bool {
+		return len(s.ours.exec("SELECT id FROM information_schema.processlist WHERE user = database() AND command LIKE 'Binlog%'")) >= 2
+	})
+	for _, part := range s.parts[1:] {
+		s.ours.exec(part)
+		file, end := s.ours.server.LogEnd()
+		mark := s.ours.mark()
+		for _, on := range s.sides() {
+			on.awaitMark(mark)
+			on.awaitStored(file, end)
+		}
+	}
+}
+
+var (
+	// Each connector takes its own snapshot.
+	ownPlace = regexp.MustCompile(`("(?:ts_.s|pos|snapshot|gtid)"):(\d+|null|"[^"]*")`)
+	document = regexp.MustCompile(`"doc":"(\\.|[^"\\])*"`)
+)
+
+// transcript returns a line for each record of a script, without the parts that are documented to differ.
+func (r *mysqlRig) transcript(side string) (lines []string) {
+	for _, record := range r.c.records(r.name) {
+		line := nullsKept.line(record)
+		if record.Topic == r.name {
+			continue
+		}
+		if strings.Contains(line, `"op":"r"`) {
+			line = ownPlace.ReplaceAllString(line, "$1:0")
+		}
+		lines = append(lines, document.ReplaceAllStringFunc(line, r.parsedDocument))
+	}
+	check(r.t, os.WriteFile(filepath.Join(r.t.ArtifactDir(), r.name+"."+side), []byte(strings.Join(lines, "\n")), 0o600))
+	return lines
+}
+
+// parsedDocument removes the spaces from the value of a JSON column. Debezium has them in a snapshot, and not in a change.
+func (r *mysqlRig) parsedDocument(field string) string {
+	var text string
+	check(r.t, json.Unmarshal([]byte(strings.TrimPrefix(field, `"doc":`)), &text))
+	compact, err := json.Marshal(json.RawMessage(text))
+	check(r.t, err)
+	return fmt.Sprintf(`"doc":%s`, compact)
+}
