@@ -1,6 +1,7 @@
 package random
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,6 +18,8 @@ const (
 type database interface {
 	// session connects to the server that takes writes. A statement fails if it waits long for a lock.
 	session() session
+	// transaction draws the kind of a writer's next transaction.
+	transaction() transaction
 	// define draws the key and the columns of a table, and creates it. Each table has the column v.
 	define(t *table)
 	// newColumn draws a column that may be null.
@@ -42,8 +45,14 @@ type database interface {
 	restart(crash bool)
 	// purge removes the log that the connector, which is stopped, would read next.
 	purge()
-	close()
+	// close frees the servers. Those of a trial that failed are not used again.
+	close(failed bool)
 }
+
+// transaction has the statements of one. If it has a prepare, that comes before the commit or the rollback.
+type transaction struct{ begin, prepare, commit, rollback string }
+
+var plainTransaction = transaction{begin: "BEGIN", commit: "COMMIT", rollback: "ROLLBACK"}
 
 type session interface {
 	// run returns the first column of the rows of the last statement.
@@ -67,6 +76,7 @@ type column struct {
 	sqlType  string
 	expected string // SQL for the value in records, with %s for the column
 	since    int64  // older versions of rows have not been written with this column
+	optional bool   // it is in all records or in none
 }
 
 // application writes to the tables. Each write gives its row a new version.
@@ -83,16 +93,25 @@ type application struct {
 // writer changes the keys whose number leaves its own remainder, so it never waits for another.
 type writer struct {
 	session
-	open bool
-	undo []func()
+	transaction
+	phase phase
+	undo  []func()
 }
+
+type phase int
+
+const (
+	idle phase = iota
+	active
+	prepared // the transaction outlives its session
+)
 
 func (a *application) open(tr *trial) {
 	a.trial, a.rolledBack = tr, map[int64]bool{}
 	a.reconnect()
 }
 
-// reconnect gives up the open transactions. A writer connects when it first writes.
+// reconnect gives up the active transactions. A writer connects when it first writes.
 func (a *application) reconnect() {
 	a.hangUp()
 	a.admin = a.db.session()
@@ -100,10 +119,14 @@ func (a *application) reconnect() {
 
 func (a *application) hangUp() {
 	for i := range a.writers {
-		if w := &a.writers[i]; w.session != nil {
+		w := &a.writers[i]
+		if w.session != nil {
 			w.close()
+			w.session = nil
+		}
+		if w.phase == active {
 			w.rollBack(0)
-			*w = writer{}
+			w.phase = idle
 		}
 	}
 	if a.admin != nil {
@@ -120,6 +143,17 @@ func (a *application) send(who string, s session, format string, args ...any) {
 }
 
 func (a *application) exec(format string, args ...any) { a.send("admin", a.admin, format, args...) }
+
+// read runs a query that gives each row as JSON.
+func (a *application) read(query string) []row {
+	texts, err := a.admin.run(query)
+	check(err)
+	all := make([]row, len(texts))
+	for i, text := range texts {
+		check(json.Unmarshal([]byte(text), &all[i]))
+	}
+	return all
+}
 
 func (a *application) next() int64 {
 	a.version++
@@ -174,38 +208,54 @@ func (tr *trial) write(steps int) {
 	}
 }
 
-func (a *application) step() {
-	i := a.random.IntN(writers)
-	w, who := &a.writers[i], fmt.Sprint("writer ", i)
+// sendAs sends statements in the session of a writer.
+func (a *application) sendAs(i int, statements ...string) {
+	w := &a.writers[i]
 	if w.session == nil {
 		w.session = a.db.session()
 	}
+	a.send(fmt.Sprint("writer ", i), w, "%s", strings.Join(statements, "; "))
+}
+
+func (a *application) step() {
+	i := a.random.IntN(writers)
+	w := &a.writers[i]
 	switch n := a.random.IntN(12); {
-	case !w.open:
-		w.open = true
-		a.send(who, w, "BEGIN; %s", a.change(i))
+	case w.phase == idle:
+		w.phase, w.transaction = active, a.db.transaction()
+		a.sendAs(i, w.begin, a.change(i))
+	case n <= 4 && w.mustPrepare():
+		w.phase = prepared
+		a.sendAs(i, w.prepare)
 	case n < 4:
 		a.commit(i)
-	case n == 4:
-		a.send(who, w, "ROLLBACK")
+	case n == 4, n == 5 && w.phase == prepared:
+		a.sendAs(i, w.rollback)
 		w.rollBack(0)
-		w.open = false
+		w.phase = idle
+	case w.phase == prepared:
 	case n == 5:
 		savepoint := len(w.undo)
-		a.send(who, w, "SAVEPOINT s; %s; ROLLBACK TO s", a.change(i))
+		a.sendAs(i, "SAVEPOINT s", a.change(i), "ROLLBACK TO s")
 		w.rollBack(savepoint)
 	case n == 6:
-		a.send(who, w, "SAVEPOINT s; %s", a.change(i))
+		a.sendAs(i, "SAVEPOINT s", a.change(i))
 	default:
-		a.send(who, w, "%s", a.change(i))
+		a.sendAs(i, a.change(i))
 	}
 }
 
+func (w *writer) mustPrepare() bool { return w.phase == active && w.prepare != "" }
+
 func (a *application) commit(i int) {
-	if w := &a.writers[i]; w.open {
-		a.send(fmt.Sprint("writer ", i), w, "COMMIT")
-		w.open, w.undo = false, nil
+	w := &a.writers[i]
+	if w.mustPrepare() {
+		a.sendAs(i, w.prepare)
 	}
+	if w.phase != idle {
+		a.sendAs(i, w.commit)
+	}
+	w.phase, w.undo = idle, nil
 }
 
 // settle commits all open transactions.

@@ -11,7 +11,8 @@
 // restart, and compares the topics with the tables. The seed does not control timing: the test keeps writing until a snapshot ends.
 // After a failure, the test prints its steps. Unless it timed out, it then runs again without each episode in turn.
 //
-// The model knows a database only through [engine] and [database]. PostgreSQL's are in postgres_*.go.
+// The model knows a database only through [engine] and [database]. PostgreSQL's are in postgres_*.go, and those of
+// MySQL and MariaDB in mysql_*.go. With LONG=1, TestPlantedBugs shows that the seeds find three bugs in MySQL's connector.
 //
 //	SEED=N             the first seed; the others follow it
 //	SEEDS=N            how many for each server: 3, and 200 with LONG=1
@@ -20,6 +21,7 @@
 //	SHRINK=no          a failure is not run again
 //	MILLRACE=FILE      the binary to judge, in place of one that is built from this tree
 //	POSTGRES_18=DIR    the programs of a version of PostgreSQL; otherwise Debian's are used, or conda-forge's are installed
+//	MYSQLD=FILE        the server of MySQL; otherwise conda-forge's are installed
 //
 // Servers keep their files in /dev/shm if that has room.
 package random

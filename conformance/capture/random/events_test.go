@@ -2,6 +2,9 @@ package random
 
 import (
 	"fmt"
+	"maps"
+	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -22,6 +25,9 @@ var sharedEvents = []event{
 	{name: "large row", weight: 2, run: largeRow},
 	{name: "purge", weight: 2, run: purge, noSink: true},
 }
+
+// own makes an event of a method of one kind of database.
+func own[D database](run func(D)) func(*trial) { return func(tr *trial) { run(tr.db.(D)) } }
 
 func changeTables(tr *trial) {
 	for range 3 {
@@ -59,24 +65,39 @@ func join(tr *trial) {
 	tr.interrupt()
 }
 
-// signal asks for a copy of the first table with a key, and returns it or nil.
-func (tr *trial) signal(filter string) *table {
-	at := slices.IndexFunc(tr.app.tables, func(t *table) bool { return t.key != nil })
-	if at < 0 {
-		return nil
+// keyed returns the first table with a key, or nil.
+func (tr *trial) keyed() *table {
+	if at := slices.IndexFunc(tr.app.tables, func(t *table) bool { return t.key != nil }); at >= 0 {
+		return tr.app.tables[at]
 	}
-	t := tr.app.tables[at]
+	return nil
+}
+
+// signalFor returns the statement that asks for a copy of a table.
+func (tr *trial) signalFor(t *table, filter string) string {
 	data := fmt.Sprintf(`{"data-collections": [%q], "additional-conditions": [{"data-collection": %[1]q, "filter": %q}]}`,
 		tr.db.qualified(t.name), filter)
-	tr.app.exec("INSERT INTO signals VALUES (%d, 'execute-snapshot', '%s')", tr.app.next(), data)
+	return fmt.Sprintf("INSERT INTO signals VALUES (%d, 'execute-snapshot', '%s')", tr.app.next(), data)
+}
+
+// signal asks for a copy of the first table with a key, and returns it or nil.
+func (tr *trial) signal(filter string) *table {
+	t := tr.keyed()
+	if t != nil {
+		tr.app.exec("%s", tr.signalFor(t, filter))
+	}
 	return t
 }
 
-// copyTable has a consumer that lost its rows ask for them again.
-func copyTable(tr *trial) {
+// copyAgain has a consumer that lost its rows ask for them again.
+func copyAgain(tr *trial) {
 	if t := tr.signal(pick(tr.random, "", "v > 0")); t != nil {
 		clear(tr.topics.copies[tr.topics.topicOf(t)].rows)
 	}
+}
+
+func copyTable(tr *trial) {
+	copyAgain(tr)
 	tr.interrupt()
 }
 
@@ -166,24 +187,63 @@ func largeRow(tr *trial) {
 
 func purge(tr *trial) { tr.gap(tr.db.purge) }
 
-// gap has the log lose changes while the connector is stopped. The task must fail, and its advice must lead to complete topics.
-func (tr *trial) gap(cause func()) {
-	const key = "snapshot.mode"
+func (tr *trial) stop() {
 	tr.steer("stop")
 	tr.await(lives, "the connector has stopped", func() bool {
 		_, status := tr.worker.call("GET", "/connectors/"+tr.name+"/status", nil)
 		return strings.Contains(status, `"tasks":[]`)
 	})
+}
+
+// gap has the log lose changes while the connector is stopped. The task must fail, and its advice must lead to complete topics.
+func (tr *trial) gap(cause func()) {
+	tr.stop()
 	cause()
 	tr.write(10)
 	tr.app.settle()
 	tr.topics.forget()
 	tr.steer("resume")
+	tr.closeGap("")
+}
+
+// closeGap follows the advice for a gap. If the gap is in one table, the status must name it.
+func (tr *trial) closeGap(table string) {
+	const key = "snapshot.mode"
 	if tr.settings[key] == "" {
-		tr.await(equal, "the status names the gap", func() bool { return strings.Contains(tr.explain().text, key+"=when_needed") })
+		tr.await(equal, "the status names the gap", func() bool {
+			text := tr.explain().text
+			return strings.Contains(text, key+"=when_needed") && strings.Contains(text, table)
+		})
 		tr.settings[key] = "when_needed"
 		tr.configure()
 	}
 	tr.await(equal, "the connector begins again", tr.db.begun)
 	tr.writeUntilCopied()
+}
+
+// rewind captures some changes, which lose then takes from the database. No transaction may be open.
+func (tr *trial) rewind(lose func()) {
+	versions := map[*table]map[int]int64{}
+	for _, t := range tr.app.tables {
+		versions[t] = maps.Clone(t.versions)
+	}
+	tr.write(15)
+	tr.compare()
+	tr.gap(func() {
+		tr.note("the database loses the changes of this episode")
+		lose()
+		tr.app.reconnect()
+		for t, earlier := range versions {
+			t.versions = earlier
+		}
+	})
+}
+
+// backUp copies the directory of a server that is down.
+func backUp(dir string) (putBack func()) {
+	check(exec.Command("cp", "-a", dir, dir+".copy").Run())
+	return func() {
+		check(os.RemoveAll(dir))
+		check(os.Rename(dir+".copy", dir))
+	}
 }

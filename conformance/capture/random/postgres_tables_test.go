@@ -2,7 +2,6 @@ package random
 
 import (
 	"crypto/md5"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -102,7 +101,8 @@ func (db *postgres) define(t *table) {
 		t.columns = append(t.columns, db.newColumn(fmt.Sprint("a", i)))
 	}
 	if db.chance(3) {
-		t.columns = append(t.columns, &column{name: "twice", sqlType: "bigint GENERATED ALWAYS AS (2 * v) STORED", expected: itself})
+		const twice = "bigint GENERATED ALWAYS AS (2 * v) STORED"
+		t.columns = append(t.columns, &column{name: "twice", sqlType: twice, expected: itself, optional: true})
 	}
 	parts := []string{"v bigint NOT NULL"}
 	for _, c := range slices.Concat(t.columns, t.key) {
@@ -135,18 +135,12 @@ func (db *postgres) define(t *table) {
 	check(err)
 }
 
-func (db *postgres) rows(t *table) (all []row) {
+func (db *postgres) rows(t *table) []row {
 	fields := "'v', v"
 	for _, c := range slices.Concat(t.key, t.columns) {
 		fields += ", '" + c.name + "', " + fmt.Sprintf(c.expected, c.name)
 	}
-	texts, err := db.app.admin.run("SELECT json_build_object(" + fields + ") FROM " + t.name)
-	check(err)
-	all = make([]row, len(texts))
-	for i, text := range texts {
-		check(json.Unmarshal([]byte(text), &all[i]))
-	}
-	return all
+	return db.app.read("SELECT json_build_object(" + fields + ") FROM " + t.name)
 }
 
 func (db *postgres) qualified(table string) string { return "public." + table }

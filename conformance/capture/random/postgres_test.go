@@ -1,9 +1,6 @@
 package random
 
 import (
-	"maps"
-	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -26,7 +23,6 @@ func newPostgres(t *testing.T, major int) engine {
 }
 
 func (e postgresEngine) events() []event {
-	own := func(run func(*postgres)) func(*trial) { return func(tr *trial) { run(tr.db.(*postgres)) } }
 	events := []event{
 		{name: "large message", weight: 2, run: own((*postgres).largeMessage)},
 		{name: "stopped sender", weight: 2, run: own((*postgres).stopSender)},
@@ -62,6 +58,12 @@ type postgres struct {
 
 func (e postgresEngine) start(tr *trial) database {
 	db := &postgres{trial: tr, engine: e, publication: pick(tr.random, filtered, allTables, administrator)}
+	if tr.chance(5) { // each table then takes a session of its own
+		tr.settings["snapshot.transaction.max.ms"] = "20"
+	}
+	if tr.reselect = tr.chance(3) && tr.knows("reselect.unavailable.values"); tr.reselect {
+		tr.settings["reselect.unavailable.values"] = "true"
+	}
 	first, failover := e.installation, tr.plan.has("failover") || tr.plan.has("stopped standby")
 	if tr.plan.has("upgrade") {
 		first = e.previous
@@ -76,7 +78,6 @@ func (e postgresEngine) start(tr *trial) database {
 	} else {
 		tr.settings["message.prefix.exclude.list"] = "noise"
 	}
-	tr.settings["signal.data.collection"] = "public.signals"
 	if db.publication == administrator {
 		db.primary.query("CREATE PUBLICATION dbz_publication FOR ALL TABLES WITH (publish_via_partition_root = true)")
 		db.publishGenerated()
@@ -90,6 +91,12 @@ func (e postgresEngine) start(tr *trial) database {
 	}
 	tr.note("PostgreSQL %d, publication %s, from a standby %t", first.major, db.publication, db.fromStandby)
 	return db
+}
+
+// knows reports whether the binary has a setting, since an earlier release may be judged.
+func (tr *trial) knows(key string) bool {
+	_, keys := tr.worker.call("GET", "/connector-plugins/PostgresConnector/config", nil)
+	return strings.Contains(keys, `"`+key+`"`)
 }
 
 func (db *postgres) publishGenerated() {
@@ -107,6 +114,8 @@ func (db *postgres) source() *server {
 }
 
 func (db *postgres) session() session { return db.primary.session() }
+
+func (db *postgres) transaction() transaction { return plainTransaction }
 
 // onSource returns the first value of a query, or "".
 func (db *postgres) onSource(sql string) string {
@@ -188,31 +197,19 @@ func (db *postgres) purge() {
 
 // restore takes the server back to a copy of its disk, which has the slot, but lacks changes that the topics have.
 func (db *postgres) restore() {
-	s, versions := db.primary, map[*table]map[int]int64{}
-	db.app.settle()
+	s := db.primary
 	db.shutDown(s)
-	check(exec.Command("cp", "-a", s.dir, s.dir+".copy").Run())
+	putBack := backUp(s.dir)
 	s.start()
 	db.app.reconnect()
-	for _, t := range db.app.tables {
-		versions[t] = maps.Clone(t.versions)
-	}
-	db.write(15)
-	db.compare()
-	db.gap(func() {
-		db.note("the server is restored")
+	db.rewind(func() {
 		s.stop(syscall.SIGQUIT)
-		check(os.RemoveAll(s.dir))
-		check(os.Rename(s.dir+".copy", s.dir))
+		putBack()
 		s.start()
-		db.app.reconnect()
-		for t, earlier := range versions {
-			t.versions = earlier
-		}
 	})
 }
 
-func (db *postgres) close() {
+func (db *postgres) close(bool) {
 	for _, s := range []*server{db.standby, db.primary} {
 		if s != nil {
 			s.stop(syscall.SIGQUIT)

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/millrace-io/millrace/conformance/mysqlserver"
+	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -29,6 +31,9 @@ var engines = []struct {
 }{
 	{"PostgreSQL15", func(t *testing.T) engine { return newPostgres(t, 15) }},
 	{"PostgreSQL18", func(t *testing.T) engine { return newPostgres(t, 18) }},
+	{"MariaDB", func(t *testing.T) engine { return newMySQL(t, mysqlserver.MariaDB) }},
+	{"MySQL8.4", func(t *testing.T) engine { return newMySQL(t, mysqlserver.MySQL8) }},
+	{"MySQL9", func(t *testing.T) engine { return newMySQL(t, mysqlserver.MySQL9) }},
 }
 
 // event is something in the life of a database or its connector.
@@ -101,7 +106,7 @@ func TestRandomLives(t *testing.T) {
 		seeds = 200
 	}
 	first, seeds, lanes := testrun.Seed(t), setting(t, "SEEDS", seeds), setting(t, "LANES", 3)
-	shared := startCluster(t)
+	shared := startCluster(t, node.Binary)
 	for _, kind := range engines {
 		t.Run(kind.name, func(t *testing.T) {
 			t.Parallel()

@@ -37,6 +37,7 @@ type tableCopy struct {
 	*table
 	rows    map[string]row   // by key
 	changed map[string]int64 // the version of the last change of each key
+	from    int64            // the records before this offset are forgotten
 }
 
 func newReplica(tr *trial) *replica {
@@ -57,7 +58,7 @@ func (r *replica) follow(t *table) {
 	var topics []string
 	for _, t := range more {
 		topics = append(topics, r.topicOf(t))
-		r.copies[r.topicOf(t)] = &tableCopy{t, map[string]row{}, map[string]int64{}}
+		r.copies[r.topicOf(t)] = &tableCopy{table: t, rows: map[string]row{}, changed: map[string]int64{}}
 	}
 	created, err := kadm.NewClient(r.client).CreateTopics(context.Background(), 1, 1, nil, topics...)
 	check(err)
@@ -67,7 +68,8 @@ func (r *replica) follow(t *table) {
 }
 
 func (r *replica) close() {
-	_, _ = kadm.NewClient(r.client).DeleteTopics(context.Background(), slices.Collect(maps.Keys(r.copies))...) // it only frees memory
+	topics := append(slices.Collect(maps.Keys(r.copies)), r.name)
+	_, _ = kadm.NewClient(r.client).DeleteTopics(context.Background(), topics...) // it only frees memory
 	r.client.Close()
 }
 
@@ -76,7 +78,7 @@ func (r *replica) read(wait time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), wait)
 	defer cancel()
 	for _, record := range r.client.PollFetches(ctx).Records() {
-		if record.Value != nil {
+		if record.Value != nil && record.Offset >= r.copies[record.Topic].from {
 			r.apply(r.copies[record.Topic], r.payload(record.Key), r.payload(record.Value))
 		}
 	}
@@ -129,7 +131,10 @@ func (r *replica) apply(c *tableCopy, key, value []byte) {
 
 // forget drops all rows, as a consumer must after a gap. A restored slot then sends older changes again.
 func (r *replica) forget() {
-	for _, c := range r.copies {
+	ends, err := kadm.NewClient(r.client).ListEndOffsets(context.Background(), slices.Collect(maps.Keys(r.copies))...)
+	check(err)
+	for topic, c := range r.copies {
+		c.from = ends[topic][0].Offset
 		clear(c.rows)
 		clear(c.changed)
 	}
@@ -137,11 +142,11 @@ func (r *replica) forget() {
 
 // differs returns the first difference between a table and its copy, or "".
 func (r *replica) differs(t *table, want []row) string {
-	got, generated := map[int64]row{}, map[string]bool{}
+	got, present := map[int64]row{}, map[string]bool{}
 	for _, copied := range r.copies[r.topicOf(t)].rows {
 		got[copied.version()] = copied
 		for _, c := range t.columns {
-			generated[c.name] = generated[c.name] || copied[c.name] != nil
+			present[c.name] = present[c.name] || copied[c.name] != nil
 		}
 	}
 	count := len(got)
@@ -155,7 +160,7 @@ func (r *replica) differs(t *table, want []row) string {
 		for _, c := range slices.Concat(t.key, t.columns) {
 			switch {
 			case version < c.since:
-			case c.value == nil && !generated[c.name]: // a generated column is in all rows or in none
+			case c.optional && !present[c.name]:
 			case string(copied[c.name]) == placeholder && !t.wholeRows && !r.reselect:
 			case !sameJSON(copied[c.name], wanted[c.name]):
 				return fmt.Sprintf("%s of version %d is %.100s, and %.100q in the topic", c.name, version, wanted[c.name], copied[c.name])

@@ -126,6 +126,8 @@ func (tr *trial) details() string {
 	text := strings.Join(tr.steps, "\n")
 	if tr.worker != nil && tr.worker.Process != nil {
 		text += "\nexplain: " + tr.worker.explain(tr.name).text
+		log := tr.worker.Output()
+		text += "\nthe worker's log ends with:\n" + log[max(0, len(log)-5000):]
 	}
 	return text
 }
@@ -133,16 +135,13 @@ func (tr *trial) details() string {
 func (tr *trial) chance(oneIn int) bool { return tr.random.IntN(oneIn) == 0 }
 
 func (tr *trial) setUp(e engine) {
-	tr.exact, tr.byAdd, tr.reselect = tr.chance(2), tr.chance(4), tr.chance(3)
+	tr.exact, tr.byAdd = tr.chance(2), tr.chance(4)
 	tr.sink = tr.chance(5) && !slices.ContainsFunc(tr.plan.all, func(e episode) bool { return e.noSink })
 	tr.takeWorker()
 	tr.settings = map[string]string{
 		"skipped.operations": "none", "decimal.handling.mode": "string", "retriable.restart.connector.wait.ms": "300",
 		"status.update.interval.ms": "2000", "max.batch.size": pick(tr.random, "20", "2048"),
 		"incremental.snapshot.chunk.size": pick(tr.random, "15", "40"),
-	}
-	if tr.chance(5) { // each table then takes a session of its own
-		tr.settings["snapshot.transaction.max.ms"] = "20"
 	}
 	if tr.plan.has("lock") {
 		tr.settings["table.poll.interval.ms"] = "2000"
@@ -152,11 +151,9 @@ func (tr *trial) setUp(e engine) {
 		tr.settings[side+".converter"] = "org.apache.kafka.connect.json.JsonConverter"
 		tr.settings[side+".converter.replace.null.with.default"] = "false"
 	}
-	if tr.reselect = tr.reselect && tr.knows("reselect.unavailable.values"); tr.reselect {
-		tr.settings["reselect.unavailable.values"] = "true"
-	}
 	tr.topics = newReplica(tr)
 	tr.db = e.start(tr)
+	tr.settings["signal.data.collection"] = tr.db.qualified("signals")
 	tr.note("exactly-once %t, capture add %t, sink %t, %v", tr.exact, tr.byAdd, tr.sink, tr.settings)
 	tr.app.open(tr)
 	for range 2 {
@@ -186,12 +183,6 @@ func (tr *trial) takeWorker() {
 	*kept, tr.baseline = tr.worker, tr.worker.memory("VmHWM")
 }
 
-// knows reports whether the binary has a setting, since an earlier release may be judged.
-func (tr *trial) knows(key string) bool {
-	_, keys := tr.worker.call("GET", "/connector-plugins/PostgresConnector/config", nil)
-	return strings.Contains(keys, `"`+key+`"`)
-}
-
 // end frees what the trial has. The worker of a trial that failed is not used again.
 func (tr *trial) end(failed bool) {
 	if tr.worker != nil && tr.worker.Process != nil {
@@ -209,7 +200,7 @@ func (tr *trial) end(failed bool) {
 	}
 	tr.app.hangUp()
 	if tr.db != nil {
-		tr.db.close()
+		tr.db.close(failed)
 	}
 }
 

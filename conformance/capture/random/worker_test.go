@@ -28,10 +28,10 @@ type cluster struct {
 	copies func() (*server, error)
 }
 
-func startCluster(t *testing.T) *cluster {
+func startCluster(t *testing.T, build func(testing.TB) string) *cluster {
 	c, dir := &cluster{binary: os.Getenv("MILLRACE"), broker: process.FreeAddr(t)}, process.Scratch(t)
 	if c.binary == "" {
-		c.binary = node.Binary(t)
+		c.binary = build(t)
 	}
 	up := exec.Command(c.binary, "up", "--data-dir", dir+"/data", "--listen", c.broker,
 		"--connect", "off", "--console", "off", "--http", "off", "--registry", "off", "--rest-proxy", "off")
@@ -46,6 +46,7 @@ type lane struct {
 	*cluster
 	t       *testing.T
 	workers [2]*worker // without and with exactly-once
+	planted string     // the bug that its workers have
 }
 
 // worker is a worker that is alone in its group.
@@ -88,7 +89,9 @@ func (l *lane) newWorker(exact bool) *worker {
 }
 
 func (w *worker) start() {
-	w.Process = process.Start(w.lane.t, "the worker", exec.Command(w.lane.binary, "connect", "worker", w.file))
+	cmd := exec.Command(w.lane.binary, "connect", "worker", w.file)
+	cmd.Env = append(os.Environ(), "MILLRACE_PLANTED="+w.lane.planted)
+	w.Process = process.Start(w.lane.t, "the worker", cmd)
 	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
 		if code, _ := w.call("GET", "/connectors", nil); code == http.StatusOK {
 			return

@@ -1,0 +1,41 @@
+package random
+
+import (
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/conformance/mysqlserver"
+	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
+)
+
+func plantedBinary(t testing.TB) string {
+	path := filepath.Join(t.TempDir(), "millrace")
+	_, complaint, err := process.Run(20*time.Minute, "go", "build", "-C", "../../..", "-tags", "planted", "-o", path, "./cmd/millrace")
+	if err != nil {
+		t.Fatalf("building with planted bugs: %v\n%s", err, complaint)
+	}
+	return path
+}
+
+// TestPlantedBugs runs ordinary seeds until one gives wrong rows. That seed must pass without the bug.
+func TestPlantedBugs(t *testing.T) {
+	const seeds = 60
+	testrun.NeedsLong(t)
+	first, shared, e := testrun.Seed(t), startCluster(t, plantedBinary), newMySQL(t, mysqlserver.MySQL8)
+	for _, bug := range []string{"no-fence", "xa-at-prepare", "no-padding"} {
+		t.Run(bug, func(t *testing.T) {
+			t.Parallel()
+			with, without := &lane{cluster: shared, t: t, planted: bug}, &lane{cluster: shared, t: t}
+			for i, p := range plans(t, e, first, seeds) {
+				if failure := with.try(t, e, p); failure != nil && failure.invariant == equal && !failure.late {
+					t.Logf("found in trial %d, SEED=%d: %s", i+1, p.seed, failure.text)
+					without.judge(t, e, p)
+					return
+				}
+			}
+			t.Errorf("%d seeds have not found the bug", seeds)
+		})
+	}
+}
