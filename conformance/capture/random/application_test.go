@@ -225,8 +225,7 @@ func (a *application) step() {
 		w.phase, w.transaction = active, a.db.transaction()
 		a.sendAs(i, w.begin, a.change(i))
 	case n <= 4 && w.mustPrepare():
-		w.phase = prepared
-		a.sendAs(i, w.prepare)
+		a.prepare(i)
 	case n < 4:
 		a.commit(i)
 	case n == 4, n == 5 && w.phase == prepared:
@@ -247,11 +246,16 @@ func (a *application) step() {
 
 func (w *writer) mustPrepare() bool { return w.phase == active && w.prepare != "" }
 
-func (a *application) commit(i int) {
-	w := &a.writers[i]
-	if w.mustPrepare() {
+func (a *application) prepare(i int) {
+	if w := &a.writers[i]; w.mustPrepare() {
+		w.phase = prepared
 		a.sendAs(i, w.prepare)
 	}
+}
+
+func (a *application) commit(i int) {
+	w := &a.writers[i]
+	a.prepare(i)
 	if w.phase != idle {
 		a.sendAs(i, w.commit)
 	}

@@ -33,10 +33,10 @@ func (e *mysqlEngine) events() []event {
 }
 
 // begin has the first writer make some changes in a new transaction.
-func (db *mysql) begin(changes int) {
+func (db *mysql) begin(tx transaction, changes int) {
 	db.app.commit(0)
 	w := &db.app.writers[0]
-	w.phase, w.transaction = active, plainTransaction
+	w.phase, w.transaction = active, tx
 	db.app.sendAs(0, w.begin)
 	for range changes {
 		db.app.sendAs(0, db.app.change(0))
@@ -47,9 +47,10 @@ func (db *mysql) begin(changes int) {
 // the server waits for a semi-synchronous replica.
 func (db *mysql) commitLate(meanwhile func()) {
 	w, prefix, done := &db.app.writers[0], db.choose("rpl_semi_sync_source", "rpl_semi_sync_master"), make(chan error, 1)
+	db.app.prepare(0)
 	db.app.exec("SET GLOBAL %s_wait_point = AFTER_SYNC, GLOBAL %[1]s_timeout = 60000, GLOBAL %[1]s_enabled = ON", prefix)
 	go func(s session) {
-		_, err := s.run("COMMIT")
+		_, err := s.run(w.commit)
 		done <- err
 	}(w.session)
 	db.await(testbed, "the commit waits", func() bool {
@@ -65,13 +66,13 @@ func (db *mysql) commitLate(meanwhile func()) {
 // lateCommit has a copy begin after the connector has read a transaction that queries cannot see yet.
 func (db *mysql) lateCommit() {
 	if t := db.keyed(); t != nil && db.chance(2) {
-		db.begin(12)
+		db.begin(db.transaction(), 12)
 		db.app.sendAs(0, db.signalFor(t, ""))
 		db.commitLate(func() {})
 		return
 	}
 	t := db.app.create()
-	db.begin(12)
+	db.begin(db.transaction(), 12)
 	db.commitLate(func() {
 		db.capture(t)
 		db.configure()
@@ -86,7 +87,7 @@ func (db *mysql) startAnew() {
 	}
 	db.topics.forget()
 	db.write(25)
-	db.begin(8)
+	db.begin(db.transaction(), 8)
 	db.commitLate(func() { db.steer("resume") })
 	db.await(equal, "the connector begins again", db.begun)
 	db.interrupt()
@@ -158,7 +159,7 @@ func (db *mysql) writeUnreadably() {
 
 // longTransaction interrupts the connector at about the time when its offset lies inside a transaction.
 func (db *mysql) longTransaction() {
-	db.begin(70)
+	db.begin(db.transaction(), 70)
 	db.app.commit(0)
 	if db.chance(2) {
 		db.disconnect()
@@ -176,7 +177,7 @@ func (db *mysql) largeRollback() {
 		db.app.rolledBack[version] = true
 		rows = append(rows, fmt.Sprintf("(%d, %[1]d, repeat('x', 200000))", version))
 	}
-	db.begin(2)
+	db.begin(plainTransaction, 2)
 	db.app.sendAs(0, keepUndone, "SAVEPOINT kept", db.app.change(0))
 	db.app.sendAs(0, "SAVEPOINT undone", "INSERT INTO docs VALUES "+strings.Join(rows, ", "), "ROLLBACK TO undone", db.app.change(0))
 }

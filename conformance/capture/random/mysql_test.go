@@ -28,7 +28,8 @@ func (e *mysqlEngine) start(tr *trial) database {
 	db := &mysql{trial: tr, engine: e, xa: tr.chance(2), tls: tr.chance(4)}
 	failover, upgrade := tr.plan.has("failover") || tr.plan.has("failover with loss"), tr.plan.has("upgrade")
 	db.gtids = !tr.chance(3) || db.mariaDB()
-	db.fromStandby = tr.plan.has("stopped standby") || tr.chance(8) && !failover && !upgrade && !tr.plan.has("restore") && !tr.plan.has("reset")
+	needsPrimary := failover || upgrade || tr.plan.has("restore") || tr.plan.has("reset")
+	db.fromStandby = tr.plan.has("stopped standby") || tr.chance(8) && !needsPrimary
 	tr.byAdd = tr.byAdd && !failover
 	if upgrade {
 		db.primary = db.addHost(e.startServer(mysqlserver.MySQL8))

@@ -64,6 +64,9 @@ func (e postgresEngine) start(tr *trial) database {
 	if tr.reselect = tr.chance(3) && tr.knows("reselect.unavailable.values"); tr.reselect {
 		tr.settings["reselect.unavailable.values"] = "true"
 	}
+	if tr.plan.has("lock") {
+		tr.settings["table.poll.interval.ms"] = "2000"
+	}
 	first, failover := e.installation, tr.plan.has("failover") || tr.plan.has("stopped standby")
 	if tr.plan.has("upgrade") {
 		first = e.previous

@@ -143,9 +143,6 @@ func (tr *trial) setUp(e engine) {
 		"status.update.interval.ms": "2000", "max.batch.size": pick(tr.random, "20", "2048"),
 		"incremental.snapshot.chunk.size": pick(tr.random, "15", "40"),
 	}
-	if tr.plan.has("lock") {
-		tr.settings["table.poll.interval.ms"] = "2000"
-	}
 	for _, side := range []string{"key", "value"} {
 		tr.settings[side+".converter.schemas.enable"] = fmt.Sprint(tr.sink)
 		tr.settings[side+".converter"] = "org.apache.kafka.connect.json.JsonConverter"
