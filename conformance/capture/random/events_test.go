@@ -77,7 +77,7 @@ func (tr *trial) keyed() *table {
 func (tr *trial) signalFor(t *table, filter string) string {
 	data := fmt.Sprintf(`{"data-collections": [%q], "additional-conditions": [{"data-collection": %[1]q, "filter": %q}]}`,
 		tr.db.qualified(t.name), filter)
-	return fmt.Sprintf("INSERT INTO signals VALUES (%d, 'execute-snapshot', '%s')", tr.app.next(), data)
+	return fmt.Sprintf("INSERT INTO signals VALUES (%d, 'execute-snapshot', '%s')", tr.app.next(), strings.ReplaceAll(data, "'", "''"))
 }
 
 // signal asks for a copy of the first table with a key, and returns it or nil.

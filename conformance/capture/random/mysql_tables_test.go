@@ -57,7 +57,7 @@ var mysqlOnlyValues = []column{
 	{sqlType: "time(3)", value: oneOf("'-838:59:59'", "'-00:00:00.001'", "'100:02:03.5'"),
 		expected: "TIMESTAMPDIFF(MICROSECOND, '2000-01-01', TIMESTAMP('2000-01-01', %s))"},
 	{sqlType: "bit(12)", expected: "JSON_QUOTE(TO_BASE64(REVERSE(UNHEX(LPAD(HEX(%s + 0), 4, '0')))))",
- value: oneOf("1", "256", "4095")},
+		value: oneOf("1", "256", "4095")},
 }
 
 var (
@@ -65,13 +65,13 @@ var (
 	binaryKey = column{sqlType: "binary(3)", expected: asBase64, value: formatted("CHAR(2 * %d)")}
 	enumKey   = column{sqlType: "enum('z', 'm', 'a')", expected: asQuoted, value: func(n int) string { return fmt.Sprint(1 + n%3) }}
 	uuidKey   = column{sqlType: "uuid", expected: asQuoted,
- value: formatted("CONCAT(LEFT(md5(%d), 12), '10008000', LEFT(md5(%[1]d), 10), '00')")}
+		value: formatted("CONCAT(LEFT(md5(%d), 12), '10008000', LEFT(md5(%[1]d), 10), '00')")}
 
 	mysqlKeys = [][]column{
 		{integerKey}, {integerKey}, {wordKey}, {binaryKey}, {tenantKey, wordKey}, {enumKey, integerKey}, {enumKey, binaryKey}, nil,
 		{{sqlType: "char(9) COLLATE utf8mb4_bin", expected: asQuoted, value: word}},
 		{{sqlType: "varchar(9) COLLATE latin1_german2_ci", expected: asQuoted,
- value: formatted("CONCAT(ELT(1 + %d MOD 3, 'ä', 'B', '€'), %[1]d)")}},
+			value: formatted("CONCAT(ELT(1 + %d MOD 3, 'ä', 'B', '€'), %[1]d)")}},
 		{{sqlType: "bigint unsigned", expected: itself, value: formatted("9223372036854775807 - %d")}},
 		{{sqlType: "decimal(30,1)", expected: asQuoted, value: formatted("10000000000000000000000 + %d.5")}},
 		{{sqlType: "double", expected: itself, value: formatted("%d / 7e0")}},

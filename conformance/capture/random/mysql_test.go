@@ -140,9 +140,9 @@ func (db *mysql) begun() bool { return db.explain().Figures["capture_streaming"]
 
 func (db *mysql) slowFilter() (string, func()) {
 	holder := newMySQLSession(db.source().Server)
-	_, err := holder.run("SELECT GET_LOCK(1, 60)")
+	_, err := holder.run("SELECT GET_LOCK('slow', 60)")
 	check(err)
-	return "IS_FREE_LOCK(1) OR SLEEP(0.3) >= 0", holder.close
+	return "IS_FREE_LOCK('slow') OR SLEEP(0.3) >= 0", holder.close
 }
 
 func (db *mysql) disconnect() { endSessions(db.source().Server, "user = 'capture'") }
