@@ -54,7 +54,8 @@ func sizeOf(e *binlog.Event) int {
 func (b *body) add(e *binlog.Event, limit int) {
 	b.count++
 	b.bytes += sizeOf(e)
-	if b.spilled = b.spilled || b.bytes > limit; b.spilled {
+	b.spilled = b.spilled || b.bytes > limit
+	if b.spilled {
 		b.drop()
 		return
 	}

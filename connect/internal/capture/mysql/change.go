@@ -105,10 +105,12 @@ func (s *stream) load(e *binlog.Event) (f *feed, before, after []envelope.Cell, 
 		}
 	}
 	f.logged, f.changed = e.Table, s.open.start
-	if before = cellsOf(s.before, e.Before); before != nil {
+	before = cellsOf(s.before, e.Before)
+	if before != nil {
 		s.before = before
 	}
-	if after = cellsOf(s.after, e.After); after != nil {
+	after = cellsOf(s.after, e.After)
+	if after != nil {
 		s.after = after
 	}
 	return f, before, after, nil

@@ -175,7 +175,8 @@ func (s *session) copyOnly() error {
 		if err := s.advanceCopy(wake); err != nil {
 			return err
 		}
-		if s.busy(); s.copyCanGoOn() {
+		s.busy()
+		if s.copyCanGoOn() {
 			continue
 		}
 		select {

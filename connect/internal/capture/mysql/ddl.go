@@ -2,7 +2,9 @@ package mysql
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
+	"time"
 
 	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
@@ -24,20 +26,59 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 	}
 	s.publish(e, st, tables)
 	switch {
-	case st.Kind == statement.Write && (len(tables) > 0 || len(st.Tables) == 0):
-		return s.gap(e.At, "a session has logged a statement in place of its rows, so its binlog_format was not ROW", tables...)
+	case st.Kind == statement.Write:
+		return s.writeWithoutRows(e, st, tables)
 	case st.Kind == statement.Truncate && len(tables) > 0:
 		return s.truncate(e, tables[0])
 	case st.Kind == statement.DropTable:
+		s.abandon(e, tables...)
 		s.dropped(func(r relation) bool { return slices.Contains(tables, r) })
-	case st.Kind == statement.DropDatabase:
+	case st.Kind == statement.DropDatabase && s.capturesDatabase(st.Database):
+		s.outside.Warn("a database was dropped; its rows stay in their topics", "database", st.Database, "at", e.At.String())
 		s.dropped(func(r relation) bool { return r.Database == st.Database })
 	case st.Kind == statement.Unknown, st.Unlogged, e.Cut && st.Kind == statement.AlterTable:
 		if err := s.doubt(e.At, tables); err != nil {
 			return err
 		}
 	}
-	return s.join(slices.DeleteFunc(arrivals(st.Renames), func(r relation) bool { return !s.captures(r) }))
+	left, arrived := moves(st.Renames)
+	s.abandon(e, left...)
+	return s.join(slices.DeleteFunc(arrived, func(r relation) bool { return !s.captures(r) }))
+}
+
+// writeWithoutRows takes DML. It does not show what its views, triggers and functions have changed, and the catalog shows triggers only
+// with a further right. pt-heartbeat and pt-table-checksum write their own tables this way, so a write to other tables is no gap.
+func (s *stream) writeWithoutRows(e *binlog.Event, st statement.Statement, captured []relation) error {
+	const cause = "a session has logged a statement in place of its rows, so its binlog_format was not ROW"
+	ofUser := slices.ContainsFunc(st.Tables, func(n statement.Name) bool { return !slices.Contains(systemDatabases, n.Database) })
+	if ofUser && !s.now.Before(s.nextWarning) {
+		s.nextWarning = s.now.Add(time.Minute)
+		s.log.Warn(cause+"; if it has changed further tables through a view, a trigger or a function, copy those with millrace capture copy",
+			"tables", capture.Names(st.Tables), "at", e.At.String())
+	}
+	if len(captured) == 0 && len(st.Tables) > 0 {
+		return nil
+	}
+	existing, err := s.outside.captured()
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(captured, func(r relation) bool { return !slices.Contains(existing, r) }) {
+		captured = nil // it may be a view, and of any table
+	}
+	return s.gap(e.At, cause, captured...)
+}
+
+// shadow matches the tables that the tools for migrations make and drop.
+var shadow = regexp.MustCompile(`^_.+_(gho|ghc|ghk|del|new|old)$`)
+
+// abandon tells the user of tables that have lost their rows without a record.
+func (s *stream) abandon(e *binlog.Event, tables ...relation) {
+	tables = slices.DeleteFunc(slices.Clone(tables), func(r relation) bool { return !s.captures(r) || shadow.MatchString(r.Name) })
+	if len(tables) > 0 {
+		s.outside.Warn("a table was dropped, renamed, or truncated while skipped.operations has t; its former rows stay in its topic",
+			"tables", capture.Names(tables), "at", e.At.String())
+	}
 }
 
 // publish writes the record of DDL to the topic of schema changes.
@@ -87,7 +128,11 @@ func (s *stream) truncate(e *binlog.Event, r relation) error {
 			return err
 		}
 	}
+	records := len(s.records)
 	s.records = t.writer.Truncate(s.records, s.source(r, "", s.provenanceOf(e)), s.now)
+	if len(s.records) == records {
+		s.abandon(e, r)
+	}
 	return nil
 }
 
@@ -116,19 +161,19 @@ func (s *stream) rewind(r relation) {
 	}
 }
 
-// arrivals returns the names that other rows have after a statement. gh-ost and pt-online-schema-change swap a table with a copy that
+// moves returns the names that lose rows, and those that get rows. gh-ost and pt-online-schema-change swap a table with a copy that
 // has the same rows, so neither name of such a swap counts.
-func arrivals(renames []statement.Rename) (all []relation) {
+func moves(renames []statement.Rename) (left, arrived []relation) {
 	swapped := func(table statement.Name) bool {
 		return slices.ContainsFunc(renames, func(r statement.Rename) bool { return r.From == table }) &&
 			slices.ContainsFunc(renames, func(r statement.Rename) bool { return r.To == table && r.Migrates() })
 	}
 	for _, r := range renames {
 		if r.From != r.To && !swapped(r.From) && !swapped(r.To) {
-			all = append(all, relationOf(r.To))
+			left, arrived = append(left, relationOf(r.From)), append(arrived, relationOf(r.To))
 		}
 	}
-	return all
+	return left, arrived
 }
 
 // join plans the copies of tables that have become captured, and may have rows.

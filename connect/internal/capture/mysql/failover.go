@@ -29,7 +29,8 @@ func (t *task) choose(ctx context.Context, p *position) (*candidate, error) {
 			failures = append(failures, err)
 			continue
 		}
-		if found = append(found, c); !c.replica && c.missing == "" {
+		found = append(found, c)
+		if !c.replica && c.missing == "" {
 			break
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -19,6 +20,10 @@ import (
 type fence struct {
 	at    binlog.Position // with MySQL's GTIDs only near the fence
 	gtids *binlog.GTIDSet
+
+	// These are the XA transactions that the stream has met before the point.
+	prepared  []prepared
+	committed []string
 }
 
 // firstFence returns a fence that is as late as possible.
@@ -41,7 +46,7 @@ func firstFence(ctx context.Context, k *mywire.Conn, s server) (f fence, err err
 		return f, err
 	}
 	gtids, err := selectGTIDs(ctx, k, expression)
-	return fence{f.at, &gtids}, err
+	return fence{at: f.at, gtids: &gtids}, err
 }
 
 // snapshotPlace returns a fence of MariaDB.
@@ -92,7 +97,7 @@ func (f fence) holds(ctx context.Context, k *mywire.Conn, s server) (bool, error
 		if err != nil || visible.Compare(f.at) < 0 {
 			return false, err
 		}
-		return true, awaitXA(ctx, k)
+		return true, f.awaitXA(ctx, k)
 	case f.gtids != nil:
 		visible, err := selectGTIDs(ctx, k, "@@global.gtid_executed")
 		return err == nil && visible.Contains(*f.gtids), err
@@ -104,18 +109,36 @@ func (f fence) holds(ctx context.Context, k *mywire.Conn, s server) (bool, error
 	return err == nil, err
 }
 
-// awaitXA is for MariaDB, whose snapshots pass an XA COMMIT a moment before its engine has committed. XA RECOVER lists the
-// transaction until then. One that stays on that list is only prepared.
-func awaitXA(ctx context.Context, k *mywire.Conn) error {
-	const pause, tries = 10 * time.Millisecond, 50
-	open, err := k.All(ctx, "XA RECOVER")
-	for try := 0; try < tries && len(open) > 0 && err == nil; try++ {
-		_ = retry.Sleep(ctx, pause) // the query looks at ctx
-		var now [][]string
-		now, err = k.All(ctx, "XA RECOVER")
-		open = slices.DeleteFunc(open, func(xid []string) bool {
-			return !slices.ContainsFunc(now, func(other []string) bool { return slices.Equal(xid, other) })
-		})
+// awaitXA is for MariaDB, whose snapshots pass an XA COMMIT just before its engine commits; a wait for a replica lies outside that
+// moment. XA RECOVER lists the transaction until then.
+func (f fence) awaitXA(ctx context.Context, k *mywire.Conn) error {
+	began := time.Now()
+	open, err := recoverXA(ctx, k)
+	for now := open; err == nil; now, err = recoverXA(ctx, k) {
+		open = slices.DeleteFunc(open, func(xid string) bool { return !slices.Contains(now, xid) || !f.awaits(xid, time.Since(began)) })
+		if len(open) == 0 {
+			break
+		}
+		_ = retry.Sleep(ctx, 10*time.Millisecond) // the query looks at ctx
 	}
 	return err
+}
+
+// awaits reports whether a transaction that XA RECOVER lists may have its commit before the fence. One that the session has not met
+// may stay prepared for ever, and a commit of it would be older than the session, so the wait for it has a limit.
+func (f fence) awaits(xid string, waited time.Duration) bool {
+	if slices.ContainsFunc(f.prepared, func(p prepared) bool { return p.XID == xid }) {
+		return false
+	}
+	return slices.Contains(f.committed, xid) || waited < time.Second
+}
+
+func recoverXA(ctx context.Context, k *mywire.Conn) (xids []string, err error) {
+	rows, err := k.Named(ctx, "XA RECOVER")
+	for _, row := range rows {
+		length, _ := strconv.ParseUint(row["gtrid_length"], 10, 8)
+		cut := min(int(length), len(row["data"]))
+		xids = append(xids, fmt.Sprintf("X'%x',X'%x',%s", row["data"][:cut], row["data"][cut:], row["formatID"]))
+	}
+	return xids, err
 }

@@ -36,7 +36,7 @@ func (s *session) follow() error {
 	defer stopLookout()
 	duties := capture.Duties{
 		{Interval: min(time.Second, statusInterval.Get(s.Config)), Do: s.status},
-		{Interval: statusInterval.Get(s.Config), Do: func() error { s.Host.RequestCommit(); return nil }},
+		{Interval: statusInterval.Get(s.Config), Do: s.store},
 	}
 	if interval := capture.HeartbeatInterval.Get(s.Config); interval > 0 {
 		beater := s.link.another()
@@ -51,6 +51,11 @@ func (s *session) follow() error {
 		s.rejected = map[string]string{s.link.host: err.Error()}
 	}
 	return err
+}
+
+func (s *session) store() error {
+	s.Host.RequestCommit()
+	return nil
 }
 
 // turn does what is due, reads a batch, and hands it over.

@@ -57,7 +57,8 @@ func passing(tables []relation, name func(relation) string, include, exclude str
 	for _, r := range tables {
 		in, errIn := wanted.Match(name(r))
 		out, errOut := unwanted.Match(name(r))
-		if err = cmp.Or(err, errIn, errOut); (in || len(wanted) == 0) && !out {
+		err = cmp.Or(err, errIn, errOut)
+		if (in || len(wanted) == 0) && !out {
 			found = append(found, r)
 		}
 	}
@@ -68,7 +69,8 @@ var withoutQuotes = strings.NewReplacer(`"`, "", "`", "")
 
 // matching returns the tables that a list of a signal names.
 func matching(tables []relation, expressions string) ([]relation, error) {
-	if expressions = withoutQuotes.Replace(expressions); strings.Trim(expressions, ", ") == "" {
+	expressions = withoutQuotes.Replace(expressions)
+	if strings.Trim(expressions, ", ") == "" {
 		return nil, nil
 	}
 	return passing(tables, relation.String, expressions, "")

@@ -24,11 +24,12 @@ func distance(at binlog.Position) uint64 {
 
 // sight implements capture.Server.
 type sight struct {
-	link   *link
-	sender uint32                // the connection that has the log
-	idle   int                   // how often in a row the server neither took nor received writes
-	behind atomic.Int64          // the lag of the server itself, as a time.Duration
-	leave  atomic.Pointer[error] // why the session should end
+	link    *link
+	sender  uint32                 // the connection that has the log
+	idle    int                    // how often in a row the server neither took nor received writes
+	behind  atomic.Int64           // the lag of the server itself, as a time.Duration
+	stopped atomic.Pointer[string] // why a server that takes writes does not replicate, if it has a source
+	leave   atomic.Pointer[error]  // why the session should end
 }
 
 // LogEnd implements capture.Server.
@@ -44,29 +45,38 @@ func (s *sight) LogEnd(ctx context.Context) (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if len(hosts(s.link.c)) > 1 {
-		s.checkRole(ctx, channels)
+	own := s.link.server
+	if len(channels) > 0 || len(hosts(s.link.c)) > 1 { // its role may change
+		if own, err = describeServer(ctx, s.link.k); err != nil {
+			return 0, err
+		}
+		s.checkRole(ctx, own, channels)
 	}
 	var behind time.Duration
+	var stopped *string
 	for _, c := range channels {
-		if !c.running {
-			return 0, fmt.Errorf("the server is a replica, and its replication does not run (%s)", c.problem)
-		}
 		behind = max(behind, c.behind)
+		if !c.running {
+			stopped = &c.problem
+		}
 	}
+	if stopped != nil && own.replicates(channels) {
+		return 0, fmt.Errorf("the server is a replica, and its replication does not run (%s)", *stopped)
+	}
+	s.stopped.Store(stopped)
 	s.behind.Store(int64(behind))
 	return distance(end), nil
 }
 
 // checkRole ends the session if another server of database.hostname has become the primary, and this one does not follow it.
-func (s *sight) checkRole(ctx context.Context, channels []channel) {
+func (s *sight) checkRole(ctx context.Context, own server, channels []channel) {
 	const every = 5 // looks
-	own, err := describeServer(ctx, s.link.k)
-	if err != nil || !own.readOnly || slices.ContainsFunc(channels, func(c channel) bool { return c.running }) {
+	if !own.readOnly || slices.ContainsFunc(channels, func(c channel) bool { return c.running }) {
 		s.idle = 0
 		return
 	}
-	if s.idle++; s.idle%every != 0 {
+	s.idle++
+	if s.idle%every != 0 {
 		return
 	}
 	for _, host := range hosts(s.link.c) {

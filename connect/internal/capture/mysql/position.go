@@ -64,7 +64,7 @@ type inherited struct {
 
 // doubt says that a statement may have changed rows of a table without logging them. A copy of the table ends it.
 type doubt struct {
-	Table relation `json:"table"`
+	Table relation `json:"about"`
 	At    string   `json:"at"`
 }
 

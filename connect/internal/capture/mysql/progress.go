@@ -11,7 +11,8 @@ import (
 
 // busy notes that the session works, or waits for the worker, while it cannot do its duties.
 func (s *session) busy() {
-	if s.steps++; time.Since(s.told) >= time.Second {
+	s.steps++
+	if time.Since(s.told) >= time.Second {
 		s.report()
 	}
 }
@@ -34,6 +35,13 @@ func (s *session) standing() capture.Stream {
 	p := s.stream
 	r := capture.Stream{Read: distance(p.read), Steps: s.steps, Place: p.at.String(), AtLeast: time.Duration(s.sight.behind.Load()),
 		Report: s.progress()}
+	if why := s.sight.stopped.Load(); why != nil {
+		list := &r.Report.Findings
+		if *why == "it was stopped" { // as at a promotion
+			list = &r.Report.Progress
+		}
+		*list = append(*list, fmt.Sprintf("The server takes writes, so it counts as a primary. Its replication does not run: %s.", *why))
+	}
 	switch stored := placeOf(*s.stored.Load()); {
 	case stored == p.at:
 		r.Stored = r.Read

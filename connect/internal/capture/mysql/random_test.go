@@ -239,7 +239,8 @@ func (p *past) judge(topic []string) error {
 		_, _ = fmt.Sscanf(line, "%s %d=%d", &op, &id, &value) // a truncation has no row
 		switch op {
 		case "r":
-			if sink[id] = value; table[id] != value {
+			sink[id] = value
+			if table[id] != value {
 				return fmt.Errorf("the record %q comes when the value is %d", line, table[id])
 			}
 			continue
@@ -271,7 +272,8 @@ func TestRestartsAndFailoversAtEveryPosition(t *testing.T) {
 		servers := []paperServer{p.on(s)}
 		first := position{at: servers[0].ends[0]}
 		first.Snapshot = []job{{Table: relation{"shop", "t"}}}
-		if s.id++; s.gtids {
+		s.id++
+		if s.gtids {
 			servers, first.gtids = append(servers, p.on(s)), &binlog.GTIDSet{}
 		}
 		run := func(from moment) []moment {

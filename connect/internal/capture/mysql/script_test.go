@@ -133,10 +133,11 @@ func (l *paperLog) after(gtids *binlog.GTIDSet) (all []binlog.Event) {
 // bench is the surroundings of a stream that reads a paperLog. Its catalog has shop.t and shop.u.
 type bench struct {
 	*stream
-	source  *paperLog
-	topic   []string // the records that were handed over
-	handed  func()
-	signals []capture.Signal
+	source   *paperLog
+	topic    []string // the records that were handed over
+	handed   func()
+	signals  []capture.Signal
+	warnings strings.Builder
 }
 
 func benchConfig(more ...string) connect.Config {
@@ -152,7 +153,7 @@ func benchConfig(more ...string) connect.Config {
 func newBench(c connect.Config, l *paperLog, offset connect.Fields) *bench {
 	b := &bench{source: l, handed: func() {}}
 	stored := sure(connect.ParseFields(offset.JSON()))
-	b.stream = newStream(c, sure(newFormat(c, slog.New(slog.DiscardHandler))), b, sure(parsePosition(stored)))
+	b.stream = newStream(c, sure(newFormat(c, slog.New(slog.NewTextHandler(&b.warnings, nil)))), b, sure(parsePosition(stored)))
 	b.server, b.horizon = l.server, l.end
 	return b
 }
@@ -170,7 +171,7 @@ func (b *bench) definition(r relation, _ *definition) (*definition, error) {
 
 func (b *bench) captured() ([]relation, error) { return []relation{{"shop", "t"}, {"shop", "u"}}, nil }
 func (b *bench) Tolerate(err error) error      { return err }
-func (b *bench) Warn(string, ...any)           {}
+func (b *bench) Warn(what string, args ...any) { b.log.Warn(what, args...) }
 
 func (b *bench) obey(sig capture.Signal) error {
 	b.signals = append(b.signals, sig)

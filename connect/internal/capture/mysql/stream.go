@@ -56,13 +56,15 @@ type stream struct {
 	// lastCommit is the time of the last new transaction of this session, in seconds, or 0.
 	lastCommit int64
 
-	open    transaction
-	body    body
-	waiting map[string]*body // of prepared XA transactions, by their XID
-	feeds   map[relation]*feed
-	window  *window // nil: no table is being copied
+	open      transaction
+	body      body
+	waiting   map[string]*body // of prepared XA transactions, by their XID
+	committed []string         // the XIDs of the last commits
+	feeds     map[relation]*feed
+	window    *window // nil: no table is being copied
 
 	before, after []envelope.Cell // reused
+	nextWarning   time.Time       // of writeWithoutRows
 }
 
 // phase says what the stream expects.
@@ -347,7 +349,8 @@ func (s *stream) releaseFromLog(b *body) error {
 		if !isChange(e, st) {
 			return nil
 		}
-		if number++; number < b.released || !b.survives(number, e) {
+		number++
+		if number < b.released || !b.survives(number, e) {
 			return nil
 		}
 		return s.change(e)

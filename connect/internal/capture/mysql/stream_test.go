@@ -6,6 +6,7 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
@@ -55,6 +56,7 @@ func TestWhatALogGives(t *testing.T) {
 		{"BEGIN; SAVEPOINT s; u ?; ROLLBACK TO s; COMMIT", ""},
 		{"BEGIN; DELETE FROM t; COMMIT", "gap of shop.t"},
 		{"BEGIN; DELETE FROM t; ROLLBACK", "gap of shop.t"},
+		{"BEGIN; DELETE FROM some_view; COMMIT", "gap of all tables"},
 		{"BEGIN; DELETE FROM x; COMMIT", ""},
 		{"BEGIN; SELECT f(); COMMIT", "gap of all tables"},
 		{"TRUNCATE t | TRUNCATE x | TRUNCATE gone", "t, t"},
@@ -72,6 +74,35 @@ func TestWhatALogGives(t *testing.T) {
 		if got := benchOf(c[0], strings.Fields(c[2])...).outcome(); got != c[1] {
 			t.Errorf("%s, with %q\n got: %s\nwant: %s", c[0], c[2], got, c[1])
 		}
+	}
+}
+
+func TestWarningsAboutRowsWithoutRecords(t *testing.T) {
+	for script, want := range map[string]string{
+		"BEGIN; DELETE FROM x; COMMIT":                    "a trigger",
+		"BEGIN; DELETE FROM mysql.rds_heartbeat2; COMMIT": "",
+		"DROP TABLE t, x":                                 "tables=shop.t ",
+		"TRUNCATE t":                                      "tables=shop.t ",
+		"RENAME TABLE t TO x":                             "tables=shop.t ",
+		"DROP DATABASE shop":                              "database=shop",
+		"RENAME TABLE t TO _t_del, _t_gho TO t | DROP TABLE _t_del": "",
+	} {
+		b := benchOf(script, "skipped.operations=t")
+		sure(0, b.readAll())
+		if got := b.warnings.String(); !strings.Contains(got, want) || want == "" && got != "" {
+			t.Errorf("%s: got %q, want %q", script, got, want)
+		}
+	}
+}
+
+func TestAFenceWaitsForTheXATransactionsThatCommitBeforeIt(t *testing.T) {
+	const done, pending, unknown = "X'61',X'',1", "X'62',X'',1", "X'63',X'',1"
+	b := benchOf("XA START " + done + "; PREPARE | XA START " + pending + "; PREPARE | XA COMMIT " + done)
+	b.expect(t, "")
+	b.Snapshot = []job{{}}
+	f := b.currentWindow(b.at).fence
+	if !f.awaits(done, time.Hour) || f.awaits(pending, 0) || !f.awaits(unknown, 0) || f.awaits(unknown, time.Hour) {
+		t.Errorf("the fence is %+v", f)
 	}
 }
 
@@ -125,14 +156,16 @@ func TestGTIDsAreUsedOnlyWhileEachTransactionHasOne(t *testing.T) {
 	l := b.source
 	l.server.gtids = false
 	l.log(0, "BEGIN", "t - 1=1", "COMMIT")
-	if b.expect(t, "c 1=1"); b.gtids != nil {
+	b.expect(t, "c 1=1")
+	if b.gtids != nil {
 		t.Fatalf("after an anonymous transaction the position has %s", b.gtids)
 	}
 	l.server.gtids = true
 	l.rotate()
 	l.add(binlog.Event{Kind: binlog.PreviousGTIDs, Previous: sure(binlog.ParseGTIDSet(sourceUUID + ":1"))})
 	l.log(2, "BEGIN", "COMMIT")
-	if b.expect(t, "c 1=1"); b.offset()["gtids"] != sourceUUID+":1-2" {
+	b.expect(t, "c 1=1")
+	if b.offset()["gtids"] != sourceUUID+":1-2" {
 		t.Errorf("offset: %v", b.offset())
 	}
 }

@@ -66,6 +66,7 @@ func (s *stream) currentWindow(floor binlog.Position) *window {
 	if changed := s.feedOf(w.job.Table).changed; changed.File != "" && changed.Compare(floor) >= 0 {
 		w.fence.at = binlog.Position{File: changed.File, Offset: changed.Offset + 1}
 	}
+	w.fence.prepared, w.fence.committed = slices.Clone(s.Prepared), slices.Clone(s.committed)
 	if s.gtids != nil {
 		w.fence.gtids = new(s.gtids.Clone())
 	}
@@ -101,7 +102,8 @@ func (s *stream) remember(t *table, before, after []envelope.Cell) {
 
 // identify sets w.key to the key of a row. If the table has none, it takes a hash of the row, and returns false.
 func (w *window) identify(t *table, row []envelope.Cell) (keyed bool) {
-	if w.key = t.appendKey(w.key[:0], row); len(w.key) > 0 {
+	w.key = t.appendKey(w.key[:0], row)
+	if len(w.key) > 0 {
 		return true
 	}
 	w.hash.Reset()

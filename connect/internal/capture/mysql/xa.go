@@ -56,7 +56,9 @@ func (s *stream) commitPrepared(xid string) error {
 		err = s.gap(s.open.start, fmt.Sprintf("the XA transaction %s commits, and the log with its rows is purged", xid))
 	}
 	if err == nil {
+		const remembered = 10_000
 		s.forgetPrepared(xid)
+		s.committed = append(s.committed[max(0, len(s.committed)-remembered):], xid)
 	}
 	return err
 }
