@@ -77,7 +77,7 @@ func TestReader(t *testing.T) {
 	seed := testrun.Seed(t)
 	tests := map[string]func(rig){
 		"values": rig.testValues, "sets": rig.testSetsInEachCollation, "events": rig.testEvents, "starts": rig.testStarts,
-		"large": rig.testLargeEvents, "logins": rig.testLogins,
+		"large": rig.testLargeEvents, "logins": rig.testLogins, "go-mysql": rig.testBesideGoMySQL,
 	}
 	if *record {
 		tests = map[string]func(rig){"record": rig.record}
