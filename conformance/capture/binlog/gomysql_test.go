@@ -33,7 +33,9 @@ func (o *opinion) add(e *replication.BinlogEvent) error {
 func (r rig) testBesideGoMySQL() {
 	const rows = 50
 	// go-mysql lacks compressed columns, and does not count a VECTOR among the columns that have a collation.
-	unknown := func(c column) bool { return strings.Contains(c.declared, "COMPRESSED") || strings.Contains(c.declared, "VECTOR") }
+	unknown := func(c column) bool {
+		return strings.Contains(c.declared, "COMPRESSED") || strings.Contains(c.declared, "VECTOR")
+	}
 	r.fill(slices.DeleteFunc(r.columns(), unknown), rows)
 	var theirs opinion
 	parser := replication.NewBinlogParser()

@@ -25,7 +25,8 @@ const (
 	blobs     = "X'00ff2000' | '' | X'20' | UNHEX(HEX(? * 1e18))"
 	documents = `JSON_OBJECT('a', JSON_ARRAY(1, -40000, 1e15, 1e0, -1.50, NULL, TRUE, ~0), '', 'é"\\\n\0\Z/') | ` +
 		`JSON_ARRAY(DATE'2020-01-02', TIME'-100:00:00.5', TIMESTAMP'2020-01-02 03:04:05.06', X'00ff', JSON_OBJECT()) | ` +
-		`'null' | '""' | '[1e14, 1e-15, 1e-16, -0.0, 1234567890123456.5, 1234567890123456e0, 1e308, 5e-324, -5000000000, "\\u007f\\b"]' | ` +
+		`'null' | '""' | ` +
+		`'[1e14, 1e-15, 1e-16, -0.0, 1234567890123456.5, 1234567890123456e0, 1e308, 5e-324, -5000000000, "\\u007f\\b"]' | ` +
 		`JSON_OBJECT('a', JSON_ARRAY(REPEAT('\t', 70000), -1, -70000, CAST(70000 AS UNSIGNED), FALSE), 'b', -2) | ` +
 		`JSON_ARRAY(REPEAT(X'fe', 57), REPEAT(X'fe', 200), b'101', CAST('x' AS BINARY), 0.0, CAST(1 AS DECIMAL(65,30))) | ` +
 		`JSON_ARRAY(? * POW(10, ? * 40 - 20), CAST(? * 1e9 AS DECIMAL(30,12)), CAST(POW(2, ? * 62) AS SIGNED))`
@@ -70,7 +71,8 @@ func (r rig) columns() (all []column) {
 		add("UUID", "CAST(%s AS BINARY(16))", "'01234567-89ab-1def-8123-456789ab0000' | '00000000-89ab-7def-8123-456789abcd00' | UUID()")
 		add("INET6", "CAST(%s AS BINARY(16))", "'2001:db8::' | '::' | '::2020'")
 		add("INET4", "CAST(%s AS BINARY(4))", "'10.1.0.0'")
-		add("TEXT COMPRESSED; VARCHAR(255) COMPRESSED CHARSET latin1; VARCHAR(254) COMPRESSED CHARSET latin1", "", "REPEAT('x', 120) | "+texts)
+		add("TEXT COMPRESSED; VARCHAR(255) COMPRESSED CHARSET latin1; VARCHAR(254) COMPRESSED CHARSET latin1", "",
+			"REPEAT('x', 120) | "+texts)
 	case mysqlserver.MySQL9:
 		add("VECTOR(2)", "", "STRING_TO_VECTOR('[1.5, -2]')")
 	}

@@ -17,8 +17,9 @@ func TestMySQLAddresses(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"mysql://h/d": "PREFERRED", "mysql://h?useSSL=false&verifyServerCertificate=false": "DISABLED",
-		"mysql://h/d?useSSL=TRUE": "REQUIRED", "mysql://h/d?requireSSL": "REQUIRED", "mysql://h/d?useSSL=false&sslMode=required": "REQUIRED",
-		"mysql://h/d?verifyServerCertificate=true": "VERIFY_CA", "mysql://h/d?trustCertificateKeyStoreUrl=file:ca": "VERIFY_CA",
+		"mysql://h/d?useSSL=TRUE": "REQUIRED", "mysql://h/d?requireSSL": "REQUIRED",
+		"mysql://h/d?useSSL=false&sslMode=required": "REQUIRED",
+		"mysql://h/d?verifyServerCertificate=true":  "VERIFY_CA", "mysql://h/d?trustCertificateKeyStoreUrl=file:ca": "VERIFY_CA",
 		"mariadb://h/d?useSsl=true": "VERIFY_IDENTITY", "mariadb:sequential://h/d?sslMode=verify-full": "VERIFY_IDENTITY",
 		"mariadb://h/d?useSsl&trustServerCertificate": "REQUIRED", "mariadb://h/d?useSsl&disableSslHostnameVerification": "VERIFY_CA",
 	} {

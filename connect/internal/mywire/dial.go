@@ -70,7 +70,9 @@ func (a *Address) logIn(ctx context.Context, w *wire, o Options) (*Conn, error) 
 		return nil, err
 	}
 	config := a.config.Clone()
-	config.User, config.Passwd, config.DBName = a.User, a.Password, a.Database
+	config.User = a.User
+	config.Passwd = a.Password
+	config.DBName = a.Database
 	config.ConnectionAttributes, config.MultiStatements = "program_name:"+o.Program, o.MultiStatements
 	config.Addr = w.RemoteAddr().String()
 	config.DialFunc = func(context.Context, string, string) (net.Conn, error) { return w, nil }

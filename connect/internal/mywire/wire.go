@@ -59,12 +59,14 @@ func (w *wire) Read(p []byte) (n int, err error) {
 		return n, w.failed
 	}
 	if w.left == 0 {
-		if w.failed = w.beginPacket(); w.failed != nil {
+		w.failed = w.beginPacket()
+		if w.failed != nil {
 			return 0, w.failed
 		}
 	}
 	n, err = w.in.Read(p[:min(len(p), w.left)])
-	w.left, w.failed = w.left-n, unexpected(err)
+	w.left = w.left - n
+	w.failed = unexpected(err)
 	return n, w.failed
 }
 
@@ -80,7 +82,8 @@ func (w *wire) beginPacket() error {
 			return err
 		}
 	}
-	w.left, w.earlier = headerSize+size, 0
+	w.left = headerSize + size
+	w.earlier = 0
 	if w.compressed {
 		w.left = compressedHeaderSize + size
 	}
@@ -94,7 +97,8 @@ func (w *wire) Write(p []byte) (int, error) {
 	if w.login == nil {
 		return w.tunnel.Write(p)
 	}
-	if w.failed = w.login.write(p[3], p[headerSize:]); w.failed != nil {
+	w.failed = w.login.write(p[3], p[headerSize:])
+	if w.failed != nil {
 		return 0, w.failed
 	}
 	return len(p), nil

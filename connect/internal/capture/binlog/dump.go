@@ -75,7 +75,8 @@ func (o Options) command(mariaDB bool) []byte {
 		nonBlocking    = 1
 		exactOffsets   = 2 // MySQL sends heartbeats with 64 bits. MariaDB sends annotations, whose lengths the reader must count
 	)
-	order, flags, id := binary.LittleEndian, uint16(exactOffsets), o.ServerID
+	order := binary.LittleEndian
+	flags, id := uint16(exactOffsets), o.ServerID
 	if o.ToEnd {
 		flags, id = flags|nonBlocking, 0
 	}

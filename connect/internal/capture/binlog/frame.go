@@ -93,8 +93,12 @@ func (f *frame) begin(from io.Reader, summed bool) error {
 		return err
 	}
 	h, order := &f.scratch, binary.LittleEndian
-	f.time, f.eventType, f.serverID = order.Uint32(h[0:]), eventType(h[4]), order.Uint32(h[5:])
-	f.size, f.next, f.flags = int64(order.Uint32(h[9:])), order.Uint32(h[13:]), order.Uint16(h[17:])
+	f.time = order.Uint32(h[0:])
+	f.eventType = eventType(h[4])
+	f.serverID = order.Uint32(h[5:])
+	f.size = int64(order.Uint32(h[9:]))
+	f.next = order.Uint32(h[13:])
+	f.flags = order.Uint16(h[17:])
 	f.left = f.size - headerSize
 	f.summed = summed && f.eventType != formatEvent // its body says whether it has a checksum
 	if f.summed {
@@ -150,7 +154,8 @@ func (f *frame) finish(buffer []byte) error {
 	if !f.summed {
 		return nil
 	}
-	f.summed, f.left = false, checksumSize
+	f.summed = false
+	f.left = checksumSize
 	if err := f.fill(f.scratch[:checksumSize]); err != nil {
 		return err
 	}

@@ -123,7 +123,8 @@ func (p *jsonPrinter) container(kind int, b []byte, depth int) {
 	count, size := entries.int(word), entries.int(word)
 	brackets, keys := "[]", cursor{}
 	if kind <= jsonLargeObject {
-		brackets, keys.rest = "{}", entries.take(count*(word+2))
+		brackets = "{}"
+		keys.rest = entries.take(count * (word + 2))
 	}
 	entries.rest = entries.take(count * (1 + word))
 	p.budget -= len(entries.rest)
@@ -167,7 +168,8 @@ func appendEscaped(dst, text []byte) []byte {
 		if b >= ' ' && b != '"' && b != '\\' {
 			continue
 		}
-		dst, start = append(dst, text[start:i]...), i+1
+		dst = append(dst, text[start:i]...)
+		start = i + 1
 		if short := strings.IndexByte("\"\\\b\f\n\r\t", b); short >= 0 {
 			dst = append(dst, '\\', `"\bfnrt`[short])
 		} else {

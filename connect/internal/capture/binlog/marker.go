@@ -20,7 +20,9 @@ func (r *Reader) readMarker(f *frame) error {
 	case gtidListEvent:
 		e.Kind, e.Previous = PreviousGTIDs, c.gtidList()
 	case prepareEvent: // one phase (1) │ XID
-		e.Kind, e.OnePhase, e.XID = Prepare, c.uint(1) != 0, c.xid(4)
+		e.Kind = Prepare
+		e.OnePhase = c.uint(1) != 0
+		e.XID = c.xid(4)
 	case incidentEvent: // number (2) │ length (1) │ text
 		e.Kind, e.Reason = Incident, fmt.Sprintf("the server has logged incident %d, %q", c.uint(2), c.take(c.int(1)))
 	}
@@ -51,7 +53,8 @@ func (r *Reader) readGTID(c *cursor) {
 		return
 	}
 	c.take(clockSize)
-	if r.event.Committed = c.signed(timeSize); r.event.Committed < 0 {
+	r.event.Committed = c.signed(timeSize)
+	if r.event.Committed < 0 {
 		r.event.Committed = c.signed(timeSize)
 	}
 }

@@ -82,7 +82,8 @@ func (r *Reader) readPayload(f *frame) error {
 	case c.bad:
 		return errMalformed
 	case method == uncompressed:
-		p.left, p.events = int64(len(c.rest))+f.left, &p.stored
+		p.left = int64(len(c.rest)) + f.left
+		p.events = &p.stored
 	case method == withZstd:
 		p.left = size
 		if err := p.openZstd(c.rest, &r.memory); err != nil {
@@ -120,7 +121,8 @@ func (p *payload) openZstd(head []byte, m *memory) (err error) {
 	if header.SingleSegment {
 		window = header.FrameContentSize
 	} else if log := max(bits.Len64(uint64(p.left)), windowLogMin); 1<<log < window {
-		window, head[descriptorAt] = 1<<log, byte(log-exponentBase)<<3
+		window = 1 << log
+		head[descriptorAt] = byte(log-exponentBase) << 3
 	}
 	if window > windowSizeMax {
 		return errMalformed
@@ -147,7 +149,8 @@ func (r *Reader) readInner() error {
 	if err := f.begin(p, false); err != nil {
 		return err
 	}
-	if p.left -= f.size; p.left < 0 {
+	p.left -= f.size
+	if p.left < 0 {
 		return errMalformed
 	}
 	r.event.At, r.event.End = r.at, r.end

@@ -143,7 +143,9 @@ func (r *Reader) readOuter() error {
 		if r.at.File != from.File || r.end > from.Offset {
 			return fmt.Errorf("%w: no event begins at %s", ErrCorrupt, from)
 		}
-		e.At, e.End, r.skipping = from, from.Offset, r.end < from.Offset
+		e.At = from
+		e.End = from.Offset
+		r.skipping = r.end < from.Offset
 	}
 	return err
 }
@@ -151,7 +153,9 @@ func (r *Reader) readOuter() error {
 // read reads an event of a file or of a compressed transaction. The caller discards what it leaves of the body.
 func (r *Reader) read(f *frame) error {
 	e := &r.event
-	e.Time, e.ServerID, e.Index = f.time, f.serverID, r.index
+	e.Time = f.time
+	e.ServerID = f.serverID
+	e.Index = r.index
 	r.index++
 	switch f.eventType {
 	case gtidEvent, anonymousEvent, taggedGTIDEvent, domainGTIDEvent, previousGTIDsEvent, gtidListEvent, prepareEvent, incidentEvent:

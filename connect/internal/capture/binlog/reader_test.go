@@ -36,7 +36,8 @@ func number(n, size int) string {
 
 // bare returns an event without a checksum.
 func bare(kind eventType, next int, body string) []byte {
-	return []byte(number(1, 4) + number(int(kind), 1) + number(1, 4) + number(headerSize+len(body), 4) + number(next, 4) + "\x00\x00" + body)
+	size := headerSize + len(body)
+	return []byte(number(1, 4) + number(int(kind), 1) + number(1, 4) + number(size, 4) + number(next, 4) + "\x00\x00" + body)
 }
 
 func summed(events ...[]byte) (log []byte) {

@@ -21,7 +21,8 @@ func (r *Reader) readRows(f *frame, kind Kind) error {
 		return err
 	}
 	var known bool
-	switch e.Table, known = r.tables.byID[head.uint(tableIDSize)]; {
+	e.Table, known = r.tables.byID[head.uint(tableIDSize)]
+	switch {
 	case !known:
 		e.Kind, e.Reason = Incident, "rows have no table map, so the position is inside a transaction"
 	case e.Table == nil:
@@ -64,7 +65,8 @@ func (r *Reader) loadRows(f *frame, kind Kind) error {
 	if !c.more() {
 		return nil
 	}
-	e.Kind, r.rows.cursor = kind, c
+	e.Kind = kind
+	r.rows.cursor = c
 	r.rows.cells = slices.Grow(r.rows.cells, 2*columns)[:2*columns]
 	return r.rows.next(e)
 }

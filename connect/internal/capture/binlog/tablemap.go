@@ -34,7 +34,10 @@ func (t *tables) add(c *cursor) error {
 	id := c.uint(tableIDSize)
 	c.take(2)
 	start := c.rest
-	database, _, name, _ := c.take(c.int(1)), c.take(1), c.take(c.int(1)), c.take(1)
+	database := c.take(c.int(1))
+	c.take(1)
+	name := c.take(c.int(1))
+	c.take(1)
 	if c.bad {
 		return errMalformed
 	}
@@ -53,7 +56,8 @@ func (t *tables) add(c *cursor) error {
 		return nil
 	}
 	if m.table == nil || m.description != string(c.rest) {
-		m.description, m.table = string(c.rest), &Table{Database: m.database, Name: m.name}
+		m.description = string(c.rest)
+		m.table = &Table{Database: m.database, Name: m.name}
 		m.table.describe(c, t.mariaDB)
 		t.bytes += overhead*len(m.table.Columns) + 2*len(m.description)
 	}

@@ -58,7 +58,8 @@ func (t packedTime) appendDate(dst []byte) []byte {
 
 func (t packedTime) appendTime(dst []byte, scale int) []byte {
 	if t < 0 {
-		dst, t = append(dst, '-'), -t
+		dst = append(dst, '-')
+		t = -t
 	}
 	clock, micros := uint64(t)>>microBits, uint64(t)&(1<<microBits-1)
 	hour := clock >> 12

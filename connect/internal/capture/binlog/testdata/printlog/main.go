@@ -93,7 +93,8 @@ func (out *result) read() error {
 		if err != nil {
 			return err
 		}
-		if heartbeats++; e.Kind != binlog.Heartbeat {
+		heartbeats++
+		if e.Kind != binlog.Heartbeat {
 			heartbeats = 0
 		}
 		if e.Before != nil || e.After != nil {
