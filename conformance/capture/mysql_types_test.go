@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 func TestMySQLCopiesEqualTheLog(t *testing.T) {
@@ -22,9 +23,12 @@ func TestMySQLCopiesEqualTheLog(t *testing.T) {
 			"values": copiesValues, "charsets": copiesCharsets, "keys": copiesKeys, "queries": copiesQueries, "locks": copyYieldsToDDL,
 		} {
 			t.Run(name, func(t *testing.T) {
+				if name == "charsets" && !testrun.Long() {
+					t.Skip("set LONG=1")
+				}
 				r := newMySQLRig(t, name+"_"+strings.ReplaceAll(string(p), ".", ""), server, c, w)
 				defer r.call("DELETE", "")
-				r.exec("SET sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+00:00', group_concat_max_len = 1000000")
+				r.exec("SET sql_mode = 'ALLOW_INVALID_DATES', group_concat_max_len = 1000000")
 				test(r)
 			})
 		}
@@ -119,7 +123,7 @@ func typeSamples(t testing.TB, p mysqlserver.Product) (all []typeSample) {
 // taken its places in the table map's lists of signs and character sets.
 func copiesValues(r *mysqlRig) {
 	samples, about := typeSamples(r.t, r.server.Product), map[string]string{}
-	var inserts string
+	inserts := "SET time_zone = '+00:00';"
 	for i, s := range samples {
 		table, key := fmt.Sprint("t", i), "id"
 		about[table] = s.declaration
@@ -166,10 +170,11 @@ func jsonText(value []byte) (text string) {
 
 // The server's own conversion is the judge, for each character of up to three bytes. Each collation must lead to its character set.
 func copiesCharsets(r *mysqlRig) {
-	r.exec(`CREATE TABLE codes (n int, code varbinary(3)); INSERT INTO codes SELECT n, char(n) FROM ` + series(1<<16) + `
+	r.exec(`CREATE TABLE codes (n int PRIMARY KEY, code varbinary(3)); INSERT INTO codes SELECT n, char(n) FROM ` + series(1<<16) + `
 		WHERE n < 256 OR n > 0x8100; INSERT INTO codes SELECT n + 0x8F0000, concat(0x8F, code) FROM codes WHERE n > 0xA1A0`)
 	about, inserts := map[string]string{}, ""
-	for _, row := range r.exec(`SELECT character_set_name, maxlen FROM information_schema.character_sets
+	for _, row := range r.exec(`SELECT character_set_name, if(character_set_name = 'ascii', 128, 1 << 8 * maxlen)
+		FROM information_schema.character_sets
 		WHERE character_set_name NOT IN ('binary', 'armscii8', 'dec8', 'geostd8', 'hp8', 'keybcs2', 'macce', 'swe7')`) {
 		set, columns := row[0], ""
 		collations := r.exec("SELECT " + r.server.Product.Choose("collation_name", "full_collation_name") +
@@ -179,7 +184,8 @@ func copiesCharsets(r *mysqlRig) {
 		}
 		about[set] = set
 		r.exec(fmt.Sprintf("CREATE TABLE %s (v mediumtext CHARSET %[1]s, u mediumtext%s)", set, columns))
-		inserts += fmt.Sprintf(`SET @v = (SELECT group_concat(convert(code USING %s) SEPARATOR '') FROM codes WHERE length(code) <= %s
+		inserts += fmt.Sprintf(`SET @v = (SELECT group_concat(convert(code USING %s) SEPARATOR '') FROM codes WHERE n < %s
+			AND hex(convert(code USING %[1]s)) LIKE concat('%%', hex(code))
 			AND char_length(convert(code USING %[1]s)) = 1 AND hex(convert(convert(code USING %[1]s) USING utf8mb4)) NOT RLIKE '^(3F|EFBFBD|ED[AB])');
 			INSERT INTO %[1]s VALUES (@v, @v%[3]s);`, set, row[1], strings.Repeat(", right(@v, 4)", len(collations)))
 	}

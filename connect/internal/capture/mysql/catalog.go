@@ -67,7 +67,8 @@ func readDefinition(ctx context.Context, k *mywire.Conn, r relation) (*definitio
 		if err != nil {
 			return nil, err
 		}
-		if d.takeKey(primary, indexes); d.columns != nil && reflect.DeepEqual(d, before) {
+		d.takeKey(primary, indexes)
+		if d.columns != nil && reflect.DeepEqual(d, before) {
 			return d, nil
 		}
 		before = d
@@ -79,6 +80,7 @@ func readDefinition(ctx context.Context, k *mywire.Conn, r relation) (*definitio
 func (d *definition) readColumns(ctx context.Context, k *mywire.Conn) (primary []int, err error) {
 	named := " = " + mywire.String(d.Database) + " AND table_name = " + mywire.String(d.Name)
 	var traits []string
+	var created string
 	if d.mariaDB {
 		rows, err := k.All(ctx, "SELECT table_type FROM information_schema.tables WHERE table_schema"+named+
 			" UNION ALL SELECT check_clause FROM information_schema.check_constraints WHERE constraint_schema"+named)
@@ -86,6 +88,10 @@ func (d *definition) readColumns(ctx context.Context, k *mywire.Conn) (primary [
 			return nil, err
 		}
 		traits = slices.Concat(rows...)
+	} else if row, err := k.One(ctx, "SHOW CREATE TABLE "+d.quoted()); err == nil {
+		created = row[1]
+	} else if errorNumber(err) != tableDenied { // the user may have rights only to some columns
+		return nil, err
 	}
 	d.versioned = slices.Contains(traits, "SYSTEM VERSIONED")
 	err = k.Each(ctx, `SELECT column_name, column_type, character_set_name, collation_name, is_nullable, column_default, extra, column_key
@@ -95,7 +101,7 @@ func (d *definition) readColumns(ctx context.Context, k *mywire.Conn) (primary [
 		}
 		d.columns = append(d.columns, mytypes.Declaration{
 			Name: string(row[0]), Type: string(row[1]), Charset: string(row[2]), Collation: string(row[3]), Nullable: string(row[4]) == "YES",
-			Default: row[5], Extra: string(row[6]), MariaDB: d.mariaDB,
+			Default: row[5], Extra: string(row[6]), MariaDB: d.mariaDB, Table: created,
 			JSON: slices.Contains(traits, "json_valid("+mywire.Quote(string(row[0]))+")"),
 		}.Attribute())
 		return nil
@@ -110,7 +116,8 @@ func (d *definition) takeKey(primary []int, parts [][]string) {
 		first, keyed := parts[0], *d
 		for ; len(parts) > 0 && parts[0][name] == first[name]; parts = parts[1:] {
 			part := parts[0]
-			keyed.key, keyed.descending = append(keyed.key, d.index(part[column])), append(keyed.descending, part[direction] == "D")
+			keyed.key = append(keyed.key, d.index(part[column]))
+			keyed.descending = append(keyed.descending, part[direction] == "D")
 			keyed.unordered = keyed.unordered || part[direction] == "" || part[prefix] != ""
 		}
 		if first[nonUnique] == "0" && slices.Equal(slices.Sorted(slices.Values(keyed.key)), primary) {

@@ -33,7 +33,9 @@ const (
 	lockWatchInterval = time.Second
 	lockWatchTimeout  = 10 * time.Second
 
-	definitionChanged = 1412 // an error of the server
+	// Errors of the server.
+	sortAborted       = 1028
+	definitionChanged = 1412
 )
 
 // prepareReading sets the session up for a copy. If the server sorts rows itself, it must look at all bytes of the longest key.
@@ -63,7 +65,8 @@ func (p *portion) add(values [][]byte) {
 			cells[i].Text = text[len(text)-len(v):]
 		}
 	}
-	p.rows, p.bytes = append(p.rows, cells), p.bytes+size+cellBytes*len(cells)
+	p.rows = append(p.rows, cells)
+	p.bytes += size + cellBytes*len(cells)
 	p.heavy = p.bytes >= portionBytes
 }
 
@@ -85,7 +88,8 @@ func readChunk(ctx context.Context, k *mywire.Conn, t *table, j capture.Job[rela
 		return p, err
 	}
 	err = k.Each(ctx, fmt.Sprintf("%s%s, %s%s LIMIT %d", start, t.selectList(), t.boundList(), clauses, pace.Rows), func(row [][]byte) error {
-		if p.add(row); p.heavy {
+		p.add(row)
+		if p.heavy {
 			return errHeavy
 		}
 		return nil
@@ -122,6 +126,10 @@ func readingError(ctx context.Context, k *mywire.Conn, t *table, err error) erro
 	switch errorNumber(err) {
 	case timedOut, timedOutMariaDB:
 		return errOverran
+	case sortAborted:
+		if strings.Contains(err.Error(), "time exceeded") {
+			return errOverran
+		}
 	case lockTimedOut:
 		return errLocked
 	case definitionChanged:
@@ -158,7 +166,8 @@ func readWhole(ctx context.Context, k, watch *mywire.Conn, t *table, j capture.J
 	})
 	var p portion
 	err = k.Each(reading, query, func(row [][]byte) error {
-		if p.add(row); !p.heavy && len(p.rows) < portionRows {
+		p.add(row)
+		if !p.heavy && len(p.rows) < portionRows {
 			return nil
 		}
 		full := p
@@ -205,7 +214,8 @@ func wholeQuery(ctx context.Context, k *mywire.Conn, t *table, j capture.Job[rel
 	if err := k.Exec(ctx, prepareReading); err != nil {
 		return "", err
 	}
-	from, absent := t.quoted(), []int(nil)
+	var absent []int
+	from := t.quoted()
 	if j.Query != "" {
 		from = "(" + strings.TrimRight(j.Query, "; \t\r\n") + "\n) " + mywire.Quote(t.Name)
 		absent, err = absentColumns(ctx, k, t, from)

@@ -56,6 +56,9 @@ func Logged(c binlog.Column) Attribute {
 	case binlog.Time, binlog.DateTime, binlog.Timestamp:
 		a.Length = cmp.Or(c.Scale, envelope.Undeclared)
 	case binlog.Char, binlog.VarChar:
+		if c.Compressed {
+			c.Length-- // MariaDB counts the header
+		}
 		set := charsetOf(c.Collation)
 		a.Charset, a.Length = set.name, c.Length/set.width
 	case binlog.Blob:

@@ -11,9 +11,6 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
-	"golang.org/x/text/encoding"
-	"golang.org/x/text/encoding/charmap"
-
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture/logical"
 )
@@ -91,48 +88,6 @@ func fromUTF8(text []byte) (string, bool) {
 		return string(text), true
 	}
 	return string(bytes.Runes(text)), false
-}
-
-func isASCII(text []byte) bool {
-	return !slices.ContainsFunc(text, func(c byte) bool { return c >= utf8.RuneSelf })
-}
-
-// singleBytes converts by a table. A byte from 0x80 to 0x9F that the table lacks is the control character of that number, as in the
-// server's latin1. own has the bytes to which the server gives other characters than the table.
-func singleBytes(table *charmap.Charmap, own map[byte]rune) converter {
-	return func(text []byte) (string, bool) {
-		if isASCII(text) {
-			return string(text), true
-		}
-		var out strings.Builder
-		out.Grow(len(text) + len(text)/4)
-		for _, c := range text {
-			r := cmp.Or(own[c], table.DecodeByte(c))
-			if r == utf8.RuneError && c < 0xA0 {
-				r = rune(c)
-			}
-			out.WriteRune(r)
-		}
-		return out.String(), !strings.Contains(out.String(), "\uFFFD")
-	}
-}
-
-// multipleBytes converts an East Asian character set. Each character of theirs becomes the one at its place in ours.
-func multipleBytes(e encoding.Encoding, theirs, ours string) converter {
-	from, to := []rune(theirs), []rune(ours)
-	amend := func(r rune) rune {
-		if at := slices.Index(from, r); at >= 0 {
-			return to[at]
-		}
-		return r
-	}
-	return func(text []byte) (string, bool) {
-		if isASCII(text) {
-			return string(text), true
-		}
-		out, _ := e.NewDecoder().Bytes(text) // these decoders write U+FFFD, and do not fail
-		return strings.Map(amend, string(out)), !bytes.Contains(out, []byte("\uFFFD"))
-	}
 }
 
 // wideUnits converts UTF-16 or UTF-32, whose units have size bytes.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect/internal/envelope"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
 )
 
 // Declaration is a row of information_schema.COLUMNS.
@@ -21,6 +22,9 @@ type Declaration struct {
 	Extra              string
 	MariaDB            bool
 	JSON               bool // MariaDB checks the column with json_valid
+	// Table is MySQL's answer to SHOW CREATE TABLE, or "". Its constants are exact, while Default has a TIMESTAMP in the zone of the
+	// session that declared it, ends at a zero byte, and lacks characters of four bytes.
+	Table string
 }
 
 const quotedText = `'(?:[^'\\]|''|\\.)*'`
@@ -29,6 +33,7 @@ var (
 	columnType  = regexp.MustCompile(`(?s)^(\w*)(?:\((?:(\d{1,9})(?:,(\d\d?))?|(.*))\))?(.*)$`)
 	label       = regexp.MustCompile(`(?s)` + quotedText + `|x'[[:xdigit:]]*'`)
 	constant    = regexp.MustCompile(`(?s)^(?:` + quotedText + `|[bx]'[[:xdigit:]]*'|` + number + `)$`)
+	createdWith = regexp.MustCompile(`^(?:` + quotedText + `|[^'\n])*? DEFAULT (?:(` + quotedText + `)|0x([[:xdigit:]]+))`)
 	currentTime = regexp.MustCompile(`(?i)^current_timestamp(\(\d?\))?$`)
 	escapes     = strings.NewReplacer(`''`, `'`, `\'`, `'`, `\\`, `\`, `\0`, "\x00", `\n`, "\n", `\r`, "\r", `\Z`, "\x1A")
 )
@@ -73,8 +78,7 @@ func declared(digits string) int {
 // unquote reads 'text' and x'00ff'. It returns anything else as it is.
 func unquote(constant string) string {
 	if digits, ok := strings.CutPrefix(constant, "x'"); ok {
-		b, _ := hex.DecodeString(strings.TrimSuffix(digits, "'"))
-		return string(b)
+		return unhex(strings.TrimSuffix(digits, "'"))
 	}
 	if text, ok := strings.CutPrefix(constant, "'"); ok {
 		return escapes.Replace(strings.TrimSuffix(text, "'"))
@@ -96,14 +100,14 @@ func (d Declaration) defaultOf(a Attribute) []byte {
 		return strconv.AppendUint(nil, n, 10)
 	case d.MariaDB:
 		text = unquote(text)
-	case a.Charset == "" && strings.HasPrefix(text, "0x"):
-		text = unquote("x'" + text[2:])
+	default:
+		text = d.constantOfMySQL(a)
 	}
 	switch a.Type {
 	case "binary":
 		text += zeros(min(max(a.Length, len(text))-len(text), math.MaxUint8))
 	case "uuid":
-		text = unquote("x'" + strings.ReplaceAll(text, "-", ""))
+		text = unhex(strings.ReplaceAll(text, "-", ""))
 	case "inet4", "inet6":
 		address, _ := netip.ParseAddr(text)
 		return address.AsSlice()
@@ -113,4 +117,25 @@ func (d Declaration) defaultOf(a Attribute) []byte {
 		}
 	}
 	return []byte(text)
+}
+
+func (d Declaration) constantOfMySQL(a Attribute) string {
+	_, line, _ := strings.Cut(d.Table, "\n  "+mywire.Quote(d.Name)+" ")
+	parts := createdWith.FindStringSubmatch(line)
+	switch digits, inHex := strings.CutPrefix(string(d.Default), "0x"); {
+	case parts == nil && inHex && a.Charset == "":
+		return unhex(digits)
+	case parts == nil:
+		return string(d.Default)
+	case parts[1] != "":
+		return unquote(parts[1])
+	case a.Charset != "":
+		return a.Text([]byte(unhex(parts[2])))
+	}
+	return unhex(parts[2])
+}
+
+func unhex(digits string) string {
+	b, _ := hex.DecodeString(digits)
+	return string(b)
 }

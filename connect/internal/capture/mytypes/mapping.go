@@ -66,7 +66,8 @@ func (m *Mapping) Column(table string, a Attribute, inKey bool) (column envelope
 		column.Decode = withoutZeroDates(c.Decode)
 	}
 	if v := inUTF8.defaultOf(a); !v.IsNull() {
-		column.Schema, c.zero = column.Schema.WithDefault(v), v
+		column.Schema = column.Schema.WithDefault(v)
+		c.zero = v
 	}
 	if a.Nullable {
 		column.Schema = column.Schema.Optional()

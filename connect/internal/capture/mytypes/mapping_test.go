@@ -108,7 +108,8 @@ func TestDefaults(t *testing.T) {
 		{"datetime(6)", "CURRENT_TIMESTAMP(6)", "DEFAULT_GENERATED", "current_timestamp(6)", "0"}, {"date", "0000-00-00", "", "'0000-00-00'", "0"},
 	} {
 		mySQL, mariaDB := declare(c.column), declare(c.column)
-		mySQL.Default, mySQL.Extra, mariaDB.Default, mariaDB.MariaDB = []byte(c.mySQL), c.extra, []byte(c.mariaDB), true
+		mySQL.Default, mySQL.Extra = []byte(c.mySQL), c.extra
+		mariaDB.Default, mariaDB.MariaDB = []byte(c.mariaDB), true
 		for _, d := range []Declaration{mySQL, mariaDB} {
 			if v, _ := columnOf(t, "", d, false).Schema.Default(); string(v.AppendJSON(nil)) != c.want {
 				t.Errorf("%s DEFAULT %s: have %s, want %s", c.column, d.Default, v.AppendJSON(nil), c.want)
@@ -141,7 +142,8 @@ func FuzzMySQLTexts(f *testing.F) {
 	f.Fuzz(func(t *testing.T, i uint8, declaration string, text []byte, mariaDB bool) {
 		m, _ := mappingOf(values[int(i)%len(values)].settings)
 		d := declare(declaration)
-		d.Default, d.MariaDB = text, mariaDB
+		d.Default, d.Table = text, "\n  `c` int DEFAULT "+string(text)
+		d.MariaDB = mariaDB
 		column, err := m.Column("db.t", d.Attribute(), false)
 		if err != nil {
 			return

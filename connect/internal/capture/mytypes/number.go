@@ -49,12 +49,18 @@ func (m *Mapping) integer(a Attribute) codec {
 	return unsignedLong
 }
 
-// float gives FLOAT(M,D) the schema of a double, as Debezium does.
+// float gives FLOAT(M,D) the schema of a double, as Debezium does. A zero loses its sign, which MariaDB has only in its log.
 func float(a Attribute) codec {
+	form := logical.Float64
 	if a.Type == "float" && a.Scale == envelope.Undeclared {
-		return numeric(logical.Float32)
+		form = logical.Float32
 	}
-	return numeric(logical.Float64)
+	return newCodec(form.Schema, "0", func(text []byte) (connect.Value, error) {
+		if string(text) == "-0" {
+			text = text[1:]
+		}
+		return form.Decode(text)
+	})
 }
 
 // bits reads a number, and writes its lowest byte first. A single bit is a boolean.

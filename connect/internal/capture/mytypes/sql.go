@@ -71,7 +71,8 @@ var (
 // Compare returns the condition that the column is less than ("<"), equal to ("=") or greater than (">") a value of Bound.
 // It checks the value, because users can edit stored offsets.
 func (a Attribute) Compare(operator, bound string) (string, error) {
-	column, form, literal := mywire.Quote(a.Name), numberBound, bound
+	column := mywire.Quote(a.Name)
+	form, literal := numberBound, bound
 	switch {
 	case a.Type == "enum":
 		operator, literal = "IN", a.labelNumbers(operator, declared(bound))

@@ -18,7 +18,8 @@ func numbersOf(text []byte, separators string) (n [7]int, ok bool) {
 	for _, c := range text {
 		switch {
 		case c-'0' <= 9 && digits < 6:
-			n[at], digits = n[at]*10+int(c-'0'), digits+1
+			n[at] = n[at]*10 + int(c-'0')
+			digits++
 		case digits > 0 && at < len(separators) && c == separators[at]:
 			at, digits = at+1, 0
 		default:
