@@ -23,8 +23,8 @@ func TestMySQLCopiesEqualTheLog(t *testing.T) {
 			"values": copiesValues, "charsets": copiesCharsets, "keys": copiesKeys, "queries": copiesQueries, "locks": copyYieldsToDDL,
 		} {
 			t.Run(name, func(t *testing.T) {
-				if name == "charsets" && !testrun.Long() {
-					t.Skip("set LONG=1")
+				if name == "charsets" {
+					testrun.NeedsLong(t)
 				}
 				r := newMySQLRig(t, name+"_"+strings.ReplaceAll(string(p), ".", ""), server, c, w)
 				defer r.call("DELETE", "")
@@ -185,8 +185,8 @@ func copiesCharsets(r *mysqlRig) {
 		about[set] = set
 		r.exec(fmt.Sprintf("CREATE TABLE %s (v mediumtext CHARSET %[1]s, u mediumtext%s)", set, columns))
 		inserts += fmt.Sprintf(`SET @v = (SELECT group_concat(convert(code USING %s) SEPARATOR '') FROM codes WHERE n < %s
-			AND hex(convert(code USING %[1]s)) LIKE concat('%%', hex(code))
-			AND char_length(convert(code USING %[1]s)) = 1 AND hex(convert(convert(code USING %[1]s) USING utf8mb4)) NOT RLIKE '^(3F|EFBFBD|ED[AB])');
+			AND hex(convert(code USING %[1]s)) LIKE concat('%%', hex(code)) AND NOT ('%[1]s' = 'ucs2' AND n BETWEEN 0xD800 AND 0xDFFF)
+			AND char_length(convert(code USING %[1]s)) = 1 AND hex(convert(convert(code USING %[1]s) USING utf8mb4)) NOT RLIKE '^(3F|EFBFBD)');
 			INSERT INTO %[1]s VALUES (@v, @v%[3]s);`, set, row[1], strings.Repeat(", right(@v, 4)", len(collations)))
 	}
 	for set, rows := range r.bothWays(about, func() { r.exec(inserts) }, `table.exclude.list=.*\.codes`) {

@@ -65,23 +65,27 @@ type Dialect struct {
 	Name    string            // in records
 	Config  connect.ConfigDef // the keys that New reads
 	schemas lists
+	// loosensKeys: a field of the key is optional if the lists leave its column out of the value.
+	loosensKeys bool
 }
 
 // The dialects. A database of MySQL or MariaDB is what this package calls a schema.
 var (
-	PostgreSQL = newDialect("postgresql", "schema", "SchemaTopicNamingStrategy", messageLists.include, messageLists.exclude)
-	MySQL      = newDialect("mysql", "database", "DefaultTopicNamingStrategy")
-	MariaDB    = &Dialect{"mariadb", MySQL.Config, MySQL.schemas}
+	PostgreSQL = Dialect{Name: "postgresql", loosensKeys: true}.
+			withKeys("schema", "SchemaTopicNamingStrategy", messageLists.include, messageLists.exclude)
+	MySQL   = Dialect{Name: "mysql"}.withKeys("database", "DefaultTopicNamingStrategy")
+	MariaDB = &Dialect{Name: "mariadb", Config: MySQL.Config, schemas: MySQL.schemas}
 )
 
-func newDialect(name, schema, naming string, own ...connect.Setting) *Dialect {
-	schemas := oldLists(schema, schema+"s")
-	return &Dialect{name, slices.Concat(connect.ConfigDef{
+func (d Dialect) withKeys(schema, naming string, own ...connect.Setting) *Dialect {
+	d.schemas = oldLists(schema, schema+"s")
+	d.Config = slices.Concat(connect.ConfigDef{
 		TopicPrefix, topicDelimiter, transactionTopic, heartbeatPrefix, heartbeatName,
-		schemas.include, schemas.exclude, tableLists.include, tableLists.exclude, columnLists.include, columnLists.exclude,
+		d.schemas.include, d.schemas.exclude, tableLists.include, tableLists.exclude, columnLists.include, columnLists.exclude,
 		connect.Refused("topic.naming.strategy", "Rename topics with the transform RegexRouter or ByLogicalTableRouter.",
 			"io.debezium.schema."+naming),
-	}, own, recordKeys), schemas}
+	}, own, recordKeys)
+	return &d
 }
 
 var recordKeys = connect.ConfigDef{

@@ -26,7 +26,7 @@ var (
 
 // SchemaChange appends the record of a statement of DDL. Its list tableChanges is empty, and has Debezium's schema for the registry's sake.
 func (f *Frame) SchemaChange(dst []connect.SourceRecord, database, ddl string, source connect.Value, now time.Time) []connect.SourceRecord {
-	name := "io.debezium.connector." + f.connector + ".SchemaChange"
+	name := "io.debezium.connector." + f.dialect.Name + ".SchemaChange"
 	key := connect.Struct(Struct(name+"Key", Field("databaseName", connect.StringSchema)), connect.StringValue(database))
 	schema := Struct(name+"Value", Field("source", f.source), Field("ts_ms", connect.Int64Schema), Field("databaseName", optionalString),
 		Field("schemaName", optionalString), Field("ddl", optionalString), Field("tableChanges", connect.ArrayOf(tableChange)))

@@ -12,7 +12,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 )
 
-var dialect = &Dialect{"test", PostgreSQL.Config, PostgreSQL.schemas}
+var dialect = &Dialect{"test", PostgreSQL.Config, PostgreSQL.schemas, true}
 
 var (
 	now    = time.Unix(1, 2003)

@@ -49,7 +49,8 @@ func Field(name string, s *connect.Schema) connect.Field { return connect.Field{
 // Frame holds what the records of all tables share. One goroutine at a time may make records with it and its writers.
 type Frame struct {
 	log                              *slog.Logger
-	connector, prefix, delimiter     string
+	dialect                          *Dialect
+	prefix, delimiter                string
 	heartbeatTopic, transactionTopic string
 	source                           *connect.Schema
 	headers                          []connect.Header // shared by the records of all tables
@@ -71,7 +72,7 @@ type Frame struct {
 func New(c connect.Config, d *Dialect, source *connect.Schema, log *slog.Logger) (f *Frame, err error) {
 	r := patternReader{c: c}
 	f = &Frame{
-		log: log, connector: d.Name, prefix: TopicPrefix.Get(c), delimiter: topicDelimiter.Get(c), source: source,
+		log: log, dialect: d, prefix: TopicPrefix.Get(c), delimiter: topicDelimiter.Get(c), source: source,
 		schemas: r.filter(d.schemas), tables: r.filter(tableLists), columns: r.filter(columnLists), messages: r.filter(messageLists),
 		typedColumns: r.patterns(typedColumns), typedTypes: r.patterns(typedTypes),
 		schemaNames: adjustment(schemaNames.Get(c)), fieldNames: adjustment(fieldNames.Get(c)),

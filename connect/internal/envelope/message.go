@@ -10,7 +10,7 @@ type messageSchemas struct{ content, key, block, value *connect.Schema }
 
 func (f *Frame) messageSchemas(content *connect.Schema) messageSchemas {
 	if f.message.content != content {
-		name, prefix := "io.debezium.connector."+f.connector+".Message", Field("prefix", optionalString)
+		name, prefix := "io.debezium.connector."+f.dialect.Name+".Message", Field("prefix", optionalString)
 		block := Struct(name, prefix, Field("content", content.Optional()))
 		f.message = messageSchemas{content, Struct(name+"Key", prefix), block, Struct(name+"Value",
 			Field("op", connect.StringSchema), Field("ts_ms", optionalInt64), Field("source", f.source),

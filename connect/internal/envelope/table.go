@@ -99,8 +99,8 @@ func (w *Writer) projectKey(t Table) error {
 				"choose other columns with message.key.columns, or set include.unknown.datatypes=true", name)
 		}
 		f := field{Column: &w.columns[at], at: at, schema: w.columns[at].Schema}
-		if !w.frame.CapturesColumn(t.Schema, t.Name, name) {
-			f.schema = f.schema.Optional() // as in Debezium
+		if w.frame.dialect.loosensKeys && !w.frame.CapturesColumn(t.Schema, t.Name, name) {
+			f.schema = f.schema.Optional()
 		}
 		w.key.fields = append(w.key.fields, f)
 	}

@@ -14,6 +14,7 @@ import (
 
 // The forms of numbers in decimal digits.
 var (
+	Int8    = integer(connect.Int8Schema, connect.Int8Value)
 	Int16   = integer(connect.Int16Schema, connect.Int16Value)
 	Int32   = integer(connect.Int32Schema, connect.Int32Value)
 	Int64   = integer(connect.Int64Schema, connect.Int64Value)
@@ -21,7 +22,7 @@ var (
 	Float64 = float(connect.Float64Schema, 64, connect.Float64Value)
 )
 
-func integer[T int16 | int32 | int64](s *connect.Schema, value func(T) connect.Value) Form {
+func integer[T int8 | int16 | int32 | int64](s *connect.Schema, value func(T) connect.Value) Form {
 	return Form{s, func(text []byte) (connect.Value, error) {
 		n, err := strconv.ParseInt(string(text), 10, 64)
 		if err != nil || int64(T(n)) != n {

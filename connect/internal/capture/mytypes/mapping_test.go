@@ -50,12 +50,12 @@ const (
 
 // want has the schema's short name and the value, and ends with ! after an error.
 var values = []struct{ settings, column, text, want string }{
-	{"", "tinyint(1)", "2", "int16 2"}, {"", "smallint unsigned", "65535", "int32 65535"}, {"", "int", "2147483648", "int32 null!"},
+	{"", "tinyint(1)", "2", "int8 2"}, {"", "smallint unsigned", "65535", "int32 65535"}, {"", "int", "2147483648", "int32 null!"},
 	{"", "int(10) unsigned zerofill", "4294967295", "int64 4294967295"}, {"", "bigint unsigned", "18446744073709551615", "int64 -1!"},
 	{"bigint.unsigned.handling.mode=precise", "bigint unsigned", "18446744073709551615", `Decimal "AP//////////"`},
-	{booleans, "tinyint(1)", "2", "boolean true"}, {booleans, "tinyint(1)", "-1", "boolean false"}, {booleans, "tinyint", "1", "int16 1"},
+	{booleans, "tinyint(1)", "2", "boolean true"}, {booleans, "tinyint(1)", "-1", "boolean false"}, {booleans, "tinyint", "1", "int8 1"},
 	{booleans + " b.length.checker=false b.selector=db.t.c", "tinyint unsigned", "1", "boolean true"},
-	{booleans + " b.selector=db.t.other", "tinyint(1)", "1", "int16 1"},
+	{booleans + " b.selector=db.t.other", "tinyint(1)", "1", "int8 1"},
 	{"", "float", "1.100000023841858", "float 1.1"}, {"", "float(5,2)", "1.5", "double 1.5"},
 	{"", "decimal(5,2)", "-0.01", `Decimal "/w=="`}, {"decimal.handling.mode=double", "decimal(5,2)", "-0.50", "double -0.5"},
 	{"", "bit(1)", "1", "boolean true"}, {"", "bit(9)", "256", `Bits "AAE="`}, {"", "bit(9)", "512", "Bits null!"},

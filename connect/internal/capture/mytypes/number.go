@@ -37,6 +37,8 @@ func numeric(f logical.Form) codec { return newCodec(f.Schema, "0", f.Decode) }
 
 func (m *Mapping) integer(a Attribute) codec {
 	switch {
+	case a.Type == "tinyint" && !a.Unsigned:
+		return numeric(logical.Int8)
 	case a.Type == "tinyint", a.Type == "smallint" && !a.Unsigned:
 		return numeric(logical.Int16)
 	case a.Type == "smallint", a.Type == "mediumint", a.Type == "int" && !a.Unsigned:
