@@ -22,6 +22,7 @@ func startCheckedShop(t *testing.T, product mysqlserver.Product, flags ...string
 	c := startCluster(t)
 	s := checkedShop{mysqlserver.Start(t, product, flags...), rig{&database{t: t, url: url.URL{Path: "/shop"}}, c, c.worker()}}
 	s.Exec("CREATE DATABASE shop; CREATE TABLE shop.orders (id int PRIMARY KEY); INSERT INTO shop.orders VALUES (1)")
+	s.rig.call("DELETE", "") // it waits until the worker has joined its group
 	return s
 }
 

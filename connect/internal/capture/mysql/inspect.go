@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -93,12 +94,23 @@ func (s *survey) cascading(ctx context.Context) (all []relation, err error) {
 	if s.server.variables["innodb_native_foreign_keys"] == "OFF" { // MySQL 9.6 logs these changes
 		return nil, nil
 	}
-	rows, err := s.conn.All(ctx, `SELECT DISTINCT CONSTRAINT_SCHEMA, TABLE_NAME FROM information_schema.REFERENTIAL_CONSTRAINTS
-		WHERE DELETE_RULE IN ('CASCADE', 'SET NULL') OR UPDATE_RULE IN ('CASCADE', 'SET NULL') ORDER BY 1, 2`)
-	for _, row := range rows {
-		if r := (relation{row[0], row[1]}); s.format.captures(r) {
+	// MariaDB hides REFERENTIAL_CONSTRAINTS, which has the actions, from a user who may only read.
+	children, err := s.conn.All(ctx, `SELECT DISTINCT table_schema, table_name FROM information_schema.key_column_usage
+		WHERE referenced_table_name IS NOT NULL ORDER BY 1, 2`)
+	for _, child := range children {
+		r := relation{child[0], child[1]}
+		if !s.format.captures(r) {
+			continue
+		}
+		switch row, err := s.conn.One(ctx, "SHOW CREATE TABLE "+r.quoted()); {
+		case slices.Contains([]uint16{noTable, lockTimedOut, tableDenied}, errorNumber(err)):
+		case err != nil:
+			return nil, err
+		case cascade.MatchString(row[1]):
 			all = append(all, r)
 		}
 	}
 	return all, err
 }
+
+var cascade = regexp.MustCompile(`(?m)^ +CONSTRAINT .* FOREIGN KEY .* ON (DELETE|UPDATE) (CASCADE|SET NULL)`)

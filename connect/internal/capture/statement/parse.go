@@ -133,7 +133,8 @@ func (p *parser) references() {
 
 // definition passes the options before the kind of object, such as DEFINER = user@host.
 func (p *parser) definition() Kind {
-	verb, losesRows := p.token, false
+	verb := p.token
+	losesRows := false
 	for p.next(); p.class != end; p.next() {
 		switch {
 		case p.take("=", "@"): // the value may look like a keyword
@@ -187,7 +188,8 @@ func (p *parser) tableDefinition(verb token) Kind {
 		}
 		return RenameTable
 	}
-	for p.table(); p.class != end; p.next() {
+	p.table()
+	for ; p.class != end; p.next() {
 		p.found.Unlogged = p.found.Unlogged || p.is("SELECT", "TABLE") // with binlog_format=ROW, the server logs it without the query
 	}
 	return CreateTable
