@@ -27,7 +27,7 @@ func newSource(class, product string) connect.Source {
 	return connect.Source{
 		Class: class, Version: version, Config: settings,
 		Doc:      "The rows of tables in " + product + " become records, and then each insertion, update and deletion.",
-		Validate: validate, Probe: probe, Inspect: inspect, Open: openOwn, CheckOffsets: checkOffsets,
+		Validate: validate, Plan: plan, Probe: probe, Inspect: inspect, Open: openOwn, CheckOffsets: checkOffsets,
 		ExactlyOnce:   func(connect.Config) bool { return true },
 		InFlightBytes: 2 << 20, // enough for 200 MB/s where a write takes 10 ms
 	}
@@ -109,14 +109,16 @@ var otherKeys = connect.ConfigDef{
 	connect.Ignored("snapshot.locking.mode, snapshot.lock.timeout.ms, snapshot.isolation.mode, streaming.delay.ms, "+
 		"min.row.count.to.stream.results", "A snapshot reads chunks beside the log, and locks no table."),
 	connect.Ignored("snapshot.new.tables", "A table that joins the lists is copied."),
-	connect.Ignored("inconsistent.schema.handling.mode, ddl.parser.mode, ddl.parser.type", "The log describes each row."),
+	connect.Ignored("inconsistent.schema.handling.mode, ddl.parser.mode, ddl.parser.type, resolve.create.table.like.schema",
+		"The log describes each row."),
+	connect.Ignored("offset.activity.monitor.interval.ms", "A stream that stands still is always a finding."),
 	connect.Ignored("binlog.buffer.size", "Rows that were rolled back never give records."),
 	connect.Ignored("gtid.source.filter.dml.events", "It belongs to gtid.source.includes, which is refused."),
 	connect.Ignored("database.connectionTimeZone, database.serverTimezone, database.forceConnectionTimeZoneToSession", "Sessions use UTC."),
 	connect.Ignored("database.zeroDateTimeBehavior, database.yearIsDateType", "A snapshot gives the same values as the log."),
 	connect.Ignored("database.jdbc.driver, connector.adapter", "The connector recognizes MySQL and MariaDB by itself."),
-	connect.Ignored("connect.keep.alive, use.nongraceful.disconnect, binlog.net.read.timeout, binlog.net.write.timeout",
-		"The task sets its own time limits, and always connects again."),
+	connect.Ignored("connect.keep.alive, connect.keep.alive.max.reconnect.attempts, use.nongraceful.disconnect, binlog.net.read.timeout, "+
+		"binlog.net.write.timeout", "The task sets its own time limits, and connects again as errors.max.retries says."),
 	connect.Ignored("database.dbname, database.server.id.offset, schema.include.list, schema.exclude.list, unavailable.value.placeholder",
 		"Debezium 3 has no use for it with these databases either."),
 }
