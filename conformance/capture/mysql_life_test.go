@@ -106,9 +106,10 @@ func droppedPartition(r *mysqlRig) {
 
 // One was prepared in an older file before the connector began, and the other is too large to wait in memory.
 func transactionsThatAreReadAgain(r *mysqlRig) {
+	engine := r.server.Product.Choose("InnoDB", "MyISAM") // MyISAM makes the log keep undone rows; MySQL forbids it with GTIDs
 	early := *r
 	early.db = r.server.Open(r.name)
-	r.exec("ALTER TABLE a ADD pad longtext; CREATE TABLE plain (id int) ENGINE = MyISAM")
+	r.exec("ALTER TABLE a ADD pad longtext; CREATE TABLE plain (id int) ENGINE = " + engine)
 	early.exec("XA START 'early'; INSERT INTO journal VALUES (1, 1); XA END 'early'; XA PREPARE 'early'")
 	r.exec("FLUSH BINARY LOGS")
 	r.start("column.exclude.list=.*pad")
