@@ -27,7 +27,8 @@ var (
 	HeartbeatInterval = connect.Optional("heartbeat.interval.ms", time.Duration(0),
 		"How often a record goes to the heartbeat topic. 0: never. The offset advances without heartbeats.", connect.AtLeast(0))
 	HeartbeatQuery = connect.Optional("heartbeat.action.query", "", "SQL that runs with each heartbeat.")
-	BatchRecords   = connect.Optional("max.batch.size", 2048, "The number of records that completes a batch for the worker.", connect.AtLeast(1))
+	BatchRecords   = connect.Optional("max.batch.size", 2048, "The number of records that completes a batch for the worker.",
+		connect.AtLeast(1))
 )
 
 // Mode is what snapshot.mode asks for.

@@ -18,9 +18,10 @@ type copying struct {
 	chunks chan *chunk // from the errand
 	held   *chunk      // waits for its mark
 
-	moved    time.Time // when the errand began, or its last chunk was written
-	obstacle string    // the finding about the last try, or ""
-	resume   time.Time // of the next try
+	moved    time.Time     // when the errand began, or its last chunk was written
+	obstacle string        // the finding about the last try, or ""
+	resume   time.Time     // of the next try
+	backoff  time.Duration // the last pause of a copy in one query
 }
 
 // copyCanGoOn reports whether advanceCopy has something to do.
@@ -126,6 +127,7 @@ func (s *session) writeHeld() error {
 	if err := s.hand(); err != nil || !complete {
 		return err
 	}
+	c.backoff = 0
 	s.Host.Event("the copy of a table is complete", "table", c.window.job.Table.String(), "rows", c.window.job.Rows)
 	if s.stream.queue() == nil {
 		s.Host.RequestCommit()
@@ -152,6 +154,10 @@ func (s *session) copyFailed(err error) error {
 		return s.hand()
 	case number == 0:
 		return fmt.Errorf("copying %s: %w", j.Table, err)
+	}
+	if j.Rows > 0 && j.After == nil { // each try writes those rows again
+		c.backoff = min(max(pause, 2*c.backoff), time.Hour)
+		pause = c.backoff
 	}
 	if text := fmt.Sprintf("The snapshot of %s waits, and is tried again: %v.", j.Table, err); text != c.obstacle {
 		c.obstacle = text

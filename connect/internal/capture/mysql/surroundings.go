@@ -60,6 +60,7 @@ func (s *session) obeyAmong(sig capture.Signal, tables []relation) {
 	p := s.stream
 	named := func(expressions string) ([]relation, error) { return matching(tables, expressions) }
 	s.Answer(sig, p.Obey(sig, capture.Scope[relation]{Matching: named, Fits: p.fits, Initial: p.Initial}))
+	s.copy.resume = time.Time{} // another job may be the first now
 }
 
 func (s *session) flush() error {
