@@ -137,7 +137,8 @@ func (c *cluster) replay(topic string) (map[string]int64, tally) {
 				sum.unread++
 			}
 		}
-		rows[id], seen[id] = change.After.V, true
+		rows[id] = change.After.V
+		seen[id] = true
 		if change.Op == "d" {
 			delete(rows, id)
 		} else if change.After.V < v {

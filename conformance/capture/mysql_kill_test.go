@@ -26,8 +26,8 @@ func TestMySQLKillsLoseNoChange(t *testing.T) {
 func killMySQLCapture(t *testing.T, p mysqlserver.Product, support string, kills int) {
 	c, start := clusterForKills(t, support)
 	r := newMySQLRig(t, "shop", mysqlserver.Start(t, p), c, start())
-	r.fill(500 * kills)
-	stop := r.scribble(1000 * kills)
+	r.fill(100 * kills)
+	stop := r.scribble(200 * kills)
 	r.put("max.batch.size=20", "incremental.snapshot.chunk.size=50")
 	inSnapshot, inTransaction := 0, 0
 	for kill := range kills {

@@ -19,7 +19,7 @@ func (r *mysqlRig) move(to *worker, want string, more ...string) bool {
 		r.t.Fatalf("the move to %s lacks %q:\n%s%s%s", to.Name, want, out, complaint, to.ask(r.name, "GET", "/status"))
 	}
 	if err == nil {
-		r.w = &worker{r.t, to.Worker}
+		r.w = &worker{r.t, to.In(r.t)}
 	}
 	return err == nil
 }

@@ -117,17 +117,19 @@ func permissiveGTIDs(r *mysqlRig) {
 	r.wrote("a", 30, `"op":"u"`)
 }
 
-// slowDump delays the command that asks for the log, as a server does that searches many files.
+// slowDump delays the command that asks MariaDB for the log after a GTID, as a server does that searches many files.
 type slowDump struct {
 	io.Writer
-	dumps *atomic.Int32
+	dumps  *atomic.Int32
+	byGTID bool
 }
 
-func (s slowDump) Write(packet []byte) (int, error) {
+func (s *slowDump) Write(packet []byte) (int, error) {
 	const binlogDump = 0x12
-	if len(packet) > 4 && packet[3] == 0 && packet[4] == binlogDump {
+	s.byGTID = s.byGTID || strings.Contains(string(packet), "slave_connect_state")
+	if s.byGTID && len(packet) > 4 && packet[3] == 0 && packet[4] == binlogDump {
 		s.dumps.Add(1)
-		time.Sleep(3 * time.Second)
+		time.Sleep(6 * time.Second)
 	}
 	return s.Writer.Write(packet)
 }
@@ -144,7 +146,7 @@ func slowSearchForAGTID(r *mysqlRig) {
 	go func() {
 		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
 			if server, err := net.Dial("tcp", r.server.Addr); err == nil {
-				go relay(slowDump{server, &dumps}, client, server)
+				go relay(&slowDump{Writer: server, dumps: &dumps}, client, server)
 				go relay(client, server, client)
 			}
 		}
@@ -152,7 +154,7 @@ func slowSearchForAGTID(r *mysqlRig) {
 	r.start()
 	r.stopped(func() {
 		r.change()
-		r.put(fmt.Sprint("database.port=", listener.Addr().(*net.TCPAddr).Port), "connect.keep.alive.interval.ms=2000")
+		r.put(fmt.Sprint("database.port=", listener.Addr().(*net.TCPAddr).Port), "connect.keep.alive.interval.ms=5000")
 	})
 	if dumps.Load() == 0 {
 		r.t.Error("no command was delayed")

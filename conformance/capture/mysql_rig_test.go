@@ -46,7 +46,7 @@ type mysqlRig struct {
 func newMySQLRig(t testing.TB, name string, server *mysqlserver.Server, c *cluster, w *worker) *mysqlRig {
 	server.Exec(fmt.Sprintf("CREATE DATABASE %s; CREATE TABLE %[1]s.marks (id int AUTO_INCREMENT PRIMARY KEY)", name))
 	server.AddCaptureUser(name, "not-a-secret")
-	return &mysqlRig{t, name, server, server.Open(name), &cluster{t, c.Node}, &worker{t, w.Worker}}
+	return &mysqlRig{t, name, server, server.Open(name), &cluster{t, c.Node}, &worker{t, w.In(t)}}
 }
 
 // exec runs statements, and returns the rows of the last.
@@ -173,7 +173,7 @@ func (r *mysqlRig) scribble(limit int) (stop func()) {
 		db, random := r.server.Open(r.name), rand.New(rand.NewPCG(seed, i))
 		writers.Go(func() {
 			for ctx.Err() == nil {
-				text := "DO sleep(0.1); BEGIN;"
+				text := "DO sleep(0.3); BEGIN;"
 				for range 1 + random.IntN(6) {
 					values := strings.NewReplacer("$a", fmt.Sprint(random.IntN(limit)), "$b", fmt.Sprint(random.IntN(limit)), "$v", nextVersion)
 					text += values.Replace(mysqlScribbles[random.IntN(len(mysqlScribbles))]) + "; INSERT INTO journal (v) VALUES (1), (1);"

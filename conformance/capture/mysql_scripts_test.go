@@ -33,7 +33,7 @@ func TestMySQLRecordsEqualDebeziums(t *testing.T) {
 			name := strings.TrimSuffix(filepath.Base(file), ".sql") + "_" + strings.ReplaceAll(string(p), ".", "")
 			parts, settings := parseScript(t, file, name, nullsKept)
 			r := newMySQLRig(t, name, server, ours.cluster, ours.worker)
-			s := mysqlScript{parts, r, &mysqlRig{t, name, server, r.db, &cluster{t, java.cluster.Node}, &worker{t, java.Worker}}}
+			s := mysqlScript{parts, r, &mysqlRig{t, name, server, r.db, &cluster{t, java.cluster.Node}, &worker{t, java.In(t)}}}
 			r.exec(parts[0])
 			for _, on := range s.sides() {
 				on.put(settings...)
@@ -72,20 +72,30 @@ func (s mysqlScript) run(t *testing.T) {
 }
 
 var (
-	// Each connector takes its own snapshot.
-	ownPlace = regexp.MustCompile(`("(?:ts_.s|pos|snapshot|gtid)"):(\d+|null|"[^"]*")`)
-	document = regexp.MustCompile(`"doc":"(\\.|[^"\\])*"`)
+	// Each connector takes its own snapshot. Only there does Debezium drop the zeros that end the fraction of a TIMESTAMP.
+	ownPlace  = regexp.MustCompile(`("(?:ts_.s|pos|snapshot|gtid)"):(\d+|null|"[^"]*")`)
+	lastZeros = regexp.MustCompile(`(?:\.0+|(\.\d*[1-9])0+)Z"`)
+	// A truncation of Debezium has whole milliseconds, and the row number of the change before it.
+	ofTruncation = regexp.MustCompile(`("(?:ts_[un]s|row)"):\d+`)
+	document     = regexp.MustCompile(`"document":"(\\.|[^"\\])*"`)
+	statementOf  = regexp.MustCompile(`"databaseName":"\w*","schemaName":null,"ddl":"(\\.|[^"\\])*"`)
 )
 
 // transcript returns a line for each record of a script, without the parts that are documented to differ.
 func (r *mysqlRig) transcript(side string) (lines []string) {
 	for _, record := range r.c.records(r.name) {
 		line := nullsKept.line(record)
-		if record.Topic == r.name {
+		switch has := func(text string) bool { return strings.Contains(line, text) }; {
+		case record.Topic == r.name && has(`"server_id":0,`): // Debezium's snapshot also writes the definitions of the tables
 			continue
-		}
-		if strings.Contains(line, `"op":"r"`) {
-			line = ownPlace.ReplaceAllString(line, "$1:0")
+		case record.Topic == r.name:
+			line = fmt.Sprintf("%s\t%s\t%s", record.Topic, record.Key, statementOf.FindString(line))
+		case has(`"status":"BEGIN"`), has(`"event_count":0,`), has(`.marks","event_count"`):
+			continue // Debezium also reports transactions without a captured row, and the end of the last mark's may be on its way
+		case has(`"op":"r"`):
+			line = lastZeros.ReplaceAllString(ownPlace.ReplaceAllString(line, "$1:0"), `${1}Z"`)
+		case has(`"op":"t"`):
+			line = ofTruncation.ReplaceAllString(line, "$1:0")
 		}
 		lines = append(lines, document.ReplaceAllStringFunc(line, r.parsedDocument))
 	}
@@ -96,8 +106,8 @@ func (r *mysqlRig) transcript(side string) (lines []string) {
 // parsedDocument removes the spaces from the value of a JSON column. Debezium has them in a snapshot, and not in a change.
 func (r *mysqlRig) parsedDocument(field string) string {
 	var text string
-	check(r.t, json.Unmarshal([]byte(strings.TrimPrefix(field, `"doc":`)), &text))
+	check(r.t, json.Unmarshal([]byte(strings.TrimPrefix(field, `"document":`)), &text))
 	compact, err := json.Marshal(json.RawMessage(text))
 	check(r.t, err)
-	return fmt.Sprintf(`"doc":%s`, compact)
+	return fmt.Sprintf(`"document":%s`, compact)
 }

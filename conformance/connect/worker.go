@@ -58,6 +58,13 @@ func DebeziumJars(t testing.TB) string { return maven.Jars(t, "debezium-postgres
 // Worker is a worker for the tests of other packages.
 type Worker struct{ *worker }
 
+// In returns the worker for a subtest, which its failures then end.
+func (w Worker) In(t testing.TB) Worker {
+	own := *w.worker
+	own.t = t
+	return Worker{&own}
+}
+
 // URL returns the address of the REST API.
 func (w Worker) URL() string { return "http://" + w.addr }
 
