@@ -70,7 +70,8 @@ func (p *product) caution(props map[string]string) string {
 	if p.readsBinlog {
 		return "The server purges its log also if the connector has not read it, so do not stop the connector for long."
 	}
-	return fmt.Sprintf("Its slot %s makes PostgreSQL keep the log that the connector has not read, also while it is stopped.", props["slot.name"])
+	return fmt.Sprintf("Its slot %s makes PostgreSQL keep the log that the connector has not read, also while it is stopped.",
+		props["slot.name"])
 }
 
 // notShadow keeps a * from matching the tables that gh-ost and pt-online-schema-change create.

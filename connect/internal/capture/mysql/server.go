@@ -69,7 +69,7 @@ func (s server) check(c connect.Config, channels []channel) (all []error) {
 			s.variables["version"], useJava)}
 	}
 	if engine := s.variables["binlog_storage_engine"]; engine != "" {
-		all = append(all, fmt.Errorf("binlog_storage_engine is %s, and the connector reads only the log that the server writes without it", engine))
+		all = append(all, fmt.Errorf("binlog_storage_engine is %s, and the connector cannot read that log. Restart without the option", engine))
 	}
 	if !s.on("log_bin") {
 		all = append(all, errors.New("log_bin is OFF, so the server has no log. Put log_bin into its option file, and restart it"))

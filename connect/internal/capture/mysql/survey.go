@@ -112,7 +112,9 @@ func (s *survey) losses() (all capture.Findings) {
 	for _, t := range s.tables {
 		count[s.format.frame.TopicOf(t.Database, t.Name)]++
 	}
-	shared := slices.DeleteFunc(slices.Clone(s.tables), func(t relation) bool { return count[s.format.frame.TopicOf(t.Database, t.Name)] == 1 })
+	shared := slices.DeleteFunc(slices.Clone(s.tables), func(t relation) bool {
+		return count[s.format.frame.TopicOf(t.Database, t.Name)] == 1
+	})
 	all.Add(len(shared) > 0, capture.SharedTopics, capture.Names(shared))
 	return all
 }
