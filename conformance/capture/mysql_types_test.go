@@ -21,6 +21,7 @@ func TestMySQLCopiesEqualTheLog(t *testing.T) {
 		server := mysqlserver.Start(t, p, "--default-time-zone=+05:30", "--max-sort-length=64")
 		for name, test := range map[string]func(*mysqlRig){
 			"values": copiesValues, "charsets": copiesCharsets, "keys": copiesKeys, "queries": copiesQueries, "locks": copyYieldsToDDL,
+			"ranges": copiesInRanges,
 		} {
 			t.Run(name, func(t *testing.T) {
 				if name == "charsets" {
@@ -248,4 +249,16 @@ func copyYieldsToDDL(r *mysqlRig) {
 	r.exec("UPDATE pause SET seconds = 0; SET lock_wait_timeout = 60; ALTER TABLE a ADD added int DEFAULT 7")
 	r.drain()
 	r.wrote("a", 1, `{"id":1,"added":7}`)
+}
+
+// The filter is too slow for one chunk, so the copy goes on in ranges of keys. The first range has no row that matches.
+func copiesInRanges(r *mysqlRig) {
+	r.exec(`CREATE TABLE signals (id varchar(9) PRIMARY KEY, type text, data text);
+		CREATE TABLE a (e enum('z', 'a'), n int, PRIMARY KEY (e, n));
+		INSERT INTO a SELECT 1 + n DIV 12, n FROM ` + series(24))
+	r.start("snapshot.mode=no_data", "signal.data.collection="+r.name+".signals", "incremental.snapshot.chunk.size=10")
+	r.exec(fmt.Sprintf(`INSERT INTO signals VALUES ('1', 'execute-snapshot', '{"data-collections": ["%s.a"],
+		"additional-conditions": [{"data-collection": "%[1]s.a", "filter": "n + sleep(0.1) >= 16"}]}')`, r.name))
+	r.drain()
+	r.wrote("a", 8, `"op":"r"`)
 }
