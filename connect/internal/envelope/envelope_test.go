@@ -300,7 +300,8 @@ func TestTheNamesOfDebezium1ActInItsFiles(t *testing.T) {
 	f := must(New(c, dialect, connect.StringSchema, nil))
 	got := fmt.Sprint(f.TopicOf("public", "a"), f.Captures("public", "a"), f.Captures("public", "b"),
 		f.CapturesColumn("public", "a", "secret"))
-	expect(t, "an old file", got+List(c, "table.include.list")+fmt.Sprint(dialect.Config.Review(props)), "old.public.atrue false falsepublic.a[]")
+	expect(t, "an old file", got+List(c, "table.include.list")+fmt.Sprint(dialect.Config.Review(props)),
+		"old.public.atrue false falsepublic.a[]")
 	props["topic.prefix"] = "new"
 	expect(t, "a new file", List(must(dialect.Config.Parse(props)), "table.include.list"), "")
 	_, err := New(must(dialect.Config.Parse(nil)), dialect, connect.StringSchema, nil)

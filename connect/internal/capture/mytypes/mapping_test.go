@@ -105,7 +105,8 @@ func TestDefaults(t *testing.T) {
 		{"char(9);latin1", `é'\`, "", `'é''\\'`, `"é'\\"`}, {"char(9);ucs2", "NULL", "", "'NULL'", `"NULL"`},
 		{"char(9);ascii", "uuid()", "DEFAULT_GENERATED", "uuid()", "null"}, {"char(9);ascii", "0x41", "", "'0x41'", `"0x41"`},
 		{"binary(3)", "0x61", "", `'a\0\0'`, `"YQAA"`}, {"bit(3)", "b'101'", "", "b'101'", `"BQ=="`},
-		{"datetime(6)", "CURRENT_TIMESTAMP(6)", "DEFAULT_GENERATED", "current_timestamp(6)", "0"}, {"date", "0000-00-00", "", "'0000-00-00'", "0"},
+		{"datetime(6)", "CURRENT_TIMESTAMP(6)", "DEFAULT_GENERATED", "current_timestamp(6)", "0"},
+		{"date", "0000-00-00", "", "'0000-00-00'", "0"},
 	} {
 		mySQL, mariaDB := declare(c.column), declare(c.column)
 		mySQL.Default, mySQL.Extra = []byte(c.mySQL), c.extra
