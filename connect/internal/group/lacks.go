@@ -62,7 +62,12 @@ func lackingOf(members map[string]metadata) herder.Lacking {
 func (m *Member) sayLacks() (all, partly []string) {
 	lacks := m.Lacks()
 	for _, l := range lacks {
-		if !slices.Contains(m.lacks, l.Connector) {
+		switch {
+		case slices.Contains(m.lacks, l.Connector):
+		case l.Setting:
+			m.Log.Warn("this worker takes a stored connector only while no worker of its group supports all its settings; see docs/connect/java.md",
+				"connector", l.Connector, "class", l.Class)
+		default:
 			m.Log.Warn("this worker lacks a class of a stored connector, and leaves it to any worker that has it; see docs/connect/java.md",
 				"connector", l.Connector, "class", l.Class)
 		}
