@@ -21,6 +21,9 @@ type channel struct {
 	hidden  bool // the user may not see its lag and its filter
 }
 
+// stoppedByHand is the problem of a channel that has no error.
+const stoppedByHand = "it was stopped"
+
 // channels returns none for a primary.
 func (s server) channels(ctx context.Context, k *mywire.Conn) (all []channel, err error) {
 	query := "SHOW REPLICA STATUS"
@@ -58,7 +61,7 @@ func newChannel(row map[string]string) channel {
 	if row["Last_SQL_Error"] != "" { // its text may quote a row
 		c.problem = "a transaction has failed with error " + row["Last_SQL_Errno"]
 	} else if !c.running {
-		c.problem = cmp.Or(row["Last_IO_Error"], "it was stopped")
+		c.problem = cmp.Or(row["Last_IO_Error"], stoppedByHand)
 	}
 	return c
 }

@@ -37,7 +37,7 @@ func (s *session) standing() capture.Stream {
 		Report: s.progress()}
 	if why := s.sight.stopped.Load(); why != nil {
 		list := &r.Report.Findings
-		if *why == "it was stopped" { // as at a promotion
+		if *why == stoppedByHand { // as at a promotion
 			list = &r.Report.Progress
 		}
 		*list = append(*list, fmt.Sprintf("The server takes writes, so it counts as a primary. Its replication does not run: %s.", *why))
