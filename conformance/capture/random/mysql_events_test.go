@@ -46,7 +46,9 @@ func (db *mysql) begin(tx transaction, changes int) {
 // commitLate commits the first writer's transaction. During meanwhile and a little longer, the log has it but no query sees it:
 // the server waits for a semi-synchronous replica.
 func (db *mysql) commitLate(meanwhile func()) {
-	w, prefix, done := &db.app.writers[0], db.choose("rpl_semi_sync_source", "rpl_semi_sync_master"), make(chan error, 1)
+	w := &db.app.writers[0]
+	prefix := db.choose("rpl_semi_sync_source", "rpl_semi_sync_master")
+	done := make(chan error, 1)
 	db.app.prepare(0)
 	db.app.exec("SET GLOBAL %s_wait_point = AFTER_SYNC, GLOBAL %[1]s_timeout = 60000, GLOBAL %[1]s_enabled = ON", prefix)
 	go func(s session) {
@@ -106,7 +108,8 @@ func fill(to string, from *table, shift int64) string {
 
 // migrate adds a column as gh-ost or pt-online-schema-change does, at times during a copy.
 func (db *mysql) migrate() {
-	t, c := pick(db.random, db.app.tables...), db.newColumn(fmt.Sprint("c", db.app.next()))
+	t := pick(db.random, db.app.tables...)
+	c := db.newColumn(fmt.Sprint("c", db.app.next()))
 	suffixes := pick(db.random, [2]string{"_gho", "_del"}, [2]string{"_new", "_old"})
 	shadow, old := "_"+t.name+suffixes[0], "_"+t.name+suffixes[1]
 	db.app.exec("CREATE TABLE %s LIKE %s; ALTER TABLE %[1]s ADD COLUMN %[3]s %s FIRST", shadow, t.name, c.name, c.sqlType)
@@ -117,12 +120,14 @@ func (db *mysql) migrate() {
 		copyAgain(db.trial)
 	}
 	db.app.exec("rename /* tool */ table `shop`.`%s` to `shop`.`%s`, `shop`.`%s` to `shop`.`%[1]s`; DROP TABLE %[2]s", t.name, old, shadow)
-	c.since, t.columns = db.app.next(), append(t.columns, c)
+	c.since = db.app.next()
+	t.columns = append(t.columns, c)
 }
 
 // swap gives the name of a table to one that has the same keys with new versions.
 func (db *mysql) swap() {
-	t, shift := db.keyed(), db.app.version
+	t := db.keyed()
+	shift := db.app.version
 	if t == nil {
 		return
 	}

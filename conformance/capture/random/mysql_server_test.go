@@ -32,8 +32,13 @@ func newMySQL(t *testing.T, product mysqlserver.Product) engine {
 	return &mysqlEngine{serverOwner{t}, product, make(chan *mysqlserver.Server, 100)}
 }
 
+// roomFor returns flags with which a large row does not wait for one checkpoint after another.
+func roomFor(product mysqlserver.Product) []string {
+	return []string{"--innodb-buffer-pool-size=128M", product.Choose("--innodb-redo-log-capacity=64M", "--innodb-log-file-size=96M")}
+}
+
 func (e *mysqlEngine) startServer(product mysqlserver.Product) *mysqlserver.Server {
-	s := mysqlserver.Start(e.t, product)
+	s := mysqlserver.Start(e.t, product, roomFor(product)...)
 	s.AddCaptureUser("capture", "secret")
 	if product != mysqlserver.MariaDB {
 		s.Exec("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'")
@@ -75,7 +80,7 @@ func endSessions(s *mysqlserver.Server, condition string) {
 // setGlobals changes variables now, and for the next start.
 func setGlobals(s *mysqlserver.Server, variables map[string]string) {
 	var statements string
-	s.Flags = nil
+	s.Flags = roomFor(s.Product)
 	for name, value := range variables {
 		s.Flags = append(s.Flags, "--"+name+"="+value)
 		if name == "gtid_mode" { // it moves one step at a time

@@ -6,9 +6,10 @@ import (
 	"strings"
 )
 
+// mysqlObjects takes the engine of the table other, whose large rows cost InnoDB seconds.
 const mysqlObjects = `
 CREATE DATABASE shop; USE shop;
-CREATE TABLE marks (id bigint PRIMARY KEY, v bigint); CREATE TABLE other (id bigint PRIMARY KEY, body longtext);
+CREATE TABLE marks (id bigint PRIMARY KEY, v bigint); CREATE TABLE other (id bigint PRIMARY KEY, body longtext) ENGINE = %s;
 CREATE TABLE docs (id bigint PRIMARY KEY, v bigint, body longtext);
 CREATE TABLE signals (id varchar(42) PRIMARY KEY, type varchar(32), data varchar(2048));
 INSERT INTO marks VALUES (0, 0); INSERT INTO docs VALUES (0, 0, NULL)`
@@ -48,7 +49,7 @@ var mysqlValues = []column{
 	{sqlType: "timestamp NULL", expected: asInstant, value: oneOf("'1970-01-01 00:00:01'", "'2038-01-19 03:14:07'")},
 	{sqlType: "enum('sad', 'it''s', 'é')", expected: asQuoted, value: oneOf("1", "2", "3")},
 	{sqlType: "set('z', 'é', 'a') CHARACTER SET latin1", expected: asQuoted, value: oneOf("''", "'a,z'", "7")},
-	{sqlType: "json", expected: "REPLACE(" + asQuoted + ", ' ', '')", value: oneOf(`'{"a":[1,null,-70000,"é"],"bb":{}}'`, "'true'")},
+	{sqlType: "json", expected: asQuoted, value: oneOf(`'{"a":[1,null,-70000,"é"],"bb":{}}'`, "'true'")},
 	{sqlType: "int INVISIBLE", expected: itself, value: oneOf("1", "-1")},
 }
 
@@ -115,7 +116,8 @@ func (db *mysql) define(t *table) {
 	if key != nil {
 		parts = append(parts, "PRIMARY KEY ("+strings.Join(key, ", ")+")")
 	}
-	t.wholeRows, t.definition = true, fmt.Sprintf("CREATE TABLE %s (%s)", t.name, strings.Join(parts, ", "))
+	t.wholeRows = true
+	t.definition = fmt.Sprintf("CREATE TABLE %s (%s)", t.name, strings.Join(parts, ", "))
 	if db.chance(5) && key != nil {
 		t.definition += " PARTITION BY KEY (k0) PARTITIONS 2"
 	}

@@ -42,7 +42,7 @@ func (e *mysqlEngine) start(tr *trial) database {
 		db.standby.Exec("SET GLOBAL TRANSACTION ISOLATION LEVEL READ COMMITTED") // the gap locks of XA would stop the replication
 		db.standby.Follow(db.primary.Server)
 	}
-	db.primary.Exec(mysqlObjects)
+	db.primary.Exec(fmt.Sprintf(mysqlObjects, db.choose("BLACKHOLE", "MyISAM")))
 	tr.settings["include.schema.changes"] = fmt.Sprint(tr.chance(2))
 	tr.note("from a standby %t, TLS %t", db.fromStandby, db.tls)
 	return db
@@ -71,7 +71,8 @@ func (db *mysql) addHost(s *mysqlserver.Server) *mysqlHost {
 	case db.gtids:
 		variables["gtid_mode"] = "ON"
 	default:
-		variables["gtid_mode"], rights = "OFF", "GRANT RELOAD ON *.* TO capture"
+		variables["gtid_mode"] = "OFF"
+		rights = "GRANT RELOAD ON *.* TO capture"
 	}
 	setGlobals(s, variables)
 	s.Exec(rights + "; SET GLOBAL TRANSACTION ISOLATION LEVEL REPEATABLE READ")
@@ -102,7 +103,8 @@ func (db *mysql) session() session { return newMySQLSession(db.primary.Server) }
 const keepUndone = "CREATE TEMPORARY TABLE scrap (n int) ENGINE = MEMORY; DROP TEMPORARY TABLE scrap"
 
 func (db *mysql) transaction() transaction {
-	tx, xid := plainTransaction, fmt.Sprintf("'x%d'%s", db.app.next(), pick(db.random, "", ", X'00ff', 7"))
+	tx := plainTransaction
+	xid := fmt.Sprintf("'x%d'%s", db.app.next(), pick(db.random, "", ", X'00ff', 7"))
 	switch kind := db.random.IntN(10); {
 	case kind < 3 && db.xa:
 		return transaction{"XA START " + xid, "XA END " + xid + "; XA PREPARE " + xid, "XA COMMIT " + xid, "XA ROLLBACK " + xid}

@@ -23,7 +23,9 @@ func plantedBinary(t testing.TB) string {
 func TestPlantedBugs(t *testing.T) {
 	const seeds = 60
 	testrun.NeedsLong(t)
-	first, shared, e := testrun.Seed(t), startCluster(t, plantedBinary), newMySQL(t, mysqlserver.MySQL8)
+	first := testrun.Seed(t)
+	shared := startCluster(t, plantedBinary)
+	e := newMySQL(t, mysqlserver.MySQL8)
 	for _, bug := range []string{"no-fence", "xa-at-prepare", "no-padding"} {
 		t.Run(bug, func(t *testing.T) {
 			t.Parallel()
