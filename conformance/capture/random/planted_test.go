@@ -2,6 +2,7 @@ package random
 
 import (
 	"path/filepath"
+	"regexp"
 	"testing"
 	"time"
 
@@ -19,6 +20,9 @@ func plantedBinary(t testing.TB) string {
 	return path
 }
 
+// wrongRows matches the failures that name a row. A planted bug may also fail the task, which does not count.
+var wrongRows = regexp.MustCompile(`(lacks|has|of) version \d+`)
+
 // TestPlantedBugs runs ordinary seeds until one gives wrong rows. That seed must pass without the bug.
 func TestPlantedBugs(t *testing.T) {
 	const seeds = 60
@@ -31,7 +35,7 @@ func TestPlantedBugs(t *testing.T) {
 			t.Parallel()
 			with, without := &lane{cluster: shared, t: t, planted: bug}, &lane{cluster: shared, t: t}
 			for i, p := range plans(t, e, first, seeds) {
-				if failure := with.try(t, e, p); failure != nil && failure.invariant == equal && !failure.late {
+				if failure := with.try(t, e, p); failure != nil && wrongRows.MatchString(failure.text) {
 					t.Logf("found in trial %d, SEED=%d: %s", i+1, p.seed, failure.text)
 					without.judge(t, e, p)
 					return
