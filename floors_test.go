@@ -119,7 +119,7 @@ const kafkaTools = "cmd/millrace/internal/kafkatools/..."
 
 // libraries has each outside library, with the packages that may import it.
 var libraries = map[string][]string{
-	"github.com/klauspost/compress":           {"internal/record"},
+	"github.com/klauspost/compress":           {"internal/record", "connect/internal/capture/binlog"},
 	"github.com/dlclark/regexp2/v2":           {"internal/javaregex"},
 	"github.com/pierrec/lz4":                  {"internal/record"},
 	"github.com/pavlo-v-chernykh/keystore-go": {"internal/keystore"},
@@ -137,14 +137,14 @@ var libraries = map[string][]string{
 	"github.com/twmb/murmur3":                  {"streams", "connect/pipeline"},
 	"github.com/oschwald/maxminddb-golang/v2":  {"connect/pipeline"},
 	"go.yaml.in/yaml/v3":                       {"connect/pipeline", "connect/logstash", "cmd/millrace/internal/apply/manifest"},
-	"golang.org/x/text":                        {"connect/pipeline", "connect/internal/lines"},
+	"golang.org/x/text":                        {"connect/pipeline", "connect/internal/lines", "connect/internal/capture/mytypes"},
 	"golang.org/x/sys":                         {"server/internal/vfs", "server/internal/listener", "internal/smallfile"},
 	"github.com/twmb/franz-go":                 franzGo,
 	"github.com/twmb/franz-go/pkg/kadm":        franzGo,
 	"github.com/twmb/franz-go/pkg/kmsg":        franzGo,
 	"github.com/twmb/avro":                     {"registry/...", "sql/query/decode", "internal/footprint", "internal/avrojson", "connect/connectors/s3"},
 	"github.com/parquet-go/parquet-go":         {"internal/columns"},
-	"github.com/go-sql-driver/mysql":           {"connect/internal/jdbc"},
+	"github.com/go-sql-driver/mysql":           {"connect/internal/jdbc", "connect/internal/mywire", "connect/internal/capture/mysql"},
 	"github.com/leodido/go-syslog":             {"connect/connectors/syslog"},
 	"github.com/minio/minio-go/v7":             {"internal/aws", "internal/s3client", "connect/connectors/s3", "server/internal/tier/s3", "internal/backup/store"},
 	"gopkg.in/ini.v1":                          {"internal/aws"},

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -29,28 +28,10 @@ type cluster struct {
 	copies func() (*server, error)
 }
 
-// scratch returns a directory that other users may enter, in memory if there is room. A container may have only 64 MB there, which
-// the servers of other tests need too.
-func scratch(t testing.TB) string {
-	parent, memory := "", syscall.Statfs_t{}
-	if syscall.Statfs("/dev/shm", &memory) == nil && memory.Bavail*uint64(memory.Bsize) > 4<<30 {
-		parent = "/dev/shm"
-	}
-	dir, err := os.MkdirTemp(parent, "capture")
-	if err == nil {
-		t.Cleanup(func() { os.RemoveAll(dir) })
-		err = os.Chmod(dir, 0o777)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	return dir
-}
-
-func startCluster(t *testing.T) *cluster {
-	c, dir := &cluster{binary: os.Getenv("MILLRACE"), broker: process.FreeAddr(t)}, scratch(t)
+func startCluster(t *testing.T, build func(testing.TB) string) *cluster {
+	c, dir := &cluster{binary: os.Getenv("MILLRACE"), broker: process.FreeAddr(t)}, process.Scratch(t)
 	if c.binary == "" {
-		c.binary = node.Binary(t)
+		c.binary = build(t)
 	}
 	up := exec.Command(c.binary, "up", "--data-dir", dir+"/data", "--listen", c.broker,
 		"--connect", "off", "--console", "off", "--http", "off", "--registry", "off", "--rest-proxy", "off")
@@ -65,6 +46,7 @@ type lane struct {
 	*cluster
 	t       *testing.T
 	workers [2]*worker // without and with exactly-once
+	planted string     // the bug that its workers have
 }
 
 // worker is a worker that is alone in its group.
@@ -97,7 +79,7 @@ memory.budget.bytes=67108864
 
 // newWorker returns a worker that is not started yet.
 func (l *lane) newWorker(exact bool) *worker {
-	w := &worker{lane: l, url: "http://" + process.FreeAddr(l.t), file: filepath.Join(scratch(l.t), "worker.properties")}
+	w := &worker{lane: l, url: "http://" + process.FreeAddr(l.t), file: filepath.Join(process.Scratch(l.t), "worker.properties")}
 	support := "disabled"
 	if exact {
 		support = "enabled"
@@ -107,7 +89,9 @@ func (l *lane) newWorker(exact bool) *worker {
 }
 
 func (w *worker) start() {
-	w.Process = process.Start(w.lane.t, "the worker", exec.Command(w.lane.binary, "connect", "worker", w.file))
+	cmd := exec.Command(w.lane.binary, "connect", "worker", w.file)
+	cmd.Env = append(os.Environ(), "MILLRACE_PLANTED="+w.lane.planted)
+	w.Process = process.Start(w.lane.t, "the worker", cmd)
 	for deadline := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
 		if code, _ := w.call("GET", "/connectors", nil); code == http.StatusOK {
 			return

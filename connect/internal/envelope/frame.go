@@ -49,7 +49,8 @@ func Field(name string, s *connect.Schema) connect.Field { return connect.Field{
 // Frame holds what the records of all tables share. One goroutine at a time may make records with it and its writers.
 type Frame struct {
 	log                              *slog.Logger
-	connector, prefix, delimiter     string
+	dialect                          *Dialect
+	prefix, delimiter                string
 	heartbeatTopic, transactionTopic string
 	source                           *connect.Schema
 	headers                          []connect.Header // shared by the records of all tables
@@ -67,12 +68,12 @@ type Frame struct {
 	message messageSchemas
 }
 
-// New reads the keys of Config. connector is Debezium's name of the database, such as postgresql. source is the schema of the field source.
-func New(c connect.Config, connector string, source *connect.Schema, log *slog.Logger) (f *Frame, err error) {
+// New reads the keys of a dialect. source is the schema of the field source.
+func New(c connect.Config, d *Dialect, source *connect.Schema, log *slog.Logger) (f *Frame, err error) {
 	r := patternReader{c: c}
 	f = &Frame{
-		log: log, connector: connector, prefix: TopicPrefix.Get(c), delimiter: topicDelimiter.Get(c), source: source,
-		schemas: r.filter(schemaLists), tables: r.filter(tableLists), columns: r.filter(columnLists), messages: r.filter(messageLists),
+		log: log, dialect: d, prefix: TopicPrefix.Get(c), delimiter: topicDelimiter.Get(c), source: source,
+		schemas: r.filter(d.schemas), tables: r.filter(tableLists), columns: r.filter(columnLists), messages: r.filter(messageLists),
 		typedColumns: r.patterns(typedColumns), typedTypes: r.patterns(typedTypes),
 		schemaNames: adjustment(schemaNames.Get(c)), fieldNames: adjustment(fieldNames.Get(c)),
 		skipped: skippedOps.Get(c), tombstones: tombstones.Get(c), skipUnchanged: skipUnchanged.Get(c),
@@ -90,7 +91,7 @@ func New(c connect.Config, connector string, source *connect.Schema, log *slog.L
 		f.headers = []connect.Header{
 			{Key: "__debezium.context.connectorLogicalName", Value: connect.String(f.prefix)},
 			{Key: "__debezium.context.taskId", Value: connect.String("0")},
-			{Key: "__debezium.context.connectorName", Value: connect.String(connector)},
+			{Key: "__debezium.context.connectorName", Value: connect.String(d.Name)},
 			{Key: "__debezium.context.runId", Value: connect.String(randomUUID())},
 		}
 	}
@@ -137,6 +138,12 @@ func (f *Frame) captures(schema, table string) (bool, error) {
 // Rank returns the place of the first entry of table.include.list that matches a table, or -1. A snapshot copies tables in this order.
 func (f *Frame) Rank(schema, table string) int {
 	return slices.IndexFunc(f.tables.include, func(e *javaregex.Expression) bool { ok, _ := e.Match(schema + "." + table); return ok })
+}
+
+// CapturesSchema is Captures for the lists of schemas alone.
+func (f *Frame) CapturesSchema(schema string) bool {
+	ok, _ := f.schemas.passes(schema)
+	return ok
 }
 
 // CapturesColumn is Captures for the lists of columns. A record's key has its columns whatever the lists say.

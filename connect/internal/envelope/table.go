@@ -3,6 +3,7 @@ package envelope
 import (
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,8 +33,11 @@ type Column struct {
 	Omitted     bool          // an old row may have null in place of the value
 
 	TypeName      string // as the database declares it
-	Length, Scale int
+	Length, Scale int    // or Undeclared
 }
+
+// Undeclared is the length or the scale of a column that has none.
+const Undeclared = math.MinInt
 
 // Writer makes the records of one version of a table.
 type Writer struct {
@@ -45,7 +49,8 @@ type Writer struct {
 	key, value projection
 	envelope   *connect.Schema
 
-	warnedOfKey bool // see oldKey
+	warnedOfKey bool  // see oldKey
+	cautioned   []int // the columns whose Caution is logged
 	// partialKeys are the schemas of oldKey, by the columns that a row lacks. A converter asks its registry about each new pointer.
 	partialKeys map[string]*connect.Schema
 }
@@ -94,8 +99,8 @@ func (w *Writer) projectKey(t Table) error {
 				"choose other columns with message.key.columns, or set include.unknown.datatypes=true", name)
 		}
 		f := field{Column: &w.columns[at], at: at, schema: w.columns[at].Schema}
-		if !w.frame.CapturesColumn(t.Schema, t.Name, name) {
-			f.schema = f.schema.Optional() // as in Debezium
+		if w.frame.dialect.loosensKeys && !w.frame.CapturesColumn(t.Schema, t.Name, name) {
+			f.schema = f.schema.Optional()
 		}
 		w.key.fields = append(w.key.fields, f)
 	}
@@ -140,7 +145,7 @@ func (w *Writer) addMask(f *field) error {
 	for _, m := range w.frame.masks {
 		if ok, err := m.columns.Match(w.id + "." + f.Name); err != nil {
 			return err
-		} else if !ok || m.cuts && f.Length <= m.length {
+		} else if !ok || m.cuts && f.Length != Undeclared && f.Length <= m.length {
 			continue
 		}
 		f.schema = f.schema.WithParams(m.param)
@@ -150,7 +155,7 @@ func (w *Writer) addMask(f *field) error {
 			w.frame.log.Warn("a mask does not apply to a column of this type; column.exclude.list leaves the column out",
 				"table", w.id, "column", f.Name, "type", f.TypeName)
 		}
-		if w.inKey(f.at) {
+		if w.InKey(f.at) {
 			w.frame.log.Warn("the keys of records show a masked column; message.key.columns chooses others", "table", w.id, "column", f.Name)
 		}
 		break
@@ -158,7 +163,8 @@ func (w *Writer) addMask(f *field) error {
 	return nil
 }
 
-func (w *Writer) inKey(column int) bool {
+// InKey reports whether the key has the column at this place.
+func (w *Writer) InKey(column int) bool {
 	return slices.ContainsFunc(w.key.fields, func(f field) bool { return f.at == column })
 }
 
@@ -168,8 +174,14 @@ func (w *Writer) addType(f *field) error {
 	byType, errType := w.frame.typedTypes.Match(w.id + "." + f.TypeName)
 	if byName || byType {
 		const prefix = "__debezium.source.column."
-		f.schema = f.schema.WithParam(prefix+"type", strings.ToUpper(f.TypeName)).WithParam(prefix+"length", strconv.Itoa(f.Length)).
-			WithParam(prefix+"scale", strconv.Itoa(f.Scale)).WithParam(prefix+"name", f.Name)
+		f.schema = f.schema.WithParam(prefix+"type", strings.ToUpper(f.TypeName))
+		if f.Length != Undeclared {
+			f.schema = f.schema.WithParam(prefix+"length", strconv.Itoa(f.Length))
+		}
+		if f.Scale != Undeclared {
+			f.schema = f.schema.WithParam(prefix+"scale", strconv.Itoa(f.Scale))
+		}
+		f.schema = f.schema.WithParam(prefix+"name", f.Name)
 	}
 	return errors.Join(errName, errType)
 }

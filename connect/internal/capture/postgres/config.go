@@ -3,7 +3,6 @@ package postgres
 import (
 	"context"
 	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -28,10 +27,11 @@ var Source = connect.Source{
 		plugin, slotName, slotDrop, slotFailover, slotParams, slotRetries, slotDelay, mismatch, flushMode, flushSource, statusInterval,
 		retainedLimit,
 		publicationName, publicationMode, viaRoot, identities,
-		snapshotMode, snapshotData, snapshotStream, snapshotOnGap, snapshotTables, overrides, snapshotDelay, streamDelay, lockTimeout,
-		runLimit, signalTable, capture.SignalList, chunkRows, tableInterval, requiredTables, heartbeatInterval, heartbeatQuery, reselect,
-		capture.OnFailure, capture.MaxRetries, capture.RetryWait, batchRecords, capture.PollInterval,
-	}, otherKeys, envelope.Config, pgtypes.Config),
+		snapshotMode, capture.SnapshotData, capture.SnapshotStream, capture.SnapshotOnGap, capture.SnapshotTables, capture.Overrides,
+		capture.SnapshotDelay, streamDelay, lockTimeout, runLimit, capture.SignalTable, capture.SignalList, capture.ChunkRows,
+		tableInterval, requiredTables, capture.HeartbeatInterval, capture.HeartbeatQuery, reselect,
+		capture.OnFailure, capture.MaxRetries, capture.RetryWait, capture.BatchRecords, capture.PollInterval,
+	}, otherKeys, capture.OtherKeys, envelope.PostgreSQL.Config, pgtypes.Config),
 	Validate: validate, Probe: probe, Inspect: inspect, Open: open, CheckOffsets: checkOffsets,
 	ExactlyOnce:   func(connect.Config) bool { return true },
 	InFlightBytes: 2 << 20, // enough for 200 MB/s where a write takes 10 ms
@@ -99,9 +99,7 @@ var (
 		connect.Check(func(items []string) error { _, err := parseIdentities(items); return err }))
 	tableInterval = connect.Optional("table.poll.interval.ms", 30*time.Second,
 		"How often the task looks for new tables. Debezium lacks this key.", connect.AtLeast(1))
-	requiredTables = connect.Optional("table.required.list", "",
-		"Regular expressions that must each match a captured table when the connector is created or changed. Debezium lacks this key.",
-		envelope.CheckPatterns)
+	requiredTables = capture.RequiredTables
 )
 
 // Snapshots.
@@ -110,77 +108,36 @@ var (
 		"When the tables are copied: at the first start, at each start (always), also after the slot was lost (when_needed), "+
 			"or not at all (no_data, never). initial_only reads no log.",
 		connect.AnyCase("initial", "always", "when_needed", "no_data", "never", "initial_only", "configuration_based"))
-	snapshotData   = connect.Optional("snapshot.mode.configuration.based.snapshot.data", false, "Whether that mode copies the tables.")
-	snapshotStream = connect.Optional("snapshot.mode.configuration.based.start.stream", false, "Whether that mode reads the log.")
-	snapshotOnGap  = connect.Optional("snapshot.mode.configuration.based.snapshot.on.data.error", false,
-		"Whether that mode copies the tables after the slot was lost.")
-	snapshotTables = connect.Optional("snapshot.include.collection.list", "",
-		"The captured tables that are copied, as regular expressions for SCHEMA.TABLE. Empty: all.",
-		envelope.CheckPatterns)
-	overrides = connect.Optional("snapshot.select.statement.overrides", []string(nil),
-		"The tables, as SCHEMA.TABLE, that are copied with a query of their own.")
-	snapshotDelay = connect.Optional("snapshot.delay.ms", time.Duration(0), "The pause before the first snapshot.", connect.AtLeast(0))
-	streamDelay   = connect.Optional("streaming.delay.ms", time.Duration(0), "The pause after a snapshot.", connect.AtLeast(0))
-	lockTimeout   = connect.Optional("snapshot.lock.timeout.ms", 10*time.Second,
+	streamDelay = connect.Optional("streaming.delay.ms", time.Duration(0), "The pause after a snapshot.", connect.AtLeast(0))
+	lockTimeout = connect.Optional("snapshot.lock.timeout.ms", 10*time.Second,
 		"How long the task waits for the lock of a table before it tries again.", connect.AtLeast(0), connect.AtMost(1<<31-1))
 	runLimit = connect.Optional("snapshot.transaction.max.ms", 10*time.Minute,
 		"After this time a snapshot goes on in a new transaction, so that vacuum can work. Debezium lacks this key.", connect.AtLeast(1))
-	signalTable = connect.Optional("signal.data.collection", "", "The table, as SCHEMA.TABLE, whose new rows ask for snapshots.")
-	chunkRows   = connect.Optional("incremental.snapshot.chunk.size", 1024, "The most rows that an incremental snapshot reads at once.",
-		connect.AtLeast(1))
 )
 
 // Records.
 var (
-	heartbeatInterval = connect.Optional("heartbeat.interval.ms", time.Duration(0),
-		"How often a record goes to the heartbeat topic. 0: never. The slot advances without heartbeats.", connect.AtLeast(0))
-	heartbeatQuery = connect.Optional("heartbeat.action.query", "", "SQL that runs with each heartbeat.")
-	reselect       = connect.Optional("reselect.unavailable.values", false,
+	reselect = connect.Optional("reselect.unavailable.values", false,
 		"Whether a large value that an update did not change is read from its table, in place of the placeholder. "+
 			"The log waits for that query. Debezium has this key in a post-processor.")
-	batchRecords = connect.Optional("max.batch.size", 2048, "The number of records that completes a batch for the worker.", connect.AtLeast(1))
 )
 
-const noJava = "Java classes do not run here; keep this connector on a worker of Apache Kafka, or remove the key."
-
 var otherKeys = connect.ConfigDef{
-	connect.Family("snapshot.select.statement.overrides.*", "The query for one of these tables."),
-
-	connect.Refused("converters", noJava),
-	connect.Refused("post.processors", "In place of ReselectColumnsPostProcessor, set reselect.unavailable.values=true. "+noJava),
-	connect.Refused("sourceinfo.struct.maker", noJava, "io.debezium.connector.postgresql.PostgresSourceInfoStructMaker"),
+	connect.Refused("converters", capture.NoJava),
+	connect.Refused("post.processors", "In place of ReselectColumnsPostProcessor, set reselect.unavailable.values=true. "+capture.NoJava),
+	connect.Refused("sourceinfo.struct.maker", capture.NoJava, "io.debezium.connector.postgresql.PostgresSourceInfoStructMaker"),
 	connect.Refused("database.sslfactory", "Set database.sslmode and database.sslrootcert.", "org.postgresql.ssl.LibPQFactory"),
 	connect.Refused("database.*, driver.*", "The JDBC driver is not used; remove its parameters. TLS is set with database.sslmode."),
-	connect.Refused("snapshot.query.mode", "Use snapshot.select.statement.overrides.", "select_all"),
 	connect.Refused("snapshot.locking.mode", "A snapshot takes the lock of a SELECT, and yields it to DDL.", "none", "shared"),
-	connect.Refused("signal.enabled.channels",
-		"Run millrace capture copy, or insert signals into the table of signal.data.collection.", "source"),
-	connect.Refused("notification.enabled.channels", "GET /connectors/NAME/explain has the progress of snapshots.", "log"),
 	connect.Refused("xmin.fetch.interval.ms", "The field source.xmin is always null.", "0"),
-	connect.Refused("openlineage.integration.enabled", "The connector reports no lineage.", "false"),
-	connect.Refused("guardrail.collections.max", "Limit the tables with table.include.list.", "0"),
 	connect.Refused("slot.seek.to.known.offset.on.start", "Set offset.mismatch.strategy=trust_offset.", "false"),
 
-	connect.Ignored("max.queue.size, max.queue.size.in.bytes, query.fetch.size, snapshot.fetch.size, poll.dispatch.interval.ms, queue.provider.*",
-		"Rows and changes are read as fast as the worker takes them."),
-	connect.Ignored("snapshot.max.threads, snapshot.max.threads.multiplier, legacy.snapshot.max.threads, snapshot.tables.order.by.row.count",
-		"Tables are copied one after the other, in the order of table.include.list."),
 	connect.Ignored("snapshot.isolation.mode", "A snapshot reads in REPEATABLE READ, which makes no writer wait."),
-	connect.Ignored("read.only, incremental.snapshot.watermarking.strategy, incremental.snapshot.allow.schema.changes, signal.emit.failure.*",
-		"An incremental snapshot writes nothing to the database, and follows changes of the columns."),
-	connect.Ignored("schema.refresh.mode, include.schema.changes, include.schema.comments, schema.history.internal, schema.history.internal.*, "+
-		"database.history, database.history.*, snapshot.mode.configuration.based.snapshot.schema, "+
-		"snapshot.mode.configuration.based.snapshot.on.schema.error", "The log describes each table, so there is no history of schemas."),
+	connect.Ignored("schema.refresh.mode, include.schema.changes, include.schema.comments", "The log describes each table, and has no DDL."),
 	connect.Ignored("database.server.id, database.include.list, database.exclude.list, database.whitelist",
 		"Debezium 3 does not read it for PostgreSQL either: topic.prefix and database.dbname count."),
-	connect.Ignored("database.tcpKeepAlive", "TCP keep-alive is always on."),
 	connect.Ignored("table.ignore.builtin", "The log has no changes of system tables."),
-	connect.Ignored("custom.metric.tags, custom.sanitize.pattern, executor.shutdown.timeout.ms, connection.validation.timeout.ms, "+
-		"lsn.flush.timeout.ms, lsn.flush.timeout.action, statistics.metrics.enabled, memory.management.*, internal.*",
-		"It tunes the threads, memory, logs or MBeans of Java."),
-	connect.Ignored("snapshot.mode.custom.name, snapshot.query.mode.custom.name, snapshot.locking.mode.custom.name, signal.poll.interval.ms, "+
-		"signal.kafka.*, signal.consumer.*, signal.file, notification.sink.topic.name, openlineage.integration.*, guardrail.collections.limit.action",
-		"It belongs to a mode or a channel that is refused."),
+	connect.Ignored("lsn.flush.timeout.ms, lsn.flush.timeout.action", "It tunes a thread of Java."),
 }
 
 func checkPlugin(name string) error {
@@ -199,29 +156,7 @@ func matching(pattern, expected string) connect.Option {
 	})
 }
 
-// mode is what snapshot.mode asks for.
-type mode struct {
-	copies  bool // at the first start
-	always  bool // at each start
-	onGap   bool // when changes are missing
-	streams bool
-}
-
-func modeOf(c connect.Config) mode {
-	switch snapshotMode.Get(c) {
-	case "always":
-		return mode{copies: true, always: true, onGap: true, streams: true}
-	case "when_needed":
-		return mode{copies: true, onGap: true, streams: true}
-	case "no_data", "never":
-		return mode{streams: true}
-	case "initial_only":
-		return mode{copies: true}
-	case "configuration_based":
-		return mode{copies: snapshotData.Get(c), onGap: snapshotOnGap.Get(c), streams: snapshotStream.Get(c)}
-	}
-	return mode{copies: true, streams: true}
-}
+func modeOf(c connect.Config) capture.Mode { return capture.ModeOf(c, snapshotMode.Get(c)) }
 
 func advancesSlot(c connect.Config) bool {
 	if flushMode.IsSet(c) {
@@ -230,33 +165,9 @@ func advancesSlot(c connect.Config) bool {
 	return flushSource.Get(c)
 }
 
-// overrideOf returns the user's query for a table, or "".
-func overrideOf(c connect.Config, table string) string {
-	for _, name := range overrides.Get(c) {
-		if name == table || strings.ReplaceAll(name, `"`, "") == table {
-			query, _ := c.Lookup(overrides.Info().Name + "." + name)
-			return strings.TrimSpace(query)
-		}
-	}
-	return ""
-}
+var keyError = capture.KeyError
 
-func keyError(key connect.Setting, format string, args ...any) connect.KeyError {
-	return connect.KeyError{Key: key.Info().Name, Err: fmt.Errorf(format, args...)}
-}
-
-func validate(_ context.Context, c connect.Config) (all []connect.KeyError) {
-	for _, name := range overrides.Get(c) {
-		if overrideOf(c, name) == "" {
-			all = append(all, keyError(overrides, "%s.%s is missing", overrides.Info().Name, name))
-		}
-	}
-	if _, err := quietFrame(c); err != nil {
-		own, named := errors.AsType[connect.KeyError](err)
-		if !named {
-			own = keyError(envelope.TopicPrefix, "%w", err)
-		}
-		all = append(all, own)
-	}
-	return all
+func validate(_ context.Context, c connect.Config) []connect.KeyError {
+	_, err := quietFrame(c)
+	return append(capture.CheckOverrides(c), capture.KeyErrors(envelope.TopicPrefix, err)...)
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
@@ -118,16 +119,7 @@ func (t *listed) within(tables map[uint32]*listed) bool {
 }
 
 // String names the first tables.
-func (l listing) String() string {
-	var names []string
-	for _, t := range l[:min(len(l), 5)] {
-		names = append(names, strings.ReplaceAll(t.String(), "\n", " ")) // the next line of a refusal is SQL
-	}
-	if len(l) > len(names) {
-		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), len(l)-len(names))
-	}
-	return strings.Join(names, ", ")
-}
+func (l listing) String() string { return capture.Names(l) }
 
 // sql returns a line for each table. format takes its quoted name.
 func (l listing) sql(format string, more ...any) string {
@@ -162,7 +154,7 @@ func (l listing) matching(expressions string) (found listing, err error) {
 
 // toCopy returns the tables of a snapshot that no signal has asked for.
 func (l listing) toCopy(c connect.Config) (listing, error) {
-	if expressions, _ := c.Lookup(snapshotTables.Info().Name); strings.TrimSpace(expressions) != "" {
+	if expressions, _ := c.Lookup(capture.SnapshotTables.Info().Name); strings.TrimSpace(expressions) != "" {
 		return l.matching(expressions)
 	}
 	return l.copyable(), nil

@@ -16,7 +16,7 @@ import (
 // task is what outlasts sessions.
 type task struct {
 	*capture.Task
-	mode   mode
+	mode   capture.Mode
 	stored atomic.Uint64 // lsn_commit of the last position that the worker has stored
 
 	// Only the goroutine of the sessions uses these.
@@ -30,9 +30,6 @@ func open(_ context.Context, c connect.Config, host *connect.SourceContext) (_ c
 	t := &task{Task: capture.NewTask(c, host, connect.Fields{"server": envelope.TopicPrefix.Get(c)}), mode: modeOf(c)}
 	if t.format, err = newFormat(c, slog.New(t.Warnings)); err != nil {
 		return nil, err
-	}
-	if t.Handed["incremental_snapshot_collections"] != nil {
-		t.Refuse("Debezium had not finished an incremental snapshot; send its signal again")
 	}
 	if plugin.Get(c) != "pgoutput" {
 		t.Warn("pgoutput is used in place of plugin.name; it reads the tables of a publication", "publication", publicationName.Get(c))
@@ -48,12 +45,12 @@ func (t *task) Committed(_ context.Context, at map[*connect.Partition]connect.Fi
 }
 
 func (t *task) run(ctx context.Context) error {
-	if t.Handed == nil && t.mode.copies {
-		_ = retry.Sleep(ctx, snapshotDelay.Get(t.Config)) // Run looks at ctx
+	if t.Handed == nil && t.mode.Copies {
+		_ = retry.Sleep(ctx, capture.SnapshotDelay.Get(t.Config)) // Run looks at ctx
 	}
 	t.slotFree = time.Now()
 	err := t.Run(ctx, t)
-	if err == nil && slotDrop.Get(t.Config) && t.started && t.mode.streams {
+	if err == nil && slotDrop.Get(t.Config) && t.started && t.mode.Streams {
 		t.dropSlot(context.WithoutCancel(ctx))
 	}
 	return err
