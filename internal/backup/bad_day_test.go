@@ -349,7 +349,7 @@ func (d *badDay) verify(really map[int64]outcome, readOnly bool) *Verified {
 		var named []string
 		for _, f := range v.Faults {
 			if o.within(f.From, f.To) {
-				named = append(named, f.Topics...)
+				named = append(named, f.Topics()...)
 			}
 		}
 		for _, topic := range o.lacking {

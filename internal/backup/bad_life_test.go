@@ -102,7 +102,7 @@ func (l *badLife) judgeReports() {
 	var affected []string
 	for number, o := range l.really {
 		for _, topic := range o.lacking {
-			names := func(f Fault) bool { return o.within(f.From, f.To) && slices.Contains(f.Topics, topic) }
+			names := func(f Fault) bool { return o.within(f.From, f.To) && slices.Contains(f.Topics(), topic) }
 			l.require(slices.ContainsFunc(v.Faults, names), "point %d lacks %s, but verify: %v", number, topic, v.Faults)
 		}
 		if n := inv.newest; number == n.Number || number == n.LastLoose || number == n.LastExact {
@@ -126,8 +126,8 @@ func (l *badLife) judgeFault(f Fault) {
 			return o.within(from, to) && slices.ContainsFunc(topics, func(topic string) bool { return slices.Contains(o.lacking, topic) })
 		})
 	}
-	for _, topic := range f.Topics {
-		l.require(lacks(f.From, f.To, topic) && lacks(f.From, f.From, f.Topics...) && lacks(f.To, f.To, f.Topics...),
+	for _, topic := range f.Topics() {
+		l.require(lacks(f.From, f.To, topic) && lacks(f.From, f.From, f.Topics()...) && lacks(f.To, f.To, f.Topics()...),
 			"a restore gives more than verify says: %v", f)
 	}
 }
@@ -234,7 +234,7 @@ func TestOfTwoLostPointsVerifyNamesTheOneWithPiecesOfAnIdleRenewal(t *testing.T)
 		l.objects.spoil(format.PointKey(listing), rots)
 		l.objects.spoil(format.PointKey(listing+2), loses)
 		faults := must(Verify(l.Context(), l.service, VerifyOptions{DryRun: true})).Faults
-		same(l, []bool{slices.Contains(faults[0].Topics, "idle"), slices.Contains(faults[1].Topics, "idle")}, []bool{true, false})
+		same(l, []bool{slices.Contains(faults[0].Topics(), "idle"), slices.Contains(faults[1].Topics(), "idle")}, []bool{true, false})
 	})
 }
 
@@ -271,6 +271,33 @@ func TestADamagedRenewalNeverReplacesAWholeCopy(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) { inBadMonth(t, 1, func(m *badMonth) { play(withDamagedRenewal(m)) }) })
 	}
+}
+
+// A proof reads no renewal, so one with a changed byte can take over.
+func TestTheOldCopyStaysUntilAProofHasReadItsSuccessor(t *testing.T) {
+	inBadMonth(t, 1, func(m *badMonth) {
+		l, ctx := withDamagedRenewal(m), m.Context()
+		l.options.Keep, l.options.Prove, l.options.Renew = day, time.Hour, 30*day
+		l.restartWriter()
+		l.writePoint()
+		succeeds(l, l.writer.prove(ctx))
+		proved := l.writer.last.Header
+		l.source.renewalBatches = 1 << 20
+		for time.Since(proved.Time) < 3*day {
+			l.writePoint()
+			l.writer.upkeep(ctx)
+		}
+		same(l, l.restorable(l.writer.last.Header), false)
+		_, err := Expire(ctx, l.service, ExpireOptions{})
+		says(l, err, "lacks records of idle")
+		same(l, l.restorable(proved), true)
+		for time.Since(proved.Time) < 6*day {
+			l.upkeep()
+			l.writePoint()
+		}
+		same(l, l.restorable(l.writer.last.Header), true)
+		same(l, l.restorable(proved), false) // it has expired
+	})
 }
 
 func withDamagedRenewal(m *badMonth) *badLife {

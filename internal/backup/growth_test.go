@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -134,8 +135,57 @@ func TestTheLossOfAllPacksTakesFewGapsAndEachPackIsNamed(t *testing.T) {
 	faults := must(Verify(ctx, m, VerifyOptions{})).Faults
 	same(t, len(faults), points)
 	for _, f := range faults {
-		same(t, f.Topics, []string{"t"})
+		same(t, f.Topics(), []string{"t"})
 	}
+}
+
+// splitTopic makes a topic of each partition in a point of History.
+func splitTopic(p *format.Point) {
+	parts := p.Topics[0].Partitions
+	p.Topics, p.Groups = nil, nil
+	for i := range parts {
+		p.Topics = append(p.Topics, format.Topic{Name: fmt.Sprintf("t%04d", i), Partitions: parts[i : i+1]})
+	}
+}
+
+// heapAtListings is a store that notes the greatest live heap. Verify lists again when it has all faults.
+type heapAtListings struct {
+	*Memory
+	most int64
+}
+
+func (h *heapAtListings) List(ctx context.Context, prefix string) ([]store.Object, error) {
+	h.most = max(h.most, liveHeap())
+	return h.Memory.List(ctx, prefix)
+}
+
+func liveHeap() int64 {
+	var stats runtime.MemStats
+	runtime.GC()
+	runtime.ReadMemStats(&stats)
+	return int64(stats.HeapAlloc)
+}
+
+func TestVerifyKeepsNoNameForEachLostPackAndTopic(t *testing.T) {
+	testrun.Sequential(t)
+	const packs, topics = 1000, 300
+	m, ctx := History(t, packs, topics, 1), t.Context()
+	b := must(format.Open(ctx, m))
+	for _, l := range b.Points {
+		p := must(b.Point(ctx, l.Number))
+		splitTopic(p)
+		m.objects[l.Key] = stored{must(p.Encode()), m.now}
+		delete(m.objects, p.Packs[0].Key)
+	}
+	s := &heapAtListings{Memory: m}
+	before := liveHeap()
+	faults := must(Verify(ctx, s, VerifyOptions{})).Faults
+	bytes := max(s.most, liveHeap()) - before
+	runtime.KeepAlive(m)
+	same(t, len(faults), packs)
+	says(t, faults[packs-1], "t0008, t0009 and 290 more cannot be restored")
+	t.Logf("verify keeps %d bytes", bytes)
+	same(t, bytes < 16*packs*topics, true) // a string has 16
 }
 
 // A lifecycle rule archives all old points.
@@ -144,18 +194,15 @@ func TestTheMemoryOfVerifyDoesNotGrowWithBadPointsTimesTopics(t *testing.T) {
 	const bad, topics = 1000, 1000
 	m, ctx := History(t, 1, topics, 1), t.Context()
 	p := must(must(format.Open(ctx, m)).Point(ctx, 1))
-	parts := p.Topics[0].Partitions
-	p.Topics, p.Packs, p.Groups = nil, nil, nil
-	for i := range parts {
-		p.Topics = append(p.Topics, format.Topic{Name: fmt.Sprintf("t%04d", i), Partitions: parts[i : i+1]})
-	}
+	splitTopic(p)
+	p.Packs = nil
 	for ; p.Number <= bad; p.Number++ {
 		m.objects[format.PointKey(p.Number)] = stored{[]byte("bad"), m.now}
 	}
 	m.objects[format.PointKey(p.Number)] = stored{must(p.Encode()), m.now}
 	var faults []Fault
 	bytes := testrun.Allocated(func() { faults = must(Verify(ctx, m, VerifyOptions{DryRun: true})).Faults })
-	same(t, []int{len(faults), len(faults[0].Topics), len(faults[bad-1].Topics)}, []int{bad, topics, topics})
+	same(t, []int{len(faults), len(faults[0].Topics()), len(faults[bad-1].Topics())}, []int{bad, topics, topics})
 	t.Logf("verify allocates %d bytes", bytes)
 	same(t, bytes < 16*bad*topics, true) // a string has 16
 }

@@ -69,7 +69,7 @@ func (v *Verified) Advice() (all []string) {
 		all = append(all,
 			fmt.Sprintf("The running backup copies %s anew by itself, within an hour; a stopped one does at its start.", topics))
 	}
-	if slices.ContainsFunc(v.Faults, func(f Fault) bool { return len(f.Topics) > 0 }) {
+	if slices.ContainsFunc(v.Faults, func(f Fault) bool { return !f.topics.empty() }) {
 		all = append(all, "`millrace backup restore --skip-damaged` restores what is whole of an affected point.")
 	}
 	return all
@@ -78,16 +78,20 @@ func (v *Verified) Advice() (all []string) {
 // Fault is a damaged or missing object.
 type Fault struct {
 	Problem  string    // names the object
-	Topics   []string  // those that cannot be restored; empty if no readable kept point needs the object
 	From, To time.Time // of the first and the last point that is affected
+
+	topics *topicSet
 }
 
+// Topics returns those that cannot be restored, sorted; none if no readable kept point needs the object.
+func (f Fault) Topics() []string { return f.topics.sorted() }
+
 func (f Fault) String() string {
-	if len(f.Topics) == 0 {
+	if f.topics.empty() {
 		return f.Problem + "; no other kept point is affected"
 	}
 	return fmt.Sprintf("%s; %s cannot be restored at points from %s to %s",
-		f.Problem, kafka.SomeOf(f.Topics), format.Stamp(f.From), format.Stamp(f.To))
+		f.Problem, kafka.SomeOf(f.Topics()), format.Stamp(f.From), format.Stamp(f.To))
 }
 
 // openFault is a fault whose effects are being collected.
@@ -99,8 +103,7 @@ type openFault struct {
 // effects are those of one fault, or of lost points in a row: a gap has all of these as its cause, or none.
 type effects struct {
 	faults   int
-	topics   map[string]bool
-	sorted   []string       // the topics; finish sets it
+	topics   topicSet
 	from, to *format.Header // nil without topics
 	builtOn  bool           // later points would need it
 }
@@ -120,6 +123,7 @@ type verifier struct {
 	findings []*openFault
 	byLoss   map[*format.Loss]*openFault
 	row      *effects // of the lost points that the scan has just passed, or nil
+	topics   *topicTable
 	uses     map[format.CopyID]*gapUse
 	settings map[store.Ref]*format.Loss // nil for those that are whole
 	reread   map[int64]bool             // the points whose packs were read because of a check
@@ -150,7 +154,7 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 	}
 	v := &verifier{inventory: inv, VerifyOptions: o, byLoss: map[*format.Loss]*openFault{}, uses: map[format.CopyID]*gapUse{},
 		settings: map[store.Ref]*format.Loss{}, reread: map[int64]bool{}, sample: rand.Float64(), commits: map[int64][]string{},
-		awaited: []int64{inv.newest.LastExact, inv.newest.LastLoose, inv.newest.Number}}
+		awaited: []int64{inv.newest.LastExact, inv.newest.LastLoose, inv.newest.Number}, topics: &topicTable{bit: map[string]int{}}}
 	for _, cause := range []error{inv.IdentityLoss, inv.kept.Loss} {
 		if cause != nil {
 			v.found(&format.Loss{Point: math.MaxInt64, Cause: cause})
@@ -176,7 +180,7 @@ func Verify(ctx context.Context, s store.Store, o VerifyOptions) (*Verified, err
 
 func (v *verifier) found(loss *format.Loss) *openFault {
 	if v.byLoss[loss] == nil {
-		v.byLoss[loss] = &openFault{loss, &effects{faults: 1, topics: map[string]bool{}}}
+		v.byLoss[loss] = &openFault{loss, &effects{faults: 1, topics: topicSet{table: v.topics}}}
 		v.findings = append(v.findings, v.byLoss[loss])
 	}
 	return v.byLoss[loss]
@@ -205,7 +209,7 @@ func (v *verifier) extendRow(f *openFault) {
 }
 
 func (f *effects) affects(topic string, from, to *format.Header) {
-	f.topics[topic] = true
+	f.topics.add(topic)
 	if f.from == nil || from.Number < f.from.Number {
 		f.from = from
 	}
@@ -362,10 +366,7 @@ func (v *verifier) finish(ctx context.Context) (_ *Verified, err error) {
 		if expired && !needed.has(f.Point) {
 			continue
 		}
-		if f.sorted == nil {
-			f.sorted = slices.Sorted(maps.Keys(f.topics))
-		}
-		fault := Fault{Problem: f.Cause.Error(), Topics: f.sorted}
+		fault := Fault{Problem: f.Cause.Error(), topics: &f.topics}
 		state := format.StateOf(f.Cause)
 		if f.from != nil {
 			fault.From, fault.To = f.from.Time, f.to.Time

@@ -86,7 +86,7 @@ type faultJSON struct {
 func verifiedOf(v *backup.Verified) verifiedJSON {
 	faults := []faultJSON{}
 	for _, f := range v.Faults {
-		faults = append(faults, faultJSON{f.Problem, list(f.Topics), f.From, f.To})
+		faults = append(faults, faultJSON{f.Problem, list(f.Topics()), f.From, f.To})
 	}
 	return verifiedJSON{v.Points, v.Packs, v.PacksRead, v.BytesRead, faults, list(v.Advice())}
 }
