@@ -17,6 +17,9 @@ func parsePlace(file, offset string) (binlog.Position, error) {
 	return binlog.Position{File: file, Offset: n}, err
 }
 
+// encryptionHeader counts in the size of an encrypted file of MySQL, and not in its offsets.
+const encryptionHeader = 512
+
 // placesOf runs a query whose rows, at least one, begin with a file of the log and an offset.
 func placesOf(ctx context.Context, k *mywire.Conn, query string) ([]binlog.Position, error) {
 	rows, err := k.All(ctx, query)
@@ -26,6 +29,9 @@ func placesOf(ctx context.Context, k *mywire.Conn, query string) ([]binlog.Posit
 	places := make([]binlog.Position, len(rows))
 	for i := 0; i < len(rows) && err == nil; i++ {
 		places[i], err = parsePlace(rows[i][0], rows[i][1])
+		if len(rows[i]) == 3 && rows[i][2] == "Yes" { // the column Encrypted of SHOW BINARY LOGS
+			places[i].Offset -= encryptionHeader
+		}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", query, err)
