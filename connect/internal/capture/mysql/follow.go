@@ -47,6 +47,9 @@ func (s *session) follow() error {
 	for err == nil {
 		err = s.turn(duties)
 	}
+	if errorNumber(err) == badLog && strings.Contains(err.Error(), "GTID_MODE") {
+		return fmt.Errorf("%w Set gtid_mode to ON_PERMISSIVE or OFF_PERMISSIVE until the connector has caught up", err)
+	}
 	if o.After != nil && errorNumber(err) == badLog && strings.Contains(err.Error(), "GTID") {
 		s.rejected = map[string]string{s.link.host: err.Error()}
 	}

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -55,6 +56,8 @@ type stream struct {
 	horizon binlog.Position
 	// lastCommit is the time of the last new transaction of this session, in seconds, or 0.
 	lastCommit int64
+	// previous has the GTIDs before a file, until its first transaction shows whether gtid_mode was turned on during the session.
+	previous *binlog.GTIDSet
 
 	open      transaction
 	body      body
@@ -104,7 +107,7 @@ func newStream(c connect.Config, f *format, outside surroundings, at position) *
 
 // resumeAfter returns the GTIDs after which the dump must begin, or nil if it must begin at the position's place.
 //
-// By place MySQL needs no search, and also sends what it has logged while gtid_mode was off. The stream then passes over the
+// By place MySQL needs no search, and skips nothing that it has logged while gtid_mode was off. The stream then passes over the
 // transactions that it has. MariaDB's GTIDs cannot tell those, because their numbers need not rise.
 func (s *stream) resumeAfter() *binlog.GTIDSet {
 	if s.gtids == nil || !s.server.mariaDB && s.Log != (fileID{}) {
@@ -213,8 +216,11 @@ func (s *stream) pass(e *binlog.Event) error {
 		s.reach(e.At)
 		return nil
 	case binlog.PreviousGTIDs: // a change of gtid_mode begins a new file, so older files may have transactions without a GTID
-		if s.gtids == nil && s.server.gtids && e.At.Compare(startOf(s.horizon)) >= 0 {
-			s.gtids = new(e.Previous.Clone())
+		if s.gtids == nil && e.At.Compare(startOf(s.horizon)) >= 0 {
+			s.previous = new(e.Previous.Clone())
+		}
+		if s.gtids == nil && s.server.gtids {
+			s.gtids = s.previous
 		}
 	}
 	s.advance(endOf(e))
@@ -248,6 +254,8 @@ func (s *stream) begin(e *binlog.Event) {
 	}
 	switch {
 	case !s.server.mariaDB:
+		s.gtids = cmp.Or(s.gtids, s.previous)
+		s.previous = nil
 		t.known = s.gtids != nil && !e.GTID.IsZero() && s.gtids.Has(e.GTID)
 		if e.Kind == binlog.Begin && e.GTID.IsZero() {
 			s.gtids = nil

@@ -156,6 +156,7 @@ func TestGTIDsAreUsedOnlyWhileEachTransactionHasOne(t *testing.T) {
 	l := b.source
 	l.server.gtids = false
 	l.log(0, "BEGIN", "t - 1=1", "COMMIT")
+	b.server.gtids = false
 	b.expect(t, "c 1=1")
 	if b.gtids != nil {
 		t.Fatalf("after an anonymous transaction the position has %s", b.gtids)
