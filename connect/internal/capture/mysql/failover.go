@@ -18,7 +18,7 @@ type candidate struct {
 }
 
 // choose returns the first primary of database.hostname whose log goes on from a position, or else the best other server.
-// The position is nil if any log will do.
+// The position is nil if any log will do. It is marked if its own server has stopped logging.
 func (t *task) choose(ctx context.Context, p *position) (*candidate, error) {
 	var found []*candidate
 	var failures []error
@@ -92,6 +92,9 @@ func (t *task) examine(ctx context.Context, host string, p *position) (_ *candid
 func (c *candidate) read(ctx context.Context, p *position) (err error) {
 	l := c.link
 	if l.server, err = admit(ctx, l.c, l.k); err != nil {
+		if p != nil && p.Log.isOf(l.server) && (errors.Is(err, errNoLog) || errors.Is(err, errNoReplicaLog)) {
+			p.Log.Interrupted = true
+		}
 		return err
 	}
 	channels, err := l.server.channels(ctx, l.k)

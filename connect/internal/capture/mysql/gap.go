@@ -92,9 +92,11 @@ func (h *history) continues(p *position) bool {
 // missing says why the log cannot give all changes after a position, or returns "". behind: replication may still cure that.
 func (h *history) missing(p *position) (cause string, behind bool) {
 	identified := p.Log != fileID{}
-	sameServer := identified && p.Log.Server == h.server.id && p.Log.UUID == h.server.uuid
+	sameServer := p.Log.isOf(h.server)
 	purged := p.at.Compare(startOf(h.files[0])) < 0
 	switch {
+	case sameServer && p.Log.Interrupted:
+		return "the server has run without log_bin, or as a replica without log_slave_updates", false
 	case sameServer && !purged && !h.continues(p): // GTIDs prove nothing then, since the server uses their numbers again
 		return "the server's log is not the one that was read, as after a reset, a restore, or a crash without sync_binlog=1", false
 	case p.gtids != nil && h.server.gtids:

@@ -21,6 +21,7 @@ func TestWhetherALogGoesOnFromAPosition(t *testing.T) {
 		"purge":    func() { h.files, h.head, h.purged = h.files[1:], fileID{}, set("U:1-10") },
 		"unread":   func() { h.purged = set("U:1-11") },
 		"reset":    func() { h.head.Created++ },
+		"unlogged": func() { p.Log.Interrupted = true },
 		"cut":      func() { h.files[0].Offset-- },
 		"failover": func() { h.server.id, h.head.Server = 2, 2 },
 		"behind":   func() { h.executed = set("U:1-9") },
@@ -38,6 +39,8 @@ func TestWhetherALogGoesOnFromAPosition(t *testing.T) {
 		"no-gtids":                  "",
 		"no-gtids unnamed":          "",
 		"mariadb failover":          "",
+		"unlogged failover":         "",
+		"unlogged":                  "without log_bin",
 		"purge unread":              "purged the log",
 		"reset":                     "not the one that was read",
 		"cut":                       "not the one that was read",
@@ -48,7 +51,8 @@ func TestWhetherALogGoesOnFromAPosition(t *testing.T) {
 		"no-gtids failover":         "needs GTIDs",
 		"no-gtids unnamed cut":      "does not have that position",
 	} {
-		p = position{at: binlog.Position{File: "b.5", Offset: 900}, gtids: new(set("U:1-10")), state: state{Log: fileID{"b.5", 77, 1, ""}}}
+		p = position{at: binlog.Position{File: "b.5", Offset: 900}, gtids: new(set("U:1-10"))}
+		p.Log = fileID{Name: "b.5", Created: 77, Server: 1}
 		h = history{server: server{id: 1, gtids: true}, files: []binlog.Position{p.at, {File: "b.6", Offset: 200}}, head: p.Log}
 		h.executed = set("U:1-20")
 		for name := range strings.FieldsSeq(story) {

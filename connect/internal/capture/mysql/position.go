@@ -47,7 +47,11 @@ type fileID struct {
 	Created uint32 `json:"created"`
 	Server  uint32 `json:"server"`
 	UUID    string `json:"uuid,omitempty"` // of the server that it was read from; MariaDB has none
+	// Interrupted says that the task has since found that server running without a complete log.
+	Interrupted bool `json:"interrupted,omitempty"`
 }
+
+func (f fileID) isOf(s server) bool { return f != fileID{} && f.Server == s.id && f.UUID == s.uuid }
 
 // partial counts rows, and not events, because a replica cuts a transaction into other events.
 type partial struct {

@@ -60,6 +60,13 @@ func admit(ctx context.Context, c connect.Config, k *mywire.Conn) (server, error
 	return s, errors.Join(append(s.check(c, channels), err)...)
 }
 
+// With these errors, rows change without a trace in the log.
+var (
+	errNoLog        = errors.New("log_bin is OFF, so the server has no log. Put log_bin into its option file, and restart it")
+	errNoReplicaLog = errors.New("the server is a replica, and does not log the changes that it receives. " +
+		"Put log_slave_updates into its option file and restart it, or name the primary")
+)
+
 const useJava = "Debezium reads it on a worker of Apache Kafka; see docs/connect/java.md"
 
 // check returns all that the server lacks. SQL follows an error's sentence, on a line of its own.
@@ -72,7 +79,7 @@ func (s server) check(c connect.Config, channels []channel) (all []error) {
 		all = append(all, fmt.Errorf("binlog_storage_engine is %s, and the connector cannot read that log. Restart without the option", engine))
 	}
 	if !s.on("log_bin") {
-		all = append(all, errors.New("log_bin is OFF, so the server has no log. Put log_bin into its option file, and restart it"))
+		all = append(all, errNoLog)
 	}
 	if !modeOf(c).Streams {
 		return all
@@ -86,8 +93,7 @@ func (s server) check(c connect.Config, channels []channel) (all []error) {
 		all = append(all, fmt.Errorf("%s is %s, and must be empty. %s", name, s.variables[name], s.howToSet(name, "''")))
 	}
 	if s.replicates(channels) && !s.on("log_replica_updates") && !s.on("log_slave_updates") {
-		all = append(all, errors.New("the server is a replica, and does not log the changes that it receives. "+
-			"Put log_slave_updates into its option file and restart it, or name the primary"))
+		all = append(all, errNoReplicaLog)
 	}
 	if serverID.IsSet(c) && replicaID(c) == s.id {
 		all = append(all, keyError(serverID, "database.server.id is the id of the server itself; remove the key"))

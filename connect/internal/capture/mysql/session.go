@@ -53,6 +53,9 @@ func (t *task) Session(ctx context.Context) (pause time.Duration, err error) {
 		}
 	}
 	chosen, err := t.choose(ctx, from)
+	if err != nil && s.stream.Log.Interrupted { // nothing will show that once the server logs again
+		err = s.settle(err)
+	}
 	if err != nil {
 		return 0, err
 	}

@@ -192,7 +192,7 @@ func (s *stream) start(e *binlog.Event) error {
 		return nil
 	}
 	if s.Log == (fileID{}) || e.At.Compare(s.at) > 0 {
-		s.at, s.Log = e.At, fileID{e.At.File, e.Time, e.ServerID, s.server.uuid}
+		s.at, s.Log = e.At, fileID{Name: e.At.File, Created: e.Time, Server: e.ServerID, UUID: s.server.uuid}
 	}
 	return s.pass(e)
 }
