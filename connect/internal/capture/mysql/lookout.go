@@ -22,11 +22,14 @@ func distance(at binlog.Position) uint64 {
 	return file*capture.FileStep + uint64(at.Offset)
 }
 
+// reviewEvery is the number of looks between two checks of what seldom changes.
+const reviewEvery = 5
+
 // sight implements capture.Server.
 type sight struct {
 	link    *link
-	sender  uint32                 // the connection that has the log
-	idle    int                    // how often in a row the server neither took nor received writes
+	sender  uint32 // the connection that has the log
+	looks   int
 	behind  atomic.Int64           // the lag of the server itself, as a time.Duration
 	stopped atomic.Pointer[string] // why a server that takes writes does not replicate, if it has a source
 	leave   atomic.Pointer[error]  // why the session should end
@@ -46,10 +49,14 @@ func (s *sight) LogEnd(ctx context.Context) (uint64, error) {
 		return 0, err
 	}
 	own := s.link.server
-	if len(channels) > 0 || len(hosts(s.link.c)) > 1 { // its role may change
+	s.looks++
+	reviews := s.looks%reviewEvery == 0
+	if len(channels) > 0 || reviews { // its role may change
 		if own, err = describeServer(ctx, s.link.k); err != nil {
 			return 0, err
 		}
+	}
+	if reviews {
 		s.checkRole(ctx, own, channels)
 	}
 	var behind time.Duration
@@ -69,19 +76,14 @@ func (s *sight) LogEnd(ctx context.Context) (uint64, error) {
 }
 
 // checkRole ends the session if another server of database.hostname has become the primary, and this one does not follow it.
+// Even the session's own address may lead to another server by now.
 func (s *sight) checkRole(ctx context.Context, own server, channels []channel) {
-	const every = 5 // looks
 	if !own.readOnly || slices.ContainsFunc(channels, func(c channel) bool { return c.running }) {
-		s.idle = 0
-		return
-	}
-	s.idle++
-	if s.idle%every != 0 {
 		return
 	}
 	for _, host := range hosts(s.link.c) {
-		if host != s.link.host && takesWrites(ctx, s.link.c, host) {
-			s.leave.Store(new(connect.Retry(fmt.Errorf("%s is read-only and does not replicate, and %s takes writes", s.link.host, host))))
+		if takesWrites(ctx, s.link.c, host) {
+			s.leave.Store(new(connect.Retry(fmt.Errorf("the server is read-only and does not replicate, and that at %s takes writes", host))))
 		}
 	}
 }
