@@ -41,6 +41,8 @@ func describe(ctx context.Context, k *mywire.Conn, r relation) (*definition, err
 	switch errorNumber(err) {
 	case noTable, noDatabase:
 		return nil, nil
+	case tableDenied:
+		err = fmt.Errorf("%w; grant SELECT on the table, or leave it out of the lists", err)
 	case lockTimedOut:
 		err = fmt.Errorf("%w: %w", errLocked, err)
 	}
@@ -48,6 +50,11 @@ func describe(ctx context.Context, k *mywire.Conn, r relation) (*definition, err
 		return nil, fmt.Errorf("reading the definition of %s: %w", r, err)
 	}
 	return d, nil
+}
+
+// tryColumns fails unless the user may read all columns. The catalog hides the others, so copied rows would lack them.
+func (r relation) tryColumns(ctx context.Context, k *mywire.Conn) (struct{}, error) {
+	return struct{}{}, k.Exec(ctx, "SELECT * FROM "+r.quoted()+" LIMIT 0")
 }
 
 // readDefinition holds no lock between its queries, so it repeats them until no DDL has come between. SHOW INDEX also reports why

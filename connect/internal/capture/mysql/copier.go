@@ -59,6 +59,11 @@ func (c *copier) copy(ctx context.Context, j job, f fence, deliver func(*chunk) 
 	if c.definition == nil { // if it comes back before the mark, its DDL closes the window
 		return c.send(c.link, portion{last: true})
 	}
+	if j.Query == "" {
+		if _, err := ask(ctx, c.link, answerLimit, j.Table.tryColumns); errorNumber(err) == tableDenied || errorNumber(err) == columnDenied {
+			return fmt.Errorf("%w; grant SELECT on all columns", err)
+		}
+	}
 	t, err := c.format.table(c.definition)
 	if err != nil {
 		return err

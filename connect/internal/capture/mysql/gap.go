@@ -42,6 +42,7 @@ func (s *stream) gap(at binlog.Position, cause string, tables ...relation) (err 
 		return g
 	}
 	if len(tables) == 0 {
+		s.Readable = s.rights
 		if tables, err = s.outside.captured(); err != nil {
 			return err
 		}

@@ -24,21 +24,25 @@ func listsOf(c connect.Config) lists {
 		envelope.List(c, "table.include.list"), envelope.List(c, "table.exclude.list"), capture.SignalTable.Get(c)}
 }
 
-// adopt takes the current lists, which capture these tables. It returns those that the former lists did not capture.
-func (s *state) adopt(current lists, captured []relation) (joined []relation, err error) {
-	left := func(r relation) bool { return !slices.Contains(captured, r) }
-	s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool { return left(d.Table) })
-	former := s.Lists
+// adopt takes the current lists and rights, which give these tables. It returns those that the former lists or rights left out.
+func (s *state) adopt(current lists, rights readable, captured []relation) (joined []relation, err error) {
+	former, could, can := s.Lists, s.Readable.matcher(), rights.matcher()
 	s.Lists = &current
-	if former == nil || *former == current {
+	s.Readable = slices.Concat(s.Readable, rights).sorted()
+	s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool { return can(d.Table) && !slices.Contains(captured, d.Table) })
+	if former == nil {
 		return nil, nil
 	}
-	s.Partial = nil // they count the rows of other tables, so their transactions are repeated
-	for i := range s.Prepared {
-		s.Prepared[i].Empty = false
+	if *former != current {
+		s.Readable = rights
+		s.Partial = nil // they count the rows of other tables, so their transactions are repeated
+		for i := range s.Prepared {
+			s.Prepared[i].Empty = false
+		}
 	}
 	kept, errDatabases := passing(captured, func(r relation) string { return r.Database }, former.Databases, former.NotDatabases)
 	kept, errTables := passing(kept, relation.String, former.Tables, former.NotTables)
+	kept = slices.DeleteFunc(kept, func(r relation) bool { return can(r) && !could(r) })
 	for _, r := range captured {
 		if len(kept) > 0 && kept[0] == r {
 			kept = kept[1:]

@@ -28,7 +28,8 @@ const reviewEvery = 5
 // sight implements capture.Server.
 type sight struct {
 	link    *link
-	sender  uint32 // the connection that has the log
+	sender  uint32   // the connection that has the log
+	rights  readable // of the session
 	looks   int
 	behind  atomic.Int64           // the lag of the server itself, as a time.Duration
 	stopped atomic.Pointer[string] // why a server that takes writes does not replicate, if it has a source
@@ -57,6 +58,7 @@ func (s *sight) LogEnd(ctx context.Context) (uint64, error) {
 		}
 	}
 	if reviews {
+		s.checkRights(ctx)
 		s.checkRole(ctx, own, channels)
 	}
 	var behind time.Duration
@@ -73,6 +75,14 @@ func (s *sight) LogEnd(ctx context.Context) (uint64, error) {
 	s.stopped.Store(stopped)
 	s.behind.Store(int64(behind))
 	return distance(end), nil
+}
+
+var errOtherRights = errors.New("the user's rights have changed, so the task lists the tables again")
+
+func (s *sight) checkRights(ctx context.Context) {
+	if now, err := readRights(ctx, s.link.k); err == nil && !slices.Equal(now.readable(), s.rights) {
+		s.leave.Store(&errOtherRights)
+	}
 }
 
 // checkRole ends the session if another server of database.hostname has become the primary, and this one does not follow it.

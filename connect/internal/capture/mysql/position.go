@@ -36,6 +36,8 @@ type state struct {
 	// Lists are nil in a position that Debezium or a user has written.
 	Lists  *lists  `json:"lists,omitempty"`
 	Doubts []doubt `json:"doubts,omitempty"`
+	// Readable has all that the user could read at some time since the last gap or change of the lists. The catalog hides other tables.
+	Readable readable `json:"readable,omitempty"`
 	// Initial is true until a snapshot of all tables is complete. Its jobs are those of Snapshot, and the log is read during them too.
 	Initial bool `json:"initial,omitempty"`
 	capture.Copies[relation]

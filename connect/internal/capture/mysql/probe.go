@@ -108,8 +108,8 @@ func (s *survey) checkTables(ctx context.Context, c connect.Config, r rights) (a
 }
 
 func (s *survey) checkTable(ctx context.Context, t relation, tryReading bool) error {
-	if tryReading { // the catalog hides the columns on which the user has no right
-		if _, err := s.conn.All(ctx, "SELECT * FROM "+t.quoted()+" LIMIT 0"); err != nil {
+	if tryReading {
+		if _, err := t.tryColumns(ctx, s.conn); err != nil {
 			return err
 		}
 	}

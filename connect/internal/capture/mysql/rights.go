@@ -1,7 +1,9 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -44,6 +46,41 @@ func (r rights) has(object string, privileges ...string) bool {
 
 func (r rights) readsAll(database string) bool {
 	return r.has("*.*", "SELECT") || r.has(mywire.Quote(database)+".*", "SELECT")
+}
+
+// readable has the objects of the right SELECT. One without a name has all tables of the databases that match it as for LIKE.
+type readable []relation
+
+const grantedName = "(?:\\*|`((?:[^`]|``)+)`)"
+
+var selectGrant = regexp.MustCompile(`^GRANT (?:ALL PRIVILEGES|SELECT(?:, .*?)?) ON ` + grantedName + `\.` + grantedName + ` TO `)
+
+func (r rights) readable() (all readable) {
+	for _, row := range r.grants {
+		if m := selectGrant.FindStringSubmatch(row[0]); m != nil {
+			all = append(all, relation{cmp.Or(strings.ReplaceAll(m[1], "``", "`"), "%"), strings.ReplaceAll(m[2], "``", "`")})
+		}
+	}
+	return all.sorted()
+}
+
+func (r readable) sorted() readable {
+	slices.SortFunc(r, func(a, b relation) int {
+		return cmp.Or(cmp.Compare(a.Database, b.Database), cmp.Compare(a.Name, b.Name))
+	})
+	return slices.Compact(r)
+}
+
+// matcher returns a function that reports whether the objects have a table.
+func (r readable) matcher() func(relation) bool {
+	var patterns []string
+	for _, object := range r {
+		if object.Name == "" {
+			patterns = append(patterns, object.Database)
+		}
+	}
+	databases := anyLike(patterns)
+	return func(t relation) bool { return databases.MatchString(t.Database) || slices.Contains(r, t) }
 }
 
 // grant returns a line of SQL.

@@ -74,6 +74,12 @@ func (t *task) Session(ctx context.Context) (pause time.Duration, err error) {
 // start finds the position at which the session begins, and has it stored. After a crash before that, the next task would begin at a
 // later place, and miss the deletion of a row that this one has written.
 func (s *session) start(chosen *candidate) error {
+	rights, err := ask(s.ctx, s.link, answerLimit, readRights)
+	if err != nil {
+		return err
+	}
+	s.stream.rights = rights.readable()
+	s.link.close() // a connection has the global rights of its login
 	if err := s.locate(chosen); err != nil {
 		return err
 	}
@@ -142,11 +148,12 @@ func (s *session) plan() error {
 	if err != nil {
 		return err
 	}
-	joined, err := p.adopt(listsOf(s.Config), tables)
+	joined, err := p.adopt(listsOf(s.Config), p.rights, tables)
 	if err != nil {
 		return err
 	}
 	anew := p.mode.Copies && len(p.Snapshot) == 0 && (s.Handed == nil || p.Initial || p.mode.Always && !s.started)
+	p.Doubts = slices.DeleteFunc(p.Doubts, func(d doubt) bool { return !p.captures(d.Table) })
 	left := func(j job) bool { return !p.captures(j.Table) }
 	p.Snapshot, p.Incremental = slices.DeleteFunc(p.Snapshot, left), slices.DeleteFunc(p.Incremental, left)
 	if p.Initial && !p.mode.Copies && !p.mode.OnGap { // the user has given up the snapshot

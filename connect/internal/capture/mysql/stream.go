@@ -43,6 +43,7 @@ type stream struct {
 	config  connect.Config
 	mode    capture.Mode
 	server  server
+	rights  readable
 	limit   int // heldBytes
 
 	position                        // after the records, but for the open transaction; see offset

@@ -200,11 +200,32 @@ func TestACopyWithoutAKeyLeavesOutOneRowForEachThatIsRemoved(t *testing.T) {
 func TestOtherListsNameTheTablesThatJoinAndRepeatAnOpenTransaction(t *testing.T) {
 	s := state{Lists: &lists{Databases: "shop", NotTables: `shop\.u`}, Partial: []partial{{"a", 1}}, Prepared: []prepared{{Empty: true}}}
 	tables := []relation{{"other", "t"}, {"shop", "t"}, {"shop", "u"}}
-	if joined := fmt.Sprint(sure(s.adopt(lists{}, tables))); joined != "[other.t shop.u]" || s.Partial != nil || s.Prepared[0].Empty {
+	if joined := fmt.Sprint(sure(s.adopt(lists{}, nil, tables))); joined != "[other.t shop.u]" || s.Partial != nil || s.Prepared[0].Empty {
 		t.Errorf("%s have joined, and the state is %+v", joined, s)
 	}
-	if joined := sure(s.adopt(lists{}, tables)); joined != nil {
+	if joined := sure(s.adopt(lists{}, nil, tables)); joined != nil {
 		t.Errorf("%s have joined again", joined)
+	}
+}
+
+func TestATableJoinsWhenTheUserMayFirstReadIt(t *testing.T) {
+	tables := []relation{{"a_1", "t"}, {"ab1", "t"}, {"shop", "t"}, {"shop", "u`"}}
+	s := state{Lists: &lists{}, Doubts: []doubt{{Table: relation{"hidden", "t"}}}}
+	for _, step := range [][2]string{
+		{"USAGE ON *.*", "[]"},
+		{"SELECT (`id`) ON `shop`.`t`", "[]"},
+		{"SELECT, INSERT ON `shop`.`u```", "[shop.u`]"},
+		{"SELECT ON `a\\_%`.*", "[a_1.t]"},
+		{"ALL PRIVILEGES ON `shop`.*", "[shop.t]"},
+		{"SELECT, RELOAD ON *.*", "[ab1.t]"},
+	} {
+		if len(s.Doubts) == 0 {
+			t.Errorf("before %s, the doubt about a hidden table is gone", step[0])
+		}
+		r := rights{grants: [][]string{{"GRANT " + step[0] + " TO `u`@`%`"}}}
+		if joined := fmt.Sprint(sure(s.adopt(lists{}, r.readable(), tables))); joined != step[1] {
+			t.Errorf("%s: %s have joined, want %s", step[0], joined, step[1])
+		}
 	}
 }
 
