@@ -1,0 +1,186 @@
+package capture
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"sync/atomic"
+	"testing"
+
+	"github.com/millrace-io/millrace/conformance/mysqlserver"
+	"github.com/millrace-io/millrace/internal/testrun"
+)
+
+// An administrator changes rights, options and addresses under a connector.
+func TestMySQLAdministration(t *testing.T) {
+	t.Parallel()
+	eachProduct(t, func(t *testing.T, p mysqlserver.Product) {
+		c, server := startCluster(t), mysqlserver.Start(t, p)
+		w := c.worker()
+		for _, a := range []struct {
+			name string
+			test func(*mysqlRig)
+			long bool
+		}{
+			{"granted", tablesThatAreGrantedLater, false},
+			{"revoked", gapWhileARightIsRevoked, false},
+			{"columns", copyWithRightsToSomeColumns, false},
+			{"address", addressThatFollowsThePrimary, true},
+			{"unlogged", restartWithoutTheLog, true},
+			{"gtids", gtidsThatAreTurnedOnLater, true},
+		} {
+			t.Run(a.name, func(t *testing.T) {
+				own := server
+				if a.long {
+					testrun.NeedsLong(t)
+					own = mysqlserver.Start(t, p)
+				}
+				r := newMySQLRig(t, "admin_"+a.name, own, c, w)
+				defer r.call("DELETE", "")
+				r.fill(10)
+				a.test(r)
+			})
+		}
+	})
+}
+
+func (r *mysqlRig) grant(right string) { r.exec("GRANT " + right + " TO " + r.name) }
+
+// hideTables leaves the user only the table marks.
+func (r *mysqlRig) hideTables() {
+	r.exec("REVOKE SELECT ON *.* FROM " + r.name)
+	r.grant("SELECT ON marks")
+}
+
+func tablesThatAreGrantedLater(r *mysqlRig) {
+	r.exec("INSERT INTO journal VALUES (1, 1)")
+	r.hideTables()
+	r.start("errors.max.retries=0")
+	r.stopped(func() { r.grant("SELECT ON journal") })
+	r.mirrorsOnce("journal")
+	r.stopped(func() { r.exec("REVOKE SELECT ON journal FROM " + r.name) })
+	r.grant("SELECT ON " + r.name + ".*")
+	r.w.await(r.name, "the copy", func() bool { return len(r.c.records(r.topic("a"))) == 10 })
+	r.stopped(func() { r.exec("CREATE TABLE b LIKE a; INSERT INTO b VALUES (1, 1)") })
+	r.wrote("journal", 1, `"op":"r"`)
+	r.wrote("b", 0, `"op":"r"`)
+}
+
+func gapWhileARightIsRevoked(r *mysqlRig) {
+	r.start("snapshot.mode=when_needed")
+	r.stopped(func() {
+		r.hideTables()
+		r.change()
+		r.server.PurgeLog()
+	})
+	r.stopped(func() { r.grant("SELECT ON *.*") })
+	r.mirrors("a")
+}
+
+func copyWithRightsToSomeColumns(r *mysqlRig) {
+	r.hideTables()
+	r.grant("SELECT (id) ON a")
+	r.put("snapshot.mode=no_data", `signal.list=[{"id": 1, "type": "execute-snapshot", "data": {"data-collections": [".*a"]}}]`)
+	r.w.says(r.name, "waits.*denied|is complete")
+	r.grant("SELECT ON a")
+	r.drain()
+	r.mirrorsOnce("a")
+}
+
+// As with DNS, only new connections reach the new primary.
+func addressThatFollowsThePrimary(r *mysqlRig) {
+	var primary atomic.Pointer[mysqlserver.Server]
+	primary.Store(r.server)
+	replica := r.server.StartReplica()
+	r.start("database.hostname=" + forward(r.t, &primary))
+	r.exec("SET GLOBAL read_only = ON")
+	replica.CatchUp(r.server)
+	replica.Promote()
+	primary.Store(replica)
+	r.server, r.db = replica, replica.Open(r.name)
+	r.change()
+	r.w.says(r.name, "takes writes")
+	r.awaitMark(r.mark())
+	r.mirrorsOnce("a")
+}
+
+// forward returns an address that leads to a server.
+func forward(t testing.TB, to *atomic.Pointer[mysqlserver.Server]) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	check(t, err)
+	t.Cleanup(func() { listener.Close() })
+	pass := func(to, from net.Conn) {
+		defer to.Close()
+		_, _ = io.Copy(to, from)
+	}
+	go func() {
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			if server, err := net.Dial("tcp", to.Load().Addr); err == nil {
+				go pass(client, server)
+				go pass(server, client)
+			}
+		}
+	}()
+	return listener.Addr().String()
+}
+
+func (r *mysqlRig) restartServer(flags ...string) {
+	r.server.ShutDown()
+	r.server.Flags = flags
+	r.server.Restart()
+	r.db = r.server.Open(r.name)
+}
+
+func restartWithoutTheLog(r *mysqlRig) {
+	r.start("snapshot.mode=when_needed")
+	r.restartServer("--skip-log-bin")
+	r.change()
+	r.w.Until("the failure", func() bool { return r.w.States(r.name) == "RUNNING FAILED" })
+	r.stopped(func() { r.restartServer() })
+	r.mirrors("a")
+}
+
+func gtidsThatAreTurnedOnLater(r *mysqlRig) {
+	if r.server.Product == mysqlserver.MariaDB {
+		return // it always has them
+	}
+	const set = "SET GLOBAL gtid_mode = "
+	r.exec(set + "ON_PERMISSIVE;" + set + "OFF_PERMISSIVE;" + set + "OFF")
+	r.start()
+	r.exec(set + "OFF_PERMISSIVE;" + set + "ON_PERMISSIVE;" + set + "ON")
+	r.drain()
+	r.stopped(r.change)
+	r.stopped(r.server.PurgeLog) // as after a failover, only GTIDs show that nothing is missing
+	r.stop()
+	r.exec(set + "ON_PERMISSIVE;" + set + "OFF_PERMISSIVE")
+	r.change()
+	r.exec(set + "ON_PERMISSIVE;" + set + "ON")
+	r.call("PUT", "/resume")
+	r.w.says(r.name, "Set gtid_mode to ON_PERMISSIVE")
+	r.exec(set + "ON_PERMISSIVE")
+	r.drain()
+	r.mirrorsOnce("a")
+}
+
+// MySQL counts the header of an encrypted file in its size, and not in positions. It looks for its keyring beside its program.
+func TestMySQLWithAnEncryptedLog(t *testing.T) {
+	testrun.NeedsLong(t)
+	c, server, dir := startCluster(t), mysqlserver.Start(t, mysqlserver.MySQL8), t.TempDir()
+	r := newMySQLRig(t, "encrypted", server, c, c.worker())
+	lib := filepath.Join(server.Product.Program(t), "../../lib")
+	for _, path := range []string{server.Product.Program(t), lib + "/plugin/component_keyring_file.so"} {
+		program, err := os.ReadFile(path)
+		check(t, err)
+		check(t, os.WriteFile(filepath.Join(dir, filepath.Base(path)), program, 0o700))
+	}
+	check(t, os.WriteFile(dir+"/mysqld.my", []byte(`{"components": "file://component_keyring_file"}`), 0o400))
+	check(t, os.WriteFile(dir+"/component_keyring_file.cnf", fmt.Appendf(nil, `{"path": %q, "read_only": false}`, dir+"/keys"), 0o400))
+	t.Setenv("MYSQLD", dir+"/mysqld")
+	t.Setenv("LD_LIBRARY_PATH", lib)
+	r.restartServer("--plugin-dir="+dir, "--binlog-encryption", "--gtid-mode=OFF")
+	r.put("snapshot.mode=no_data")
+	r.awaitPosition()
+	r.awaitMark(r.mark())
+}
