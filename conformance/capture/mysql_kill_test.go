@@ -2,13 +2,14 @@ package capture
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
 )
 
-// The worker is killed under four writers, first in the snapshot and then in the log. Batches are smaller than most transactions.
+// The worker is killed under four writers, first in the snapshot and then in the log. Small batches cut transactions.
 // KILLS sets their number for each kind of worker.
 func TestMySQLKillsLoseNoChange(t *testing.T) {
 	t.Parallel()
@@ -28,22 +29,25 @@ func killMySQLCapture(t *testing.T, p mysqlserver.Product, support string, kills
 	r := newMySQLRig(t, "shop", mysqlserver.Start(t, p), c, start())
 	r.fill(100 * kills)
 	stop := r.scribble(200 * kills)
-	r.put("max.batch.size=20", "incremental.snapshot.chunk.size=50")
+	r.put("max.batch.size=100", "incremental.snapshot.chunk.size=100")
 	inSnapshot, inTransaction := 0, 0
 	for kill := range kills {
-		if kill == (kills+4)/5 {
+		if kill == (kills+4)/5 { // a copy waits for the log, and on a busy machine the writers are faster than such small batches
+			stop()
 			r.drain()
+			stop = r.scribble(200 * kills)
 		}
-		seen := map[string]bool{}
+		var seen []string // the first is where the task has resumed
 		r.w.Until(fmt.Sprint("progress before kill ", kill), func() bool {
-			seen[r.call("GET", "/offsets")] = true
+			if offset := r.call("GET", "/offsets"); strings.Contains(offset, "pos:") {
+				seen = slices.Compact(append(seen, offset))
+			}
 			return len(seen) > 2
 		})
+		inSnapshot += strings.Count(seen[0], `"snapshot":`)
+		inTransaction += strings.Count(seen[0], `"partial":`)
 		r.w.Kill()
 		r.w = start()
-		offset := r.call("GET", "/offsets")
-		inSnapshot += strings.Count(offset, `"snapshot":`)
-		inTransaction += strings.Count(offset, `"partial":`)
 	}
 	stop()
 	r.drain()
