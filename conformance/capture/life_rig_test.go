@@ -104,15 +104,16 @@ var scribbles = []string{
 
 // tally is what a consumer has met.
 type tally struct {
-	ops     map[string]int
-	misfits int // a read or an insertion of a row that it had, an update or a deletion of one that it lacked, or a repeated version
-	unread  int // the misfits that are the first record of their row
-	stale   int // an older version of a row after a newer one
+	ops      map[string]int
+	misfits  int // a read or an insertion of a row that it had, an update or a deletion of one that it lacked, or a repeated version
+	overlaps int // the misfits of a copy beside the log: a row's first record, or its first read with the version that it has
+	stale    int // an older version of a row after a newer one
 }
 
 // replay returns the version of each row that the records of a topic leave.
 func (c *cluster) replay(topic string) (map[string]int64, tally) {
-	rows, seen, sum := map[string]int64{}, map[string]bool{}, tally{ops: map[string]int{}}
+	seen, read := map[string]bool{}, map[string]bool{}
+	rows, sum := map[string]int64{}, tally{ops: map[string]int{}}
 	for _, record := range c.records(topic) {
 		if record.Value == nil || record.Topic != topic {
 			continue
@@ -133,12 +134,13 @@ func (c *cluster) replay(topic string) (map[string]int64, tally) {
 		v, had := rows[id]
 		if had != (change.Op == "u" || change.Op == "d") || had && v == change.After.V {
 			sum.misfits++
-			if !seen[id] {
-				sum.unread++
+			if !seen[id] || change.Op == "r" && !read[id] && v == change.After.V {
+				sum.overlaps++
 			}
 		}
 		rows[id] = change.After.V
 		seen[id] = true
+		read[id] = read[id] || change.Op == "r"
 		if change.Op == "d" {
 			delete(rows, id)
 		} else if change.After.V < v {

@@ -206,11 +206,11 @@ func (r *mysqlRig) mirrors(table string) tally {
 	return sum
 }
 
-// mirrorsOnce also checks that no change is repeated. A row that changes during a snapshot may lack its first record.
+// mirrorsOnce also checks that no change is repeated. A row that changes during a snapshot may lack its read, or have it later.
 func (r *mysqlRig) mirrorsOnce(table string) tally {
 	r.t.Helper()
 	sum := r.mirrors(table)
-	if sum.misfits > sum.unread || sum.stale > 0 {
+	if sum.misfits > sum.overlaps || sum.stale > 0 {
 		r.t.Errorf("the records of %s do not follow from each other: %+v", table, sum)
 	}
 	return sum
