@@ -59,7 +59,7 @@ func ModeOf(c connect.Config, name string) Mode {
 // OverrideOf returns the user's query for a table, or "".
 func OverrideOf(c connect.Config, table string) string {
 	for _, name := range Overrides.Get(c) {
-		if name == table || strings.ReplaceAll(name, `"`, "") == table {
+		if name == table || strings.ReplaceAll(name, `"`, "") == table || strings.ReplaceAll(name, "`", "") == table {
 			query, _ := c.Lookup(Overrides.Info().Name + "." + name)
 			return strings.TrimSpace(query)
 		}

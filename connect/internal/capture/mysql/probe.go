@@ -30,7 +30,7 @@ func (s *survey) refusals(ctx context.Context, c connect.Config) ([]connect.KeyE
 		return nil, err
 	}
 	all := capture.KeyErrors(hostname, slices.Concat(s.server.check(c, s.channels), []error{r.check(c, s.server), s.checkID(ctx, c)},
-		s.checkLists(c, r), s.checkTables(ctx, c, r))...)
+		s.checkLists(c, r), s.checkOverrides(c), s.checkTables(ctx, c, r))...)
 	if len(hosts(c)) > 1 {
 		for i := range all {
 			all[i].Err = fmt.Errorf("on %s, %w", s.host, all[i].Err)
@@ -76,6 +76,19 @@ func (s *survey) checkLists(c connect.Config, r rights) (all []error) {
 	}
 	for _, text := range s.losses() {
 		all = append(all, keyError(capture.RequiredTables, "%s", text))
+	}
+	return all
+}
+
+// checkOverrides refuses a name that misses its table by its case or its database, since the copy would have all rows.
+func (s *survey) checkOverrides(c connect.Config) (all []error) {
+	for _, written := range capture.Overrides.Get(c) {
+		name := withoutQuotes.Replace(written)
+		near := func(t relation) bool { return strings.EqualFold(name, t.String()) || strings.EqualFold(name, t.Name) }
+		at := slices.IndexFunc(s.tables, near)
+		if at >= 0 && !slices.ContainsFunc(s.tables, func(t relation) bool { return t.String() == name }) {
+			all = append(all, keyError(capture.Overrides, "the query for %q would not act; write the name as %s", written, s.tables[at]))
+		}
 	}
 	return all
 }

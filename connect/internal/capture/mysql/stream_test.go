@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
 )
 
@@ -225,6 +226,17 @@ func TestATableJoinsWhenTheUserMayFirstReadIt(t *testing.T) {
 		r := rights{grants: [][]string{{"GRANT " + step[0] + " TO `u`@`%`"}}}
 		if joined := fmt.Sprint(sure(s.adopt(lists{}, r.readable(), tables))); joined != step[1] {
 			t.Errorf("%s: %s have joined, want %s", step[0], joined, step[1])
+		}
+	}
+}
+
+func TestAnOverrideActsOrIsRefused(t *testing.T) {
+	const key = "snapshot.select.statement.overrides"
+	s := survey{tables: []relation{{"shop", "t"}}}
+	for name, want := range map[string]bool{"shop.t": true, "`shop`.`t`": true, "Shop.T": false, "t": false} {
+		c := benchConfig(key+"="+name, key+"."+name+"=SELECT 1")
+		if acts, refusals := capture.OverrideOf(c, "shop.t") != "", s.checkOverrides(c); acts != want || acts != (refusals == nil) {
+			t.Errorf("%s: acts: %t, refusals: %v", name, acts, refusals)
 		}
 	}
 }
