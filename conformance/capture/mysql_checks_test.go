@@ -57,9 +57,10 @@ func TestCaptureAddPrintsAllThatMySQLLacks(t *testing.T) {
 		}
 		t.Run(string(product), func(t *testing.T) {
 			s := startCheckedShop(t, product, "--binlog-row-metadata=MINIMAL", "--loose-gtid-mode=OFF", "--binlog-ignore-db=quiet")
+			s.Exec("CREATE USER capture IDENTIFIED BY 'other'") // for an unknown user MySQL draws a plugin, and the error varies
 			s.add("--tables orders", "Access denied")
 			s.Exec(`USE shop; CREATE TABLE items (id int PRIMARY KEY, o int, FOREIGN KEY (o) REFERENCES orders (id) ON DELETE CASCADE);
-				CREATE USER capture IDENTIFIED BY 'secret'; GRANT SELECT (id) ON items TO capture; SET GLOBAL binlog_format = MIXED`)
+				ALTER USER capture IDENTIFIED BY 'secret'; GRANT SELECT (id) ON items TO capture; SET GLOBAL binlog_format = MIXED`)
 			for line := range strings.Lines(s.add("--tables orders,items", "all columns of shop.items", "nothing was changed")) {
 				if strings.HasSuffix(line, ";\n") {
 					s.Exec(line)
