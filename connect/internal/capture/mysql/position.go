@@ -36,6 +36,8 @@ type state struct {
 	// Lists are nil in a position that Debezium or a user has written.
 	Lists  *lists  `json:"lists,omitempty"`
 	Doubts []doubt `json:"doubts,omitempty"`
+	// Readable has all that the user could read at some time since the last gap or change of the lists. The catalog hides other tables.
+	Readable readable `json:"readable,omitempty"`
 	// Initial is true until a snapshot of all tables is complete. Its jobs are those of Snapshot, and the log is read during them too.
 	Initial bool `json:"initial,omitempty"`
 	capture.Copies[relation]
@@ -47,7 +49,11 @@ type fileID struct {
 	Created uint32 `json:"created"`
 	Server  uint32 `json:"server"`
 	UUID    string `json:"uuid,omitempty"` // of the server that it was read from; MariaDB has none
+	// Interrupted says that the task has since found that server running without a complete log.
+	Interrupted bool `json:"interrupted,omitempty"`
 }
+
+func (f fileID) isOf(s server) bool { return f != fileID{} && f.Server == s.id && f.UUID == s.uuid }
 
 // partial counts rows, and not events, because a replica cuts a transaction into other events.
 type partial struct {

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -42,6 +43,7 @@ type stream struct {
 	config  connect.Config
 	mode    capture.Mode
 	server  server
+	rights  readable
 	limit   int // heldBytes
 
 	position                        // after the records, but for the open transaction; see offset
@@ -55,6 +57,8 @@ type stream struct {
 	horizon binlog.Position
 	// lastCommit is the time of the last new transaction of this session, in seconds, or 0.
 	lastCommit int64
+	// previous has the GTIDs before a file, until its first transaction shows whether gtid_mode was turned on during the session.
+	previous *binlog.GTIDSet
 
 	open      transaction
 	body      body
@@ -104,7 +108,7 @@ func newStream(c connect.Config, f *format, outside surroundings, at position) *
 
 // resumeAfter returns the GTIDs after which the dump must begin, or nil if it must begin at the position's place.
 //
-// By place MySQL needs no search, and also sends what it has logged while gtid_mode was off. The stream then passes over the
+// By place MySQL needs no search, and skips nothing that it has logged while gtid_mode was off. The stream then passes over the
 // transactions that it has. MariaDB's GTIDs cannot tell those, because their numbers need not rise.
 func (s *stream) resumeAfter() *binlog.GTIDSet {
 	if s.gtids == nil || !s.server.mariaDB && s.Log != (fileID{}) {
@@ -189,7 +193,7 @@ func (s *stream) start(e *binlog.Event) error {
 		return nil
 	}
 	if s.Log == (fileID{}) || e.At.Compare(s.at) > 0 {
-		s.at, s.Log = e.At, fileID{e.At.File, e.Time, e.ServerID, s.server.uuid}
+		s.at, s.Log = e.At, fileID{Name: e.At.File, Created: e.Time, Server: e.ServerID, UUID: s.server.uuid}
 	}
 	return s.pass(e)
 }
@@ -213,8 +217,11 @@ func (s *stream) pass(e *binlog.Event) error {
 		s.reach(e.At)
 		return nil
 	case binlog.PreviousGTIDs: // a change of gtid_mode begins a new file, so older files may have transactions without a GTID
-		if s.gtids == nil && s.server.gtids && e.At.Compare(startOf(s.horizon)) >= 0 {
-			s.gtids = new(e.Previous.Clone())
+		if s.gtids == nil && e.At.Compare(startOf(s.horizon)) >= 0 {
+			s.previous = new(e.Previous.Clone())
+		}
+		if s.gtids == nil && s.server.gtids {
+			s.gtids = s.previous
 		}
 	}
 	s.advance(endOf(e))
@@ -248,6 +255,8 @@ func (s *stream) begin(e *binlog.Event) {
 	}
 	switch {
 	case !s.server.mariaDB:
+		s.gtids = cmp.Or(s.gtids, s.previous)
+		s.previous = nil
 		t.known = s.gtids != nil && !e.GTID.IsZero() && s.gtids.Has(e.GTID)
 		if e.Kind == binlog.Begin && e.GTID.IsZero() {
 			s.gtids = nil
