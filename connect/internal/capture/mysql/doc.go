@@ -11,7 +11,7 @@
 //
 //	decide, without I/O   position.go  lists.go  stream.go  body.go  xa.go  change.go  ddl.go  window.go  gap.go  table.go  format.go
 //	run a task            task.go  failover.go  session.go  follow.go  surroundings.go  copy.go  copier.go  lookout.go
-//	talk to the server    dial.go  link.go  server.go  history.go  fence.go  catalog.go  reading.go
+//	talk to the server    dial.go  link.go  server.go  history.go  fence.go  fence_mariadb.go  catalog.go  reading.go
 //	talk to the user      config.go  probe.go  inspect.go  progress.go
 //
 // A gap is a part of the history whose rows the log cannot give. It fails the task, or has its tables copied if snapshot.mode says so.

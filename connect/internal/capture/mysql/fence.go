@@ -1,11 +1,8 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -26,15 +23,17 @@ type fence struct {
 	committed []string
 }
 
-// firstFence returns a fence that is as late as possible.
+// firstFence returns a point that is as late as possible, and is a fence or about to become one.
 func firstFence(ctx context.Context, k *mywire.Conn, s server) (f fence, err error) {
 	expression := "@@global.gtid_executed"
 	switch {
-	case capture.Planted("no-fence"):
+	case capture.Planted("no-fence") && !s.gtids:
 		f.at, err = logEnd(ctx, k, s)
 		return f, err
 	case s.mariaDB:
-		f.at, err = snapshotPlace(ctx, k)
+		var now commits
+		now, err = readCommits(ctx, k)
+		f.at = now.place
 		expression = gtidsBefore(f.at)
 	case s.gtids:
 		f.at, err = logEnd(ctx, k, s)
@@ -49,25 +48,7 @@ func firstFence(ctx context.Context, k *mywire.Conn, s server) (f fence, err err
 	return fence{at: f.at, gtids: &gtids}, err
 }
 
-// snapshotPlace returns a fence of MariaDB.
-func snapshotPlace(ctx context.Context, k *mywire.Conn) (binlog.Position, error) {
-	for _, sql := range []string{"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "START TRANSACTION WITH CONSISTENT SNAPSHOT"} {
-		if err := k.Exec(ctx, sql); err != nil {
-			return binlog.Position{}, err
-		}
-	}
-	rows, err := k.All(ctx, "SHOW STATUS LIKE 'binlog_snapshot_%'")
-	if err := cmp.Or(err, k.Exec(ctx, "COMMIT")); err != nil {
-		return binlog.Position{}, err
-	}
-	values := map[string]string{}
-	for _, row := range rows {
-		values[strings.ToLower(row[0])] = row[1]
-	}
-	return parsePlace(values["binlog_snapshot_file"], values["binlog_snapshot_position"])
-}
-
-// rotate returns a fence of MySQL without GTIDs. The server begins a new file only when all transactions of the old one are committed.
+// rotate is for MySQL without GTIDs. The server begins a new file only when the transactions of the old one are committed, except XA.
 func rotate(ctx context.Context, k *mywire.Conn, s server) (binlog.Position, error) {
 	if err := k.Exec(ctx, "FLUSH NO_WRITE_TO_BINLOG BINARY LOGS"); err != nil {
 		return binlog.Position{}, fmt.Errorf("without GTIDs a snapshot begins a new file of the log, which needs the right RELOAD: %w", err)
@@ -93,11 +74,7 @@ func (f fence) await(ctx context.Context, l *link) error {
 func (f fence) holds(ctx context.Context, k *mywire.Conn, s server) (bool, error) {
 	switch {
 	case s.mariaDB:
-		visible, err := snapshotPlace(ctx, k)
-		if err != nil || visible.Compare(f.at) < 0 {
-			return false, err
-		}
-		return true, f.awaitXA(ctx, k)
+		return f.holdsOnMariaDB(ctx, k, s)
 	case f.gtids != nil:
 		visible, err := selectGTIDs(ctx, k, "@@global.gtid_executed")
 		return err == nil && visible.Contains(*f.gtids), err
@@ -106,39 +83,29 @@ func (f fence) holds(ctx context.Context, k *mywire.Conn, s server) (bool, error
 	if err == nil && startOf(end).Compare(f.at) < 0 {
 		_, err = rotate(ctx, k, s)
 	}
-	return err == nil, err
-}
-
-// awaitXA is for MariaDB, whose snapshots pass an XA COMMIT just before its engine commits; a wait for a replica lies outside that
-// moment. XA RECOVER lists the transaction until then.
-func (f fence) awaitXA(ctx context.Context, k *mywire.Conn) error {
-	began := time.Now()
-	open, err := recoverXA(ctx, k)
-	for now := open; err == nil; now, err = recoverXA(ctx, k) {
-		open = slices.DeleteFunc(open, func(xid string) bool { return !slices.Contains(now, xid) || !f.awaits(xid, time.Since(began)) })
-		if len(open) == 0 {
-			break
-		}
-		_ = retry.Sleep(ctx, 10*time.Millisecond) // the query looks at ctx
+	if err != nil {
+		return false, err
 	}
-	return err
+	return committedXA(ctx, k)
 }
 
-// awaits reports whether a transaction that XA RECOVER lists may have its commit before the fence. One that the session has not met
-// may stay prepared for ever, and a commit of it would be older than the session, so the wait for it has a limit.
-func (f fence) awaits(xid string, waited time.Duration) bool {
-	if slices.ContainsFunc(f.prepared, func(p prepared) bool { return p.XID == xid }) {
-		return false
+// committedXA reports whether MySQL has completed each XA COMMIT in its log. Without GTIDs it shows only whether any commit is under
+// way, so a server that has run XA must have a moment without one.
+func committedXA(ctx context.Context, k *mywire.Conn) (bool, error) {
+	status, err := readStatus(ctx, k, "GLOBAL", "com_xa_start", "com_xa_commit", "ongoing_anonymous_transaction_count")
+	if err != nil || status["com_xa_start"] == "0" && status["com_xa_commit"] == "0" {
+		return err == nil, err
 	}
-	return slices.Contains(f.committed, xid) || waited < time.Second
+	owned, err := k.One(ctx, "SELECT @@global.gtid_owned") // the commits of a permissive gtid_mode
+	return err == nil && owned[0] == "" && status["ongoing_anonymous_transaction_count"] == "0", err
 }
 
-func recoverXA(ctx context.Context, k *mywire.Conn) (xids []string, err error) {
-	rows, err := k.Named(ctx, "XA RECOVER")
+// readStatus returns status variables by their names in lower case.
+func readStatus(ctx context.Context, k *mywire.Conn, scope string, names ...string) (map[string]string, error) {
+	rows, err := k.All(ctx, "SHOW "+scope+" STATUS WHERE Variable_name IN ('"+strings.Join(names, "', '")+"')")
+	values := map[string]string{}
 	for _, row := range rows {
-		length, _ := strconv.ParseUint(row["gtrid_length"], 10, 8)
-		cut := min(int(length), len(row["data"]))
-		xids = append(xids, fmt.Sprintf("X'%x',X'%x',%s", row["data"][:cut], row["data"][cut:], row["formatID"]))
+		values[strings.ToLower(row[0])] = row[1]
 	}
-	return xids, err
+	return values, err
 }

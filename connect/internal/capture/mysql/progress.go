@@ -73,7 +73,8 @@ func (s *session) progress() connect.Report {
 		r.Progress = append(r.Progress, fmt.Sprintf("The copy waits until the log is read up to %s.", c.held.mark))
 	case c.window != nil && len(c.chunks) == 0 && waited > slow:
 		r.Findings = append(r.Findings, fmt.Sprintf("The snapshot of %s has got no rows for %s: its query is slow, "+
-			"or the server has logged a transaction and does not commit it.", copied.Table, waited.Round(time.Second)))
+			"or the server has logged a transaction and does not commit it. A busy MySQL with XA transactions needs gtid_mode=ON.",
+			copied.Table, waited.Round(time.Second)))
 	}
 	if s.beatTrouble != "" {
 		r.Findings = append(r.Findings, s.beatTrouble)
