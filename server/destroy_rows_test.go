@@ -111,7 +111,7 @@ var destructions = map[string]destruction{
 	"commitlog.Trim":              {storedStart, "segments of a log that was set aside, below the start of the replica's log"},
 	"logdir.Log.saveSlice":        {noRecords, "a file in a new directory"},
 	"logdir.journal.open":         {anotherCopy, "the start has written the journal into the logs, and synced them"},
-	"logdir.removeJournal":        {absence, "logs that were found have its bytes; the others have a kept file, unless the disk is full"},
+	"logdir.removeJournal":        {anotherCopy, "logs that were found have its bytes; the others have a kept file"},
 	"logdir.replay.writeKept":     {anotherCopy, "the journal still has the entries"},
 	"logdir.journal.dropKept":     {metadataRecord, "the replica has ended; or its log is back, and has the bytes"},
 	"logdir.journal.free":         {anotherCopy, "the logs of these runs are synced"},

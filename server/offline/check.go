@@ -1,6 +1,7 @@
 package offline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -77,7 +78,7 @@ func Check(ctx context.Context, paths []string, o CheckOptions, found func(Check
 		}
 		found(c.log(l))
 	}
-	for _, f := range c.journals {
+	for _, f := range c.ofDirs {
 		found(Checked{Dir: f.Path, Findings: []Finding{f}})
 	}
 	for _, dir := range c.missing {
@@ -97,7 +98,7 @@ type checking struct {
 	floors   map[string]floors // by log directory
 	logs     []string
 	missing  []string
-	journals []Finding
+	ofDirs   []Finding // about a whole log directory
 	progress Progress
 	before   int64 // bytes of the logs that were checked
 }
@@ -113,19 +114,22 @@ type floors struct {
 
 	starts         map[kafka.TopicPartition]int64
 	startsComplete bool // as logdir.ReadStarts
+	clean          bool // the node stopped cleanly
 }
 
 // of returns how far a log was durable, in its files or in the journal.
 func (f floors) of(log kafka.TopicIDPartition) int64 { return max(f.byID[log], f.journaled[log]) }
 
 // readFloors reads how far the logs of a directory are known to have been on the disk. What cannot be read is left out, as
-// it is by a start of the node.
-func (c *checking) readFloors(logDir string, journal logdir.JournalState) {
+// it is by a start of the node. Unreadable log starts are an error.
+func (c *checking) readFloors(logDir string, journal logdir.JournalState) (err error) {
 	f := floors{journaled: journal.Ends, completes: journal.Completes, contradicted: journal.Contradicted}
 	f.byID, _ = logdir.ReadFloors(c.o.FS, logDir)
 	f.byName, _ = logdir.ReadRecoveryPoints(c.o.FS, logDir)
-	f.starts, f.startsComplete, _ = logdir.ReadStarts(c.o.FS, logDir)
+	f.starts, f.startsComplete, err = logdir.ReadStarts(c.o.FS, logDir)
+	_, f.clean, _ = commitlog.ReadCleanShutdown(c.o.FS, logDir)
 	c.floors[logDir] = f
+	return err
 }
 
 // floor is how far a log is known to have been on the disk: 0 when nothing says so. While the journal holds the end of the log, only
@@ -215,10 +219,12 @@ func (c *checking) add(dir, logDir string) error {
 		if err != nil {
 			return err
 		}
-		c.readFloors(logDir, journal)
+		if err := c.readFloors(logDir, journal); err != nil {
+			c.ofDirs = append(c.ofDirs, Finding{commitlog.Damaged.String(), logDir, -1, -1, err.Error()})
+		}
 		maps.Copy(c.lacks, journal.Lacks)
 		if journal.BadFrames > 0 {
-			c.journals = append(c.journals, Finding{commitlog.Damaged.String(), logDir, -1, -1, badFrames(logDir, journal.BadFrames)})
+			c.ofDirs = append(c.ofDirs, Finding{commitlog.Damaged.String(), logDir, -1, -1, badFrames(logDir, journal.BadFrames)})
 		}
 	}
 	entries, err := c.o.FS.ReadDir(dir)
@@ -262,10 +268,28 @@ func (c *checking) options(dir string, tp kafka.TopicPartition) commitlog.CheckO
 	return o
 }
 
+// verify is commitlog.Check, and adds a loss that only the files of the log directory reveal.
+func (c *checking) verify(dir string, tp kafka.TopicPartition) commitlog.Report {
+	o := c.options(dir, tp)
+	r := commitlog.Check(c.o.FS, dir, o)
+	if r.Err != nil || slices.ContainsFunc(r.Findings, func(f commitlog.Finding) bool { return f.Severity == commitlog.Damaged }) {
+		return r
+	}
+	f := c.floors[path.Dir(dir)]
+	id, _ := commitlog.ReadPartitionMetadata(c.o.FS, dir)
+	end := max(o.Floor, f.of(kafka.TopicIDPartition{TopicID: cmp.Or(id, o.TopicID), Partition: tp.Partition}))
+	if from, lacks := f.firstLost(&r, o, commitlog.Offsets{From: f.starts[tp], To: end}); lacks {
+		r.Findings = append(r.Findings, commitlog.Finding{
+			Severity: commitlog.Damaged, Position: -1, Offset: from, Problem: "records from here on were on the disk, and are missing",
+		})
+	}
+	return r
+}
+
 // log verifies one log.
 func (c *checking) log(dir string) Checked {
 	tp, _ := commitlog.ParseDirName(path.Base(dir))
-	r := commitlog.Check(c.o.FS, dir, c.options(dir, tp))
+	r := c.verify(dir, tp)
 	checked := Checked{Dir: dir, Segments: r.Segments, Batches: r.Batches, Records: r.Records, Bytes: r.Bytes, StartsAt: r.StartOffset, EndsAt: r.EndOffset, CannotSay: r.Err}
 	for _, f := range r.Findings {
 		checked.Findings = append(checked.Findings, Finding{f.Severity.String(), path.Join(dir, f.File), f.Position, f.Offset, f.Problem})

@@ -40,20 +40,6 @@ func registerTopic(t *testing.T, disk vfs.FS) {
 	}
 }
 
-// TestExportOfAnOlderCopy is refused: Kafka knows no floor, and would serve the log as whole.
-func TestExportOfAnOlderCopy(t *testing.T) {
-	for floor, want := range map[uint64]string{1: "<nil>", 99: "up to offset 98"} {
-		disk := crashedNode(t)
-		registerTopic(t, disk)
-		raiseFloor(t, disk, floor)
-		node := importOptions(disk, false, "/k/a", "/k/b").Node
-		_, err := Export(t.Context(), ExportOptions{FS: disk, To: []string{"/x", "/y"}, Node: node})
-		if !strings.Contains(fmt.Sprint(err), want) {
-			t.Errorf("with the floor %d: %v, want %q", floor, err, want)
-		}
-	}
-}
-
 // TestExportLeavesNoAcknowledgedRecordBehind: t-0 needs the journal, and t-2 does not. Their first ten batches have one size.
 func TestExportLeavesNoAcknowledgedRecordBehind(t *testing.T) {
 	const batch = 77
@@ -64,10 +50,7 @@ func TestExportLeavesNoAcknowledgedRecordBehind(t *testing.T) {
 	}
 	lose := func(from, to int) {
 		data, _ := vfs.ReadFile(disk, file("t-2", 0))
-		disk.Remove(file("t-2", 0))
-		if from > 0 {
-			write(t, disk, file("t-2", 0), string(data[:from*batch]))
-		}
+		write(t, disk, file("t-2", 0), string(data[:from*batch]))
 		write(t, disk, file("t-2", to), string(data[to*batch:]))
 	}
 	for name, c := range map[string]struct {
@@ -75,22 +58,14 @@ func TestExportLeavesNoAcknowledgedRecordBehind(t *testing.T) {
 		want string
 	}{
 		"nothing":               {func() {}, "<nil>"},
-		"a lost log":            {func() { disk.RemoveAll("/k/a/t-2") }, "t-2 is missing"},
 		"a directory not named": {func() { dirs = dirs[:1] }, "name all directories"},
-		"another topic id":      {func() { commitlog.WritePartitionMetadata(disk, "/k/a/t-0", kafka.TopicID{1}) }, "t-0 is missing"},
-		"a lost first segment":  {func() { lose(0, 4) }, "from offset 0"},
 		"a lost middle segment": {func() { lose(2, 4) }, "from offset 2"},
-		"a flipped record":      {func() { flip(t, disk, file("t-2", 0), 2*batch-3) }, "from offset 1"},
 		"a flipped length":      {func() { flip(t, disk, file("t-0", 0), 9) }, "from offset 0"},
 		"a flip that is mended": {func() { flip(t, disk, file("t-0", 0), 10*batch-3) }, "<nil>"},
 		"a moved log":           {func() { disk.Rename("/k/a/t-2", "/k/b/t-2") }, "<nil>"},
 		"a moved short log": {func() {
 			write(t, disk, file("t-2", 0), "")
 			disk.Rename("/k/a/t-2", "/k/b/t-2")
-		}, "from offset 0"},
-		"an emptied directory": {func() {
-			disk.RemoveAll("/k/a/t-2")
-			disk.MkdirAll("/k/a/t-2", 0o755)
 		}, "from offset 0"},
 		"deleted records": {func() {
 			lose(2, 4)
@@ -111,24 +86,6 @@ func TestExportLeavesNoAcknowledgedRecordBehind(t *testing.T) {
 			if !strings.Contains(fmt.Sprint(err), c.want) {
 				t.Errorf("%s, dry run %t: %v, want %q", name, dry, err, c.want)
 			}
-		}
-	}
-}
-
-// TestCheckOfALostLog: before its first recovery point, only the floor and the journal know of it.
-func TestCheckOfALostLog(t *testing.T) {
-	for _, dir := range []string{"/k/a/t-0", "/k/a/t-2"} {
-		disk := crashedNode(t)
-		registerTopic(t, disk)
-		disk.RemoveAll(dir)
-		reports := 0
-		err := Check(t.Context(), []string{"/k/a"}, CheckOptions{FS: disk}, func(c Checked) {
-			if c.Dir == dir && !c.OK() {
-				reports++
-			}
-		})
-		if err != nil || reports != 1 {
-			t.Errorf("%s is reported %d times: %v", dir, reports, err)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -199,6 +200,12 @@ func (i *importer) plan() (err error) {
 	}
 	if err := errors.Join(n.check(), n.twice(), n.tiered(), n.withoutJournals(i.o.FS)); err != nil {
 		return err
+	}
+	// The floors of a Millrace node stay behind. An interrupted move has checked them before it began.
+	if i.resumed == nil && slices.ContainsFunc(i.o.From, func(dir string) bool { return logdir.HasFloor(i.o.FS, dir) }) {
+		if err := n.whole(i.transfer.ctx, i.o.FS); err != nil {
+			return err
+		}
 	}
 	i.landings = n.lay(i.o.Node.logDirs(), i.o.Node.metadataDir())
 	return i.room()

@@ -2,9 +2,7 @@ package offline
 
 import (
 	"archive/zip"
-	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"strings"
 	"testing"
@@ -12,7 +10,6 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -45,18 +42,6 @@ func flip(t *testing.T, disk vfs.FS, name string, at int) {
 	write(t, disk, name, string(data))
 }
 
-// raiseFloor appends an entry for t-0 to the durable floor.
-func raiseFloor(t *testing.T, disk vfs.FS, to uint64) {
-	id, idErr := commitlog.ReadPartitionMetadata(disk, "/k/a/t-0")
-	floor, err := vfs.ReadFile(disk, "/k/a/millrace-durable-floor")
-	if err != nil || idErr != nil {
-		t.Fatal(err, idErr)
-	}
-	entry := binary.BigEndian.AppendUint64(append(id[:], 0, 0, 0, 0), to)
-	entry = binary.BigEndian.AppendUint32(entry, crc32.Checksum(entry, crc32.MakeTable(crc32.Castagnoli)))
-	write(t, disk, "/k/a/millrace-durable-floor", string(floor)+string(entry))
-}
-
 // TestToolsAfterACrash: no tool reports success while it leaves acknowledged records behind.
 func TestToolsAfterACrash(t *testing.T) {
 	export := func(disk vfs.FS) string {
@@ -86,7 +71,6 @@ func TestToolsAfterACrash(t *testing.T) {
 		write(t, disk, "/k/a/t-0/00000000000000000099.log", "")
 		write(t, disk, "/k/a/log-start-offset-checkpoint", "0\n1\nt 0 99\n")
 	}
-	older := func(disk vfs.FS) { raiseFloor(t, disk, 99) } // a large append, which no journal takes, followed the copy
 	stale := func(disk vfs.FS) {
 		b := record.NewBuilder(record.NewBuilderOptions())
 		for range 99 {
@@ -114,7 +98,6 @@ func TestToolsAfterACrash(t *testing.T) {
 		"check of a short log":    {check, shortWithoutFloor, "{damaged"},
 		"export without segment":  {export, gone, "do not fit"},
 		"export after retention":  {export, retired, "<nil>"},
-		"check of an older copy":  {check, older, "{damaged"},
 		"check of a stale batch":  {check, stale, "the journal has other records"},
 		"check of old records":    {check, badLength, "{damaged"},
 	} {

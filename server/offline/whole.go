@@ -3,7 +3,9 @@ package offline
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 
 	"github.com/millrace-io/millrace/kafka"
@@ -23,7 +25,9 @@ func (s *stopped) whole(ctx context.Context, fsys vfs.FS) error {
 		if err != nil {
 			return err
 		}
-		c.readFloors(d.path, journal)
+		if err := c.readFloors(d.path, journal); err != nil {
+			return err
+		}
 		for _, name := range d.logs {
 			dirs[name] = path.Join(d.path, name)
 		}
@@ -50,7 +54,7 @@ func (s *stopped) wholeReplica(c *checking, t *metadata.Topic, tp kafka.TopicPar
 		durable.To = max(durable.To, f.byName[tp], f.of(kafka.TopicIDPartition{TopicID: t.ID, Partition: tp.Partition}))
 	}
 	if dir != "" {
-		if id, err := commitlog.ReadPartitionMetadata(c.o.FS, dir); err != nil || id == t.ID {
+		if id, err := commitlog.ReadPartitionMetadata(c.o.FS, dir); errors.Is(err, fs.ErrNotExist) || id == t.ID {
 			return c.has(dir, tp, durable)
 		}
 	}
@@ -63,25 +67,38 @@ func (s *stopped) wholeReplica(c *checking, t *metadata.Topic, tp kafka.TopicPar
 
 // has returns an error if a log lacks some of these offsets, and the journal does not complete it.
 func (c *checking) has(dir string, tp kafka.TopicPartition, durable commitlog.Offsets) error {
-	o, f := c.options(dir, tp), c.floors[path.Dir(dir)]
+	o := c.options(dir, tp)
 	r := commitlog.Check(c.o.FS, dir, o)
 	if r.Err != nil {
 		return fmt.Errorf("check %s: %w", dir, r.Err)
 	}
+	if from, lacks := c.floors[path.Dir(dir)].firstLost(&r, o, durable); lacks {
+		return fmt.Errorf("%s lacks records from offset %d on, and was on the disk up to offset %d; start the node, and stop it "+
+			"cleanly; if they stay missing, restore the log from a copy, or delete them or the topic", dir, from, durable.To-1)
+	}
+	return nil
+}
+
+// firstLost returns the first of the durable offsets that a start would not get from a log's files and the journal.
+func (f floors) firstLost(r *commitlog.Report, o commitlog.CheckOptions, durable commitlog.Offsets) (offset int64, found bool) {
 	lost, inFiles := r.Lost, durable.To
 	if f.startsComplete && !o.Compacted && o.CompactedTo <= durable.From {
 		lost = append(lost, commitlog.Offsets{To: r.StartOffset})
 	}
-	if journaled := f.completes[tp]; journaled.To >= durable.To {
+	if journaled := f.completes[r.Partition]; journaled.To >= durable.To {
 		inFiles = journaled.From
 	} else {
 		lost = append(lost, commitlog.Offsets{From: r.EndOffset, To: durable.To})
 	}
 	for _, offsets := range lost {
 		if from := max(offsets.From, durable.From); from < min(offsets.To, inFiles) {
-			return fmt.Errorf("%s lacks records from offset %d on, and was on the disk up to offset %d; start the node, and stop it "+
-				"cleanly; if they stay missing, restore the log from a copy, or delete them or the topic", dir, from, durable.To-1)
+			return from, true
 		}
 	}
-	return nil
+	for _, bad := range r.Findings { // recovery stops at a bad batch among deleted records too
+		if !f.clean && bad.Severity != commitlog.Rebuilt && bad.Position >= 0 && bad.Offset < min(durable.From, inFiles) {
+			return durable.From, true
+		}
+	}
+	return 0, false
 }

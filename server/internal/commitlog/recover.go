@@ -155,6 +155,10 @@ func (l *Log) rewarm() (*hot, error) {
 	if err != nil {
 		return nil, ioError(fmt.Errorf("%s: %w", l.tp, err))
 	}
+	if id, err := ReadPartitionMetadata(l.fs(), l.Dir()); err == nil && !l.topicID.IsZero() && id != l.topicID {
+		cause := fmt.Errorf("the log belongs to topic id %s, not to %s", id, l.topicID)
+		return nil, &Damage{Partition: l.tp, From: l.start.Load(), To: end, File: l.path(PartitionMetadataFile), Cause: cause}
+	}
 	h := &hot{between: -1, producers: l.newProducers(), dirSeq: 1, dirSynced: 1}
 	if end == 0 { // it may never have been synced
 		h.created, h.dirSynced = true, 0

@@ -20,6 +20,7 @@ func (l *Log) readEpochs(h *hot, s scope) (file []EpochEntry, err error) {
 	}
 	if err != nil {
 		l.logger.Warn("the epoch file cannot be read and is made anew from the batches", "partition", l.tp, "err", err)
+		entries = nil
 	}
 	h.epochs = epochs{entries: entries, changed: err != nil, saved: -1}
 	h.epochs.truncateEnd(s.believed())

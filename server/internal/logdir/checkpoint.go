@@ -363,7 +363,7 @@ func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64,
 	for _, l := range also {
 		list(l)
 	}
-	err := d.WithReserve(func() error { return commitlog.WriteCheckpoint(d.fs, d.File(c.name), entries) })
+	err := d.writeCheckpoint(c.name, entries)
 	if err != nil {
 		for tp := range gone {
 			c.stillGone(tp)
@@ -412,14 +412,21 @@ func (d *Dir) saveFoundStarts(found map[kafka.TopicPartition]*Log, recorded map[
 		}
 	}
 	for tp, start := range recorded {
-		if _, there := found[tp]; !there {
+		if _, there := found[tp]; !there && !d.fromManifest {
 			entries = append(entries, commitlog.CheckpointEntry{Partition: tp, Offset: start})
 		}
 	}
-	if same {
+	if same && len(entries) >= len(recorded) {
 		return nil
 	}
-	return d.WithReserve(func() error { return commitlog.WriteCheckpoint(d.fs, d.File(startOffsetFile), entries) })
+	return d.writeCheckpoint(startOffsetFile, entries)
+}
+
+func (d *Dir) writeCheckpoint(name string, entries []commitlog.CheckpointEntry) error {
+	if name == startOffsetFile { // a wrong digit would delete records
+		entries = commitlog.WithChecksum(entries)
+	}
+	return d.WithReserve(func() error { return commitlog.WriteCheckpoint(d.fs, d.File(name), entries) })
 }
 
 func readOffsets(fsys vfs.FS, name string) (map[kafka.TopicPartition]int64, error) {

@@ -104,6 +104,8 @@ type Dir struct {
 	room    room
 	copies  copies
 
+	floorQueue floorQueue
+
 	// The checkpoint files. The first change after a save arms the timer of the next one, so an idle directory has no timer.
 	highs, points, starts checkpoint
 	cleaned               cleaned

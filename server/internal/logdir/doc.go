@@ -25,12 +25,11 @@
 //  2. It writes floor entries for the logs that it synced directly.
 //  3. It notifies the owners, which move their watermarks and answer requests.
 //
-// The logs that the journal took need no floor entry, so their owners are notified as soon as it is synced. The next round begins when
-// all syncs have ended.
+// The logs that the journal took get their floor entries from a timer (floor_journaled.go), so their owners are notified as soon as it is
+// synced. The next round begins when all syncs have ended.
 //
-// So acknowledged data is always synced, in its log or in the journal. For data in the journal, the journal is the floor. For other
-// data, the floor entry is in the page cache, and reaches the disk with the next round or after 50 ms. A start writes the journal
-// into the logs and syncs them before it opens them.
+// So acknowledged data is always synced, in its log or in the journal. Its floor entry reaches the disk within 50 ms. Until then the
+// entry is in the page cache, or the journal is the floor. A start writes the journal into the logs and syncs them before it opens them.
 //
 //   - The process is killed. The page cache survives, so the floors are complete, and so are the logs together with the journal. What
 //     a log had buffered beyond that was not acknowledged. A bad batch above the floor was never acknowledged in class disk, and is cut.
@@ -51,17 +50,33 @@
 //   - Files of a log are removed. While the node runs, the next round, drain, checkpoint, append or retention pass notices that the
 //     active segment is gone, and takes only that log offline, since the disk works. After an unclean stop, a log with a floor and no
 //     directory is offline instead of empty, and reads of a hole between segments are refused.
-//   - The power fails, and a bit also flips in what the last 50 ms acknowledged. Without its floor entry the flip looks like a torn
-//     tail. One node alone cannot distinguish the two.
 //
 // A failed sync is final, because the kernel may have dropped any dirty page. The directory stays offline until the node restarts.
 //
 // Before the files of a log are truncated or replaced, Settle invalidates what the journal and the floor say about them (settle.go).
 // Remove does the same for a deleted replica, so that it can come back under the same id.
 //
+// # One fault
+//
+// After any stop, one file or directory may be flipped, lost, cut short, stale, or swapped for another of its kind. A start, an export,
+// an import and a check then give all acknowledged records or report damage. A second start says the same, and no start destroys
+// records. TestOneFault requires this of everything that it finds on the disk, with these exceptions:
+//
+//   - The last 50 ms. Without their floor entry, harmed records look like a torn tail. That takes a power cut, or a crash and harm to
+//     the journal. The time grows by 50 ms for each 256 logs that use the journal at once.
+//   - A used journal. A start deletes the journal. It reports what a harmed one lacked, and a good copy that comes later may not help.
+//   - Foreign batches. A batch does not name its log. Intact batches of another partition, or from before a truncation, pass if they
+//     reach the floor and neither the journal nor the epochs contradict them. If they make the log longer they may raise its floor, and a
+//     check misses what a start from the manifest refuses.
+//   - Older starts. If log-start-offset-checkpoint is lost or stale, deleted records may come back. A stale one may also give a log
+//     the start of an earlier log of its name.
+//   - Wrong epochs. A start may refuse a log for a wrong epoch file, which a check does not count as damage.
+//   - Unread files. A start from the manifest reads few files, so only a later recovery may refuse a harmed one.
+//
 // # Files
 //
-// Apache Kafka's own are .lock, meta.properties, the checkpoints and .kafka_cleanshutdown. Kafka ignores ours:
+// Apache Kafka's own are .lock, meta.properties, the checkpoints and .kafka_cleanshutdown. The last entry of
+// log-start-offset-checkpoint is our checksum. Kafka ignores our files:
 //
 //	millrace-durable-floor     how far each log was flushed (floor.go)
 //	millrace-journal.0 and .1  small appends; they exist while the node runs (journal.go)

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"syscall"
 	"testing"
 	"testing/synctest"
@@ -214,4 +215,25 @@ func TestAFlippedBitInTheHeaderOfTheFloor(t *testing.T) {
 		floors, _, err := parseFloors(data)
 		check(t, fmt.Sprint("bit ", bit), fmt.Sprint(floors[kafka.TopicIDPartition{TopicID: idT}], err), "7 <nil>")
 	}
+}
+
+// TestFloorsOfManyJournaledLogs come at a bounded rate.
+func TestFloorsOfManyJournaledLogs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const logs = floorsAtOnce + 3
+		mem := vfs.NewMem()
+		n := newNode(t, mem, nil)
+		defer n.close()
+		n.host("t", idT, logs)
+		n.appendAll(logs, "synced with the new files")
+		n.appendAll(logs, "journaled")
+		for _, want := range []int{0, floorsAtOnce, logs} {
+			synctest.Wait()
+			floors, err := ReadFloors(mem.CrashClone(vfs.CrashOptions{}), "d1")
+			check(t, "read", err, nil)
+			maps.DeleteFunc(floors, func(_ kafka.TopicIDPartition, floor int64) bool { return floor < 2 })
+			check(t, "logs with a floor", len(floors), want)
+			time.Sleep(floorSyncDelay)
+		}
+	})
 }

@@ -103,15 +103,19 @@ func TestALogThatIsAwayIsGivenUp(t *testing.T) {
 	})
 }
 
-// TestALogThatIsAwayOnAFullDisk: it may have been deleted to make space, and the other logs must start.
+// TestALogThatIsAwayOnAFullDisk: the start is refused, since only the journal has the tail.
 func TestALogThatIsAwayOnAFullDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		fail := vfs.NewFail(killedWithALogAway(t, rounds(3)))
+		disk := killedWithALogAway(t, rounds(3))
+		fail := vfs.NewFail(disk)
 		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: "millrace-journal.*", Err: syscall.ENOSPC})
-		n := newNode(t, fail, nil)
+		n, err := loadNode(t, fail, nil)
+		check(t, "refused", isFull(err), true)
+		n.close()
+		check(t, "put back", disk.Rename("d1/away", "d1/t-0"), nil)
+		n = newNode(t, disk, nil)
 		defer n.close()
 		n.host("t", idT, 2)
-		check(t, "records of the other", len(n.values(1)), 3)
-		check(t, "logged", strings.Contains(n.logs.String(), "no space to keep"), true)
+		n.wantAll(2, rounds(3)...)
 	})
 }

@@ -65,8 +65,6 @@ type journal struct {
 	kept   map[string]bool // the names of the kept files (journal_kept.go)
 	limit  int64           // the usual size of a half: journalHalf, except in tests
 	most   int64           // journalHalfMax, except in tests
-	// contradicted is true if the start found a log that only the journal shows to be damaged. Its entries must be kept.
-	contradicted atomic.Bool
 	// frames counts what was written, for tests.
 	frames atomic.Int64
 }
@@ -274,11 +272,7 @@ func (j *journal) free(h *half) {
 
 // syncJournaled makes the logs and their floors durable, so that they no longer depend on the journal.
 func (d *Dir) syncJournaled(parts []*Log) error {
-	floors := make([]int64, len(parts))
-	for i, l := range parts {
-		// What is flushed now lies in the file or in the journal, and the sync that follows covers both.
-		floors[i] = l.log.Flushed()
-	}
+	floors := flushedOffsets(parts) // what is flushed now lies in the file or in the journal, and the sync that follows covers both
 	errs := d.syncFiles(parts, func() {})
 	notices := d.host.Notices()
 	defer notices.Deliver()
@@ -291,18 +285,7 @@ func (d *Dir) syncJournaled(parts []*Log) error {
 			return err
 		}
 	}
-	err := d.floor.append(func(b []byte) []byte {
-		for i, l := range parts {
-			if !l.Removed() {
-				b = d.floor.appendOf(b, l, floors[i])
-			}
-		}
-		return b
-	})
-	if err != nil {
-		return err
-	}
-	return d.floor.sync()
+	return d.saveFloors(parts, floors)
 }
 
 // syncFiles syncs what only the journal has of the logs, a few at a time, and returns the error of each.

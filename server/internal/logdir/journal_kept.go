@@ -79,8 +79,8 @@ func (j *journal) keepMissing() error {
 	floors := map[kafka.TopicIDPartition]int64{}
 	maps.Copy(floors, d.missing)
 	maps.Copy(floors, d.unopened)
-	if err := d.WithReserve(func() error { return j.writeAllKept(floors) }); isFull(err) && !j.contradicted.Load() {
-		d.log.Error("the disk has no space to keep the last records of logs that are missing or damaged", "dir", d.Path, "err", err)
+	if err := d.WithReserve(func() error { return j.writeAllKept(floors) }); isFull(err) {
+		return fmt.Errorf("no space to keep the last records of missing or damaged logs; free some space and start again: %w", err)
 	} else if err != nil {
 		return err
 	}

@@ -87,11 +87,7 @@ func (d *Dir) load(ctx context.Context, p *progress) (map[kafka.TopicPartition]*
 	// The new floor has the logs that were found, and those that are missing. Logs without an id would share one entry, and get none.
 	err = d.WithReserve(func() error {
 		return floor.rewrite(func(b []byte) []byte {
-			for tp, l := range found {
-				if l.log != nil && l.log.Flushed() > l.log.StartOffset() && !l.id.IsZero() {
-					b = appendFloor(b, l.id, tp.Partition, l.log.Flushed())
-				}
-			}
+			b = appendFound(b, found, floors)
 			for log, floor := range d.missing {
 				b = appendFloor(b, log.TopicID, log.Partition, floor)
 			}
@@ -111,6 +107,24 @@ func (d *Dir) load(ctx context.Context, p *progress) (map[kafka.TopicPartition]*
 	floor.withReserve = d.WithReserve
 	d.floor = floor
 	return found, nil
+}
+
+// appendFound appends the floors of the open logs. If two have the same id, one is wrong about it, and the floor stays as it was.
+func appendFound(b []byte, found map[kafka.TopicPartition]*Log, before map[kafka.TopicIDPartition]int64) []byte {
+	holders := make(map[kafka.TopicIDPartition]int, len(found))
+	for _, l := range found {
+		holders[l.key()]++
+	}
+	for tp, l := range found {
+		switch {
+		case l.log == nil, l.id.IsZero():
+		case holders[l.key()] > 1:
+			b = appendFloor(b, l.id, tp.Partition, before[l.key()])
+		case l.log.Flushed() > l.log.StartOffset():
+			b = appendFloor(b, l.id, tp.Partition, l.log.Flushed())
+		}
+	}
+	return b
 }
 
 // noteMissing records the logs that have a floor and no directory. A start from a manifest does not look for them: such a log is found
@@ -165,8 +179,8 @@ func (d *Dir) openLogs(ctx context.Context, floors map[kafka.TopicIDPartition]in
 	}
 	if entries != nil {
 		d.fromManifest = true
-		found, starts = d.openCold(entries, highs, p)
-		return found, starts, nil
+		starts, _ = readOffsets(d.fs, d.File(startOffsetFile)) // saveFoundStarts corrects them from the manifest
+		return d.openCold(entries, highs, p), starts, nil
 	}
 	journal := &replay{}
 	if !d.clean {
@@ -269,7 +283,10 @@ func (d *Dir) openEach(ctx context.Context, n noted, p *progress) (map[kafka.Top
 		defer mu.Unlock()
 		found[tp] = l
 		if l.log == nil {
-			d.noteUnopened(l.key(), max(n.floors[l.key()], n.points[tp]))
+			d.noteUnopened(l.key(), n.floors[l.key()])
+			if point, known := n.points[tp]; known { // it has no checksum, so it must not become the floor
+				d.points.keep(tp, point)
+			}
 			if start, known := n.starts[tp]; known {
 				d.starts.keep(tp, start)
 			}
@@ -304,21 +321,18 @@ func flushOne(l *commitlog.Log) error {
 }
 
 // openCold makes the logs of a manifest, touching none of their files.
-func (d *Dir) openCold(entries []manifestEntry, highs map[kafka.TopicPartition]int64, p *progress) (found map[kafka.TopicPartition]*Log, starts map[kafka.TopicPartition]int64) {
+func (d *Dir) openCold(entries []manifestEntry, highs map[kafka.TopicPartition]int64, p *progress) map[kafka.TopicPartition]*Log {
 	p.found(len(entries))
-	found, starts = make(map[kafka.TopicPartition]*Log, len(entries)), map[kafka.TopicPartition]int64{}
+	found := make(map[kafka.TopicPartition]*Log, len(entries))
 	for i := range entries {
 		e := &entries[i]
 		tp := e.partition
 		log := commitlog.OpenCold(d.options(tp, e.id), e.summary)
 		found[tp] = &Log{dir: d, name: tp, id: e.id, log: log, savedHigh: highs[tp]}
-		if start := e.summary.StartOffset; start > 0 {
-			starts[tp] = start
-		}
 	}
 	p.done.Add(int64(len(entries)))
 	p.tell()
-	return found, starts
+	return found
 }
 
 // options returns the options for a log in this directory.
@@ -354,9 +368,6 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n noted) (*Log, error) {
 			l.log, err = commitlog.Open(o, time.Now())
 			return err
 		})
-	}
-	if errors.Is(err, errContradicted) {
-		d.journal.contradicted.Store(true)
 	}
 	switch {
 	case err == nil:

@@ -43,6 +43,8 @@ type Log struct {
 	removed   atomic.Bool
 	// dirty is true while the log is on the list for the next round.
 	dirty atomic.Bool
+	// floorQueued is true while the log waits for a floor entry (floor_journaled.go).
+	floorQueued atomic.Bool
 	// cached is true while the floor marks the log as having records that were acknowledged from the page cache (tail.go).
 	cached atomic.Bool
 	// touched is set by Touch and cleared by CoolIfIdle. usedSincePoints is set by a flush and cleared by Checkpoint.

@@ -68,6 +68,15 @@ func testConfig() Config {
 // newNode loads the directory d1.
 func newNode(t testing.TB, fsys vfs.FS, change func(*Options)) *node {
 	t.Helper()
+	n, err := loadNode(t, fsys, change)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return n
+}
+
+// loadNode is newNode for a start that may be refused.
+func loadNode(t testing.TB, fsys vfs.FS, change func(*Options)) (*node, error) {
 	n := &node{t: t, logs: &lockedBuffer{}, topics: map[string][]*testReplica{}}
 	o := Options{
 		Path: "d1", Handles: segment.NewHandles(fsys, 1024), Host: n, Log: slog.New(slog.NewTextHandler(n.logs, nil)), Budget: budget.New(16 << 20),
@@ -78,10 +87,7 @@ func newNode(t testing.TB, fsys vfs.FS, change func(*Options)) *node {
 	}
 	n.d = New(o)
 	n.d.Simulate(Simulation{AlwaysUnderLoad: true})
-	if err := errors.Join(fsys.MkdirAll("d1", 0o755), fsys.SyncDir("."), Set{n.d}.Load(context.Background(), nil)); err != nil {
-		t.Fatal(err)
-	}
-	return n
+	return n, errors.Join(fsys.MkdirAll("d1", 0o755), fsys.SyncDir("."), Set{n.d}.Load(context.Background(), nil))
 }
 
 // skippedASegment reports whether the start left records of the journal out. No crash alone may cause that.
@@ -238,8 +244,9 @@ func (n *node) append(topic string, partition int32, value string) error {
 }
 
 // read returns the flushed records of a log of the topic t.
-func (n *node) read(partition int32) (values []string, err error) {
-	l := n.log(int(partition))
+func (n *node) read(partition int32) ([]string, error) { return readValues(n.log(int(partition))) }
+
+func readValues(l *Log) (values []string, err error) {
 	if !l.Online() {
 		return nil, l.OfflineError()
 	}

@@ -34,7 +34,14 @@ func ReadStarts(fsys vfs.FS, dir string) (starts map[kafka.TopicPartition]int64,
 	}
 	_, missing := fsys.Stat(path.Join(dir, startOffsetFile))
 	starts, err = readOffsets(fsys, path.Join(dir, startOffsetFile))
-	return starts, floor.savesStarts && missing == nil && err == nil, err
+	return starts, floor.savesStarts && missing == nil && err == nil && !hasOutdatedManifest(fsys, dir), err
+}
+
+// hasOutdatedManifest reports whether another program, Apache Kafka, seems to have run since a clean stop.
+func hasOutdatedManifest(fsys vfs.FS, dir string) bool {
+	epoch, clean, _ := commitlog.ReadCleanShutdown(fsys, dir)
+	_, err := readManifest(fsys, dir, epoch)
+	return !errors.Is(err, fs.ErrNotExist) && (err != nil || !clean)
 }
 
 // ReadCompacted returns how far each log was compacted, whatever the topic's policy is now. Below that offset, gaps are normal.
@@ -45,11 +52,14 @@ func ReadCompacted(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64, err
 // FromKafka reports whether a log directory was used by Apache Kafka and never by this program: it has Kafka's checkpoints and no
 // durable floor.
 func FromKafka(fsys vfs.FS, dir string) bool {
-	if _, err := fsys.Stat(path.Join(dir, recoveryPointFile)); err != nil {
-		return false
-	}
+	_, err := fsys.Stat(path.Join(dir, recoveryPointFile))
+	return err == nil && !HasFloor(fsys, dir)
+}
+
+// HasFloor reports whether a log directory has a durable floor.
+func HasFloor(fsys vfs.FS, dir string) bool {
 	_, err := fsys.Stat(path.Join(dir, floorFile))
-	return errors.Is(err, fs.ErrNotExist)
+	return !errors.Is(err, fs.ErrNotExist)
 }
 
 // ReplayJournal completes logs that were copied from the directory from into the directory into, with the bytes that only the journal has.

@@ -202,6 +202,13 @@ func (l *Log) takeID(id kafka.TopicID) {
 
 // vanished returns an offline log in the place of one that was removed while the node was down.
 func (d *Dir) vanished(tp kafka.TopicPartition, id kafka.TopicID, floor int64) *Log {
+	if other := d.found[tp]; other != nil { // first, since that forgets the start of the name
+		if other.log == nil {
+			d.forgetUnopened(other.key())
+		}
+		other.id = kafka.TopicID{} // it may be that of a live replica, whose floor must not end
+		other.setAside()
+	}
 	l := d.NewLog(tp, id)
 	l.claimBasis()
 	delete(d.missing, l.key())

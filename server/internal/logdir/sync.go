@@ -290,7 +290,9 @@ func (s *syncer) round(round []*Log, notices Notices) {
 			s.again(it.log)
 		}
 		if it.err == nil && !it.gone {
-			if !it.journaled { // the journal is a floor by itself
+			if it.journaled {
+				it.log.queueFloor()
+			} else {
 				d.floor.add(it.log)
 			}
 			it.log.flushedAt.Store(now)

@@ -1,0 +1,80 @@
+package logdir
+
+import "sync"
+
+// A journal that has lost its end, or a whole file, looks like one that was never longer. So the logs that it takes get floor entries
+// too. A timer writes and syncs these beside the rounds, and no acknowledgement waits for them.
+
+// floorsAtOnce is how many logs get an entry in each floorSyncDelay. It bounds the growth of the file to 160 KiB/s.
+const floorsAtOnce = 256
+
+// floorQueue has the logs whose last flush only the journal records, each once (Log.floorQueued), the oldest first.
+type floorQueue struct {
+	mu    sync.Mutex
+	logs  []*Log
+	armed bool // writeQueuedFloors is due or running
+}
+
+// queueFloor follows the end of a flush through the journal.
+func (l *Log) queueFloor() {
+	if l.floorQueued.Swap(true) {
+		return
+	}
+	q := &l.dir.floorQueue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.logs = append(q.logs, l)
+	if !q.armed {
+		q.armed = true
+		l.dir.After(floorSyncDelay, l.dir.writeQueuedFloors)
+	}
+}
+
+func (d *Dir) writeQueuedFloors() {
+	if d.Offline() {
+		return
+	}
+	q := &d.floorQueue
+	q.mu.Lock()
+	logs := q.logs[:min(len(q.logs), floorsAtOnce)]
+	q.mu.Unlock()
+	for _, l := range logs {
+		l.floorQueued.Store(false)
+	}
+	if err := d.saveFloors(logs, flushedOffsets(logs)); err != nil {
+		d.Fail(err)
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.logs = q.logs[len(logs):]
+	q.armed = len(q.logs) > 0
+	if q.armed {
+		d.After(floorSyncDelay, d.writeQueuedFloors)
+	} else {
+		q.logs = nil
+	}
+}
+
+func flushedOffsets(logs []*Log) []int64 {
+	offsets := make([]int64, len(logs))
+	for i, l := range logs {
+		offsets[i] = l.log.Flushed()
+	}
+	return offsets
+}
+
+// saveFloors writes floor entries durably.
+func (d *Dir) saveFloors(logs []*Log, floors []int64) error {
+	err := d.floor.append(func(b []byte) []byte {
+		for i, l := range logs {
+			if !l.Removed() {
+				b = d.floor.appendOf(b, l, floors[i])
+			}
+		}
+		return b
+	})
+	if err != nil {
+		return err
+	}
+	return d.floor.sync()
+}

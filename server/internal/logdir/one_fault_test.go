@@ -1,0 +1,199 @@
+package logdir
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// Tools are the commands for a stopped node in d1. They come from outside, since their package imports this one.
+type Tools struct {
+	Format         func(vfs.FS, []LifeTopic) error
+	Export, Import func(disk vfs.FS, to string) error
+	Check          func(vfs.FS) error // an error is a report of damage
+}
+
+// outcome is what a reader gets of a log.
+type outcome string
+
+const (
+	whole        outcome = "all records"
+	refused      outcome = "a refusal"
+	lacksRecent  outcome = "all but the last 50 ms"
+	lacksRecords outcome = "fewer records"
+	otherRecords outcome = "other records"
+	undeleted    outcome = "deleted records too"
+)
+
+const (
+	secondStart = "a second start"
+	afterCheck  = "a start after a check without damage"
+	afterUndo   = "a start after the harm was undone"
+)
+
+// violation is an outcome that the invariant forbids.
+type violation struct {
+	harm
+	stop     stopKind
+	consumer string
+	got      outcome
+	longer   bool // the harm gave the log offsets that it did not have
+}
+
+func (v violation) in(pattern string) bool {
+	matches, _ := path.Match("d1/"+pattern, v.path)
+	return matches
+}
+
+// exceptions are those of doc.go, under the same names.
+var exceptions = map[string]func(violation) bool{
+	"The last 50 ms": func(v violation) bool {
+		return v.got == lacksRecent && (v.in("millrace-journal.?") || v.stop == byPowerCut && (v.in("?-?") || v.in("*/*.log")))
+	},
+	"A used journal": func(v violation) bool {
+		return v.in("millrace-journal.?") && v.consumer == afterUndo && v.got == refused
+	},
+	"Foreign batches": func(v violation) bool {
+		tooLong := v.got == refused && v.longer && (v.consumer == afterUndo || v.consumer == afterCheck)
+		return (v.in("?-?") || v.in("*/*.log")) && (v.kind == swapped || v.kind == stale) && (tooLong || v.got == otherRecords)
+	},
+	"Older starts": func(v violation) bool {
+		return v.in(startOffsetFile) && (v.kind != flipped && v.got == undeleted || v.kind == stale && v.got == lacksRecords)
+	},
+	"Wrong epochs": func(v violation) bool {
+		return v.in("*/"+commitlog.EpochFile) && v.consumer == afterCheck && v.got == refused
+	},
+	"Unread files": func(v violation) bool {
+		return v.stop == byClose && v.consumer == secondStart && v.got == refused
+	},
+}
+
+func TestExceptionsAreDocumented(t *testing.T) {
+	doc, err := os.ReadFile("doc.go")
+	check(t, "read", err, nil)
+	for name := range exceptions {
+		check(t, name, strings.Contains(string(doc), "- "+name+". "), true)
+	}
+}
+
+// RunOneFault is TestOneFault for one seed.
+func RunOneFault(t *testing.T, seed uint64, tools Tools) {
+	l := live(t, seed)
+	if err := tools.Format(l.disk, l.topics); err != nil {
+		t.Fatal(err)
+	}
+	for _, h := range l.harms() {
+		l.try(h, tools)
+	}
+}
+
+func (l *life) try(h harm, tools Tools) {
+	harmed := killed(l.disk)
+	l.put(harmed, h.path, h.content)
+	reports := func(err error) bool {
+		if err != nil && h.kind == unharmed {
+			l.t.Errorf("a report without harm: %v", err)
+		}
+		return err != nil
+	}
+
+	disk := killed(harmed)
+	first := l.serve(disk)
+	l.require(h, "a start", first, func(tp kafka.TopicPartition) bool { return first.logs[tp] == refused })
+	if !reports(tools.Check(killed(harmed))) {
+		l.require(h, afterCheck, first, nil)
+	}
+	disk = []*vfs.Mem{disk, first.killed}[l.dice.IntN(2)]
+	second := l.serve(disk)
+	l.require(h, secondStart, second, func(tp kafka.TopicPartition) bool { return second.logs[tp] == first.logs[tp] })
+	if slices.Contains(slices.Collect(maps.Values(second.logs)), refused) {
+		l.undo(disk, h)
+		l.require(h, afterUndo, l.serve(disk), nil)
+	}
+
+	for name, transfer := range map[string]func(vfs.FS, string) error{"export": tools.Export, "import": tools.Import} {
+		disk := killed(harmed)
+		err := transfer(disk, "to")
+		if err != nil && name == "import" && l.stop != byClose || reports(err) { // an import replays no journal
+			continue
+		}
+		check(l.t, "remove the original", disk.RemoveAll("d1"), nil)
+		check(l.t, "take the copy", disk.Rename("to", "d1"), nil)
+		for tp := range l.logs { // Kafka does not compare batches with this file
+			l.put(disk, path.Join("d1", tp.String(), commitlog.EpochFile), nil)
+		}
+		l.require(h, name, l.serve(disk), nil)
+	}
+}
+
+// served is the result of a start.
+type served struct {
+	logs   map[kafka.TopicPartition]outcome
+	said   string
+	killed *vfs.Mem // the disk before the node stopped
+}
+
+// serve starts a node, reads every log, and stops.
+func (l *life) serve(disk *vfs.Mem) served {
+	n, err := l.start(disk)
+	s := served{logs: map[kafka.TopicPartition]outcome{}}
+	for tp, want := range l.logs {
+		s.logs[tp] = refused
+		if err != nil {
+			continue
+		}
+		log := n.topics[tp.Topic][tp.Partition].Log
+		if values, err := readValues(log); err == nil {
+			s.logs[tp] = want.compare(int(log.log.StartOffset()), values)
+		} else {
+			s.said += fmt.Sprintln(err)
+			log.ReportDamage(err)
+		}
+	}
+	synctest.Wait()
+	s.killed = killed(disk)
+	n.d.Stop()
+	s.said += fmt.Sprintln(n.d.Close(), n.logs)
+	return s
+}
+
+func (a *acknowledged) compare(start int, values []string) outcome {
+	end := start + len(values)
+	switch {
+	case start > a.start, end < a.floored:
+		return lacksRecords
+	case end > len(a.values), !slices.Equal(values, a.values[start:end]):
+		return otherRecords
+	case end < len(a.values):
+		return lacksRecent
+	case start < a.start:
+		return undeleted
+	}
+	return whole
+}
+
+// require fails for each log that is neither whole nor allowed to differ.
+func (l *life) require(h harm, consumer string, s served, allowed func(kafka.TopicPartition) bool) {
+	for tp, got := range s.logs {
+		if got == whole || allowed != nil && allowed(tp) {
+			continue
+		}
+		v := violation{h, l.stop, consumer, got, l.lengthens(h, tp)}
+		ok := false
+		for _, applies := range exceptions {
+			ok = ok || applies(v)
+		}
+		if !ok {
+			l.t.Errorf("%s, %s %s: %s gives %s of %s\n%s", l.stop, h.path, h.kind, consumer, got, tp, s.said)
+		}
+	}
+}
