@@ -128,8 +128,31 @@ func (c *checking) readFloors(logDir string, journal logdir.JournalState) (err e
 	f.byName, _ = logdir.ReadRecoveryPoints(c.o.FS, logDir)
 	f.starts, f.startsComplete, err = logdir.ReadStarts(c.o.FS, logDir)
 	_, f.clean, _ = commitlog.ReadCleanShutdown(c.o.FS, logDir)
+	c.forgetMoved(logDir, f)
 	c.floors[logDir] = f
 	return err
+}
+
+// forgetMoved drops what the checkpoints still say of logs that have left a directory, by the metadata and on the disk.
+func (c *checking) forgetMoved(logDir string, f floors) {
+	own, err := ReadProperties(c.o.FS, logDir)
+	if err != nil || c.image == nil || own.DirectoryID.IsZero() {
+		return
+	}
+	for tp := range f.byName {
+		p := c.image.Topic(tp.Topic).Partition(tp.Partition)
+		if p == nil {
+			continue
+		}
+		id, known := p.Directory(own.NodeID)
+		if !known || kafka.IsReservedDirectory(id) || id == own.DirectoryID {
+			continue
+		}
+		if _, err := c.o.FS.Stat(path.Join(logDir, tp.String())); errors.Is(err, fs.ErrNotExist) {
+			delete(f.byName, tp)
+			delete(f.starts, tp)
+		}
+	}
 }
 
 // floor is how far a log is known to have been on the disk: 0 when nothing says so. While the journal holds the end of the log, only
@@ -271,13 +294,16 @@ func (c *checking) options(dir string, tp kafka.TopicPartition) commitlog.CheckO
 // verify is commitlog.Check, and adds a loss that only the files of the log directory reveal.
 func (c *checking) verify(dir string, tp kafka.TopicPartition) commitlog.Report {
 	o := c.options(dir, tp)
+	f := c.floors[path.Dir(dir)]
+	id, _ := commitlog.ReadPartitionMetadata(c.o.FS, dir)
+	id = cmp.Or(id, o.TopicID)
+	end := max(o.Floor, f.of(kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}))
+	// A metadata log begins as a snapshot alone.
+	o.MayBeNew = tp.Topic == kafka.MetadataTopic || end == 0 && !id.IsZero() && logdir.HasFloor(c.o.FS, path.Dir(dir))
 	r := commitlog.Check(c.o.FS, dir, o)
 	if r.Err != nil || slices.ContainsFunc(r.Findings, func(f commitlog.Finding) bool { return f.Severity == commitlog.Damaged }) {
 		return r
 	}
-	f := c.floors[path.Dir(dir)]
-	id, _ := commitlog.ReadPartitionMetadata(c.o.FS, dir)
-	end := max(o.Floor, f.of(kafka.TopicIDPartition{TopicID: cmp.Or(id, o.TopicID), Partition: tp.Partition}))
 	if from, lacks := f.firstLost(&r, o, commitlog.Offsets{From: f.starts[tp], To: end}); lacks {
 		r.Findings = append(r.Findings, commitlog.Finding{
 			Severity: commitlog.Damaged, Position: -1, Offset: from, Problem: "records from here on were on the disk, and are missing",

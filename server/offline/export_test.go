@@ -67,6 +67,9 @@ func TestExportLeavesNoAcknowledgedRecordBehind(t *testing.T) {
 			write(t, disk, file("t-2", 0), "")
 			disk.Rename("/k/a/t-2", "/k/b/t-2")
 		}, "from offset 0"},
+		"a point of an earlier log in another directory": {func() {
+			write(t, disk, "/k/b/recovery-point-offset-checkpoint", "0\n1\nt 2 99\n")
+		}, "<nil>"},
 		"deleted records": {func() {
 			lose(2, 4)
 			write(t, disk, "/k/a/log-start-offset-checkpoint", "0\n1\nt 2 4\n")

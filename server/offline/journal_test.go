@@ -129,3 +129,42 @@ func TestALogOutsideOfTheNode(t *testing.T) {
 		}
 	}
 }
+
+// TestCheckOfALogWithoutSegments: that is damage only if the log had records.
+func TestCheckOfALogWithoutSegments(t *testing.T) {
+	const metadataLog = "/k/a/__cluster_metadata-0"
+	for name, c := range map[string]struct {
+		dir, file, content string
+		damaged            bool
+	}{
+		"only a snapshot":             {metadataLog, "other", "", false},
+		"lost metadata segments":      {metadataLog, "leader-epoch-checkpoint", "0\n1\n1 10\n", true},
+		"a new log after a power cut": {"/k/a/t-3", "partition.metadata", "", false},
+		"a log with a floor":          {"/k/a/t-2", "partition.metadata", "", true},
+	} {
+		disk := crashedNode(t)
+		registerTopic(t, disk)
+		disk.RemoveAll("/k/a/t-2")
+		write(t, disk, c.dir+"/"+c.file, c.content)
+		var found []Finding
+		err := Check(t.Context(), []string{c.dir}, CheckOptions{FS: disk}, func(l Checked) { found = append(found, l.Findings...) })
+		if err != nil || strings.Contains(fmt.Sprint(found), "{damaged") != c.damaged {
+			t.Errorf("%s: %v, %v", name, found, err)
+		}
+	}
+}
+
+// TestCheckAfterAMove: until its next checkpoint, a directory has the recovery point of a log that has left it.
+func TestCheckAfterAMove(t *testing.T) {
+	disk := crashedNode(t)
+	registerTopic(t, disk)
+	write(t, disk, "/k/a/recovery-point-offset-checkpoint", "0\n1\nt 3 7\n")
+	err := Check(t.Context(), []string{"/k/a"}, CheckOptions{FS: disk}, func(l Checked) {
+		if l.Dir == "/k/a/t-3" {
+			t.Error(l.Findings)
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}

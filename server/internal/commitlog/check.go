@@ -84,6 +84,8 @@ type CheckOptions struct {
 	TopicID     kafka.TopicID // that partition.metadata must have; zero: any
 	// Floor is the offset below which everything was once on the disk, so bad or missing batches there are damage. 0 means unknown.
 	Floor int64
+	// MayBeNew says that the log may never have been flushed. If it is empty, it then needs no segment and no readable topic id.
+	MayBeNew bool
 	// Progress hears how many bytes of how many were read. May be nil.
 	Progress func(read, total int64)
 }
@@ -152,7 +154,9 @@ func (c *checker) run() error {
 		return err
 	}
 	if len(logs) == 0 {
-		c.tell(Damaged, ".", -1, -1, "the directory holds no segment")
+		if !c.o.MayBeNew || len(beside)+len(c.chain.epochs) > 0 {
+			c.tell(Damaged, ".", -1, -1, "the directory holds no segment")
+		}
 		return nil
 	}
 	c.r.StartOffset = logs[0]
@@ -277,6 +281,8 @@ func (c *checker) smallFiles() error {
 	case errors.Is(err, fs.ErrNotExist):
 	case errors.Is(err, ErrIO):
 		return err
+	case err != nil && c.o.MayBeNew && c.total == 0:
+		c.tell(Rebuilt, PartitionMetadataFile, -1, -1, "%v", trimDir(err, c.dir))
 	case err != nil:
 		c.tell(Damaged, PartitionMetadataFile, -1, -1, "%v", trimDir(err, c.dir))
 	case !c.o.TopicID.IsZero() && id != c.o.TopicID:

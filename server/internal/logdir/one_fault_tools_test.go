@@ -11,7 +11,6 @@ import (
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
-	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/quorum"
@@ -63,7 +62,6 @@ func format(disk vfs.FS, topics []logdir.LifeTopic) error {
 	stored.Epoch = 1
 	return errors.Join(
 		quorum.WriteStored(disk, "d1", stored, slices.Values(records)),
-		vfs.WriteFile(disk, quorum.Dir("d1")+"/"+segment.FileName(stored.EndOffset, segment.LogSuffix), nil),
 		disk.Rename("new/meta.properties", "d1/meta.properties"),
 	)
 }
