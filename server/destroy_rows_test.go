@@ -120,6 +120,8 @@ var destructions = map[string]destruction{
 	"logdir.floor.rewrite":        {newerVersion, "the durable floors"},
 	"logdir.Dir.saveBasesNow":     {newerVersion, "the bases of compacted copies"},
 	"logdir.Dir.RaiseStamp":       {newerVersion, "the stamp of the directory"},
+	"logdir.Dir.writeStarts":      {derivedData, "the checksum of the log starts"},
+	"logdir.Dir.sumStarts":        {derivedData, "the checksum of the log starts"},
 	"logdir.Dir.markClean":        {derivedData, "the manifest; without it every log is opened"},
 	"logdir.Dir.takeManifest":     {derivedData, "the manifest; without it every log is opened"},
 	"logdir.room.give":            {noRecords, "the reserve"},

@@ -5,10 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"path"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -68,37 +66,11 @@ func ParseCheckpoint(name string, text []byte) ([]CheckpointEntry, error) {
 		entries = append(entries, CheckpointEntry{kafka.TopicPartition{Topic: fields[0], Partition: int32(partition)}, offset})
 		return nil
 	})
-	last := len(entries) - 1
-	if err != nil || last < 0 || entries[last].Partition.Topic != checksumTopic {
-		return entries, err
-	}
-	if entries[last] != checksumOf(entries[:last]) {
-		return nil, fmt.Errorf("%s does not match the checksum in its last line", name)
-	}
-	return entries[:last], nil
-}
-
-// checksumTopic is no legal name of a topic. Apache Kafka and earlier releases ignore the entry of a partition that they do not have.
-const checksumTopic = "#crc32"
-
-func checksumOf(entries []CheckpointEntry) CheckpointEntry {
-	return CheckpointEntry{kafka.TopicPartition{Topic: checksumTopic}, int64(crc32.ChecksumIEEE(checkpointText(entries)))}
-}
-
-// WithChecksum adds a last entry, which ParseCheckpoint verifies and leaves out.
-func WithChecksum(entries []CheckpointEntry) []CheckpointEntry {
-	if len(entries) == 0 {
-		return nil
-	}
-	return append(slices.Clip(entries), checksumOf(entries))
+	return entries, err
 }
 
 // WriteCheckpoint replaces an offset checkpoint; it returns when the new one is durable.
 func WriteCheckpoint(fsys vfs.FS, name string, entries []CheckpointEntry) error {
-	return ioError(vfs.WriteFileAtomic(fsys, name, checkpointText(entries)))
-}
-
-func checkpointText(entries []CheckpointEntry) []byte {
 	b := fmt.Appendf(nil, "0\n%d\n", len(entries))
 	for _, e := range entries {
 		b = append(b, e.Partition.Topic...)
@@ -108,7 +80,7 @@ func checkpointText(entries []CheckpointEntry) []byte {
 		b = strconv.AppendInt(b, e.Offset, 10)
 		b = append(b, '\n')
 	}
-	return b
+	return ioError(vfs.WriteFileAtomic(fsys, name, b))
 }
 
 // parseTextCheckpoint reads the frame that all of Kafka's text checkpoints share.

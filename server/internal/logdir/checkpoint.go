@@ -333,7 +333,7 @@ func (d *Dir) savePointsNow(also ...*Log) error {
 
 // CompactFloor rewrites the durable floor with one entry for each log.
 func (d *Dir) CompactFloor() error {
-	return d.floor.rewrite(func(b []byte) []byte {
+	return d.floor.rewrite(d.Patiently, func(b []byte) []byte {
 		for _, l := range d.Logs() {
 			if flushed := l.log.Flushed(); flushed > l.log.StartOffset() {
 				b = d.floor.appendOf(b, l, flushed)
@@ -383,12 +383,12 @@ func (d *Dir) notSaved(c *checkpoint, err error) {
 	d.Fail(fmt.Errorf("write %s: %w", d.File(c.name), err))
 }
 
-// readCheckpoint reads one checkpoint file. A missing file is empty. If without is set, so is a malformed file, and a warning names without
+// readCheckpoint reads one checkpoint file. A missing file is empty. So is a malformed file, and a warning names without
 // as the consequence. Without recovery points a start reads everything that the floor covers. Lost high watermarks cost a sole replica
 // nothing, since its watermark is what it has flushed.
 func (d *Dir) readCheckpoint(name, without string) (map[kafka.TopicPartition]int64, error) {
 	offsets, err := readOffsets(d.fs, d.File(name))
-	if err != nil && !errors.Is(err, commitlog.ErrIO) && without != "" {
+	if err != nil && !errors.Is(err, commitlog.ErrIO) {
 		d.log.Warn("a checkpoint cannot be read and is left out; "+without, "dir", d.Path, "err", err)
 		return map[kafka.TopicPartition]int64{}, nil
 	}
@@ -417,14 +417,14 @@ func (d *Dir) saveFoundStarts(found map[kafka.TopicPartition]*Log, recorded map[
 		}
 	}
 	if same && len(entries) >= len(recorded) {
-		return nil
+		return d.sumStarts(entries)
 	}
 	return d.writeCheckpoint(startOffsetFile, entries)
 }
 
 func (d *Dir) writeCheckpoint(name string, entries []commitlog.CheckpointEntry) error {
-	if name == startOffsetFile { // a wrong digit would delete records
-		entries = commitlog.WithChecksum(entries)
+	if name == startOffsetFile {
+		return d.WithReserve(func() error { return d.writeStarts(entries) })
 	}
 	return d.WithReserve(func() error { return commitlog.WriteCheckpoint(d.fs, d.File(name), entries) })
 }

@@ -69,14 +69,13 @@
 //     reach the floor and neither the journal nor the epochs contradict them. If they make the log longer they may raise its floor, and a
 //     check misses what a start from the manifest refuses.
 //   - Older starts. If log-start-offset-checkpoint is lost or stale, deleted records may come back. A stale one may also give a log
-//     the start of an earlier log of its name.
+//     the start of an earlier log of its name. A file with another time of modification, such as a copy, is not verified.
 //   - Wrong epochs. A start may refuse a log for a wrong epoch file, which a check does not count as damage.
 //   - Unread files. A start from the manifest reads few files, so only a later recovery may refuse a harmed one.
 //
 // # Files
 //
-// Apache Kafka's own are .lock, meta.properties, the checkpoints and .kafka_cleanshutdown. The last entry of
-// log-start-offset-checkpoint is our checksum. Kafka ignores our files:
+// Apache Kafka's own are .lock, meta.properties, the checkpoints and .kafka_cleanshutdown. Kafka ignores ours:
 //
 //	millrace-durable-floor     how far each log was flushed (floor.go)
 //	millrace-journal.0 and .1  small appends; they exist while the node runs (journal.go)
@@ -86,6 +85,7 @@
 //	millrace-reserve           space that is given up when the disk is full (reserve.go)
 //	millrace-reserve.tails     more of it, for the tails of many busy logs; it exists while the node runs (reserve_tails.go)
 //	millrace-stamp             when the directory was last in use, which tells it from an older copy (stamp.go)
+//	millrace-starts-checksum   the checksum of log-start-offset-checkpoint (starts_checksum.go)
 //	millrace-without-metadata  the logs may be of another history; later millrace-uncompared (replica/restored_history.go)
 //
 // # Locks

@@ -429,7 +429,7 @@ func (f *floor) sync() error {
 }
 
 // rewrite replaces the file by one with the ends, the marks, and the floors that live returns. mu keeps it from overlapping a round's write.
-func (f *floor) rewrite(live func(b []byte) []byte) error {
+func (f *floor) rewrite(patiently func(func() error) error, live func(b []byte) []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	data := appendFloorHeader(nil)
@@ -451,9 +451,6 @@ func (f *floor) rewrite(live func(b []byte) []byte) error {
 	if err == nil {
 		err = f.fs.Rename(tmp, f.path)
 	}
-	if err == nil {
-		err = f.fs.SyncDir(path.Dir(f.path))
-	}
 	if err != nil {
 		file.Close()
 		return fmt.Errorf("rewrite the durable floor: %w", err)
@@ -462,6 +459,10 @@ func (f *floor) rewrite(live func(b []byte) []byte) error {
 		f.file.Close()
 	}
 	f.file, f.size, f.late = file, int64(len(data)), nil
+	// The old file has lost its name, so no entry may follow until the new name is durable.
+	if err := patiently(func() error { return f.fs.SyncDir(path.Dir(f.path)) }); err != nil {
+		return fmt.Errorf("rewrite the durable floor: %w", err)
+	}
 	f.synced()
 	f.compacted = f.size
 	return nil

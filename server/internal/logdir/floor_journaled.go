@@ -3,7 +3,7 @@ package logdir
 import "sync"
 
 // A journal that has lost its end, or a whole file, looks like one that was never longer. So the logs that it takes get floor entries
-// too. A timer writes and syncs these beside the rounds, and no acknowledgement waits for them.
+// too. A timer writes and syncs these beside the rounds, and a round that only uses the journal does not wait for them.
 
 // floorsAtOnce is how many logs get an entry in each floorSyncDelay. It bounds the growth of the file to 160 KiB/s.
 const floorsAtOnce = 256

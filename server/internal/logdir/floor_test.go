@@ -237,3 +237,48 @@ func TestFloorsOfManyJournaledLogs(t *testing.T) {
 		}
 	})
 }
+
+// TestFloorIsRewrittenWithoutADescriptor: later entries must not go to the file that was replaced.
+func TestFloorIsRewrittenWithoutADescriptor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewMem()
+		fail := vfs.NewFail(mem)
+		n := nodeWithAStart(t, fail)
+		defer n.close()
+		time.Sleep(time.Second) // a timer that waits for the floor's mutex would stop the fake clock
+		fail.Add(&vfs.Rule{Ops: vfs.OpSyncDir, Times: 1, Err: syscall.EMFILE})
+		check(t, "rewrite", n.d.CompactFloor(), nil)
+		release, err := n.log(0).Settle(3)
+		check(t, "settle", err, nil)
+		defer release()
+		for _, disk := range []*vfs.Mem{killed(mem), mem.CrashClone(vfs.CrashOptions{})} {
+			floors, _ := ReadFloors(disk, "d1")
+			check(t, "floor", floors[n.log(0).key()], 3)
+		}
+	})
+}
+
+// TestQueuedFloorOfAChangedLog: the timer does not bring back a floor that was lowered or ended.
+func TestQueuedFloorOfAChangedLog(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*node)
+		want   int64
+	}{
+		"unchanged":  {func(*node) {}, 5},
+		"truncation": {func(n *node) { n.log(0).Settle(3) }, 3},
+		"reset":      {func(n *node) { n.log(0).Settle(-1) }, 0},
+		"removal":    {func(n *node) { n.remove("t") }, 0},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			mem := vfs.NewMem()
+			n := nodeWithAStart(t, mem)
+			defer n.close()
+			l := n.log(0)
+			check(t, "queued", l.floorQueued.Load(), true)
+			c.change(n)
+			time.Sleep(2 * floorSyncDelay)
+			floors, _ := ReadFloors(mem, "d1")
+			check(t, name, floors[l.key()], c.want)
+		})
+	}
+}

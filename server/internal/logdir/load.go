@@ -86,7 +86,7 @@ func (d *Dir) load(ctx context.Context, p *progress) (map[kafka.TopicPartition]*
 	}
 	// The new floor has the logs that were found, and those that are missing. Logs without an id would share one entry, and get none.
 	err = d.WithReserve(func() error {
-		return floor.rewrite(func(b []byte) []byte {
+		return floor.rewrite(d.Patiently, func(b []byte) []byte {
 			b = appendFound(b, found, floors)
 			for log, floor := range d.missing {
 				b = appendFloor(b, log.TopicID, log.Partition, floor)
@@ -196,7 +196,7 @@ func (d *Dir) openLogs(ctx context.Context, floors map[kafka.TopicIDPartition]in
 	// This file cannot be replaced. Only it says which records that are still in a segment were deleted by DeleteRecords. Without it clients
 	// would read them again, although they may have been deleted for legal reasons. Kafka lets them come back; here the directory stays
 	// offline until the operator decides.
-	starts, err = d.readCheckpoint(startOffsetFile, "")
+	starts, err = readStarts(d.fs, d.Path)
 	if err != nil && !errors.Is(err, commitlog.ErrIO) {
 		err = fmt.Errorf("%w: it says which records were deleted; put a copy in its place, or remove the file to let records come back that kafka-delete-records deleted and that are still in a segment", err)
 	}

@@ -33,7 +33,7 @@ func ReadStarts(fsys vfs.FS, dir string) (starts map[kafka.TopicPartition]int64,
 		return nil, false, err
 	}
 	_, missing := fsys.Stat(path.Join(dir, startOffsetFile))
-	starts, err = readOffsets(fsys, path.Join(dir, startOffsetFile))
+	starts, err = readStarts(fsys, dir)
 	return starts, floor.savesStarts && missing == nil && err == nil && !hasOutdatedManifest(fsys, dir), err
 }
 

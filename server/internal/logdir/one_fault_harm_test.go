@@ -5,6 +5,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
@@ -50,6 +51,7 @@ func readTree(disk vfs.FS, name string) tree {
 }
 
 func (l *life) put(disk vfs.FS, name string, content tree) {
+	time.Sleep(time.Millisecond) // the fake clock would give the new files the time of the old ones
 	check(l.t, "remove", disk.RemoveAll(name), nil)
 	for rest, data := range content {
 		check(l.t, "make a directory", disk.MkdirAll(path.Dir(name+rest), 0o755), nil)

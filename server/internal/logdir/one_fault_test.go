@@ -98,7 +98,11 @@ func RunOneFault(t *testing.T, seed uint64, tools Tools) {
 
 func (l *life) try(h harm, tools Tools) {
 	harmed := killed(l.disk)
-	l.put(harmed, h.path, h.content)
+	if h.kind == flipped {
+		rot(l.t, harmed, h.path, h.content[""])
+	} else {
+		l.put(harmed, h.path, h.content)
+	}
 	reports := func(err error) bool {
 		if err != nil && h.kind == unharmed {
 			l.t.Errorf("a report without harm: %v", err)

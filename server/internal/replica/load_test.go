@@ -73,7 +73,7 @@ func TestKafkaFiles(t *testing.T) {
 	for name, want := range map[string]string{
 		"recovery-point-offset-checkpoint": "0\n2\nt 0 3\nt 1 0\n",
 		"replication-offset-checkpoint":    "0\n2\nt 0 3\nt 1 0\n",
-		"log-start-offset-checkpoint":      "0\n2\nt 0 1\n#crc32 0 1289509955\n",
+		"log-start-offset-checkpoint":      "0\n1\nt 0 1\n",
 		".kafka_cleanshutdown":             `{"version":0,"brokerEpoch":5}`,
 	} {
 		got, err := vfs.ReadFile(mem, "d1/"+name)

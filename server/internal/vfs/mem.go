@@ -400,6 +400,18 @@ func (m *Mem) Stat(name string) (fs.FileInfo, error) {
 	return node.info(path.Base(name)), nil
 }
 
+// SetModTime sets the time of a file that is not in use.
+func (m *Mem) SetModTime(name string, at time.Time) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	node, err := m.find(name)
+	if err != nil {
+		return pathError("chtimes", name, err)
+	}
+	node.modified = at
+	return nil
+}
+
 // SyncDir implements FS.
 func (m *Mem) SyncDir(name string) error {
 	m.mu.Lock()

@@ -1,0 +1,78 @@
+package logdir
+
+import (
+	"fmt"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// rot changes a file as a bad disk does: its time stays.
+func rot(t *testing.T, disk *vfs.Mem, name, content string) {
+	info, err := disk.Stat(name)
+	check(t, "stat", err, nil)
+	check(t, "write", vfs.WriteFile(disk, name, []byte(content)), nil)
+	check(t, "keep the time", disk.SetModTime(name, info.ModTime()), nil)
+}
+
+// nodeWithAStart has t-0 with the offsets 2 to 4.
+func nodeWithAStart(t *testing.T, disk vfs.FS) *node {
+	n := newNode(t, disk, nil)
+	n.host("t", idT, 1)
+	for _, value := range rounds(5) {
+		n.appendAll(1, value)
+	}
+	n.startAt(2)
+	return n
+}
+
+func (n *node) startAt(offset int64) {
+	check(n.t, "move the start", n.log(0).log.AdvanceStart(offset), nil)
+	_, err := n.d.SaveStarts()
+	check(n.t, "save the start", err, nil)
+}
+
+// TestStartsOfAnotherWriter are accepted, although they differ by one bit, and are protected from then on.
+func TestStartsOfAnotherWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		disk := vfs.NewMem()
+		n := nodeWithAStart(t, disk)
+		disk = killed(disk)
+		n.close()
+		time.Sleep(time.Second)
+		check(t, "write", vfs.WriteFileAtomic(disk, "d1/"+startOffsetFile, []byte("0\n1\nt 0 3\n")), nil)
+		n = newNode(t, disk, nil)
+		n.host("t", idT, 1)
+		check(t, "records", len(n.values(0)), 2)
+		disk = killed(disk)
+		n.close()
+		time.Sleep(time.Second)
+		rot(t, disk, "d1/"+startOffsetFile, "0\n1\nt 0 7\n")
+		n, err := loadNode(t, disk, nil)
+		defer n.close()
+		check(t, "refused", err != nil, true)
+	})
+}
+
+// TestInterruptedSaveOfStarts: no power cut and no shortage leaves a wrong checksum, even within one tick of the clock.
+func TestInterruptedSaveOfStarts(t *testing.T) {
+	for _, shortage := range []error{nil, syscall.ENOSPC, syscall.EMFILE} {
+		synctest.Test(t, func(t *testing.T) {
+			mem := vfs.NewMem()
+			fail := vfs.NewFail(mem)
+			n := nodeWithAStart(t, fail)
+			defer n.close()
+			fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: startsChecksumFile + "*", Err: shortage})
+			fail.Add(&vfs.Rule{Hook: func(op vfs.Op, name string) {
+				for _, disk := range []*vfs.Mem{killed(mem), mem.CrashClone(vfs.CrashOptions{})} {
+					_, err := readStarts(disk, "d1")
+					check(t, fmt.Sprintln("before", op, name), err, nil)
+				}
+			}})
+			n.startAt(3)
+		})
+	}
+}
