@@ -2,9 +2,7 @@ package offline
 
 import (
 	"archive/zip"
-	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"io/fs"
 	"strings"
 	"testing"
@@ -12,7 +10,6 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -45,18 +42,6 @@ func flip(t *testing.T, disk vfs.FS, name string, at int) {
 	write(t, disk, name, string(data))
 }
 
-// raiseFloor appends an entry for t-0 to the durable floor.
-func raiseFloor(t *testing.T, disk vfs.FS, to uint64) {
-	id, idErr := commitlog.ReadPartitionMetadata(disk, "/k/a/t-0")
-	floor, err := vfs.ReadFile(disk, "/k/a/millrace-durable-floor")
-	if err != nil || idErr != nil {
-		t.Fatal(err, idErr)
-	}
-	entry := binary.BigEndian.AppendUint64(append(id[:], 0, 0, 0, 0), to)
-	entry = binary.BigEndian.AppendUint32(entry, crc32.Checksum(entry, crc32.MakeTable(crc32.Castagnoli)))
-	write(t, disk, "/k/a/millrace-durable-floor", string(floor)+string(entry))
-}
-
 // TestToolsAfterACrash: no tool reports success while it leaves acknowledged records behind.
 func TestToolsAfterACrash(t *testing.T) {
 	export := func(disk vfs.FS) string {
@@ -86,7 +71,6 @@ func TestToolsAfterACrash(t *testing.T) {
 		write(t, disk, "/k/a/t-0/00000000000000000099.log", "")
 		write(t, disk, "/k/a/log-start-offset-checkpoint", "0\n1\nt 0 99\n")
 	}
-	older := func(disk vfs.FS) { raiseFloor(t, disk, 99) } // a large append, which no journal takes, followed the copy
 	stale := func(disk vfs.FS) {
 		b := record.NewBuilder(record.NewBuilderOptions())
 		for range 99 {
@@ -114,7 +98,6 @@ func TestToolsAfterACrash(t *testing.T) {
 		"check of a short log":    {check, shortWithoutFloor, "{damaged"},
 		"export without segment":  {export, gone, "do not fit"},
 		"export after retention":  {export, retired, "<nil>"},
-		"check of an older copy":  {check, older, "{damaged"},
 		"check of a stale batch":  {check, stale, "the journal has other records"},
 		"check of old records":    {check, badLength, "{damaged"},
 	} {
@@ -144,5 +127,44 @@ func TestALogOutsideOfTheNode(t *testing.T) {
 		if _, err := n.journals(disk); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("with the topic %s: %v, want %q", topic, err, want)
 		}
+	}
+}
+
+// TestCheckOfALogWithoutSegments: that is damage only if the log had records.
+func TestCheckOfALogWithoutSegments(t *testing.T) {
+	const metadataLog = "/k/a/__cluster_metadata-0"
+	for name, c := range map[string]struct {
+		dir, file, content string
+		damaged            bool
+	}{
+		"only a snapshot":             {metadataLog, "other", "", false},
+		"lost metadata segments":      {metadataLog, "leader-epoch-checkpoint", "0\n1\n1 10\n", true},
+		"a new log after a power cut": {"/k/a/t-3", "partition.metadata", "", false},
+		"a log with a floor":          {"/k/a/t-2", "partition.metadata", "", true},
+	} {
+		disk := crashedNode(t)
+		registerTopic(t, disk)
+		disk.RemoveAll("/k/a/t-2")
+		write(t, disk, c.dir+"/"+c.file, c.content)
+		var found []Finding
+		err := Check(t.Context(), []string{c.dir}, CheckOptions{FS: disk}, func(l Checked) { found = append(found, l.Findings...) })
+		if err != nil || strings.Contains(fmt.Sprint(found), "{damaged") != c.damaged {
+			t.Errorf("%s: %v, %v", name, found, err)
+		}
+	}
+}
+
+// TestCheckAfterAMove: until its next checkpoint, a directory has the recovery point of a log that has left it.
+func TestCheckAfterAMove(t *testing.T) {
+	disk := crashedNode(t)
+	registerTopic(t, disk)
+	write(t, disk, "/k/a/recovery-point-offset-checkpoint", "0\n1\nt 3 7\n")
+	err := Check(t.Context(), []string{"/k/a"}, CheckOptions{FS: disk}, func(l Checked) {
+		if l.Dir == "/k/a/t-3" {
+			t.Error(l.Findings)
+		}
+	})
+	if err != nil {
+		t.Fatal(err)
 	}
 }

@@ -333,7 +333,7 @@ func (d *Dir) savePointsNow(also ...*Log) error {
 
 // CompactFloor rewrites the durable floor with one entry for each log.
 func (d *Dir) CompactFloor() error {
-	return d.floor.rewrite(func(b []byte) []byte {
+	return d.floor.rewrite(d.Patiently, func(b []byte) []byte {
 		for _, l := range d.Logs() {
 			if flushed := l.log.Flushed(); flushed > l.log.StartOffset() {
 				b = d.floor.appendOf(b, l, flushed)
@@ -363,7 +363,7 @@ func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64,
 	for _, l := range also {
 		list(l)
 	}
-	err := d.WithReserve(func() error { return commitlog.WriteCheckpoint(d.fs, d.File(c.name), entries) })
+	err := d.writeCheckpoint(c.name, entries)
 	if err != nil {
 		for tp := range gone {
 			c.stillGone(tp)
@@ -383,12 +383,12 @@ func (d *Dir) notSaved(c *checkpoint, err error) {
 	d.Fail(fmt.Errorf("write %s: %w", d.File(c.name), err))
 }
 
-// readCheckpoint reads one checkpoint file. A missing file is empty. If without is set, so is a malformed file, and a warning names without
+// readCheckpoint reads one checkpoint file. A missing file is empty. So is a malformed file, and a warning names without
 // as the consequence. Without recovery points a start reads everything that the floor covers. Lost high watermarks cost a sole replica
 // nothing, since its watermark is what it has flushed.
 func (d *Dir) readCheckpoint(name, without string) (map[kafka.TopicPartition]int64, error) {
 	offsets, err := readOffsets(d.fs, d.File(name))
-	if err != nil && !errors.Is(err, commitlog.ErrIO) && without != "" {
+	if err != nil && !errors.Is(err, commitlog.ErrIO) {
 		d.log.Warn("a checkpoint cannot be read and is left out; "+without, "dir", d.Path, "err", err)
 		return map[kafka.TopicPartition]int64{}, nil
 	}
@@ -412,14 +412,21 @@ func (d *Dir) saveFoundStarts(found map[kafka.TopicPartition]*Log, recorded map[
 		}
 	}
 	for tp, start := range recorded {
-		if _, there := found[tp]; !there {
+		if _, there := found[tp]; !there && !d.fromManifest {
 			entries = append(entries, commitlog.CheckpointEntry{Partition: tp, Offset: start})
 		}
 	}
-	if same {
-		return nil
+	if same && len(entries) >= len(recorded) {
+		return d.sumStarts(entries)
 	}
-	return d.WithReserve(func() error { return commitlog.WriteCheckpoint(d.fs, d.File(startOffsetFile), entries) })
+	return d.writeCheckpoint(startOffsetFile, entries)
+}
+
+func (d *Dir) writeCheckpoint(name string, entries []commitlog.CheckpointEntry) error {
+	if name == startOffsetFile {
+		return d.WithReserve(func() error { return d.writeStarts(entries) })
+	}
+	return d.WithReserve(func() error { return commitlog.WriteCheckpoint(d.fs, d.File(name), entries) })
 }
 
 func readOffsets(fsys vfs.FS, name string) (map[kafka.TopicPartition]int64, error) {
