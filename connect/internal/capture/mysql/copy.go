@@ -74,9 +74,7 @@ func (s *session) startCopier(w *window, wake func()) (err error) {
 			return err
 		}
 	}
-	if w.queue == &s.stream.Snapshot {
-		j.Query = cmp.Or(j.Query, capture.OverrideOf(s.Config, j.Table.String()))
-	}
+	j.Query = s.stream.queryOf(w)
 	reader, fence, chunks := c.copier, w.fence, make(chan *chunk, 1)
 	c.window, c.chunks, c.moved = w, chunks, time.Now()
 	c.errand.Start(s.ctx, s.Task, "copying a table", func(ctx context.Context) error {

@@ -63,7 +63,7 @@ func endpoint(c connect.Config) (*mywire.Address, error) {
 
 // setSession undoes all global settings that would change a result. A statement that waits for a lock gives up soon, and is tried again.
 const setSession = "SET NAMES utf8mb4, time_zone = '+00:00', sql_mode = '', autocommit = 1, lock_wait_timeout = 1, " +
-	"sql_select_limit = 18446744073709551615, sql_big_selects = 1, wait_timeout = 2147483"
+	"sql_select_limit = 18446744073709551615, sql_big_selects = 1, wait_timeout = 2147483, sql_quote_show_create = 1"
 
 // dial opens a connection for queries, or for the log.
 func dial(ctx context.Context, c connect.Config, host string) (*mywire.Conn, error) {
@@ -123,6 +123,7 @@ const (
 	lockTimedOut    = 1205
 	noPrivilege     = 1227
 	badLog          = 1236
+	readOnlyServer  = 1290
 	interrupted     = 1317
 	timedOutMariaDB = 1969
 	timedOut        = 3024

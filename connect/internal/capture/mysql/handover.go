@@ -120,6 +120,10 @@ func (b *backlog) note(e *binlog.Event, st statement.Statement) {
 	switch {
 	case e.Kind == binlog.Unreadable:
 		b.gap = fmt.Sprintf("at %s, in %s.%s, %s", e.At, e.Table.Database, e.Table.Name, e.Reason)
+	case e.Kind == binlog.Incident:
+		b.gap = fmt.Sprintf("at %s, %s", e.At, e.Reason)
+	case st.Kind == statement.Write && (at >= 0 || len(st.Tables) == 0):
+		b.gap = fmt.Sprintf("at %s, a session has logged a statement in place of its rows", e.At)
 	case st.Kind == statement.DropDatabase && b.format.capturesDatabase(st.Database):
 		b.ddl = fmt.Sprintf("the DDL of %s at %s", st.Database, e.At)
 	case at >= 0 && st.Kind.Defines() && st.Kind != statement.Truncate:

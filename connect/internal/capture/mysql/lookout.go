@@ -22,8 +22,10 @@ func distance(at binlog.Position) uint64 {
 	return file*capture.FileStep + uint64(at.Offset)
 }
 
-// reviewEvery is the number of looks between two checks of what seldom changes.
-const reviewEvery = 5
+const (
+	reviewEvery = 5  // the number of looks between two checks of what seldom changes
+	loginEvery  = 60 // and between two such checks with a new connection
+)
 
 // sight implements capture.Server.
 type sight struct {
@@ -80,7 +82,12 @@ func (s *sight) LogEnd(ctx context.Context) (uint64, error) {
 var errOtherRights = errors.New("the user's rights have changed, so the task lists the tables again")
 
 func (s *sight) checkRights(ctx context.Context) {
-	if now, err := readRights(ctx, s.link.k); err == nil && !slices.Equal(now.readable(), s.rights) {
+	l := s.link
+	if s.looks%loginEvery == 0 { // a connection keeps the roles of its login
+		l = l.another()
+		defer l.close()
+	}
+	if now, err := ask(ctx, l, answerLimit, readRights); err == nil && !slices.Equal(now.readable(), s.rights) {
 		s.leave.Store(&errOtherRights)
 	}
 }

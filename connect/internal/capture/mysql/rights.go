@@ -44,43 +44,61 @@ func (r rights) has(object string, privileges ...string) bool {
 	return false
 }
 
-func (r rights) readsAll(database string) bool {
-	return r.has("*.*", "SELECT") || r.has(mywire.Quote(database)+".*", "SELECT")
-}
+// readable has the objects of the right SELECT.
+type readable []object
 
-// readable has the objects of the right SELECT. One without a name has all tables of the databases that match it as for LIKE.
-type readable []relation
+// object is a table or, without a name, all tables of the databases that match it as for LIKE.
+type object struct {
+	relation
+	Except string `json:"except,omitempty"` // the databases of MySQL's partial revokes, each between two zero bytes
+}
 
 const grantedName = "(?:\\*|`((?:[^`]|``)+)`)"
 
-var selectGrant = regexp.MustCompile(`^GRANT (?:ALL PRIVILEGES|SELECT(?:, .*?)?) ON ` + grantedName + `\.` + grantedName + ` TO `)
+var selectRight = regexp.MustCompile(`^(GRANT|REVOKE) (?:ALL PRIVILEGES|SELECT(?:, .*?)?) ON ` + grantedName + `\.` + grantedName + ` `)
 
-func (r rights) readable() (all readable) {
+// objects returns those of the right SELECT in the lines with a verb. A * gives "".
+func (r rights) objects(verb string) (all readable) {
 	for _, row := range r.grants {
-		if m := selectGrant.FindStringSubmatch(row[0]); m != nil {
-			all = append(all, relation{cmp.Or(strings.ReplaceAll(m[1], "``", "`"), "%"), strings.ReplaceAll(m[2], "``", "`")})
+		if m := selectRight.FindStringSubmatch(row[0]); m != nil && m[1] == verb {
+			all = append(all, object{relation: relation{strings.ReplaceAll(m[2], "``", "`"), strings.ReplaceAll(m[3], "``", "`")}})
 		}
 	}
 	return all.sorted()
 }
 
+func (r rights) readable() readable {
+	all := r.objects("GRANT")
+	if len(all) > 0 && all[0].Database == "" {
+		all[0].Database = "%"
+		for _, revoked := range r.objects("REVOKE") {
+			all[0].Except += "\x00" + revoked.Database + "\x00"
+		}
+	}
+	return all
+}
+
 func (r readable) sorted() readable {
-	slices.SortFunc(r, func(a, b relation) int {
-		return cmp.Or(cmp.Compare(a.Database, b.Database), cmp.Compare(a.Name, b.Name))
+	slices.SortFunc(r, func(a, b object) int {
+		return cmp.Or(cmp.Compare(a.Database, b.Database), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Except, b.Except))
 	})
 	return slices.Compact(r)
 }
 
-// matcher returns a function that reports whether the objects have a table.
+// matcher returns a function that reports whether the objects have a table or, without a name, a whole database.
 func (r readable) matcher() func(relation) bool {
 	var patterns []string
-	for _, object := range r {
-		if object.Name == "" {
-			patterns = append(patterns, object.Database)
+	for _, o := range r {
+		if o.Name == "" && o.Except == "" {
+			patterns = append(patterns, o.Database)
 		}
 	}
 	databases := anyLike(patterns)
-	return func(t relation) bool { return databases.MatchString(t.Database) || slices.Contains(r, t) }
+	return func(t relation) bool {
+		return databases.MatchString(t.Database) || slices.ContainsFunc(r, func(o object) bool {
+			return o.relation == t || o.Except != "" && !strings.Contains(o.Except, "\x00"+t.Database+"\x00")
+		})
+	}
 }
 
 // grant returns a line of SQL.

@@ -184,20 +184,6 @@ func TestACopyWritesARowWhoseUpdateIsSkippedAndEndsADoubt(t *testing.T) {
 	b.expect(t, "c 2=3, r 1=2")
 }
 
-func TestACopyWithoutAKeyLeavesOutOneRowForEachThatIsRemoved(t *testing.T) {
-	b, r := benchOf("BEGIN; t 1=1 -; t 2=2 2=3; COMMIT"), relation{"shop", "t"}
-	c := &chunk{portion: portion{last: true}, definition: sure(b.definition(r, nil))}
-	c.definition.key, b.source.events[3].Table.Key, b.source.events[4].Table.Key = nil, nil, nil
-	for _, row := range []string{"1=1", "1=1", "2=2", "2=4"} {
-		c.add(eventOf("t - "+row, "").After)
-	}
-	b.Snapshot = []job{{Table: r}}
-	b.currentWindow(b.at)
-	sure(0, b.readAll())
-	sure(b.merge(c))
-	b.expect(t, "d 1=1, u 2=3, r 1=1, r 2=4")
-}
-
 func TestOtherListsNameTheTablesThatJoinAndRepeatAnOpenTransaction(t *testing.T) {
 	s := state{Lists: &lists{Databases: "shop", NotTables: `shop\.u`}, Partial: []partial{{"a", 1}}, Prepared: []prepared{{Empty: true}}}
 	tables := []relation{{"other", "t"}, {"shop", "t"}, {"shop", "u"}}
@@ -226,6 +212,29 @@ func TestATableJoinsWhenTheUserMayFirstReadIt(t *testing.T) {
 		r := rights{grants: [][]string{{"GRANT " + step[0] + " TO `u`@`%`"}}}
 		if joined := fmt.Sprint(sure(s.adopt(lists{}, r.readable(), tables))); joined != step[1] {
 			t.Errorf("%s: %s have joined, want %s", step[0], joined, step[1])
+		}
+	}
+}
+
+func TestATableJoinsWhenAPartialRevokeIsLifted(t *testing.T) {
+	r := rights{grants: [][]string{{"GRANT SELECT ON *.* TO u"}, {"REVOKE INSERT ON `a`.* FROM u"}, {"REVOKE SELECT ON `ab`.* FROM u"},
+		{"REVOKE SELECT, INSERT ON `b`.* FROM u"}}}
+	s := state{Lists: &lists{}}
+	for _, want := range []string{"[a.t]", "[b.t]", "[ab.t]", "[]"} {
+		if joined := fmt.Sprint(sure(s.adopt(lists{}, r.readable(), []relation{{"a", "t"}, {"ab", "t"}, {"b", "t"}}))); joined != want {
+			t.Errorf("%s: %s have joined, want %s", r.grants, joined, want)
+		}
+		r.grants = r.grants[:len(r.grants)-1]
+	}
+}
+
+func TestAMoveFindsTheGapsThatTheTaskWouldMeet(t *testing.T) {
+	for line, want := range map[string]bool{"t ?": true, "INCIDENT": true, "DELETE FROM t": true, "DO f()": true, "DELETE FROM x": false} {
+		b, e := benchOf("BEGIN; "+line+"; COMMIT"), eventOf(line, "")
+		found := backlog{format: b.format}
+		found.note(&e, b.parse(&e))
+		if err := b.readAll(); (found.gap != "") != want || (err != nil) != want {
+			t.Errorf("%s: the move finds %q, and the task %v", line, found.gap, err)
 		}
 	}
 }

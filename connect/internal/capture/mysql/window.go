@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
@@ -25,7 +26,7 @@ const windowBytes = 16 << 20
 // the log has given a whole record, and the window has its key, so the chunk's version is left out. Keys are never ordered here.
 //
 // Without a key, each row that the log has removed cancels one equal row of the copy, and one that it has added may come twice.
-// So of rows that are equal in all columns, the topic may have another number than the table.
+// The cancelled row may be another that is only equal. So a second pass over the table writes the cancelled rows that it still finds.
 //
 // Closing a window is always safe: the next one has a new fence, and goes on from the last chunk that was written.
 type window struct {
@@ -40,6 +41,11 @@ type window struct {
 	hash     hash.Hash
 
 	table *table // of the last chunk
+
+	// These are for a table without a key.
+	inexact   bool           // a copied row may differ from all that the log has given, so message.key.columns identify it, if set
+	cancelled map[string]int // the rows that were left out
+	sought    map[string]int // those of the first pass; nil during it
 }
 
 // chunk is the next rows of a copy.
@@ -63,6 +69,8 @@ func (s *stream) currentWindow(floor binlog.Position) *window {
 		return s.window
 	}
 	w := &window{queue: queue, job: (*queue)[0], fence: fence{at: floor}, keys: map[string]int{}, hash: sha256.New()}
+	w.cancelled = map[string]int{}
+	w.inexact = s.queryOf(w) != "" || s.frame.SkipsUpdates()
 	if changed := s.feedOf(w.job.Table).changed; changed.File != "" && changed.Compare(floor) >= 0 {
 		w.fence.at = binlog.Position{File: changed.File, Offset: changed.Offset + 1}
 	}
@@ -72,6 +80,14 @@ func (s *stream) currentWindow(floor binlog.Position) *window {
 	}
 	s.window = w
 	return w
+}
+
+// queryOf returns the user's query for the job of a window, or "".
+func (s *stream) queryOf(w *window) string {
+	if w.job.Query == "" && w.queue == &s.Snapshot {
+		return capture.OverrideOf(s.config, w.job.Table.String())
+	}
+	return w.job.Query
 }
 
 // remember notes the rows, either of which may be nil, of a record from the log.
@@ -95,7 +111,7 @@ func (s *stream) remember(t *table, before, after []envelope.Cell) {
 	if w.bytes > windowBytes {
 		s.window = nil
 		if w.table != nil && w.job.After == nil {
-			s.outside.Warn("a copy in one query begins again, because too many rows have changed during it", "table", t.String())
+			s.log.Warn("a copy in one query begins again, because too many rows have changed during it", "table", t.String())
 		}
 	}
 }
@@ -103,11 +119,14 @@ func (s *stream) remember(t *table, before, after []envelope.Cell) {
 // identify sets w.key to the key of a row. If the table has none, it takes a hash of the row, and returns false.
 func (w *window) identify(t *table, row []envelope.Cell) (keyed bool) {
 	w.key = t.appendKey(w.key[:0], row)
-	if len(w.key) > 0 {
+	if len(w.key) > 0 && (t.key != nil || w.inexact) {
 		return true
 	}
 	w.hash.Reset()
 	for i, cell := range row {
+		if string(cell.Text) == "-0" { // MariaDB has that sign only in its log
+			cell.Text = cell.Text[1:]
+		}
 		if i < len(t.columns) && t.needs(i) && cell.Text != nil {
 			w.key = binary.AppendUvarint(append(w.key[:0], t.columns[i].Name...), uint64(len(cell.Text)))
 			w.hash.Write(w.key)
@@ -120,22 +139,37 @@ func (w *window) identify(t *table, row []envelope.Cell) (keyed bool) {
 
 func (w *window) count(n int) {
 	const perKey = 48
+	if w.settled() {
+		return
+	}
 	known := len(w.keys)
 	w.keys[string(w.key)] += n
 	w.bytes += (len(w.keys) - known) * (perKey + len(w.key))
 }
 
-// leavesOut reports whether the log has overtaken a row of a chunk.
+// settled reports whether this is a second pass that does not seek the row of w.key.
+func (w *window) settled() bool { return w.sought != nil && w.sought[string(w.key)] == 0 }
+
+// leavesOut reports whether the log has overtaken a row of a chunk, or the first pass has written it.
 func (w *window) leavesOut(row []envelope.Cell) bool {
-	if len(w.keys) == 0 {
+	if len(w.keys) == 0 && w.sought == nil {
 		return false
 	}
 	keyed := w.identify(w.table, row)
-	overtaken := w.keys[string(w.key)] > 0
-	if overtaken && !keyed {
-		w.count(-1)
+	switch {
+	case w.settled():
+	case w.keys[string(w.key)] == 0:
+		if w.sought != nil && !keyed {
+			w.sought[string(w.key)]--
+		}
+		return false
+	case w.table.key == nil:
+		w.cancelled[string(w.key)]++
+		if !keyed {
+			w.count(-1)
+		}
 	}
-	return overtaken
+	return true
 }
 
 // due reports whether the stream has reached the mark of a chunk.
@@ -158,8 +192,16 @@ func (s *stream) merge(c *chunk) (complete bool, err error) {
 	}
 	w.job.Order, w.job.After, w.job.Rows = c.order, c.after, c.passed+int64(len(c.rows))
 	(*w.queue)[0] = w.job
-	if !c.last {
+	switch {
+	case !c.last:
 		return false, nil
+	case len(w.cancelled) > 0 && w.sought == nil:
+		s.window = nil
+		s.currentWindow(w.fence.at).sought = w.cancelled
+		return false, nil
+	case len(w.cancelled) > 0:
+		s.log.Warn("rows of a table without a key have kept changing during its copy; if other rows equal them, or share their "+
+			"message.key.columns, the topic may lack those: give the table a key, or copy it while it is quiet", "table", w.job.Table.String())
 	}
 	if !w.job.Narrowed() {
 		s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool { return d.Table == w.job.Table })
