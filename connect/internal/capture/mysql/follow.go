@@ -142,7 +142,8 @@ func (s *session) status() error {
 
 func (s *session) heartbeat(beater *link) error {
 	if s.beating.Ready() {
-		if err := capture.Judge(&s.beatTrouble, "heartbeat.action.query", s.beating.Take(), temporary); err != nil {
+		passes := func(err error) bool { return temporary(err) || errorNumber(err) == readOnlyServer } // as during a switchover
+		if err := capture.Judge(&s.beatTrouble, "heartbeat.action.query", s.beating.Take(), passes); err != nil {
 			return err
 		}
 	}
