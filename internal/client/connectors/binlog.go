@@ -24,7 +24,7 @@ func (m Move) readsBinlog(origin *placed) bool {
 }
 
 // binlogState is what Millrace's connector adds to Debezium's offset.
-type binlogState struct{ Partial, Prepared, Snapshot, Incremental json.RawMessage }
+type binlogState struct{ Partial, Prepared, Snapshot, Incremental, Doubts json.RawMessage }
 
 func binlogStateOf(e entry) (own binlogState) {
 	_ = json.Unmarshal([]byte(e.Offset.text("millrace")), &own) // Java's offsets lack the field
@@ -110,6 +110,9 @@ func (m Move) backlog(ctx context.Context, origin *placed, at offsets) (backlog,
 	return backlog{found[markKey+".gap"], found[markKey+".ddl"], found[markKey+".booleans"]}, nil
 }
 
+// tableList matches the keys that choose the captured tables.
+var tableList = regexp.MustCompile(`^(database|table)\.(include\.|exclude\.|white|black)list$`)
+
 // judgeBinlog checks that the target can read the log from the origin's offset on.
 func (m Move) judgeBinlog(ctx context.Context, origin *placed, v *Verdict) error {
 	at, err := origin.offsets(ctx)
@@ -128,6 +131,16 @@ func (m Move) judgeBinlog(ctx context.Context, origin *placed, v *Verdict) error
 		refuse("Debezium would misread the rows before %s. Let the connector store an offset after it.", found.ddl)
 	case m.From.java() && found.gap != "":
 		refuse("Millrace cannot continue at its offset: %s. With binlog_row_metadata=FULL, let Debezium store a later offset.", found.gap)
+	case found.gap != "":
+		warn("Debezium may pass over missing changes without an error: %s.", found.gap)
+	}
+	if slices.ContainsFunc(at, func(e entry) bool { return binlogStateOf(e).Doubts != nil }) {
+		warn("The rows of some tables may differ from their topics, and Debezium does not report that. Their names are in its offset.")
+	}
+	for _, key := range slices.Sorted(maps.Keys(m.Changes)) {
+		if tableList.MatchString(key) && m.Changes[key] != origin.Config[key] {
+			warn("A table that joins through %s during a move is not copied. Ask for its snapshot afterwards.", key)
+		}
 	}
 	if found.booleans != "" {
 		warn("Debezium writes a BOOLEAN as true or false if it has read its DDL from the log. After the move these are numbers: %s. "+

@@ -29,15 +29,18 @@ func (t *oneRecord) Poll(context.Context) (records []sdk.SourceRecord, err error
 func fakeBinlog(ddl *atomic.Value) sdk.Source {
 	return sdk.Source{Class: "com.example.MySqlConnector", Version: "1",
 		Plan: func(_ context.Context, c sdk.Config, _ int) ([]sdk.Config, error) {
-			if _, asked := c.Lookup("millrace.move.offset.shop"); asked {
+			if offset, asked := c.Lookup("millrace.move.offset.shop"); asked {
 				c = c.With("millrace.move.gap", "").With("millrace.move.ddl", ddl.Load().(string))
+				if strings.Contains(offset, "doubts") {
+					c = c.With("millrace.move.gap", "an incident")
+				}
 			}
 			return []sdk.Config{c}, nil
 		},
 		Open: func(_ context.Context, _ sdk.Config, host *sdk.SourceContext) (sdk.SourceTask, error) {
 			r := sdk.SourceRecord{From: host.Partition(sdk.Fields{"server": "shop"}), At: sdk.Fields{"file": "binlog.1", "pos": int64(4)}}
 			if r.Topic = "shop"; r.From.Stored() == nil {
-				r.At["millrace"] = `{"partial":[{}]}`
+				r.At["millrace"] = `{"partial":[{}],"doubts":[{}]}`
 			}
 			return &oneRecord{host, []sdk.SourceRecord{r}}, nil
 		}}
@@ -56,6 +59,12 @@ func TestACaptureGoesToDebeziumBetweenTransactions(t *testing.T) {
 	ddl.Store("an ALTER")
 	ours.refuses(t, moveTo(java, "n"), "misread the rows before an ALTER")
 	ddl.Store("")
+	plan := ours.must(t, moveTo(java, "n")+" --dry-run table.include.list=shop.more")
+	for _, warning := range []string{"without an error: an incident", "may differ", "table.include.list during a move is not copied"} {
+		if !strings.Contains(plan, warning) {
+			t.Errorf("the plan lacks %q:\n%s", warning, plan)
+		}
+	}
 	if out := ours.must(t, moveTo(java, "n")+" --settle 200ms"); inside() {
 		t.Errorf("the origin has stopped inside a transaction:\n%s", out)
 	}
