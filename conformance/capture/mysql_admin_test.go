@@ -5,7 +5,9 @@ import (
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -30,6 +32,13 @@ func TestMySQLAdministration(t *testing.T) {
 			{"address", addressThatFollowsThePrimary, true},
 			{"unlogged", restartWithoutTheLog, true},
 			{"gtids", gtidsThatAreTurnedOnLater, true},
+			{"partial", partialRevokeThatIsLifted, true},
+			{"role", roleThatIsGrantedLater, true},
+			{"heartbeat", heartbeatOnAFormerPrimary, true},
+			{"equal", equalRowsThatChangeDuringACopy, true},
+			{"offset", offsetThatIsSetByHand, true},
+			{"stopped", copyAfterAGapThatIsStopped, true},
+			{"lower", namesInLowerCase, true},
 		} {
 			t.Run(a.name, func(t *testing.T) {
 				own := server
@@ -66,6 +75,100 @@ func tablesThatAreGrantedLater(r *mysqlRig) {
 	r.stopped(func() { r.exec("CREATE TABLE b LIKE a; INSERT INTO b VALUES (1, 1)") })
 	r.wrote("journal", 1, `"op":"r"`)
 	r.wrote("b", 0, `"op":"r"`)
+}
+
+func partialRevokeThatIsLifted(r *mysqlRig) {
+	if r.server.Product == mysqlserver.MariaDB {
+		return // it has none
+	}
+	r.exec("SET GLOBAL partial_revokes = ON; REVOKE SELECT ON " + r.name + ".* FROM " + r.name)
+	r.grant("SELECT ON marks")
+	r.start()
+	r.stopped(func() { r.grant("SELECT ON " + r.name + ".*") })
+	r.mirrorsOnce("a")
+}
+
+// A session keeps the roles of its login.
+func roleThatIsGrantedLater(r *mysqlRig) {
+	r.exec("SET GLOBAL sql_quote_show_create = OFF; CREATE ROLE reader; GRANT SELECT ON a TO reader")
+	r.hideTables()
+	r.start()
+	r.w.Until("the session that checks rights", func() bool { return r.sessions("TRUE") > 2 })
+	r.grant("reader")
+	r.exec("SET DEFAULT ROLE reader " + r.server.Product.Choose("TO ", "FOR ") + r.name)
+	r.w.await(r.name, "the copy", func() bool { return len(r.c.records(r.topic("a"))) == 10 })
+}
+
+// sessions counts those of the connector for which a condition holds.
+func (r *mysqlRig) sessions(condition string) int {
+	return len(r.exec("SELECT id FROM information_schema.processlist WHERE user = '" + r.name + "' AND " + condition))
+}
+
+func heartbeatOnAFormerPrimary(r *mysqlRig) {
+	r.grant("INSERT ON journal")
+	r.start("heartbeat.interval.ms=200", "heartbeat.action.query=INSERT INTO "+r.name+".journal (v) VALUES (1)")
+	r.exec("SET GLOBAL read_only = ON")
+	r.w.says(r.name, "read-only")
+	r.drain()
+}
+
+func equalRowsThatChangeDuringACopy(r *mysqlRig) {
+	r.exec("CREATE TABLE b (id int, v int); INSERT INTO b VALUES (1, 1), (1, 2), (2, 3); DO get_lock('copy', 0)")
+	r.put("snapshot.mode=no_data", "message.key.columns=.*b:id", `signal.list=[{"id": 1, "type": "execute-snapshot", "data":
+		{"data-collections": [".*b"], "additional-conditions": [{"data-collection": ".*b", "filter": "get_lock('copy', 600 + id)"}]}}]`)
+	r.w.await(r.name, "the query", func() bool { return r.sessions("state = 'User lock'") > 0 })
+	r.exec("INSERT INTO b VALUES (1, 1); DELETE FROM b WHERE v = 1 LIMIT 1; DELETE FROM b WHERE v = 3; DO release_lock('copy')")
+	r.drain()
+	r.wrote("b", 2, `"op":"r"`)
+}
+
+func offsetThatIsSetByHand(r *mysqlRig) {
+	r.start()
+	r.stopped(func() {
+		file, position := r.server.LogEnd()
+		offsets := fmt.Sprintf(`{"offsets":[{"partition":{"server":%q},"offset":{"file":%q,"pos":%d}}]}`, r.name, file, position)
+		if code, answer := r.w.Call("PATCH", "/connectors/"+r.name+"/offsets", offsets); code != 200 {
+			r.t.Fatal(answer)
+		}
+	})
+	r.w.says(r.name, "all tables count as copied")
+}
+
+func copyAfterAGapThatIsStopped(r *mysqlRig) {
+	const overrides = "snapshot.select.statement.overrides"
+	failing := []string{"snapshot.mode=when_needed", overrides + "=" + r.name + ".a", overrides + "." + r.name + ".a=SELECT nothing"}
+	r.put(failing...)
+	r.w.says(r.name, "waits, and is tried again")
+	r.start("snapshot.mode=no_data")
+	r.w.says(r.name, "copies were stopped.*journal")
+	r.stop()
+	r.put(failing...)
+	r.exec("SET binlog_format = STATEMENT; DELETE FROM a WHERE id = 0")
+	r.call("PUT", "/resume")
+	r.w.await(r.name, "the job", func() bool { return strings.Contains(r.call("GET", "/offsets"), `"table":`) })
+	r.put(append(failing, `signal.list=[{"id": 1, "type": "stop-snapshot"}]`)...)
+	r.w.says(r.name, `copies were stopped.*\.a\)`)
+}
+
+// MySQL takes the option only for a new data directory.
+func namesInLowerCase(r *mysqlRig) {
+	const option = "--lower-case-table-names=1"
+	s := r.server
+	s.ShutDown()
+	if s.Product != mysqlserver.MariaDB {
+		check(r.t, os.RemoveAll(s.Dir))
+		check(r.t, exec.Command(s.Product.Program(r.t), "--no-defaults", "--initialize-insecure", "--datadir="+s.Dir, option).Run())
+	}
+	s.Flags = []string{option}
+	s.Restart()
+	*r = *newMySQLRig(r.t, "lower", s, r.c, r.w)
+	r.fill(10)
+	r.start("database.include.list=LOWER", "skipped.operations=none")
+	r.exec("USE Lower; UPDATE A SET v = 2; RENAME TABLE LOWER.A TO B; TRUNCATE Journal")
+	r.drain()
+	r.wrote("a", 10, `"op":"u"`)
+	r.wrote("journal", 1, `"op":"t"`)
+	r.mirrorsOnce("b")
 }
 
 func gapWhileARightIsRevoked(r *mysqlRig) {

@@ -148,6 +148,10 @@ func (s *session) plan() error {
 	if err != nil {
 		return err
 	}
+	if s.Handed != nil && p.Lists == nil && p.mode.Copies && !p.mode.Always && !p.Initial {
+		s.Warn("the offset is Debezium's or was set by hand, so all tables count as copied; copy any that has just joined the lists " +
+			"with millrace capture copy")
+	}
 	joined, err := p.adopt(listsOf(s.Config), p.rights, tables)
 	if err != nil {
 		return err
@@ -157,7 +161,9 @@ func (s *session) plan() error {
 	left := func(j job) bool { return !p.captures(j.Table) }
 	p.Snapshot, p.Incremental = slices.DeleteFunc(p.Snapshot, left), slices.DeleteFunc(p.Incremental, left)
 	if p.Initial && !p.mode.Copies && !p.mode.OnGap { // the user has given up the snapshot
+		planned := p.Snapshot
 		p.Snapshot = nil
+		p.warnOfStopped(planned)
 	}
 	if anew {
 		p.Snapshot, err = jobsFor(s.Config, tables)

@@ -59,7 +59,9 @@ func (s *session) obey(sig capture.Signal) error {
 func (s *session) obeyAmong(sig capture.Signal, tables []relation) {
 	p := s.stream
 	named := func(expressions string) ([]relation, error) { return matching(tables, expressions) }
+	planned := slices.Clone(p.Snapshot)
 	s.Answer(sig, p.Obey(sig, capture.Scope[relation]{Matching: named, Fits: p.fits, Initial: p.Initial}))
+	p.warnOfStopped(planned)
 	s.copy.resume = time.Time{} // another job may be the first now
 }
 
