@@ -30,6 +30,8 @@ type checkpoint struct {
 	// start at the old offset and seem to lack records. Guarded by goneMu.
 	goneMu sync.Mutex
 	gone   map[kafka.TopicPartition]struct{}
+	// leaving are the gone names that the running save leaves out. The file lists them until it has ended. Guarded by goneMu.
+	leaving map[kafka.TopicPartition]struct{}
 	// kept are the offsets of logs that could not be opened, for when the operator restores one, or are not attached yet. Guarded by goneMu.
 	kept map[kafka.TopicPartition]int64
 	// save writes the file. It is a stored value, because taking a method value for each append would allocate.
@@ -54,14 +56,16 @@ func (c *checkpoint) forget(tp kafka.TopicPartition) {
 	delete(c.kept, tp)
 }
 
-// stillGone undoes takeGone for a name, because the file could not be written: the old one still has it.
-func (c *checkpoint) stillGone(tp kafka.TopicPartition) {
+// endSave follows beginSave. After an error the old file still lists the names that were leaving.
+func (c *checkpoint) endSave(err error) {
 	c.goneMu.Lock()
-	_, kept := c.kept[tp]
-	c.goneMu.Unlock()
-	if !kept { // since then
-		c.forget(tp)
+	defer c.goneMu.Unlock()
+	for tp := range c.leaving {
+		if _, kept := c.kept[tp]; err != nil && !kept {
+			c.gone[tp] = struct{}{}
+		}
 	}
+	c.leaving = nil
 }
 
 // keep makes later saves list the offset of a log that could not be opened.
@@ -87,19 +91,20 @@ func (c *checkpoint) mayHave(tp kafka.TopicPartition) bool {
 	c.goneMu.Lock()
 	defer c.goneMu.Unlock()
 	_, gone := c.gone[tp]
-	return gone
+	_, leaving := c.leaving[tp]
+	return gone || leaving
 }
 
-// takeGone is called when a save begins. It returns the names to leave out, and the kept entries to add.
-func (c *checkpoint) takeGone() (gone map[kafka.TopicPartition]struct{}, kept []commitlog.CheckpointEntry) {
+// beginSave returns the kept entries, which the save must add.
+func (c *checkpoint) beginSave() (kept []commitlog.CheckpointEntry) {
 	c.goneMu.Lock()
 	defer c.goneMu.Unlock()
-	gone = c.gone
-	c.gone = nil
+	c.leaving = c.gone
+	c.gone = map[kafka.TopicPartition]struct{}{}
 	for tp, offset := range c.kept {
 		kept = append(kept, commitlog.CheckpointEntry{Partition: tp, Offset: offset})
 	}
-	return gone, kept
+	return kept
 }
 
 // forgetName records in all three checkpoints that the log of that name was removed.
@@ -351,7 +356,7 @@ func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64,
 		return nil
 	}
 	c.behind.Store(false) // a change from here on may be missed, and schedules another save
-	gone, entries := c.takeGone()
+	entries := c.beginSave()
 	list := func(l *Log) {
 		if offset, listed := value(l); listed {
 			entries = append(entries, commitlog.CheckpointEntry{Partition: l.name, Offset: offset})
@@ -364,11 +369,7 @@ func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64,
 		list(l)
 	}
 	err := d.writeCheckpoint(c.name, entries)
-	if err != nil {
-		for tp := range gone {
-			c.stillGone(tp)
-		}
-	}
+	c.endSave(err)
 	return err
 }
 
@@ -396,10 +397,10 @@ func (d *Dir) readCheckpoint(name, without string) (map[kafka.TopicPartition]int
 }
 
 // saveFoundStarts makes sure that log-start-offset-checkpoint exists and has the starts of the loaded logs. Without it, a log that has lost
-// its first segments cannot be recognized.
+// its first segments cannot be recognized. recorded is nil if the file could not be read.
 func (d *Dir) saveFoundStarts(found map[kafka.TopicPartition]*Log, recorded map[kafka.TopicPartition]int64) error {
 	_, err := d.fs.Stat(d.File(startOffsetFile))
-	same := err == nil
+	same := err == nil && recorded != nil
 	var entries []commitlog.CheckpointEntry
 	for tp, l := range found {
 		start := recorded[tp]

@@ -179,7 +179,7 @@ func (d *Dir) openLogs(ctx context.Context, floors map[kafka.TopicIDPartition]in
 	}
 	if entries != nil {
 		d.fromManifest = true
-		starts, _ = readOffsets(d.fs, d.File(startOffsetFile)) // saveFoundStarts corrects them from the manifest
+		starts, _ = readStarts(d.fs, d.Path) // saveFoundStarts corrects them from the manifest
 		return d.openCold(entries, highs, p), starts, nil
 	}
 	journal := &replay{}

@@ -40,11 +40,14 @@ func startsChecksums(fsys vfs.FS, dir string) (saved, actual []byte) {
 func readStarts(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64, error) {
 	name := path.Join(dir, startOffsetFile)
 	starts, err := readOffsets(fsys, name)
+	if err != nil {
+		return nil, err
+	}
 	saved, actual := startsChecksums(fsys, dir)
-	if err == nil && saved != nil && bytes.HasPrefix(actual, saved[:8]) && !bytes.Equal(actual, saved) {
+	if saved != nil && bytes.HasPrefix(actual, saved[:8]) && !bytes.Equal(actual, saved) {
 		return nil, fmt.Errorf("%s does not match %s", name, startsChecksumFile)
 	}
-	return starts, err
+	return starts, nil
 }
 
 // writeStarts replaces the log starts. The old checksum goes first, since two versions may get the same time.

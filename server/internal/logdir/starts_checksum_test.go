@@ -76,3 +76,41 @@ func TestInterruptedSaveOfStarts(t *testing.T) {
 		})
 	}
 }
+
+// TestNameIsReusedDuringASave: until a save has ended, the file has the start of the deleted log, which would empty the new one.
+func TestNameIsReusedDuringASave(t *testing.T) {
+	mem := vfs.NewMem()
+	fail := vfs.NewFail(mem)
+	n := nodeWithAStart(t, fail)
+	defer n.close()
+	n.remove("t")
+	created := make(chan struct{})
+	fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: startOffsetFile + "*", Times: 1, Err: syscall.EMFILE, Hook: func(vfs.Op, string) {
+		go func() {
+			defer close(created)
+			n.host("t", idU, 1)
+		}()
+		select {
+		case <-created:
+		case <-time.After(100 * time.Millisecond): // it waits for this save
+		}
+	}})
+	n.d.SaveStarts()
+	<-created
+	n.appendAll(1, "new")
+	after := newNode(t, killed(mem), nil)
+	defer after.close()
+	after.host("t", idU, 1)
+	check(t, "records", after.values(0), []string{"new/0"})
+}
+
+// TestManifestReplacesMalformedStarts, even if their entries are right. Otherwise the next crash would take the directory offline.
+func TestManifestReplacesMalformedStarts(t *testing.T) {
+	disk := vfs.NewMem()
+	nodeWithAStart(t, disk).close()
+	rot(t, disk, "d1/"+startOffsetFile, "0\n3\nt 0 2\n")
+	n := newNode(t, disk, nil)
+	defer n.close()
+	starts, err := readStarts(disk, "d1")
+	check(t, "starts", fmt.Sprint(starts, err), "map[t-0:2] <nil>")
+}
