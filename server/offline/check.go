@@ -139,20 +139,15 @@ func (c *checking) forgetMoved(logDir string, f floors) {
 	if err != nil || c.image == nil || own.DirectoryID.IsZero() {
 		return
 	}
-	for tp := range f.byName {
-		p := c.image.Topic(tp.Topic).Partition(tp.Partition)
-		if p == nil {
-			continue
+	moved := func(tp kafka.TopicPartition, _ int64) bool {
+		if id, known := assignedDirectory(c.image, own.NodeID, tp); !known || id == own.DirectoryID {
+			return false
 		}
-		id, known := p.Directory(own.NodeID)
-		if !known || kafka.IsReservedDirectory(id) || id == own.DirectoryID {
-			continue
-		}
-		if _, err := c.o.FS.Stat(path.Join(logDir, tp.String())); errors.Is(err, fs.ErrNotExist) {
-			delete(f.byName, tp)
-			delete(f.starts, tp)
-		}
+		_, err := c.o.FS.Stat(path.Join(logDir, tp.String()))
+		return errors.Is(err, fs.ErrNotExist)
 	}
+	maps.DeleteFunc(f.byName, moved)
+	maps.DeleteFunc(f.starts, moved)
 }
 
 // floor is how far a log is known to have been on the disk: 0 when nothing says so. While the journal holds the end of the log, only

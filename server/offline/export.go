@@ -129,7 +129,7 @@ func (e *exporter) run() (*Moved, error) {
 		}
 	}
 	for to, from := range into {
-		if err := writeCheckpoints(fsys, from, to); err != nil {
+		if err := n.writeCheckpoints(fsys, from, to); err != nil {
 			return nil, err
 		}
 	}

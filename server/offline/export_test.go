@@ -70,6 +70,10 @@ func TestExportLeavesNoAcknowledgedRecordBehind(t *testing.T) {
 		"a point of an earlier log in another directory": {func() {
 			write(t, disk, "/k/b/recovery-point-offset-checkpoint", "0\n1\nt 2 99\n")
 		}, "<nil>"},
+		"a loss below the start of an earlier log in another directory": {func() {
+			lose(2, 4)
+			write(t, disk, "/k/b/log-start-offset-checkpoint", "0\n1\nt 2 99\n")
+		}, "from offset 2"},
 		"deleted records": {func() {
 			lose(2, 4)
 			write(t, disk, "/k/a/log-start-offset-checkpoint", "0\n1\nt 2 4\n")
@@ -89,6 +93,26 @@ func TestExportLeavesNoAcknowledgedRecordBehind(t *testing.T) {
 			if !strings.Contains(fmt.Sprint(err), c.want) {
 				t.Errorf("%s, dry run %t: %v, want %q", name, dry, err, c.want)
 			}
+		}
+	}
+}
+
+// TestJoinedCheckpoints: a log does not get the offsets of an earlier log of its name in another directory. The metadata places t-2 in
+// /k/a and t-3 in /k/b. Only the disk places orders.
+func TestJoinedCheckpoints(t *testing.T) {
+	disk := crashedNode(t)
+	registerTopic(t, disk)
+	for _, name := range checkpoints {
+		write(t, disk, "/k/a/"+name, "0\n3\nt 1 1\nt 3 99\norders 1 99\n")
+		write(t, disk, "/k/b/"+name, "0\n2\nt 2 99\norders 1 2\n")
+	}
+	node := importOptions(disk, false, "/k/a", "/k/b").Node
+	if _, err := Export(t.Context(), ExportOptions{FS: disk, To: []string{"/x"}, Node: node}); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range checkpoints {
+		if got, err := vfs.ReadFile(disk, "/x/"+name); string(got) != "0\n2\nt 1 1\norders 1 2\n" {
+			t.Errorf("%s: %q, %v", name, got, err)
 		}
 	}
 }

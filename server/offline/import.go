@@ -269,7 +269,7 @@ func (i *importer) run() (*Moved, error) {
 		}
 	}
 	for to, from := range into {
-		if err := writeCheckpoints(fsys, from, to); err != nil {
+		if err := n.writeCheckpoints(fsys, from, to); err != nil {
 			return nil, err
 		}
 	}

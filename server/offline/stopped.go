@@ -98,6 +98,7 @@ func (d *stoppedDir) list(fsys vfs.FS) error {
 			d.logs = append(d.logs, e.Name())
 		}
 	}
+	slices.Sort(d.logs)
 	return nil
 }
 
@@ -254,9 +255,32 @@ func (s *stopped) twice() error {
 	return nil
 }
 
+// assignedDirectory returns the log directory that the metadata names for a replica.
+func assignedDirectory(image *metadata.Image, node int32, tp kafka.TopicPartition) (id kafka.DirectoryID, known bool) {
+	if p := image.Topic(tp.Topic).Partition(tp.Partition); p != nil {
+		id, known = p.Directory(node)
+	}
+	return id, known && !kafka.IsReservedDirectory(id)
+}
+
+// hasLeft reports whether a partition is in another directory than d, whose checkpoints may still list an earlier log of that name.
+func (s *stopped) hasLeft(d *stoppedDir, tp kafka.TopicPartition) bool {
+	hasLog := func(d *stoppedDir) bool {
+		_, found := slices.BinarySearch(d.logs, tp.String())
+		return found
+	}
+	if hasLog(d) {
+		return false
+	}
+	if id, known := assignedDirectory(s.image, s.nodeID, tp); known { // an interrupted import may have moved the log
+		return id != d.id
+	}
+	return slices.ContainsFunc(s.dirs, hasLog)
+}
+
 // writeCheckpoints joins Kafka's checkpoints of the directories that go to one target. The marker of a clean stop stays
 // only where all of them have one.
-func writeCheckpoints(fsys vfs.FS, from []*stoppedDir, to string) error {
+func (s *stopped) writeCheckpoints(fsys vfs.FS, from []*stoppedDir, to string) error {
 	from = slices.DeleteFunc(slices.Clone(from), func(d *stoppedDir) bool { return !d.holds })
 	clean, epoch := true, int64(-1)
 	for _, d := range from {
@@ -275,6 +299,7 @@ func writeCheckpoints(fsys vfs.FS, from []*stoppedDir, to string) error {
 			if err != nil {
 				return err
 			}
+			entries = slices.DeleteFunc(entries, func(e commitlog.CheckpointEntry) bool { return s.hasLeft(d, e.Partition) })
 			all = append(all, entries...)
 		}
 		if !found {
