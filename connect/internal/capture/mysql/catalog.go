@@ -86,21 +86,18 @@ func readDefinition(ctx context.Context, k *mywire.Conn, r relation) (*definitio
 // readColumns also returns the columns that the server marks as those of the key.
 func (d *definition) readColumns(ctx context.Context, k *mywire.Conn) (primary []int, err error) {
 	named := " = " + mywire.String(d.Database) + " AND table_name = " + mywire.String(d.Name)
-	var traits []string
 	var created string
 	if d.mariaDB {
-		rows, err := k.All(ctx, "SELECT table_type FROM information_schema.tables WHERE table_schema"+named+
-			" UNION ALL SELECT check_clause FROM information_schema.check_constraints WHERE constraint_schema"+named)
+		rows, err := k.All(ctx, "SELECT table_type FROM information_schema.tables WHERE table_schema"+named)
 		if err != nil {
 			return nil, err
 		}
-		traits = slices.Concat(rows...)
+		d.versioned = slices.Contains(slices.Concat(rows...), "SYSTEM VERSIONED")
 	} else if row, err := k.One(ctx, "SHOW CREATE TABLE "+d.quoted()); err == nil {
 		created = row[1]
 	} else if errorNumber(err) != tableDenied { // the user may have rights only to some columns
 		return nil, err
 	}
-	d.versioned = slices.Contains(traits, "SYSTEM VERSIONED")
 	err = k.Each(ctx, `SELECT column_name, column_type, character_set_name, collation_name, is_nullable, column_default, extra, column_key
 		FROM information_schema.columns WHERE table_schema`+named+" ORDER BY ordinal_position", func(row [][]byte) error {
 		if string(row[7]) == "PRI" {
@@ -109,7 +106,6 @@ func (d *definition) readColumns(ctx context.Context, k *mywire.Conn) (primary [
 		d.columns = append(d.columns, mytypes.Declaration{
 			Name: string(row[0]), Type: string(row[1]), Charset: string(row[2]), Collation: string(row[3]), Nullable: string(row[4]) == "YES",
 			Default: row[5], Extra: string(row[6]), MariaDB: d.mariaDB, Table: created,
-			JSON: slices.Contains(traits, "json_valid("+mywire.Quote(string(row[0]))+")"),
 		}.Attribute())
 		return nil
 	})

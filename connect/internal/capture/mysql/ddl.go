@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/connect/internal/capture"
@@ -81,20 +82,33 @@ func (s *stream) abandon(e *binlog.Event, tables ...relation) {
 	}
 }
 
-// publish writes the record of DDL to the topic of schema changes.
+// publish writes DDL to the topic of schema changes. Like Debezium, it leaves out TRUNCATE and gives each dropped table its own record.
 func (s *stream) publish(e *binlog.Event, st statement.Statement, captured []relation) {
-	about := relation{Database: st.Database}
-	switch {
-	case !st.Kind.Defines():
+	if !st.Kind.Defines() || st.Kind == statement.Truncate {
 		return
-	case len(captured) > 0:
-		about = captured[0]
-	case !s.capturesDatabase(st.Database), len(st.Tables) > 0 && onlyCapturedDDL.Get(s.config):
-		return
-	case len(st.Tables) > 0:
-		about = relationOf(st.Tables[0])
 	}
-	s.records = s.schemaChange(s.records, about, mytypes.UTF8(e.Collation, e.SQL), s.provenanceOf(e), s.now)
+	write := func(about relation, ddl string) {
+		if s.capturesDatabase(about.Database) && (about.Name == "" || s.captures(about) || !onlyCapturedDDL.Get(s.config)) {
+			s.records = s.schemaChange(s.records, about, ddl, s.provenanceOf(e), s.now)
+		}
+	}
+	ddl := mytypes.UTF8(e.Collation, e.SQL)
+	switch {
+	case st.Kind == statement.DropTable:
+		verb := "DROP TABLE "
+		if strings.HasPrefix(ddl, verb+"IF EXISTS ") { // the server logs its own spelling
+			verb += "IF EXISTS "
+		}
+		for _, name := range st.Tables {
+			write(relationOf(name), verb+relationOf(name).quoted())
+		}
+	case len(captured) > 0:
+		write(captured[0], ddl)
+	case len(st.Tables) > 0:
+		write(relationOf(st.Tables[0]), ddl)
+	default:
+		write(relation{Database: st.Database}, ddl)
+	}
 }
 
 // disturb notes that a captured table has changed in a way that gives no rows. A chunk that is read may be older than that.

@@ -68,8 +68,10 @@ func TestWhatALogGives(t *testing.T) {
 		{"ALTER TABLE t DROP PARTITION p | ALTER TABLE t DROP PARTITION q", "doubt t"},
 		{"ALTER TABLE t DROP PARTITION p | DROP DATABASE shop", ""},
 		{"SHUFFLE u AT ONCE", "doubt u"},
-		{"DROP TABLE x | CREATE USER a IDENTIFIED BY 'b' | DROP TABLE mysql.y", "DROP TABLE x", ddl},
-		{"DROP TABLE x | DROP TABLE t", "DROP TABLE t", ddl + " schema.history.internal.store.only.captured.tables.ddl=true"},
+		{"DROP TABLE x | CREATE USER a IDENTIFIED BY 'b' | DROP TABLE mysql.y", "DROP TABLE `shop`.`x`", ddl},
+		{"DROP TABLE IF EXISTS mysql.y, t, u", "DROP TABLE IF EXISTS `shop`.`t`, DROP TABLE IF EXISTS `shop`.`u`", ddl},
+		{"TRUNCATE t | TRUNCATE x | ALTER TABLE x FORCE | CREATE DATABASE d", "t, ALTER TABLE x FORCE, CREATE DATABASE d", ddl},
+		{"DROP TABLE x, t", "DROP TABLE `shop`.`t`", ddl + " schema.history.internal.store.only.captured.tables.ddl=true"},
 		{"BEGIN; CREATE TABLE t (id int) START TRANSACTION; t - 1=1; COMMIT", "c 1=1"},
 	} {
 		if got := benchOf(c[0], strings.Fields(c[2])...).outcome(); got != c[1] {

@@ -95,7 +95,6 @@ func shown(label string) string {
 func (a *Attribute) Complete(known Attribute) bool {
 	switch {
 	case a.Type == "binary" && a.Length > 0 && fixedTypes[known.Type] == a.Length,
-		a.Type == "longtext" && known.Type == "json" && known.Charset != "",
 		a.Type == "varbinary" && known.Type == "vector" && a.Length == 4*known.Length:
 		a.Type, a.Length = known.Type, known.Length
 	case a.Type != known.Type || a.Unsigned != known.Unsigned:

@@ -21,7 +21,6 @@ type Declaration struct {
 	Default            []byte // nil: NULL
 	Extra              string
 	MariaDB            bool
-	JSON               bool // MariaDB checks the column with json_valid
 	// Table is MySQL's answer to SHOW CREATE TABLE, or "". Its constants are exact, while Default has a TIMESTAMP in the zone of the
 	// session that declared it, ends at a zero byte, and lacks characters of four bytes.
 	Table string
@@ -53,8 +52,6 @@ func (d Declaration) Attribute() Attribute {
 		a.Type = oldTime
 	case a.Type == "geomcollection":
 		a.Type = "geometrycollection"
-	case a.Type == "longtext" && d.JSON:
-		a.Type = "json"
 	case a.Labels != nil && a.Charset == "":
 		a.Charset = "binary"
 	}

@@ -13,3 +13,6 @@ CREATE TABLE later (id int PRIMARY KEY) SELECT 1 AS id;
 DROP TABLE t;
 CREATE TABLE t (name char(3) PRIMARY KEY, n int DEFAULT 4);
 INSERT INTO t (name) VALUES ('new');
+-- wait
+TRUNCATE t;
+drop table if exists later, t;

@@ -10,7 +10,7 @@
 CREATE TABLE events (id char(32) PRIMARY KEY, aggregatetype text NOT NULL, aggregateid text NOT NULL, type text, payload json);
 -- wait
 INSERT INTO events VALUES
-  (md5('1'), 'order', '7', 'made', '{"n": 1, "big": 12345678901, "f": 1.5, "lines": [{"a": "x"}, {"a": "y"}], "none": null}'),
-  (md5('2'), 'user', '8', NULL, NULL);
+  (repeat('1', 32), 'order', '7', 'made', '{"n": 1, "big": 12345678901, "f": 1.5, "lines": [{"a": "x"}, {"a": "y"}], "none": null}'),
+  (repeat('2', 32), 'user', '8', NULL, NULL);
 UPDATE events SET type = 'changed';
 DELETE FROM events;
