@@ -11,7 +11,8 @@
 //	PGBENCH_SECONDS=3600 go test -v -timeout 70m -run SlotKeeps ./capture
 //	SNAPSHOT_ROWS=10000000 go test -v -timeout 40m -run LargeSnapshot ./capture
 //
-// The files mysql_*_test.go have the tests of MySQL and MariaDB. They run on one product, and with LONG=1 on all:
+// The files mysql_*_test.go have the tests of MySQL and MariaDB. Each runs on one fixed product. LONG=1 adds the other
+// products and the costly cases:
 //
 //	LONG=1 go test -v -timeout 60m -run MySQL ./capture
 //	go test -run '^$' -bench MySQL -benchtime 1x ./capture

@@ -18,7 +18,7 @@ import (
 // An administrator changes rights, options and addresses under a connector.
 func TestMySQLAdministration(t *testing.T) {
 	t.Parallel()
-	eachProduct(t, func(t *testing.T, p mysqlserver.Product) {
+	eachProduct(t, mysqlserver.MySQL8, func(t *testing.T, p mysqlserver.Product) {
 		c, server := startCluster(t), mysqlserver.Start(t, p)
 		w := c.worker()
 		for _, a := range []struct {

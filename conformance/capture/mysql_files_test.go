@@ -50,7 +50,7 @@ func TestMySQLConnectorFiles(t *testing.T) {
 	if files, _ := filepath.Glob("testdata/mysql/files/*.json"); len(files) != len(mysqlOutcomes) {
 		t.Fatalf("%d files have %d outcomes", len(files), len(mysqlOutcomes))
 	}
-	eachProduct(t, func(t *testing.T, p mysqlserver.Product) {
+	eachProduct(t, mysqlserver.MariaDB, func(t *testing.T, p mysqlserver.Product) {
 		server, c := mysqlserver.Start(t, p), startCluster(t)
 		w, registryURL := c.worker(), c.registry()
 		for i, name := range slices.Sorted(maps.Keys(mysqlOutcomes)) {

@@ -7,16 +7,20 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // The worker is killed under four writers, first in the snapshot and then in the log. Small batches cut transactions.
 // KILLS sets their number for each kind of worker.
 func TestMySQLKillsLoseNoChange(t *testing.T) {
 	t.Parallel()
-	eachProduct(t, func(t *testing.T, p mysqlserver.Product) {
+	eachProduct(t, mysqlserver.MySQL8, func(t *testing.T, p mysqlserver.Product) {
 		t.Parallel()
 		for _, support := range []string{"enabled", "disabled"} {
 			t.Run("exactly once "+support, func(t *testing.T) {
+				if support == "disabled" {
+					testrun.NeedsLong(t)
+				}
 				t.Parallel()
 				killMySQLCapture(t, p, support, size("KILLS", 2, 50))
 			})

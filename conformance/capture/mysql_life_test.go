@@ -10,7 +10,7 @@ import (
 // The cases have the settings and the events that the seeded test does not draw.
 func TestMySQLLife(t *testing.T) {
 	t.Parallel()
-	eachProduct(t, func(t *testing.T, p mysqlserver.Product) {
+	eachProduct(t, mysqlserver.MariaDB, func(t *testing.T, p mysqlserver.Product) {
 		c, server := startCluster(t), mysqlserver.Start(t, p)
 		w := c.worker()
 		for _, life := range []struct {

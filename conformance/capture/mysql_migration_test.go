@@ -45,7 +45,7 @@ func percona(r *mysqlRig, _ func()) {
 func TestMySQLOnlineMigrations(t *testing.T) {
 	testrun.NeedsLong(t)
 	const rows = 5000
-	eachProduct(t, func(t *testing.T, p mysqlserver.Product) {
+	eachProduct(t, mysqlserver.MySQL8, func(t *testing.T, p mysqlserver.Product) {
 		server, c := mysqlserver.Start(t, p), startCluster(t)
 		w := c.worker()
 		for name, tool := range map[string]func(*mysqlRig, func()){"ghost": ghost, "percona": percona} {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // Each case is a fault that users have reported of Debezium, under its number in that project's trackers.
@@ -39,6 +40,9 @@ func TestMySQLPublicReports(t *testing.T) {
 		{"DBZ_7594", negativeTimes, mariaDB, ""},
 	} {
 		t.Run(report.name, func(t *testing.T) {
+			if report.name == "DBZ_923" || report.name == "dbz_2266" { // a second server, and a long delay
+				testrun.NeedsLong(t)
+			}
 			r := newMySQLRig(t, report.name, mysqlserver.Start(t, report.product, strings.Fields(report.flags)...), c, w)
 			defer r.call("DELETE", "")
 			r.fill(10)

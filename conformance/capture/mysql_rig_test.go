@@ -23,11 +23,10 @@ func mysqlDebezium(t testing.TB) []string {
 	return jvmWith(t, maven.Jars(t, "debezium-mysql", mysqlPom))
 }
 
-// eachProduct runs a test for one product that the seed draws, and with LONG=1 for all.
-func eachProduct(t *testing.T, test func(*testing.T, mysqlserver.Product)) {
-	drawn := int(testrun.Seed(t) % uint64(len(mysqlserver.Products)))
-	for i, p := range mysqlserver.Products {
-		if i == drawn || testrun.Long() {
+// eachProduct runs a test for one product, and with LONG=1 for all.
+func eachProduct(t *testing.T, byDefault mysqlserver.Product, test func(*testing.T, mysqlserver.Product)) {
+	for _, p := range mysqlserver.Products {
+		if p == byDefault || testrun.Long() {
 			t.Run(string(p), func(t *testing.T) { test(t, p) })
 		}
 	}

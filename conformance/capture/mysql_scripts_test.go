@@ -6,10 +6,12 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 // mysqlScript is a file of testdata/mysql/scripts, written like a [script]. Both connectors read its database.
@@ -17,6 +19,9 @@ type mysqlScript struct {
 	parts      []string
 	ours, java *mysqlRig
 }
+
+// sampleScripts run without LONG=1.
+var sampleScripts = []string{"ddl.sql", "defaults.sql", "keys.sql", "rows.sql", "times.sql", "transactions.sql"}
 
 // nullsKept shows a null as such, also in a column with a default.
 var nullsKept = format{converter: append([]string{"converter.replace.null.with.default=false"}, withSchemas.converter...)}
@@ -26,7 +31,10 @@ func TestMySQLRecordsEqualDebeziums(t *testing.T) {
 	ours, java := startSide(t, "millrace", nil), startSide(t, "debezium", mysqlDebezium(t))
 	files, err := filepath.Glob("testdata/mysql/scripts/*.sql")
 	check(t, err)
-	eachProduct(t, func(t *testing.T, p mysqlserver.Product) {
+	if !testrun.Long() {
+		files = slices.DeleteFunc(files, func(file string) bool { return !slices.Contains(sampleScripts, filepath.Base(file)) })
+	}
+	eachProduct(t, mysqlserver.MySQL8, func(t *testing.T, p mysqlserver.Product) {
 		server := mysqlserver.Start(t, p, "--max-connections=500")
 		var scripts []mysqlScript
 		for _, file := range files {

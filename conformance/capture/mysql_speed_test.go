@@ -28,7 +28,7 @@ func BenchmarkMySQL(b *testing.B) {
 // A row of 250 MB in a table that is not captured is never in the worker's memory, whether the log has it plain or compressed.
 func TestMySQLLargeRowOfAnotherTable(t *testing.T) {
 	testrun.NeedsLong(t)
-	eachProduct(t, func(t *testing.T, p mysqlserver.Product) {
+	eachProduct(t, mysqlserver.MySQL8, func(t *testing.T, p mysqlserver.Product) {
 		c := startCluster(t)
 		r := newMySQLRig(t, "shop", mysqlserver.Start(t, p), c, c.worker())
 		r.fill(10)

@@ -15,9 +15,10 @@ import (
 )
 
 func TestMySQLCopiesEqualTheLog(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t)
 	w := c.worker()
-	eachProduct(t, func(t *testing.T, p mysqlserver.Product) {
+	eachProduct(t, mysqlserver.MySQL9, func(t *testing.T, p mysqlserver.Product) {
 		server := mysqlserver.Start(t, p, "--default-time-zone=+05:30", "--max-sort-length=64")
 		for name, test := range map[string]func(*mysqlRig){
 			"values": copiesValues, "charsets": copiesCharsets, "keys": copiesKeys, "queries": copiesQueries, "locks": copyYieldsToDDL,
