@@ -140,14 +140,17 @@ func copyAfterAGapThatIsStopped(r *mysqlRig) {
 	r.put(failing...)
 	r.w.says(r.name, "waits, and is tried again")
 	r.start("snapshot.mode=no_data")
-	r.w.says(r.name, "copies were stopped.*journal")
+	r.stopped(func() {})
+	r.w.says(r.name, "journal was stopped")
+	r.put("snapshot.mode=no_data", `signal.list=[{"id": 1, "type": "execute-snapshot", "data": {"data-collections": [".*"]}}]`)
+	r.w.await(r.name, "the end of the doubts", func() bool { return !strings.Contains(r.call("GET", "/offsets"), "doubts") })
 	r.stop()
 	r.put(failing...)
 	r.exec("SET binlog_format = STATEMENT; DELETE FROM a WHERE id = 0")
 	r.call("PUT", "/resume")
 	r.w.await(r.name, "the job", func() bool { return strings.Contains(r.call("GET", "/offsets"), `"table":`) })
-	r.put(append(failing, `signal.list=[{"id": 1, "type": "stop-snapshot"}]`)...)
-	r.w.says(r.name, `copies were stopped.*\.a\)`)
+	r.put(append(failing, `signal.list=[{"id": 2, "type": "stop-snapshot"}]`)...)
+	r.w.says(r.name, `\.a was stopped`)
 }
 
 // MySQL takes the option only for a new data directory.

@@ -150,31 +150,6 @@ func (s *stream) truncate(e *binlog.Event, r relation) error {
 	return nil
 }
 
-// doubt notes that the rows of some tables may differ from their topics. The names that are of no table are left out.
-func (s *stream) doubt(at binlog.Position, tables []relation) error {
-	for _, r := range tables {
-		if d, err := s.outside.definition(r, &definition{}); err != nil {
-			return err
-		} else if d == nil {
-			continue
-		}
-		s.Doubts = append(slices.DeleteFunc(s.Doubts, func(d doubt) bool { return d.Table == r }), doubt{r, at.String()})
-		s.rewind(r) // the end of a copy ends the doubt
-	}
-	return nil
-}
-
-// rewind makes the copies of a table begin again.
-func (s *stream) rewind(r relation) {
-	for _, jobs := range [][]job{s.Snapshot, s.Incremental} {
-		for i := range jobs {
-			if jobs[i].Table == r {
-				jobs[i].After, jobs[i].Rows = nil, 0
-			}
-		}
-	}
-}
-
 // moves returns the names that lose rows, and those that get rows. gh-ost and pt-online-schema-change swap a table with a copy that
 // has the same rows, so neither name of such a swap counts.
 func moves(renames []statement.Rename) (left, arrived []relation) {

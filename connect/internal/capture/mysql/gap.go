@@ -67,23 +67,6 @@ func (s *stream) gap(at binlog.Position, cause string, tables ...relation) (err 
 	return nil
 }
 
-// warnOfStopped names the tables of former jobs that have left Snapshot. The user may not know that a gap has asked for them.
-func (s *stream) warnOfStopped(former []job) {
-	var tables []relation
-	kept := s.Snapshot
-	for _, j := range former {
-		if len(kept) > 0 && kept[0].Table == j.Table {
-			kept = kept[1:]
-		} else if !j.Narrowed() {
-			tables = append(tables, j.Table)
-		}
-	}
-	if len(tables) > 0 {
-		s.log.Warn("copies were stopped; if they were the first or followed a gap, the topics lack rows until you run millrace capture copy",
-			"tables", capture.Names(tables))
-	}
-}
-
 // history is what a server says about its log.
 type history struct {
 	server server

@@ -68,12 +68,6 @@ type inherited struct {
 	Rows   int             `json:"rows"`
 }
 
-// doubt says that a statement may have changed rows of a table without logging them. A copy of the table ends it.
-type doubt struct {
-	Table relation `json:"about"`
-	At    string   `json:"at"`
-}
-
 // job is the rest of the copy of a table.
 type job = capture.Job[relation]
 

@@ -80,8 +80,7 @@ func (s *session) progress() connect.Report {
 		r.Findings = append(r.Findings, s.beatTrouble)
 	}
 	for _, d := range p.Doubts[:min(len(p.Doubts), mostDoubts)] {
-		r.Findings = append(r.Findings, fmt.Sprintf("The rows of %s may differ from its topic: at %s they may have changed in a way "+
-			"that the log does not show. Copy the table with millrace capture copy; rows that were removed stay in the topic.", d.Table, d.At))
+		r.Findings = append(r.Findings, d.finding())
 	}
 	if more := len(p.Doubts) - mostDoubts; more > 0 {
 		r.Findings = append(r.Findings, fmt.Sprintf("The rows of further tables may differ too (%d); the offset names them.", more))

@@ -163,7 +163,7 @@ func (s *session) plan() error {
 	if p.Initial && !p.mode.Copies && !p.mode.OnGap { // the user has given up the snapshot
 		planned := p.Snapshot
 		p.Snapshot = nil
-		p.warnOfStopped(planned)
+		p.doubtStopped(planned)
 	}
 	if anew {
 		p.Snapshot, err = jobsFor(s.Config, tables)

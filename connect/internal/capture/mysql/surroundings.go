@@ -61,7 +61,7 @@ func (s *session) obeyAmong(sig capture.Signal, tables []relation) {
 	named := func(expressions string) ([]relation, error) { return matching(tables, expressions) }
 	planned := slices.Clone(p.Snapshot)
 	s.Answer(sig, p.Obey(sig, capture.Scope[relation]{Matching: named, Fits: p.fits, Initial: p.Initial}))
-	p.warnOfStopped(planned)
+	p.doubtStopped(planned)
 	s.copy.resume = time.Time{} // another job may be the first now
 }
 

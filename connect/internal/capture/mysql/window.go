@@ -200,11 +200,9 @@ func (s *stream) merge(c *chunk) (complete bool, err error) {
 		s.currentWindow(w.fence.at).sought = w.cancelled
 		return false, nil
 	case len(w.cancelled) > 0:
-		s.log.Warn("rows of a table without a key have kept changing during its copy; if other rows equal them, or share their "+
-			"message.key.columns, the topic may lack those: give the table a key, or copy it while it is quiet", "table", w.job.Table.String())
-	}
-	if !w.job.Narrowed() {
-		s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool { return d.Table == w.job.Table })
+		s.addDoubt(doubt{Table: w.job.Table, Cause: equalRows})
+	case !w.job.Narrowed():
+		s.endDoubt(w.job.Table)
 	}
 	s.endJob()
 	return true, nil

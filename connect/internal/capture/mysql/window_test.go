@@ -25,12 +25,12 @@ func (b *bench) copyWithoutKey(number int, changes, rows string) {
 
 func TestACopyWithoutAKeyLosesNoRowAndRevivesNone(t *testing.T) {
 	const byID, overrides = "message.key.columns=shop.t:id", " snapshot.select.statement.overrides"
-	for name, c := range map[string]struct{ passes, settings, want, warning string }{
+	for name, c := range map[string]struct{ passes, settings, want, finding string }{
 		"quiet":          {passes: "/1=1 1=1", want: "r 1=1, r 1=1"},
 		"distinct":       {passes: "t 1=1 -; t 2=2 2=3; /1=1 2=2 2=4 | /2=3 2=4", want: "d 1=1, u 2=3, r 2=4"},
 		"equal":          {passes: "t 1=1 -; /1=1 1=1 | /1=1 1=1", want: "d 1=1, r 1=1, r 1=1"},
 		"come and gone":  {passes: "t - 1=1; t 1=1 -; /1=1 | /1=1", want: "c 1=1, d 1=1, r 1=1"},
-		"in both passes": {passes: "t 1=1 -; /1=1 | t 1=1 -; /1=1", want: "d 1=1, d 1=1", warning: "may lack"},
+		"in both passes": {passes: "t 1=1 -; /1=1 | t 1=1 -; /1=1", want: "d 1=1, d 1=1, doubt t", finding: "may lack"},
 		"shared key":     {passes: "t - 1=3; /1=1 1=2", settings: byID, want: "c 1=3, r 1=1, r 1=2"},
 		"signed zero":    {passes: "t 1=-0 1=3; /1=0 | /1=3", settings: byID, want: "u 1=3"},
 		"skipped update": {passes: "t 1=1 1=2; t 1=2 -; /1=1 | /", settings: byID + " skipped.operations=u", want: "d 1=2"},
@@ -45,8 +45,8 @@ func TestACopyWithoutAKeyLosesNoRowAndRevivesNone(t *testing.T) {
 				b.copyWithoutKey(i+2, changes, rows)
 			}
 			b.expect(t, c.want)
-			if got := b.warnings.String(); strings.Contains(got, "kept changing") != (c.warning != "") || !strings.Contains(got, c.warning) {
-				t.Errorf("warnings: %q", got)
+			if got := b.findingsAfterARestart(); !strings.Contains(got, c.finding) {
+				t.Errorf("findings: %q", got)
 			}
 		})
 	}

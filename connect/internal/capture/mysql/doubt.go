@@ -1,0 +1,78 @@
+package mysql
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+)
+
+// doubt says that the rows of a table may differ from its topic. A copy of the table ends it.
+type doubt struct {
+	Table relation   `json:"about"`
+	Cause doubtCause `json:"cause,omitempty"`
+	At    string     `json:"at,omitempty"` // of an unlogged change
+}
+
+// doubtCause is part of stored offsets.
+type doubtCause string
+
+const (
+	stoppedCopy    doubtCause = "" // so the doubt fits into the offset in place of its job
+	unloggedChange doubtCause = "unlogged"
+	equalRows      doubtCause = "equal"
+)
+
+func (d doubt) finding() string {
+	switch d.Cause {
+	case stoppedCopy:
+		return fmt.Sprintf("The copy of %s was stopped. If it was the first or followed a gap, the topic lacks rows. "+
+			"Copy the table with millrace capture copy.", d.Table)
+	case equalRows:
+		return fmt.Sprintf("The topic of %s may lack rows that equal others, or share their message.key.columns, because those kept changing "+
+			"during its copy. Give the table a key or wait until it is quiet, and copy it with millrace capture copy.", d.Table)
+	}
+	return fmt.Sprintf("The rows of %s may differ from its topic: at %s they may have changed in a way that the log does not show. "+
+		"Copy the table with millrace capture copy; rows that were removed stay in the topic.", d.Table, d.At)
+}
+
+// addDoubt also makes the copies of the table begin again, since the end of one ends the doubt.
+func (s *state) addDoubt(d doubt) {
+	s.endDoubt(d.Table)
+	s.Doubts = append(s.Doubts, d)
+	for _, jobs := range [][]job{s.Snapshot, s.Incremental} {
+		for i := range jobs {
+			if jobs[i].Table == d.Table {
+				jobs[i].After, jobs[i].Rows = nil, 0
+			}
+		}
+	}
+}
+
+func (s *state) endDoubt(r relation) {
+	s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool { return d.Table == r })
+}
+
+// doubt notes that some tables may have changed without rows in the log. The names that are of no table are left out.
+func (s *stream) doubt(at binlog.Position, tables []relation) error {
+	for _, r := range tables {
+		if d, err := s.outside.definition(r, &definition{}); err != nil {
+			return err
+		} else if d != nil {
+			s.addDoubt(doubt{r, unloggedChange, at.String()})
+		}
+	}
+	return nil
+}
+
+// doubtStopped notes the tables of former jobs that have left Snapshot. The user may not know that a gap has asked for them.
+func (s *state) doubtStopped(former []job) {
+	kept := s.Snapshot
+	for _, j := range former {
+		if len(kept) > 0 && kept[0].Table == j.Table {
+			kept = kept[1:]
+		} else if !j.Narrowed() {
+			s.addDoubt(doubt{Table: j.Table, Cause: stoppedCopy})
+		}
+	}
+}
