@@ -3,6 +3,7 @@ package capture
 import (
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"os"
 	"os/exec"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
 	"github.com/millrace-io/millrace/internal/testrun"
@@ -38,6 +40,9 @@ func TestMySQLAdministration(t *testing.T) {
 			{"equal", equalRowsThatChangeDuringACopy, true},
 			{"offset", offsetThatIsSetByHand, true},
 			{"stopped", copyAfterAGapThatIsStopped, true},
+			{"chain", commitsThatBeginATransaction, true},
+			{"later", columnsThatAreGrantedLater, true},
+			{"failing", failingCopyWithoutGTIDs, true},
 			{"lower", namesInLowerCase, true},
 		} {
 			t.Run(a.name, func(t *testing.T) {
@@ -151,6 +156,39 @@ func copyAfterAGapThatIsStopped(r *mysqlRig) {
 	r.w.await(r.name, "the job", func() bool { return strings.Contains(r.call("GET", "/offsets"), `"table":`) })
 	r.put(append(failing, `signal.list=[{"id": 2, "type": "stop-snapshot"}]`)...)
 	r.w.says(r.name, `\.a was stopped`)
+}
+
+// A transaction that stays open would keep the lock of each table that is copied.
+func commitsThatBeginATransaction(r *mysqlRig) {
+	r.exec("SET GLOBAL completion_type = 'CHAIN'")
+	r.put("snapshot.mode=no_data", `signal.list=[{"id": 1, "type": "execute-snapshot", "data": {"data-collections": [".*a"],
+		"additional-conditions": [{"data-collection": ".*a", "filter": "TRUE /*M! AND NOT @@in_transaction */"}]}}]`)
+	r.drain()
+	r.wrote("a", 10, `"op":"r"`)
+}
+
+func columnsThatAreGrantedLater(r *mysqlRig) {
+	r.hideTables()
+	r.start()
+	r.stopped(func() { r.grant("SELECT (id, v) ON a") })
+	r.wrote("a", 10, `"op":"r"`)
+}
+
+// Each try begins a file of the log. A slow machine only makes fewer tries.
+func failingCopyWithoutGTIDs(r *mysqlRig) {
+	if r.server.Product == mysqlserver.MariaDB {
+		return // it always has them
+	}
+	const set, overrides = "SET GLOBAL gtid_mode = ", "snapshot.select.statement.overrides"
+	r.exec(set + "ON_PERMISSIVE;" + set + "OFF_PERMISSIVE;" + set + "OFF")
+	r.put(overrides+"="+r.name+".a", overrides+"."+r.name+".a=SELECT nothing")
+	r.w.says(r.name, "waits, and is tried again")
+	began := time.Now()
+	before := len(r.exec("SHOW BINARY LOGS"))
+	r.exec(strings.Repeat("UPDATE a SET v = v + 1; DO sleep(0.1);", 100))
+	if files := len(r.exec("SHOW BINARY LOGS")) - before; files > 5+int(math.Log2(time.Since(began).Seconds())) {
+		r.t.Errorf("the copy has begun %d files in %s", files, time.Since(began))
+	}
 }
 
 // MySQL takes the option only for a new data directory.

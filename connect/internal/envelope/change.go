@@ -27,7 +27,7 @@ func (w *Writer) Create(dst []connect.SourceRecord, after Row, source connect.Va
 // Update appends the record of an update; before is nil if the database did not send it.
 // An update of the key becomes a deletion and an insertion, so that compaction removes the old key.
 func (w *Writer) Update(dst []connect.SourceRecord, before, after Row, source connect.Value, now time.Time) []connect.SourceRecord {
-	if w.frame.SkipsUpdates() {
+	if slices.Contains(w.frame.skipped, opUpdate) {
 		return dst
 	}
 	c := change{op: opUpdate, key: w.key.of(after), before: w.value.of(before), after: w.value.of(after)}
@@ -42,8 +42,8 @@ func (w *Writer) Update(dst []connect.SourceRecord, before, after Row, source co
 	return w.append(dst, c, source, now)
 }
 
-// SkipsUpdates reports whether updates give no records.
-func (f *Frame) SkipsUpdates() bool { return slices.Contains(f.skipped, opUpdate) }
+// SkipsUpdates reports whether an update may give no record.
+func (f *Frame) SkipsUpdates() bool { return f.skipUnchanged || slices.Contains(f.skipped, opUpdate) }
 
 // Delete appends the record of a deletion, and its tombstone.
 func (w *Writer) Delete(dst []connect.SourceRecord, before Row, source connect.Value, now time.Time) []connect.SourceRecord {

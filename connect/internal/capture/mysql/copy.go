@@ -21,7 +21,7 @@ type copying struct {
 	moved    time.Time     // when the errand began, or its last chunk was written
 	obstacle string        // the finding about the last try, or ""
 	resume   time.Time     // of the next try
-	backoff  time.Duration // the last pause of a copy in one query
+	backoff  time.Duration // the last pause of a copy whose tries are costly
 }
 
 // copyCanGoOn reports whether advanceCopy has something to do.
@@ -138,6 +138,7 @@ func (s *session) writeHeld() error {
 func (s *session) copyFailed(err error) error {
 	c, j, number := &s.copy, s.copy.window.job, errorNumber(err)
 	pause := capture.RetryWait.Get(s.Config)
+	rotates := s.stream.mode.Streams && !s.link.server.gtids // each try may begin a file of the log
 	s.stopCopier()
 	switch _, ofQuery := errors.AsType[queryError](err); {
 	case errors.Is(err, errOtherServer):
@@ -153,7 +154,8 @@ func (s *session) copyFailed(err error) error {
 	case number == 0:
 		return fmt.Errorf("copying %s: %w", j.Table, err)
 	}
-	if j.Rows > 0 && j.After == nil { // each try writes those rows again
+	repeatsRows := j.Rows > 0 && j.After == nil
+	if repeatsRows || rotates && !temporary(err) {
 		c.backoff = min(max(pause, 2*c.backoff), time.Hour)
 		pause = c.backoff
 	}

@@ -107,7 +107,7 @@ func (s *survey) checkTables(ctx context.Context, c connect.Config, r rights) (a
 		}
 		named, _ := copied.Match(t.String())
 		reads := modeOf(c).Copies && (named || len(copied) == 0) && capture.OverrideOf(c, t.String()) == ""
-		switch err := s.checkTable(ctx, t, reads && !mayRead(t)); errorNumber(err) {
+		switch err := s.checkTable(ctx, t, reads && !mayRead(relation{Database: t.Database})); errorNumber(err) {
 		case tableDenied, columnDenied:
 			closed = append(closed, t)
 			grants.WriteString(r.grant("SELECT", t.quoted()))

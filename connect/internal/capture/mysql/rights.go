@@ -44,7 +44,7 @@ func (r rights) has(object string, privileges ...string) bool {
 	return false
 }
 
-// readable has the objects of the right SELECT.
+// readable has the objects of the right SELECT. A right to some columns counts, since the catalog then shows their table.
 type readable []object
 
 // object is a table or, without a name, all tables of the databases that match it as for LIKE.
@@ -55,7 +55,7 @@ type object struct {
 
 const grantedName = "(?:\\*|`((?:[^`]|``)+)`)"
 
-var selectRight = regexp.MustCompile(`^(GRANT|REVOKE) (?:ALL PRIVILEGES|SELECT(?:, .*?)?) ON ` + grantedName + `\.` + grantedName + ` `)
+var selectRight = regexp.MustCompile(`^(GRANT|REVOKE) (?:ALL PRIVILEGES|SELECT.*?) ON ` + grantedName + `\.` + grantedName + ` `)
 
 // objects returns those of the right SELECT in the lines with a verb. A * gives "".
 func (r rights) objects(verb string) (all readable) {

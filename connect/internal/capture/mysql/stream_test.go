@@ -198,14 +198,14 @@ func TestOtherListsNameTheTablesThatJoinAndRepeatAnOpenTransaction(t *testing.T)
 }
 
 func TestATableJoinsWhenTheUserMayFirstReadIt(t *testing.T) {
-	tables := []relation{{"a_1", "t"}, {"ab1", "t"}, {"shop", "t"}, {"shop", "u`"}}
+	tables := []relation{{"a_1", "t"}, {"ab1", "t"}, {"shop", "t"}, {"shop", "u`"}, {"shop", "v"}}
 	s := state{Lists: &lists{}, Doubts: []doubt{{Table: relation{"hidden", "t"}}}}
 	for _, step := range [][2]string{
 		{"USAGE ON *.*", "[]"},
-		{"SELECT (`id`) ON `shop`.`t`", "[]"},
+		{"SELECT (`id`) ON `shop`.`t`", "[shop.t]"},
 		{"SELECT, INSERT ON `shop`.`u```", "[shop.u`]"},
 		{"SELECT ON `a\\_%`.*", "[a_1.t]"},
-		{"ALL PRIVILEGES ON `shop`.*", "[shop.t]"},
+		{"ALL PRIVILEGES ON `shop`.*", "[shop.v]"},
 		{"SELECT, RELOAD ON *.*", "[ab1.t]"},
 	} {
 		if len(s.Doubts) == 0 {

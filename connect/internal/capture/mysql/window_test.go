@@ -34,6 +34,8 @@ func TestACopyWithoutAKeyLosesNoRowAndRevivesNone(t *testing.T) {
 		"shared key":     {passes: "t - 1=3; /1=1 1=2", settings: byID, want: "c 1=3, r 1=1, r 1=2"},
 		"signed zero":    {passes: "t 1=-0 1=3; /1=0 | /1=3", settings: byID, want: "u 1=3"},
 		"skipped update": {passes: "t 1=1 1=2; t 1=2 -; /1=1 | /", settings: byID + " skipped.operations=u", want: "d 1=2"},
+		"equal records": {passes: "t 1=01 1=1; t 1=1 -; /1=01 | /", settings: byID + " skip.messages.without.change=true", // as with a mask
+			want: "d 1=1"},
 		"own query": {passes: "t 1=1 -; t - 2=1; /1=0 2=0 | /2=0 2=0", settings: byID + overrides + "=shop.t" + overrides + ".shop.t=q",
 			want: "d 1=1, c 2=1, r 2=0, r 2=0"},
 	} {
