@@ -117,6 +117,7 @@ func TestTheChecksOfAMySQLReplica(t *testing.T) {
 }
 
 func TestALogThatIsNearlyPurgedIsAFinding(t *testing.T) {
+	testrun.NeedsLong(t) // it waits for a minute
 	s := startCheckedShop(t, mysqlserver.MariaDB)
 	s.AddCaptureUser("capture", "secret")
 	s.add("--tables orders", "now follows the changes")
