@@ -12,7 +12,9 @@ import (
 
 // destroyingCalls are the operations of vfs, of package os and of the object store that delete, cut or replace stored bytes.
 // Discard has the janitor do so later. A function that uses O_TRUNC counts too.
-var destroyingCalls = []string{"Remove", "RemoveAll", "Rename", "Truncate", "Delete", "WriteFile", "WriteFileAtomic", "Discard", "O_TRUNC"}
+var destroyingCalls = []string{
+	"Remove", "RemoveAll", "Rename", "Truncate", "Delete", "WriteFile", "WriteFileAtomic", "WriteFileAtomicAfter", "Discard", "O_TRUNC",
+}
 
 // storagePackages can reach stored bytes. Only they and the packages that import one are searched: elsewhere Delete is a map's.
 var storagePackages = []string{"os", "vfs", "segment", "commitlog", "logdir", "tier", "tiering", "s3"}

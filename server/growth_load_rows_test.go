@@ -132,10 +132,10 @@ var loadsExempt = []loadRow{
 	exempt("the rows of the metadata load its records", strings.Fields("quorum.snapshotSuffix")),
 	exempt("it has an entry for each log: the follower of growthRows loads it when it returns or recovers", strings.Fields(`
 		logdir.floorFile logdir.recoveryPointFile logdir.highWatermarkFile logdir.startOffsetFile
-		logdir.compactedFile logdir.manifestFile`)),
+		logdir.startsFile logdir.compactedFile logdir.manifestFile`)),
 	exempt("it has a line for each of some logs, and is read once into a map", strings.Fields("logdir.basisFile replica.asideFile replica.differsFile")),
 	exempt("it has a few values", strings.Fields(`
-		server.locationFile logdir.stampFile logdir.startsChecksumFile commitlog.PartitionMetadataFile commitlog.CleanShutdownFile
+		server.locationFile logdir.stampFile commitlog.PartitionMetadataFile commitlog.CleanShutdownFile
 		quorum.electorsFile quorum.joinedFile quorum.electionFile quorum.raftStateFile`)),
 	exempt("only its name is read", strings.Fields(`
 		commitlog.generationSuffix commitlog.gapsSuffix commitlog.unflushedSuffix

@@ -112,7 +112,7 @@ type floors struct {
 
 	contradicted map[kafka.TopicPartition]*commitlog.Damage
 
-	starts         map[kafka.TopicPartition]int64
+	starts         logdir.Starts
 	startsComplete bool // as logdir.ReadStarts
 	clean          bool // the node stopped cleanly
 }
@@ -147,7 +147,11 @@ func (c *checking) forgetMoved(logDir string, f floors) {
 		return errors.Is(err, fs.ErrNotExist)
 	}
 	maps.DeleteFunc(f.byName, moved)
-	maps.DeleteFunc(f.starts, moved)
+	for tp := range f.starts {
+		if moved(tp, 0) {
+			delete(f.starts, tp)
+		}
+	}
 }
 
 // floor is how far a log is known to have been on the disk: 0 when nothing says so. While the journal holds the end of the log, only
@@ -299,7 +303,8 @@ func (c *checking) verify(dir string, tp kafka.TopicPartition) commitlog.Report 
 	if r.Err != nil || slices.ContainsFunc(r.Findings, func(f commitlog.Finding) bool { return f.Severity == commitlog.Damaged }) {
 		return r
 	}
-	if from, lacks := f.firstLost(&r, o, commitlog.Offsets{From: f.starts[tp], To: end}); lacks {
+	start, _ := f.starts.Of(tp, id)
+	if from, lacks := f.firstLost(&r, o, commitlog.Offsets{From: start, To: end}); lacks {
 		r.Findings = append(r.Findings, commitlog.Finding{
 			Severity: commitlog.Damaged, Position: -1, Offset: from, Problem: "records from here on were on the disk, and are missing",
 		})

@@ -59,6 +59,8 @@ type importing struct {
 	Move    bool     `json:"move"`
 	// Metadata is the one of From whose metadata log it was, since a move takes that away.
 	Metadata string `json:"metadata"`
+	// Logs are the sorted names of the logs in each of From. They tell which checkpoints apply to a log that has moved.
+	Logs map[string][]string `json:"logs,omitempty"`
 }
 
 // ErrImporting is wrapped by the error for a directory that holds an import that was not finished.
@@ -245,7 +247,14 @@ func (i *importer) room() error {
 // run does it.
 func (i *importer) run() (*Moved, error) {
 	fsys, n := i.o.FS, i.node
-	text, err := json.Marshal(importing{1, i.o.From, i.targets, i.o.Move, n.metadata.path})
+	logs := map[string][]string{}
+	for _, d := range n.dirs {
+		logs[d.path] = d.logs
+		if i.resumed != nil {
+			d.had = i.resumed.Logs[d.path]
+		}
+	}
+	text, err := json.Marshal(importing{1, i.o.From, i.targets, i.o.Move, n.metadata.path, logs})
 	if err != nil {
 		return nil, err
 	}

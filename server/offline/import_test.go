@@ -257,3 +257,21 @@ func TestExport(t *testing.T) {
 		t.Errorf("again: %v", err)
 	}
 }
+
+// TestResumedMoveKeepsTheRightStart: /k/b lists an earlier orders-0, and /k/a an earlier orders-1.
+func TestResumedMoveKeepsTheRightStart(t *testing.T) {
+	disk := vfs.NewFail(vfs.NewMem())
+	stoppedNode(t, disk, true)
+	write(t, disk, "/k/a/"+startsCheckpoint, "0\n2\norders 0 1\norders 1 99\n")
+	write(t, disk, "/k/b/"+startsCheckpoint, "0\n2\norders 0 99\norders 1 2\n")
+	disk.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: startsCheckpoint + "*", Times: 1, Err: errors.New("interrupted")})
+	if _, err := Import(t.Context(), importOptions(disk, true, "/x")); err == nil {
+		t.Fatal("the first run was not interrupted")
+	}
+	if _, err := Import(t.Context(), importOptions(disk, true, "/x")); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := vfs.ReadFile(disk, "/x/"+startsCheckpoint); string(got) != "0\n2\norders 0 1\norders 1 2\n" {
+		t.Errorf("%q, %v", got, err)
+	}
+}

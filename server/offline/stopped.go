@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 	"github.com/millrace-io/millrace/server/internal/vfs"
@@ -34,6 +35,7 @@ type stoppedDir struct {
 	path  string
 	id    kafka.DirectoryID
 	logs  []string // names of the directories of partitions, and of strays
+	had   []string // the same before an interrupted import moved some
 	clean bool
 	epoch int64 // of the broker that stopped cleanly
 	// holds says that it is a log directory rather than one for the metadata alone: it has logs, or had before an import
@@ -41,8 +43,10 @@ type stoppedDir struct {
 	holds bool
 }
 
+const startsCheckpoint = "log-start-offset-checkpoint"
+
 // checkpoints are Kafka's files in a log directory that say an offset of each partition.
-var checkpoints = []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint", "log-start-offset-checkpoint", "cleaner-offset-checkpoint"}
+var checkpoints = []string{"recovery-point-offset-checkpoint", "replication-offset-checkpoint", startsCheckpoint, "cleaner-offset-checkpoint"}
 
 // openStopped reads the directories of a node that is known to be stopped, since the caller holds their locks.
 func openStopped(fsys vfs.FS, dirs []string) (*stopped, error) {
@@ -267,15 +271,32 @@ func assignedDirectory(image *metadata.Image, node int32, tp kafka.TopicPartitio
 func (s *stopped) hasLeft(d *stoppedDir, tp kafka.TopicPartition) bool {
 	hasLog := func(d *stoppedDir) bool {
 		_, found := slices.BinarySearch(d.logs, tp.String())
-		return found
+		_, moved := slices.BinarySearch(d.had, tp.String())
+		return found || moved
 	}
 	if hasLog(d) {
 		return false
 	}
-	if id, known := assignedDirectory(s.image, s.nodeID, tp); known { // an interrupted import may have moved the log
-		return id != d.id
+	id, known := assignedDirectory(s.image, s.nodeID, tp)
+	return known && id != d.id || slices.ContainsFunc(s.dirs, hasLog)
+}
+
+// checkpoint returns the entries of a checkpoint of d, whose logs have arrived in the directory to.
+func (d *stoppedDir) checkpoint(fsys vfs.FS, name, to string) (entries []commitlog.CheckpointEntry, err error) {
+	if name != startsCheckpoint {
+		return commitlog.ReadCheckpoint(fsys, path.Join(d.path, name))
 	}
-	return slices.ContainsFunc(s.dirs, hasLog)
+	starts, _, err := logdir.ReadStarts(fsys, d.path)
+	for tp := range starts {
+		id, _ := commitlog.ReadPartitionMetadata(fsys, path.Join(to, tp.String())) // without it the name decides
+		if start, known := starts.Of(tp, id); known {
+			entries = append(entries, commitlog.CheckpointEntry{Partition: tp, Offset: start})
+		}
+	}
+	slices.SortFunc(entries, func(a, b commitlog.CheckpointEntry) int {
+		return cmp.Or(cmp.Compare(a.Partition.Topic, b.Partition.Topic), cmp.Compare(a.Partition.Partition, b.Partition.Partition))
+	})
+	return entries, err
 }
 
 // writeCheckpoints joins Kafka's checkpoints of the directories that go to one target. The marker of a clean stop stays
@@ -295,7 +316,7 @@ func (s *stopped) writeCheckpoints(fsys vfs.FS, from []*stoppedDir, to string) e
 				continue
 			}
 			found = true
-			entries, err := commitlog.ReadCheckpoint(fsys, file)
+			entries, err := d.checkpoint(fsys, name, to)
 			if err != nil {
 				return err
 			}

@@ -50,7 +50,8 @@ func (s *stopped) whole(ctx context.Context, fsys vfs.FS) error {
 func (s *stopped) wholeReplica(c *checking, t *metadata.Topic, tp kafka.TopicPartition, dir string) error {
 	var durable commitlog.Offsets
 	for _, f := range c.floors { // the operator may have moved the log
-		durable.From = max(durable.From, f.starts[tp])
+		start, _ := f.starts.Of(tp, t.ID)
+		durable.From = max(durable.From, start)
 		durable.To = max(durable.To, f.byName[tp], f.of(kafka.TopicIDPartition{TopicID: t.ID, Partition: tp.Partition}))
 	}
 	if dir != "" {

@@ -71,6 +71,11 @@ func ParseCheckpoint(name string, text []byte) ([]CheckpointEntry, error) {
 
 // WriteCheckpoint replaces an offset checkpoint; it returns when the new one is durable.
 func WriteCheckpoint(fsys vfs.FS, name string, entries []CheckpointEntry) error {
+	return ioError(vfs.WriteFileAtomic(fsys, name, FormatCheckpoint(entries)))
+}
+
+// FormatCheckpoint returns the text of an offset checkpoint.
+func FormatCheckpoint(entries []CheckpointEntry) []byte {
 	b := fmt.Appendf(nil, "0\n%d\n", len(entries))
 	for _, e := range entries {
 		b = append(b, e.Partition.Topic...)
@@ -80,7 +85,7 @@ func WriteCheckpoint(fsys vfs.FS, name string, entries []CheckpointEntry) error 
 		b = strconv.AppendInt(b, e.Offset, 10)
 		b = append(b, '\n')
 	}
-	return ioError(vfs.WriteFileAtomic(fsys, name, b))
+	return b
 }
 
 // parseTextCheckpoint reads the frame that all of Kafka's text checkpoints share.

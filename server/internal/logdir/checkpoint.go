@@ -3,6 +3,8 @@ package logdir
 import (
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +22,21 @@ const (
 	compactedFile     = "cleaner-offset-checkpoint"
 )
 
+// savedOffset is such a line, with the topic id of its log. The id is zero if it is unknown.
+type savedOffset struct {
+	name   kafka.TopicPartition
+	id     kafka.TopicID
+	offset int64
+}
+
+func withoutIDs(entries []savedOffset) []commitlog.CheckpointEntry {
+	lines := make([]commitlog.CheckpointEntry, len(entries))
+	for i, e := range entries {
+		lines[i] = commitlog.CheckpointEntry{Partition: e.name, Offset: e.offset}
+	}
+	return lines
+}
+
 // checkpoint tracks one of those files: whether it is out of date, and how long it may stay so.
 type checkpoint struct {
 	name     string
@@ -33,7 +50,7 @@ type checkpoint struct {
 	// leaving are the gone names that the running save leaves out. The file lists them until it has ended. Guarded by goneMu.
 	leaving map[kafka.TopicPartition]struct{}
 	// kept are the offsets of logs that could not be opened, for when the operator restores one, or are not attached yet. Guarded by goneMu.
-	kept map[kafka.TopicPartition]int64
+	kept map[kafka.TopicPartition]savedOffset
 	// save writes the file. It is a stored value, because taking a method value for each append would allocate.
 	save func()
 }
@@ -69,13 +86,13 @@ func (c *checkpoint) endSave(err error) {
 }
 
 // keep makes later saves list the offset of a log that could not be opened.
-func (c *checkpoint) keep(tp kafka.TopicPartition, offset int64) {
+func (c *checkpoint) keep(tp kafka.TopicPartition, id kafka.TopicID, offset int64) {
 	c.goneMu.Lock()
 	defer c.goneMu.Unlock()
 	if c.kept == nil {
-		c.kept = map[kafka.TopicPartition]int64{}
+		c.kept = map[kafka.TopicPartition]savedOffset{}
 	}
-	c.kept[tp] = offset
+	c.kept[tp] = savedOffset{tp, id, offset}
 	delete(c.gone, tp)
 }
 
@@ -96,15 +113,12 @@ func (c *checkpoint) mayHave(tp kafka.TopicPartition) bool {
 }
 
 // beginSave returns the kept entries, which the save must add.
-func (c *checkpoint) beginSave() (kept []commitlog.CheckpointEntry) {
+func (c *checkpoint) beginSave() []savedOffset {
 	c.goneMu.Lock()
 	defer c.goneMu.Unlock()
 	c.leaving = c.gone
 	c.gone = map[kafka.TopicPartition]struct{}{}
-	for tp, offset := range c.kept {
-		kept = append(kept, commitlog.CheckpointEntry{Partition: tp, Offset: offset})
-	}
-	return kept
+	return slices.Collect(maps.Values(c.kept))
 }
 
 // forgetName records in all three checkpoints that the log of that name was removed.
@@ -338,7 +352,7 @@ func (d *Dir) savePointsNow(also ...*Log) error {
 
 // CompactFloor rewrites the durable floor with one entry for each log.
 func (d *Dir) CompactFloor() error {
-	return d.floor.rewrite(d.Patiently, func(b []byte) []byte {
+	return d.floor.rewrite(func(b []byte) []byte {
 		for _, l := range d.Logs() {
 			if flushed := l.log.Flushed(); flushed > l.log.StartOffset() {
 				b = d.floor.appendOf(b, l, flushed)
@@ -359,7 +373,7 @@ func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64,
 	entries := c.beginSave()
 	list := func(l *Log) {
 		if offset, listed := value(l); listed {
-			entries = append(entries, commitlog.CheckpointEntry{Partition: l.name, Offset: offset})
+			entries = append(entries, savedOffset{l.name, l.id, offset})
 		}
 	}
 	for _, l := range d.Logs() {
@@ -397,37 +411,33 @@ func (d *Dir) readCheckpoint(name, without string) (map[kafka.TopicPartition]int
 }
 
 // saveFoundStarts makes sure that log-start-offset-checkpoint exists and has the starts of the loaded logs. Without it, a log that has lost
-// its first segments cannot be recognized. recorded is nil if the file could not be read.
-func (d *Dir) saveFoundStarts(found map[kafka.TopicPartition]*Log, recorded map[kafka.TopicPartition]int64) error {
-	_, err := d.fs.Stat(d.File(startOffsetFile))
-	same := err == nil && recorded != nil
-	var entries []commitlog.CheckpointEntry
+// its first segments cannot be recognized.
+func (d *Dir) saveFoundStarts(found map[kafka.TopicPartition]*Log, recorded Starts) error {
+	starts := Starts{}
+	if !d.fromManifest {
+		maps.Copy(starts, recorded)
+	}
 	for tp, l := range found {
-		start := recorded[tp]
-		if l.log != nil {
-			start = l.log.StartOffset()
-			same = same && start == recorded[tp]
+		// If the log with the recorded id is missing, this may be that log with a wrong partition.metadata.
+		_, missing := d.missing[kafka.TopicIDPartition{TopicID: recorded[tp].id, Partition: tp.Partition}]
+		if l.log != nil && (!missing || l.id.IsZero()) {
+			starts[tp] = savedOffset{tp, l.id, l.log.StartOffset()}
 		}
-		if start > 0 {
-			entries = append(entries, commitlog.CheckpointEntry{Partition: tp, Offset: start})
-		}
-	}
-	for tp, start := range recorded {
-		if _, there := found[tp]; !there && !d.fromManifest {
-			entries = append(entries, commitlog.CheckpointEntry{Partition: tp, Offset: start})
+		if starts[tp].offset <= 0 {
+			delete(starts, tp)
 		}
 	}
-	if same && len(entries) >= len(recorded) {
-		return d.sumStarts(entries)
+	if d.startsCurrent && maps.Equal(starts, recorded) {
+		return nil
 	}
-	return d.writeCheckpoint(startOffsetFile, entries)
+	return d.writeCheckpoint(startOffsetFile, slices.Collect(maps.Values(starts)))
 }
 
-func (d *Dir) writeCheckpoint(name string, entries []commitlog.CheckpointEntry) error {
+func (d *Dir) writeCheckpoint(name string, entries []savedOffset) error {
 	if name == startOffsetFile {
 		return d.WithReserve(func() error { return d.writeStarts(entries) })
 	}
-	return d.WithReserve(func() error { return commitlog.WriteCheckpoint(d.fs, d.File(name), entries) })
+	return d.WithReserve(func() error { return commitlog.WriteCheckpoint(d.fs, d.File(name), withoutIDs(entries)) })
 }
 
 func readOffsets(fsys vfs.FS, name string) (map[kafka.TopicPartition]int64, error) {

@@ -68,8 +68,9 @@
 //   - Foreign batches. A batch does not name its log. Intact batches of another partition, or from before a truncation, pass if they
 //     reach the floor and neither the journal nor the epochs contradict them. If they make the log longer they may raise its floor, and a
 //     check misses what a start from the manifest refuses.
-//   - Older starts. If log-start-offset-checkpoint is lost or stale, deleted records may come back. A stale one may also give a log
-//     the start of an earlier log of its name. A file with another time of modification, such as a copy, is not verified.
+//   - Older starts. If log-start-offset-checkpoint is lost or emptied, deleted records may come back. A stale one does no harm if it is
+//     one of the last 255 versions and has kept its time of modification. Otherwise it looks like the work of another program, and
+//     applies by name: it may bring records back, or give a log the start of an earlier log.
 //   - Wrong epochs. A start may refuse a log for a wrong epoch file, which a check does not count as damage.
 //   - Unread files. A start from the manifest reads few files, so only a later recovery may refuse a harmed one.
 //
@@ -85,7 +86,7 @@
 //	millrace-reserve           space that is given up when the disk is full (reserve.go)
 //	millrace-reserve.tails     more of it, for the tails of many busy logs; it exists while the node runs (reserve_tails.go)
 //	millrace-stamp             when the directory was last in use, which tells it from an older copy (stamp.go)
-//	millrace-starts-checksum   the checksum of log-start-offset-checkpoint (starts_checksum.go)
+//	millrace-starts            the log starts with their topic ids (starts.go)
 //	millrace-without-metadata  the logs may be of another history; later millrace-uncompared (replica/restored_history.go)
 //
 // # Locks

@@ -92,6 +92,9 @@ type floor struct {
 	// holds are the logs whose files are being cut or replaced (settle.go), and held counts them.
 	holds map[*Log]*hold
 	held  atomic.Int32
+
+	renamed   bool                     // the directory was not synced since the file got its name; guarded by mu
+	patiently func(func() error) error // Dir.Patiently
 }
 
 // openFloor reads the floor of a directory; rewrite then opens it for writing. bad counts the entries with a wrong checksum, except the last
@@ -251,7 +254,9 @@ func (f *floor) bounded(l *Log, offset int64) (int64, bool) {
 // settle ends a replica for all runs of the journal up to run, and gives it a floor of at most keep, in one durable write. Until release, no
 // later floor is higher. Here a full disk is an error.
 func (f *floor) settle(l *Log, keep int64, run uint64) error {
-	f.mu.Lock()
+	if err := f.lockNamed(); err != nil {
+		return err
+	}
 	defer f.mu.Unlock()
 	old := f.holds[l]
 	if old != nil && !old.released {
@@ -416,7 +421,9 @@ func (f *floor) unsynced() bool { return f.dirty.Load() }
 
 // sync makes what was written so far durable.
 func (f *floor) sync() error {
-	f.mu.Lock()
+	if err := f.lockNamed(); err != nil {
+		return err
+	}
 	defer f.mu.Unlock()
 	if !f.dirty.Load() || f.file == nil {
 		return nil
@@ -429,7 +436,33 @@ func (f *floor) sync() error {
 }
 
 // rewrite replaces the file by one with the ends, the marks, and the floors that live returns. mu keeps it from overlapping a round's write.
-func (f *floor) rewrite(patiently func(func() error) error, live func(b []byte) []byte) error {
+func (f *floor) rewrite(live func(b []byte) []byte) error {
+	if err := f.replace(live); err != nil {
+		return err
+	}
+	return f.sync()
+}
+
+// lockNamed takes mu once the name of the file is durable: until then a sync of the file secures nothing. It does not hold mu while it
+// waits for a descriptor, or after an error.
+func (f *floor) lockNamed() error {
+	f.mu.Lock()
+	if !f.renamed {
+		return nil
+	}
+	f.mu.Unlock()
+	return f.patiently(func() error {
+		f.mu.Lock()
+		if err := f.fs.SyncDir(path.Dir(f.path)); err != nil {
+			f.mu.Unlock()
+			return fmt.Errorf("sync the name of the durable floor: %w", err)
+		}
+		f.renamed = false
+		return nil
+	})
+}
+
+func (f *floor) replace(live func(b []byte) []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	data := appendFloorHeader(nil)
@@ -459,12 +492,17 @@ func (f *floor) rewrite(patiently func(func() error) error, live func(b []byte) 
 		f.file.Close()
 	}
 	f.file, f.size, f.late = file, int64(len(data)), nil
-	// The old file has lost its name, so no entry may follow until the new name is durable.
-	if err := patiently(func() error { return f.fs.SyncDir(path.Dir(f.path)) }); err != nil {
+	f.compacted = f.size
+	err = f.fs.SyncDir(path.Dir(f.path))
+	f.renamed = vfs.IsOutOfFiles(err)
+	if f.renamed {
+		f.dirty.Store(true)
+		return nil
+	}
+	if err != nil {
 		return fmt.Errorf("rewrite the durable floor: %w", err)
 	}
 	f.synced()
-	f.compacted = f.size
 	return nil
 }
 

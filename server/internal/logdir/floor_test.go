@@ -245,9 +245,17 @@ func TestFloorIsRewrittenWithoutADescriptor(t *testing.T) {
 		fail := vfs.NewFail(mem)
 		n := nodeWithAStart(t, fail)
 		defer n.close()
-		time.Sleep(time.Second) // a timer that waits for the floor's mutex would stop the fake clock
-		fail.Add(&vfs.Rule{Ops: vfs.OpSyncDir, Times: 1, Err: syscall.EMFILE})
-		check(t, "rewrite", n.d.CompactFloor(), nil)
+		check(t, "sync", n.log(0).log.SyncFiles(), nil)
+		time.Sleep(time.Second) // only the floor is left to sync the directory
+		fail.Add(&vfs.Rule{Ops: vfs.OpSyncDir, Times: 5, Err: syscall.EMFILE})
+		rewritten := make(chan error)
+		go func() { rewritten <- n.d.CompactFloor() }()
+		defer func() { check(t, "rewrite", <-rewritten, nil) }()
+		synctest.Wait()
+		if !n.d.floor.mu.TryLock() {
+			t.Fatal("the rewrite holds the mutex while it waits")
+		}
+		n.d.floor.mu.Unlock()
 		release, err := n.log(0).Settle(3)
 		check(t, "settle", err, nil)
 		defer release()

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -67,6 +69,7 @@ func (d *Dir) load(ctx context.Context, p *progress) (map[kafka.TopicPartition]*
 	if floor.torn > 0 {
 		d.log.Info("the last entries of the durable floor do not check, as a power loss leaves them; the floor of their logs may be lower than it was", "dir", d.Path, "entries", floor.torn)
 	}
+	floor.patiently = d.Patiently
 	d.startsSaved = floor.savesStarts
 	found, starts, err := d.openLogs(ctx, floors, p)
 	if err != nil {
@@ -86,7 +89,7 @@ func (d *Dir) load(ctx context.Context, p *progress) (map[kafka.TopicPartition]*
 	}
 	// The new floor has the logs that were found, and those that are missing. Logs without an id would share one entry, and get none.
 	err = d.WithReserve(func() error {
-		return floor.rewrite(d.Patiently, func(b []byte) []byte {
+		return floor.rewrite(func(b []byte) []byte {
 			b = appendFound(b, found, floors)
 			for log, floor := range d.missing {
 				b = appendFloor(b, log.TopicID, log.Partition, floor)
@@ -162,7 +165,7 @@ func (d *Dir) replay(floors map[kafka.TopicIDPartition]int64) (r *replay, err er
 
 // openLogs opens the logs of the directory: after a clean stop from the manifest, without touching their files, and otherwise one by one.
 // starts are the saved log starts.
-func (d *Dir) openLogs(ctx context.Context, floors map[kafka.TopicIDPartition]int64, p *progress) (found map[kafka.TopicPartition]*Log, starts map[kafka.TopicPartition]int64, err error) {
+func (d *Dir) openLogs(ctx context.Context, floors map[kafka.TopicIDPartition]int64, p *progress) (found map[kafka.TopicPartition]*Log, starts Starts, err error) {
 	entries, err := d.takeManifest()
 	if err != nil {
 		return nil, nil, err
@@ -179,7 +182,7 @@ func (d *Dir) openLogs(ctx context.Context, floors map[kafka.TopicIDPartition]in
 	}
 	if entries != nil {
 		d.fromManifest = true
-		starts, _ = readStarts(d.fs, d.Path) // saveFoundStarts corrects them from the manifest
+		starts, d.startsCurrent, _ = readStarts(d.fs, d.Path) // saveFoundStarts corrects them from the manifest
 		return d.openCold(entries, highs, p), starts, nil
 	}
 	journal := &replay{}
@@ -196,10 +199,7 @@ func (d *Dir) openLogs(ctx context.Context, floors map[kafka.TopicIDPartition]in
 	// This file cannot be replaced. Only it says which records that are still in a segment were deleted by DeleteRecords. Without it clients
 	// would read them again, although they may have been deleted for legal reasons. Kafka lets them come back; here the directory stays
 	// offline until the operator decides.
-	starts, err = readStarts(d.fs, d.Path)
-	if err != nil && !errors.Is(err, commitlog.ErrIO) {
-		err = fmt.Errorf("%w: it says which records were deleted; put a copy in its place, or remove the file to let records come back that kafka-delete-records deleted and that are still in a segment", err)
-	}
+	starts, d.startsCurrent, err = readStarts(d.fs, d.Path)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -213,11 +213,9 @@ func (d *Dir) openLogs(ctx context.Context, floors map[kafka.TopicIDPartition]in
 	for tp, l := range found {
 		l.savedHigh = highs[tp]
 	}
-	for _, offsets := range []map[kafka.TopicPartition]int64{points, starts} {
-		for tp := range offsets {
-			if _, there := found[tp]; !there {
-				d.forgetName(tp)
-			}
+	for _, tp := range slices.AppendSeq(slices.Collect(maps.Keys(points)), maps.Keys(starts)) {
+		if _, there := found[tp]; !there {
+			d.forgetName(tp)
 		}
 	}
 	d.startsFound = starts
@@ -254,9 +252,10 @@ func (d *Dir) takeManifest() (entries []manifestEntry, err error) {
 
 // noted is what the files of a directory say of its logs before these are opened.
 type noted struct {
-	floors         map[kafka.TopicIDPartition]int64 // the durable floor, with what the journal had
-	points, starts map[kafka.TopicPartition]int64   // recovery points and log starts, of the checkpoints
-	journal        *replay                          // empty after a clean stop
+	floors  map[kafka.TopicIDPartition]int64 // the durable floor, with what the journal had
+	points  map[kafka.TopicPartition]int64   // recovery points
+	starts  Starts
+	journal *replay // empty after a clean stop
 }
 
 // openEach opens every log that has a directory, several at a time. It stops at the first disk error.
@@ -285,10 +284,10 @@ func (d *Dir) openEach(ctx context.Context, n noted, p *progress) (map[kafka.Top
 		if l.log == nil {
 			d.noteUnopened(l.key(), n.floors[l.key()])
 			if point, known := n.points[tp]; known { // it has no checksum, so it must not become the floor
-				d.points.keep(tp, point)
+				d.points.keep(tp, l.id, point)
 			}
 			if start, known := n.starts[tp]; known {
-				d.starts.keep(tp, start)
+				d.starts.keep(tp, start.id, start.offset)
 			}
 		}
 		p.step()
@@ -360,7 +359,7 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n noted) (*Log, error) {
 	o.Progress = d.recovery.scanned
 	floor, ours := n.floors[kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}]
 	o.Floor, o.StartSaved = max(floor, o.RecoveryPoint), ours && d.startsSaved
-	if start, ok := n.starts[tp]; ok {
+	if start, ok := n.starts.Of(tp, id); ok {
 		o.StartOffset = start
 	}
 	if err = n.journal.compare(tp); err == nil { // first, since recovery cuts what follows a stale batch

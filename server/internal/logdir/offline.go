@@ -27,13 +27,13 @@ func ReadRecoveryPoints(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64
 }
 
 // ReadStarts returns the saved log starts. complete is true if no segment was deleted before its log's start was saved.
-func ReadStarts(fsys vfs.FS, dir string) (starts map[kafka.TopicPartition]int64, complete bool, err error) {
+func ReadStarts(fsys vfs.FS, dir string) (starts Starts, complete bool, err error) {
 	floor, _, _, err := openFloor(fsys, dir)
 	if err != nil {
 		return nil, false, err
 	}
 	_, missing := fsys.Stat(path.Join(dir, startOffsetFile))
-	starts, err = readStarts(fsys, dir)
+	starts, _, err = readStarts(fsys, dir)
 	return starts, floor.savesStarts && missing == nil && err == nil && !hasOutdatedManifest(fsys, dir), err
 }
 
@@ -97,7 +97,7 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 		return JournalState{}, err
 	}
 	defer r.close()
-	starts, _ := readOffsets(fsys, path.Join(dir, startOffsetFile)) // without them nothing explains a missing segment
+	starts, _, _ := readStarts(fsys, dir) // without them nothing explains a missing segment
 	lacks, completes := map[string]int64{}, map[kafka.TopicPartition]commitlog.Offsets{}
 	var unfit []string
 	for i, file := range r.files {
@@ -109,7 +109,9 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 			return JournalState{}, err
 		}
 		if f == nil {
-			if _, err := fsys.Stat(r.name(file)); err == nil || r.reaches[file] > starts[file.partition] {
+			id, _ := commitlog.ReadPartitionMetadata(fsys, path.Dir(r.name(file)))
+			start, _ := starts.Of(file.partition, id)
+			if _, err := fsys.Stat(r.name(file)); err == nil || r.reaches[file] > start {
 				unfit = append(unfit, r.name(file))
 			}
 			continue

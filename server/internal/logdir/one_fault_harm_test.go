@@ -20,7 +20,9 @@ const (
 	lost     harmKind = "lost"
 	cutShort harmKind = "cut short" // a directory is emptied
 	stale    harmKind = "stale"
-	swapped  harmKind = "swapped" // for another of its kind
+	swapped  harmKind = "swapped"  // for another of its kind
+	reverted harmKind = "reverted" // stale with its time, from life.former
+	unsaved  harmKind = "unsaved"  // reverted together with startsFile
 )
 
 // tree is the content of a file or a directory, by the rest of each path: "" for the file itself. A directory's path ends in a slash.
@@ -59,6 +61,14 @@ func (l *life) put(disk vfs.FS, name string, content tree) {
 			check(l.t, "write", vfs.WriteFile(disk, name+rest, []byte(data)), nil)
 		}
 	}
+}
+
+// revert brings a file back as it was in l.former.
+func (l *life) revert(disk *vfs.Mem, name string) {
+	info, err := l.former.Stat(name)
+	check(l.t, "stat", err, nil)
+	l.put(disk, name, readTree(l.former, name))
+	check(l.t, "set the time", disk.SetModTime(name, info.ModTime()), nil)
 }
 
 // undo takes a harm back after some starts, and makes the next start a recovery. A log that was set aside gets its name back.

@@ -43,6 +43,7 @@ type life struct {
 	stop    stopKind
 	disk    *vfs.Mem
 	earlier []*vfs.Mem // the disk after each move
+	former  *vfs.Mem   // the disk while another topic had the name u, and a start
 	node    *node
 	epoch   int32
 }
@@ -54,6 +55,7 @@ func live(t *testing.T, seed uint64) *life {
 		logs: map[kafka.TopicPartition]*acknowledged{}, stop: []stopKind{byKill, byPowerCut, byClose}[seed%3], disk: vfs.NewMem(),
 	}
 	l.begin()
+	l.recreate()
 	for range 60 {
 		l.move()
 		synctest.Wait()
@@ -64,6 +66,21 @@ func live(t *testing.T, seed uint64) *life {
 	}
 	l.end(l.stop)
 	return l
+}
+
+// recreate gives u a start, and then replaces it by another topic.
+func (l *life) recreate() {
+	for _, value := range rounds(20) {
+		check(l.t, "append", l.node.append("u", 0, value), nil)
+	}
+	check(l.t, "move the start", l.node.topics["u"][0].log.AdvanceStart(19), nil)
+	_, err := l.node.d.SaveStarts()
+	check(l.t, "save the start", err, nil)
+	l.former = killed(l.disk)
+	l.pause(time.Millisecond)
+	l.node.remove("u")
+	l.topics[1].ID[1]++
+	l.topics[1].hostOn(l.node)
 }
 
 // start starts a node with the topics. The caller closes it, even after an error.

@@ -67,7 +67,8 @@ var exceptions = map[string]func(violation) bool{
 		return (v.in("?-?") || v.in("*/*.log")) && (v.kind == swapped || v.kind == stale) && (tooLong || v.got == otherRecords)
 	},
 	"Older starts": func(v violation) bool {
-		return v.in(startOffsetFile) && (v.kind != flipped && v.got == undeleted || v.kind == stale && v.got == lacksRecords)
+		recognized := v.kind == flipped || v.kind == reverted
+		return v.in(startOffsetFile) && !recognized && (v.got == undeleted || v.kind == stale && v.got == lacksRecords)
 	},
 	"Wrong epochs": func(v violation) bool {
 		return v.in("*/"+commitlog.EpochFile) && v.consumer == afterCheck && v.got == refused
@@ -94,13 +95,22 @@ func RunOneFault(t *testing.T, seed uint64, tools Tools) {
 	for _, h := range l.harms() {
 		l.try(h, tools)
 	}
+	for _, kind := range []harmKind{reverted, unsaved} {
+		l.try(harm{kind: kind, path: "d1/" + startOffsetFile}, tools)
+	}
 }
 
 func (l *life) try(h harm, tools Tools) {
 	harmed := killed(l.disk)
-	if h.kind == flipped {
+	switch h.kind {
+	case flipped:
 		rot(l.t, harmed, h.path, h.content[""])
-	} else {
+	case unsaved:
+		l.revert(harmed, "d1/"+startsFile)
+		l.revert(harmed, h.path)
+	case reverted:
+		l.revert(harmed, h.path)
+	default:
 		l.put(harmed, h.path, h.content)
 	}
 	reports := func(err error) bool {

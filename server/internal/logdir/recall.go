@@ -81,7 +81,7 @@ func (l *Log) adopt(log *commitlog.Log, s Shelved, config commitlog.Config, rena
 	}
 	summary, err := log.Close(time.Now())
 	if err == nil && summary.StartOffset > 0 { // or a crash would bring deleted records back. Attach ends this
-		d.starts.keep(l.name, summary.StartOffset)
+		d.starts.keep(l.name, l.id, summary.StartOffset)
 		err = d.saveStartsNow()
 	}
 	if err == nil {

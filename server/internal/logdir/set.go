@@ -38,7 +38,9 @@ type startup struct {
 	// directory. startsFound are the saved log starts.
 	found       map[kafka.TopicPartition]*Log
 	missing     map[kafka.TopicIDPartition]int64
-	startsFound map[kafka.TopicPartition]int64
+	startsFound Starts
+	// startsCurrent is false if Load must write the log starts even if none has changed.
+	startsCurrent bool
 }
 
 // Load opens all directories in parallel, and recovers from an unclean stop. report may be nil; it is called from several
@@ -213,8 +215,8 @@ func (d *Dir) vanished(tp kafka.TopicPartition, id kafka.TopicID, floor int64) *
 	l.claimBasis()
 	delete(d.missing, l.key())
 	d.noteUnopened(l.key(), floor)
-	if start, known := d.startsFound[tp]; known {
-		d.starts.keep(tp, start)
+	if start, known := d.startsFound.Of(tp, id); known {
+		d.starts.keep(tp, id, start)
 	}
 	d.CountDamage()
 	d.log.Error(lostAdvice, "partition", tp, "dir", d.File(tp.String()), "acknowledged_to", floor)
@@ -232,7 +234,7 @@ func (l *Log) configure(config commitlog.Config) (damaged bool) {
 	l.claimBasis()
 	l.cached.Store(d.floor != nil && d.floor.isMarked(l.key()))
 	if l.log == nil {
-		d.highs.keep(l.name, l.savedHigh)
+		d.highs.keep(l.name, l.id, l.savedHigh)
 		return true
 	}
 	if damaged = l.log.RefuseHoles(); damaged {
@@ -254,7 +256,7 @@ func (l *Log) judgeGaps() {
 		d.log.Error(damageAdvice, "partition", l.name, "dir", l.log.Dir(), "floor", l.log.Flushed(), "err", err)
 		d.noteUnopened(l.key(), l.log.Flushed())
 		if start := l.log.StartOffset(); start > 0 {
-			d.starts.keep(l.name, start)
+			d.starts.keep(l.name, l.id, start)
 		}
 		l.log = nil
 		return

@@ -143,8 +143,16 @@ func WriteFile(fsys FS, name string, data []byte) error {
 // WriteFileAtomic replaces a file so that after a crash it holds either what it held or data, and returns when
 // the latter is certain: name.tmp is written, synced and renamed, and the directory is synced.
 func WriteFileAtomic(fsys FS, name string, data []byte) error {
+	return WriteFileAtomicAfter(fsys, name, data, func(string) error { return nil })
+}
+
+// WriteFileAtomicAfter is WriteFileAtomic with a step between the sync of the temporary file and its rename.
+func WriteFileAtomicAfter(fsys FS, name string, data []byte, step func(tmp string) error) error {
 	tmp := name + ".tmp"
 	err := writeFile(fsys, tmp, data, true)
+	if err == nil {
+		err = step(tmp)
+	}
 	if err == nil {
 		err = fsys.Rename(tmp, name)
 	}

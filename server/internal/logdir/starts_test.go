@@ -1,12 +1,17 @@
 package logdir
 
 import (
+	"encoding/binary"
 	"fmt"
+	"hash/crc32"
+	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -53,7 +58,7 @@ func TestStartsOfAnotherWriter(t *testing.T) {
 		rot(t, disk, "d1/"+startOffsetFile, "0\n1\nt 0 7\n")
 		n, err := loadNode(t, disk, nil)
 		defer n.close()
-		check(t, "refused", err != nil, true)
+		check(t, "refused", strings.Contains(fmt.Sprint(err), startsAdvice), true)
 	})
 }
 
@@ -65,10 +70,10 @@ func TestInterruptedSaveOfStarts(t *testing.T) {
 			fail := vfs.NewFail(mem)
 			n := nodeWithAStart(t, fail)
 			defer n.close()
-			fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: startsChecksumFile + "*", Err: shortage})
+			fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: startsFile + "*", Err: shortage})
 			fail.Add(&vfs.Rule{Hook: func(op vfs.Op, name string) {
 				for _, disk := range []*vfs.Mem{killed(mem), mem.CrashClone(vfs.CrashOptions{})} {
-					_, err := readStarts(disk, "d1")
+					_, _, err := readStarts(disk, "d1")
 					check(t, fmt.Sprintln("before", op, name), err, nil)
 				}
 			}})
@@ -111,6 +116,32 @@ func TestManifestReplacesMalformedStarts(t *testing.T) {
 	rot(t, disk, "d1/"+startOffsetFile, "0\n3\nt 0 2\n")
 	n := newNode(t, disk, nil)
 	defer n.close()
-	starts, err := readStarts(disk, "d1")
-	check(t, "starts", fmt.Sprint(starts, err), "map[t-0:2] <nil>")
+	starts, _, err := readStarts(disk, "d1")
+	check(t, "read", err, nil)
+	check(t, "start", starts[kafka.TopicPartition{Topic: "t"}].offset, 2)
+}
+
+// TestAnotherWriterRecreatesATopic: its start holds, although the text is the same and its clock is behind.
+func TestAnotherWriterRecreatesATopic(t *testing.T) {
+	disk := vfs.NewMem()
+	n := nodeWithAStart(t, disk)
+	n.close()
+	check(t, "manifest", disk.Remove("d1/"+manifestFile), nil)
+	check(t, "id", commitlog.WritePartitionMetadata(disk, "d1/t-0", idU), nil)
+	check(t, "time", disk.SetModTime("d1/"+startOffsetFile, time.Unix(1, 0)), nil)
+	n = newNode(t, disk, nil)
+	defer n.close()
+	n.host("t", idU, 1)
+	check(t, "records", len(n.values(0)), 3)
+}
+
+func FuzzParseStarts(f *testing.F) {
+	f.Add(formatStarts(make([]startsVersion, 300), []byte("0\n1\nt 0 2\n"), []savedOffset{{id: idT}})[4:])
+	f.Fuzz(func(t *testing.T, body []byte) {
+		data := append(binary.BigEndian.AppendUint32(nil, crc32.Checksum(body, castagnoli)), body...)
+		parseStarts(data)
+		data[len(data)-1] ^= 1
+		versions, starts := parseStarts(data)
+		check(t, "content of a damaged file", len(versions)+len(starts), 0)
+	})
 }

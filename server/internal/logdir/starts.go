@@ -1,0 +1,158 @@
+package logdir
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"math"
+	"path"
+	"slices"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// startsFile has the log starts with their topic ids, which log-start-offset-checkpoint lacks. It applies while that checkpoint is a
+// version that it lists. Any other version is from Apache Kafka, an earlier release or an editor, and applies by name. Big-endian:
+//
+//	uint32    CRC-32C of the rest
+//	uint8     number of versions
+//	versions  oldest first: time of modification (int64, nanoseconds) and CRC-32C
+//	text      of the last version, and a zero byte
+//	ids       one for each entry of the text
+const startsFile = "millrace-starts"
+
+// startsVersion identifies one write of log-start-offset-checkpoint. A writer changes the time, and a bad disk does not.
+type startsVersion struct {
+	Time int64
+	Sum  uint32
+}
+
+// Starts are the saved log starts of a directory.
+type Starts map[kafka.TopicPartition]savedOffset
+
+// Of returns the start of a log, and never that of another topic id. If either id is unknown, the name decides.
+func (s Starts) Of(tp kafka.TopicPartition, id kafka.TopicID) (start int64, known bool) {
+	e, known := s[tp]
+	if e.id != id && !e.id.IsZero() && !id.IsZero() {
+		return 0, false
+	}
+	return e.offset, known
+}
+
+// readStarts reads and verifies the log starts. current is false if the files should be written again.
+func readStarts(fsys vfs.FS, dir string) (starts Starts, current bool, err error) {
+	name := path.Join(dir, startOffsetFile)
+	info, statErr := fsys.Stat(name)
+	text, err := vfs.ReadFile(fsys, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, false, nil
+	}
+	if err != nil || statErr != nil {
+		return nil, false, fmt.Errorf("%w: %w", commitlog.ErrIO, errors.Join(err, statErr))
+	}
+	entries, err := commitlog.ParseCheckpoint(name, text)
+	if err != nil {
+		return nil, false, fmt.Errorf("%w: %s", err, startsAdvice)
+	}
+	data, _ := vfs.ReadFile(fsys, path.Join(dir, startsFile)) // the checkpoint serves without it
+	versions, bound := parseStarts(data)
+	found := startsVersion{info.ModTime().UnixNano(), crc32.Checksum(text, castagnoli)}
+	if slices.Contains(versions, found) {
+		return bound, found == versions[len(versions)-1], nil
+	}
+	if slices.ContainsFunc(versions, func(v startsVersion) bool { return v.Time == found.Time }) {
+		return nil, false, fmt.Errorf("%s does not match its checksum in %s: %s", name, startsFile, startsAdvice)
+	}
+	starts = make(Starts, len(entries))
+	for _, e := range entries {
+		starts[e.Partition] = savedOffset{name: e.Partition, offset: e.Offset}
+	}
+	return starts, len(starts) == 0 && data == nil, nil
+}
+
+const startsAdvice = "it says which records were deleted; put a copy in its place, or remove the file to let records come back that " +
+	"kafka-delete-records deleted and that are still in a segment"
+
+// parseStarts returns the content of startsFile, or nothing if it is damaged.
+func parseStarts(data []byte) ([]startsVersion, Starts) {
+	const header, idSize = 5, len(kafka.TopicID{})
+	if len(data) < header || binary.BigEndian.Uint32(data) != crc32.Checksum(data[4:], castagnoli) {
+		return nil, nil
+	}
+	versions := make([]startsVersion, data[4])
+	n, err := binary.Decode(data[header:], binary.BigEndian, versions)
+	if err != nil {
+		return nil, nil
+	}
+	text, ids, _ := bytes.Cut(data[header+n:], []byte{0})
+	entries, err := commitlog.ParseCheckpoint(startsFile, text)
+	if err != nil || len(ids) != idSize*len(entries) {
+		return nil, nil
+	}
+	starts := make(Starts, len(entries))
+	for i, e := range entries {
+		starts[e.Partition] = savedOffset{e.Partition, kafka.TopicID(ids[i*idSize:]), e.Offset}
+	}
+	return versions, starts
+}
+
+func formatStarts(versions []startsVersion, text []byte, entries []savedOffset) []byte {
+	versions = versions[max(0, len(versions)-math.MaxUint8):]
+	b, _ := binary.Append([]byte{4: byte(len(versions))}, binary.BigEndian, versions) // the type has a fixed size
+	b = append(append(b, text...), 0)
+	for _, e := range entries {
+		b = append(b, e.id[:]...)
+	}
+	binary.BigEndian.PutUint32(b, crc32.Checksum(b[4:], castagnoli))
+	return b
+}
+
+// writeStarts replaces the log starts. The new version is listed before it gets its name, since two versions may have the same time.
+func (d *Dir) writeStarts(entries []savedOffset) error {
+	text := commitlog.FormatCheckpoint(withoutIDs(entries))
+	err := vfs.WriteFileAtomicAfter(d.fs, d.File(startOffsetFile), text, func(tmp string) error {
+		err := d.bindStarts(tmp, text, entries)
+		if !isFull(err) && !vfs.IsOutOfFiles(err) {
+			return err
+		}
+		// Retention must go on.
+		d.log.Warn("the log starts have no checksum and no topic ids until they are saved again", "dir", d.Path, "err", err)
+		if err := d.fs.Remove(d.File(startsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		return d.fs.SyncDir(d.Path)
+	})
+	if err != nil {
+		return fmt.Errorf("%w: %w", commitlog.ErrIO, err)
+	}
+	return nil
+}
+
+// bindStarts writes startsFile for the checkpoint in tmp. A directory that never had a start needs none.
+func (d *Dir) bindStarts(tmp string, text []byte, entries []savedOffset) error {
+	old, err := vfs.ReadFile(d.fs, d.File(startsFile))
+	if errors.Is(err, fs.ErrNotExist) && len(entries) == 0 {
+		return nil
+	}
+	info, err := d.fs.Stat(tmp)
+	if err != nil {
+		return err
+	}
+	versions, _ := parseStarts(old)
+	now := info.ModTime().UnixNano()
+	name := d.File(startOffsetFile)
+	if before, err := d.fs.Stat(name); err == nil && before.ModTime().UnixNano() == now { // after a crash it must not look damaged
+		replaced, err := vfs.ReadFile(d.fs, name)
+		if err != nil {
+			return err
+		}
+		versions = append(versions, startsVersion{now, crc32.Checksum(replaced, castagnoli)})
+	}
+	versions = slices.Compact(append(versions, startsVersion{now, crc32.Checksum(text, castagnoli)}))
+	return vfs.WriteFileAtomic(d.fs, d.File(startsFile), formatStarts(versions, text, entries))
+}
