@@ -36,6 +36,8 @@ func TestMySQLAdministration(t *testing.T) {
 			{"gtids", gtidsThatAreTurnedOnLater, true},
 			{"partial", partialRevokeThatIsLifted, true},
 			{"role", roleThatIsGrantedLater, true},
+			{"visible", tableThatAnotherRightShows, true},
+			{"restored", tablesWhoseCreationIsNotLogged, true},
 			{"heartbeat", heartbeatOnAFormerPrimary, true},
 			{"equal", equalRowsThatChangeDuringACopy, true},
 			{"offset", offsetThatIsSetByHand, true},
@@ -98,10 +100,32 @@ func roleThatIsGrantedLater(r *mysqlRig) {
 	r.exec("SET GLOBAL sql_quote_show_create = OFF; CREATE ROLE reader; GRANT SELECT ON a TO reader")
 	r.hideTables()
 	r.start()
-	r.w.Until("the session that checks rights", func() bool { return r.sessions("TRUE") > 2 })
 	r.grant("reader")
 	r.exec("SET DEFAULT ROLE reader " + r.server.Product.Choose("TO ", "FOR ") + r.name)
 	r.w.await(r.name, "the copy", func() bool { return len(r.c.records(r.topic("a"))) == 10 })
+}
+
+func tableThatAnotherRightShows(r *mysqlRig) {
+	r.hideTables()
+	r.start()
+	r.grant("INSERT ON a")
+	r.w.says(r.name, "waits.*denied")
+	r.grant("SELECT ON *.*")
+	r.drain()
+	r.mirrorsOnce("a")
+}
+
+func tablesWhoseCreationIsNotLogged(r *mysqlRig) {
+	restore := func(table string) {
+		r.exec("SET sql_log_bin = 0; CREATE TABLE " + table + " (PRIMARY KEY (id)) SELECT * FROM a; SET sql_log_bin = 1")
+		create := "CREATE TABLE IF NOT EXISTS " + table
+		r.exec(create + " (id int);" + create + " LIKE a;" + create + " SELECT * FROM a")
+	}
+	r.start()
+	r.stopped(func() { restore("b") })
+	r.mirrorsOnce("b")
+	restore("c")
+	r.w.await(r.name, "the copy", func() bool { return len(r.c.records(r.topic("c"))) == 10 })
 }
 
 // sessions counts those of the connector for which a condition holds.

@@ -19,8 +19,15 @@ type listed struct {
 }
 
 // listTables returns the tables that the user may see, without views and sequences.
-func listTables(ctx context.Context, k *mywire.Conn) (all []listed, err error) {
-	rows, err := k.All(ctx, `SELECT table_schema, table_name, table_rows FROM information_schema.tables
+func listTables(ctx context.Context, k *mywire.Conn) ([]listed, error) {
+	return listWith(ctx, k, "table_rows")
+}
+
+// listNames leaves out the estimates, for which the server may open each table.
+func listNames(ctx context.Context, k *mywire.Conn) ([]listed, error) { return listWith(ctx, k, "0") }
+
+func listWith(ctx context.Context, k *mywire.Conn, estimate string) (all []listed, err error) {
+	rows, err := k.All(ctx, `SELECT table_schema, table_name, `+estimate+` FROM information_schema.tables
 		WHERE table_type IN ('BASE TABLE', 'SYSTEM VERSIONED') AND table_schema NOT IN ('`+strings.Join(systemDatabases, "', '")+`')
 		ORDER BY 1, 2`)
 	for _, row := range rows {

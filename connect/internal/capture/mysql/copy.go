@@ -140,6 +140,7 @@ func (s *session) copyFailed(err error) error {
 	pause := capture.RetryWait.Get(s.Config)
 	rotates := s.stream.mode.Streams && !s.link.server.gtids // each try may begin a file of the log
 	s.stopCopier()
+	c.copier.link.close() // the next login may have further rights
 	switch _, ofQuery := errors.AsType[queryError](err); {
 	case errors.Is(err, errOtherServer):
 		return err

@@ -33,18 +33,27 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 		return s.truncate(e, tables[0])
 	case st.Kind == statement.DropTable:
 		s.abandon(e, tables...)
+		for _, r := range tables {
+			s.forget(r.hash().is)
+		}
 		s.dropped(func(r relation) bool { return slices.Contains(tables, r) })
 	case st.Kind == statement.DropDatabase && s.capturesDatabase(st.Database):
 		s.outside.Warn("a database was dropped; its rows stay in their topics", "database", st.Database, "at", e.At.String())
 		s.dropped(func(r relation) bool { return r.Database == st.Database })
+		s.forget(relation{Database: st.Database}.hash().sharesDatabase)
 	case st.Kind == statement.Unknown, st.Unlogged, e.Cut && st.Kind == statement.AlterTable:
 		if err := s.doubt(e.At, tables); err != nil {
 			return err
 		}
 	}
-	left, arrived := moves(st.Renames)
-	s.abandon(e, left...)
-	return s.join(slices.DeleteFunc(arrived, func(r relation) bool { return !s.captures(r) }))
+	switch {
+	case len(tables) == 0:
+	case st.Kind == statement.CreateTable:
+		return s.created(e, tables[0])
+	case len(st.Renames) > 0:
+		return s.ifItFits(func() error { return s.renamed(e, st.Renames) })
+	}
+	return nil
 }
 
 // writeWithoutRows takes DML. It does not show what its views, triggers and functions have changed, and the catalog shows triggers only
@@ -153,29 +162,15 @@ func (s *stream) truncate(e *binlog.Event, r relation) error {
 // moves returns the names that lose rows, and those that get rows. gh-ost and pt-online-schema-change swap a table with a copy that
 // has the same rows, so neither name of such a swap counts.
 func moves(renames []statement.Rename) (left, arrived []relation) {
-	swapped := func(table statement.Name) bool {
-		return slices.ContainsFunc(renames, func(r statement.Rename) bool { return r.From == table }) &&
-			slices.ContainsFunc(renames, func(r statement.Rename) bool { return r.To == table && r.Migrates() })
-	}
 	for _, r := range renames {
-		if r.From != r.To && !swapped(r.From) && !swapped(r.To) {
+		if r.From != r.To && !swapped(renames, r.From) && !swapped(renames, r.To) {
 			left, arrived = append(left, relationOf(r.From)), append(arrived, relationOf(r.To))
 		}
 	}
 	return left, arrived
 }
 
-// join plans the copies of tables that have become captured, and may have rows.
-func (s *stream) join(tables []relation) error {
-	if len(tables) == 0 {
-		return nil
-	}
-	if !s.mode.Copies {
-		s.outside.Warn("tables have joined, and snapshot.mode does not copy them: their topics may lack earlier changes",
-			"tables", capture.Names(tables))
-		return nil
-	}
-	jobs, err := jobsFor(s.config, tables)
-	s.Snapshot = capture.Enqueue(s.Snapshot, jobs...)
-	return err
+func swapped(renames []statement.Rename, table statement.Name) bool {
+	return slices.ContainsFunc(renames, func(r statement.Rename) bool { return r.From == table }) &&
+		slices.ContainsFunc(renames, func(r statement.Rename) bool { return r.To == table && r.Migrates() })
 }

@@ -20,7 +20,7 @@ const (
 	pulse = 500 * time.Millisecond
 )
 
-// follow reads the log until that fails, or the user's rights change.
+// follow reads the log until that fails.
 func (s *session) follow() error {
 	o := s.options(s.stream.at)
 	o.ServerID, o.Heartbeat, o.After = replicaID(s.Config), pulse, s.stream.resumeAfter()
@@ -29,12 +29,14 @@ func (s *session) follow() error {
 		return err
 	}
 	defer stop()
-	s.log, s.sight = log, &sight{link: s.link.another(), sender: s.link.sender, rights: s.stream.rights}
+	s.log, s.sight = log, &sight{link: s.link.another(), sender: s.link.sender}
 	defer s.sight.link.close()
 	lookout, stopLookout := s.Watch(s.ctx, s.sight, s.standing(), statusInterval.Get(s.Config))
 	s.lookout = lookout
 	defer stopLookout()
+	defer s.lister.errand.Take()
 	duties := capture.Duties{
+		{Interval: min(time.Second, statusInterval.Get(s.Config)), Do: s.advanceListing},
 		{Interval: min(time.Second, statusInterval.Get(s.Config)), Do: s.status},
 		{Interval: statusInterval.Get(s.Config), Do: s.store},
 	}
@@ -46,10 +48,6 @@ func (s *session) follow() error {
 	}
 	for err == nil {
 		err = s.turn(duties)
-	}
-	if errors.Is(err, errOtherRights) {
-		s.Host.Event(err.Error())
-		return s.hand()
 	}
 	if errorNumber(err) == badLog && strings.Contains(err.Error(), "GTID_MODE") {
 		return fmt.Errorf("%w Set gtid_mode to ON_PERMISSIVE or OFF_PERMISSIVE until the connector has caught up", err)

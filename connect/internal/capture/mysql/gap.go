@@ -36,13 +36,22 @@ func (g gapError) subject() string {
 }
 
 // gap returns the error of missing changes, or plans copies in their place. Without tables, any table may lack changes.
-func (s *stream) gap(at binlog.Position, cause string, tables ...relation) (err error) {
+func (s *stream) gap(at binlog.Position, cause string, tables ...relation) error {
 	g := gapError{at, cause, tables}
 	if !s.mode.OnGap {
 		return g
 	}
+	if err := s.ifItFits(func() error { return s.copyAgain(at, tables) }); err != nil {
+		return fmt.Errorf("planning the copy of %s, since %s: %w", g.subject(), cause, err)
+	}
+	s.outside.Warn("changes are missing, so tables are copied again; rows that were deleted meanwhile stay in their topics",
+		"tables", g.subject(), "at", at.String(), "cause", cause)
+	return nil
+}
+
+func (s *stream) copyAgain(at binlog.Position, tables []relation) (err error) {
 	if len(tables) == 0 {
-		s.Readable = s.rights
+		s.accounted = tableSet{} // a hidden table is copied when it appears
 		if tables, err = s.outside.captured(); err != nil {
 			return err
 		}
@@ -62,8 +71,7 @@ func (s *stream) gap(at binlog.Position, cause string, tables ...relation) (err 
 		return err
 	}
 	s.Snapshot = capture.Enqueue(s.Snapshot, jobs...)
-	s.outside.Warn("changes are missing, so tables are copied again; rows that were deleted meanwhile stay in their topics",
-		"tables", g.subject(), "at", at.String(), "cause", cause)
+	s.account(tables...)
 	return nil
 }
 

@@ -2,7 +2,6 @@ package mysql
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
@@ -10,7 +9,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
-// lists are the settings that choose the tables whose rows are read. A position has them in place of the names of all those tables.
+// lists are the settings that choose the tables whose rows are read. A position has them to notice their change.
 type lists struct {
 	Databases    string `json:"databases,omitempty"`
 	NotDatabases string `json:"not_databases,omitempty"`
@@ -22,35 +21,6 @@ type lists struct {
 func listsOf(c connect.Config) lists {
 	return lists{envelope.List(c, "database.include.list"), envelope.List(c, "database.exclude.list"),
 		envelope.List(c, "table.include.list"), envelope.List(c, "table.exclude.list"), capture.SignalTable.Get(c)}
-}
-
-// adopt takes the current lists and rights, which give these tables. It returns those that the former lists or rights left out.
-func (s *state) adopt(current lists, rights readable, captured []relation) (joined []relation, err error) {
-	former, could, can := s.Lists, s.Readable.matcher(), rights.matcher()
-	s.Lists = &current
-	s.Readable = slices.Concat(s.Readable, rights).sorted()
-	s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool { return can(d.Table) && !slices.Contains(captured, d.Table) })
-	if former == nil {
-		return nil, nil
-	}
-	if *former != current {
-		s.Readable = rights
-		s.Partial = nil // they count the rows of other tables, so their transactions are repeated
-		for i := range s.Prepared {
-			s.Prepared[i].Empty = false
-		}
-	}
-	kept, errDatabases := passing(captured, func(r relation) string { return r.Database }, former.Databases, former.NotDatabases)
-	kept, errTables := passing(kept, relation.String, former.Tables, former.NotTables)
-	kept = slices.DeleteFunc(kept, func(r relation) bool { return can(r) && !could(r) })
-	for _, r := range captured {
-		if len(kept) > 0 && kept[0] == r {
-			kept = kept[1:]
-		} else {
-			joined = append(joined, r)
-		}
-	}
-	return joined, cmp.Or(errDatabases, errTables)
 }
 
 // passing returns the tables whose name two lists of regular expressions let pass. An empty list lets all pass.

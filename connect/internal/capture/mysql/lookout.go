@@ -22,16 +22,13 @@ func distance(at binlog.Position) uint64 {
 	return file*capture.FileStep + uint64(at.Offset)
 }
 
-const (
-	reviewEvery = 5  // the number of looks between two checks of what seldom changes
-	loginEvery  = 60 // and between two such checks with a new connection
-)
+// reviewEvery is the number of looks between two checks of what seldom changes.
+const reviewEvery = 5
 
 // sight implements capture.Server.
 type sight struct {
 	link    *link
-	sender  uint32   // the connection that has the log
-	rights  readable // of the session
+	sender  uint32 // the connection that has the log
 	looks   int
 	behind  atomic.Int64           // the lag of the server itself, as a time.Duration
 	stopped atomic.Pointer[string] // why a server that takes writes does not replicate, if it has a source
@@ -60,7 +57,6 @@ func (s *sight) LogEnd(ctx context.Context) (uint64, error) {
 		}
 	}
 	if reviews {
-		s.checkRights(ctx)
 		s.checkRole(ctx, own, channels)
 	}
 	var behind time.Duration
@@ -77,19 +73,6 @@ func (s *sight) LogEnd(ctx context.Context) (uint64, error) {
 	s.stopped.Store(stopped)
 	s.behind.Store(int64(behind))
 	return distance(end), nil
-}
-
-var errOtherRights = errors.New("the user's rights have changed, so the task lists the tables again")
-
-func (s *sight) checkRights(ctx context.Context) {
-	l := s.link
-	if s.looks%loginEvery == 0 { // a connection keeps the roles of its login
-		l = l.another()
-		defer l.close()
-	}
-	if now, err := ask(ctx, l, answerLimit, readRights); err == nil && !slices.Equal(now.readable(), s.rights) {
-		s.leave.Store(&errOtherRights)
-	}
 }
 
 // checkRole ends the session if another server of database.hostname has become the primary, and this one does not follow it.

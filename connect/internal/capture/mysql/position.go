@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
@@ -17,11 +18,15 @@ import (
 //	gtids               all transactions that are written, if the server has GTIDs
 //	ts_sec, server_id   the time and the origin of the last of them
 //	millrace            the JSON of [state], which Debezium ignores
+//	millrace_tables     the tables that are accounted for, as a [tableSet]
 type position struct {
 	at       binlog.Position
 	gtids    *binlog.GTIDSet // nil: only the file counts
 	seconds  int64
 	serverID uint32
+	// accounted has the captured tables that need no further job. A table enters when its copy is planned or the settings ask for none,
+	// and when the log creates it. It leaves when it loses its name or leaves the lists, and at a gap while the catalog hides it.
+	accounted tableSet
 	state
 }
 
@@ -36,8 +41,6 @@ type state struct {
 	// Lists are nil in a position that Debezium or a user has written.
 	Lists  *lists  `json:"lists,omitempty"`
 	Doubts []doubt `json:"doubts,omitempty"`
-	// Readable has all that the user could read at some time since the last gap or change of the lists. The catalog hides other tables.
-	Readable readable `json:"readable,omitempty"`
 	// Initial is true until a snapshot of all tables is complete. Its jobs are those of Snapshot, and the log is read during them too.
 	Initial bool `json:"initial,omitempty"`
 	capture.Copies[relation]
@@ -84,6 +87,23 @@ func (s *state) queue() *[]job {
 
 func (p *position) fits() bool { return len(p.fields().JSON()) <= capture.OffsetBytes }
 
+var errOffsetFull = errors.New("the offset has no room for so many tables; go on with fewer in table.include.list, " +
+	"and add the others when those are copied, or give them to another connector")
+
+// ifItFits makes a change of tables, jobs and doubts. It takes that back if it fails, or if the offset could not be stored any more.
+func (p *position) ifItFits(change func() error) error {
+	before := *p
+	before.Snapshot, before.Incremental, before.Doubts = slices.Clone(p.Snapshot), slices.Clone(p.Incremental), slices.Clone(p.Doubts)
+	err := change()
+	if err == nil && !p.fits() {
+		err = fmt.Errorf("%d of %d tables are to be copied: %w", len(p.Snapshot), len(p.accounted.hashes), errOffsetFull)
+	}
+	if err != nil {
+		*p = before
+	}
+	return err
+}
+
 // leaveFile forgets the places in a log that the server does not have. The GTIDs stay.
 func (p *position) leaveFile() {
 	p.Log = fileID{}
@@ -101,6 +121,7 @@ func (p *position) skipTo(f fence, now time.Time) {
 func (p *position) fields() connect.Fields {
 	own, _ := json.Marshal(p.state) // numbers and strings
 	f := connect.Fields{"file": p.at.File, "pos": p.at.Offset, "ts_sec": p.seconds, "server_id": int64(p.serverID), "millrace": string(own)}
+	f["millrace_tables"] = p.accounted.text
 	if p.gtids != nil {
 		f["gtids"] = p.gtids.String()
 	}
@@ -138,6 +159,10 @@ func parsePosition(f connect.Fields) (p position, err error) {
 		}
 	} else if err := json.Unmarshal([]byte(f.Text("millrace")), &p.state); err != nil {
 		return p, errors.New("the field millrace of the offset is not as the connector wrote it")
+	}
+	var intact bool
+	if p.accounted, intact = parseTableSet(f.Text("millrace_tables")); !intact {
+		return p, errors.New("the field millrace_tables of the offset is not as the connector wrote it")
 	}
 	if p.Log.Name != p.at.File { // a user has moved the position
 		p.Log = fileID{}

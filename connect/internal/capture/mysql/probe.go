@@ -60,10 +60,9 @@ var plainName = regexp.MustCompile(`^([\pL\d_-]+)\\?\.(?:([\pL\d_-]+)$)?`)
 
 func (s *survey) checkLists(c connect.Config, r rights) (all []error) {
 	required := capture.RequiredTables.Get(c)
-	mayRead := r.readable().matcher()
 	for _, expression := range capture.Unmatched(required, s.tables) {
 		advice := ""
-		if m := plainName.FindStringSubmatch(expression); m != nil && !mayRead(relation{Database: m[1]}) {
+		if m := plainName.FindStringSubmatch(expression); m != nil && !r.has("*.*", "SELECT") && !r.has(mywire.Quote(m[1])+".*", "SELECT") {
 			object := mywire.Quote(m[1], m[2])
 			if m[2] == "" {
 				object = mywire.Quote(m[1]) + ".*"
@@ -99,7 +98,6 @@ func (s *survey) checkTables(ctx context.Context, c connect.Config, r rights) (a
 	var closed []relation
 	var grants strings.Builder
 	copied, _ := envelope.ParsePatterns(capture.SnapshotTables.Get(c)) // checked with the key
-	mayRead := r.readable().matcher()
 	deadline := time.Now().Add(10 * time.Second)
 	for _, t := range s.tables {
 		if time.Now().After(deadline) || !s.conn.IsValid() {
@@ -107,7 +105,7 @@ func (s *survey) checkTables(ctx context.Context, c connect.Config, r rights) (a
 		}
 		named, _ := copied.Match(t.String())
 		reads := modeOf(c).Copies && (named || len(copied) == 0) && capture.OverrideOf(c, t.String()) == ""
-		switch err := s.checkTable(ctx, t, reads && !mayRead(relation{Database: t.Database})); errorNumber(err) {
+		switch err := s.checkTable(ctx, t, reads); errorNumber(err) {
 		case tableDenied, columnDenied:
 			closed = append(closed, t)
 			grants.WriteString(r.grant("SELECT", t.quoted()))

@@ -54,10 +54,19 @@ func (s *session) standing() capture.Stream {
 	return r
 }
 
+// uncopied returns the jobs, and those that the pending tables may get.
+func (s *stream) uncopied() []job {
+	var expected []job
+	if s.mode.Copies {
+		expected, _ = jobsFor(s.config, s.pending.tables) // join returns the error
+	}
+	return slices.Concat(s.Snapshot, s.Incremental, expected)
+}
+
 func (s *session) progress() connect.Report {
 	const mostDoubts, slow = 10, time.Minute
 	p, c := s.stream, &s.copy
-	jobs := slices.Concat(p.Snapshot, p.Incremental)
+	jobs := p.uncopied()
 	copied := capture.Progress{Tables: len(jobs), Streaming: s.log != nil, LastSignal: p.LastSignal}
 	if len(jobs) > 0 {
 		copied.Table, copied.Rows, copied.Estimate = jobs[0].Table.String(), jobs[0].Rows, s.estimates[jobs[0].Table]
@@ -65,6 +74,8 @@ func (s *session) progress() connect.Report {
 	r := s.ReportOf(copied)
 	switch waited := time.Since(c.moved); {
 	case len(jobs) == 0:
+	case len(p.Snapshot)+len(p.Incremental) == 0:
+		r.Progress = append(r.Progress, fmt.Sprintf("The copy waits until the log is read up to %s.", p.pending.mark))
 	case p.queue() == nil:
 		r.Progress = append(r.Progress, "The copy is paused until the signal resume-snapshot.")
 	case c.obstacle != "":
@@ -76,8 +87,10 @@ func (s *session) progress() connect.Report {
 			"or the server has logged a transaction and does not commit it. A busy MySQL with XA transactions needs gtid_mode=ON.",
 			copied.Table, waited.Round(time.Second)))
 	}
-	if s.beatTrouble != "" {
-		r.Findings = append(r.Findings, s.beatTrouble)
+	for _, trouble := range []string{s.beatTrouble, s.lister.trouble} {
+		if trouble != "" {
+			r.Findings = append(r.Findings, trouble)
+		}
 	}
 	for _, d := range p.Doubts[:min(len(p.Doubts), mostDoubts)] {
 		r.Findings = append(r.Findings, d.finding())

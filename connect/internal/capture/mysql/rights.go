@@ -1,9 +1,7 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -42,63 +40,6 @@ func (r rights) has(object string, privileges ...string) bool {
 		}
 	}
 	return false
-}
-
-// readable has the objects of the right SELECT. A right to some columns counts, since the catalog then shows their table.
-type readable []object
-
-// object is a table or, without a name, all tables of the databases that match it as for LIKE.
-type object struct {
-	relation
-	Except string `json:"except,omitempty"` // the databases of MySQL's partial revokes, each between two zero bytes
-}
-
-const grantedName = "(?:\\*|`((?:[^`]|``)+)`)"
-
-var selectRight = regexp.MustCompile(`^(GRANT|REVOKE) (?:ALL PRIVILEGES|SELECT.*?) ON ` + grantedName + `\.` + grantedName + ` `)
-
-// objects returns those of the right SELECT in the lines with a verb. A * gives "".
-func (r rights) objects(verb string) (all readable) {
-	for _, row := range r.grants {
-		if m := selectRight.FindStringSubmatch(row[0]); m != nil && m[1] == verb {
-			all = append(all, object{relation: relation{strings.ReplaceAll(m[2], "``", "`"), strings.ReplaceAll(m[3], "``", "`")}})
-		}
-	}
-	return all.sorted()
-}
-
-func (r rights) readable() readable {
-	all := r.objects("GRANT")
-	if len(all) > 0 && all[0].Database == "" {
-		all[0].Database = "%"
-		for _, revoked := range r.objects("REVOKE") {
-			all[0].Except += "\x00" + revoked.Database + "\x00"
-		}
-	}
-	return all
-}
-
-func (r readable) sorted() readable {
-	slices.SortFunc(r, func(a, b object) int {
-		return cmp.Or(cmp.Compare(a.Database, b.Database), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Except, b.Except))
-	})
-	return slices.Compact(r)
-}
-
-// matcher returns a function that reports whether the objects have a table or, without a name, a whole database.
-func (r readable) matcher() func(relation) bool {
-	var patterns []string
-	for _, o := range r {
-		if o.Name == "" && o.Except == "" {
-			patterns = append(patterns, o.Database)
-		}
-	}
-	databases := anyLike(patterns)
-	return func(t relation) bool {
-		return databases.MatchString(t.Database) || slices.ContainsFunc(r, func(o object) bool {
-			return o.relation == t || o.Except != "" && !strings.Contains(o.Except, "\x00"+t.Database+"\x00")
-		})
-	}
 }
 
 // grant returns a line of SQL.

@@ -2,7 +2,6 @@ package mysql
 
 import (
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -27,6 +26,7 @@ type session struct {
 	floor     binlog.Position    // see currentWindow
 	estimates map[relation]int64 // of rows
 	copy      copying
+	lister    lister
 
 	// These are set while the log is read.
 	log     *binlog.Reader
@@ -74,21 +74,11 @@ func (t *task) Session(ctx context.Context) (pause time.Duration, err error) {
 // start finds the position at which the session begins, and has it stored. After a crash before that, the next task would begin at a
 // later place, and miss the deletion of a row that this one has written.
 func (s *session) start(chosen *candidate) error {
-	rights, err := ask(s.ctx, s.link, answerLimit, readRights)
-	if err != nil {
-		return err
-	}
-	s.stream.rights = rights.readable()
-	s.link.close() // a connection has the global rights of its login
 	if err := s.locate(chosen); err != nil {
 		return err
 	}
-	if err := s.plan(); err != nil {
+	if err := s.stream.ifItFits(s.plan); err != nil {
 		return err
-	}
-	if !s.stream.fits() {
-		return fmt.Errorf("the names of the %d tables to copy do not fit into the offset; "+
-			"begin with fewer in table.include.list, and add the others when those are copied", len(s.stream.Snapshot))
 	}
 	if err := s.hand(); err != nil {
 		return err
@@ -152,10 +142,12 @@ func (s *session) plan() error {
 		s.Warn("the offset is Debezium's or was set by hand, so all tables count as copied; copy any that has just joined the lists " +
 			"with millrace capture copy")
 	}
-	joined, err := p.adopt(listsOf(s.Config), p.rights, tables)
+	mark, err := s.link.logEnd(s.ctx)
 	if err != nil {
 		return err
 	}
+	s.lister.ended = time.Now()
+	p.adopt(listsOf(s.Config), tables)
 	anew := p.mode.Copies && len(p.Snapshot) == 0 && (s.Handed == nil || p.Initial || p.mode.Always && !s.started)
 	p.Doubts = slices.DeleteFunc(p.Doubts, func(d doubt) bool { return !p.captures(d.Table) })
 	left := func(j job) bool { return !p.captures(j.Table) }
@@ -167,9 +159,10 @@ func (s *session) plan() error {
 	}
 	if anew {
 		p.Snapshot, err = jobsFor(s.Config, tables)
+		p.account(tables...)
 		s.Host.Event("a snapshot begins", "tables", len(p.Snapshot))
 	} else {
-		err = p.join(joined)
+		err = p.observe(tables, mark)
 	}
 	p.Initial = (anew || p.Initial) && len(p.Snapshot) > 0
 	for _, sig := range p.TakeListed(s.Config) {

@@ -43,7 +43,6 @@ type stream struct {
 	config  connect.Config
 	mode    capture.Mode
 	server  server
-	rights  readable
 	limit   int // heldBytes
 
 	position                        // after the records, but for the open transaction; see offset
@@ -65,6 +64,7 @@ type stream struct {
 	waiting   map[string]*body // of prepared XA transactions, by their XID
 	committed []string         // the XIDs of the last commits
 	feeds     map[relation]*feed
+	pending   pending
 	window    *window // nil: no table is being copied
 
 	before, after []envelope.Cell // reused
@@ -214,8 +214,7 @@ func (s *stream) pass(e *binlog.Event) error {
 	case binlog.Insert, binlog.Update, binlog.Delete, binlog.Unreadable:
 		return errors.New("the offset lies inside a transaction; set pos to the start of one")
 	case binlog.Heartbeat:
-		s.reach(e.At)
-		return nil
+		return s.reach(e.At)
 	case binlog.PreviousGTIDs: // a change of gtid_mode begins a new file, so older files may have transactions without a GTID
 		if s.gtids == nil && e.At.Compare(startOf(s.horizon)) >= 0 {
 			s.previous = new(e.Previous.Clone())
@@ -225,8 +224,7 @@ func (s *stream) pass(e *binlog.Event) error {
 		}
 	}
 	s.advance(endOf(e))
-	s.reach(endOf(e))
-	return nil
+	return s.reach(endOf(e))
 }
 
 // advance moves the position to a place between two transactions. A dump by GTID may begin before the position.
@@ -236,7 +234,7 @@ func (s *stream) advance(to binlog.Position) {
 	}
 }
 
-func (s *stream) reach(to binlog.Position) {
+func (s *stream) reach(to binlog.Position) error {
 	if to.Compare(s.read) > 0 {
 		s.read = to
 	}
@@ -244,6 +242,7 @@ func (s *stream) reach(to binlog.Position) {
 		s.advance(s.horizon)
 		s.Partial, s.Inherited = nil, inherited{}
 	}
+	return s.joinPending()
 }
 
 func (s *stream) begin(e *binlog.Event) {
@@ -397,6 +396,5 @@ func (s *stream) end(e *binlog.Event) error {
 	}
 	s.open = transaction{}
 	s.advance(endOf(e))
-	s.reach(endOf(e))
-	return nil
+	return s.reach(endOf(e))
 }

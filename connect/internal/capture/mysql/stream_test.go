@@ -2,7 +2,6 @@ package mysql
 
 import (
 	"errors"
-	"fmt"
 	"maps"
 	"strings"
 	"testing"
@@ -186,50 +185,6 @@ func TestACopyWritesARowWhoseUpdateIsSkippedAndEndsADoubt(t *testing.T) {
 	b.expect(t, "c 2=3, r 1=2")
 }
 
-func TestOtherListsNameTheTablesThatJoinAndRepeatAnOpenTransaction(t *testing.T) {
-	s := state{Lists: &lists{Databases: "shop", NotTables: `shop\.u`}, Partial: []partial{{"a", 1}}, Prepared: []prepared{{Empty: true}}}
-	tables := []relation{{"other", "t"}, {"shop", "t"}, {"shop", "u"}}
-	if joined := fmt.Sprint(sure(s.adopt(lists{}, nil, tables))); joined != "[other.t shop.u]" || s.Partial != nil || s.Prepared[0].Empty {
-		t.Errorf("%s have joined, and the state is %+v", joined, s)
-	}
-	if joined := sure(s.adopt(lists{}, nil, tables)); joined != nil {
-		t.Errorf("%s have joined again", joined)
-	}
-}
-
-func TestATableJoinsWhenTheUserMayFirstReadIt(t *testing.T) {
-	tables := []relation{{"a_1", "t"}, {"ab1", "t"}, {"shop", "t"}, {"shop", "u`"}, {"shop", "v"}}
-	s := state{Lists: &lists{}, Doubts: []doubt{{Table: relation{"hidden", "t"}}}}
-	for _, step := range [][2]string{
-		{"USAGE ON *.*", "[]"},
-		{"SELECT (`id`) ON `shop`.`t`", "[shop.t]"},
-		{"SELECT, INSERT ON `shop`.`u```", "[shop.u`]"},
-		{"SELECT ON `a\\_%`.*", "[a_1.t]"},
-		{"ALL PRIVILEGES ON `shop`.*", "[shop.v]"},
-		{"SELECT, RELOAD ON *.*", "[ab1.t]"},
-	} {
-		if len(s.Doubts) == 0 {
-			t.Errorf("before %s, the doubt about a hidden table is gone", step[0])
-		}
-		r := rights{grants: [][]string{{"GRANT " + step[0] + " TO `u`@`%`"}}}
-		if joined := fmt.Sprint(sure(s.adopt(lists{}, r.readable(), tables))); joined != step[1] {
-			t.Errorf("%s: %s have joined, want %s", step[0], joined, step[1])
-		}
-	}
-}
-
-func TestATableJoinsWhenAPartialRevokeIsLifted(t *testing.T) {
-	r := rights{grants: [][]string{{"GRANT SELECT ON *.* TO u"}, {"REVOKE INSERT ON `a`.* FROM u"}, {"REVOKE SELECT ON `ab`.* FROM u"},
-		{"REVOKE SELECT, INSERT ON `b`.* FROM u"}}}
-	s := state{Lists: &lists{}}
-	for _, want := range []string{"[a.t]", "[b.t]", "[ab.t]", "[]"} {
-		if joined := fmt.Sprint(sure(s.adopt(lists{}, r.readable(), []relation{{"a", "t"}, {"ab", "t"}, {"b", "t"}}))); joined != want {
-			t.Errorf("%s: %s have joined, want %s", r.grants, joined, want)
-		}
-		r.grants = r.grants[:len(r.grants)-1]
-	}
-}
-
 func TestAMoveFindsTheGapsThatTheTaskWouldMeet(t *testing.T) {
 	for line, want := range map[string]bool{"t ?": true, "INCIDENT": true, "DELETE FROM t": true, "DO f()": true, "DELETE FROM x": false} {
 		b, e := benchOf("BEGIN; "+line+"; COMMIT"), eventOf(line, "")
@@ -255,6 +210,7 @@ func TestAnOverrideActsOrIsRefused(t *testing.T) {
 func FuzzOffset(f *testing.F) {
 	f.Add(`{"file":"b.1","pos":9,"event":2,"row":1,"gtids":"0-1-5","snapshot":"INITIAL"}`)
 	f.Add(`{"file":"b.1","pos":9,"gtids":"","millrace":"{\"partial\":[{\"id\":\"0-1-6\",\"rows\":2}]}"}`)
+	f.Add(`{"file":"b.1","pos":9,"millrace":"{}","millrace_tables":"AAAAAAAAAAE="}`)
 	f.Fuzz(func(t *testing.T, text string) {
 		fields, _ := connect.ParseFields([]byte(text))
 		if p, err := parsePosition(fields); err == nil {

@@ -34,18 +34,25 @@ func (s *session) definition(r relation, known *definition) (*definition, error)
 	return d, err
 }
 
-// captured lists the tables in the order of table.include.list, since users order it by their foreign keys.
-func (s *session) captured() (tables []relation, err error) {
+func (s *session) captured() ([]relation, error) {
 	all, err := ask(s.ctx, s.link, queryTimeout.Get(s.Config), listTables)
 	s.estimates = map[relation]int64{}
+	for _, t := range all {
+		s.estimates[t.relation] = t.rows
+	}
+	return s.capturedOf(all), err
+}
+
+// capturedOf returns the captured tables in the order of table.include.list, since users order it by their foreign keys.
+func (s *session) capturedOf(all []listed) (tables []relation) {
 	rank := map[relation]int{}
 	for _, t := range all {
 		if r := t.relation; s.format.captures(r) {
-			tables, s.estimates[r], rank[r] = append(tables, r), t.rows, s.format.frame.Rank(r.Database, r.Name)
+			tables, rank[r] = append(tables, r), s.format.frame.Rank(r.Database, r.Name)
 		}
 	}
 	slices.SortStableFunc(tables, func(a, b relation) int { return rank[a] - rank[b] })
-	return tables, err
+	return tables
 }
 
 func (s *session) obey(sig capture.Signal) error {

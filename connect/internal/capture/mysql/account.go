@@ -1,0 +1,114 @@
+package mysql
+
+import (
+	"regexp"
+	"slices"
+
+	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+	"github.com/millrace-io/millrace/connect/internal/capture/statement"
+)
+
+// pending has the captured tables of a listing of the catalog that are not accounted for. They join at the mark, unless the log before
+// it shows where they come from. They are not stored, since the next session finds them again.
+type pending struct {
+	tables []relation
+	mark   binlog.Position // the end of the log after the listing
+	// gone matches the tables that the stream has forgotten since the next listing began. That listing may still have them.
+	gone []func(tableHash) bool
+}
+
+// adopt takes the current lists, and the tables that they capture of those that the catalog shows.
+func (p *position) adopt(current lists, captured []relation) {
+	visible := tableSet{}.with(captured...)
+	switch {
+	case p.Lists == nil:
+		p.accounted = visible
+	case *p.Lists != current: // a hash does not tell whether a hidden table has left the lists, so it leaves too
+		p.accounted = tableSet{}.with(slices.DeleteFunc(slices.Clone(captured), func(r relation) bool { return !p.accounted.has(r) })...)
+		p.Partial = nil // they count the rows of other tables, so their transactions are repeated
+		for i := range p.Prepared {
+			p.Prepared[i].Empty = false
+		}
+	}
+	p.Lists = &current
+	p.Doubts = slices.DeleteFunc(p.Doubts, func(d doubt) bool { return !visible.has(d.Table) && !p.accounted.has(d.Table) })
+}
+
+// observe takes the captured tables of a listing.
+func (s *stream) observe(captured []relation, mark binlog.Position) error {
+	s.pending = pending{mark: mark, tables: slices.DeleteFunc(slices.Clone(captured), func(r relation) bool {
+		return s.accounted.has(r) || slices.ContainsFunc(s.pending.gone, func(is func(tableHash) bool) bool { return is(r.hash()) })
+	})}
+	return s.joinPending()
+}
+
+// joinPending has the pending tables join if the stream has reached their mark.
+func (s *stream) joinPending() error {
+	if len(s.pending.tables) == 0 || s.mode.Streams && s.read.Compare(s.pending.mark) < 0 {
+		return nil
+	}
+	return s.ifItFits(func() error { return s.join(s.pending.tables) })
+}
+
+// join plans the copies of tables that have become captured, and may have rows.
+func (s *stream) join(tables []relation) error {
+	if len(tables) == 0 {
+		return nil
+	}
+	jobs, err := jobsFor(s.config, tables)
+	if s.mode.Copies {
+		s.Snapshot = capture.Enqueue(s.Snapshot, jobs...)
+	} else {
+		s.outside.Warn("tables have joined, and snapshot.mode does not copy them: their topics may lack earlier changes",
+			"tables", capture.Names(tables))
+	}
+	s.account(tables...)
+	return err
+}
+
+func (s *stream) account(tables ...relation) {
+	s.accounted = s.accounted.with(tables...)
+	s.pending.tables = slices.DeleteFunc(s.pending.tables, s.accounted.has)
+}
+
+func (s *stream) forget(is func(tableHash) bool) {
+	s.accounted = s.accounted.without(is)
+	if len(s.pending.tables) == 0 { // otherwise no listing is under way
+		s.pending.gone = append(s.pending.gone, is)
+	}
+	s.pending.tables = slices.DeleteFunc(s.pending.tables, func(r relation) bool { return is(r.hash()) })
+}
+
+// conditional matches each CREATE TABLE IF NOT EXISTS, whatever comments it has. MySQL logs that for a table that has rows too.
+var conditional = regexp.MustCompile(`(?is)IF\b.*NOT\b.*EXISTS\b`)
+
+// created takes the CREATE TABLE of a captured table.
+func (s *stream) created(e *binlog.Event, r relation) error {
+	if !s.server.mariaDB && conditional.Match(e.SQL) {
+		return nil
+	}
+	return s.ifItFits(func() error {
+		s.account(r)
+		return nil
+	})
+}
+
+// renamed takes the renames of a statement. A table that a migration swaps stays as it is, accounted for or not.
+func (s *stream) renamed(e *binlog.Event, renames []statement.Rename) error {
+	left, arrived := moves(renames)
+	s.abandon(e, left...)
+	err := s.join(slices.DeleteFunc(arrived, func(r relation) bool { return !s.captures(r) }))
+	for _, r := range renames {
+		if r.From == r.To {
+			continue
+		}
+		if !swapped(renames, r.From) {
+			s.forget(relationOf(r.From).hash().is)
+		}
+		if to := relationOf(r.To); !swapped(renames, r.To) && s.captures(to) {
+			s.account(to)
+		}
+	}
+	return err
+}

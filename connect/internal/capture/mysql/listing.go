@@ -1,0 +1,53 @@
+package mysql
+
+import (
+	"context"
+	"time"
+
+	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+)
+
+// listEvery is the time between two listings, in units of status.update.interval.ms.
+const listEvery = 6
+
+// lister lists the catalog at intervals, since a table can appear without DDL in the log, as by a grant.
+type lister struct {
+	errand  capture.Errand[listing]
+	ended   time.Time // when the last listing was taken
+	trouble string    // the finding about it, or ""
+}
+
+type listing struct {
+	tables []listed
+	mark   binlog.Position
+	err    error
+}
+
+// advanceListing never waits for the server. It begins no listing while tables are pending, so a stream that lags reaches their mark.
+func (s *session) advanceListing() error {
+	switch l, p := &s.lister, s.stream; {
+	case l.errand.Ready():
+		found := l.errand.Take()
+		l.ended = time.Now()
+		always := func(error) bool { return true } // the log goes on
+		if err := capture.Judge(&l.trouble, "The search for new tables", found.err, always); found.err != nil {
+			return err
+		}
+		s.link.close() // its next login has the rights of the listing
+		return p.observe(s.capturedOf(found.tables), found.mark)
+	case !l.errand.Busy() && len(p.pending.tables) == 0 && time.Since(l.ended)/listEvery >= statusInterval.Get(s.Config):
+		p.pending = pending{}
+		l.errand.Start(s.ctx, s.Task, "listing the tables", s.link.another().listOnce, func() {})
+	}
+	return nil
+}
+
+// listOnce needs a new link, because a connection keeps the roles and the global rights of its login.
+func (l *link) listOnce(ctx context.Context) (found listing) {
+	defer l.close()
+	if found.tables, found.err = ask(ctx, l, queryTimeout.Get(l.c), listNames); found.err == nil {
+		found.mark, found.err = l.logEnd(ctx)
+	}
+	return found
+}
