@@ -453,13 +453,24 @@ func (f *floor) lockNamed() error {
 	f.mu.Unlock()
 	return f.patiently(func() error {
 		f.mu.Lock()
-		if err := f.fs.SyncDir(path.Dir(f.path)); err != nil {
+		err := f.syncName()
+		if err != nil {
 			f.mu.Unlock()
-			return fmt.Errorf("sync the name of the durable floor: %w", err)
 		}
-		f.renamed = false
-		return nil
+		return err
 	})
+}
+
+// syncName makes the name of a rewritten file durable. The caller holds mu.
+func (f *floor) syncName() error {
+	if !f.renamed {
+		return nil
+	}
+	if err := f.fs.SyncDir(path.Dir(f.path)); err != nil {
+		return fmt.Errorf("sync the name of the durable floor: %w", err)
+	}
+	f.renamed = false
+	return nil
 }
 
 func (f *floor) replace(live func(b []byte) []byte) error {
@@ -493,9 +504,9 @@ func (f *floor) replace(live func(b []byte) []byte) error {
 	}
 	f.file, f.size, f.late = file, int64(len(data)), nil
 	f.compacted = f.size
-	err = f.fs.SyncDir(path.Dir(f.path))
-	f.renamed = vfs.IsOutOfFiles(err)
-	if f.renamed {
+	f.renamed = true
+	err = f.syncName()
+	if vfs.IsOutOfFiles(err) {
 		f.dirty.Store(true)
 		return nil
 	}

@@ -266,6 +266,36 @@ func TestFloorIsRewrittenWithoutADescriptor(t *testing.T) {
 	})
 }
 
+// TestDurableEntryAfterAnUnfinishedRewrite: an entry is durable only once the name of the new file is.
+func TestDurableEntryAfterAnUnfinishedRewrite(t *testing.T) {
+	for name, write := range map[string]func(*floor, *Log) error{
+		"mark":   func(f *floor, l *Log) error { return f.mark(l.key()) },
+		"settle": func(f *floor, l *Log) error { return f.settle(l, 3, 0) },
+		"end":    func(f *floor, l *Log) error { return f.end([]endedReplica{{log: l.key()}}) },
+	} {
+		for _, shortage := range []error{syscall.EMFILE, syscall.ENOSPC} {
+			t.Run(name+"/"+shortage.Error(), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					mem := vfs.NewMem()
+					fail := vfs.NewFail(mem)
+					n := nodeWithAStart(t, fail)
+					defer n.close()
+					time.Sleep(time.Second) // only the floor is left to sync the directory
+					f := n.d.floor
+					fail.Add(&vfs.Rule{Ops: vfs.OpSyncDir, Err: shortage})
+					f.replace(func(b []byte) []byte { return b }) // a checkpoint survives both errors
+					fail.Clear()
+					check(t, name, write(f, n.log(0)), nil)
+					written, _ := vfs.ReadFile(mem, f.path)
+					durable, err := vfs.ReadFile(mem.CrashClone(vfs.CrashOptions{}), f.path)
+					check(t, "read", err, nil)
+					check(t, "durable", string(durable) == string(written), true)
+				})
+			})
+		}
+	}
+}
+
 // TestQueuedFloorOfAChangedLog: the timer does not bring back a floor that was lowered or ended.
 func TestQueuedFloorOfAChangedLog(t *testing.T) {
 	for name, c := range map[string]struct {

@@ -18,6 +18,9 @@ func (f *floor) mark(log kafka.TopicIDPartition) error {
 	if _, marked := f.cached[log]; marked {
 		return nil
 	}
+	if err := f.syncName(); err != nil { // an append must not wait for a descriptor
+		return fmt.Errorf("%w: %w", err, kafka.KafkaStorageError)
+	}
 	entries := appendFloor(append([]byte(nil), f.late...), log.TopicID, -1-log.Partition, 0)
 	err := f.onFullDiskToo(func() error {
 		if _, err := f.file.WriteAt(entries, f.size); err != nil {
