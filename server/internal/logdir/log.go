@@ -2,6 +2,7 @@ package logdir
 
 import (
 	"errors"
+	"fmt"
 	"sync/atomic"
 
 	"github.com/millrace-io/millrace/kafka"
@@ -47,6 +48,8 @@ type Log struct {
 	floorQueued atomic.Bool
 	// cached is true while the floor marks the log as having records that were acknowledged from the page cache (tail.go).
 	cached atomic.Bool
+	// restartUnsaved is true while SaveRestart has failed.
+	restartUnsaved atomic.Bool
 	// touched is set by Touch and cleared by CoolIfIdle. usedSincePoints is set by a flush and cleared by Checkpoint.
 	touched, usedSincePoints atomic.Bool
 	// unreadableID is true if partition.metadata exists and cannot be parsed.
@@ -142,6 +145,11 @@ func (l *Log) CoolIfIdle() {
 
 // BeforeWrite must precede every append. durable says whether its acknowledgement will wait for the disk.
 func (l *Log) BeforeWrite(durable bool) error {
+	if l.restartUnsaved.Load() {
+		if err := l.SaveRestart(); err != nil {
+			return fmt.Errorf("save the new start of %s: %w: %w", l.name, err, kafka.KafkaStorageError)
+		}
+	}
 	if !durable && !l.cached.Load() {
 		if err := l.beginCached(); err != nil {
 			return err

@@ -45,7 +45,7 @@ const KeepAll = math.MaxInt64
 
 // Settle cancels what the journal and the durable floor have of the log, before its files are cut or replaced. keep is the offset that the
 // log will reach at least, whatever a crash leaves of the change: the target of a truncation, or KeepAll. It is negative for a log that
-// restarts at another offset; the caller must then call SaveStarts before release. Call release when the change is done or abandoned.
+// restarts at another offset; the caller must then call SaveRestart before release. Call release when the change is done or abandoned.
 //
 // Settle waits if another change of the log's files is in progress. After an error nothing has changed, and the files must not be touched.
 func (l *Log) Settle(keep int64) (release func(), err error) {
@@ -89,6 +89,14 @@ func (l *Log) Settle(keep int64) (release func(), err error) {
 		}
 	}
 	return release, nil
+}
+
+// SaveRestart saves the start of a log that has restarted at another offset. After an error BeforeWrite tries again: a crash would bring
+// the old start back, which hides the new records below it.
+func (l *Log) SaveRestart() error {
+	_, err := l.dir.SaveStarts()
+	l.restartUnsaved.Store(err != nil)
+	return err
 }
 
 // notSettled wraps an error, and fails the directory if the disk caused it.

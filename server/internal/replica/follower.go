@@ -336,7 +336,7 @@ func (p *Partition) restartLog(log commitlog.Follower, at int64, cut func()) err
 	cut()
 	p.uncompared.Store(false)
 	p.changeBasis(func(replication.Basis) replication.Basis { return replication.Basis{} })
-	if _, err = p.dir.SaveStarts(); err != nil {
+	if err := p.disk.SaveRestart(); err != nil {
 		return err
 	}
 	return p.dir.SaveBases()

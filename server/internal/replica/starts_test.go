@@ -407,3 +407,35 @@ func TestStartsBesideAReplicaThatIsMadeAnew(t *testing.T) {
 	}
 	n.close()
 }
+
+// TestRestartWithoutASavedStart: the log takes no record while a crash would give it the start that it had before.
+func TestRestartWithoutASavedStart(t *testing.T) {
+	for _, shortage := range []error{syscall.EMFILE, syscall.ENOSPC} {
+		mem := vfs.NewMem()
+		fail := vfs.NewFail(mem)
+		n := newNode(t, fail, nil).load()
+		n.apply(small()...)
+		for range 3 {
+			check(t, "append", n.append("t", 0, -1, "old").Err, nil)
+		}
+		n.deleteRecords(0, 2)
+		n.apply(partitionRecord(idT, 0, 1, 2, 1))
+		p, _ := n.m.find("t", idT, 0)
+		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: startOffsetFile + "*", Err: shortage})
+		check(t, "restart fails", errors.Is(p.restart(1, 0), shortage), true)
+		check(t, "copies are refused", kafka.CodeOf(p.beforeCopied(1)), kafka.KafkaStorageError)
+		fail.Clear()
+		p.dir.SpaceFreed()
+		n.apply(partitionRecord(idT, 0, 2, 1))
+		want := []string{"a", "b", "c"}
+		for _, value := range want {
+			check(t, "append", n.append("t", 0, -1, value).Err, nil)
+		}
+		disk := killed(mem)
+		n.close()
+		n = newNode(t, disk, nil).load()
+		n.apply(append(small(), partitionRecord(idT, 0, 3, 1))...)
+		check(t, "records", n.stored("t", 0), want)
+		n.close()
+	}
+}

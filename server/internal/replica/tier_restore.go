@@ -99,7 +99,7 @@ func (p *Partition) beginAt(epoch int32, at int64) (begun bool, err error) {
 	if x := p.dir.manager.moves.of(p); x != nil {
 		x.stale.Store(true)
 	}
-	p.dir.SaveStarts() // it handles its errors
+	p.disk.SaveRestart() // the next append tries again
 	return true, nil
 }
 
