@@ -24,7 +24,7 @@ func (m Move) readsBinlog(origin *placed) bool {
 }
 
 // binlogState is what Millrace's connector adds to Debezium's offset.
-type binlogState struct{ Partial, Prepared, Snapshot, Incremental, Doubts json.RawMessage }
+type binlogState struct{ Partial, Prepared, Snapshot, Incremental, Joining, Doubts json.RawMessage }
 
 func binlogStateOf(e entry) (own binlogState) {
 	_ = json.Unmarshal([]byte(e.Offset.text("millrace")), &own) // Java's offsets lack the field
@@ -41,7 +41,7 @@ func binlogOffsets(from offsets, _ map[string]string, _ bool) (offsets, error) {
 		switch own := binlogStateOf(e); {
 		case !is || e.Offset.text("file") == "" || e.partition().text("server") == "":
 			return nil, differs(e, "it is not a position in the binary log")
-		case own.Snapshot != nil || own.Incremental != nil || e.Offset["incremental_snapshot_collections"] != nil:
+		case own.Snapshot != nil || own.Incremental != nil || own.Joining != nil || e.Offset["incremental_snapshot_collections"] != nil:
 			return nil, errors.New(snapshotUnderWay)
 		case own.Prepared != nil:
 			return nil, errors.New("an XA transaction is prepared, and Debezium would skip its rows; wait until XA RECOVER lists none")

@@ -17,6 +17,7 @@ func TestBinlogOffsetsMoveUnlessWorkIsPending(t *testing.T) {
 		place + `,"millrace":"{\"prepared\":[{}]}"`:         "XA transaction",
 		place + `,"millrace":"{\"snapshot\":[{}]}"`:         "snapshot is under way",
 		place + `,"millrace":"{\"incremental\":[{}]}"`:      "snapshot is under way",
+		place + `,"millrace":"{\"joining\":true}"`:          "snapshot is under way",
 		place + `,"incremental_snapshot_collections":"a.b"`: "snapshot is under way",
 		`"lsn":5`: "not a position in the binary log",
 	} {

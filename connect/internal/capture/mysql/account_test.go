@@ -66,6 +66,16 @@ func TestOtherListsForgetTablesAndRepeatAnOpenTransaction(t *testing.T) {
 	}
 }
 
+func TestTheOffsetShowsAMoveThatTablesArePending(t *testing.T) {
+	b := benchOf("BEGIN; COMMIT")
+	sure(0, b.observe(shop("t u"), b.source.end))
+	before := sure(parsePosition(b.offset())).Joining
+	b.outcome()
+	if after := sure(parsePosition(b.offset())).Joining; !before || after {
+		t.Errorf("joining is %t before the mark, and %t after it", before, after)
+	}
+}
+
 func TestAPendingTableCountsAsNotCopied(t *testing.T) {
 	b := benchOf("BEGIN; COMMIT")
 	sure(0, b.observe(shop("u"), b.source.end))

@@ -41,6 +41,8 @@ type state struct {
 	// Lists are nil in a position that Debezium or a user has written.
 	Lists  *lists  `json:"lists,omitempty"`
 	Doubts []doubt `json:"doubts,omitempty"`
+	// Joining says that tables are pending. Only `millrace connect move` reads it.
+	Joining bool `json:"joining,omitempty"`
 	// Initial is true until a snapshot of all tables is complete. Its jobs are those of Snapshot, and the log is read during them too.
 	Initial bool `json:"initial,omitempty"`
 	capture.Copies[relation]

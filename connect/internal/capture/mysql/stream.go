@@ -120,6 +120,7 @@ func (s *stream) resumeAfter() *binlog.GTIDSet {
 // offset returns the position after the records.
 func (s *stream) offset() connect.Fields {
 	p := s.position
+	p.Joining = s.mode.Copies && len(s.pending.tables) > 0
 	if rows := max(s.open.rows, s.open.written); rows > 0 {
 		p.Partial = append(slices.Clip(p.Partial), partial{s.open.id(), rows})
 	}
