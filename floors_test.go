@@ -112,6 +112,8 @@ var testsAbove = map[[2]string]bool{
 	{"server", "internal/client/health"}: true, // the status of a voter that has lost its disk
 	{"server", "internal/client/moves"}:  true, // its tests read the balancer as a client does
 	{"server", "internal/client/links"}:  true, // and promote links as the commands do
+
+	{"server/internal/logdir", "server/offline"}: true, // TestOneFault gives each harmed disk to a start and to the tools
 }
 
 // kafkaTools are Kafka's scripts. They keep Kafka's options and output, so no command of ours builds on them.

@@ -81,6 +81,9 @@ func TestPartitionsWithoutALeaderAreNotOverlooked(t *testing.T) {
 	s.agree()
 	s.run("", "group", "reset", "g", "t", "--to", "0", "--execute", "-o", "json")
 	s.cluster.StopNode(2)
-	s.fails(1, "the brokers report 2 of its 3 partitions", "", "topic", "compact", "t")
+	code, _, stderr := s.try("", "topic", "compact", "t") // after 10 s it also prints its progress there
+	if code != 1 || !strings.Contains(stderr, "the brokers report 2 of its 3 partitions") {
+		t.Errorf("topic compact: code %d, said %s", code, stderr)
+	}
 	s.fails(1, "the offsets of partition 2 of t", "", "group", "describe", "g")
 }
