@@ -29,6 +29,8 @@ import (
 // withoutRow says why a connector has no row.
 var withoutRow = map[string]string{
 	"Postgres":         "it needs PostgreSQL, which has no mock; conformance/capture runs it",
+	"MySql":            "as Postgres",
+	"MariaDb":          "as Postgres",
 	"Datagen":          "it makes up its records at its own pace, so the ledger cannot number them",
 	"MirrorHeartbeat":  "it writes only the time, so the ledger cannot number its records",
 	"MirrorCheckpoint": "it moves offsets and no records; the tests of mirror judge them in topics that are created again",
