@@ -54,7 +54,7 @@ func TestMySQLPublicReports(t *testing.T) {
 
 func (r *mysqlRig) change() { r.exec("UPDATE a SET v = v + 1") }
 
-// stopInsideATransaction makes the task fail at a row that is too large for Kafka, and then lets it go on without that column.
+// stopInsideATransaction makes the task fail at a row that is too large for Kafka, and then resumes it without that column.
 // edit is called before the connector reads the transaction.
 func (r *mysqlRig) stopInsideATransaction(edit func()) {
 	r.exec("ALTER TABLE a ADD pad longtext")
@@ -188,7 +188,7 @@ func eventsWithoutPositions(r *mysqlRig) {
 	r.wrote("a", 1, fmt.Sprintf(`"pos":%d,`, lastRows))
 }
 
-// No metadata lock outlasts a chunk: neither while the copy goes on, nor after it.
+// The copy releases its metadata lock after each chunk, including the last.
 func alterDuringACopy(r *mysqlRig) {
 	r.exec("CREATE TABLE gate (open bool); SET lock_wait_timeout = 20; INSERT INTO a SELECT 20 + n, 1 FROM " + series(500))
 	r.put("snapshot.mode=no_data", "incremental.snapshot.chunk.size=1", `signal.list=[{"id": 1, "type": "execute-snapshot", "data": {

@@ -26,7 +26,7 @@ var sampleScripts = []string{"ddl.sql", "defaults.sql", "keys.sql", "rows.sql", 
 // nullsKept shows a null as such, also in a column with a default.
 var nullsKept = format{converter: append([]string{"converter.replace.null.with.default=false"}, withSchemas.converter...)}
 
-// Topics, keys, values, schemas and headers must be equal, but for what transcript leaves out.
+// Topics, keys, values, schemas and headers must be equal, except for the fields that transcript omits.
 func TestMySQLRecordsEqualDebeziums(t *testing.T) {
 	ours, java := startSide(t, "millrace", nil), startSide(t, "debezium", mysqlDebezium(t))
 	files, err := filepath.Glob("testdata/mysql/scripts/*.sql")

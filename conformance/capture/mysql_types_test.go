@@ -252,7 +252,7 @@ func copyYieldsToDDL(r *mysqlRig) {
 	r.wrote("a", 1, `{"id":1,"added":7}`)
 }
 
-// The filter is too slow for one chunk, so the copy goes on in ranges of keys. The first range has no row that matches.
+// The filter is too slow for one chunk, so the copy reads ranges of keys. The first range has no row that matches.
 func copiesInRanges(r *mysqlRig) {
 	r.exec(`CREATE TABLE signals (id varchar(9) PRIMARY KEY, type text, data text);
 		CREATE TABLE a (e enum('z', 'a'), n int, PRIMARY KEY (e, n));

@@ -30,7 +30,7 @@ func hosts(c connect.Config) (all []string) {
 	return all
 }
 
-// parameterKeys has the keys that stand for a parameter of Connector/J.
+// parameterKeys maps settings to the parameters of Connector/J.
 var parameterKeys = map[connect.Setting]string{
 	sslMode: "sslMode", connectTimeout: "connectTimeout",
 	trustStore: "trustCertificateKeyStoreUrl", trustStorePassword: "trustCertificateKeyStorePassword",

@@ -1,7 +1,7 @@
 // Package mysql is the source that reads the changes of MySQL and MariaDB from the binary log. It has the class names, the settings,
 // the records and the offsets of Debezium's two connectors. Package capture has the rules that hold for every database.
 //
-// A session chooses a server, checks that its log goes on from the position, and follows that log. Nothing makes a server keep its
+// A session chooses a server, checks that its log continues from the position, and follows that log. The server may purge its
 // log, so tables are copied beside it, without locks; window.go says why that is right. Each table map describes its rows, so there is
 // no history of schemas.
 //
