@@ -16,11 +16,15 @@ var fakes = map[string]string{
 	"go": `[ "$1" != -C ] || { cd "$2"; shift 2; }
 case $1 in
 env) [ "$2" != GOCACHE ] || echo "$HOME/cache" ;;
-list) for file in "$PWD"/*.go "$PWD"/[a-z]/*.go; do [ ! -f "$file" ] || echo "${file%/*}"; done ;;
+list) for file in "$PWD"/*.go "$PWD"/[a-z]/*.go; do
+	[ -f "$file" ] || continue
+	case $* in *ImportPath*Dir*) echo "${file%/*} ${file%/*}" ;; *) echo "${file%/*}" ;; esac
+done ;;
 install) mkdir -p "$GOBIN" ;;
 build) mkdir -p "${5%/*}"; cp "$0" "$5" ;;
 mod) [ "$2" != tidy ] || [ "${PWD##*/}" != "$UNTIDY" ] ;;
-test) [ -z "$NEED" ] || "$BINARY" -test.run '^TestThatNeeds$' ;;
+test) case $* in */"$BROKEN") exit 1 ;; esac
+	[ -z "$NEED" ] || "$BINARY" -test.run '^TestThatNeeds$' ;;
 esac`,
 	"apidiff": `if [ "$2" = -w ]; then touch "$3"; else echo "Ignoring internal package a" >&2; printf %s "$INCOMPATIBLE"; fi`,
 	"apt-get": `case $* in *build-essential) cp "$0" "${0%/*}/gcc" ;; *prometheus) cp "$0" "${0%/*}/promtool" ;; esac`,
@@ -29,7 +33,7 @@ esac`,
 }
 
 // utilities are the real programs on the PATH of a checkout. A compiler is not among them.
-const utilities = "awk basename bash cat cp cut dirname env git grep id mkdir mktemp mv od paste rm sed sort tar touch tr uniq wc xargs"
+const utilities = "awk basename bash cat cp cut dirname env git grep id mkdir mktemp mv od paste rm sed sort tar tee touch tr uniq wc xargs"
 
 // A checkout is a repository with .ci, four modules, and the packages a, b and c. Its one commit is also the last release.
 type checkout struct {
@@ -140,6 +144,23 @@ func TestEachStepInstallsWhatItsTestsNeed(t *testing.T) {
 		_, calls := c.run("rm -f ../bin/promtool; CI=true bash .ci/run "+step, true)
 		wantMatch(t, calls, `(?s)apt-get install [^\n]* prometheus\n.*go test `)
 	}
+}
+
+func TestAStepWithADeadlineNamesWhatItLeavesOut(t *testing.T) {
+	c := newCheckout(t)
+	out, calls := c.run("echo sync.Mutex | tee a/a.go b/b.go; CI=true RACE_UNTIL=0 SAMPLE_SECONDS=0 bash .ci/run race", true)
+	wantMatch(t, out, `(?s)no time for \S*/[ab]\n.*no time for \S*/[ab]\n.*; packages left out: 2; `)
+	if strings.Contains(calls, "go test") {
+		t.Errorf("it has begun a package after its deadline:\n%s", calls)
+	}
+	for _, limits := range []string{"", "RACE_UNTIL=0 SAMPLE_SECONDS=3600", "RACE_UNTIL=3600 SAMPLE_SECONDS=0"} {
+		out, calls = c.run("CI=true "+limits+" bash .ci/run race", true)
+		wantMatch(t, out, "; packages left out: 0; ")
+		wantMatch(t, calls, `go test -race .* \./a\b`)
+		wantMatch(t, calls, `go test -race .* \./b\b`)
+	}
+	c.run("CI=true RACE_UNTIL=3600 BROKEN=a bash .ci/run race", false)
+	c.run("CI=true RACE_UNTIL=3600 NEED=helm bash .ci/run race", false)
 }
 
 func TestQuickChecksWhatDiffersFromMain(t *testing.T) {
