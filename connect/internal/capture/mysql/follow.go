@@ -132,10 +132,7 @@ func (s *session) status() error {
 	if s.stream.read.Compare(s.stream.horizon) >= 0 {
 		s.Succeeded()
 	}
-	if reason := s.sight.leave.Load(); reason != nil {
-		return *reason
-	}
-	return nil
+	return s.sight.reasonToLeave(&s.stream.position)
 }
 
 func (s *session) heartbeat(beater *link) error {

@@ -83,7 +83,20 @@ type history struct {
 
 	purged   binlog.GTIDSet
 	executed binlog.GTIDSet // MySQL's
-	latest   []binlog.GTID  // MariaDB's last transaction of each server in each domain
+	latest   []binlog.GTID  // MariaDB's last logged transaction of each server in each domain
+	applied  []binlog.GTID  // MariaDB's last replicated transaction in each domain
+}
+
+// appliedText returns the value for state.Applied.
+func (h *history) appliedText() *string {
+	if !h.server.mariaDB {
+		return nil
+	}
+	texts := make([]string, len(h.applied))
+	for i, g := range h.applied {
+		texts[i] = g.String()
+	}
+	return new(strings.Join(texts, ","))
 }
 
 func (h *history) end() binlog.Position { return h.files[len(h.files)-1] }
@@ -127,7 +140,31 @@ func (h *history) missingGTIDs(p *position) (cause string, behind bool) {
 	if lost := h.purged.Minus(*p.gtids); !lost.IsEmpty() {
 		return fmt.Sprintf("the server has purged the log of transactions that were not read (%.300s)", lost.String()), false
 	}
+	if i := slices.IndexFunc(h.applied, func(g binlog.GTID) bool { return h.unlogged(g, p) }); i >= 0 {
+		return fmt.Sprintf("the server has the transactions up to %s from a backup, or from replication without log_slave_updates, "+
+			"so its log lacks them", h.applied[i]), false
+	}
 	return "", false
+}
+
+// unlogged reports whether an entry of MariaDB's gtid_slave_pos stands for transactions that neither the log nor the topics have.
+// MySQL counts such transactions as purged.
+func (h *history) unlogged(g binlog.GTID, p *position) bool {
+	switch {
+	case covers(h.latest, g):
+		return false
+	case h.server.logsReplicated(): // a replica counts the transactions that it filters out too, so only an empty domain is proof
+		start := binlog.GTID{Domain: g.Domain, Server: g.Server}
+		return p.gtids.Has(start) && !p.gtids.Has(g) && !slices.ContainsFunc(h.latest, func(l binlog.GTID) bool { return l.Domain == g.Domain })
+	case p.Applied == nil || slices.Contains(strings.Split(*p.Applied, ","), g.String()):
+		return false
+	}
+	return p.Log.isOf(h.server) || !p.gtids.Has(g) // in the same log, the position may have jumped over them
+}
+
+// covers compares server ids too, since a promoted replica that was behind uses the same numbers again.
+func covers(latest []binlog.GTID, g binlog.GTID) bool {
+	return slices.ContainsFunc(latest, func(l binlog.GTID) bool { return l.Domain == g.Domain && l.Server == g.Server && l.Number >= g.Number })
 }
 
 // lacks returns the transactions that are written, wholly or in part, and that the server does not have.
@@ -144,10 +181,7 @@ func (h *history) lacks(p *position) string {
 	}
 	var lacked []string
 	for text := range strings.SplitSeq(written.String(), ",") {
-		// A promoted replica that was behind uses the same numbers again, with its own server id.
-		g, err := binlog.ParseGTID(text)
-		covers := func(l binlog.GTID) bool { return l.Domain == g.Domain && l.Server == g.Server && l.Number >= g.Number }
-		if err != nil || !slices.ContainsFunc(h.latest, covers) {
+		if g, err := binlog.ParseGTID(text); err != nil || !covers(h.latest, g) && !covers(h.applied, g) {
 			lacked = append(lacked, text)
 		}
 	}

@@ -30,6 +30,13 @@ func TestWhetherALogGoesOnFromAPosition(t *testing.T) {
 			h.server.mariaDB, p.gtids, h.latest = true, new(set("0-1-10")), []binlog.GTID{{Server: 1, Number: 10}, {Server: 2, Number: 20}}
 		},
 		"diverged": func() { h.latest[0].Number-- },
+		"demoted":  func() { p.Applied, h.applied = h.appliedText(), []binlog.GTID{{Server: 3, Number: 15}} },
+		"noted":    func() { p.Applied = h.appliedText() },
+		"foreign":  func() { p.Applied = nil },
+		"passed":   func() { p.gtids = new(set("0-2-20")) },
+		"logging":  func() { h.server.variables = map[string]string{"log_slave_updates": "ON"} },
+		"backup":   func() { h.latest, h.applied = nil, []binlog.GTID{{Server: 1, Number: 11}} },
+		"level":    func() { h.applied[0].Number-- },
 	}
 	for story, want := range map[string]string{
 		"":                          "",
@@ -50,6 +57,16 @@ func TestWhetherALogGoesOnFromAPosition(t *testing.T) {
 		"no-gtids purge":            "purged that file",
 		"no-gtids failover":         "needs GTIDs",
 		"no-gtids unnamed cut":      "does not have that position",
+
+		"mariadb demoted":                       "without log_slave_updates",
+		"mariadb demoted passed":                "without log_slave_updates",
+		"mariadb demoted failover":              "without log_slave_updates",
+		"mariadb demoted passed failover":       "",
+		"mariadb demoted noted":                 "",
+		"mariadb demoted foreign":               "",
+		"mariadb demoted logging":               "",
+		"mariadb failover logging backup":       "from a backup",
+		"mariadb failover logging backup level": "",
 	} {
 		p = position{at: binlog.Position{File: "b.5", Offset: 900}, gtids: new(set("U:1-10"))}
 		p.Log = fileID{Name: "b.5", Created: 77, Server: 1}
@@ -88,6 +105,22 @@ func TestTheChoiceOfAServer(t *testing.T) {
 		c, err := best(found, failures)
 		if err == nil && c.link.host != want || err != nil && (want != "" || new(task).Verdict(err) == capture.GiveUp) {
 			t.Errorf("%s: got %+v and %v, want %q", servers, c, err, want)
+		}
+	}
+}
+
+func TestAServerThatBeginsToReplicateWithoutLoggingEndsTheSession(t *testing.T) {
+	for _, c := range []struct {
+		logs          string
+		running, ends bool
+	}{{"OFF", true, true}, {"OFF", false, false}, {"ON", true, false}} {
+		var s sight
+		var p position
+		own := newServer(map[string]string{"log_slave_updates": c.logs})
+		s.checkLog(own, []channel{{running: c.running}})
+		s.checkLog(own, nil) // it is the primary again
+		if err := s.reasonToLeave(&p); temporary(err) != c.ends || p.Log.Interrupted != c.ends {
+			t.Errorf("%+v: got %v and %+v", c, err, p.Log)
 		}
 	}
 }

@@ -73,7 +73,10 @@ func gtidsBefore(at binlog.Position) string {
 func readHistory(ctx context.Context, k *mywire.Conn, s server) (h *history, err error) {
 	h = &history{server: s}
 	if s.mariaDB {
-		h.latest, err = latestGTIDs(ctx, k)
+		h.applied, err = listGTIDs(ctx, k, "@@global.gtid_slave_pos") // first, since the server logs a transaction before it counts it
+		if err == nil {
+			h.latest, err = listGTIDs(ctx, k, "@@global.gtid_binlog_state")
+		}
 	} else {
 		h.executed, err = selectGTIDs(ctx, k, "@@global.gtid_executed")
 	}
@@ -91,8 +94,8 @@ func readHistory(ctx context.Context, k *mywire.Conn, s server) (h *history, err
 	return h, err
 }
 
-func latestGTIDs(ctx context.Context, k *mywire.Conn) (all []binlog.GTID, err error) {
-	row, err := k.One(ctx, "SELECT CONCAT(@@global.gtid_binlog_state, ',', @@global.gtid_slave_pos)")
+func listGTIDs(ctx context.Context, k *mywire.Conn, variable string) (all []binlog.GTID, err error) {
+	row, err := k.One(ctx, "SELECT "+variable)
 	if err != nil {
 		return nil, err
 	}

@@ -33,6 +33,8 @@ type sight struct {
 	behind  atomic.Int64           // the lag of the server itself, as a time.Duration
 	stopped atomic.Pointer[string] // why a server that takes writes does not replicate, if it has a source
 	leave   atomic.Pointer[error]  // why the session should end
+
+	unlogged atomic.Bool // the server has replicated without logging
 }
 
 // LogEnd implements capture.Server.
@@ -56,6 +58,7 @@ func (s *sight) LogEnd(ctx context.Context) (uint64, error) {
 			return 0, err
 		}
 	}
+	s.checkLog(own, channels)
 	if reviews {
 		s.checkRole(ctx, own, channels)
 	}
@@ -73,6 +76,26 @@ func (s *sight) LogEnd(ctx context.Context) (uint64, error) {
 	s.stopped.Store(stopped)
 	s.behind.Store(int64(behind))
 	return distance(end), nil
+}
+
+// checkLog ends the session if the server has begun to apply changes that it does not log, as a primary can after a switchover.
+func (s *sight) checkLog(own server, channels []channel) {
+	if !own.logsReplicated() && slices.ContainsFunc(channels, func(c channel) bool { return c.running }) {
+		s.unlogged.Store(true)
+	}
+}
+
+// reasonToLeave returns why the session should end, or nil. It marks the position if the log has stopped being complete, since the
+// server may be a primary again when the next session begins.
+func (s *sight) reasonToLeave(p *position) error {
+	if s.unlogged.Load() {
+		p.Log.Interrupted = true
+		return connect.Retry(errNoReplicaLog)
+	}
+	if reason := s.leave.Load(); reason != nil {
+		return *reason
+	}
+	return nil
 }
 
 // checkRole ends the session if another server of database.hostname has become the primary, and this one does not follow it.

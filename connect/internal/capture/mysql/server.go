@@ -50,6 +50,11 @@ func newServer(v map[string]string) server {
 
 func (s server) on(variable string) bool { return s.variables[variable] == "ON" }
 
+// logsReplicated reports whether the log also has the changes that the server receives as a replica.
+func (s server) logsReplicated() bool {
+	return s.on("log_replica_updates") || s.on("log_slave_updates")
+}
+
 // admit returns an error for a server whose log would not have all changes whole.
 func admit(ctx context.Context, c connect.Config, k *mywire.Conn) (server, error) {
 	s, err := describeServer(ctx, k)
@@ -92,7 +97,7 @@ func (s server) check(c connect.Config, channels []channel) (all []error) {
 	if name := "binlog_row_value_options"; s.variables[name] != "" {
 		all = append(all, fmt.Errorf("%s is %s, and must be empty. %s", name, s.variables[name], s.howToSet(name, "''")))
 	}
-	if s.replicates(channels) && !s.on("log_replica_updates") && !s.on("log_slave_updates") {
+	if s.replicates(channels) && !s.logsReplicated() {
 		all = append(all, errNoReplicaLog)
 	}
 	if serverID.IsSet(c) && replicaID(c) == s.id {

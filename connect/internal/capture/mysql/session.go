@@ -77,6 +77,7 @@ func (s *session) start(chosen *candidate) error {
 	if err := s.locate(chosen); err != nil {
 		return err
 	}
+	s.stream.Applied = chosen.history.appliedText()
 	if err := s.stream.ifItFits(s.plan); err != nil {
 		return err
 	}
