@@ -22,6 +22,7 @@ type copying struct {
 	obstacle string        // the finding about the last try, or ""
 	resume   time.Time     // of the next try
 	backoff  time.Duration // the last pause of a copy whose tries are costly
+	setbacks setbacks
 }
 
 // copyCanGoOn reports whether advanceCopy has something to do.
@@ -48,6 +49,9 @@ func (s *session) advanceCopy(wake func()) error {
 		return nil
 	}
 	if w := p.currentWindow(s.floor); w != c.window {
+		if c.window != nil {
+			c.resume = p.now.Add(c.setbacks.note(c.window, s.rotates()))
+		}
 		s.stopCopier()
 		if w == nil || p.now.Before(c.resume) {
 			return nil
@@ -66,6 +70,9 @@ func (s *session) advanceCopy(wake func()) error {
 	}
 	return nil
 }
+
+// rotates reports whether each try of a copy may begin a file of the log.
+func (s *session) rotates() bool { return s.stream.mode.Streams && !s.link.server.gtids }
 
 func (s *session) startCopier(w *window, wake func()) (err error) {
 	c, j := &s.copy, w.job
@@ -121,6 +128,9 @@ func (s *session) writeHeld() error {
 	if c.held.memory.Bytes() > 0 { // each turn ends with an empty reservation
 		s.Memory = c.held.memory
 	}
+	if complete || c.held.after != nil && !c.window.interrupted {
+		c.setbacks = setbacks{}
+	}
 	c.held, c.moved, c.obstacle = nil, time.Now(), ""
 	if err := s.hand(); err != nil || !complete {
 		return err
@@ -138,7 +148,6 @@ func (s *session) writeHeld() error {
 func (s *session) copyFailed(err error) error {
 	c, j, number := &s.copy, s.copy.window.job, errorNumber(err)
 	pause := capture.RetryWait.Get(s.Config)
-	rotates := s.stream.mode.Streams && !s.link.server.gtids // each try may begin a file of the log
 	s.stopCopier()
 	c.copier.link.close() // the next login may have further rights
 	switch _, ofQuery := errors.AsType[queryError](err); {
@@ -156,7 +165,7 @@ func (s *session) copyFailed(err error) error {
 		return fmt.Errorf("copying %s: %w", j.Table, err)
 	}
 	repeatsRows := j.Rows > 0 && j.After == nil
-	if repeatsRows || rotates && !temporary(err) {
+	if repeatsRows || s.rotates() && !temporary(err) {
 		c.backoff = min(max(pause, 2*c.backoff), time.Hour)
 		pause = c.backoff
 	}

@@ -22,6 +22,11 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 	for _, name := range st.Tables {
 		if r := relationOf(name); s.captures(r) && !slices.Contains(tables, r) {
 			tables = append(tables, r)
+		}
+	}
+	// Some applications repeat CREATE TABLE IF NOT EXISTS all the time. A table that is really new has all its rows in the log.
+	if st.Kind != statement.CreateTable || st.Unlogged {
+		for _, r := range tables {
 			s.disturb(r)
 		}
 	}
@@ -125,7 +130,7 @@ func (s *stream) disturb(r relation) {
 	f := s.feedOf(r)
 	f.logged, f.changed = nil, s.open.start
 	if s.window != nil && s.window.job.Table == r {
-		s.window = nil
+		s.interrupt()
 	}
 }
 

@@ -80,6 +80,8 @@ func (s *session) progress() connect.Report {
 		r.Progress = append(r.Progress, "The copy is paused until the signal resume-snapshot.")
 	case c.obstacle != "":
 		r.Findings = append(r.Findings, c.obstacle)
+	case c.setbacks.finding(jobs[0].Table) != "":
+		r.Findings = append(r.Findings, c.setbacks.finding(jobs[0].Table))
 	case c.held != nil && waited > time.Second:
 		r.Progress = append(r.Progress, fmt.Sprintf("The copy waits until the log is read up to %s.", c.held.mark))
 	case c.window != nil && len(c.chunks) == 0 && waited > slow:

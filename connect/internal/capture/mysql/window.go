@@ -40,7 +40,8 @@ type window struct {
 	key      []byte // reused
 	hash     hash.Hash
 
-	table *table // of the last chunk
+	table       *table // of the last chunk
+	interrupted bool   // the log has closed it
 
 	// These are for a table without a key.
 	inexact   bool           // a copied row may differ from all that the log has given, so message.key.columns identify it, if set
@@ -82,6 +83,12 @@ func (s *stream) currentWindow(floor binlog.Position) *window {
 	return w
 }
 
+// interrupt closes the window because of what the log has brought.
+func (s *stream) interrupt() {
+	s.window.interrupted = true
+	s.window = nil
+}
+
 // queryOf returns the user's query for the job of a window, or "".
 func (s *stream) queryOf(w *window) string {
 	if w.job.Query == "" && w.queue == &s.Snapshot {
@@ -109,7 +116,7 @@ func (s *stream) remember(t *table, before, after []envelope.Cell) {
 		w.count(-1)
 	}
 	if w.bytes > windowBytes {
-		s.window = nil
+		s.interrupt()
 		if w.table != nil && w.job.After == nil {
 			s.log.Warn("a copy in one query begins again, because too many rows have changed during it", "table", t.String())
 		}
@@ -184,7 +191,8 @@ func (s *stream) merge(c *chunk) (complete bool, err error) {
 		}
 	}
 	if w.table != nil && w.bytes > 0 && w.keyNames != w.table.keyNames() { // the stream has an outdated answer of the catalog
-		s.feedOf(w.job.Table).logged, s.window = nil, nil
+		s.feedOf(w.job.Table).logged = nil
+		s.interrupt()
 		return false, nil
 	}
 	if err := s.writeChunk(c); err != nil {

@@ -3,6 +3,7 @@ package mysql
 import (
 	"strings"
 	"testing"
+	"time"
 )
 
 // copyWithoutKey makes one pass over shop.t: the log has some changes, and the query finds some rows.
@@ -51,5 +52,48 @@ func TestACopyWithoutAKeyLosesNoRowAndRevivesNone(t *testing.T) {
 				t.Errorf("findings: %q", got)
 			}
 		})
+	}
+}
+
+func TestOnlyDDLThatMayChangeATableInterruptsItsCopy(t *testing.T) {
+	for script, want := range map[string]bool{
+		"CREATE TABLE IF NOT EXISTS t (id int)": false, "CREATE OR REPLACE TABLE t (id int)": true, "ALTER TABLE t FORCE": true,
+	} {
+		b := benchOf(script)
+		b.Snapshot = []job{{Table: shop("t")[0]}}
+		w := b.currentWindow(b.at)
+		sure(0, b.readAll())
+		if w.interrupted != want || (b.window == nil) != want {
+			t.Errorf("%s: the window is %+v", script, b.window)
+		}
+	}
+}
+
+func TestACopyThatKeepsBeginningAgainPausesAndIsAFinding(t *testing.T) {
+	for name, c := range map[string]struct {
+		after           []string
+		writes, rotates bool
+		want            time.Duration
+	}{
+		"no chunk":      {want: time.Second},
+		"without GTIDs": {rotates: true, want: time.Hour},
+		"repeated rows": {writes: true, want: time.Hour},
+		"progress":      {after: []string{"1"}, writes: true, rotates: true},
+	} {
+		b, r := benchOf("BEGIN; COMMIT"), shop("t")[0]
+		b.Snapshot = []job{{Table: r}}
+		var s setbacks
+		var pause time.Duration
+		for range 70 {
+			w := b.currentWindow(b.at)
+			if c.writes {
+				sure(b.merge(&chunk{portion: portion{after: c.after}, definition: sure(b.definition(r, nil))}))
+			}
+			b.disturb(r)
+			pause = s.note(w, c.rotates)
+		}
+		if pause != c.want || (s.finding(r) != "") != (c.want > 0) || s.finding(shop("u")[0]) != "" {
+			t.Errorf("%s: the pause is %s, and the finding %q", name, pause, s.finding(r))
+		}
 	}
 }
