@@ -7,11 +7,14 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
 )
 
-// doubt says that the rows of a table may differ from its topic. A copy of the table ends it.
+// doubt says that the rows of a table may differ from its topic. A copy of the table that has begun after it ends it.
 type doubt struct {
 	Table relation   `json:"about"`
 	Cause doubtCause `json:"cause,omitempty"`
 	At    string     `json:"at,omitempty"` // of an unlogged change
+	// Copying says that such a copy is under way. An earlier one goes on, and the doubt outlasts it. Were it to begin again instead, the
+	// copy of a large table whose oldest partition is dropped each hour would never end.
+	Copying bool `json:"copying,omitempty"`
 }
 
 // doubtCause is part of stored offsets.
@@ -36,21 +39,23 @@ func (d doubt) finding() string {
 		"Copy the table with millrace capture copy; rows that were removed stay in the topic.", d.Table, d.At)
 }
 
-// addDoubt also makes the copies of the table begin again, since the end of one ends the doubt.
 func (s *state) addDoubt(d doubt) {
-	s.endDoubt(d.Table)
+	s.Doubts = slices.DeleteFunc(s.Doubts, func(old doubt) bool { return old.Table == d.Table })
 	s.Doubts = append(s.Doubts, d)
-	for _, jobs := range [][]job{s.Snapshot, s.Incremental} {
-		for i := range jobs {
-			if jobs[i].Table == d.Table {
-				jobs[i].After, jobs[i].Rows = nil, 0
-			}
+}
+
+// copyBegun notes that a copy of all rows of a table has written its first chunk.
+func (s *state) copyBegun(r relation) {
+	for i := range s.Doubts {
+		if s.Doubts[i].Table == r {
+			s.Doubts[i].Copying = true
 		}
 	}
 }
 
-func (s *state) endDoubt(r relation) {
-	s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool { return d.Table == r })
+// copyEnded notes that such a copy has written its last chunk.
+func (s *state) copyEnded(r relation) {
+	s.Doubts = slices.DeleteFunc(s.Doubts, func(d doubt) bool { return d.Table == r && d.Copying })
 }
 
 // doubt notes that some tables may have changed without rows in the log. The names that are of no table are left out.
@@ -59,7 +64,7 @@ func (s *stream) doubt(at binlog.Position, tables []relation) error {
 		if d, err := s.outside.definition(r, &definition{}); err != nil {
 			return err
 		} else if d != nil {
-			s.addDoubt(doubt{r, unloggedChange, at.String()})
+			s.addDoubt(doubt{Table: r, Cause: unloggedChange, At: at.String()})
 		}
 	}
 	return nil

@@ -17,13 +17,29 @@ func TestAStoppedCopyLeavesADoubtThatOnlyAWholeCopyEnds(t *testing.T) {
 	b := benchOf("INCIDENT", "snapshot.mode=when_needed")
 	b.expect(t, "copy t, copy u")
 	planned := b.Snapshot
-	b.Incremental = []job{{Table: planned[0].Table, After: []string{"5"}}}
 	b.Snapshot = planned[1:]
 	b.doubtStopped(append(planned, job{Table: relation{"shop", "v"}, Query: "q"}))
 	b.expect(t, "copy u, doubt t")
-	if got := b.findingsAfterARestart(); !strings.Contains(got, "shop.t was stopped") || b.Incremental[0].After != nil {
-		t.Errorf("findings: %q, jobs: %v", got, b.Incremental)
+	if got := b.findingsAfterARestart(); !strings.Contains(got, "shop.t was stopped") {
+		t.Errorf("findings: %q", got)
 	}
+}
+
+func TestACopyGoesOnAfterADoubtAndOnlyALaterOneEndsThat(t *testing.T) {
+	b, r := benchOf("ALTER TABLE t DROP PARTITION p"), shop("t")[0]
+	b.Snapshot = []job{{Table: r, After: []string{"5"}, Rows: 5}, {Table: r}}
+	b.expect(t, "copy t, copy t, doubt t")
+	write := func(last bool) {
+		b = newBench(b.config, b.source, b.offset())
+		c := &chunk{portion: portion{last: last}, definition: sure(b.definition(r, nil)), passed: b.currentWindow(b.at).job.Rows}
+		c.add(eventOf("t - 6=6", "").After)
+		sure(b.merge(c))
+	}
+	write(true)
+	b.expect(t, "r 6=6, copy t, doubt t")
+	write(false)
+	write(true)
+	b.expect(t, "r 6=6")
 }
 
 func TestTheDoubtsOfStoppedCopiesFitIntoTheOffset(t *testing.T) {

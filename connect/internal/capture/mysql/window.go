@@ -198,6 +198,9 @@ func (s *stream) merge(c *chunk) (complete bool, err error) {
 	if err := s.writeChunk(c); err != nil {
 		return false, err
 	}
+	if !w.job.Narrowed() && (c.passed == 0 || c.definition == nil) {
+		s.copyBegun(w.job.Table)
+	}
 	w.job.Order, w.job.After, w.job.Rows = c.order, c.after, c.passed+int64(len(c.rows))
 	(*w.queue)[0] = w.job
 	switch {
@@ -210,7 +213,7 @@ func (s *stream) merge(c *chunk) (complete bool, err error) {
 	case len(w.cancelled) > 0:
 		s.addDoubt(doubt{Table: w.job.Table, Cause: equalRows})
 	case !w.job.Narrowed():
-		s.endDoubt(w.job.Table)
+		s.copyEnded(w.job.Table)
 	}
 	s.endJob()
 	return true, nil
