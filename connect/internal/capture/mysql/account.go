@@ -57,14 +57,22 @@ func (s *stream) join(tables []relation) error {
 		return nil
 	}
 	jobs, err := jobsFor(s.config, tables)
-	if s.mode.Copies {
-		s.Snapshot = capture.Enqueue(s.Snapshot, jobs...)
-	} else {
-		s.outside.Warn("tables have joined, and snapshot.mode does not copy them: their topics may lack earlier changes",
-			"tables", capture.Names(tables))
+	if !s.mode.Copies {
+		jobs = nil
+	}
+	s.Snapshot = capture.Enqueue(s.Snapshot, jobs...)
+	if rest := withoutJobs(tables, jobs); len(rest) > 0 {
+		s.outside.Warn("tables have joined, and snapshot.mode or snapshot.include.collection.list does not copy them: "+
+			"their topics may lack earlier changes", "tables", capture.Names(rest))
 	}
 	s.account(tables...)
 	return err
+}
+
+// givesUp reports whether a job that has failed is needless. The server also denies the name of no table, such as the temporary one of a
+// swap, and that job would hold up all others. A table that is not accounted for joins when a listing shows it.
+func (s *stream) givesUp(j job, err error) bool {
+	return errorNumber(err) == tableDenied && s.mode.Copies && !s.accounted.has(j.Table)
 }
 
 func (s *stream) account(tables ...relation) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
 )
 
 func shop(names string) (tables []relation) {
@@ -92,5 +93,34 @@ func TestAFullOffsetStopsTheStreamAndLosesNoTable(t *testing.T) {
 		if err := b.readAll(); !errors.Is(err, errOffsetFull) || len(b.Snapshot) > 0 || b.accounted.text != "" {
 			t.Errorf("%s: got %v, the jobs %v and the tables %x", script, err, b.Snapshot, b.accounted.hashes)
 		}
+	}
+}
+
+func TestADeniedCopyIsGivenUpOnlyIfItsNameIsGone(t *testing.T) {
+	b := benchOf("RENAME TABLE t TO tmp, u TO t, tmp TO u")
+	b.expect(t, "copy tmp, copy t, copy u")
+	for _, j := range b.Snapshot {
+		if got := b.givesUp(j, &mywire.Error{Number: tableDenied}); got != (j.Table.Name == "tmp") || b.givesUp(j, errLocked) {
+			t.Errorf("%s: %t", j.Table, got)
+		}
+	}
+}
+
+func TestATableThatJoinsWithoutACopyIsNamed(t *testing.T) {
+	b := benchOf("BEGIN; COMMIT", "snapshot.include.collection.list=shop.t")
+	sure(0, b.observe(shop("t u"), b.source.end))
+	b.expect(t, "copy t")
+	if got := b.warnings.String(); !strings.Contains(got, "tables=shop.u\n") {
+		t.Errorf("warnings: %q", got)
+	}
+}
+
+func TestOnlyAListingThatReachesAnotherServerEndsTheSession(t *testing.T) {
+	var l lister
+	if err := l.judge(errors.New("denied")); err != nil || l.trouble == "" {
+		t.Errorf("got %v and the finding %q", err, l.trouble)
+	}
+	if err := l.judge(errOtherServer); !temporary(err) {
+		t.Errorf("got %v", err)
 	}
 }

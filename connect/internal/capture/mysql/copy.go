@@ -153,6 +153,10 @@ func (s *session) copyFailed(err error) error {
 	switch _, ofQuery := errors.AsType[queryError](err); {
 	case errors.Is(err, errOtherServer):
 		return err
+	case !ofQuery && s.stream.givesUp(j, err):
+		s.Warn("a table is not copied, since it is gone or hidden; it is copied if it appears", "table", j.Table.String())
+		s.stream.endJob()
+		return s.hand()
 	case errors.Is(err, errChanged) && c.obstacle == "":
 		pause = 0
 	case temporary(err):

@@ -60,14 +60,10 @@ func (s *stream) copyAgain(at binlog.Position, tables []relation) (err error) {
 	if err != nil {
 		return err
 	}
-	copied := map[relation]bool{}
-	for _, j := range jobs {
-		copied[j.Table] = true
-	}
 	for _, r := range tables {
 		s.disturb(r)
 	}
-	if err := s.doubt(at, slices.DeleteFunc(slices.Clone(tables), func(r relation) bool { return copied[r] })); err != nil {
+	if err := s.doubt(at, withoutJobs(tables, jobs)); err != nil {
 		return err
 	}
 	s.Snapshot = capture.Enqueue(s.Snapshot, jobs...)

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/millrace-io/millrace/connect/internal/capture"
@@ -30,8 +31,7 @@ func (s *session) advanceListing() error {
 	case l.errand.Ready():
 		found := l.errand.Take()
 		l.ended = time.Now()
-		always := func(error) bool { return true } // the log goes on
-		if err := capture.Judge(&l.trouble, "The search for new tables", found.err, always); found.err != nil {
+		if err := l.judge(found.err); found.err != nil {
 			return err
 		}
 		s.link.close() // its next login has the rights of the listing
@@ -41,6 +41,11 @@ func (s *session) advanceListing() error {
 		l.errand.Start(s.ctx, s.Task, "listing the tables", s.link.another().listOnce, func() {})
 	}
 	return nil
+}
+
+// judge returns the error of a listing if it ends the session. Once the address leads to another server, no further listing would succeed.
+func (l *lister) judge(err error) error {
+	return capture.Judge(&l.trouble, "The search for new tables", err, func(err error) bool { return !errors.Is(err, errOtherServer) })
 }
 
 // listOnce needs a new link, because a connection keeps the roles and the global rights of its login.

@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
@@ -58,4 +59,13 @@ func jobsFor(c connect.Config, tables []relation) (jobs []job, err error) {
 		jobs = append(jobs, job{Table: r})
 	}
 	return jobs, err
+}
+
+// withoutJobs returns the tables that none of the jobs copies.
+func withoutJobs(tables []relation, jobs []job) []relation {
+	copied := map[relation]bool{}
+	for _, j := range jobs {
+		copied[j.Table] = true
+	}
+	return slices.DeleteFunc(slices.Clone(tables), func(r relation) bool { return copied[r] })
 }
