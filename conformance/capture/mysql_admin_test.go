@@ -79,7 +79,10 @@ func tablesThatAreGrantedLater(r *mysqlRig) {
 	r.stopped(func() { r.exec("REVOKE SELECT ON journal FROM " + r.name) })
 	r.grant("SELECT ON " + r.name + ".*")
 	r.w.await(r.name, "the copy", func() bool { return len(r.c.records(r.topic("a"))) == 10 })
-	r.stopped(func() { r.exec("CREATE TABLE b LIKE a; INSERT INTO b VALUES (1, 1)") })
+	r.stopped(func() {
+		r.exec("CREATE TABLE b LIKE a; INSERT INTO b VALUES (1, 1); CREATE VIEW draft AS SELECT * FROM a; RENAME TABLE draft TO seen")
+	})
+	r.wrote("seen", 0, `"op":"r"`)
 	r.wrote("journal", 1, `"op":"r"`)
 	r.wrote("b", 0, `"op":"r"`)
 }

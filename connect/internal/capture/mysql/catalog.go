@@ -42,7 +42,7 @@ const (
 	describeAttempts = 8
 )
 
-// describe returns the present definition of a table, or nil if there is no such table.
+// describe returns the present definition of a table, or nil if there is no such table. RENAME TABLE also takes views.
 func describe(ctx context.Context, k *mywire.Conn, r relation) (*definition, error) {
 	d, err := readDefinition(ctx, k, r)
 	switch errorNumber(err) {
@@ -70,6 +70,10 @@ func readDefinition(ctx context.Context, k *mywire.Conn, r relation) (*definitio
 	if err := k.Exec(ctx, "/*!80030 SET show_gipk_in_create_table_and_information_schema = ON */"); err != nil {
 		return nil, err
 	}
+	kinds, err := k.All(ctx, "SELECT table_type FROM information_schema.tables WHERE "+r.condition())
+	if err != nil || slices.Contains(slices.Concat(kinds...), "VIEW") {
+		return nil, err
+	}
 	var before *definition
 	for range describeAttempts {
 		indexes, err := k.All(ctx, "SHOW INDEX FROM "+r.quoted())
@@ -90,12 +94,16 @@ func readDefinition(ctx context.Context, k *mywire.Conn, r relation) (*definitio
 	return nil, errChanged
 }
 
+// condition selects a table in information_schema.
+func (r relation) condition() string {
+	return "table_schema = " + mywire.String(r.Database) + " AND table_name = " + mywire.String(r.Name)
+}
+
 // readColumns also returns the columns that the server marks as those of the key.
 func (d *definition) readColumns(ctx context.Context, k *mywire.Conn) (primary []int, err error) {
-	named := " = " + mywire.String(d.Database) + " AND table_name = " + mywire.String(d.Name)
 	var created string
 	if d.mariaDB {
-		rows, err := k.All(ctx, "SELECT table_type FROM information_schema.tables WHERE table_schema"+named)
+		rows, err := k.All(ctx, "SELECT table_type FROM information_schema.tables WHERE "+d.condition())
 		if err != nil {
 			return nil, err
 		}
@@ -106,7 +114,7 @@ func (d *definition) readColumns(ctx context.Context, k *mywire.Conn) (primary [
 		return nil, err
 	}
 	err = k.Each(ctx, `SELECT column_name, column_type, character_set_name, collation_name, is_nullable, column_default, extra, column_key
-		FROM information_schema.columns WHERE table_schema`+named+" ORDER BY ordinal_position", func(row [][]byte) error {
+		FROM information_schema.columns WHERE `+d.condition()+" ORDER BY ordinal_position", func(row [][]byte) error {
 		if string(row[7]) == "PRI" {
 			primary = append(primary, len(d.columns))
 		}
