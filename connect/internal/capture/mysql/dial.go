@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"crypto/tls"
 	"database/sql/driver"
 	"errors"
 	"fmt"
@@ -146,6 +147,9 @@ func temporary(err error) bool {
 			return true
 		}
 		return slices.Contains([]string{"08", "40", "70"}, string(answer.SQLState[:2])) // connection, rollback, interruption
+	}
+	if _, plain := errors.AsType[tls.RecordHeaderError](err); plain { // the server has offered TLS, and then given up the handshake
+		return true
 	}
 	_, network := errors.AsType[net.Error](err)
 	return network && !errors.Is(err, mywire.ErrSettings) || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||

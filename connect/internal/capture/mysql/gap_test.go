@@ -1,6 +1,8 @@
 package mysql
 
 import (
+	"crypto/tls"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -122,5 +124,11 @@ func TestAServerThatBeginsToReplicateWithoutLoggingEndsTheSession(t *testing.T) 
 		if err := s.reasonToLeave(&p); temporary(err) != c.ends || p.Log.Interrupted != c.ends {
 			t.Errorf("%+v: got %v and %+v", c, err, p.Log)
 		}
+	}
+}
+
+func TestAHandshakeThatTheServerGivesUpIsTriedAgain(t *testing.T) {
+	if !temporary(fmt.Errorf("connecting: %w", tls.RecordHeaderError{})) || temporary(&tls.CertificateVerificationError{}) {
+		t.Error("only an answer in plain text is temporary")
 	}
 }
