@@ -30,6 +30,8 @@ type database interface {
 	// rewrite and lock return statements for a table: one writes its files anew, and one keeps all others out of it.
 	rewrite(t *table) string
 	lock(table string) string
+	// reads reports whether the connector can take a row with a value of that size from the log, within the worker's memory.
+	reads(size int) bool
 	// slowFilter returns a condition that is true, and takes as long as release is not called.
 	slowFilter() (condition string, release func())
 

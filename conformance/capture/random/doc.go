@@ -5,7 +5,8 @@
 //  2. The application never fails because of capture. Its statements are valid and its writers have keys of their own, so only the
 //     connector can make one fail or wait.
 //  3. A standstill is reported, and a lock or a copy of one table stops no other table.
-//  4. The worker lives, its memory stays bounded, and an error that lasts names its row and does not grow the topics.
+//  4. The worker lives, its memory stays bounded, and an error that lasts names its row, or its place in the log, and
+//     does not grow the topics.
 //
 // A seed chooses the settings, the tables, and five episodes. In each episode, the test writes rows, causes one event such as a
 // restart, and compares the topics with the tables. The seed does not control timing: the test keeps writing until a snapshot ends.
@@ -14,10 +15,13 @@
 // The model knows a database only through [engine] and [database]. PostgreSQL's are in postgres_*.go, and those of
 // MySQL and MariaDB in mysql_*.go. With LONG=1, TestPlantedBugs shows that the seeds find three bugs in MySQL's connector.
 //
+// Without LONG, SEEDS and EVENT, each server gets one seed of its own, which has no row of 250 MB and no upgrade of MySQL.
+// A trial mostly waits, so all servers run at once.
+//
 //	SEED=N             the first seed; the others follow it
-//	SEEDS=N            how many for each server: 3, and 200 with LONG=1
+//	SEEDS=N            how many for each server; 200 with LONG=1
 //	EVENT=NAME         only seeds that have this event, such as upgrade
-//	LANES=N            how many run at once for each server: 3
+//	LANES=N            how many run at once for each server: 2
 //	SHRINK=no          a failure is not run again
 //	MILLRACE=FILE      the binary to judge, in place of one that is built from this tree
 //	POSTGRES_18=DIR    the programs of a version of PostgreSQL; otherwise Debian's are used, or conda-forge's are installed

@@ -151,9 +151,11 @@ func kill(tr *trial) {
 	tr.worker.start()
 }
 
-// largeSize is seldom 250 MB, which costs the server seconds.
 func (tr *trial) largeSize() int {
-	return pick(tr.random, 1, 1, 2, 2, 3, 3, 5, 8, 40, 250) * 1e6
+	if tr.plan.huge {
+		return 250e6
+	}
+	return pick(tr.random, 1, 1, 2, 2, 3, 3, 5, 8, 40) * 1e6
 }
 
 func largeRowElsewhere(tr *trial) {
@@ -164,24 +166,41 @@ func largeRowElsewhere(tr *trial) {
 
 var remedy = regexp.MustCompile(`max\.message\.bytes|max\.request\.size|memory\.budget\.bytes`)
 
-// largeRow writes a row that cannot become a record. The user then leaves its large column out.
+// reservedFor returns the most memory that the update of a row with one large value takes: three times the old and the new row.
+func reservedFor(size int) int { return 3 * 2 * size }
+
+// largeRow writes a row that cannot become a record. The user then leaves out its large column, or else its table.
 func largeRow(tr *trial) {
-	const key = "column.exclude.list"
-	id := 47_110_000 + tr.app.next()
-	tr.app.exec("INSERT INTO docs VALUES (%d, %d, repeat('x', %d))", id, tr.app.next(), pick(tr.random, 600_000, tr.largeSize()))
-	tr.app.exec("UPDATE docs SET v = %d WHERE id = %d", tr.app.next(), id)
+	const columns = "column.exclude.list"
+	id, size := 47_110_000+tr.app.next(), pick(tr.random, 600_000, tr.largeSize())
+	tr.app.exec("INSERT INTO docs VALUES (%d, %d, repeat('x', %d))", id, tr.app.next(), size)
+	tooLarge := !tr.db.reads(size)
+	if reserved := reservedFor(size); reserved < memoryBudget { // Go collects garbage when the heap has doubled
+		tr.baseline += reserved
+	}
+	if !tooLarge { // otherwise the connector does not get this far
+		tr.app.exec("UPDATE docs SET v = %d WHERE id = %d", tr.app.next(), id)
+	}
 	mark := tr.app.mark()
-	if tr.settings[key] != "" {
+	if tr.leftOut == "docs" || tr.settings[columns] != "" && !tooLarge {
 		return
 	}
 	tr.await(lives, "the large row fails the task", func() bool { return strings.Contains(tr.explain().text, "has failed on") })
-	if text := tr.explain().text; !strings.Contains(text, "docs") || !strings.Contains(text, fmt.Sprint(id)) || !remedy.MatchString(text) {
-		fail(lives, "the status does not name the table, the key and the remedy of a large row: %s", text)
+	names := fmt.Sprint(id)
+	if tooLarge { // the key is unknown
+		names = "leave the table out"
+	}
+	if text := tr.explain().text; !strings.Contains(text, "docs") || !strings.Contains(text, names) || !remedy.MatchString(text) {
+		fail(lives, "the status does not name the table of a large row, %s and the limit: %s", names, text)
 	}
 	if tr.within(2*time.Second, func() bool { return tr.topics.marks[mark] > 1 }) {
 		fail(lives, "changes behind a large row are written again and again")
 	}
-	tr.settings[key] = tr.db.qualified("docs") + ".body"
+	if tooLarge {
+		tr.leftOut, tr.byAdd = "docs", false // `capture add` removes no table
+	} else {
+		tr.settings[columns] = tr.db.qualified("docs") + ".body"
+	}
 	tr.configure()
 }
 

@@ -27,7 +27,7 @@ func (e *mysqlEngine) events() []event {
 		{name: "restore", weight: 1, run: own((*mysql).restore), once: true, noSink: true},
 	}
 	if e.product == mysqlserver.MySQL9 {
-		events = append(events, event{name: "upgrade", weight: 1, run: own((*mysql).upgrade), once: true})
+		events = append(events, event{name: "upgrade", weight: 1, run: own((*mysql).upgrade), once: true, costly: true})
 	}
 	return events
 }
@@ -43,26 +43,45 @@ func (db *mysql) begin(tx transaction, changes int) {
 	}
 }
 
-// commitLate commits the first writer's transaction. During meanwhile and a little longer, the log has it but no query sees it:
-// the server waits for a semi-synchronous replica.
+// commitLate commits the first writer's transaction. The log has it but no query sees it, since the server waits for a
+// semi-synchronous replica. That lasts until the copy that the transaction or meanwhile asks for has got as far as it can.
 func (db *mysql) commitLate(meanwhile func()) {
 	w := &db.app.writers[0]
 	prefix := db.choose("rpl_semi_sync_source", "rpl_semi_sync_master")
-	done := make(chan error, 1)
+	done, reads := make(chan error, 1), db.topics.reads
 	db.app.prepare(0)
-	db.app.exec("SET GLOBAL %s_wait_point = AFTER_SYNC, GLOBAL %[1]s_timeout = 60000, GLOBAL %[1]s_enabled = ON", prefix)
+	db.app.exec("SET GLOBAL %s_wait_point = AFTER_SYNC, GLOBAL %[1]s_timeout = 600000, GLOBAL %[1]s_enabled = ON", prefix)
 	go func(s session) {
 		_, err := s.run(w.commit)
 		done <- err
 	}(w.session)
-	db.await(testbed, "the commit waits", func() bool {
-		return db.primary.Value("SELECT id FROM information_schema.processlist WHERE state LIKE 'Waiting for semi-sync ACK%'") != ""
-	})
+	db.await(testbed, "the commit waits", func() bool { return db.runs("state LIKE 'Waiting for semi-sync ACK%'") })
 	meanwhile()
-	time.Sleep(1500 * time.Millisecond)
+	db.awaitCopy(reads)
 	db.app.exec("SET GLOBAL %s_enabled = OFF", prefix)
 	check(<-done)
 	w.phase, w.undo = idle, nil
+}
+
+// runs reports whether the primary has such a session.
+func (db *mysql) runs(condition string) bool {
+	ids, err := db.app.admin.run("SELECT id FROM information_schema.processlist WHERE " + condition)
+	check(err)
+	return len(ids) > 0
+}
+
+// awaitCopy waits until a copy has begun, and then for as long as its rows arrive. reads is their count before the copy.
+func (db *mysql) awaitCopy(reads int) {
+	const quiet = 500 * time.Millisecond
+	moved := func() bool { return db.topics.reads > reads }
+	// Without GTIDs, a new connector waits for a new file of the log before it has a status. A copy of an empty table shows nothing.
+	db.within(tolerance/2, func() bool {
+		return moved() || db.explain().Figures["capture_snapshot_tables_remaining"] > 0 || db.runs("info LIKE 'FLUSH%'")
+	})
+	for db.within(quiet, moved) {
+		reads = db.topics.reads
+	}
+	db.note("the commit goes on")
 }
 
 // lateCommit has a copy begin after the connector has read a transaction that queries cannot see yet.

@@ -105,7 +105,7 @@ func newMySQLSession(s *mysqlserver.Server) session {
 
 func (s mysqlSession) run(sql string) (values []string, err error) {
 	const lockTimedOut = 1205
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), statementLimit)
 	defer cancel()
 	rows, err := mysqlserver.Query(ctx, s.DB, sql)
 	if errors.Is(err, &driver.MySQLError{Number: lockTimedOut}) {

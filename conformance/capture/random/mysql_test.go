@@ -140,6 +140,8 @@ func (db *mysql) heed(string) bool { return false }
 
 func (db *mysql) begun() bool { return db.explain().Figures["capture_streaming"] == 1 }
 
+func (db *mysql) reads(size int) bool { return reservedFor(size) < memoryBudget }
+
 func (db *mysql) slowFilter() (string, func()) {
 	holder := newMySQLSession(db.source().Server)
 	_, err := holder.run("SELECT GET_LOCK('slow', 60)")

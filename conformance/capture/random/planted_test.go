@@ -29,19 +29,25 @@ func TestPlantedBugs(t *testing.T) {
 	testrun.NeedsLong(t)
 	first := testrun.Seed(t)
 	shared := startCluster(t, plantedBinary)
-	e := newMySQL(t, mysqlserver.MySQL8)
-	for _, bug := range []string{"no-fence", "xa-at-prepare", "no-padding"} {
-		t.Run(bug, func(t *testing.T) {
-			t.Parallel()
-			with, without := &lane{cluster: shared, t: t, planted: bug}, &lane{cluster: shared, t: t}
-			for i, p := range plans(t, e, first, seeds) {
-				if failure := with.try(t, e, p); failure != nil && wrongRows.MatchString(failure.text) {
-					t.Logf("found in trial %d, SEED=%d: %s", i+1, p.seed, failure.text)
-					without.judge(t, e, p)
-					return
+	bugs := map[mysqlserver.Product][]string{
+		mysqlserver.MySQL8:  {"no-fence", "xa-at-prepare", "no-padding"},
+		mysqlserver.MariaDB: {"no-fence"}, // its fence has code of its own
+	}
+	for product, names := range bugs {
+		for _, bug := range names {
+			t.Run(string(product)+"/"+bug, func(t *testing.T) {
+				t.Parallel()
+				e := newMySQL(t, product)
+				with, without := &lane{cluster: shared, t: t, planted: bug}, &lane{cluster: shared, t: t}
+				for i, p := range plans(t, e, first, seeds, true) {
+					if failure := with.try(t, e, p); failure != nil && wrongRows.MatchString(failure.text) {
+						t.Logf("found in trial %d, SEED=%d, after %d episodes of %s: %s", i+1, p.seed, failure.begun, p, failure.text)
+						without.judge(t, e, p)
+						return
+					}
 				}
-			}
-			t.Errorf("%d seeds have not found the bug", seeds)
-		})
+				t.Errorf("%d seeds have not found the bug", seeds)
+			})
+		}
 	}
 }

@@ -179,7 +179,7 @@ func (s *server) session() session {
 }
 
 func (s postgresSession) run(sql string) (values []string, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), statementLimit)
 	defer cancel()
 	results, err := s.Exec(ctx, sql).ReadAll()
 	if answer, is := errors.AsType[*pgconn.PgError](err); is && answer.Code == "55P03" { // lock_timeout

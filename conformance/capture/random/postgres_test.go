@@ -166,6 +166,9 @@ func (db *postgres) begun() bool {
 	return db.onSource("SELECT true FROM pg_replication_slots WHERE confirmed_flush_lsn IS NOT NULL") == "t"
 }
 
+// reads is always true, since the connector passes over a value that does not fit.
+func (db *postgres) reads(int) bool { return true }
+
 func (db *postgres) slowFilter() (string, func()) {
 	holder := db.source().session()
 	_, err := holder.run("SELECT pg_advisory_lock(1)")

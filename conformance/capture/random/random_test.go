@@ -17,6 +17,12 @@ import (
 
 const episodes = 5
 
+// TestMain lets the trials of all servers run at once, since a trial mostly waits.
+func TestMain(m *testing.M) {
+	testrun.Overlap()
+	m.Run()
+}
+
 // engine is one version of a database product.
 type engine interface {
 	// events returns what may happen to it, beside the events that all engines share.
@@ -43,6 +49,7 @@ type event struct {
 	run    func(*trial)
 	once   bool // it needs a server that is prepared for it, so a plan has at most one such event
 	noSink bool // it leaves a sink with rows that the table lacks
+	costly bool // it takes more CPU time than the rest of a trial
 }
 
 type episode struct {
@@ -55,6 +62,7 @@ type plan struct {
 	seed     uint64
 	episodes []episode
 	all      []episode // before shrinking; the setup depends on them
+	huge     bool      // its large rows have 250 MB
 }
 
 func newPlan(seed uint64, events []event) plan {
@@ -71,7 +79,12 @@ func newPlan(seed uint64, events []event) plan {
 		}
 	}
 	p.all = p.episodes
+	p.huge = random.IntN(12) == 0 && (p.has("large row") || p.has("large row elsewhere"))
 	return p
+}
+
+func (p plan) costly() bool {
+	return p.huge || slices.ContainsFunc(p.all, func(e episode) bool { return e.costly })
 }
 
 func (p plan) has(name string) bool {
@@ -83,7 +96,11 @@ func (p plan) String() string {
 	for _, e := range p.episodes {
 		names = append(names, e.name)
 	}
-	return "[" + strings.Join(names, ", ") + "]"
+	text := "[" + strings.Join(names, ", ") + "]"
+	if p.huge {
+		text += " with 250 MB"
+	}
+	return text
 }
 
 func pick[T any](random *rand.Rand, among ...T) T { return among[random.IntN(len(among))] }
@@ -101,17 +118,22 @@ func setting(t *testing.T, name string, usual int) int {
 }
 
 func TestRandomLives(t *testing.T) {
-	seeds := 3
+	seeds := 1
 	if testrun.Long() {
 		seeds = 200
 	}
-	first, seeds, lanes := testrun.Seed(t), setting(t, "SEEDS", seeds), setting(t, "LANES", 3)
+	first, seeds, lanes := testrun.Seed(t), setting(t, "SEEDS", seeds), setting(t, "LANES", 2)
+	sample := !testrun.Long() && os.Getenv("SEEDS") == "" && os.Getenv("EVENT") == ""
 	shared := startCluster(t, node.Binary)
-	for _, kind := range engines {
+	for i, kind := range engines {
 		t.Run(kind.name, func(t *testing.T) {
 			t.Parallel()
 			e, next := kind.install(t), make(chan plan, seeds)
-			for _, p := range plans(t, e, first, seeds) {
+			from := first
+			if sample { // a seed gives similar servers the same plan
+				from += 100 * uint64(i)
+			}
+			for _, p := range plans(t, e, from, seeds, sample) {
 				next <- p
 			}
 			close(next)
@@ -129,14 +151,14 @@ func TestRandomLives(t *testing.T) {
 	}
 }
 
-// plans returns those of the next n seeds. With $EVENT, only seeds whose plan has that event count.
-func plans(t *testing.T, e engine, seed uint64, n int) (all []plan) {
+// plans returns those of the next n seeds. With $EVENT, only seeds whose plan has that event count. With cheap, costly ones do not.
+func plans(t *testing.T, e engine, seed uint64, n int, cheap bool) (all []plan) {
 	events, wanted := append(e.events(), sharedEvents...), os.Getenv("EVENT")
 	if wanted != "" && !slices.ContainsFunc(events, func(e event) bool { return e.name == wanted }) {
 		t.Fatalf("this server has no event %q", wanted)
 	}
 	for ; len(all) < n; seed++ {
-		if p := newPlan(seed, events); wanted == "" || p.has(wanted) {
+		if p := newPlan(seed, events); (wanted == "" || p.has(wanted)) && !(cheap && p.costly()) {
 			all = append(all, p)
 		}
 	}

@@ -31,6 +31,7 @@ type replica struct {
 	tables []*table
 	copies map[string]*tableCopy // by topic
 	marks  map[int64]int         // how often each has arrived
+	reads  int                   // the records that copies have written
 }
 
 type tableCopy struct {
@@ -123,6 +124,9 @@ func (r *replica) apply(c *tableCopy, key, value []byte) {
 		clear(c.rows)
 	case "r", "c", "u":
 		c.rows[newKey] = change.After
+	}
+	if change.Op == "r" {
+		r.reads++
 	}
 	if c.name == "marks" {
 		r.marks[version]++

@@ -16,6 +16,8 @@ import (
 const (
 	// patience is for what must happen at some time, on a busy machine.
 	patience = 90 * time.Second
+	// statementLimit is for a statement of the test, which may write 250 MB. The server itself ends a wait for a lock much sooner.
+	statementLimit = 10 * time.Minute
 	// tolerance is how long changes may stand still before the status says so.
 	tolerance = 20 * time.Second
 	// maxGrowth is how much memory a worker may gain in a trial.
@@ -79,11 +81,12 @@ type trial struct {
 
 	name     string // of the connector, and the prefix of its topics
 	worker   *worker
-	baseline int // the worker's peak memory at the start
+	baseline int // the worker's peak memory at the start, and the garbage that large rows may leave
 	exact    bool
 	byAdd    bool // `capture add` makes the connector
 	sink     bool
 	reselect bool
+	leftOut  string            // a table that the connector no longer captures
 	settings map[string]string // beyond those of the database
 
 	db     database
@@ -220,7 +223,9 @@ func (tr *trial) configure() {
 func (tr *trial) put() (refusal string) {
 	var tables []string
 	for _, t := range tr.topics.tables {
-		tables = append(tables, tr.db.qualified(t.name))
+		if t.name != tr.leftOut {
+			tables = append(tables, tr.db.qualified(t.name))
+		}
 	}
 	address, props := tr.db.connector()
 	if tr.byAdd {
@@ -269,7 +274,11 @@ func (tr *trial) within(limit time.Duration, done func() bool) bool {
 }
 
 func (tr *trial) await(broken invariant, what string, done func() bool) {
-	if !tr.within(patience, done) {
+	limit := patience
+	if tr.plan.huge { // a standby may have to write the row too
+		limit = statementLimit
+	}
+	if !tr.within(limit, done) {
 		overdue(broken, "waited in vain until %s", what)
 	}
 }

@@ -56,6 +56,8 @@ type worker struct {
 	url, file string
 }
 
+const memoryBudget = 64 << 20
+
 const workerSettings = `bootstrap.servers=%s
 listeners=%s
 exactly.once.source.support=%s
@@ -74,7 +76,7 @@ value.converter=org.apache.kafka.connect.json.JsonConverter
 scheduled.rebalance.max.delay.ms=0
 session.timeout.ms=6000
 heartbeat.interval.ms=2000
-memory.budget.bytes=67108864
+memory.budget.bytes=%[5]d
 `
 
 // newWorker returns a worker that is not started yet.
@@ -84,7 +86,8 @@ func (l *lane) newWorker(exact bool) *worker {
 	if exact {
 		support = "enabled"
 	}
-	check(os.WriteFile(w.file, fmt.Appendf(nil, workerSettings, l.broker, w.url, support, fmt.Sprint("w", l.names.Add(1))), 0o600))
+	group := fmt.Sprint("w", l.names.Add(1))
+	check(os.WriteFile(w.file, fmt.Appendf(nil, workerSettings, l.broker, w.url, support, group, memoryBudget), 0o600))
 	return w
 }
 
