@@ -1,6 +1,7 @@
 package random
 
 import (
+	"context"
 	"fmt"
 	"net/http"
 	"slices"
@@ -16,6 +17,7 @@ func (e *mysqlEngine) events() []event {
 		{name: "new start", weight: 5, run: own((*mysql).startAnew), noSink: true},
 		{name: "migration", weight: 5, run: own((*mysql).migrate)},
 		{name: "swap", weight: 3, run: own((*mysql).swap)},
+		{name: "repeated DDL", weight: 2, run: own((*mysql).repeatDDL)},
 		{name: "unreadable change", weight: 3, run: own((*mysql).writeUnreadably)},
 		{name: "long transaction", weight: 4, run: own((*mysql).longTransaction)},
 		{name: "large rollback", weight: 2, run: own((*mysql).largeRollback)},
@@ -23,6 +25,7 @@ func (e *mysqlEngine) events() []event {
 		{name: "stopped standby", weight: 2, run: own((*mysql).stopStandby), once: true},
 		{name: "failover", weight: 4, run: own((*mysql).failOver), once: true, noSink: true},
 		{name: "failover with loss", weight: 2, run: own((*mysql).failOverWithLoss), once: true, noSink: true},
+		{name: "switchover and back", weight: 2, run: own((*mysql).switchOverAndBack), once: true, noSink: true},
 		{name: "reset", weight: 2, run: own((*mysql).reset), once: true, noSink: true},
 		{name: "restore", weight: 1, run: own((*mysql).restore), once: true, noSink: true},
 	}
@@ -161,6 +164,33 @@ func (db *mysql) swap() {
 	db.interrupt()
 }
 
+// repeatDDL has a copy end beside an application that makes sure of its table all the time.
+func (db *mysql) repeatDDL() {
+	t := db.keyed()
+	if t == nil {
+		return
+	}
+	db.app.settle()
+	db.note("an application repeats CREATE TABLE IF NOT EXISTS %s", t.name)
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	ended := make(chan error, 1)
+	go func(s session) {
+		defer s.close()
+		var err error
+		for err == nil && ctx.Err() == nil {
+			_, err = s.run("CREATE TABLE IF NOT EXISTS " + t.name + " (v int); DO SLEEP(0.002)")
+		}
+		ended <- err
+	}(db.session())
+	copyAgain(db.trial)
+	db.compare()
+	cancel()
+	if err := <-ended; err != nil {
+		failBy(err, harmless, "CREATE TABLE IF NOT EXISTS: %v", err)
+	}
+}
+
 // writeUnreadably updates a row in a session that logs a part of it, or only the statement.
 func (db *mysql) writeUnreadably() {
 	t := db.keyed()
@@ -258,6 +288,27 @@ func (db *mysql) failOverWithLoss() {
 	db.awaitStandby()
 	db.standby.Exec("STOP REPLICA")
 	db.rewind(db.promote)
+}
+
+// switchOverAndBack makes the primary a replica for a while. It does not log what it replicates, and the connector knows no other server.
+func (db *mysql) switchOverAndBack() {
+	first, second := db.primary, db.standby
+	switchTo := func(next *mysqlHost) {
+		db.app.settle()
+		next.CatchUp(db.primary.Server)
+		next.Promote()
+		db.note("%s takes the writes", next.Port)
+		db.primary = next
+		db.app.reconnect()
+	}
+	db.gap(func() {
+		switchTo(second)
+		first.Follow(second.Server)
+		db.write(15)
+		db.app.mark()
+		switchTo(first)
+		db.standby = nil
+	})
 }
 
 func (db *mysql) reset() {

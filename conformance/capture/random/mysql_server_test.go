@@ -37,8 +37,8 @@ func roomFor(product mysqlserver.Product) []string {
 	return []string{"--innodb-buffer-pool-size=128M", product.Choose("--innodb-redo-log-capacity=64M", "--innodb-log-file-size=96M")}
 }
 
-func (e *mysqlEngine) startServer(product mysqlserver.Product) *mysqlserver.Server {
-	s := mysqlserver.Start(e.t, product, roomFor(product)...)
+func (e *mysqlEngine) startServer(product mysqlserver.Product, flags ...string) *mysqlserver.Server {
+	s := mysqlserver.Start(e.t, product, append(roomFor(product), flags...)...)
 	s.AddCaptureUser("capture", "secret")
 	if product != mysqlserver.MariaDB {
 		s.Exec("INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so'")
@@ -58,8 +58,8 @@ func (e *mysqlEngine) take() *mysqlserver.Server {
 	}
 }
 
-func (e *mysqlEngine) giveBack(s *mysqlserver.Server, failed bool) {
-	if failed || s.Product != e.product || s.Value("XA RECOVER") != "" {
+func (e *mysqlEngine) giveBack(s *mysqlserver.Server, spoiled bool) {
+	if spoiled || s.Product != e.product || s.Value("XA RECOVER") != "" {
 		s.Kill()
 		os.RemoveAll(s.Dir)
 		return

@@ -21,22 +21,29 @@ type mysql struct {
 // mysqlHost is a server, which the connector reaches through a relay.
 type mysqlHost struct {
 	*mysqlserver.Server
-	relay *relay
+	relay   *relay
+	special bool // it was started with flags that do not suit other trials
 }
 
 func (e *mysqlEngine) start(tr *trial) database {
 	db := &mysql{trial: tr, engine: e, xa: tr.chance(2), tls: tr.chance(4)}
 	failover, upgrade := tr.plan.has("failover") || tr.plan.has("failover with loss"), tr.plan.has("upgrade")
-	db.gtids = !tr.chance(3) || db.mariaDB()
-	needsPrimary := failover || upgrade || tr.plan.has("restore") || tr.plan.has("reset")
+	switchover := tr.plan.has("switchover and back")
+	db.gtids = !tr.chance(3) || db.mariaDB() || switchover
+	needsPrimary := failover || switchover || upgrade || tr.plan.has("restore") || tr.plan.has("reset")
 	db.fromStandby = tr.plan.has("stopped standby") || tr.chance(8) && !needsPrimary
 	tr.byAdd = tr.byAdd && !failover
-	if upgrade {
+	switch {
+	case upgrade:
 		db.primary = db.addHost(e.startServer(mysqlserver.MySQL8))
-	} else {
+	case switchover:
+		const flag = "--log-slave-updates=OFF"
+		db.primary = db.addHost(e.startServer(e.product, flag))
+		db.primary.Flags, db.primary.special = append(db.primary.Flags, flag), true
+	default:
 		db.primary = db.addHost(e.take())
 	}
-	if db.fromStandby || failover {
+	if db.fromStandby || failover || switchover {
 		db.standby = db.addHost(e.take())
 		db.standby.Flags = append(db.standby.Flags, "--read-only", "--transaction-isolation=READ-COMMITTED")
 		db.standby.Exec("SET GLOBAL TRANSACTION ISOLATION LEVEL READ COMMITTED") // the gap locks of XA would stop the replication
@@ -77,7 +84,7 @@ func (db *mysql) addHost(s *mysqlserver.Server) *mysqlHost {
 	setGlobals(s, variables)
 	s.Exec(rights + "; SET GLOBAL TRANSACTION ISOLATION LEVEL REPEATABLE READ")
 	s.ResetLog()
-	host := &mysqlHost{s, startRelay(db.t, s.Addr)}
+	host := &mysqlHost{Server: s, relay: startRelay(db.t, s.Addr)}
 	db.hosts = append(db.hosts, host)
 	db.note("%s %s at %s: %v", s.Product, s.Port, host.relay.addr, variables)
 	return host
@@ -123,7 +130,7 @@ func (db *mysql) connector() (url string, settings map[string]string) {
 	hosts := db.source().relay.addr
 	if db.fromStandby { // the connector checks the tables on the standby
 		db.awaitStandby()
-	} else if db.standby != nil {
+	} else if db.standby != nil && !db.plan.has("switchover and back") {
 		hosts += "," + db.standby.relay.addr
 	}
 	settings = map[string]string{
@@ -184,6 +191,6 @@ func (db *mysql) close(failed bool) {
 	}
 	for _, host := range db.hosts {
 		host.relay.close()
-		db.engine.giveBack(host.Server, failed)
+		db.engine.giveBack(host.Server, failed || host.special)
 	}
 }
