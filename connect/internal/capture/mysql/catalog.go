@@ -140,7 +140,7 @@ func (d *definition) takeKey(primary []int, parts [][]string) {
 		}
 		if first[nonUnique] == "0" && slices.Equal(slices.Sorted(slices.Values(keyed.key)), primary) {
 			*d = keyed
-			d.unordered = d.unordered || slices.ContainsFunc(d.key, func(at int) bool { return !d.columns[at].Sortable() })
+			d.unordered = d.unordered || slices.ContainsFunc(d.key, func(at int) bool { return !d.columns[at].Sortable(d.mariaDB) })
 			return
 		}
 	}

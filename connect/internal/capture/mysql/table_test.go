@@ -105,3 +105,24 @@ func TestTheOrderChangesWithTheKey(t *testing.T) {
 		seen[table.order] = true
 	}
 }
+
+func TestAKeyThatMariaDBSortsAndComparesDifferentlyIsNotChunked(t *testing.T) {
+	primary := [][]string{{"t", "0", "PRIMARY", "1", "a", "A", "0", ""}}
+	for _, x := range []struct {
+		declared, collation string
+		mariaDB, chunked    bool
+	}{
+		{"char(6)", "utf8mb4_nopad_bin", true, false},
+		{"char(6)", "utf8mb4_0900_ai_ci", true, false},
+		{"char(6)", "utf8mb4_0900_ai_ci", false, true},
+		{"char(6)", "utf8mb4_bin", true, true},
+		{"varchar(6)", "utf8mb4_nopad_bin", true, true},
+	} {
+		d := definitionOf(nil, "a "+x.declared+" utf8mb4")
+		d.mariaDB, d.columns[0].Collation = x.mariaDB, x.collation
+		d.takeKey([]int{0}, primary)
+		if d.key == nil || d.chunked() != x.chunked {
+			t.Errorf("%+v: got %+v", x, d)
+		}
+	}
+}

@@ -47,7 +47,11 @@ func (a Attribute) isString() bool {
 }
 
 // Sortable reports whether Bound and Compare serve the column's type.
-func (a Attribute) Sortable() bool {
+func (a Attribute) Sortable(mariaDB bool) bool {
+	// MariaDB's index sorts a CHAR with its padding, and NO PAD compares it without. So "a\t" comes before "a", and is greater.
+	if mariaDB && a.Type == "char" && (strings.Contains(a.Collation, "_nopad_") || strings.Contains(a.Collation, "_0900_")) {
+		return false
+	}
 	return !slices.Contains(shapeTypes, a.Type) && !strings.HasSuffix(a.Type, "blob") && a.Type != "vector"
 }
 
