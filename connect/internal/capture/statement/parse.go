@@ -205,6 +205,10 @@ func (p *parser) alterations(table Name) {
 			}
 		case p.take("DROP", "TRUNCATE"):
 			p.found.Unlogged = p.found.Unlogged || p.is("PARTITION")
+		case p.take("REORGANIZE"): // the server drops the rows whose values the new lists lack; ranges cannot shrink
+			for ; p.class != end; p.next() {
+				p.found.Unlogged = p.found.Unlogged || p.is("IN")
+			}
 		case p.take("DISCARD", "IMPORT"):
 			p.found.Unlogged = p.found.Unlogged || p.is("PARTITION", "TABLESPACE")
 		case p.take("TABLE"): // EXCHANGE PARTITION … WITH TABLE, and MariaDB's CONVERT

@@ -69,6 +69,8 @@ var examples = []struct {
 	{"ALTER TABLE t ADD a float DEFAULT 1. , RENAME AS d.u", AlterTable, "t d.u t>d.u"},
 	{"ALTER TABLE t ADD PARTITION (PARTITION p VALUES LESS THAN (5))", AlterTable, "t"},
 	{"ALTER TABLE t DROP PARTITION p", AlterTable, "t unlogged"},
+	{"ALTER TABLE t REORGANIZE PARTITION p INTO (PARTITION p VALUES IN (1))", AlterTable, "t unlogged"},
+	{"ALTER TABLE t REORGANIZE PARTITION p INTO (PARTITION p VALUES LESS THAN (5))", AlterTable, "t"},
 	{"ALTER TABLE t TRUNCATE PARTITION ALL", AlterTable, "t unlogged"},
 	{"ALTER TABLE t EXCHANGE PARTITION p WITH TABLE u", AlterTable, "t u unlogged"},
 	{"ALTER TABLE t CONVERT TABLE u TO PARTITION p VALUES IN (1)", AlterTable, "t u unlogged"},
