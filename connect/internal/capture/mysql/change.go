@@ -127,7 +127,11 @@ func (s *stream) learn(f *feed, r relation, m *binlog.Table) error {
 		f.askAgain = s.now.Add(time.Minute)
 	}
 	f.known = cmp.Or(d, f.known)
+	former := f.table
 	f.table, err = s.logged(m, f.known)
+	if err == nil && f.captured && former != nil && former.key != nil && former.keyNames() != f.table.keyNames() {
+		s.rekeyed(r) // as after a migration, whose ALTER names another table
+	}
 	return err
 }
 

@@ -31,6 +31,9 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 		}
 	}
 	s.publish(e, st, tables)
+	if st.DropsKey && len(tables) > 0 {
+		s.rekeyed(tables[0])
+	}
 	switch {
 	case st.Kind == statement.Write:
 		return s.writeWithoutRows(e, st, tables)
@@ -93,6 +96,14 @@ func (s *stream) abandon(e *binlog.Event, tables ...relation) {
 	if len(tables) > 0 {
 		s.outside.Warn("a table was dropped, renamed, or truncated while skipped.operations has t; its former rows stay in its topic",
 			"tables", capture.Names(tables), "at", e.At.String())
+	}
+}
+
+// rekeyed warns that later changes of a table's rows may have other keys than their earlier records.
+func (s *stream) rekeyed(r relation) {
+	if !shadow.MatchString(r.Name) {
+		s.log.Warn("the primary key of a table has changed; unless message.key.columns names the key of its records, "+
+			"no later change replaces or deletes a record that has a former key", "table", r.String())
 	}
 }
 

@@ -81,18 +81,31 @@ func TestWhatALogGives(t *testing.T) {
 
 func TestWarningsAboutRowsWithoutRecords(t *testing.T) {
 	for script, want := range map[string]string{
-		"BEGIN; DELETE FROM x; COMMIT":                    "a trigger",
-		"BEGIN; DELETE FROM mysql.rds_heartbeat2; COMMIT": "",
-		"DROP TABLE t, x":                                 "tables=shop.t ",
-		"TRUNCATE t":                                      "tables=shop.t ",
-		"RENAME TABLE t TO x":                             "tables=shop.t ",
-		"DROP DATABASE shop":                              "database=shop",
-		"RENAME TABLE t TO _t_del, _t_gho TO t | DROP TABLE _t_del": "",
+		"BEGIN; DELETE FROM x; COMMIT":                               "a trigger",
+		"BEGIN; DELETE FROM mysql.rds_heartbeat2; COMMIT":            "",
+		"DROP TABLE t, x":                                            "tables=shop.t ",
+		"TRUNCATE t":                                                 "tables=shop.t ",
+		"RENAME TABLE t TO x":                                        "tables=shop.t ",
+		"ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY (id, v)":    "former key",
+		"ALTER TABLE _t_gho DROP PRIMARY KEY | ALTER TABLE t DROP v": "",
+		"DROP DATABASE shop":                                         "database=shop",
+		"RENAME TABLE t TO _t_del, _t_gho TO t | DROP TABLE _t_del":  "",
 	} {
 		b := benchOf(script, "skipped.operations=t")
 		sure(0, b.readAll())
 		if got := b.warnings.String(); !strings.Contains(got, want) || want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", script, got, want)
+		}
+	}
+}
+
+func TestAMigrationToAnotherKeyIsNamed(t *testing.T) {
+	for _, key := range [][]int{{0}, {0, 1}} {
+		b := benchOf("BEGIN; t - 1=1; COMMIT | RENAME TABLE t TO _t_del, _t_gho TO t | BEGIN; t 1=1 -; COMMIT")
+		b.source.events[len(b.source.events)-2].Table.Key = key
+		b.expect(t, "c 1=1, d 1=1")
+		if got := b.warnings.String(); strings.Contains(got, "former key") != (len(key) > 1) {
+			t.Errorf("%v: warnings: %q", key, got)
 		}
 	}
 }

@@ -205,6 +205,7 @@ func (p *parser) alterations(table Name) {
 			}
 		case p.take("DROP", "TRUNCATE"):
 			p.found.Unlogged = p.found.Unlogged || p.is("PARTITION")
+			p.found.DropsKey = p.found.DropsKey || p.is("PRIMARY")
 		case p.take("REORGANIZE"): // the server drops the rows whose values the new lists lack; ranges cannot shrink
 			for ; p.class != end; p.next() {
 				p.found.Unlogged = p.found.Unlogged || p.is("IN")

@@ -55,6 +55,7 @@ type Statement struct {
 	Renames  []Rename // in the order in which they act
 	Label    string   // a savepoint in lower case, or an XA transaction as X'6a',X'',1
 	Unlogged bool     // it is DDL that may add or remove rows, for which the log has no events
+	DropsKey bool     // it drops the primary key, perhaps for another
 }
 
 // Name names a table.
