@@ -42,7 +42,7 @@ const (
 	describeAttempts = 8
 )
 
-// describe returns the present definition of a table, or nil if there is no such table. RENAME TABLE also takes views.
+// describe returns the present definition of a table, or nil if there is no such table. RENAME TABLE also takes views and sequences.
 func describe(ctx context.Context, k *mywire.Conn, r relation) (*definition, error) {
 	d, err := readDefinition(ctx, k, r)
 	switch errorNumber(err) {
@@ -71,7 +71,7 @@ func readDefinition(ctx context.Context, k *mywire.Conn, r relation) (*definitio
 		return nil, err
 	}
 	kinds, err := k.All(ctx, "SELECT table_type FROM information_schema.tables WHERE "+r.condition())
-	if err != nil || slices.Contains(slices.Concat(kinds...), "VIEW") {
+	if err != nil || slices.ContainsFunc(kinds, func(row []string) bool { return row[0] == "VIEW" || row[0] == "SEQUENCE" }) {
 		return nil, err
 	}
 	var before *definition

@@ -19,6 +19,8 @@ type feed struct {
 	logged *binlog.Table // nil before its first row, and after DDL
 	table  *table        // of logged
 	known  *definition   // the catalog's last answer
+	// sequence is the last table map that has turned out to be that of a sequence.
+	sequence *binlog.Table
 	// askAgain is zero if the catalog has answered the last question.
 	askAgain time.Time
 	// changed is the start of the last transaction of this session that has changed the table.
@@ -96,6 +98,11 @@ func (s *stream) load(e *binlog.Event) (f *feed, before, after []envelope.Cell, 
 	r := relation{e.Table.Database, e.Table.Name}
 	f = s.feedOf(r)
 	other := f.logged != e.Table && !reflect.DeepEqual(f.logged, e.Table) // a second reading has table maps of its own
+	if other {
+		if is, err := s.isSequence(f, r, e.Table); is || err != nil {
+			return uncaptured, nil, nil, err
+		}
+	}
 	if other && f.logged != nil {
 		s.disturb(r) // the DDL was not in the log
 	}
@@ -114,6 +121,20 @@ func (s *stream) load(e *binlog.Event) (f *feed, before, after []envelope.Cell, 
 		s.after = after
 	}
 	return f, before, after, nil
+}
+
+// isSequence reports whether a table map is that of a sequence, whose state MariaDB logs as a row. A table may have the same columns,
+// so the catalog decides. The user needs no right to a sequence.
+func (s *stream) isSequence(f *feed, r relation, m *binlog.Table) (bool, error) {
+	if m == f.sequence || !s.server.mariaDB || m.Columns[0].Name != "next_not_cached_value" {
+		return m == f.sequence, nil
+	}
+	d, err := s.outside.definition(r, nil)
+	if d != nil || err != nil && errorNumber(err) != tableDenied {
+		return false, err
+	}
+	f.sequence = m
+	return true, nil
 }
 
 // learn makes the table of a table map.

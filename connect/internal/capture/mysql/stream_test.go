@@ -110,6 +110,18 @@ func TestAMigrationToAnotherKeyIsNamed(t *testing.T) {
 	}
 }
 
+// The catalog has the table t, and no table s.
+func TestASequenceGivesNoRecords(t *testing.T) {
+	b := benchOf("BEGIN; s - 1=1; s - 2=2; t - 3=3; COMMIT")
+	b.server.mariaDB = true
+	for _, e := range b.source.events {
+		if e.Table != nil {
+			e.Table.Columns[0].Name = "next_not_cached_value"
+		}
+	}
+	b.expect(t, "c 0=3")
+}
+
 func TestAFenceWaitsForTheXATransactionsThatCommitBeforeIt(t *testing.T) {
 	const done, pending, unknown = "X'61',X'',1", "X'62',X'',1", "X'63',X'',1"
 	b := benchOf("XA START " + done + "; PREPARE | XA START " + pending + "; PREPARE | XA COMMIT " + done)
