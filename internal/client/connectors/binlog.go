@@ -88,6 +88,7 @@ type backlog struct {
 	gap      string // why it cannot read some rows
 	ddl      string // the last change of a captured table's definition
 	booleans string // the columns of the type TINYINT(1)
+	risk     string // a sentence on how the server could lose changes without a sign
 }
 
 // backlog has the Millrace worker of the two read the log from the origin's offset on. Only the workers can reach the database.
@@ -107,7 +108,7 @@ func (m Move) backlog(ctx context.Context, origin *placed, at offsets) (backlog,
 	if _, checked := found[markKey+".gap"]; !checked {
 		return backlog{}, errors.New("no offset has its topic.prefix")
 	}
-	return backlog{found[markKey+".gap"], found[markKey+".ddl"], found[markKey+".booleans"]}, nil
+	return backlog{found[markKey+".gap"], found[markKey+".ddl"], found[markKey+".booleans"], found[markKey+".risk"]}, nil
 }
 
 // tableList matches the keys that choose the captured tables.
@@ -141,6 +142,9 @@ func (m Move) judgeBinlog(ctx context.Context, origin *placed, v *Verdict) error
 		if tableList.MatchString(key) && m.Changes[key] != origin.Config[key] {
 			warn("A table that joins through %s during a move is not copied. Ask for its snapshot afterwards.", key)
 		}
+	}
+	if found.risk != "" {
+		warn("%s", found.risk)
 	}
 	if found.booleans != "" {
 		warn("Debezium writes a BOOLEAN as true or false if it has read its DDL from the log. After the move these are numbers: %s. "+

@@ -32,7 +32,7 @@ func fakeBinlog(ddl *atomic.Value) sdk.Source {
 			if offset, asked := c.Lookup("millrace.move.offset.shop"); asked {
 				c = c.With("millrace.move.gap", "").With("millrace.move.ddl", ddl.Load().(string))
 				if strings.Contains(offset, "doubts") {
-					c = c.With("millrace.move.gap", "an incident")
+					c = c.With("millrace.move.gap", "an incident", "millrace.move.risk", "A risk.")
 				}
 			}
 			return []sdk.Config{c}, nil
@@ -60,7 +60,7 @@ func TestACaptureGoesToDebeziumBetweenTransactions(t *testing.T) {
 	ours.refuses(t, moveTo(java, "n"), "misread the rows before an ALTER")
 	ddl.Store("")
 	plan := ours.must(t, moveTo(java, "n")+" --dry-run table.include.list=shop.more")
-	for _, warning := range []string{"without an error: an incident", "may differ", "table.include.list during a move is not copied"} {
+	for _, warning := range []string{"without an error: an incident", "may differ", "A risk.", "table.include.list during a move is not copied"} {
 		if !strings.Contains(plan, warning) {
 			t.Errorf("the plan lacks %q:\n%s", warning, plan)
 		}

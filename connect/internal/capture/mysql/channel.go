@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
 	"github.com/millrace-io/millrace/connect/internal/mywire"
 )
 
@@ -18,7 +19,8 @@ type channel struct {
 	behind  time.Duration
 	problem string // why it does not run
 	filter  filter
-	hidden  bool // the user may not see its lag and its filter
+	applied binlog.Position // in the log of MySQL's source
+	hidden  bool            // the user may not see its lag and its filter
 }
 
 // stoppedByHand is the problem of a channel that has no error.
@@ -58,7 +60,8 @@ func newChannel(row map[string]string) channel {
 	}
 	seconds, _ := strconv.Atoi(cmp.Or(row["Seconds_Behind_Source"], row["Seconds_Behind_Master"])) // NULL while it is stopped
 	c := channel{running: runs("IO") && runs("SQL"), behind: time.Duration(seconds) * time.Second, filter: newFilter(row, "Replicate_")}
-	if row["Last_SQL_Error"] != "" { // its text may quote a row
+	c.applied, _ = parsePlace(row["Relay_Source_Log_File"], row["Exec_Source_Log_Pos"]) // MariaDB has other columns
+	if row["Last_SQL_Error"] != "" {                                                    // its text may quote a row
 		c.problem = "a transaction has failed with error " + row["Last_SQL_Errno"]
 	} else if !c.running {
 		c.problem = cmp.Or(row["Last_IO_Error"], stoppedByHand)

@@ -81,18 +81,7 @@ type history struct {
 	executed binlog.GTIDSet // MySQL's
 	latest   []binlog.GTID  // MariaDB's last logged transaction of each server in each domain
 	applied  []binlog.GTID  // MariaDB's last replicated transaction in each domain
-}
-
-// appliedText returns the value for state.Applied.
-func (h *history) appliedText() *string {
-	if !h.server.mariaDB {
-		return nil
-	}
-	texts := make([]string, len(h.applied))
-	for i, g := range h.applied {
-		texts[i] = g.String()
-	}
-	return new(strings.Join(texts, ","))
+	traces   []string       // what MySQL shows of its replication; see readTraces
 }
 
 func (h *history) end() binlog.Position { return h.files[len(h.files)-1] }
@@ -117,6 +106,8 @@ func (h *history) missing(p *position) (cause string, behind bool) {
 		return "the server has run without log_bin, or as a replica without log_slave_updates", false
 	case sameServer && !purged && !h.continues(p): // GTIDs prove nothing then, since the server uses their numbers again
 		return "the server's log is not the one that was read, as after a reset, a restore, or a crash without sync_binlog=1", false
+	case sameServer && p.gtids == nil && p.OwnOnly && slices.ContainsFunc(h.traces, p.isNew):
+		return "the server had no log_slave_updates, and has been a replica since, so its log may lack those changes", false
 	case p.gtids != nil && h.server.gtids:
 		return h.missingGTIDs(p)
 	case h.continues(p), !identified && h.reaches(p.at):
@@ -149,10 +140,11 @@ func (h *history) unlogged(g binlog.GTID, p *position) bool {
 	switch {
 	case covers(h.latest, g):
 		return false
-	case h.server.logsReplicated(): // a replica counts the transactions that it filters out too, so only an empty domain is proof
+	case h.server.logsReplicated() && !(p.OwnOnly && p.Log.isOf(h.server)):
+		// A replica counts the transactions that it filters out too, so only an empty domain is proof.
 		start := binlog.GTID{Domain: g.Domain, Server: g.Server}
 		return p.gtids.Has(start) && !p.gtids.Has(g) && !slices.ContainsFunc(h.latest, func(l binlog.GTID) bool { return l.Domain == g.Domain })
-	case p.Applied == nil || slices.Contains(strings.Split(*p.Applied, ","), g.String()):
+	case !p.isNew(g.String()):
 		return false
 	}
 	return p.Log.isOf(h.server) || !p.gtids.Has(g) // in the same log, the position may have jumped over them

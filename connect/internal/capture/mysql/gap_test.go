@@ -32,12 +32,16 @@ func TestWhetherALogGoesOnFromAPosition(t *testing.T) {
 			h.server.mariaDB, p.gtids, h.latest = true, new(set("0-1-10")), []binlog.GTID{{Server: 1, Number: 10}, {Server: 2, Number: 20}}
 		},
 		"diverged": func() { h.latest[0].Number-- },
-		"demoted":  func() { p.Applied, h.applied = h.appliedText(), []binlog.GTID{{Server: 3, Number: 15}} },
-		"noted":    func() { p.Applied = h.appliedText() },
+		"demoted":  func() { p.Applied, h.applied = h.replication().Applied, []binlog.GTID{{Server: 3, Number: 15}} },
+		"noted":    func() { p.Applied = h.replication().Applied },
 		"foreign":  func() { p.Applied = nil },
 		"passed":   func() { p.gtids = new(set("0-2-20")) },
 		"logging":  func() { h.server.variables = map[string]string{"log_slave_updates": "ON"} },
 		"backup":   func() { h.latest, h.applied = nil, []binlog.GTID{{Server: 1, Number: 11}} },
+		"own-only": func() { p.replication = h.replication() },
+		"no-set":   func() { h.server.gtids, p.gtids = false, nil },
+		"source":   func() { h.traces = append(h.traces, fmt.Sprint("s.1:", len(h.traces))) },
+		"restart":  func() { h.traces = nil },
 		"level":    func() { h.applied[0].Number-- },
 	}
 	for story, want := range map[string]string{
@@ -69,6 +73,15 @@ func TestWhetherALogGoesOnFromAPosition(t *testing.T) {
 		"mariadb demoted logging":               "",
 		"mariadb failover logging backup":       "from a backup",
 		"mariadb failover logging backup level": "",
+
+		"mariadb own-only demoted logging":          "without log_slave_updates",
+		"mariadb own-only demoted noted logging":    "",
+		"mariadb own-only demoted logging failover": "",
+		"no-set own-only source":                    "has been a replica",
+		"no-set source own-only source logging":     "has been a replica",
+		"no-set source own-only":                    "",
+		"no-set source own-only restart":            "",
+		"no-set logging own-only source":            "",
 	} {
 		p = position{at: binlog.Position{File: "b.5", Offset: 900}, gtids: new(set("U:1-10"))}
 		p.Log = fileID{Name: "b.5", Created: 77, Server: 1}

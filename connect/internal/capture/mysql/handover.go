@@ -23,6 +23,7 @@ const (
 	moveGap      = "millrace.move.gap"      // why this connector cannot read some rows after the offset
 	moveDDL      = "millrace.move.ddl"      // the last change of a captured table's definition after the offset
 	moveBooleans = "millrace.move.booleans" // the columns that are numbers here, and may be booleans in Debezium
+	moveRisk     = "millrace.move.risk"     // a sentence on how the server could lose changes without a sign
 )
 
 // plan returns the configuration of the one task.
@@ -40,14 +41,14 @@ func plan(ctx context.Context, c connect.Config, _ int) ([]connect.Config, error
 		return nil, err
 	}
 	b, err := readBacklog(ctx, c, &p)
-	return []connect.Config{c.With(moveGap, b.gap).With(moveDDL, b.ddl).With(moveBooleans, strings.Join(b.booleans, ", "))}, err
+	return []connect.Config{c.With(moveGap, b.gap, moveDDL, b.ddl, moveRisk, b.risk, moveBooleans, strings.Join(b.booleans, ", "))}, err
 }
 
 // backlog is what matters to a move in the log after a position.
 type backlog struct {
-	format   *format
-	gap, ddl string
-	booleans []string
+	format         *format
+	gap, ddl, risk string
+	booleans       []string
 }
 
 func readBacklog(ctx context.Context, c connect.Config, p *position) (b backlog, err error) {
@@ -59,6 +60,7 @@ func readBacklog(ctx context.Context, c connect.Config, p *position) (b backlog,
 		return b, err
 	}
 	defer chosen.link.close()
+	b.risk = chosen.link.server.traceless()
 	if b.gap = chosen.missing; b.gap != "" {
 		return b, nil
 	}

@@ -83,6 +83,11 @@ func readHistory(ctx context.Context, k *mywire.Conn, s server) (h *history, err
 	if err != nil {
 		return nil, err
 	}
+	if !s.mariaDB {
+		if h.traces, err = readTraces(ctx, k, s); err != nil {
+			return nil, err
+		}
+	}
 	if h.files, err = logFiles(ctx, k); err != nil {
 		return nil, err
 	}
@@ -92,6 +97,25 @@ func readHistory(ctx context.Context, k *mywire.Conn, s server) (h *history, err
 	}
 	h.purged, err = selectGTIDs(ctx, k, purged)
 	return h, err
+}
+
+// readTraces returns texts that change when MySQL replicates: the place of each channel, which RESET REPLICA removes, and the count of
+// START REPLICA, which a restart removes. They matter only without GTIDs.
+func readTraces(ctx context.Context, k *mywire.Conn, s server) (all []string, err error) {
+	channels, err := s.channels(ctx, k)
+	if err != nil {
+		return nil, err
+	}
+	for _, c := range channels {
+		if c.applied.File != "" {
+			all = append(all, c.applied.String())
+		}
+	}
+	status, err := readStatus(ctx, k, "GLOBAL", "com_replica_start")
+	if starts := status["com_replica_start"]; starts != "" && starts != "0" {
+		all = append(all, "starts="+starts)
+	}
+	return all, err
 }
 
 func listGTIDs(ctx context.Context, k *mywire.Conn, variable string) (all []binlog.GTID, err error) {

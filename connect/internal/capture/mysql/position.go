@@ -38,9 +38,7 @@ type state struct {
 	Partial   []partial  `json:"partial,omitempty"`
 	Inherited inherited  `json:"inherited,omitzero"`
 	Prepared  []prepared `json:"prepared,omitempty"`
-	// Applied is MariaDB's gtid_slave_pos at the start of the last session, or nil. Without it: 1. the connector stops, 2. the server
-	// replicates without log_slave_updates, 3. it becomes the primary again, and its log goes on as if nothing were missing.
-	Applied *string `json:"applied,omitempty"`
+	replication
 	// Lists are nil in a position that Debezium or a user has written.
 	Lists  *lists  `json:"lists,omitempty"`
 	Doubts []doubt `json:"doubts,omitempty"`

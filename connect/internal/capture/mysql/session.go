@@ -74,10 +74,12 @@ func (t *task) Session(ctx context.Context) (pause time.Duration, err error) {
 // start finds the position at which the session begins, and has it stored. After a crash before that, the next task would begin at a
 // later place, and miss the deletion of a row that this one has written.
 func (s *session) start(chosen *candidate) error {
+	if chosen.missing == "" {
+		s.stream.noteReplication(chosen.history)
+	}
 	if err := s.locate(chosen); err != nil {
 		return err
 	}
-	s.stream.Applied = chosen.history.appliedText()
 	if err := s.stream.ifItFits(s.plan); err != nil {
 		return err
 	}
@@ -102,7 +104,7 @@ func (s *session) locate(chosen *candidate) error {
 		if err := s.skipToFence(); err != nil {
 			return err
 		}
-		p.Snapshot, p.Initial = nil, true
+		p.Snapshot, p.Initial, p.replication = nil, true, h.replication()
 		return p.gap(at, chosen.missing)
 	case s.Handed == nil && snapshotMode.Get(s.Config) == "never":
 		p.skipTo(fence{at: startOf(h.files[0])}, time.Now())

@@ -58,6 +58,8 @@ type stream struct {
 	lastCommit int64
 	// previous has the GTIDs before a file, until its first transaction shows whether gtid_mode was turned on during the session.
 	previous *binlog.GTIDSet
+	// unchecked is the state of replication that the position takes at the horizon, or nil; see noteReplication.
+	unchecked *replication
 
 	open      transaction
 	body      body
@@ -190,6 +192,9 @@ func (s *stream) start(e *binlog.Event) error {
 		s.open = transaction{}
 	}
 	if e.Kind == binlog.Begin {
+		if err := s.checkNumber(e); err != nil {
+			return err
+		}
 		s.begin(e)
 		return nil
 	}
@@ -242,6 +247,9 @@ func (s *stream) reach(to binlog.Position) error {
 	if s.read.Compare(s.horizon) >= 0 {
 		s.advance(s.horizon)
 		s.Partial, s.Inherited = nil, inherited{}
+		if s.unchecked != nil {
+			s.replication, s.unchecked = *s.unchecked, nil
+		}
 	}
 	return s.joinPending()
 }

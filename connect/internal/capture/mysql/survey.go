@@ -95,7 +95,7 @@ func (s *survey) read(ctx context.Context, c connect.Config) (err error) {
 	return err
 }
 
-// losses names the tables whose topics would be wrong from the start.
+// losses names the tables whose topics would be wrong from the start, and what could make them so without a sign.
 func (s *survey) losses() (all capture.Findings) {
 	unlogged := s.logged.dropped(s.tables)
 	all.Add(len(unlogged) > 0, "The log has no changes of %s. Remove binlog_do_db and binlog_ignore_db from the server's option file, "+
@@ -108,6 +108,7 @@ func (s *survey) losses() (all capture.Findings) {
 		all.Add(len(stale) > 0, "The server is a replica whose options replicate_* leave out the changes of %s. Name the primary.",
 			capture.Names(stale))
 	}
+	all.Add(s.server.traceless() != "", "%s", s.server.traceless())
 	count := map[string]int{}
 	for _, t := range s.tables {
 		count[s.format.frame.TopicOf(t.Database, t.Name)]++
