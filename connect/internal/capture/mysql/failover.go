@@ -91,14 +91,14 @@ func (t *task) examine(ctx context.Context, host string, p *position) (_ *candid
 
 func (c *candidate) read(ctx context.Context, p *position) (err error) {
 	l := c.link
-	if l.server, err = admit(ctx, l.c, l.k); err != nil {
-		if p != nil && p.Log.isOf(l.server) && (errors.Is(err, errNoLog) || errors.Is(err, errNoReplicaLog)) {
-			p.Log.Interrupted = true
-		}
+	if l.server, err = describeServer(ctx, l.k); err != nil {
 		return err
 	}
 	channels, err := l.server.channels(ctx, l.k)
-	if err != nil {
+	if err := errors.Join(append(l.server.check(l.c, channels), err)...); err != nil {
+		if p != nil && p.isInterrupted(l.server, channels) {
+			p.Log.Interrupted = true
+		}
 		return err
 	}
 	c.replica = l.server.readOnly || slices.ContainsFunc(channels, func(c channel) bool { return c.running })

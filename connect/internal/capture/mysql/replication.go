@@ -63,6 +63,15 @@ func (s *stream) checkNumber(e *binlog.Event) error {
 	return s.gap(e.At, fmt.Sprintf("the server has replicated before it got log_slave_updates, so its log lacks transactions before %s", e.GTID))
 }
 
+// isInterrupted reports whether the position's server is in a state in which rows change without a trace in its log.
+//
+// A promoted primary that is read-only for a moment looks like a stopped replica. With OwnOnly, a later session sees whether it was one.
+func (p *position) isInterrupted(s server, channels []channel) bool {
+	runs := s.on("wsrep_on") || slices.ContainsFunc(channels, func(c channel) bool { return c.running })
+	unlogged := !s.logsReplicated() && s.replicates(channels) && (runs || !p.OwnOnly)
+	return p.Log.isOf(s) && (!s.on("log_bin") || unlogged)
+}
+
 // traceless returns a sentence if the server could replicate without logging, and show nothing of it afterwards.
 func (s server) traceless() string {
 	if s.gtids || s.logsReplicated() {

@@ -44,3 +44,26 @@ func TestAServerWhoseReplicationMayLeaveNoTraceIsNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestAPromotedPrimaryThatIsReadOnlyHasNoGap(t *testing.T) {
+	running, stopped := []channel{{running: true}}, []channel{{}}
+	for _, x := range []struct {
+		variables     string
+		channels      []channel
+		ownOnly, want bool
+	}{
+		{"read_only=ON", stopped, true, false},
+		{"read_only=ON", stopped, false, true},
+		{"", running, true, true},
+		{"wsrep_on=ON", nil, true, true},
+		{"log_bin=OFF", nil, true, true},
+		{"log_slave_updates=ON", running, false, false},
+		{"server_id=2", running, true, false},
+	} {
+		var p position
+		p.Log, p.OwnOnly = fileID{Server: 1}, x.ownOnly
+		if got := p.isInterrupted(serverWith(x.variables), x.channels); got != x.want {
+			t.Errorf("%+v: %t", x, got)
+		}
+	}
+}

@@ -55,21 +55,11 @@ func (s server) logsReplicated() bool {
 	return s.on("log_replica_updates") || s.on("log_slave_updates")
 }
 
-// admit returns an error for a server whose log would not have all changes whole.
-func admit(ctx context.Context, c connect.Config, k *mywire.Conn) (server, error) {
-	s, err := describeServer(ctx, k)
-	if err != nil {
-		return s, err
-	}
-	channels, err := s.channels(ctx, k)
-	return s, errors.Join(append(s.check(c, channels), err)...)
-}
-
 // With these errors, rows change without a trace in the log.
 var (
 	errNoLog        = errors.New("log_bin is OFF, so the server has no log. Put log_bin into its option file, and restart it")
 	errNoReplicaLog = errors.New("the server is a replica, and does not log the changes that it receives. " +
-		"Put log_slave_updates into its option file and restart it, or name the primary")
+		"Put log_slave_updates into its option file and restart it, or name the primary. A former replica counts as one while it is read-only")
 )
 
 const useJava = "Debezium reads it on a worker of Apache Kafka; see docs/connect/java.md"
