@@ -129,7 +129,7 @@ func (s *stream) isSequence(f *feed, r relation, m *binlog.Table) (bool, error) 
 	if m == f.sequence || !s.server.mariaDB || m.Columns[0].Name != "next_not_cached_value" {
 		return m == f.sequence, nil
 	}
-	d, err := s.outside.definition(r, nil)
+	d, err := s.outside.definition(r, &definition{}) // without an answer it counts as a table
 	if d != nil || err != nil && errorNumber(err) != tableDenied {
 		return false, err
 	}
