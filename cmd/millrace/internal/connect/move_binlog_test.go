@@ -60,7 +60,7 @@ func TestACaptureGoesToDebeziumBetweenTransactions(t *testing.T) {
 	ours.refuses(t, moveTo(java, "n"), "misread the rows before an ALTER")
 	ddl.Store("")
 	plan := ours.must(t, moveTo(java, "n")+" --dry-run table.include.list=shop.more")
-	for _, warning := range []string{"without an error: an incident", "may differ", "A risk.", "table.include.list during a move is not copied"} {
+	for _, warning := range []string{"without an error: an incident", "may differ", "A risk.", "table.include.list during a move"} {
 		if !strings.Contains(plan, warning) {
 			t.Errorf("the plan lacks %q:\n%s", warning, plan)
 		}

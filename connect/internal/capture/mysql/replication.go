@@ -1,7 +1,6 @@
 package mysql
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -60,7 +59,7 @@ func (s *stream) checkNumber(e *binlog.Event) error {
 	if s.gtids.Has(previous) || applied.Has(previous) {
 		return nil
 	}
-	return s.gap(e.At, fmt.Sprintf("the server has replicated before it got log_slave_updates, so its log lacks transactions before %s", e.GTID))
+	return s.gap(e.At, "the server has replicated before it got log_slave_updates, so its log lacks transactions before "+e.GTID.String())
 }
 
 // isInterrupted reports whether the position's server is in a state in which rows change without a trace in its log.
