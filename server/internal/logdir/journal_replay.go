@@ -157,6 +157,7 @@ func (r *replay) close() {
 // frameScanner reads the frames of the last run in a half, one at a time. Frames of an earlier run may follow them, and are skipped. If a
 // crash tore the first frame of a run, it reads the earlier run's, which is harmless because the logs have their bytes.
 type frameScanner struct {
+	file   io.ReaderAt
 	in     *bufio.Reader
 	source int32
 	// frame is valid until the next one is read. It begins at position at, and has size bytes; 0 before the first.
@@ -169,7 +170,14 @@ type frameScanner struct {
 }
 
 func scanFrames(f io.ReaderAt, source int32) *frameScanner {
-	return &frameScanner{in: bufio.NewReaderSize(io.NewSectionReader(f, 0, math.MaxInt64), journalFrameHeader+journalFrame), source: source}
+	s := &frameScanner{file: f, source: source}
+	s.buffer(32 << 10)
+	return s
+}
+
+// buffer goes on reading with a buffer of that size. Only a journal with large frames needs a large one.
+func (s *frameScanner) buffer(size int) {
+	s.in = bufio.NewReaderSize(io.NewSectionReader(s.file, s.at, math.MaxInt64-s.at), size)
 }
 
 // next reads the next frame. It returns false at the end of the file, and after an error.
@@ -199,7 +207,11 @@ func (s *frameScanner) next() bool {
 func (s *frameScanner) peek() []byte {
 	b, err := s.in.Peek(journalFrameHeader)
 	if err == nil && string(b[:8]) == journalMagic {
-		b, err = s.in.Peek(journalFrameHeader + int(min(binary.BigEndian.Uint32(b[24:]), journalFrame)))
+		size := journalFrameHeader + int(min(binary.BigEndian.Uint32(b[24:]), journalFrame))
+		if size > s.in.Size() {
+			s.buffer(journalFrameHeader + journalFrame)
+		}
+		b, err = s.in.Peek(size)
 	}
 	if err != io.EOF {
 		s.err = err
