@@ -252,7 +252,7 @@ func (f *floor) bounded(l *Log, offset int64) (int64, bool) {
 }
 
 // settle ends a replica for all runs of the journal up to run, and gives it a floor of at most keep, in one durable write. Until release, no
-// later floor is higher. Here a full disk is an error.
+// later floor is higher. Here a full disk is an error, but the entries still apply.
 func (f *floor) settle(l *Log, keep int64, run uint64) error {
 	if err := f.lockNamed(); err != nil {
 		return err
@@ -266,27 +266,17 @@ func (f *floor) settle(l *Log, keep int64, run uint64) error {
 		f.holds = map[*Log]*hold{}
 	}
 	f.holds[l] = &hold{keep: keep, over: make(chan struct{})}
-	entries := appendFloor(append([]byte(nil), f.late...), l.id, l.name.Partition, -1-int64(run))
-	entries = f.appendOf(entries, l, l.log.Flushed())
-	err := f.onFullDiskToo(func() error {
-		if _, err := f.file.WriteAt(entries, f.size); err != nil {
-			return err
-		}
-		return f.file.Sync()
-	})
-	if err != nil {
-		if delete(f.holds, l); old != nil {
-			f.holds[l] = old
-		}
-		return fmt.Errorf("write the durable floor: %w", err)
-	}
-	f.late = nil
-	f.size += int64(len(entries))
-	f.synced()
-	f.held.Store(int32(len(f.holds)))
 	if run > 0 {
 		f.noteEnded(l.key(), run)
 	}
+	entries := appendFloor(nil, l.id, l.name.Partition, -1-int64(run))
+	if err := f.put(f.appendOf(entries, l, l.log.Flushed()), true); err != nil {
+		if delete(f.holds, l); old != nil {
+			f.holds[l] = old
+		}
+		return err
+	}
+	f.held.Store(int32(len(f.holds)))
 	return nil
 }
 
@@ -342,7 +332,15 @@ func (f *floor) onFullDiskToo(write func() error) error {
 func (f *floor) append(add func(b []byte) []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	entries := add(nil)
+	if err := f.put(add(nil), false); !isFull(err) {
+		return err
+	}
+	return nil
+}
+
+// put writes the late entries and then these, and syncs the file if asked to. After an error all of them are late: the file may have any
+// of them, and a shorter write would leave some behind its own. The caller holds mu.
+func (f *floor) put(entries []byte, sync bool) error {
 	if len(f.late) > 0 {
 		entries = append(f.late, entries...)
 	}
@@ -350,19 +348,21 @@ func (f *floor) append(add func(b []byte) []byte) error {
 		return nil
 	}
 	err := f.onFullDiskToo(func() error {
-		_, err := f.file.WriteAt(entries, f.size)
-		return err
+		if _, err := f.file.WriteAt(entries, f.size); err != nil || !sync {
+			return err
+		}
+		return f.file.Sync()
 	})
-	if isFull(err) {
-		f.late = append([]byte(nil), entries...)
-		return nil
-	}
 	if err != nil {
+		f.late = append([]byte(nil), entries...)
 		return fmt.Errorf("write the durable floor: %w", err)
 	}
 	f.late = nil
 	f.size += int64(len(entries))
 	f.dirty.Store(true)
+	if sync {
+		f.synced()
+	}
 	return nil
 }
 

@@ -21,19 +21,10 @@ func (f *floor) mark(log kafka.TopicIDPartition) error {
 	if err := f.syncName(); err != nil { // an append must not wait for a descriptor
 		return fmt.Errorf("%w: %w", err, kafka.KafkaStorageError)
 	}
-	entries := appendFloor(append([]byte(nil), f.late...), log.TopicID, -1-log.Partition, 0)
-	err := f.onFullDiskToo(func() error {
-		if _, err := f.file.WriteAt(entries, f.size); err != nil {
-			return err
-		}
-		return f.file.Sync()
-	})
-	if err != nil {
+	if err := f.put(appendFloor(nil, log.TopicID, -1-log.Partition, 0), true); err != nil {
+		f.late = f.late[:len(f.late)-floorEntrySize] // the next write overwrites a single entry, so this one can be taken back
 		return fmt.Errorf("mark a log of class cache: %w", err)
 	}
-	f.late = nil
-	f.size += int64(len(entries))
-	f.synced()
 	if f.cached == nil {
 		f.cached = map[kafka.TopicIDPartition]struct{}{}
 	}
