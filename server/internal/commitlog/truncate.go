@@ -142,6 +142,9 @@ func (l *Log) cutTo(h *hot, end int64) {
 	l.heldEnd.Store(min(l.heldEnd.Load(), end))
 	l.flushed.Store(min(l.flushed.Load(), end))
 	l.recovery.Store(min(l.recovery.Load(), end))
+	if l.saved.Load() != math.MaxInt64 { // a start that was saved of what is gone lets no later segment go
+		l.saved.Store(min(l.saved.Load(), end))
+	}
 	l.lastEpoch.Store(h.epochs.latest())
 	h.marks.clear()
 	h.dirSeq++
@@ -238,9 +241,6 @@ func (l *Log) restartAt(h *hot, offset int64) error {
 	l.cutTo(h, offset)
 	for _, o := range []interface{ Store(int64) }{&l.start, &l.flushed, &l.recovery} {
 		o.Store(offset)
-	}
-	if l.saved.Load() != math.MaxInt64 { // a start that was saved of what is gone lets no segment of the new log go
-		l.saved.Store(min(l.saved.Load(), offset))
 	}
 	h.decided = nil
 	l.size, l.maxTime, l.oldestTime = 0, record.NoTimestamp, record.NoTimestamp

@@ -47,11 +47,17 @@ const KeepAll = math.MaxInt64
 // log will reach at least, whatever a crash leaves of the change: the target of a truncation, or KeepAll. It is negative for a log that
 // restarts at another offset; the caller must then call SaveRestart before release. Call release when the change is done or abandoned.
 //
-// Settle waits if another change of the log's files is in progress. After an error nothing has changed, and the files must not be touched.
+// Settle waits if another change of the log's files is in progress. After an error the files must not be touched.
 func (l *Log) Settle(keep int64) (release func(), err error) {
 	d := l.dir
 	if !l.Online() {
 		return nil, l.OfflineError()
+	}
+	// A truncation at the start takes the whole batch in which the log begins, so the log may continue below keep and below its saved start.
+	start := l.log.StartOffset()
+	emptied := start > 0 && 0 <= keep && keep <= start
+	if emptied {
+		keep = -1
 	}
 	// This does most of the work outside the syncer, so that rounds are delayed little.
 	if err := l.log.SyncFiles(); err != nil {
@@ -73,7 +79,12 @@ func (l *Log) Settle(keep int64) (release func(), err error) {
 	if err != nil {
 		return nil, d.notSettled(l, err)
 	}
-	release = func() { d.floor.release(l) }
+	release = func() {
+		if emptied && l.log.StartOffset() < start {
+			l.SaveRestart()
+		}
+		d.floor.release(l)
+	}
 	if keep < l.log.RecoveryPoint() {
 		err := d.savePointsNow()
 		if err == nil { // the records that replace the truncated ones are not compacted
@@ -152,11 +163,8 @@ func (d *Dir) settleNow(l *Log, keep int64) error {
 	if l.journaled != 0 {
 		run = d.journal.run
 	}
-	if err := d.floor.settle(l, keep, run); err != nil {
-		return err
-	}
-	if run > 0 { // the run is cancelled for this log, including any bytes that it would take from now on
+	if run > 0 { // the end cancels the bytes that the run would take from now on too, and even a failed write may store it
 		d.journal.bar(l.key())
 	}
-	return nil
+	return d.floor.settle(l, keep, run)
 }

@@ -12,7 +12,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -149,7 +152,7 @@ func (c *cutClone) judge(got []string, target int) string {
 // TestTruncationSurvivesPowerCuts: at no step of a truncation does a power cut leave a log with old bytes over new ones, or
 // one that is called damaged.
 func TestTruncationSurvivesPowerCuts(t *testing.T) {
-	for seed := range uint64(6) {
+	for seed := range testrun.Size[uint64](2, 6) {
 		r := &cutRun{t: t}
 		r.run(seed, (*Log).Settle)
 		if len(r.clones) < 30 {
@@ -333,4 +336,36 @@ func TestTruncationOfACompactedLog(t *testing.T) {
 			check(t, "compacted up to", p.FirstDirty(), c.want)
 		})
 	}
+}
+
+// TestTruncationAtAStartInsideABatch: the whole batch goes, so the log ends below the offset that was asked for, and below its saved start.
+func TestTruncationAtAStartInsideABatch(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mem := vfs.NewMem()
+		n := newNode(t, mem, nil)
+		defer n.close()
+		n.host("t", idT, 1)
+		b := record.NewBuilder(record.NewBuilderOptions())
+		for range 4 {
+			b.Append(record.Record{Value: []byte("old")})
+		}
+		l := n.log(0)
+		_, err := l.log.Append(b.Build(nil), commitlog.AppendOptions{ProduceVersion: 12}, time.Now())
+		check(t, "append", errors.Join(err, n.append("t", 0, "old"), l.log.AdvanceStart(3)), nil)
+		_, err = n.d.SaveStarts()
+		check(t, "save the start", err, nil)
+
+		release, err := l.Settle(3)
+		check(t, "truncate", errors.Join(err, l.log.TruncateTo(3)), nil)
+		start := func(want ...string) {
+			n := newNode(t, killed(mem), nil)
+			defer n.close()
+			n.host("t", idT, 1)
+			check(t, "records", n.values(0), want)
+		}
+		start()
+		release()
+		check(t, "append", n.append("t", 0, "new"), nil)
+		start("new")
+	})
 }
