@@ -219,9 +219,19 @@ func (l *Log) Delete(delay time.Duration) {
 	}
 }
 
-// Rename closes a removed log and gives its directory another name. It returns the new path, or false if there is no directory.
+// Rename closes a removed log and gives its directory another name. It returns the new path, or false if there is no directory
+// or the log directory has failed.
+//
+// The end of the log is durable first. Otherwise a crash would leave its floor and journal entries without it, and a replica that comes
+// back would count as damaged. Only a disk without space for that goes on, since the removal may be what frees some.
 func (l *Log) Rename(name string) (renamed string, ok bool) {
 	d := l.dir
+	if !l.ended.Load() {
+		l.awaitEnd()
+	}
+	if d.Offline() {
+		return "", false
+	}
 	var err error
 	if l.log != nil {
 		renamed, err = l.log.Leave(name)

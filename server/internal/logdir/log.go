@@ -42,6 +42,8 @@ type Log struct {
 	journaled uint32
 	damage    atomic.Int32
 	removed   atomic.Bool
+	// ended is true once a round has handled the removal.
+	ended atomic.Bool
 	// dirty is true while the log is on the list for the next round.
 	dirty atomic.Bool
 	// floorQueued is true while the log waits for a floor entry (floor_journaled.go).

@@ -218,6 +218,7 @@ func (s *syncer) run() {
 		if err != nil {
 			s.dir.Fail(err)
 		}
+		s.afterEnds(gone)
 	}
 	s.dir.floor.forgetReleased()
 	s.settleAll(settling)
@@ -235,6 +236,20 @@ func (s *syncer) run() {
 	s.active--
 	s.ended.Broadcast()
 	s.mu.Unlock()
+}
+
+// afterEnds lets the removed logs leave, and schedules another round if the disk had no space for their ends.
+func (s *syncer) afterEnds(gone []goneReplica) {
+	for _, g := range gone {
+		if g.log != nil {
+			g.log.ended.Store(true)
+		}
+	}
+	if s.dir.floor.ends.Load() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.arm()
+	}
 }
 
 // round makes the dirty logs durable, and everything else that their acknowledgements depend on.
@@ -499,7 +514,7 @@ func (s *syncer) overdue() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.armed = false
-	if s.dir.floor.unsynced() || s.dirDue.Load() || s.restDue {
+	if s.dir.floor.unsynced() || s.dir.floor.ends.Load() || s.dirDue.Load() || s.restDue {
 		s.floorDue, s.restDue = true, false
 		s.start()
 	}
