@@ -291,7 +291,7 @@ func (l *Log) write(h *hot, c *Config, batches []byte, last, maxTimestamp int64,
 	return nil
 }
 
-// broken is fail for an append that left the files in a state that only recovery can repair. It fails the log even if the disk was
+// broken is fail for a change that left the files in a state that only recovery can repair. It fails the log even if the disk was
 // only full, since free space would not repair the files.
 func (l *Log) broken(doing string, err error) error {
 	if err = fmt.Errorf("%s: %s: %w", l.tp, doing, err); IsFull(err) {

@@ -91,7 +91,7 @@ func (p *pass) clean(group []*segment.Segment, end int64) error {
 		return out.finish(group, end)
 	}()
 	if err != nil && out.seg != nil {
-		out.seg.Remove() // what stays is removed by the next start
+		p.log.discard(out.seg)
 	}
 	if err != nil || !written {
 		return err
@@ -203,7 +203,7 @@ func (o *cleanOutput) finish(group []*segment.Segment, end int64) error {
 // its files are removed.
 func (l *Log) replace(p *pass, old []*segment.Segment, with *segment.Segment, end int64) error {
 	giveUp := func(err error) error {
-		with.Remove()
+		l.discard(with)
 		l.fs().SyncDir(l.Dir()) // a crash that brings it back does no harm: it has what the log has
 		return err
 	}
@@ -235,14 +235,22 @@ func (l *Log) replace(p *pass, old []*segment.Segment, with *segment.Segment, en
 		return err
 	}
 	// None of the old segments may come back beside what covers it. Nor may the new one keep the name that the next pass gives
-	// to its own.
+	// to its own, so after an error only a start can go on.
 	if err := l.handles.Patiently(l.syncNames); err != nil {
-		return err
+		return l.broken("name a compacted segment", err)
 	}
 	if err := l.inPlace(with); err != nil {
 		return err
 	}
 	return l.syncNames()
+}
+
+// discard removes the output of a pass that was given up. If it stays, the log takes no more changes: a start would put a .swap in the
+// place of newer records, and take a .cleaned as the sign that a later .swap is incomplete.
+func (l *Log) discard(output *segment.Segment) {
+	if err := output.Remove(); err != nil {
+		l.broken("remove the output of compaction", err)
+	}
 }
 
 // takeOver has readers see the new segment, and renames the old ones. taken is false when nothing has changed.
@@ -280,11 +288,8 @@ func (l *Log) takeOver(p *pass, old []*segment.Segment, with *segment.Segment, e
 	h.unindexed = slices.DeleteFunc(h.unindexed, func(s *segment.Segment) bool { return slices.Contains(old, s) })
 	l.segments.Store(int32(len(h.segs)))
 	at := p.Now.UnixMilli() + l.Config().FileDeleteDelay.Milliseconds()
-	for _, seg := range old {
-		if err := seg.Retire(); err != nil {
-			return before, after, true, l.fail("retire a compacted segment", err)
-		}
-		h.doomed = append(h.doomed, doomed{seg, seq, at})
+	if err := l.doom(h, old, seq, at); err != nil {
+		return before, after, true, err
 	}
 	// A snapshot from within the range does not match the remaining batches: a transaction that was open there may have lost its
 	// marker.
@@ -302,7 +307,7 @@ func (l *Log) inPlace(seg *segment.Segment) error {
 		return nil
 	}
 	if err := seg.Restate(segment.SwapSuffix, ""); err != nil {
-		return l.fail("name a compacted segment", err)
+		return l.broken("name a compacted segment", err)
 	}
 	l.view.Lock()
 	defer l.view.Unlock()

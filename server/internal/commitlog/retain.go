@@ -174,13 +174,25 @@ func (l *Log) retire(h *hot, n int, at int64) (freed int64, err error) {
 	l.view.Unlock()
 	h.unindexed = slices.DeleteFunc(h.unindexed, func(s *segment.Segment) bool { return slices.Contains(old, s) })
 	l.segments.Store(int32(len(h.segs)))
-	for _, seg := range old {
-		if err := seg.Retire(); err != nil {
-			return freed, l.fail("retire a segment", err)
+	return freed, l.doom(h, old, seq, at)
+}
+
+// doom renames the files of segments that have left the log, and lists them for unlinkDue. If the disk has no space for a name, it unlinks
+// them now: a later truncation or compaction would miss them, and a start would take them for a part of the log. mu is held.
+func (l *Log) doom(h *hot, segs []*segment.Segment, seq uint32, at int64) error {
+	for _, seg := range segs {
+		err := seg.Retire()
+		switch {
+		case err == nil:
+			h.doomed = append(h.doomed, doomed{seg, seq, at})
+		case IsFull(err):
+			err = seg.Remove()
 		}
-		h.doomed = append(h.doomed, doomed{seg, seq, at})
+		if err != nil {
+			return l.broken("retire a segment", err)
+		}
 	}
-	return freed, nil
+	return nil
 }
 
 // secureSnapshots makes the snapshots up to the segment that is going to be the first durable: the batches below, which

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// CreateCleaned makes a segment to be filled by compaction. Its files end in .cleaned.
+// CreateCleaned makes a segment to be filled by compaction. Its files end in .cleaned. The caller removes it after an error too.
 func CreateCleaned(handles *Handles, dir string, base int64) (*Segment, error) {
 	s := New(handles, dir, base)
 	for _, h := range s.handles() {
@@ -13,16 +13,16 @@ func CreateCleaned(handles *Handles, dir string, base int64) (*Segment, error) {
 	}
 	f, err := s.Log.AcquireOrCreate()
 	if err != nil {
-		return nil, err
+		return s, err
 	}
 	defer s.Log.Release()
 	if err := f.Truncate(0); err != nil { // of a file that an earlier attempt left
-		return nil, err
+		return s, err
 	}
 	s.timeKnown = true
 	for _, reset := range []func() error{s.Offsets.reset, s.Times.reset, s.Txns.Reset} {
 		if err := reset(); err != nil {
-			return nil, err
+			return s, err
 		}
 	}
 	return s, nil
