@@ -68,7 +68,8 @@ func TestReturnOnAFullDisk(t *testing.T) {
 		n.remove("t")
 		synctest.Wait()
 		n.host("t", idT, 1)
-		time.Sleep(2 * FullProbe) // then appends are taken again
+		synctest.Wait()
+		n.d.SpaceFreed() // appends are taken again, until the next write of the end fails
 		answer := n.appendAsync("t", 0, "new")
 		time.Sleep(3 * FullProbe)
 		select {

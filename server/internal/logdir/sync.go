@@ -140,7 +140,7 @@ func (d *Dir) flushOld() {
 }
 
 // again queues a log once more after a pause, when there may be space or a descriptor. All such logs share one timer, however many rounds
-// fail meanwhile.
+// fail meanwhile. nil asks for a round without a log.
 func (s *syncer) again(l *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,9 +153,14 @@ func (s *syncer) again(l *Log) {
 		s.refused = nil
 		s.mu.Unlock()
 		for _, l := range refused {
-			l.QueueSync()
+			if l != nil {
+				l.QueueSync()
+			}
 		}
-		s.dir.StartSync()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.floorDue = true
+		s.start()
 	})
 }
 
@@ -245,10 +250,8 @@ func (s *syncer) afterEnds(gone []goneReplica) {
 			g.log.ended.Store(true)
 		}
 	}
-	if s.dir.floor.ends.Load() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.arm()
+	if s.dir.floor.ends.Load() && !s.dir.Offline() {
+		s.again(nil)
 	}
 }
 
@@ -514,7 +517,7 @@ func (s *syncer) overdue() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.armed = false
-	if s.dir.floor.unsynced() || s.dir.floor.ends.Load() || s.dirDue.Load() || s.restDue {
+	if s.dir.floor.unsynced() || s.dirDue.Load() || s.restDue {
 		s.floorDue, s.restDue = true, false
 		s.start()
 	}
