@@ -198,11 +198,16 @@ func (c *Copy) Finish() (*Log, error) {
 func (c *Copy) Discard() {
 	d := c.dir
 	defer d.copies.setGrowing(c.name, false)
-	d.starts.forget(c.from.name)
+	d.forgetName(c.from.name) // Finish may have saved its offsets
 	if d.Offline() {
 		return
 	}
-	if renamed, err := c.Records().Delete(time.Now()); err == nil && renamed != "" {
+	log := c.Records()
+	renamed, err := log.Delete(time.Now())
+	switch {
+	case err != nil && log.Dir() != d.File(c.name): // it has the partition's name, so a new log would get its segments
+		d.Fail(fmt.Errorf("delete the copy of %s: %w", c.from.name, err))
+	case renamed != "":
 		d.sync.dirChanged()
 		d.host.Discard(renamed, 0)
 	}
