@@ -284,11 +284,8 @@ func (d *Dir) Checkpoint() {
 		d.notSaved(&d.points, err)
 		return
 	}
-	if d.floor.grown() {
-		if err := d.WithReserve(d.CompactFloor); err != nil {
-			d.notSaved(&d.points, err)
-			return
-		}
+	if d.floor.grown() && !d.shrinkFloor() {
+		return
 	}
 	for _, l := range d.Logs() {
 		if l.unflushed() && !l.Lost() {
@@ -300,6 +297,15 @@ func (d *Dir) Checkpoint() {
 	if again {
 		d.pointMoved()
 	}
+}
+
+// shrinkFloor is CompactFloor with the handling of its errors. It reports whether it has succeeded.
+func (d *Dir) shrinkFloor() bool {
+	err := d.WithReserve(d.CompactFloor)
+	if err != nil {
+		d.notSaved(&d.points, err)
+	}
+	return err == nil
 }
 
 const (

@@ -54,7 +54,7 @@
 // A failed sync is final, because the kernel may have dropped any dirty page. The directory stays offline until the node restarts.
 //
 // Before the files of a log are truncated or replaced, Settle invalidates what the journal and the floor say about them (settle.go).
-// Remove does the same for a deleted replica, so that it can come back under the same id.
+// Remove does the same for a deleted replica, before its directory is renamed, so that it can come back under the same id.
 //
 // # One fault
 //
@@ -68,11 +68,27 @@
 //   - Foreign batches. A batch does not name its log. Intact batches of another partition, or from before a truncation, pass if they
 //     reach the floor and neither the journal nor the epochs contradict them. If they make the log longer they may raise its floor, and a
 //     check misses what a start from the manifest refuses.
+//   - Lost cuts. Only the floor says which entries of the journal a truncation or a removal has cancelled. If it is harmed after a crash,
+//     the replay may put those records back at the end of their log.
 //   - Older starts. If log-start-offset-checkpoint is lost or emptied, deleted records may come back. A stale one does no harm if it is
 //     one of the last 255 versions and has kept its time of modification. Otherwise it looks like the work of another program, and
 //     applies by name: it may bring records back, or give a log the start of an earlier log.
 //   - Wrong epochs. A start may refuse a log for a wrong epoch file, which a check does not count as damage.
 //   - Unread files. A start from the manifest reads few files, so only a later recovery may refuse a harmed one.
+//
+// # One failed call
+//
+// Any file call may fail with ENOSPC, EMFILE or EIO, once or for a while, and a crash may follow at any later moment. The error may refuse
+// a request, or take a log or the directory offline until the node restarts. A start on a healthy disk then gives all acknowledged records,
+// none whose deletion was acknowledged, and no report of damage. A second start says the same. Two rules keep this true:
+//
+//   - A failed write may have reached the disk. So the code either goes on as if it had (floor.put), or stops the log.
+//   - What must be durable before the next change is retried first, and that change is refused until then (SaveRestart, floor.ending).
+//
+// TestFailedCall requires this of each call in its scenes, with one exception:
+//
+//   - An unrecorded removal. A log is removed even if the floor finds no space for its end, since that may be the way to free some. If the
+//     node stops before the end is written and the replica is back under the same id, the log may count as damaged.
 //
 // # Files
 //

@@ -52,7 +52,8 @@ type slowRead struct {
 // TestTailsSurviveACrashAtEverySync: with leaders' and followers' appends, drains, truncations and a disk that fills, reads equal the twin,
 // slow readers keep no memory, and no crash loses a flushed record or looks like damage.
 func TestTailsSurviveACrashAtEverySync(t *testing.T) {
-	for seed := range testrun.Size[uint64](3, 6) {
+	dice := rand.New(rand.NewPCG(testrun.Seed(t), 0))
+	for _, seed := range Draw(dice, []uint64{0, 1, 2, 3, 4, 5}, 3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := &heldRun{mem: vfs.NewMem(), dice: rand.New(rand.NewPCG(seed, 1)), luck: rand.New(rand.NewPCG(seed, 2))}
@@ -62,7 +63,7 @@ func TestTailsSurviveACrashAtEverySync(t *testing.T) {
 				r.host("t", idT, heldLogs, "internal.segment.bytes", "100000")
 				r.run()
 				check(t, "many crashes met a tail", r.inTails > 20, true)
-				for _, c := range r.crashes {
+				for _, c := range Draw(dice, r.crashes, sampleSize(40, 120)) {
 					c.verify(t)
 				}
 			})

@@ -77,6 +77,13 @@ func newNode(t testing.TB, fsys vfs.FS, change func(*Options)) *node {
 
 // loadNode is newNode for a start that may be refused.
 func loadNode(t testing.TB, fsys vfs.FS, change func(*Options)) (*node, error) {
+	n := unloadedNode(t, fsys, change)
+	return n, errors.Join(fsys.MkdirAll("d1", 0o755), fsys.SyncDir("."), n.load())
+}
+
+func (n *node) load() error { return Set{n.d}.Load(context.Background(), nil) }
+
+func unloadedNode(t testing.TB, fsys vfs.FS, change func(*Options)) *node {
 	n := &node{t: t, logs: &lockedBuffer{}, topics: map[string][]*testReplica{}}
 	o := Options{
 		Path: "d1", Handles: segment.NewHandles(fsys, 1024), Host: n, Log: slog.New(slog.NewTextHandler(n.logs, nil)), Budget: budget.New(16 << 20),
@@ -87,7 +94,7 @@ func loadNode(t testing.TB, fsys vfs.FS, change func(*Options)) (*node, error) {
 	}
 	n.d = New(o)
 	n.d.Simulate(Simulation{AlwaysUnderLoad: true})
-	return n, errors.Join(fsys.MkdirAll("d1", 0o755), fsys.SyncDir("."), Set{n.d}.Load(context.Background(), nil))
+	return n
 }
 
 // skippedASegment reports whether the start left records of the journal out. No crash alone may cause that.
@@ -204,15 +211,21 @@ func (n *node) remove(topic string) {
 // log returns a log of the topic t.
 func (n *node) log(partition int) *Log { return n.topics["t"][partition].Log }
 
-func batchOf(value string) []byte {
+func batchOf(value string) []byte { return keyedBatch(nil, value) }
+
+func keyedBatch(key []byte, value string) []byte {
 	b := record.NewBuilder(record.NewBuilderOptions())
-	b.Append(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte(value)})
+	b.Append(record.Record{Timestamp: time.Now().UnixMilli(), Key: key, Value: []byte(value)})
 	return b.Build(nil)
 }
 
-// write appends a record without starting a round. The acknowledgement comes on the channel.
+// write appends a record without starting a round. The acknowledgement comes on the channel. In a compacted log the first byte is the key.
 func (r *testReplica) write(value string) <-chan error {
-	done, batch := make(chan error, 1), batchOf(value)
+	var key []byte
+	if r.config.Compact {
+		key = []byte(value[:1])
+	}
+	done, batch := make(chan error, 1), keyedBatch(key, value)
 	if !r.Online() {
 		done <- r.OfflineError()
 		return done
@@ -246,11 +259,18 @@ func (n *node) append(topic string, partition int32, value string) error {
 // read returns the flushed records of a log of the topic t.
 func (n *node) read(partition int32) ([]string, error) { return readValues(n.log(int(partition))) }
 
+// readValues returns a value for each offset from the start of the log, and "" where compaction has removed the record.
 func readValues(l *Log) (values []string, err error) {
 	if !l.Online() {
 		return nil, l.OfflineError()
 	}
-	for offset := l.log.StartOffset(); offset < l.log.Flushed(); {
+	start := l.log.StartOffset()
+	skipTo := func(offset int64) {
+		for start+int64(len(values)) < offset {
+			values = append(values, "")
+		}
+	}
+	for offset := start; offset < l.log.Flushed(); {
 		s, err := l.log.Read(offset, 1, l.log.Flushed(), true)
 		if err != nil || s.Range == nil {
 			return values, cmp.Or(err, fmt.Errorf("no record at offset %d", offset))
@@ -272,9 +292,11 @@ func readValues(l *Log) (values []string, err error) {
 			if err != nil {
 				return values, err
 			}
+			skipTo(r.Offset)
 			values = append(values, string(r.Value))
 		}
 		offset = s.NextOffset
+		skipTo(offset)
 	}
 	return values, nil
 }

@@ -1,14 +1,14 @@
 package logdir
 
 import (
-	"fmt"
 	"maps"
+	"math/rand/v2"
 	"os"
 	"path"
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
+	"time"
 
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
@@ -21,18 +21,6 @@ type Tools struct {
 	Export, Import func(disk vfs.FS, to string) error
 	Check          func(vfs.FS) error // an error is a report of damage
 }
-
-// outcome is what a reader gets of a log.
-type outcome string
-
-const (
-	whole        outcome = "all records"
-	refused      outcome = "a refusal"
-	lacksRecent  outcome = "all but the last 50 ms"
-	lacksRecords outcome = "fewer records"
-	otherRecords outcome = "other records"
-	undeleted    outcome = "deleted records too"
-)
 
 const (
 	secondStart = "a second start"
@@ -64,7 +52,10 @@ var exceptions = map[string]func(violation) bool{
 	},
 	"Foreign batches": func(v violation) bool {
 		tooLong := v.got == refused && v.longer && (v.consumer == afterUndo || v.consumer == afterCheck)
-		return (v.in("?-?") || v.in("*/*.log")) && (v.kind == swapped || v.kind == stale) && (tooLong || v.got == otherRecords)
+		return (v.in("?-?") || v.in("*/*.log")) && (v.kind == swapped || v.kind == stale) && (tooLong || v.got == otherRecords || v.got == uncut)
+	},
+	"Lost cuts": func(v violation) bool {
+		return v.in(floorFile) && v.stop != byClose && v.got == uncut
 	},
 	"Older starts": func(v violation) bool {
 		recognized := v.kind == flipped || v.kind == reverted
@@ -81,22 +72,49 @@ var exceptions = map[string]func(violation) bool{
 func TestExceptionsAreDocumented(t *testing.T) {
 	doc, err := os.ReadFile("doc.go")
 	check(t, "read", err, nil)
-	for name := range exceptions {
+	for _, name := range append(slices.Collect(maps.Keys(exceptions)), "An unrecorded removal") {
 		check(t, name, strings.Contains(string(doc), "- "+name+". "), true)
 	}
 }
 
-// RunOneFault is TestOneFault for one seed.
-func RunOneFault(t *testing.T, seed uint64, tools Tools) {
+// live makes the moves of a seed, and stops the node.
+func live(t *testing.T, seed uint64) *life {
+	l := newLife(t, seed, LifeTopic{Name: "t", ID: idT, Partitions: 2}, LifeTopic{Name: "u", ID: idU, Partitions: 1})
+	l.stop = []stopKind{byKill, byPowerCut, byClose}[seed%3]
+	l.begin()
+	u := kafka.TopicPartition{Topic: "u"}
+	for range 20 {
+		l.append(u, 0)
+	}
+	l.deleteBelow(u, 19)
+	l.former = killed(l.disk)
+	l.pause(time.Millisecond)
+	l.replaceTopic(u)
+	for range 60 {
+		l.move()
+		l.earlier = append(l.earlier, killed(l.disk))
+	}
+	if seed%4 != 3 {
+		l.pause(floorSyncDelay)
+	}
+	l.end(l.stop)
+	maps.DeleteFunc(l.logs, func(_ kafka.TopicPartition, a *acknowledged) bool { return len(a.values) == 0 }) // nothing was promised
+	return l
+}
+
+// RunOneFault is TestOneFault for one seed. sample draws the harms.
+func RunOneFault(t *testing.T, seed uint64, tools Tools, sample *rand.Rand) {
 	l := live(t, seed)
 	if err := tools.Format(l.disk, l.topics); err != nil {
 		t.Fatal(err)
 	}
-	for _, h := range l.harms() {
-		l.try(h, tools)
-	}
+	harms := l.harms()
 	for _, kind := range []harmKind{reverted, unsaved} {
-		l.try(harm{kind: kind, path: "d1/" + startOffsetFile}, tools)
+		harms = append(harms, harm{kind: kind, path: "d1/" + startOffsetFile})
+	}
+	l.try(harms[0], tools) // no harm
+	for _, h := range Draw(sample, harms[1:], sampleSize(20, 60)) {
+		l.try(h, tools)
 	}
 }
 
@@ -126,7 +144,7 @@ func (l *life) try(h harm, tools Tools) {
 	if !reports(tools.Check(killed(harmed))) {
 		l.require(h, afterCheck, first, nil)
 	}
-	disk = []*vfs.Mem{disk, first.killed}[l.dice.IntN(2)]
+	disk = []*vfs.Mem{disk, first.killed}[(len(h.path)+len(h.kind))%2] // no dice, so that a sample repeats a row of the whole table
 	second := l.serve(disk)
 	l.require(h, secondStart, second, func(tp kafka.TopicPartition) bool { return second.logs[tp] == first.logs[tp] })
 	if slices.Contains(slices.Collect(maps.Values(second.logs)), refused) {
@@ -147,52 +165,6 @@ func (l *life) try(h harm, tools Tools) {
 		}
 		l.require(h, name, l.serve(disk), nil)
 	}
-}
-
-// served is the result of a start.
-type served struct {
-	logs   map[kafka.TopicPartition]outcome
-	said   string
-	killed *vfs.Mem // the disk before the node stopped
-}
-
-// serve starts a node, reads every log, and stops.
-func (l *life) serve(disk *vfs.Mem) served {
-	n, err := l.start(disk)
-	s := served{logs: map[kafka.TopicPartition]outcome{}}
-	for tp, want := range l.logs {
-		s.logs[tp] = refused
-		if err != nil {
-			continue
-		}
-		log := n.topics[tp.Topic][tp.Partition].Log
-		if values, err := readValues(log); err == nil {
-			s.logs[tp] = want.compare(int(log.log.StartOffset()), values)
-		} else {
-			s.said += fmt.Sprintln(err)
-			log.ReportDamage(err)
-		}
-	}
-	synctest.Wait()
-	s.killed = killed(disk)
-	n.d.Stop()
-	s.said += fmt.Sprintln(n.d.Close(), n.logs)
-	return s
-}
-
-func (a *acknowledged) compare(start int, values []string) outcome {
-	end := start + len(values)
-	switch {
-	case start > a.start, end < a.floored:
-		return lacksRecords
-	case end > len(a.values), !slices.Equal(values, a.values[start:end]):
-		return otherRecords
-	case end < len(a.values):
-		return lacksRecent
-	case start < a.start:
-		return undeleted
-	}
-	return whole
 }
 
 // require fails for each log that is neither whole nor allowed to differ.

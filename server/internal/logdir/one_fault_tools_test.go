@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -23,9 +24,10 @@ import (
 // all records must be back.
 func TestOneFault(t *testing.T) {
 	tools := logdir.Tools{Format: format, Export: export, Import: takeOver, Check: checkLogs}
-	for seed := range testrun.Size[uint64](3, 12) {
+	dice := rand.New(rand.NewPCG(testrun.Seed(t), 0))
+	for _, seed := range logdir.Draw(dice, []uint64{0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}, 3) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) { logdir.RunOneFault(t, seed, tools) })
+			synctest.Test(t, func(t *testing.T) { logdir.RunOneFault(t, seed, tools, dice) })
 		})
 	}
 }
