@@ -183,6 +183,7 @@ type trial struct {
 	dice *rand.Rand // for the crashes, which must not change the life
 
 	mu       sync.Mutex
+	fail     *vfs.Fail // that of the running process
 	playing  bool
 	calls    []call
 	counts   map[call]int
@@ -300,6 +301,7 @@ func (x *trial) watch() {
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.fail = x.life.fail
 	x.life.watched.Add(&vfs.Rule{Ops: vfs.OpAny &^ vfs.OpClose, Hook: x.see})
 	if x.lasting {
 		x.failAll()
@@ -332,7 +334,7 @@ func (x *trial) see(op vfs.Op, name string) {
 	}
 	x.failed, x.crashDue = true, true
 	if x.lasts == once {
-		x.life.fail.Add(&vfs.Rule{Ops: op, Path: name, Times: 1, Err: callErrors[x.err].errno, Short: x.err == "ENOSPC"})
+		x.fail.Add(&vfs.Rule{Ops: op, Path: name, Times: 1, Err: callErrors[x.err].errno, Short: x.err == "ENOSPC"})
 		return
 	}
 	x.lasting = true
@@ -343,7 +345,7 @@ func (x *trial) see(op vfs.Op, name string) {
 // failAll begins a lasting error. The caller holds mu.
 func (x *trial) failAll() {
 	e := callErrors[x.err]
-	x.life.fail.Add(&vfs.Rule{Ops: e.all | x.op, Err: e.errno, Short: true})
+	x.fail.Add(&vfs.Rule{Ops: e.all | x.op, Err: e.errno, Short: true})
 }
 
 func (x *trial) heal() {
@@ -351,7 +353,7 @@ func (x *trial) heal() {
 	defer x.mu.Unlock()
 	if x.lasting {
 		x.lasting = false
-		x.life.fail.Clear()
+		x.fail.Clear()
 	}
 }
 
