@@ -140,7 +140,7 @@ func (d *Dir) flushOld() {
 }
 
 // again queues a log once more after a pause, when there may be space or a descriptor. All such logs share one timer, however many rounds
-// fail meanwhile.
+// fail meanwhile. nil asks for a round without a log.
 func (s *syncer) again(l *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -153,9 +153,14 @@ func (s *syncer) again(l *Log) {
 		s.refused = nil
 		s.mu.Unlock()
 		for _, l := range refused {
-			l.QueueSync()
+			if l != nil {
+				l.QueueSync()
+			}
 		}
-		s.dir.StartSync()
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.floorDue = true
+		s.start()
 	})
 }
 
@@ -218,6 +223,7 @@ func (s *syncer) run() {
 		if err != nil {
 			s.dir.Fail(err)
 		}
+		s.afterEnds(gone)
 	}
 	s.dir.floor.forgetReleased()
 	s.settleAll(settling)
@@ -235,6 +241,18 @@ func (s *syncer) run() {
 	s.active--
 	s.ended.Broadcast()
 	s.mu.Unlock()
+}
+
+// afterEnds lets the removed logs leave, and schedules another round if the disk had no space for their ends.
+func (s *syncer) afterEnds(gone []goneReplica) {
+	for _, g := range gone {
+		if g.log != nil {
+			g.log.ended.Store(true)
+		}
+	}
+	if s.dir.floor.ends.Load() && !s.dir.Offline() {
+		s.again(nil)
+	}
 }
 
 // round makes the dirty logs durable, and everything else that their acknowledgements depend on.
