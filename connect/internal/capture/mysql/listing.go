@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // listEvery is the time between two listings, in units of status.update.interval.ms.
@@ -46,6 +47,26 @@ func (s *session) advanceListing() error {
 // judge returns the error of a listing if it ends the session. Once the address leads to another server, no further listing would succeed.
 func (l *lister) judge(err error) error {
 	return capture.Judge(&l.trouble, "The search for new tables", err, func(err error) bool { return !errors.Is(err, errOtherServer) })
+}
+
+// listExpecting repeats a listing for a while if it lacks an expected table, which may also be dropped or hidden. MariaDB lists files, so
+// it misses a table in the middle of a swap by RENAME TABLE, and a signal would not copy that table.
+func listExpecting(ctx context.Context, expected tableSet, list func() ([]listed, error)) ([]listed, error) {
+	const swapLimit, pause = 2 * time.Second, 200 * time.Millisecond
+	for began := time.Now(); ; {
+		last := time.Since(began) >= swapLimit
+		all, err := list()
+		found := make([]relation, len(all))
+		for i, t := range all {
+			found[i] = t.relation
+		}
+		if err != nil || last || (tableSet{}).with(found...).hasAll(expected) {
+			return all, err
+		}
+		if err := retry.Sleep(ctx, pause); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // listOnce needs a new link, because a connection keeps the roles and the global rights of its login.

@@ -35,7 +35,13 @@ func (s *session) definition(r relation, known *definition) (*definition, error)
 }
 
 func (s *session) captured() ([]relation, error) {
-	all, err := ask(s.ctx, s.link, queryTimeout.Get(s.Config), listTables)
+	var expected tableSet
+	if s.link.server.mariaDB {
+		expected = s.stream.accounted
+	}
+	all, err := listExpecting(s.ctx, expected, func() ([]listed, error) {
+		return ask(s.ctx, s.link, queryTimeout.Get(s.Config), listTables)
+	})
 	s.estimates = map[relation]int64{}
 	for _, t := range all {
 		s.estimates[t.relation] = t.rows

@@ -51,6 +51,13 @@ func (s tableSet) has(r relation) bool {
 	return found
 }
 
+func (s tableSet) hasAll(other tableSet) bool {
+	return !slices.ContainsFunc(other.hashes, func(h tableHash) bool {
+		_, found := slices.BinarySearch(s.hashes, h)
+		return !found
+	})
+}
+
 func (s tableSet) with(tables ...relation) tableSet {
 	hashes := slices.Clone(s.hashes)
 	for _, r := range tables {
