@@ -294,7 +294,9 @@ func (l *Log) takeOver(p *pass, old []*segment.Segment, with *segment.Segment, e
 	// A snapshot from within the range does not match the remaining batches: a transaction that was open there may have lost its
 	// marker.
 	if slices.ContainsFunc(h.snapshots, func(o int64) bool { return o >= end && !slices.Contains(h.unsynced, o) }) {
-		l.dropSnapshots(h, func(o int64) bool { return o < end })
+		if err := l.dropSnapshots(h, func(o int64) bool { return o < end }); err != nil {
+			return before, after, true, l.broken("remove a producer snapshot", err)
+		}
 	}
 	return before, after, true, nil
 }

@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"os"
+	"slices"
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
@@ -177,22 +178,22 @@ func (h *hot) abandonSnapshot() {
 	}
 }
 
-// dropSnapshots removes the .snapshot files that which says yes to.
-func (l *Log) dropSnapshots(h *hot, which func(offset int64) bool) {
+// dropSnapshots removes the .snapshot files that which says yes to. One that cannot be removed stays listed, so that a truncation finds it.
+// A caller may ignore the error only if these snapshots match the log's records.
+func (l *Log) dropSnapshots(h *hot, which func(offset int64) bool) (failed error) {
 	if h.pending != nil && which(h.pending.offset) {
 		h.abandonSnapshot()
 	}
-	drop := func(offsets []int64, remove bool) []int64 {
-		kept := offsets[:0]
-		for _, o := range offsets {
-			if !which(o) {
-				kept = append(kept, o)
-			} else if remove {
-				l.fs().Remove(l.snapshotPath(o)) // one that stays does no harm
-			}
+	h.snapshots = slices.DeleteFunc(h.snapshots, func(o int64) bool {
+		if !which(o) {
+			return false
 		}
-		return kept
-	}
-	h.snapshots = drop(h.snapshots, true)
-	h.unsynced = drop(h.unsynced, false)
+		if err := l.fs().Remove(l.snapshotPath(o)); err != nil && !isMissing(err) {
+			failed = err
+			return false
+		}
+		return true
+	})
+	h.unsynced = slices.DeleteFunc(h.unsynced, func(o int64) bool { return which(o) && !slices.Contains(h.snapshots, o) })
+	return failed
 }

@@ -160,7 +160,9 @@ func (l *Log) loadProducers(h *hot, snapshots []int64, s scope, now time.Time) e
 		believed = min(end, max(s.trusted, h.segs[0].Base))
 	}
 	h.snapshots = snapshots
-	l.dropSnapshots(h, func(o int64) bool { return o > believed })
+	if err := l.dropSnapshots(h, func(o int64) bool { return o > believed }); err != nil {
+		return l.fail("remove a producer snapshot", err)
+	}
 	if !s.clean { // that of the recovery point may be younger than that
 		h.unsynced = slices.DeleteFunc(slices.Clone(h.snapshots), func(o int64) bool { return o < s.trusted })
 	}
@@ -209,7 +211,9 @@ func (l *Log) restoreProducers(h *hot, now time.Time) (from int64, err error) {
 		l.logger.Warn("a producer snapshot is not usable and is removed; an older one and the batches behind it say the same", "partition", l.tp, "err", err)
 		h.producers.close()
 		h.producers = l.newProducers()
-		l.dropSnapshots(h, func(o int64) bool { return o == newest })
+		if err := l.dropSnapshots(h, func(o int64) bool { return o == newest }); err != nil {
+			return 0, l.fail("remove a producer snapshot", err)
+		}
 	}
 	return h.segs[0].Base, nil
 }

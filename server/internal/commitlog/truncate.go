@@ -177,7 +177,9 @@ func (l *Log) rewindProducers(h *hot, end int64) error {
 	if h.between > end {
 		h.between = -1
 	}
-	l.dropSnapshots(h, behind)
+	if err := l.dropSnapshots(h, behind); err != nil {
+		return l.fail("remove a producer snapshot", err)
+	}
 	if err := l.completeSnapshot(h); err != nil {
 		return l.fail("write a producer snapshot", err)
 	}
@@ -226,7 +228,6 @@ func (l *Log) restartAt(h *hot, offset int64) error {
 	seg := segment.New(l.handles, l.Dir(), offset)
 	seg.Open(0, time.Time{}, time.Time{})
 	seg.Jitter = l.jitter(offset, &c)
-	l.dropSnapshots(h, func(int64) bool { return true })
 	h.producers.close()
 	h.producers = l.newProducers()
 	l.undecided.Store(-1)
@@ -250,11 +251,15 @@ func (l *Log) restartAt(h *hot, offset int64) error {
 
 // replaceAll puts an empty file in the place of all segments. The first segment goes last, and the new one is durable before it
 // has a successor: a power cut that kept only later segments would leave a log that begins there, as if retention had taken the
-// rest. Neither sync can be given up halfway, so they wait for a descriptor. mu is held.
+// rest. The producer snapshots go before it too, or a transaction in one of them would stay open in the new log for ever. Neither sync
+// can be given up halfway, so they wait for a descriptor. mu is held.
 func (l *Log) replaceAll(h *hot, made string, offset int64) error {
 	syncDir := func() error { return l.fs().SyncDir(l.Dir()) }
 	for j, seg := range slices.Backward(h.segs) {
-		if j == 0 && len(h.segs) > 1 {
+		if j == 0 && (len(h.segs) > 1 || len(h.snapshots) > 0) {
+			if err := l.dropSnapshots(h, func(int64) bool { return true }); err != nil {
+				return err
+			}
 			if err := l.handles.Patiently(syncDir); err != nil {
 				return err
 			}
