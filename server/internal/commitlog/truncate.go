@@ -41,26 +41,9 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 	}
 	i := find(h.segs, offset)
 	seg := h.segs[i]
-	end := offset
-	b, ok, err := seg.Find(offset, seg.Size())
+	end, b, ok, err := l.findCut(h, seg, offset)
 	if err != nil {
-		healed, passing := l.healLocked(h, err)
-		if passing != nil {
-			return ioError(passing)
-		}
-		if healed {
-			b, ok, err = seg.Find(offset, seg.Size())
-		}
-	}
-	if err != nil {
-		return l.fail("truncate", err)
-	}
-	if ok {
-		first, err := firstOffset(seg, &b)
-		if err != nil {
-			return l.fail("truncate", err)
-		}
-		end = min(end, first)
+		return err
 	}
 	// The earlier segments are read first, so that no other file has to be opened after the first removal.
 	size, greatest, oldest := int64(0), record.NoTimestamp, record.NoTimestamp
@@ -133,6 +116,46 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 	l.segments.Store(int32(len(h.segs)))
 
 	return l.rewound(h)
+}
+
+// EndAfterTruncation returns where TruncateTo would let the log end. That is below the offset if a batch spans it.
+func (l *Log) EndAfterTruncation(offset int64) (end int64, err error) {
+	err = l.handles.Patiently(func() error {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		h, err := l.writable()
+		if err != nil {
+			return err
+		}
+		end = min(offset, l.end.Load())
+		if h.segs[0].Base < offset && offset < l.end.Load() {
+			end, _, _, err = l.findCut(h, h.segs[find(h.segs, offset)], offset)
+		}
+		return err
+	})
+	return end, err
+}
+
+// findCut returns the log's end after a truncation at an offset of seg, and the first batch that goes from seg, if there is one. mu is held.
+func (l *Log) findCut(h *hot, seg *segment.Segment, offset int64) (end int64, b segment.Batch, ok bool, err error) {
+	b, ok, err = seg.Find(offset, seg.Size())
+	if err != nil {
+		healed, passing := l.healLocked(h, err)
+		if passing != nil {
+			return 0, b, false, ioError(passing)
+		}
+		if healed {
+			b, ok, err = seg.Find(offset, seg.Size())
+		}
+	}
+	first := offset
+	if err == nil && ok {
+		first, err = firstOffset(seg, &b)
+	}
+	if err != nil {
+		return 0, b, false, l.fail("truncate", err)
+	}
+	return min(offset, first), b, ok, nil
 }
 
 // cutTo sets what a truncation sets in any case. mu and view are held.

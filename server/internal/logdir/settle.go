@@ -43,9 +43,9 @@ type hold struct {
 // KeepAll is the argument of Settle when files are replaced and no record is cut.
 const KeepAll = math.MaxInt64
 
-// Settle cancels what the journal and the durable floor have of the log, before its files are cut or replaced. keep is the offset that the
-// log will reach at least, whatever a crash leaves of the change: the target of a truncation, or KeepAll. It is negative for a log that
-// restarts at another offset; the caller must then call SaveRestart before release. Call release when the change is done or abandoned.
+// Settle cancels what the journal and the durable floor have of the log, before its files are cut or replaced. keep is the target of a
+// truncation, or KeepAll. It is negative for a log that restarts at another offset; the caller must then call SaveRestart before release.
+// Call release when the change is done or abandoned.
 //
 // Settle waits if another change of the log's files is in progress. After an error the files must not be touched.
 func (l *Log) Settle(keep int64) (release func(), err error) {
@@ -53,7 +53,12 @@ func (l *Log) Settle(keep int64) (release func(), err error) {
 	if !l.Online() {
 		return nil, l.OfflineError()
 	}
-	// A truncation at the start takes the whole batch in which the log begins, so the log may continue below keep and below its saved start.
+	if 0 < keep && keep < l.log.EndOffset() {
+		if keep, err = l.log.EndAfterTruncation(keep); err != nil {
+			return nil, err
+		}
+	}
+	// A truncation takes whole batches, so the log may continue below its saved start.
 	start := l.log.StartOffset()
 	emptied := start > 0 && 0 <= keep && keep <= start
 	if emptied {

@@ -369,3 +369,35 @@ func TestTruncationAtAStartInsideABatch(t *testing.T) {
 		start("new")
 	})
 }
+
+// A truncation inside a batch takes the whole batch, so the floor must not stay at its target.
+func TestTruncationInsideABatch(t *testing.T) {
+	for _, start := range []int64{0, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			mem := vfs.NewMem()
+			n := newNode(t, mem, nil)
+			defer n.close()
+			n.host("t", idT, 1)
+			check(t, "append", n.append("t", 0, "first"), nil)
+			b := record.NewBuilder(record.NewBuilderOptions())
+			for range 4 {
+				b.Append(record.Record{Value: []byte("old")})
+			}
+			l := n.log(0)
+			_, err := l.log.Append(b.Build(nil), commitlog.AppendOptions{ProduceVersion: 12}, time.Now())
+			check(t, "append", errors.Join(err, n.append("t", 0, "old"), l.log.AdvanceStart(start)), nil)
+			_, err = n.d.SaveStarts()
+			check(t, "save the start", err, nil)
+
+			release, err := l.Settle(4)
+			check(t, "truncate", errors.Join(err, l.log.TruncateTo(4)), nil)
+			release()
+			check(t, "append", n.append("t", 0, "new"), nil)
+
+			after := newNode(t, killed(mem), nil)
+			defer after.close()
+			after.host("t", idT, 1)
+			check(t, "records", after.values(0), []string{"first", "new"}[min(start, 1):])
+		})
+	}
+}
