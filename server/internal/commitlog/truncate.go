@@ -291,7 +291,7 @@ func (l *Log) replaceAll(h *hot, made string, offset int64) error {
 			return err
 		}
 	}
-	if err := l.fs().Rename(made, l.path(segment.FileName(offset, segment.LogSuffix))); err != nil {
+	if err := l.handles.NewHandle(made).Rename(l.path(segment.FileName(offset, segment.LogSuffix))); err != nil {
 		return err
 	}
 	return l.handles.Patiently(syncDir)

@@ -203,7 +203,11 @@ func (c *Copy) Discard() {
 		return
 	}
 	log := c.Records()
-	renamed, err := log.Delete(time.Now())
+	var renamed string
+	err := d.WithReserve(func() (err error) {
+		renamed, err = log.Delete(time.Now())
+		return err
+	})
 	switch {
 	case err != nil && log.Dir() != d.File(c.name): // it has the partition's name, so a new log would get its segments
 		d.Fail(fmt.Errorf("delete the copy of %s: %w", c.from.name, err))

@@ -240,6 +240,9 @@ func (x *trial) live(s scene, seed uint64) {
 	if x.lasts == forScene {
 		x.heal()
 	}
+	if x.err == "ENOSPC" && x.op == vfs.OpRename && x.lasts == once && !l.healthy() {
+		l.t.Errorf("the reserve was not used for a name\n%s", l.node.logs)
+	}
 	x.crash("after the scene")
 	if s.after != nil && l.healthy() {
 		s.after(l, tp)

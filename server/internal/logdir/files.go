@@ -232,15 +232,15 @@ func (l *Log) Rename(name string) (renamed string, ok bool) {
 	if d.Offline() {
 		return "", false
 	}
-	var err error
-	if l.log != nil {
-		renamed, err = l.log.Leave(name)
-	} else { // damaged, or never created
-		renamed = d.File(name)
-		d.forgetUnopened(l.key())
-		if err = d.fs.Rename(d.File(l.name.String()), renamed); errors.Is(err, fs.ErrNotExist) {
-			return "", false
-		}
+	leave := func() (err error) {
+		renamed, err = l.leave(name)
+		return err
+	}
+	// The new name may need another block of the directory. If another program takes the reserve too, the other logs must stay online.
+	err := d.WithReserve(leave)
+	for isFull(err) && d.Active() {
+		time.Sleep(FullProbe)
+		err = leave()
 	}
 	if err != nil {
 		d.Fail(fmt.Errorf("delete %s: %w", l.name, err))
@@ -252,4 +252,17 @@ func (l *Log) Rename(name string) (renamed string, ok bool) {
 	}
 	d.sync.dirChanged()
 	return renamed, true
+}
+
+// leave renames the directory of a log. renamed is "" if there is none.
+func (l *Log) leave(name string) (renamed string, err error) {
+	if l.log != nil {
+		return l.log.Leave(name)
+	}
+	d := l.dir
+	d.forgetUnopened(l.key()) // damaged, or never created
+	if err = d.fs.Rename(d.File(l.name.String()), d.File(name)); errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	return d.File(name), err
 }

@@ -52,6 +52,25 @@ func TestDeletionOnAFullDisk(t *testing.T) {
 	}
 }
 
+// The name of a deleted log is longer, and may need another block of the directory. If even the reserve does not help, the deletion waits.
+func TestDeletionWithoutSpaceForAName(t *testing.T) {
+	for _, failures := range []int{1, 5} {
+		synctest.Test(t, func(t *testing.T) {
+			fail := vfs.NewFail(vfs.NewMem())
+			n := newNode(t, fail, nil)
+			defer n.close()
+			n.host("t", idT, 1)
+			n.host("u", idU, 1)
+			check(t, "append", n.append("t", 0, "a"), nil)
+			fail.Add(&vfs.Rule{Ops: vfs.OpRename, Path: "u-0", Times: failures, Err: syscall.ENOSPC})
+			n.remove("u")
+			check(t, "read", n.values(0), []string{"a"})
+			_, err := fail.Stat("d1/u-0")
+			check(t, "the log is gone", err != nil, true)
+		})
+	}
+}
+
 // TestReturnOnAFullDisk: a replica that comes back under its id acknowledges nothing before the end of the one before it is durable, so
 // that a power cut leaves nothing of that one.
 func TestReturnOnAFullDisk(t *testing.T) {

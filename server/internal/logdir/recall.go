@@ -85,7 +85,7 @@ func (l *Log) adopt(log *commitlog.Log, s Shelved, config commitlog.Config, rena
 		err = d.saveStartsNow()
 	}
 	if err == nil {
-		err = rename()
+		err = d.WithReserve(rename)
 	}
 	if err != nil {
 		d.starts.forget(l.name)

@@ -320,7 +320,7 @@ func (l *Log) setAside() {
 		d.log.Warn("a stray log did not close cleanly", "partition", l.name, "err", err)
 	}
 	from, to := d.File(l.name.String()), d.File(commitlog.StrayDirName(l.name))
-	err := d.fs.Rename(from, to)
+	err := d.WithReserve(func() error { return d.fs.Rename(from, to) })
 	if err != nil && !d.isOfOneLog(err) {
 		d.Fail(fmt.Errorf("set %s aside: %w", from, err))
 		return

@@ -252,7 +252,7 @@ func (h *Handle) Sync() error {
 func (h *Handle) Rename(path string) error {
 	h.opening.Lock()
 	defer h.opening.Unlock()
-	if err := h.cache.fsys.Rename(h.Path(), path); err != nil {
+	if err := h.cache.withReserve(func() error { return h.cache.fsys.Rename(h.Path(), path) }); err != nil {
 		return err
 	}
 	h.Moved(path)

@@ -33,8 +33,8 @@ type Holding struct {
 	Limit int64
 	// AtLimit is called by a sweep if appends have met the limit since the last one. It may be nil.
 	AtLimit func()
-	// WithReserve runs a write for which there was space when its bytes were accepted, and makes space for it if it can. With nil the write runs
-	// once.
+	// WithReserve runs a rename, or a write for which there was space when its bytes were accepted, and makes space for it if it can. With
+	// nil the call runs once.
 	WithReserve func(write func() error) error
 	// Later runs f once, after a delay, unless the directory closes before.
 	Later func(delay time.Duration, f func())
@@ -79,6 +79,13 @@ func (hs *Handles) LimitHeld(bytes int64) { hs.holder.limit.Store(bytes) }
 
 // Held returns how many bytes of memory the files hold. They need at most as much space on the disk.
 func (hs *Handles) Held() int64 { return hs.holder.bytes.Load() }
+
+func (hs *Handles) withReserve(write func() error) error {
+	if reserve := hs.holder.WithReserve; reserve != nil {
+		return reserve(write)
+	}
+	return write()
+}
 
 // take pays for n bytes of pages, unless they exceed the limit or requests need the memory.
 func (o *holder) take(n int64) bool {
@@ -250,16 +257,10 @@ func (h *Handle) writeTail() error {
 	defer wholeTails.Put(whole)
 	t.read(whole[:t.n], t.at)
 	h.MarkDirty()
-	write := func() error {
+	err := hs.withReserve(func() error {
 		_, err := h.file.WriteAt(whole[:t.n], t.at)
 		return err
-	}
-	err := error(nil)
-	if reserve := hs.holder.WithReserve; reserve != nil {
-		err = reserve(write)
-	} else {
-		err = write()
-	}
+	})
 	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
 		return fmt.Errorf("%w: %w", ErrHeld, err)
 	}
