@@ -54,7 +54,8 @@
 // A failed sync is final, because the kernel may have dropped any dirty page. The directory stays offline until the node restarts.
 //
 // Before the files of a log are truncated or replaced, Settle invalidates what the journal and the floor say about them (settle.go).
-// Remove does the same for a deleted replica, before its directory is renamed, so that it can come back under the same id.
+// Remove does the same for a deleted replica, and a start for a stray one, before its directory is renamed, so that it can come back under
+// the same id.
 //
 // # One fault
 //

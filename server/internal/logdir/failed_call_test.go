@@ -85,6 +85,7 @@ var scenes = []scene{
 	{name: "clean-stop", topic: "t", before: moveStart, play: func(l *life, _ kafka.TopicPartition) { l.reboot(byClose) }},
 	{name: "kill", topic: "t", before: moveStart, play: func(l *life, _ kafka.TopicPartition) { l.reboot(byKill) }},
 	{name: "power-cut", topic: "t", before: moveStart, play: func(l *life, _ kafka.TopicPartition) { l.reboot(byPowerCut) }},
+	{name: "stray", topic: "u", before: moveStart, play: (*life).loseReplica},
 }
 
 func cutLast(l *life, tp kafka.TopicPartition) { l.truncate(tp, l.logs[tp].end-1) }

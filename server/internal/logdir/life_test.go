@@ -65,6 +65,7 @@ type life struct {
 	earlier []*vfs.Mem // the disk after each move
 	former  *vfs.Mem   // the disk while another topic had the name u, and a start
 	epoch   int32
+	away    string // the topic that the next start does not claim
 	// unrecorded is the last log that was removed although the disk had no space for its end in the floor.
 	unrecorded *Log
 
@@ -154,9 +155,18 @@ func (l *life) start(n *node) error {
 	}
 	n.started = true
 	for _, topic := range l.topics {
-		topic.hostOn(n)
+		if topic.Name != l.away {
+			topic.hostOn(n)
+		}
 	}
 	Set{n.d}.Start()
+	if tp := (kafka.TopicPartition{Topic: l.away}); l.away != "" {
+		l.away = ""
+		if log := n.d.NewLog(tp, l.topic(tp).ID); !n.d.Offline() && n.d.floor.isEnding(log.key()) {
+			l.unrecorded = log
+		}
+		l.create(tp)
+	}
 	return nil
 }
 
@@ -422,6 +432,14 @@ func (l *life) replaceTopic(tp kafka.TopicPartition) {
 func (l *life) replaceReplica(tp kafka.TopicPartition) {
 	l.removeReplica(tp)
 	l.create(tp)
+}
+
+// loseReplica kills the node, and starts it without the replica of a topic with one partition. Then the replica comes back empty.
+func (l *life) loseReplica(tp kafka.TopicPartition) {
+	l.end(byKill)
+	l.logs[tp] = l.logs[tp].anew(0)
+	l.away = tp.Topic
+	l.begin()
 }
 
 // copyBack removes a replica, and copies it here from another directory. If that fails, the replica comes back empty.

@@ -277,6 +277,9 @@ const sweepAfter = 5 * time.Second
 func (s Set) Start() {
 	for _, d := range s {
 		for _, l := range d.found {
+			l.endStray() // all first, so that they share a round
+		}
+		for _, l := range d.found {
 			l.setAside()
 		}
 		for _, key := range sortedKeys(d.missing) {
@@ -307,17 +310,35 @@ func (d *Dir) sweep() {
 	}
 }
 
-// setAside renames the directory of an unclaimed log to that of a stray. It is kept: only the operator knows whether it is needed.
+// endStray has the next round end an unclaimed log, once.
+func (l *Log) endStray() {
+	if l.log == nil {
+		l.dir.forgetUnopened(l.key())
+	}
+	if !l.id.IsZero() && !l.removed.Swap(true) {
+		l.dir.sync.end(l.key(), l)
+	}
+}
+
+// setAside renames the directory of an unclaimed log to that of a stray. It is kept: only the operator knows whether it is needed. As in
+// Rename, the end of the log is durable first.
 func (l *Log) setAside() {
 	d := l.dir
 	delete(d.found, l.name)
 	if d.Offline() {
 		return
 	}
-	if l.log == nil {
-		d.forgetUnopened(l.key())
-	} else if _, err := l.log.Close(time.Now()); err != nil {
-		d.log.Warn("a stray log did not close cleanly", "partition", l.name, "err", err)
+	l.endStray()
+	if l.Removed() && !l.ended.Load() {
+		l.awaitEnd()
+	}
+	if d.Offline() {
+		return
+	}
+	if l.log != nil {
+		if _, err := l.log.Close(time.Now()); err != nil {
+			d.log.Warn("a stray log did not close cleanly", "partition", l.name, "err", err)
+		}
 	}
 	from, to := d.File(l.name.String()), d.File(commitlog.StrayDirName(l.name))
 	err := d.WithReserve(func() error { return d.fs.Rename(from, to) })
@@ -331,7 +352,6 @@ func (l *Log) setAside() {
 	}
 	if !l.id.IsZero() {
 		l.forgetBasis(true)
-		d.sync.end(l.key(), nil)
 	}
 	d.sync.dirChanged()
 	d.log.Warn("a log that the cluster does not place on this node was set aside; delete the directory when nothing in it is needed", "partition", l.name, "topic_id", l.id, "dir", to)
