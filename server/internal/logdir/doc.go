@@ -42,7 +42,7 @@
 //   - A log has other records than the journal at the same offset, and not from a later leader epoch. That is damage too
 //     (journal_compare.go).
 //   - A bit flips in the floor. That entry is ignored with a warning, and the one before it applies. A lower floor detects less
-//     damage, but never reports damage that does not exist.
+//     damage. If the entry was that of a truncation, the floor is too high, and the log is reported as damaged.
 //   - A bit flips in the journal. That frame is ignored with a warning. Nothing is lost if the logs have its bytes; after a kill they
 //     have all but the last five seconds. Otherwise a later frame of the log, or its floor, reveals the gap as damage.
 //   - A crash interrupts retention or DeleteRecords. The new log starts are saved, in one durable write for the directory, before any
@@ -69,8 +69,6 @@
 //   - Foreign batches. A batch does not name its log. Intact batches of another partition, or from before a truncation, pass if they
 //     reach the floor and neither the journal nor the epochs contradict them. If they make the log longer they may raise its floor, and a
 //     check misses what a start from the manifest refuses.
-//   - Lost cuts. Only the floor says which entries of the journal a truncation or a removal has cancelled. If it is harmed after a crash,
-//     the replay may put those records back at the end of their log.
 //   - Older starts. If log-start-offset-checkpoint is lost or emptied, deleted records may come back. A stale one does no harm if it is
 //     one of the last 255 versions and has kept its time of modification. Otherwise it looks like the work of another program, and
 //     applies by name: it may bring records back, or give a log the start of an earlier log.

@@ -1,6 +1,7 @@
 package logdir
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
@@ -44,6 +45,9 @@ import (
 // earlier run left behind in the file is not taken for a frame of this one. A frame never shares a sector with another,
 // so that writing the next cannot harm it.
 //
+// An entry with the base offset -1 and no bytes repeats an end of the floor: it cancels what this run and earlier ones have of its
+// replica, so a harmed floor brings no truncated record back. Earlier releases skip it, as the entry of a missing segment.
+//
 // Only the goroutine that runs a round writes.
 type journal struct {
 	dir    *Dir
@@ -86,6 +90,7 @@ const (
 	journalFrameHeader = 32
 	journalEntryHeader = 50
 	journalSector      = vfs.DirectSector
+	journalEndBase     = -1
 
 	// journalHalf is the usual size of a half. With many logs it grows until a drain syncs drainBytes of the average log, since small
 	// syncs cost several times the CPU for each byte. A start after a crash lists all entries in memory, so a half grows at most to
@@ -309,12 +314,42 @@ type endedReplica struct {
 	run uint64
 }
 
-// bar keeps a replica out of the run.
-func (j *journal) bar(log kafka.TopicIDPartition) {
+// bar keeps logs out of the run, and writes their ends into it. Their files must be synced. Without space or a descriptor only the floor
+// gets the ends.
+func (j *journal) bar(logs ...*Log) error {
 	if j.barred == nil {
 		j.barred = map[kafka.TopicIDPartition]struct{}{}
 	}
-	j.barred[log] = struct{}{}
+	var ends []journalEntry
+	for _, l := range logs {
+		if _, barred := j.barred[l.key()]; !barred {
+			j.barred[l.key()] = struct{}{}
+			ends = append(ends, journalEntry{id: l.id, partition: l.name, base: journalEndBase})
+		}
+	}
+	if len(ends) == 0 {
+		return nil
+	}
+	if err := j.writeEnds(ends); err != nil {
+		return j.refused(nil, nil, err)
+	}
+	return nil
+}
+
+func (j *journal) writeEnds(ends []journalEntry) error {
+	h := &j.halves[j.at]
+	if err := j.open(h); err != nil {
+		return err
+	}
+	w := frameWriter{j: j, half: h, at: h.used, next: j.next}
+	for _, e := range ends {
+		if err := w.fit(int64(journalEntryHeader + len(e.partition.Topic))); err != nil {
+			return err
+		}
+		j.frame = e.appendHeader(j.frame, 0)
+		w.entries++
+	}
+	return w.finish()
 }
 
 // end cancels what the floor and the journal have of removed replicas.
@@ -328,13 +363,12 @@ func (j *journal) end(gone []goneReplica) error {
 		if g.log != nil && g.log.journaled != 0 {
 			journaled = append(journaled, g.log)
 			e.run = j.run
-			j.bar(g.key)
 		}
 		ended = append(ended, e)
 	}
 	// Their directories may be set aside, and must be whole after a crash. On a full disk the end comes first.
 	j.dir.syncFiles(journaled, j.dir.stall.progress)
-	if err := j.dropKept(kept); err != nil {
+	if err := cmp.Or(j.bar(journaled...), j.dropKept(kept)); err != nil {
 		return err
 	}
 	return j.dir.floor.end(ended)
@@ -352,17 +386,11 @@ func (j *journal) write(items []syncItem) error {
 		}
 	}
 	if err == nil {
-		err = w.flush()
-	}
-	if err == nil && w.next > j.next {
-		err = h.file.Sync()
+		err = w.finish()
 	}
 	if err != nil {
 		return j.refused(h, items, err)
 	}
-	j.frames.Add(int64(w.next - j.next))
-	j.next, h.used = w.next, w.at
-	h.size = max(h.size, h.used)
 	for i := range items {
 		if it := &items[i]; it.journaled {
 			it.flush.Journaled()
@@ -394,18 +422,9 @@ type frameWriter struct {
 func (w *frameWriter) add(it *syncItem) error {
 	j := w.j
 	n, _ := it.flush.Loose()
-	n += it.entryHeaders()
-	if int64(len(j.frame))+n > journalFrame {
-		if err := w.flush(); err != nil {
-			return err
-		}
+	if err := w.fit(n + it.entryHeaders()); err != nil {
+		return err
 	}
-	if w.entries == 0 {
-		j.frame = j.frame[:0]
-		j.grow(journalFrameHeader)
-		j.frame = append(j.frame, zeros[:journalFrameHeader]...)
-	}
-	j.grow(int(n))
 	begin, entries := len(j.frame), uint32(0)
 	for part, run := range it.flush.LooseRuns {
 		var err error
@@ -417,6 +436,38 @@ func (w *frameWriter) add(it *syncItem) error {
 	}
 	it.journaled = true
 	w.entries += entries
+	return nil
+}
+
+// fit makes room for n bytes of entries in the frame, or begins the next one.
+func (w *frameWriter) fit(n int64) error {
+	j := w.j
+	if int64(len(j.frame))+n > journalFrame {
+		if err := w.flush(); err != nil {
+			return err
+		}
+	}
+	if w.entries == 0 {
+		j.frame = j.frame[:0]
+		j.grow(journalFrameHeader)
+		j.frame = append(j.frame, zeros[:journalFrameHeader]...)
+	}
+	j.grow(int(n))
+	return nil
+}
+
+// finish writes the last frame, and makes all of them durable.
+func (w *frameWriter) finish() error {
+	j, h := w.j, w.half
+	if err := w.flush(); err != nil || w.next == j.next {
+		return err
+	}
+	if err := h.file.Sync(); err != nil {
+		return err
+	}
+	j.frames.Add(int64(w.next - j.next))
+	j.next, h.used = w.next, w.at
+	h.size = max(h.size, h.used)
 	return nil
 }
 

@@ -104,6 +104,9 @@ func (r *replay) readHalves(dir string) (bad int, err error) {
 			return 0, err
 		}
 		r.sources = append(r.sources, f)
+		if err := r.readEnds(f); err != nil {
+			return 0, err
+		}
 		if s := scanFrames(f, int32(len(r.sources)-1)); s.next() {
 			scans = append(scans, s)
 		} else if s.err != nil {
@@ -122,6 +125,20 @@ func (r *replay) readHalves(dir string) (bad int, err error) {
 		bad += s.bad
 	}
 	return bad, nil
+}
+
+// readEnds adds the ends in a half to those of the floor. It is a pass of its own, since an end follows the entries that it cancels. It
+// cancels itself too.
+func (r *replay) readEnds(f vfs.File) error {
+	s := scanFrames(f, 0)
+	for s.next() {
+		for _, e := range s.frame.entries {
+			if e.base == journalEndBase {
+				r.ended[e.key()] = max(r.ended[e.key()], s.frame.run)
+			}
+		}
+	}
+	return s.err
 }
 
 // takeAll takes the entries from the scanner's frame on, except those that ended cancels.

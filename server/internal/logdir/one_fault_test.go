@@ -54,9 +54,6 @@ var exceptions = map[string]func(violation) bool{
 		tooLong := v.got == refused && v.longer && (v.consumer == afterUndo || v.consumer == afterCheck)
 		return (v.in("?-?") || v.in("*/*.log")) && (v.kind == swapped || v.kind == stale) && (tooLong || v.got == otherRecords || v.got == uncut)
 	},
-	"Lost cuts": func(v violation) bool {
-		return v.in(floorFile) && v.stop != byClose && v.got == uncut
-	},
 	"Older starts": func(v violation) bool {
 		recognized := v.kind == flipped || v.kind == reverted
 		return v.in(startOffsetFile) && !recognized && (v.got == undeleted || v.kind == stale && v.got == lacksRecords)

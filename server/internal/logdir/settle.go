@@ -16,7 +16,7 @@ import (
 //
 //  1. The log's own files are synced: it no longer depends on the journal.
 //  2. One durable write to the floor's file ends the replica for every run of the journal so far, and gives it a floor that
-//     is still true after the change.
+//     is still true after the change. The journal gets that end too.
 //  3. When the log is going to be shorter than its recovery point, that and the end of what is compacted are lowered in their
 //     checkpoints.
 //
@@ -164,12 +164,12 @@ func (d *Dir) settleNow(l *Log, keep int64) error {
 	if !l.Online() { // it was found to have lost files
 		return l.OfflineError()
 	}
-	run := uint64(0)
-	if l.journaled != 0 {
-		run = d.journal.run
+	if l.journaled == 0 {
+		return d.floor.settle(l, keep, 0)
 	}
-	if run > 0 { // the end cancels the bytes that the run would take from now on too, and even a failed write may store it
-		d.journal.bar(l.key())
+	// The end cancels the bytes that the run would take from now on too, and even a failed write may store it.
+	if err := d.journal.bar(l); err != nil {
+		return err
 	}
-	return d.floor.settle(l, keep, run)
+	return d.floor.settle(l, keep, d.journal.run)
 }

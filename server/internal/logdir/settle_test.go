@@ -401,3 +401,38 @@ func TestTruncationInsideABatch(t *testing.T) {
 		})
 	}
 }
+
+// The journal says itself which of its entries a truncation or a removal has cancelled.
+func TestACutOutlastsTheFloor(t *testing.T) {
+	cuts := map[string]func(*testing.T, *node){
+		"truncation": func(t *testing.T, n *node) {
+			release, err := n.log(0).Settle(0)
+			check(t, "truncate", errors.Join(err, n.log(0).log.TruncateTo(0)), nil)
+			release()
+		},
+		"removal": func(_ *testing.T, n *node) {
+			n.remove("t")
+			n.host("t", idT, 1)
+		},
+	}
+	for name, cut := range cuts {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mem := vfs.NewMem()
+				n := newNode(t, mem, nil)
+				defer n.close()
+				n.host("t", idT, 1)
+				check(t, "append", errors.Join(n.append("t", 0, "a"), n.append("t", 0, "b")), nil)
+				cut(t, n)
+				check(t, "append", n.append("t", 0, "A"), nil)
+
+				disk := killed(mem)
+				check(t, "lose the floor", disk.Remove("d1/"+floorFile), nil)
+				after := newNode(t, disk, nil)
+				defer after.close()
+				after.host("t", idT, 1)
+				check(t, "records", after.values(0), []string{"A"})
+			})
+		})
+	}
+}
