@@ -42,7 +42,7 @@
 //   - A log has other records than the journal at the same offset, and not from a later leader epoch. That is damage too
 //     (journal_compare.go).
 //   - A bit flips in the floor. That entry is ignored with a warning, and the one before it applies. A lower floor detects less
-//     damage. If the entry was that of a truncation, the floor is too high, and the log is reported as damaged.
+//     damage. If the entry was that of a truncation, the floor may be too high, and the log is then reported as damaged.
 //   - A bit flips in the journal. That frame is ignored with a warning. Nothing is lost if the logs have its bytes; after a kill they
 //     have all but the last five seconds. Otherwise a later frame of the log, or its floor, reveals the gap as damage.
 //   - A crash interrupts retention or DeleteRecords. The new log starts are saved, in one durable write for the directory, before any
