@@ -41,26 +41,9 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 	}
 	i := find(h.segs, offset)
 	seg := h.segs[i]
-	end := offset
-	b, ok, err := seg.Find(offset, seg.Size())
+	end, b, ok, err := l.findCut(h, seg, offset)
 	if err != nil {
-		healed, passing := l.healLocked(h, err)
-		if passing != nil {
-			return ioError(passing)
-		}
-		if healed {
-			b, ok, err = seg.Find(offset, seg.Size())
-		}
-	}
-	if err != nil {
-		return l.fail("truncate", err)
-	}
-	if ok {
-		first, err := firstOffset(seg, &b)
-		if err != nil {
-			return l.fail("truncate", err)
-		}
-		end = min(end, first)
+		return err
 	}
 	// The earlier segments are read first, so that no other file has to be opened after the first removal.
 	size, greatest, oldest := int64(0), record.NoTimestamp, record.NoTimestamp
@@ -135,6 +118,46 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 	return l.rewound(h)
 }
 
+// EndAfterTruncation returns where TruncateTo would let the log end. That is below the offset if a batch spans it.
+func (l *Log) EndAfterTruncation(offset int64) (end int64, err error) {
+	err = l.handles.Patiently(func() error {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		h, err := l.writable()
+		if err != nil {
+			return err
+		}
+		end = min(offset, l.end.Load())
+		if h.segs[0].Base < offset && offset < l.end.Load() {
+			end, _, _, err = l.findCut(h, h.segs[find(h.segs, offset)], offset)
+		}
+		return err
+	})
+	return end, err
+}
+
+// findCut returns the log's end after a truncation at an offset of seg, and the first batch that goes from seg, if there is one. mu is held.
+func (l *Log) findCut(h *hot, seg *segment.Segment, offset int64) (end int64, b segment.Batch, ok bool, err error) {
+	b, ok, err = seg.Find(offset, seg.Size())
+	if err != nil {
+		healed, passing := l.healLocked(h, err)
+		if passing != nil {
+			return 0, b, false, ioError(passing)
+		}
+		if healed {
+			b, ok, err = seg.Find(offset, seg.Size())
+		}
+	}
+	first := offset
+	if err == nil && ok {
+		first, err = firstOffset(seg, &b)
+	}
+	if err != nil {
+		return 0, b, false, l.fail("truncate", err)
+	}
+	return min(offset, first), b, ok, nil
+}
+
 // cutTo sets what a truncation sets in any case. mu and view are held.
 func (l *Log) cutTo(h *hot, end int64) {
 	l.generation++
@@ -177,7 +200,9 @@ func (l *Log) rewindProducers(h *hot, end int64) error {
 	if h.between > end {
 		h.between = -1
 	}
-	l.dropSnapshots(h, behind)
+	if err := l.dropSnapshots(h, behind); err != nil {
+		return l.fail("remove a producer snapshot", err)
+	}
 	if err := l.completeSnapshot(h); err != nil {
 		return l.fail("write a producer snapshot", err)
 	}
@@ -226,7 +251,6 @@ func (l *Log) restartAt(h *hot, offset int64) error {
 	seg := segment.New(l.handles, l.Dir(), offset)
 	seg.Open(0, time.Time{}, time.Time{})
 	seg.Jitter = l.jitter(offset, &c)
-	l.dropSnapshots(h, func(int64) bool { return true })
 	h.producers.close()
 	h.producers = l.newProducers()
 	l.undecided.Store(-1)
@@ -250,11 +274,15 @@ func (l *Log) restartAt(h *hot, offset int64) error {
 
 // replaceAll puts an empty file in the place of all segments. The first segment goes last, and the new one is durable before it
 // has a successor: a power cut that kept only later segments would leave a log that begins there, as if retention had taken the
-// rest. Neither sync can be given up halfway, so they wait for a descriptor. mu is held.
+// rest. The producer snapshots go before it too, or a transaction in one of them would stay open in the new log for ever. Neither sync
+// can be given up halfway, so they wait for a descriptor. mu is held.
 func (l *Log) replaceAll(h *hot, made string, offset int64) error {
 	syncDir := func() error { return l.fs().SyncDir(l.Dir()) }
 	for j, seg := range slices.Backward(h.segs) {
-		if j == 0 && len(h.segs) > 1 {
+		if j == 0 && (len(h.segs) > 1 || len(h.snapshots) > 0) {
+			if err := l.dropSnapshots(h, func(int64) bool { return true }); err != nil {
+				return err
+			}
 			if err := l.handles.Patiently(syncDir); err != nil {
 				return err
 			}
@@ -263,7 +291,7 @@ func (l *Log) replaceAll(h *hot, made string, offset int64) error {
 			return err
 		}
 	}
-	if err := l.fs().Rename(made, l.path(segment.FileName(offset, segment.LogSuffix))); err != nil {
+	if err := l.handles.NewHandle(made).Rename(l.path(segment.FileName(offset, segment.LogSuffix))); err != nil {
 		return err
 	}
 	return l.handles.Patiently(syncDir)

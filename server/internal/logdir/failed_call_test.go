@@ -85,6 +85,7 @@ var scenes = []scene{
 	{name: "clean-stop", topic: "t", before: moveStart, play: func(l *life, _ kafka.TopicPartition) { l.reboot(byClose) }},
 	{name: "kill", topic: "t", before: moveStart, play: func(l *life, _ kafka.TopicPartition) { l.reboot(byKill) }},
 	{name: "power-cut", topic: "t", before: moveStart, play: func(l *life, _ kafka.TopicPartition) { l.reboot(byPowerCut) }},
+	{name: "stray", topic: "u", before: moveStart, play: (*life).loseReplica},
 }
 
 func cutLast(l *life, tp kafka.TopicPartition) { l.truncate(tp, l.logs[tp].end-1) }
@@ -239,6 +240,9 @@ func (x *trial) live(s scene, seed uint64) {
 	x.setPlaying(false)
 	if x.lasts == forScene {
 		x.heal()
+	}
+	if x.err == "ENOSPC" && x.op == vfs.OpRename && x.lasts == once && !l.healthy() {
+		l.t.Errorf("the reserve was not used for a name\n%s", l.node.logs)
 	}
 	x.crash("after the scene")
 	if s.after != nil && l.healthy() {

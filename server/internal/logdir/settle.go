@@ -16,7 +16,7 @@ import (
 //
 //  1. The log's own files are synced: it no longer depends on the journal.
 //  2. One durable write to the floor's file ends the replica for every run of the journal so far, and gives it a floor that
-//     is still true after the change.
+//     is still true after the change. The journal gets that end too.
 //  3. When the log is going to be shorter than its recovery point, that and the end of what is compacted are lowered in their
 //     checkpoints.
 //
@@ -43,9 +43,9 @@ type hold struct {
 // KeepAll is the argument of Settle when files are replaced and no record is cut.
 const KeepAll = math.MaxInt64
 
-// Settle cancels what the journal and the durable floor have of the log, before its files are cut or replaced. keep is the offset that the
-// log will reach at least, whatever a crash leaves of the change: the target of a truncation, or KeepAll. It is negative for a log that
-// restarts at another offset; the caller must then call SaveRestart before release. Call release when the change is done or abandoned.
+// Settle cancels what the journal and the durable floor have of the log, before its files are cut or replaced. keep is the target of a
+// truncation, or KeepAll. It is negative for a log that restarts at another offset; the caller must then call SaveRestart before release.
+// Call release when the change is done or abandoned.
 //
 // Settle waits if another change of the log's files is in progress. After an error the files must not be touched.
 func (l *Log) Settle(keep int64) (release func(), err error) {
@@ -53,7 +53,12 @@ func (l *Log) Settle(keep int64) (release func(), err error) {
 	if !l.Online() {
 		return nil, l.OfflineError()
 	}
-	// A truncation at the start takes the whole batch in which the log begins, so the log may continue below keep and below its saved start.
+	if 0 < keep && keep < l.log.EndOffset() {
+		if keep, err = l.log.EndAfterTruncation(keep); err != nil {
+			return nil, err
+		}
+	}
+	// A truncation takes whole batches, so the log may continue below its saved start.
 	start := l.log.StartOffset()
 	emptied := start > 0 && 0 <= keep && keep <= start
 	if emptied {
@@ -159,12 +164,12 @@ func (d *Dir) settleNow(l *Log, keep int64) error {
 	if !l.Online() { // it was found to have lost files
 		return l.OfflineError()
 	}
-	run := uint64(0)
-	if l.journaled != 0 {
-		run = d.journal.run
+	if l.journaled == 0 {
+		return d.floor.settle(l, keep, 0)
 	}
-	if run > 0 { // the end cancels the bytes that the run would take from now on too, and even a failed write may store it
-		d.journal.bar(l.key())
+	// The end cancels the bytes that the run would take from now on too, and even a failed write may store it.
+	if err := d.journal.bar(l); err != nil {
+		return err
 	}
-	return d.floor.settle(l, keep, run)
+	return d.floor.settle(l, keep, d.journal.run)
 }

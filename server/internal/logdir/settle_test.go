@@ -369,3 +369,70 @@ func TestTruncationAtAStartInsideABatch(t *testing.T) {
 		start("new")
 	})
 }
+
+// A truncation inside a batch takes the whole batch, so the floor must not stay at its target.
+func TestTruncationInsideABatch(t *testing.T) {
+	for _, start := range []int64{0, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			mem := vfs.NewMem()
+			n := newNode(t, mem, nil)
+			defer n.close()
+			n.host("t", idT, 1)
+			check(t, "append", n.append("t", 0, "first"), nil)
+			b := record.NewBuilder(record.NewBuilderOptions())
+			for range 4 {
+				b.Append(record.Record{Value: []byte("old")})
+			}
+			l := n.log(0)
+			_, err := l.log.Append(b.Build(nil), commitlog.AppendOptions{ProduceVersion: 12}, time.Now())
+			check(t, "append", errors.Join(err, n.append("t", 0, "old"), l.log.AdvanceStart(start)), nil)
+			_, err = n.d.SaveStarts()
+			check(t, "save the start", err, nil)
+
+			release, err := l.Settle(4)
+			check(t, "truncate", errors.Join(err, l.log.TruncateTo(4)), nil)
+			release()
+			check(t, "append", n.append("t", 0, "new"), nil)
+
+			after := newNode(t, killed(mem), nil)
+			defer after.close()
+			after.host("t", idT, 1)
+			check(t, "records", after.values(0), []string{"first", "new"}[min(start, 1):])
+		})
+	}
+}
+
+// The journal says itself which of its entries a truncation or a removal has cancelled.
+func TestACutOutlastsTheFloor(t *testing.T) {
+	cuts := map[string]func(*testing.T, *node){
+		"truncation": func(t *testing.T, n *node) {
+			release, err := n.log(0).Settle(0)
+			check(t, "truncate", errors.Join(err, n.log(0).log.TruncateTo(0)), nil)
+			release()
+		},
+		"removal": func(_ *testing.T, n *node) {
+			n.remove("t")
+			n.host("t", idT, 1)
+		},
+	}
+	for name, cut := range cuts {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				mem := vfs.NewMem()
+				n := newNode(t, mem, nil)
+				defer n.close()
+				n.host("t", idT, 1)
+				check(t, "append", errors.Join(n.append("t", 0, "a"), n.append("t", 0, "b")), nil)
+				cut(t, n)
+				check(t, "append", n.append("t", 0, "A"), nil)
+
+				disk := killed(mem)
+				check(t, "lose the floor", disk.Remove("d1/"+floorFile), nil)
+				after := newNode(t, disk, nil)
+				defer after.close()
+				after.host("t", idT, 1)
+				check(t, "records", after.values(0), []string{"A"})
+			})
+		})
+	}
+}
