@@ -279,9 +279,30 @@ func testMySQLRoutines(t *testing.T, db *mysqlDatabase) {
 	}
 }
 
+// MySQL 9 refuses its lists of sessions and of transactions while any statement has a character of four bytes.
+func testMySQLEmoji(t *testing.T, db *mysqlDatabase) {
+	db.exec("CREATE TABLE t (v INT, at TIMESTAMP(3) NOT NULL DEFAULT NOW(3))")
+	slow, s := db.session(), db.source("mode=timestamp; timestamp.column.name=at")
+	for _, sql := range []string{
+		"INSERT INTO t (v) VALUES (GET_LOCK('$db', 100) * CHAR_LENGTH('😀'))",
+		"BEGIN; INSERT INTO t (v) VALUES (1); DO GET_LOCK('$db', 100), '😀'; COMMIT",
+	} {
+		t.Log(sql)
+		db.exec("DO GET_LOCK('$db', 100)")
+		var waiting sync.WaitGroup
+		waiting.Go(func() { slow.exec(sql + "; DO RELEASE_LOCK('$db')") })
+		db.awaitUserLock()
+		db.exec("DO SLEEP(0.01); INSERT INTO t (v) VALUES (2)")
+		s.holdsBack()
+		db.exec("DO RELEASE_LOCK('$db')")
+		waiting.Wait()
+		s.expect("1 2")
+	}
+}
+
 func (db *mysqlDatabase) awaitUserLock() {
 	db.t.Helper()
 	eventually(db.t, "a statement in GET_LOCK", func() bool {
-		return db.read("SELECT 1 FROM information_schema.processlist WHERE state = 'User lock'") == "(1)"
+		return strings.Count(db.read("SHOW PROCESSLIST"), ",User lock,") == 1
 	})
 }

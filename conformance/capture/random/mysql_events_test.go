@@ -67,11 +67,7 @@ func (db *mysql) commitLate(meanwhile func()) {
 }
 
 // runs reports whether the primary has such a session.
-func (db *mysql) runs(condition string) bool {
-	ids, err := db.app.admin.run("SELECT id FROM information_schema.processlist WHERE " + condition)
-	check(err)
-	return len(ids) > 0
-}
+func (db *mysql) runs(condition string) bool { return len(sessionsWith(db.app.admin, condition)) > 0 }
 
 // awaitCopy waits until a copy has begun, and then for as long as its rows arrive. reads is their count before the copy.
 func (db *mysql) awaitCopy(reads int) {

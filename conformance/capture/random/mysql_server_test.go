@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"testing"
+	"time"
 
 	driver "github.com/go-sql-driver/mysql"
 
@@ -67,12 +68,22 @@ func (e *mysqlEngine) giveBack(s *mysqlserver.Server, spoiled bool) {
 	e.spare <- s
 }
 
+// sessionsWith returns the ids of some sessions. MySQL 9 refuses the list while a statement with an emoji runs.
+func sessionsWith(root session, condition string) []string {
+	const cannotConvert = 3854
+	for deadline := time.Now().Add(patience); ; time.Sleep(10 * time.Millisecond) {
+		ids, err := root.run("SELECT id FROM information_schema.processlist WHERE " + condition)
+		if !errors.Is(err, &driver.MySQLError{Number: cannotConvert}) || time.Now().After(deadline) {
+			check(err)
+			return ids
+		}
+	}
+}
+
 func endSessions(s *mysqlserver.Server, condition string) {
 	root := mysqlSession{s.Open("")}
 	defer root.close()
-	ids, err := root.run("SELECT id FROM information_schema.processlist WHERE " + condition)
-	check(err)
-	for _, id := range ids {
+	for _, id := range sessionsWith(root, condition) {
 		_, _ = root.run("KILL " + id) // it may have ended
 	}
 }

@@ -32,6 +32,9 @@ type runningStatement struct {
 const (
 	listPause = 110 * time.Millisecond
 
+	// cannotConvert is MySQL 9's error for a list of sessions or transactions in which a statement has a character of four bytes.
+	cannotConvert = 3854
+
 	// A trigger's statement hides the one that fired it. A SELECT in a trigger has INTO.
 	// A scheduled event shows its statement under another command.
 	statementsQuery = `SELECT id, user, time FROM information_schema.processlist
@@ -67,7 +70,8 @@ func (s *mysqlReader) blockers(t *table) (open, awaited []transaction, err error
 		return nil, nil, errNotYet
 	}
 	if a.at.Before(since) {
-		unknown := transaction{ID: since.String(), Owner: "unknown: other sessions read innodb_trx so often that it is not renewed"}
+		unknown := transaction{ID: since.String(), Owner: "unknown: other sessions read innodb_trx so often that it is not renewed, " +
+			"or MySQL 9 refuses it because of a statement with an emoji"}
 		return append(slices.Clone(a.transactions), unknown), []transaction{unknown}, nil
 	}
 	var earlier []transaction
@@ -84,7 +88,7 @@ func (s *mysqlReader) blockers(t *table) (open, awaited []transaction, err error
 // leave each other a gap.
 func (s *mysqlReader) listActivity() error {
 	now := mysqlActivity{at: time.Now()}
-	statements, err := s.conn.All(s.ctx, statementsQuery)
+	statements, err := s.listStatements()
 	if err != nil {
 		return err
 	}
@@ -103,11 +107,35 @@ func (s *mysqlReader) listActivity() error {
 	return err
 }
 
+// listStatements returns the rows of statementsQuery. If the server refuses that, SHOW PROCESSLIST serves. It cuts statements short, so a
+// long SELECT counts as a writer.
+func (s *mysqlReader) listStatements() ([][]string, error) {
+	const show, shownBytes = "SHOW PROCESSLIST", 100
+	rows, err := s.conn.All(s.ctx, statementsQuery)
+	if mysqlCode(err) != cannotConvert {
+		return rows, err
+	}
+	sessions, err := s.conn.All(s.ctx, show)
+	var writers [][]string
+	for _, r := range sessions {
+		id, user, command, seconds, info := r[0], r[1], r[4], r[5], strings.ToUpper(r[7])
+		runs := command == "Query" || command == "Execute" || info != ""
+		reads := info == show || strings.HasPrefix(info, "SELECT") && !strings.Contains(info, "INTO") && len(r[7]) < shownBytes
+		if runs && !reads && user != "system user" {
+			writers = append(writers, []string{id, user, seconds})
+		}
+	}
+	return writers, err
+}
+
 func (s *mysqlReader) listTransactions(mark int64) (open []transaction, fresh bool, err error) {
 	if err := s.conn.Exec(s.ctx, "START TRANSACTION WITH CONSISTENT SNAPSHOT"); err != nil {
 		return nil, false, err
 	}
 	rows, err := s.conn.All(s.ctx, fmt.Sprintf(innodbQuery, mark))
+	if mysqlCode(err) == cannotConvert { // the list counts as old
+		return nil, false, s.conn.Exec(s.ctx, "COMMIT")
+	}
 	if err != nil {
 		return nil, false, err
 	}
