@@ -213,7 +213,7 @@ func (f *Fail) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &failFile{File: file, f: f}, nil
+	return &failFile{File: file, f: f, direct: flag&Direct != 0}, nil
 }
 
 // Remove implements FS.
@@ -290,7 +290,8 @@ func (f *Fail) Usage(name string) (Usage, error) {
 
 type failFile struct {
 	File
-	f *Fail
+	f      *Fail
+	direct bool
 }
 
 func (f *failFile) ReadAt(p []byte, off int64) (int, error) {
@@ -318,6 +319,9 @@ func (f *failFile) WriteAt(p []byte, off int64) (int, error) {
 	e := f.f.judge(OpWrite, len(p), f.Name())
 	if e.err == nil {
 		return f.File.WriteAt(p, off)
+	}
+	if f.direct { // a short write ends with a sector
+		e.pass -= e.pass % DirectSector
 	}
 	n, err := 0, error(nil)
 	if e.pass > 0 {
