@@ -249,12 +249,12 @@ func (l *Log) write(h *hot, c *Config, batches []byte, last, maxTimestamp int64,
 			return l.fail("write a producer snapshot", err)
 		}
 	}
-	if producer {
-		release, err := l.openForProducers(h, seg, batches)
-		defer release()
-		if err != nil {
+	if producer && h.producers.spilled() { // so that takeIn needs no descriptor after the batches are written
+		file := h.producers.spill.h
+		if _, err := file.Acquire(); err != nil {
 			return l.fail("note a producer", err)
 		}
+		defer file.Release()
 	}
 	at, undone := seg.Size(), seg.Undone()
 	if err := seg.Append(batches, c.IndexIntervalBytes, hold, now); err != nil {
@@ -304,37 +304,6 @@ func (l *Log) broken(doing string, err error) error {
 	}
 	l.view.Unlock()
 	return err
-}
-
-// openForProducers opens the files that takeIn will write to, before the batches are written, so that it cannot fail
-// afterwards for lack of a descriptor. Usually there are no such files. release is never nil.
-func (l *Log) openForProducers(h *hot, seg *segment.Segment, batches []byte) (release func(), err error) {
-	release = func() {}
-	if h.producers.spilled() {
-		file := h.producers.spill.h
-		if _, err := file.Acquire(); err != nil {
-			return release, err
-		}
-		release = file.Release
-	}
-	for rest := batches; len(rest) > 0; {
-		header, after, err := record.Split(rest)
-		if err != nil {
-			return release, err
-		}
-		b := rest[:header.Length]
-		rest = after
-		if m := markerOf(b, &header); !m.found || m.commit {
-			continue
-		}
-		closeTxns, err := seg.Txns.Open()
-		if err != nil {
-			return release, err
-		}
-		closeSpill := release
-		return func() { closeTxns(); closeSpill() }, nil
-	}
-	return release, nil
 }
 
 // takeIn notes the producers of batches that were written.

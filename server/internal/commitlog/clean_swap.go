@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -204,8 +205,12 @@ func (o *cleanOutput) finish(group []*segment.Segment, end int64) error {
 func (l *Log) replace(p *pass, old []*segment.Segment, with *segment.Segment, end int64) error {
 	giveUp := func(err error) error {
 		l.discard(with)
-		l.fs().SyncDir(l.Dir()) // a crash that brings it back does no harm: it has what the log has
-		return err
+		l.view.Lock()
+		if l.hot != nil {
+			l.hot.dirSeq++ // if the sync fails, the next flush repeats it
+		}
+		l.view.Unlock()
+		return errors.Join(err, l.syncNames())
 	}
 	if p.Announce != nil {
 		if err := p.Announce(Loss{Covered: p.covered, Decided: p.decided, Purged: p.purged}); err != nil {

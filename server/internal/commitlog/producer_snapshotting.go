@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"errors"
 	"os"
 	"slices"
 
@@ -64,14 +65,16 @@ func (l *Log) dropBetween(h *hot) {
 func (l *Log) writeSnapshot(h *hot, offset int64) error {
 	name := l.snapshotPath(offset)
 	f, err := l.fs().OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
-	if err == nil {
-		w := newSnapshotWriter(h.producers.count())
-		h.producers.walk(w.add)
-		err = w.finish(f)
-		f.Close()
-	}
 	if err != nil {
-		l.fs().Remove(name)
+		return err
+	}
+	w := newSnapshotWriter(h.producers.count())
+	h.producers.walk(w.add)
+	if err = errors.Join(w.finish(f), f.Close()); err == nil {
+		return nil
+	}
+	if stays := l.fs().Remove(name); stays != nil && !isMissing(stays) { // it is not listed, so a truncation would miss it
+		return l.broken("remove a producer snapshot", errors.Join(err, stays))
 	}
 	return err
 }

@@ -59,6 +59,7 @@ func (l *Log) open(o *Options, now time.Time) error {
 			return &Damage{Partition: l.tp, From: end, To: s.floor, File: h.active().Log.Path(), Position: h.active().Size(), Cause: errors.New("the log ends below its start offset")}
 		}
 		l.logger.Warn("the log ends below its start offset and begins anew there", "partition", l.tp, "start", start, "end", end)
+		h.snapshots = dir.snapshots // they go too: the marker of a transaction in one may lie between the end and the start
 		l.hot = h
 		return l.TruncateFullyAndStartAt(start)
 	}

@@ -303,6 +303,9 @@ func (l *Log) replay(h *hot, from, to, unindexed int64) error {
 			}
 			return l.takeInBatch(h, seg, &b.Header, raw, unindexed)
 		})
+		if err == nil {
+			err = seg.Txns.Store()
+		}
 		if err != nil {
 			return ioError(fmt.Errorf("%s: replay producers: %w", l.tp, err))
 		}

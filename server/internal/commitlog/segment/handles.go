@@ -259,6 +259,11 @@ func (h *Handle) Rename(path string) error {
 	return nil
 }
 
+// truncate shortens the pinned file. That takes space on a file system that copies on write.
+func (h *Handle) truncate(f vfs.File, size int64) error {
+	return h.cache.withReserve(func() error { return f.Truncate(size) })
+}
+
 // Moved says that the file has another path now, because its directory was renamed.
 func (h *Handle) Moved(path string) {
 	h.cache.mu.Lock()

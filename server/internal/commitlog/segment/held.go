@@ -33,8 +33,8 @@ type Holding struct {
 	Limit int64
 	// AtLimit is called by a sweep if appends have met the limit since the last one. It may be nil.
 	AtLimit func()
-	// WithReserve runs a rename, or a write for which there was space when its bytes were accepted, and makes space for it if it can. With
-	// nil the call runs once.
+	// WithReserve runs a rename, a cut, or a write for which there was space when its bytes were accepted, and makes space for it if it
+	// can. With nil the call runs once.
 	WithReserve func(write func() error) error
 	// Later runs f once, after a delay, unless the directory closes before.
 	Later func(delay time.Duration, f func())

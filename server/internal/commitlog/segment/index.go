@@ -239,7 +239,7 @@ func (x *index) truncate(n int) error {
 			return err
 		}
 		defer x.h.Release()
-		if err := f.Truncate(int64(n) * int64(x.width)); err != nil {
+		if err := x.h.truncate(f, int64(n)*int64(x.width)); err != nil {
 			return fmt.Errorf("cut %s: %w", x.h.Path(), err)
 		}
 		x.h.MarkDirty()

@@ -373,7 +373,7 @@ func (s *Segment) write(b []byte, at int64) error {
 	s.Log.MarkDirty()
 	if _, err := f.WriteAt(b, at); err != nil {
 		defer s.Unsynced() // after the cut, which a sync that begins earlier may miss
-		if cut := f.Truncate(at); cut != nil {
+		if cut := s.Log.truncate(f, at); cut != nil {
 			return fmt.Errorf("%w: %w (then: %w)", ErrPartial, err, cut)
 		}
 		return err
@@ -403,10 +403,15 @@ func (s *Segment) index(b *Batch, interval int64) error {
 	if err2 := s.Times.Append(newest); err == nil {
 		err = err2
 	}
-	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || vfs.IsOutOfFiles(err) {
+	if isShortage(err) {
 		return nil
 	}
 	return err
+}
+
+// isShortage reports whether an error says that space or a descriptor is lacking.
+func isShortage(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || vfs.IsOutOfFiles(err)
 }
 
 // Seal writes the indexes out as a segment that is no longer appended to has them: with a final time entry.
@@ -424,7 +429,10 @@ func (s *Segment) Seal() error {
 	if err := s.Offsets.seal(); err != nil {
 		return err
 	}
-	return s.Times.seal()
+	if err := s.Times.seal(); err != nil {
+		return err
+	}
+	return s.Txns.Store()
 }
 
 // StoreIndexes writes the index entries that are in memory to their files.
@@ -432,7 +440,10 @@ func (s *Segment) StoreIndexes() error {
 	if err := s.Offsets.store(); err != nil {
 		return err
 	}
-	return s.Times.store()
+	if err := s.Times.store(); err != nil {
+		return err
+	}
+	return s.Txns.Store()
 }
 
 // UnsyncedIndexes records that a crashed process may have changed the index files, so that they need a sync to be durable as they are.
@@ -578,7 +589,7 @@ func (s *Segment) TruncateToPosition(position, offset int64) error {
 		return err
 	}
 	s.Log.MarkDirty()
-	if err := f.Truncate(position); err != nil {
+	if err := s.Log.truncate(f, position); err != nil {
 		return fmt.Errorf("cut %s: %w", s.Log.Path(), err)
 	}
 	s.mu.Lock()

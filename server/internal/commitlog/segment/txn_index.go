@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"slices"
 	"sync"
 )
 
@@ -63,6 +64,8 @@ type TxnIndex struct {
 	loaded bool
 	size   int64 // bytes of whole entries; 0 when there is no file
 	dirty  bool
+	// late are the entries that follow those in the file, because space or a descriptor was lacking. Store writes them.
+	late []AbortedTxn
 }
 
 // OpenTxnIndex makes the index of a segment; no file is touched before it is needed.
@@ -73,22 +76,41 @@ func (x *TxnIndex) load() error {
 	if x.loaded {
 		return nil
 	}
+	size, err := x.fileSize()
+	x.loaded, x.size = err == nil, size-size%TxnEntryBytes
+	return err
+}
+
+// fileSize returns 0 if there is no file.
+func (x *TxnIndex) fileSize() (int64, error) {
 	info, err := x.h.cache.fsys.Stat(x.h.Path())
-	switch {
-	case isNotExist(err):
-	case err != nil:
-		return err
-	default:
-		x.size = info.Size() - info.Size()%TxnEntryBytes
+	if isNotExist(err) {
+		return 0, nil
 	}
-	x.loaded = true
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
+// Append adds a transaction. Without space or a descriptor the entry waits in memory, since its marker is in the log already.
+func (x *TxnIndex) Append(t AbortedTxn) error {
+	x.mu.Lock()
+	x.late = append(x.late, t)
+	x.mu.Unlock()
+	if err := x.Store(); !isShortage(err) {
+		return err
+	}
 	return nil
 }
 
-// Append adds a transaction.
-func (x *TxnIndex) Append(t AbortedTxn) error {
+// Store writes the entries that wait in memory.
+func (x *TxnIndex) Store() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	if len(x.late) == 0 {
+		return nil
+	}
 	if err := x.load(); err != nil {
 		return err
 	}
@@ -97,12 +119,16 @@ func (x *TxnIndex) Append(t AbortedTxn) error {
 		return err
 	}
 	defer x.h.Release()
-	if _, err := f.WriteAt(t.AppendTo(nil), x.size); err != nil {
+	var entries []byte
+	for _, t := range x.late {
+		entries = t.AppendTo(entries)
+	}
+	if _, err := f.WriteAt(entries, x.size); err != nil {
 		return fmt.Errorf("write %s: %w", x.h.Path(), err)
 	}
 	x.h.MarkDirty()
-	x.size += TxnEntryBytes
-	x.dirty = true
+	x.size += int64(len(entries))
+	x.late, x.dirty = nil, true
 	return nil
 }
 
@@ -110,10 +136,10 @@ func (x *TxnIndex) Append(t AbortedTxn) error {
 func (x *TxnIndex) All() ([]AbortedTxn, error) {
 	x.mu.Lock()
 	err := x.load()
-	size := x.size
+	size, late := x.size, slices.Clone(x.late)
 	x.mu.Unlock()
 	if err != nil || size == 0 {
-		return nil, err
+		return late, err
 	}
 	f, err := x.h.Acquire()
 	if err != nil {
@@ -133,7 +159,7 @@ func (x *TxnIndex) All() ([]AbortedTxn, error) {
 		}
 		all = append(all, t)
 	}
-	return all, nil
+	return append(all, late...), nil
 }
 
 // Collect appends the transactions that a reader of [from, to) must know of. done says that no later segment can
@@ -170,28 +196,19 @@ func (x *TxnIndex) TruncateTo(offset int64) error {
 	return x.cut(int64(n) * TxnEntryBytes)
 }
 
-// Open opens or creates the file and keeps it open until release is called, so that an Append meanwhile needs no descriptor.
-func (x *TxnIndex) Open() (release func(), err error) {
-	_, err = x.h.AcquireOrCreate()
-	return x.h.Release, err
-}
-
 // Replace drops every entry, whatever state the file is in, and writes others. If it fails for lack of a descriptor, nothing has changed.
 func (x *TxnIndex) Replace(entries []AbortedTxn) error {
-	release, err := x.Open()
-	if err != nil {
+	if _, err := x.h.AcquireOrCreate(); err != nil {
 		return err
 	}
-	defer release()
+	defer x.h.Release()
 	if err := x.Reset(); err != nil {
 		return err
 	}
-	for _, t := range entries {
-		if err := x.Append(t); err != nil {
-			return err
-		}
-	}
-	return nil
+	x.mu.Lock()
+	x.late = entries
+	x.mu.Unlock()
+	return x.Store()
 }
 
 // Reset drops every entry, whatever state the file is in.
@@ -205,37 +222,43 @@ func (x *TxnIndex) Reset() error {
 	return x.cut(0)
 }
 
+// cut keeps the entries in the first size bytes. The file also loses what a failed write has left.
 func (x *TxnIndex) cut(size int64) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	late := x.late[:max(size-x.size, 0)/TxnEntryBytes]
+	size = min(size, x.size)
 	f, err := x.h.Acquire()
 	if isNotExist(err) {
-		x.size = 0
+		x.size, x.late = 0, late
 		return nil
 	}
 	if err != nil {
 		return err
 	}
 	defer x.h.Release()
-	if err := f.Truncate(size); err != nil {
+	if err := x.h.truncate(f, size); err != nil {
 		return fmt.Errorf("cut %s: %w", x.h.Path(), err)
 	}
 	x.h.MarkDirty()
-	x.size, x.dirty = size, true
+	x.size, x.late, x.dirty = size, late, true
 	return nil
 }
 
 // Verify checks that every entry can be true and that they ascend.
 func (x *TxnIndex) Verify() error {
-	x.mu.Lock()
-	x.loaded, x.size = false, 0
-	err := x.load()
-	x.mu.Unlock()
+	if err := x.Store(); err != nil {
+		return err
+	}
+	size, err := x.fileSize()
 	if err != nil {
 		return err
 	}
-	if info, err := x.h.cache.fsys.Stat(x.h.Path()); err == nil && info.Size()%TxnEntryBytes != 0 {
-		return fmt.Errorf("%w: %s has %d bytes, not a multiple of %d", ErrIndexCorrupt, x.h.Path(), info.Size(), TxnEntryBytes)
+	x.mu.Lock()
+	x.loaded, x.size = true, size-size%TxnEntryBytes
+	x.mu.Unlock()
+	if size%TxnEntryBytes != 0 {
+		return fmt.Errorf("%w: %s has %d bytes, not a multiple of %d", ErrIndexCorrupt, x.h.Path(), size, TxnEntryBytes)
 	}
 	entries, err := x.All()
 	if err != nil {
