@@ -52,5 +52,8 @@ func EraseDir(handles *segment.Handles, dir string) error {
 		}
 		return fsys.RemoveAll(dir)
 	})
+	if err == nil { // a directory that came back without its segments would count as damaged
+		err = handles.Patiently(func() error { return fsys.SyncDir(path.Dir(dir)) })
+	}
 	return ioError(err)
 }
