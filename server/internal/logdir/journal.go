@@ -317,13 +317,9 @@ type endedReplica struct {
 // bar keeps logs out of the run, and writes their ends into it. Their files must be synced. Without space or a descriptor only the floor
 // gets the ends.
 func (j *journal) bar(logs ...*Log) error {
-	if j.barred == nil {
-		j.barred = map[kafka.TopicIDPartition]struct{}{}
-	}
 	var ends []journalEntry
 	for _, l := range logs {
-		if _, barred := j.barred[l.key()]; !barred {
-			j.barred[l.key()] = struct{}{}
+		if j.keepOut(l) {
 			ends = append(ends, journalEntry{id: l.id, partition: l.name, base: journalEndBase})
 		}
 	}
@@ -334,6 +330,16 @@ func (j *journal) bar(logs ...*Log) error {
 		return j.refused(nil, nil, err)
 	}
 	return nil
+}
+
+// keepOut keeps a log out of the run. It returns false if the log is barred already.
+func (j *journal) keepOut(l *Log) bool {
+	if j.barred == nil {
+		j.barred = map[kafka.TopicIDPartition]struct{}{}
+	}
+	_, barred := j.barred[l.key()]
+	j.barred[l.key()] = struct{}{}
+	return !barred
 }
 
 func (j *journal) writeEnds(ends []journalEntry) error {
@@ -367,7 +373,11 @@ func (j *journal) end(gone []goneReplica) error {
 		ended = append(ended, e)
 	}
 	// Their directories may be set aside, and must be whole after a crash. On a full disk the end comes first.
-	j.dir.syncFiles(journaled, j.dir.stall.progress)
+	for i, err := range j.dir.syncFiles(journaled, j.dir.stall.progress) {
+		if err != nil { // only the floor gets its end: one in the journal alone would leave the floor above the log
+			j.keepOut(journaled[i])
+		}
+	}
 	if err := cmp.Or(j.bar(journaled...), j.dropKept(kept)); err != nil {
 		return err
 	}
