@@ -184,6 +184,9 @@ func (c *Copy) Finish() (*Log, error) {
 		d.Queue(func() { err = d.fs.Rename(d.File(c.name), d.File(next.name.String())) }).Wait()
 		return err
 	})
+	if err == nil {
+		err = errors.Join(d.savePointsNow(next), d.saveHighsNow(next))
+	}
 	if next.log != nil {
 		d.copies.setGrowing(c.name, false)
 		c.log.Store(next.log)
@@ -208,6 +211,9 @@ func (c *Copy) Discard() {
 		renamed, err = log.Delete(time.Now())
 		return err
 	})
+	if isFull(err) {
+		err = d.erase(log, c.name)
+	}
 	switch {
 	case err != nil && log.Dir() != d.File(c.name): // it has the partition's name, so a new log would get its segments
 		d.Fail(fmt.Errorf("delete the copy of %s: %w", c.from.name, err))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -236,9 +237,13 @@ func (l *Log) Rename(name string) (renamed string, ok bool) {
 		renamed, err = l.leave(name)
 		return err
 	}
-	// The new name may need another block of the directory. If another program takes the reserve too, the other logs must stay online.
-	err := d.WithReserve(leave)
-	for isFull(err) && d.Active() {
+	// The new name may need another block of the directory. If another program takes the reserve too, a log that is to be deleted frees
+	// its space at once, and one that is to be kept waits.
+	err, kept := d.WithReserve(leave), !strings.HasSuffix(name, commitlog.DeleteDirSuffix)
+	if isFull(err) && !kept {
+		renamed, err = "", d.erase(l.log, l.name.String())
+	}
+	for isFull(err) && kept && d.Active() {
 		time.Sleep(FullProbe)
 		err = leave()
 	}
@@ -248,10 +253,32 @@ func (l *Log) Rename(name string) (renamed string, ok bool) {
 	}
 	d.pointMoved()
 	if renamed == "" {
-		return "", false // the directory was gone already
+		return "", false // the directory is gone
 	}
 	d.sync.dirChanged()
 	return renamed, true
+}
+
+// Purge deletes a directory that was passed to Trash.Discard. Calls must not overlap. Its rename is made durable first. Without that: 1. a
+// power cut undoes the rename and keeps the removal of partition.metadata, 2. a new topic of that name takes the log, which has no id.
+func (d *Dir) Purge(path string) error {
+	if !d.sync.purgeable.Swap(true) {
+		if err := d.Patiently(func() error { return d.fs.SyncDir(d.Path) }); err != nil {
+			d.sync.purgeable.Store(false)
+			d.Fail(err)
+			return err
+		}
+	}
+	return d.Patiently(func() error { return d.fs.RemoveAll(path) })
+}
+
+// erase deletes a subdirectory in place, and closes its log unless that is nil.
+func (d *Dir) erase(log *commitlog.Log, subdirectory string) error {
+	defer d.SpaceFreed()
+	if log != nil {
+		return log.Erase()
+	}
+	return commitlog.EraseDir(d.handles, d.File(subdirectory))
 }
 
 // leave renames the directory of a log. renamed is "" if there is none.

@@ -52,9 +52,10 @@ func TestDeletionOnAFullDisk(t *testing.T) {
 	}
 }
 
-// The name of a deleted log is longer, and may need another block of the directory. If even the reserve does not help, the deletion waits.
+// The name of a deleted log is longer, and may need another block of the directory. If even the reserve does not help, the log is deleted
+// in place.
 func TestDeletionWithoutSpaceForAName(t *testing.T) {
-	for _, failures := range []int{1, 5} {
+	for _, failures := range []int{1, 0} {
 		synctest.Test(t, func(t *testing.T) {
 			fail := vfs.NewFail(vfs.NewMem())
 			n := newNode(t, fail, nil)

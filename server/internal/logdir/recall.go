@@ -35,15 +35,31 @@ func (l *Log) Recall(subdirectory string, s Shelved, config commitlog.Config) er
 	o := d.options(l.name, l.id)
 	o.Dir, o.Config, o.Clean, o.Compacted = d.File(subdirectory), config, true, max(s.FirstDirty, s.Basis.Offset)
 	o.StartOffset, o.RecoveryPoint = s.Start, s.End
-	var log *commitlog.Log
-	err := d.Patiently(func() (err error) {
-		log, err = commitlog.Open(o, time.Now())
-		return err
-	})
+	take := func() error {
+		log, err := commitlog.Open(o, time.Now())
+		if err != nil {
+			return err
+		}
+		defer log.Close(time.Now()) // after an error; otherwise adopt has closed it
+		return l.adopt(log, s, config, func() error { return d.fs.Rename(o.Dir, d.File(l.name.String())) })
+	}
+	// The caller would begin an empty log after an error, so Recall waits for a descriptor and for space.
+	err := d.Patiently(take)
+	for isFull(err) && l.log == nil && d.Active() {
+		time.Sleep(FullProbe)
+		err = d.Patiently(take)
+	}
 	if err != nil {
 		return err
 	}
-	return l.adopt(log, s, config, func() error { return d.fs.Rename(o.Dir, d.File(l.name.String())) })
+	// The log is the replica's now, so a lack of space or descriptors only delays the checkpoints.
+	if err := d.savePointsNow(l); err != nil {
+		d.notSaved(&d.points, err)
+	}
+	if err := d.saveHighsNow(l); err != nil {
+		d.notSaved(&d.highs, err)
+	}
+	return nil
 }
 
 // awaitEnd waits until the floor and the journal have forgotten the replica's last log. A crash would replay its bytes into the next.
@@ -64,7 +80,8 @@ func (l *Log) awaitEnd() error {
 
 var errStopping = errors.New("the broker is stopping")
 
-// adopt closes a commit log that lies under another name, has rename give it the partition's, and adds it to the checkpoints.
+// adopt closes a commit log that lies under another name, and has rename give it the partition's. The caller saves its recovery
+// point and its high watermark.
 func (l *Log) adopt(log *commitlog.Log, s Shelved, config commitlog.Config, rename func() error) error {
 	d := l.dir
 	// The checkpoints forget any older log of this name, and learn how far this one is compacted.
@@ -95,8 +112,5 @@ func (l *Log) adopt(log *commitlog.Log, s Shelved, config commitlog.Config, rena
 	o.Config, o.Clean = config, true
 	l.log = commitlog.OpenCold(o, summary)
 	l.savedHigh = min(max(s.High, summary.StartOffset), summary.EndOffset)
-	if err := d.fs.SyncDir(d.Path); err != nil {
-		return err
-	}
-	return errors.Join(d.savePointsNow(l), d.saveHighsNow(l))
+	return d.Patiently(func() error { return d.fs.SyncDir(d.Path) })
 }

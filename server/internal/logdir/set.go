@@ -195,7 +195,8 @@ func (l *Log) takeID(id kafka.TopicID) {
 		d.noteUnopened(l.key(), max(floor, d.missing[l.key()]))
 		return
 	}
-	if err := d.Patiently(func() error { return commitlog.WritePartitionMetadata(d.fs, l.log.Dir(), id) }); err != nil {
+	write := func() error { return commitlog.WritePartitionMetadata(d.fs, l.log.Dir(), id) }
+	if err := d.Patiently(func() error { return d.WithReserve(write) }); err != nil {
 		d.log.Error("the topic id could not be written", "partition", l.name, "err", err)
 		return
 	}

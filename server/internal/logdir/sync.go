@@ -42,6 +42,8 @@ type syncer struct {
 	waits atomic.Bool
 	// dirDue is true when a partition's directory was made or renamed and the log directory not synced since.
 	dirDue atomic.Bool
+	// purgeable is true if no directory was renamed since Purge last synced the log directory.
+	purgeable atomic.Bool
 
 	// Only the goroutine that runs a round touches the rest. syncs is syncAll, except with Simulation.SkipSyncs.
 	syncs   func([]syncItem) error
@@ -507,6 +509,7 @@ func (s *syncer) arm() {
 // dirChanged notes that a partition's directory was made or renamed.
 func (s *syncer) dirChanged() {
 	s.dirDue.Store(true)
+	s.purgeable.Store(false)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.arm()

@@ -178,7 +178,7 @@ func (j *Janitor) DeleteDue() {
 			moved = j.retain(x.log, now) || moved
 			continue
 		}
-		if err := d.Patiently(func() error { return d.FS().RemoveAll(x.path) }); err != nil {
+		if err := d.Purge(x.path); err != nil {
 			d.Logger().Warn("a deleted log's directory could not be removed; the next start tries again", "dir", x.path, "err", err)
 			continue
 		}
