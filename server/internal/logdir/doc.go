@@ -72,22 +72,50 @@
 //   - Older starts. If log-start-offset-checkpoint is lost or emptied, deleted records may come back. A stale one does no harm if it is
 //     one of the last 255 versions and has kept its time of modification. Otherwise it looks like the work of another program, and
 //     applies by name: it may bring records back, or give a log the start of an earlier log.
-//   - Wrong epochs. A start may refuse a log for a wrong epoch file, which a check does not count as damage.
+//   - Wrong epochs. A start may refuse a log for a wrong epoch file, which a check does not count as damage. A start that does not
+//     read the batches believes the file.
+//   - Derived files. A start believes the producer snapshots and the transaction indexes below the recovery point. One that is lost, or wrong
+//     and well formed, gives other producers or other aborted transactions without a report. So may a segment that is put back after a
+//     start has run without it.
 //   - Unread files. A start from the manifest reads few files, so only a later recovery may refuse a harmed one.
 //
 // # One failed call
 //
-// Any file call may fail with ENOSPC, EMFILE or EIO, once or for a while, and a crash may follow at any later moment. The error may refuse
-// a request, or take a log or the directory offline until the node restarts. A start on a healthy disk then gives all acknowledged records,
-// none whose deletion was acknowledged, and no report of damage. A second start says the same. Two rules keep this true:
+// Any file call may fail with ENOSPC, EMFILE or EIO, once or for a while, and a crash may follow at any later moment. A start on a healthy
+// disk then gives all acknowledged records, none whose deletion was acknowledged, and no report of damage. A second start says the same.
+// The producers, the last stable offset, the aborted transactions and the leader epochs agree with the batches, in the running node too.
+// Two rules keep this true:
 //
 //   - A failed write may have reached the disk. So the code either goes on as if it had (floor.put), or stops the log.
 //   - What must be durable before the next change is retried first, and that change is refused until then (SaveRestart, floor.ending).
 //
-// TestFailedCall requires this of each call in its scenes, with one exception:
+// The error may refuse a request. The directory and its logs stay online, and take appends again once the error has ended. Only these
+// failures take a log or the directory offline until the node restarts:
+//
+//   - An I/O error. The content of the disk is unknown.
+//   - A failed sync. That includes ENOSPC, since the kernel may have dropped the pages.
+//   - A change half done. A rename or a cut finds no space although the reserve is given up, in the middle of a truncation, of the swap of a
+//     compacted segment, or of undoing an append. Only recovery repairs such files.
+//   - A stray log. A start finds no space for its new name although the reserve is given up.
+//   - A new log. It cannot be created although the reserve is given up. The other logs stay online.
+//
+// A deletion needs no space: a log whose directory cannot be renamed is erased in place.
+//
+// TestFailedCall requires all this of each call in its scenes, with two exceptions:
 //
 //   - An unrecorded removal. A log is removed even if the floor finds no space for its end, since that may be the way to free some. If the
-//     node stops before the end is written and the replica is back under the same id, the log may count as damaged.
+//     node stops before the end is written, or while the log is erased in place, the next start may report the log as damaged.
+//   - An undone removal. The checkpoints forget a removed log before the rename of its directory is durable. After a crash in between, a
+//     replica that is back under the same id finds that log, with the records below its start that its segments still have.
+//
+// This package and commitlog ignore the error of a file call only where the outcome does not matter:
+//
+//	Close                  the file was synced, was only read, or is given up
+//	Remove                 of a .tmp or spill file, which a start removes; of an .unflushed or .gaps file, which stays true; of a
+//	                       snapshot that matches its records, which stays listed
+//	WriteHeld, WriteBack   a sync follows and returns the same error, or the log is removed
+//	Sync                   of a log that has failed
+//	the reserves           they are made again when there is space
 //
 // # Files
 //

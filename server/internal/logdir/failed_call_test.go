@@ -58,7 +58,7 @@ var scenes = []scene{
 	{name: "shrink-floor", topic: "t", play: func(l *life, _ kafka.TopicPartition) { l.node.d.shrinkFloor() }, after: cutLast},
 	{name: "class-cache", topic: "t", play: func(l *life, tp kafka.TopicPartition) { l.ok("mark", l.replica(tp).BeforeWrite(false)) }},
 	{name: "cool", topic: "t", play: func(l *life, tp kafka.TopicPartition) {
-		l.replica(tp).log.Cool()
+		cool(l, tp)
 		l.append(tp, 10)
 	}},
 	{name: "truncate", topic: "t", play: cutLast},
@@ -67,7 +67,7 @@ var scenes = []scene{
 	}},
 	{name: "truncate-below-start", topic: "t", before: moveStart, play: (*life).truncateBelowStart},
 	{name: "restart-lower", topic: "t", before: moveStart, play: restartLower},
-	{name: "restart-higher", topic: "t", before: fillSegments, play: func(l *life, tp kafka.TopicPartition) {
+	{name: "restart-higher", topic: "t", before: leaveOpen, play: func(l *life, tp kafka.TopicPartition) {
 		l.restartAt(tp, l.logs[tp].end+3)
 	}},
 	{name: "delete-records", topic: "t", before: fillSegments, play: func(l *life, tp kafka.TopicPartition) {
@@ -86,9 +86,39 @@ var scenes = []scene{
 	{name: "kill", topic: "t", before: moveStart, play: func(l *life, _ kafka.TopicPartition) { l.reboot(byKill) }},
 	{name: "power-cut", topic: "t", before: moveStart, play: func(l *life, _ kafka.TopicPartition) { l.reboot(byPowerCut) }},
 	{name: "stray", topic: "u", before: moveStart, play: (*life).loseReplica},
+	{name: "abort", topic: "t", before: leaveOpen, play: func(l *life, tp kafka.TopicPartition) { l.appendAs(tp, abort, lingering, 0) }},
+	{name: "truncate-snapshot", topic: "t", play: cutSnapshot, after: func(l *life, tp kafka.TopicPartition) {
+		for range 4 { // the recovery point passes the snapshot, and no batch hides what it says of the producer
+			l.appendAs(tp, plain, 0, 10)
+		}
+		l.movePoints()
+	}},
+	{name: "recall", topic: "u", before: moveStart, play: (*life).recall},
 }
 
 func cutLast(l *life, tp kafka.TopicPartition) { l.truncate(tp, l.logs[tp].end-1) }
+
+// cutSnapshot cuts inside a batch, below a snapshot that no segment begins with.
+func cutSnapshot(l *life, tp kafka.TopicPartition) {
+	end := l.logs[tp].end
+	for l.logs[tp].end < end+2 && l.appendAs(tp, idempotent, idempotentProducer, 10) {
+		end = l.logs[tp].batches[l.logs[tp].end-1].first
+	}
+	cool(l, tp)
+	cutLast(l, tp)
+}
+
+func cool(l *life, tp kafka.TopicPartition) {
+	r := l.replica(tp)
+	r.log.LastStable(r.HighWatermark()) // a log stays hot until the high watermark has passed its markers
+	r.log.Cool()
+}
+
+// leaveOpen puts an open transaction into the snapshots of several segments.
+func leaveOpen(l *life, tp kafka.TopicPartition) {
+	l.appendAs(tp, transactional, lingering, 10)
+	fillSegments(l, tp)
+}
 
 func restartLower(l *life, tp kafka.TopicPartition) { l.restartAt(tp, 1) }
 
@@ -154,7 +184,7 @@ var callErrors = map[string]struct {
 	errno     syscall.Errno
 	fits, all vfs.Op
 }{
-	"EIO":    {syscall.EIO, vfs.OpAny &^ vfs.OpClose, 0},
+	"EIO":    {syscall.EIO, vfs.OpAny, 0},
 	"EMFILE": {syscall.EMFILE, needDescriptor, needDescriptor},
 	"ENOSPC": {syscall.ENOSPC, needSpace | vfs.OpRename | vfs.OpTruncate | vfs.OpSync | vfs.OpSyncDir, needSpace},
 }
@@ -169,8 +199,12 @@ func failuresOf(calls []call, seed uint64) (rows []failure) {
 	slices.SortFunc(calls, func(a, b call) int { return strings.Compare(failure{call: a}.String(), failure{call: b}.String()) })
 	for i, c := range calls {
 		for _, name := range slices.Sorted(maps.Keys(callErrors)) {
-			if callErrors[name].fits&c.op != 0 {
-				rows = append(rows, failure{c, name, once}, failure{c, name, []duration{forScene, forLong}[(uint64(i)+seed)%2]})
+			if callErrors[name].fits&c.op == 0 {
+				continue
+			}
+			rows = append(rows, failure{c, name, once})
+			if c.op != vfs.OpClose {
+				rows = append(rows, failure{c, name, []duration{forScene, forLong}[(uint64(i)+seed)%2]})
 			}
 		}
 	}
@@ -241,10 +275,10 @@ func (x *trial) live(s scene, seed uint64) {
 	if x.lasts == forScene {
 		x.heal()
 	}
-	if x.err == "ENOSPC" && x.op == vfs.OpRename && x.lasts == once && !l.healthy() {
-		l.t.Errorf("the reserve was not used for a name\n%s", l.node.logs)
-	}
 	x.crash("after the scene")
+	if x.lasts != forLong {
+		l.inspect()
+	}
 	if s.after != nil && l.healthy() {
 		s.after(l, tp)
 		x.crash("after the next move")
@@ -258,8 +292,10 @@ func (x *trial) live(s scene, seed uint64) {
 	for _, tp := range l.names() {
 		x.appendSurely(tp)
 	}
+	l.movePoints()
 	x.crash("at the end")
 	x.heal()
+	l.inspect()
 	l.end(byClose)
 	x.keep("a clean stop at the end", l.disk.CrashClone(vfs.CrashOptions{}))
 }
@@ -306,7 +342,7 @@ func (x *trial) watch() {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	x.fail = x.life.fail
-	x.life.watched.Add(&vfs.Rule{Ops: vfs.OpAny &^ vfs.OpClose, Hook: x.see})
+	x.life.watched.Add(&vfs.Rule{Hook: x.see})
 	if x.lasting {
 		x.failAll()
 	}

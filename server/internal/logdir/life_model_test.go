@@ -14,7 +14,10 @@ import (
 // acknowledged is what a log must have, and what it may have. A change widens these bounds before it begins, and narrows them once it is
 // acknowledged, so they hold for a crash at any moment.
 type acknowledged struct {
-	values []string // by offset; no other record may be read
+	values  []string // by offset; no other record may be read
+	batches []batch  // by offset too
+	// forgettable is the offset below which the log may have forgotten its producers, because it has begun anew.
+	forgettable int
 	// The records below start were deleted. Those from kept up to end must be there.
 	start, kept, end int
 	floored          int // the records below this offset are older than floorSyncDelay
@@ -34,19 +37,25 @@ const (
 	otherRecords outcome = "other records"
 	uncut        outcome = "truncated records too"
 	undeleted    outcome = "deleted records too"
+
+	otherProducers outcome = "other producers"
+	otherAborts    outcome = "other aborted transactions"
+	otherEpochs    outcome = "other leader epochs"
 )
 
 func (a *acknowledged) clone() *acknowledged {
 	c := *a
-	c.values = slices.Clone(a.values)
+	c.values, c.batches = slices.Clone(a.values), slices.Clone(a.batches)
 	return &c
 }
+
+func (a *acknowledged) shorten(end int) { a.values, a.batches = a.values[:end], a.batches[:end] }
 
 // anew returns the model of an empty log at an offset, which takes the place of a.
 func (a *acknowledged) anew(at int) *acknowledged {
 	former := a.clone()
 	former.kept, former.end, former.floored = math.MaxInt, 0, 0
-	return &acknowledged{values: make([]string, at), start: at, kept: at, end: at, former: former}
+	return &acknowledged{values: make([]string, at), batches: make([]batch, at), start: at, kept: at, end: at, former: former}
 }
 
 func (a *acknowledged) compare(start int, values []string) outcome {
@@ -77,7 +86,13 @@ func (a *acknowledged) has(start int, values []string) bool {
 		offset := start + i
 		want := a.values[offset]
 		sameKey := func(later string) bool { return strings.HasPrefix(later, want[:1]) }
-		if got != want && (got != "" || offset >= a.compacted || !slices.ContainsFunc(a.values[offset+1:a.compacted], sameKey)) {
+		if got == want {
+			continue
+		}
+		if got != "" || offset >= a.compacted {
+			return false
+		}
+		if !a.isAborted(offset, len(a.batches)) && !slices.ContainsFunc(a.values[offset+1:a.compacted], sameKey) {
 			return false
 		}
 	}
@@ -87,14 +102,23 @@ func (a *acknowledged) has(start int, values []string) bool {
 // shown notes what a start has served, which compare has accepted. These records count as acknowledged.
 func (a *acknowledged) shown(start int, values []string) {
 	if a.former != nil && len(values) == 0 {
-		*a = *a.anew(start)
+		empty := a.anew(start)
+		for from := a; from != nil; from = from.former { // the log may keep the producers of records below its start
+			if len(from.batches) == start || from != a && len(from.batches) > start {
+				copy(empty.batches, from.batches)
+				break
+			}
+		}
+		empty.forgettable = start
+		*a = *empty
 		return
 	}
 	for !a.has(start, values) {
 		*a = *a.former.clone()
+		a.forgettable = start
 	}
 	a.kept, a.end = start, start+len(values)
-	a.values = a.values[:a.end]
+	a.shorten(a.end)
 }
 
 // served is the result of a start.
@@ -103,6 +127,20 @@ type served struct {
 	damage int64
 	said   string
 	killed *vfs.Mem // the disk before the node stopped
+}
+
+// judge compares a log with its model after a start. If the log is whole, the model notes what it has shown.
+func (l *life) judge(a *acknowledged, log *Log) (got outcome, why string, err error) {
+	values, err := readValues(log)
+	if err != nil {
+		return refused, "", err
+	}
+	start := int(log.log.StartOffset())
+	if got := a.compare(start, values); got != whole {
+		return got, fmt.Sprint("has ", start, " to ", start+len(values), " and needs ", a.kept, " to ", a.end), nil
+	}
+	a.shown(start, values)
+	return a.compareState(log.log, values, a.forgettable)
 }
 
 // serve starts a node, reads every log, and stops.
@@ -116,13 +154,10 @@ func (l *life) serve(disk *vfs.Mem) served {
 			continue
 		}
 		log := n.topics[tp.Topic][tp.Partition].Log
-		if values, err := readValues(log); err == nil {
-			s.logs[tp] = want.compare(int(log.log.StartOffset()), values)
-			s.said += fmt.Sprintln(tp, "has", log.log.StartOffset(), "to", log.log.EndOffset(), "and needs", want.kept, "to", want.end)
-		} else {
-			s.said += fmt.Sprintln(err)
-			log.ReportDamage(err)
-		}
+		got, why, err := l.judge(want.clone(), log)
+		s.logs[tp] = got
+		s.said += fmt.Sprintln(tp, why, err)
+		log.ReportDamage(err)
 	}
 	synctest.Wait()
 	s.killed = killed(disk)

@@ -108,7 +108,7 @@ func (n *node) close() {
 	}
 }
 
-func (n *node) Discard(path string, _ time.Duration) { n.d.Go(func() { n.d.fs.RemoveAll(path) }) }
+func (n *node) Discard(path string, _ time.Duration) { n.d.Go(func() { n.d.Purge(path) }) }
 func (n *node) UnlinkLater(*Log)                     {}
 func (n *node) Hurry()                               {}
 func (n *node) Notices() Notices                     { return notices{} }
@@ -225,7 +225,14 @@ func (r *testReplica) write(value string) <-chan error {
 	if r.config.Compact {
 		key = []byte(value[:1])
 	}
-	done, batch := make(chan error, 1), keyedBatch(key, value)
+	return r.writeBatch(keyedBatch(key, value), commitlog.AppendOptions{LeaderEpoch: r.epoch, ProduceVersion: 12})
+}
+
+// errDuplicate is the answer to a new batch that the log takes for a retry.
+var errDuplicate = errors.New("the batch counts as a duplicate")
+
+func (r *testReplica) writeBatch(batch []byte, o commitlog.AppendOptions) <-chan error {
+	done := make(chan error, 1)
 	if !r.Online() {
 		done <- r.OfflineError()
 		return done
@@ -233,7 +240,11 @@ func (r *testReplica) write(value string) <-chan error {
 	var info commitlog.AppendInfo
 	err := cmp.Or(r.dir.Admit(len(batch)), r.BeforeWrite(true))
 	if err == nil {
-		info, err = r.log.Append(batch, commitlog.AppendOptions{LeaderEpoch: r.epoch, ProduceVersion: 12, Hold: r.dir.UnderLoad()}, time.Now())
+		o.Hold = r.dir.UnderLoad()
+		info, err = r.log.Append(batch, o, time.Now())
+	}
+	if info.Duplicate {
+		err = errDuplicate
 	}
 	if err != nil {
 		done <- cmp.Or(r.WriteFailed(err), err)
@@ -292,8 +303,10 @@ func readValues(l *Log) (values []string, err error) {
 			if err != nil {
 				return values, err
 			}
-			skipTo(r.Offset)
-			values = append(values, string(r.Value))
+			if r.Offset >= start {
+				skipTo(r.Offset)
+				values = append(values, string(r.Value))
+			}
 		}
 		offset = s.NextOffset
 		skipTo(offset)

@@ -59,7 +59,11 @@ var exceptions = map[string]func(violation) bool{
 		return v.in(startOffsetFile) && !recognized && (v.got == undeleted || v.kind == stale && v.got == lacksRecords)
 	},
 	"Wrong epochs": func(v violation) bool {
-		return v.in("*/"+commitlog.EpochFile) && v.consumer == afterCheck && v.got == refused
+		return v.in("*/"+commitlog.EpochFile) && (v.consumer == afterCheck && v.got == refused || v.got == otherEpochs)
+	},
+	"Derived files": func(v violation) bool {
+		ofProducers := v.got == otherProducers || v.got == otherAborts
+		return ofProducers && (v.in("*/*.snapshot") || v.in("*/*.txnindex") || v.in("*/*.log") && v.consumer == afterUndo)
 	},
 	"Unread files": func(v violation) bool {
 		return v.stop == byClose && v.consumer == secondStart && v.got == refused
@@ -69,7 +73,7 @@ var exceptions = map[string]func(violation) bool{
 func TestExceptionsAreDocumented(t *testing.T) {
 	doc, err := os.ReadFile("doc.go")
 	check(t, "read", err, nil)
-	for _, name := range append(slices.Collect(maps.Keys(exceptions)), "An unrecorded removal") {
+	for _, name := range slices.Concat(slices.Collect(maps.Keys(exceptions)), slices.Collect(maps.Keys(mayGoOffline)), []string{"An unrecorded removal", "An undone removal"}) {
 		check(t, name, strings.Contains(string(doc), "- "+name+". "), true)
 	}
 }
