@@ -714,6 +714,9 @@ func (l *Log) drop(h *hot) {
 	for _, s := range h.segs {
 		s.Close()
 	}
+	for _, d := range h.doomed { // an open file keeps its space when the directory is deleted
+		d.seg.Close()
+	}
 	l.hot = nil
 }
 

@@ -30,3 +30,21 @@ func TestCrashWhileALogIsErased(t *testing.T) {
 		}
 	})
 }
+
+// An open file keeps its space. So a removed log closes the segments that still wait for file.delete.delay.ms too.
+func TestRemovedLogKeepsNoFileOpen(t *testing.T) {
+	for _, erased := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			l, tp := newLife(t, 1, LifeTopic{Name: "u", ID: idU, Partitions: 1}), kafka.TopicPartition{Topic: "u"}
+			l.begin()
+			fillSegments(l, tp)
+			l.retain(tp)
+			if erased {
+				l.fail.Add(&vfs.Rule{Ops: vfs.OpRename, Path: "u-0", Err: syscall.ENOSPC})
+			}
+			l.removeReplica(tp)
+			check(t, "open files", l.node.d.handles.Open(), 0)
+			l.end(byClose)
+		})
+	}
+}
