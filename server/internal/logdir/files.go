@@ -259,15 +259,15 @@ func (l *Log) Rename(name string) (renamed string, ok bool) {
 	return renamed, true
 }
 
-// Purge deletes a directory that was passed to Trash.Discard. Calls must not overlap. Its rename is made durable first. Without that: 1. a
+// Purge deletes a directory that was passed to Trash.Discard. Calls may overlap. Its rename is made durable first. Without that: 1. a
 // power cut undoes the rename and keeps the removal of partition.metadata, 2. a new topic of that name takes the log, which has no id.
 func (d *Dir) Purge(path string) error {
-	if !d.sync.purgeable.Swap(true) {
+	if changes := d.sync.dirChanges.Load(); d.sync.purgeable.Load() <= changes {
 		if err := d.Patiently(func() error { return d.fs.SyncDir(d.Path) }); err != nil {
-			d.sync.purgeable.Store(false)
 			d.Fail(err)
 			return err
 		}
+		d.sync.purgeable.Store(changes + 1) // an overlapping call may lower it, which costs one more sync
 	}
 	return d.Patiently(func() error { return d.fs.RemoveAll(path) })
 }

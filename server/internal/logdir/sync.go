@@ -42,8 +42,8 @@ type syncer struct {
 	waits atomic.Bool
 	// dirDue is true when a partition's directory was made or renamed and the log directory not synced since.
 	dirDue atomic.Bool
-	// purgeable is true if no directory was renamed since Purge last synced the log directory.
-	purgeable atomic.Bool
+	// dirChanges counts those events. Purge has made the first purgeable-1 of them durable; 0 means that it has not synced yet.
+	dirChanges, purgeable atomic.Int64
 
 	// Only the goroutine that runs a round touches the rest. syncs is syncAll, except with Simulation.SkipSyncs.
 	syncs   func([]syncItem) error
@@ -509,7 +509,7 @@ func (s *syncer) arm() {
 // dirChanged notes that a partition's directory was made or renamed.
 func (s *syncer) dirChanged() {
 	s.dirDue.Store(true)
-	s.purgeable.Store(false)
+	s.dirChanges.Add(1)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.arm()
