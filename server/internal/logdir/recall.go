@@ -29,8 +29,12 @@ func (l *Log) Shelve(firstDirty int64) (Shelved, error) {
 // one that has removed the replica's last log.
 func (l *Log) Recall(subdirectory string, s Shelved, config commitlog.Config) error {
 	d := l.dir
-	if err := l.awaitEnd(); err != nil {
-		return err
+	// The caller would begin an empty log after an error, so Recall waits for a descriptor and for space, in the floor too.
+	for err := l.awaitEnd(); err != nil; err = l.awaitEnd() {
+		if !d.Active() {
+			return err
+		}
+		time.Sleep(FullProbe)
 	}
 	o := d.options(l.name, l.id)
 	o.Dir, o.Config, o.Clean, o.Compacted = d.File(subdirectory), config, true, max(s.FirstDirty, s.Basis.Offset)
@@ -43,7 +47,6 @@ func (l *Log) Recall(subdirectory string, s Shelved, config commitlog.Config) er
 		defer log.Close(time.Now()) // after an error; otherwise adopt has closed it
 		return l.adopt(log, s, config, func() error { return d.fs.Rename(o.Dir, d.File(l.name.String())) })
 	}
-	// The caller would begin an empty log after an error, so Recall waits for a descriptor and for space.
 	err := d.Patiently(take)
 	for isFull(err) && l.log == nil && d.Active() {
 		time.Sleep(FullProbe)
