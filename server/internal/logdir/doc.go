@@ -99,7 +99,8 @@
 //   - A stray log. A start finds no space for its new name although the reserve is given up.
 //   - A new log. It cannot be created although the reserve is given up. The other logs stay online.
 //
-// A deletion needs no space: a log whose directory cannot be renamed is erased in place.
+// A deletion needs no space: a log whose directory cannot be renamed is erased in place. But a log that is set aside or recalled waits
+// for space if the reserve is not enough, and later deletions in its directory wait behind it.
 //
 // TestFailedCall requires all this of each call in its scenes, with two exceptions:
 //
