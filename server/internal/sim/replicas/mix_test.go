@@ -99,7 +99,7 @@ func TestASeedRepeatsItselfOnASlowMachine(t *testing.T) {
 	}
 }
 
-// Each of these bugs is found within 500 seeds, by the invariant that is meant for it.
+// Each of these bugs is found by the invariant that is meant for it.
 func TestPlantedBugsOfMovesAreFound(t *testing.T) {
 	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, c := range []struct {

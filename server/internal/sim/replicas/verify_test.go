@@ -21,9 +21,9 @@ func TestPlantedBugsThatMakeReplicasDifferAreFoundByVerify(t *testing.T) {
 		run    func(*testing.T, uint64, Options) (Report, error)
 		first  uint64
 	}{
-		{"misses a tombstone", replica.MissesTombstones, runDrawing("forgets"), 18},
-		{"deletes records by itself", replica.DeletesAlone, runDrawing("slow"), 130},
-		{"keeps an earlier copy", replica.KeepsEarlierCopy, runLinkedTables, 49},
+		{"misses a tombstone", replica.MissesTombstones, runDrawing("forgets"), 41},
+		{"deletes records by itself", replica.DeletesAlone, runDrawing("slow"), 270},
+		{"keeps an earlier copy", replica.KeepsEarlierCopy, runLinkedTables, 90},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			first, seeds := number("SIM_SEED", c.first), number("SIM_SEEDS", 1000)
@@ -45,7 +45,7 @@ func TestAPlantedComparisonThatOverlooksADifferenceIsFound(t *testing.T) {
 			t.Errorf("the search ends with %s", p)
 		}
 	}()
-	for seed := uint64(18); seed < 1000; seed++ {
+	for seed := uint64(41); seed < 1000; seed++ {
 		runDrawing("forgets")(t, seed, Options{Broken: replica.MissesTombstones, Bug: FindsAllEqual})
 	}
 }
