@@ -272,7 +272,7 @@ func addressThatFollowsThePrimary(r *mysqlRig) {
 	primary.Store(replica)
 	r.server, r.db = replica, replica.Open(r.name)
 	r.change()
-	r.w.says(r.name, "takes writes")
+	r.w.says(r.name, "the task connects again") // the check of the role or the search for new tables notices it first
 	r.awaitMark(r.mark())
 	r.mirrorsOnce("a")
 }

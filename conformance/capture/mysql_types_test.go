@@ -187,7 +187,7 @@ func copiesCharsets(r *mysqlRig) {
 		about[set] = set
 		r.exec(fmt.Sprintf("CREATE TABLE %s (v mediumtext CHARSET %[1]s, u mediumtext%s)", set, columns))
 		inserts += fmt.Sprintf(`SET @v = (SELECT group_concat(convert(code USING %s) SEPARATOR '') FROM codes WHERE n < %s
-			AND hex(convert(code USING %[1]s)) LIKE concat('%%', hex(code)) AND NOT ('%[1]s' = 'ucs2' AND n BETWEEN 0xD800 AND 0xDFFF)
+			AND hex(convert(code USING %[1]s)) LIKE concat('%%', hex(code)) AND NOT ('%[1]s' IN ('ucs2', 'utf32') AND n BETWEEN 0xD800 AND 0xDFFF)
 			AND char_length(convert(code USING %[1]s)) = 1 AND hex(convert(convert(code USING %[1]s) USING utf8mb4)) NOT RLIKE '^(3F|EFBFBD)');
 			INSERT INTO %[1]s VALUES (@v, @v%[3]s);`, set, row[1], strings.Repeat(", right(@v, 4)", len(collations)))
 	}
