@@ -240,7 +240,7 @@ func (l *Log) replace(p *pass, old []*segment.Segment, with *segment.Segment, en
 		return err
 	}
 	// None of the old segments may come back beside what covers it. Nor may the new one keep the name that the next pass gives
-	// to its own, so after an error only a start can go on.
+	// to its own, so an error stops the log until the next start.
 	if err := l.handles.Patiently(l.syncNames); err != nil {
 		return l.broken("name a compacted segment", err)
 	}

@@ -86,7 +86,7 @@
 // The producers, the last stable offset, the aborted transactions and the leader epochs agree with the batches, in the running node too.
 // Two rules keep this true:
 //
-//   - A failed write may have reached the disk. So the code either goes on as if it had (floor.put), or stops the log.
+//   - A failed write may have reached the disk. So the code either assumes that it has (floor.put), or stops the log.
 //   - What must be durable before the next change is retried first, and that change is refused until then (SaveRestart, floor.ending).
 //
 // The error may refuse a request. The directory and its logs stay online, and take appends again once the error has ended. Only these

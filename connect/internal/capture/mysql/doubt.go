@@ -12,7 +12,7 @@ type doubt struct {
 	Table relation   `json:"about"`
 	Cause doubtCause `json:"cause,omitempty"`
 	At    string     `json:"at,omitempty"` // of an unlogged change
-	// Copying says that such a copy is under way. An earlier one goes on, and the doubt outlasts it. Were it to begin again instead, the
+	// Copying says that such a copy is under way. An earlier one continues, and the doubt outlasts it. If it began again instead, the
 	// copy of a large table whose oldest partition is dropped each hour would never end.
 	Copying bool `json:"copying,omitempty"`
 }

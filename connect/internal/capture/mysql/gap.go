@@ -134,7 +134,7 @@ func (h *history) missingGTIDs(p *position) (cause string, behind bool) {
 	return "", false
 }
 
-// unlogged reports whether an entry of MariaDB's gtid_slave_pos stands for transactions that neither the log nor the topics have.
+// unlogged reports whether an entry of MariaDB's gtid_slave_pos includes transactions that neither the log nor the topics have.
 // MySQL counts such transactions as purged.
 func (h *history) unlogged(g binlog.GTID, p *position) bool {
 	switch {

@@ -10,7 +10,7 @@ import (
 // replication is what the server had replicated at the start of the last session. It is part of stored offsets.
 type replication struct {
 	// Applied is MariaDB's gtid_slave_pos, MySQL's traces, or nil. Without it: 1. the connector stops, 2. the server replicates without
-	// log_slave_updates, 3. it becomes the primary again, and its log goes on as if nothing were missing.
+	// log_slave_updates, 3. it becomes the primary again, and its log continues as if nothing were missing.
 	Applied *string `json:"applied,omitempty"`
 	// OwnOnly says that the server lacked log_slave_updates. Without it: 1. and 2. as above, 3. the server gets the option, and looks
 	// like any replica.
@@ -34,7 +34,7 @@ func (h *history) replication() replication {
 	return r
 }
 
-// noteReplication takes the history of a session's server, whose log goes on from the position.
+// noteReplication takes the history of a session's server, whose log continues from the position.
 //
 // A MariaDB that has got log_slave_updates may have replicated before that, or only afterwards. Only the numbers of the logged
 // transactions tell which. So the position keeps its former state until the stream has checked them up to the horizon.
