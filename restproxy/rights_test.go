@@ -3,10 +3,10 @@ package restproxy_test
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -71,15 +71,43 @@ func TestARevokedRightIsReportedAndCostsNoRecord(t *testing.T) {
 	}
 }
 
-// watched is a connection that calls a function before each request.
-type watched struct {
-	net.Conn
-	before func(kmsg.Key)
+// hider denies the topic to the first OffsetFetch of its connections, and to no other request.
+type hider struct {
+	*ledger
+	turn   chan struct{} // held during each write; a mutex would stop the bubble's clock
+	hidden bool
 }
 
-func (c watched) Write(request []byte) (int, error) {
-	c.before(kmsg.Key(binary.BigEndian.Uint16(request[4:])))
-	return c.Conn.Write(request)
+func (h *hider) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	conn, err := h.cluster.Dialer()(ctx, network, address)
+	return hidingConn{conn, h}, err
+}
+
+type hidingConn struct {
+	net.Conn
+	hider *hider
+}
+
+func (c hidingConn) Write(request []byte) (int, error) {
+	h := c.hider
+	h.turn <- struct{}{}
+	defer func() { <-h.turn }()
+	if h.hidden || kmsg.Key(binary.BigEndian.Uint16(request[4:])) != kmsg.OffsetFetch {
+		return c.Conn.Write(request)
+	}
+	h.hidden = true
+	rule := deny(kadm.OpAll).Topics("t")
+	synctest.Wait() // until the broker has authorized the earlier requests
+	_, createErr := h.admin.CreateACLs(h.Context(), rule)
+	synctest.Wait()
+	n, writeErr := c.Conn.Write(request)
+	synctest.Wait()
+	_, deleteErr := h.admin.DeleteACLs(h.Context(), rule)
+	synctest.Wait()
+	if err := errors.Join(createErr, deleteErr); err != nil {
+		h.Error(err)
+	}
+	return n, writeErr
 }
 
 // Brokers learn of a granted right one after the other. Here the coordinator is the last.
@@ -91,25 +119,8 @@ func TestAnOffsetThatTheCoordinatorHidesIsNotReset(t *testing.T) {
 		l.do("DELETE", ledgerInstance, "")
 		l.commitIf(true)
 		l.write()
-		var asked atomic.Bool
-		before := func(key kmsg.Key) {
-			var err error
-			switch rule := deny(kadm.OpAll).Topics("t"); {
-			case key == kmsg.OffsetFetch && !asked.Swap(true):
-				_, err = l.admin.CreateACLs(t.Context(), rule)
-				time.Sleep(10 * time.Millisecond)
-			case key == kmsg.Metadata && t.Context().Err() == nil:
-				_, err = l.admin.DeleteACLs(t.Context(), rule)
-			}
-			if err != nil {
-				t.Error(err)
-			}
-		}
-		p, err := restproxy.New(restproxy.Config{Kafka: append(l.cluster.KafkaOpts(),
-			kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
-				conn, err := l.cluster.Dialer()(ctx, network, address)
-				return watched{conn, before}, err
-			}))})
+		h := &hider{ledger: l, turn: make(chan struct{}, 1)}
+		p, err := restproxy.New(restproxy.Config{Kafka: append(l.cluster.KafkaOpts(), kgo.Dialer(h.dial))})
 		l.must(err)
 		defer p.Close()
 		l.proxy = p.Handler()
