@@ -41,6 +41,7 @@ var destructions = map[string]destruction{
 	"commitlog.Log.undoRoll":                 {noRecords, "the file of a segment that could not be begun"},
 	"segment.Create":                         {noRecords, "the name is at the log's end, so a file of that name is of an attempt that failed"},
 	"segment.CreateCleaned":                  {noRecords, "empties the output of an earlier attempt"},
+	"segment.TxnIndex.Replace":               {derivedData, "an index"},
 	"segment.TxnIndex.cut":                   {derivedData, "an index"},
 	"segment.index.reset":                    {derivedData, "an index"},
 	"segment.index.seal":                     {derivedData, "an index"},

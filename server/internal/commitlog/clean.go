@@ -234,6 +234,8 @@ type pass struct {
 	// straddling are the transactions that are open at covered, and decided bounds their markers.
 	straddling map[int64]openTxn
 	decided    int64
+	// sawAbort is true if an abort marker lies between the first dirty offset and decided.
+	sawAbort bool
 	// purged is true once a tombstone or a marker was dropped.
 	purged    bool
 	producers map[int64]lastBatch
@@ -263,11 +265,15 @@ func (p *pass) run() error {
 		p.keys = NewKeyMap(math.MaxInt64, 1, most)
 	}
 	p.keys.reset(from)
+	version := p.log.version()
 	if err := p.readKeys(from); err != nil {
 		return err
 	}
 	err := p.findMarkers()
 	if err != nil {
+		return err
+	}
+	if err := p.proveAborts(version); err != nil {
 		return err
 	}
 	if p.decided > p.log.Flushed() { // a power loss must not drop a marker for whose transaction other values go
@@ -355,10 +361,7 @@ func (p *pass) readKeys(from int64) error {
 	txns := cleanTxns{log: p.log}
 	full := false
 	for i, seg := range p.segs {
-		end := p.bound
-		if i+1 < len(p.segs) {
-			end = p.segs[i+1].Base
-		}
+		end := nextBase(p.segs, i, p.bound)
 		if end <= from {
 			continue
 		}
@@ -372,7 +375,7 @@ func (p *pass) readKeys(from int64) error {
 				}
 				var m endMarker
 				if b.Control() {
-					m = markerOf(bytes, &b.Header)
+					m = p.noteMarker(b, bytes)
 				}
 				if idle := txns.batch(b, m); idle || b.Control() {
 					return true, nil
@@ -401,9 +404,14 @@ func (p *pass) findMarkers() error {
 	segs, _, _, err := p.log.cleaning()
 	end := p.log.EndOffset()
 	for i := find(segs, p.covered); err == nil && i < len(segs) && len(p.straddling) > 0; i++ {
-		err = eachHeaderIn(segs[i], p.covered, end, func(b *segment.Batch, _ func() ([]byte, error)) error {
+		err = eachHeaderIn(segs[i], p.covered, end, func(b *segment.Batch, bytes func() ([]byte, error)) error {
 			p.decided = b.NextOffset()
 			if b.Control() {
+				raw, err := bytes()
+				if err != nil {
+					return err
+				}
+				p.noteMarker(b, raw)
 				delete(p.straddling, b.ProducerID)
 			}
 			if len(p.straddling) == 0 {
@@ -419,6 +427,13 @@ func (p *pass) findMarkers() error {
 		return nil
 	}
 	return err
+}
+
+// noteMarker returns the marker of a control batch, and keeps sawAbort.
+func (p *pass) noteMarker(b *segment.Batch, bytes []byte) endMarker {
+	m := markerOf(bytes, &b.Header)
+	p.sawAbort = p.sawAbort || m.found && !m.commit
+	return m
 }
 
 // healing runs f, and runs it again if an index was corrupt and could be rebuilt.

@@ -283,6 +283,7 @@ func (l *Log) takeOver(p *pass, old []*segment.Segment, with *segment.Segment, e
 	h.segs = slices.Concat(h.segs[:i], []*segment.Segment{with}, h.segs[i+len(old):])
 	h.dirty = slices.DeleteFunc(slices.Clone(h.dirty), func(s *segment.Segment) bool { return slices.Contains(old, s) })
 	h.marks.clear()
+	l.rewrites++
 	l.size += after - before
 	if i == 0 {
 		l.oldestTime = oldest

@@ -47,6 +47,8 @@
 // Indexes are rebuilt above the recovery point. Below it, each entry that is used is compared with the batch that it points to, and an
 // index that contradicts its segment is rebuilt then (heal.go). What a killed process wrote and did not sync is synced before a new
 // process relies on it. Producers and transaction indexes are replayed from the newest snapshot that can be trusted (replay.go).
+// A scrub compares the transaction indexes with the markers, and rebuilds a wrong one (txn_audit.go). So does compaction before it
+// relies on them (clean_audit.go).
 //
 // # Compaction
 //
@@ -62,7 +64,8 @@
 // # Locks
 //
 // Log.mu serializes changes of the log. It is held across writes to files, and across a sync only when retention makes the snapshots
-// durable that replace what it deletes, or when the order of changes to the directory matters: at the first roll of unflushed
-// records, and in a truncation. Log.view guards what readers see, and is held for a few instructions. A reader takes only view.
+// durable that replace what it deletes, or when the order of changes matters: at the first roll of unflushed records, in a truncation,
+// and in the rebuild of a transaction index.
+// Log.view guards what readers see, and is held for a few instructions. A reader takes only view.
 // Log.saving is held while the epoch file is written, and is taken before view. Activity shows a watchdog what the holder of mu does.
 package commitlog

@@ -126,6 +126,7 @@ type Log struct {
 	maxTime    int64
 	oldestTime int64
 	generation uint32 // counts truncations: a flush that began before one does not count
+	rewrites   uint32 // counts compacted segments and rebuilt transaction indexes; see logVersion
 	closed     bool
 	falsePast  bool  // DropFalsePast found the log cold, so the next use drops the past
 	failed     error // why nothing can be written any more
@@ -174,9 +175,11 @@ type doomed struct {
 func (h *hot) active() *segment.Segment { return h.segs[len(h.segs)-1] }
 
 // nextBase is where the segment at i ends: the base of the one behind it, or the log's end.
-func (h *hot) nextBase(i int, end int64) int64 {
-	if i+1 < len(h.segs) {
-		return h.segs[i+1].Base
+func (h *hot) nextBase(i int, end int64) int64 { return nextBase(h.segs, i, end) }
+
+func nextBase(segs []*segment.Segment, i int, end int64) int64 {
+	if i+1 < len(segs) {
+		return segs[i+1].Base
 	}
 	return end
 }

@@ -95,8 +95,8 @@ func (c *chain) wrongEpoch(b *segment.Batch) string {
 	return ""
 }
 
-// Scrub reads everything that is flushed and checks it: CRCs, offsets, lengths, epochs. It changes nothing, but reads of
-// what is damaged are refused from then on. Damage comes back as one or several *Damage (errors.As), the context's end
+// Scrub reads everything that is flushed and checks it: CRCs, offsets, lengths, epochs. It rebuilds a wrong transaction index, and
+// reads of what is damaged are refused from then on. Damage comes back as one or several *Damage (errors.As), the context's end
 // as its error. The log can be used meanwhile, and a log that was cold is cold again afterwards.
 func (l *Log) Scrub(ctx context.Context, limiter Limiter) error {
 	return l.ScrubEach(ctx, limiter, func(*record.Header) {})
@@ -104,7 +104,7 @@ func (l *Log) Scrub(ctx context.Context, limiter Limiter) error {
 
 // ScrubEach is Scrub, and shows the header of each batch to visit, in order. The first batches may lie below the log's start.
 func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record.Header)) error {
-	wasCold := !l.Hot()
+	wasCold, version := !l.Hot(), l.version()
 	h, err := l.wake()
 	if err != nil {
 		return err
@@ -123,6 +123,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 	if hole := l.hole(start, segs[0]); hole != nil {
 		found = append(found, hole)
 	}
+	audit := l.newTxnAudit(version, segs, flushed)
 	for i, seg := range segs {
 		if seg.Base >= flushed {
 			break
@@ -133,12 +134,11 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			}
 			ch.next = seg.Base
 		}
-		more, err := l.scrubSegment(ctx, limiter, seg, &ch, start, flushed, visit)
+		audit.enter(seg)
+		more, err := l.scrubSegment(ctx, limiter, seg, &ch, audit, start, flushed, visit)
 		if errors.Is(err, fs.ErrNotExist) {
-			next := flushed
-			if i+1 < len(segs) {
-				next = segs[i+1].Base
-			}
+			next := nextBase(segs, i, flushed)
+			audit.skipTo(next)
 			if l.holds(seg) { // or retention took it
 				found = append(found, &Damage{Partition: l.tp, From: ch.next, To: next, File: seg.Log.Path(), Cause: err})
 			}
@@ -150,6 +150,12 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		}
 		if found = append(found, more...); len(found) >= maxFindings {
 			break
+		}
+		if len(found) > 0 { // damaged batches prove nothing about an index
+			continue
+		}
+		if err := audit.leave(nextBase(segs, i, math.MaxInt64)); err != nil && !errors.Is(err, ErrReplaced) {
+			l.logger.Error("a transaction index cannot be checked or rebuilt", "partition", l.tp, "segment", seg.Base, "err", err)
 		}
 	}
 	l.view.Lock()
@@ -223,7 +229,7 @@ func (l *Log) sound(offset, limit int64) (int64, error) {
 }
 
 // scrubSegment checks one segment from the log's start on. Damage in deleted records loses nothing.
-func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Segment, ch *chain, start, flushed int64,
+func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Segment, ch *chain, audit *txnAudit, start, flushed int64,
 	visit func(*record.Header)) (found []error, err error) {
 	f, err := seg.Log.Acquire()
 	if err != nil {
@@ -296,6 +302,9 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 			resume = to
 		}
 		ch.problems(&b, bytes, func(problem string) { damage(from, to, b.Position, problem, false) })
+		if len(found) == 0 {
+			audit.step(&b, bytes)
+		}
 		shown = b.Header
 		visit(&shown)
 	}

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -27,6 +28,17 @@ type verifyCase struct {
 	settings []string
 	prepare  func(*trio)
 	want     string
+}
+
+// emptiedTxnIndex restarts node 2 without the entry of an aborted transaction, on a disk that fails by the rules.
+func emptiedTxnIndex(rules ...*vfs.Rule) func(*trio) {
+	return func(c *trio) {
+		c.writeAll("a=1 7:b=2 7- | c=3")
+		disk := c.nodes[2].fs
+		c.nodes[2].close()
+		check(c.t, "empty the index", vfs.WriteFile(disk, "d1/t-0/00000000000000000000.txnindex", nil), nil)
+		c.start(2, vfs.NewFail(disk, rules...))
+	}
 }
 
 func runVerifyCases(t *testing.T, cases []verifyCase) {
@@ -175,13 +187,9 @@ func TestVerifyNames(t *testing.T) {
 			check(c.t, "flushed", c.at(2).log.Flushed(), 0)
 		}, "differs: 2 batch@1"},
 		{"a replica that stays in sync without the end", nil, each("a=1 b=2", "a=1 b=2", "a=1"), "differs: 3 end@1"},
-		{"a transaction index without an entry", nil, func(c *trio) {
-			c.writeAll("a=1 7:b=2 7- | c=3")
-			disk := c.nodes[2].fs
-			c.nodes[2].close()
-			check(c.t, "empty the index", vfs.WriteFile(disk, "d1/t-0/00000000000000000000.txnindex", nil), nil)
-			c.start(2, disk)
-		}, "differs: 2 aborted_transaction@1"},
+		{"no replica whose transaction index it has rebuilt", nil, emptiedTxnIndex(), "equal"},
+		{"a transaction index that cannot be rebuilt", nil,
+			emptiedTxnIndex(&vfs.Rule{Ops: vfs.OpOpen, Path: "*.txnindex", Err: syscall.ENOSPC}), "differs: 2 aborted_transaction@1"},
 		{"a damaged replica", nil, func(c *trio) {
 			c.writeAll("a=1 | b=2 | c=3")
 			const file = "d1/t-0/00000000000000000001.log"

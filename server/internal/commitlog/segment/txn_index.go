@@ -60,6 +60,8 @@ type TxnIndex struct {
 	h    *Handle
 	base int64 // of the segment
 
+	replacing sync.RWMutex // keeps Replace from changing the file under a reader; taken before mu
+
 	mu     sync.Mutex
 	loaded bool
 	size   int64 // bytes of whole entries; 0 when there is no file
@@ -134,6 +136,8 @@ func (x *TxnIndex) Store() error {
 
 // All returns every entry in order.
 func (x *TxnIndex) All() ([]AbortedTxn, error) {
+	x.replacing.RLock()
+	defer x.replacing.RUnlock()
 	x.mu.Lock()
 	err := x.load()
 	size, late := x.size, slices.Clone(x.late)
@@ -196,19 +200,29 @@ func (x *TxnIndex) TruncateTo(offset int64) error {
 	return x.cut(int64(n) * TxnEntryBytes)
 }
 
-// Replace drops every entry, whatever state the file is in, and writes others. If it fails for lack of a descriptor, nothing has changed.
+// Replace drops every entry, whatever state the file is in, and writes others. Readers see the old entries or the new ones. Until
+// those are durable the file has one byte too many, so that Verify refuses what a crash leaves.
 func (x *TxnIndex) Replace(entries []AbortedTxn) error {
-	if _, err := x.h.AcquireOrCreate(); err != nil {
+	f, err := x.h.AcquireOrCreate()
+	if err != nil {
 		return err
 	}
 	defer x.h.Release()
-	if err := x.Reset(); err != nil {
-		return err
+	x.replacing.Lock()
+	defer x.replacing.Unlock()
+	size := int64(len(entries)) * TxnEntryBytes
+	if err := x.h.truncate(f, size+1); err != nil {
+		return fmt.Errorf("cut %s: %w", x.h.Path(), err)
 	}
 	x.mu.Lock()
-	x.late = entries
+	x.loaded, x.size, x.late = true, 0, entries
 	x.mu.Unlock()
-	return x.Store()
+	for _, step := range []func() error{x.h.Sync, x.Store, x.h.Sync} {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return x.cut(size)
 }
 
 // Reset drops every entry, whatever state the file is in.

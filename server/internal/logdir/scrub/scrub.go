@@ -1,6 +1,6 @@
 // Package scrub reads the logs of a directory slowly in the background, to find damage before a client does.
 //
-// It changes no file. A log refuses reads of the damaged part from then on, and the operator decides what to do. A read error does
+// It changes no batch. A log refuses reads of the damaged part from then on, and the operator decides what to do. A read error does
 // not take the directory offline either: the scrubber reads sectors that nothing else needs.
 package scrub
 
