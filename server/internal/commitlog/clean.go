@@ -234,6 +234,9 @@ type pass struct {
 	// straddling are the transactions that are open at covered, and decided bounds their markers.
 	straddling map[int64]openTxn
 	decided    int64
+	// aborts are the aborted transactions that begin below bound, by first offset, as the indexes had them at version.
+	aborts  []AbortedTxn
+	version logVersion
 	// sawAbort is true if an abort marker lies between the first dirty offset and decided.
 	sawAbort bool
 	// purged is true once a tombstone or a marker was dropped.
@@ -265,7 +268,9 @@ func (p *pass) run() error {
 		p.keys = NewKeyMap(math.MaxInt64, 1, most)
 	}
 	p.keys.reset(from)
-	version := p.log.version()
+	if err := p.listAborts(); err != nil {
+		return err
+	}
 	if err := p.readKeys(from); err != nil {
 		return err
 	}
@@ -273,7 +278,7 @@ func (p *pass) run() error {
 	if err != nil {
 		return err
 	}
-	if err := p.proveAborts(version); err != nil {
+	if err := p.proveAborts(); err != nil {
 		return err
 	}
 	if p.decided > p.log.Flushed() { // a power loss must not drop a marker for whose transaction other values go
@@ -284,7 +289,7 @@ func (p *pass) run() error {
 	if p.producers, err = p.log.lastBatches(); err != nil {
 		return err
 	}
-	p.txns = cleanTxns{log: p.log}
+	p.txns = newCleanTxns(p.aborts)
 	for rest := p.segs; len(rest) > 0 && rest[0].Base < p.covered; {
 		n, err := p.group(rest)
 		if err != nil {
@@ -358,15 +363,12 @@ func (p *pass) wait(bytes int) error {
 
 // readKeys notes the keys of the dirty part, from an offset on, as far as there is room for them.
 func (p *pass) readKeys(from int64) error {
-	txns := cleanTxns{log: p.log}
+	txns := newCleanTxns(p.aborts)
 	full := false
 	for i, seg := range p.segs {
 		end := nextBase(p.segs, i, p.bound)
 		if end <= from {
 			continue
-		}
-		if err := txns.enter(max(from, seg.Base), end); err != nil {
-			return err
 		}
 		err := p.log.healing(func() error {
 			return p.each(seg, from, func(b *segment.Batch, bytes []byte) (bool, error) {

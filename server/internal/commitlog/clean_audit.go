@@ -1,64 +1,75 @@
 package commitlog
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// proveAborts compares the transaction indexes with the markers before the pass destroys records by them. It reads nothing if neither
-// shows an abort. After a rebuild the error is ErrReplaced, since the keys were read with the wrong index.
-func (p *pass) proveAborts(version logVersion) error {
-	l := p.log
-	listed, err := l.AbortedTxns(l.start.Load(), p.bound)
-	if err != nil {
-		return err
+// listAborts reads the transaction indexes, once for the whole pass. It reads all of them, so that no last stable offset hides an entry.
+func (p *pass) listAborts() error {
+	p.version = p.log.version()
+	all, err := p.log.AbortedTxns(p.segs[0].Base, math.MaxInt64)
+	if errors.Is(err, ErrDamaged) {
+		return cmp.Or(p.audit(p.log.EndOffset()), err)
+	}
+	p.aborts = slices.DeleteFunc(all, func(t AbortedTxn) bool { return t.FirstOffset >= p.bound })
+	slices.SortFunc(p.aborts, func(a, b AbortedTxn) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
+	return err
+}
+
+// proveAborts compares the transaction indexes with the markers before the pass destroys records by them. That takes one more read of
+// the log, unless neither shows an abort.
+func (p *pass) proveAborts() error {
+	if len(p.aborts) == 0 && !p.sawAbort {
+		return nil
 	}
 	to := p.decided
-	for _, t := range listed {
-		to = max(to, min(t.LastOffset, l.EndOffset()-1)+1)
+	for _, t := range p.aborts {
+		to = max(to, min(t.LastOffset, p.log.EndOffset()-1)+1)
 	}
-	rebuilt := 0
-	if len(listed) > 0 || p.sawAbort {
-		rebuilt, err = p.audit(to)
-	}
-	if err == nil && rebuilt > 0 {
-		rebuilt, err = p.audit(to)
+	return p.audit(to)
+}
+
+// audit checks the transaction indexes up to an offset. After a rebuild the error is ErrReplaced, since the pass has the wrong list.
+func (p *pass) audit(to int64) error {
+	rebuilt, err := p.auditOnce(to)
+	if err == nil && rebuilt {
+		rebuilt, err = p.auditOnce(to) // on a disk that drops writes, passes would otherwise repeat without an error
 	}
 	switch {
-	case l.cutSince(p.generation):
+	case p.log.cutSince(p.generation):
 		return ErrReplaced
 	case err != nil:
 		return err
-	case rebuilt > 0:
+	case rebuilt:
 		return fmt.Errorf("%w: a transaction index contradicts the batches after it was rebuilt", segment.ErrIndexCorrupt)
-	case l.version() != version:
+	case p.log.version() != p.version:
 		return ErrReplaced
 	}
 	return nil
 }
 
-// audit walks the log up to an offset, and returns how many transaction indexes it has rebuilt.
-func (p *pass) audit(to int64) (rebuilt int, err error) {
+func (p *pass) auditOnce(to int64) (rebuilt bool, err error) {
 	version := p.log.version()
 	segs, _, _, err := p.log.cleaning()
 	if err != nil {
-		return 0, err
+		return false, err
 	}
 	a := p.log.newTxnAudit(version, segs, to)
-	for i := 0; i < len(segs) && segs[i].Base < to; i++ {
-		a.enter(segs[i])
-		err := p.each(segs[i], segs[i].Base, func(b *segment.Batch, bytes []byte) (bool, error) {
+	for i := 0; err == nil && i < len(segs) && segs[i].Base < to; i++ {
+		a.enter(segs, i)
+		err = p.each(segs[i], segs[i].Base, func(b *segment.Batch, bytes []byte) (bool, error) {
 			a.step(b, bytes)
 			return b.NextOffset() < to, nil
 		})
 		if err == nil {
-			err = a.leave(nextBase(segs, i, math.MaxInt64))
-		}
-		if err != nil {
-			return a.rebuilt, err
+			err = a.leave()
 		}
 	}
-	return a.rebuilt, nil
+	return a.version != version, err
 }

@@ -44,14 +44,7 @@ func (p *pass) clean(group []*segment.Segment, end int64) error {
 			}
 		}
 		var rebuilt []byte
-		for i, seg := range group {
-			next := end
-			if i+1 < len(group) {
-				next = group[i+1].Base
-			}
-			if err := p.txns.enter(seg.Base, next); err != nil {
-				return err
-			}
+		for _, seg := range group {
 			unchanged := int64(0) // how many bytes of a single segment stay what they are
 			err := p.each(seg, 0, func(b *segment.Batch, bytes []byte) (bool, error) {
 				out.epoch = max(out.epoch, b.LeaderEpoch)
@@ -283,7 +276,7 @@ func (l *Log) takeOver(p *pass, old []*segment.Segment, with *segment.Segment, e
 	h.segs = slices.Concat(h.segs[:i], []*segment.Segment{with}, h.segs[i+len(old):])
 	h.dirty = slices.DeleteFunc(slices.Clone(h.dirty), func(s *segment.Segment) bool { return slices.Contains(old, s) })
 	h.marks.clear()
-	l.rewrites++
+	l.swaps++
 	l.size += after - before
 	if i == 0 {
 		l.oldestTime = oldest

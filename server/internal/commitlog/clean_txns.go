@@ -1,16 +1,10 @@
 package commitlog
 
-import (
-	"cmp"
-	"slices"
-
-	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
-)
+import "github.com/millrace-io/millrace/server/internal/commitlog/segment"
 
 // cleanTxns determines, batch by batch in the order of the log, which transactional data was aborted and which markers end a
 // transaction with no data left.
 type cleanTxns struct {
-	log *Log
 	// aborted are transactions that the indexes know of and whose first batch has not come by yet, by their first offset.
 	aborted []AbortedTxn
 	// open are the transactions that are being gone through, by producer: whether one was aborted, and whether a batch of it
@@ -26,18 +20,8 @@ type openTxn struct {
 	aborted, seen bool
 }
 
-// enter reads which transactions in a range of the log were aborted.
-func (t *cleanTxns) enter(from, to int64) error {
-	found, err := t.log.AbortedTxns(from, to)
-	if err != nil {
-		return err
-	}
-	// One that began before may be in here a second time, which changes nothing.
-	t.aborted = slices.SortedFunc(slices.Values(found), func(a, b AbortedTxn) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
-	if t.open == nil {
-		t.open = map[int64]openTxn{}
-	}
-	return nil
+func newCleanTxns(aborted []AbortedTxn) cleanTxns {
+	return cleanTxns{aborted: aborted, open: map[int64]openTxn{}}
 }
 
 // batch goes over a batch; m is its marker when it is a control batch. idle says that its records count for nothing: they
@@ -51,16 +35,19 @@ func (t *cleanTxns) batch(b *segment.Batch, m endMarker) (idle bool) {
 			t.open[a.ProducerID] = o
 		}
 	}
-	switch {
-	case b.ProducerID < 0 || !b.Transactional():
+	if b.ProducerID < 0 || !b.Transactional() {
 		return false
+	}
+	o := t.open[b.ProducerID]
+	o.aborted = o.aborted && b.BaseOffset <= o.txn.LastOffset // an entry below the log's start is not audited
+	switch {
 	case !b.Control():
-		o := t.open[b.ProducerID]
 		o.seen = true
 		t.open[b.ProducerID] = o
 		return o.aborted
+	case b.Count == 0 && o.aborted && b.BaseOffset < o.txn.LastOffset: // an emptied marker ends nothing for readers either
+		return true
 	}
-	o := t.open[b.ProducerID]
 	delete(t.open, b.ProducerID)
 	if m.found && o.aborted && o.seen {
 		t.ended = append(t.ended, o.txn)

@@ -126,7 +126,8 @@ type Log struct {
 	maxTime    int64
 	oldestTime int64
 	generation uint32 // counts truncations: a flush that began before one does not count
-	rewrites   uint32 // counts compacted segments and rebuilt transaction indexes; see logVersion
+	swaps      uint32 // counts the segments that compaction has put in place
+	rebuilds   uint32 // see TxnIndexRebuilds
 	closed     bool
 	falsePast  bool  // DropFalsePast found the log cold, so the next use drops the past
 	failed     error // why nothing can be written any more

@@ -134,7 +134,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			}
 			ch.next = seg.Base
 		}
-		audit.enter(seg)
+		audit.enter(segs, i)
 		more, err := l.scrubSegment(ctx, limiter, seg, &ch, audit, start, flushed, visit)
 		if errors.Is(err, fs.ErrNotExist) {
 			next := nextBase(segs, i, flushed)
@@ -154,7 +154,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		if len(found) > 0 { // damaged batches prove nothing about an index
 			continue
 		}
-		if err := audit.leave(nextBase(segs, i, math.MaxInt64)); err != nil && !errors.Is(err, ErrReplaced) {
+		if err := audit.leave(); err != nil && !errors.Is(err, ErrReplaced) {
 			l.logger.Error("a transaction index cannot be checked or rebuilt", "partition", l.tp, "segment", seg.Base, "err", err)
 		}
 	}

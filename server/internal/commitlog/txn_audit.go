@@ -1,8 +1,9 @@
 package commitlog
 
 import (
+	"errors"
 	"fmt"
-	"maps"
+	"io"
 	"math"
 
 	"github.com/millrace-io/millrace/internal/record"
@@ -12,32 +13,47 @@ import (
 // txnAudit compares the transaction indexes with the batches of a walk from the log's start, and rebuilds those that differ. Kafka's
 // index has no checksum, and a segment without aborts has no index, so only the batches show that one is wrong or lost.
 //
-// The first batches of a transaction may be deleted or compacted away. So an entry may begin earlier than the batches say, and may have
-// a lower last stable offset: readers get the same records.
+// An entry stays unless the batches prove it wrong:
+//
+//   - The first batches of a transaction may be deleted or compacted away. So an entry may begin earlier than the batches say, and may
+//     have a lower last stable offset.
+//   - A gap in the offsets may hide a marker, if a segment was lost. So a batch before a gap proves nothing about a marker behind it.
 type txnAudit struct {
 	log      *Log
 	version  logVersion
 	from, to int64 // the offsets of the walk
+	next     int64 // the offset behind the last batch
+	gapEnd   int64 // the offset behind the last gap
 	open     txns
 	// markers has the offset of the last marker of each producer that an index names, or -1.
 	markers map[int64]int64
-	rebuilt int
+	// broken says why the batches cannot be trusted from here on.
+	broken error
 
-	// The rest is about the current segment.
-	seg        *segment.Segment
-	openBefore txns
-	entries    []AbortedTxn // whose markers are still to come
-	problem    error
+	auditedSegment
+}
+
+// auditedSegment is the state of an audit within one segment.
+type auditedSegment struct {
+	seg      *segment.Segment
+	end      int64                // bounds its offsets
+	position int64                // of the next batch
+	pending  map[int64]AbortedTxn // the entries whose markers are still to come, by last offset
+	right    []AbortedTxn         // what the index must have so far
+	problem  error
 }
 
 // logVersion changes when batches or transaction indexes are replaced, so that an earlier walk says nothing about them.
-type logVersion struct{ generation, rewrites uint32 }
+type logVersion struct{ generation, swaps, rebuilds uint32 }
 
 func (l *Log) version() logVersion {
 	l.view.Lock()
 	defer l.view.Unlock()
-	return logVersion{l.generation, l.rewrites}
+	return logVersion{l.generation, l.swaps, l.rebuilds}
 }
+
+// TxnIndexRebuilds counts the transaction indexes that scrubs and compaction have found wrong, and replaced.
+func (l *Log) TxnIndexRebuilds() uint32 { return l.version().rebuilds }
 
 // newTxnAudit begins an audit of the offsets below to. The caller has taken the version before the segments.
 func (l *Log) newTxnAudit(version logVersion, segs []*segment.Segment, to int64) *txnAudit {
@@ -51,137 +67,177 @@ func (l *Log) newTxnAudit(version logVersion, segs []*segment.Segment, to int64)
 	return a
 }
 
-// enter begins a segment.
-func (a *txnAudit) enter(seg *segment.Segment) {
-	a.seg, a.openBefore = seg, maps.Clone(a.open)
-	a.entries, a.problem = seg.Txns.All()
-	for len(a.entries) > 0 && a.entries[0].LastOffset < a.from {
-		a.entries = a.entries[1:]
+// enter begins the segment at i.
+func (a *txnAudit) enter(segs []*segment.Segment, i int) {
+	entries, err := segs[i].Txns.All()
+	a.auditedSegment = auditedSegment{seg: segs[i], end: nextBase(segs, i, math.MaxInt64), pending: map[int64]AbortedTxn{}, problem: err}
+	for _, e := range entries {
+		_, twice := a.pending[e.LastOffset]
+		switch {
+		case twice || e.LastOffset < a.seg.Base:
+			a.refute(e, "names a wrong marker")
+		case e.LastOffset < a.from:
+			a.right = append(a.right, e)
+		default:
+			a.pending[e.LastOffset] = e
+		}
 	}
 }
 
 // skipTo continues behind a segment that was deleted during the walk.
 func (a *txnAudit) skipTo(offset int64) {
-	a.from = max(a.from, offset)
+	a.from, a.next = max(a.from, offset), 0
 	clear(a.open)
 }
 
-// step takes the next batch, whose CRC the caller has checked.
+// refute notes the first fault of the current index.
+func (a *txnAudit) refute(e AbortedTxn, fault string) {
+	if a.problem == nil {
+		a.problem = fmt.Errorf("%w: the entry %+v %s", segment.ErrIndexCorrupt, e, fault)
+	}
+}
+
+// step takes the next batch. The caller has checked its CRC, which does not cover its base offset.
 func (a *txnAudit) step(b *segment.Batch, bytes []byte) {
-	if !b.Transactional() || b.LastOffset() < a.from || b.BaseOffset >= a.to {
+	a.position = b.End()
+	switch {
+	case a.broken != nil, a.next <= a.from && b.LastOffset() < a.from:
 		return
+	case b.BaseOffset < max(a.next, a.seg.Base) || b.LastOffset() >= a.end:
+		cause := &record.CorruptError{Offset: b.BaseOffset, Reason: "the base offset is out of order"}
+		a.broken = &Damage{Partition: a.log.tp, From: min(a.next, b.BaseOffset), To: -1, File: a.seg.Log.Path(), Position: b.Position, Cause: cause}
+		return
+	case b.BaseOffset > a.next:
+		a.gapEnd = b.BaseOffset
 	}
-	if aborted, ok := a.open.step(b, bytes); ok && a.problem == nil {
-		a.problem = a.match(aborted)
+	a.next = b.NextOffset()
+	if aborted, ok := a.open.step(b, bytes); ok {
+		a.match(aborted)
 	}
-	if _, named := a.markers[b.ProducerID]; named && b.Control() && b.Count > 0 {
-		a.markers[b.ProducerID] = b.BaseOffset
+	if b.Control() && b.Count > 0 {
+		if _, named := a.markers[b.ProducerID]; named {
+			a.markers[b.ProducerID] = b.BaseOffset
+		}
 	}
 }
 
 // match takes the entry of an aborted transaction. One without batches needs none.
-func (a *txnAudit) match(want AbortedTxn) error {
-	hasBatches := want.FirstOffset >= 0
-	if len(a.entries) == 0 || a.entries[0].LastOffset != want.LastOffset {
-		if hasBatches {
-			return fmt.Errorf("the index lacks %+v", want)
-		}
-		return nil
+func (a *txnAudit) match(want AbortedTxn) {
+	have, listed := a.pending[want.LastOffset]
+	delete(a.pending, want.LastOffset)
+	switch {
+	case listed && a.fits(have, want):
+		a.right = append(a.right, have)
+		return
+	case listed:
+		a.refute(have, "differs from the batches")
+	case want.FirstOffset >= a.gapEnd:
+		a.refute(want, "is missing")
 	}
-	have := a.entries[0]
-	a.entries = a.entries[1:]
-	previous, named := a.markers[want.ProducerID]
-	tooEarly := named && have.FirstOffset <= previous
-	tooLate := have.FirstOffset >= want.LastOffset || hasBatches && have.FirstOffset > want.FirstOffset
-	if have.ProducerID != want.ProducerID || tooEarly || tooLate || have.LastStableOffset > want.LastStableOffset {
-		return fmt.Errorf("the index has %+v, and the batches say %+v", have, want)
+	if want.FirstOffset >= 0 {
+		a.right = append(a.right, want)
 	}
-	return nil
 }
 
-// leave ends a segment, and rebuilds its index if that is wrong. next is the base of the next segment, or the greatest offset.
-// The error is ErrReplaced if the log has changed so that the audit cannot judge.
-func (a *txnAudit) leave(next int64) error {
-	if a.problem == nil && len(a.entries) == 0 {
+// fits reports whether an entry can be true of a transaction, as the batches show it.
+func (a *txnAudit) fits(have, want AbortedTxn) bool {
+	firstMax, stableMax := want.LastOffset-1, want.LastOffset+1
+	if want.FirstOffset >= a.gapEnd {
+		firstMax = want.FirstOffset
+	}
+	if want.LastStableOffset >= a.gapEnd {
+		stableMax = want.LastStableOffset
+	}
+	previous, named := a.markers[want.ProducerID]
+	tooEarly := named && have.FirstOffset <= previous
+	return have.ProducerID == want.ProducerID && !tooEarly && have.FirstOffset <= firstMax && have.LastStableOffset <= stableMax
+}
+
+// leave ends a segment, and rebuilds its index if that is wrong. The error is ErrReplaced if the log has changed so that the audit
+// cannot judge.
+func (a *txnAudit) leave() error {
+	if a.broken == nil && a.problem == nil && len(a.pending) == 0 {
 		return nil
 	}
 	l := a.log
 	l.mu.Lock() // an append writes its entry before it moves the end
 	defer l.mu.Unlock()
-	for _, e := range a.entries {
-		if a.problem == nil && (e.LastOffset < a.to || e.LastOffset >= min(next, l.end.Load())) {
-			a.problem = fmt.Errorf("the index has %+v, and the segment has no such marker", e)
+	for marker, e := range a.pending {
+		if marker < a.to || marker >= min(a.end, l.end.Load()) {
+			a.refute(e, "has no marker")
 		}
 	}
 	switch {
-	case a.problem == nil || next <= l.start.Load():
-		return nil
 	case l.version() != a.version || l.isClosed():
 		return ErrReplaced
-	case passes(a.problem):
-		return a.problem
+	case a.broken != nil:
+		return a.broken
+	case a.end <= l.start.Load():
+		return nil
+	case errors.Is(a.problem, segment.ErrIndexCorrupt) || isMissing(a.problem):
+		return a.rebuild()
 	}
-	return a.rebuild()
+	return a.problem
 }
 
-// rebuild makes the index of the current segment from its batches. mu is held.
+// rebuild replaces the index of the current segment. mu is held.
 func (a *txnAudit) rebuild() error {
 	l := a.log
 	h, err := l.writable()
 	if err != nil {
 		return err
 	}
-	i := find(h.segs, a.seg.Base) // the log may have been cold meanwhile
+	i := find(h.segs, a.seg.Base)
 	if h.segs[i].Base != a.seg.Base {
 		return ErrReplaced
 	}
-	entries, err := abortsIn(h.segs[i], h.nextBase(i, l.end.Load()), a.begun())
-	if err != nil {
+	a.seg, a.end = h.segs[i], h.nextBase(i, l.end.Load()) // the log may have been cold meanwhile
+	if err := a.walkRest(); err != nil {
 		return err
 	}
-	l.logger.Warn("a transaction index contradicts its segment and is rebuilt; read_committed consumers may have got wrong records",
-		"partition", l.tp, "segment", a.seg.Base, "err", a.problem)
-	h.noteUnindexed(h.segs[i])
-	err = h.segs[i].Txns.Replace(entries)
+	h.noteUnindexed(a.seg)
+	err = a.seg.Txns.Replace(a.right)
 	l.view.Lock()
-	l.rewrites++
+	l.rebuilds++
 	l.view.Unlock()
 	a.version = l.version()
 	if err != nil {
 		return l.fail("rebuild a transaction index", err)
 	}
-	a.rebuilt++
+	l.logger.Warn("a transaction index contradicts its segment and is rebuilt; read_committed consumers may have got wrong records",
+		"partition", l.tp, "segment", a.seg.Base, "segment_end", a.end, "err", a.problem)
 	return nil
 }
 
-// begun returns the transactions that are open before the current segment. A snapshot adds those that began before the walk.
-func (a *txnAudit) begun() txns {
-	earlier := txns{}
-	if a.log.readSnapshot(a.seg.Base, earlier.restore) == nil {
-		maps.DeleteFunc(earlier, func(_, first int64) bool { return first >= a.from })
-		maps.Copy(a.openBefore, earlier)
+// walkRest takes the batches of the current segment that lie behind the caller's walk. mu is held.
+func (a *txnAudit) walkRest() error {
+	f, err := a.seg.Log.Acquire()
+	if err != nil {
+		return err
 	}
-	return a.openBefore
+	defer a.seg.Log.Release()
+	sc := segment.NewScanner(f, a.position, a.seg.Size(), segment.BatchWindow)
+	defer sc.Close()
+	for a.broken == nil {
+		b, bytes, err := nextChecked(sc)
+		if err == io.EOF {
+			return nil
+		}
+		if err != nil {
+			return fmt.Errorf("%s: position %d: %w", a.seg.Log.Path(), a.position, err)
+		}
+		a.step(&b, bytes)
+	}
+	return a.broken
 }
 
-// abortsIn returns the transactions that a segment aborts. It checks each batch, so that damage does not reach the index.
-func abortsIn(seg *segment.Segment, end int64, open txns) (all []AbortedTxn, err error) {
-	check := checkBatch(seg)
-	err = eachHeaderIn(seg, math.MinInt64, math.MaxInt64, func(b *segment.Batch, bytes func() ([]byte, error)) error {
-		if b.LastOffset() >= end {
-			return &record.CorruptError{Offset: b.BaseOffset, Reason: fmt.Sprintf("its segment ends at offset %d", end)}
-		}
-		if err := check(b, bytes); err != nil {
-			return err
-		}
-		raw, err := controlBytes(b, bytes)
-		if err != nil {
-			return err
-		}
-		if aborted, ok := open.step(b, raw); ok && aborted.FirstOffset >= 0 {
-			all = append(all, aborted)
-		}
-		return nil
-	})
-	return all, err
+// nextChecked returns the next batch if its CRC is right.
+func nextChecked(sc *segment.Scanner) (b segment.Batch, bytes []byte, err error) {
+	if b, err = sc.Next(); err != nil {
+		return b, nil, err
+	}
+	if bytes, err = sc.Bytes(); err != nil {
+		return b, nil, err
+	}
+	return b, bytes, segment.CheckCRC(bytes)
 }

@@ -172,6 +172,14 @@ func TestVerifyRaisesNoAlarmFor(t *testing.T) {
 	})
 }
 
+func TestVerifyRebuildsATransactionIndexAndCountsDamage(t *testing.T) {
+	withTrio(t, nil, nil, func(c *trio) {
+		emptiedTxnIndex()(c)
+		check(c.t, "verdict", summed(c.verify(verifyproto.CompareAsk{})), "equal")
+		check(c.t, "damage", c.nodes[2].m.dirs[0].Stats().Damage, 1)
+	})
+}
+
 func TestVerifyNames(t *testing.T) {
 	runVerifyCases(t, []verifyCase{
 		{"a follower with another batch", nil, each("a=1 b=2 c=3", "a=1 b=X c=X", "a=1 b=2 c=3"), "differs: 2 batch@1"},
@@ -187,7 +195,6 @@ func TestVerifyNames(t *testing.T) {
 			check(c.t, "flushed", c.at(2).log.Flushed(), 0)
 		}, "differs: 2 batch@1"},
 		{"a replica that stays in sync without the end", nil, each("a=1 b=2", "a=1 b=2", "a=1"), "differs: 3 end@1"},
-		{"no replica whose transaction index it has rebuilt", nil, emptiedTxnIndex(), "equal"},
 		{"a transaction index that cannot be rebuilt", nil,
 			emptiedTxnIndex(&vfs.Rule{Ops: vfs.OpOpen, Path: "*.txnindex", Err: syscall.ENOSPC}), "differs: 2 aborted_transaction@1"},
 		{"a damaged replica", nil, func(c *trio) {

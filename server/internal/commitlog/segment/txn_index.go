@@ -174,7 +174,10 @@ func (x *TxnIndex) Collect(dst []AbortedTxn, from, to int64) (all []AbortedTxn, 
 		return dst, false, err
 	}
 	for _, t := range entries {
-		if t.LastOffset >= from && t.FirstOffset < to {
+		if t.LastOffset < from {
+			continue
+		}
+		if t.FirstOffset < to {
 			dst = append(dst, t)
 		}
 		if t.LastStableOffset >= to {

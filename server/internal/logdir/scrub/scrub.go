@@ -126,9 +126,13 @@ func (s *Scrubber) Pass() {
 // Check scrubs one log, reports what it finds, and returns the error of commitlog.Log.ScrubEach.
 func (s *Scrubber) Check(ctx context.Context, l *logdir.Log, limiter commitlog.Limiter, visit func(*record.Header)) error {
 	d, log := s.dir, s.dir.Logger()
+	rebuilds := l.Records().TxnIndexRebuilds()
 	s.reading.Add(1)
 	err := l.Records().ScrubEach(ctx, watched{s, limiter}, visit)
 	s.reading.Add(-1)
+	if l.Records().TxnIndexRebuilds() != rebuilds { // consumers may have read by the wrong one
+		d.CountDamage()
+	}
 	switch {
 	case err == nil, errors.Is(err, context.Canceled), l.Removed():
 	case vfs.IsOutOfFiles(err): // the next pass reads it
