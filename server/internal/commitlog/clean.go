@@ -191,6 +191,8 @@ func (l *Log) Roll(now time.Time) error {
 // Clean makes one pass. The log can be used meanwhile. An ErrDamaged names what cannot be read. After any error the segments that were
 // already replaced stay replaced, and FirstDirty is unchanged.
 func (l *Log) Clean(ctx context.Context, o CleanOptions) (Cleaned, error) {
+	l.compacting.Store(true)
+	defer l.compacting.Store(false)
 	done := Cleaned{FirstDirty: l.firstDirty(o.FirstDirty)}
 	// What is replaced must be on the disk with its indexes, and the producers behind it.
 	if _, err := l.PrepareCheckpoint(); err != nil {

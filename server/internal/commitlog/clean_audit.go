@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
@@ -13,13 +12,22 @@ import (
 // listAborts reads the transaction indexes, once for the whole pass. It reads all of them, so that no last stable offset hides an entry.
 func (p *pass) listAborts() error {
 	p.version = p.log.version()
-	all, err := p.log.AbortedTxns(p.segs[0].Base, math.MaxInt64)
-	if errors.Is(err, ErrDamaged) {
-		return cmp.Or(p.audit(p.log.EndOffset()), err)
+	segs, _, _, err := p.log.cleaning()
+	if err != nil {
+		return err
 	}
-	p.aborts = slices.DeleteFunc(all, func(t AbortedTxn) bool { return t.FirstOffset >= p.bound })
+	for _, seg := range segs {
+		entries, err := seg.Txns.Checked()
+		if errors.Is(err, segment.ErrIndexCorrupt) || isMissing(err) {
+			err = cmp.Or(p.audit(p.log.EndOffset()), err)
+		}
+		if err != nil {
+			return err
+		}
+		p.aborts = append(p.aborts, slices.DeleteFunc(entries, func(t AbortedTxn) bool { return t.FirstOffset >= p.bound })...)
+	}
 	slices.SortFunc(p.aborts, func(a, b AbortedTxn) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
-	return err
+	return nil
 }
 
 // proveAborts compares the transaction indexes with the markers before the pass destroys records by them. That takes one more read of

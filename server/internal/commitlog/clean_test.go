@@ -570,3 +570,13 @@ func TestTheMarkersOfALossSurviveAPowerLoss(t *testing.T) {
 		t.Errorf("a power loss leaves %d bytes of the last segment: %v", len(durable), err)
 	}
 }
+
+func TestALogStaysHotDuringAPass(t *testing.T) {
+	h := scripted(t, "a=1 a=2 |")
+	h.must(h.compactAll(func(int64) error {
+		if h.log.Cool() {
+			t.Error("the log has cooled")
+		}
+		return nil
+	}))
+}

@@ -155,17 +155,42 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			continue
 		}
 		if err := audit.leave(); err != nil && !errors.Is(err, ErrReplaced) {
+			if l.Err() != nil {
+				return err
+			}
 			l.logger.Error("a transaction index cannot be checked or rebuilt", "partition", l.tp, "segment", seg.Base, "err", err)
 		}
 	}
-	l.view.Lock()
-	same := l.generation == generation && !l.closed
-	l.view.Unlock()
-	if !same {
-		return nil // what was read was being cut; the next round sees what is left
+	if l.outdated(found, version) {
+		return nil // the next round sees what is left
 	}
 	l.refuse(found, segs)
 	return errors.Join(found...)
+}
+
+// outdated reports whether the log has changed since a version so that the findings of a scrub may be false. After compaction, the name
+// of a segment that the scrub had listed can belong to another file.
+func (l *Log) outdated(found []error, version logVersion) bool {
+	l.mu.Lock() // a truncation removes files before it counts
+	defer l.mu.Unlock()
+	if l.isClosed() || l.cutSince(version.generation) {
+		return true
+	}
+	return l.version().swaps != version.swaps && slices.ContainsFunc(found, func(err error) bool {
+		d, ok := errors.AsType[*Damage](err)
+		return ok && d.From <= l.compacted.Load()
+	})
+}
+
+// named returns an error if the file of a segment was unlinked while it is open.
+func (l *Log) named(seg *segment.Segment) error {
+	if _, err := l.fs().Stat(seg.Log.Path()); !isMissing(err) {
+		return err
+	}
+	l.mu.Lock() // compaction may be renaming it
+	defer l.mu.Unlock()
+	_, err := l.fs().Stat(seg.Log.Path())
+	return err
 }
 
 // holds reports whether a segment is one of the log's now.
@@ -236,7 +261,7 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 		return nil, err
 	}
 	defer seg.Log.Release()
-	if _, err := l.fs().Stat(seg.Log.Path()); err != nil { // it was unlinked while it is open
+	if err := l.named(seg); err != nil {
 		return nil, err
 	}
 	damage := func(from, to, position int64, cause string, endless bool) {

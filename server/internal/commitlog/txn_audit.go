@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
@@ -13,11 +15,13 @@ import (
 // txnAudit compares the transaction indexes with the batches of a walk from the log's start, and rebuilds those that differ. Kafka's
 // index has no checksum, and a segment without aborts has no index, so only the batches show that one is wrong or lost.
 //
-// An entry stays unless the batches prove it wrong:
+// Each aborted transaction has one of three results:
 //
-//   - The first batches of a transaction may be deleted or compacted away. So an entry may begin earlier than the batches say, and may
-//     have a lower last stable offset.
-//   - A gap in the offsets may hide a marker, if a segment was lost. So a batch before a gap proves nothing about a marker behind it.
+//   - The index fits. The first batches of a transaction may be deleted or compacted away, so an entry may begin earlier than the
+//     batches say, and may have a lower last stable offset.
+//   - The index is wrong, and is rebuilt.
+//   - They disagree across a gap in the offsets, where a marker may have been lost with its segment. Either may be right, so the index
+//     stays, and compaction stops (errUndecidable).
 type txnAudit struct {
 	log      *Log
 	version  logVersion
@@ -33,6 +37,8 @@ type txnAudit struct {
 	auditedSegment
 }
 
+var errUndecidable = errors.New("either a marker was lost or the transaction index is wrong")
+
 // auditedSegment is the state of an audit within one segment.
 type auditedSegment struct {
 	seg      *segment.Segment
@@ -40,7 +46,8 @@ type auditedSegment struct {
 	position int64                // of the next batch
 	pending  map[int64]AbortedTxn // the entries whose markers are still to come, by last offset
 	right    []AbortedTxn         // what the index must have so far
-	problem  error
+	problem  error                // why the index is wrong, or could not be read
+	doubt    error                // an errUndecidable
 }
 
 // logVersion changes when batches or transaction indexes are replaced, so that an earlier walk says nothing about them.
@@ -69,17 +76,13 @@ func (l *Log) newTxnAudit(version logVersion, segs []*segment.Segment, to int64)
 
 // enter begins the segment at i.
 func (a *txnAudit) enter(segs []*segment.Segment, i int) {
-	entries, err := segs[i].Txns.All()
+	entries, err := segs[i].Txns.Checked()
 	a.auditedSegment = auditedSegment{seg: segs[i], end: nextBase(segs, i, math.MaxInt64), pending: map[int64]AbortedTxn{}, problem: err}
 	for _, e := range entries {
-		_, twice := a.pending[e.LastOffset]
-		switch {
-		case twice || e.LastOffset < a.seg.Base:
-			a.refute(e, "names a wrong marker")
-		case e.LastOffset < a.from:
-			a.right = append(a.right, e)
-		default:
+		if e.LastOffset >= a.from {
 			a.pending[e.LastOffset] = e
+		} else if err == nil {
+			a.right = append(a.right, e)
 		}
 	}
 }
@@ -97,6 +100,12 @@ func (a *txnAudit) refute(e AbortedTxn, fault string) {
 	}
 }
 
+// cannotTell notes a transaction of which the index and the batches disagree across a gap.
+func (a *txnAudit) cannotTell(t AbortedTxn) {
+	cause := fmt.Errorf("a transaction of producer %d: %w", t.ProducerID, errUndecidable)
+	a.doubt = &Damage{Partition: a.log.tp, From: t.FirstOffset, To: t.LastOffset + 1, File: a.seg.Log.Path(), Position: a.position, Cause: cause}
+}
+
 // step takes the next batch. The caller has checked its CRC, which does not cover its base offset.
 func (a *txnAudit) step(b *segment.Batch, bytes []byte) {
 	a.position = b.End()
@@ -111,10 +120,14 @@ func (a *txnAudit) step(b *segment.Batch, bytes []byte) {
 		a.gapEnd = b.BaseOffset
 	}
 	a.next = b.NextOffset()
+	if b.Magic == 2 && b.Count == 0 { // compaction writes such a batch in the place of others
+		a.gapEnd = a.next
+		return
+	}
 	if aborted, ok := a.open.step(b, bytes); ok {
 		a.match(aborted)
 	}
-	if b.Control() && b.Count > 0 {
+	if b.Control() {
 		if _, named := a.markers[b.ProducerID]; named {
 			a.markers[b.ProducerID] = b.BaseOffset
 		}
@@ -128,45 +141,58 @@ func (a *txnAudit) match(want AbortedTxn) {
 	switch {
 	case listed && a.fits(have, want):
 		a.right = append(a.right, have)
-		return
-	case listed:
-		a.refute(have, "differs from the batches")
 	case want.FirstOffset >= a.gapEnd:
 		a.refute(want, "is missing")
-	}
-	if want.FirstOffset >= 0 {
 		a.right = append(a.right, want)
+	case want.FirstOffset >= 0:
+		a.cannotTell(want)
+	case listed:
+		a.refute(have, "differs from the batches")
 	}
 }
 
 // fits reports whether an entry can be true of a transaction, as the batches show it.
 func (a *txnAudit) fits(have, want AbortedTxn) bool {
 	firstMax, stableMax := want.LastOffset-1, want.LastOffset+1
-	if want.FirstOffset >= a.gapEnd {
+	if want.FirstOffset >= 0 {
 		firstMax = want.FirstOffset
 	}
-	if want.LastStableOffset >= a.gapEnd {
+	if want.LastStableOffset >= a.gapEnd { // a transaction before a gap may have ended in it
 		stableMax = want.LastStableOffset
 	}
 	previous, named := a.markers[want.ProducerID]
-	tooEarly := named && have.FirstOffset <= previous
-	return have.ProducerID == want.ProducerID && !tooEarly && have.FirstOffset <= firstMax && have.LastStableOffset <= stableMax
+	return have.ProducerID == want.ProducerID &&
+		(!named || previous < have.FirstOffset) && have.FirstOffset <= firstMax &&
+		0 <= have.LastStableOffset && have.LastStableOffset <= stableMax
+}
+
+// judgePending judges the entries whose markers a walk up to an offset has not met. mu is held, since an append writes its entry
+// before it moves the log's end.
+func (a *txnAudit) judgePending(walked int64) {
+	end := min(a.end, a.log.end.Load())
+	for _, marker := range slices.Sorted(maps.Keys(a.pending)) {
+		e := a.pending[marker]
+		_, open := a.open[e.ProducerID]
+		switch {
+		case walked <= marker && marker < end:
+		case open && a.next <= marker && marker < end: // the segment may have lost its last batches
+			a.cannotTell(e)
+		default:
+			a.refute(e, "has no marker")
+		}
+	}
 }
 
 // leave ends a segment, and rebuilds its index if that is wrong. The error is ErrReplaced if the log has changed so that the audit
 // cannot judge.
 func (a *txnAudit) leave() error {
-	if a.broken == nil && a.problem == nil && len(a.pending) == 0 {
+	if a.broken == nil && a.problem == nil && a.doubt == nil && len(a.pending) == 0 {
 		return nil
 	}
 	l := a.log
-	l.mu.Lock() // an append writes its entry before it moves the end
+	l.mu.Lock()
 	defer l.mu.Unlock()
-	for marker, e := range a.pending {
-		if marker < a.to || marker >= min(a.end, l.end.Load()) {
-			a.refute(e, "has no marker")
-		}
-	}
+	a.judgePending(a.to)
 	switch {
 	case l.version() != a.version || l.isClosed():
 		return ErrReplaced
@@ -174,10 +200,12 @@ func (a *txnAudit) leave() error {
 		return a.broken
 	case a.end <= l.start.Load():
 		return nil
-	case errors.Is(a.problem, segment.ErrIndexCorrupt) || isMissing(a.problem):
-		return a.rebuild()
+	case a.problem != nil && !errors.Is(a.problem, segment.ErrIndexCorrupt) && !isMissing(a.problem):
+		return a.problem
+	case a.doubt != nil || a.problem == nil:
+		return a.doubt
 	}
-	return a.problem
+	return a.rebuild()
 }
 
 // rebuild replaces the index of the current segment. mu is held.
@@ -195,6 +223,12 @@ func (a *txnAudit) rebuild() error {
 	if err := a.walkRest(); err != nil {
 		return err
 	}
+	a.judgePending(a.end)
+	if a.doubt != nil {
+		return a.doubt
+	}
+	l.logger.Warn("a transaction index contradicts its segment and is rebuilt; read_committed consumers may have got wrong records",
+		"partition", l.tp, "segment", a.seg.Base, "segment_end", a.end, "err", a.problem)
 	h.noteUnindexed(a.seg)
 	err = a.seg.Txns.Replace(a.right)
 	l.view.Lock()
@@ -204,8 +238,6 @@ func (a *txnAudit) rebuild() error {
 	if err != nil {
 		return l.fail("rebuild a transaction index", err)
 	}
-	l.logger.Warn("a transaction index contradicts its segment and is rebuilt; read_committed consumers may have got wrong records",
-		"partition", l.tp, "segment", a.seg.Base, "segment_end", a.end, "err", a.problem)
 	return nil
 }
 

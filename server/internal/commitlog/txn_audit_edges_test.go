@@ -66,6 +66,16 @@ func (h *history) lose(base int64, suffix string) {
 	h.log = h.openClean(h.moves)
 }
 
+// follow copies what a leader has behind the log's end.
+func (h *history) follow(leader *history) {
+	for end := leader.log.EndOffset(); h.log.EndOffset() < end; {
+		s, err := leader.log.Read(h.log.EndOffset(), 1<<10, end, true)
+		h.must(err)
+		_, err = h.log.AppendFollower(bytesOf(h, s), h.now)
+		h.must(err)
+	}
+}
+
 // compactAll makes a pass, and another if that is given up.
 func (h *history) compactAll(admit func(int64) error) error {
 	o := CleanOptions{Limit: h.log.LastStable(h.log.EndOffset()), Now: h.now, Admit: admit}
@@ -79,20 +89,21 @@ func (h *history) compactAll(admit func(int64) error) error {
 // Positions of the lowest bytes in the first entry of a transaction index.
 const versionByte, producerByte, firstOffsetByte, stableOffsetByte = 1, 9, 17, 33
 
+// indexCase is a script, and what happens to its log.
+type indexCase struct {
+	script string
+	then   func(*history)
+}
+
 // In each case, a reader must get the value "good" and no value "bad" after compaction.
 func TestCompactionBesideADoubtfulTransactionIndex(t *testing.T) {
-	for name, c := range map[string]struct {
-		script string
-		then   func(*history)
-	}{
-		"a lost segment had the commit": {"t:k=good | + | t:x=bad - |", func(h *history) {
-			h.lose(1, segment.LogSuffix)
-			h.must(h.log.Scrub(h.Context(), unlimited{}))
+	for name, c := range map[string]indexCase{
+		"the start passes all that can be compacted": {"a=1 a=2 | k=good", func(h *history) {
+			h.moves.Add(&vfs.Rule{Ops: vfs.OpSync, Path: "*index", Hook: func(vfs.Op, string) { h.must(h.log.AdvanceStart(2)) }})
 		}},
-		"the same, and compaction has joined the segments": {"t:k=good | + | a=1 |", func(h *history) {
-			h.lose(1, segment.LogSuffix)
-			h.must(h.compactAll(nil))
-			h.play("t:x=bad - |")
+		"a later index has a foreign entry": {"t:k=good + | t:x=bad -", func(h *history) {
+			foreign := AbortedTxn{ProducerID: 10, LastOffset: 1, LastStableOffset: 2}
+			h.must(vfs.WriteFile(h.fs, h.file(2, segment.TxnIndexSuffix), foreign.AppendTo(nil)))
 		}},
 		"an entry below the start hides the others": {"t:x=bad - k=good t:k=bad - |", func(h *history) {
 			h.must(h.log.AdvanceStart(2))
@@ -108,12 +119,7 @@ func TestCompactionBesideADoubtfulTransactionIndex(t *testing.T) {
 				leader.now = leader.now.Add(2 * time.Minute)
 			}
 			leader.play("k=good t:k=bad -")
-			for end := leader.log.EndOffset(); h.log.EndOffset() < end; {
-				s, err := leader.log.Read(h.log.EndOffset(), 1<<10, end, true)
-				h.must(err)
-				_, err = h.log.AppendFollower(bytesOf(h, s), h.now)
-				h.must(err)
-			}
+			h.follow(leader)
 			h.play("|")
 			h.flipBits(0, segment.TxnIndexSuffix, firstOffsetByte, 4)
 		}},
@@ -140,6 +146,47 @@ func TestCompactionBesideADoubtfulTransactionIndex(t *testing.T) {
 			}
 			if !served("good") || served("bad") {
 				t.Errorf("the log has %+v", all)
+			}
+		})
+	}
+}
+
+func TestCompactionStopsWhereAGapMayExplainATransactionIndex(t *testing.T) {
+	for name, c := range map[string]indexCase{
+		"a lost segment had the commit": {"t:k=good | + | t:x=bad - |", func(h *history) {
+			h.lose(1, segment.LogSuffix)
+		}},
+		"compaction has filled its place": {"a=1 a=2 t:k=good | + |", func(h *history) {
+			h.lose(3, segment.LogSuffix)
+			h.must(h.compactAll(nil))
+			h.play("t:x=bad - |")
+		}},
+		"a segment has lost the abort": {"k=good t:k=bad", func(h *history) {
+			short, err := vfs.ReadFile(h.fs, h.file(0, segment.LogSuffix))
+			h.must(err)
+			h.play("- | a=1 |")
+			mustClose(h, h.log)
+			h.must(vfs.WriteFile(h.fs, h.file(0, segment.LogSuffix), short))
+			h.log = h.openClean(h.moves)
+		}},
+		"a follower with a gap has lost the index": {"", func(h *history) {
+			leader := scripted(h.T, "k=good t:k=bad")
+			h.follow(leader)
+			leader.play("a=1 a=2 - |")
+			h.must(leader.compactAll(nil))
+			h.follow(leader)
+			h.play("|")
+			h.lose(0, segment.TxnIndexSuffix)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := scripted(t, c.script)
+			c.then(h)
+			before := h.read(h.log)
+			h.must(h.log.Scrub(t.Context(), unlimited{}))
+			err := h.compactAll(nil)
+			if after := h.read(h.log); !errors.Is(err, errUndecidable) || !slices.Equal(after, before) {
+				t.Errorf("%v; the log had %+v, and has %+v", err, before, after)
 			}
 		})
 	}

@@ -105,6 +105,22 @@ func (h *history) checkAborts(l *Log) {
 	}
 }
 
+// checkLastValues requires that the segments have the last committed value of each key, whatever the indexes say.
+func (h *history) checkLastValues() {
+	last := map[string]string{}
+	for _, w := range h.written {
+		if w.state == committed {
+			last[w.key] = w.value
+		}
+	}
+	left := h.read(h.log)
+	for key, value := range last {
+		if value != "" && !slices.ContainsFunc(left, func(s survivor) bool { return s.value == value }) {
+			h.Errorf("%q of %q is gone", value, key)
+		}
+	}
+}
+
 func auditSeeds() uint64 {
 	if testrun.Long() {
 		return 200
@@ -150,6 +166,10 @@ func TestCompactionLosesNothingToAWrongTransactionIndex(t *testing.T) {
 			if errors.Is(err, ErrReplaced) && givenUp == 0 {
 				givenUp++
 				continue
+			}
+			if errors.Is(err, errUndecidable) { // an earlier pass has made a gap
+				h.checkLastValues()
+				return
 			}
 			h.must(err)
 			h.firstDirty = done.FirstDirty

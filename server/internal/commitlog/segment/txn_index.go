@@ -262,7 +262,7 @@ func (x *TxnIndex) cut(size int64) error {
 	return nil
 }
 
-// Verify checks that every entry can be true and that they ascend.
+// Verify checks the size of the file, and its entries as Checked does.
 func (x *TxnIndex) Verify() error {
 	if err := x.Store(); err != nil {
 		return err
@@ -277,20 +277,26 @@ func (x *TxnIndex) Verify() error {
 	if size%TxnEntryBytes != 0 {
 		return fmt.Errorf("%w: %s has %d bytes, not a multiple of %d", ErrIndexCorrupt, x.h.Path(), size, TxnEntryBytes)
 	}
+	_, err = x.Checked()
+	return err
+}
+
+// Checked is All, and adds an ErrIndexCorrupt unless every entry can be true and they ascend.
+func (x *TxnIndex) Checked() ([]AbortedTxn, error) {
 	entries, err := x.All()
 	if err != nil {
-		return err
+		return entries, err
 	}
 	for i, t := range entries {
 		if t.FirstOffset >= t.LastOffset || t.FirstOffset < 0 || t.LastOffset < x.base || t.LastStableOffset < 0 || t.LastStableOffset > t.LastOffset+1 {
-			return fmt.Errorf("%w: %s: entry %d cannot be true: %+v", ErrIndexCorrupt, x.h.Path(), i, t)
+			return entries, fmt.Errorf("%w: %s: entry %d cannot be true: %+v", ErrIndexCorrupt, x.h.Path(), i, t)
 		}
 		if i > 0 && t.LastOffset <= entries[i-1].LastOffset {
-			return fmt.Errorf("%w: %s: entry %d (last offset %d) does not lie behind the one before it (%d)",
+			return entries, fmt.Errorf("%w: %s: entry %d (last offset %d) does not lie behind the one before it (%d)",
 				ErrIndexCorrupt, x.h.Path(), i, t.LastOffset, entries[i-1].LastOffset)
 		}
 	}
-	return nil
+	return entries, nil
 }
 
 // Sync makes what was written durable.
