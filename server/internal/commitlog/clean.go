@@ -209,7 +209,11 @@ func (l *Log) Clean(ctx context.Context, o CleanOptions) (Cleaned, error) {
 	}
 	p := &pass{log: l, ctx: ctx, CleanOptions: o, config: config, generation: generation, segs: segs[:n], bound: segs[n].Base, done: &done}
 	defer p.close()
+	start := l.start.Load()
 	if err := p.run(); err != nil {
+		if isMissing(err) && l.start.Load() != start { // retention has taken a segment
+			return done, ErrReplaced
+		}
 		return done, ioError(fmt.Errorf("compact %s: %w", l.tp, err))
 	}
 	if l.cutSince(generation) { // what has come in the place of what was cut is not compacted

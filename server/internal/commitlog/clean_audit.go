@@ -30,8 +30,9 @@ func (p *pass) listAborts() error {
 	return nil
 }
 
-// proveAborts compares the transaction indexes with the markers before the pass destroys records by them. That takes one more read of
-// the log, unless neither shows an abort.
+// proveAborts compares the transaction indexes with the markers before the pass destroys records by them. It covers every transaction
+// with a batch in a segment that the pass rewrites, also below the log's start. That takes one more read of those segments, unless
+// neither the indexes nor the markers show an abort.
 func (p *pass) proveAborts() error {
 	if len(p.aborts) == 0 && !p.sawAbort {
 		return nil
@@ -62,18 +63,23 @@ func (p *pass) audit(to int64) error {
 	return nil
 }
 
+// auditOnce walks up to an offset, and at least until the transactions of the segments to rewrite have ended.
 func (p *pass) auditOnce(to int64) (rebuilt bool, err error) {
-	version := p.log.version()
+	version, end := p.log.version(), p.log.EndOffset()
 	segs, _, _, err := p.log.cleaning()
 	if err != nil {
 		return false, err
 	}
-	a := p.log.newTxnAudit(version, segs, to)
-	for i := 0; err == nil && i < len(segs) && segs[i].Base < to; i++ {
+	rewritten := nextBase(segs, find(segs, p.covered-1), end)
+	a := p.log.newTxnAudit(version, segs, segs[0].Base, max(to, rewritten))
+	for i := 0; err == nil && i < len(segs) && segs[i].Base < a.to; i++ {
 		a.enter(segs, i)
 		err = p.each(segs[i], segs[i].Base, func(b *segment.Batch, bytes []byte) (bool, error) {
 			a.step(b, bytes)
-			return b.NextOffset() < to, nil
+			if b.NextOffset() >= a.to && a.open.begunBelow(rewritten) {
+				a.to = min(b.NextOffset()+1, end)
+			}
+			return b.NextOffset() < a.to, nil
 		})
 		if err == nil {
 			err = a.leave()

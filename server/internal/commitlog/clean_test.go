@@ -580,3 +580,23 @@ func TestALogStaysHotDuringAPass(t *testing.T) {
 		return nil
 	}))
 }
+
+func TestAPassIsGivenUpWhenItsSegmentsAreDeleted(t *testing.T) {
+	h := scripted(t, "a=1 | a=2 | a=3 | a=4")
+	_, err := h.log.Clean(t.Context(), CleanOptions{Limit: 4, Now: h.now, Limiter: &onWait{do: func() {
+		h.must(h.log.AdvanceStart(2))
+		for range 2 { // the first retires the segments
+			h.unlinkRetired()
+		}
+	}}})
+	if !errors.Is(err, ErrReplaced) {
+		t.Errorf("got %v, want ErrReplaced", err)
+	}
+}
+
+func TestARetiredSegmentDoesNotUnlinkTheIndexOfItsSuccessor(t *testing.T) {
+	h := scripted(t, "a=1 | t:b=1 - |")
+	h.must(h.compactAll(nil))
+	h.unlinkRetired()
+	h.checkIndexFiles()
+}

@@ -39,7 +39,6 @@ func (t *cleanTxns) batch(b *segment.Batch, m endMarker) (idle bool) {
 		return false
 	}
 	o := t.open[b.ProducerID]
-	o.aborted = o.aborted && b.BaseOffset <= o.txn.LastOffset // an entry below the log's start is not audited
 	switch {
 	case !b.Control():
 		o.seen = true

@@ -283,7 +283,9 @@ func controlBytes(b *segment.Batch, bytes func() ([]byte, error)) ([]byte, error
 // replay applies the batches in [from, to) to the producers. Aborted transactions whose marker lies at or above unindexed are added to
 // the transaction indexes.
 func (l *Log) replay(h *hot, from, to, unindexed int64) error {
+	l.view.Lock()
 	h.decided = slices.DeleteFunc(h.decided, func(t txn) bool { return t.last >= from })
+	l.view.Unlock()
 	for i := find(h.segs, from); i < len(h.segs) && from < to; i++ {
 		seg := h.segs[i]
 		if n := len(h.snapshots); (seg.Base > from || i > 0 && seg.Base == from) && (n == 0 || h.snapshots[n-1] < seg.Base) {

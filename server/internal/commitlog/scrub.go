@@ -123,7 +123,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 	if hole := l.hole(start, segs[0]); hole != nil {
 		found = append(found, hole)
 	}
-	audit := l.newTxnAudit(version, segs, flushed)
+	audit := l.newTxnAudit(version, segs, start, flushed)
 	for i, seg := range segs {
 		if seg.Base >= flushed {
 			break
@@ -161,35 +161,29 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			l.logger.Error("a transaction index cannot be checked or rebuilt", "partition", l.tp, "segment", seg.Base, "err", err)
 		}
 	}
-	if l.outdated(found, version) {
+	if l.cutOrClosed(generation) {
 		return nil // the next round sees what is left
 	}
 	l.refuse(found, segs)
 	return errors.Join(found...)
 }
 
-// outdated reports whether the log has changed since a version so that the findings of a scrub may be false. After compaction, the name
-// of a segment that the scrub had listed can belong to another file.
-func (l *Log) outdated(found []error, version logVersion) bool {
+// cutOrClosed reports whether the log was truncated since a generation, or is closed.
+func (l *Log) cutOrClosed(generation uint32) bool {
 	l.mu.Lock() // a truncation removes files before it counts
 	defer l.mu.Unlock()
-	if l.isClosed() || l.cutSince(version.generation) {
-		return true
-	}
-	return l.version().swaps != version.swaps && slices.ContainsFunc(found, func(err error) bool {
-		d, ok := errors.AsType[*Damage](err)
-		return ok && d.From <= l.compacted.Load()
-	})
+	return l.isClosed() || l.cutSince(generation)
 }
 
-// named returns an error if the file of a segment was unlinked while it is open.
-func (l *Log) named(seg *segment.Segment) error {
-	if _, err := l.fs().Stat(seg.Log.Path()); !isMissing(err) {
-		return err
-	}
+// checkName returns an fs.ErrNotExist unless the name of a segment, which was listed at a version, still leads to its file. The file may
+// be unlinked while it is open, and compaction gives the name of a replaced segment to other files.
+func (l *Log) checkName(seg *segment.Segment, version logVersion) error {
 	l.mu.Lock() // compaction may be renaming it
 	defer l.mu.Unlock()
-	_, err := l.fs().Stat(seg.Log.Path())
+	info, err := l.fs().Stat(seg.Log.Path())
+	if err == nil && l.version().swaps != version.swaps && !l.holds(seg) && info.Size() != seg.Size() {
+		return fs.ErrNotExist
+	}
 	return err
 }
 
@@ -261,7 +255,7 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 		return nil, err
 	}
 	defer seg.Log.Release()
-	if err := l.named(seg); err != nil {
+	if err := l.checkName(seg, audit.version); err != nil {
 		return nil, err
 	}
 	damage := func(from, to, position int64, cause string, endless bool) {

@@ -1,6 +1,11 @@
 package commitlog
 
-import "testing"
+import (
+	"errors"
+	"testing"
+
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
+)
 
 func TestAScrubFindsNoDamageInALogThatCoolsAndIsCompactedMeanwhile(t *testing.T) {
 	h := scripted(t, "a=1 | b=1 b=2 b=3 b=4 | c=1 |")
@@ -12,4 +17,13 @@ func TestAScrubFindsNoDamageInALogThatCoolsAndIsCompactedMeanwhile(t *testing.T)
 		}
 		h.must(h.compactAll(nil))
 	}}))
+}
+
+func TestAScrubFindsDamageBesideCompaction(t *testing.T) {
+	const epochByte = 15 // outside of the CRC, so compaction copies it
+	h := scripted(t, "a=1 a=2 | b=1 | c=1")
+	h.flipBits(2, segment.LogSuffix, epochByte, 1)
+	if err := h.log.Scrub(t.Context(), &onWait{do: func() { h.must(h.compactAll(nil)) }}); !errors.Is(err, ErrDamaged) {
+		t.Errorf("got %v, want damage", err)
+	}
 }

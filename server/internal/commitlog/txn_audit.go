@@ -62,9 +62,9 @@ func (l *Log) version() logVersion {
 // TxnIndexRebuilds counts the transaction indexes that scrubs and compaction have found wrong, and replaced.
 func (l *Log) TxnIndexRebuilds() uint32 { return l.version().rebuilds }
 
-// newTxnAudit begins an audit of the offsets below to. The caller has taken the version before the segments.
-func (l *Log) newTxnAudit(version logVersion, segs []*segment.Segment, to int64) *txnAudit {
-	a := &txnAudit{log: l, version: version, from: l.start.Load(), to: to, open: txns{}, markers: map[int64]int64{}}
+// newTxnAudit begins an audit of the offsets [from, to). The caller has taken the version before the segments.
+func (l *Log) newTxnAudit(version logVersion, segs []*segment.Segment, from, to int64) *txnAudit {
+	a := &txnAudit{log: l, version: version, from: from, to: to, open: txns{}, markers: map[int64]int64{}}
 	for _, seg := range segs {
 		entries, _ := seg.Txns.All() // enter handles the error
 		for _, e := range entries {
@@ -102,8 +102,8 @@ func (a *txnAudit) refute(e AbortedTxn, fault string) {
 
 // cannotTell notes a transaction of which the index and the batches disagree across a gap.
 func (a *txnAudit) cannotTell(t AbortedTxn) {
-	cause := fmt.Errorf("a transaction of producer %d: %w", t.ProducerID, errUndecidable)
-	a.doubt = &Damage{Partition: a.log.tp, From: t.FirstOffset, To: t.LastOffset + 1, File: a.seg.Log.Path(), Position: a.position, Cause: cause}
+	a.doubt = fmt.Errorf("%w: offsets %d to %d of producer %d: %w; copy the replica anew, or restore its directory",
+		ErrDamaged, t.FirstOffset, t.LastOffset, t.ProducerID, errUndecidable)
 }
 
 // step takes the next batch. The caller has checked its CRC, which does not cover its base offset.
@@ -172,10 +172,9 @@ func (a *txnAudit) judgePending(walked int64) {
 	end := min(a.end, a.log.end.Load())
 	for _, marker := range slices.Sorted(maps.Keys(a.pending)) {
 		e := a.pending[marker]
-		_, open := a.open[e.ProducerID]
 		switch {
 		case walked <= marker && marker < end:
-		case open && a.next <= marker && marker < end: // the segment may have lost its last batches
+		case a.next <= marker && marker < end: // the segment may have lost its last batches
 			a.cannotTell(e)
 		default:
 			a.refute(e, "has no marker")

@@ -101,6 +101,10 @@ func TestCompactionBesideADoubtfulTransactionIndex(t *testing.T) {
 		"the start passes all that can be compacted": {"a=1 a=2 | k=good", func(h *history) {
 			h.moves.Add(&vfs.Rule{Ops: vfs.OpSync, Path: "*index", Hook: func(vfs.Op, string) { h.must(h.log.AdvanceStart(2)) }})
 		}},
+		"an entry begins at a deleted marker": {"+ k=good t:k=bad a=1 a=2 - |", func(h *history) {
+			h.must(h.log.AdvanceStart(1))
+			h.flipBits(0, segment.TxnIndexSuffix, firstOffsetByte, 2)
+		}},
 		"a later index has a foreign entry": {"t:k=good + | t:x=bad -", func(h *history) {
 			foreign := AbortedTxn{ProducerID: 10, LastOffset: 1, LastStableOffset: 2}
 			h.must(vfs.WriteFile(h.fs, h.file(2, segment.TxnIndexSuffix), foreign.AppendTo(nil)))

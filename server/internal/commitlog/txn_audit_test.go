@@ -1,7 +1,6 @@
 package commitlog
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -84,7 +83,7 @@ func (h *history) harmIndex(harm func(*rand.Rand, []byte) []byte) {
 
 func (h *history) openClean(disk vfs.FS) *Log {
 	o := testOptions(disk, h.config)
-	o.Clean = true
+	o.Clean, o.StartOffset = true, h.log.StartOffset()
 	l, err := Open(o, h.now)
 	h.must(err)
 	return l
@@ -101,22 +100,6 @@ func (h *history) checkAborts(l *Log) {
 		hidden := slices.ContainsFunc(listed, func(t AbortedTxn) bool { return t.ProducerID == w.producer })
 		if hidden != (w.state == aborted) {
 			h.Fatalf("a reader of %+v at offset %d is given %+v", w, s.offset, listed)
-		}
-	}
-}
-
-// checkLastValues requires that the segments have the last committed value of each key, whatever the indexes say.
-func (h *history) checkLastValues() {
-	last := map[string]string{}
-	for _, w := range h.written {
-		if w.state == committed {
-			last[w.key] = w.value
-		}
-	}
-	left := h.read(h.log)
-	for key, value := range last {
-		if value != "" && !slices.ContainsFunc(left, func(s survivor) bool { return s.value == value }) {
-			h.Errorf("%q of %q is gone", value, key)
 		}
 	}
 }
@@ -161,19 +144,7 @@ func TestCompactionLosesNothingToAWrongTransactionIndex(t *testing.T) {
 	eachHarmedIndex(t, func(h *history) {
 		h.must(h.log.Roll(h.now))
 		mustFlush(h, h.log)
-		for givenUp := 0; h.firstDirty < h.log.EndOffset(); {
-			done, err := h.log.Clean(h.Context(), h.options())
-			if errors.Is(err, ErrReplaced) && givenUp == 0 {
-				givenUp++
-				continue
-			}
-			if errors.Is(err, errUndecidable) { // an earlier pass has made a gap
-				h.checkLastValues()
-				return
-			}
-			h.must(err)
-			h.firstDirty = done.FirstDirty
-		}
+		h.compactToTheEnd()
 		h.checkAborts(h.log)
 	})
 }

@@ -14,6 +14,16 @@ func (t txns) restore(e SnapshotEntry) error {
 	return nil
 }
 
+// begunBelow reports whether an open transaction began below an offset.
+func (t txns) begunBelow(offset int64) bool {
+	for _, first := range t {
+		if first < offset {
+			return true
+		}
+	}
+	return false
+}
+
 // step goes over a batch; bytes are needed of control batches alone. It returns the transaction that the batch aborts,
 // if any; its first offset is -1 when it wrote nothing, or began before the walk did.
 func (t txns) step(b *segment.Batch, bytes []byte) (aborted AbortedTxn, ok bool) {

@@ -647,9 +647,11 @@ func (s *Segment) handles() [4]*Handle {
 // Retire renames the segment's files to .deleted. Readers that have pinned them can continue.
 func (s *Segment) Retire() error {
 	for _, h := range s.handles() {
-		if err := h.Rename(h.Path() + DeletedSuffix); err != nil && !isNotExist(err) {
+		retired := h.Path() + DeletedSuffix
+		if err := h.Rename(retired); err != nil && !isNotExist(err) {
 			return err
 		}
+		h.Moved(retired) // also without a file, or Remove would unlink that of the next segment with this base
 	}
 	return nil
 }
