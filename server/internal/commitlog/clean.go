@@ -191,13 +191,14 @@ func (l *Log) Roll(now time.Time) error {
 // Clean makes one pass. The log can be used meanwhile. An ErrDamaged names what cannot be read. After any error the segments that were
 // already replaced stay replaced, and FirstDirty is unchanged.
 func (l *Log) Clean(ctx context.Context, o CleanOptions) (Cleaned, error) {
-	l.compacting.Store(true)
-	defer l.compacting.Store(false)
+	l.walks.Add(1)
+	defer l.walks.Add(-1)
 	done := Cleaned{FirstDirty: l.firstDirty(o.FirstDirty)}
 	// What is replaced must be on the disk with its indexes, and the producers behind it.
 	if _, err := l.PrepareCheckpoint(); err != nil {
 		return done, err
 	}
+	version, start, end := l.version(), l.start.Load(), l.end.Load()
 	segs, config, generation, err := l.cleaning()
 	if err != nil {
 		return done, err
@@ -208,10 +209,10 @@ func (l *Log) Clean(ctx context.Context, o CleanOptions) (Cleaned, error) {
 		return done, err
 	}
 	p := &pass{log: l, ctx: ctx, CleanOptions: o, config: config, generation: generation, segs: segs[:n], bound: segs[n].Base, done: &done}
+	p.all, p.end, p.version = segs, end, version
 	defer p.close()
-	start := l.start.Load()
 	if err := p.run(); err != nil {
-		if isMissing(err) && l.start.Load() != start { // retention has taken a segment
+		if isMissing(err) && (l.start.Load() != start || l.cutSince(generation)) { // the log has deleted that segment
 			return done, ErrReplaced
 		}
 		return done, ioError(fmt.Errorf("compact %s: %w", l.tp, err))
@@ -240,9 +241,13 @@ type pass struct {
 	// straddling are the transactions that are open at covered, and decided bounds their markers.
 	straddling map[int64]openTxn
 	decided    int64
-	// aborts are the aborted transactions that begin below bound, by first offset, as the indexes had them at version.
-	aborts  []AbortedTxn
+	// all is segs and those behind them, up to end. The pass lists, audits and rewrites by this one view, so that no entry of an
+	// index escapes the audit when the log's start moves.
+	all     []*segment.Segment
+	end     int64
 	version logVersion
+	// aborts are the aborted transactions that begin below bound, by first offset.
+	aborts []AbortedTxn
 	// sawAbort is true if an abort marker lies between the first dirty offset and decided.
 	sawAbort bool
 	// purged is true once a tombstone or a marker was dropped.

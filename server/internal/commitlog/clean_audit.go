@@ -11,15 +11,10 @@ import (
 
 // listAborts reads the transaction indexes, once for the whole pass. It reads all of them, so that no last stable offset hides an entry.
 func (p *pass) listAborts() error {
-	p.version = p.log.version()
-	segs, _, _, err := p.log.cleaning()
-	if err != nil {
-		return err
-	}
-	for _, seg := range segs {
+	for _, seg := range p.all {
 		entries, err := seg.Txns.Checked()
 		if errors.Is(err, segment.ErrIndexCorrupt) || isMissing(err) {
-			err = cmp.Or(p.audit(p.log.EndOffset()), err)
+			err = cmp.Or(p.audit(p.end), err)
 		}
 		if err != nil {
 			return err
@@ -37,9 +32,9 @@ func (p *pass) proveAborts() error {
 	if len(p.aborts) == 0 && !p.sawAbort {
 		return nil
 	}
-	to := p.decided
+	to := p.covered
 	for _, t := range p.aborts {
-		to = max(to, min(t.LastOffset, p.log.EndOffset()-1)+1)
+		to = max(to, min(t.LastOffset, p.end-1)+1)
 	}
 	return p.audit(to)
 }
@@ -65,19 +60,18 @@ func (p *pass) audit(to int64) error {
 
 // auditOnce walks up to an offset, and at least until the transactions of the segments to rewrite have ended.
 func (p *pass) auditOnce(to int64) (rebuilt bool, err error) {
-	version, end := p.log.version(), p.log.EndOffset()
-	segs, _, _, err := p.log.cleaning()
-	if err != nil {
-		return false, err
+	version, segs := p.log.version(), p.all
+	rewritten := nextBase(segs, find(segs, p.covered-1), p.end)
+	if version.generation != p.version.generation {
+		return false, ErrReplaced
 	}
-	rewritten := nextBase(segs, find(segs, p.covered-1), end)
 	a := p.log.newTxnAudit(version, segs, segs[0].Base, max(to, rewritten))
 	for i := 0; err == nil && i < len(segs) && segs[i].Base < a.to; i++ {
 		a.enter(segs, i)
 		err = p.each(segs[i], segs[i].Base, func(b *segment.Batch, bytes []byte) (bool, error) {
 			a.step(b, bytes)
 			if b.NextOffset() >= a.to && a.open.begunBelow(rewritten) {
-				a.to = min(b.NextOffset()+1, end)
+				a.to = min(b.NextOffset()+1, p.end)
 			}
 			return b.NextOffset() < a.to, nil
 		})

@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -24,11 +25,11 @@ func TestTheLifeOfACompactedLog(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			h := newHistory(t, seed)
 			scrub := func() { h.must(h.log.Scrub(t.Context(), unlimited{})) }
+			pass := func() { h.pass(h.sometimes(h.deleteRecords)) }
 			moves := []func(){
-				scrub, h.deleteRecords, h.unlinkRetired, h.restart,
+				pass, pass, scrub, h.deleteRecords, h.unlinkRetired, h.restart,
 				func() { h.log.Cool() },
-				func() { h.must(h.pass()) },
-				func() { h.must(h.pass()) },
+				func() { h.must(h.log.Scrub(t.Context(), h.sometimes(pass))) },
 			}
 			for range 12 {
 				h.interleave(1 + h.dice.IntN(5))
@@ -51,7 +52,7 @@ func TestTheLifeOfACompactedLog(t *testing.T) {
 			if seed%2 == 0 {
 				scrub()
 			}
-			h.compactToTheEnd()
+			h.compactToTheEnd(h.sometimes(h.deleteRecords))
 			scrub()
 			h.checkTable()
 		})
@@ -97,22 +98,44 @@ func (h *history) restart() {
 	h.log = h.openClean(h.moves)
 }
 
-// pass is clean for a log whose start moves.
-func (h *history) pass() error {
-	done, err := h.log.Clean(h.Context(), h.options())
-	h.firstDirty = done.FirstDirty
-	return err
+// countdown is a limiter that interrupts a walk once.
+type countdown struct {
+	left int
+	do   func()
 }
 
-// compactToTheEnd lets one pass be given up for a rebuilt index.
-func (h *history) compactToTheEnd() {
-	for givenUp := 0; h.firstDirty < h.log.EndOffset(); {
-		err := h.pass()
-		if errors.Is(err, ErrReplaced) && givenUp == 0 {
-			givenUp++
-			continue
-		}
+func (c *countdown) Wait(context.Context, int) error {
+	c.left--
+	if c.left == 0 {
+		c.do()
+	}
+	return nil
+}
+
+// sometimes draws the step of a walk at which do is called. Short walks end before it.
+func (h *history) sometimes(do func()) Limiter {
+	return &countdown{left: 1 + h.dice.IntN(1<<h.dice.IntN(10)), do: do}
+}
+
+// pass compacts, and also calls the limiter before the first read. Only a new start or a rebuilt index may make it give up.
+func (h *history) pass(limiter Limiter) {
+	o := h.options()
+	keys := o.Keys
+	o.Limiter, o.Keys = limiter, func(most int64) *KeyMap {
+		h.must(limiter.Wait(h.Context(), 0))
+		return keys(most)
+	}
+	start, rebuilds := h.log.StartOffset(), h.log.TxnIndexRebuilds()
+	done, err := h.log.Clean(h.Context(), o)
+	h.firstDirty = done.FirstDirty
+	if !errors.Is(err, ErrReplaced) || h.log.StartOffset() == start && h.log.TxnIndexRebuilds() == rebuilds {
 		h.must(err)
+	}
+}
+
+func (h *history) compactToTheEnd(limiter Limiter) {
+	for h.firstDirty < h.log.EndOffset() {
+		h.pass(limiter)
 	}
 }
 

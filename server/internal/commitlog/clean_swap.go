@@ -304,7 +304,7 @@ func (l *Log) takeOver(p *pass, old []*segment.Segment, with *segment.Segment, e
 func (l *Log) inPlace(seg *segment.Segment) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.isClosed() { // the next start does it
+	if l.isClosed() || !l.holds(seg) { // the next start does it, or the segment is deleted already
 		return nil
 	}
 	if err := seg.Restate(segment.SwapSuffix, ""); err != nil {

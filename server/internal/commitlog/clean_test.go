@@ -600,3 +600,14 @@ func TestARetiredSegmentDoesNotUnlinkTheIndexOfItsSuccessor(t *testing.T) {
 	h.unlinkRetired()
 	h.checkIndexFiles()
 }
+
+func TestACompactedSegmentMayBeDeletedBeforeItHasItsName(t *testing.T) {
+	h := scripted(t, "a=1 a=2 | b=1")
+	h.moves.Add(&vfs.Rule{Ops: vfs.OpSyncDir, Hook: func(vfs.Op, string) {
+		if h.log.version().swaps > 0 && h.log.StartOffset() == 0 {
+			h.must(h.log.AdvanceStart(2))
+			h.unlinkRetired()
+		}
+	}})
+	h.must(errors.Join(h.compactAll(nil), h.log.Err()))
+}

@@ -115,9 +115,9 @@ type Log struct {
 	writer atomic.Int64
 	// damages are the findings of the last scrub, in order; nil without findings.
 	damages atomic.Pointer[[]Damage]
-	// compacting keeps the log hot during a pass. Without it: 1. the log cools, 2. a reader wakes it, 3. that takes the files of the
-	// pass for those of a crash, and removes them or puts them in place.
-	compacting atomic.Bool
+	// walks counts the scrubs and passes of compaction, which keep the log hot. Without it: 1. the log cools, 2. a reader wakes it, 3. that
+	// takes the files of a pass for those of a crash, and the walk has segments that follow no rename.
+	walks atomic.Int32
 	// opened is the result of the last search for opened records; nil before the first.
 	opened atomic.Pointer[openedSearch]
 
@@ -676,7 +676,7 @@ func (l *Log) Cool() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.view.Lock()
-	if l.hot != h || l.closed || l.compacting.Load() || l.recovery.Load() != l.end.Load() || len(h.dirty) > 0 || h.dirSeq != h.dirSynced ||
+	if l.hot != h || l.closed || l.walks.Load() > 0 || l.recovery.Load() != l.end.Load() || len(h.dirty) > 0 || h.dirSeq != h.dirSynced ||
 		h.created || h.epochs.changed || len(h.unindexed) > 0 || len(h.doomed) > 0 || h.producers.verifying.wait() {
 		l.view.Unlock()
 		return false

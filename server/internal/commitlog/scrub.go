@@ -104,14 +104,16 @@ func (l *Log) Scrub(ctx context.Context, limiter Limiter) error {
 
 // ScrubEach is Scrub, and shows the header of each batch to visit, in order. The first batches may lie below the log's start.
 func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record.Header)) error {
-	wasCold, version := !l.Hot(), l.version()
+	if !l.Hot() {
+		defer l.Cool()
+	}
+	l.walks.Add(1)
+	defer l.walks.Add(-1)
 	h, err := l.wake()
 	if err != nil {
 		return err
 	}
-	if wasCold {
-		defer l.Cool()
-	}
+	version := l.version()
 	c := l.Config()
 	flushed := l.flushed.Load() // before the epochs: these have those of all that is below
 	l.view.Lock()
@@ -124,33 +126,38 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		found = append(found, hole)
 	}
 	audit := l.newTxnAudit(version, segs, start, flushed)
-	for i, seg := range segs {
-		if seg.Base >= flushed {
-			break
+	// Compaction and retention go on meanwhile, so each step takes the segment that has the next offset now.
+	for at := segs[0].Base; at < flushed && len(found) < maxFindings; {
+		if segs = l.segmentsOf(generation); segs == nil {
+			return nil
 		}
-		if i > 0 && ch.next != seg.Base {
-			if !ch.mayGap() || ch.next > seg.Base {
-				found = append(found, &Damage{Partition: l.tp, From: min(ch.next, seg.Base), To: max(ch.next, seg.Base), File: seg.Log.Path(), Cause: fmt.Errorf("the segment before it ends at offset %d", ch.next)})
-			}
-			ch.next = seg.Base
+		i := find(segs, at)
+		seg, next := segs[i], nextBase(segs, i, flushed)
+		switch {
+		case seg.Base != at: // it was merged with earlier ones, or those were deleted
+			ch.epoch = record.NoLeaderEpoch
+			audit.skipTo(seg.Base)
+		case ch.next > at || ch.next < at && !ch.mayGap():
+			cause := fmt.Errorf("the segment before it ends at offset %d", ch.next)
+			found = append(found, &Damage{Partition: l.tp, From: min(ch.next, at), To: max(ch.next, at), File: seg.Log.Path(), Cause: cause})
 		}
+		ch.next, ch.compacted = seg.Base, l.compacted.Load()
 		audit.enter(segs, i)
-		more, err := l.scrubSegment(ctx, limiter, seg, &ch, audit, start, flushed, visit)
-		if errors.Is(err, fs.ErrNotExist) {
-			next := nextBase(segs, i, flushed)
-			audit.skipTo(next)
-			if l.holds(seg) { // or retention took it
-				found = append(found, &Damage{Partition: l.tp, From: ch.next, To: next, File: seg.Log.Path(), Cause: err})
+		more, err := l.scrubSegment(ctx, limiter, seg, &ch, audit, max(start, at), flushed, func(h *record.Header) {
+			if h.LastOffset() >= at {
+				visit(h)
 			}
-			ch.next = next
+		})
+		switch {
+		case errors.Is(err, fs.ErrNotExist) && !l.holds(seg):
 			continue
-		}
-		if err != nil {
+		case errors.Is(err, fs.ErrNotExist):
+			more = []error{&Damage{Partition: l.tp, From: ch.next, To: next, File: seg.Log.Path(), Cause: err}}
+			ch.next = next
+		case err != nil:
 			return err
 		}
-		if found = append(found, more...); len(found) >= maxFindings {
-			break
-		}
+		at, found = next, append(found, more...)
 		if len(found) > 0 { // damaged batches prove nothing about an index
 			continue
 		}
@@ -161,29 +168,32 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			l.logger.Error("a transaction index cannot be checked or rebuilt", "partition", l.tp, "segment", seg.Base, "err", err)
 		}
 	}
-	if l.cutOrClosed(generation) {
+	if l.segmentsOf(generation) == nil {
 		return nil // the next round sees what is left
 	}
 	l.refuse(found, segs)
 	return errors.Join(found...)
 }
 
-// cutOrClosed reports whether the log was truncated since a generation, or is closed.
-func (l *Log) cutOrClosed(generation uint32) bool {
+// segmentsOf returns the segments of a hot log, or nil if it was truncated since a generation, or closed.
+func (l *Log) segmentsOf(generation uint32) []*segment.Segment {
 	l.mu.Lock() // a truncation removes files before it counts
 	defer l.mu.Unlock()
-	return l.isClosed() || l.cutSince(generation)
+	if l.hot == nil || l.isClosed() || l.cutSince(generation) {
+		return nil
+	}
+	return l.hot.segs
 }
 
-// checkName returns an fs.ErrNotExist unless the name of a segment, which was listed at a version, still leads to its file. The file may
-// be unlinked while it is open, and compaction gives the name of a replaced segment to other files.
-func (l *Log) checkName(seg *segment.Segment, version logVersion) error {
+// checkName returns an fs.ErrNotExist if the file of a segment was unlinked while it is open, or if the log has given the segment up.
+// Its name may then lead to another file.
+func (l *Log) checkName(seg *segment.Segment) error {
 	l.mu.Lock() // compaction may be renaming it
 	defer l.mu.Unlock()
-	info, err := l.fs().Stat(seg.Log.Path())
-	if err == nil && l.version().swaps != version.swaps && !l.holds(seg) && info.Size() != seg.Size() {
+	if !l.holds(seg) {
 		return fs.ErrNotExist
 	}
+	_, err := l.fs().Stat(seg.Log.Path())
 	return err
 }
 
@@ -255,7 +265,7 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 		return nil, err
 	}
 	defer seg.Log.Release()
-	if err := l.checkName(seg, audit.version); err != nil {
+	if err := l.checkName(seg); err != nil {
 		return nil, err
 	}
 	damage := func(from, to, position int64, cause string, endless bool) {

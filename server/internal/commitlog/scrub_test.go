@@ -2,21 +2,26 @@ package commitlog
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-func TestAScrubFindsNoDamageInALogThatCoolsAndIsCompactedMeanwhile(t *testing.T) {
-	h := scripted(t, "a=1 | b=1 b=2 b=3 b=4 | c=1 |")
-	h.config.SegmentBytes = 100 // the segments keep their names
-	h.log.SetConfig(h.config)
-	h.must(h.log.Scrub(t.Context(), &onWait{do: func() {
-		if !h.log.Cool() {
-			t.Fatal("the log stays hot")
+func TestAScrubReadsWhatCompactionHasPutInPlaceMeanwhile(t *testing.T) {
+	h := scripted(t, "a=1 | b=1 b=2 b=3 | c=1 | d=1")
+	var offsets []int64
+	compact := &onWait{do: func() {
+		if h.log.Cool() {
+			t.Error("the log has cooled")
 		}
 		h.must(h.compactAll(nil))
-	}}))
+	}}
+	h.must(h.log.ScrubEach(t.Context(), compact, func(b *record.Header) { offsets = append(offsets, b.BaseOffset) }))
+	if want := []int64{0, 3, 4, 5}; !slices.Equal(offsets, want) {
+		t.Errorf("the scrub has read the batches at %v, want %v", offsets, want)
+	}
 }
 
 func TestAScrubFindsDamageBesideCompaction(t *testing.T) {

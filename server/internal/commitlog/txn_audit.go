@@ -81,7 +81,7 @@ func (a *txnAudit) enter(segs []*segment.Segment, i int) {
 	for _, e := range entries {
 		if e.LastOffset >= a.from {
 			a.pending[e.LastOffset] = e
-		} else if err == nil {
+		} else if n := len(a.right); e.CanBeTrue(a.seg.Base) && (n == 0 || a.right[n-1].LastOffset < e.LastOffset) {
 			a.right = append(a.right, e)
 		}
 	}
@@ -193,12 +193,10 @@ func (a *txnAudit) leave() error {
 	defer l.mu.Unlock()
 	a.judgePending(a.to)
 	switch {
-	case l.version() != a.version || l.isClosed():
+	case l.version() != a.version || l.isClosed() || !l.holds(a.seg) || a.end <= l.start.Load():
 		return ErrReplaced
 	case a.broken != nil:
 		return a.broken
-	case a.end <= l.start.Load():
-		return nil
 	case a.problem != nil && !errors.Is(a.problem, segment.ErrIndexCorrupt) && !isMissing(a.problem):
 		return a.problem
 	case a.doubt != nil || a.problem == nil:
@@ -214,11 +212,7 @@ func (a *txnAudit) rebuild() error {
 	if err != nil {
 		return err
 	}
-	i := find(h.segs, a.seg.Base)
-	if h.segs[i].Base != a.seg.Base {
-		return ErrReplaced
-	}
-	a.seg, a.end = h.segs[i], h.nextBase(i, l.end.Load()) // the log may have been cold meanwhile
+	a.end = h.nextBase(find(h.segs, a.seg.Base), l.end.Load())
 	if err := a.walkRest(); err != nil {
 		return err
 	}

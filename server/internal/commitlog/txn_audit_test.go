@@ -132,7 +132,7 @@ func eachHarmedIndex(t *testing.T, fn func(*history)) {
 
 func TestAScrubRebuildsAWrongTransactionIndex(t *testing.T) {
 	eachHarmedIndex(t, func(h *history) {
-		h.must(h.log.Scrub(h.Context(), &onWait{do: func() { h.log.Cool() }}))
+		h.must(h.log.Scrub(h.Context(), unlimited{}))
 		h.checkAborts(h.log)
 		h.transact()
 		mustClose(h, h.log)
@@ -144,7 +144,7 @@ func TestCompactionLosesNothingToAWrongTransactionIndex(t *testing.T) {
 	eachHarmedIndex(t, func(h *history) {
 		h.must(h.log.Roll(h.now))
 		mustFlush(h, h.log)
-		h.compactToTheEnd()
+		h.compactToTheEnd(unlimited{})
 		h.checkAborts(h.log)
 	})
 }

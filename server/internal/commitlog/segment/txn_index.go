@@ -29,6 +29,12 @@ type AbortedTxn struct {
 	LastStableOffset int64 // just after it was aborted
 }
 
+// CanBeTrue reports whether the offsets of an entry fit each other, and the base of its segment.
+func (t AbortedTxn) CanBeTrue(base int64) bool {
+	return 0 <= t.FirstOffset && t.FirstOffset < t.LastOffset && base <= t.LastOffset &&
+		0 <= t.LastStableOffset && t.LastStableOffset <= t.LastOffset+1
+}
+
 // AppendTo appends the entry as a .txnindex file has it.
 func (t AbortedTxn) AppendTo(b []byte) []byte {
 	b = binary.BigEndian.AppendUint16(b, 0)
@@ -288,7 +294,7 @@ func (x *TxnIndex) Checked() ([]AbortedTxn, error) {
 		return entries, err
 	}
 	for i, t := range entries {
-		if t.FirstOffset >= t.LastOffset || t.FirstOffset < 0 || t.LastOffset < x.base || t.LastStableOffset < 0 || t.LastStableOffset > t.LastOffset+1 {
+		if !t.CanBeTrue(x.base) {
 			return entries, fmt.Errorf("%w: %s: entry %d cannot be true: %+v", ErrIndexCorrupt, x.h.Path(), i, t)
 		}
 		if i > 0 && t.LastOffset <= entries[i-1].LastOffset {
