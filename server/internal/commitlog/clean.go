@@ -212,10 +212,13 @@ func (l *Log) Clean(ctx context.Context, o CleanOptions) (Cleaned, error) {
 	p.all, p.end, p.version = segs, end, version
 	defer p.close()
 	if err := p.run(); err != nil {
-		if isMissing(err) && (l.start.Load() != start || l.cutSince(generation)) { // the log has deleted that segment
+		err = ioError(fmt.Errorf("compact %s: %w", l.tp, err))
+		l.mu.Lock() // a truncation removes files before it counts
+		defer l.mu.Unlock()
+		if errors.Is(err, ErrDamaged) && l.cutSince(generation) || isMissing(err) && l.start.Load() != start {
 			return done, ErrReplaced
 		}
-		return done, ioError(fmt.Errorf("compact %s: %w", l.tp, err))
+		return done, err
 	}
 	if l.cutSince(generation) { // what has come in the place of what was cut is not compacted
 		return done, ErrReplaced
@@ -414,8 +417,8 @@ func (p *pass) readKeys(from int64) error {
 // findMarkers reads on from covered until the transactions that are open there have ended.
 func (p *pass) findMarkers() error {
 	p.decided = p.covered
-	segs, _, _, err := p.log.cleaning()
-	end := p.log.EndOffset()
+	segs, end := p.all, p.end
+	var err error
 	for i := find(segs, p.covered); err == nil && i < len(segs) && len(p.straddling) > 0; i++ {
 		err = eachHeaderIn(segs[i], p.covered, end, func(b *segment.Batch, bytes func() ([]byte, error)) error {
 			p.decided = b.NextOffset()

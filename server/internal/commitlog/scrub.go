@@ -109,41 +109,45 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 	}
 	l.walks.Add(1)
 	defer l.walks.Add(-1)
-	h, err := l.wake()
-	if err != nil {
+	if _, err := l.wake(); err != nil {
 		return err
 	}
-	version := l.version()
-	c := l.Config()
-	flushed := l.flushed.Load() // before the epochs: these have those of all that is below
-	l.view.Lock()
-	segs, generation, known, start := h.segs, l.generation, h.epochs.entries, l.start.Load()
-	l.view.Unlock()
-	ch := chain{next: segs[0].Base, gaps: c.Compact, compacted: l.compacted.Load(), epoch: record.NoLeaderEpoch, epochs: known, below: math.MaxInt64}
-	ch.sparse, ch.vote = l.sparse.Load(), l.epochVote(h, generation, segs, known, start, flushed)
+	generation := l.Generation()
+	view, ok := l.scrubView(generation)
+	if !ok {
+		return nil
+	}
+	segs, start, flushed := view.segs, view.start, view.flushed
+	ch := chain{next: segs[0].Base, gaps: l.Config().Compact, epoch: record.NoLeaderEpoch, below: math.MaxInt64, vote: view.vote}
 	var found []error
 	if hole := l.hole(start, segs[0]); hole != nil {
 		found = append(found, hole)
 	}
-	audit := l.newTxnAudit(version, segs, start, flushed)
+	audit := l.newTxnAudit(view.version, segs, start, flushed)
 	// Compaction and retention go on meanwhile, so each step takes the segment that has the next offset now.
 	for at := segs[0].Base; at < flushed && len(found) < maxFindings; {
-		if segs = l.segmentsOf(generation); segs == nil {
+		if view, ok = l.scrubView(generation); !ok {
 			return nil
 		}
+		segs = view.segs
 		i := find(segs, at)
 		seg, next := segs[i], nextBase(segs, i, flushed)
 		switch {
 		case seg.Base != at: // it was merged with earlier ones, or those were deleted
 			ch.epoch = record.NoLeaderEpoch
-			audit.skipTo(seg.Base)
 		case ch.next > at || ch.next < at && !ch.mayGap():
 			cause := fmt.Errorf("the segment before it ends at offset %d", ch.next)
 			found = append(found, &Damage{Partition: l.tp, From: min(ch.next, at), To: max(ch.next, at), File: seg.Log.Path(), Cause: cause})
 		}
-		ch.next, ch.compacted = seg.Base, l.compacted.Load()
+		ch.next, ch.epochs, ch.compacted, ch.sparse = seg.Base, view.epochs, l.compacted.Load(), l.sparse.Load()
+		if ch.vote != nil { // one vote for each scrub
+			ch.vote = view.vote
+		}
+		if seg.Base != at || view.version != audit.version { // the earlier batches may be gone
+			audit = l.newTxnAudit(view.version, segs[i:], max(start, seg.Base), flushed)
+		}
 		audit.enter(segs, i)
-		more, err := l.scrubSegment(ctx, limiter, seg, &ch, audit, max(start, at), flushed, func(h *record.Header) {
+		more, err := l.scrubSegment(ctx, limiter, seg, &ch, audit, start, flushed, func(h *record.Header) {
 			if h.LastOffset() >= at {
 				visit(h)
 			}
@@ -168,21 +172,36 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			l.logger.Error("a transaction index cannot be checked or rebuilt", "partition", l.tp, "segment", seg.Base, "err", err)
 		}
 	}
-	if l.segmentsOf(generation) == nil {
+	if _, ok := l.scrubView(generation); !ok {
 		return nil // the next round sees what is left
 	}
 	l.refuse(found, segs)
 	return errors.Join(found...)
 }
 
-// segmentsOf returns the segments of a hot log, or nil if it was truncated since a generation, or closed.
-func (l *Log) segmentsOf(generation uint32) []*segment.Segment {
+// scrubView is what a scrub needs of its log, all from one moment.
+type scrubView struct {
+	segs           []*segment.Segment
+	epochs         []EpochEntry
+	vote           func() ([]EpochEntry, bool)
+	start, flushed int64
+	version        logVersion
+}
+
+// scrubView looks at a hot log. ok is false if it was truncated since a generation, or closed.
+func (l *Log) scrubView(generation uint32) (v scrubView, ok bool) {
 	l.mu.Lock() // a truncation removes files before it counts
 	defer l.mu.Unlock()
-	if l.hot == nil || l.isClosed() || l.cutSince(generation) {
-		return nil
+	v.version = l.version()
+	l.view.Lock()
+	defer l.view.Unlock()
+	h := l.hot
+	if h == nil || l.closed || l.generation != generation {
+		return v, false
 	}
-	return l.hot.segs
+	v.segs, v.epochs, v.start, v.flushed = h.segs, h.epochs.entries, l.start.Load(), l.flushed.Load()
+	v.vote = l.epochVote(h, generation, v.segs, v.epochs, v.start, v.flushed)
+	return v, true
 }
 
 // checkName returns an fs.ErrNotExist if the file of a segment was unlinked while it is open, or if the log has given the segment up.

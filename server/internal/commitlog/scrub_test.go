@@ -32,3 +32,31 @@ func TestAScrubFindsDamageBesideCompaction(t *testing.T) {
 		t.Errorf("got %v, want damage", err)
 	}
 }
+
+func TestAScrubFindsAnOffsetBelowItsSegment(t *testing.T) {
+	h := scripted(t, "a=1 b=1 c=1 d=1 | e=1")
+	position := int(h.log.hot.active().Size())
+	h.play("f=1 g=1 |")
+	h.flipBits(4, segment.LogSuffix, position+7, 4)
+	if err := h.log.Scrub(t.Context(), unlimited{}); !errors.Is(err, ErrDamaged) {
+		t.Errorf("got %v, want damage", err)
+	}
+}
+
+func TestAScrubKnowsAnEpochThatBeganMeanwhile(t *testing.T) {
+	h := scripted(t, "a=1 | k=1")
+	h.must(h.log.Scrub(t.Context(), &onWait{do: func() {
+		mustAppend(t, h.log, plain(h.now.UnixMilli(), "2"), 1, h.now)
+		h.play("|")
+		h.must(h.compactAll(nil))
+	}}))
+}
+
+func TestAScrubRebuildsATransactionIndexBehindACompaction(t *testing.T) {
+	h := scripted(t, "a=1 a=2 | t:x=bad -")
+	h.lose(2, segment.TxnIndexSuffix)
+	h.must(h.log.Scrub(t.Context(), &onWait{do: func() { h.must(h.compactAll(nil)) }}))
+	if n := h.log.TxnIndexRebuilds(); n != 1 {
+		t.Errorf("%d rebuilds, want 1", n)
+	}
+}

@@ -87,12 +87,6 @@ func (a *txnAudit) enter(segs []*segment.Segment, i int) {
 	}
 }
 
-// skipTo continues behind a segment that was deleted during the walk.
-func (a *txnAudit) skipTo(offset int64) {
-	a.from, a.next = max(a.from, offset), 0
-	clear(a.open)
-}
-
 // refute notes the first fault of the current index.
 func (a *txnAudit) refute(e AbortedTxn, fault string) {
 	if a.problem == nil {
@@ -193,7 +187,7 @@ func (a *txnAudit) leave() error {
 	defer l.mu.Unlock()
 	a.judgePending(a.to)
 	switch {
-	case l.version() != a.version || l.isClosed() || !l.holds(a.seg) || a.end <= l.start.Load():
+	case l.cutSince(a.version.generation), l.TxnIndexRebuilds() != a.version.rebuilds, !l.holds(a.seg), a.end <= l.start.Load():
 		return ErrReplaced
 	case a.broken != nil:
 		return a.broken
@@ -227,7 +221,7 @@ func (a *txnAudit) rebuild() error {
 	l.view.Lock()
 	l.rebuilds++
 	l.view.Unlock()
-	a.version = l.version()
+	a.version.rebuilds++
 	if err != nil {
 		return l.fail("rebuild a transaction index", err)
 	}

@@ -105,6 +105,15 @@ func TestCompactionBesideADoubtfulTransactionIndex(t *testing.T) {
 			h.must(h.log.AdvanceStart(1))
 			h.flipBits(0, segment.TxnIndexSuffix, firstOffsetByte, 2)
 		}},
+		"the start passes a wrong index during the pass": {"", func(h *history) {
+			mustAppend(h, h.log, sent{values: []string{"bad"}, ts: h.now.UnixMilli(), pid: 11, txn: true}, 0, h.now)
+			h.end(11, false)
+			h.play("| t:k=good + |")
+			h.flipBits(0, segment.TxnIndexSuffix, producerByte, 1)
+			h.config.SegmentBytes = h.log.hot.segs[0].Size() // full segments are not merged
+			h.log.SetConfig(h.config)
+			h.pass(&countdown{left: 2, do: func() { h.must(h.log.AdvanceStart(2)) }})
+		}},
 		"a later index has a foreign entry": {"t:k=good + | t:x=bad -", func(h *history) {
 			foreign := AbortedTxn{ProducerID: 10, LastOffset: 1, LastStableOffset: 2}
 			h.must(vfs.WriteFile(h.fs, h.file(2, segment.TxnIndexSuffix), foreign.AppendTo(nil)))

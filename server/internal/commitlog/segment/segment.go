@@ -6,6 +6,7 @@ import (
 	"io"
 	"math"
 	"path"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -647,7 +648,7 @@ func (s *Segment) handles() [4]*Handle {
 // Retire renames the segment's files to .deleted. Readers that have pinned them can continue.
 func (s *Segment) Retire() error {
 	for _, h := range s.handles() {
-		retired := h.Path() + DeletedSuffix
+		retired := strings.TrimSuffix(h.Path(), SwapSuffix) + DeletedSuffix
 		if err := h.Rename(retired); err != nil && !isNotExist(err) {
 			return err
 		}
