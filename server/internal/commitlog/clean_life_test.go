@@ -50,7 +50,7 @@ func TestTheLifeOfACompactedLog(t *testing.T) {
 				h.harmIndex(indexHarms[harms[h.dice.IntN(len(harms))]])
 			}
 			if seed%2 == 0 {
-				scrub()
+				h.must(h.log.Scrub(t.Context(), h.sometimes(pass)))
 			}
 			h.compactToTheEnd(h.sometimes(h.deleteRecords))
 			scrub()

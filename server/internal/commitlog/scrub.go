@@ -123,7 +123,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 	if hole := l.hole(start, segs[0]); hole != nil {
 		found = append(found, hole)
 	}
-	audit := l.newTxnAudit(view.version, segs, start, flushed)
+	var audit *txnAudit
 	// Compaction and retention go on meanwhile, so each step takes the segment that has the next offset now.
 	for at := segs[0].Base; at < flushed && len(found) < maxFindings; {
 		if view, ok = l.scrubView(generation); !ok {
@@ -143,8 +143,8 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		if ch.vote != nil { // one vote for each scrub
 			ch.vote = view.vote
 		}
-		if seg.Base != at || view.version != audit.version { // the earlier batches may be gone
-			audit = l.newTxnAudit(view.version, segs[i:], max(start, seg.Base), flushed)
+		if i == 0 { // only an audit from the start knows the open transactions; after any other change it rebuilds nothing
+			audit = l.newTxnAudit(view.version, segs, max(start, seg.Base), flushed)
 		}
 		audit.enter(segs, i)
 		more, err := l.scrubSegment(ctx, limiter, seg, &ch, audit, start, flushed, func(h *record.Header) {

@@ -52,11 +52,14 @@ func TestAScrubKnowsAnEpochThatBeganMeanwhile(t *testing.T) {
 	}}))
 }
 
-func TestAScrubRebuildsATransactionIndexBehindACompaction(t *testing.T) {
-	h := scripted(t, "a=1 a=2 | t:x=bad -")
-	h.lose(2, segment.TxnIndexSuffix)
-	h.must(h.log.Scrub(t.Context(), &onWait{do: func() { h.must(h.compactAll(nil)) }}))
-	if n := h.log.TxnIndexRebuilds(); n != 1 {
-		t.Errorf("%d rebuilds, want 1", n)
+func TestAScrubRebuildsNoTransactionIndexFromAPartOfTheLog(t *testing.T) {
+	h := scripted(t, "a=1 a=2 | t:x=bad | -")
+	h.must(h.log.Scrub(t.Context(), &countdown{left: 3, do: func() {
+		_, err := h.log.Clean(t.Context(), CleanOptions{Limit: 2, Now: h.now})
+		h.must(err)
+		h.flipBits(3, segment.TxnIndexSuffix, stableOffsetByte, 64)
+	}}))
+	if all, err := h.log.AbortedTxns(2, 3); len(all) != 1 {
+		t.Errorf("a reader is given %v, %v", all, err)
 	}
 }

@@ -187,7 +187,7 @@ func (a *txnAudit) leave() error {
 	defer l.mu.Unlock()
 	a.judgePending(a.to)
 	switch {
-	case l.cutSince(a.version.generation), l.TxnIndexRebuilds() != a.version.rebuilds, !l.holds(a.seg), a.end <= l.start.Load():
+	case l.version() != a.version, !l.holds(a.seg), a.end <= l.start.Load():
 		return ErrReplaced
 	case a.broken != nil:
 		return a.broken

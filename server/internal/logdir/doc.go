@@ -76,7 +76,7 @@
 //     read the batches believes the file.
 //   - Derived files. A start believes the producer snapshots and the transaction indexes below the recovery point. One that is lost, or wrong
 //     and well formed, gives other producers or other aborted transactions without a report. So may a segment that is put back after a
-//     start has run without it. The next scrub or compaction rebuilds such an index (commitlog/txn_audit.go).
+//     start has run without it. Scrubs and compaction rebuild such an index (commitlog/txn_audit.go).
 //   - Unread files. A start from the manifest reads few files, so only a later recovery may refuse a harmed one.
 //
 // # One failed call
