@@ -663,6 +663,9 @@ func (l *Log) Cool() bool {
 		return h == nil
 	}
 	err := l.settle(h)
+	for i := 0; err == nil && i < len(h.segs); i++ { // a rebuilt index may wait for space, without which the log could not wake
+		err = h.segs[i].Txns.Store()
+	}
 	l.mu.Unlock()
 	if err == nil {
 		err = l.checkpoint()

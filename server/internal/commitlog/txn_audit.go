@@ -59,7 +59,7 @@ func (l *Log) version() logVersion {
 	return logVersion{l.generation, l.swaps, l.rebuilds}
 }
 
-// TxnIndexRebuilds counts the transaction indexes that scrubs and compaction have found wrong, and replaced.
+// TxnIndexRebuilds counts the transaction indexes that scrubs and compaction have begun to replace.
 func (l *Log) TxnIndexRebuilds() uint32 { return l.version().rebuilds }
 
 // newTxnAudit begins an audit of the offsets [from, to). The caller has taken the version before the segments.

@@ -237,3 +237,14 @@ func TestATransactionIndexIsRebuiltBehindDeletedDamage(t *testing.T) {
 		t.Errorf("got %v, %v; want %v", got, err, want)
 	}
 }
+
+func TestALogStaysReadableWhileItsTransactionIndexWaitsForSpace(t *testing.T) {
+	h := scripted(t, "t:x=bad - | a=1")
+	h.lose(0, segment.TxnIndexSuffix)
+	h.moves.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: "*.txnindex", Err: syscall.ENOSPC})
+	h.must(h.log.Scrub(t.Context(), unlimited{}))
+	h.log.Cool()
+	if all := h.read(h.log); !all[0].aborted {
+		t.Errorf("the log has %+v", all)
+	}
+}
