@@ -124,7 +124,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		found = append(found, hole)
 	}
 	var audit *txnAudit
-	// Compaction and retention go on meanwhile, so each step takes the segment that has the next offset now.
+	// Compaction and retention continue meanwhile, so each step takes the segment that has the next offset now.
 	for at := segs[0].Base; at < flushed && len(found) < maxFindings; {
 		if view, ok = l.scrubView(generation); !ok {
 			return nil
