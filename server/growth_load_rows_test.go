@@ -137,9 +137,9 @@ var loadsExempt = []loadRow{
 	exempt("it has a few values", strings.Fields(`
 		server.locationFile logdir.stampFile commitlog.PartitionMetadataFile commitlog.CleanShutdownFile
 		quorum.electorsFile quorum.joinedFile quorum.electionFile quorum.raftStateFile`)),
-	exempt("only its name is read", strings.Fields(`
+	exempt("only its name is read, or a few bytes", strings.Fields(`
 		commitlog.generationSuffix commitlog.gapsSuffix commitlog.unflushedSuffix
-		tier.startSuffix tier.droppedSuffix tier.branchSuffix tier.trimmedSuffix tier.copiesSuffix tier.periodsSuffix
+		tier.startSuffix tier.floorSuffix tier.droppedSuffix tier.branchSuffix tier.trimmedSuffix tier.copiesSuffix tier.periodsSuffix
 		commitlog.DeleteDirSuffix commitlog.FutureDirSuffix commitlog.StrayDirSuffix
 		logdir.lockFile logdir.reserveFile logdir.tailReserveFile quorum.reserveFile replica.unregisteredFile replica.uncomparedFile`)),
 	exempt("a start removes it, or completes the one step that it is of", strings.Fields(`

@@ -109,7 +109,7 @@ func (l *loader) witness(ctx context.Context, at int64, known []Epoch) (*segment
 
 // branchAt returns the mark of a branch at an offset. Without one, its leader is -1.
 func (l *loader) branchAt(offset int64) mark {
-	none := mark{branchSuffix, offset, -1, -1}
+	none := undecidedMark(branchSuffix, offset)
 	if i := slices.IndexFunc(l.found.marks, none.sameObject); i >= 0 {
 		return l.found.marks[i]
 	}
@@ -123,7 +123,8 @@ func (l *loader) markBranch(ctx context.Context, v *view) error {
 	if i == len(v.row) || v.row[i].from >= at {
 		return nil
 	}
-	own, marked := mark{branchSuffix, at, l.local.LeaderEpoch, epochAt(l.local.Epochs, at-1)}, l.branchAt(at)
+	own := mark{suffix: branchSuffix, offset: at, leader: l.local.LeaderEpoch, epoch: epochAt(l.local.Epochs, at-1)}
+	marked := l.branchAt(at)
 	ours, theirs := v.row[i].copied, marked.leader
 	if marked.epoch == own.epoch {
 		ours, theirs = max(ours, marked.leader), -1
@@ -204,7 +205,8 @@ func (l *loader) adoptLatestBranch(ctx context.Context) error {
 		end, epoch, copied = latest.end, latest.epoch, latest.copied
 	}
 	for _, m := range l.found.marks {
-		if m.suffix == startSuffix && m.offset > end && (m.leader == unsigned || m.leader >= max(0, copied)) {
+		current := m.suffix == startSuffix || m.suffix == floorSuffix
+		if current && m.offset > end && (m.leader == unsigned || m.leader >= max(0, copied)) {
 			end, epoch = m.offset, m.epoch
 		}
 	}

@@ -12,6 +12,7 @@
 //	    |                    the offset behind it
 //	    its first offset
 //	    00000000000000005000.start                                           the partition begins here (marks.go)
+//	    00000000000000005000.7.floor                                         all below is deleted, says the leader of epoch 7
 //
 // A partition gets another directory when its copy begins anew, or tiered storage is turned on again (era.go).
 //

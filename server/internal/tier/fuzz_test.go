@@ -12,6 +12,7 @@ func FuzzNames(f *testing.F) {
 	f.Add("00000000000000004711.00000000000000009000.7.6.1700000000000.log")
 	f.Add("00000000000000004711.00000000000000009000.7.-1.1700000000000.index")
 	f.Add("00000000000000005000.start")
+	f.Add("00000000000000005000.7.floor")
 	f.Add(".period/2.copy/1700000000000/00000000000000005000.dropped")
 	f.Add("orders-AQIDAAAAAAAAAAAAAAAAAA")
 	f.Fuzz(func(t *testing.T, name string) {
@@ -19,7 +20,7 @@ func FuzzNames(f *testing.F) {
 		switch {
 		case !ok:
 		case suffix != logSuffix && suffix != indexSuffix:
-			if markKey("d/", s.base, suffix) != "d/"+name {
+			if (&Partition{dir: "d/"}).keyOf(mark{suffix: suffix, offset: s.base, writer: s.copied}) != "d/"+name {
 				t.Errorf("%q is read as a mark at %d", name, s.base)
 			}
 		case s.key(suffix) != "d/"+name:

@@ -36,7 +36,7 @@ func (p *Partition) list(ctx context.Context, local Local) (found listing, err e
 			continue
 		}
 		if suffix != logSuffix && suffix != indexSuffix {
-			m, err := p.readMark(ctx, mark{suffix: suffix, offset: s.base}, sizes[key])
+			m, err := p.readMark(ctx, mark{suffix: suffix, offset: s.base, writer: s.copied}, sizes[key])
 			if err != nil {
 				return found, err
 			}

@@ -119,7 +119,7 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 	if l.before != nil && l.before.start >= 0 && (v.start < 0 || v.start > l.before.start) {
 		v.start = max(l.before.start, v.floor.offset)
 	}
-	if v.start < 0 {
+	if v.start < 0 && !l.trimmedHere() {
 		return v, nil
 	}
 	v.end = l.local.Start
@@ -127,7 +127,8 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 	if holes := v.holes(); len(holes) > 0 && l.t.broken(BeginsBehindHoles) {
 		v = v.raised(floor{holes[len(holes)-1].To, -1, l.local.LeaderEpoch})
 	}
-	if holes := v.holes(); len(holes) > 0 && l.trimmedHere(holes[len(holes)-1]) {
+	// The gap need not show yet: the first leader's start may still be on its way.
+	if v.floor.offset < l.local.Start && l.trimmedHere() {
 		l.t.options.Log.Warn("this replica's retention had deleted records that were never copied; the partition begins behind them",
 			"partition", l.tp, "start", l.local.Start)
 		// The deleted records precede the log's first epoch. Segments of later epochs are of a dropped branch, and stay.
@@ -176,9 +177,11 @@ func (l *loader) findFloor(ctx context.Context, v *view) (stored bool, err error
 		}
 		if m.leader == unsigned {
 			v.floor.leader = l.local.LeaderEpoch
-		} else {
-			v.floor.leader, stored = max(v.floor.leader, min(m.leader, l.local.LeaderEpoch)), true
+			continue
 		}
+		v.floor.leader = max(v.floor.leader, min(m.leader, l.local.LeaderEpoch))
+		// The retention of an earlier release deletes the starts that it passes, and leaves the floors.
+		stored = stored || m.suffix != floorSuffix || slices.ContainsFunc(l.found.marks, mark.isDecidedStart)
 	}
 	return stored, nil
 }

@@ -5,11 +5,14 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"slices"
 )
 
 // mark is a small object that says something about one offset. Its suffix says what:
 //
 //	.start      the partition begins there. A leader writes it before it deletes anything, and the newest stays
+//	.floor      all below this offset is deleted. A late request of a former leader can replace or delete a .start, so each leader
+//	            also stores the decision under a name that has its epoch
 //	.dropped    a start of a branch that an unclean election has dropped. It applies again if that branch returns
 //	.branch     which of the branches that reach this offset leads up to the log
 //	.trimmed    a follower's own retention has deleted up to this offset (trimmed.go)
@@ -25,6 +28,7 @@ type mark struct {
 	offset int64
 	leader int32 // the epoch of the leader that decided it, undecided or unsigned
 	epoch  int32 // of the record before the offset, which names the branch; -1 if unknown
+	writer int32 // the leader epoch in the name of a floor; otherwise 0
 }
 
 const markLen = 8
@@ -40,9 +44,27 @@ func markKey(dir string, offset int64, suffix string) string {
 	return fmt.Sprintf("%s%020d%s", dir, offset, suffix)
 }
 
-func (p *Partition) keyOf(m mark) string { return markKey(p.dir, m.offset, m.suffix) }
+func floorKey(dir string, offset int64, writer int32) string {
+	return fmt.Sprintf("%s%020d.%d%s", dir, offset, writer, floorSuffix)
+}
 
-func (m mark) sameObject(o mark) bool { return m.offset == o.offset && m.suffix == o.suffix }
+func (p *Partition) keyOf(m mark) string {
+	if m.suffix == floorSuffix {
+		return floorKey(p.dir, m.offset, m.writer)
+	}
+	return markKey(p.dir, m.offset, m.suffix)
+}
+
+// undecidedMark returns a mark that deletes nothing and names no branch.
+func undecidedMark(suffix string, offset int64) mark {
+	return mark{suffix: suffix, offset: offset, leader: undecided, epoch: -1}
+}
+
+func (m mark) sameObject(o mark) bool {
+	return m.offset == o.offset && m.suffix == o.suffix && m.writer == o.writer
+}
+
+func (m mark) isDecidedStart() bool { return m.suffix == startSuffix && m.leader >= 0 }
 
 // deletes reports whether a mark is a decision to delete, on whichever branch.
 func (m mark) deletes() bool { return m.suffix != branchSuffix && m.leader != undecided }
@@ -51,6 +73,9 @@ func (m mark) deletes() bool { return m.suffix != branchSuffix && m.leader != un
 func (p *Partition) readMark(ctx context.Context, m mark, size int64) (mark, error) {
 	m.leader, m.epoch = unsigned, -1
 	if size == 0 {
+		if m.suffix == floorSuffix { // no release writes an empty one
+			m.leader = undecided
+		}
 		return m, nil
 	}
 	b, err := p.t.options.Store.Get(ctx, p.keyOf(m), 0, markLen)
@@ -68,4 +93,13 @@ func (p *Partition) writeMark(ctx context.Context, m mark) error {
 	b := binary.BigEndian.AppendUint32(nil, uint32(m.leader))
 	b = binary.BigEndian.AppendUint32(b, uint32(m.epoch))
 	return p.t.options.Store.Put(ctx, p.keyOf(m), bytes.NewReader(b), markLen)
+}
+
+// storeMark writes a mark, and notes that the store has it. The caller has the turn.
+func (p *Partition) storeMark(ctx context.Context, m mark) error {
+	if err := p.writeMark(ctx, m); err != nil {
+		return err
+	}
+	p.objects.marks = append(slices.DeleteFunc(p.objects.marks, m.sameObject), m)
+	return nil
 }

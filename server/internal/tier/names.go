@@ -14,6 +14,7 @@ const (
 	indexSuffix = ".index"
 	// The kinds of marks.
 	startSuffix   = ".start"
+	floorSuffix   = ".floor"
 	droppedSuffix = ".dropped"
 	branchSuffix  = ".branch"
 	trimmedSuffix = ".trimmed"
@@ -67,8 +68,8 @@ func (s *segment) same(o *segment) bool {
 	return s.base == o.base && s.end == o.end && s.copied == o.copied && s.epoch == o.epoch && s.newest == o.newest
 }
 
-// parseKey reads the name of an object of a partition, without its directory. For a mark, s.base is the offset. ok is false for names
-// that none of ours has.
+// parseKey reads the name of an object of a partition, without its directory. For a mark, s.base is the offset, and s.copied the
+// writer. ok is false for names that none of ours has.
 func parseKey(dir, name string) (s segment, suffix string, ok bool) {
 	s.dir = dir
 	dot := strings.LastIndexByte(name, '.')
@@ -89,6 +90,9 @@ func parseKey(dir, name string) (s segment, suffix string, ok bool) {
 	switch {
 	case suffix == startSuffix, suffix == droppedSuffix, suffix == branchSuffix, suffix == trimmedSuffix:
 		return s, suffix, s.base >= 0 && markKey("", s.base, suffix) == name
+	case suffix == floorSuffix:
+		s.end, s.copied = 0, int32(numbers[1])
+		return s, suffix, s.base >= 0 && s.copied >= 0 && floorKey("", s.base, s.copied) == name
 	case suffix != logSuffix && suffix != indexSuffix || s.base < 0 || s.end <= s.base || s.copied < 0 || s.epoch < -1 || s.newest < 0:
 		return s, "", false
 	}

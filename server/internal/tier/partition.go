@@ -23,9 +23,10 @@ type Partition struct {
 	// name is what the directories of all its eras begin with. dir is that of this era, with a slash at the end.
 	name, dir string
 
-	view    atomic.Pointer[view] // nil before Load
-	flaws   flaws
-	trimmed trimmedMarks
+	view     atomic.Pointer[view] // nil before Load
+	ownFloor atomic.Int64
+	flaws    flaws
+	trimmed  trimmedMarks
 	// contradicted is the offset from which the last listing had other bytes than the local log, or math.MaxInt64. The turn guards it.
 	contradicted int64
 
@@ -104,6 +105,9 @@ func (p *Partition) Floor() int64 {
 	}
 	return 0
 }
+
+// OwnFloor returns the floor that this leader has stored under its own epoch, or 0. No former leader can change that object.
+func (p *Partition) OwnFloor() int64 { return p.ownFloor.Load() }
 
 // Size returns about how many bytes of log there are from Start to End.
 func (p *Partition) Size() int64 {
@@ -188,9 +192,10 @@ func (p *Partition) Upload(ctx context.Context, s Segment) error {
 	entries := x.append(nil)
 	to.indexSize = int64(len(entries))
 	// A leader of an earlier release would apply the start of a dropped branch to these records, which reuse its offsets.
-	if err := p.storeStart(ctx, &next); err != nil {
+	if err := p.storeMarks(ctx, &next); err != nil {
 		return p.fail("copy a segment of", err)
 	}
+	p.ownFloor.Store(v.floor.offset)
 	if err := p.removeMarks(ctx, &next); err != nil {
 		return p.fail("copy a segment of", err)
 	}

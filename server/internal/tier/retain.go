@@ -79,13 +79,14 @@ func (p *Partition) advance(ctx context.Context, f floor) error {
 	if f.offset > v.floor.offset {
 		v = v.raised(f)
 	}
+	if err := p.storeMarks(ctx, v); err != nil {
+		p.flaws.suspect.Store(true) // they may be there all the same
+		return err
+	}
 	if v.start >= 0 {
-		if err := p.storeStart(ctx, v); err != nil {
-			p.flaws.suspect.Store(true) // it may be there all the same
-			return err
-		}
 		p.publish(v)
 	}
+	p.ownFloor.Store(v.floor.offset)
 	gone := func(s *segment) bool {
 		if p.t.broken(FillsFromOtherBranches) && s.base < v.floor.offset {
 			return !slices.ContainsFunc(v.row, func(in piece) bool { return in.segment == s })
@@ -109,39 +110,69 @@ func (p *Partition) advance(ctx context.Context, f floor) error {
 	return nil
 }
 
+// storeMarks writes the start and the floor of a view, unless they are there.
+func (p *Partition) storeMarks(ctx context.Context, v *view) error {
+	if err := p.storeStart(ctx, v); err != nil {
+		return err
+	}
+	if m := p.floorMark(v); m.offset > 0 && !slices.Contains(p.objects.marks, m) {
+		if err := p.storeMark(ctx, m); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (p *Partition) floorMark(v *view) mark {
+	return mark{suffix: floorSuffix, offset: v.floor.offset, leader: v.floor.leader, epoch: v.floor.epoch, writer: p.epoch}
+}
+
 // storeStart writes the object that says where a view begins, unless it is there.
 func (p *Partition) storeStart(ctx context.Context, v *view) error {
-	m := mark{startSuffix, v.start, undecided, -1}
+	m := undecidedMark(startSuffix, v.start)
 	if v.start > 0 && v.start == v.floor.offset {
 		m.leader, m.epoch = v.floor.leader, v.floor.epoch
 	}
 	stored := func(o mark) bool { return o == m && !p.startAged || o.sameObject(m) && o.leader > p.epoch }
-	if slices.ContainsFunc(p.objects.marks, stored) {
+	if v.start < 0 || slices.ContainsFunc(p.objects.marks, stored) {
 		return nil
 	}
-	if err := p.writeMark(ctx, m); err != nil {
+	if err := p.storeMark(ctx, m); err != nil {
 		return err
 	}
-	p.objects.marks, p.startAged = append(slices.DeleteFunc(p.objects.marks, m.sameObject), m), false
+	p.startAged = false
 	return nil
 }
 
-// removeMarks deletes the marks that the stored start of a view has outdated. A higher start is of a dropped branch, and is renamed.
+// outdated reports whether a mark can go once the start and the floor of a view are stored. Those of later leaders stay.
+func (p *Partition) outdated(m mark, v *view) bool {
+	switch {
+	case m.suffix == trimmedSuffix && m.offset <= v.end:
+		return true
+	case max(m.leader, m.writer) > p.epoch:
+		return false
+	case m.suffix == floorSuffix:
+		return !m.sameObject(p.floorMark(v))
+	case m.suffix == startSuffix:
+		return m.offset != v.start
+	}
+	return m.offset < v.start
+}
+
+// removeMarks deletes the marks that a stored view has outdated. A higher start or floor is of a dropped branch, and is renamed.
 // When that branch returns, both names stay, because the leader that renames may still delete the start.
 func (p *Partition) removeMarks(ctx context.Context, v *view) error {
 	for _, m := range slices.Clone(p.objects.marks) {
-		switch {
-		case m.suffix == trimmedSuffix && m.offset <= v.end:
-		case m.leader > p.epoch, m.offset == v.start, m.suffix != startSuffix && m.offset > v.start:
+		if !p.outdated(m, v) {
 			continue
-		case m.offset > v.start && m.leader >= 0:
-			dropped := mark{droppedSuffix, m.offset, m.leader, m.epoch}
-			if err := p.writeMark(ctx, dropped); err != nil {
+		}
+		if m.offset > max(v.start, v.floor.offset) && m.leader >= 0 {
+			dropped := mark{suffix: droppedSuffix, offset: m.offset, leader: m.leader, epoch: m.epoch}
+			if err := p.storeMark(ctx, dropped); err != nil {
 				return err
 			}
-			p.objects.marks = append(slices.DeleteFunc(p.objects.marks, dropped.sameObject), dropped)
 		}
-		// The object may be gone even after an error, so storeStart must not rely on it.
+		// The object may be gone even after an error, so storeMarks must not rely on it.
 		i := slices.IndexFunc(p.objects.marks, m.sameObject)
 		p.objects.marks[i].leader = unsigned
 		if err := p.t.options.Store.Delete(ctx, p.keyOf(m)); err != nil {

@@ -15,7 +15,7 @@ import (
 
 // MarkTrimmed notes that a follower's log begins at an offset that the copy has not reached. It does not wait for an upload.
 func (p *Partition) MarkTrimmed(ctx context.Context, offset int64) error {
-	m := mark{trimmedSuffix, offset, undecided, -1}
+	m := undecidedMark(trimmedSuffix, offset)
 	if !p.trimmed.firstLeader.Load() || p.trimmed.has(m) {
 		return nil
 	}
@@ -62,12 +62,12 @@ func (p *Partition) passTrimmed(end int64) {
 	}
 }
 
-// trimmedHere reports whether a hole is such a gap. The answer deletes the segments before it, and a store that has lost every object
-// looks empty too. So the log must begin exactly at the mark, it must not have been tiered when it got that start (it would have kept the
-// epochs below), and no copy may have come that far.
-func (l *loader) trimmedHere(h Hole) bool {
+// trimmedHere reports whether such a gap precedes the log. The answer deletes the segments before it, and a store that has lost every
+// object looks empty too. So the log must begin exactly at the mark, it must not have been tiered when it got that start (it would have
+// kept the epochs below), and no copy may have come that far.
+func (l *loader) trimmedHere() bool {
 	start := l.local.Start
-	marked := slices.Contains(l.found.marks, mark{trimmedSuffix, start, undecided, -1})
+	marked := slices.Contains(l.found.marks, undecidedMark(trimmedSuffix, start))
 	copied := slices.ContainsFunc(l.found.segments, func(s *segment) bool { return s.base < start && start <= s.end })
-	return h.To == start && marked && !l.knewEarlierEpochs && !copied
+	return marked && !l.knewEarlierEpochs && !copied
 }

@@ -3,6 +3,7 @@ package tiers
 import (
 	"encoding/binary"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -19,6 +20,7 @@ type entry struct {
 	written time.Time
 	before  *entry // in its branch
 	batch   []byte
+	revived bool // an unclean leader had it on its disk
 }
 
 // ledger has all records, and what was decided about them.
@@ -251,11 +253,25 @@ func (w *world) checkError(r *entry, err error) {
 	case w.report.Returned > 1 && l.released(r): // the leader of one branch has outdated the start of another
 	case has(w.store.objects, r) && !has(w.store.missing, r):
 		w.fail("the store has offset %d of epoch %d, and a consumer gets: %v", r.offset, r.epoch, err)
-	case !has(w.store.missing, r):
+	case !has(w.store.missing, r) && !w.awaitedSecondCopy(r):
 		w.fail("offset %d of epoch %d was deleted, and counts as a hole: %v", r.offset, r.epoch, err)
 	case !slices.ContainsFunc(w.leader.lead.Holes(), func(h tier.Hole) bool { return h.From <= r.offset && r.offset < h.To }):
 		w.fail("the leader reports no hole at offset %d, and a consumer gets: %v", r.offset, err)
 	}
+}
+
+// awaitedSecondCopy reports whether a start has deleted a record, an unclean leader has brought it back and dropped that start, and
+// nobody has copied it again. A successor without the record cannot tell that from a loss, and has to report a hole.
+func (w *world) awaitedSecondCopy(r *entry) bool {
+	if !r.revived || !w.ledger.released(r) {
+		return false
+	}
+	for key, o := range w.store.objects {
+		if o.period == w.period && strings.HasSuffix(key, ".dropped") && r.offset < offsetOf(key) {
+			return true
+		}
+	}
+	return false
 }
 
 // inMarkedGap reports whether a record lies just before the leader's log because of the leader's own retention, although the
@@ -265,13 +281,16 @@ func (w *world) inMarkedGap(r *entry) bool {
 	return r.offset == l.markedStart-1 && !l.markHidden && !w.store.loses && !w.store.mislists && w.report.Unclean == 0
 }
 
-// checkLitter fails if the store keeps, at rest, a segment that lies below the start. A branch that returns brings its earlier start
-// back, and leaves the segments of the leaders in between to its next decision.
+// checkLitter fails if the store keeps, at rest, a segment below the start or an earlier leader's floor. A branch that returns
+// brings its earlier start back, and leaves the segments of the leaders in between to its next decision.
 func (w *world) checkLitter() {
 	if !w.leader.settled() || w.ledger.markHidden || w.ledger.unsure > 0 || w.report.Unclean > 1 {
 		return
 	}
 	for key, o := range w.store.objects {
+		if strings.HasSuffix(key, ".floor") && o.period == w.period && !strings.HasSuffix(key, fmt.Sprintf(".%d.floor", w.epoch)) {
+			w.fail("the store keeps the floor of an earlier leader")
+		}
 		if strings.HasSuffix(key, ".log") && o.period == w.period && o.records[len(o.records)-1].offset < w.ledger.deleted {
 			w.fail("the store keeps a segment below offset %d, where the partition begins", w.ledger.deleted)
 		}

@@ -3,6 +3,7 @@
 // Package sim/replicas has them for real.
 //
 //	sim.go     what an operator, the clients and the controller do, and how a run ends
+//	rivals.go  deletions of records that meet those of a former leader
 //	node.go    a broker: its log, its history, and how it follows a leader
 //	store.go   the object storage and its faults
 //	check.go   the invariants

@@ -16,6 +16,8 @@ type Options struct {
 	Wait func()
 	// Broken plants bugs.
 	Broken tier.Broken
+	// Rivals makes former leaders and their successors store starts at the same offsets.
+	Rivals bool
 	// Trace, which may be nil, gets every event.
 	Trace func(format string, args ...any)
 }
@@ -89,6 +91,14 @@ func Run(seed uint64, o Options) (Report, error) {
 	}
 	w.heal()
 	w.report.Hash = w.transcript.Hash()
+	w.close()
+	if w.failure != nil {
+		return w.report, w.transcript.Violation(seed, w.now(), w.failure)
+	}
+	return w.report, nil
+}
+
+func (w *world) close() {
 	for _, n := range w.nodes {
 		n.resign()
 	}
@@ -96,10 +106,6 @@ func Run(seed uint64, o Options) (Report, error) {
 	for _, n := range w.nodes {
 		n.close()
 	}
-	if w.failure != nil {
-		return w.report, w.transcript.Violation(seed, w.now(), w.failure)
-	}
-	return w.report, nil
 }
 
 func (w *world) now() time.Duration { return time.Since(w.begun) }
@@ -167,6 +173,10 @@ func (w *world) step() {
 		w.flip()
 	}
 	w.work(w.dice.IntN(w.pace))
+	if w.Rivals {
+		w.rival()
+		w.work(0)
+	}
 	if w.one(2) {
 		w.consume()
 	}
@@ -229,6 +239,9 @@ func (w *world) changeLeader() {
 			w.report.Returned++
 		}
 		w.ledger.deleted = 0
+		for _, r := range next.history[next.log.StartOffset():] {
+			r.revived = true
+		}
 		for _, n := range w.nodes {
 			n.inSync = n == next
 		}
@@ -265,14 +278,23 @@ func (w *world) flip() {
 	w.leader.retier()
 }
 
-// deleteRecords begins a DeleteRecords. It waits until the leader has nothing else to do, so that one goroutine runs at a time.
+// canDelete reports whether a DeleteRecords may begin. The leader must have nothing else to do, so that one goroutine runs at a time.
+func (w *world) canDelete() bool {
+	return w.deleting == nil && w.leader.settled() && !w.store.waits(w.leader)
+}
+
+// deleteRecords begins a DeleteRecords up to any offset.
 func (w *world) deleteRecords() {
-	l := w.leader
-	if w.deleting != nil || !l.settled() || w.store.waits(l) {
+	if !w.canDelete() {
 		return
 	}
-	d := &deletion{l, w.epoch, l.lead.Start(), make(chan error, 1)}
-	d.offset += w.dice.Int64N(l.log.EndOffset()-d.offset+1) / int64(1+w.dice.IntN(3))
+	start, end := w.leader.lead.Start(), w.leader.log.EndOffset()
+	w.deleteBelow(start + w.dice.Int64N(end-start+1)/int64(1+w.dice.IntN(3)))
+}
+
+func (w *world) deleteBelow(offset int64) {
+	l := w.leader
+	d := &deletion{l, w.epoch, offset, make(chan error, 1)}
 	w.deleting = d
 	w.ledger.decide(w.epoch, d.offset)
 	w.note("a client deletes the records below %d", d.offset)

@@ -20,9 +20,9 @@ func number(key string, otherwise uint64) uint64 {
 	return otherwise
 }
 
-func run(t *testing.T, seed uint64, broken tier.Broken) (r Report, err error) {
+func run(t *testing.T, seed uint64, o Options) (r Report, err error) {
 	synctest.Test(t, func(t *testing.T) {
-		o := Options{Wait: synctest.Wait, Broken: broken}
+		o.Wait = synctest.Wait
 		if number("SIM_SEEDS", 0) == 1 {
 			o.Trace = t.Logf
 		}
@@ -31,18 +31,21 @@ func run(t *testing.T, seed uint64, broken tier.Broken) (r Report, err error) {
 	return r, err
 }
 
-// TestSeeds runs SIM_SEEDS seeds from SIM_SEED on, or a few.
-func TestSeeds(t *testing.T) {
+func TestSeeds(t *testing.T)         { runSeeds(t, Options{}) }
+func TestSeedsOfRivals(t *testing.T) { runSeeds(t, Options{Rivals: true}) }
+
+// runSeeds runs SIM_SEEDS seeds from SIM_SEED on, or a few.
+func runSeeds(t *testing.T, o Options) {
 	const enough, maxFailures = 200, 10
 	first, seeds, failures := number("SIM_SEED", 1), number("SIM_SEEDS", enough), 0
 	var total Report
 	sum := reflect.ValueOf(&total).Elem()
 	counts := sum.NumField() - 1 // all but the hash
 	for seed := first; seed < first+seeds && failures < maxFailures; seed++ {
-		r, err := run(t, seed, 0)
+		r, err := run(t, seed, o)
 		if err != nil {
 			failures++
-			t.Errorf("%v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run TestSeeds ./server/internal/sim/tiers", err, seed)
+			t.Errorf("%v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run '^%s$' ./server/internal/sim/tiers", err, seed, t.Name())
 		}
 		for i := range counts {
 			sum.Field(i).SetInt(sum.Field(i).Int() + reflect.ValueOf(r).Field(i).Int())
@@ -56,24 +59,11 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// TestRareSeeds runs seeds whose stories the ordinary sample seldom has.
-func TestRareSeeds(t *testing.T) {
-	for story, seed := range map[string]uint64{
-		"a former leader stores a lower start after a client has deleted up to the current one": 2002616,
-		"a replica whose retention had run ahead is elected beside a dropped branch":            2007192,
-		"a follower's log begins where it began in an earlier period":                           2009513,
-		"an earlier leader has copied segments behind the start of a follower":                  2019093,
-	} {
-		if _, err := run(t, seed, 0); err != nil {
-			t.Errorf("%s: %v", story, err)
-		}
-	}
-}
-
 func TestASeedRepeatsItself(t *testing.T) {
 	for seed := range uint64(10) {
-		a, _ := run(t, seed, 0)
-		if b, _ := run(t, seed, 0); a != b || a.Hash == 0 {
+		o := Options{Rivals: seed%2 == 1}
+		a, _ := run(t, seed, o)
+		if b, _ := run(t, seed, o); a != b || a.Hash == 0 {
 			t.Errorf("seed %d: %+v, then %+v", seed, a, b)
 		}
 	}
@@ -96,7 +86,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	} {
 		t.Run(bug.name, func(t *testing.T) {
 			for seed := range uint64(2000) {
-				if _, err := run(t, seed, bug.broken); err != nil && strings.Contains(err.Error(), bug.says) {
+				if _, err := run(t, seed, Options{Broken: bug.broken}); err != nil && strings.Contains(err.Error(), bug.says) {
 					t.Logf("found by %v", err)
 					return
 				}

@@ -10,6 +10,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -138,10 +139,23 @@ func (g gate) List(ctx context.Context, prefix string, each func(tier.Object) er
 
 // hidden notes that a leader may not see an object.
 func (s *store) hidden(key string) {
-	if suffix := path.Ext(key); suffix != ".log" && suffix != ".index" {
+	if isMark(key) {
 		s.w.ledger.markHidden = true
 	}
 }
+
+// offsetOf returns the offset that an object's name begins with, or -1.
+func offsetOf(key string) int64 {
+	_, name := path.Split(key)
+	digits, _, _ := strings.Cut(name, ".")
+	offset, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil {
+		return -1
+	}
+	return offset
+}
+
+func isMark(key string) bool { return path.Ext(key) != ".log" && path.Ext(key) != ".index" }
 
 // Delete implements tier.Store. Some objects may be gone after an error.
 func (g gate) Delete(ctx context.Context, keys ...string) error {

@@ -8,22 +8,36 @@ import (
 	"time"
 )
 
-// A leader that has missed the last move of the start finds the last segment gone, and its predecessor's start then looks like one that
-// retention has left. The other segments must stay when a new replica with that start leads. The seeds seldom tell this story.
-func TestALostSegmentBeforeAFollowersStartDeletesNoOther(t *testing.T) {
+// tell runs a story with two brokers, and a store without faults.
+func tell(t *testing.T, story func(w *world, a, b *node)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{Options: Options{Wait: synctest.Wait}, dice: rand.New(rand.NewPCG(1, 1)), begun: time.Now(), epoch: -1, tiered: true}
 		w.store.init(w)
-		w.store.fails, w.store.loses, w.store.mislists = false, true, false
+		w.store.fails, w.store.loses, w.store.mislists = false, false, false
 		w.ledger.decided = map[int32]int64{}
-		a, b := newNode(w, 1), newNode(w, 2)
-		w.nodes = []*node{a, b}
-		lead := func(n *node) {
-			a.resign()
-			b.resign()
-			w.elect(n)
-			w.work(10_000)
+		w.nodes = []*node{newNode(w, 1), newNode(w, 2)}
+		story(w, w.nodes[0], w.nodes[1])
+		if w.failure != nil {
+			t.Error(w.failure)
 		}
+		w.close()
+	})
+}
+
+// handTo elects a broker, and lets it finish its work.
+func (w *world) handTo(n *node) {
+	for _, each := range w.nodes {
+		each.resign()
+	}
+	w.elect(n)
+	w.work(10_000)
+}
+
+// A leader that has missed the last move of the start finds the last segment gone, and its predecessor's start then looks like one that
+// retention has left. The other segments must stay when a new replica with that start leads. The seeds seldom tell this story.
+func TestALostSegmentBeforeAFollowersStartDeletesNoOther(t *testing.T) {
+	tell(t, func(w *world, a, b *node) {
+		w.store.loses = true
 		copySome := func() int64 {
 			w.produce()
 			for _, n := range w.nodes {
@@ -35,7 +49,7 @@ func TestALostSegmentBeforeAFollowersStartDeletesNoOther(t *testing.T) {
 			w.must(a.log.AdvanceStart(a.lead.Retainable()))
 			return a.log.StartOffset()
 		}
-		lead(a)
+		w.handTo(a)
 		w.must(b.log.AdvanceStart(copySome()))
 		start := copySome()
 		for key, o := range w.store.objects {
@@ -47,16 +61,54 @@ func TestALostSegmentBeforeAFollowersStartDeletesNoOther(t *testing.T) {
 			}
 		}
 		b.config.CopyDisabled = true // or it leads for too short a time to copy the segment again
-		lead(b)
+		w.handTo(b)
 		a.untiered(a.log.DropFalsePast) // a new replica knows no earlier epochs
-		lead(a)
+		w.handTo(a)
 		w.consume()
-		if w.failure != nil {
-			t.Error(w.failure)
-		}
+	})
+}
+
+// A client deletes up to the start that a new leader has already. Then the first start of the former leader arrives.
+func TestADeletionAtTheCurrentStartLasts(t *testing.T) {
+	tell(t, func(w *world, a, b *node) {
+		w.handTo(a)
+		w.produce()
+		w.must(a.log.Roll(time.Now()))
+		w.produce()
+		a.round()
+		w.work(0)
+		late := w.store.waiting
+		w.store.waiting = nil
+		b.untiered(func() { w.must(b.log.AdvanceStart(1)) })
+		w.handTo(b)
+		w.deleteBelow(1)
+		w.work(10_000)
+		late[0].do()
+		late[0].done <- nil
+		w.Wait()
+		w.handTo(b)
+		w.consume()
+	})
+}
+
+// A former leader of another branch may still delete the marks that a new leader has inherited.
+func TestADeletionAtAnInheritedStartWaitsForTheStore(t *testing.T) {
+	tell(t, func(w *world, a, b *node) {
+		w.handTo(a)
+		w.produce()
+		w.deleteBelow(1)
+		w.work(10_000)
 		a.resign()
-		w.store.close()
-		a.close()
-		b.close()
+		w.elect(b)
+		w.work(1) // the listing
+		w.deleteBelow(1)
+		w.work(0)
+		if w.deleting == nil {
+			w.fail("the deletion is acknowledged before the leader has stored its floor")
+		}
+		w.work(10_000)
+		if w.report.Deletions != 2 {
+			w.fail("the deletion does not end")
+		}
 	})
 }
