@@ -206,6 +206,7 @@ var destructions = map[string]destruction{
 	"tier.Partition.advance":           {itsCallers, "stores a start, and then deletes the segments that end at or below it"},
 	"tier.Partition.Retain":            {topicSettings, "retention.ms and retention.bytes, or a start that is stored already"},
 	"tier.Partition.removeMarks":       {storedStart, "marks that the stored start has outdated"},
+	"tier.Partition.removeVoidFloors":  {noRecords, "floors that no start confirms"},
 	"tier.Partition.DeleteEarlierEras": {metadataRecord, "the topic has a later period or generation"},
 	"tier.Tier.Sweep":                  {absence, "the topic id was in no current image for an hour"},
 	"tier.Directory.Put":               {noRecords, "a temporary file; an object of the same name has the same records"},

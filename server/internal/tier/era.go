@@ -97,8 +97,8 @@ func (p *Partition) Delete(ctx context.Context, epoch int32) error {
 	var keys []string
 	later := false
 	err := p.t.options.Store.List(ctx, p.dir, func(o Object) error {
-		s, _, ok := parseKey(p.dir, strings.TrimPrefix(o.Key, p.dir))
-		keys, later = append(keys, o.Key), later || ok && s.copied > epoch
+		s, suffix, ok := parseKey(p.dir, strings.TrimPrefix(o.Key, p.dir))
+		keys, later = append(keys, o.Key), later || ok && suffix != floorSuffix && s.copied > epoch
 		return nil
 	})
 	if err == nil && !later {

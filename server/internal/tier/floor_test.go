@@ -3,6 +3,8 @@ package tier
 import (
 	"maps"
 	"testing"
+
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // The requests of a former leader arrive after its unclean successor has deleted the records below 25.
@@ -41,17 +43,60 @@ func deletedBelow15(t *testing.T) (*local, *Memory) {
 	return l, store
 }
 
-func TestAStartAndItsFloorRestoreEachOther(t *testing.T) {
-	for _, lost := range []string{startSuffix, floorSuffix} {
-		l, store := deletedBelow15(t)
-		store.take(15, lost)
-		p := load(t, open(t, store), l)
-		wantRow(t, p, "15 40 []")
-		keepAll(t, p)
-		if store.count(lost) != 1 {
-			t.Errorf("the %s is not written again", lost)
+// A lifecycle rule must not find the floor among the oldest objects.
+func TestAFloorIsWrittenAgainAfterEachListing(t *testing.T) {
+	l, store := deletedBelow15(t)
+	p := load(t, open(t, store), l)
+	store.take(15, floorSuffix)
+	keepAll(t, p)
+	if store.count(floorSuffix) != 1 {
+		t.Error("the floor is not written again")
+	}
+}
+
+// The cluster has gone back to older disks and to 161ef72c, which has used the floor's offsets and epochs again.
+func TestAFloorThatAnEarlierReleaseHasLeftDeletesNothing(t *testing.T) {
+	for _, writer := range []int32{1, 9} {
+		l := (&local{}).grow(1, 41)
+		store := tiered(t, l, 40)
+		store.take(0, startSuffix)
+		must(t, load(t, open(t, store), l).writeMark(t.Context(), mark{floorSuffix, 30, writer, 1, writer}))
+		for l.leader = 2; l.leader < 4; l.leader++ {
+			p := load(t, open(t, store), l)
+			keepAll(t, p)
+			wantRow(t, p, "0 40 []")
 		}
 	}
+}
+
+// The only start is deleted by a former leader whose own start was dropped.
+func TestADroppedStartConfirmsAFloor(t *testing.T) {
+	l, store := deletedBelow15(t)
+	must(t, load(t, open(t, store), l).writeMark(t.Context(), mark{suffix: droppedSuffix, offset: 28}))
+	store.take(15, startSuffix)
+	l.leader = 2
+	wantRow(t, load(t, open(t, store), l), "15 40 []")
+}
+
+// Restored controllers count the epochs again.
+func TestAFloorOfALaterEpochDoesNotKeepADeletedPartition(t *testing.T) {
+	l, store := deletedBelow15(t)
+	l.leader = 9
+	p := load(t, open(t, store), l)
+	keepAll(t, p)
+	must(t, p.Delete(t.Context(), 3))
+	if len(store.objects) > 0 {
+		t.Errorf("%d objects are left", len(store.objects))
+	}
+}
+
+func TestAFloorBelowTheFirstStartMakesNoHole(t *testing.T) {
+	store, l := NewMemory(), (&local{}).grow(1, 41)
+	l.start = 20
+	p := load(t, open(t, store), l)
+	must(t, p.AdvanceStart(t.Context(), 5, 1))
+	upload(t, p, l.segment(20, 30, 1))
+	wantRow(t, load(t, open(t, store), l), "20 30 []")
 }
 
 // The retention of 161ef72c deletes segments and starts, and does not know floors.
@@ -81,7 +126,9 @@ func TestALateFirstStartMakesNoHoleBeforeATrimmedLog(t *testing.T) {
 	store, l := NewMemory(), (&local{}).grow(1, 41)
 	must(t, load(t, open(t, store), l).MarkTrimmed(t.Context(), 20))
 	follower := (&local{start: 20, began: 20, leader: 2}).growFrom(l, 41)
-	p := load(t, open(t, store), follower)
+	tier := open(t, store)
+	tier.options.StartGuessed = func(kafka.TopicPartition, int64) { t.Error("the marked start counts as a guess") }
+	p := load(t, tier, follower)
 	upload(t, p, follower.segment(20, 30, 2))
 	keepAll(t, p)
 	maps.Copy(store.objects, tiered(t, l, 10).objects)
@@ -117,7 +164,7 @@ func TestAFloorShowsThatTheOldestSegmentIsLost(t *testing.T) {
 func TestAnEmptyLogContinuesAtTheFloor(t *testing.T) {
 	l, store := deletedBelow15(t)
 	must(t, load(t, open(t, store), l).AdvanceStart(t.Context(), 41, 1))
-	store.take(41, startSuffix)
+	must(t, load(t, open(t, store), l).writeMark(t.Context(), undecidedMark(startSuffix, 41)))
 	if floor := load(t, open(t, store), &local{leader: 2}).Floor(); floor != 41 {
 		t.Errorf("the floor is %d, want 41", floor)
 	}

@@ -53,6 +53,7 @@ func (p *Partition) list(ctx context.Context, local Local) (found listing, err e
 			last.indexSize = sizes[key]
 		}
 	}
+	voidStaleFloors(found.marks)
 	p.reuse(found.segments)
 	return found, nil
 }

@@ -103,7 +103,7 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := &view{}
+	v := &view{localStart: l.local.Start}
 	stored, err := l.findFloor(ctx, v)
 	if err != nil {
 		return nil, err
@@ -145,7 +145,7 @@ func (l *loader) warnOfGuessedStart(v *view) {
 	if start < 0 && l.local.EpochAt(l.local.Start-1) >= 0 { // the log was tiered when it deleted its beginning, and the store has nothing
 		start = l.local.Start
 	}
-	if start <= 0 || slices.ContainsFunc(l.found.marks, func(m mark) bool { return m.suffix == startSuffix }) {
+	if start <= 0 || l.trimmedHere() || slices.ContainsFunc(l.found.marks, func(m mark) bool { return m.suffix == startSuffix }) {
 		return
 	}
 	l.t.options.Log.Warn("object storage has no .start of a partition, which therefore begins at its oldest record. That is expected "+
@@ -180,7 +180,7 @@ func (l *loader) findFloor(ctx context.Context, v *view) (stored bool, err error
 			continue
 		}
 		v.floor.leader = max(v.floor.leader, min(m.leader, l.local.LeaderEpoch))
-		// The retention of an earlier release deletes the starts that it passes, and leaves the floors.
+		// A floor may lie below a start that nobody has decided.
 		stored = stored || m.suffix != floorSuffix || slices.ContainsFunc(l.found.marks, mark.isDecidedStart)
 	}
 	return stored, nil

@@ -9,6 +9,7 @@ type view struct {
 	epochs     []Epoch // up to end, as far back as they are known without a gap
 	size       int64
 	floor      floor
+	localStart int64 // of the local log at the listing
 	// mendable are the segments in holes that lack only their index.
 	mendable []*segment
 }
@@ -34,6 +35,9 @@ func (v view) with(row []piece) *view {
 
 // raised returns the view with a higher floor.
 func (v view) raised(f floor) *view {
+	if v.start < 0 {
+		v.start = v.localStart
+	}
 	v.floor, v.start = f, max(v.start, f.offset)
 	if f.offset > v.end {
 		v.epochs = nil

@@ -167,9 +167,6 @@ func (t *Partition) DeleteRecords(offset int64, timeout time.Duration) error {
 			return t.deleteFailed(ctx.Err())
 		}
 	}
-	if offset < t.Start() {
-		offset = min(offset, t.stored.Floor())
-	}
 	// A start that this leader has not stored as its floor may move back, when the requests of a former leader arrive.
 	if offset > t.stored.OwnFloor() {
 		if err := t.advanceStart(ctx, offset); err != nil {

@@ -20,7 +20,7 @@ type entry struct {
 	written time.Time
 	before  *entry // in its branch
 	batch   []byte
-	revived bool // an unclean leader had it on its disk
+	revived bool // an unclean leader had it on its disk, and no copy of it has ended since
 }
 
 // ledger has all records, and what was decided about them.

@@ -15,6 +15,8 @@ func (w *world) rival() {
 		w.deleteRecords()
 		w.work(w.dice.IntN(4))
 		w.changeLeader()
+	case n < 8 && w.canDelete():
+		w.deleteBelow(w.dice.Int64N(w.leader.lead.Start() + 1))
 	}
 }
 

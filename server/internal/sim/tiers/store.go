@@ -92,6 +92,11 @@ func (g gate) Put(ctx context.Context, key string, body io.ReaderAt, size int64)
 		} else if g.missing[key] != nil && strings.HasSuffix(key, ".index") {
 			g.w.report.Mended++
 		}
+		if stem, isIndex := strings.CutSuffix(key, ".index"); isIndex && g.objects[stem+".log"] != nil {
+			for _, r := range g.objects[stem+".log"].records {
+				r.revived = false
+			}
+		}
 		delete(g.missing, key)
 		g.objects[key] = o
 	})

@@ -68,8 +68,11 @@ func TestALostSegmentBeforeAFollowersStartDeletesNoOther(t *testing.T) {
 	})
 }
 
-// A client deletes up to the start that a new leader has already. Then the first start of the former leader arrives.
-func TestADeletionAtTheCurrentStartLasts(t *testing.T) {
+// A client deletes records that a new leader has no longer. Then the first start of the former leader arrives.
+func TestADeletionAtTheCurrentStartLasts(t *testing.T)    { deleteBeforeALateStart(t, 2) }
+func TestADeletionBelowTheCurrentStartLasts(t *testing.T) { deleteBeforeALateStart(t, 1) }
+
+func deleteBeforeALateStart(t *testing.T, offset int64) {
 	tell(t, func(w *world, a, b *node) {
 		w.handTo(a)
 		w.produce()
@@ -79,10 +82,13 @@ func TestADeletionAtTheCurrentStartLasts(t *testing.T) {
 		w.work(0)
 		late := w.store.waiting
 		w.store.waiting = nil
-		b.untiered(func() { w.must(b.log.AdvanceStart(1)) })
+		b.untiered(func() { w.must(b.log.AdvanceStart(2)) })
 		w.handTo(b)
-		w.deleteBelow(1)
+		w.deleteBelow(offset)
 		w.work(10_000)
+		if start := b.lead.Start(); start != 2 {
+			w.fail("the deletion has moved the start from 2 to %d", start)
+		}
 		late[0].do()
 		late[0].done <- nil
 		w.Wait()

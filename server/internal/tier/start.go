@@ -1,0 +1,107 @@
+package tier
+
+import (
+	"context"
+	"slices"
+)
+
+// voidStaleFloors makes the floors of a listing delete nothing if an earlier release may have led since they were written. That release
+// leaves floors in the store, whatever becomes of their offsets, but it deletes the starts. A late request of this release that deletes
+// the only start leaves a dropped one.
+func voidStaleFloors(marks []mark) {
+	for i, m := range marks {
+		confirms := func(o mark) bool {
+			return o.suffix == startSuffix && o.leader != unsigned || o.suffix == droppedSuffix && o.offset >= m.offset
+		}
+		if m.suffix == floorSuffix && !slices.ContainsFunc(marks, confirms) {
+			marks[i].leader = undecided
+		}
+	}
+}
+
+// storeMarks writes the start and the floor of a view, unless they are there.
+func (p *Partition) storeMarks(ctx context.Context, v *view) error {
+	if err := p.removeVoidFloors(ctx); err != nil {
+		return err
+	}
+	if err := p.storeStart(ctx, v); err != nil {
+		return err
+	}
+	if m := p.floorMark(v); m.offset > 0 && (p.startAged || !slices.Contains(p.objects.marks, m)) {
+		if err := p.storeMark(ctx, m); err != nil {
+			return err
+		}
+	}
+	p.startAged = false
+	return nil
+}
+
+// removeVoidFloors deletes the floors that a new start would confirm by mistake.
+func (p *Partition) removeVoidFloors(ctx context.Context) error {
+	for _, m := range slices.Clone(p.objects.marks) {
+		if m.suffix != floorSuffix || m.deletes() {
+			continue
+		}
+		if err := p.t.options.Store.Delete(ctx, p.keyOf(m)); err != nil {
+			return err
+		}
+		p.objects.marks = slices.DeleteFunc(p.objects.marks, m.sameObject)
+	}
+	return nil
+}
+
+func (p *Partition) floorMark(v *view) mark {
+	return mark{suffix: floorSuffix, offset: v.floor.offset, leader: v.floor.leader, epoch: v.floor.epoch, writer: p.epoch}
+}
+
+// storeStart writes the object that says where a view begins, unless it is there.
+func (p *Partition) storeStart(ctx context.Context, v *view) error {
+	m := undecidedMark(startSuffix, v.start)
+	if v.start > 0 && v.start == v.floor.offset {
+		m.leader, m.epoch = v.floor.leader, v.floor.epoch
+	}
+	stored := func(o mark) bool { return o == m && !p.startAged || o.sameObject(m) && o.leader > p.epoch }
+	if v.start < 0 || slices.ContainsFunc(p.objects.marks, stored) {
+		return nil
+	}
+	return p.storeMark(ctx, m)
+}
+
+// outdated reports whether a mark can go once the start and the floor of a view are stored. Those of later leaders stay.
+func (p *Partition) outdated(m mark, v *view) bool {
+	switch {
+	case m.suffix == trimmedSuffix && m.offset <= v.end:
+		return true
+	case max(m.leader, m.writer) > p.epoch:
+		return false
+	case m.suffix == floorSuffix:
+		return !m.sameObject(p.floorMark(v))
+	case m.suffix == startSuffix:
+		return m.offset != v.start
+	}
+	return m.offset < v.start
+}
+
+// removeMarks deletes the marks that a stored view has outdated. A higher start or floor is of a dropped branch, and is renamed.
+// When that branch returns, both names stay, because the leader that renames may still delete the start.
+func (p *Partition) removeMarks(ctx context.Context, v *view) error {
+	for _, m := range slices.Clone(p.objects.marks) {
+		if !p.outdated(m, v) {
+			continue
+		}
+		if m.offset > max(v.start, v.floor.offset) && m.leader >= 0 {
+			dropped := mark{suffix: droppedSuffix, offset: m.offset, leader: m.leader, epoch: m.epoch}
+			if err := p.storeMark(ctx, dropped); err != nil {
+				return err
+			}
+		}
+		// The object may be gone even after an error, so storeMarks must not rely on it.
+		i := slices.IndexFunc(p.objects.marks, m.sameObject)
+		p.objects.marks[i].leader = unsigned
+		if err := p.t.options.Store.Delete(ctx, p.keyOf(m)); err != nil {
+			return err
+		}
+		p.objects.marks = slices.Delete(p.objects.marks, i, i+1)
+	}
+	return nil
+}
