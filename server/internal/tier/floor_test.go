@@ -1,7 +1,10 @@
 package tier
 
 import (
+	"context"
+	"io"
 	"maps"
+	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/kafka"
@@ -61,6 +64,7 @@ func TestAFloorThatAnEarlierReleaseHasLeftDeletesNothing(t *testing.T) {
 		store := tiered(t, l, 40)
 		store.take(0, startSuffix)
 		must(t, load(t, open(t, store), l).writeMark(t.Context(), mark{floorSuffix, 30, writer, 1, writer}))
+		must(t, load(t, open(t, store), l).writeMark(t.Context(), mark{suffix: droppedSuffix, offset: 40}))
 		for l.leader = 2; l.leader < 4; l.leader++ {
 			p := load(t, open(t, store), l)
 			keepAll(t, p)
@@ -69,13 +73,33 @@ func TestAFloorThatAnEarlierReleaseHasLeftDeletesNothing(t *testing.T) {
 	}
 }
 
-// The only start is deleted by a former leader whose own start was dropped.
-func TestADroppedStartConfirmsAFloor(t *testing.T) {
+// refusesFloors is a store that fails to write a floor.
+type refusesFloors struct{ Store }
+
+func (r refusesFloors) Put(ctx context.Context, key string, body io.ReaderAt, size int64) error {
+	if strings.HasSuffix(key, floorSuffix) {
+		return io.ErrUnexpectedEOF
+	}
+	return r.Store.Put(ctx, key, body, size)
+}
+
+func TestAStoredStartHoldsWhileItsFloorFails(t *testing.T) {
 	l, store := deletedBelow15(t)
-	must(t, load(t, open(t, store), l).writeMark(t.Context(), mark{suffix: droppedSuffix, offset: 28}))
-	store.take(15, startSuffix)
-	l.leader = 2
-	wantRow(t, load(t, open(t, store), l), "15 40 []")
+	p := load(t, open(t, refusesFloors{store}), l)
+	if err := p.AdvanceStart(t.Context(), 30, 1); err == nil || p.OwnFloor() == 30 {
+		t.Errorf("the deletion ends with %v and the floor %d", err, p.OwnFloor())
+	}
+	wantRow(t, p, "30 40 []")
+}
+
+func TestTheWriterOfAFloorShowsAReusedEpoch(t *testing.T) {
+	l, store := deletedBelow15(t)
+	l.leader = 9
+	keepAll(t, load(t, open(t, store), l))
+	restored := load(t, open(t, store), (&local{leader: 2}).growFrom(l, 5))
+	if latest, err := restored.ReusedEpoch(t.Context(), 2, 5); latest != 9 || err != nil {
+		t.Errorf("the latest epoch is %d, %v; want 9", latest, err)
+	}
 }
 
 // Restored controllers count the epochs again.

@@ -75,8 +75,8 @@ func (p *Partition) ReusedEpoch(ctx context.Context, epoch int32, end int64) (la
 		}
 	}
 	for _, m := range p.objects.marks {
-		if m.leader >= epoch && m.offset > end {
-			latest = max(latest, m.leader)
+		if by := max(m.leader, m.writer); m.leader >= 0 && by >= epoch && m.offset > end {
+			latest = max(latest, by)
 		}
 	}
 	return latest, nil

@@ -192,10 +192,12 @@ func (p *Partition) Upload(ctx context.Context, s Segment) error {
 	entries := x.append(nil)
 	to.indexSize = int64(len(entries))
 	// A leader of an earlier release would apply the start of a dropped branch to these records, which reuse its offsets.
-	if err := p.storeMarks(ctx, &next); err != nil {
+	if err := p.storeStart(ctx, &next); err != nil {
 		return p.fail("copy a segment of", err)
 	}
-	p.ownFloor.Store(v.floor.offset)
+	if err := p.storeFloor(ctx, &next); err != nil {
+		return p.fail("copy a segment of", err)
+	}
 	if err := p.removeMarks(ctx, &next); err != nil {
 		return p.fail("copy a segment of", err)
 	}

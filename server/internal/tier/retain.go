@@ -79,14 +79,16 @@ func (p *Partition) advance(ctx context.Context, f floor) error {
 	if f.offset > v.floor.offset {
 		v = v.raised(f)
 	}
-	if err := p.storeMarks(ctx, v); err != nil {
-		p.flaws.suspect.Store(true) // they may be there all the same
+	if err := p.storeStart(ctx, v); err != nil {
+		p.flaws.suspect.Store(true) // it may be there all the same
 		return err
 	}
 	if v.start >= 0 {
 		p.publish(v)
 	}
-	p.ownFloor.Store(v.floor.offset)
+	if err := p.storeFloor(ctx, v); err != nil {
+		return err
+	}
 	gone := func(s *segment) bool {
 		if p.t.broken(FillsFromOtherBranches) && s.base < v.floor.offset {
 			return !slices.ContainsFunc(v.row, func(in piece) bool { return in.segment == s })

@@ -5,35 +5,17 @@ import (
 	"slices"
 )
 
-// voidStaleFloors makes the floors of a listing delete nothing if an earlier release may have led since they were written. That release
-// leaves floors in the store, whatever becomes of their offsets, but it deletes the starts. A late request of this release that deletes
-// the only start leaves a dropped one.
+// voidStaleFloors makes the floors of a listing delete nothing unless it has a start of this release. An earlier release deletes the
+// starts that no longer hold, but leaves the floors, even when it uses their offsets and epochs again.
 func voidStaleFloors(marks []mark) {
+	if slices.ContainsFunc(marks, func(m mark) bool { return m.suffix == startSuffix && m.leader != unsigned }) {
+		return
+	}
 	for i, m := range marks {
-		confirms := func(o mark) bool {
-			return o.suffix == startSuffix && o.leader != unsigned || o.suffix == droppedSuffix && o.offset >= m.offset
-		}
-		if m.suffix == floorSuffix && !slices.ContainsFunc(marks, confirms) {
+		if m.suffix == floorSuffix {
 			marks[i].leader = undecided
 		}
 	}
-}
-
-// storeMarks writes the start and the floor of a view, unless they are there.
-func (p *Partition) storeMarks(ctx context.Context, v *view) error {
-	if err := p.removeVoidFloors(ctx); err != nil {
-		return err
-	}
-	if err := p.storeStart(ctx, v); err != nil {
-		return err
-	}
-	if m := p.floorMark(v); m.offset > 0 && (p.startAged || !slices.Contains(p.objects.marks, m)) {
-		if err := p.storeMark(ctx, m); err != nil {
-			return err
-		}
-	}
-	p.startAged = false
-	return nil
 }
 
 // removeVoidFloors deletes the floors that a new start would confirm by mistake.
@@ -56,6 +38,9 @@ func (p *Partition) floorMark(v *view) mark {
 
 // storeStart writes the object that says where a view begins, unless it is there.
 func (p *Partition) storeStart(ctx context.Context, v *view) error {
+	if err := p.removeVoidFloors(ctx); err != nil {
+		return err
+	}
 	m := undecidedMark(startSuffix, v.start)
 	if v.start > 0 && v.start == v.floor.offset {
 		m.leader, m.epoch = v.floor.leader, v.floor.epoch
@@ -65,6 +50,19 @@ func (p *Partition) storeStart(ctx context.Context, v *view) error {
 		return nil
 	}
 	return p.storeMark(ctx, m)
+}
+
+// storeFloor follows storeStart. It writes this leader's floor, unless it is there.
+func (p *Partition) storeFloor(ctx context.Context, v *view) error {
+	m := p.floorMark(v)
+	if m.offset > 0 && (p.startAged || !slices.Contains(p.objects.marks, m)) {
+		if err := p.storeMark(ctx, m); err != nil {
+			return err
+		}
+	}
+	p.startAged = false
+	p.ownFloor.Store(m.offset)
+	return nil
 }
 
 // outdated reports whether a mark can go once the start and the floor of a view are stored. Those of later leaders stay.
@@ -95,7 +93,7 @@ func (p *Partition) removeMarks(ctx context.Context, v *view) error {
 				return err
 			}
 		}
-		// The object may be gone even after an error, so storeMarks must not rely on it.
+		// The object may be gone even after an error, so storeStart must not rely on it.
 		i := slices.IndexFunc(p.objects.marks, m.sameObject)
 		p.objects.marks[i].leader = unsigned
 		if err := p.t.options.Store.Delete(ctx, p.keyOf(m)); err != nil {

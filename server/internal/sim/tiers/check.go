@@ -229,7 +229,7 @@ func (w *world) fetch(offset int64) (got []*entry, next int64, err error) {
 // segment is missing.
 func (w *world) checkStart(start int64) {
 	l := &w.ledger
-	if start < l.deleted && !l.markHidden {
+	if start < l.deleted && !l.markHidden && !w.guessedWrong(l.deleted-1) {
 		w.fail("the partition begins at %d, although the records below %d were deleted", start, l.deleted)
 	}
 	if start <= l.unsure || l.markHidden && w.store.loses {
@@ -238,6 +238,12 @@ func (w *world) checkStart(start int64) {
 	if r := w.leader.history[start-1]; !l.released(r) {
 		w.fail("the partition begins at %d, although nothing has deleted offset %d of epoch %d", start, r.offset, r.epoch)
 	}
+}
+
+// guessedWrong reports whether the leader could not know its branch at an offset, and has taken another one, with that one's start.
+func (w *world) guessedWrong(offset int64) bool {
+	served := w.leader.lead.EpochAt(offset)
+	return offset < w.ledger.unsure && served >= 0 && served != w.leader.history[offset].epoch
 }
 
 // checkError fails for an error that makes a consumer skip records. At rest, only the records of a lost segment give an error.

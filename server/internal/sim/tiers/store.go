@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/server/internal/tier"
+	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
 // store is the object storage.
@@ -31,8 +32,8 @@ type store struct {
 
 	// missing are the objects of one segment, or one mark, that are away until they come back.
 	missing map[string]*object
-	// mislisted are the brokers whose last listing was wrong. The next one is right.
-	mislisted map[*node]bool
+	// mislisted are the leaderships whose last listing was wrong. The next one is right.
+	mislisted map[*tiering.Partition]bool
 }
 
 type object struct {
@@ -55,7 +56,7 @@ var errStore = errors.New("the store fails")
 
 func (s *store) init(w *world) {
 	s.w, s.fails, s.loses, s.mislists = w, w.one(2), w.one(3), w.one(4)
-	s.objects, s.missing, s.mislisted = map[string]*object{}, map[string]*object{}, map[*node]bool{}
+	s.objects, s.missing, s.mislisted = map[string]*object{}, map[string]*object{}, map[*tiering.Partition]bool{}
 }
 
 // gate is the store as one broker calls it.
@@ -117,9 +118,10 @@ func (g gate) Get(_ context.Context, key string, from, n int64) ([]byte, error) 
 // List implements tier.Store.
 func (g gate) List(ctx context.Context, prefix string, each func(tier.Object) error) error {
 	var found []tier.Object
+	sender := g.node.lead
 	err := g.send(ctx, "lists", prefix, func() {
-		wrong := g.mislists && !g.mislisted[g.node] && g.w.one(5)
-		if g.mislisted[g.node] = wrong; wrong {
+		wrong := g.mislists && !g.mislisted[sender] && g.w.one(5)
+		if g.mislisted[sender] = wrong; wrong {
 			g.w.report.WrongListings++
 			g.w.note("the next listing is wrong")
 		}
@@ -164,12 +166,14 @@ func isMark(key string) bool { return path.Ext(key) != ".log" && path.Ext(key) !
 
 // Delete implements tier.Store. Some objects may be gone after an error.
 func (g gate) Delete(ctx context.Context, keys ...string) error {
+	sender := g.node.lead
 	for part := range slices.Chunk(keys, 3) {
 		err := g.send(ctx, "deletes", strings.Join(part, " "), func() {
 			for _, key := range part {
 				if o := g.objects[key]; o != nil {
 					delete(g.objects, key)
 					g.w.checkDeleted(g.node, key, o)
+					g.noteLastStart(key, o, sender)
 				}
 			}
 		})
@@ -178,6 +182,21 @@ func (g gate) Delete(ctx context.Context, keys ...string) error {
 		}
 	}
 	return nil
+}
+
+// noteLastStart counts it as a lost mark if a former leader has deleted the only start after an unclean election. The floors then
+// do not apply, and the next leader reports the start as missing.
+func (s *store) noteLastStart(deleted string, o *object, by *tiering.Partition) {
+	w := s.w
+	if path.Ext(deleted) != ".start" || !w.tiered || o.period != w.period || by == w.leader.lead || w.report.Unclean == 0 {
+		return
+	}
+	for key, other := range s.objects {
+		if other.period == w.period && path.Ext(key) == ".start" {
+			return
+		}
+	}
+	s.hidden(deleted)
 }
 
 // waits reports whether a broker has a call under way.
