@@ -199,3 +199,17 @@ func TestAnEmptyFloorDeletesNothing(t *testing.T) {
 	store.objects[floorKey(load(t, open(t, store), l).dir, 30, 1)] = memoryObject{}
 	wantRow(t, load(t, open(t, store), l), "15 40 []")
 }
+
+func TestALostStartWithinTheFirstSegmentIsReported(t *testing.T) {
+	l := (&local{}).grow(1, 41)
+	store := tiered(t, l, 40)
+	tier := open(t, store)
+	must(t, load(t, tier, l).AdvanceStart(t.Context(), 5, 1))
+	store.take(5, startSuffix)
+	guess := int64(-1)
+	tier.options.StartGuessed = func(_ kafka.TopicPartition, start int64) { guess = start }
+	load(t, tier, l)
+	if guess != 0 {
+		t.Errorf("the reported start is %d, want 0", guess)
+	}
+}

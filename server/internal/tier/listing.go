@@ -13,6 +13,10 @@ type listing struct {
 	marks    []mark
 }
 
+func (l listing) hasMark(suffix string) bool {
+	return slices.ContainsFunc(l.marks, func(m mark) bool { return m.suffix == suffix })
+}
+
 // list asks the store for the objects of a log. Without a start object, nothing shows that a listing lacks the oldest segments, or all:
 // consumers would skip them, and an empty log would reuse their offsets. So the store is then asked twice.
 func (p *Partition) list(ctx context.Context, local Local) (found listing, err error) {

@@ -145,7 +145,8 @@ func (l *loader) warnOfGuessedStart(v *view) {
 	if start < 0 && l.local.EpochAt(l.local.Start-1) >= 0 { // the log was tiered when it deleted its beginning, and the store has nothing
 		start = l.local.Start
 	}
-	if start <= 0 || l.trimmedHere() || slices.ContainsFunc(l.found.marks, func(m mark) bool { return m.suffix == startSuffix }) {
+	neverMoved := start == 0 && !l.found.hasMark(floorSuffix)
+	if start < 0 || neverMoved || l.trimmedHere() || l.found.hasMark(startSuffix) {
 		return
 	}
 	l.t.options.Log.Warn("object storage has no .start of a partition, which therefore begins at its oldest record. That is expected "+

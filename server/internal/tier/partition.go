@@ -106,7 +106,7 @@ func (p *Partition) Floor() int64 {
 	return 0
 }
 
-// OwnFloor returns the floor that this leader has stored under its own epoch, or 0. No former leader can change that object.
+// OwnFloor returns the floor that this leader has stored under its own epoch, or 0.
 func (p *Partition) OwnFloor() int64 { return p.ownFloor.Load() }
 
 // Size returns about how many bytes of log there are from Start to End.

@@ -57,7 +57,7 @@ func (p *Partition) passTrimmed(end int64) {
 		}
 	}
 	t.written = slices.DeleteFunc(t.written, func(m mark) bool { return m.offset <= end })
-	if slices.ContainsFunc(p.objects.marks, func(m mark) bool { return m.suffix == trimmedSuffix }) {
+	if p.objects.hasMark(trimmedSuffix) {
 		p.untidy = true
 	}
 }

@@ -184,11 +184,10 @@ func (g gate) Delete(ctx context.Context, keys ...string) error {
 	return nil
 }
 
-// noteLastStart counts it as a lost mark if a former leader has deleted the only start after an unclean election. The floors then
-// do not apply, and the next leader reports the start as missing.
+// noteLastStart counts it as a lost mark if a former leader has deleted the only start. The floors then do not apply.
 func (s *store) noteLastStart(deleted string, o *object, by *tiering.Partition) {
 	w := s.w
-	if path.Ext(deleted) != ".start" || !w.tiered || o.period != w.period || by == w.leader.lead || w.report.Unclean == 0 {
+	if path.Ext(deleted) != ".start" || !w.tiered || o.period != w.period || by == w.leader.lead {
 		return
 	}
 	for key, other := range s.objects {
