@@ -31,8 +31,8 @@ func TestLateRequestsDoNotTakeADeletionBack(t *testing.T) {
 			p = load(t, open(t, store), l)
 			wantRow(t, p, "25 40 []")
 			keepAll(t, p)
-			if starts, floors := store.count(startSuffix), store.count(floorSuffix); starts != 1 || floors != 1 {
-				t.Errorf("%d starts and %d floors are left, want one of each", starts, floors)
+			if starts, floors := store.count(startSuffix), store.count(floorSuffix); starts != 2 || floors != 1 {
+				t.Errorf("%d starts and %d floors are left, want one of each, and the anchor", starts, floors)
 			}
 		})
 	}
@@ -128,6 +128,7 @@ func TestAFloorThatAnEarlierReleaseHasPassedMakesNoHole(t *testing.T) {
 	l, store := deletedBelow15(t)
 	store.take(10, logSuffix, indexSuffix)
 	store.take(15, startSuffix)
+	store.take(0, startSuffix)
 	for l.leader = 2; l.leader < 5; l.leader++ {
 		p := load(t, open(t, store), l)
 		wantRow(t, p, "20 40 []")
@@ -180,6 +181,7 @@ func TestATrimmedLogDeletesNoOtherBranch(t *testing.T) {
 func TestAFloorShowsThatTheOldestSegmentIsLost(t *testing.T) {
 	l, store := deletedBelow15(t)
 	store.take(15, startSuffix)
+	store.take(0, startSuffix)
 	must(t, load(t, open(t, store), l).writeMark(t.Context(), mark{suffix: startSuffix, offset: 5, leader: 1, epoch: 1}))
 	store.take(10, logSuffix, indexSuffix)
 	wantRow(t, load(t, open(t, store), l), "15 40 [{15 20}]")
@@ -206,10 +208,26 @@ func TestALostStartWithinTheFirstSegmentIsReported(t *testing.T) {
 	tier := open(t, store)
 	must(t, load(t, tier, l).AdvanceStart(t.Context(), 5, 1))
 	store.take(5, startSuffix)
+	store.take(0, startSuffix)
 	guess := int64(-1)
 	tier.options.StartGuessed = func(_ kafka.TopicPartition, start int64) { guess = start }
 	load(t, tier, l)
 	if guess != 0 {
 		t.Errorf("the reported start is %d, want 0", guess)
+	}
+}
+
+func TestADeletionOutlastsTheLossOfAnyOneMark(t *testing.T) {
+	for _, lost := range []mark{anchor, {suffix: startSuffix, offset: 15}, {suffix: floorSuffix, offset: 15}} {
+		store, l := NewMemory(), (&local{}).grow(1, 41)
+		l.start = 10
+		p := load(t, open(t, store), l)
+		upload(t, p, l.segment(10, 40, 1))
+		must(t, p.AdvanceStart(t.Context(), 15, 1))
+		if len(store.take(lost.offset, lost.suffix)) != 1 {
+			t.Errorf("the store lacks %+v", lost)
+		}
+		l.start, l.leader = 40, 2
+		wantRow(t, load(t, open(t, store), l), "15 40 []")
 	}
 }

@@ -153,8 +153,8 @@ func TestDeletingRecordsClosesAHole(t *testing.T) {
 	must(t, p.AdvanceStart(t.Context(), 20, 1))
 	wantRow(t, p, "20 40 []")
 	wantRow(t, load(t, open(t, store), l), "20 40 []")
-	if len(store.objects) != 6 {
-		t.Errorf("the store has %q, want two segments, the start and the floor", slices.Sorted(maps.Keys(store.objects)))
+	if len(store.objects) != 7 {
+		t.Errorf("the store has %q, want two segments, the start, the floor and the anchor", slices.Sorted(maps.Keys(store.objects)))
 	}
 }
 

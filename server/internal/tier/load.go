@@ -160,7 +160,7 @@ func (l *loader) warnOfGuessedStart(v *view) {
 // findFloor sets the floor of a view. stored says that the partition begins exactly there.
 func (l *loader) findFloor(ctx context.Context, v *view) (stored bool, err error) {
 	if l.before != nil {
-		v.floor, stored = l.before.floor, l.before.floor.offset > 0 && l.before.start == l.before.floor.offset
+		v.floor, stored = l.before.floor, l.before.decided()
 	}
 	for _, m := range l.found.marks {
 		to, err := l.deletedBy(ctx, m)

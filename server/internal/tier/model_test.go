@@ -278,7 +278,7 @@ func (m *model) clean() {
 	m.step("a day goes by; the store has %d to %d", m.p.Start(), m.p.End())
 	for key := range m.memory.objects {
 		s, suffix, _ := parseKey(m.p.dir, strings.TrimPrefix(key, m.p.dir))
-		if suffix == startSuffix && s.base != m.p.Start() || s.end > 0 && s.end <= m.p.Floor() {
+		if suffix == startSuffix && s.base > 0 && s.base != m.p.Start() || s.end > 0 && s.end <= m.p.Floor() {
 			m.fail("the store begins at %d, and has %s", m.p.Start(), key)
 		}
 	}

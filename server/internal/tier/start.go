@@ -5,6 +5,10 @@ import (
 	"slices"
 )
 
+// anchor is a start at offset 0 that stays beside a decided one. An earlier release deletes it, so it shows that the floors still hold
+// when a late request has deleted the decided start.
+var anchor = undecidedMark(startSuffix, 0)
+
 // voidStaleFloors makes the floors of a listing delete nothing unless it has a start of this release. An earlier release deletes the
 // starts that no longer hold, but leaves the floors, even when it uses their offsets and epochs again.
 func voidStaleFloors(marks []mark) {
@@ -42,7 +46,7 @@ func (p *Partition) storeStart(ctx context.Context, v *view) error {
 		return err
 	}
 	m := undecidedMark(startSuffix, v.start)
-	if v.start > 0 && v.start == v.floor.offset {
+	if v.decided() {
 		m.leader, m.epoch = v.floor.leader, v.floor.epoch
 	}
 	stored := func(o mark) bool { return o == m && !p.startAged || o.sameObject(m) && o.leader > p.epoch }
@@ -52,16 +56,25 @@ func (p *Partition) storeStart(ctx context.Context, v *view) error {
 	return p.storeMark(ctx, m)
 }
 
-// storeFloor follows storeStart. It writes this leader's floor, unless it is there.
+// storeFloor follows storeStart. It writes this leader's floor and the anchor, unless they are there.
 func (p *Partition) storeFloor(ctx context.Context, v *view) error {
-	m := p.floorMark(v)
-	if m.offset > 0 && (p.startAged || !slices.Contains(p.objects.marks, m)) {
+	var marks []mark
+	if v.floor.offset > 0 {
+		marks = append(marks, p.floorMark(v))
+	}
+	if v.decided() {
+		marks = append(marks, anchor)
+	}
+	for _, m := range marks {
+		if !p.startAged && slices.Contains(p.objects.marks, m) {
+			continue
+		}
 		if err := p.storeMark(ctx, m); err != nil {
 			return err
 		}
 	}
 	p.startAged = false
-	p.ownFloor.Store(m.offset)
+	p.ownFloor.Store(v.floor.offset)
 	return nil
 }
 
@@ -70,7 +83,7 @@ func (p *Partition) outdated(m mark, v *view) bool {
 	switch {
 	case m.suffix == trimmedSuffix && m.offset <= v.end:
 		return true
-	case max(m.leader, m.writer) > p.epoch:
+	case max(m.leader, m.writer) > p.epoch, m.sameObject(anchor) && v.decided():
 		return false
 	case m.suffix == floorSuffix:
 		return !m.sameObject(p.floorMark(v))

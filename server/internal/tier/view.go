@@ -45,6 +45,9 @@ func (v view) raised(f floor) *view {
 	return v.with(v.row)
 }
 
+// decided reports whether the partition begins at its floor.
+func (v *view) decided() bool { return v.start > 0 && v.start == v.floor.offset }
+
 // covers reports whether an offset is in the row or in a hole.
 func (v *view) covers(offset int64) bool {
 	return v != nil && v.start >= 0 && v.start <= offset && offset < v.end

@@ -166,14 +166,12 @@ func isMark(key string) bool { return path.Ext(key) != ".log" && path.Ext(key) !
 
 // Delete implements tier.Store. Some objects may be gone after an error.
 func (g gate) Delete(ctx context.Context, keys ...string) error {
-	sender := g.node.lead
 	for part := range slices.Chunk(keys, 3) {
 		err := g.send(ctx, "deletes", strings.Join(part, " "), func() {
 			for _, key := range part {
 				if o := g.objects[key]; o != nil {
 					delete(g.objects, key)
 					g.w.checkDeleted(g.node, key, o)
-					g.noteLastStart(key, o, sender)
 				}
 			}
 		})
@@ -182,20 +180,6 @@ func (g gate) Delete(ctx context.Context, keys ...string) error {
 		}
 	}
 	return nil
-}
-
-// noteLastStart counts it as a lost mark if a former leader has deleted the only start. The floors then do not apply.
-func (s *store) noteLastStart(deleted string, o *object, by *tiering.Partition) {
-	w := s.w
-	if path.Ext(deleted) != ".start" || !w.tiered || o.period != w.period || by == w.leader.lead {
-		return
-	}
-	for key, other := range s.objects {
-		if other.period == w.period && path.Ext(key) == ".start" {
-			return
-		}
-	}
-	s.hidden(deleted)
 }
 
 // waits reports whether a broker has a call under way.
