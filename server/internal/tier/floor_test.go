@@ -203,17 +203,19 @@ func TestAnEmptyFloorDeletesNothing(t *testing.T) {
 }
 
 func TestALostStartWithinTheFirstSegmentIsReported(t *testing.T) {
-	l := (&local{}).grow(1, 41)
-	store := tiered(t, l, 40)
-	tier := open(t, store)
-	must(t, load(t, tier, l).AdvanceStart(t.Context(), 5, 1))
-	store.take(5, startSuffix)
-	store.take(0, startSuffix)
-	guess := int64(-1)
-	tier.options.StartGuessed = func(_ kafka.TopicPartition, start int64) { guess = start }
-	load(t, tier, l)
-	if guess != 0 {
-		t.Errorf("the reported start is %d, want 0", guess)
+	for _, alsoLost := range []mark{anchor, {suffix: floorSuffix, offset: 5}} {
+		l := (&local{}).grow(1, 41)
+		store := tiered(t, l, 40)
+		tier := open(t, store)
+		must(t, load(t, tier, l).AdvanceStart(t.Context(), 5, 1))
+		store.take(5, startSuffix)
+		store.take(alsoLost.offset, alsoLost.suffix)
+		guess := int64(-1)
+		tier.options.StartGuessed = func(_ kafka.TopicPartition, start int64) { guess = start }
+		load(t, tier, l)
+		if guess != 0 {
+			t.Errorf("without %+v, the reported start is %d, want 0", alsoLost, guess)
+		}
 	}
 }
 
@@ -230,4 +232,32 @@ func TestADeletionOutlastsTheLossOfAnyOneMark(t *testing.T) {
 		l.start, l.leader = 40, 2
 		wantRow(t, load(t, open(t, store), l), "15 40 []")
 	}
+}
+
+// shortOnce is a store whose first listing lacks some objects.
+type shortOnce struct {
+	*Memory
+	hidden map[string]memoryObject
+}
+
+func (s shortOnce) List(ctx context.Context, prefix string, each func(Object) error) error {
+	defer maps.Copy(s.objects, s.hidden)
+	return s.Memory.List(ctx, prefix, each)
+}
+
+func TestAListingWithOnlyTheAnchorIsRepeated(t *testing.T) {
+	l, store := deletedBelow15(t)
+	short := shortOnce{store, store.take(15, startSuffix, floorSuffix)}
+	wantRow(t, load(t, open(t, short), l), "15 40 []")
+}
+
+type refusesDeletions struct{ Store }
+
+func (refusesDeletions) Delete(context.Context, ...string) error { return io.ErrUnexpectedEOF }
+
+func TestACopyDoesNotWaitForTheDeletionOfAnEarlierFloor(t *testing.T) {
+	l, store := deletedBelow15(t)
+	p := load(t, open(t, refusesDeletions{store}), l.grow(2, 51))
+	upload(t, p, l.segment(40, 50, 2))
+	wantRow(t, p, "15 50 []")
 }

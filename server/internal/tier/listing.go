@@ -17,20 +17,28 @@ func (l listing) hasMark(suffix string) bool {
 	return slices.ContainsFunc(l.marks, func(m mark) bool { return m.suffix == suffix })
 }
 
+// hasStart reports whether a start says where the partition begins.
+func (l listing) hasStart() bool {
+	return slices.ContainsFunc(l.marks, func(m mark) bool { return m.suffix == startSuffix && m != anchor })
+}
+
 // list asks the store for the objects of a log. Without a start object, nothing shows that a listing lacks the oldest segments, or all:
 // consumers would skip them, and an empty log would reuse their offsets. So the store is then asked twice.
-func (p *Partition) list(ctx context.Context, local Local) (found listing, err error) {
+func (p *Partition) list(ctx context.Context, local Local) (listing, error) {
 	sizes := make(map[string]int64)
-	hasStart := false
-	note := func(o Object) error {
+	found, err := p.listInto(ctx, sizes)
+	if err == nil && !found.hasStart() && (local.Start > 0 || local.End == 0 && local.LeaderEpoch > 0) {
+		return p.listInto(ctx, sizes)
+	}
+	return found, err
+}
+
+// listInto adds the objects of one listing to sizes, and describes all that it then has.
+func (p *Partition) listInto(ctx context.Context, sizes map[string]int64) (found listing, err error) {
+	err = p.t.options.Store.List(ctx, p.dir, func(o Object) error {
 		sizes[o.Key] = o.Size
-		hasStart = hasStart || strings.HasSuffix(o.Key, startSuffix)
 		return nil
-	}
-	err = p.t.options.Store.List(ctx, p.dir, note)
-	if err == nil && !hasStart && (local.Start > 0 || local.End == 0 && local.LeaderEpoch > 0) {
-		err = p.t.options.Store.List(ctx, p.dir, note)
-	}
+	})
 	if err != nil {
 		return found, err
 	}

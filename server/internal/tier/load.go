@@ -145,8 +145,10 @@ func (l *loader) warnOfGuessedStart(v *view) {
 	if start < 0 && l.local.EpochAt(l.local.Start-1) >= 0 { // the log was tiered when it deleted its beginning, and the store has nothing
 		start = l.local.Start
 	}
-	neverMoved := start == 0 && !l.found.hasMark(floorSuffix)
-	if start < 0 || neverMoved || l.trimmedHere() || l.found.hasMark(startSuffix) {
+	hasFloor, hasAnchor := l.found.hasMark(floorSuffix), slices.Contains(l.found.marks, anchor)
+	neverMoved := start == 0 && !hasFloor && !hasAnchor
+	confirmed := l.found.hasStart() || hasFloor && hasAnchor || l.trimmedHere()
+	if start < 0 || neverMoved || confirmed {
 		return
 	}
 	l.t.options.Log.Warn("object storage has no .start of a partition, which therefore begins at its oldest record. That is expected "+

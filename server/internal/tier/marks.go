@@ -10,7 +10,7 @@ import (
 
 // mark is a small object that says something about one offset. Its suffix says what:
 //
-//	.start      the partition begins there. A leader writes it before it deletes anything, and the newest stays
+//	.start      the partition begins there. A leader writes it before it deletes anything, and the newest stays, with the anchor (start.go)
 //	.floor      all below this offset is deleted. A late request of a former leader can replace or delete a .start, so each leader
 //	            also stores the decision under a name that has its epoch
 //	.dropped    a start of a branch that an unclean election has dropped. It applies again if that branch returns

@@ -198,7 +198,8 @@ func (p *Partition) Upload(ctx context.Context, s Segment) error {
 	if err := p.storeFloor(ctx, &next); err != nil {
 		return p.fail("copy a segment of", err)
 	}
-	if err := p.removeMarks(ctx, &next); err != nil {
+	canWait := func(m mark) bool { return m.suffix == floorSuffix && m.offset <= v.floor.offset }
+	if err := p.removeMarks(ctx, &next, slices.DeleteFunc(slices.Clone(p.objects.marks), canWait)); err != nil {
 		return p.fail("copy a segment of", err)
 	}
 	// The objects may be there even after an error, and then the next leader finds them.

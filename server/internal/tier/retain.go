@@ -105,7 +105,7 @@ func (p *Partition) advance(ctx context.Context, f floor) error {
 		return err
 	}
 	p.objects.segments = slices.DeleteFunc(p.objects.segments, gone)
-	if err := p.removeMarks(ctx, v); err != nil {
+	if err := p.removeMarks(ctx, v, p.objects.marks); err != nil {
 		return err
 	}
 	p.untidy = false

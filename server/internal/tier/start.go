@@ -6,8 +6,8 @@ import (
 )
 
 // anchor is a start at offset 0 that stays beside a decided one. An earlier release deletes it, so it shows that the floors still hold
-// when a late request has deleted the decided start.
-var anchor = undecidedMark(startSuffix, 0)
+// when a late request has deleted the decided start. Its epoch tells it from the start of a partition that begins at 0.
+var anchor = mark{suffix: startSuffix, leader: undecided, epoch: -2}
 
 // voidStaleFloors makes the floors of a listing delete nothing unless it has a start of this release. An earlier release deletes the
 // starts that no longer hold, but leaves the floors, even when it uses their offsets and epochs again.
@@ -95,8 +95,8 @@ func (p *Partition) outdated(m mark, v *view) bool {
 
 // removeMarks deletes the marks that a stored view has outdated. A higher start or floor is of a dropped branch, and is renamed.
 // When that branch returns, both names stay, because the leader that renames may still delete the start.
-func (p *Partition) removeMarks(ctx context.Context, v *view) error {
-	for _, m := range slices.Clone(p.objects.marks) {
+func (p *Partition) removeMarks(ctx context.Context, v *view, among []mark) error {
+	for _, m := range slices.Clone(among) {
 		if !p.outdated(m, v) {
 			continue
 		}
