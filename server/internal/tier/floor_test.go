@@ -247,8 +247,16 @@ func (s shortOnce) List(ctx context.Context, prefix string, each func(Object) er
 
 func TestAListingWithOnlyTheAnchorIsRepeated(t *testing.T) {
 	l, store := deletedBelow15(t)
-	short := shortOnce{store, store.take(15, startSuffix, floorSuffix)}
-	wantRow(t, load(t, open(t, short), l), "15 40 []")
+	for _, l.start = range []int64{0, 40} {
+		short := shortOnce{store, store.take(15, startSuffix, floorSuffix)}
+		wantRow(t, load(t, open(t, short), l), "15 40 []")
+	}
+}
+
+func TestTheAnchorAloneMakesNoHole(t *testing.T) {
+	l, store := deletedBelow15(t)
+	store.take(15, startSuffix, floorSuffix)
+	wantRow(t, load(t, open(t, store), l), "10 40 []")
 }
 
 type refusesDeletions struct{ Store }

@@ -27,7 +27,8 @@ func (l listing) hasStart() bool {
 func (p *Partition) list(ctx context.Context, local Local) (listing, error) {
 	sizes := make(map[string]int64)
 	found, err := p.listInto(ctx, sizes)
-	if err == nil && !found.hasStart() && (local.Start > 0 || local.End == 0 && local.LeaderEpoch > 0) {
+	expected := local.Start > 0 || local.End == 0 && local.LeaderEpoch > 0 || slices.Contains(found.marks, anchor)
+	if err == nil && expected && !found.hasStart() {
 		return p.listInto(ctx, sizes)
 	}
 	return found, err

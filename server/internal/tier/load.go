@@ -228,6 +228,9 @@ func (l *loader) deletedBy(ctx context.Context, m mark) (int64, error) {
 func (l *loader) firstOffset(row []piece, least int64) int64 {
 	first := int64(-1)
 	for _, m := range l.found.marks {
+		if m == anchor && !l.found.hasMark(floorSuffix) {
+			continue
+		}
 		if m.suffix == startSuffix && m.leader == undecided && (first < 0 || m.offset < first) {
 			first = m.offset
 		}
