@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"path"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -221,9 +222,13 @@ func TestRetentionOfATieredTopic(t *testing.T) {
 			p.tiering.Load().Round()
 			return p.tiering.Load().Start() == 20
 		})
-		objects := 0
-		store.List(t.Context(), "cluster/", func(tier.Object) error { objects++; return nil })
-		check(t, "objects that are left, which is the start", objects, 1)
+		synctest.Wait()
+		left := map[string]int{}
+		store.List(t.Context(), "cluster/", func(o tier.Object) error {
+			left[path.Ext(o.Key)]++
+			return nil
+		})
+		check(t, "objects that are left: the floor, the start and the anchor", fmt.Sprint(left), "map[.floor:1 .start:2]")
 		check(t, "what is left", n.consume("t", 20), []string{number(20)})
 	})
 }
