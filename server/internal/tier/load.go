@@ -183,7 +183,7 @@ func (l *loader) findFloor(ctx context.Context, v *view) (stored bool, err error
 			continue
 		}
 		v.floor.leader = max(v.floor.leader, min(m.leader, l.local.LeaderEpoch))
-		// A floor may lie below a start that nobody has decided.
+		// A floor may lie below a start that no leader has decided.
 		stored = stored || m.suffix != floorSuffix || slices.ContainsFunc(l.found.marks, mark.isDecidedStart)
 	}
 	return stored, nil

@@ -267,7 +267,7 @@ func (w *world) checkError(r *entry, err error) {
 }
 
 // awaitedSecondCopy reports whether a start has deleted a record, an unclean leader has brought it back and dropped that start, and
-// nobody has copied it again. A successor without the record cannot tell that from a loss, and has to report a hole.
+// no leader has copied it again. A successor without the record cannot tell that from a loss, and has to report a hole.
 func (w *world) awaitedSecondCopy(r *entry) bool {
 	if !r.revived || !w.ledger.released(r) {
 		return false
