@@ -5,10 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"time"
 
@@ -43,7 +41,7 @@ func profileKeys(file, name, region string) (*credentials.Credentials, error) {
 	}
 	settings, err := p.read(context.Background())
 	if errors.Is(err, errEmptyProfile) {
-		// The SDK overlooks the section behind a byte order mark, which editors on Windows write. minio-go reads its key.
+		// minio-go also finds keys under section headers that the SDK does not accept.
 		keys := credentials.New(&renewed{Provider: &credentials.FileAWSCredentials{Filename: file, Profile: p.name}})
 		if _, err := keys.GetWithContext(nil); err == nil {
 			return keys, nil
@@ -61,19 +59,14 @@ func profileKeys(file, name, region string) (*credentials.Credentials, error) {
 
 // read refuses a profile that names no credentials, because the SDK would then ask the instance metadata service.
 func (p *profile) read(ctx context.Context) (config.SharedConfig, error) {
-	if err := cmp.Or(checkFile(p.configFile), checkFile(p.credentialsFile)); err != nil {
-		return config.SharedConfig{}, err
-	}
-	settings, err := config.LoadSharedConfigProfile(ctx, p.name, func(o *config.LoadSharedConfigOptions) {
-		o.ConfigFiles = []string{p.configFile}
-		o.CredentialsFiles = []string{p.credentialsFile}
+	var settings config.SharedConfig
+	err := p.withFiles(func(configFile, credentialsFile string) (err error) {
+		settings, err = config.LoadSharedConfigProfile(ctx, p.name, func(o *config.LoadSharedConfigOptions) {
+			o.ConfigFiles = []string{configFile}
+			o.CredentialsFiles = []string{credentialsFile}
+		})
+		return err
 	})
-	// The SDK refuses some settings of the AWS CLI, such as retry_mode=legacy. They do not matter for a plain key.
-	if err != nil {
-		if plain, ok := p.readPlainKey(ctx); ok {
-			return plain, nil
-		}
-	}
 	// The SDK wraps the same error for a missing source_profile, which is a mistake in a profile that exists.
 	if _, missing := err.(config.SharedConfigProfileNotExistError); err != nil && !missing {
 		return settings, fmt.Errorf("the profile %s: %w", p.name, err)
@@ -93,25 +86,6 @@ func (p *profile) read(ctx context.Context) (config.SharedConfig, error) {
 	return settings, nil
 }
 
-// readPlainKey reads the key in the credentials file alone, unless the config file gives the profile a role or a single sign-on.
-func (p *profile) readPlainKey(ctx context.Context) (config.SharedConfig, bool) {
-	text, err := smallfile.Read(p.configFile)
-	if err != nil {
-		return config.SharedConfig{}, false
-	}
-	for _, section := range regexp.MustCompile(`(?m)^\s*\[`).Split(strings.ToLower(string(text)), -1) {
-		header, body, _ := strings.Cut(section, "]")
-		if strings.Contains(header, strings.ToLower(p.name)) && (strings.Contains(body, "role_arn") || strings.Contains(body, "sso_")) {
-			return config.SharedConfig{}, false
-		}
-	}
-	settings, err := config.LoadSharedConfigProfile(ctx, p.name, func(o *config.LoadSharedConfigOptions) {
-		o.ConfigFiles = []string{}
-		o.CredentialsFiles = []string{p.credentialsFile}
-	})
-	return settings, err == nil && hasPlainKey(settings)
-}
-
 func hasPlainKey(s config.SharedConfig) bool {
 	return s.Credentials.HasKeys() && s.RoleARN == "" && s.Source == nil
 }
@@ -122,26 +96,6 @@ func (p *profile) emptyError() error {
 		return fmt.Errorf("the profile %s %w: %w", p.name, errEmptyProfile, err)
 	}
 	return fmt.Errorf("the profile %s %w in %s", p.name, errEmptyProfile, p.credentialsFile)
-}
-
-// checkFile refuses a file that the SDK would read without an end, or whose role it would ignore.
-func checkFile(path string) error {
-	info, err := os.Stat(path)
-	switch {
-	case err != nil:
-		return nil
-	case info.Mode()&os.ModeNamedPipe != 0:
-		return fmt.Errorf("%s is a pipe; the credentials are read again and again, so put them into a file", path)
-	}
-	text, err := smallfile.Read(path)
-	if errors.Is(err, fs.ErrPermission) { // emptyError reports it if the profile is needed
-		return nil
-	}
-	firstSection, _, _ := strings.Cut(string(text), "\n[")
-	if strings.HasPrefix(firstSection, "\ufeff") && strings.Contains(firstSection, "role_arn") {
-		return fmt.Errorf("%s begins with a byte order mark, which hides its first role from AWS's tools; save it without one", path)
-	}
-	return err
 }
 
 func (p *profile) Retrieve() (credentials.Value, error) { return p.RetrieveWithCredContext(nil) }
@@ -155,25 +109,14 @@ func (p *profile) RetrieveWithCredContext(c *credentials.CredContext) (credentia
 	if err != nil {
 		return credentials.Value{}, err
 	}
-	if hasPlainKey(settings) { // it needs no client, whose settings could be refused: ca_bundle, AWS_RETRY_MODE
+	if hasPlainKey(settings) { // it needs no client, whose settings could be refused, such as ca_bundle
 		return p.accept(settings.Credentials), nil
 	}
-	sdk, err := config.LoadDefaultConfig(ctx,
-		config.WithSharedConfigProfile(p.name),
-		config.WithSharedConfigFiles([]string{p.configFile}),
-		config.WithSharedCredentialsFiles([]string{p.credentialsFile}),
-		config.WithRegion(cmp.Or(p.region, settings.Region, "aws-global")),
-		config.WithDefaultsMode("legacy"), // the mode "auto" would ask the instance metadata service
-		config.WithHTTPClient(awshttp.NewBuildableClient().WithTimeout(askTimeout)),
-		config.WithRetryMaxAttempts(1),
-		config.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {
-			o.RoleSessionName = cmp.Or(o.RoleSessionName, sessionName)
-			o.Duration = cmp.Or(o.Duration, time.Hour)
-		}),
-		config.WithWebIdentityRoleCredentialOptions(func(o *stscreds.WebIdentityRoleOptions) {
-			o.RoleSessionName = cmp.Or(o.RoleSessionName, sessionName)
-		}),
-	)
+	var sdk awssdk.Config
+	err = p.withFiles(func(configFile, credentialsFile string) (err error) {
+		sdk, err = p.configure(ctx, configFile, credentialsFile, cmp.Or(p.region, settings.Region, "aws-global"))
+		return err
+	})
 	if err != nil {
 		return credentials.Value{}, err
 	}
@@ -185,6 +128,30 @@ func (p *profile) RetrieveWithCredContext(c *credentials.CredContext) (credentia
 		return credentials.Value{}, err
 	}
 	return p.accept(key), nil
+}
+
+// configure prepares the SDK's clients for the services that issue the profile's credentials.
+func (p *profile) configure(ctx context.Context, configFile, credentialsFile, region string) (awssdk.Config, error) {
+	// The AWS CLI accepts this mode. The SDK for Go refuses it, and has no option to ignore the variable.
+	if strings.EqualFold(os.Getenv(retryModeVariable), "legacy") {
+		os.Unsetenv(retryModeVariable)
+	}
+	return config.LoadDefaultConfig(ctx,
+		config.WithSharedConfigProfile(p.name),
+		config.WithSharedConfigFiles([]string{configFile}),
+		config.WithSharedCredentialsFiles([]string{credentialsFile}),
+		config.WithRegion(region),
+		config.WithDefaultsMode("legacy"), // the mode "auto" would ask the instance metadata service
+		config.WithHTTPClient(awshttp.NewBuildableClient().WithTimeout(askTimeout)),
+		config.WithRetryMaxAttempts(1),
+		config.WithAssumeRoleCredentialOptions(func(o *stscreds.AssumeRoleOptions) {
+			o.RoleSessionName = cmp.Or(o.RoleSessionName, sessionName)
+			o.Duration = cmp.Or(o.Duration, time.Hour)
+		}),
+		config.WithWebIdentityRoleCredentialOptions(func(o *stscreds.WebIdentityRoleOptions) {
+			o.RoleSessionName = cmp.Or(o.RoleSessionName, sessionName)
+		}),
+	)
 }
 
 // accept converts a key, and notes when to renew it.

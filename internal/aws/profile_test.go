@@ -76,38 +76,61 @@ func TestCredentialsFilesAsPeopleSaveThem(t *testing.T) {
 	}
 }
 
-func TestARoleBehindAByteOrderMarkIsNotIgnored(t *testing.T) {
-	environment(t, "AWS_CONFIG_FILE", "$HOME/config", "AWS_SHARED_CREDENTIALS_FILE", "$HOME/keys")
-	if err := os.WriteFile(os.Getenv("AWS_CONFIG_FILE"), []byte("\ufeff[profile work]\nrole_arn=r\nsource_profile=work\n"), 0o600); err != nil {
-		t.Fatal(err)
+func TestEachSourceWorksWithTheFilesOfTheCLI(t *testing.T) {
+	sources := map[string]string{
+		"aws_access_key_id=own\naws_secret_access_key=s\nca_bundle=~/absent.pem":            "own",
+		"role_arn=r\nsource_profile=work":                                                   "r:profile:millrace:",
+		"role_arn=r\nweb_identity_token_file=$HOME/token":                                   "web:of-the-pod:millrace",
+		`credential_process=echo '{"Version":1,"AccessKeyId":"run","SecretAccessKey":"s"}'`: "run",
 	}
-	if _, err := (Login{Profile: "work"}).Keys(""); err == nil || !strings.Contains(err.Error(), "byte order mark") {
-		t.Errorf("got %v", err)
+	for _, head := range []string{
+		"[profile p]\n",
+		"\ufeff[profile p]\n",
+		"[profile \"p\"]\n",
+		"[profile p]\nretry_mode=legacy\n",
+		"[profile p]\r\nRETRY_MODE = legacy\r\nmax_attempts = many\r\n",
+		"[profile work]\nretry_mode=legacy\n[profile p]\ndefaults_mode=other\nrequest_checksum_calculation=never\n",
+	} {
+		for source, want := range sources {
+			environment(t, "AWS_CONFIG_FILE", "$HOME/config", "AWS_SHARED_CREDENTIALS_FILE", "$HOME/keys", retryModeVariable, "legacy")
+			for file, text := range map[string]string{
+				"$HOME/config": head + os.ExpandEnv(source),
+				"$HOME/keys":   "\ufeff[work]\naws_access_key_id=profile\naws_secret_access_key=s\n",
+			} {
+				if err := os.WriteFile(os.ExpandEnv(file), []byte(text), 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			keys, err := Login{Profile: "p"}.Keys("")
+			if err != nil {
+				t.Errorf("%q: %v", head+source, err)
+				continue
+			}
+			if key, err := keys.GetWithContext(nil); key.AccessKeyID != want {
+				t.Errorf("%q: got the key %q, %v; want %q", head+source, key.AccessKeyID, err, want)
+			}
+		}
 	}
 }
 
-func TestSettingsOfTheCLIDoNotHideAPlainKey(t *testing.T) {
-	for text, serves := range map[string]bool{
-		"retry_mode=legacy":                                  true,
-		"ca_bundle=~/absent.pem":                             true,
-		"retry_mode=legacy\n[profile other]\nrole_arn=r":     true,
-		"retry_mode=legacy\nrole_arn=r\nsource_profile=work": false,
-		"role_arn=r\nsource_profile=absent":                  false,
-	} {
-		environment(t, "AWS_CONFIG_FILE", "$HOME/config", "AWS_SHARED_CREDENTIALS_FILE", "$HOME/keys")
-		t.Setenv("AWS_RETRY_MODE", "legacy")
-		if err := os.WriteFile(os.Getenv("AWS_CONFIG_FILE"), []byte("[profile work]\n"+text), 0o600); err != nil {
-			t.Fatal(err)
+func TestANormalizedFileLeavesNoCopy(t *testing.T) {
+	dir := t.TempDir()
+	t.Setenv("TMPDIR", dir)
+	text := strings.Repeat("more than a pipe holds\n", 10_000)
+	for _, with := range []func([]byte, func(string) error) error{withPipe, withTemporaryFile} {
+		var got []byte
+		err := with([]byte(text), func(path string) (err error) {
+			got, err = os.ReadFile(path)
+			return err
+		})
+		if err != nil || string(got) != text {
+			t.Errorf("read %d of %d bytes: %v", len(got), len(text), err)
 		}
-		keys, err := Login{Profile: "work"}.Keys("")
-		if (err == nil) != serves {
-			t.Fatalf("%q: got the error %v", text, err)
+		if err := with([]byte(text), func(string) error { return os.ErrInvalid }); err != os.ErrInvalid {
+			t.Errorf("without reading: %v", err)
 		}
-		if !serves {
-			continue
-		}
-		if key, err := keys.GetWithContext(nil); key.AccessKeyID != "profile" {
-			t.Errorf("%q: got the key %q, %v", text, key.AccessKeyID, err)
-		}
+	}
+	if left, _ := os.ReadDir(dir); len(left) > 0 {
+		t.Errorf("%v remains", left)
 	}
 }

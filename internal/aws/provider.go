@@ -53,10 +53,11 @@ func ParseProvider(class string) (Provider, error) {
 }
 
 const (
-	webTokenVariable = "AWS_WEB_IDENTITY_TOKEN_FILE"
-	stsVariable      = "AWS_ENDPOINT_URL_STS"
-	fullVariable     = "AWS_CONTAINER_CREDENTIALS_FULL_URI"
-	relativeVariable = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"
+	webTokenVariable  = "AWS_WEB_IDENTITY_TOKEN_FILE"
+	retryModeVariable = "AWS_RETRY_MODE"
+	stsVariable       = "AWS_ENDPOINT_URL_STS"
+	fullVariable      = "AWS_CONTAINER_CREDENTIALS_FULL_URI"
+	relativeVariable  = "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"
 )
 
 // role returns the source of a Container's or an Instance's key. The library chooses among these by the environment, so an environment
