@@ -2,6 +2,7 @@ package audit
 
 import (
 	"context"
+	"encoding/json"
 	"log/slog"
 	"strings"
 	"testing"
@@ -57,6 +58,23 @@ func TestChangesAreRecordedByTheirOutcome(t *testing.T) {
 		}
 		if recorded := c.want != ""; !strings.Contains(got, c.want) || (got != "") != recorded || strings.Contains(log.String(), "User:ops") != recorded {
 			t.Errorf("%s: recorded %q and logged %q, want %q", name, got, &log, c.want)
+		}
+	}
+}
+
+func TestAChangeHasTheFieldsOfADecision(t *testing.T) {
+	a := &Authorizer{notes: newNotes("audit"), log: slog.New(slog.DiscardHandler)}
+	forwarder := a.Recording(7, answering{&wire.DeleteTopicsResponse{}})
+	if _, err := forwarder.Forward(t.Context(), controller.Caller{}, &wire.DeleteTopicsRequest{TopicNames: []string{"t"}}, 0); err != nil {
+		t.Fatal(err)
+	}
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(a.notes.takeChanges()[0].Value, &fields); err != nil {
+		t.Fatal(err)
+	}
+	for name := range strings.FieldsSeq("time principal host operation resource name allowed count node") {
+		if fields[name] == nil {
+			t.Errorf("the record lacks the field %s", name)
 		}
 	}
 }

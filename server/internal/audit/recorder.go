@@ -19,14 +19,20 @@ const (
 	maxPendingBytes = 16 << 20
 )
 
-// changeRecord is a change in the audit topic. It has no field "operation", by which readers know a decision.
+// changeOperation is the operation of every change. It is not an ACL operation, so `acl learn` proposes no ACL for it.
+const changeOperation = "CHANGE"
+
+// changeRecord is a change in the audit topic. It has every required field of a decision, so that one reader can parse both.
 type changeRecord struct {
 	Time      time.Time `json:"time"`
 	Principal string    `json:"principal"`
 	Host      string    `json:"host"`
 	change
-	Unconfirmed bool  `json:"unconfirmed,omitempty"` // the controller did not answer, and may have made the change
-	Node        int32 `json:"node"`
+	Unconfirmed bool   `json:"unconfirmed,omitempty"` // the controller did not answer, and may have made the change
+	Node        int32  `json:"node"`
+	Operation   string `json:"operation"`
+	Allowed     bool   `json:"allowed"`
+	Count       int    `json:"count"`
 }
 
 // Recording returns a forwarder that records the changes of its callers, in the node's log and in the audit topic. A nil authorizer
@@ -51,7 +57,10 @@ func (r *recorder) Forward(ctx context.Context, caller controller.Caller, reques
 		response = nil
 	}
 	for _, c := range changesOf(request, response) {
-		r.record(ctx, changeRecord{time.Now().UTC().Round(time.Millisecond), caller.Principal, caller.Host, c, err != nil, r.node})
+		r.record(ctx, changeRecord{
+			Time: time.Now().UTC().Round(time.Millisecond), Principal: caller.Principal, Host: caller.Host, change: c,
+			Unconfirmed: err != nil, Node: r.node, Operation: changeOperation, Allowed: true, Count: 1,
+		})
 	}
 	return response, err
 }
