@@ -69,11 +69,12 @@ func TestManualCheckFindsEachProblem(t *testing.T) {
 // manualCheck collects the problems of the manual, and of the references to it.
 type manualCheck struct {
 	tree     fs.FS
+	anchors  map[string][]string // by page, so that a page is not parsed again for each link to it
 	problems []string
 }
 
 func checkManual(t *testing.T, tree fs.FS) []string {
-	c := &manualCheck{tree: tree}
+	c := &manualCheck{tree: tree, anchors: map[string][]string{}}
 	indexed := linksOf("docs/README.md", c.prose("docs/README.md"))
 	err := fs.WalkDir(tree, ".", func(file string, entry fs.DirEntry, err error) error {
 		inDocs := strings.HasPrefix(file, "docs/")
@@ -108,9 +109,6 @@ func (c *manualCheck) page(file string) {
 	for _, target := range linksOf(file, prose) {
 		c.reference(file, target)
 	}
-	if file == "CHANGELOG.md" {
-		c.upgradeTables(file, prose)
-	}
 	if folder := path.Dir(file); path.Dir(folder) == "docs" && folder != "docs/reference" {
 		for _, words := range earlierRelease.FindAllString(prose, -1) {
 			c.report(file, "the sentence with %q belongs in CHANGELOG.md", words)
@@ -122,9 +120,6 @@ func (c *manualCheck) page(file string) {
 	for _, word := range privateWord.FindAllString(linkTarget.ReplaceAllString(codeSpan.ReplaceAllString(prose, ""), ""), -1) {
 		c.report(file, "replace the private word %q by the one that users of Kafka know", word)
 	}
-}
-
-func (c *manualCheck) upgradeTables(file, prose string) {
 }
 
 func (c *manualCheck) source(file string) {
@@ -143,9 +138,16 @@ func (c *manualCheck) reference(from, target string) {
 	file, anchor, _ := strings.Cut(target, "#")
 	if _, err := fs.Stat(c.tree, file); err != nil {
 		c.report(from, "%s is missing", file)
-	} else if anchor != "" && !slices.Contains(anchorsOf(c.prose(file)), anchor) {
+	} else if anchor != "" && !slices.Contains(c.anchorsIn(file), anchor) {
 		c.report(from, "%s has no heading for #%s", file, anchor)
 	}
+}
+
+func (c *manualCheck) anchorsIn(file string) []string {
+	if _, parsed := c.anchors[file]; !parsed {
+		c.anchors[file] = anchorsOf(c.prose(file))
+	}
+	return c.anchors[file]
 }
 
 // prose returns a page without its code blocks and comments.
