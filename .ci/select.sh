@@ -99,6 +99,19 @@ select_conformance() {
   done
 }
 
+# commands_of_page prints the code blocks and test comments of the page on the standard input.
+commands_of_page() { awk '/^```/ { block = !block } /<!--/ { comment = 1 } block || comment; /-->/ { comment = 0 }'; }
+
+# pages_with_changed_commands lists the last release's pages whose commands or outputs have since been changed or deleted.
+pages_with_changed_commands() {
+  local page
+  git_paths diff --name-only --no-renames --diff-filter=DM "$LAST_RELEASE" -- '*.md' | while read -r page; do
+    if [ ! -f "$page" ] || [ "$(git show "$LAST_RELEASE:$page" | commands_of_page)" != "$(commands_of_page <"$page")" ]; then
+      echo "$page"
+    fi
+  done
+}
+
 # concurrent_packages lists the packages whose code or tests start goroutines, share state between them, or run a server.
 concurrent_packages() {
   local signs='(^|[{;])\s*go (func|[a-zA-Z_.]+)\(|\.Go\(|AfterFunc\(|sync\.(RW)?Mutex|/(kafkatest|connecttest|httptest)"$' dir

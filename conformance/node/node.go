@@ -26,6 +26,9 @@ var binary = sync.OnceValues(func() (string, error) {
 		return "", fmt.Errorf("find the module of millrace: %v\n%s", err, errOut)
 	}
 	root := strings.TrimSpace(out)
+	if source := os.Getenv("MILLRACE_SOURCE"); source != "" { // a later commit is tested for compatibility with this one
+		root = source
+	}
 	path, err := cache.Path(filepath.Join("bin", fmt.Sprintf("%x", sha256.Sum256([]byte(root)))[:16], "millrace"))
 	if err != nil {
 		return "", err

@@ -17,11 +17,10 @@ import (
 )
 
 // referenceDir has pipelines, lines, and the events that Logstash made of them. It is no part of the repository.
-const referenceDir = "../../../shared/data/logs"
+var referenceDir = os.Getenv("LOGSTASH_REFERENCE")
 
 func needReference(t testing.TB) {
-	_, missing := os.Stat(referenceDir)
-	testrun.Needs(t, "Logstash's output", missing == nil)
+	testrun.NeedsVariable(t, "LOGSTASH_REFERENCE")
 }
 
 func readLines(t testing.TB, path ...string) [][]byte {
