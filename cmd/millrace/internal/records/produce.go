@@ -75,7 +75,7 @@ hold bytes. Topic and offset are ignored, and so is the partition without --keep
   millrace produce events events.log --compression zstd --rate 1000
   millrace produce orders --value-schema order.avsc < orders.json
   millrace produce orders orders.csv --input csv --value-schema orders-value
-  millrace consume orders --output json | millrace produce copy --input json`,
+  millrace export orders | millrace produce copy --input json`,
 		GroupID: command.ClientGroup,
 		Args:    command.Arguments(1, -1, "the name of a topic"),
 		ValidArgsFunction: func(cmd *cobra.Command, args []string, word string) ([]string, cobra.ShellCompDirective) {
