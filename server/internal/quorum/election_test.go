@@ -196,3 +196,26 @@ func TestAVoterThatLostAcknowledgedEntriesCausesANewElection(t *testing.T) {
 	wipe(3)
 	expect(t, "leader when no voter can take over", r.leader, Leadership{kafka.NoNode, 3})
 }
+
+func TestOnlyALeaderInOfficeKeepsItsFollowers(t *testing.T) {
+	staleOffer := offerOf(snapshotAt(1, 1))
+	staleOffer.Term = ptr(uint64(1))
+	for name, c := range map[string]struct {
+		repeated Message
+		leader   int32
+	}{
+		"a heartbeat":                     {message(pb.MsgHeartbeat, 2, 2), 2},
+		"a heartbeat of an earlier epoch": {message(pb.MsgHeartbeat, 2, 1), kafka.NoNode},
+		"a snapshot of an earlier epoch":  {staleOffer, kafka.NoNode},
+		"a pre-vote":                      {message(pb.MsgPreVote, 2, 3), kafka.NoNode},
+		"a request for a vote":            {message(pb.MsgVote, 2, 3), kafka.NoNode},
+		"a response to a pre-vote":        {message(pb.MsgPreVoteResp, 2, 2), kafka.NoNode},
+	} {
+		r := followerRig(t)
+		for range 4 {
+			r.receive(c.repeated)
+			r.pass(MinFetchTimeout / 2)
+		}
+		expect(t, "the leader after "+name, r.leader.Node, c.leader)
+	}
+}

@@ -81,6 +81,8 @@ const (
 	ForgetsElectors
 	// TrustsSnapshots takes any snapshot that has the id of the history.
 	TrustsSnapshots
+	// FollowsCandidates takes any message of the last leader for a heartbeat.
+	FollowsCandidates
 )
 
 // Step is one voter's part of Raft. It owns no goroutine, clock, disk or socket: time and messages are arguments, and what is to
@@ -468,7 +470,7 @@ func (s *Step) Receive(sender Sender, m Message) {
 		s.o.Log.Debug("a message of another voter is passed over", "type", m.GetType(), "from", from, "err", err)
 		return
 	}
-	if _, leader, _ := s.state(); leader == m.GetFrom() {
+	if s.provesLeader(m) {
 		s.heard, s.campaigns = true, 0
 	}
 	if status := s.raw.BasicStatus(); m.GetType() == pb.MsgVote && status.HardState.GetVote() == m.GetFrom() {
@@ -486,6 +488,13 @@ func (s *Step) Receive(sender Sender, m Message) {
 	if len(m.GetEntries()) > 0 {
 		s.collect() // they may change the voters, which matters for the next message
 	}
+}
+
+// provesLeader reports whether a message shows that this node's leader is still in office. One that has stepped down keeps sending
+// pre-votes. If those counted, its followers would never forget it, and Raft ignores all candidates while it knows a leader.
+func (s *Step) provesLeader(m Message) bool {
+	_, leader, term := s.state()
+	return leader == m.GetFrom() && (fromLeader(m) && m.GetTerm() == term || s.o.Broken.has(FollowsCandidates))
 }
 
 // within has a heartbeat commit nothing unless this log has the batch that it names. A leader claims so much of a voter whose disk was
@@ -523,7 +532,9 @@ func (s *Step) snapshotOffered(m Message) {
 	if !ok {
 		return
 	}
-	s.heard = true
+	if _, _, term := s.state(); m.GetTerm() >= term {
+		s.heard = true
+	}
 	if id.end <= s.committed {
 		s.step(m)
 		return
