@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // State is where a broker is in its life.
@@ -37,6 +38,7 @@ const (
 type lifecycle struct {
 	registration wire.BrokerRegistrationRequest
 	interval     time.Duration // between heartbeats
+	term         time.Duration // of the lease in the last response, which a long interval must not outlast
 	giveUp       time.Time     // when the first registration has failed for good; zero after it
 
 	state State
@@ -145,7 +147,7 @@ func (l *lifecycle) answered(response wire.Message, err error, now time.Time) {
 		return
 	}
 	l.backoff = 0
-	l.due = now.Add(l.interval)
+	l.due = now.Add(metadata.RenewAfter(l.interval, l.term))
 	if l.state == Recovering && l.offset > l.told {
 		l.due = now // an image came while the heartbeat was under way
 	}
@@ -153,6 +155,7 @@ func (l *lifecycle) answered(response wire.Message, err error, now time.Time) {
 
 // beaten takes a heartbeat that the controller accepted.
 func (l *lifecycle) beaten(r *wire.BrokerHeartbeatResponse) {
+	l.term = time.Duration(r.LeaseMs) * time.Millisecond
 	switch {
 	case r.ShouldShutDown:
 		l.state = Gone

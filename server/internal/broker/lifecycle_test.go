@@ -277,3 +277,16 @@ func TestADirectoryHangsAndReturns(t *testing.T) {
 	}
 	s.beats()
 }
+
+func TestHeartbeatsComeWithinTheSession(t *testing.T) {
+	pauses := map[int32]time.Duration{9000: 2 * time.Second, 2000: time.Second, 1: 100 * time.Millisecond, 0: 2 * time.Second}
+	for leaseMs, want := range pauses {
+		s := newScript(t)
+		s.l.interval = 2 * time.Second // Apache Kafka's default
+		s.registers()
+		s.registered(1)
+		s.beats()
+		s.l.answered(&wire.BrokerHeartbeatResponse{IsCaughtUp: true, Leases: true, LeaseMs: leaseMs}, nil, s.now)
+		s.silentFor(want)
+	}
+}

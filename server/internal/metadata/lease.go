@@ -65,3 +65,16 @@ func (l *Lease) LongestTerm() time.Duration { return l.longest }
 func (l *Lease) Granted(now time.Time) bool {
 	return now.Before(l.until) || slices.ContainsFunc(l.pending, func(g grant) bool { return now.Before(g.until) })
 }
+
+// minRenewal bounds the rate of heartbeats to a controller that has lost its majority, and grants ever shorter terms.
+const minRenewal = 100 * time.Millisecond
+
+// RenewAfter returns the time until the next heartbeat: the configured interval, but at most half of the term that was just granted.
+// The interval is the broker's setting and the session the controller's, so neither node can refuse a pair that would fence the broker
+// between any two heartbeats.
+func RenewAfter(interval, term time.Duration) time.Duration {
+	if term <= 0 {
+		return interval
+	}
+	return min(interval, max(term/2, minRenewal))
+}
