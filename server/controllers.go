@@ -24,12 +24,13 @@ type controllers struct {
 	// configured are the addresses of controller.quorum.bootstrap.servers, followed by those of controller.quorum.voters.
 	configured []peer.Endpoint
 
-	mu      sync.Mutex
-	voters  map[int32]peer.Endpoint
-	moved   map[int32]peer.Endpoint // voters that answer at another address than the stored one; see followMoves
-	named   map[int32]peer.Endpoint
-	watched map[int32]bool
-	itself  int32 // the number of this node among controller.quorum.bootstrap.servers, NoNode while it is not known
+	mu        sync.Mutex
+	voters    map[int32]peer.Endpoint
+	moved     map[int32]peer.Endpoint // voters that answer at another address than the stored one; see followMoves
+	named     map[int32]peer.Endpoint
+	watched   map[int32]bool
+	connected map[int32]bool // the watched voters to which this node can send Raft messages
+	itself    int32          // the number of this node among controller.quorum.bootstrap.servers, NoNode while it is not known
 
 	refused string // why this controller has not got a vote, as it was logged; only announce uses it
 }
@@ -40,6 +41,7 @@ func newControllers(s *instance) *controllers {
 	c := &controllers{
 		s: s, configured: slices.Clone(s.cfg.ControllerServers), itself: kafka.NoNode,
 		moved: make(map[int32]peer.Endpoint), named: make(map[int32]peer.Endpoint), watched: map[int32]bool{s.cfg.NodeID: true},
+		connected: make(map[int32]bool),
 	}
 	for _, v := range s.cfg.Voters {
 		c.configured = append(c.configured, peer.Endpoint{Host: v.Host, Port: v.Port})
@@ -107,11 +109,21 @@ func (c *controllers) changed(n *node, voters quorum.Voters) {
 	c.mu.Unlock()
 	for _, id := range news {
 		n.controllers.Watch(id, func(sign peer.Sign) {
+			c.mu.Lock()
+			c.connected[id] = sign == peer.Connected
+			c.mu.Unlock()
 			if sign == peer.Refused && n.quorum != nil {
 				n.quorum.Suspect(id)
 			}
 		})
 	}
+}
+
+// reaches reports whether this controller has a connection to another voter.
+func (c *controllers) reaches(id int32) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.connected[id]
 }
 
 // ask sends a request to another controller.
@@ -209,10 +221,25 @@ func (c *controllers) open(ctx context.Context, n *node, machine quorum.StateMac
 		}
 	}
 	opened, err := quorum.Open(o)
-	if err == nil {
-		s.protectMetadata()
+	if err != nil {
+		return nil, err
 	}
-	return opened, err
+	s.protectMetadata()
+	if staticVoter {
+		c.admitVoters(n)
+	}
+	return opened, nil
+}
+
+// admitVoters lets the other voters log in with the nodes' SCRAM user until this one has replayed its first record. A replaced disk gets
+// the users from a leader, whose election may need this node's vote.
+func (c *controllers) admitVoters(n *node) {
+	empty := func() bool { return n.loader.Image().Offset() < 0 }
+	for _, k := range c.s.sockets {
+		if k.cfg.Name == c.s.cfg.ControllerListener && k.sasl != nil && k.founding == nil && empty() {
+			k.sasl.AcceptOwnUser(c.s.cfg.values.text("sasl.mechanism.controller.protocol"), empty)
+		}
+	}
 }
 
 // announce tells the leader where this node listens as a controller, when the metadata log says something else, and asks for a vote when

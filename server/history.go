@@ -26,10 +26,22 @@ func historyOf(image *metadata.Image) kafka.UUID {
 	return id
 }
 
-// drawHistory gives the history an id if it has none. This node has just begun to lead, and its controller does not write yet.
+// drawHistory gives the history its bootstrap metadata and its id, if it lacks them. This node has just begun to lead, and its
+// controller does not write yet.
 func (m *machine) drawHistory(epoch int32) {
-	_, open := m.InTransaction() // the controller will abort it, and the record with it
-	if open || !historyOf(m.Image()).IsZero() {
+	if _, open := m.InTransaction(); open { // the controller will abort it, and the records with it
+		return
+	}
+	for _, batch := range metadata.BootstrapBatches(m.Image(), m.node.nodeID) {
+		if _, err := m.node.quorum.ProposeAsync(epoch, batch, func(int64, error) {}); err != nil {
+			m.node.log.Warn("cannot append the bootstrap metadata to the metadata log; the next leader retries", "err", err)
+			break
+		}
+		if m.Image().Offset() >= 0 {
+			m.node.log.Info("appending this controller's SCRAM users and feature levels to the metadata log", "records", len(batch))
+		}
+	}
+	if !historyOf(m.Image()).IsZero() {
 		return
 	}
 	id := kafka.NewUUID().String()

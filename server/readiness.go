@@ -94,6 +94,8 @@ func (s *instance) Behind(shows func(topic string) bool) (what []string) {
 		what = append(what, "this controller has no vote in the metadata quorum yet")
 	} else if lost := s.lostVote(n); lost != "" {
 		what = append(what, lost)
+	} else if cut := n.cutFromLeader(); cut != "" {
+		what = append(what, cut)
 	}
 	if !s.cfg.Broker {
 		return what
@@ -111,6 +113,21 @@ func (s *instance) Behind(shows func(topic string) bool) (what []string) {
 		}
 	}
 	return append(what, withRest(named, late, "replicas", "not in sync")...)
+}
+
+// cutFromLeader says why the quorum cannot count on this voter although it knows a leader, or returns "". Each direction has a
+// connection of its own.
+func (n *node) cutFromLeader() string {
+	const advice = ", so its vote does not count: check the network, and the addresses in controller.quorum.voters on both nodes"
+	switch leader, reached := n.quorum.Following(); {
+	case leader == kafka.NoNode:
+		return ""
+	case !reached:
+		return fmt.Sprintf("the active controller, node %d, does not reach this controller%s", leader, advice)
+	case !n.others.reaches(leader):
+		return fmt.Sprintf("this controller does not reach the active controller, node %d%s", leader, advice)
+	}
+	return ""
 }
 
 // lags reports whether a broker has a replica of the partition that should be in sync and is not.

@@ -93,6 +93,9 @@ func Decode(offset int64, value []byte) (wire.Message, int16, error) {
 // Apply loads one committed batch of records, as their values are stored. The error is a *RecordError. The image is then the one before the
 // batch, and the node must stop.
 func (l *Loader) Apply(baseOffset int64, epoch int32, timestampMs int64, records [][]byte) error {
+	if l.replacesBootstrap(records) {
+		return l.RestoreRecords(baseOffset+int64(len(records)), epoch, timestampMs, records)
+	}
 	before := l.last
 	image := l.image.Load()
 	base := image

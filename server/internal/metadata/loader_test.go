@@ -115,7 +115,6 @@ func TestARecordThatCannotBeTrueIsRefusedAndChangesNothing(t *testing.T) {
 		{&wire.FeatureLevelRecord{Name: MetadataVersionFeature, FeatureLevel: LatestMetadataVersion + 1}, "newer than 33, the newest that this version can read"},
 		{&wire.ClientQuotaRecord{Entity: []wire.ClientQuotaRecordEntity{{EntityType: "user"}, {EntityType: "user"}}, Key: "producer_byte_rate"}, "two parts of the type user"},
 		{&wire.RemoveAccessControlEntryRecord{ID: missing}, "no access control entry with the id"},
-		{&wire.RemoveUserScramCredentialRecord{Name: "alice", Mechanism: 1}, "user alice has no credential for the mechanism 1"},
 		{&wire.EndTransactionRecord{}, "no transaction has begun"},
 		{&wire.AbortTransactionRecord{}, "no transaction has begun"},
 	} {

@@ -44,9 +44,16 @@ func (d *Delta) replayScram(m *wire.UserScramCredentialRecord) error {
 	return nil
 }
 
+func (c *ScramCredential) record() *wire.UserScramCredentialRecord {
+	return &wire.UserScramCredentialRecord{
+		Name: c.User, Mechanism: c.Mechanism, Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: c.Iterations,
+	}
+}
+
+// replayRemoveScram accepts a credential that is unknown: it may have been only in the bootstrap metadata of other nodes (bootstrap.go).
 func (d *Delta) replayRemoveScram(m *wire.RemoveUserScramCredentialRecord) error {
 	if d.next.ScramCredential(m.Name, m.Mechanism) == nil {
-		return refuse(m, "user %s has no credential for the mechanism %d", m.Name, m.Mechanism)
+		return nil
 	}
 	d.ownScram()
 	d.next.scram.Delete(&ScramCredential{User: m.Name, Mechanism: m.Mechanism})

@@ -138,7 +138,7 @@ func (i *Image) emitSecurity(emit func(wire.Message) bool) bool {
 		}
 	}
 	for c := range i.ScramCredentials() {
-		if !emit(&wire.UserScramCredentialRecord{Name: c.User, Mechanism: c.Mechanism, Salt: c.Salt, StoredKey: c.StoredKey, ServerKey: c.ServerKey, Iterations: c.Iterations}) {
+		if !emit(c.record()) {
 			return false
 		}
 	}

@@ -49,6 +49,17 @@ func (n *Node) Describe() Status {
 	return s
 }
 
+// Following returns the leader that this voter follows, and whether that sends to it. If not, this node only fetches what the others have
+// committed. The leader is NoNode if there is none, or if this node leads or has no vote.
+func (n *Node) Following() (leader int32, reached bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if !n.step.votes || n.leader.Node == n.o.NodeID || n.leader.Node == kafka.NoNode {
+		return kafka.NoNode, false
+	}
+	return n.leader.Node, n.step.reachedBy == raftID(n.leader.Node)
+}
+
 // describeVoters returns what this node knows of the voters. mu is held.
 func (n *Node) describeVoters(now time.Time) (all []Replica) {
 	stamp := func(at time.Duration) int64 {

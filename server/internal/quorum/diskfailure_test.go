@@ -170,11 +170,11 @@ func TestRetentionKeepsTheSnapshotsThatItCannotJudge(t *testing.T) {
 		addSnapshot(t, s, second)
 		s.log, c.rule.Err = log.logger(), errInjected
 		disk.Add(c.rule)
-		check(t, s.retain(time.Now()))
+		check(t, s.Retain(time.Now()))
 		log.expect(t, c.logged, 1)
 		disk.Clear()
 		expect(t, "snapshots after the failure", len(files(t, disk, snapshotSuffix)), 2)
-		check(t, s.retain(time.Now()))
+		check(t, s.Retain(time.Now()))
 		expect(t, "snapshots after the retry", files(t, disk, snapshotSuffix), []string{second.ID.String()})
 	}
 }

@@ -219,3 +219,19 @@ func TestOnlyALeaderInOfficeKeepsItsFollowers(t *testing.T) {
 		expect(t, "the leader after "+name, r.leader.Node, c.leader)
 	}
 }
+
+func TestALeaderThatIsDeposedAtOnceSendsWholeEntries(t *testing.T) {
+	r := newRig(t, logOf(1, dataAt(0, 1)))
+	r.peers = agreeing(2, 3).dropping(pb.MsgVote, 2, 3)
+	r.until(time.Second, func() bool { return len(r.sent[pb.MsgVote]) > 0 })
+	r.Receive(r.sender, message(pb.MsgVoteResp, 3, 2))
+	r.Receive(r.sender, appendAfter(1, 3, dataAt(1, 3)))
+	entries := 0
+	for _, m := range r.Output().Send {
+		for _, e := range m.GetEntries() {
+			check(t, checkEntry(e))
+			entries++
+		}
+	}
+	expect(t, "entries sent", entries, 2)
+}

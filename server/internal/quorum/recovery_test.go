@@ -124,10 +124,10 @@ func TestRetentionKeepsTheRaftIndexes(t *testing.T) {
 	s := storeWith(t, disk, dataBetween(0, 5, 1)...)
 	addSnapshot(t, s, SnapshotPosition{ID: SnapshotOf(4, 1)}) // as Apache Kafka writes it, without an index
 	s.o.Config.RetentionTime = -1
-	check(t, s.retain(time.Now()))
+	check(t, s.Retain(time.Now()))
 	expect(t, "log start without a time limit", s.stored.StartOffset(), 0)
 	s.o.Config.RetentionBytes = 1
-	check(t, s.retain(time.Now()))
+	check(t, s.Retain(time.Now()))
 	expect(t, "log start over the size limit", s.stored.StartOffset(), 4)
 	expectError(t, "a read below the start", errorOf(s.Read(0, 5, 100)), kafka.OffsetOutOfRange)
 	expectError(t, "a replay below the start", s.each(0, nil), kafka.OffsetOutOfRange)

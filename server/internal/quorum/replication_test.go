@@ -109,3 +109,16 @@ func TestANodeWithoutVotersStoresFetchedBatchesAsCommitted(t *testing.T) {
 	s.Fetched(Leadership{2, 1}, []record.Batch{dataAt(0, 1).Batch})
 	expect(t, "commit offset of the write", s.Output().Write[0].Committed, 1)
 }
+
+func TestAVoterThatOnlyFetchesAcknowledgesNothing(t *testing.T) {
+	r := newRig(t, logOf(1, dataAt(0, 1)))
+	r.Fetched(Leadership{2, 2}, []record.Batch{dataAt(1, 2).Batch})
+	r.settle()
+	expect(t, "committed", r.committed, 2)
+	expect(t, "acknowledgements of a fetch", len(r.sent[pb.MsgAppResp]), 0)
+	expect(t, "it fetches again", r.Fetches(), true)
+
+	r.receive(appendAfter(2, 2, dataAt(2, 2)))
+	expect(t, "acknowledgements of an append", len(r.sent[pb.MsgAppResp]), 1)
+	expect(t, "it fetches from a leader that reaches it", r.Fetches(), false)
+}

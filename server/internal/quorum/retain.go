@@ -17,12 +17,12 @@ import (
 // retainInterval is how often the age of snapshots is checked.
 const retainInterval = time.Minute
 
-// retain deletes what metadata.max.retention.* do not keep: the oldest snapshot, and the log below the one that follows
+// Retain deletes what metadata.max.retention.* do not keep: the oldest snapshot, and the log below the one that follows
 // it. The newest snapshot and what lies behind it always stay, so a start finds a snapshot and every record since.
 //
 // The order makes every crash harmless: the snapshot that is to be the oldest is read before anything is touched, then
 // Raft's file, then the log, then the old snapshot. It runs where the log is written.
-func (s *Store) retain(now time.Time) error {
+func (s *Store) Retain(now time.Time) error {
 	snapshots, err := s.storedSnapshots()
 	if err != nil {
 		s.log.Warn("the snapshots of the metadata cannot be looked through; old ones stay for now", "dir", s.dir, "err", err)

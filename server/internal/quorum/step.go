@@ -83,6 +83,8 @@ const (
 	TrustsSnapshots
 	// FollowsCandidates takes any message of the last leader for a heartbeat.
 	FollowsCandidates
+	// OmitsBootstrap has the simulator's leaders keep their bootstrap metadata out of the log.
+	OmitsBootstrap
 )
 
 // Step is one voter's part of Raft. It owns no goroutine, clock, disk or socket: time and messages are arguments, and what is to
@@ -115,6 +117,10 @@ type Step struct {
 	campaignAt time.Duration // while there is no leader
 	campaigns  int           // in a row
 	granted    []int32       // the voters that voted for this node in this term
+
+	// reachedBy is the leader that sends to this node, until it is forgotten. Without it: 1. a voter moves to an address that the leader
+	// does not know, 2. it fetches and acknowledges what is committed, 3. it seems in sync, and another voter is stopped.
+	reachedBy uint64
 
 	// See consent.go.
 	electors     []electorsFrom // of the last committed election, and of those behind it
@@ -417,7 +423,7 @@ func (s *Step) forget() {
 	if err := s.raw.ForgetLeader(); err != nil {
 		s.o.Log.Debug("the leader is not forgotten", "err", err)
 	}
-	s.campaigns = 0
+	s.campaigns, s.reachedBy = 0, raft.None
 	s.relax()
 }
 
@@ -430,6 +436,11 @@ func (s *Step) Suspect(node int32) {
 
 // Receive takes a message of another voter.
 func (s *Step) Receive(sender Sender, m Message) {
+	// The message before may have elected this node. Its first entry needs its batch before the next leader's can replace it, or the
+	// messages that Raft has made of it would leave empty.
+	if state, _, term := s.state(); state == raft.StateLeader && s.begun != int32(term) {
+		s.collect()
+	}
 	from := nodeOf(m.GetFrom())
 	// It may be a voter that this node's log does not name yet.
 	if m.GetTo() != raftID(s.o.NodeID) || raft.IsLocalMsg(m.GetType()) {
@@ -471,7 +482,7 @@ func (s *Step) Receive(sender Sender, m Message) {
 		return
 	}
 	if s.provesLeader(m) {
-		s.heard, s.campaigns = true, 0
+		s.heard, s.campaigns, s.reachedBy = true, 0, m.GetFrom()
 	}
 	if status := s.raw.BasicStatus(); m.GetType() == pb.MsgVote && status.HardState.GetVote() == m.GetFrom() {
 		s.campaigns = max(s.campaigns, 2) // it may win: the next campaign of this node is not at once
@@ -533,7 +544,7 @@ func (s *Step) snapshotOffered(m Message) {
 		return
 	}
 	if _, _, term := s.state(); m.GetTerm() >= term {
-		s.heard = true
+		s.heard, s.reachedBy = true, m.GetFrom()
 	}
 	if id.end <= s.committed {
 		s.step(m)
@@ -729,12 +740,19 @@ func (s *Step) Output() Output {
 	s.lookLeader()
 	out := s.out
 	s.out = Output{}
+	out.Send = slices.DeleteFunc(out.Send, s.acknowledgesFetch)
 	for _, m := range out.Send {
 		s.stamp(m)
 	}
 	s.wake = s.next()
 	out.Wake = s.wake
 	return out
+}
+
+// acknowledgesFetch reports whether a message acknowledges batches to a leader that does not send to this node. They are committed
+// already, and the leader would take the node for a working voter.
+func (s *Step) acknowledgesFetch(m Message) bool {
+	return m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetIndex() > 0 && m.GetTo() != s.reachedBy
 }
 
 // collect takes over what Raft wants done.

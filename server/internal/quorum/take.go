@@ -60,7 +60,7 @@ func (n *Node) look() {
 	}
 	n.writes.push(job{run: func() error {
 		n.store.room.look()
-		if err := n.store.retain(time.Now()); !vfs.IsOutOfFiles(err) { // else the next look does it
+		if err := n.store.Retain(time.Now()); !vfs.IsOutOfFiles(err) { // else the next look does it
 			return err
 		}
 		return nil

@@ -285,10 +285,18 @@ func (s *Step) ChangeVoters(epoch int32, kraft int16, next Voters) (last int64, 
 }
 
 // Fetches reports whether this node must fetch committed batches, because no leader sends them: it has no vote, or has had no leader
-// for so long that it may have been removed from the voters without knowing it.
+// for so long that it may have been removed from the voters without knowing it. Such a voter continues until the leader sends to it.
 func (s *Step) Fetches() bool {
 	state, leader, _ := s.state()
-	return state != raft.StateLeader && (!s.votes || leader == raft.None && s.now-s.lostAt >= orphaned)
+	switch {
+	case state == raft.StateLeader:
+		return false
+	case !s.votes:
+		return true
+	case leader == raft.None:
+		return s.now-s.lostAt >= orphaned
+	}
+	return leader != s.reachedBy
 }
 
 // orphaned is how long a voter does without a leader before it fetches.

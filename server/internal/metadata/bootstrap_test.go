@@ -1,0 +1,90 @@
+package metadata
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/wire"
+)
+
+// formattedVoters are the state machines of a quorum, by node id.
+type formattedVoters []*Loader
+
+// formatVoters gives each voter the default feature levels, followed by its own records.
+func formatVoters(t *testing.T, snapshots ...[]wire.Message) (voters formattedVoters) {
+	for _, own := range snapshots {
+		var records [][]byte
+		for _, m := range InitialFeatures() {
+			records = append(records, wire.AppendMetadataRecord(nil, m, 0))
+		}
+		for _, m := range own {
+			records = append(records, wire.AppendMetadataRecord(nil, m, 0))
+		}
+		l := NewLoader()
+		if err := l.RestoreRecords(0, 0, 0, records); err != nil {
+			t.Fatal(err)
+		}
+		voters = append(voters, l)
+	}
+	return voters
+}
+
+func (voters formattedVoters) commit(t *testing.T, records ...[]byte) {
+	t.Helper()
+	for _, l := range voters {
+		if err := l.Apply(l.Image().Offset()+1, 1, 0, records); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
+func (voters formattedVoters) elect(t *testing.T, leaders ...int32) {
+	t.Helper()
+	for _, id := range leaders {
+		for _, batch := range BootstrapBatches(voters[id].Image(), id) {
+			voters.commit(t, batch...)
+		}
+	}
+}
+
+// expectOriginal expects the admin and the levels of originalBootstrap on each voter, and that none has more to append.
+func (voters formattedVoters) expectOriginal(t *testing.T) {
+	t.Helper()
+	for id, l := range voters {
+		image := l.Image()
+		got := fmt.Sprint(image.MetadataVersion(), image.features[ShareVersionFeature])
+		for c := range image.ScramCredentials() {
+			got += fmt.Sprintf(" %s:%s", c.User, c.Salt)
+		}
+		if want := "25 0 admin:original"; got != want {
+			t.Errorf("voter %d has %q, want %q", id, got, want)
+		}
+		if BootstrapBatches(image, int32(id)) != nil {
+			t.Errorf("voter %d would append its bootstrap metadata again", id)
+		}
+	}
+}
+
+func saltedUser(name, salt string) wire.Message {
+	return &wire.UserScramCredentialRecord{Name: name, Mechanism: 2, Salt: []byte(salt)}
+}
+
+func originalBootstrap(more ...wire.Message) []wire.Message {
+	return append(more, saltedUser("admin", "original"),
+		&wire.FeatureLevelRecord{Name: MetadataVersionFeature, FeatureLevel: 25}, &wire.FeatureLevelRecord{Name: ShareVersionFeature})
+}
+
+func TestTheFirstBatchReplacesTheBootstrapMetadata(t *testing.T) {
+	voters := formatVoters(t, originalBootstrap(), nil, []wire.Message{saltedUser("admin", "other"), saltedUser("guest", "other")})
+	voters.elect(t, 0)
+	voters.expectOriginal(t)
+}
+
+func TestALogWithoutBootstrapMetadataRecoversIt(t *testing.T) {
+	for _, leaders := range [][]int32{{0, 1}, {1, 0, 1}} {
+		voters := formatVoters(t, originalBootstrap(saltedUser("removed", "original")), nil)
+		voters.commit(t, wire.AppendMetadataRecord(nil, &wire.RemoveUserScramCredentialRecord{Name: "removed", Mechanism: 2}, 0))
+		voters.elect(t, leaders...)
+		voters.expectOriginal(t)
+	}
+}
