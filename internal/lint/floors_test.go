@@ -70,7 +70,7 @@ var levels = map[level][]string{
 		"server/internal/controller", "server/internal/coordinator/group/...", "server/internal/coordinator/share",
 		"server/internal/coordinator/txn", "server/internal/link", "server/internal/sharepartition",
 	},
-	7:       {"server/internal/api", "server/internal/listener", "server/internal/sim/events"},
+	7:       {"server/internal/api", "server/internal/listener", "server/internal/sim/draw", "server/internal/sim/events"},
 	8:       {"server/internal/broker", "server/internal/schemacheck", "server/internal/sim/..."},
 	9:       {"server/internal/audit"},
 	10:      {"server/internal/observe/..."},

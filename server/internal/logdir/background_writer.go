@@ -85,8 +85,12 @@ func (w *backgroundWriter) next() *Log {
 
 // pauseAfter spreads the fsyncs of a drain or a checkpoint, so that they take a tenth of the volume's time. It pauses at most for limit.
 func (d *Dir) pauseAfter(begun time.Time, limit time.Duration) {
-	pause := min(9*time.Since(begun), limit)
-	if pause < time.Millisecond || d.tasks.crank != nil {
+	pause := min(9*d.syncTime(begun, roundLoad{}), limit)
+	if pause < time.Millisecond {
+		return
+	}
+	if v := d.tasks.volume; v != nil {
+		v.Pause(pause)
 		return
 	}
 	select {

@@ -25,7 +25,7 @@ const (
 // UnderLoad reports whether small durable appends should be held in memory.
 func (d *Dir) UnderLoad() bool {
 	h := &d.sync.heavy
-	return h.always || time.Since(d.begun) < time.Duration(h.until.Load())
+	return h.always || d.uptime() < time.Duration(h.until.Load())
 }
 
 // round counts the bytes that a round offers to the journal.

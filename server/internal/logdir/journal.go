@@ -162,7 +162,7 @@ func (j *journal) choose(items []syncItem) {
 		total += n
 		it.chosen = true
 	}
-	j.dir.sync.heavy.round(time.Since(j.dir.begun), total)
+	j.dir.sync.heavy.round(j.dir.uptime(), total)
 	// A frame is never more than an item short of full.
 	frames := 2 + total/(journalFrame-journalBigShare)
 	if turn {

@@ -59,12 +59,15 @@ func (d *Dir) inRound(int) int {
 // pacer returns the pace of a drain, whose schedule is to end before the next run has half the size of this one. Ahead of that it takes
 // small steps with pauses, and behind it large ones, which share the commits of the file system.
 func (j *journal) pacer(h *half) pace {
-	begun := time.Now()
+	begun, small := time.Now(), drainsAtOnce
+	if j.dir.tasks.volume != nil { // a simulated directory has few logs, and must pause between them
+		small = 1
+	}
 	return func(done int) int {
 		step := hurriedDrainStep
-		if 2*j.filled.Load() <= h.used*int64(done+drainsAtOnce)/int64(len(h.parts)) {
+		if 2*j.filled.Load() <= h.used*int64(done+small)/int64(len(h.parts)) {
 			j.dir.pauseAfter(begun, drainPauseMax)
-			step = drainsAtOnce
+			step = small
 		}
 		begun = time.Now()
 		return step

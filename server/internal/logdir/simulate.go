@@ -10,14 +10,42 @@ import (
 type Simulation struct {
 	// After takes the place of timers and goroutines, except that of Queue. It runs f after a delay, never before it has returned.
 	After func(delay time.Duration, f func())
-	// Now takes the place of the clock that decides when a log returns to the journal, and gives stamps.
+	// Now takes the place of the clock that decides when a log returns to the journal or is due for a flush, and gives stamps.
 	Now func() time.Time
+	// Volume says how long fsyncs seem to take. With After and no Volume they take no time.
+	Volume *Volume
 	// JournalBytes is the size of a half of the journal. A small one makes the journal switch halves often.
 	JournalBytes int64
 	// AlwaysUnderLoad makes logs buffer small appends however little is written.
 	AlwaysUnderLoad bool
 	// SkipSyncs plants a bug: rounds report logs as flushed without syncing anything.
 	SkipSyncs bool
+}
+
+// Volume is a simulated disk, as the cost model (sync_cost.go) and the pace of drains and checkpoints see it.
+type Volume struct {
+	PerSync, PerByte time.Duration
+	// Pause suspends the calling task, which Simulation.After has started, while others run.
+	Pause func(time.Duration)
+}
+
+// syncTime returns the duration of the fsyncs that began at a time.
+func (d *Dir) syncTime(begun time.Time, load roundLoad) time.Duration {
+	switch v := d.tasks.volume; {
+	case v != nil:
+		return v.PerSync*time.Duration(1+load.directSyncs) + v.PerByte*time.Duration(load.journaledBytes+load.directBytes)
+	case d.tasks.crank != nil:
+		return 0
+	}
+	return time.Since(begun)
+}
+
+// uptime returns the time since the directory was opened.
+func (d *Dir) uptime() time.Duration {
+	if d.tasks.uptime != nil {
+		return d.tasks.uptime()
+	}
+	return time.Since(d.begun)
 }
 
 // Simulate applies s. Call it before the first append, and with After before Load.
@@ -27,6 +55,11 @@ func (d *Dir) Simulate(s Simulation) {
 	}
 	if s.Now != nil {
 		d.journal.now, d.stamp.now = s.Now, s.Now
+		begun := s.Now()
+		d.tasks.uptime = func() time.Duration { return s.Now().Sub(begun) }
+	}
+	if s.Volume != nil {
+		d.tasks.volume = s.Volume
 	}
 	if s.JournalBytes > 0 {
 		d.journal.limit, d.journal.most = s.JournalBytes, s.JournalBytes

@@ -132,7 +132,7 @@ func (l *Log) SyncEventually() { l.dir.pointMoved() }
 
 // flushOld flushes the logs that have unflushed records and were last flushed more than flush.ms ago.
 func (d *Dir) flushOld() {
-	now := time.Since(d.begun).Milliseconds()
+	now := d.uptime().Milliseconds()
 	for _, l := range d.Logs() {
 		if now-l.flushedAt.Load() >= l.owner.LogConfig().FlushMs && l.unflushed() && !l.Lost() {
 			l.QueueSync()
@@ -292,14 +292,13 @@ func (s *syncer) round(round []*Log, notices Notices) {
 	begun := time.Now()
 	err := s.syncs(items)
 	if len(items) > 0 {
-		took := time.Since(begun)
+		load := loadOf(items)
+		took := d.syncTime(begun, load)
 		s.took.observe(took)
-		if d.tasks.crank == nil { // the simulator must not depend on the real clock
-			d.journal.cost.observe(loadOf(items), took)
-		}
+		d.journal.cost.observe(load, took)
 	}
 
-	now := time.Since(d.begun).Milliseconds()
+	now := d.uptime().Milliseconds()
 	// An error of one file means that the disk has failed, so no more of this round counts. A missing file says nothing about the disk.
 	for i := range items {
 		it := &items[i]

@@ -13,6 +13,9 @@ type tasks struct {
 	cancel context.CancelFunc
 	// crank takes the place of timers and goroutines in the simulator. It is nil in production.
 	crank func(delay time.Duration, f func())
+	// uptime and volume take the place of the real clock in the simulator. They are nil in production.
+	uptime func() time.Duration
+	volume *Volume
 
 	mu      sync.Mutex
 	running sync.WaitGroup

@@ -15,6 +15,9 @@ import (
 type commitDelay struct {
 	// start starts the fsyncs of the queued logs.
 	start func()
+	// now is the clock. after takes the place of timer in the simulator, and is nil in production.
+	now   func() time.Time
+	after func(time.Duration, func())
 	// open is true while followers is not nil. Fetches check it without the lock.
 	open atomic.Bool
 
@@ -53,13 +56,14 @@ const (
 func (c *commitDelay) init(limit time.Duration, start func()) {
 	c.limit = limit
 	c.start = start
+	c.now = time.Now
 	c.group = 1
 }
 
-// join adds a request that waits for an fsync. It returns the group, which the caller passes to leave when the request is answered.
-func (c *commitDelay) join(bytes int) (group uint64) {
+// join adds a request that waits for an fsync. The caller passes the results to leave when the request is answered.
+func (c *commitDelay) join(bytes int) (group uint64, arrived time.Time) {
 	c.mu.Lock()
-	now := time.Now()
+	now := c.now()
 	group = c.group
 	c.inFlight++
 	c.requests++
@@ -73,21 +77,29 @@ func (c *commitDelay) join(bytes int) (group uint64) {
 	complete := c.inFlight == concurrency || c.requests >= groupRequests || c.bytes >= groupBytes
 	if complete || !worthwhile {
 		c.releaseAndUnlock()
-		return group
+		return group, now
 	}
 	defer c.mu.Unlock()
 	if c.followers == nil {
 		c.openGroup(delay)
 	}
-	return group
+	return group, now
 }
 
 func (c *commitDelay) openGroup(delay time.Duration) {
 	c.followers = newWakes()
 	c.open.Store(true)
-	if c.timer == nil {
+	switch {
+	case c.after != nil:
+		group := c.group
+		c.after(delay, func() {
+			if c.group == group { // the simulator runs one thing at a time
+				c.release()
+			}
+		})
+	case c.timer == nil:
 		c.timer = time.AfterFunc(delay, c.release)
-	} else {
+	default:
 		c.timer.Reset(delay)
 	}
 }
@@ -107,7 +119,7 @@ func (c *commitDelay) leave(group uint64, arrived time.Time) {
 		return
 	}
 	c.unmeasured = 0
-	c.commitTime = c.average(c.commitTime, time.Since(begun))
+	c.commitTime = c.average(c.commitTime, c.now().Sub(begun))
 }
 
 // average updates a moving average. It bounds the sample, so that one stall or pause is soon forgotten.
@@ -134,11 +146,13 @@ func (c *commitDelay) releaseAndUnlock() {
 	if followers != nil {
 		c.followers = nil
 		c.open.Store(false)
-		c.timer.Stop()
+		if c.timer != nil {
+			c.timer.Stop()
+		}
 	}
 	c.group++
 	c.requests, c.bytes = 0, 0
-	c.lastRelease = time.Now()
+	c.lastRelease = c.now()
 	c.mu.Unlock()
 	c.start()
 	if followers != nil {

@@ -143,12 +143,12 @@ func TestTheCommitTimeIsMeasuredWhenRequestsAlwaysOverlap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var c commitDelay
 		c.init(5*time.Millisecond, func() {})
-		group, arrived := c.join(100), time.Now()
+		group, arrived := c.join(100)
 		for range 1000 {
 			time.Sleep(time.Millisecond)
-			next := c.join(100)
+			next, now := c.join(100)
 			c.leave(group, arrived)
-			group, arrived = next, time.Now()
+			group, arrived = next, now
 		}
 		check(t, "commit time", c.commitTime.Round(time.Millisecond/10), time.Millisecond)
 	})

@@ -32,6 +32,10 @@ type Crank struct {
 	// UnderLoad makes logs hold small appends in memory, and JournalBytes is the size of a half of the journal (logdir.Simulation).
 	UnderLoad    bool
 	JournalBytes int64
+	// Volume says how long fsyncs seem to take. It may be nil.
+	Volume *logdir.Volume
+	// Delayed, if set, is called for each group of requests that the commit delay holds back.
+	Delayed func()
 	// Broken plants bugs, to show that the simulator finds them. It acts only in a build with the tag "planted".
 	Broken Broken
 }
@@ -68,13 +72,20 @@ const (
 // Turn hands the manager to the simulator. Call it before Load.
 func (m *Manager) Turn(c *Crank) {
 	m.crank = c
+	m.delay.now = m.wall
+	m.delay.after = func(delay time.Duration, release func()) {
+		if c.Delayed != nil {
+			c.Delayed()
+		}
+		c.After(delay, release)
+	}
 	m.fetchers.Manual()
 	if m.tiers != nil {
 		m.tiers.Simulate(c.After)
 	}
 	for _, d := range m.dirs {
 		d.Simulate(logdir.Simulation{After: c.After, Now: m.wall, SkipSyncs: m.broken(AcksUnsynced),
-			AlwaysUnderLoad: c.UnderLoad, JournalBytes: c.JournalBytes})
+			AlwaysUnderLoad: c.UnderLoad, JournalBytes: c.JournalBytes, Volume: c.Volume})
 	}
 }
 
@@ -148,8 +159,11 @@ func (m *Manager) Rest() {
 	for _, d := range m.dirs {
 		d.AwaitJobs()
 	}
-	m.answers.Wait()
+	m.AwaitAnswers()
 }
+
+// AwaitAnswers waits for the requests that are being answered beside the simulator. They read its clock.
+func (m *Manager) AwaitAnswers() { m.answers.Wait() }
 
 // sortedKeys returns the partitions of a map in a fixed order, for messages.
 func sortedKeys[V any](parts map[kafka.TopicIDPartition]V) []kafka.TopicIDPartition {

@@ -28,9 +28,9 @@ func (m *Manager) Append(req *AppendRequest) {
 		bytes += len(e.Records)
 		e.Records = nil // an entry that waits must not keep the buffer that its request came in
 	}
-	if m.crank == nil && req.mayBeDelayed() { // the delay follows the real clock, which the simulator must not see
-		req.delay, req.arrived = &m.delay, now
-		req.group = m.delay.join(bytes)
+	if req.mayBeDelayed() {
+		req.delay = &m.delay
+		req.group, req.arrived = m.delay.join(bytes)
 	} else {
 		m.delay.bypass()
 	}

@@ -4,9 +4,12 @@ import (
 	"errors"
 	"math"
 	"time"
+
+	"github.com/millrace-io/millrace/server/internal/quorum"
 )
 
 // commitsWithin is how soon clients are answered again after the disk of the leader hangs, as long as a majority has disks that work.
+// It grows with the fetch timeout.
 const commitsWithin = 6 * time.Second
 
 // hang stalls the disk of a node for a while. Its process keeps running.
@@ -28,7 +31,7 @@ func (w *world) hangLeader() {
 	old.hung = math.MaxInt64
 	w.note("the disk of controller %d, the leader, hangs", old.id)
 	begun := w.now
-	w.await("the disk of the leader hung", commitsWithin, func() error {
+	w.await("the disk of the leader hung", commitsWithin+2*(w.longest.Fetch-quorum.MinFetchTimeout), func() error {
 		switch now := w.leader(); {
 		case now == nil || now == old:
 			return errors.New("no other voter leads")
@@ -41,13 +44,13 @@ func (w *world) hangLeader() {
 		w.stop(now, nil)
 	}
 	epoch := old.epoch
-	w.run(w.now + 3*time.Second)
+	w.run(w.now + 2*time.Second + w.longest.Fetch)
 	if old.epoch != epoch {
 		w.fail("node %d leads epoch %d, and its disk hangs", old.id, old.epoch)
 	}
 	old.hung = 0
 	hung := len(w.ledger)
-	w.await("the disk answered again", healFor, func() error { return w.converged(hung) })
+	w.await("the disk answered again", w.recoveryBound(), func() error { return w.converged(hung) })
 }
 
 // leader returns the node that leads the newest epoch, nil for none.

@@ -5,16 +5,18 @@ import (
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/quorum"
 )
 
 // link is a committed batch with all that came before it. The links of a run form a tree for each cluster, and one branch is a history.
 type link struct {
-	parent  *link
-	index   uint64
-	batch   string
-	history kafka.UUID // as the state machine has it after this batch
-	foreign bool       // it continues the other cluster
+	parent   *link
+	index    uint64
+	batch    string
+	history  kafka.UUID // as the state machine has it after this batch
+	checksum uint32     // of the metadata after this batch; 0 until a node has it
+	foreign  bool       // it continues the other cluster
 }
 
 // linkKey is what a snapshot says of its last batch. The clocks of the nodes differ, so no two batches have the same.
@@ -59,17 +61,20 @@ func (w *world) extend(n *node, e quorum.Committed) {
 	if !l.foreign {
 		w.ledger[e.Index] = l
 	}
+	w.replay(n, e.Batch)
 	w.reach(n, l)
 }
 
 // restore gives a snapshot to the state machine of a node.
 func (w *world) restore(n *node, p quorum.SnapshotPosition, head quorum.Head) {
 	n.head = head
+	w.load(n, p.ID)
 	w.reach(n, w.links[linkKey{p.ID, head.Timestamp}])
 }
 
 func (w *world) reach(n *node, tip *link) {
 	n.tip = tip
+	w.compareMetadata(n)
 	n.step.SetHistory(tip.historyID())
 	if n.forgot != nil && tip != nil && !tip.foreign && tip.index > n.forgot.index+inFlight {
 		n.forgot = nil
@@ -97,16 +102,24 @@ func (w *world) place(n *node, i quorum.Install, file []byte) (quorum.Head, erro
 	return head, nil
 }
 
-// begin is what a leader does when the first batch of its epoch is committed: it draws the id of the history, if there is none.
+// begin is what a leader does when the first batch of its epoch is committed: it appends the bootstrap metadata and the id of
+// the history, if the log lacks them.
 func (w *world) begin(n *node) {
 	if n.begun == n.epoch {
 		return
 	}
 	n.begun = n.epoch
+	var batches [][][]byte
+	if w.broken&quorum.OmitsBootstrap == 0 {
+		batches = metadata.BootstrapBatches(n.loader.Image(), n.id)
+	}
 	if w.slow && n.tip.history.IsZero() {
 		id := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{historyRecord}, w.dice.Uint64()), w.dice.Uint64())
-		if _, err := n.step.Propose(n.epoch, [][]byte{id}); err != nil {
-			n.begun = -1 // it hands over, and tries again with its next batch
+		batches = append(batches, [][]byte{id})
+	}
+	for _, batch := range batches {
+		if _, err := n.step.Propose(n.epoch, batch); err != nil {
+			n.begun = -1 // it hands over, and propose tries again
 		}
 	}
 }

@@ -15,7 +15,7 @@ func (w *world) reform() {
 		return
 	}
 	for _, n := range w.nodes {
-		if n.step == nil || n.epoch < 0 {
+		if !n.runs() || n.epoch < 0 {
 			continue
 		}
 		var voters []quorum.Voter
@@ -36,22 +36,30 @@ func (w *world) reform() {
 			w.turn(n)
 		}
 	}
-	w.after(w.between(20*time.Millisecond, 400*time.Millisecond), w.reform)
+	w.after(w.stretched(w.between(20*time.Millisecond, 400*time.Millisecond)), w.reform)
 }
 
-// fetch has a node without a vote ask another for what is committed, again and again while it lives.
-func (w *world) fetch(n *node) {
-	w.later(n, w.between(5*time.Millisecond, 50*time.Millisecond), func() {
+// fetch has a node without a vote ask another for what is committed, again and again while it lives. from is the leader
+// if that has more than its last answer held, and nil to ask any node.
+func (w *world) fetch(n, from *node) {
+	pause := w.stretched(w.between(5*time.Millisecond, 50*time.Millisecond))
+	if from != nil {
+		pause = w.between(time.Millisecond, 10*time.Millisecond)
+	}
+	w.later(n, pause, func() {
+		var again *node
 		defer func() {
 			if n.step != nil { // a start begins anew
-				w.fetch(n)
+				w.fetch(n, again)
 			}
 		}()
-		from := w.nodes[w.dice.IntN(len(w.nodes))]
+		if from == nil {
+			from = w.nodes[w.dice.IntN(len(w.nodes))]
+		}
 		if from == n || !n.step.Fetches() {
 			return
 		}
-		if from.step == nil || !from.leads || from.begun != from.epoch || w.cut[[2]int32{from.id, n.id}] || w.cut[[2]int32{n.id, from.id}] {
+		if !from.runs() || !from.leads || from.begun != from.epoch || w.cut[[2]int32{from.id, n.id}] || w.cut[[2]int32{n.id, from.id}] {
 			n.step.Suspect(from.id)
 			w.turn(n)
 			return
@@ -81,6 +89,9 @@ func (w *world) fetch(n *node) {
 				return
 			}
 			batches, bytes = append(batches, b), rest
+		}
+		if len(batches) > 0 && batches[len(batches)-1].NextOffset() < answer.HighWatermark && !w.hangs(n) {
+			again = from
 		}
 		n.step.Fetched(leader, batches)
 		w.turn(n)

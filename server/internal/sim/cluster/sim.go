@@ -1,6 +1,8 @@
 // Package cluster runs the voters of a metadata quorum in one goroutine, bit for bit from a seed: real steps and stores on disks that
 // forget what was not synced, over links that are slow, drop and repeat messages, and are cut.
 //
+// The seed also draws the settings (settings.go), and how each disk is formatted (metadata.go).
+//
 // Where there are spare nodes, nodes get a vote and lose it meanwhile; those without one fetch what is committed.
 //
 // After every event it checks that an epoch has one leader, and that the batch committed at an index is the same on all nodes and never
@@ -14,18 +16,20 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"time"
 
-	"github.com/millrace-io/millrace/internal/wire"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/quorum"
+	"github.com/millrace-io/millrace/server/internal/sim/draw"
 	"github.com/millrace-io/millrace/server/internal/sim/events"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
 // Report says what a run did. Hash is that of its transcript.
 type Report struct {
-	Events, Crashes, Cuts, Hangs, Leaders, Committed, Installed, Reforms int
+	Events, Crashes, Cuts, Hangs, Pauses, Leaders, Committed, Installed, Reforms int
 	// Of RunSlow: the disks that were exchanged, the changes of the static voters, the runs in which metadata could not be saved, and
 	// the nodes that refused to follow at the end.
 	Exchanged, Relisted, Excused, Refusing int
@@ -34,7 +38,6 @@ type Report struct {
 
 const (
 	chaosFor = 5 * time.Second
-	healFor  = 30 * time.Second
 	dir      = "/meta"
 	// clockSkewMs is how much the wall clock of a node is ahead of the one before it.
 	clockSkewMs = 1_000_003
@@ -52,6 +55,11 @@ type world struct {
 	nodes   []*node
 	cut     map[[2]int32]bool
 	last    map[[2]int32]time.Duration // when the last message of a link arrives: they stay in order
+
+	// files are the drawn settings, and configs the same as the nodes get them. longest has the highest of each timeout.
+	files   []draw.Values
+	configs []quorum.Config
+	longest quorum.Timeouts
 
 	slowEvents
 
@@ -71,7 +79,9 @@ type node struct {
 	hung     time.Duration // the disk does nothing until then
 	store    *quorum.Store
 	step     *quorum.Step
-	life     int // counts starts and ends: what was begun in another one is void
+	loader   *metadata.Loader
+	paused   *pause // nil while the process runs
+	life     int    // counts starts and ends: what was begun in another one is void
 	wake     int
 	writes   []quorum.Write
 	writing  bool
@@ -106,10 +116,10 @@ func Run(seed uint64, voters, spare int, broken quorum.Broken) (report Report, e
 			w.reform()
 		}
 		w.after(w.between(0, 300*time.Millisecond), w.harm) // the first election needs all voters
-		w.run(chaosFor)
+		w.run(w.stretched(chaosFor))
 		w.heal()
 		healed := len(w.ledger)
-		w.await("everything was healed", healFor, func() error { return w.converged(healed) })
+		w.await("everything was healed", w.recoveryBound(), func() error { return w.converged(healed) })
 		if seed%4 == 0 {
 			w.hangLeader()
 		}
@@ -117,9 +127,11 @@ func Run(seed uint64, voters, spare int, broken quorum.Broken) (report Report, e
 }
 
 func newWorld(seed uint64, broken quorum.Broken) *world {
-	return &world{dice: rand.New(rand.NewPCG(seed, 7)), broken: broken, chaos: true, wallMs: 1_800_000_000_000,
+	w := &world{dice: rand.New(rand.NewPCG(seed, 7)), broken: broken, chaos: true, wallMs: 1_800_000_000_000,
 		cut: map[[2]int32]bool{}, last: map[[2]int32]time.Duration{},
 		links: map[linkKey]*link{}, ledger: map[uint64]*link{}, leaders: map[int32]int32{}}
+	w.drawSettings()
+	return w
 }
 
 // judge runs a story, and reports how it went.
@@ -130,7 +142,7 @@ func (w *world) judge(seed uint64, story func()) (report Report, err error) {
 		}
 		w.report.Committed, w.report.Hash = len(w.ledger), w.transcript.Hash()
 		if report = w.report; w.failure != nil {
-			err = w.transcript.Violation(seed, w.now, w.failure)
+			err = w.transcript.Violation(seed, w.now, fmt.Errorf("%w; the settings are %v", w.failure, w.files))
 		}
 	}()
 	story()
@@ -140,8 +152,7 @@ func (w *world) judge(seed uint64, story func()) (report Report, err error) {
 // format returns an empty disk. Without founders the configuration names the voters.
 func (w *world) format(founders []quorum.Voter) *vfs.Mem {
 	disk := vfs.NewMem()
-	first := []wire.Message{&wire.FeatureLevelRecord{Name: "metadata.version", FeatureLevel: 33}}
-	if err := errors.Join(quorum.Format(disk, dir, first, founders), disk.SyncDir("/")); err != nil {
+	if err := errors.Join(quorum.Format(disk, dir, w.drawBootstrap(), founders), disk.SyncDir("/")); err != nil {
 		w.fail("a disk cannot be formatted: %v", err)
 	}
 	return disk
@@ -167,7 +178,7 @@ func (w *world) run(until time.Duration) {
 // await lets time pass until a condition holds, which must be soon.
 func (w *world) await(since string, within time.Duration, unmet func() error) {
 	for begun := w.now; w.failure == nil; {
-		w.run(w.now + within/100)
+		w.run(w.now + 200*time.Millisecond)
 		err := unmet()
 		if err == nil {
 			return
@@ -197,6 +208,11 @@ func (w *world) note(format string, args ...any) {
 	}
 }
 
+// wall is the wall clock of a node.
+func (w *world) wall(n *node) time.Time {
+	return time.UnixMilli(w.wallMs + int64(n.id)*clockSkewMs).Add(w.now)
+}
+
 // start opens a voter on its disk.
 func (w *world) start(n *node) {
 	if n.step != nil || n.away {
@@ -206,16 +222,15 @@ func (w *world) start(n *node) {
 		w.after(100*time.Millisecond, func() { w.start(n) })
 		return
 	}
-	clock := func() time.Time { return time.Unix(1_800_000_000, 0).Add(w.now) }
-	config := quorum.DefaultConfig()
-	config.SegmentBytes = 4000
+	clock := func() time.Time { return w.wall(n) }
+	config := w.configOf(n)
 	store, found, err := quorum.OpenStore(quorum.StoreOptions{FS: n.disk, Dir: dir, NodeID: n.id, Config: config, Now: clock, Broken: w.broken})
 	if err != nil {
 		w.fail("node %d does not start: %v", n.id, err)
 		return
 	}
 	step, err := quorum.NewStep(quorum.StepOptions{NodeID: n.id, Static: n.static(), Observer: n.observes(),
-		Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)), Kept: 3, Broken: w.broken}, found)
+		Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)), Kept: 3, Timeouts: config.Timeouts, Broken: w.broken}, found)
 	if err != nil {
 		w.fail("node %d does not start: %v", n.id, err)
 		return
@@ -226,7 +241,7 @@ func (w *world) start(n *node) {
 	n.life++
 	w.note("controller %d starts", n.id)
 	if w.reforms || w.slow {
-		w.fetch(n)
+		w.fetch(n, nil)
 	}
 	for _, e := range found.Entries {
 		if e.Index <= found.Applied.Index {
@@ -244,10 +259,20 @@ func (w *world) stop(n *node, after *vfs.Mem) {
 	if after == nil {
 		after = n.disk.CrashClone(vfs.CrashOptions{All: w.one(3), Rand: w.dice})
 	}
-	n.step, n.store, n.disk = nil, nil, after
+	n.step, n.store, n.paused, n.disk = nil, nil, nil, after
 	n.life++
 	w.report.Crashes++
 	w.note("controller %d crashes", n.id)
+	if w.one(2) { // its machine runs, and refuses connections
+		for _, other := range w.nodes {
+			w.later(other, w.between(time.Millisecond, 10*time.Millisecond), func() {
+				if other.runs() {
+					other.step.Suspect(n.id)
+					w.turn(other)
+				}
+			})
+		}
+	}
 	w.after(w.between(10*time.Millisecond, 1500*time.Millisecond), func() { w.start(n) })
 }
 
@@ -255,7 +280,11 @@ func (w *world) stop(n *node, after *vfs.Mem) {
 func (w *world) later(n *node, d time.Duration, do func()) {
 	life := n.life
 	w.after(d, func() {
-		if n.life == life {
+		switch {
+		case n.life != life:
+		case n.paused != nil:
+			n.paused.timers = append(n.paused.timers, do)
+		default:
 			do()
 		}
 	})
@@ -264,7 +293,7 @@ func (w *world) later(n *node, d time.Duration, do func()) {
 // turn lets time pass for a voter and does what it says.
 func (w *world) turn(n *node) {
 	for again := true; again && n.step != nil && w.failure == nil; {
-		n.step.Tick(w.now+1, w.wallMs+w.now.Milliseconds()+int64(n.id)*clockSkewMs)
+		n.step.Tick(w.now+1, w.wall(n).UnixMilli())
 		out := n.step.Output()
 		for _, m := range out.Send {
 			w.send(n, m)
@@ -374,18 +403,27 @@ func (w *world) sync(n *node, took time.Duration) {
 	})
 }
 
-// takeSnapshot writes a snapshot now and then.
+// takeSnapshot writes a snapshot now and then, and applies retention a little later.
 func (w *world) takeSnapshot(n *node) {
 	if n.applied.Index < n.newest.Index+20 || w.hangs(n) || !w.one(4) {
 		return
 	}
 	n.head.EpochStarts = n.step.EpochStarts(n.applied.ID.End())
-	if err := n.store.WriteSnapshot(n.applied, n.head, slices.Values([][]byte{{1}})); err != nil {
+	_, records := n.loader.Snapshot()
+	if err := n.store.WriteSnapshot(n.applied, n.head, records); err != nil {
 		w.fail("node %d writes no snapshot: %v", n.id, err)
 		return
 	}
 	n.newest = n.applied
 	n.step.Snapshotted(n.applied)
+	w.later(n, w.between(0, time.Second), func() {
+		if w.hangs(n) {
+			return
+		}
+		if err := n.store.Retain(w.wall(n)); err != nil {
+			w.fail("node %d cannot delete old metadata: %v", n.id, err)
+		}
+	})
 }
 
 // install fetches a snapshot of another voter.
@@ -394,7 +432,7 @@ func (w *world) install(n *node, i quorum.Install) {
 		from := w.nodes[i.From-1]
 		err := errors.New("the other node is gone")
 		var head quorum.Head
-		if from.store != nil && !w.hangs(n) && !w.cut[[2]int32{from.id, n.id}] {
+		if from.runs() && !w.hangs(n) && !w.cut[[2]int32{from.id, n.id}] {
 			var file []byte
 			if file, err = from.store.Snapshot(i.ID); err == nil {
 				head, err = w.place(n, i, file)
@@ -415,6 +453,9 @@ func (w *world) send(n *node, m quorum.Message) {
 	to := w.nodes[m.GetTo()-2] // Raft's ids are one more
 	link := [2]int32{n.id, to.id}
 	w.watchVote(n, m)
+	if w.chaos && !w.slow && n.tip != nil && m.GetType() == pb.MsgVoteResp && !m.GetReject() && w.one(10) {
+		w.after(0, func() { w.interruptElection(to) })
+	}
 	if w.cut[link] || w.chaos && w.one(50) {
 		return
 	}
@@ -439,7 +480,12 @@ func (w *world) send(n *node, m quorum.Message) {
 				w.fail("a message cannot be read: %v", err)
 				return
 			}
-			to.step.Receive(quorum.SenderOf(frames), messages[0])
+			receive := func() { to.step.Receive(quorum.SenderOf(frames), messages[0]) }
+			if to.paused != nil {
+				to.paused.messages = append(to.paused.messages, receive)
+				return
+			}
+			receive()
 			w.turn(to)
 		})
 	}
@@ -448,13 +494,19 @@ func (w *world) send(n *node, m quorum.Message) {
 // propose keeps giving records to every node that takes itself for the leader.
 func (w *world) propose() {
 	for _, n := range w.nodes {
-		if n.step != nil && n.epoch >= 0 && (!w.slow || n.begun == n.epoch) {
-			if _, err := n.step.Propose(n.epoch, [][]byte{fmt.Appendf(nil, "%d at %d", n.id, w.now)}); err == nil {
+		if !n.runs() || n.epoch < 0 {
+			continue
+		}
+		if n.leads && n.applied.ID.Epoch() == n.epoch {
+			w.begin(n)
+		}
+		if n.begun == n.epoch || !w.slow && n.loader.Image().Offset() >= 0 {
+			if _, err := n.step.Propose(n.epoch, [][]byte{w.drawChange()}); err == nil {
 				w.turn(n)
 			}
 		}
 	}
-	w.after(w.between(10*time.Millisecond, 80*time.Millisecond), w.propose)
+	w.after(w.stretched(w.between(10*time.Millisecond, 80*time.Millisecond)), w.propose)
 }
 
 // harm has something go wrong, again and again until the chaos ends.
@@ -463,7 +515,7 @@ func (w *world) harm() {
 		return
 	}
 	n := w.nodes[w.dice.IntN(len(w.nodes))]
-	switch w.dice.IntN(9) {
+	switch w.dice.IntN(10) {
 	case 0, 1:
 		w.stop(n, nil)
 	case 2:
@@ -482,11 +534,27 @@ func (w *world) harm() {
 		w.report.Cuts++
 		w.note("controller %d is cut off from the others", n.id)
 	case 5:
-		w.hang(n, w.between(100*time.Millisecond, 2*chaosFor))
+		w.hang(n, w.stretched(w.between(100*time.Millisecond, 2*chaosFor)))
+	case 6:
+		for _, n := range w.some() {
+			w.pause(n, w.between(10*time.Millisecond, 3*w.longest.Fetch))
+		}
 	default:
 		w.mend()
 	}
-	w.after(w.between(100*time.Millisecond, 900*time.Millisecond), w.harm)
+	w.after(w.stretched(w.between(100*time.Millisecond, 900*time.Millisecond)), w.harm)
+}
+
+// interruptElection lets a candidate get the votes that are on their way, while its voters crash and hear no more of it. Faults at
+// random times rarely hit the moment in which only their disks know of the epoch.
+func (w *world) interruptElection(candidate *node) {
+	w.note("controller %d is cut off during its election", candidate.id)
+	for _, n := range w.nodes {
+		if n != candidate {
+			w.cut[[2]int32{candidate.id, n.id}] = true
+			w.stop(n, nil)
+		}
+	}
 }
 
 // mend ends all cuts.
@@ -503,6 +571,7 @@ func (w *world) heal() {
 	w.note("the faults end")
 	for _, n := range w.nodes {
 		n.hung = 0
+		w.resume(n)
 	}
 }
 

@@ -1,14 +1,17 @@
 package cluster
 
 import (
+	"errors"
 	"os"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/planted"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/quorum"
+	"github.com/millrace-io/millrace/server/internal/sim/events"
 )
 
 func number(key string, otherwise uint64) uint64 {
@@ -16,6 +19,21 @@ func number(key string, otherwise uint64) uint64 {
 		return n
 	}
 	return otherwise
+}
+
+// failSeed reports a violation. The first one of a test comes with the events before it.
+func failSeed(t *testing.T, seed uint64, err error) {
+	t.Helper()
+	if v, ok := errors.AsType[*events.Violation](err); ok && !t.Failed() {
+		t.Log(strings.Join(v.Last, "\n"))
+	}
+	t.Errorf("%v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run '^%s$' ./server/internal/sim/cluster", err, seed, t.Name())
+}
+
+func TestEveryNumericSettingIsDrawnOrHasAReason(t *testing.T) {
+	if err := settings.Check(); err != nil {
+		t.Error(err)
+	}
 }
 
 // TestSeeds runs SIM_SEEDS seeds from SIM_SEED on; without them 20, or in CI as many as some seconds carry.
@@ -32,19 +50,20 @@ func TestSeeds(t *testing.T) {
 		seed := first + ran
 		r, err := Run(seed, []int{3, 5, 1}[seed%3], []int{0, 2}[seed%2], 0)
 		if err != nil {
-			t.Fatalf("%v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run 'TestSeeds$' ./server/internal/sim/cluster", err, seed)
+			failSeed(t, seed, err)
 		}
 		sum.Events += r.Events
 		sum.Crashes += r.Crashes
 		sum.Cuts += r.Cuts
 		sum.Hangs += r.Hangs
+		sum.Pauses += r.Pauses
 		sum.Leaders += r.Leaders
 		sum.Committed += r.Committed
 		sum.Installed += r.Installed
 		sum.Reforms += r.Reforms
 	}
 	t.Logf("%d seeds in %v: %+v", ran, time.Since(begun).Round(time.Millisecond), sum)
-	if ran > 20 && (sum.Crashes == 0 || sum.Cuts == 0 || sum.Hangs == 0 || sum.Installed == 0 || sum.Reforms == 0 || sum.Leaders < int(ran)) {
+	if ran > 20 && (min(sum.Crashes, sum.Cuts, sum.Hangs, sum.Pauses, sum.Installed, sum.Reforms) == 0 || sum.Leaders < int(ran)) {
 		t.Errorf("the runs did not do enough: %+v", sum)
 	}
 }
@@ -60,7 +79,7 @@ func runSlowSeeds(t *testing.T, mode Mode, usual uint64) {
 	for seed := first; seed < first+seeds; seed++ {
 		r, err := RunSlow(seed, mode, 0)
 		if err != nil {
-			t.Fatalf("%v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run '^%s$' ./server/internal/sim/cluster", err, seed, t.Name())
+			failSeed(t, seed, err)
 		}
 		sum.Exchanged += r.Exchanged
 		sum.Relisted += r.Relisted
@@ -122,7 +141,7 @@ func TestASeedRepeatsItself(t *testing.T) {
 	}
 }
 
-// Each rule that is broken on purpose is found out within 1,000 seeds. To be quick the search for the rarest begins shortly before the
+// Each rule that is broken on purpose is found out within 3,000 seeds. To be quick the search for the rarest begins shortly before the
 // seed that finds it now.
 func TestPlantedBugsAreFound(t *testing.T) {
 	testrun.Needs(t, "planted bugs", planted.Enabled)
@@ -132,22 +151,24 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		spare  int
 		first  uint64
 	}{
-		{"answers before the sync", quorum.AnswersUnsynced, 0, 275},
-		{"forgets votes", quorum.ForgetsVotes, 0, 225},
+		{"answers before the sync", quorum.AnswersUnsynced, 0, 1},
+		{"forgets votes", quorum.ForgetsVotes, 0, 80},
 		{"takes its tail for committed", quorum.TrustsItsTail, 0, 55},
-		{"keeps the floor of what it cuts", quorum.KeepsFloors, 0, 120},
+		{"keeps the floor of what it cuts", quorum.KeepsFloors, 0, 245},
 		{"syncs nothing", quorum.SyncsNothing, 0, 1},
 		{"changes the voters in a hurry", quorum.HurriesVoters, 2, 1},
 		{"leads with a hung disk", quorum.LeadsHung, 0, 1},
+		{"takes a pre-vote for a heartbeat", quorum.FollowsCandidates, 0, 1},
+		{"keeps the first users out of the log", quorum.OmitsBootstrap, 0, 1},
 	} {
 		t.Run(bug.name, func(t *testing.T) {
-			for seed := bug.first; seed <= 1000; seed++ {
+			for seed := bug.first; seed < bug.first+3000; seed++ {
 				if _, err := Run(seed, 3+2*int(seed%2), bug.spare, bug.broken); err != nil {
 					t.Logf("found by %v", err)
 					return
 				}
 			}
-			t.Error("not found within 1,000 seeds")
+			t.Error("not found within 3,000 seeds")
 		})
 	}
 }

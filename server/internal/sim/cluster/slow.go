@@ -94,7 +94,7 @@ func RunSlow(seed uint64, mode Mode, broken quorum.Broken) (Report, error) {
 			w.exchange(voters)
 		}
 		w.heal()
-		w.await("everything was healed", healFor, w.settled(w.now))
+		w.await("everything was healed", w.recoveryBound(), w.settled(w.now))
 		if w.excused {
 			w.report.Excused++
 		}
@@ -110,7 +110,7 @@ func (w *world) found(voters []int32) {
 		w.start(n)
 	}
 	w.propose()
-	w.await("the first start", 5*time.Second, func() error {
+	w.await("the first start", w.recoveryBound(), func() error {
 		for _, n := range w.nodes {
 			if n.tip.historyID().IsZero() {
 				return fmt.Errorf("node %d has no history", n.id)
@@ -177,7 +177,7 @@ func (w *world) replaceDisk(n *node) {
 	w.heal()
 	w.run(w.now + time.Second) // until the last harm is over
 	stopped := w.committedIndex()
-	w.await("a voter was stopped", healFor, func() error {
+	w.await("a voter was stopped", w.recoveryBound(), func() error {
 		if w.committedIndex() <= stopped+inFlight {
 			return errors.New("the other voters commit nothing")
 		}
@@ -237,7 +237,7 @@ func (w *world) rewind(voters []int32) {
 		w.forget(n, "earlier")
 		w.start(n)
 	}
-	for limit := w.now + healFor; w.failure == nil && w.now < limit && restored[0].newest.Index < lost+inFlight; {
+	for limit := w.now + w.recoveryBound(); w.failure == nil && w.now < limit && restored[0].newest.Index < lost+inFlight; {
 		w.run(w.now + 100*time.Millisecond)
 	}
 	for _, n := range w.nodes {

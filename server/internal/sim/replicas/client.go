@@ -26,6 +26,8 @@ type ledger struct {
 	read    [partitions]int64 // how far the consumer is
 	epoch   [partitions]int32 // of the last leader that it knew
 	flipped int32             // the node that has a damaged log, until all are whole again
+	// answeredAt is when each partition last acknowledged a write.
+	answeredAt [partitions]time.Duration
 	promises
 
 	mu      sync.Mutex // answers come beside the simulator's goroutine, while that waits for them
@@ -66,7 +68,7 @@ func (w *world) produce(p int32) {
 	if w.rest {
 		return
 	}
-	w.after(w.between(time.Millisecond, 30*time.Millisecond), func() { w.produce(p) })
+	w.after(w.producerPause(p), func() { w.produce(p) })
 	n, _ := w.leader(p)
 	if n == nil {
 		return
@@ -95,6 +97,7 @@ func (w *world) produce(p int32) {
 	if w.mix.deletes(number) {
 		r.Value, w.mix.forgets.tombstones[p][string(r.Key)] = nil, number
 	}
+	r.Headers = w.padding()
 	b := record.NewBuilder(o)
 	b.Append(r)
 	entry := replica.AppendEntry{Topic: topic, Partition: p, Records: b.Build(nil)}
@@ -142,6 +145,9 @@ func (w *world) answered() {
 	l.mu.Unlock()
 	slices.SortFunc(answers, func(a, b answer) int { return a.number - b.number })
 	for _, a := range answers {
+		if a.err == nil {
+			l.answeredAt[a.partition] = w.now
+		}
 		switch {
 		case a.err != nil || a.node.life != a.life:
 		case w.mix != nil:

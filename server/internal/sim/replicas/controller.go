@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
 	"time"
 
@@ -43,8 +44,9 @@ func newHead(w *world) *head {
 		LinkConfigs: config.NewTable(controller.LinkKeys()...), BalanceNewCluster: w.Balances, ElectsArriving: w.Bug == ElectsArriving,
 		TrustsRestored: w.Bug == TrustsRestored,
 	}
-	if w.mix != nil {
-		o.BrokerConfigs, o.Static = brokerKeys, controllerFile
+	if w.mix != nil || w.DrawsSettings {
+		o.BrokerConfigs, o.Static = brokerKeys, maps.Clone(controllerFile)
+		maps.Copy(o.Static, w.drawn)
 	}
 	h.c = controller.New(o)
 	var features [][]byte
@@ -144,6 +146,7 @@ func (h *head) noteRecord(m wire.Message) {
 		}
 	case *wire.FenceBrokerRecord:
 		h.w.note("the controller fences broker %d", r.ID)
+		h.w.nodes[r.ID-1].checkFenced()
 	}
 }
 

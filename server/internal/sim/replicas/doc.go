@@ -10,6 +10,8 @@
 //	admin.go       a topic stays until a client deletes it, also when requests arrive late
 //	balancer.go    brokers drain and are filled, by the real balancer, during all of this
 //	mix.go         the seed draws the kind of the topic, the acks, and the files of brokers
+//	settings.go    the seed draws timeouts, sizes and limits, and writes must resume within a bound that follows from them
+//	write_path.go  the load and the volumes for the commit delay, the cost model and the paced drain
 //	operator.go    an operator adds, drains, restarts, reassigns and changes settings, also with mistakes
 //	slow.go        the table of events that are rare, or take days
 //	promises.go    what clients may rely on in each of these combinations

@@ -19,7 +19,7 @@ func RunInsideModel(seed uint64, o Options) (Report, error) {
 }
 
 func newInsideModel(seed uint64, o Options) *world {
-	w := newWorld(new(timeline), seed, Options{Balances: true, RecordsOnly: true, Broken: o.Broken, Bug: o.Bug})
+	w := newWorld(new(timeline), seed, o.ofMix())
 	w.drawMix()
 	m := w.mix
 	w.Brokers += 3 - m.factor

@@ -47,12 +47,17 @@ type mix struct {
 }
 
 // RunDrawn runs one seed, which also draws the kind of the topic, the acks of the producers, and what an operator does beside the
-// faults. Of the options only the planted bugs count.
+// faults. Of the options only DrawsSettings and the planted bugs count.
 func RunDrawn(seed uint64, o Options) (Report, error) {
-	w := newWorld(new(timeline), seed, Options{Balances: true, RecordsOnly: true, Broken: o.Broken, Bug: o.Bug})
+	w := newWorld(new(timeline), seed, o.ofMix())
 	w.drawMix()
 	w.drawWary(seed%8 == 7)
 	return w.outcome(seed, w.drawnStory)
+}
+
+// ofMix returns the options of a run that draws its mix.
+func (o Options) ofMix() Options {
+	return Options{Balances: true, RecordsOnly: true, DrawsSettings: o.DrawsSettings, Broken: o.Broken, Bug: o.Bug}
 }
 
 func (w *world) drawMix() {
@@ -122,6 +127,7 @@ func (w *world) drawnStory() {
 	}
 	w.endFaults()
 	w.correctFile()
+	w.awaitWrites()
 	w.await(w.converged)
 	w.rest = true
 	w.run(w.now + restFor)
@@ -202,7 +208,7 @@ var (
 var controllerFile = map[string]string{"remote.log.storage.system.enable": "true", "leader.imbalance.check.interval.seconds": "1"}
 
 func (n *node) layers() []config.Layer {
-	return []config.Layer{{Source: config.SourceStaticBroker, Values: n.file.values}}
+	return []config.Layer{{Source: config.SourceStaticBroker, Values: n.file.values}, {Source: config.SourceStaticBroker, Values: n.w.drawn}}
 }
 
 // settings returns those of a topic on this broker, as server does.
@@ -228,7 +234,10 @@ func (n *node) equip(o *replica.Options) {
 	const often = 300 * time.Millisecond
 	o.Broker.RetentionCheckInterval, o.Broker.Tier.Interval = often, often
 	o.Broker.DistrustsUncleanStop = n.w.mix.wary
-	c := cleaner.DefaultConfig()
+	c, err := cleaner.ParseConfig(n.w.setting)
+	if err != nil {
+		panic(err)
+	}
 	c.Backoff, c.MaxHold = often, time.Second
 	if f := n.w.mix.forgets; f != nil {
 		f.equip(n, o, &c)

@@ -31,6 +31,7 @@ type node struct {
 	epoch       int64 // of the registration, -1 before it
 	image       *metadata.Image
 	lease       metadata.Lease
+	renewsAt    time.Duration // when the heartbeat after the last grant of a lease is due
 	deafUntil   time.Duration // no image arrives before
 	downUntil   time.Duration // it does not start before
 	told        bool          // it is on its way to the newest image
@@ -80,13 +81,11 @@ func (n *node) start() {
 	}
 	n.life++
 	n.epoch, n.image, n.told, n.offline, n.assigns, n.assigning, n.fetching = -1, nil, false, nil, nil, false, map[int32]bool{}
-	n.lease = metadata.Lease{}
+	n.lease, n.renewsAt = metadata.Lease{}, 0
 	n.file, n.stopping, n.leaving, n.abrupt = n.nextFile, false, false, false
 	n.incarnation = kafka.UUID{0: byte(n.id), 1: byte(n.life), 2: byte(n.life >> 8), 15: 9}
 	o := replica.Options{NodeID: n.id, Peers: unused{}, FS: n.disk, Dirs: []replica.Dir{n.dir()}, Cluster: n,
-		TopicConfig: n.settings, Broker: replica.DefaultBrokerConfig()}
-	o.Broker.ReserveBytes, o.Broker.ScrubBytesPerSecond, o.Broker.RecoveryThreads = 0, 0, 1
-	o.Broker.OffsetCheckpointInterval, o.Broker.HighWatermarkCheckpointInterval = 700*time.Millisecond, 300*time.Millisecond
+		TopicConfig: n.settings, Broker: w.brokerConfig()}
 	if w.link != nil {
 		o.Sources = w.link
 		n.later(time.Millisecond, n.copy)
@@ -108,11 +107,11 @@ func (n *node) start() {
 		if d == 0 { // a sync takes its time, and so does whatever waits for a processor
 			d = w.between(50*time.Microsecond, 4*time.Millisecond)
 		}
-		n.later(d, f)
+		n.later(d, func() { w.workers.run(f) })
 	}
 	n.m.Turn(&replica.Crank{
 		Now: now, Begun: firstMoment, Broken: w.Broken, Examine: w.examine, Sleep: sleep, After: after, Skipped: n.skipped,
-		UnderLoad: loaded, JournalBytes: journalBytes,
+		UnderLoad: loaded, JournalBytes: journalBytes, Volume: n.drawVolume(), Delayed: func() { w.report.Delayed++ },
 	})
 	w.note("broker %d starts", n.id)
 	if err := n.m.Load(context.Background(), nil); err != nil {
@@ -194,7 +193,7 @@ func (n *node) later(d time.Duration, do func()) {
 // beat sends a registration, or a heartbeat. An answer may be lost.
 func (n *node) beat() {
 	w := n.w
-	next := 200 * time.Millisecond
+	next := min(w.heartbeatInterval(), 200*time.Millisecond) // a broker retries soon, and reports new metadata while it is fenced
 	defer func() {
 		if n.m != nil {
 			n.later(next, n.beat)
@@ -256,7 +255,10 @@ func (n *node) beat() {
 	case answer.IsFenced:
 		n.lease.EndBy(now)
 	default:
-		n.lease.Grant(now, time.Duration(answer.LeaseMs)*time.Millisecond, offset)
+		term := time.Duration(answer.LeaseMs) * time.Millisecond
+		n.lease.Grant(now, term, offset)
+		next = metadata.RenewAfter(w.heartbeatInterval(), term)
+		n.renewsAt = w.now + next
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/planted"
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/sim/draw"
 	"github.com/millrace-io/millrace/server/internal/sim/events"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -22,6 +23,9 @@ type Options struct {
 	Balances bool
 	// RecordsOnly leaves out the clients and faults of absent.go and admin.go, and unless the run is drawn those of sessions.go.
 	RecordsOnly bool
+	// DrawsSettings has the seed draw the numeric settings, and runs the adaptive parts of the write path. Without it the settings are
+	// fixed and those parts idle, so that the known seeds of rare bugs stay valid when a setting is added.
+	DrawsSettings bool
 	// Broken and Bug plant faults, in the replicas and in the brokers around them.
 	Broken replica.Broken
 	Bug    Bug
@@ -66,6 +70,7 @@ const (
 // Differing counts the partitions in which the product finds a difference in the aftermath of a violation (verify.go).
 // Skipped counts the idle partitions that fetches have left out (sessions.go).
 // FullDisks counts how often a disk has filled up (inside_model.go).
+// Delayed counts the groups of the commit delay, and Paused the pauses of drains and checkpoints (write_path.go).
 // Hash is that of the transcript.
 type Report struct {
 	Events, Crashes, PowerCuts, Cuts, Flips, Leaders, Acked, Refused, Late, Moves int
@@ -75,7 +80,7 @@ type Report struct {
 	Slow                                                                          [maxSlowEvents]int
 	Compacted, Tiered, Restores, Compared, Emptied, Recalled                      int
 	Witnessed, Excused, FullDisks                                                 int
-	Differing, Skipped, LostTails                                                 int
+	Differing, Skipped, LostTails, Delayed, Paused                                int
 	Hash                                                                          uint64
 }
 
@@ -93,6 +98,7 @@ type timeline struct {
 	worlds     []*world
 	transcript events.Transcript
 	failure    error
+	workers    workers
 	// sleep moves the wall clock along with now. It is nil in a run that does not depend on the wall clock.
 	sleep func(time.Duration)
 }
@@ -122,6 +128,9 @@ type world struct {
 	mix      *mix
 	operator operator
 	short    [partitions]*shortfall
+	// drawn are the settings of all nodes, and bursts the records that each producer has left of its burst. See DrawsSettings.
+	drawn  draw.Values
+	bursts [partitions]int
 
 	report Report
 }
@@ -132,6 +141,9 @@ func newWorld(t *timeline, seed uint64, o Options) *world {
 	w.ledger.aborted = map[int]bool{}
 	for p := range partitions {
 		w.ledger.terms[p] = []*term{{began: -1}}
+	}
+	if o.DrawsSettings {
+		w.drawSettings(seed)
 	}
 	return w
 }
@@ -161,9 +173,13 @@ func (w *world) outcome(seed uint64, story func()) (report Report, err error) {
 		w.report.Hash = w.transcript.Hash()
 		if report = w.report; w.failure != nil && w.failure != errExcused {
 			err = w.transcript.Violation(seed, w.now, w.failure)
+			if w.DrawsSettings {
+				err = fmt.Errorf("%w; the settings are %v", err, w.drawn)
+			}
 		}
 	}
 	var overlooked error
+	defer w.workers.stop()
 	defer func() {
 		if p := recover(); p != nil { // a broken invariant of the controller or of a log
 			w.fail("%v\n%s", p, debug.Stack())
@@ -219,6 +235,7 @@ func (w *world) story() {
 	w.harm()
 	w.run(chaosFor)
 	w.endFaults()
+	w.awaitWrites()
 	w.await(w.converged)
 	if w.failure == nil {
 		w.rest = true
@@ -239,15 +256,17 @@ func (w *world) endFaults() {
 }
 
 // await runs until nothing is amiss, which must happen within healFor.
-func (w *world) await(amiss func() error) {
-	for limit := w.now + healFor; w.failure == nil; {
+func (w *world) await(amiss func() error) { w.awaitWithin(healFor, amiss) }
+
+func (w *world) awaitWithin(bound time.Duration, amiss func() error) {
+	for limit := w.now + bound; w.failure == nil; {
 		w.run(w.now + healFor/100)
 		err := amiss()
 		if err == nil {
 			return
 		}
 		if w.now >= limit {
-			w.fail("%v after everything was healed: %v", healFor, err)
+			w.fail("%v after everything was healed: %v", bound, err)
 		}
 	}
 }
@@ -265,6 +284,11 @@ func (w *world) run(until time.Duration) {
 		w.report.Events++
 		do()
 		for _, w := range w.worlds {
+			for _, n := range w.nodes {
+				if n.m != nil {
+					n.m.AwaitAnswers()
+				}
+			}
 			w.answered()
 			for _, n := range w.nodes {
 				if n.after != nil {
