@@ -13,8 +13,8 @@ import (
 // snapshots differ: each has its own salts, and a replaced disk may be formatted with other options or by another release. So the first
 // leader appends its bootstrap metadata as the first batch of the log, and that batch replaces the snapshot on every node.
 //
-// A log that began without that batch does not say which voter has the original snapshot. There each voter appends what a replaced
-// disk would lack, when it first leads. Nothing is removed.
+// A log that began without that batch does not say which voter has the original snapshot. There each voter appends its users when
+// it first leads, and nothing is removed. It leaves out the feature levels: those of a replaced disk must not change the cluster's.
 //
 // The last record is a setting of NotesBroker in both cases, so earlier releases replay the batches like any other.
 const (
@@ -37,12 +37,6 @@ func BootstrapBatches(image *Image, leader int32) [][][]byte {
 	notes, ownNote := image.Config(kafka.ResourceBroker, NotesBroker), fmt.Sprintf("%s.%d", bootstrapNote, leader)
 	if notes[bootstrapNote] != "" || notes[ownNote] != "" {
 		return nil
-	}
-	for _, initial := range InitialFeatures() {
-		// A default level may come from a replaced disk, and must not upgrade the cluster.
-		if level := image.features[initial.Name]; level < initial.FeatureLevel {
-			records = append(records, wire.AppendMetadataRecord(nil, &wire.FeatureLevelRecord{Name: initial.Name, FeatureLevel: level}, 0))
-		}
 	}
 	for c := range image.ScramCredentials() {
 		records = append(records, wire.AppendMetadataRecord(nil, c.record(), 0))

@@ -69,9 +69,12 @@ func saltedUser(name, salt string) wire.Message {
 	return &wire.UserScramCredentialRecord{Name: name, Mechanism: 2, Salt: []byte(salt)}
 }
 
+var originalLevels = []wire.Message{
+	&wire.FeatureLevelRecord{Name: MetadataVersionFeature, FeatureLevel: 25}, &wire.FeatureLevelRecord{Name: ShareVersionFeature},
+}
+
 func originalBootstrap(more ...wire.Message) []wire.Message {
-	return append(more, saltedUser("admin", "original"),
-		&wire.FeatureLevelRecord{Name: MetadataVersionFeature, FeatureLevel: 25}, &wire.FeatureLevelRecord{Name: ShareVersionFeature})
+	return append(append(more, saltedUser("admin", "original")), originalLevels...)
 }
 
 func TestTheFirstBatchReplacesTheBootstrapMetadata(t *testing.T) {
@@ -80,9 +83,9 @@ func TestTheFirstBatchReplacesTheBootstrapMetadata(t *testing.T) {
 	voters.expectOriginal(t)
 }
 
-func TestALogWithoutBootstrapMetadataRecoversIt(t *testing.T) {
+func TestALogWithoutBootstrapMetadataRecoversItsUsers(t *testing.T) {
 	for _, leaders := range [][]int32{{0, 1}, {1, 0, 1}} {
-		voters := formatVoters(t, originalBootstrap(saltedUser("removed", "original")), nil)
+		voters := formatVoters(t, originalBootstrap(saltedUser("removed", "original")), originalLevels)
 		voters.commit(t, wire.AppendMetadataRecord(nil, &wire.RemoveUserScramCredentialRecord{Name: "removed", Mechanism: 2}, 0))
 		voters.elect(t, leaders...)
 		voters.expectOriginal(t)

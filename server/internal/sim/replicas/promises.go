@@ -165,24 +165,28 @@ func (w *world) endTransaction(p int32, number int, sender *transactor, acknowle
 		commit := acknowledged() && !w.one(3)
 		w.ledger.aborted[number] = !commit
 		marker := record.Marker{ProducerID: sender.id, ProducerEpoch: sender.epoch, Commit: commit, Timestamp: time.Now().UnixMilli()}
-		w.writeMarker(p, sender, marker)
+		w.writeMarker(p, sender, marker, 400*time.Millisecond)
 	})
 }
 
 // writeMarker writes a marker until one is acknowledged, as a coordinator does.
-func (w *world) writeMarker(p int32, sender *transactor, marker record.Marker) {
+func (w *world) writeMarker(p int32, sender *transactor, marker record.Marker, timeout time.Duration) {
 	stored := func() bool { return false }
 	if n, _ := w.leader(p); n != nil {
 		entry := replica.AppendEntry{Topic: topic, Partition: p, Records: record.AppendMarker(nil, 0, 0, marker)}
 		stored = n.send(&replica.AppendRequest{Acks: -1, Internal: true, Origin: commitlog.Coordinator,
 			Entries: []replica.AppendEntry{entry}}, nil)
 	}
-	w.after(400*time.Millisecond, func() {
+	next := timeout
+	if w.DrawsSettings { // retries at a fixed rate would outrun a follower that fetches one batch at a time
+		next = min(2*timeout, 10*time.Second)
+	}
+	w.after(timeout, func() {
 		if stored() {
 			w.ledger.open--
 			sender.busy = false
 		} else {
-			w.writeMarker(p, sender, marker)
+			w.writeMarker(p, sender, marker, next)
 		}
 	})
 }

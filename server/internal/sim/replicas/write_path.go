@@ -43,7 +43,9 @@ func (n *node) drawVolume() *logdir.Volume {
 	if !w.DrawsSettings {
 		return nil
 	}
-	return &logdir.Volume{PerSync: w.between(100*time.Microsecond, 20*time.Millisecond), PerByte: w.between(0, 2*time.Microsecond), Pause: n.pause}
+	return &logdir.Volume{
+		PerSync: w.between(100*time.Microsecond, 20*time.Millisecond), PerByte: w.between(0, 2*time.Microsecond), Pause: n.pause,
+	}
 }
 
 // worker is a coroutine that runs background tasks of brokers, so that other events can happen while a task pauses.
