@@ -38,7 +38,7 @@ func (m *machine) drawHistory(epoch int32) {
 			break
 		}
 		if m.Image().Offset() >= 0 {
-			m.node.log.Info("appending this controller's SCRAM users and feature levels to the metadata log", "records", len(batch))
+			m.node.log.Info("appending this controller's SCRAM users to the metadata log", "records", len(batch))
 		}
 	}
 	if !historyOf(m.Image()).IsZero() {

@@ -63,7 +63,7 @@ func Run(o Options) (Result, error) {
 	if o.Nodes < MinNodes || o.Nodes > MaxNodes {
 		return Result{}, fmt.Errorf("a simulation has %d to %d nodes, not %d", MinNodes, MaxNodes, o.Nodes)
 	}
-	brokers := replicas.Options{Brokers: o.Nodes, DrawsSettings: true}
+	brokers := replicas.Options{Brokers: o.Nodes}
 	if i := slices.Index(Bugs(), o.Bug); i >= 0 {
 		brokers.Bug = planted[i]
 	} else if o.Bug != "" {

@@ -235,3 +235,12 @@ func TestALeaderThatIsDeposedAtOnceSendsWholeEntries(t *testing.T) {
 	}
 	expect(t, "entries sent", entries, 2)
 }
+
+func TestALeaderCanHandOverWhileAnyHeartbeatIsUnanswered(t *testing.T) {
+	for phase := time.Duration(0); phase < MinFetchTimeout; phase += beat {
+		r := leaderRig(t)
+		r.pass(phase)
+		r.Tick(r.now+beat, 5000)
+		expect(t, "a handover after "+phase.String(), r.Transfer(), true)
+	}
+}

@@ -647,7 +647,9 @@ func (s *Step) Transfer() bool {
 	}
 	to, best := raft.None, uint64(0)
 	s.raw.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
-		if id != raftID(s.o.NodeID) && !slices.Contains(s.wiped, id) && p.RecentActive && p.Match > best {
+		// Each check of the quorum clears RecentActive, until the answers to that heartbeat arrive.
+		active := p.RecentActive || s.now-s.checked[id].heard <= 2*beat
+		if id != raftID(s.o.NodeID) && !slices.Contains(s.wiped, id) && active && p.Match > best {
 			to, best = id, p.Match
 		}
 	})
