@@ -194,6 +194,9 @@ func (h *head) createTopic() {
 	r := &wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{{Name: topic, NumPartitions: partitions, ReplicationFactor: int16(h.w.factor())}}}
 	two := "2"
 	r.Topics[0].Configs = []wire.CreateTopicsRequestConfigs{{Name: "min.insync.replicas", Value: &two}}
+	if h.w.DrawsSettings { // the run may last until the first check of retention, and its records have old timestamps
+		r.Topics[0].Configs = append(r.Topics[0].Configs, wire.CreateTopicsRequestConfigs{Name: "retention.ms", Value: config.Value("-1")})
+	}
 	if h.w.mix != nil {
 		r.Topics[0].Configs = h.w.mix.topicConfigs()
 	}
