@@ -81,6 +81,10 @@ const (
 	ForgetsElectors
 	// TrustsSnapshots takes any snapshot that has the id of the history.
 	TrustsSnapshots
+	// FollowsCandidates takes any message of the last leader for a heartbeat.
+	FollowsCandidates
+	// OmitsBootstrap has the simulator's leaders keep their bootstrap metadata out of the log.
+	OmitsBootstrap
 )
 
 // Step is one voter's part of Raft. It owns no goroutine, clock, disk or socket: time and messages are arguments, and what is to
@@ -113,6 +117,10 @@ type Step struct {
 	campaignAt time.Duration // while there is no leader
 	campaigns  int           // in a row
 	granted    []int32       // the voters that voted for this node in this term
+
+	// reachedBy is the leader that sends to this node, until it is forgotten. Without it: 1. a voter moves to an address that the leader
+	// does not know, 2. it fetches and acknowledges what is committed, 3. it seems in sync, and another voter is stopped.
+	reachedBy uint64
 
 	// See consent.go.
 	electors     []electorsFrom // of the last committed election, and of those behind it
@@ -415,7 +423,7 @@ func (s *Step) forget() {
 	if err := s.raw.ForgetLeader(); err != nil {
 		s.o.Log.Debug("the leader is not forgotten", "err", err)
 	}
-	s.campaigns = 0
+	s.campaigns, s.reachedBy = 0, raft.None
 	s.relax()
 }
 
@@ -428,6 +436,11 @@ func (s *Step) Suspect(node int32) {
 
 // Receive takes a message of another voter.
 func (s *Step) Receive(sender Sender, m Message) {
+	// The message before may have elected this node. Its first entry needs its batch before the next leader's can replace it, or the
+	// messages that Raft has made of it would leave empty.
+	if state, _, term := s.state(); state == raft.StateLeader && s.begun != int32(term) {
+		s.collect()
+	}
 	from := nodeOf(m.GetFrom())
 	// It may be a voter that this node's log does not name yet.
 	if m.GetTo() != raftID(s.o.NodeID) || raft.IsLocalMsg(m.GetType()) {
@@ -468,8 +481,8 @@ func (s *Step) Receive(sender Sender, m Message) {
 		s.o.Log.Debug("a message of another voter is passed over", "type", m.GetType(), "from", from, "err", err)
 		return
 	}
-	if _, leader, _ := s.state(); leader == m.GetFrom() {
-		s.heard, s.campaigns = true, 0
+	if s.provesLeader(m) {
+		s.heard, s.campaigns, s.reachedBy = true, 0, m.GetFrom()
 	}
 	if status := s.raw.BasicStatus(); m.GetType() == pb.MsgVote && status.HardState.GetVote() == m.GetFrom() {
 		s.campaigns = max(s.campaigns, 2) // it may win: the next campaign of this node is not at once
@@ -486,6 +499,13 @@ func (s *Step) Receive(sender Sender, m Message) {
 	if len(m.GetEntries()) > 0 {
 		s.collect() // they may change the voters, which matters for the next message
 	}
+}
+
+// provesLeader reports whether a message shows that this node's leader is still in office. One that has stepped down keeps sending
+// pre-votes. If those counted, its followers would never forget it, and Raft ignores all candidates while it knows a leader.
+func (s *Step) provesLeader(m Message) bool {
+	_, leader, term := s.state()
+	return leader == m.GetFrom() && (fromLeader(m) && m.GetTerm() == term || s.o.Broken.has(FollowsCandidates))
 }
 
 // within has a heartbeat commit nothing unless this log has the batch that it names. A leader claims so much of a voter whose disk was
@@ -523,7 +543,9 @@ func (s *Step) snapshotOffered(m Message) {
 	if !ok {
 		return
 	}
-	s.heard = true
+	if _, _, term := s.state(); m.GetTerm() >= term {
+		s.heard, s.reachedBy = true, m.GetFrom()
+	}
 	if id.end <= s.committed {
 		s.step(m)
 		return
@@ -625,7 +647,9 @@ func (s *Step) Transfer() bool {
 	}
 	to, best := raft.None, uint64(0)
 	s.raw.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
-		if id != raftID(s.o.NodeID) && !slices.Contains(s.wiped, id) && p.RecentActive && p.Match > best {
+		// Each check of the quorum clears RecentActive, until the answers to that heartbeat arrive.
+		active := p.RecentActive || s.now-s.checked[id].heard <= 2*beat
+		if id != raftID(s.o.NodeID) && !slices.Contains(s.wiped, id) && active && p.Match > best {
 			to, best = id, p.Match
 		}
 	})
@@ -718,12 +742,19 @@ func (s *Step) Output() Output {
 	s.lookLeader()
 	out := s.out
 	s.out = Output{}
+	out.Send = slices.DeleteFunc(out.Send, s.acknowledgesFetch)
 	for _, m := range out.Send {
 		s.stamp(m)
 	}
 	s.wake = s.next()
 	out.Wake = s.wake
 	return out
+}
+
+// acknowledgesFetch reports whether a message acknowledges batches to a leader that does not send to this node. They are committed
+// already, and the leader would take the node for a working voter.
+func (s *Step) acknowledgesFetch(m Message) bool {
+	return m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetIndex() > 0 && m.GetTo() != s.reachedBy
 }
 
 // collect takes over what Raft wants done.

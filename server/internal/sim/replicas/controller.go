@@ -2,6 +2,7 @@ package replicas
 
 import (
 	"context"
+	"maps"
 	"math/rand/v2"
 	"time"
 
@@ -43,8 +44,9 @@ func newHead(w *world) *head {
 		LinkConfigs: config.NewTable(controller.LinkKeys()...), BalanceNewCluster: w.Balances, ElectsArriving: w.Bug == ElectsArriving,
 		TrustsRestored: w.Bug == TrustsRestored,
 	}
-	if w.mix != nil {
-		o.BrokerConfigs, o.Static = brokerKeys, controllerFile
+	if w.mix != nil || w.DrawsSettings {
+		o.BrokerConfigs, o.Static = brokerKeys, maps.Clone(controllerFile)
+		maps.Copy(o.Static, w.drawn)
 	}
 	h.c = controller.New(o)
 	var features [][]byte
@@ -144,6 +146,7 @@ func (h *head) noteRecord(m wire.Message) {
 		}
 	case *wire.FenceBrokerRecord:
 		h.w.note("the controller fences broker %d", r.ID)
+		h.w.nodes[r.ID-1].checkFenced()
 	}
 }
 
@@ -191,6 +194,9 @@ func (h *head) createTopic() {
 	r := &wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{{Name: topic, NumPartitions: partitions, ReplicationFactor: int16(h.w.factor())}}}
 	two := "2"
 	r.Topics[0].Configs = []wire.CreateTopicsRequestConfigs{{Name: "min.insync.replicas", Value: &two}}
+	if h.w.DrawsSettings { // the run may last until the first check of retention, and its records have old timestamps
+		r.Topics[0].Configs = append(r.Topics[0].Configs, wire.CreateTopicsRequestConfigs{Name: "retention.ms", Value: config.Value("-1")})
+	}
 	if h.w.mix != nil {
 		r.Topics[0].Configs = h.w.mix.topicConfigs()
 	}
