@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -51,6 +52,10 @@ func (s *instance) secure(n *node) error {
 			if k.tls, err = login.NewTLS(login.For(k.cfg.Name, s.setting(n), alone...), s.log.With("listener", k.cfg.Name)); err != nil {
 				return fmt.Errorf("the listener %s speaks TLS: %w", k.cfg.Name, err)
 			}
+			k.tls.SetHost(cmp.Or(k.cfg.Advertise.Host, k.cfg.Host))
+			if k.cfg.Controller || k.cfg.Name == s.cfg.InterBroker {
+				k.tls.BetweenNodes()
+			}
 		}
 	}
 	return nil
@@ -63,7 +68,7 @@ func (s *instance) withJAASFile(n *node, listener string) login.Get {
 	if err != nil {
 		s.log.Warn("ignoring the JAAS file of KAFKA_OPTS", "listener", listener, "err", err)
 	}
-	return login.WithFile(login.For(listener, s.setting(n)), listener, file, s.log)
+	return login.WithFile(login.For(listener, s.setting(n), "ssl.client.auth"), listener, file, s.log)
 }
 
 // ownMachine reports whether a host to bind is reached from this machine alone.
@@ -93,6 +98,7 @@ func (s *instance) entry(n *node, name, mechanism string) (func(context.Context,
 			return nil, time.Time{}, err
 		}, nil
 	}
+	e.BetweenNodes()
 	return func(ctx context.Context, nc net.Conn, at peer.Endpoint) (net.Conn, time.Time, error) {
 		return e.Enter(ctx, nc, at.Host)
 	}, nil

@@ -15,17 +15,32 @@ type Client struct {
 // Client reads the trust store, the key store if there is one, and ssl.endpoint.identification.algorithm. A certificate that is
 // renewed in its file applies to new connections.
 func (r Reader) Client() (*Client, error) {
-	t, err := r.trust()
+	return r.client(func() (func() []tls.Certificate, error) { return r.renewing(Use{Client: true}) })
+}
+
+// FixedClient is Client for a caller that decides itself when a renewed certificate applies.
+func (r Reader) FixedClient() (*Client, Identity, error) {
+	var keys []tls.Certificate
+	c, err := r.client(func() (_ func() []tls.Certificate, err error) {
+		keys, err = r.keys()
+		return func() []tls.Certificate { return keys }, err
+	})
+	if err != nil {
+		return nil, Identity{}, err
+	}
+	return c, Identity{keys: keys, trust: c.trust, named: c.named}, nil
+}
+
+func (r Reader) client(readKeys func() (current func() []tls.Certificate, err error)) (*Client, error) {
+	id, err := r.Identity(nil)
 	if err != nil {
 		return nil, err
 	}
-	algorithm := "ssl.endpoint.identification.algorithm"
-	_, given := r.Get(algorithm)
-	c := &Client{base: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: t.pool}, trust: t, named: !given || r.word(algorithm) != ""}
+	c := &Client{base: &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: id.trust.pool}, trust: id.trust, named: id.named}
 	if !r.hasKeys() {
 		return c, nil
 	}
-	keys, err := r.renewing()
+	keys, err := readKeys()
 	if err != nil {
 		return nil, err
 	}

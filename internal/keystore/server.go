@@ -21,7 +21,7 @@ func (r Reader) Server() (*tls.Config, error) {
 // Renewed is Server for a program that continues when its certificate is renewed in its file.
 func Renewed(get Get) (*tls.Config, error) {
 	r := Reader{Get: get}
-	keys, err := r.renewing()
+	keys, err := r.renewing(Use{Server: true})
 	if err != nil {
 		return nil, err
 	}
@@ -65,7 +65,7 @@ func (r Reader) server(c *tls.Config) (*tls.Config, error) {
 
 // renewing returns a function that gives the keys that are in the key store at the time of the call. While the file cannot be
 // used, the former keys apply.
-func (r Reader) renewing() (func() []tls.Certificate, error) {
+func (r Reader) renewing(use Use) (func() []tls.Certificate, error) {
 	type read struct {
 		keys []tls.Certificate
 		from os.FileInfo // as it was before it was read; nil without a file
@@ -86,6 +86,10 @@ func (r Reader) renewing() (func() []tls.Certificate, error) {
 		}
 		keys, err := r.keys()
 		if err != nil {
+			return former.keys
+		}
+		if err := (Identity{keys: keys}).MayReplace(Identity{keys: former.keys}, use); err != nil {
+			r.warn("the previous certificate of %s stays in use: %v", location, err)
 			return former.keys
 		}
 		last.Store(&read{keys, now})

@@ -53,6 +53,13 @@ func NewEntry(get Get, encrypts bool, mechanism string, log *slog.Logger) (*Entr
 	return e, nil
 }
 
+// BetweenNodes is TLS.BetweenNodes.
+func (e *Entry) BetweenNodes() {
+	if e.tls != nil {
+		e.tls.BetweenNodes()
+	}
+}
+
 // readClient reads the ssl.* keys for connections to other nodes. Their certificates are checked against the trust store, or
 // without one against the authorities of this machine.
 func readClient(r keystore.Reader) (s state, err error) {
@@ -60,7 +67,9 @@ func readClient(r keystore.Reader) (s state, err error) {
 	if err := r.Protocols(s.config); err != nil {
 		return s, err
 	}
-	s.client, err = r.Client()
+	auth, _ := r.Get("ssl.client.auth")
+	s.mutual = slices.Contains([]string{"required", "requested"}, strings.TrimSpace(auth))
+	s.client, s.identity, err = r.FixedClient()
 	return s, err
 }
 
@@ -74,6 +83,12 @@ func (e *Entry) Enter(ctx context.Context, nc net.Conn, host string) (inside net
 		s := e.tls.now()
 		c := s.client.For(host)
 		c.MinVersion, c.MaxVersion, c.CipherSuites = s.config.MinVersion, s.config.MaxVersion, s.config.CipherSuites
+		if choose := c.GetClientCertificate; choose != nil { // only the other side may know that it needs a certificate
+			c.GetClientCertificate = func(asked *tls.CertificateRequestInfo) (*tls.Certificate, error) {
+				e.tls.need(func(u *keystore.Use) { u.Client = true })
+				return choose(asked)
+			}
+		}
 		above := tls.Client(nc, c)
 		if err := above.HandshakeContext(ctx); err != nil {
 			return nil, until, fmt.Errorf("the TLS handshake failed: %w", err)

@@ -20,6 +20,8 @@ type TLS struct {
 	get  Get
 	read func(keystore.Reader) (state, error)
 	log  *slog.Logger
+	// use is what the certificate must be fit for. Guarded by mu.
+	use keystore.Use
 
 	mu      sync.Mutex
 	looked  time.Time
@@ -30,9 +32,11 @@ type TLS struct {
 }
 
 type state struct {
-	config *tls.Config
-	rules  certname.Rules   // of a listener
-	client *keystore.Client // for connections to other nodes; config then has only the versions and suites
+	config   *tls.Config
+	identity keystore.Identity
+	mutual   bool             // the listener asks for the certificates of its clients
+	rules    certname.Rules   // of a listener
+	client   *keystore.Client // for connections to other nodes; config then has only the versions and suites
 }
 
 // lookEvery is how often settings and files are compared with what was read.
@@ -47,6 +51,18 @@ func newTLS(get Get, read func(keystore.Reader) (state, error), log *slog.Logger
 	var err error
 	t.state, err = read(keystore.Reader{Get: keystore.Get(get), Log: log})
 	return t, err
+}
+
+// SetHost names the host that clients connect to. A new certificate must still name it.
+func (t *TLS) SetHost(host string) { t.need(func(u *keystore.Use) { u.Host = host }) }
+
+// BetweenNodes says that the other side is a node of this cluster. A new certificate must then still be trusted by the truststore.
+func (t *TLS) BetweenNodes() { t.need(func(u *keystore.Use) { u.SharedTrust = true }) }
+
+func (t *TLS) need(change func(*keystore.Use)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	change(&t.use)
 }
 
 // Config returns the configuration for a connection that begins now.
@@ -89,6 +105,9 @@ func (t *TLS) refresh() {
 		return
 	}
 	next, err := t.read(keystore.Reader{Get: keystore.Get(t.get), Log: t.log})
+	if err == nil {
+		err = t.mayReplace(next)
+	}
 	if err != nil {
 		if sign != t.refused {
 			t.refused, t.refusal = sign, err
@@ -102,6 +121,14 @@ func (t *TLS) refresh() {
 		said = append(said, "certificate", next.config.Certificates[0].Leaf.Subject, "until", next.config.Certificates[0].Leaf.NotAfter)
 	}
 	t.log.Info("new TLS settings apply to new connections", said...)
+}
+
+// mayReplace returns why connections that work now would fail with the next state.
+func (t *TLS) mayReplace(next state) error {
+	use := t.use
+	use.Server = next.client == nil
+	use.Client = use.Client || use.SharedTrust && next.mutual
+	return next.identity.MayReplace(t.state.identity, use)
 }
 
 // look returns a fingerprint of the settings and of the files that they name.
@@ -124,6 +151,10 @@ func read(r keystore.Reader) (s state, err error) {
 	if s.rules, err = certname.ParseRules(rules); err != nil {
 		return s, fmt.Errorf("ssl.principal.mapping.rules: %w", err)
 	}
-	s.config, err = r.Server()
+	if s.config, err = r.Server(); err != nil {
+		return s, err
+	}
+	s.mutual = s.config.ClientAuth != tls.NoClientCert
+	s.identity, err = r.Identity(s.config.Certificates)
 	return s, err
 }
