@@ -38,7 +38,7 @@ func (s *instance) publishParts(n *node) {
 		},
 		Started: n.started, Stage: n.stage, Budget: n.budget, Authorizer: n.authorizer, Listeners: slices.Clone(n.listeners),
 		Controllers: n.controllers, Brokers: n.brokers, Remotes: n.remotes, Active: s.active(n),
-		Quorum: n.quorum, Loader: n.loader, Controller: n.controller,
+		Quorum: n.quorum, Loader: n.loader, Controller: n.controller, TopicKeys: n.topicKeys, BrokerKeys: n.brokerKeys,
 		Broker: n.broker, Replicas: n.replicas, Groups: n.groups, Txns: n.txns, Hanging: n.hanging,
 		ShareStates: n.shareStates, Shares: n.shares, DeadLetters: n.deadLetters, Links: n.links, Census: n.census,
 	}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/audit"
@@ -87,6 +88,8 @@ type Parts struct {
 	Authorizer    *audit.Authorizer // nil if everything is allowed
 	Listeners     []*listener.Listener
 	Certificates  []ListenerTLS
+	TopicKeys     *config.Table
+	BrokerKeys    *config.Table
 
 	Controllers *peer.Pool
 	Brokers     *peer.Pool

@@ -66,6 +66,13 @@ func init() {
 			s.byHand("correct or remove the setting", func() { s.restartWithProperties(1, settings{"controller.quorum.fetch.timeout.ms": "2000"}) })
 		},
 	}, scenario{
+		code: finding.NodeSettingOverridden,
+		play: func(s *scene) {
+			s.restartWithProperties(1, settings{"min.insync.replicas": "2"})
+			s.seeSaying("node/1/setting/min.insync.replicas", "the cluster default min.insync.replicas=1 overrides it")
+			s.follow("config set cluster", "VALUE", "2")
+		},
+	}, scenario{
 		code: finding.AccessUnprotected,
 		properties: settings{
 			"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",

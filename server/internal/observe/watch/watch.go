@@ -9,6 +9,7 @@
 //	lags.go        the lags of those groups
 //	verdicts.go    the verdicts on those groups, for metrics and clients
 //	connections.go connection limits, and connections to other nodes
+//	settings.go    values of the properties file that dynamic configs override
 //	warnings.go    the warnings in the log that need an operator
 //	errors.go      the errors in the log that have no code of their own
 //
@@ -36,6 +37,7 @@ func (f *Watcher) WatchWork(onClose func(what string, end func(context.Context) 
 	sources := []finding.Source{
 		{Name: "the node", Look: f.lookAtNode},
 		{Name: "the connections", Look: f.lookAtConnections},
+		{Name: "the settings", Look: f.lookAtSettings},
 		{Name: "the disks", Look: disks.look},
 		{Name: "the free space of the disks", Every: spaceEvery, Look: disks.measure},
 		{Name: "the certificates", Every: certificatesEvery, Look: f.lookAtCertificates},

@@ -1,0 +1,93 @@
+package watch
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/server/internal/broker"
+)
+
+// lookAtSettings reports the values of the properties file that dynamic configs override.
+func (f *Watcher) lookAtSettings(_ context.Context, r *finding.Round) error {
+	n := f.node.Parts()
+	layers := (&broker.Configs{NodeID: n.NodeID, Static: n.Static}).Layers(n.Loader.Image())
+	for _, o := range overrides(layers, n.TopicKeys, n.BrokerKeys) {
+		report := r.Note
+		if o.weakensDurability() {
+			report = r.See
+		}
+		report(finding.NodeSettingOverridden, finding.NodeSubject(n.NodeID)+"/"+finding.Subject("setting", o.dynamic.name), o.text(n.NodeID))
+	}
+	return nil
+}
+
+// assignment is a broker setting in one layer.
+type assignment struct {
+	name, value string
+	source      config.Source
+}
+
+// override is a dynamic config that takes the place of a different value in the file. Their names differ if they are synonyms.
+type override struct {
+	file, dynamic assignment
+	secret        bool
+}
+
+// overrides compares each key of the tables over all layers with its value in the last layer, which is the file.
+func overrides(layers []config.Layer, tables ...*config.Table) (found []override) {
+	file := layers[len(layers)-1:]
+	for _, table := range tables {
+		for k := range table.All() {
+			o := override{file: assignmentOf(k, file), dynamic: assignmentOf(k, layers), secret: k.Hidden()}
+			if o.file.name == "" || o.file == o.dynamic || slices.Contains(found, o) {
+				continue
+			}
+			written, _ := table.Effective(k.Name, file...)
+			effective, _ := table.Effective(k.Name, layers...)
+			if k.Canonical(written) != k.Canonical(effective) {
+				found = append(found, o)
+			}
+		}
+	}
+	return found
+}
+
+// assignmentOf returns what gives a key its value: the first of its synonyms that a layer sets. It is zero if there is none.
+func assignmentOf(k *config.Key, layers []config.Layer) assignment {
+	synonyms := k.Synonyms
+	if len(synonyms) == 0 || synonyms[0].Name == k.Name {
+		synonyms = []config.Synonym{{Name: k.Name}}
+	}
+	for _, s := range synonyms {
+		for _, l := range layers {
+			if value, set := l.Values[s.Name]; set {
+				return assignment{s.Name, value, l.Source}
+			}
+		}
+	}
+	return assignment{}
+}
+
+// weakensDurability reports whether acks=all waits for fewer replicas than the file says. Operators set the other dynamic configs, but
+// the first controller stores this one by itself (KIP-966).
+func (o override) weakensDurability() bool {
+	written, _ := config.ParseInt64(o.file.value)
+	effective, _ := config.ParseInt64(o.dynamic.value)
+	return o.file.name == "min.insync.replicas" && effective < written
+}
+
+func (o override) text(node int32) string {
+	file, dynamic := o.file.name, o.dynamic.name
+	if !o.secret {
+		file += "=" + o.file.value
+		dynamic += "=" + o.dynamic.value
+	}
+	scope := "the cluster default"
+	if o.dynamic.source == config.SourceDynamicBroker {
+		scope = "this broker's dynamic config"
+	}
+	return fmt.Sprintf("%s in the properties of node %d has no effect: %s %s overrides it", file, node, scope, dynamic)
+}
