@@ -3,11 +3,13 @@ package api
 import (
 	"encoding/binary"
 	"fmt"
+	"iter"
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/codecs"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/replica"
 )
@@ -75,56 +77,90 @@ func (c *produceCall) checkSchemas(e *replica.AppendEntry, image *metadata.Image
 	}
 }
 
-var schemaWindows record.Pool
+// schemaUse is what a key or a value says about its schema.
+type schemaUse struct {
+	key    bool
+	framed bool // it begins with an id
+	id     int32
+}
 
-// unregistered lists the records that have no registered schema.
+// maxSchemaErrors bounds the records that a response names, and the unregistered schemas that one batch is searched for.
+const maxSchemaErrors = 10_000
+
+// unregistered lists the records that have no registered schema. It asks the registry between two passes over the records, so that it holds
+// no codec while it waits.
 func (c *produceCall) unregistered(e *replica.AppendEntry, keys, values bool, settings map[string]string) (wrong []record.RecordError, err error) {
-	d := schemaWindows.Get()
-	defer schemaWindows.Put(d)
-	judge := func(index int32, what string, key bool, field []byte, strategy string, known map[int32]string) {
-		if field == nil || err != nil { // null says nothing that needs a schema
-			return
+	var distinct []schemaUse
+	problems := make(map[schemaUse]string)
+	for _, use := range schemaUses(e.Records, keys, values) {
+		if _, seen := problems[use]; !seen {
+			problems[use] = ""
+			distinct = append(distinct, use)
 		}
-		if len(field) < 5 || field[0] != 0 {
-			wrong = append(wrong, record.RecordError{Index: index, Message: fmt.Sprintf("the %s does not begin with the id of a schema", what)})
-			return
+	}
+	refused := 0
+	for i := 0; i < len(distinct) && refused < maxSchemaErrors; i++ {
+		problem, err := c.schemaProblem(e.Topic, distinct[i], settings)
+		if err != nil {
+			return nil, err
 		}
-		id := int32(binary.BigEndian.Uint32(field[1:]))
-		message, seen := known[id]
-		if !seen {
-			var registered bool
-			if registered, err = c.t.o.Schemas.Registered(e.Topic, key, strategy, id); err != nil {
+		if problem != "" {
+			problems[distinct[i]] = problem
+			refused++
+		}
+	}
+	if refused == 0 {
+		return nil, nil
+	}
+	for index, use := range schemaUses(e.Records, keys, values) {
+		if problem := problems[use]; problem != "" && len(wrong) < maxSchemaErrors {
+			wrong = append(wrong, record.RecordError{Index: index, Message: problem})
+		}
+	}
+	return wrong, nil
+}
+
+// schemaProblem returns why a key or value is refused, or "".
+func (c *produceCall) schemaProblem(topic string, use schemaUse, settings map[string]string) (string, error) {
+	what, strategy := "value", settings[valueSubjects]
+	if use.key {
+		what, strategy = "key", settings[keySubjects]
+	}
+	if !use.framed {
+		return fmt.Sprintf("the %s does not begin with the id of a schema", what), nil
+	}
+	if registered, err := c.t.o.Schemas.Registered(topic, use.key, strategy, use.id); registered || err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("the schema %d of the %s is not registered for the topic", use.id, what), nil
+}
+
+// schemaUses yields the keys and values that are not null, with the index of their record. It ends at bytes that are not valid, which the
+// log refuses. The body of the loop holds a codecs.Lease.
+func schemaUses(records []byte, keys, values bool) iter.Seq2[int32, schemaUse] {
+	return func(yield func(int32, schemaUse) bool) {
+		lease := codecs.AcquireAny()
+		defer lease.Release()
+		index := int32(0)
+		visit := func(field []byte, key bool) bool {
+			use := schemaUse{key: key, framed: len(field) >= 5 && field[0] == 0}
+			if use.framed {
+				use.id = int32(binary.BigEndian.Uint32(field[1:]))
+			}
+			return field == nil || yield(index, use)
+		}
+		for rest := records; len(rest) > 0; {
+			batch, after, err := record.Next(rest)
+			if err != nil || batch == nil {
 				return
 			}
-			if !registered {
-				message = fmt.Sprintf("the schema %d of the %s is not registered for the topic", id, what)
+			for r, err := range batch.Records(lease.Decompressor) {
+				if err != nil || keys && !visit(r.Key, true) || values && !visit(r.Value, false) {
+					return
+				}
+				index++
 			}
-			known[id] = message
-		}
-		if message != "" {
-			wrong = append(wrong, record.RecordError{Index: index, Message: message})
+			rest = after
 		}
 	}
-	ofKeys, ofValues := make(map[int32]string), make(map[int32]string)
-	index := int32(0)
-	for rest := e.Records; len(rest) > 0; {
-		batch, after, next := record.Next(rest)
-		if next != nil || batch == nil {
-			break // the log says what is wrong with it
-		}
-		for r, bad := range batch.Records(d) {
-			if bad != nil {
-				return wrong, err
-			}
-			if keys {
-				judge(index, "key", true, r.Key, settings[keySubjects], ofKeys)
-			}
-			if values {
-				judge(index, "value", false, r.Value, settings[valueSubjects], ofValues)
-			}
-			index++
-		}
-		rest = after
-	}
-	return wrong, err
 }

@@ -3,7 +3,6 @@ package commitlog
 import (
 	"errors"
 	"fmt"
-	"math"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
@@ -75,6 +74,7 @@ func (l *Log) Append(records []byte, a AppendOptions, now time.Time) (AppendInfo
 		info.LogAppendTime = now.UnixMilli()
 	}
 	var v verdict
+	defer v.release()
 	if err := l.validate(records, &a, &c, now, &v); err != nil {
 		var invalid *record.InvalidError
 		if errors.As(err, &invalid) {
@@ -82,7 +82,6 @@ func (l *Log) Append(records []byte, a AppendOptions, now time.Time) (AppendInfo
 		}
 		return info, err
 	}
-	defer v.release()
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -210,8 +209,11 @@ func (l *Log) appendFollower(records []byte, w writer, hold bool, now time.Time)
 			if err != nil {
 				return info, err
 			}
-			if run > 0 && (int64(run+b.Length) > c.SegmentBytes || b.LastOffset()-l.end.Load() > math.MaxInt32) {
+			if run > 0 && (int64(run+b.Length) > c.SegmentBytes || b.LastOffset()-l.end.Load() > segment.MaxSpan) {
 				break
+			}
+			if err := l.bridgeGap(h, &c, &b, now); err != nil {
+				return info, err
 			}
 			if b.LeaderEpoch > h.epochs.latest() {
 				l.assignEpoch(h, b.LeaderEpoch, b.BaseOffset)

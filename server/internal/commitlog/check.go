@@ -469,7 +469,7 @@ func (c *checker) records(name string, b *segment.Batch, bytes []byte) {
 		return
 	}
 	if b.Magic < 2 {
-		for _, err := range recordsOf(b, bytes, &c.d) {
+		for _, err := range recordsOf(b, bytes) {
 			if err != nil {
 				c.tell(Damaged, name, b.Position, b.BaseOffset, "a message of an old format: %v", err)
 				return

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
@@ -267,6 +268,12 @@ type pass struct {
 	keep         []bool
 }
 
+// Passes have their own codecs, so that no request waits for compaction. log.cleaner.threads bounds them.
+var (
+	decompressors record.Pool
+	compressors   = sync.Pool{New: func() any { return record.NewCompressor() }}
+)
+
 func (p *pass) close() {
 	if p.decompressor != nil {
 		decompressors.Put(p.decompressor)
@@ -494,7 +501,7 @@ func (p *pass) group(segs []*segment.Segment) (n int, err error) {
 			end = segs[n+1].Base
 		}
 		size, entries = size+segs[n].Size(), entries+count
-		if n > 0 && (size > p.config.SegmentBytes || entries*8 > p.config.SegmentIndexBytes || end-segs[0].Base > math.MaxInt32 || segs[n].Base >= p.covered) {
+		if n > 0 && (size > p.config.SegmentBytes || entries*8 > p.config.SegmentIndexBytes || end-segs[0].Base > segment.MaxSpan || segs[n].Base >= p.covered) {
 			break
 		}
 	}

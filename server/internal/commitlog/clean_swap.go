@@ -36,6 +36,8 @@ type cleanOutput struct {
 func (p *pass) clean(group []*segment.Segment, end int64) error {
 	out := &cleanOutput{pass: p, next: group[0].Base, epoch: record.NoLeaderEpoch}
 	p.txns.ended = p.txns.ended[:0]
+	// Only a single segment can be further from the next one than it can span. Its output replaces it by name.
+	reach := group[0].Base + min(end-group[0].Base, segment.MaxSpan+1)
 	written := false
 	err := func() error {
 		if len(group) > 1 {
@@ -50,7 +52,7 @@ func (p *pass) clean(group []*segment.Segment, end int64) error {
 				out.epoch = max(out.epoch, b.LeaderEpoch)
 				var what fate
 				var err error
-				if b.Magic == 2 && b.Count == 0 && b.ProducerID < 0 && b.LastOffset()+1 == end {
+				if b.Magic == 2 && b.Count == 0 && b.ProducerID < 0 && b.LastOffset()+1 == reach {
 					what = same // it says how far the segment reaches
 				} else if rebuilt, what, err = p.judge(rebuilt[:0], b, bytes); err != nil {
 					return false, err
@@ -82,7 +84,7 @@ func (p *pass) clean(group []*segment.Segment, end int64) error {
 		if written = out.seg != nil; !written {
 			return nil
 		}
-		return out.finish(group, end)
+		return out.finish(group, reach)
 	}()
 	if err != nil && out.seg != nil {
 		p.log.discard(out.seg)
@@ -171,8 +173,8 @@ func (o *cleanOutput) write(batches []byte) error {
 // finish makes the segment whole and durable.
 func (o *cleanOutput) finish(group []*segment.Segment, end int64) error {
 	if o.next < end {
-		h := record.Header{BaseOffset: end - 1, LeaderEpoch: o.epoch, MaxTimestamp: record.NoTimestamp, ProducerID: record.NoProducerID, ProducerEpoch: record.NoProducerEpoch, BaseSequence: record.NoSequence}
-		if err := o.add(record.Emptied(nil, &h), end); err != nil {
+		epoch := max(o.epoch, o.pass.log.EpochAt(end-1)) // a later one may have begun in a gap before the next segment
+		if err := o.add(emptyBatch(end-1, epoch), end); err != nil {
 			return err
 		}
 	}

@@ -18,28 +18,26 @@ type ClosedSegment struct {
 	// Newest is the greatest timestamp in ms, or when the segment was last written to where its records have none.
 	Newest int64
 
-	seg  *segment.Segment
-	cuts uint32
+	seg    *segment.Segment
+	cuts   uint32
+	listed layout
 }
 
 // ClosedFrom lists the closed segments in order, from the one that an offset belongs to on.
 func (l *Log) ClosedFrom(offset int64) (closed []ClosedSegment, err error) {
-	for attempt := 0; ; attempt++ {
-		if closed, err = l.closedFrom(offset); !l.again(attempt, err) {
-			return closed, ioError(err)
-		}
-	}
+	err = l.consistently(offset, func() (err error) {
+		closed, err = l.closedFrom(offset)
+		return err
+	})
+	return closed, ioError(err)
 }
 
 func (l *Log) closedFrom(offset int64) ([]ClosedSegment, error) {
-	h, err := l.wake()
+	listed, cuts := l.layout(), l.cuts.Load()
+	segs, err := l.segmentsFrom(offset)
 	if err != nil {
 		return nil, err
 	}
-	l.view.Lock()
-	segs, cuts := h.segs, l.cuts.Load()
-	l.view.Unlock()
-	segs = segs[find(segs, offset):]
 	closed := make([]ClosedSegment, len(segs)-1)
 	behind := segs[len(segs)-1].Size()
 	for i := len(closed) - 1; i >= 0; i-- {
@@ -47,33 +45,43 @@ func (l *Log) closedFrom(offset int64) ([]ClosedSegment, error) {
 		if err != nil {
 			return nil, err
 		}
-		closed[i] = ClosedSegment{Base: segs[i].Base, End: segs[i+1].Base, Size: segs[i].Size(), Behind: behind, Newest: newest, seg: segs[i], cuts: cuts}
+		closed[i] = ClosedSegment{Base: segs[i].Base, End: segs[i+1].Base, Size: segs[i].Size(), Behind: behind, Newest: newest,
+			seg: segs[i], cuts: cuts, listed: listed}
 		behind += closed[i].Size
 	}
 	return closed, nil
 }
 
-// OpenClosed returns the bytes of a closed segment, to be released. They stay readable when retention deletes the segment; after a
-// truncation inside the log reads of them fail.
-func (l *Log) OpenClosed(c *ClosedSegment) (wire.Range, error) {
+// OpenClosed returns the bytes of a closed segment, to be released, and its aborted transactions. The bytes stay readable when retention
+// deletes the segment; after a truncation inside the log reads of them fail. After ErrReplaced the caller lists the segments again.
+func (l *Log) OpenClosed(c *ClosedSegment) (wire.Range, []AbortedTxn, error) {
+	var s Slice
+	var aborted []AbortedTxn
 	f, err := c.seg.Log.View()
-	if err != nil {
-		return nil, ioError(fmt.Errorf("open the segment %d of %s: %w", c.Base, l.tp, err))
+	if err == nil {
+		s.Range = &fileRange{log: l, seg: c.seg, cuts: c.cuts, file: f, length: int(c.Size)}
+		aborted, err = l.AbortedTxns(c.Base, c.End)
 	}
-	return &fileRange{log: l, cuts: c.cuts, file: f, length: int(c.Size)}, nil
+	switch {
+	case l.changedSince(c.listed, c.End-1) || c.End <= c.listed.start:
+		err = ErrReplaced
+	case err != nil:
+		err = ioError(fmt.Errorf("open the segment %d of %s: %w", c.Base, l.tp, err))
+	default:
+		return s.Range, aborted, nil
+	}
+	s.Release()
+	return nil, nil, err
 }
 
 // SizeFrom is how many bytes of the log lie in the segment that an offset belongs to, and in newer ones.
 func (l *Log) SizeFrom(offset int64) (int64, error) {
-	h, err := l.wake()
+	segs, err := l.segmentsFrom(offset)
 	if err != nil {
 		return 0, ioError(err)
 	}
-	l.view.Lock()
-	segs := h.segs
-	l.view.Unlock()
 	size := int64(0)
-	for _, seg := range segs[find(segs, offset):] {
+	for _, seg := range segs {
 		size += seg.Size()
 	}
 	return size, nil

@@ -66,6 +66,7 @@
 // Log.mu serializes changes of the log. It is held across writes to files, and across a sync only when retention makes the snapshots
 // durable that replace what it deletes, or when the order of changes matters: at the first roll of unflushed records, in a truncation,
 // and in the rebuild of a transaction index.
-// Log.view guards what readers see, and is held for a few instructions. A reader takes only view.
+// Log.view guards what readers see, and is held for a few instructions. A reader takes only view, and checks afterwards that its
+// files are still those of the log (consistent.go). It waits for mu while a truncation removes files.
 // Log.saving is held while the epoch file is written, and is taken before view. Activity shows a watchdog what the holder of mu does.
 package commitlog

@@ -1,11 +1,14 @@
 package commitlog
 
 import (
+	"fmt"
 	"math"
 	"path"
 	"strconv"
 	"strings"
+	"time"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -60,4 +63,29 @@ func (l *Log) allowGaps(h *hot, c *Config, below int64) error {
 		l.fs().Remove(l.path(segment.FileName(was, gapsSuffix))) // one that stays does no harm
 	}
 	return nil
+}
+
+// maxBridgedGap bounds the segments that one batch can cause. No checksum covers its base offset.
+const maxBridgedGap = 1024 * segment.MaxSpan
+
+// bridgeGap appends empty batches until a segment that begins at the log's end can hold a copied batch. mu is held.
+func (l *Log) bridgeGap(h *hot, c *Config, next *record.Header, now time.Time) error {
+	for end := l.end.Load(); next.LastOffset()-end > segment.MaxSpan; end = l.end.Load() {
+		if next.BaseOffset-end > maxBridgedGap {
+			return fmt.Errorf("%w: the leader of %s sent offset %d, too far beyond the log end %d", ErrUnexpectedOffset, l.tp, next.BaseOffset, end)
+		}
+		last := min(end+segment.MaxSpan, next.BaseOffset-1)
+		if err := l.write(h, c, emptyBatch(last, h.epochs.latest()), last, record.NoTimestamp, false, false, now); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// emptyBatch is a batch without records or a producer, which makes its segment reach an offset.
+func emptyBatch(offset int64, epoch int32) []byte {
+	return record.Emptied(nil, &record.Header{
+		BaseOffset: offset, LeaderEpoch: epoch, MaxTimestamp: record.NoTimestamp,
+		ProducerID: record.NoProducerID, ProducerEpoch: record.NoProducerEpoch, BaseSequence: record.NoSequence,
+	})
 }

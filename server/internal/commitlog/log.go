@@ -107,6 +107,9 @@ type Log struct {
 	// cuts counts the beginnings and the ends of truncations inside a segment: what a reader found before another one may
 	// be other bytes by now.
 	cuts atomic.Uint32
+	// removals is positive while files are removed that readers still find in the log. Without it: 1. a truncation removes a transaction
+	// index, 2. a reader finds no aborts there, 3. it sees the generation unchanged, and answers.
+	removals atomic.Int32
 	// writes counts the beginnings and the ends of writes of batches: it is odd while one is under way.
 	writes atomic.Uint32
 	// slowStep is the Activity of the holder of mu, where that is a slow one; else Idle.
@@ -837,6 +840,7 @@ func (l *Log) Leave(name string) (renamed string, err error) {
 	}
 	dir := l.Dir()
 	renamed = path.Join(path.Dir(dir), name)
+	defer l.removing()()
 	err = l.fs().Rename(dir, renamed)
 	if isMissing(err) {
 		renamed, err = "", nil

@@ -23,6 +23,14 @@ type Slice struct {
 	Cut, Older bool
 }
 
+// Release releases the range, if there is one.
+func (s *Slice) Release() {
+	if s.Range != nil {
+		s.Range.Release()
+		s.Range = nil
+	}
+}
+
 // marks cache recent batch boundaries: the ends of appends, flushes and reads. Consumers read from where their last read ended up to
 // where the last flush ended, so they need no index search and no batch header. Guarded by Log.view.
 type marks struct {
@@ -67,17 +75,27 @@ func (m *marks) clear() { *m = marks{} }
 //
 // An offset below the log's start or above its end is OFFSET_OUT_OF_RANGE.
 func (l *Log) Read(offset int64, maxBytes int, limit int64, minOne bool) (Slice, error) {
-	for attempt := 0; ; attempt++ {
-		s, err := l.read(offset, maxBytes, limit, minOne)
-		if err == nil || kafka.CodeOf(err) == kafka.OffsetOutOfRange || errors.As(err, new(unsound)) {
-			return s, err
+	s, _, err := l.ReadIsolated(offset, maxBytes, limit, minOne, kafka.ReadUncommitted)
+	return s, err
+}
+
+// ReadIsolated is Read. With ReadCommitted it also returns the aborted transactions among the batches, from the same state of the log.
+func (l *Log) ReadIsolated(offset int64, maxBytes int, limit int64, minOne bool,
+	isolation kafka.IsolationLevel) (s Slice, aborted []AbortedTxn, err error) {
+	err = l.consistently(offset, func() (err error) {
+		s.Release()
+		aborted = nil
+		s, err = l.read(offset, maxBytes, limit, minOne)
+		if s.Range != nil && isolation == kafka.ReadCommitted {
+			aborted, err = l.abortedTxns(offset, s.NextOffset)
 		}
-		// Retention or truncation may have removed the segment meanwhile; the offsets then show it.
-		if l.again(attempt, err) {
-			continue
-		}
-		return Slice{}, ioError(fmt.Errorf("read %s at offset %d: %w", l.tp, offset, err))
+		return err
+	})
+	if err == nil || kafka.CodeOf(err) == kafka.OffsetOutOfRange || errors.As(err, new(unsound)) {
+		return s, aborted, err
 	}
+	s.Release()
+	return Slice{}, nil, ioError(fmt.Errorf("read %s at offset %d: %w", l.tp, offset, err))
 }
 
 func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice, error) {
@@ -187,7 +205,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 		h.marks.add(mark{offset: next, seg: seg, position: stop})
 	}
 	l.view.Unlock()
-	s.Range = &fileRange{log: l, cuts: cuts, file: f, position: position, length: int(stop - position)}
+	s.Range = &fileRange{log: l, seg: seg, cuts: cuts, file: f, position: position, length: int(stop - position)}
 	s.NextOffset = next
 	return s, nil
 }
@@ -208,7 +226,9 @@ var errCut = errors.New("the log was truncated while it was read")
 // have seen are lost anyway; and a follower checks the CRCs. Apache Kafka sends its files in the same way.
 type fileRange struct {
 	log      *Log
+	seg      *segment.Segment
 	cuts     uint32 // of the log when it was looked at
+	lent     bool   // see Slice.Lend
 	file     segment.View
 	position int64
 	length   int
@@ -243,29 +263,32 @@ func (r *fileRange) Intact() error {
 	return nil
 }
 
-func (r *fileRange) Release() { r.file.Release() }
-
-// AbortedTxns lists the aborted transactions that a reader of committed records needs to know of to read [from, to).
-func (l *Log) AbortedTxns(from, to int64) (all []AbortedTxn, err error) {
-	for attempt := 0; ; attempt++ {
-		if all, err = l.abortedTxns(from, to); !l.again(attempt, err) {
-			return all, err
-		}
+func (r *fileRange) Release() {
+	if r.lent {
+		r.seg.Log.EndLoan()
 	}
+	r.file.Release()
+}
+
+// AbortedTxns lists the aborted transactions that the log has now in [from, to). They need not cover batches that were read earlier:
+// ReadIsolated returns both together.
+func (l *Log) AbortedTxns(from, to int64) (all []AbortedTxn, err error) {
+	err = l.consistently(from, func() (err error) {
+		all, err = l.abortedTxns(from, to)
+		return err
+	})
+	return all, err
 }
 
 func (l *Log) abortedTxns(from, to int64) ([]AbortedTxn, error) {
-	h, err := l.wake()
+	segs, err := l.segmentsFrom(from)
 	if err != nil {
 		return nil, err
 	}
-	l.view.Lock()
-	segs := h.segs
-	l.view.Unlock()
 	var all []AbortedTxn
-	for i := find(segs, from); i < len(segs); i++ {
+	for _, seg := range segs {
 		var done bool
-		if all, done, err = segs[i].Txns.Collect(all, from, to); err != nil {
+		if all, done, err = seg.Txns.Collect(all, from, to); err != nil {
 			return nil, ioError(fmt.Errorf("aborted transactions of %s: %w", l.tp, err))
 		}
 		if done {

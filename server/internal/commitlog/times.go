@@ -7,6 +7,7 @@ import (
 	"math"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/codecs"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
@@ -20,11 +21,10 @@ type TimestampOffset struct {
 // OffsetForTimestamp finds the first record at or above the log's start whose timestamp is ts or later. found is false if no such
 // record lies below limit.
 func (l *Log) OffsetForTimestamp(ts, limit int64) (at TimestampOffset, found bool, err error) {
-	for attempt := 0; ; attempt++ {
-		if at, found, err = l.offsetForTimestamp(ts, limit); !l.again(attempt, err) {
-			break
-		}
-	}
+	err = l.consistently(0, func() (err error) {
+		at, found, err = l.offsetForTimestamp(ts, limit)
+		return err
+	})
 	return at, found, ioError(err)
 }
 
@@ -102,28 +102,30 @@ func (l *Log) searchTime(seg *segment.Segment, ts, start int64) (at TimestampOff
 		if err != nil {
 			return fail(err)
 		}
-		d := decompressors.Get()
-		for r, err := range recordsOf(&b, bytes, d) {
+		for r, err := range recordsOf(&b, bytes) {
 			if err != nil {
-				decompressors.Put(d)
 				return fail(err)
 			}
 			if r.Timestamp >= ts && r.Offset >= start {
-				decompressors.Put(d)
 				return TimestampOffset{r.Offset, r.Timestamp, b.LeaderEpoch}, true, nil
 			}
 		}
-		decompressors.Put(d)
 	}
 }
 
 // recordsOf iterates over the records of a batch of any magic. A batch of an old format is one message, or several that were
 // compressed together; its header then has only the last offset.
-func recordsOf(b *segment.Batch, bytes []byte, d *record.Decompressor) iter.Seq2[record.Record, error] {
-	if b.Magic == 2 {
-		return record.Batch(bytes).Records(d)
+// The body of the loop holds a codecs.Lease.
+func recordsOf(b *segment.Batch, bytes []byte) iter.Seq2[record.Record, error] {
+	return func(yield func(record.Record, error) bool) {
+		lease := codecs.Acquire(b.Codec())
+		defer lease.Release()
+		if b.Magic == 2 {
+			record.Batch(bytes).Records(lease.Decompressor)(yield)
+		} else {
+			record.Message(bytes).Records(lease.Decompressor)(yield)
+		}
 	}
-	return record.Message(bytes).Records(d)
 }
 
 // firstOffset is the offset of the first record of a batch.
@@ -135,9 +137,7 @@ func firstOffset(seg *segment.Segment, b *segment.Batch) (int64, error) {
 	if err := seg.Log.ReadAt(bytes, b.Position); err != nil {
 		return 0, err
 	}
-	d := decompressors.Get()
-	defer decompressors.Put(d)
-	for r, err := range recordsOf(b, bytes, d) {
+	for r, err := range recordsOf(b, bytes) {
 		return r.Offset, err
 	}
 	return b.BaseOffset, nil
@@ -146,11 +146,10 @@ func firstOffset(seg *segment.Segment, b *segment.Batch) (int64, error) {
 // MaxTimestampOffset finds the first record with the greatest timestamp among the readable ones below limit. If no record has a
 // timestamp, it returns the first record with timestamp -1. found is false if there is no record.
 func (l *Log) MaxTimestampOffset(limit int64) (at TimestampOffset, found bool, err error) {
-	for attempt := 0; ; attempt++ {
-		if at, found, err = l.maxTimestampOffset(limit); !l.again(attempt, err) {
-			break
-		}
-	}
+	err = l.consistently(0, func() (err error) {
+		at, found, err = l.maxTimestampOffset(limit)
+		return err
+	})
 	return at, found, ioError(err)
 }
 
@@ -221,9 +220,7 @@ func (l *Log) greatestFrom(seg *segment.Segment, start, limit int64) (at Timesta
 		if err != nil {
 			return err
 		}
-		d := decompressors.Get()
-		defer decompressors.Put(d)
-		for r, err := range recordsOf(b, raw, d) {
+		for r, err := range recordsOf(b, raw) {
 			if err != nil {
 				return err
 			}

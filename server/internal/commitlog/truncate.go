@@ -66,6 +66,7 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 			return l.fail("truncate", err)
 		}
 	}
+	defer l.removing()()
 	err = seg.Pinned(func() error {
 		begun = true
 		// From the highest down, so that a kill in between leaves a log without a hole.
@@ -245,6 +246,7 @@ func (l *Log) restartAt(h *hot, offset int64) error {
 	if err := l.makeFile(made, &c); err != nil {
 		return l.fail("truncate", err)
 	}
+	defer l.removing()()
 	if err := l.replaceAll(h, made, offset); err != nil {
 		return l.broken("truncate", err)
 	}

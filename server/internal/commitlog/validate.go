@@ -2,11 +2,14 @@ package commitlog
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/codecs"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
 // verdict is what validation leaves for the append.
@@ -16,23 +19,25 @@ type verdict struct {
 	records      int
 	producer     bool // a batch has a producer id
 	rebuilt      *[]byte
+	handles      *segment.Handles // of the directory, which bounds the rebuilt batches
 }
 
 // release gives back the memory of rebuilt batches.
 func (v *verdict) release() {
-	if v.rebuilt != nil && cap(*v.rebuilt) <= 4<<20 {
+	if v.rebuilt == nil {
+		return
+	}
+	if cap(*v.rebuilt) <= 4<<20 {
 		rebuilds.Put(v.rebuilt)
 	}
 	v.rebuilt = nil
+	v.handles.EndRebuild()
 }
 
-var (
-	decompressors record.Pool
-	compressors   = sync.Pool{New: func() any { return record.NewCompressor() }}
-	rebuilds      = sync.Pool{New: func() any { return new([]byte) }}
-)
+var rebuilds = sync.Pool{New: func() any { return new([]byte) }}
 
 // validate validates the records of an append, without any lock. Clients send one batch; other callers may send several.
+// The caller releases the verdict, also after an error.
 func (l *Log) validate(records []byte, a *AppendOptions, c *Config, now time.Time, v *verdict) error {
 	o := record.ValidateOptions{
 		Partition: l.tp, Internal: a.Origin != Client, ProduceVersion: a.ProduceVersion,
@@ -41,16 +46,15 @@ func (l *Log) validate(records []byte, a *AppendOptions, c *Config, now time.Tim
 		BeforeMaxMs: c.TimestampBeforeMax, AfterMaxMs: c.TimestampAfterMax,
 	}
 	v.maxTimestamp = record.NoTimestamp
-	d := decompressors.Get()
-	defer decompressors.Put(d)
+	v.handles = l.handles
 	if a.Origin == Client {
-		valid, err := record.Validate(records, &o, d)
+		valid, err := validateBatch(records, &o)
 		if err != nil {
 			return err
 		}
 		v.take(&valid)
 		v.batches = valid.Batch
-		return v.rebuild(&valid, c, d)
+		return v.rebuild(&valid, c)
 	}
 	o.Compacted = false
 	o.MaxBatchBytes = 0
@@ -62,7 +66,7 @@ func (l *Log) validate(records []byte, a *AppendOptions, c *Config, now time.Tim
 			}
 			b, after = rest, nil // let the validator say what is wrong
 		}
-		valid, err := record.Validate(b, &o, d)
+		valid, err := validateBatch(b, &o)
 		if err != nil {
 			return err
 		}
@@ -72,6 +76,17 @@ func (l *Log) validate(records []byte, a *AppendOptions, c *Config, now time.Tim
 	}
 }
 
+// validateBatch waits for a codec if the batch is compressed.
+func validateBatch(batch []byte, o *record.ValidateOptions) (record.Valid, error) {
+	codec := record.CodecNone
+	if len(batch) >= record.HeaderLen {
+		codec = record.Batch(batch).Codec()
+	}
+	lease := codecs.Acquire(codec)
+	defer lease.Release()
+	return record.Validate(batch, o, lease.Decompressor)
+}
+
 func (v *verdict) take(valid *record.Valid) {
 	v.maxTimestamp = max(v.maxTimestamp, valid.MaxTimestamp)
 	v.records += int(valid.Count)
@@ -79,7 +94,7 @@ func (v *verdict) take(valid *record.Valid) {
 }
 
 // rebuild re-encodes the batch if compression.type demands another codec, or if the client numbered the records wrongly.
-func (v *verdict) rebuild(valid *record.Valid, c *Config, d *record.Decompressor) error {
+func (v *verdict) rebuild(valid *record.Valid, c *Config) error {
 	b := valid.Batch
 	codec, level := b.Codec(), record.LevelDefault
 	if c.Recompress {
@@ -95,25 +110,40 @@ func (v *verdict) rebuild(valid *record.Valid, c *Config, d *record.Decompressor
 	if valid.BeforeTime {
 		return fmt.Errorf("a batch with a negative timestamp cannot be built anew")
 	}
-	compressor := compressors.Get().(*record.Compressor)
-	defer compressors.Put(compressor)
+	v.handles.BeginRebuild()
 	v.rebuilt = rebuilds.Get().(*[]byte)
-	var err error
-	if valid.Renumber {
-		*v.rebuilt, err = record.Renumbered((*v.rebuilt)[:0], b, codec, level, d, compressor)
-	} else {
-		*v.rebuilt, err = record.Recompress((*v.rebuilt)[:0], b, codec, level, d, compressor)
+	err := v.encode(valid, codec, level, largeBatchBytes)
+	if errors.Is(err, record.ErrTooLarge) {
+		largeBatch.Lock()
+		defer largeBatch.Unlock()
+		err = v.encode(valid, codec, level, record.DefaultMaxBytes)
 	}
 	if err != nil {
-		v.release()
 		return err
 	}
 	v.batches = *v.rebuilt
 	if size := len(v.batches); c.MaxMessageBytes > 0 && size > int(c.MaxMessageBytes) {
-		v.release()
 		return tooLarge(size, c.MaxMessageBytes)
 	}
 	return nil
+}
+
+// A batch is decompressed as a whole to be re-encoded. Those beyond largeBatchBytes hold largeBatch, so that only one is in memory.
+const largeBatchBytes = 16 << 20
+
+var largeBatch sync.Mutex
+
+// encode fills rebuilt, unless the records have more than maxBytes.
+func (v *verdict) encode(valid *record.Valid, codec record.Codec, level int, maxBytes int64) (err error) {
+	lease := codecs.AcquireBoth()
+	defer lease.Release()
+	lease.Decompressor.MaxBytes = maxBytes
+	encode := record.Recompress
+	if valid.Renumber {
+		encode = record.Renumbered
+	}
+	*v.rebuilt, err = encode((*v.rebuilt)[:0], valid.Batch, codec, level, lease.Decompressor, lease.Compressor)
+	return err
 }
 
 // markerOf reads the control record that ends a transaction:

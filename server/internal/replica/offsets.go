@@ -25,6 +25,24 @@ func (o Offsets) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 	if err != nil {
 		return none, err
 	}
+	if p.log == nil {
+		return o.listOffset(p, q, none)
+	}
+	for range maxOffsetSearches {
+		generation, start := p.logGeneration(), p.log.StartOffset()
+		found, err := o.listOffset(p, q, none)
+		if p.logGeneration() == generation && p.log.StartOffset() == start {
+			return found, err
+		}
+	}
+	return none, kafka.OffsetNotAvailable.Errorf("the log of %s has changed during each search", p.tp())
+}
+
+// maxOffsetSearches bounds the attempts of ListOffsets. It searches again if the local log start has moved, since object storage may have
+// left a record to the local log that retention has deleted since.
+const maxOffsetSearches = 4
+
+func (o Offsets) listOffset(p *Partition, q OffsetQuery, none OffsetResult) (OffsetResult, error) {
 	role := p.currentRole()
 	if err := p.checkReader(role, q.CurrentLeaderEpoch, q.ReplicaID != debuggingReplica); err != nil {
 		return none, err

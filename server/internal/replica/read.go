@@ -35,6 +35,8 @@ type reading struct {
 	from     int64
 	maxBytes int
 	first    bool
+	// aborted are the aborted transactions of the slice from the local log.
+	aborted []commitlog.AbortedTxn
 	// wake is nil for a fetch that has waited.
 	wake *wakes
 }
@@ -46,11 +48,36 @@ func questionOf(it *FetchPartition) replication.Question {
 
 // readLog answers for one partition from what this replica has.
 func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakes) error {
+	generation := p.logGeneration()
 	x := reading{Partition: p, req: req, it: it, out: r, as: p.currentRole(), from: it.FetchOffset, maxBytes: maxBytes, first: first, wake: wake}
 	if err := x.check(); err != nil {
 		return err
 	}
-	r.Nearest = p.nearest(req, x.as, it.FetchOffset)
+	err := x.answer()
+	if p.logGeneration() != generation {
+		r.Slice.Release()
+		r.Aborted, r.Diverging, r.Nearest = nil, EpochEnd{-1, -1}, kafka.NoNode
+		return p.readFailed(errTruncated)
+	}
+	return err
+}
+
+// errTruncated ends a read during which the log was truncated. The role, the epochs and the watermark that it has checked are those of
+// the old records, and it may have read new ones.
+var errTruncated = kafka.NotLeaderOrFollower.Errorf("the log was truncated while it was read")
+
+// logGeneration changes with each truncation. A reader takes it before the role.
+func (p *Partition) logGeneration() uint32 {
+	if p.log == nil {
+		return 0
+	}
+	return p.log.Generation()
+}
+
+// answer fills in the answer for a reader that has passed check.
+func (x *reading) answer() error {
+	r := x.out
+	r.Nearest = x.nearest(x.req, x.as, x.it.FetchOffset)
 	if r.Nearest == kafka.NoNode {
 		if err := x.compare(); err != nil {
 			return err
@@ -206,13 +233,14 @@ func (x *reading) records() error {
 		slice.Range.Release()
 		return nil
 	}
+	slice.Lend()
 	r.Slice = slice
 	r.urgent = slice.Range != nil && (throttled || arriving || x.from < x.it.FetchOffset)
 	if throttled && slice.Range != nil {
 		throttles.leader.Count(int(slice.Range.Len()), time.Now())
 	}
 	if x.req.Isolation == kafka.ReadCommitted {
-		return x.aborted()
+		r.Aborted = append([]commitlog.AbortedTxn{}, x.aborted...)
 	}
 	return nil
 }
@@ -227,7 +255,7 @@ func (x *reading) slice(limit int64) (s commitlog.Slice, tiered bool, err error)
 		}
 		x.from = next
 	}
-	s, err = x.log.Read(x.from, x.maxBytes, limit, x.first)
+	s, x.aborted, err = x.log.ReadIsolated(x.from, x.maxBytes, limit, x.first, x.req.Isolation)
 	switch {
 	case err == nil:
 		return s, false, nil
@@ -236,23 +264,6 @@ func (x *reading) slice(limit int64) (s commitlog.Slice, tiered bool, err error)
 		return s, true, err
 	}
 	return s, false, x.readFailed(err)
-}
-
-// aborted lists the aborted transactions among the batches.
-func (x *reading) aborted() error {
-	r := x.out
-	r.Aborted = []commitlog.AbortedTxn{}
-	if r.Slice.Range == nil {
-		return nil
-	}
-	aborted, err := x.log.AbortedTxns(x.it.FetchOffset, r.Slice.NextOffset)
-	if err != nil {
-		r.Slice.Range.Release()
-		r.Slice = commitlog.Slice{}
-		return x.readFailed(err)
-	}
-	r.Aborted = append(r.Aborted, aborted...)
-	return nil
 }
 
 // checkReader checks the role, the disk, and the leader epoch that a reader names, or -1.

@@ -121,7 +121,11 @@ func (p *Partition) readShared(offset int64, maxBytes int, readCommitted, minOne
 			if s.Range == nil { // compaction has left nothing up to there
 				continue
 			}
-		} else if s, err = p.log.Read(offset, maxBytes, p.limit(sharedView(readCommitted)), minOne); err != nil {
+		} else if s, aborted, err = p.readLocal(offset, maxBytes, readCommitted, minOne); err != nil {
+			if p.tiering.Load() != nil && p.isBelow(err, offset) { // retention was faster
+				s.NextOffset = offset
+				continue
+			}
 			break
 		}
 		var passed *record.Header
@@ -131,18 +135,28 @@ func (p *Partition) readShared(offset int64, maxBytes int, readCommitted, minOne
 		if passed != nil {
 			continue
 		}
-		if !tiered && s.Range != nil && readCommitted {
-			if aborted, err = p.log.AbortedTxns(offset, s.NextOffset); err != nil {
-				s.Range.Release()
-				break
-			}
-		}
 		return s, aborted, nil
 	}
 	if err = p.readFailed(err); err != errMoved {
 		p.topic.failedFetch.Add(1)
 	}
 	return commitlog.Slice{}, nil, err
+}
+
+// readLocal reads what consumers can see of the local log.
+func (p *Partition) readLocal(offset int64, maxBytes int, readCommitted, minOne bool) (commitlog.Slice, []commitlog.AbortedTxn, error) {
+	isolation := kafka.ReadUncommitted
+	if readCommitted {
+		isolation = kafka.ReadCommitted
+	}
+	generation := p.logGeneration()
+	s, aborted, err := p.log.ReadIsolated(offset, maxBytes, p.limit(sharedView(readCommitted)), minOne, isolation)
+	if p.logGeneration() != generation {
+		s.Release()
+		return s, nil, errTruncated
+	}
+	s.Lend()
+	return s, aborted, err
 }
 
 // tieringAt returns the tiering from which a client has to read an offset, or nil if the local log answers.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/codecs"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
@@ -45,19 +46,13 @@ func (m *Manager) TimestampAt(topic string, partition int32, offset int64) (ms i
 		limit = stable
 	}
 	for skipped := 0; ; skipped++ {
-		batch, next, err := p.batchFrom(offset, max(offset, limit))
+		batch, aborted, next, err := p.batchFrom(offset, max(offset, limit))
 		if batch == nil {
 			return 0, false, err
 		}
-		if b, _, err := record.Next(batch); err == nil && skipped < maxSkippedBatches {
-			readable, err := p.readable(b)
-			if err != nil {
-				return 0, false, err
-			}
-			if !readable {
-				offset = next
-				continue
-			}
+		if b, _, err := record.Next(batch); err == nil && skipped < maxSkippedBatches && !isReadable(b, aborted) {
+			offset = next
+			continue
 		}
 		ms, found, err := timestampIn(batch, offset)
 		if err != nil {
@@ -71,20 +66,20 @@ func (m *Manager) TimestampAt(topic string, partition int32, offset int64) (ms i
 }
 
 // batchFrom reads the first batch that ends above an offset, or returns nil if there is none below limit. next is the offset behind it.
-func (p *Partition) batchFrom(offset, limit int64) (batch []byte, next int64, err error) {
-	slice, err := p.log.Read(offset, 1, limit, true)
+func (p *Partition) batchFrom(offset, limit int64) (batch []byte, aborted []commitlog.AbortedTxn, next int64, err error) {
+	slice, aborted, err := p.log.ReadIsolated(offset, 1, limit, true, kafka.ReadCommitted)
 	if err != nil {
-		return nil, 0, p.readFailed(err)
+		return nil, nil, 0, p.readFailed(err)
 	}
 	if slice.Range == nil {
-		return nil, 0, nil
+		return nil, nil, 0, nil
 	}
 	defer slice.Range.Release()
 	batch = make([]byte, slice.Range.Len())
 	if _, err := slice.Range.ReadAt(batch, 0); err != nil {
-		return nil, 0, p.readFailed(err)
+		return nil, nil, 0, p.readFailed(err)
 	}
-	return batch, slice.NextOffset, nil
+	return batch, aborted, slice.NextOffset, nil
 }
 
 // TimestampReadableEnd asks ListOffsets for the offset behind the last record that a consumer with read_committed gets. Many clients
@@ -122,7 +117,7 @@ func (p *Partition) readableEnd(epoch int32, isolation kafka.IsolationLevel) (in
 			p.tailSearch.Store(&tailSearch{epoch, end, high})
 			return ReadableEndPending, nil
 		}
-		batch, _, err := p.batchFrom(end-1, high)
+		batch, aborted, _, err := p.batchFrom(end-1, high)
 		if err != nil {
 			return 0, err
 		}
@@ -135,29 +130,22 @@ func (p *Partition) readableEnd(epoch int32, isolation kafka.IsolationLevel) (in
 		case err != nil: // a format without transactions
 			return end, nil
 		}
-		if readable, err := p.readable(b); readable || err != nil {
-			return end, err
+		if isReadable(b, aborted) {
+			return end, nil
 		}
 		end = b.BaseOffset()
 	}
 	return end, nil
 }
 
-// readable reports whether a batch has records that a consumer with read_committed gets, now or when their transaction commits.
-func (p *Partition) readable(b record.Batch) (bool, error) {
+// isReadable reports whether a batch has records that a consumer with read_committed gets, now or when their transaction commits.
+func isReadable(b record.Batch, aborted []commitlog.AbortedTxn) bool {
 	if b.Control() || b.Count() == 0 {
-		return false, nil
+		return false
 	}
-	if !b.Transactional() {
-		return true, nil
-	}
-	aborted, err := p.log.AbortedTxns(b.BaseOffset(), b.NextOffset())
-	if err != nil {
-		return false, p.readFailed(err)
-	}
-	return !slices.ContainsFunc(aborted, func(t commitlog.AbortedTxn) bool {
+	return !b.Transactional() || !slices.ContainsFunc(aborted, func(t commitlog.AbortedTxn) bool {
 		return t.ProducerID == b.ProducerID() && t.FirstOffset <= b.BaseOffset() && b.BaseOffset() < t.LastOffset
-	}), nil
+	})
 }
 
 // timestampIn finds the timestamp of the first record from an offset on in a batch.
@@ -177,7 +165,9 @@ func timestampIn(batch []byte, offset int64) (ms int64, found bool, err error) {
 	if b.LogAppendTime() { // all of its records have the same
 		return b.MaxTimestamp(), true, nil
 	}
-	for r, err := range b.Records(nil) {
+	lease := codecs.Acquire(b.Codec())
+	defer lease.Release()
+	for r, err := range b.Records(lease.Decompressor) {
 		if err != nil {
 			return 0, false, err
 		}

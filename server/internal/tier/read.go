@@ -12,6 +12,7 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/codecs"
 )
 
 // Slice is what a read found: whole batches of one segment.
@@ -261,8 +262,6 @@ type TimestampOffset struct {
 	Epoch     int32 // the leader epoch of the record's batch
 }
 
-var decompressors record.Pool
-
 // OffsetForTimestamp finds the first record whose timestamp is ms or later, and reports whether there is one.
 func (p *Partition) OffsetForTimestamp(ctx context.Context, ms int64) (at TimestampOffset, found bool, err error) {
 	v := p.view.Load()
@@ -318,8 +317,8 @@ func (p *Partition) search(ctx context.Context, in piece, ms int64) (at Timestam
 
 // search finds the first record from one offset to another whose timestamp is ms or later.
 func (c *chunk) search(from, to, ms int64) (at TimestampOffset, found bool, err error) {
-	d := decompressors.Get()
-	defer decompressors.Put(d)
+	lease := codecs.AcquireAny()
+	defer lease.Release()
 	for i, b := range c.bounds {
 		if b.next <= from {
 			continue
@@ -338,7 +337,7 @@ func (c *chunk) search(from, to, ms int64) (at TimestampOffset, found bool, err 
 		if h.MaxTimestamp < ms {
 			continue
 		}
-		for r, err := range records(d) {
+		for r, err := range records(lease.Decompressor) {
 			if err != nil {
 				return at, false, fmt.Errorf("%w: %w", ErrDamaged, err)
 			}

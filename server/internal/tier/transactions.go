@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/codecs"
 )
 
 // transactions finds the aborted transactions that have records in a segment.
@@ -36,9 +37,9 @@ func (t *transactions) take(batch []byte) error {
 		}
 		return nil
 	}
-	d := decompressors.Get()
-	defer decompressors.Put(d)
-	marker, ends, err := record.Batch(batch).Marker(d)
+	lease := codecs.Acquire(h.Codec())
+	marker, ends, err := record.Batch(batch).Marker(lease.Decompressor)
+	lease.Release()
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}

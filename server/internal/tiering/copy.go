@@ -213,18 +213,16 @@ func (s settings) expires(c *commitlog.ClosedSegment, nowMs int64) bool {
 	return s.log.Delete && (s.tier.RetentionMs >= 0 && nowMs-c.Newest > s.tier.RetentionMs || s.tier.RetentionBytes >= 0 && c.Behind >= s.tier.RetentionBytes)
 }
 
-// upload copies one segment.
+// upload copies one segment, unless the log has changed since it was listed.
 func (t *Partition) upload(c *commitlog.ClosedSegment) error {
-	log := t.log
-	aborted, err := log.AbortedTxns(c.Base, c.End)
-	if err != nil {
-		return logError{err}
-	}
 	ours, err := t.local()
 	if err != nil {
 		return err
 	}
-	bytes, err := log.OpenClosed(c)
+	bytes, aborted, err := t.log.OpenClosed(c)
+	if errors.Is(err, commitlog.ErrReplaced) {
+		return nil
+	}
 	if err != nil {
 		return logError{err}
 	}

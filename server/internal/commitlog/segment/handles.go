@@ -8,6 +8,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/millrace-io/millrace/server/internal/codecs"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -26,16 +27,18 @@ type Handles struct {
 	holder holder
 
 	shortage shortage
+	rebuilds chan struct{} // a semaphore (shares.go)
 
 	mu   sync.Mutex
 	open int
+	lent int // files with loans
 	// Rings of the open, unpinned handles, most recently used first. A pinned handle is on neither.
 	clean, dirty Handle
 }
 
 // NewHandles makes an empty cache that keeps about limit files open.
 func NewHandles(fsys vfs.FS, limit int) *Handles {
-	hs := &Handles{limit: max(limit, 1)}
+	hs := &Handles{limit: max(limit, 1), rebuilds: make(chan struct{}, 2*codecs.Limit())}
 	hs.fsys = frugal{fsys, hs}
 	hs.clean.prev, hs.clean.next = &hs.clean, &hs.clean
 	hs.dirty.prev, hs.dirty.next = &hs.dirty, &hs.dirty
@@ -71,6 +74,7 @@ type Handle struct {
 	path       string
 	file       vfs.File // nil while closed
 	pins       int32
+	loans      int32 // the pins of responses
 	isDirty    bool
 	writes     uint32 // how often MarkDirty was called, so that a sync can detect later writes
 	removed    bool   // close the file when the last pin is released

@@ -284,7 +284,7 @@ func (s *Segment) ShouldRoll(o RollOptions) (bool, error) {
 	if size > o.MaxBytes-int64(o.AppendBytes) {
 		return true, nil
 	}
-	if d := o.LastOffset - s.Base; d < 0 || d > math.MaxInt32 {
+	if !s.canIndex(o.LastOffset) {
 		return true, nil
 	}
 	offsets, err := s.Offsets.Count()
@@ -320,6 +320,26 @@ func (s *Segment) ShouldRoll(o RollOptions) (bool, error) {
 	return waited > o.MaxAge-s.Jitter.Milliseconds(), nil
 }
 
+// MaxSpan is how far an offset may lie above the base of its segment: the indexes store that distance in 32 bits.
+const MaxSpan = math.MaxInt32
+
+func (s *Segment) canIndex(offset int64) bool { return offset >= s.Base && offset-s.Base <= MaxSpan }
+
+// checkSpan refuses batches that the indexes could not point to.
+func (s *Segment) checkSpan(batches []byte) error {
+	for len(batches) > 0 {
+		b, err := parseBatch(batches, 0)
+		if err != nil {
+			return err
+		}
+		if !s.canIndex(b.LastOffset()) {
+			return &record.CorruptError{Offset: b.BaseOffset, Reason: fmt.Sprintf("it is outside the 2^31 offsets of the segment %d", s.Base)}
+		}
+		batches = batches[b.Length:]
+	}
+	return nil
+}
+
 // ErrPartial says that a write failed and that what it left behind could not be taken back.
 var ErrPartial = errors.New("a failed write left bytes behind")
 
@@ -328,6 +348,9 @@ var ErrPartial = errors.New("a failed write left bytes behind")
 // next entry. With hold, the batches may be buffered, at most until the file is synced.
 func (s *Segment) Append(batches []byte, indexInterval int, hold bool, now time.Time) error {
 	if _, err := s.MaxTime(); err != nil { // so that timeKnown is set
+		return err
+	}
+	if err := s.checkSpan(batches); err != nil {
 		return err
 	}
 	at := s.Size()

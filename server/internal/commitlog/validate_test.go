@@ -1,0 +1,48 @@
+package commitlog
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/codecs"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+func TestRebuiltBatchesOfADirectoryAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := testConfig(func(c *Config) { c.Recompress, c.Codec, c.MaxMessageBytes = true, record.CodecNone, 1000 })
+		l, elsewhere := newTestLog(t, vfs.NewMem(), c), newTestLog(t, vfs.NewMem(), c)
+		small, large := plain(t0.UnixMilli(), "x"), plain(t0.UnixMilli(), strings.Repeat("x", 2000))
+		small.codec, large.codec = record.CodecSnappy, record.CodecSnappy
+		a := AppendOptions{ProduceVersion: 12}
+		unwritten := make([]verdict, 2*codecs.Limit())
+		for i := range unwritten {
+			if _, err := l.Append(large.batch(), a, t0); kafka.CodeOf(err) != kafka.MessageTooLarge { // a refusal keeps no place
+				t.Fatal(err)
+			}
+			mustDo(t, l.validate(small.batch(), &a, &c, t0, &unwritten[i]))
+		}
+		go l.Append(small.batch(), a, t0)
+		mustAppend(t, elsewhere, small, 0, t0)
+		for want := range int64(2) {
+			synctest.Wait()
+			if l.EndOffset() != want {
+				t.Errorf("%d batches were appended after %d places became free", l.EndOffset(), want)
+			}
+			unwritten[want].release()
+		}
+	})
+}
+
+func TestALargeBatchIsRecompressed(t *testing.T) {
+	l := newTestLog(t, vfs.NewMem(), testConfig(func(c *Config) { c.Recompress, c.Codec, c.Level = true, record.CodecZstd, 1 }))
+	s := plain(t0.UnixMilli(), strings.Repeat("x", largeBatchBytes))
+	s.codec = record.CodecLz4
+	mustAppend(t, l, s, 0, t0)
+	if got := readAll(t, l, 0); len(got) != 1 || got[0].value != s.values[0] {
+		t.Error("the record has changed")
+	}
+}
