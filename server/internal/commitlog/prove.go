@@ -37,7 +37,7 @@ func (l *Log) prove(h *hot, seg *segment.Segment, f io.ReaderAt, position, stop,
 		if err == nil {
 			continue
 		}
-		if l.cuts.Load() != cuts {
+		if l.removals.Load() > 0 || l.cuts.Load() != cuts || !l.holds(seg) { // the proof may have mixed two states of the log
 			return 0, 0, errCut
 		}
 		if !segment.IsBad(err) && !errors.Is(err, syscall.EIO) {

@@ -33,7 +33,9 @@ func TestGapsBeyondTheSpanOfASegment(t *testing.T) {
 				mustDo(t, vfs.WriteFile(disk, path.Join(testDir, segment.FileName(base, segment.LogSuffix)), batchAtOffset(base, int32(epoch))))
 			}
 			mustDo(t, vfs.WriteFile(disk, path.Join(testDir, EpochFile), []byte("0\n2\n0 0\n1 100\n")))
-			l, err := Open(testOptions(disk, c), t0)
+			o := testOptions(disk, c)
+			o.Floor = far + 2
+			l, err := Open(o, t0)
 			mustDo(t, err)
 			return l
 		},
@@ -44,7 +46,8 @@ func TestGapsBeyondTheSpanOfASegment(t *testing.T) {
 				disk := vfs.NewMem()
 				l := fill(t, disk, newTestLog(t, disk, c), far)
 				mustDo(t, l.Roll(t0), l.flushAll(), l.Scrub(t.Context(), unlimited{}))
-				_, err := l.Clean(t.Context(), CleanOptions{Limit: l.EndOffset(), Now: t0})
+				keys := func(most int64) *KeyMap { return NewKeyMap(1<<10, 1, most) }
+				_, err := l.Clean(t.Context(), CleanOptions{Limit: l.EndOffset(), Now: t0, Keys: keys})
 				mustDo(t, err, l.Scrub(t.Context(), unlimited{}))
 				for _, seg := range l.hot.segs {
 					mustDo(t, seg.Offsets.Verify(seg.Size()))

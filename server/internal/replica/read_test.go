@@ -13,13 +13,13 @@ import (
 func TestAWatermarkDoesNotCoverRecordsFromAfterATruncation(t *testing.T) {
 	readers := map[string]func(*node) (commitlog.Slice, error){
 		"fetch": func(n *node) (commitlog.Slice, error) {
-			r := n.fetch(fetchOf("t", 0)).Responses[0]
+			r := n.fetch(fetchOf("t", 1)).Responses[0]
 			return r.Slice, r.Err
 		},
 		"share fetch": func(n *node) (commitlog.Slice, error) {
 			led, err := n.m.LedNow(idT, 0)
 			check(t, "leader", err, nil)
-			s, _, err := led.Fetch(0, 1<<20, true, true, nil)
+			s, _, err := led.Fetch(1, 1<<20, true, true, nil)
 			return s, err
 		},
 	}
@@ -27,13 +27,13 @@ func TestAWatermarkDoesNotCoverRecordsFromAfterATruncation(t *testing.T) {
 		disk := vfs.NewFail(vfs.NewMem())
 		n := newNode(t, disk, nil).load()
 		n.apply(topicRecords("t", idT, 1)...)
-		check(t, "append", n.append("t", 0, -1, "committed").Err, nil)
+		check(t, "append", n.append("t", 0, -1, "both", "committed").Err, nil)
 		n.writeHeld()
 		p, err := n.m.find("t", idT, 0)
 		check(t, "find", err, nil)
 		disk.Add(&vfs.Rule{Ops: vfs.OpRead, Path: "*.log", Times: 1, Hook: func(vfs.Op, string) {
 			check(t, "truncate", p.log.TruncateTo(0), nil)
-			_, err := p.log.Append(batchOf("not committed"), commitlog.AppendOptions{ProduceVersion: 12}, time.Now())
+			_, err := p.log.Append(batchOf("not", "committed"), commitlog.AppendOptions{ProduceVersion: 12}, time.Now())
 			check(t, "append", err, nil)
 		}})
 		if s, err := read(n); s.Range != nil || kafka.CodeOf(err) != kafka.NotLeaderOrFollower {
