@@ -13,9 +13,9 @@ func TestAnIdleLeaderKnowsWhereEarlierEpochsEnd(t *testing.T) {
 	n.apply(topicRecords("t", idT, 0)...)
 	n.apply(partitionRecord(idT, 0, 3, 1, 2))
 	p := n.m.topics.byID(idT).partition(0)
-	for range 2 {
-		end, err := p.epochEnd(p.currentRole(), 0)
-		check(t, "the end of epoch 0", []any{end, err}, []any{EpochEnd{0, 0}, nil})
+	for _, epoch := range []int32{0, 0, 3} {
+		end, err := p.epochEnd(p.currentRole(), epoch)
+		check(t, "the end of the epoch", []any{end, err}, []any{EpochEnd{epoch, 0}, nil})
 		until(t, "a cold log", p.log.Cool)
 	}
 }

@@ -313,7 +313,7 @@ func (p *Partition) epochEnd(role *role, epoch int32) (EpochEnd, error) {
 		}
 	}
 	found, end := p.log.EndOffsetForEpoch(epoch)
-	if found < 0 && role.leading && !role.copies() && epoch >= 0 && epoch < role.epoch {
+	if found < 0 && role.leading && !role.copies() && epoch >= 0 && epoch <= role.epoch {
 		// The log has forgotten the current epoch, which has no record yet: it was read from its files again, or emptied.
 		if _, err := p.log.BeginEpoch(role.epoch); err != nil {
 			return EpochEnd{-1, -1}, p.readError(err)
