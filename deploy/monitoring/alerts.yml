@@ -419,6 +419,14 @@ groups:
           summary: node.peer_unreachable on {{ $labels.instance }}
           description: >-
             A node cannot connect to another node that is running, or cannot authenticate with it. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceNodeSettingOverridden
+        expr: max by (job, namespace, instance) (millrace_findings{code="node.setting_overridden",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: node.setting_overridden}
+        annotations:
+          summary: node.setting_overridden on {{ $labels.instance }}
+          description: >-
+            A dynamic config overrides a different value in a node's properties file. It is a note, unless the cluster's min.insync.replicas is lower than that of the file. `millrace doctor` names the subject and the remedy.
       - alert: MillraceNodeStartStalled
         expr: max by (job, namespace, instance) (millrace_findings{code="node.start_stalled",muted="false",severity!="note"}) > 0
         labels: {severity: critical, code: node.start_stalled}

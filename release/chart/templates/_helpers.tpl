@@ -116,3 +116,19 @@ While it has no ready pod, the ID itself may be the mistake, so it can change. T
       ". For a new cluster, use another namespace") }}
   {{- end }}
 {{- end }}
+
+{{/*
+(list $ DATA): min.insync.replicas=N, if that differs from the DATA of the installed ConfigMap. `helm template` has no DATA, so there it is
+whatever nodes.settings names.
+*/}}
+{{- define "millrace.changedMinISR" }}
+  {{- $root := first . }}{{ $installed := last . }}{{ $settings := dict }}{{ $line := `(?m)^min\.insync\.replicas=\d+$` }}
+  {{- include "millrace.flatten" (list $settings "nodes.settings" "" $root.Values.nodes.settings) }}
+  {{- $data := (include (print $root.Template.BasePath "/configmap-millrace.yaml") $root | fromYaml).data }}
+  {{- $wanted := regexFind $line (get $data "server.properties") }}
+  {{- if $installed }}
+    {{- if ne $wanted (regexFind $line (get $installed "server.properties")) }}{{ $wanted }}{{ end }}
+  {{- else if hasKey $settings "min.insync.replicas" }}
+    {{- $wanted }}
+  {{- end }}
+{{- end }}
