@@ -45,6 +45,7 @@ var levels = map[level][]string{
 		"kafka", "config", "internal/amount", "internal/cgroup", "internal/jaas", "internal/javaregex", "internal/jsoncount",
 		"internal/metrics", "internal/ordered", "internal/planted", "internal/profile", "internal/redact", "internal/retry", "internal/rig",
 		"internal/smallfile", "internal/work", "internal/yield", "internal/acl", "internal/hangup",
+		"server/internal/invariants",
 	},
 	1: {
 		"internal/aws", "internal/backupproto", "internal/balance", "internal/bundleproto", "internal/finding", "internal/gssapi/...",

@@ -12,6 +12,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
 // ErrTooLarge is wrapped by the error for a request that exceeds the whole budget: waiting would not help.
@@ -164,7 +166,7 @@ func (b *Budget) await(ctx context.Context, w *waiter) bool {
 func (b *Budget) Ample() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.inUse <= b.limit/2 && b.waiting.Len() == 0
+	return b.inUse <= b.limit/2 && b.waiting.Len() == 0 && !invariants.Sometimes(8)
 }
 
 // Overdrawn reports whether more is in use than there is, as Charge can bring about.
@@ -422,6 +424,7 @@ func (buf *Buffer) Release() {
 	if !buf.lent.Swap(false) {
 		panic("budget: a buffer was released twice")
 	}
+	invariants.Poison(buf.full)
 	b := buf.budget
 	size := int64(len(buf.full))
 	b.mu.Lock()
@@ -433,7 +436,7 @@ func (buf *Buffer) Release() {
 		}
 	}
 	// The buffer is kept only if it fits beside the memory still in use. A waiter may want just such a buffer.
-	if buf.class >= 0 && b.idle+size <= b.maxIdle && b.inUse+b.idle <= b.limit {
+	if buf.class >= 0 && b.idle+size <= b.maxIdle && b.inUse+b.idle <= b.limit && !invariants.Sometimes(64) {
 		b.free[buf.class] = append(b.free[buf.class], buf)
 		b.idle += size
 	} else {

@@ -273,6 +273,7 @@ func (l *Log) takeOver(p *pass, old []*segment.Segment, with *segment.Segment, e
 	if err != nil {
 		return 0, 0, false, err
 	}
+	l.assertSettled(old)
 	l.compacted.Store(max(l.compacted.Load(), end))
 	l.view.Lock()
 	h.segs = slices.Concat(h.segs[:i], []*segment.Segment{with}, h.segs[i+len(old):])

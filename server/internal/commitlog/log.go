@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
+	"github.com/millrace-io/millrace/server/internal/invariants"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -537,7 +538,8 @@ func (l *Log) jitter(base int64, c *Config) time.Duration {
 }
 
 func (l *Log) newProducers() *producers {
-	return newProducers(producersInMemory, func() *spill { return newSpill(l.handles, l.path(spillFile)) }, &l.producerFigures)
+	inMemory := invariants.Threshold(producersInMemory, 2)
+	return newProducers(inMemory, func() *spill { return newSpill(l.handles, l.path(spillFile)) }, &l.producerFigures)
 }
 
 // roll seals the active segment and begins one at the log's end. mu is held.

@@ -162,6 +162,7 @@ func (l *Log) retire(h *hot, n int, at int64) (freed int64, err error) {
 	if n == 0 {
 		return 0, nil
 	}
+	l.assertStartSaved(h.segs[n].Base)
 	old := h.segs[:n]
 	// Readers see them go first, so that none finds a file by a name that it has no more.
 	for _, seg := range old {

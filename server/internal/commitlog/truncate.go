@@ -66,6 +66,7 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 			return l.fail("truncate", err)
 		}
 	}
+	l.assertSettled(h.segs)
 	defer l.removing()()
 	err = seg.Pinned(func() error {
 		begun = true
@@ -246,6 +247,7 @@ func (l *Log) restartAt(h *hot, offset int64) error {
 	if err := l.makeFile(made, &c); err != nil {
 		return l.fail("truncate", err)
 	}
+	l.assertSettled(h.segs)
 	defer l.removing()()
 	if err := l.replaceAll(h, made, offset); err != nil {
 		return l.broken("truncate", err)

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/server/internal/codecs"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
+	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
 // verdict is what validation leaves for the append.
@@ -27,6 +28,7 @@ func (v *verdict) release() {
 	if v.rebuilt == nil {
 		return
 	}
+	invariants.Poison(*v.rebuilt)
 	if cap(*v.rebuilt) <= 4<<20 {
 		rebuilds.Put(v.rebuilt)
 	}
@@ -112,7 +114,7 @@ func (v *verdict) rebuild(valid *record.Valid, c *Config) error {
 	}
 	v.handles.BeginRebuild()
 	v.rebuilt = rebuilds.Get().(*[]byte)
-	err := v.encode(valid, codec, level, largeBatchBytes)
+	err := v.encode(valid, codec, level, int64(invariants.Threshold(largeBatchBytes, 64)))
 	if errors.Is(err, record.ErrTooLarge) {
 		largeBatch.Lock()
 		defer largeBatch.Unlock()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
 // Conn is one connection of a client.
@@ -244,6 +245,7 @@ func (c *Conn) run(frame []byte) error {
 		c.handleCounted(r)
 		c.leaves(number)
 	}
+	invariants.Poison(frame)
 	c.flushIfDrained()
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/budget"
+	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
 const (
@@ -236,7 +237,7 @@ func (in *input) begin(c *Conn, wait bool) (bool, error) {
 	if in.buf != nil {
 		return true, nil
 	}
-	size := in.size()
+	size := invariants.Threshold(in.size(), 2*keepMax)
 	if !c.l.cfg.Budget.Ample() {
 		size = readShort
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
 // Secure is how a listener speaks TLS.
@@ -100,7 +102,7 @@ const gatherBytes = 128 << 10
 // encrypt writes all pieces over TLS. Only small ones are copied together.
 func (o *output) encrypt(to *encrypted) (err error) {
 	if b := o.c.l.cfg.Budget; b.Ample() {
-		if buf, ok := b.TryGet(gatherBytes); ok {
+		if buf, ok := b.TryGet(invariants.Threshold(gatherBytes, 32<<10)); ok {
 			o.copies = append(o.copies, buf)
 			o.c.held.copies.Add(int64(buf.Cap()))
 			to.below.gather(buf.Bytes())

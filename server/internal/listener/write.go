@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/budget"
+	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
 const (
@@ -122,7 +123,7 @@ func (c *Conn) writeAtOnce() bool {
 		}
 		size += len(p.Bytes)
 	}
-	if size == 0 || size > atOnceMax {
+	if size == 0 || size > invariants.Threshold(atOnceMax, 16) {
 		return false
 	}
 	out := outputs.Get().(*output)
@@ -183,6 +184,8 @@ type output struct {
 	spare   []byte           // the unused end of the last of them
 	least   []byte           // for copies when the budget has nothing
 	scratch net.Buffers
+	// maxPieces is gatherMax, or what was drawn for one call of send: buffer and add must agree on it.
+	maxPieces int
 
 	// The callbacks that write to the raw socket, and their arguments. The callbacks are made once, to avoid an allocation for each
 	// write.
@@ -208,6 +211,8 @@ const outputSmallMax = 64 << 10
 
 // recycle gives the output back, with its memory and nothing else.
 func (o *output) recycle() {
+	invariants.Poison(o.small)
+	invariants.Poison(o.least)
 	if cap(o.small) > outputSmallMax {
 		o.small = nil
 	}
@@ -219,6 +224,7 @@ func (o *output) recycle() {
 // send writes the responses of the requests.
 func (o *output) send(batch []*Request) error {
 	defer o.done()
+	o.maxPieces = invariants.Threshold(gatherMax, 1)
 	for _, r := range batch {
 		size := 0
 		for i := range r.response.Parts {
@@ -242,7 +248,7 @@ func (o *output) add(b []byte) error {
 	if len(b) == 0 {
 		return nil
 	}
-	if len(o.pieces) >= gatherMax {
+	if len(o.pieces) >= o.maxPieces {
 		if err := o.flush(); err != nil {
 			return err
 		}
@@ -254,7 +260,7 @@ func (o *output) add(b []byte) error {
 
 // addRange takes a range: the kernel sends it, or it is copied, whichever the peer, the range and its size are for.
 func (o *output) addRange(r wire.Range) error {
-	if o.c.raw != nil && !o.c.l.copies && r.Len() >= sendfileFrom {
+	if o.c.raw != nil && !o.c.l.copies && r.Len() >= invariants.Threshold(sendfileFrom, 256) {
 		if fd, pos, ok := r.File(); ok {
 			if err := o.flushBefore(); err != nil {
 				return err
@@ -281,7 +287,7 @@ func (o *output) copyRange(r wire.Range) error {
 		if err := o.add(b); err != nil {
 			return err
 		}
-		if o.size >= o.most() {
+		if o.size >= invariants.Threshold(o.most(), 4<<10) {
 			if err := o.flush(); err != nil {
 				return err
 			}
@@ -303,8 +309,8 @@ func (o *output) most() int {
 
 // buffer finds memory for a copy of up to n bytes, good until the next flush.
 func (o *output) buffer(n int) ([]byte, error) {
-	n = min(n, copyChunk)
-	if len(o.pieces) >= gatherMax { // else add would flush, and release the buffer before it is written
+	n = min(n, invariants.Threshold(copyChunk, 64))
+	if len(o.pieces) >= o.maxPieces { // else add would flush, and release the buffer before it is written
 		if err := o.flush(); err != nil {
 			return nil, err
 		}
@@ -327,7 +333,7 @@ func (o *output) buffer(n int) ([]byte, error) {
 // would otherwise keep hundreds of idle buffers in each size.
 func (o *output) borrow(n int) bool {
 	b := o.c.l.cfg.Budget
-	if large := o.size >= sendfileFrom; large && b.Ample() {
+	if large := o.size >= invariants.Threshold(sendfileFrom, 64); large && b.Ample() {
 		n = max(n, copyShared)
 	} else if n > copyLeast && !b.Ample() {
 		return false
@@ -350,14 +356,14 @@ func (o *output) flush() error {
 	if err := o.deadline(); err != nil {
 		return err
 	}
-	if secure, ok := o.c.nc.(*encrypted); ok && o.size > crumbs {
+	if secure, ok := o.c.nc.(*encrypted); ok && o.size > invariants.Threshold(crumbs, 64) {
 		return o.encrypt(secure)
 	}
 	if len(o.pieces) == 1 {
 		_, err := o.c.nc.Write(o.pieces[0])
 		return err
 	}
-	if o.size <= crumbs {
+	if o.size <= invariants.Threshold(crumbs, 64) {
 		_, err := o.c.nc.Write(o.together())
 		return err
 	}

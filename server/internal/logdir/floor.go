@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/invariants"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -527,7 +528,7 @@ const (
 func (f *floor) grown() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.size > max(floorGrowth, floorGrowthFactor*f.compacted)
+	return f.size > max(int64(invariants.Threshold(floorGrowth, 256)), floorGrowthFactor*f.compacted)
 }
 
 func (f *floor) close() error {

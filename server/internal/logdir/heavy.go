@@ -3,6 +3,8 @@ package logdir
 import (
 	"sync/atomic"
 	"time"
+
+	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
 // heavy detects whether a directory is under load. Small appends are held in memory only then (segment.Holding). Otherwise they are
@@ -34,7 +36,7 @@ func (h *heavy) round(now time.Duration, bytes int64) {
 		h.began, h.bytes = now, 0
 	}
 	h.bytes += bytes
-	if h.bytes >= heavyBytes {
+	if h.bytes >= int64(invariants.Threshold(heavyBytes, 64)) {
 		h.until.Store(int64(h.began + 2*heavyWindow))
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/invariants"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -123,7 +124,7 @@ var journalFiles = [2]string{"millrace-journal.0", "millrace-journal.1"}
 
 func (j *journal) init(d *Dir) {
 	j.now = time.Now
-	j.dir, j.limit, j.most = d, journalHalf, journalHalfMax
+	j.dir, j.limit, j.most = d, int64(invariants.Threshold(journalHalf, 64<<10)), journalHalfMax
 	for i := range j.halves {
 		j.halves[i].path = d.File(journalFiles[i])
 	}
@@ -137,7 +138,7 @@ func (j *journal) choose(items []syncItem) {
 			small++
 		}
 	}
-	if small >= journalMany {
+	if small >= invariants.Threshold(journalMany, 1) {
 		share = journalBigShare
 	}
 	share = min(share, j.cost.breakEven())
@@ -152,10 +153,10 @@ func (j *journal) choose(items []syncItem) {
 			turn = j.now().Sub(j.turned) > barredMost
 			continue
 		}
-		if !ok || n == 0 || n > share {
+		if !ok || n == 0 || n > int64(invariants.Threshold(int(share), 256)) {
 			continue
 		}
-		if n += it.entryHeaders(); total+n > journalRound {
+		if n += it.entryHeaders(); total+n > int64(invariants.Threshold(journalRound, 2*journalBigShare)) {
 			it.postponed = true
 			continue
 		}

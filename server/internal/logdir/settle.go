@@ -88,6 +88,7 @@ func (l *Log) Settle(keep int64) (release func(), err error) {
 		if emptied && l.log.StartOffset() < start {
 			l.SaveRestart()
 		}
+		d.assertChanged(l)
 		d.floor.release(l)
 	}
 	if keep < l.log.RecoveryPoint() {

@@ -338,6 +338,7 @@ func (s *syncer) round(round []*Log, notices Notices) {
 	if err != nil {
 		d.Fail(err)
 	} else if len(items) > 0 {
+		d.assertRound(items)
 		for i := range items {
 			notices.Flushed(items[i].log)
 		}

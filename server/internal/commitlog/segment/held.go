@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/server/internal/budget"
+	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
 // Holding lets the files of a directory keep their tails in memory, so that a small batch needs no write or read of its own. It is for
@@ -177,7 +178,7 @@ func (h *Handle) Hold(b []byte, at int64) (bool, error) {
 		return false, err
 	}
 	t, end := h.tail.Load(), at+int64(len(b))
-	if t == nil || end-t.at > heldMost || !o.take(t.lacks(end)) {
+	if t == nil || end-t.at > int64(invariants.Threshold(heldMost, 256)) || !o.take(t.lacks(end)) {
 		// b begins the next tail instead of being written with this one, since the journal and the readers have yet to copy it.
 		if err := h.writeLocked(); err != nil {
 			return false, err
@@ -255,6 +256,9 @@ func (h *Handle) writeTail() error {
 	}
 	whole := wholeTails.Get().(*[heldMost]byte)
 	defer wholeTails.Put(whole)
+	if invariants.Enabled {
+		defer invariants.Poison(whole[:t.n])
+	}
 	t.read(whole[:t.n], t.at)
 	h.MarkDirty()
 	err := hs.withReserve(func() error {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"io"
 	"sync"
+
+	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
 // ErrIndexCorrupt is wrapped by what reading an index returns when its bytes cannot be those of an index. The
@@ -29,6 +31,11 @@ func (e *CorruptIndexError) Unwrap() error { return ErrIndexCorrupt }
 const pageBytes = 4096
 
 var pages = sync.Pool{New: func() any { return new([pageBytes]byte) }}
+
+func releasePage(page *[pageBytes]byte) {
+	invariants.Poison(page[:])
+	pages.Put(page)
+}
 
 // index is what the offset index and the time index have in common: entries of one size, ascending, appended by
 // one writer and looked up by many readers. The newest entries are in memory until a page of them is full.
@@ -84,7 +91,7 @@ func (x *index) load() error {
 
 func (x *index) withoutZeros(f io.ReaderAt, n int) (int, error) {
 	page := pages.Get().(*[pageBytes]byte)
-	defer pages.Put(page)
+	defer releasePage(page)
 	per := pageBytes / x.width
 	for n > 0 {
 		from := max(0, n-per)
@@ -316,7 +323,7 @@ func (x *index) search(after func(entry []byte) bool) (e [16]byte, at int, err e
 	}
 	defer x.h.Release()
 	page := pages.Get().(*[pageBytes]byte)
-	defer pages.Put(page)
+	defer releasePage(page)
 	per := pageBytes / x.width
 	at = -1
 	for lo, hi := 0, stored; lo < hi; { // what is looked for is at lo-1 or in [lo, hi)
@@ -371,7 +378,7 @@ func (x *index) each(fn func(i int, entry []byte) bool) error {
 		}
 		defer x.h.Release()
 		page := pages.Get().(*[pageBytes]byte)
-		defer pages.Put(page)
+		defer releasePage(page)
 		per := pageBytes / x.width
 		for i := 0; i < stored; i += per {
 			n := min(per, stored-i)

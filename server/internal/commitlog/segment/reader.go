@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
 // Batch is the header of a batch in a file, of any magic. For the old formats (0 and 1) BaseOffset is the offset
@@ -111,7 +112,7 @@ var scanBuffers = sync.Pool{New: func() any { b := make([]byte, 0, HeaderWindow)
 
 // NewScanner walks from position pos to end. window is HeaderWindow or BatchWindow.
 func NewScanner(r io.ReaderAt, pos, end int64, window int) *Scanner {
-	return &Scanner{r: r, pos: pos, end: end, window: window}
+	return &Scanner{r: r, pos: pos, end: end, window: invariants.Threshold(window, record.HeaderLen)}
 }
 
 // seek moves to an entry of the segment's offset index. If the batch there does not match the entry, Next returns a *CorruptIndexError.
@@ -187,6 +188,7 @@ func (s *Scanner) checkInPieces() error {
 
 // Close gives the buffer back.
 func (s *Scanner) Close() {
+	invariants.Poison(s.buf)
 	if s.pooled != nil && cap(s.buf) <= keptMost {
 		*s.pooled = s.buf[:0]
 		scanBuffers.Put(s.pooled)

@@ -66,7 +66,7 @@ func (t *tail) end() int64 {
 	defer t.mu.Unlock()
 	size := int64(len(t.pages)) * pageBytes
 	for _, page := range t.pages {
-		pages.Put(page)
+		releasePage(page)
 	}
 	t.pages = nil
 	return size
