@@ -33,7 +33,8 @@ type assignment struct {
 // override is a dynamic config that takes the place of a different value in the file. Their names differ if they are synonyms.
 type override struct {
 	file, dynamic assignment
-	secret        bool
+	// secret hides the values. Any text may have one from a config provider, and findings need no permission to describe configs.
+	secret bool
 }
 
 // overrides compares each key of the tables over all layers with its value in the last layer, which is the file.
@@ -41,7 +42,8 @@ func overrides(layers []config.Layer, tables ...*config.Table) (found []override
 	file := layers[len(layers)-1:]
 	for _, table := range tables {
 		for k := range table.All() {
-			o := override{file: assignmentOf(k, file), dynamic: assignmentOf(k, layers), secret: k.Hidden()}
+			o := override{file: assignmentOf(k, file), dynamic: assignmentOf(k, layers)}
+			o.secret = k.Hidden() || k.Type == config.String || k.Type == config.List
 			if o.file.name == "" || o.file == o.dynamic || slices.Contains(found, o) {
 				continue
 			}
