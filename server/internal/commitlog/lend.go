@@ -5,7 +5,6 @@ import (
 	"io"
 
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
 // Lend prepares a slice for a response, which its client may take minutes to read. Responses pin only a share of the directory's file
@@ -15,7 +14,7 @@ func (s *Slice) Lend() {
 	if !ok {
 		return
 	}
-	r.lent = !invariants.Sometimes(4) && r.seg.Log.BeginLoan()
+	r.lent = r.seg.Log.BeginLoan()
 	if !r.lent {
 		r.Release()
 		s.Range = (*unpinnedRange)(r)
