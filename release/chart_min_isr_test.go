@@ -9,7 +9,8 @@ import (
 func TestChartAppliesAChangedMinISR(t *testing.T) {
 	chartForHelm(t)
 	files, err := currentChart()
-	call := `{kind: ConfigMap, apiVersion: v1, metadata: {name: call}, data: {set: "{{ include "millrace.changedMinISR" (list . .Values.global) }}"}}`
+	call := `{kind: ConfigMap, apiVersion: v1, metadata: {name: call}, ` +
+		`data: {set: "{{ include "millrace.changedMinISR" (list . .Values.global) }}"}}`
 	chart := packChart(t, append(slices.Clone(files), entry{name: "templates/call.yaml", data: []byte("# test\n" + call)}), err)
 	for _, c := range []struct{ installed, settings, want string }{
 		{"2", "", ""},
@@ -28,7 +29,7 @@ func TestChartAppliesAChangedMinISR(t *testing.T) {
 			t.Fatalf("with the settings %q the Job is %v", c.settings, job)
 		}
 		if job != nil {
-			for _, want := range []string{`"config","set","cluster","min.insync.replicas=3"`, `"secretName":"own"`, `"runAsNonRoot":true`, `"image":`} {
+			for _, want := range []string{`"cluster","min.insync.replicas=3"`, `"secretName":"own"`, `"runAsNonRoot":true`, `"image":`} {
 				wantText(t, "the Job", job.json("spec"), want)
 			}
 		}

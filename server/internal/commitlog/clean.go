@@ -501,7 +501,8 @@ func (p *pass) group(segs []*segment.Segment) (n int, err error) {
 			end = segs[n+1].Base
 		}
 		size, entries = size+segs[n].Size(), entries+count
-		if n > 0 && (size > p.config.SegmentBytes || entries*8 > p.config.SegmentIndexBytes || end-segs[0].Base > segment.MaxSpan || segs[n].Base >= p.covered) {
+		if n > 0 && (size > p.config.SegmentBytes || entries*8 > p.config.SegmentIndexBytes ||
+			end-segs[0].Base > segment.MaxSpan || segs[n].Base >= p.covered) {
 			break
 		}
 	}

@@ -32,7 +32,8 @@ func (l *Log) CheckFlushed() error {
 			needed--
 		}
 		if durable < needed {
-			return fmt.Errorf("%s is flushed up to %d, but only %d of %d bytes of the segment %d are durable", l.tp, flushed, durable, needed, seg.Base)
+			return fmt.Errorf("%s is flushed up to %d, but only %d of %d bytes of the segment %d are durable",
+				l.tp, flushed, durable, needed, seg.Base)
 		}
 	}
 	return nil
