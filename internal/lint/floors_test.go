@@ -45,6 +45,7 @@ var levels = map[level][]string{
 		"kafka", "config", "internal/amount", "internal/cgroup", "internal/jaas", "internal/javaregex", "internal/jsoncount",
 		"internal/metrics", "internal/ordered", "internal/planted", "internal/profile", "internal/redact", "internal/retry", "internal/rig",
 		"internal/smallfile", "internal/work", "internal/yield", "internal/acl", "internal/hangup",
+		"server/internal/invariants",
 	},
 	1: {
 		"internal/aws", "internal/backupproto", "internal/balance", "internal/bundleproto", "internal/finding", "internal/gssapi/...",
@@ -54,6 +55,7 @@ var levels = map[level][]string{
 	2: {
 		"internal/client/unpack", "internal/front", "internal/oauth", "internal/s3client", "internal/schemalog", "server/internal/budget",
 		"server/internal/census", "server/internal/compare", "server/internal/peer", "server/internal/quota", "server/internal/vfs",
+		"server/internal/codecs",
 	},
 	3: {"server/internal/commitlog/...", "server/internal/fetchsession", "server/internal/tier/..."},
 	4: {
