@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/linkproto"
 )
 
@@ -26,7 +27,7 @@ const (
 	MinKeep          = day
 	MinRenew         = time.Hour
 	DefaultPositions = `.*connect.*[-_.]offsets?,mm2-offsets\..*`
-	DefaultSchemas   = "_schemas"
+	DefaultSchemas   = copyrules.SchemasTopic
 )
 
 // AllTopics is the pattern with which a run does not inherit the selection of the last one.

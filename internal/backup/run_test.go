@@ -22,6 +22,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/copyrules/copycases"
 	"github.com/millrace-io/millrace/internal/metrics"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/testrun"
@@ -170,12 +172,21 @@ func TestRecordsThatWereDeletedBeforeTheirCopyAreCounted(t *testing.T) {
 	same(t, must(status.MissedSince(s.ctx, s.store, first.Time.Add(-time.Hour))), 2)
 	same(t, must(status.MissedSince(s.ctx, s.store, status.Newest.Time)), 0)
 
-	const purged = "app-repartition"
-	s.CreateTopic(purged, 1)
+	missed := int64(2)
+	for _, c := range copycases.Topics {
+		if c.Name != "orders" {
+			s.CreateTopic(c.Name, 1)
+		}
+	}
 	s.once()
-	s.produce(purged, 0, "a")
-	must(s.admin.DeleteRecords(s.ctx, kadm.Offsets{purged: {0: {Topic: purged, At: 1}}}))
-	same(t, s.once().Missed, 2)
+	for _, c := range copycases.Topics {
+		s.produce(c.Name, 0, "a")
+		must(s.admin.DeleteRecords(s.ctx, kadm.Offsets{c.Name: {0: {Topic: c.Name, At: -1}}}))
+		if c.Role != copyrules.Repartition {
+			missed++
+		}
+	}
+	same(t, s.once().Missed, missed)
 }
 
 func TestAnUncleanElectionBeginsANewCopy(t *testing.T) {

@@ -1,7 +1,6 @@
 package restore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -128,7 +128,7 @@ func (r *Restore) checkACLs(ctx context.Context, c *cluster) error {
 		return nil
 	}
 	if err == nil {
-		r.checkMergedACLs(c, present)
+		r.checkMergedACLs(ctx, c, present)
 	}
 	return err
 }
@@ -138,7 +138,8 @@ func (r *Restore) addACLs(ctx context.Context) error {
 		return nil
 	}
 	rules := r.savedRules()
-	slices.SortStableFunc(rules, func(a, b access.Rule) int { return cmp.Compare(a.Permission, b.Permission) }) // DENY comes first
+	rank := func(rule access.Rule) int { return copyrules.ACLChange{Entry: rule.Entry()}.Rank() }
+	slices.SortStableFunc(rules, func(a, b access.Rule) int { return rank(a) - rank(b) })
 	for some := range slices.Chunk(rules, resourcesAtOnce) {
 		if err := access.AddRules(ctx, r.o.Client, some); err != nil {
 			return err

@@ -21,6 +21,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -37,11 +38,11 @@ const (
 	resourcesAtOnce = 200
 )
 
-// portable returns the settings without those about the old cluster's links and reassignments.
+// portable returns the settings without those that are the state of the old cluster.
 func portable(settings map[string]string) map[string]string {
 	kept := map[string]string{}
 	for key, value := range settings {
-		if first, _, _ := strings.Cut(key, "."); first != kafka.TopicLink && !strings.Contains(key, ".replication.throttled.") {
+		if copyrules.Portable(key) {
 			kept[key] = value
 		}
 	}
@@ -75,7 +76,7 @@ func (t *topic) served() serve.Topic {
 	shown := t.Topic
 	shown.Configs = maps.Clone(t.Configs)
 	if _, limited := t.retention(); limited {
-		shown.Configs[keyRetention] = "-1"
+		shown.Configs[keyRetention] = cmp.Or(t.fixedRetention, "-1")
 	}
 	if ms, _ := config.ParseInt64(t.Value(keyTombstones)); t.has("compact") && ms < tombstonesKept.Milliseconds() {
 		shown.Configs[keyTombstones] = strconv.FormatInt(tombstonesKept.Milliseconds(), 10)
@@ -90,7 +91,7 @@ const tombstonesKept = 30 * 24 * time.Hour
 func (t *topic) final(growth time.Duration) []configs.Change {
 	set, unset := maps.Clone(t.Configs), []string(nil)
 	if ms, limited := t.retention(); limited {
-		set[keyRetention] = grown(ms, growth.Milliseconds())
+		set[keyRetention] = cmp.Or(t.fixedRetention, grown(ms, growth.Milliseconds()))
 	}
 	if was := t.Value(keyTombstones); t.has("compact") && was != "" {
 		set[keyTombstones] = was
@@ -255,10 +256,16 @@ func (r *Restore) tryTopic(ctx context.Context, c *cluster, t *topic, some map[s
 		}
 	}
 	results, err := topics.Create(ctx, r.o.Client, true, spec)
-	if err := topics.One(results, err); err != nil {
+	switch err := topics.One(results, err); {
+	case errors.Is(err, kerr.PolicyViolation): // the settings are valid, and policies do not apply to the copies of a link
+		if err := r.readDefaultFactor(ctx, c); err != nil {
+			return err
+		}
+	case err != nil:
 		return err
+	default:
+		c.factor = int(results[0].Replicas)
 	}
-	c.factor = int(results[0].Replicas)
 	return checkMinInSync(some, c.replicas(t))
 }
 
@@ -294,6 +301,9 @@ func (r *Restore) alter(ctx context.Context, kind kmsg.ConfigResourceType, chang
 			return err
 		}
 		for _, name := range names {
+			if kind == configs.Topic && errors.Is(refused[name], kerr.PolicyViolation) {
+				refused[name] = r.alterWithinPolicies(ctx, name, changes[name])
+			}
 			if refused[name] != nil {
 				return fmt.Errorf("%s: %w", cmp.Or(name, "the cluster"), refused[name])
 			}
@@ -374,7 +384,8 @@ func describeDefaults(defaults map[string]string, current configs.Entries) strin
 }
 
 func (r *Restore) setDefaults(ctx context.Context) error {
-	return r.alter(ctx, configs.Broker, map[string][]configs.Change{"": configs.Changes(r.defaults, nil)})
+	changes := slices.DeleteFunc(configs.Changes(r.defaults, nil), isPolicy)
+	return r.alter(ctx, configs.Broker, map[string][]configs.Change{"": changes})
 }
 
 func (r *Restore) checkGroupSettings(ctx context.Context, _ *cluster) (err error) {

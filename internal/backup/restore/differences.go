@@ -5,24 +5,19 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// workerTopics matches the usual names of Connect's topics.
-var workerTopics = regexp.MustCompile(`connect.*[-_.](offsets?|configs?|status(es)?)$`)
-
-func isOfService(topic string) bool {
-	return topic == schemasTopic || workerTopics.MatchString(topic)
-}
+func isOfService(topic string) bool { return copyrules.RoleOf(topic).OfService() }
 
 // noteLeftOut names what the request leaves out of the point.
 func (r *Restore) noteLeftOut() {
@@ -33,11 +28,11 @@ func (r *Restore) noteLeftOut() {
 	if !r.o.Whole() {
 		return
 	}
-	if slices.Contains(excluded, schemasTopic) {
+	if slices.Contains(excluded, copyrules.SchemasTopic) {
 		r.Plan.note("the schemas are left out. The restored records keep their schema ids, and the registry gives those ids to other " +
 			"schemas, so consumers will misread them")
 	}
-	if slices.ContainsFunc(excluded, workerTopics.MatchString) {
+	if slices.ContainsFunc(excluded, func(topic string) bool { return copyrules.RoleOf(topic) == copyrules.Connect }) {
 		r.Plan.note("topics of Connect are left out, so its connectors are missing or start from the beginning")
 	}
 	counts := map[Part]int{Groups: len(r.point.Groups), Defaults: len(r.settings.Cluster), Quotas: len(r.settings.Quotas),
@@ -57,10 +52,6 @@ func (r *Restore) noteHistory() {
 	}
 }
 
-// carried are the settings that a link sets on a copy if the source's value differs from this cluster's default.
-var carried = []string{keyCleanup, keyRetention, keySize, keyTombstones, keyMinLag, keyMaxLag, "max.message.bytes",
-	"message.timestamp.type", "message.timestamp.after.max.ms", "message.timestamp.before.max.ms"}
-
 // checkInherited names the settings that topics had from the source's brokers, and that this cluster's brokers give another value.
 func (r *Restore) checkInherited(ctx context.Context, _ *cluster) error {
 	if len(r.topics) == 0 {
@@ -72,6 +63,10 @@ func (r *Restore) checkInherited(ctx context.Context, _ *cluster) error {
 	response, err := request.RequestWith(ctx, r.o.Client)
 	if err != nil || len(response.Topics) != 1 {
 		return cmp.Or(err, fmt.Errorf("the broker's response is about %d topics, not one", len(response.Topics)))
+	}
+	if response.Topics[0].ErrorCode == kerr.PolicyViolation.Code {
+		r.Plan.note("the brokers' defaults were not compared with the source's, because a topic policy refuses the trial topic")
+		return nil
 	}
 	if err := faults.Code(response.Topics[0].ErrorCode, response.Topics[0].ErrorMessage); err != nil {
 		return err
@@ -98,8 +93,8 @@ func (r *Restore) difference(t *topic, here kmsg.CreateTopicsResponseTopicConfig
 	_, own := t.Configs[here.Name]
 	was, known := t.Inherited[here.Name]
 	switch {
-	case own || t.Inherited == nil || known && slices.Contains(carried, here.Name):
-	case known && !sameValue(was, *here.Value) && !r.restoresDefault(here.Name, was):
+	case own || t.Inherited == nil || known && copyrules.PortabilityOf(here.Name) == copyrules.Decisive:
+	case known && !copyrules.SameValue(was, *here.Value) && !r.restoresDefault(here.Name, was):
 		return fmt.Sprintf("%s was %s by the source's brokers, and is %s here",
 			here.Name, cmp.Or(was, "empty"), cmp.Or(*here.Value, "empty"))
 	case !known && kmsg.ConfigSource(here.Source) != kmsg.ConfigSourceDefaultConfig:
@@ -108,7 +103,7 @@ func (r *Restore) difference(t *topic, here kmsg.CreateTopicsResponseTopicConfig
 	return ""
 }
 
-// brokerKeys has the brokers' key for each setting of a topic that is not carried, unless it has the same name, or that with "log.".
+// brokerKeys has the brokers' key for each setting of a topic that is not decisive, unless it has the same name, or that with "log.".
 var brokerKeys = map[string]string{
 	"file.delete.delay.ms":      "log.segment.delete.delay.ms",
 	"flush.messages":            "log.flush.interval.messages",
@@ -123,15 +118,8 @@ var brokerKeys = map[string]string{
 func (r *Restore) restoresDefault(key, value string) bool {
 	return slices.ContainsFunc([]string{key, "log." + key, brokerKeys[key]}, func(name string) bool {
 		restored, has := r.defaults[name]
-		return has && sameValue(restored, value)
+		return has && copyrules.SameValue(restored, value)
 	})
-}
-
-// sameValue also accepts a fraction in another spelling, such as Java's 1.0E-4.
-func sameValue(a, b string) bool {
-	x, errA := strconv.ParseFloat(a, 64)
-	y, errB := strconv.ParseFloat(b, 64)
-	return a == b || errA == nil && errB == nil && x == y
 }
 
 // formerRetention says which values the topics had, so that the user can set them back.

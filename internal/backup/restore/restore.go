@@ -125,6 +125,9 @@ type topic struct {
 	original    string // its name in the point
 	bytes       int64
 	promoted    bool // by an earlier run
+	// fixedRetention is the final retention.ms, if the copy must have it from the start. Without it: 1. the copy has no limit, 2. it is
+	// promoted, 3. a topic policy refuses the extended retention.
+	fixedRetention string
 }
 
 // Prepare chooses the point and checks the backup and the cluster. It changes nothing. The caller closes the result.
@@ -175,6 +178,7 @@ func (r *Restore) Run(ctx context.Context) error {
 		{"setting groups back", r.rewindGroups},
 		{"promoting the topics", r.promote},
 		{"configuring the topics", r.configureTopics},
+		{"restoring topic policies", r.setPolicies},
 		{"configuring the groups", r.configureGroups},
 		{"restoring quotas", r.setQuotas},
 		{"restoring users", r.addUsers},

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -240,8 +241,7 @@ func (r *Restore) planRemovals(change *rewind, added []kafka.TopicPartition, her
 func (r *Restore) checkState(c *cluster, group string, staying map[string]format.Topic) {
 	isState := func(name string) bool {
 		longer := func(g format.Group) bool { return len(g.Name) > len(group) && strings.HasPrefix(name, g.Name+"-") }
-		return strings.HasPrefix(name, group+"-") && (strings.HasSuffix(name, "-changelog") || strings.HasSuffix(name, "-repartition")) &&
-			!slices.ContainsFunc(r.point.Groups, longer)
+		return copyrules.InternalTo(name, group) && !slices.ContainsFunc(r.point.Groups, longer)
 	}
 	left := slices.DeleteFunc(slices.Sorted(maps.Keys(staying)), func(name string) bool { return !isState(name) })
 	excluded, _ := format.ParseTopics(r.o.Exclude...) // Read has checked them

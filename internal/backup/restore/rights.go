@@ -7,7 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -43,11 +43,14 @@ func (r *Restore) savedRules() (rules []access.Rule) {
 }
 
 // covering returns the rules that apply to a topic.
-func covering(rules []access.Rule, topic string) (found []access.Rule) {
+func covering(rules []access.Rule, topic string) []access.Rule {
+	return applying(rules, kmsg.ACLResourceTypeTopic, topic)
+}
+
+// applying returns the rules that apply to a resource.
+func applying(rules []access.Rule, kind kmsg.ACLResourceType, name string) (found []access.Rule) {
 	for _, rule := range rules {
-		prefix := rule.Pattern == kmsg.ACLResourcePatternTypePrefixed
-		if rule.Kind == kmsg.ACLResourceTypeTopic &&
-			(prefix && strings.HasPrefix(topic, rule.Name) || !prefix && (rule.Name == topic || rule.Name == "*")) {
+		if rule.Kind == kind && copyrules.Covers(rule.Entry(), name) {
 			found = append(found, rule)
 		}
 	}
@@ -58,8 +61,8 @@ func covering(rules []access.Rule, topic string) (found []access.Rule) {
 func unmatched(rules, others []access.Rule, permission kmsg.ACLPermissionType) (left []access.Rule) {
 	for _, rule := range rules {
 		implies := func(o access.Rule) bool {
-			return o.Permission == permission && (o.Principal == rule.Principal || o.Principal == "User:*") &&
-				(o.Host == rule.Host || o.Host == "*") && (o.Operation == rule.Operation || o.Operation == kmsg.ACLOperationAll)
+			o.Resource = rule.Resource
+			return copyrules.Implies(o.Entry(), rule.Entry())
 		}
 		if rule.Permission == permission && !slices.ContainsFunc(others, implies) {
 			left = append(left, rule)

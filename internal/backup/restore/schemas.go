@@ -8,28 +8,26 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/schemalog"
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// schemasTopic is the default topic of a schema registry.
-const schemasTopic = "_schemas"
-
 const wrongSchemaRisk = "Restored records keep their schema ids, so consumers that use this cluster's registry can decode them with the wrong schema"
 
 // checkSchemas refuses topics whose schema ids mean other schemas in the target's registry.
 func (r *Restore) checkSchemas(ctx context.Context, c *cluster) error {
-	here, exists := c.topics[schemasTopic]
-	i := slices.IndexFunc(r.point.Topics, func(t format.Topic) bool { return t.Name == schemasTopic })
+	here, exists := c.topics[copyrules.SchemasTopic]
+	i := slices.IndexFunc(r.point.Topics, func(t format.Topic) bool { return t.Name == copyrules.SchemasTopic })
 	intoSource := c.id == r.o.Backup.ClusterID
 	switch {
-	case r.restores(schemasTopic), !slices.ContainsFunc(r.topics, (*topic).mayUseSchemas):
+	case r.restores(copyrules.SchemasTopic), !slices.ContainsFunc(r.topics, (*topic).mayUseSchemas):
 	case i < 0 && exists && !intoSource:
-		r.Plan.note("the backup has no %s to compare with this cluster's. %s", schemasTopic, wrongSchemaRisk)
+		r.Plan.note("the backup has no %s to compare with this cluster's. %s", copyrules.SchemasTopic, wrongSchemaRisk)
 	case i < 0, intoSource && here == r.point.Topics[i].ID:
-	case !exists, r.created(schemasTopic, here), r.o.IgnoreSchemas:
-		r.Plan.note("the backup's %s is neither restored nor compared. %s", schemasTopic, wrongSchemaRisk)
+	case !exists, r.created(copyrules.SchemasTopic, here), r.o.IgnoreSchemas:
+		r.Plan.note("the backup's %s is neither restored nor compared. %s", copyrules.SchemasTopic, wrongSchemaRisk)
 	default:
 		if err := r.compareSchemas(ctx, r.point.Topics[i]); err != nil {
 			r.Plan.refuse("the schemas cannot be compared with this cluster's: %v. %s; --ignore-schemas accepts that", err, wrongSchemaRisk)
@@ -38,7 +36,9 @@ func (r *Restore) checkSchemas(ctx context.Context, c *cluster) error {
 	return ctx.Err()
 }
 
-func (t *topic) mayUseSchemas() bool { return !t.promoted && t.bytes > 0 && t.original != schemasTopic }
+func (t *topic) mayUseSchemas() bool {
+	return !t.promoted && t.bytes > 0 && t.original != copyrules.SchemasTopic
+}
 
 func (r *Restore) compareSchemas(ctx context.Context, schemas format.Topic) error {
 	saved, err := r.savedSchemas(ctx, schemas)
@@ -47,20 +47,20 @@ func (r *Restore) compareSchemas(ctx context.Context, schemas format.Topic) erro
 	}
 	present, err := r.presentSchemas(ctx)
 	if err != nil {
-		return fmt.Errorf("reading %s: %w", schemasTopic, err)
+		return fmt.Errorf("reading %s: %w", copyrules.SchemasTopic, err)
 	}
-	clashes := saved.ClashesBySubject(present)
+	compared := copyrules.CompareSchemas(saved, present)
 	var misread []string
 	var example schemalog.Clash
 	for _, t := range r.topics {
-		if len(clashes) == 0 || !t.mayUseSchemas() {
+		if compared.Verdict != copyrules.SchemasClash || !t.mayUseSchemas() {
 			continue
 		}
 		ids, err := r.sampleIDs(ctx, t)
 		if err != nil {
 			return err
 		}
-		if clash, found := saved.ClashOf(t.original, ids, clashes); found {
+		if clash, found := compared.Misreads(t.original, ids); found {
 			misread, example = append(misread, t.Name), clash
 		}
 	}
@@ -69,7 +69,7 @@ func (r *Restore) compareSchemas(ctx context.Context, schemas format.Topic) erro
 			"Give their consumers the source's registry, or a second one: restore _schemas with --as _schemas-restored, and run `millrace registry` "+
 			"with kafkastore.topic=_schemas-restored and its own schema.registry.group.id. Then add --ignore-schemas",
 			kafka.SomeOf(misread), example.ID, example.Source, example.Target)
-	} else if missing := saved.Missing(present); len(missing) > 0 {
+	} else if missing := compared.Missing; len(missing) > 0 {
 		r.Plan.note("this cluster's registry lacks schemas of the backup, such as %s. %s", missing[0], wrongSchemaRisk)
 	}
 	return nil
@@ -94,7 +94,7 @@ func (r *Restore) savedSchemas(ctx context.Context, t format.Topic) (*schemalog.
 
 // presentSchemas reads the registry's topic from the target.
 func (r *Restore) presentSchemas(ctx context.Context) (*schemalog.Log, error) {
-	detail, err := scan.Describe(ctx, r.o.Client, schemasTopic)
+	detail, err := scan.Describe(ctx, r.o.Client, copyrules.SchemasTopic)
 	if err != nil {
 		return nil, err
 	}

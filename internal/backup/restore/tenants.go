@@ -22,9 +22,24 @@ func (r *Restore) ownTopics(c *cluster) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.topics)), func(name string) bool { return r.created(name, c.topics[name]) })
 }
 
-// checkMergedACLs refuses ACLs that would change who may use the target's own topics. It also names the target's ACLs that give
-// additional access to the restored topics.
-func (r *Restore) checkMergedACLs(c *cluster, present []access.Rule) {
+// ownGroups returns the groups that the point lacks, if the target has topics of its own.
+func (r *Restore) ownGroups(ctx context.Context, c *cluster) []string {
+	if len(r.ownTopics(c)) == 0 {
+		return nil
+	}
+	listed, err := kadm.NewClient(r.o.Client).ListGroups(ctx)
+	if err != nil {
+		r.Plan.note("it is unknown whether the backup's ACLs apply to this cluster's own groups: %v", err)
+	}
+	for _, g := range r.point.Groups {
+		delete(listed, g.Name)
+	}
+	return listed.Groups()
+}
+
+// checkMergedACLs refuses ACLs that would change who may use the target's own topics or groups. It also names the target's ACLs that
+// give additional access to the restored topics.
+func (r *Restore) checkMergedACLs(ctx context.Context, c *cluster, present []access.Rule) {
 	saved := r.savedRules()
 	added := func(rules, existing []access.Rule) []access.Rule {
 		return slices.Concat(unmatched(rules, existing, kmsg.ACLPermissionTypeAllow), unmatched(rules, existing, kmsg.ACLPermissionTypeDeny))
@@ -35,6 +50,10 @@ func (r *Restore) checkMergedACLs(c *cluster, present []access.Rule) {
 		if !r.restores(name) { // otherwise checkNames refuses it
 			imposed.add(name, slices.Concat(added(covering(saved, name), covering(present, name)), administrators))
 		}
+	}
+	for _, name := range r.ownGroups(ctx, c) {
+		const group = kmsg.ACLResourceTypeGroup
+		imposed.add("group "+name, added(applying(saved, group, name), applying(present, group, name)))
 	}
 	for _, t := range r.topics {
 		gained.add(t.Name, unmatched(covering(present, t.Name), covering(saved, t.Name), kmsg.ACLPermissionTypeAllow))
