@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -28,12 +29,11 @@ var ErrStateLoss = errors.New("this version of the application would lose state"
 // generatedNumber matches the part of a generated name that changes when an operator is added before it.
 var generatedNumber = regexp.MustCompile(`\d{10}`)
 
-func isChangelog(topic string) bool { return strings.HasSuffix(topic, "-changelog") }
+func isChangelog(topic string) bool { return copyrules.RoleOf(topic) == copyrules.Changelog }
 
 // looksInternal reports whether a topic is named like an internal topic of this application.
 func (i *instance) looksInternal(topic string) bool {
-	return strings.HasPrefix(topic, i.config.ApplicationID+"-") &&
-		(isChangelog(topic) || strings.HasSuffix(topic, "-repartition") || strings.Contains(topic, "-FK-JOIN-SUBSCRIPTION-"))
+	return copyrules.InternalTo(topic, i.config.ApplicationID)
 }
 
 // changelogHash identifies a changelog in a checkpoint. A topic that is deleted and created again gets another hash.

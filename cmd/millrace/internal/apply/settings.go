@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/copyrules"
 )
 
 // edit is the change of one setting of a topic.
@@ -27,8 +28,7 @@ func keepsRecords(key string) bool {
 
 // ofCommands reports whether other commands set a key while they work: reassignments, `topic compact`, and links between clusters.
 func ofCommands(key string) bool {
-	return strings.HasSuffix(key, ".replication.throttled.replicas") || key == "compaction.requested.ms" ||
-		key == "link" || strings.HasPrefix(key, "link.")
+	return !copyrules.Portable(key)
 }
 
 // editsOf returns what makes the settings of a topic those that are wanted, and notes on those that stay though they are not listed.

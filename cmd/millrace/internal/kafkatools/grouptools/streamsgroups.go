@@ -4,16 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/streamsgroups"
 	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/internal/copyrules"
 )
 
 func streamsGroupsOptions() *tool.Options {
@@ -149,16 +148,6 @@ func (g *streamsGroups) describedOne(name string) (streamsgroups.Group, error) {
 	return groups[name], cmp.Or(err, groups[name].Err)
 }
 
-// internalTopicName matches the names that Kafka Streams gives to the topics of an application, behind its id.
-var internalTopicName = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`(-changelog|-repartition|-subscription-registration-topic|-subscription-response-topic|.-KTABLE-FK-JOIN-SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d+-topic)$`)
-})
-
-// isInternalTopic reports whether a topic has the name of an internal topic of an application.
-func isInternalTopic(topic, application string) bool {
-	return strings.HasPrefix(topic, application+"-") && internalTopicName().MatchString(topic)
-}
-
 // internalTopics returns the internal topics of a group that may be deleted with it.
 func (g *streamsGroups) internalTopics(name string) []string {
 	group, err := g.describedOne(name)
@@ -167,7 +156,7 @@ func (g *streamsGroups) internalTopics(name string) []string {
 		return nil
 	}
 	return slices.DeleteFunc(group.Internal(), func(topic string) bool {
-		internal := isInternalTopic(topic, name)
+		internal := copyrules.InternalTo(topic, name)
 		if !internal {
 			g.printError("The internal topic '%s' is not inferred as internal and thus will not be deleted with the group '%s'.", topic, name)
 		}

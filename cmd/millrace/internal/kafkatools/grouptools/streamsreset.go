@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -292,7 +293,7 @@ func (r *streamsReset) planOfFile(partitions []kafka.TopicPartition) (offsets.Ma
 func (r *streamsReset) deleteInternalTopics() error {
 	users := slices.Concat(r.Of["input-topics"], r.Of["intermediate-topics"]) // whose names may be like those of internal ones
 	topics := slices.DeleteFunc(slices.Clone(r.topics), func(topic string) bool {
-		return slices.Contains(users, topic) || !isInternalTopic(topic, r.application)
+		return slices.Contains(users, topic) || !copyrules.InternalTo(topic, r.application)
 	})
 	which := "inferred"
 	if some := r.Of["internal-topics"]; len(some) > 0 {
