@@ -18,9 +18,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
 
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/api"
-	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -125,7 +125,7 @@ func TestEveryTopicSettingHasAnEffectOrAnOwner(t *testing.T) {
 		t.Run(own, func(t *testing.T) { effects[own](t, b.on(t)) })
 	}
 	for k := range table.All() {
-		if !listed[k.Name] && !metadata.IsLinkKey(k.Name) { // links_test.go shows what those do
+		if !listed[k.Name] && !copyrules.IsLinkKey(k.Name) { // links_test.go shows what those do
 			t.Errorf("%s is neither Kafka's nor known here as ours", k.Name)
 		}
 	}

@@ -320,6 +320,14 @@ groups:
           summary: link.stalled in {{ $labels.job }}
           description: >-
             A cluster link that is not paused has stopped replicating records, topics or consumer offsets from its source. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceLinkStandbyNotReady
+        expr: max by (job, namespace) (millrace_findings{code="link.standby_not_ready",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: link.standby_not_ready}
+        annotations:
+          summary: link.standby_not_ready in {{ $labels.job }}
+          description: >-
+            A failover to a standby cluster would lose more than the last minute of changes, or both clusters accept writes. `millrace doctor` names the subject and the remedy.
       - alert: MillraceLinkStopped
         expr: max by (job, namespace) (millrace_findings{code="link.stopped",muted="false",severity!="note"}) > 0
         labels: {severity: critical, code: link.stopped}

@@ -41,6 +41,9 @@ const (
 // SyncKey is the setting of a link that lists what it copies beside topics and offsets.
 const SyncKey, SyncACLs, SyncQuotas = "link.sync", "acls", "quotas"
 
+// HoldKey is the setting of a link with patterns for the copies whose ACLs no longer follow the source, as if they were promoted.
+const HoldKey = "link.sync.hold"
+
 // Syncs reports whether a link with these settings copies SyncACLs or SyncQuotas.
 func Syncs(settings map[string]string, kind string) bool {
 	return slices.Contains(config.ParseList(settings[SyncKey]), kind)

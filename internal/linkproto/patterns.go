@@ -25,6 +25,14 @@ func ParsePatterns(list string) (all Patterns, err error) {
 	return all, nil
 }
 
+// ValidPatterns is the validator of a setting that has patterns.
+func ValidPatterns() config.Validator {
+	return config.Func("regular expressions of Java", func(value string) error {
+		_, err := ParsePatterns(value)
+		return err
+	})
+}
+
 // PatternsOf returns the patterns of a setting, which was checked when it was set.
 func PatternsOf(settings map[string]string, key string) Patterns {
 	all, _ := ParsePatterns(settings[key])

@@ -124,6 +124,7 @@ var testsAbove = map[[2]string]bool{
 	{"server/internal/nodetest", "internal/client/health"}: true, // the status of a voter that has lost its disk
 	{"server/internal/nodetest", "internal/client/moves"}:  true, // its tests read the balancer as a client does
 	{"server/internal/nodetest", "internal/client/links"}:  true, // and promote links as the commands do
+	{"server/internal/nodetest", "internal/client/access"}: true, // and change the ACLs that links copy
 
 	{"server/internal/logdir", "server/offline"}: true, // TestOneFault gives each harmed disk to a start and to the tools
 }

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
@@ -399,7 +400,7 @@ func isNote(m *wire.ConfigRecord) bool {
 // ownKey reports whether a setting of a topic, a broker or a group is one of ours alone.
 func ownKey(name string) bool {
 	return name == "durability" || name == "log.durability" || name == "compaction.requested.ms" || strings.HasPrefix(name, "balance.") ||
-		name == metadata.ShareBackoff || name == metadata.ShareBackoffMax || metadata.IsLinkKey(name)
+		name == metadata.ShareBackoff || name == metadata.ShareBackoffMax || copyrules.IsLinkKey(name)
 }
 
 // ofNewCluster reports whether a setting is the one that every new cluster stores by itself. No user will miss it.

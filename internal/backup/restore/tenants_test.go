@@ -6,10 +6,13 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/acl"
 	"github.com/millrace-io/millrace/internal/backup/restore"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/copyrules/copycases"
 )
 
 const deliveryLimit = "share.delivery.count.limit"
@@ -48,4 +51,15 @@ func TestARestoreOfSomeTopicsNamesTheSchemasAndSettingsThatStayBehind(t *testing
 	if notes := fmt.Sprint(source.restore(b, q).Notes); strings.Contains(notes, "schema") {
 		t.Errorf("a restore into the source has the notes %s", notes)
 	}
+}
+
+func TestARestoreGivesNoAccessToTheTargetsOwnGroups(t *testing.T) {
+	t.Parallel()
+	source, target := sourceOfCases(t), start(t, secured...)
+	rule := access.RuleOf(copycases.Allow("User:app", acl.Read, "bill*"))
+	rule.Kind = kmsg.ACLResourceTypeGroup
+	check(access.AddRules(source.ctx, source.client, []access.Rule{rule}))
+	target.CreateTopic("invoices", 1)
+	target.commit("billing", "invoices", 0)
+	target.refuses(source.backUp(t.TempDir()), restore.Request{}, "own group billing: allow User:app")
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -29,8 +32,6 @@ type Return struct {
 	Cut  int64 `json:"cut"`
 
 	local localTopic
-	// diverged says that some of them end a log. The others lie below the other side's log start, which a copy follows without link.cut.
-	diverged bool
 }
 
 // PlanBack says what Back would do to some topics. Without names it takes all topics of this cluster that the source has with the same id.
@@ -63,7 +64,7 @@ func (l *Link) Back(ctx context.Context, names []string, cut int64) ([]Return, e
 			most := slices.MaxFunc(all, func(a, b Return) int { return cmp.Compare(a.Cut, b.Cut) })
 			return nil, refusef("%s has %s that the source of %s lacks; a cut of %d deletes them, and --plan counts them for each topic",
 				most.Topic, amount.Of(most.Lost, "record"), l.Name, most.Cut)
-		case r.diverged:
+		case !r.Swap && cut > 0: // also if nothing is lost yet, because writes are accepted until the topic is closed
 			shortened = append(shortened, r.local)
 		default:
 			whole = append(whole, r.local)
@@ -123,7 +124,7 @@ func (l *Link) returns(ctx context.Context, topics localTopics, named bool) (all
 	if len(topics) == 0 {
 		return nil, nil
 	}
-	source, err := l.lookAtSource(ctx, topics.names())
+	source, err := l.awaitFollowers(ctx, topics, named)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +142,8 @@ func (l *Link) returns(ctx context.Context, topics localTopics, named bool) (all
 		case err != nil:
 			return nil, err
 		case t.tiered():
-			return nil, refusef("the topic %s is tiered, and cannot become a copy; delete it here, and let the link copy it anew", t.name)
+			return nil, refusef("the topic %s is tiered, and cannot become a copy; "+
+				"once the other cluster has promoted it, delete it here, and let the link copy it anew", t.name)
 		case !l.related(t, theirs) && theirs.TopicID.IsZero():
 			return nil, refusef("the source has no topic ids, so %s can follow it only if this link has promoted the topic, "+
 				"and the source is Kafka 2.4 or later", t.name)
@@ -163,6 +165,54 @@ func (l *Link) returns(ctx context.Context, topics localTopics, named bool) (all
 		all = append(all, r)
 	}
 	return all, nil
+}
+
+// followersTimeout is how long the other side of a planned swap may take to notice a new topic or leader.
+const followersTimeout = 15 * time.Second
+
+// awaitFollowers returns a view of the source in which a planned swap of some topics can be completed.
+func (l *Link) awaitFollowers(ctx context.Context, topics localTopics, named bool) (*sourceView, error) {
+	for deadline := time.Now().Add(followersTimeout); ; {
+		source, err := l.lookAtSource(ctx, topics.names())
+		if err != nil {
+			return nil, err
+		}
+		err = checkFollowers(source)
+		if err == nil && !named && l.standby() {
+			err = l.checkAllCopied(topics, source)
+		}
+		if err == nil || time.Now().After(deadline) || retry.Sleep(ctx, 5*pollEvery) != nil {
+			return source, err
+		}
+	}
+}
+
+func checkFollowers(source *sourceView) error {
+	for _, note := range source.Notes {
+		if strings.HasPrefix(note, linkproto.NotFollowing) {
+			return refusef("%s, so neither cluster would accept writes; `millrace link status` there shows why", note)
+		}
+	}
+	return nil
+}
+
+// checkAllCopied refuses a planned swap of a whole cluster that would leave topics of the link behind.
+func (l *Link) checkAllCopied(topics localTopics, source *sourceView) error {
+	wanted, swap := linkproto.PatternsOf(l.Settings, kafka.LinkTopics), false
+	var uncopied []string
+	for _, t := range topics {
+		excluded := l.Settings[kafka.LinkLeft+t.name] != "" && !l.promoted(t)
+		if theirs := source.topics[t.name]; !source.lacks(t.name) && l.related(t, theirs) {
+			swap = swap || theirs.Link != ""
+		} else if wanted.Match(t.name) && !excluded {
+			uncopied = append(uncopied, t.name)
+		}
+	}
+	if !swap || len(uncopied) == 0 {
+		return nil
+	}
+	return refusef("the other cluster has no copy of %s; `millrace link status` there shows why, and "+
+		"`millrace link alter %s --set %sTOPIC=true` leaves a topic here", kafka.SomeOf(uncopied), l.Name, kafka.LinkLeft)
 }
 
 // related reports whether one of two topics was copied from the other. Without an id, only a promotion by this link shows that.
@@ -187,13 +237,28 @@ func (l *Link) countLost(ctx context.Context, r *Return, theirs *sourceTopic) er
 	for _, p := range theirs.SourcePartitions {
 		starts[p.PartitionIndex] = p.StartOffset
 	}
+	markers := l.pendingMarkers(ctx, r.local)
 	ranges, err := (&scan.Topic{Client: l.client, Detail: detail}).Ranges(ctx, numbers)
 	for _, has := range ranges {
 		last := max(0, has.To-max(has.From, common[has.Partition]))
 		first := max(0, min(starts[has.Partition], has.To-last)-has.From)
-		r.Lost, r.Cut, r.diverged = r.Lost+first+last, max(r.Cut, first+last), r.diverged || last > 0
+		lost := first + last + markers[has.Partition]
+		r.Lost, r.Cut = r.Lost+lost, max(r.Cut, lost)
 	}
 	return err
+}
+
+// pendingMarkers counts the open transactions in each partition. Each adds a marker that the other side lacks before the topic is closed.
+// A user without READ on the topic sees none, and the copy then stops until its cut is allowed.
+func (l *Link) pendingMarkers(ctx context.Context, t localTopic) map[int32]int64 {
+	markers := make(map[int32]int64)
+	described, _ := kadm.NewClient(l.client).DescribeProducers(ctx, localTopics{t}.partitionSet())
+	described.EachProducer(func(p kadm.DescribedProducer) {
+		if p.CurrentTxnStartOffset >= 0 {
+			markers[p.Partition]++
+		}
+	})
+	return markers
 }
 
 // commonEnds finds for each partition where the logs of both sides part: at the earlier end of the last leader epoch that both have (KIP-101).
@@ -234,6 +299,8 @@ func (l *Link) compareEpochs(ctx context.Context, topic string, atMost map[int32
 			return nil, fmt.Errorf("partition %d of %s: %w", p, topic, faults.Explain(cmp.Or[error](ours.Err, kerr.LeaderNotAvailable)))
 		case ours.LeaderEpoch >= 0:
 			reads = append(reads, wire.DescribeConfigsRequestReads{Topic: topic, PartitionIndex: p, Offset: -1, Epoch: min(asked, ours.LeaderEpoch)})
+		case asked > 0: // an idle leader of an earlier release forgets its current epoch if that has no records
+			left[p] = asked - 1
 		}
 	}
 	results, err := l.readSource(ctx, reads...)

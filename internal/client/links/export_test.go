@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -13,7 +14,7 @@ import (
 func JudgeLeftAlone(ctx context.Context, client *kgo.Client) []Finding {
 	l, all := Link{Settings: map[string]string{kafka.LinkGroups: "app"}, client: client}, findings{}
 	e := &evidence{chosen: localTopics{{name: "t"}}, round: new(report)}
-	e.round.CopiedGroups = []wire.DescribeConfigsResponseCopiedGroups{{GroupID: "app", Topics: []string{"t"}, Note: leftAlone}}
+	e.round.CopiedGroups = []wire.DescribeConfigsResponseCopiedGroups{{GroupID: "app", Topics: []string{"t"}, Note: linkproto.LeftAlone}}
 	e.offsets = l.localOffsets(ctx, &sourceView{DescribeConfigsResponseSource: new(wire.DescribeConfigsResponseSource)})
 	l.judgeRound(&all, e)
 	return blocking(all)

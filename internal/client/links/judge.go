@@ -87,9 +87,6 @@ func (e *evidence) lacksOffsets(group, topic string) bool {
 	return len(e.offsets[group].Fetched[topic]) == 0
 }
 
-// leftAlone begins the note of a group for which the link commits nothing, because it is in use here.
-const leftAlone = "left alone"
-
 // judge names all that a promotion would wait for, lose or change. The only other check is checkSchemas.
 func (l *Link) judge(e *evidence) []Finding {
 	all := findings{}
@@ -112,9 +109,11 @@ func (l *Link) judge(e *evidence) []Finding {
 	if !e.acting { // producers have nearly always written in the minute before a promotion
 		judgeProducers(&all, e.now)
 	}
-	if !e.acting && len(e.copies) > 0 && linkproto.Syncs(l.Settings, linkproto.SyncACLs) {
-		all.note("", "the link copies changes of ACLs; run `millrace link alter %s --unset %s` "+
-			"before you take the producers' rights at the source", l.Name, linkproto.SyncKey)
+	held := linkproto.PatternsOf(l.Settings, linkproto.HoldKey)
+	follows := slices.ContainsFunc(e.copies, func(t localTopic) bool { return !held.Match(t.name) })
+	if !e.acting && follows && !l.standby() && linkproto.Syncs(l.Settings, linkproto.SyncACLs) {
+		all.note("", "the link copies changes of ACLs; run `millrace link alter %s --set %s=TOPICS` "+
+			"before you revoke the producers' permissions at the source", l.Name, linkproto.HoldKey)
 	}
 	if users := e.now.source.MissingUsers; len(users) > 0 {
 		all.note("", "these SCRAM users of the source do not exist here: %s", strings.Join(users, ", "))
@@ -281,6 +280,8 @@ func (l *Link) judgeRound(all *findings, e *evidence) {
 		case chosen(t.Name) && why != "":
 			all.note(t.Name, "%s", why)
 		case chosen(t.Name), len(e.Topics) > 0:
+		case strings.HasPrefix(why, linkproto.Writable): // it is promoted already
+			all.note(t.Name, "%s", why)
 		case why == "":
 			all.refuse(t.Name, "it is new at the source, and its copy has only begun; run the command again")
 		default:
@@ -288,7 +289,7 @@ func (l *Link) judgeRound(all *findings, e *evidence) {
 		}
 	}
 	for _, g := range e.round.CopiedGroups {
-		text, alone := "the group "+g.GroupID+" lacks its offsets here", strings.HasPrefix(g.Note, leftAlone)
+		text, alone := "the group "+g.GroupID+" lacks its offsets here", strings.HasPrefix(g.Note, linkproto.LeftAlone)
 		if g.Pending > 0 {
 			text = fmt.Sprintf("the group %s lacks the source's offset in %s", g.GroupID, amount.Of(int64(g.Pending), "partition"))
 		}
@@ -378,7 +379,7 @@ func (e *evidence) groups() (n int) {
 	}
 	for _, g := range e.round.CopiedGroups {
 		chosen := slices.ContainsFunc(e.copies, func(t localTopic) bool { return slices.Contains(g.Topics, t.name) })
-		if chosen && g.Pending == 0 && !strings.HasPrefix(g.Note, leftAlone) {
+		if chosen && g.Pending == 0 && !strings.HasPrefix(g.Note, linkproto.LeftAlone) {
 			n++
 		}
 	}

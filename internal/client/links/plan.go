@@ -69,11 +69,16 @@ func (l *Link) Plan(ctx context.Context, c Choice) (*Plan, error) {
 
 // Behind names what stays behind or changes if all copies are promoted some day. It leaves out what only concerns that moment.
 func (l *Link) Behind(ctx context.Context) ([]Finding, error) {
+	return l.compareCopies(ctx, Choice{IgnoreGroups: true})
+}
+
+// compareCopies returns the lasting findings about all copies.
+func (l *Link) compareCopies(ctx context.Context, c Choice) (findings, error) {
 	all, err := l.topics(ctx)
 	if all = all.where(l.copies); err != nil || len(all) == 0 {
 		return nil, err
 	}
-	c := Choice{Topics: all.names(), IgnoreGroups: true}
+	c.Topics = all.names()
 	lasting, err := l.lasting(ctx, all, c)
 	if err != nil {
 		return nil, err

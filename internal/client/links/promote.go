@@ -158,8 +158,10 @@ func (p *promoting) takeStock(ctx context.Context) (err error) {
 	if e.round, e.noRound = p.round(brief, p.Choice.Topics); e.noRound == nil && e.round.Trouble == "" {
 		p.done.Groups = e.groups()
 	} else {
+		if e.noRound == nil {
+			e.noRound = errors.New(e.round.Trouble)
+		}
 		e.round, _ = p.lastRound(ctx) // it knows the topics that were never copied
-		e.noRound = cmp.Or(e.noRound, errors.New("the source did not answer"))
 	}
 	e.now.source, e.now.away = p.lookAtSource(brief, p.chosen.names())
 	err = patiently(ctx, func() (err error) {

@@ -9,12 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/schemalog"
 )
-
-// schemasTopic is the default topic of a schema registry.
-const schemasTopic = "_schemas"
 
 // checkSchemas refuses the copies whose schema ids mean other schemas in this cluster's registry. It reads records, so a command calls
 // it once, and not for each look. A restore has compared the schemas in its own plan.
@@ -24,8 +22,8 @@ func (l *Link) checkSchemas(ctx context.Context, copies localTopics, c Choice) f
 	}
 	const risk = "this cluster's registry may decode copied records with the wrong schema"
 	all, err := l.compareSchemas(ctx, copies)
-	switch {
-	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed): // the source may have no registry at all
+	switch denied := errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed); {
+	case denied && !l.standby(): // the source may have no registry at all
 		all.note("", "%s; a permission to compare the schemas is missing: %v", risk, err)
 	case err != nil:
 		all.refuse("", "%s, and the schemas cannot be compared: %v. `millrace link promote --ignore-schemas` accepts that", risk, err)
@@ -35,7 +33,8 @@ func (l *Link) checkSchemas(ctx context.Context, copies localTopics, c Choice) f
 
 func (l *Link) compareSchemas(ctx context.Context, copies localTopics) (all findings, _ error) {
 	topics, err := l.topics(ctx)
-	if err != nil || !slices.ContainsFunc(topics, func(t localTopic) bool { return t.name == schemasTopic && l.copies(t) != nil }) {
+	ownSchemas := func(t localTopic) bool { return t.name == copyrules.SchemasTopic && l.copies(t) != nil }
+	if err != nil || !slices.ContainsFunc(topics, ownSchemas) {
 		return nil, err
 	}
 	ours, err := l.readSchemas(ctx, here)
@@ -44,19 +43,22 @@ func (l *Link) compareSchemas(ctx context.Context, copies localTopics) (all find
 	}
 	var view *sourceView
 	err = patiently(ctx, func() (err error) {
-		view, err = l.lookAtOffsets(ctx, schemasTopic)
+		view, err = l.lookAtOffsets(ctx, copyrules.SchemasTopic)
 		return err
 	})
-	if err != nil || view.lacks(schemasTopic) {
+	if err != nil || view.lacks(copyrules.SchemasTopic) {
 		return nil, err
 	}
 	theirs, err := l.readSchemas(ctx, there)
 	if err != nil {
 		return nil, err
 	}
-	clashes := theirs.ClashesBySubject(ours)
-	if len(clashes) == 0 {
-		return nil, nil
+	compared := copyrules.CompareSchemas(theirs, ours)
+	if compared.Verdict != copyrules.SchemasClash {
+		if compared.Verdict == copyrules.SchemasMissing {
+			all.note("", "this cluster's registry lacks schemas of the source, such as %s", compared.Missing[0])
+		}
+		return all, nil
 	}
 	var unread error
 	for _, t := range copies {
@@ -64,7 +66,7 @@ func (l *Link) compareSchemas(ctx context.Context, copies localTopics) (all find
 		if err != nil {
 			unread = fmt.Errorf("reading %s: %w", t.name, err)
 		}
-		if clash, found := theirs.ClashOf(t.name, ids, clashes); found {
+		if clash, found := compared.Misreads(t.name, ids); found {
 			all.refuse(t.name, "this cluster's registry would decode its records with the wrong schema: the id %d is %s at the source, and another "+
 				"schema here, %s. Keep its consumers and producers on the source's registry, and run `millrace link promote` with --ignore-schemas",
 				clash.ID, clash.Source, clash.Target)
@@ -79,8 +81,8 @@ func (l *Link) compareSchemas(ctx context.Context, copies localTopics) (all find
 func (l *Link) readSchemas(ctx context.Context, s side) (*schemalog.Log, error) {
 	schemas := schemalog.New()
 	all := func(ranges []scan.Range) []scan.Range { return ranges }
-	if err := l.readRecords(ctx, s, schemasTopic, all, schemas.AddStored); err != nil {
-		return nil, fmt.Errorf("reading %s %s: %w", schemasTopic, s, err)
+	if err := l.readRecords(ctx, s, copyrules.SchemasTopic, all, schemas.AddStored); err != nil {
+		return nil, fmt.Errorf("reading %s %s: %w", copyrules.SchemasTopic, s, err)
 	}
 	return schemas, nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -52,6 +53,8 @@ type Status struct {
 	Groups        []Group  `json:"groups"`
 	Writers       []Writer `json:"refusedWriters"`
 	Left          []string `json:"left"` // topics that were promoted or deleted here
+	// Standby is set by Assess, for a link in standby mode.
+	Standby *Readiness `json:"standby,omitempty"`
 }
 
 // Topic is a copy, or a topic of the source that matches the patterns and is not copied.
@@ -295,6 +298,9 @@ func (l *Link) summarize(local localTopic, reports map[kafka.TopicPartition]*lea
 			t.Lost += r.lost
 			t.Missed, t.Cut, restart = t.Missed+r.Missed, max(t.Cut, r.Cut), restart || r.Stop == stopRecreated || r.Stop == stopStale
 		}
+	}
+	if copyrules.RoleOf(t.Topic) == copyrules.Repartition { // its application has deleted what it had processed
+		t.Missed = 0
 	}
 	switch {
 	case restart, t.State == Stopped && t.Cut > 0 && local.tiered():

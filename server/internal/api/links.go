@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -31,7 +32,7 @@ const (
 // records that the link may read, and the caller perhaps not.
 func (c *call) checkLinkKey(kind int8, name, key string, value *string) error {
 	switch {
-	case kafka.ResourceType(kind) != kafka.ResourceTopic || !metadata.IsLinkKey(key):
+	case kafka.ResourceType(kind) != kafka.ResourceTopic || !copyrules.IsLinkKey(key):
 	case !c.allowed(OpAlterConfigs, ResCluster, clusterName):
 		return kafka.ClusterAuthorizationFailed.Errorf("a change of %s needs ALTER_CONFIGS on the cluster", key)
 	case key == kafka.TopicLink: // a link begins to copy the ACLs of the topic, or a promotion ends that

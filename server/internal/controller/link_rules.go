@@ -67,25 +67,32 @@ func (v *view) keepSharedRules(deleted string) (records []record) {
 	return records
 }
 
-// keepPromotion returns the records by which links remember whether they have promoted a topic that is being deleted.
-func (v *view) keepPromotion(topic string) (records []record) {
+// unlinkDeleted returns the records by which links remember a topic that is being deleted. A link does not copy that name again, unless it
+// is in standby mode: then the source decides which topics exist.
+func (v *view) unlinkDeleted(topic string) (records []record) {
 	key := metadata.LinkDeletedMark + topic
 	for link := range v.image.ConfigResources(kafka.ResourceLink) {
-		if v.image.Promoted(link, topic) {
+		standby, promoted := linkproto.IsStandby(v.image.Link(link)), v.image.Promoted(link, topic)
+		if promoted && !standby {
 			records = append(records, configRecord(kafka.ResourceLink, link, key, config.Value("true")))
 		} else if v.image.Link(link)[key] != "" {
 			records = append(records, configRecord(kafka.ResourceLink, link, key, nil))
+		}
+		if promoted && standby {
+			records = append(records, configRecord(kafka.ResourceLink, link, kafka.LinkLeft+topic, nil))
+		} else if !standby && v.image.LinkOf(topic) == link {
+			records = append(records, leave(link, topic))
 		}
 	}
 	return records
 }
 
-// checkSync refuses link.sync while a broker runs an earlier release. That broker would copy no rules. It would also let a caller
-// without ALTER on the cluster change the link's source.
-func (v *view) checkSync() error {
+// checkBrokersKnow refuses a setting while a broker runs a release that would ignore it. In the case of link.sync, that broker would also
+// let a caller without ALTER on the cluster change the link's source.
+func (v *view) checkBrokersKnow(key string, level int16) error {
 	for b := range v.image.Brokers() {
-		if b.Features[metadata.LinkFeature].Max < metadata.RulesLevel {
-			return kafka.UnsupportedVersion.Errorf("broker %d runs a release without %s; upgrade it first", b.ID, linkproto.SyncKey)
+		if b.Features[metadata.LinkFeature].Max < level {
+			return kafka.UnsupportedVersion.Errorf("broker %d runs a release without %s; upgrade it first", b.ID, key)
 		}
 	}
 	return nil

@@ -122,6 +122,20 @@ func TestALinkCopiesRules(t *testing.T) {
 		"a kind that was not read stays":    {"source +group:g a=1", "quotas", "has +group:g"},
 		"a paused link changes nothing":     {"source a=1", "link link.paused=true", "source +group:g", "has a=1"},
 		"an invalid rule is not sent again": {"source a=1.5 +group: +group:g", "has +group:g"},
+		"ACLs of future topics are copied": {"link link.topics=pay.*", "source +topic:payroll.~ +topic:payday +topic:hr~",
+			"has +topic:payroll.~ +topic:payday"},
+		"a hold keeps only the ACLs of its topics": {"source +topic:orders +topic:prices", "link link.sync.hold=orders", "source",
+			"has +topic:orders"},
+		"an allow waits for a deny that a user has deleted": {"source -topic:ord~", "delete -topic:ord~", "source -topic:ord~ +topic:orders",
+			"has"},
+		"a standby undoes the changes of users": {"link link.standby=true", "link link.topics=.*", "source +topic:orders -group:g a=1",
+			"delete -group:g", "set +topic:* +topic:later~ +group:h +txn:t +cluster:kafka-cluster a=2 b=3", "source +topic:orders -group:g a=1",
+			"has +topic:orders -group:g +cluster:kafka-cluster a=1", "source", "has +cluster:kafka-cluster", "unmarked"},
+		"a standby keeps the rules of its own topics": {"link link.standby=true", "link link.topics=orders", "promote prices",
+			"set +topic:orders +topic:prices +topic:* +group:mine +group:g a=2", "source +group:g a=1", "source",
+			"has +topic:prices +topic:* +group:mine a=2"},
+		"a promoted standby keeps its rules": {"link link.standby=true", "source +group:g", "promote orders", "promote prices", "source",
+			"has +group:g"},
 		"a deleted link leaves its rules": {"source +group:g a=1", "promote orders", "promote prices", "link bootstrap.servers=", "source",
 			"has +group:g a=1", "unmarked"},
 	} {
@@ -264,4 +278,16 @@ func TestRulesNeedBrokersThatCopyThem(t *testing.T) {
 			t.Errorf("level %d: %s", level+1, said)
 		}
 	}
+}
+
+func TestTheModesOfALinkAreChecked(t *testing.T) {
+	k := tierCluster{ruleCluster(t)}
+	set := func(key, value string) string { return k.setKey(kafka.ResourceLink, "far", key, value) }
+	k.says(set(linkproto.ActiveKey, "true"), "needs link.standby")
+	set(linkproto.StandbyKey, "true")
+	k.says(set(linkproto.HoldKey, "orders"), "cannot be set with link.standby")
+	set(linkproto.StandbyKey, "")
+	k.joinAt(2, metadata.StandbyLevel-1)
+	k.says(set(linkproto.StandbyKey, "true"), "broker 2 runs a release without link.standby")
+	k.says(set(linkproto.HoldKey, "orders"), "broker 2 runs a release without link.sync.hold")
 }

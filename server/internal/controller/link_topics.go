@@ -6,6 +6,7 @@ import (
 	"strconv"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -54,7 +55,7 @@ func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before,
 		return nil, after, err
 	}
 	for key := range sorted(wanted) {
-		if metadata.IsLinkKey(key) && key != kafka.TopicLinkOpening {
+		if copyrules.IsLinkKey(key) && key != kafka.TopicLinkOpening {
 			return nil, nil, kafka.InvalidConfig.Errorf("%s is for linked topics, and %s is not linked", key, t.Name)
 		}
 	}
@@ -70,7 +71,7 @@ func (v *view) checkCopy(topic, link string, old, wanted map[string]string) erro
 	if wanted[kafka.TopicLink] != link {
 		return kafka.InvalidConfig.Errorf("%s is copied by the link %s; promote it before another link takes it", topic, link)
 	}
-	for _, key := range metadata.SourceKeys() {
+	for _, key := range copyrules.SourceKeys() {
 		if _, own := old[key]; !own && wanted[key] == v.topicValue(topic, key) {
 			delete(wanted, key)
 		}
@@ -83,7 +84,7 @@ func (v *view) checkCopy(topic, link string, old, wanted map[string]string) erro
 
 // promote has the partitions of a copy opened for writes.
 func (v *view) promote(t *metadata.Topic, link string, old, wanted map[string]string) (records []record, err error) {
-	maps.DeleteFunc(wanted, func(key, _ string) bool { return metadata.IsLinkKey(key) })
+	maps.DeleteFunc(wanted, func(key, _ string) bool { return copyrules.IsLinkKey(key) })
 	if isTiered(wanted) && !isTiered(old) {
 		return nil, kafka.InvalidConfig.Errorf("%s cannot be tiered until its promotion has ended", t.Name)
 	}
@@ -149,7 +150,7 @@ func leave(link, topic string) record {
 func keepLink(old, wanted map[string]string) {
 	_, linked := old[kafka.TopicLink]
 	for key, value := range old {
-		if _, named := wanted[key]; !named && (metadata.IsLinkKey(key) || linked && slices.Contains(metadata.SourceKeys(), key)) {
+		if _, named := wanted[key]; !named && (copyrules.IsLinkKey(key) || linked && slices.Contains(copyrules.SourceKeys(), key)) {
 			wanted[key] = value
 		}
 	}
@@ -170,11 +171,11 @@ func (v *view) copyTopic(source *wire.CreateTopicsRequestTopics) ([]record, erro
 	old := v.image.Config(kafka.ResourceTopic, source.Name)
 	wanted := map[string]string{kafka.TopicLink: link}
 	maps.Copy(wanted, old)
-	for _, key := range metadata.SourceKeys() {
+	for _, key := range copyrules.SourceKeys() {
 		delete(wanted, key)
 	}
 	for _, c := range source.Configs {
-		if c.Value != nil && slices.Contains(metadata.SourceKeys(), c.Name) {
+		if c.Value != nil && slices.Contains(copyrules.SourceKeys(), c.Name) {
 			wanted[c.Name] = *c.Value
 		}
 	}

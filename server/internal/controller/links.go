@@ -23,11 +23,19 @@ func LinkKeys() []config.Key {
 			Doc: "Brokers of the source, as host:port. Deleting this key deletes the link."},
 		{Name: kafka.LinkClusterID, Type: config.String, Importance: config.Low,
 			Doc: "The cluster id of the source. It is stored when the link is created; another cluster at the same address is refused."},
+		{Name: kafka.LinkTopics, Type: config.List, Default: config.Value(""), Valid: linkproto.ValidPatterns(), Importance: config.High,
+			Doc: "Patterns for the whole names of the topics that are copied. A topic that is linked stays so when the patterns change."},
 		{Name: kafka.LinkPaused, Type: config.Bool, Default: config.Value("false"), Importance: config.Medium,
 			Doc: "Whether the link is paused. A paused link replicates no records, new topics or offsets."},
 		{Name: linkproto.SyncKey, Type: config.List, Default: config.Value(""), Importance: config.Medium,
 			Valid: config.ListOf(linkproto.SyncACLs, linkproto.SyncQuotas),
 			Doc:   "What else the link copies: acls, quotas. Changing a link with acls needs ALTER on the cluster."},
+		{Name: linkproto.HoldKey, Type: config.List, Default: config.Value(""), Importance: config.Low, Valid: linkproto.ValidPatterns(),
+			Doc: "Patterns for the linked topics whose ACLs are no longer synchronized, as if the topics were promoted."},
+		{Name: linkproto.StandbyKey, Type: config.Bool, Default: config.Value("false"), Importance: config.High,
+			Doc: "Whether this cluster is a standby of the source, whose ACLs, quotas and group offsets then replace those that were set here."},
+		{Name: linkproto.ActiveKey, Type: config.Bool, Default: config.Value("false"), Importance: config.Low,
+			Doc: "Whether this is the active cluster of a standby pair, in which the link creates no topics. The link maintains this setting."},
 		{Name: linkFactor, Type: config.Short, Valid: config.Between(1, math.MaxInt16), Importance: config.Medium,
 			Doc: "The replication factor of new linked topics. By default it is that of the source, but at least default.replication.factor."},
 		{Name: LinkTiered, Type: config.Bool, Default: config.Value("false"), Importance: config.Medium,
@@ -123,8 +131,11 @@ func (v *view) checkLink(name string, old, wanted map[string]string, named []str
 			return err
 		}
 	}
+	if err := v.checkMode(old, wanted); err != nil {
+		return err
+	}
 	if sync := wanted[linkproto.SyncKey]; sync != "" && sync != old[linkproto.SyncKey] {
-		if err := v.checkSync(); err != nil {
+		if err := v.checkBrokersKnow(linkproto.SyncKey, metadata.RulesLevel); err != nil {
 			return err
 		}
 	}
@@ -135,6 +146,22 @@ func (v *view) checkLink(name string, old, wanted map[string]string, named []str
 		return kafka.InvalidConfig.Errorf("the source has the id of this cluster, %s: a cluster cannot copy itself", v.clusterID)
 	}
 	return v.checkSecrets(old, wanted, named)
+}
+
+// checkMode checks link.standby and link.sync.hold.
+func (v *view) checkMode(old, wanted map[string]string) error {
+	switch hold := wanted[linkproto.HoldKey]; {
+	case linkproto.IsStandby(wanted) && hold != "":
+		return kafka.InvalidConfig.Errorf("%s cannot be set with %s, because the source decides the ACLs of a standby",
+			linkproto.HoldKey, linkproto.StandbyKey)
+	case linkproto.IsStandby(wanted) && !linkproto.IsStandby(old):
+		return v.checkBrokersKnow(linkproto.StandbyKey, metadata.StandbyLevel)
+	case !linkproto.IsStandby(wanted) && config.IsTrue(wanted[linkproto.ActiveKey]) && !config.IsTrue(old[linkproto.ActiveKey]):
+		return kafka.InvalidConfig.Errorf("%s needs %s=true", linkproto.ActiveKey, linkproto.StandbyKey)
+	case hold != "" && hold != old[linkproto.HoldKey]:
+		return v.checkBrokersKnow(linkproto.HoldKey, metadata.StandbyLevel)
+	}
+	return nil
 }
 
 // checkSourceID checks a setting that says which id the source of a copy has.

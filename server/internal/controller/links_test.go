@@ -16,7 +16,7 @@ import (
 func (k *cluster) joinWithLinks(id int32) {
 	r := k.registration(id, 1, "")
 	r.Features = append(r.Features,
-		wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.RulesLevel})
+		wire.BrokerRegistrationRequestFeatures{Name: metadata.LinkFeature, MaxSupportedVersion: metadata.StandbyLevel})
 	k.answer(r)
 	k.beat(id, false, false)
 }

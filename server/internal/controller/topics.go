@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -111,7 +112,7 @@ func (v *view) newTopic(t *wire.CreateTopicsRequestTopics, id kafka.TopicID, ove
 		if c.Value == nil {
 			return nil, answer, kafka.InvalidConfig.Errorf("the value of the topic config %s must not be null", c.Name)
 		}
-		if metadata.IsLinkKey(c.Name) {
+		if copyrules.IsLinkKey(c.Name) {
 			return nil, answer, kafka.InvalidConfig.Errorf("a new topic cannot have %s: a link creates its copies itself, by its %s", c.Name, kafka.LinkTopics)
 		}
 		overrides[c.Name] = *c.Value
@@ -400,13 +401,9 @@ func (v *view) deleteTopics(r *wire.DeleteTopicsRequest, version int16) (change,
 
 func (v *view) topicDeletionOff() bool { return !v.staticBool("delete.topic.enable", true) }
 
-// deleteTopic makes the records of a user's deletion. A link does not copy a deleted topic again.
+// deleteTopic makes the records of a user's deletion.
 func (v *view) deleteTopic(t *metadata.Topic) []record {
-	records := v.keepPromotion(t.Name)
-	if link := v.image.LinkOf(t.Name); link != "" {
-		records = append(records, leave(link, t.Name))
-	}
-	return append(records, removeTopic(t))
+	return append(v.unlinkDeleted(t.Name), removeTopic(t))
 }
 
 func removeTopic(t *metadata.Topic) record { return record{&wire.RemoveTopicRecord{TopicID: t.ID}, 0} }

@@ -95,7 +95,7 @@ func (s *source) missingRights(ctx context.Context, v *survey, topics, groups []
 	}
 	for _, id := range groups {
 		g := &sourceGroup{id: id, node: v.node} // any broker checks the right before it looks for the group
-		if _, err := s.fetchOffsets(ctx, viewLane, v, []*sourceGroup{g}); err != nil {
+		if _, err := s.fetchOffsets(ctx, viewLane, v, []*sourceGroup{g}, stableOffsets); err != nil {
 			return nil, err
 		}
 		if g.code == kafka.GroupAuthorizationFailed {

@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -18,11 +17,10 @@ import (
 
 // comparison names what the clients of some topics have at the source, and will not find here. Its methods are pure.
 type comparison struct {
-	step   // its survey has all settings
-	groups []wire.DescribeConfigsResponseSourceGroups
+	step                              // its survey has all settings
 	shares []string                   // the share groups, of any topics
 	rules  wire.CreateAclsRequestLink // of the kinds that the source has reported
-	all    *survey                    // every topic of the source; nil unless the comparison covers the link
+	all    *survey                    // every topic of the source; nil if it has not listed them
 }
 
 // differences returns one sentence for each. A difference that many topics share is named once.
@@ -35,18 +33,22 @@ func (c *comparison) differences() (notes []string) {
 	}
 	notes = topicNotes(topicsOf)
 	missing, extra := c.ofRules()
+	unmatched, excluded := c.uncopied()
+	slices.Sort(c.shares)
 	for _, one := range []struct {
 		text  string
 		names []string
 	}{
-		{"these topics of the source match no pattern of the link, and stay behind", c.unmatched()},
+		{"these topics of the source match no pattern of the link, and stay behind", unmatched},
+		{"these topics of the source were excluded or deleted here (" + kafka.LinkLeft + "TOPIC), and stay behind", excluded},
+		{"these topics exist only in this standby, and a failover would copy them to the other cluster", c.onlyInStandby()},
 		{"these share groups of the source are not copied", c.shares},
 		{"these ACLs of the source do not exist here", missing[linkproto.SyncACLs]},
 		{"these quotas of the source are missing or different here", missing[linkproto.SyncQuotas]},
 		{"these ACLs exist here and not at the source", extra[linkproto.SyncACLs]},
 		{"these quotas exist here and not at the source", extra[linkproto.SyncQuotas]},
 	} {
-		if slices.Sort(one.names); len(one.names) > 0 {
+		if len(one.names) > 0 {
 			notes = append(notes, one.text+": "+kafka.SomeOf(one.names))
 		}
 	}
@@ -80,21 +82,14 @@ func (c *comparison) ofTopic(theirs *sourceTopic) (texts []string) {
 		k, known := c.keys.Lookup(key)
 		here, _ := c.keys.Effective(key, layers...)
 		switch {
-		case metadata.IsLinkKey(key), strings.HasSuffix(key, ".replication.throttled.replicas"): // these name brokers of one cluster
+		case !copyrules.Portable(key):
 		case !known && theirs.own[key]:
 			texts = append(texts, fmt.Sprintf("%s is %s at the source, and does not exist here", key, value))
-		case known && !sameValue(k.Canonical(value), k.Canonical(here)):
+		case known && !copyrules.SameValue(k.Canonical(value), k.Canonical(here)):
 			texts = append(texts, fmt.Sprintf("%s is %s at the source, and %s here", key, cmp.Or(value, "empty"), cmp.Or(here, "not set")))
 		}
 	}
 	return texts
-}
-
-// sameValue also accepts the same fraction in another spelling, such as Java's 1.0E-4.
-func sameValue(a, b string) bool {
-	x, errA := strconv.ParseFloat(a, 64)
-	y, errB := strconv.ParseFloat(b, 64)
-	return a == b || errA == nil && errB == nil && x == y && strings.Contains(a+b, ".")
 }
 
 // coversLink reports whether the survey has every copy of the link.
@@ -107,42 +102,76 @@ func (c *comparison) coversLink() bool {
 	return true
 }
 
-// unmatched returns the topics of the source that the link neither copies nor has left on purpose.
-func (c *comparison) unmatched() []string {
-	if c.all == nil {
-		return nil
+// uncopied returns the topics of the source that the link does not try to copy and has not promoted, if the comparison covers the link.
+func (c *comparison) uncopied() (unmatched, excluded []string) {
+	if c.all == nil || !c.coversLink() {
+		return nil, nil
 	}
 	settings := c.image.Link(c.link)
 	wanted := linkproto.PatternsOf(settings, kafka.LinkTopics)
-	return slices.DeleteFunc(c.all.names(), func(name string) bool {
-		return c.source.topics[name] != nil || wanted.Match(name) || settings[kafka.LinkLeft+name] != ""
-	})
+	for _, name := range c.all.names() {
+		switch {
+		case c.source.topics[name] != nil, c.writableHere(c.all.topics[name]) && c.image.Promoted(c.link, name):
+		case settings[kafka.LinkLeft+name] != "":
+			excluded = append(excluded, name)
+		case !wanted.Match(name):
+			unmatched = append(unmatched, name)
+		}
+	}
+	return unmatched, excluded
 }
 
-// ofRules returns by kind the rules of the source that are missing or different here, and the rules that only this cluster has of a kind
-// that the link copies. It leaves out the ACLs of other topics and groups.
+// onlyInStandby returns the topics that match a standby's link and that its source lacks. A drill has left them, or the source has
+// deleted them while this cluster was unavailable.
+func (c *comparison) onlyInStandby() (names []string) {
+	settings := c.image.Link(c.link)
+	if c.all == nil || !linkproto.IsStandby(settings) || !c.hasCopies() {
+		return nil
+	}
+	wanted := linkproto.PatternsOf(settings, kafka.LinkTopics)
+	for t := range c.image.TopicsFrom("") {
+		if c.all.topics[t.Name] == nil && c.image.LinkOf(t.Name) == "" && !kafka.IsInternalTopic(t.Name) && wanted.Match(t.Name) {
+			names = append(names, t.Name)
+		}
+	}
+	return names
+}
+
+// ofRules returns by kind the rules of the source that are missing or different here, and the rules that only this cluster has. It does
+// not depend on what the link copies.
 func (c *comparison) ofRules() (missing, extra map[string][]string) {
-	names := map[int8][]string{metadata.ACLTopic: c.source.names(), metadata.ACLGroup: nil}
-	for _, g := range c.groups {
-		names[metadata.ACLGroup] = append(names[metadata.ACLGroup], g.GroupID)
+	var topicsThere, topicsHere []string
+	if c.all != nil {
+		topicsThere = c.all.names()
 	}
-	slices.Sort(names[metadata.ACLGroup])
-	concerns := func(r metadata.Rule) bool {
-		some, limited := names[r.ACL.ResourceType]
-		return !limited || r.ACL.ResourceName == "*" || r.ACL.Covers(some)
+	for t := range c.image.TopicsFrom("") {
+		topicsHere = append(topicsHere, t.Name)
 	}
-	missing, extra = make(map[string][]string), make(map[string][]string)
 	theirs, ours := metadata.SourceRules(&c.rules), c.image.Rules()
-	for id, r := range theirs {
-		if ours[id].Value != r.Value && concerns(r) {
-			missing[r.Kind()] = append(missing[r.Kind()], r.String())
-		}
-	}
-	for id, r := range ours {
-		copied := slices.Contains(c.rules.Kinds, r.Kind()) && linkproto.Syncs(c.image.Link(c.link), r.Kind())
-		if copied && theirs[id].Value == 0 && (r.Entity != nil || r.ACL.OfClients()) && concerns(r) {
-			extra[r.Kind()] = append(extra[r.Kind()], r.String())
-		}
-	}
+	missing = c.ruleNames(theirs, topicsThere, func(id string) bool { return ours[id].Value != theirs[id].Value })
+	extra = c.ruleNames(ours, topicsHere, func(id string) bool { return theirs[id].Value == 0 })
 	return missing, extra
+}
+
+// ruleNames describes by kind the rules of one cluster that differ. The ACLs of the compared topics come first, because a long list is
+// shortened. It leaves out only the ACLs that belong to other topics of that cluster.
+func (c *comparison) ruleNames(rules metadata.Rules, topics []string, differs func(id string) bool) map[string][]string {
+	compared := c.source.names()
+	names := make(map[string][]string)
+	var first []string
+	for id, r := range rules {
+		switch ofTopics := r.ACL.ResourceType == metadata.ACLTopic; {
+		case !differs(id) || !slices.Contains(c.rules.Kinds, r.Kind()):
+		case ofTopics && r.ACL.Covers(compared):
+			first = append(first, r.String())
+		case !ofTopics || !r.ACL.Covers(topics):
+			names[r.Kind()] = append(names[r.Kind()], r.String())
+		}
+	}
+	for _, list := range names {
+		slices.Sort(list)
+	}
+	slices.Sort(first)
+	names[linkproto.SyncACLs] = append(first, names[linkproto.SyncACLs]...)
+	return names
 }

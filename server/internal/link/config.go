@@ -48,10 +48,6 @@ func BrokerKeys() []config.Key {
 
 // Keys are the settings of a link that act in this room.
 func Keys() []config.Key {
-	patterns := config.Func("regular expressions of Java", func(value string) error {
-		_, err := linkproto.ParsePatterns(value)
-		return err
-	})
 	servers := config.Func("host:port, …", func(value string) error {
 		_, err := parseServers(value)
 		return err
@@ -61,9 +57,7 @@ func Keys() []config.Key {
 			Doc: "Brokers of the source, as host:port. Deleting this key deletes the link."},
 		{Name: protocolKey, Type: config.String, Default: config.Value("PLAINTEXT"), Importance: config.High,
 			Valid: config.InFold("PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"), Doc: "How the brokers connect to the source."},
-		{Name: kafka.LinkTopics, Type: config.List, Default: config.Value(""), Valid: patterns, Importance: config.High,
-			Doc: "Patterns for the whole names of the topics that are copied. A topic that is linked stays so when the patterns change."},
-		{Name: kafka.LinkGroups, Type: config.List, Default: config.Value(""), Valid: patterns, Importance: config.High,
+		{Name: kafka.LinkGroups, Type: config.List, Default: config.Value(""), Valid: linkproto.ValidPatterns(), Importance: config.High,
 			Doc: "Patterns for the whole names of the groups whose offsets are copied."},
 		{Name: kafka.LinkRate, Type: config.Long, Valid: config.AtLeast(1), Importance: config.Medium,
 			Doc: "How many bytes per second each broker copies at most; no limit if it is not set."},

@@ -23,7 +23,7 @@ type sourceGroup struct {
 	offsets []offset
 }
 
-// offset is where a group is in a partition. code says why that is not known, as while a transaction may still change it.
+// offset is where a group is in a partition. code says why that is not known or not final, as while a transaction may still change it.
 type offset struct {
 	kafka.TopicPartition
 	at       int64
@@ -86,23 +86,68 @@ func (s *source) groupsOf(ctx context.Context, lane peer.Lane, v *survey, node i
 			groups = append(groups, &sourceGroup{id: g.GroupID, state: g.GroupState, node: node, code: kafka.UnknownServerError})
 		}
 	}
+	if err := s.fetchAllOffsets(ctx, lane, v, groups, stableOffsets); err != nil {
+		return nil, err
+	}
+	return append(groups, shares...), s.resolveUnstable(ctx, lane, v, groups)
+}
+
+// offsetsWanted says what the source answers about an offset that an open transaction may change.
+type offsetsWanted int
+
+const (
+	stableOffsets    offsetsWanted = iota // UNSTABLE_OFFSET_COMMIT
+	committedOffsets                      // the offset from before that transaction
+)
+
+// resolveUnstable reads the last committed offsets of the groups that are in a transaction, as a busy application nearly always is.
+// The offsets keep their codes, because they are not final.
+func (s *source) resolveUnstable(ctx context.Context, lane peer.Lane, v *survey, groups []*sourceGroup) error {
+	var unstable, again []*sourceGroup
+	for _, g := range groups {
+		if slices.ContainsFunc(g.offsets, func(o offset) bool { return o.code == kafka.UnstableOffsetCommit }) {
+			unstable = append(unstable, g)
+			again = append(again, &sourceGroup{id: g.id, node: g.node})
+		}
+	}
+	if err := s.fetchAllOffsets(ctx, lane, v, again, committedOffsets); err != nil {
+		return err
+	}
+	for i, g := range unstable {
+		committed := make(map[kafka.TopicPartition]offset)
+		for _, o := range again[i].offsets {
+			committed[o.TopicPartition] = o
+		}
+		for j, o := range g.offsets { // the stable ones too, so that all are from one moment
+			if last, has := committed[o.TopicPartition]; has && last.code == kafka.None {
+				last.code = o.code
+				g.offsets[j] = last
+			}
+		}
+	}
+	return nil
+}
+
+// fetchAllOffsets reads the offsets of any number of groups of one broker.
+func (s *source) fetchAllOffsets(ctx context.Context, lane peer.Lane, v *survey, groups []*sourceGroup, wanted offsetsWanted) error {
 	for some := range slices.Chunk(groups, groupsAtOnce) {
-		all, err := s.fetchOffsets(ctx, lane, v, some)
+		all, err := s.fetchOffsets(ctx, lane, v, some, wanted)
 		if err == nil && !all { // before Kafka 3.0 a request names one group, and this one has named the first
 			errs := make([]error, len(some))
-			each(len(some)-1, func(i int) { _, errs[i] = s.fetchOffsets(ctx, lane, v, some[i+1:i+2]) })
+			each(len(some)-1, func(i int) { _, errs[i] = s.fetchOffsets(ctx, lane, v, some[i+1:i+2], wanted) })
 			err = errors.Join(errs...)
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return append(groups, shares...), nil
+	return nil
 }
 
-// fetchOffsets reads the offsets of groups of one broker. all is false if it could name only the first.
-func (s *source) fetchOffsets(ctx context.Context, lane peer.Lane, v *survey, groups []*sourceGroup) (all bool, err error) {
-	request := &wire.OffsetFetchRequest{GroupID: groups[0].id, RequireStable: true}
+// fetchOffsets sends one request. all is false if it could name only the first group.
+func (s *source) fetchOffsets(ctx context.Context, lane peer.Lane, v *survey, groups []*sourceGroup,
+	wanted offsetsWanted) (all bool, err error) {
+	request := &wire.OffsetFetchRequest{GroupID: groups[0].id, RequireStable: wanted == stableOffsets}
 	for _, g := range groups {
 		request.Groups = append(request.Groups, wire.OffsetFetchRequestGroups{GroupID: g.id, MemberEpoch: -1})
 	}

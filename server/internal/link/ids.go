@@ -67,9 +67,8 @@ func (s *step) sourceIDs() map[string]string {
 	return changes
 }
 
-// noteSourceIDs stores the changes of sourceIDs. A controller of an earlier release refuses them, and the next round tries again.
-func (r *runner) noteSourceIDs(ctx context.Context, s *step) error {
-	changes := s.sourceIDs()
+// storeSettings changes settings of the link. A controller of an earlier release may refuse them, and the next round tries again.
+func (r *runner) storeSettings(ctx context.Context, changes map[string]string) error {
 	for keys := range slices.Chunk(slices.Sorted(maps.Keys(changes)), recordsAtOnce) {
 		link := wire.IncrementalAlterConfigsRequestResources{ResourceType: int8(kafka.ResourceLink), ResourceName: r.name}
 		for _, key := range keys {

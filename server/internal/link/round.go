@@ -116,7 +116,8 @@ func (r *runner) round(ctx context.Context, only []string, anew bool) (report *R
 	case <-ctx.Done():
 		return &Report{Trouble: "the round before has not ended in time"}, false
 	}
-	if anew || time.Since(r.settledAt) > settledFor {
+	// In a standby, a client may have replaced a settled offset, and a forced promotion cannot ask the source again.
+	if anew || linkproto.IsStandby(r.m.o.Image().Link(r.name)) || time.Since(r.settledAt) > settledFor {
 		r.settled, r.settledAt = make(map[string]map[kafka.TopicPartition]offset), time.Now()
 	}
 	report = &Report{}
@@ -141,8 +142,9 @@ func (r *runner) follow(ctx context.Context, only []string, anew bool, report *R
 		return false, err
 	}
 	wanted := linkproto.PatternsOf(settings, kafka.LinkTopics)
+	whole := only == nil || linkproto.IsStandby(settings) // the role of a standby depends on all its topics
 	v, err := src.survey(ctx, roundLane, nil, func(name string) bool {
-		return (image.LinkOf(name) == r.name || wanted.Match(name)) && (only == nil || slices.Contains(only, name))
+		return (image.LinkOf(name) == r.name || wanted.Match(name)) && (whole || slices.Contains(only, name))
 	})
 	if err != nil {
 		return false, err
@@ -161,7 +163,7 @@ func (r *runner) follow(ctx context.Context, only []string, anew bool, report *R
 		}
 	}
 	s.image = r.m.o.Image()
-	err = errors.Join(err, r.noteSourceIDs(ctx, s))
+	err = errors.Join(err, r.storeSettings(ctx, s.sourceIDs()), r.storeSettings(ctx, s.roleSettings()))
 	var groups []*sourceGroup
 	var unlisted error
 	if wanted := linkproto.PatternsOf(settings, kafka.LinkGroups); len(wanted) > 0 {
@@ -294,7 +296,7 @@ func (r *runner) send(ctx context.Context, c commit, result *wire.DescribeConfig
 			case p.ErrorCode == kafka.NonEmptyGroup:
 				members = true
 			case p.ErrorCode == kafka.InconsistentGroupProtocol:
-				result.Pending, result.Note = 0, "left alone: it is a share group here"
+				result.Pending, result.Note = 0, linkproto.LeftAlone+": it is a share group here"
 				return
 			case p.ErrorCode == kafka.PolicyViolation:
 				if result.Note = "an offset that a client has committed here is left alone"; !exact {
@@ -310,7 +312,7 @@ func (r *runner) send(ctx context.Context, c commit, result *wire.DescribeConfig
 		}
 	}
 	if members && (lacked > 0 || c.pending == 0) { // otherwise it is not known yet whether the group lacks an offset
-		result.Pending, result.Note = lacked, "left alone: it has members here"
+		result.Pending, result.Note = lacked, linkproto.LeftAlone+": it has members here"
 	}
 }
 

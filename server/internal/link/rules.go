@@ -5,8 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/linkproto"
@@ -97,7 +95,8 @@ func (s *source) syncedRules(ctx context.Context, node int32, lane peer.Lane,
 // own image, in which a topic may have been promoted since.
 func (r *runner) copyRules(ctx context.Context, src *source, s *step) error {
 	settings := s.image.Link(r.name)
-	if config.IsTrue(settings[kafka.LinkPaused]) || slices.ContainsFunc(slices.Collect(maps.Values(s.source.topics)), s.isAhead) {
+	role := s.role()
+	if config.IsTrue(settings[kafka.LinkPaused]) || role == active || role == divided || s.anyTopic(s.isAhead) {
 		return nil
 	}
 	rules, unread := src.syncedRules(ctx, s.source.node, roundLane, settings)
@@ -117,7 +116,11 @@ func (r *runner) copyRules(ctx context.Context, src *source, s *step) error {
 		for _, text := range outcome.Refused {
 			r.log.Warn("a link cannot copy an ACL or a quota", "reason", text)
 		}
-		due = outcome.Remaining > 0
+		// A standby is offered the refused rules again, so they alone are no progress.
+		due = outcome.Remaining > 0 && (len(outcome.Changed) > 0 || len(outcome.Refused) == 0)
+	}
+	if role == passive {
+		return errors.Join(unread, unappliedRules(r.m.o.Image(), rules))
 	}
 	return unread
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
@@ -37,9 +39,16 @@ func (s *step) topics() topicsPlan {
 	plan := topicsPlan{notes: make(map[string]string)}
 	for t := range s.image.LinkedTopics(s.link) {
 		plan.notes[t.Name] = "the source lacks it, or denies the link DESCRIBE on it; the copy stays"
+		if linkproto.IsStandby(s.image.Link(s.link)) {
+			plan.notes[t.Name] += " until you delete it with `millrace topic delete`"
+		}
 	}
+	role := s.role()
 	for _, name := range s.source.names() {
-		if _, left := s.image.Link(s.link)[kafka.LinkLeft+name]; left && s.image.LinkOf(name) != s.link {
+		if skipped, note := s.skips(s.source.topics[name], role); skipped {
+			if note != "" {
+				plan.notes[name] = note
+			}
 			continue
 		}
 		change, note := s.topic(s.source.topics[name])
@@ -72,7 +81,7 @@ func (s *step) topic(theirs *sourceTopic) (change *wire.CreateTopicsRequestTopic
 	if s.isAhead(theirs) {
 		wanted = settings
 	}
-	differs := slices.ContainsFunc(metadata.SourceKeys(), func(key string) bool { return wanted[key] != settings[key] })
+	differs := slices.ContainsFunc(copyrules.SourceKeys(), func(key string) bool { return wanted[key] != settings[key] })
 	if ours != nil && !restart && !differs && len(theirs.partitions) <= len(ours.Partitions) {
 		return nil, note
 	}
@@ -82,7 +91,7 @@ func (s *step) topic(theirs *sourceTopic) (change *wire.CreateTopicsRequestTopic
 	}
 	change = &wire.CreateTopicsRequestTopics{Name: theirs.name, NumPartitions: int32(len(theirs.partitions)),
 		ReplicationFactor: int16(theirs.replicas()), Link: &wire.CreateTopicsRequestLink{Name: s.link, TopicID: id, Restart: restart}}
-	for _, key := range metadata.SourceKeys() {
+	for _, key := range copyrules.SourceKeys() {
 		if value, set := wanted[key]; set {
 			change.Configs = append(change.Configs, wire.CreateTopicsRequestConfigs{Name: key, Value: &value})
 		}
@@ -102,20 +111,13 @@ func (t *sourceTopic) replicas() int {
 	return least
 }
 
-// decisive are the settings that decide which records a topic takes and keeps. A copy gets their values also where the source has them
-// from its brokers: with this cluster's defaults, a promotion could delete records.
-var decisive = []string{
-	"cleanup.policy", "delete.retention.ms", "max.compaction.lag.ms", "max.message.bytes", timestampAfterKey, timestampBeforeKey,
-	"message.timestamp.type", "min.compaction.lag.ms", "retention.bytes", "retention.ms",
-}
-
 // settings returns those that the copy of a topic gets, and names one that it cannot get.
 func (s *step) settings(theirs *sourceTopic) (wanted map[string]string, note string) {
 	wanted = make(map[string]string)
-	for _, key := range metadata.SourceKeys() {
+	for _, key := range copyrules.SourceKeys() {
 		value, set := theirs.settings[key]
 		k, known := s.keys.Lookup(key)
-		if !set || !known || !theirs.own[key] && !slices.Contains(decisive, key) {
+		if !set || !known || !theirs.own[key] && copyrules.PortabilityOf(key) != copyrules.Decisive {
 			continue
 		}
 		if ours, _ := s.keys.Effective(key, s.defaults...); !theirs.own[key] && k.Canonical(ours) == k.Canonical(value) {
@@ -164,8 +166,13 @@ func (s *step) commit(group string, offsets []offset, state copies, ends map[kaf
 			CommittedLeaderEpoch: o.epoch, CommittedMetadata: &o.metadata}
 		switch {
 		case o.code == kafka.UnstableOffsetCommit:
-			c.pending, c.note = c.pending+1, "a transaction at the source is changing its offsets"
-			continue
+			c.pending, c.note = c.pending+1, linkproto.InTransaction
+			if o.at < 0 || !agrees(copied) {
+				continue
+			}
+			if o.at > copied.HighWatermark {
+				one.CommittedOffset, one.CommittedLeaderEpoch, one.CommittedMetadata = copied.HighWatermark, kafka.NoEpoch, new(string)
+			}
 		case o.code != kafka.None:
 			c.pending, c.note = c.pending+1, fmt.Sprintf("the source does not give its offset in %s: %s", o.TopicPartition, o.code)
 			continue
@@ -180,7 +187,7 @@ func (s *step) commit(group string, offsets []offset, state copies, ends map[kaf
 			o.at = copied.HighWatermark // it differs from the source's, so each round sends it again
 			c.exact[kafka.TopicIDPartition{TopicID: id, Partition: o.Partition}] = o
 		case o.at > copied.HighWatermark:
-			c.pending, c.note = c.pending+1, fmt.Sprintf("the copy of %s has not reached its offset", o.TopicPartition)
+			c.pending, c.note = c.pending+1, fmt.Sprintf("the copy of %s %s", o.TopicPartition, linkproto.NotReached)
 			one.CommittedOffset, one.CommittedLeaderEpoch, one.CommittedMetadata = copied.HighWatermark, kafka.NoEpoch, new(string)
 		default:
 			c.exact[kafka.TopicIDPartition{TopicID: id, Partition: o.Partition}] = o

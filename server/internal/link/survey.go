@@ -7,9 +7,9 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/peer"
 )
 
@@ -84,7 +84,7 @@ const (
 )
 
 // copiedKeys are the settings that a round needs.
-var copiedKeys = slices.Concat(metadata.SourceKeys(), []string{kafka.TopicLink, kafka.TopicLinkSince, minInSyncKey, timestampOldKey})
+var copiedKeys = slices.Concat(copyrules.SourceKeys(), []string{kafka.TopicLink, kafka.TopicLinkSince, minInSyncKey, timestampOldKey})
 
 // renameOldKeys replaces the settings of old sources by those that have their effect here.
 func (t *sourceTopic) renameOldKeys() {

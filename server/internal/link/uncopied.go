@@ -7,14 +7,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
-
-// schemasTopic is the default topic of a schema registry.
-const schemasTopic = "_schemas"
 
 // NoteUncopied adds notes to a view about state that the consumers of its topics depend on, and that stays at the source: the offsets
 // of share groups, and the schemas.
@@ -23,12 +21,12 @@ func (m *Manager) NoteUncopied(ctx context.Context, link string, view *wire.Desc
 	if err != nil {
 		return err
 	}
-	v, err := s.listTopics(ctx, viewLane, []string{schemasTopic}, nil)
+	v, err := s.listTopics(ctx, viewLane, []string{copyrules.SchemasTopic}, nil)
 	if err != nil {
 		return err
 	}
-	if hasOwnSchemas(m.o.Image(), link, v.topics[schemasTopic]) {
-		view.Notes = append(view.Notes, "both clusters have their own "+schemasTopic+". Copied records keep the source's schema ids, "+
+	if hasOwnSchemas(m.o.Image(), link, v.topics[copyrules.SchemasTopic]) {
+		view.Notes = append(view.Notes, "both clusters have their own "+copyrules.SchemasTopic+". Copied records keep the source's schema ids, "+
 			"so consumers that use this cluster's registry can decode them with the wrong schema")
 	}
 	viewed := make(map[string]bool, len(view.SourceTopics))
@@ -49,12 +47,12 @@ func (m *Manager) NoteUncopied(ctx context.Context, link string, view *wire.Desc
 
 // hasOwnSchemas reports whether both clusters have a topic of schemas, and ours is not and never was a copy of theirs.
 func hasOwnSchemas(image *metadata.Image, link string, theirs *sourceTopic) bool {
-	ours := image.Topic(schemasTopic)
+	ours := image.Topic(copyrules.SchemasTopic)
 	switch {
-	case ours == nil, theirs == nil, theirs.code != kafka.None, image.LinkOf(schemasTopic) == link:
+	case ours == nil, theirs == nil, theirs.code != kafka.None, image.LinkOf(copyrules.SchemasTopic) == link:
 		return false
 	case theirs.id.IsZero(): // before Kafka 2.8
-		return image.Link(link)[kafka.LinkLeft+schemasTopic] == ""
+		return image.Link(link)[kafka.LinkLeft+copyrules.SchemasTopic] == ""
 	}
 	return localID(image.Link(link), ours, theirs.id) != ours.ID
 }

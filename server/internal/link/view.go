@@ -84,7 +84,7 @@ func (m *Manager) View(ctx context.Context, link string, topics []string, offset
 	view.Notes = append(view.Notes, transactionNotes(writers, ids)...)
 
 	c := comparison{step: step{link: link, image: image, source: v, keys: m.o.TopicKeys, defaults: m.o.Defaults(image)},
-		groups: view.SourceGroups, shares: shares}
+		shares: shares}
 	for _, kind := range ruleKinds {
 		if err := kind.read(s, ctx, v.node, viewLane, &c.rules); err == nil {
 			c.rules.Kinds = append(c.rules.Kinds, kind.word)
@@ -92,11 +92,11 @@ func (m *Manager) View(ctx context.Context, link string, topics []string, offset
 			note("the source did not report its "+kind.name, err)
 		}
 	}
-	if c.coversLink() {
-		c.all, err = s.listTopics(ctx, viewLane, nil, func(string) bool { return true })
-		note("the source did not report its other topics", err)
-	}
-	view.Notes = slices.Concat(view.Notes, c.differences(), tombstoneRisks(v), s.chainNotes(ctx, image, v, m.o.ClusterID))
+	c.all, err = s.listTopics(ctx, viewLane, nil, func(string) bool { return true })
+	note("the source did not report its other topics", err)
+	followers, err := s.followerNotes(ctx, &c.step)
+	note("the source did not report the state of its copies", err)
+	view.Notes = slices.Concat(view.Notes, c.differences(), followers, tombstoneRisks(v), s.chainNotes(ctx, image, v, m.o.ClusterID))
 	return view, nil
 }
 

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/millrace-io/millrace/internal/acl"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -21,6 +23,8 @@ import (
 //	link.rule.KIND.DIGEST = "own VALUE"    the rule here, or its absence, is a user's decision
 //
 // KIND is acls or quotas. DIGEST is that of Rule.markKey. VALUE is what the source had last; for an ACL it is 1.
+//
+// A link in standby mode also undoes the changes of users, unless they may serve the topics that the link does not cover.
 
 // LinkRuleMark begins the keys of the marks. Users can neither read nor set them.
 const LinkRuleMark = "link.rule."
@@ -31,27 +35,18 @@ const LinkDeletedMark = LinkRuleMark + "promoted."
 // Kafka's codes in an ACL.
 const (
 	ACLTopic, ACLGroup, ACLTransactionalID = 2, 3, 5 // resource types
-	ACLPrefixed                            = 4       // a pattern type
-	ACLAllow                               = 3       // a permission
 
 	aclFirstOperation, aclLastOperation = 2, 15
 )
 
-// Covers reports whether the pattern of an ACL matches one of some sorted names.
-func (a ACL) Covers(names []string) bool {
-	i, found := slices.BinarySearch(names, a.ResourceName)
-	if a.PatternType == ACLPrefixed {
-		return i < len(names) && strings.HasPrefix(names[i], a.ResourceName)
-	}
-	return found || a.ResourceName == "*" && len(names) > 0
+// Entry returns the ACL without its id.
+func (a ACL) Entry() acl.Entry {
+	return acl.Entry{ResourceType: a.ResourceType, ResourceName: a.ResourceName, PatternType: a.PatternType, Principal: a.Principal,
+		Host: a.Host, Operation: a.Operation, Permission: a.Permission}
 }
 
-// overlaps reports whether two ACLs can apply to the same principal and resource. It does not compare operations and hosts.
-func (a ACL) overlaps(b ACL) bool {
-	const everyone = "User:*"
-	return a.ResourceType == b.ResourceType && (a.Principal == b.Principal || a.Principal == everyone || b.Principal == everyone) &&
-		(a.Covers([]string{b.ResourceName}) || b.Covers([]string{a.ResourceName}))
-}
+// Covers reports whether the pattern of an ACL matches one of some sorted names.
+func (a ACL) Covers(names []string) bool { return copyrules.CoversAny(a.Entry(), names) }
 
 // OfClients reports whether an ACL is about topics, groups or transactional ids. The others give rights to administer a cluster.
 func (a ACL) OfClients() bool {
@@ -88,6 +83,15 @@ func (r Rule) markKey() string {
 type Rules map[string]Rule
 
 func (all Rules) add(r Rule) { all[r.markKey()] = r }
+
+func (all Rules) entries() (entries []acl.Entry) {
+	for _, r := range all {
+		if r.Entity == nil {
+			entries = append(entries, r.ACL.Entry())
+		}
+	}
+	return entries
+}
 
 // Rules returns the ACLs and quotas of this cluster.
 func (i *Image) Rules() Rules {
@@ -146,16 +150,6 @@ func (c RuleChange) Refused() RuleChange {
 	return c
 }
 
-// grants reports whether a change can give a right: it adds an ACL that allows, or removes one that denies.
-func (c RuleChange) grants() bool {
-	return c.Apply && c.Entity == nil && (c.Value != 0) == (c.ACL.Permission == ACLAllow)
-}
-
-// dependsOn reports whether a change that grants is safe only together with another, which takes a right away.
-func (c RuleChange) dependsOn(other RuleChange) bool {
-	return (c.ACL.Permission != ACLAllow || other.ACL.Permission != ACLAllow) && c.ACL.overlaps(other.ACL)
-}
-
 func ruleMark(follows bool, value float64) string {
 	text := strconv.FormatFloat(value, 'g', -1, 64)
 	if follows {
@@ -164,18 +158,41 @@ func ruleMark(follows bool, value float64) string {
 	return "own " + text
 }
 
-// RuleChanges compares the rules that a link has read with its marks, and with the rules here. The changes that can give a right come last,
-// so that applying only the first ones gives no right that neither cluster gave. For the same reason, such a change is left out while it
-// depends on one that a promotion or another link prevents.
-func (i *Image) RuleChanges(source *wire.CreateAclsRequestLink) []RuleChange {
+// RuleChanges returns those of RuleDifferences that are safe together, in an order in which the link may stop after any of them.
+func (i *Image) RuleChanges(source *wire.CreateAclsRequestLink) (changes []RuleChange) {
+	var wanted []copyrules.ACLChange
+	byEntry := make(map[acl.Entry]RuleChange)
+	for _, c := range i.RuleDifferences(source) {
+		if !c.Apply || c.Entity != nil {
+			changes = append(changes, c)
+			continue
+		}
+		wanted = append(wanted, copyrules.ACLChange{Entry: c.ACL.Entry(), Remove: c.Value == 0})
+		byEntry[c.ACL.Entry()] = c
+	}
+	if len(wanted) == 0 {
+		return changes
+	}
+	safe, _ := copyrules.SafeACLChanges(SourceRules(source).entries(), i.Rules().entries(), wanted)
+	for _, c := range safe {
+		changes = append(changes, byEntry[c.Entry])
+	}
+	return changes
+}
+
+// RuleDifferences compares the rules that a link has read with its marks, and with the rules here. It returns what the link should change.
+func (i *Image) RuleDifferences(source *wire.CreateAclsRequestLink) (changes []RuleChange) {
 	settings, scope := i.Link(source.Name), i.ruleScope(source.Name)
 	if len(scope.copies) == 0 {
 		return nil
 	}
+	standby := linkproto.IsStandby(settings)
 	theirs, ours := SourceRules(source), i.Rules()
 	keys := slices.Concat(slices.Collect(maps.Keys(theirs)), slices.Collect(maps.Keys(settings)))
+	if standby {
+		keys = slices.AppendSeq(keys, maps.Keys(ours))
+	}
 	slices.Sort(keys)
-	var first, last, prevented []RuleChange
 	for _, key := range slices.Compact(keys) {
 		rest, isRule := strings.CutPrefix(key, LinkRuleMark)
 		if kind, _, _ := strings.Cut(rest, "."); !isRule || !slices.Contains(source.Kinds, kind) || !linkproto.Syncs(settings, kind) {
@@ -190,19 +207,18 @@ func (i *Image) RuleChanges(source *wire.CreateAclsRequestLink) []RuleChange {
 		if exists && mark == "" && !scope.takes(c.Rule) {
 			continue
 		}
-		c.follows = mark == "" && here.Value == 0 || mark == ruleMark(true, here.Value)
-		switch c.Apply = c.follows && c.Value != here.Value; {
-		case exists && scope.frozen(c.Rule), c.Apply && c.Value == 0 && i.markedByAnother(source.Name, key):
-			if c.Apply && c.Entity == nil && !c.grants() {
-				prevented = append(prevented, c)
-			}
-		case c.grants():
-			last = append(last, c)
-		case c.Value == 0 || ruleMark(c.follows, c.Value) != mark:
-			first = append(first, c)
+		unchangedHere := mark == "" && here.Value == 0 || mark == ruleMark(true, here.Value)
+		shared := c.Value == here.Value || mark != "" && here.Value == 0
+		c.follows = unchangedHere || standby && (shared || scope.servesOnlyCopies(c.Rule))
+		c.Apply = c.follows && c.Value != here.Value
+		switch {
+		case exists && !standby && scope.frozen(c.Rule):
+		case c.Apply && c.Value == 0 && i.markedByAnother(source.Name, key):
+		case c.Apply, *cmp.Or(c.Mark(), new("")) != mark:
+			changes = append(changes, c)
 		}
 	}
-	return append(first, slices.DeleteFunc(last, func(c RuleChange) bool { return slices.ContainsFunc(prevented, c.dependsOn) })...)
+	return changes
 }
 
 // markedByAnother reports whether the source of another link has a rule too. That link did not make the rule, and would not restore it.
@@ -227,12 +243,31 @@ func (i *Image) MarksWithout(deleted, other string) map[string]string {
 	return marks
 }
 
-// ruleScope has the topics that decide which rules a link copies, sorted.
-type ruleScope struct{ copies, promoted []string }
+// ruleScope has the topics that decide which rules a link copies. Each list is sorted.
+type ruleScope struct {
+	patterns linkproto.Patterns
+	copies   []string
+	promoted []string // with the copies that link.sync.hold matches
+	others   []string // all topics of users that the link does not copy
+	foreign  []string // those of the others that are outside the patterns, or copies of another link
+}
 
 func (i *Image) ruleScope(link string) (s ruleScope) {
-	for t := range i.LinkedTopics(link) {
-		s.copies = append(s.copies, t.Name)
+	s.patterns = linkproto.PatternsOf(i.Link(link), kafka.LinkTopics)
+	held := linkproto.PatternsOf(i.Link(link), linkproto.HoldKey)
+	for t := range i.TopicsFrom("") {
+		switch owner := i.LinkOf(t.Name); {
+		case owner == link:
+			s.copies = append(s.copies, t.Name)
+			if held.Match(t.Name) {
+				s.promoted = append(s.promoted, t.Name)
+			}
+		case !kafka.IsInternalTopic(t.Name):
+			s.others = append(s.others, t.Name)
+			if owner != "" || !s.patterns.Match(t.Name) {
+				s.foreign = append(s.foreign, t.Name)
+			}
+		}
 	}
 	for key := range i.Link(link) {
 		if name, left := strings.CutPrefix(key, kafka.LinkLeft); left && i.Promoted(link, name) {
@@ -260,7 +295,28 @@ func (s ruleScope) takes(r Rule) bool {
 	case !a.OfClients() || a.Operation < aclFirstOperation || a.Operation > aclLastOperation:
 		return false
 	}
-	return a.ResourceType != ACLTopic || a.Permission != ACLAllow || a.Covers(s.copies)
+	return a.ResourceType != ACLTopic || a.Permission != acl.Allow || a.Covers(s.copies) || s.coversFutureCopies(a)
+}
+
+// coversFutureCopies reports whether an ACL is about topics that do not exist here, and that the link would copy.
+func (s ruleScope) coversFutureCopies(a ACL) bool {
+	name := a.ResourceName
+	if a.PatternType == acl.Prefixed {
+		name += "x" // stands for any name with the prefix
+	}
+	return s.patterns.Match(name) && !a.Covers(s.others)
+}
+
+// servesOnlyCopies reports whether no client of this cluster's own topics can depend on a rule.
+func (s ruleScope) servesOnlyCopies(r Rule) bool {
+	switch a := r.ACL; {
+	case a.ResourceType != ACLTopic:
+		return len(s.foreign) == 0
+	case a.Covers(s.copies):
+		return !a.Covers(s.foreign)
+	default:
+		return s.coversFutureCopies(a)
+	}
 }
 
 // frozen reports whether a rule may concern the clients of a promoted topic. They depend on it here, whatever is cleaned up at the source.
@@ -272,7 +328,7 @@ func (s ruleScope) frozen(r Rule) bool {
 }
 
 var (
-	aclPermissions = map[int8]string{2: "deny", ACLAllow: "allow"}
+	aclPermissions = map[int8]string{2: "deny", acl.Allow: "allow"}
 	aclResources   = map[int8]string{ACLTopic: "topic", ACLGroup: "group", 4: "cluster", ACLTransactionalID: "transactional id",
 		6: "delegation token", 7: "user"}
 	aclOperations = map[int8]string{2: "ALL", 3: "READ", 4: "WRITE", 5: "CREATE", 6: "DELETE", 7: "ALTER", 8: "DESCRIBE", 9: "CLUSTER_ACTION",
@@ -292,7 +348,7 @@ func (r Rule) String() string {
 	a := r.ACL
 	text := fmt.Sprintf("%s %s %s on %s %s", word(aclPermissions, a.Permission), a.Principal, word(aclOperations, a.Operation),
 		word(aclResources, a.ResourceType), a.ResourceName)
-	if a.PatternType == ACLPrefixed {
+	if a.PatternType == acl.Prefixed {
 		text += "*"
 	}
 	if a.Host != "*" {

@@ -6,7 +6,6 @@ import (
 	"iter"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -53,6 +52,10 @@ const TieredLevel = 4
 // stores its incarnations, and keeps each period of tiered storage in a directory of its own. The level is finalized only with a change
 // that an earlier release would get wrong, so that a cluster can be rolled back until then.
 const SafeguardsLevel = 5
+
+// StandbyLevel is the level with which a broker registers if it knows link.standby and link.sync.hold. It is never finalized.
+// The controller requires it of all brokers when one of them is set.
+const StandbyLevel = 6
 
 // ProducerIDBase returns what a cluster adds to its count of producer ids. Every cluster counts from 0, and a producer that moves here from
 // the source of a link keeps its id. A partition would take its batches for duplicates of another producer's.
@@ -180,19 +183,4 @@ func (i *Image) AheadOf(topic string, theirs map[string]string) bool {
 		return ms
 	}
 	return theirs[kafka.TopicLink] != "" && since(i.Config(kafka.ResourceTopic, topic)) > since(theirs)
-}
-
-// IsLinkKey reports whether a setting of a topic is one of those that say how it is linked.
-func IsLinkKey(key string) bool {
-	return key == kafka.TopicLink || strings.HasPrefix(key, kafka.TopicLink+".")
-}
-
-// SourceKeys are the settings of a linked topic that follow its source. All others, such as min.insync.replicas, are this cluster's own.
-func SourceKeys() []string { return sourceKeys[:] }
-
-var sourceKeys = [...]string{
-	"cleanup.policy", "compression.gzip.level", "compression.lz4.level", "compression.type", "compression.zstd.level", "delete.retention.ms",
-	"index.interval.bytes", "max.compaction.lag.ms", "max.message.bytes", "message.timestamp.after.max.ms", "message.timestamp.before.max.ms",
-	"message.timestamp.type", "min.cleanable.dirty.ratio", "min.compaction.lag.ms", "retention.bytes", "retention.ms", "segment.bytes",
-	"segment.index.bytes", "segment.jitter.ms", "segment.ms",
 }

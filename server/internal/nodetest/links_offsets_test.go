@@ -6,6 +6,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
@@ -51,4 +57,23 @@ func TestOffsetsFollowAfterARestartOfATopicThatCameBack(t *testing.T) {
 	})
 	here.commit("app", "orders", 2, 0)
 	old.hasCommitted("app", "orders", 0, "2m")
+}
+
+func TestOffsetsFollowDuringATransaction(t *testing.T) {
+	t.Parallel()
+	source, here := newSite(t, 1), newSite(t, 1)
+	source.CreateTopic("orders", 1)
+	source.write("orders", 0, "a", "b")
+	source.commit("app", "orders", 1, 0)
+	producer := source.begin("app", "orders", "c")
+	id, epoch, _ := producer.ProducerID(t.Context())
+	request := &kmsg.TxnOffsetCommitRequest{TransactionalID: "app", Group: "app", ProducerID: id, ProducerEpoch: epoch, Generation: -1,
+		Topics: []kmsg.TxnOffsetCommitRequestTopic{{Topic: "orders", Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: 2}}}}}
+	response, err := request.RequestWith(t.Context(), source.Client(kgo.MaxVersions(kversion.V4_0_0())))
+	if err != nil || response.Topics[0].Partitions[0].ErrorCode != 0 {
+		t.Fatal(response, err)
+	}
+	here.link(source, "link.topics=orders", "link.groups=app")
+	here.hasCommitted("app", "orders", 0, "1m")
+	here.plans(links.Choice{}, false, linkproto.InTransaction)
 }

@@ -29,7 +29,7 @@ func TestALinkCopiesACLsAndQuotas(t *testing.T) {
 	s.ends(0, "acl allow cy read topic:orders")
 	source.agree()
 	s.ends(0, "link create eu --topics orders --sync acls,quotas --from "+source.cluster.Addrs()[0],
-		"--unset link.sync` before you take")
+		"--set link.sync.hold=TOPICS` before you revoke")
 	s.comesToSay(`Sync +acls,quotas`, "link status eu")
 	s.comesToSay(`bob`, "acl list")
 	s.comesToSay(`ann`, "quota list")

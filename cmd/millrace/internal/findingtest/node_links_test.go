@@ -58,6 +58,15 @@ func init() {
 			s.follow("link alter eu", "PATTERNS", "orders")
 		},
 	}, scenario{
+		code: finding.LinkStandbyNotReady,
+		play: func(s *scene) {
+			s.shortenDelay()
+			s.linkOrders("--standby", "--sync", "quotas")
+			s.millrace("link", "pause", "eu")
+			s.seeSaying("link/eu", "the link is paused")
+			s.follow("link resume eu")
+		},
+	}, scenario{
 		code: finding.LinkMissedRecords,
 		play: func(s *scene) {
 			source := s.linkOrders()

@@ -48,6 +48,7 @@ func (s *linkShape) flags(cmd *cobra.Command) {
 		}
 		cmd.RegisterFlagCompletionFunc(one.flag, complete)
 	}
+	f.Bool("standby", false, "keep this cluster ready for a failover: the source decides its ACLs, quotas, group offsets and topic names")
 	f.StringVar(&s.file, "config", "", "a `FILE` of Kafka client properties for the source, such as security.protocol, sasl.* and ssl.*")
 	f.StringVar(&s.profile, "from-profile", "", "the `NAME` of a profile, in place of --config")
 	f.StringArrayVar(&s.set, "set", nil, "a setting of the link, as `KEY=VALUE`; overrides --config; may be repeated")
@@ -76,6 +77,9 @@ func (s *linkShape) settings(cmd *cobra.Command) (map[string]string, error) {
 		if cmd.Flags().Changed(one.flag) {
 			settings[one.key] = command.FlagText(cmd, one.flag)
 		}
+	}
+	if f := cmd.Flags().Lookup("standby"); f.Changed {
+		settings[linkproto.StandbyKey] = f.Value.String()
 	}
 	if cmd.Flags().Changed("rate") {
 		rate, err := command.ParseSize("--rate", settings[kafka.LinkRate])
@@ -128,9 +132,13 @@ func createCommand() *cobra.Command {
 		Long: `Create stores a link, and the brokers start replicating the matching topics, including those created later.
 
 A broker first authenticates with the source and tests its permissions there. It needs READ and DESCRIBE_CONFIGS on the topics, and DESCRIBE
-on the groups. For --sync it needs DESCRIBE (acls) and DESCRIBE_CONFIGS (quotas) on the cluster. The command names each missing permission.`,
+on the groups. For --sync it needs DESCRIBE (acls) and DESCRIBE_CONFIGS (quotas) on the cluster. The command names each missing permission.
+
+With --standby, the defaults are --topics '.*' --groups '.*' --sync acls,quotas. The link then deletes the ACLs and quotas of clients
+that the source lacks, and overwrites offsets that were committed here.`,
 		Example: `  millrace link create eu --from kafka-1.eu:9092 --topics 'orders.*,_schemas' --groups '.*'
-  millrace link create eu --config eu.properties --topics '.*' --rate 50MiB --plan`,
+  millrace link create eu --config eu.properties --topics '.*' --rate 50MiB --plan
+  millrace link create east --from east-1:9092 --standby`,
 		Args:              command.Arguments(1, 1, "a name for the link"),
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -144,6 +152,9 @@ on the groups. For --sync it needs DESCRIBE (acls) and DESCRIBE_CONFIGS (quotas)
 		}
 		if settings[kafka.LinkServers] == "" {
 			return command.Usagef("say where the source is: --from HOST:PORT, or bootstrap.servers in the file of --config")
+		}
+		if linkproto.IsStandby(settings) {
+			settings = withStandbyDefaults(settings)
 		}
 		cl, err := c.Open(cmd, nil)
 		if err != nil {
@@ -160,6 +171,12 @@ on the groups. For --sync it needs DESCRIBE (acls) and DESCRIBE_CONFIGS (quotas)
 		return printLinked(cmd, &c, out, l)
 	}
 	return cmd
+}
+
+func withStandbyDefaults(given map[string]string) map[string]string {
+	settings := map[string]string{kafka.LinkTopics: ".*", kafka.LinkGroups: ".*", linkproto.SyncKey: "acls,quotas"}
+	maps.Copy(settings, given)
+	return settings
 }
 
 func printChecked(cmd *cobra.Command, out command.OutputFlag, link string) error {
@@ -203,6 +220,8 @@ func printLinked(cmd *cobra.Command, c *command.Connection, out command.OutputFl
 	switch {
 	case linked > 0:
 		fmt.Fprintf(w, "Linked %s of %s. %s shows how far the copies are.\n", command.Plural(linked, "topic"), l.Name, c.Suggest("link", "status", l.Name))
+	case linkproto.IsStandby(l.Settings):
+		fmt.Fprintf(w, "The link %s has no copies. In the active cluster, it waits for `link back`.\n", l.Name)
 	case s.TopicPatterns == "":
 		fmt.Fprintf(w, "The link %s copies no topics until `link alter --topics` or `link back` names some.\n", l.Name)
 	default:

@@ -26,7 +26,10 @@ func statusCommand() *cobra.Command {
 		Short:   "Show the state and lag of linked topics",
 		Long: `Status shows the linked topics of a link, or of all links. With names of topics it shows their partitions and groups.
 
-BEHIND is how many offsets the source has beyond those that consumers can read here, and how long ago that lag was zero.`,
+BEHIND is how many offsets the source has beyond those that consumers can read here, and how long ago that lag was zero.
+
+For a link in standby mode, status without topics also compares the clusters. It says whether a failover is possible and what it would
+lose, and exits with 1 if the standby is not ready.`,
 		Example: `  millrace link status
   millrace link status eu orders`,
 		ValidArgsFunction: completeLink(&c, itsCopies),
@@ -34,20 +37,25 @@ BEHIND is how many offsets the source has beyond those that consumers can read h
 	c.Flags(cmd)
 	out.Flag(cmd, "table")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		var unready error
 		show := func(l *links.Link) error {
 			topics := args[min(1, len(args)):]
-			s, err := l.Status(cmd.Context(), topics...)
-			switch {
-			case err != nil:
+			s, err := statusOf(cmd.Context(), l, topics)
+			if err != nil {
 				return fmt.Errorf("link %s: %w", l.Name, err)
-			case out.JSON:
+			}
+			if s.Standby != nil && !s.Standby.Ready {
+				unready = command.ExitCode(1)
+			}
+			if out.JSON {
 				return command.PrintJSON(cmd.OutOrStdout(), s)
 			}
 			printLinkStatus(cmd.OutOrStdout(), s, len(topics) > 0)
 			return nil
 		}
 		if len(args) > 0 {
-			return withLink(cmd, &c, args[0], show)
+			err := withLink(cmd, &c, args[0], show)
+			return cmp.Or(err, unready)
 		}
 		cl, err := c.Open(cmd, nil)
 		if err != nil {
@@ -72,9 +80,31 @@ BEHIND is how many offsets the source has beyond those that consumers can read h
 			}
 			failures = append(failures, err)
 		}
-		return failures.Error()
+		return cmp.Or(failures.Error(), unready)
 	}
 	return cmd
+}
+
+func statusOf(ctx context.Context, l *links.Link, topics []string) (*links.Status, error) {
+	if len(topics) > 0 {
+		return l.Status(ctx, topics...)
+	}
+	return l.Assess(ctx)
+}
+
+func printReadiness(w io.Writer, r *links.Readiness) {
+	fmt.Fprintln(w)
+	printLinkFindings(w, r.Findings)
+	switch lag := behindText(&r.Behind, r.BehindMs); {
+	case r.Role == links.Active && r.Ready:
+		fmt.Fprintln(w, "This cluster is active. Check the readiness for a failover in the standby.")
+	case r.Role == links.Active:
+		fmt.Fprintln(w, "This cluster is active, and not ready for a failover.")
+	case r.Ready:
+		fmt.Fprintf(w, "Ready for a failover. A forced one would lose %s.\n", lag)
+	default:
+		fmt.Fprintf(w, "Not ready for a failover. A forced one would lose what is listed above, and at least %s.\n", lag)
+	}
 }
 
 func printLinkStatus(w io.Writer, s *links.Status, detailed bool) {
@@ -119,6 +149,9 @@ func printLinkStatus(w io.Writer, s *links.Status, detailed bool) {
 			fmt.Fprintln(w)
 			t.Print(w)
 		}
+	}
+	if s.Standby != nil {
+		printReadiness(w, s.Standby)
 	}
 }
 

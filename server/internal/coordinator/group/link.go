@@ -4,9 +4,11 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // LinkCommit commits offsets that a link has read at its source. Topics are named by their ids. A group with members here is left alone
@@ -56,9 +58,11 @@ func (s *Shard) copyOffset(r *wire.OffsetCommitRequest, id kafka.TopicID, p wire
 	theirs := Offset{Offset: p.CommittedOffset, LeaderEpoch: p.CommittedLeaderEpoch, Metadata: text(p.CommittedMetadata),
 		CommitMs: now.UnixMilli(), ExpireMs: -1, TopicID: id, TopicStamp: t.Stamp(), Linked: true}
 	ours, has := s.offsets.get(where)
-	replaceable := replaces(theirs, ours, image.Config(kafka.ResourceTopic, t.Name)[kafka.TopicLinkSince])
+	replaceable := replaces(theirs, ours, image, t.Name)
 	same := ours.Offset == theirs.Offset && ours.LeaderEpoch == theirs.LeaderEpoch && ours.Metadata == theirs.Metadata
 	switch {
+	case s.offsets.unstable(where) && linkproto.IsStandby(image.Link(r.Link)):
+		return kafka.UnstableOffsetCommit
 	case s.offsets.unstable(where):
 		return kafka.PolicyViolation
 	case !has || s.superseded(ours, t):
@@ -82,16 +86,17 @@ func (s *Shard) lacksOffset(r *wire.OffsetCommitRequest, id kafka.TopicID, p wir
 	}
 	where, theirs := place{r.GroupID, t.Name, p.PartitionIndex}, Offset{Offset: p.CommittedOffset}
 	ours, has := s.offsets.get(where)
-	since := image.Config(kafka.ResourceTopic, t.Name)[kafka.TopicLinkSince]
-	return !s.offsets.unstable(where) && (!has || s.superseded(ours, t) || ours.Offset != theirs.Offset && replaces(theirs, ours, since))
+	return !s.offsets.unstable(where) &&
+		(!has || s.superseded(ours, t) || ours.Offset != theirs.Offset && replaces(theirs, ours, image, t.Name))
 }
 
-// replaces reports whether the offset of the source replaces ours. A topic that was linked back at the time since has commits of clients
+// replaces reports whether the offset of the source replaces ours. A topic that was linked back has commits of clients
 // from when it was the original: those give way. A later commit gives way once the group has come further at the source.
-func replaces(theirs, ours Offset, since string) bool {
-	if ours.Linked {
+// In a standby, every commit gives way.
+func replaces(theirs, ours Offset, image *metadata.Image, topic string) bool {
+	if ours.Linked || linkproto.IsStandby(image.Link(image.LinkOf(topic))) {
 		return true
 	}
-	sinceMs, err := config.ParseInt64(since)
+	sinceMs, err := config.ParseInt64(image.Config(kafka.ResourceTopic, topic)[kafka.TopicLinkSince])
 	return err == nil && (ours.CommitMs <= sinceMs || theirs.Offset > ours.Offset)
 }

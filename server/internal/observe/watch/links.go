@@ -1,12 +1,15 @@
 package watch
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/redact"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/observe"
@@ -29,7 +32,7 @@ func (w *partitionWatch) lookAtCopies(r *finding.Round, copies []replica.Copy) {
 		if c.Missed > 0 {
 			w.missed[c.Partition] = c.Missed
 		}
-		if c.Missed > before[c.Partition] {
+		if c.Missed > before[c.Partition] && copyrules.RoleOf(c.Partition.Topic) != copyrules.Repartition {
 			w.board.Event(finding.LinkMissedRecords, subject(),
 				fmt.Sprintf("the source of the link %s has deleted %s of %s that the copy lacks", c.Link, amount.Of(c.Missed, "offset"), c.Partition))
 		}
@@ -56,6 +59,33 @@ func lookAtLinks(n *observe.Parts, r *finding.Round) {
 			if t.Note != "" {
 				r.See(finding.LinkIncomplete, finding.Subject("link", name, "topic", t.Name), fmt.Sprintf("the link %s, topic %s: %s", name, t.Name, t.Note))
 			}
+		}
+	}
+}
+
+// lookAtStandbys reports one reason for each link in standby mode why a failover would lose more than the last moments.
+func lookAtStandbys(n *observe.Parts, r *finding.Round, copies []replica.Copy) {
+	image, reasons := n.Loader.Image(), map[string]string{}
+	for _, c := range copies {
+		switch {
+		case reasons[c.Link] != "":
+		case c.Why != linklead.Runs:
+			reasons[c.Link] = fmt.Sprintf("the copy of %s is %s", c.Partition, c.Why)
+		case c.BehindFor > linkproto.MaxStandbyLag:
+			reasons[c.Link] = fmt.Sprintf("the copy of %s is %s behind", c.Partition, c.BehindFor.Round(time.Second))
+		}
+	}
+	for name, report := range n.Links.Reports() {
+		if config.IsTrue(image.Link(name)[kafka.LinkPaused]) {
+			reasons[name] = "the link is paused"
+		} else {
+			reasons[name] = cmp.Or(report.Trouble, report.Obstacle(), reasons[name])
+		}
+	}
+	for name, reason := range reasons {
+		if reason != "" && linkproto.IsStandby(image.Link(name)) {
+			r.See(finding.LinkStandbyNotReady, finding.Subject("link", name),
+				fmt.Sprintf("the link %s is not ready for a failover: %s", name, redact.Text(reason)))
 		}
 	}
 }

@@ -52,6 +52,7 @@ func (w *partitionWatch) look(_ context.Context, r *finding.Round) error {
 	w.lookAtTier(r)
 	w.lookAtCopies(r, o.Copies)
 	lookAtLinks(n, r)
+	lookAtStandbys(n, r, o.Copies)
 	lookAtCompaction(n, r)
 	lookAtTransactions(n, r)
 	lookAtCoordinators(n, r)

@@ -1,0 +1,110 @@
+package restore_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/acl"
+	"github.com/millrace-io/millrace/internal/backup/restore"
+	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/copyrules/copycases"
+	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// A restore is a link, so this file runs the shared cases through both.
+
+var oneTopic = restore.Request{Topics: []string{copycases.Topic}}
+
+func sourceOfCases(t *testing.T) *site {
+	s := start(t, secured...)
+	s.CreateTopic(copycases.Topic, 1)
+	s.write(s.client, copycases.Topic, "a")
+	return s
+}
+
+// linkTo returns a link that has copied the topic of the cases and its ACLs.
+func (s *site) linkTo(source *site) *links.Link {
+	settings := map[string]string{kafka.LinkServers: source.Addrs()[0], kafka.LinkTopics: copycases.Topic, linkproto.SyncKey: "acls"}
+	link := must(links.Create(s.ctx, s.client, "far", settings, false))
+	must(link.Refresh(s.ctx))
+	return link
+}
+
+func TestSharedCasesOfSettings(t *testing.T) {
+	t.Parallel()
+	source, restored, linked := sourceOfCases(t), start(t), start(t, secured...)
+	for _, c := range copycases.Settings {
+		source.set(configs.Topic, copycases.Topic, c.Key, c.Value)
+	}
+	restored.restore(source.backUp(t.TempDir()), oneTopic)
+	notes := fmt.Sprint(must(linked.linkTo(source).Behind(t.Context())))
+	for _, c := range copycases.Settings {
+		portable, own := c.Portability != copyrules.Local, c.Portability == copyrules.Operational
+		if got := restored.setting(configs.Topic, copycases.Topic, c.Key); (got == c.Value) != portable {
+			t.Errorf("the restored topic has %s=%s", c.Key, got)
+		}
+		got := linked.setting(configs.Topic, copycases.Topic, c.Key)
+		if (got == c.Value) != (portable && !own) || strings.Contains(notes, c.Key) != own {
+			t.Errorf("the linked topic has %s=%s, with the notes %s", c.Key, got, notes)
+		}
+	}
+}
+
+func TestSharedCasesOfACLs(t *testing.T) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	for _, c := range copycases.ACLs {
+		t.Run(c.Name, func(t *testing.T) {
+			t.Parallel()
+			source, restored, linked := sourceOfCases(t), start(t, secured...), start(t, secured...)
+			for _, e := range c.Source {
+				check(access.AddRules(source.ctx, source.client, []access.Rule{access.RuleOf(e)}))
+			}
+			b := source.backUp(t.TempDir())
+			restored.refuses(b, oneTopic, "these ACLs protect the originals")
+			restored.restore(b, restore.Request{})
+			linked.linkTo(source)
+			for name, s := range map[string]*site{"restore": restored, "link": linked} {
+				var entries []acl.Entry
+				for _, rule := range must(access.Rules(s.ctx, s.client, nil)) {
+					entries = append(entries, rule.Entry())
+				}
+				if len(entries) != len(c.Source) || copycases.Reads(entries, copycases.Refused, copycases.Topic) {
+					t.Errorf("the %s has copied %v", name, entries)
+				}
+			}
+		})
+	}
+}
+
+func TestSharedCasesOfSchemas(t *testing.T) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	for _, c := range copycases.Schemas {
+		t.Run(c.Name, func(t *testing.T) {
+			source, target := sourceOfCases(t), start(t, secured...)
+			for s, records := range map[*site]copycases.Registry{source: c.Source, target: c.Target} {
+				s.CreateTopic(copyrules.SchemasTopic, 1)
+				for _, r := range records {
+					check(s.client.ProduceSync(s.ctx, &kgo.Record{Topic: copyrules.SchemasTopic, Key: r.Key, Value: r.Value}).FirstErr())
+				}
+			}
+			r := must(restore.Prepare(t.Context(), restore.Options{Request: oneTopic, Backup: source.backUp(t.TempDir()), Client: target.client}))
+			defer r.Close()
+			for _, said := range []string{fmt.Sprint(r.Plan.Obstacles, r.Plan.Notes), fmt.Sprint(must(target.linkTo(source).Behind(t.Context())))} {
+				if strings.Contains(said, "the id 1 is") != (c.Verdict == copyrules.SchemasClash) ||
+					strings.Contains(said, "lacks schemas") != (c.Verdict == copyrules.SchemasMissing) {
+					t.Errorf("the verdict should be %s: %s", c.Verdict, said)
+				}
+			}
+		})
+	}
+}

@@ -1,0 +1,112 @@
+package links
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/linkproto"
+)
+
+// Role is the part that a cluster has in a standby pair.
+type Role string
+
+// The roles.
+const (
+	Active  Role = "active"  // the link has no copies, and waits for `link back`
+	Passive Role = "passive" // this cluster is the standby
+)
+
+// Readiness says whether the clients could fail over to this cluster now, and what they would lose.
+type Readiness struct {
+	Role Role `json:"role"`
+	// Ready says that no finding blocks. In the active cluster, it only says that the link could begin to replicate.
+	Ready bool `json:"ready"`
+	// Behind counts the offsets that are known not to be copied, and BehindMs is the longest lag of a partition.
+	Behind   int64     `json:"behind"`
+	BehindMs int64     `json:"behindMs"`
+	Findings []Finding `json:"findings"`
+}
+
+// comparisonTimeout bounds the wait for a source that may have been lost.
+const comparisonTimeout = 15 * time.Second
+
+func (l *Link) standby() bool { return linkproto.IsStandby(l.Settings) }
+
+// Assess is Status, and adds the readiness of a link in standby mode. That has the checks of a promotion, except those that fail merely
+// because clients are running. What cannot be compared counts as not ready.
+func (l *Link) Assess(ctx context.Context) (*Status, error) {
+	if !l.standby() {
+		return l.Status(ctx)
+	}
+	brief, cancel := context.WithTimeout(ctx, comparisonTimeout)
+	defer cancel()
+	all, err := l.compareCopies(brief, Choice{})
+	if err != nil {
+		all.waitFor("", "the clusters cannot be compared: %v", err)
+	}
+	s, err := l.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	topics, err := l.topics(ctx)
+	if err != nil {
+		return nil, err
+	}
+	role := Passive
+	switch {
+	case len(topics.where(l.copies)) > 0:
+	case config.IsTrue(l.Settings[linkproto.ActiveKey]), slices.ContainsFunc(topics, l.promoted):
+		role = Active
+	default:
+		all.waitFor("", "the link has no copies; a topic that its user may not describe at the source is hidden from it")
+	}
+	s.Standby = s.readiness(role, all)
+	return s, nil
+}
+
+// readiness adds the state of the link to the findings of a comparison with its source.
+func (s *Status) readiness(role Role, all findings) *Readiness {
+	r := &Readiness{Role: role}
+	if s.Paused {
+		all.refuse("", "the link is paused; `millrace link resume %s` resumes it", s.Link)
+	}
+	if s.Trouble != "" {
+		all.waitFor("", "%s", s.Trouble)
+	}
+	for _, t := range s.Topics {
+		for _, p := range t.Partitions {
+			r.Behind += *cmp.Or(p.Behind, new(int64))
+		}
+		r.BehindMs = max(r.BehindMs, t.BehindMs)
+		named := slices.ContainsFunc(all, func(f Finding) bool { return f.Topic == t.Topic && f.Blocks })
+		if !named && !s.Paused {
+			judgeStandbyTopic(&all, t)
+		}
+	}
+	for _, g := range s.Groups {
+		compared := strings.HasPrefix(g.Note, linkproto.LeftAlone)
+		if g.Pending > 0 && !compared && !linkproto.OffsetsAdvance(g.Note) {
+			all.waitFor("", "the group %s: %s", g.Group, g.Note)
+		}
+	}
+	r.Findings = append([]Finding{}, all...)
+	r.Ready = len(blocking(all)) == 0
+	return r
+}
+
+func judgeStandbyTopic(all *findings, t Topic) {
+	switch lag := time.Duration(t.BehindMs) * time.Millisecond; {
+	case t.State == NotCopied, t.State == Stopped, t.State == Paused:
+		all.refuse(t.Topic, "%s", cmp.Or(t.Note, "the copy is "+string(t.State)))
+	case t.State != Copying:
+		all.waitFor(t.Topic, "%s", cmp.Or(t.Note, "the copy is "+string(t.State)))
+	case t.Behind == nil:
+		all.waitFor(t.Topic, "the lag of the copy is unknown")
+	case lag > linkproto.MaxStandbyLag:
+		all.waitFor(t.Topic, "the copy is %s behind", lag.Round(time.Second))
+	}
+}

@@ -1,0 +1,42 @@
+package linkproto
+
+import (
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/config"
+)
+
+// StandbyKey is the setting of a link whose source decides the ACLs, quotas, offsets and topic names of this cluster.
+const StandbyKey = "link.standby"
+
+// ActiveKey is the setting by which a link in standby mode remembers that its cluster is the active one. Without it: 1. a user deletes all
+// copies in the standby, 2. the clusters share no topic, 3. the active cluster takes itself for a new standby, and follows the other.
+const ActiveKey = "link.standby.active"
+
+// IsStandby reports whether a link with these settings is in standby mode.
+func IsStandby(settings map[string]string) bool { return config.IsTrue(settings[StandbyKey]) }
+
+// MaxStandbyLag is how far a copy may be behind while its standby counts as ready for a failover.
+const MaxStandbyLag = time.Minute
+
+// The beginnings of texts that a broker reports and a command acts on.
+const (
+	// Writable begins the note of a standby link about a topic that accepts writes here when it should not.
+	Writable = "it accepts writes here"
+	// NotFollowing begins the note that names the topics of this cluster whose copies in the source do not replicate.
+	NotFollowing = "the other cluster is not replicating"
+	// LeftAlone begins the note of a group for which the link commits nothing, because it is in use here.
+	LeftAlone = "left alone"
+)
+
+// The ends of the notes of a group whose offsets are copied, but are not final.
+const (
+	InTransaction = "a transaction at the source is changing its offsets"
+	NotReached    = "has not reached its offset"
+)
+
+// OffsetsAdvance reports whether the note of a group with pending offsets is normal while its consumers run.
+func OffsetsAdvance(note string) bool {
+	return note == InTransaction || strings.HasSuffix(note, NotReached)
+}
