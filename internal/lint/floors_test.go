@@ -56,6 +56,7 @@ var levels = map[level][]string{
 		"internal/client/unpack", "internal/front", "internal/oauth", "internal/s3client", "internal/schemalog", "server/internal/budget",
 		"server/internal/census", "server/internal/compare", "server/internal/peer", "server/internal/quota", "server/internal/vfs",
 		"server/internal/codecs",
+		"internal/copyrules/...",
 	},
 	3: {"server/internal/commitlog/...", "server/internal/fetchsession", "server/internal/tier/..."},
 	4: {
@@ -96,6 +97,10 @@ var sameLayer = map[[2]string]bool{
 	{"internal/jaas", "internal/smallfile"}:             true,
 	{"internal/javaregex", "internal/work"}:             true,
 	{"internal/work", "internal/amount"}:                true,
+	// The verdict on schema ids rests on the comparison of two registries.
+	{"internal/copyrules", "internal/schemalog"}:           true,
+	{"internal/copyrules/copycases", "internal/schemalog"}: true,
+	{"internal/copyrules/copycases", "internal/copyrules"}: true,
 	// s3 implements tier.Store, and tiertest tests those that do, so they name its types.
 	{"server/internal/tier/s3", "server/internal/tier"}:                     true,
 	{"server/internal/tier/s3", "server/internal/tier/tiertest"}:            true, // in its tests
@@ -121,6 +126,7 @@ var testsAbove = map[[2]string]bool{
 	{"server/internal/nodetest", "internal/client/health"}: true, // the status of a voter that has lost its disk
 	{"server/internal/nodetest", "internal/client/moves"}:  true, // its tests read the balancer as a client does
 	{"server/internal/nodetest", "internal/client/links"}:  true, // and promote links as the commands do
+	{"server/internal/nodetest", "internal/client/access"}: true, // and change the ACLs that links copy
 
 	{"server/internal/logdir", "server/offline"}: true, // TestOneFault gives each harmed disk to a start and to the tools
 }
