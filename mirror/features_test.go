@@ -80,6 +80,21 @@ func (p *pair) byMode(connectors, provenance string) string {
 }
 
 var features = map[string]func(p *pair){
+	"processes join and leave": func(p *pair) {
+		if !p.provenance {
+			p.Skip("the workers need real ports; see TestProcessesShareAFile")
+		}
+		p.run()
+		first := p.stop
+		for i, change := range []func(){func() { p.run() }, func() { p.stop() }, func() { p.run() }, first} {
+			change()
+			p.settle()
+			p.a.write("t", 1)
+			p.b.write("t", 1)
+			p.settle()
+			p.is("records", []int{len(p.a.records("t")), len(p.b.records("t"))}, fmt.Sprint([]int{12 + 2*i, 12 + 2*i}))
+		}
+	},
 	"topic configurations": func(p *pair) {
 		p.run(`config.properties.exclude=segment\.ms`)
 		p.a.configure("t", "segment.ms", "7000000")

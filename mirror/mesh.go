@@ -47,9 +47,6 @@ type inflow struct {
 	partial   bool // a refused topic is left out
 }
 
-// meshGroup elects the process that writes to a region.
-const meshGroup = "mm2-provenance"
-
 // errAgain ends a round that was in order: something has changed.
 var errAgain = errors.New("topics or upstreams have changed")
 
@@ -75,42 +72,16 @@ func (m *mesh) serve(ctx context.Context, s *session) error {
 	}
 	ctx, unwatch := m.runner.whileKept(ctx, s.target, m.stateIDs)
 	defer unwatch()
-	var stop context.CancelFunc
-	var ended chan struct{}
-	leave := func(context.Context, *kgo.Client, map[string][]int32) {
-		if stop != nil {
-			stop()
-			<-ended
-			stop = nil
+	return s.target.whileElected(ctx, func(ctx context.Context) {
+		m.log.Info("this process writes to the region")
+		defer m.log.Info("this process no longer writes to the region")
+		var jobs sync.WaitGroup
+		for _, f := range m.flows {
+			jobs.Go(func() { m.runJobs(ctx, f) })
 		}
-	}
-	group, err := s.target.open("admin", kgo.ConsumerGroup(meshGroup), kgo.SessionTimeout(10*time.Second), kgo.HeartbeatInterval(2*time.Second), kgo.ConsumeTopics(stateTopic), kgo.DisableAutoCommit(), kgo.OnPartitionsRevoked(leave), kgo.OnPartitionsLost(leave),
-		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, given map[string][]int32) {
-			if len(given[stateTopic]) == 0 || stop != nil {
-				return
-			}
-			var turn context.Context
-			turn, stop = context.WithCancel(ctx)
-			done := make(chan struct{})
-			ended = done
-			go func() {
-				defer close(done)
-				var loops sync.WaitGroup
-				for _, f := range m.flows {
-					loops.Go(func() { m.runJobs(turn, f) })
-				}
-				m.write(turn)
-				loops.Wait()
-			}()
-		}))
-	if err != nil {
-		return err
-	}
-	group.PauseFetchTopics(stateTopic)
-	<-ctx.Done()
-	group.CloseAllowingRebalance()
-	leave(nil, nil, nil)
-	return nil
+		m.write(ctx)
+		jobs.Wait()
+	})
 }
 
 // write copies until ctx ends.
