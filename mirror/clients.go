@@ -40,6 +40,7 @@ type endpoint struct {
 	admin  *kadm.Client
 	// sampler is like client, and fetches only the first batch of a range. It connects when it is first used.
 	sampler *kgo.Client
+	cache   *cache
 	// options returns those of a consumer, producer or admin.
 	options func(role string) ([]kgo.Opt, error)
 }
@@ -50,7 +51,9 @@ func (k *Connectors) open(c connect.Config) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newSession(f, k.log(), func(side, _, role string) ([]kgo.Opt, error) { return k.options(c, side, role) })
+	return newSession(f, k.log(), cmp.Or(k.cache, &cache{}), func(side, _, role string) ([]kgo.Opt, error) {
+		return k.options(c, side, role)
+	})
 }
 
 // open returns a session for a flow of the layout. It resolves config providers, as a worker does for a connector.
@@ -62,7 +65,7 @@ func (r *Runner) open(f Flow) (*session, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newSession(f, r.log(), func(side, alias, role string) ([]kgo.Opt, error) {
+	return newSession(f, r.log(), &r.cache, func(side, alias, role string) ([]kgo.Opt, error) {
 		props := clientProperties(f.config, side, role).Over(kafka.Properties{"client.id": "mirror-" + alias})
 		if f.provenance && side == "target" && role == "producer" {
 			maps.Copy(props, f.config.Under("producer.override."))
@@ -92,7 +95,7 @@ func resolve(props map[string]string) (map[string]string, error) {
 	return expanded.Map(), err
 }
 
-func newSession(f Flow, log *slog.Logger, options func(side, alias, role string) ([]kgo.Opt, error)) (*session, error) {
+func newSession(f Flow, log *slog.Logger, read *cache, options func(side, alias, role string) ([]kgo.Opt, error)) (*session, error) {
 	source, err := newEndpoint(f.Source, func(role string) ([]kgo.Opt, error) { return options("source", f.Source, role) })
 	if err != nil {
 		return nil, err
@@ -102,6 +105,7 @@ func newSession(f Flow, log *slog.Logger, options func(side, alias, role string)
 		source.Close()
 		return nil, err
 	}
+	source.cache, target.cache = read, read
 	return &session{Flow: f, log: log.With("flow", f.String()), source: source, target: target, services: newServices()}, nil
 }
 

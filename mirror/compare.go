@@ -280,17 +280,9 @@ func (c *comparison) firstKept(x index, tp connect.TopicPartition, start int64) 
 		at.origin = originText(c.from.key(tp.Topic))
 	} else {
 		now := generation(idText(c.from.topics[tp.Topic].ID))
-		x, _ = x.since(at, func(b packed) bool { return b.epoch != now && b.epoch != 0 })
+		x, _ = x.since(at, func(b *packed) bool { return b.epoch != now && b.epoch != 0 })
 	}
-	var next int64
-	x.each(at, 0, func(_ int32, r run) {
-		if r.down < start {
-			next = r.up + min(r.n, start-r.down)
-		} else {
-			next = min(next, r.up) // records that were copied again
-		}
-	})
-	return next
+	return x.before(at, start)
 }
 
 func (c *comparison) acls(ctx context.Context) error {

@@ -460,30 +460,35 @@ var features = map[string]func(p *pair){
 	},
 }
 
-func TestEveryFeatureInBothModes(t *testing.T) {
+func newPair(t *testing.T, provenance bool) *pair {
+	w := newWorld(t, map[string]string{"clusters": "A,B"})
+	p := &pair{world: w, a: w.sites["A"], b: w.sites["B"], provenance: provenance}
+	p.copy = p.byMode("A.t", "t")
+	p.set("A->B.enabled=true", "B->A.enabled=true", "sync.group.offsets.enabled=true", "emit.heartbeats.enabled=false",
+		fmt.Sprint("provenance.header.enable=", p.provenance))
+	p.a.CreateTopic("t", 1)
+	p.a.write("t", 10)
+	return p
+}
+
+// inModes runs each scenario with a new pair in each of the modes.
+func inModes(t *testing.T, scenarios map[string]func(*pair), modes ...string) {
 	t.Parallel()
 	drawn := testrun.Sample(t, 7)
-	for _, name := range slices.Sorted(maps.Keys(features)) {
-		for _, mode := range []string{"connectors", "provenance"} {
+	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
+		for _, mode := range modes {
 			if !drawn() {
 				continue
 			}
 			t.Run(name+"/"+mode, func(t *testing.T) {
 				t.Parallel()
-				synctest.Test(t, func(t *testing.T) {
-					w := newWorld(t, map[string]string{"clusters": "A,B"})
-					p := &pair{world: w, a: w.sites["A"], b: w.sites["B"], provenance: mode == "provenance"}
-					p.copy = p.byMode("A.t", "t")
-					p.set("A->B.enabled=true", "B->A.enabled=true", "sync.group.offsets.enabled=true", "emit.heartbeats.enabled=false",
-						fmt.Sprint("provenance.header.enable=", p.provenance))
-					p.a.CreateTopic("t", 1)
-					p.a.write("t", 10)
-					features[name](p)
-				})
+				synctest.Test(t, func(t *testing.T) { scenarios[name](newPair(t, mode == "provenance")) })
 			})
 		}
 	}
 }
+
+func TestEveryFeatureInBothModes(t *testing.T) { inModes(t, features, "connectors", "provenance") }
 
 func TestARegionWhoseHandshakeFailsIsNotLost(t *testing.T) {
 	t.Parallel()

@@ -35,14 +35,14 @@ func (g Gap) String() string {
 func lostPlace(tp connect.TopicPartition) place { return place{tp, "lost"} }
 
 // lostFrom returns the offsets of the source whose copies were at or behind an offset of the target. n is 0 if there are none.
-func (x index) lostFrom(p place, down int64) packed {
-	lost := packed{first: run{down: down}}
-	x.each(p, down, func(epoch int32, r run) {
+func (x index) lostFrom(p place, down int64) *packed {
+	lost := &packed{first: run{down: down}}
+	for epoch, r := range x.runs(p, down) {
 		if lost.first.n == 0 || epoch != lost.epoch || r.up < lost.first.up {
 			lost.epoch, lost.first.up = epoch, r.up
 		}
 		lost.first.n = r.up + r.n - lost.first.up
-	})
+	}
 	lost.last = lost.first
 	return lost
 }
@@ -60,14 +60,14 @@ func (s *session) noteDeletedCopies(ctx context.Context, x index) error {
 	now, err := s.target.describe(ctx, remotes)
 	for i, at := range places {
 		known := x[lostPlace(at.TopicPartition)]
-		rest, cut := x.since(at, func(b packed) bool {
+		rest, cut := x.since(at, func(b *packed) bool {
 			// Where offsets have shown the loss of a topic, the first blocks of the new one may still have its id; see copyIDs.
-			shown := slices.ContainsFunc(known, func(lost packed) bool { return lost.copy == b.copy })
+			shown := slices.ContainsFunc(known, func(lost *packed) bool { return lost.copy == b.copy })
 			return b.copy.differs(copyID(now[remotes[i]].ID)) && !shown
 		})
 		if cut {
 			deleted := index{at: x[at][:len(x[at])-len(rest[at])]}
-			x[lostPlace(at.TopicPartition)], x[at] = append(known, deleted.lostFrom(at, 0)), rest[at]
+			x[lostPlace(at.TopicPartition)], x[at] = push(slices.Clip(known), deleted.lostFrom(at, 0)), rest[at]
 		}
 	}
 	return err
@@ -136,15 +136,16 @@ func (s *session) gaps(ctx context.Context, u *upstream, p progress, starts kadm
 				}
 				// A task that was killed resumes at its stored position, which may be before records that it has copied.
 				again := false
-				p.index.each(copies, 0, func(epoch int32, copied run) {
-					switch {
-					case epoch != b.epoch || copied.up > g.Last:
+				for _, stretch := range stretches(p.index[copies]) {
+					switch i := floorUp(stretch, g.Last); {
+					case i < 0 || stretch[i].epoch != b.epoch:
 					case g.Copied: // it copies the lost records from there on, and not those before
-						g.Last, again = copied.up-1, true
+						g.Last, again = stretch[0].first.up-1, true
 					default:
+						copied := stretch[i].runAt(g.Last)
 						g.First = max(g.First, copied.up+copied.n)
 					}
-				})
+				}
 				if first, _ := kept.Lookup(remote, tp.Partition); g.First > g.Last || first.Offset > b.first.down {
 					continue
 				}

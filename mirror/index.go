@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"iter"
 	"math"
 	"slices"
 	"sort"
@@ -93,10 +94,12 @@ func decodePlace(key []byte) (p place, first int64, err error) {
 
 var errBlock = errors.New("the value is no block of an index")
 
-// packed is a block as it is kept in memory: few bytes for a run.
+// packed is a block as it is kept in memory: few bytes for a run. It does not change once it is in an index.
 type packed struct {
 	first, last run
 	epoch       int32
+	stretch     int32 // never descends within a place; see stretches
+	highest     int64 // no block up to this one has a higher key, so a new key needs no search
 	copy        copyID
 	written     int64  // in Unix seconds
 	value       []byte // nil: only first
@@ -141,23 +144,102 @@ func eachRun(first int64, value []byte, f func(run) bool) error {
 }
 
 // index is what the topic of an index says.
-type index map[place][]packed // in the order in which they were written, which is that of the target
+type index map[place][]*packed // in the order in which they were written, which is that of the target
+
+// stretches yields the parts of a place, the last first, each with the position of its first block. Within a stretch, the source's
+// offsets ascend and the epoch and the copy stay the same, so a binary search finds a key. A place has few: a new one begins only after
+// a leader change, a recreated topic, or a restart that copies records again.
+func stretches(blocks []*packed) iter.Seq2[int, []*packed] {
+	return func(yield func(int, []*packed) bool) {
+		for end := len(blocks); end > 0; {
+			start := sort.Search(end, func(i int) bool { return blocks[i].stretch == blocks[end-1].stretch })
+			if !yield(start, blocks[start:end]) {
+				return
+			}
+			end = start
+		}
+	}
+}
+
+// floorUp returns the position of the last block of a stretch that begins at or before an offset of the source, or -1.
+func floorUp(stretch []*packed, up int64) int {
+	return sort.Search(len(stretch), func(i int) bool { return stretch[i].first.up > up }) - 1
+}
+
+// floorDown returns the position of the last block of a place that begins at or before an offset of the target, or -1.
+func floorDown(blocks []*packed, down int64) int {
+	return sort.Search(len(blocks), func(i int) bool { return blocks[i].first.down > down }) - 1
+}
+
+// lowestUp returns the lowest offset of the source in some blocks, or math.MaxInt64.
+func lowestUp(blocks []*packed) int64 {
+	up := int64(math.MaxInt64)
+	for _, stretch := range stretches(blocks) {
+		up = min(up, stretch[0].first.up)
+	}
+	return up
+}
+
+// runAt returns the last run that begins at or before an offset of the source.
+func (p *packed) runAt(up int64) (at run) {
+	p.unpack(func(r run) bool {
+		if r.up <= up {
+			at = r
+		}
+		return r.up <= up
+	})
+	return at
+}
+
+// without removes the block that begins at an offset of the source.
+func without(blocks []*packed, first int64) []*packed {
+	if len(blocks) > 0 && blocks[0].first.up == first { // pruning must not move all other blocks
+		return blocks[1:]
+	}
+	if len(blocks) == 0 || first > blocks[len(blocks)-1].highest {
+		return blocks
+	}
+	for start, stretch := range stretches(blocks) {
+		if i := floorUp(stretch, first); i >= 0 && stretch[i].first.up == first {
+			return slices.Delete(blocks, start+i, start+i+1)
+		}
+	}
+	return blocks
+}
+
+// push appends a block that is in no index yet.
+func push(blocks []*packed, b *packed) []*packed {
+	b.highest = b.first.up
+	if len(blocks) > 0 {
+		last := blocks[len(blocks)-1]
+		b.stretch, b.highest = last.stretch, max(b.highest, last.highest)
+		if b.first.up <= last.first.up || b.epoch != last.epoch || b.copy != last.copy {
+			b.stretch++
+		}
+	}
+	return append(blocks, b)
+}
 
 // add takes a record of the topic.
 func (x index) add(record *kgo.Record) error {
-	key, value := record.Key, record.Value
-	p, first, err := decodePlace(key)
+	p, first, err := decodePlace(record.Key)
 	if err != nil {
 		return err
 	}
-	x[p] = slices.DeleteFunc(x[p], func(b packed) bool { return b.first.up == first }) // this one follows all others, even if it has the key of an old one
+	return x.put(p, first, record)
+}
+
+// put is add for a record whose key is decoded. It overwrites the slice of that place, and no other.
+func (x index) put(p place, first int64, record *kgo.Record) (err error) {
+	x[p] = without(x[p], first) // this one follows all others, even if it has the key of an old one
+	if len(x[p]) == 0 {
+		delete(x, p)
+	}
+	value := record.Value
 	if value == nil {
-		if len(x[p]) == 0 {
-			delete(x, p)
-		}
 		return nil
 	}
-	b := packed{copy: copyIDOf(record), written: record.Timestamp.Unix()}
+	b := &packed{copy: copyIDOf(record), written: record.Timestamp.Unix()}
 	runs := 0
 	err = eachRun(first, value, func(r run) bool {
 		if b.last = r; runs == 0 {
@@ -176,20 +258,21 @@ func (x index) add(record *kgo.Record) error {
 		if last := x[p][n-1].last; b.first.down < last.down || p.origin == "" && b.first.down < last.down+last.n {
 			if lost := x.lostFrom(p, b.first.down); p.origin == "" && lost.first.n > 0 {
 				lost.copy = x[p][n-1].copy
-				x[lostPlace(p.TopicPartition)] = append(x[lostPlace(p.TopicPartition)], lost)
+				x[lostPlace(p.TopicPartition)] = push(slices.Clip(x[lostPlace(p.TopicPartition)]), lost)
 			}
 			x[p] = nil
 		}
 	}
-	x[p] = append(x[p], b)
+	x[p] = push(x[p], b)
 	return nil
 }
 
 // since returns an index of the blocks of a place that follow the last outdated one, and whether there is such a one.
-func (x index) since(p place, outdated func(packed) bool) (rest index, cut bool) {
-	for i, b := range slices.Backward(x[p]) {
-		if outdated(b) {
-			return index{p: x[p][i+1:]}, true
+// outdated may look only at the epoch and the copy.
+func (x index) since(p place, outdated func(*packed) bool) (rest index, cut bool) {
+	for start, stretch := range stretches(x[p]) {
+		if outdated(stretch[0]) {
+			return index{p: x[p][start+len(stretch):]}, true
 		}
 	}
 	return x, false
@@ -198,74 +281,77 @@ func (x index) since(p place, outdated func(packed) bool) (rest index, cut bool)
 // target returns where a reader resumes in the target once it has read all records of the source before an offset, and false if the index does not
 // go back so far.
 func (x index) target(p place, up int64) (int64, bool) {
-	for _, b := range slices.Backward(x[p]) { // records that were copied again are in a later block, too
-		if b.first.up <= up {
-			var at run
-			b.unpack(func(r run) bool {
-				if r.up <= up {
-					at = r
-				}
-				return r.up <= up
-			})
-			return at.down + min(up-at.up, at.n), true
+	b := x.blockAt(p, up)
+	if b == nil {
+		return 0, false
+	}
+	at := b.runAt(up)
+	return at.down + min(up-at.up, at.n), true
+}
+
+// blockAt returns the last block that begins at or before an offset of the source, or nil. Records that were copied again are in
+// several.
+func (x index) blockAt(p place, up int64) *packed {
+	for _, stretch := range stretches(x[p]) {
+		if i := floorUp(stretch, up); i >= 0 {
+			return stretch[i]
 		}
 	}
-	return 0, false
+	return nil
 }
 
 // source returns where a reader resumes in the source once it has read all records of the target before an offset: at the next that was copied after
 // it. next is false if there is none yet: only what lies before the returned position is known to have been read.
 func (x index) source(p place, down int64) (up provenance.Position, next, known bool) {
 	blocks := x[p]
-	for i, b := range slices.Backward(blocks) {
-		if b.first.down > down {
-			continue
-		}
-		b.unpack(func(r run) bool {
-			if down < r.down+r.n {
-				up, next = provenance.Position{Epoch: b.epoch, Offset: r.up + max(down-r.down, 0)}, true
-			}
-			return !next
-		})
-		switch {
-		case next:
-			return up, true, true
-		case i+1 < len(blocks):
-			return provenance.Position{Epoch: blocks[i+1].epoch, Offset: blocks[i+1].first.up}, true, true
-		}
-		return provenance.Position{Epoch: b.epoch, Offset: b.last.up + b.last.n}, false, true
+	if floorDown(blocks, down) < 0 {
+		return up, false, false
 	}
-	return up, false, false
+	for epoch, r := range x.runs(p, down) {
+		return provenance.Position{Epoch: epoch, Offset: r.up}, true, true
+	}
+	b := blocks[len(blocks)-1]
+	return provenance.Position{Epoch: b.epoch, Offset: b.last.up + b.last.n}, false, true
 }
 
 // back returns where a reader resumes in the source of a flow once it has read all records of the target before an offset. Records that were copied
 // again are in later blocks, and so are those of a recreated source: the reader resumes before all that it has not read there.
 func (x index) back(p place, down int64) (up int64, known bool) {
-	up = math.MaxInt64
-	for _, b := range slices.Backward(x[p]) {
-		if b.first.down > down {
-			up = min(up, b.first.up)
-			continue
-		}
-		at := b.last.up + b.last.n // what follows may be missing in the index
-		b.unpack(func(r run) bool {
-			if down < r.down+r.n {
-				at = r.up + max(down-r.down, 0)
-				return false
-			}
-			return true
-		})
-		return min(up, at), true
+	i := floorDown(x[p], down)
+	if i < 0 {
+		return 0, false
 	}
-	return 0, false
+	b := x[p][i]
+	up = b.last.up + b.last.n // what follows may be missing in the index
+	b.unpack(func(r run) bool {
+		if down < r.down+r.n {
+			up = r.up + max(down-r.down, 0)
+			return false
+		}
+		return true
+	})
+	return min(up, lowestUp(x[p][i+1:])), true
+}
+
+// before returns the offset in the source behind the last record whose only copy is before an offset of the target, or 0.
+func (x index) before(p place, down int64) (up int64) {
+	i := floorDown(x[p], down-1)
+	if i < 0 {
+		return 0
+	}
+	x[p][i].unpack(func(r run) bool {
+		if r.down < down {
+			up = r.up + min(r.n, down-r.down)
+		}
+		return r.down < down
+	})
+	return min(up, lowestUp(x[p][i+1:]))
 }
 
 // epoch returns that of the last record at or before an offset of the source.
 func (x index) epoch(p place, up int64) int32 {
-	for _, b := range slices.Backward(x[p]) {
-		if b.first.up <= up {
-			return b.epoch
-		}
+	if b := x.blockAt(p, up); b != nil {
+		return b.epoch
 	}
 	return 0
 }
@@ -292,46 +378,39 @@ func (x index) after(p place, read provenance.Position) (down int64, found bool)
 	return down, found
 }
 
-// each calls f for the runs from an offset of the target on.
-func (x index) each(p place, from int64, f func(epoch int32, r run)) {
-	for _, b := range x[p] {
-		if b.last.down+b.last.n <= from {
-			continue
+// runs yields the runs from an offset of the target on, with their epochs.
+func (x index) runs(p place, from int64) iter.Seq2[int32, run] {
+	return func(yield func(int32, run) bool) {
+		blocks, more := x[p], true
+		for i := max(floorDown(blocks, from), 0); more && i < len(blocks); i++ {
+			blocks[i].unpack(func(r run) bool {
+				if skip := max(from-r.down, 0); skip < r.n {
+					more = yield(blocks[i].epoch, run{r.up + skip, r.down + skip, r.n - skip})
+				}
+				return more
+			})
 		}
-		b.unpack(func(r run) bool {
-			if skip := max(from-r.down, 0); skip < r.n {
-				f(b.epoch, run{r.up + skip, r.down + skip, r.n - skip})
-			}
-			return true
-		})
 	}
 }
 
 // of returns the offset in the source of one record of the target.
 func (x index) of(p place, down int64) (int64, bool) {
-	for _, b := range slices.Backward(x[p]) {
-		if b.first.down <= down {
-			up, found := int64(0), false
-			b.unpack(func(r run) bool {
-				if down >= r.down && down < r.down+r.n {
-					up, found = r.up+down-r.down, true
-				}
-				return r.down <= down
-			})
-			return up, found
-		}
+	for _, r := range x.runs(p, down) {
+		return r.up, r.down == down
 	}
 	return 0, false
 }
 
-// old returns the keys of blocks whose records retention has deleted, given the first offsets that are left; the last block of a place stays.
+// old returns the keys of blocks whose records retention has deleted, given the first offsets that are left. The block of the last
+// deleted record stays, because it says which records of the source the target no longer has.
 func (x index) old(start func(place) (int64, bool)) (keys [][]byte) {
 	for p, blocks := range x {
 		first, is := start(p)
 		for i, b := range blocks {
-			if !is || i+1 < len(blocks) && blocks[i+1].first.down <= first {
-				keys = append(keys, p.key(b.first.up))
+			if is && (i+1 == len(blocks) || blocks[i+1].first.down >= first) {
+				break
 			}
+			keys = append(keys, p.key(b.first.up))
 		}
 	}
 	return keys

@@ -3,8 +3,10 @@ package mirror
 import (
 	"math/rand/v2"
 	"testing"
+	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -167,6 +169,27 @@ func TestGroupsGoOnAmongRecordsWithoutEpochs(t *testing.T) {
 				t.Errorf("after %d in epoch %d: %d %v, want %d", read, epoch, got, found, want)
 			}
 		}
+	}
+}
+
+// One partition gets 400,000 blocks in a month with ten transactions a second. A scan for each would take minutes.
+func TestTheCostOfABlockDoesNotGrowWithTheIndex(t *testing.T) {
+	testrun.Sequential(t)
+	const blocks = 400_000
+	at, x, began := place{origin: "c/id"}, index{}, testrun.CPU()
+	for i := range int64(blocks) {
+		b := block{at, int32(i / 10_000), []run{{i, 2 * i, 1}}}
+		x.add(b.record())
+		down, _ := x.target(at, i/2)
+		if up, _ := x.of(at, down); up != i/2 || x.before(at, down) != up {
+			t.Fatalf("offset %d is at %d, which translates back to %d", i/2, down, up)
+		}
+	}
+	for _, key := range x.old(func(place) (int64, bool) { return blocks, true }) {
+		x.add(copyID{}.record("", key, nil))
+	}
+	if cost := testrun.CPU() - began; x.before(at, blocks) != blocks/2 || len(x[at]) != blocks/2+1 || cost > 20*time.Second {
+		t.Errorf("%d blocks are left after %v of CPU", len(x[at]), cost)
 	}
 }
 

@@ -101,6 +101,7 @@ type Connectors struct {
 	Client
 	Log     *slog.Logger // nil: none
 	figures figures
+	cache   *cache // of a Runner; nil in a Connect worker, whose connectors may mean different clusters by one alias
 }
 
 // Plugins returns the classes, for worker.Config.Plugins.
@@ -163,6 +164,11 @@ func validate(_ context.Context, c connect.Config) []connect.KeyError {
 func ensureCompacted(ctx context.Context, admin *kadm.Client, topic string, replicas *connect.Key[int16], c connect.Config) error {
 	compact := "compact"
 	_, err := admin.CreateTopic(ctx, 1, replicas.Get(c), map[string]*string{"cleanup.policy": &compact}, topic)
+	return creationError(err, topic, replicas, c)
+}
+
+// creationError names the setting behind a topic's replication factor. A topic that exists is no error.
+func creationError(err error, topic string, replicas *connect.Key[int16], c connect.Config) error {
 	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 		return fmt.Errorf("creating the topic %s, with %s=%d: %w", topic, replicas.Info().Name, replicas.Get(c), err)
 	}

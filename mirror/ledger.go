@@ -32,9 +32,6 @@ const (
 	groupsLedger   = "mm2-sync-groups.internal"
 )
 
-// ledgerSegmentBytes bounds the uncompacted part of a ledger, which every reader has to read first.
-const ledgerSegmentBytes = "52428800"
-
 // item is what an entry is about.
 type item struct {
 	Kind      string `json:"kind"`
@@ -182,11 +179,10 @@ func (l *ledger) load(ctx context.Context, books ...*book) error {
 	if b.exists || b.refused != nil || l.name == readOnly {
 		return nil
 	}
-	configs := map[string]*string{"cleanup.policy": new("compact"), "segment.bytes": new(ledgerSegmentBytes)}
-	_, err := b.admin.CreateTopic(ctx, 1, l.replicas, configs, b.log.topic)
+	_, err := createStateTopic(ctx, b.admin, b.log.topic, l.replicas)
 	if errors.Is(err, kerr.InvalidReplicationFactor) && b.brokers > 0 { // the flow's other topics may have been created by hand
 		l.session.log.Warn("a topic of the mirror gets fewer replicas than configured", "topic", b.log.topic, "replicas", b.brokers)
-		_, err = b.admin.CreateTopic(ctx, 1, int16(b.brokers), configs, b.log.topic)
+		_, err = createStateTopic(ctx, b.admin, b.log.topic, int16(b.brokers))
 	}
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return nil

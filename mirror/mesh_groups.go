@@ -23,34 +23,45 @@ import (
 // region is what is known of the records of one region.
 type region struct {
 	*upstream
-	states, indexes *tail
-	parts           map[connect.TopicPartition]*part
-	index           index
+	parts  states
+	index  index
+	places map[connect.TopicPartition]map[provenance.Source]place // of the index, by origin
 }
 
-// refresh reads what is new. The states come first: what they count as held is then in the index.
-func (g *region) refresh(ctx context.Context) error {
-	if err := g.states.readStates(ctx, g.upstream, g.parts); err != nil {
-		return err
+// region reads what is known of a region now. The states come first: what they count as held is then in the index.
+func (s *session) region(ctx context.Context, e *endpoint) (*region, error) {
+	u, err := s.survey(ctx, e)
+	if err != nil {
+		return nil, err
 	}
-	return g.indexes.readIndex(ctx, g.index)
+	stored, err := e.states(ctx)
+	if err != nil {
+		return nil, err
+	}
+	x, err := e.index(ctx, indexTopic)
+	return &region{u, stored.current(u), x, x.origins()}, err
 }
 
-// origins returns the places of the index that are about a partition.
-func (g *region) origins(tp connect.TopicPartition) map[provenance.Source]place {
-	out := map[provenance.Source]place{}
-	for p := range g.index {
-		if o, err := parseOrigin(p.origin); err == nil && p.TopicPartition == tp {
-			out[o] = p
+// origins returns the places of the copies in each partition of a region.
+func (x index) origins() map[connect.TopicPartition]map[provenance.Source]place {
+	all := map[connect.TopicPartition]map[provenance.Source]place{}
+	for p := range x {
+		o, err := parseOrigin(p.origin)
+		if err != nil {
+			continue
 		}
+		if all[p.TopicPartition] == nil {
+			all[p.TopicPartition] = map[provenance.Source]place{}
+		}
+		all[p.TopicPartition][o] = p
 	}
-	return out
+	return all
 }
 
 // covered returns what a group has read that has read all of a partition before an offset. epoch is that of the record before it, -1 if it is
 // not known.
 func (g *region) covered(tp connect.TopicPartition, at int64, epoch int32) provenance.Held {
-	own, places, seen := g.key(tp.Topic), g.origins(tp), provenance.Held{}
+	own, places, seen := g.key(tp.Topic), g.places[tp], provenance.Held{}
 	if p := g.parts[tp]; p != nil {
 		merge(seen, p.Held)
 		for o, next := range p.Read { // all that was first written there lies before, whether it was copied or not
@@ -85,7 +96,7 @@ func merge(to, from provenance.Held) {
 
 // date gives the positions their epochs whose groups have not committed any.
 func (g *region) date(tp connect.TopicPartition, v provenance.Held) {
-	places := g.origins(tp)
+	places := g.places[tp]
 	for o, p := range v {
 		if p.Epoch < 0 {
 			p.Epoch = g.index.epoch(places[o], p.Offset)
@@ -100,7 +111,7 @@ func (g *region) next(tp connect.TopicPartition, v provenance.Held, start, end i
 	if own, is := v[g.key(tp.Topic)]; is {
 		at = own.Offset + 1
 	}
-	for o, p := range g.origins(tp) {
+	for o, p := range g.places[tp] {
 		read, is := v[o]
 		if !is {
 			read = provenance.Position{Epoch: -1, Offset: -1}
@@ -116,13 +127,16 @@ func (g *region) next(tp connect.TopicPartition, v provenance.Held, start, end i
 func (g *region) again(tp connect.TopicPartition, v provenance.Held, at int64) (n int64) {
 	end := v[g.key(tp.Topic)].Offset + 1
 	own := max(end-at, 0)
-	for o, p := range g.origins(tp) {
-		g.index.each(p, at, func(epoch int32, r run) {
-			if read, is := v[o]; is && !(provenance.Position{Epoch: epoch, Offset: r.up}).After(read) {
+	for o, p := range g.places[tp] {
+		read, begun := v[o]
+		for epoch, r := range g.index.runs(p, at) {
+			if begun && !(provenance.Position{Epoch: epoch, Offset: r.up}).After(read) {
 				n += min(r.n, read.Offset-r.up+1)
+			} else if r.down >= end {
+				break
 			}
 			own -= max(min(r.n, end-r.down), 0)
-		})
+		}
 	}
 	return n + max(own, 0)
 }
@@ -150,28 +164,16 @@ type following struct {
 	from, to *region
 }
 
-// update returns a region with all that is new of it. g is its last state, or nil.
-func (f *following) update(ctx context.Context, e *endpoint, g *region) (*region, error) {
-	u, err := f.survey(ctx, e)
-	if err != nil {
-		return g, err
-	}
-	if g == nil || g.shape() != u.shape() { // a region that only gives has neither topic
-		g = &region{u, e.optionalTail(stateTopic), e.optionalTail(indexTopic), map[connect.TopicPartition]*part{}, index{}}
-	}
-	return g, g.refresh(ctx)
-}
-
 func (f *following) saved(ctx context.Context) (map[checkpointKey]checkpoint, error) {
 	return f.readCheckpoints(ctx, nil)
 }
 
 func (f *following) resume(ctx context.Context, positions []*position) (err error) {
-	if f.from, err = f.update(ctx, f.source, f.from); err != nil {
+	if f.from, err = f.region(ctx, f.source); err != nil {
 		return err
 	}
 	// The target comes last. Without the copies of what the group has read, it would resume after records that it has not read.
-	if f.to, err = f.update(ctx, f.target, f.to); err != nil {
+	if f.to, err = f.region(ctx, f.target); err != nil {
 		return err
 	}
 	starts, ends, err := bounds(ctx, f.target.admin, f.to.topics.Names()...)

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"context"
 	"fmt"
 	"net/url"
 	"strings"
@@ -76,75 +75,4 @@ func (s *blocks) flush(write func(*kgo.Record)) {
 func (b *block) record() *kgo.Record {
 	key, value := b.encode()
 	return &kgo.Record{Topic: indexTopic, Key: key, Value: value}
-}
-
-// readKeys reads which blocks the index has of each partition.
-func (w *writer) readKeys(ctx context.Context) error {
-	w.keys = map[connect.TopicPartition][][]byte{}
-	err := w.target.tail(indexTopic).read(ctx, func(r *kgo.Record) {
-		if at, _, err := decodePlace(r.Key); err == nil && r.Value != nil {
-			w.keys[at.TopicPartition] = append(w.keys[at.TopicPartition], r.Key)
-		}
-	})
-	if err != nil {
-		return fmt.Errorf("reading the topic %s: %w", indexTopic, err)
-	}
-	return nil
-}
-
-// remake makes the index of a partition from the headers in its log, and with p nil the state as well. What the topic of the index said of it
-// before is removed.
-func (w *writer) remake(ctx context.Context, tp connect.TopicPartition, p *part, start, end int64) (*part, error) {
-	state := p == nil
-	if state {
-		p = newPart()
-	}
-	p.Indexed = true
-	if start >= end && len(w.keys[tp]) == 0 {
-		return p, nil
-	}
-	if err := w.producer.BeginTransaction(); err != nil {
-		return nil, err
-	}
-	var failed error
-	write := func(r *kgo.Record) {
-		w.producer.Produce(ctx, r, func(_ *kgo.Record, err error) {
-			if err != nil {
-				failed = err
-			}
-		})
-	}
-	for _, key := range w.keys[tp] {
-		write(&kgo.Record{Topic: indexTopic, Key: key})
-	}
-	delete(w.keys, tp)
-	var index blocks
-	l := provenance.Log{Source: w.target.key(tp.Topic), Topic: tp.Topic, Partition: tp.Partition}
-	err := w.target.readRange(ctx, tp, start, end, func(r *kgo.Record) bool {
-		if o, copied := l.Origin(header(r), r.ProducerID, provenance.Position{Epoch: r.LeaderEpoch, Offset: r.Offset}); copied {
-			if state {
-				p.Held.Note(o)
-				p.Last, p.Origin = r.Offset, header(r)
-			}
-			index.add(tp, o, r.Offset, write)
-		}
-		return true
-	})
-	index.flush(write)
-	if !state {
-		write(p.record(tp, w.target))
-	}
-	if err == nil {
-		if err = w.producer.Flush(ctx); err == nil {
-			err = failed
-		}
-	}
-	if err != nil {
-		w.abort(ctx)
-		return nil, err
-	}
-	if err := w.producer.EndTransaction(context.WithoutCancel(ctx), kgo.TryCommit); err != nil {
-		return nil, fmt.Errorf("committing: %w", err)
-	}
-	return p, nil
 }

@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -33,13 +32,14 @@ type writer struct {
 	batches  *live.Batches
 	parts    map[connect.TopicPartition]*part
 	index    blocks
-	gaps     []*kgo.Record                       // for the index, with the next transaction
-	unsaved  map[connect.TopicPartition]*part    // states for the next transaction
-	keys     map[connect.TopicPartition][][]byte // of the index as it was; only while the states are loaded
+	gaps     []*kgo.Record                    // for the index, with the next transaction
+	unsaved  map[connect.TopicPartition]*part // states for the next transaction
 }
 
 // part is the state of a partition of the target.
 type part struct {
+	topicID string // of the topic that a stored state is about
+
 	Read    map[provenance.Source]provenance.Position // by topic of an upstream: the next offset, and the epoch of the record before it
 	Begun   map[provenance.Source]int64               // where an upstream's log started when it was first seen, until Read has it
 	Held    provenance.Held
@@ -109,7 +109,7 @@ func decodePart(value []byte) (p *part, topicID string, err error) {
 		return nil, "", err
 	}
 	p = newPart()
-	p.Last, p.Origin, p.Indexed = s.Last, []byte(s.Origin), s.Indexed
+	p.topicID, p.Last, p.Origin, p.Indexed = s.TopicID, s.Last, []byte(s.Origin), s.Indexed
 	if s.First != nil {
 		p.first, p.until = provenance.Source{Cluster: s.First.Cluster, TopicID: s.First.TopicID}, s.First.Offset
 	}
@@ -165,10 +165,10 @@ func (p *part) record(tp connect.TopicPartition, of *upstream) *kgo.Record {
 
 // makeStateTopics creates the region's topics of the state and the index unless they exist, and returns their ids.
 func (s *session) makeStateTopics(ctx context.Context) (live.IDs, error) {
-	compact, replicas := "compact", s.stateReplicas()
+	replicas := s.stateReplicas()
 	ids := live.IDs{}
 	for _, topic := range []string{stateTopic, indexTopic} {
-		made, err := s.target.admin.CreateTopic(ctx, 1, replicas, map[string]*string{"cleanup.policy": &compact}, topic)
+		made, err := createStateTopic(ctx, s.target.admin, topic, replicas)
 		if ids[topic] = made.ID; err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 			return nil, fmt.Errorf("creating the topic %s, with offset.storage.replication.factor=%d: %w", topic, replicas, err)
 		}
@@ -180,21 +180,34 @@ func (s *session) makeStateTopics(ctx context.Context) (live.IDs, error) {
 	return ids, err
 }
 
-// readStates reads what is new in the topic of the states of a region.
-func (t *tail) readStates(ctx context.Context, of *upstream, to map[connect.TopicPartition]*part) error {
-	t.forget = func() { clear(to) }
-	if err := t.read(ctx, func(r *kgo.Record) { of.noteState(r, to) }); err != nil {
-		return fmt.Errorf("reading the topic %s: %w", stateTopic, err)
+// states are those of the partitions of a region. A state outlives its topic.
+type states map[connect.TopicPartition]*part
+
+func decodeStates(table map[string][]byte) states {
+	all := states{}
+	for text, value := range table {
+		var key storedKey
+		if p, _, err := decodePart(value); err == nil && json.Unmarshal([]byte(text), &key) == nil {
+			all[connect.TopicPartition(key)] = p
+		}
 	}
-	return nil
+	return all
 }
 
-// noteState takes a record of the region's topic of states, unless it is about a topic that was deleted.
-func (u *upstream) noteState(r *kgo.Record, to map[connect.TopicPartition]*part) {
-	var key storedKey
-	if p, id, err := decodePart(r.Value); err == nil && json.Unmarshal(r.Key, &key) == nil && id == u.topics[key.Topic].ID.String() {
-		to[connect.TopicPartition(key)] = p
+// states returns what a region has stored. One that is only a source has nothing.
+func (e *endpoint) states(ctx context.Context) (states, error) {
+	table, err := e.table(ctx, stateTopic)
+	if errors.Is(err, errUnstarted) {
+		err = nil
 	}
+	return decodeStates(table), err
+}
+
+// current returns the states without those of deleted topics.
+func (all states) current(of *upstream) states {
+	all = maps.Clone(all)
+	maps.DeleteFunc(all, func(tp connect.TopicPartition, p *part) bool { return p.topicID != of.key(tp.Topic).TopicID })
+	return all
 }
 
 // batches learns the limit of each topic of the region. All topics share a transaction, so one refused batch stops them all.
@@ -242,59 +255,6 @@ func (m *mesh) takeOver(ctx context.Context, target *upstream) (*writer, error) 
 	}
 	return &writer{mesh: m, target: target, producer: producer, ids: ids, batches: batches,
 		parts: map[connect.TopicPartition]*part{}, unsaved: map[connect.TopicPartition]*part{}}, nil
-}
-
-// load reads the states, and makes those anew from the headers in the log that are missing or do not fit it.
-func (w *writer) load(ctx context.Context, ups []*upstream) error {
-	found := map[connect.TopicPartition]*part{}
-	if err := w.target.tail(stateTopic).readStates(ctx, w.target, found); err != nil {
-		return err
-	}
-	if err := w.readKeys(ctx); err != nil {
-		return err
-	}
-	names := w.target.topics.Names()
-	starts, ends, err := bounds(ctx, w.target.admin, names...)
-	if err != nil {
-		return err
-	}
-	for _, t := range w.target.topics {
-		for _, n := range t.Partitions.Numbers() {
-			tp := connect.TopicPartition{Topic: t.Topic, Partition: n}
-			start, _ := starts.Lookup(t.Topic, n)
-			end, _ := ends.Lookup(t.Topic, n)
-			p := found[tp]
-			if p != nil && p.Last >= start.Offset && !w.fits(ctx, tp, p, end.Offset) {
-				p = nil
-			}
-			if p == nil || !p.Indexed || p.Last >= start.Offset && len(w.keys[tp]) == 0 { // the last: the topic of the index was lost
-				if p, err = w.remake(ctx, tp, p, start.Offset, end.Offset); err != nil {
-					return err
-				}
-			}
-			w.parts[tp] = p
-			p.log = provenance.Log{Source: w.target.key(t.Topic), Topic: t.Topic, Partition: n}
-			if len(p.Read) == 0 {
-				err = p.chooseFirst(ctx, tp, ups)
-			} else if p.first != (provenance.Source{}) {
-				err = p.reviseFirst(ctx, tp, ups)
-			}
-			if err != nil {
-				return err
-			}
-		}
-	}
-	w.keys = nil
-	return nil
-}
-
-// fits reports whether the last copy is where the state says. It is not after an unclean election that has cut the log.
-func (w *writer) fits(ctx context.Context, tp connect.TopicPartition, p *part, end int64) (is bool) {
-	w.target.readRange(ctx, tp, p.Last, end, func(r *kgo.Record) bool {
-		is = r.Offset == p.Last && bytes.Equal(header(r), p.Origin)
-		return false
-	})
-	return is
 }
 
 // header returns that of a copy, nil if the record has none.

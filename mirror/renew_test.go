@@ -78,8 +78,8 @@ func CheckATopicThatIsCreatedAgainWithMorePartitionsIsCopiedWhole(t *testing.T, 
 
 func CheckATranslationKnowsATopicThatWasJustCreatedAgain(t *testing.T, c Cluster) {
 	c.CreateTopic("t", 1)
-	client, tp := c.Client(), connect.TopicPartition{Topic: "t"}
-	k := &translation{exact: &tail{client: client}, ids: live.IDs{}, anew: map[string]bool{}, reverse: index{},
+	tp := connect.TopicPartition{Topic: "t"}
+	k := &translation{ids: live.IDs{}, anew: map[string]bool{}, reverse: index{},
 		stale: map[string]bool{}, last: map[checkpointKey]checkpoint{{"g", tp}: {"g", tp, 70, 70, "", copyID{}, reconcile.Stamp{}}}}
 	k.flow = sessionIn(t, c)
 	if _, err := k.renew(t.Context()); err != nil {
@@ -105,7 +105,7 @@ func CheckATranslationKnowsATopicThatWasJustCreatedAgain(t *testing.T, c Cluster
 }
 
 func CheckATailForgetsTheIndexOfADeletedTopic(t *testing.T, c Cluster) {
-	x, reading := index{}, &tail{client: c.Client(), topic: indexTopic}
+	reading := sessionIn(t, c).target
 	for _, topic := range []string{"old", "new"} { // both indexes end at the same offset
 		c.CreateTopic(indexTopic, 1)
 		at := place{TopicPartition: connect.TopicPartition{Topic: topic}}
@@ -113,7 +113,7 @@ func CheckATailForgetsTheIndexOfADeletedTopic(t *testing.T, c Cluster) {
 		if err := c.Client().ProduceSync(t.Context(), b.record()).FirstErr(); err != nil {
 			t.Fatal(err)
 		}
-		if err := reading.readIndex(t.Context(), x); err != nil || !slices.Equal(slices.Collect(maps.Keys(x)), []place{at}) {
+		if x, err := reading.index(t.Context(), indexTopic); err != nil || !slices.Equal(slices.Collect(maps.Keys(x)), []place{at}) {
 			t.Errorf("the index has %v (%v), want only %s", x, err, topic)
 		}
 		if _, err := kadm.NewClient(c.Client()).DeleteTopic(t.Context(), indexTopic); err != nil {
@@ -162,7 +162,7 @@ func CheckLateSyncsAndBlocksOfADeletedTopicSkipNothingInTheNewOne(t *testing.T, 
 			t.Fatal(err)
 		}
 		k := &translation{flow: flow, news: map[checkpointKey]bool{}, last: map[checkpointKey]checkpoint{}, anew: map[string]bool{}, index: index{}}
-		k.exact, k.ids = &tail{client: client}, live.IDs{}
+		k.dropped, k.ids = map[place]map[*packed]bool{}, live.IDs{}
 		k.learn(offsetSync{tp, 50, 50, deleted})
 		if step.synced {
 			k.learn(offsetSync{tp, 100, 0, now})

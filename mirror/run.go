@@ -37,6 +37,7 @@ type Runner struct {
 	Report bool
 
 	connectors Connectors
+	cache      cache
 	watchdogs  atomic.Pointer[[]*watchdog] // nil before Run
 }
 
@@ -50,7 +51,7 @@ func (r *Runner) Metrics(w io.Writer) {
 
 // Run mirrors until ctx ends. A cluster that cannot be reached delays its own flows only.
 func (r *Runner) Run(ctx context.Context) error {
-	r.connectors.Client, r.connectors.Log = r.Client, r.Log
+	r.connectors.Client, r.connectors.Log, r.connectors.cache = r.Client, r.Log, &r.cache
 	for _, c := range r.Targets {
 		if !slices.Contains(r.Layout.Clusters, c) {
 			return fmt.Errorf("there is no cluster %s; the file has %s", c, strings.Join(r.Layout.Clusters, ", "))

@@ -68,7 +68,8 @@ func (k *Connectors) planSource(ctx context.Context, c connect.Config, most int)
 		}
 	}
 	if keyIndex.Get(c) {
-		if err := ensureCompacted(ctx, s.target.admin, s.indexTopic(), keySyncsReplicas, c); err != nil {
+		_, err := createStateTopic(ctx, s.target.admin, s.indexTopic(), keySyncsReplicas.Get(c))
+		if err = creationError(err, s.indexTopic(), keySyncsReplicas, c); err != nil {
 			return nil, err
 		}
 	}

@@ -160,18 +160,19 @@ func (s *session) progress(ctx context.Context, u *upstream) (p progress, err er
 	s.dropHeartbeats(u)
 	p.next = map[connect.TopicPartition]int64{}
 	gone := map[connect.TopicPartition]bool{} // the position is one of a topic that was deleted and made again
-	err = s.target.scan(ctx, s.positionsTopic(), func(rec *kgo.Record) {
-		if tp, ok := positionOf(rec.Key); ok {
+	positions, err := s.target.table(ctx, s.positionsTopic())
+	for _, key := range slices.Sorted(maps.Keys(positions)) { // a position under the alias replaces one under an empty alias
+		if tp, ok := positionOf([]byte(key)); ok {
 			delete(p.next, tp)
 			delete(gone, tp)
-			if at, err := connect.ParseFields(rec.Value); err == nil && at != nil {
+			if at, err := connect.ParseFields(positions[key]); err == nil && at != nil {
 				p.next[tp] = at.Int("offset") + 1
 				if id := at.Text("topicID"); id != "" && id != idText(u.topics[tp.Topic].ID) {
 					p.next[tp], gone[tp] = 0, true
 				}
 			}
 		}
-	})
+	}
 	if err != nil {
 		return p, err
 	}
@@ -203,11 +204,11 @@ func (s *session) meshProgress(ctx context.Context, u *upstream) (progress, erro
 	if err != nil {
 		return p, err
 	}
-	parts := map[connect.TopicPartition]*part{}
-	if err := s.target.scan(ctx, stateTopic, func(rec *kgo.Record) { target.noteState(rec, parts) }); err != nil {
+	stored, err := s.target.table(ctx, stateTopic)
+	if err != nil {
 		return p, err
 	}
-	for tp, state := range parts {
+	for tp, state := range decodeStates(stored).current(target) {
 		p.queued[tp] = state.awaitsTurn(u.key(tp.Topic))
 		if next, begun := state.next(u.key(tp.Topic)); begun {
 			p.next[tp], p.held[tp] = next, state.heldBefore(u.key(tp.Topic))

@@ -62,16 +62,6 @@ func (e *endpoint) readRange(ctx context.Context, tp connect.TopicPartition, fro
 	return nil
 }
 
-// readIndex reads a topic of an index, or what is new in it.
-func (t *tail) readIndex(ctx context.Context, x index) error {
-	t.forget = func() { clear(x) }
-	err := t.read(ctx, func(r *kgo.Record) { x.add(r) }) // a block that is damaged is a hole
-	if err != nil {
-		return fmt.Errorf("reading the topic %s: %w", t.topic, err)
-	}
-	return nil
-}
-
 // pruneSeconds is how often blocks of an index are removed whose records are gone.
 const pruneSeconds = 3600
 
@@ -84,8 +74,7 @@ func (f Flow) indexTopic() string {
 }
 
 func (s *session) readIndex(ctx context.Context) (index, error) {
-	x := index{}
-	return x, s.target.optionalTail(s.indexTopic()).readIndex(ctx, x)
+	return s.target.index(ctx, s.indexTopic())
 }
 
 // pruneIndex removes blocks of the flow's index whose records the target has deleted. The blocks of a deleted copy stay while the

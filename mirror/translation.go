@@ -26,11 +26,10 @@ type translation struct {
 
 	syncs   *tail
 	offset  translator
-	exact   *tail
 	index   index
-	back    *tail // the index of the flow in the other direction, for topics that came from the target
-	reverse index
-	refused error // the source does not let this user read that index; only groups with offsets in such topics need it
+	reverse index                      // of the flow in the other direction, for topics that came from the target
+	dropped map[place]map[*packed]bool // blocks of either that may be about a deleted topic
+	refused error                      // the source does not let this user read that index; only groups with offsets in such topics need it
 }
 
 type checkpointKey struct {
@@ -49,9 +48,9 @@ func (k checkpointKey) compare(l checkpointKey) int {
 // translation loads the earlier checkpoints of the groups; nil means all groups.
 func (s *session) translation(ctx context.Context, groups []string) (_ *translation, err error) {
 	k := &translation{flow: s, news: map[checkpointKey]bool{}, ids: live.IDs{}, anew: map[string]bool{}, stale: map[string]bool{},
-		index: index{}, reverse: index{}}
+		index: index{}, reverse: index{}, dropped: map[place]map[*packed]bool{}}
 	e, topic := s.syncs()
-	k.syncs, k.exact, k.back = e.tail(topic), s.target.optionalTail(s.indexTopic()), s.source.optionalTail(s.policy.offsetIndex(s.Target))
+	k.syncs = e.tail(topic)
 	k.syncs.optional = !keySyncs.Get(s.config)
 	k.syncs.forget = func() { k.offset = translator{} }
 	// What was written before must not be taken back: the topic of syncs may have lost some that were finer.
@@ -77,7 +76,7 @@ func (k *translation) renew(ctx context.Context, more ...string) (map[string]liv
 		more = append(more, key.Topic)
 	}
 	slices.Sort(more)
-	found, err := live.Describe(ctx, k.exact.client, slices.Compact(more)...) // a cached id would let old offsets pass
+	found, err := live.Describe(ctx, k.flow.target.client, slices.Compact(more)...) // a cached id would let old offsets pass
 	if err != nil {
 		return nil, fmt.Errorf("asking %s whether topics were made anew: %w", k.flow.Target, err)
 	}
@@ -111,9 +110,21 @@ func (k *translation) dropWithoutID(tp connect.TopicPartition) {
 	} else if h != nil && !h[len(h)-1].copy.known() {
 		h.reset(h[0])
 	}
-	if p := (place{TopicPartition: tp}); k.index[p] != nil {
-		k.index[p] = slices.DeleteFunc(k.index[p], func(b packed) bool { return !b.copy.known() })
-	}
+	k.drop(k.index, place{TopicPartition: tp}, func(b *packed) bool { return !b.copy.known() })
+}
+
+// drop removes blocks from a snapshot of an index, and notes them for the later snapshots.
+func (k *translation) drop(x index, p place, stale func(*packed) bool) {
+	x[p] = slices.DeleteFunc(slices.Clone(x[p]), func(b *packed) bool {
+		if !stale(b) {
+			return false
+		}
+		if k.dropped[p] == nil {
+			k.dropped[p] = map[*packed]bool{}
+		}
+		k.dropped[p][b] = true
+		return true
+	})
 }
 
 // dropStale drops what has no id, of the topics that were just found replaced.
@@ -128,9 +139,9 @@ func (k *translation) dropStale() {
 			k.dropWithoutID(p.TopicPartition)
 		}
 	}
-	for p, blocks := range k.reverse {
+	for p := range k.reverse {
 		if k.stale[p.Topic] {
-			k.reverse[p] = slices.DeleteFunc(blocks, func(b packed) bool { return b.epoch == 0 })
+			k.drop(k.reverse, p, func(b *packed) bool { return b.epoch == 0 })
 		}
 	}
 	clear(k.stale)
@@ -147,11 +158,24 @@ func (k *translation) read(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the offset syncs: %w", err)
 	}
-	err, k.refused = k.back.readIndex(ctx, k.reverse), nil
+	k.refused = nil
+	reverse, err := k.flow.source.index(ctx, k.flow.policy.offsetIndex(k.flow.Target))
 	if errors.Is(err, kerr.TopicAuthorizationFailed) { // also the answer for a topic that does not exist
-		err, k.refused = nil, err
+		reverse, k.refused = index{}, err
+	} else if err != nil {
+		return err
 	}
-	return errors.Join(k.exact.readIndex(ctx, k.index), err)
+	forward, err := k.flow.readIndex(ctx)
+	if err != nil {
+		return err
+	}
+	k.index, k.reverse = forward, reverse
+	for p, dropped := range k.dropped {
+		for _, x := range []index{forward, reverse} {
+			k.drop(x, p, func(b *packed) bool { return dropped[b] })
+		}
+	}
+	return nil
 }
 
 // learn takes an offset sync. Checkpoints in a partition whose offsets have gone back are void: they may point past unread records.
@@ -184,7 +208,7 @@ func (k *translation) translate(tp connect.TopicPartition, to string, at int64) 
 	if k.flow.returns(tp.Topic) != "" {
 		p.Topic = to
 		now := generation(idText(k.ids[to]))
-		blocks, replaced := k.reverse.since(p, func(b packed) bool { return b.epoch != now && b.epoch != 0 && now != 0 })
+		blocks, replaced := k.reverse.since(p, func(b *packed) bool { return b.epoch != now && b.epoch != 0 && now != 0 })
 		offset, known = blocks.back(p, at)
 		return offset, known || replaced || k.anew[to]
 	}
@@ -196,7 +220,7 @@ func (k *translation) translate(tp connect.TopicPartition, to string, at int64) 
 		sparse = 0
 	}
 	outdated := deleted || k.indexOutdated(tp, k.anew[to])
-	blocks, replaced := k.index.since(p, func(b packed) bool { return b.copy.differs(id) || !b.copy.known() && outdated })
+	blocks, replaced := k.index.since(p, func(b *packed) bool { return b.copy.differs(id) || !b.copy.known() && outdated })
 	exact, two := blocks.target(p, at)
 	return max(sparse, exact), one || two || deleted || replaced || k.anew[to]
 }
@@ -295,13 +319,14 @@ func (k *translation) dropReplaced(ctx context.Context) error {
 		return err
 	}
 	ids := map[checkpointKey]string{}
-	err := k.flow.target.scan(ctx, k.flow.positionsTopic(), func(rec *kgo.Record) {
-		if of, is := partitionOf("MirrorCheckpointConnector", rec.Key); is {
-			at, _ := connect.ParseFields(rec.Value) // a tombstone has no id
+	positions, err := k.flow.target.table(ctx, k.flow.positionsTopic())
+	for key, value := range positions {
+		if of, is := partitionOf("MirrorCheckpointConnector", []byte(key)); is {
+			at, _ := connect.ParseFields(value) // a damaged position has no id
 			tp := connect.TopicPartition{Topic: of.Text("topic"), Partition: int32(of.Int("partition"))}
 			ids[checkpointKey{of.Text("group"), tp}] = at.Text("topicID")
 		}
-	})
+	}
 	if err != nil && !errors.Is(err, errUnstarted) {
 		return err
 	}

@@ -130,7 +130,7 @@ func (v *verifying) run(ctx context.Context, s *session, chosen []string) (err e
 		v.index = index{}
 		for at, blocks := range v.progress.index {
 			now := generation(idText(v.source.topics[at.Topic].ID))
-			v.index[at] = slices.DeleteFunc(blocks, func(b packed) bool { return b.epoch != now && b.epoch != 0 })
+			v.index[at] = slices.DeleteFunc(slices.Clone(blocks), func(b *packed) bool { return b.epoch != now && b.epoch != 0 })
 		}
 		if err := v.addSyncs(ctx, s); err != nil {
 			return err
@@ -193,11 +193,11 @@ func (v *verifying) addSyncs(ctx context.Context, flow *session) error {
 		blocks := made[at]
 		if len(blocks) == 0 { // what lies before was copied side by side
 			back := min(s.upstream, s.downstream)
-			blocks = []packed{{first: run{s.upstream - back, s.downstream - back, back + 1}}}
-		} else if b := &blocks[len(blocks)-1]; s.upstream-b.first.up == s.downstream-b.first.down {
+			blocks = []*packed{{first: run{s.upstream - back, s.downstream - back, back + 1}}}
+		} else if b := blocks[len(blocks)-1]; s.upstream-b.first.up == s.downstream-b.first.down {
 			b.first.n = s.upstream - b.first.up + 1
 		} else {
-			blocks = append(blocks, packed{first: run{s.upstream, s.downstream, 1}})
+			blocks = append(blocks, &packed{first: run{s.upstream, s.downstream, 1}})
 		}
 		blocks[len(blocks)-1].last = blocks[len(blocks)-1].first
 		made[at] = blocks

@@ -1,0 +1,103 @@
+package mirror
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// cache has the offset indexes and the positions that a process has read. These topics grow with every transaction, so each is read
+// once, and afterwards only its new records, whichever job asks. Jobs get snapshots. The zero value is empty.
+type cache struct {
+	mu     sync.Mutex
+	topics map[[2]string]*cachedTopic // by the alias of the cluster and the name
+}
+
+// cachedTopic is read either as an index or as a table.
+type cachedTopic struct {
+	turn  turn // for all other fields
+	tail  tail
+	index index
+	table map[string][]byte
+}
+
+// cached waits for the turn to update a topic through the endpoint's client. A reading that ends early keeps its progress.
+func (e *endpoint) cached(ctx context.Context, topic string) (_ *cachedTopic, release func(), _ error) {
+	c, key := e.cache, [2]string{e.alias, topic}
+	c.mu.Lock()
+	if c.topics == nil {
+		c.topics = map[[2]string]*cachedTopic{}
+	}
+	t := c.topics[key]
+	if t == nil {
+		t = &cachedTopic{turn: make(turn, 1), index: index{}, table: map[string][]byte{}}
+		t.tail = tail{topic: topic, forget: func() {
+			clear(t.index)
+			clear(t.table)
+		}}
+		c.topics[key] = t
+	}
+	c.mu.Unlock()
+	select {
+	case t.turn <- struct{}{}:
+		t.tail.client = e.client
+		return t, func() { <-t.turn }, nil
+	case <-ctx.Done():
+		return nil, nil, fmt.Errorf("waiting for the topic %s of %s: %w", topic, e.alias, ctx.Err())
+	}
+}
+
+// index returns an offset index, which is empty if its topic is missing. The caller may change the map, but not its slices.
+func (e *endpoint) index(ctx context.Context, topic string) (index, error) {
+	t, release, err := e.cached(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	unshared := map[place]bool{}
+	err = t.tail.read(ctx, func(r *kgo.Record) {
+		p, first, err := decodePlace(r.Key)
+		if err != nil {
+			return
+		}
+		if !unshared[p] {
+			unshared[p], t.index[p] = true, slices.Clone(t.index[p])
+		}
+		_ = t.index.put(p, first, r) // a block that is damaged is a hole
+	})
+	switch {
+	case absent(err):
+		return index{}, nil
+	case err != nil:
+		return nil, fmt.Errorf("reading the topic %s: %w", topic, err)
+	}
+	return maps.Clone(t.index), nil
+}
+
+// table returns the last value of each key of a compacted topic. The error is errUnstarted if the topic is missing.
+func (e *endpoint) table(ctx context.Context, topic string) (map[string][]byte, error) {
+	t, release, err := e.cached(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	defer release()
+	err = t.tail.read(ctx, func(r *kgo.Record) {
+		if r.Value == nil {
+			delete(t.table, string(r.Key))
+		} else {
+			t.table[string(r.Key)] = bytes.Clone(r.Value) // it is part of all that was fetched with it
+		}
+	})
+	if absent(err) {
+		err = errUnstarted
+	}
+	if err != nil {
+		return nil, fmt.Errorf("topic %s of %s: %w", topic, e.alias, err)
+	}
+	return maps.Clone(t.table), nil
+}
