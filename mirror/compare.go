@@ -43,6 +43,7 @@ type Mismatch struct {
 	Blocks bool
 
 	lasting bool // the mirror will not remove it by itself, and an operator should know
+	passing bool // the mirror's next round should remove it
 }
 
 func (m Mismatch) String() string {
@@ -83,6 +84,7 @@ type severity int
 
 const (
 	remark  severity = iota // a note
+	pending                 // a note, and a finding if the mirror's next rounds do not remove it
 	warning                 // a note and a finding
 	lag                     // blocks until the mirror's next round
 	defect                  // blocks until an operator acts
@@ -90,7 +92,7 @@ const (
 
 func (c *comparison) add(weight severity, format string, args ...any) {
 	c.found = append(c.found, Mismatch{c.Source, c.Target, c.aspect, fmt.Sprintf(format, args...), weight >= lag,
-		weight == warning || weight == defect})
+		weight == warning || weight == defect, weight == pending || weight == lag})
 }
 
 func (c *comparison) check(ctx context.Context, aspect Aspect, compare func(context.Context) error) {
@@ -134,16 +136,35 @@ func (c *comparison) partitions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	standby, err := c.standbyTopics(ctx, c.ledger(settingsLedger, readOnly, keySyncsReplicas))
+	if err != nil {
+		return err
+	}
 	for _, t := range c.from.topics.Sorted() {
-		if remote := c.remote(t.Topic); len(there.topics[remote].Partitions) < len(t.Partitions) {
-			c.add(lag, "%s has %d of %s in %s", remote, len(there.topics[remote].Partitions),
-				amount.Of(int64(len(t.Partitions)), "partition"), c.Target)
+		remote, want := c.remote(t.Topic), amount.Of(int64(len(t.Partitions)), "partition")
+		switch has := len(there.topics[remote].Partitions); {
+		case has < len(t.Partitions) && standby[remote]:
+			c.add(warning, "%s has %d of %s in %s; a standby adds none to the primary, because that moves keys", remote, has, want, c.Target)
+		case has < len(t.Partitions):
+			c.add(lag, "%s has %d of %s in %s", remote, has, want, c.Target)
+		case has > len(t.Partitions) && c.provenance:
+			c.add(remark, "%s has %s in %s and %d in %s, so a failover moves keys", remote, want, c.Source, has, c.Target)
+		}
+	}
+	if c.provenance {
+		if err := c.deletions(ctx, there); err != nil {
+			return err
 		}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(c.from.withheld)) {
 		weight := remark
-		if c.from.withheld[topic] == doubledConnect {
+		switch c.from.withheld[topic] {
+		case doubledConnect:
 			weight = warning
+		case c.deletedInTarget():
+			if !c.partial {
+				weight = defect
+			}
 		}
 		c.add(weight, "%s is not copied: %s", topic, c.from.withheld[topic])
 	}
@@ -173,22 +194,25 @@ func (c *comparison) mayWrite(ctx context.Context, topic string, exists bool) er
 	return cmp.Or(err, dry[topic].Err)
 }
 
-// settings adds what a job would find. describe returns "" for a difference that does not matter.
+// settings adds what a job would find. describe returns "" for a difference that does not matter, and otherwise its weight if it lasts.
+// That is defect only if a failover would lose records or widen access.
 func (c *comparison) settings(ctx context.Context, job settingsJob, enabled *connect.Key[bool],
-	describe func(topic string, d reconcile.Difference) string) error {
+	describe func(topic string, d reconcile.Difference) (string, severity)) error {
 	found, err := job(ctx, c.ledger(settingsLedger, readOnly, keySyncsReplicas))
 	for _, topic := range slices.Sorted(maps.Keys(found)) {
 		for _, d := range found[topic] {
-			switch text := describe(topic, d); {
+			switch text, weight := describe(topic, d); {
 			case text == "" || !c.remotes[topic]:
 			case !enabled.Get(c.config):
 				c.add(remark, "%s; %s is false", text, enabled.Info().Name)
-			case d.Outcome == reconcile.Due:
+			case d.Outcome == reconcile.Due && weight == defect:
 				c.add(lag, "%s; the change is not replicated yet", text)
+			case d.Outcome == reconcile.Due:
+				c.add(pending, "%s; the change is not replicated yet", text)
 			case d.Outcome == reconcile.Newer:
 				c.add(remark, "%s; %s has the later change", text, c.Target)
 			default:
-				c.add(defect, "%s; neither is known to be the later change, so correct the region that is wrong", text)
+				c.add(weight, "%s; the mirror overwrites neither, so correct a region if that is not intended", text)
 			}
 		}
 	}
@@ -208,7 +232,12 @@ func (c *comparison) configs(ctx context.Context) (err error) {
 		named[[2]string{topic, key}] = true
 		return fmt.Sprintf("%s has %s=%s in %s and %s in %s", topic, key, from, c.Source, to, c.Target)
 	}
-	err = c.settings(ctx, c.syncConfigs, keyConfigs, func(topic string, d reconcile.Difference) string { return describe(topic, d.Key) })
+	err = c.settings(ctx, c.syncConfigs, keyConfigs, func(topic string, d reconcile.Difference) (string, severity) {
+		if slices.Contains(c.copies[topic].shorterThan(c.originals[topic]), d.Key) && !c.intoPrimary() { // a standby may be an archive
+			return describe(topic, d.Key), defect
+		}
+		return describe(topic, d.Key), remark
+	})
 	for _, topic := range slices.Sorted(maps.Keys(c.copies)) {
 		for _, key := range []string{"cleanup.policy", "max.message.bytes", "retention.bytes", "retention.ms"} {
 			if text := describe(topic, key); text != "" && c.copies[topic].limit(key) <= c.originals[topic].limit(key) {
@@ -242,15 +271,19 @@ func (c *comparison) retained(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	positions := sync.OnceValues(func() ([]*position, error) { return c.sourcePositions(ctx, nil) })
 	for _, t := range c.from.topics.Sorted() {
 		remote := c.remote(t.Topic)
 		original, size := c.originals[remote], c.originals[remote].limit("retention.bytes")
 		bySize := size != noLimit && size <= c.copies[remote].limit("retention.bytes") // where each log starts depends on its segments
-		if isRepartition(t.Topic) || original.compacted() && c.copies[remote].compacted() || bySize {
+		// Such a copy may well start later than its original, which matters only to a group that has yet to read the records.
+		expected := isRepartition(t.Topic) || original.compacted() && c.copies[remote].compacted() || bySize
+		expires := strings.Contains(original.text("cleanup.policy"), "delete")
+		if !expires && c.copies[remote].text("cleanup.policy") == "compact" { // compaction may have moved the start
 			continue
 		}
 		unexpired := sync.OnceValues(func() (kadm.ListedOffsets, error) {
-			if age, now := original.limit("retention.ms"), time.Now().UnixMilli(); age < now && !original.compacted() {
+			if age, now := original.limit("retention.ms"), time.Now().UnixMilli(); age < now && expires {
 				return c.source.admin.ListOffsetsAfterMilli(ctx, now-age, t.Topic)
 			}
 			return nil, nil
@@ -265,8 +298,25 @@ func (c *comparison) retained(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if first = max(first, young[t.Topic][n].Offset); first < next {
-				c.add(weight, "%s: %s retains the offsets %d to %d, and %s has deleted their copies", tp, c.Source, first, next-1, c.Target)
+			first = max(first, young[t.Topic][n].Offset)
+			if first >= next {
+				continue
+			}
+			text := fmt.Sprintf("%s: %s retains the offsets %d to %d, and %s has deleted their copies", tp, c.Source, first, next-1, c.Target)
+			if !expected {
+				c.add(weight, "%s", text)
+				continue
+			}
+			if bySize {
+				text += "; copies can be larger, so raise retention.bytes"
+			}
+			groups, err := positions()
+			if i := slices.IndexFunc(groups, func(p *position) bool { return p.from.partition() == tp && p.from.At < next }); i >= 0 {
+				c.add(weight, "%s; let the group %q read them in %s first", text, groups[i].group, c.Source)
+			} else if err != nil {
+				return err
+			} else if bySize {
+				c.add(remark, "%s", text)
 			}
 		}
 	}
@@ -286,17 +336,22 @@ func (c *comparison) firstKept(x index, tp connect.TopicPartition, start int64) 
 }
 
 func (c *comparison) acls(ctx context.Context) error {
-	err := c.settings(ctx, c.syncACLs, keyACLs, func(topic string, d reconcile.Difference) string {
+	err := c.settings(ctx, c.syncACLs, keyACLs, func(topic string, d reconcile.Difference) (string, severity) {
 		rule, _ := aclOf(topic, d.Key) // the key was made of an ACL that one cluster has
-		switch {
+		lacks, only := fmt.Sprintf("%s lacks %q", c.Target, rule), fmt.Sprintf("only %s has %q", c.Target, rule)
+		switch deny := rule.Permission == kmsg.ACLPermissionTypeDeny; {
+		case d.Source.Set && c.intoPrimary() && d.Outcome == reconcile.Conflict: // the standby's own
+			return lacks, remark
+		case d.Source.Set && deny:
+			return lacks, defect
 		case d.Source.Set:
-			return fmt.Sprintf("%s lacks %q", c.Target, rule)
-		case d.Outcome == reconcile.Due || c.provenance && rule.Permission == kmsg.ACLPermissionTypeDeny:
-			return fmt.Sprintf("only %s has %q", c.Target, rule)
-		case !c.provenance && c.remotes[topic]: // with provenance, the flow back names it
-			c.add(remark, "only %s has %q", c.Target, rule)
+			return lacks, warning
+		case deny && c.provenance:
+			return only, warning
+		case !deny && (d.Outcome == reconcile.Due || c.intoPrimary()): // the source has revoked it
+			return only, defect
 		}
-		return ""
+		return only, remark
 	})
 	if err != nil || c.partial {
 		return err
@@ -386,6 +441,10 @@ func (c *comparison) groups(ctx context.Context) error {
 func (c *comparison) positions(all []*position) {
 	named := map[[3]string]int{} // indexes of c.found
 	for _, p := range all {
+		if commit, _ := parseStreamsCommit(p.from.At, p.from.Metadata); len(commit.cuts) > 0 && !c.provenance && !keyIndex.Get(c.config) {
+			c.add(defect, "%q has processed %s out of order, which cannot be translated without the offset index; "+
+				"stop its producers, and let it catch up in %s", p.group, p.from.partition(), c.Source)
+		}
 		var why string
 		switch move := p.move(); {
 		case p.to.members:

@@ -70,6 +70,25 @@ const noLimit = math.MaxInt64
 
 func (t topicConfigs) compacted() bool { return strings.Contains(t.text("cleanup.policy"), "compact") }
 
+// shorterThan returns the keys by which a topic deletes records that another one keeps.
+func (t topicConfigs) shorterThan(other topicConfigs) (keys []string) {
+	own, others := list(t.text("cleanup.policy")), list(other.text("cleanup.policy"))
+	if slices.ContainsFunc(own, func(policy string) bool { return !slices.Contains(others, policy) }) {
+		keys = append(keys, "cleanup.policy")
+	}
+	for _, limit := range []struct{ policy, key string }{
+		{"delete", "retention.bytes"}, {"delete", "retention.ms"}, {"compact", "delete.retention.ms"}, {"compact", "min.compaction.lag.ms"},
+	} {
+		if slices.Contains(slices.Concat(own, others), limit.policy) && t.limit(limit.key) < other.limit(limit.key) {
+			keys = append(keys, limit.key)
+		}
+	}
+	if t.text("remote.storage.enable") == "false" && other.text("remote.storage.enable") == "true" {
+		keys = append(keys, "remote.log.delete.on.disable")
+	}
+	return keys
+}
+
 // overrides returns a value for every key that the cluster knows. It is set if the topic overrides the key.
 func (t topicConfigs) overrides(withDefaults bool) map[string]reconcile.Value {
 	all := map[string]reconcile.Value{}
@@ -102,36 +121,42 @@ func (s *session) syncConfigs(ctx context.Context, l *ledger) (differences, erro
 	if err != nil {
 		return nil, err
 	}
-	rule := func(_ string, from, to map[string]reconcile.Value) reconcile.Rule {
-		return reconcile.Rule{Authority: s.authority(true), Covers: func(key string) bool {
+	target, err := s.target.list(ctx)
+	if err != nil {
+		return nil, err
+	}
+	byRemote := kadm.TopicDetails{}
+	for _, t := range slices.Backward(source.topics.Sorted()) { // of several topics with one copy, the first counts
+		byRemote[s.remote(t.Topic)] = t
+	}
+	originals, copies := map[string]topicConfigs{}, map[string]topicConfigs{}
+	kind := settingsKind{write: s.alterConfigs,
+		source: configsSide(byRemote, s.copiesDefaults(), originals),
+		target: configsSide(target.topics, s.copiesDefaults() && s.provenance, copies)}
+	authority := s.authority(true)
+	if !s.provenance { // no flow leads back from the copies, so their source owns them, as in MirrorMaker 2
+		kind.source.kind, authority = "configs for "+s.Target, reconcile.Owner
+	}
+	kind.rule = func(topic string, from, to map[string]reconcile.Value) reconcile.Rule {
+		return reconcile.Rule{Authority: authority, Shortens: originals[topic].shorterThan(copies[topic]), Covers: func(key string) bool {
 			_, there := from[key]
 			_, here := to[key]
 			return there && here && keys.has(key)
 		}}
 	}
-	kind := settingsKind{rule: rule, write: s.alterConfigs}
-	if !s.provenance {
-		return s.overwriteConfigs(ctx, kind, source, l.name != readOnly)
-	}
-	target, err := s.survey(ctx, s.target)
-	if err != nil {
-		return nil, err
-	}
-	kind.source, kind.target = s.configsOf(source), s.configsOf(target)
-	return s.reconcileSettings(ctx, l, kind, source.topics.Names())
+	return s.reconcileSettings(ctx, l, kind, slices.Sorted(maps.Keys(byRemote)))
 }
 
-func (s *session) configsOf(u *upstream) settingsSide {
-	side := settingsSide{kind: "configs", ids: map[string]kadm.TopicID{}}
-	for name, t := range u.topics {
-		side.ids[name] = t.ID
-	}
-	side.read = func(ctx context.Context, from kmsg.Requestor, topics []string) (values, error) {
-		listed := slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return !u.topics.Has(name) })
-		described, err := describeConfigs(ctx, from, listed)
+// configsSide observes the overrides of topics, and leaves their last effective configurations in seen.
+func configsSide(topics kadm.TopicDetails, withDefaults bool, seen map[string]topicConfigs) settingsSide {
+	side := settingsSide{kind: "configs", topics: topics}
+	side.read = func(ctx context.Context, from kmsg.Requestor, wanted []string) (values, error) {
+		described, err := describeConfigs(ctx, from, side.ownNames(wanted))
 		all := values{}
-		for name, configs := range described {
-			all[name] = configs.overrides(s.copiesDefaults())
+		for _, name := range wanted {
+			if configs, exists := described[topics[name].Topic]; exists {
+				all[name], seen[name] = configs.overrides(withDefaults), configs
+			}
 		}
 		return all, err
 	}
@@ -155,23 +180,6 @@ func (s *session) bothConfigs(ctx context.Context, source *upstream) (originals,
 	return originals, copies, err
 }
 
-// overwriteConfigs is for copies that no flow leads back from. As in MirrorMaker 2 their source owns them, so they need no ledger.
-func (s *session) overwriteConfigs(ctx context.Context, kind settingsKind, source *upstream, write bool) (differences, error) {
-	originals, copies, err := s.bothConfigs(ctx, source)
-	found := differences{}
-	for _, topic := range slices.Sorted(maps.Keys(copies)) {
-		from, to := originals[topic].overrides(s.copiesDefaults()), copies[topic].overrides(false)
-		rule := kind.rule(topic, from, to)
-		rule.Authority = reconcile.Owner
-		var none reconcile.Settings
-		_, found[topic] = none.Observe("", to, none).Plan(none.Observe("", from, none), rule, reconcile.Claim{})
-		if write && len(found[topic]) > 0 {
-			err = errors.Join(err, kind.write(ctx, topic, found[topic]))
-		}
-	}
-	return found, err
-}
-
 func (s *session) alterConfigs(ctx context.Context, topic string, due []reconcile.Difference) error {
 	var changes []kadm.AlterConfig
 	for _, d := range due {
@@ -188,5 +196,16 @@ func (s *session) alterConfigs(ctx context.Context, topic string, due []reconcil
 	if err != nil {
 		return fmt.Errorf("changing the settings of the topic %s in %s: %w", topic, s.Target, err)
 	}
+	for _, d := range due {
+		s.log.Warn("changed a topic's configuration", "in", s.Target, "topic", topic, "key", d.Key,
+			"old", valueText(d.Target), "new", valueText(d.Source))
+	}
 	return nil
+}
+
+func valueText(v reconcile.Value) string {
+	if v.Set {
+		return v.Text
+	}
+	return "(default)"
 }

@@ -3,6 +3,7 @@ package mirror_test
 import (
 	"context"
 	"log"
+	"log/slog"
 
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/mirror"
@@ -18,5 +19,7 @@ func ExampleRunner() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	log.Fatal((&mirror.Runner{Layout: layout}).Run(context.Background()))
+	// Without Log the mirror is silent, and without Report `millrace doctor` does not see its findings.
+	runner := &mirror.Runner{Layout: layout, Log: slog.Default(), Report: true}
+	log.Fatal(runner.Run(context.Background()))
 }

@@ -120,7 +120,7 @@ var features = map[string]func(p *pair){
 		p.run()
 		if p.provenance {
 			p.differs(true, "retention.ms=604800000 in A and 8000000 in B")
-			p.differs(true, `B lacks "allow User:billing read topic:t"`)
+			p.differs(false, `B lacks "allow User:billing read topic:t"`)
 			p.stop()
 			p.run("provenance.initial.source=A")
 		}
@@ -131,10 +131,8 @@ var features = map[string]func(p *pair){
 		p.a.configure("t", "retention.ms", "-1")
 		p.run("provenance.initial.source=A")
 		p.recreate()
-		p.is("retention", p.retention(), p.byMode("[604800000 604800000]", "[604800000 -1]"))
-		if p.provenance {
-			p.differs(true, "retention.ms=604800000 in A and -1 in B")
-		}
+		p.is("retention", p.retention(), "[604800000 -1]")
+		p.differs(false, "retention.ms=604800000 in A and -1 in B")
 	},
 	"a topic that is recreated with another configuration": func(p *pair) {
 		p.run("provenance.initial.source=A")

@@ -161,7 +161,10 @@ func (r *stream) run(ctx context.Context, topics pattern) (err error) {
 			for _, rec := range b.Records {
 				out := &kgo.Record{Topic: rec.Topic, Partition: -1, Key: rec.Key, Value: rec.Value, Headers: rec.Headers,
 					Timestamp: rec.Timestamp}
-				h.Do(out, func(out *kgo.Record) { r.write(context.WithoutCancel(ctx), out) })
+				if err := handle(h, out, func(out *kgo.Record) { r.write(context.WithoutCancel(ctx), out) }); err != nil {
+					r.fail(err) // before the member leaves its group, which would commit the record's offset
+					return err
+				}
 			}
 		}
 		if !time.Now().Before(due) {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -30,6 +31,7 @@ type mesh struct {
 	flows  []Flow // into the target
 	log    *slog.Logger
 
+	elected  atomic.Bool     // this process writes to the region
 	stateIDs live.IDs        // of the topics of the state and the index
 	started  []string        // upstreams that were reported
 	warned   map[string]bool // topics about which something was logged
@@ -50,14 +52,18 @@ type inflow struct {
 // errAgain ends a round that was in order: something has changed.
 var errAgain = errors.New("topics or upstreams have changed")
 
-// run mirrors until ctx ends.
-func (m *mesh) run(ctx context.Context) {
+// run mirrors until ctx ends. It returns an error only if the whole process should stop.
+func (m *mesh) run(ctx context.Context) error {
 	for ctx.Err() == nil {
-		if err := m.runner.with(m.flows[0], func(s *session) error { return m.serve(ctx, s) }); err != nil {
+		switch err := m.runner.with(m.flows[0], func(s *session) error { return m.serve(ctx, s) }); {
+		case errors.Is(err, errOtherFile):
+			return err
+		case err != nil:
 			m.log.Error("the region cannot be written to", "error", err)
-			return
+			return nil
 		}
 	}
+	return nil
 }
 
 // serve mirrors while this process is the one of its group that has the state topic. It returns when ctx ends or the state is lost.
@@ -72,16 +78,29 @@ func (m *mesh) serve(ctx context.Context, s *session) error {
 	}
 	ctx, unwatch := m.runner.whileKept(ctx, s.target, m.stateIDs)
 	defer unwatch()
-	return s.target.whileElected(ctx, func(ctx context.Context) {
-		m.log.Info("this process writes to the region")
-		defer m.log.Info("this process no longer writes to the region")
-		var jobs sync.WaitGroup
-		for _, f := range m.flows {
-			jobs.Go(func() { m.runJobs(ctx, f) })
-		}
-		m.write(ctx)
-		jobs.Wait()
-	})
+	ctx, cancel := context.WithCancel(ctx)
+	refused := make(chan error, 1)
+	go func() {
+		defer cancel()
+		refused <- m.watchWriter(ctx, s)
+	}()
+	err := s.target.whileElected(ctx, m.lead)
+	cancel()
+	return errors.Join(err, <-refused)
+}
+
+// lead copies records and runs the jobs of all flows until ctx ends.
+func (m *mesh) lead(ctx context.Context) {
+	m.elected.Store(true)
+	m.log.Info("this process writes to the region")
+	var jobs sync.WaitGroup
+	for _, f := range m.flows {
+		jobs.Go(func() { m.runJobs(ctx, f) })
+	}
+	m.write(ctx)
+	jobs.Wait()
+	m.elected.Store(false)
+	m.log.Info("this process no longer writes to the region")
 }
 
 // write copies until ctx ends.
@@ -169,7 +188,6 @@ func (m *mesh) round(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var all, reached []*inflow
-	var ups []*upstream
 	for _, f := range m.flows {
 		in, err := m.reach(ctx, f)
 		if err != nil {
@@ -178,7 +196,7 @@ func (m *mesh) round(ctx context.Context) (err error) {
 		defer in.Close()
 		all = append(all, in)
 		if in.upstream != nil {
-			reached, ups = append(reached, in), append(ups, in.upstream)
+			reached = append(reached, in)
 		}
 	}
 	target, err := m.prepare(ctx, all[0].flow, reached)
@@ -190,7 +208,7 @@ func (m *mesh) round(ctx context.Context) (err error) {
 		return err
 	}
 	defer w.producer.Close()
-	if err := w.load(ctx, ups); err != nil {
+	if err := w.load(ctx, reached); err != nil {
 		return err
 	}
 	for _, u := range reached {
@@ -198,12 +216,15 @@ func (m *mesh) round(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	if len(w.unsaved) > 0 {
+	if err := w.announce(ctx, all[0].flow.Flow); err != nil {
+		return err
+	}
+	if len(w.unsaved)+len(w.pending) > 0 {
 		if err := w.transact(ctx, nil); err != nil {
 			return err
 		}
 	}
-	for _, u := range ups {
+	for _, u := range reached {
 		if !slices.Contains(m.started, u.alias) {
 			m.started = append(m.started, u.alias)
 			m.runner.started(u.alias, m.target)
@@ -221,7 +242,7 @@ func (m *mesh) round(ctx context.Context) (err error) {
 	}
 	watching.Go(func() {
 		if err := w.ids.AwaitChange(ctx, w.producer); err != nil {
-			m.log.Warn("a topic of the region is lost; it is filled again from the other regions", "error", err)
+			m.log.Warn("a topic of the region was deleted", "error", err)
 			cancel(errAgain)
 		}
 	})
@@ -279,6 +300,9 @@ func (in *inflow) watch(ctx context.Context, first *session, target *upstream) e
 	for last := time.Now(); retry.Sleep(ctx, min(interval, 3*time.Second)) == nil; {
 		due := refresh && time.Since(last) >= interval
 		if (due || restless) && changed(in.upstream, s.selected) || (due || incomplete) && changed(target, ofTarget) {
+			return errAgain
+		}
+		if due && incomplete && in.growthDue(ctx, target) {
 			return errAgain
 		}
 		if due {
@@ -412,7 +436,7 @@ func (w *writer) accept(ctx context.Context, u *upstream, g Gap) error {
 	w.mesh.warn(u.alias+" "+g.String(), g.String()+"; continuing without them", "from", u.alias)
 	record, err := g.record(ctx, w.target.admin, indexTopic, g.Topic, u.cluster, idText(u.topics[g.Topic].ID))
 	if err == nil {
-		w.gaps = append(w.gaps, record)
+		w.pending = append(w.pending, record)
 	}
 	return err
 }

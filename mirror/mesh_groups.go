@@ -186,46 +186,64 @@ func (f *following) resume(ctx context.Context, positions []*position) (err erro
 		if !exists || !f.from.topics.Has(tp.Topic) || f.from.topics[tp.Topic].ID != p.from.TopicID {
 			continue
 		}
-		covered, text := f.from.reading(&p.from)
-		next := func() int64 {
-			f.to.date(tp, covered)
-			return f.to.next(tp, covered, starts[tp.Topic][tp.Partition].Offset, end.Offset)
-		}
-		id := f.to.topics[tp.Topic].ID
-		p.setCheckpoint(checkpoint{p.group, tp, p.from.At, next(), p.from.Metadata, copyID(id), p.from.entry.Stamp})
-		if p.to.err == nil && p.to.At >= 0 && p.to.TopicID == id && p.to.entry.Epoch == p.offer.Epoch { // a reset voids what was read
-			here, own := f.to.reading(&p.to)
-			merge(covered, here)
-			p.offer.Resume, text = next(), cmp.Or(text, own)
-			p.checkpoint.downstream = p.offer.Resume
-		}
-		p.covered, p.metadata = covered, cmp.Or(text, vectorText(covered))
-		if f.exact {
-			if err := f.sharpen(ctx, p, end.Offset); err != nil {
-				return err
-			}
+		if err := f.translate(ctx, p, starts[tp.Topic][tp.Partition].Offset, end.Offset); err != nil {
+			return err
 		}
 	}
 	return nil
 }
 
-// sharpen moves an offer to the first record that the group has not read, by looking at the log. The index knows it only as far as the
-// other regions have read this one.
-func (f *following) sharpen(ctx context.Context, p *position, end int64) error {
-	l := provenance.Log{Source: f.to.key(p.to.Topic), Topic: p.to.Topic, Partition: p.to.Partition}
+// translate is resume for one position, whose partition has these bounds in the target.
+func (f *following) translate(ctx context.Context, p *position, start, end int64) (err error) {
+	tp, id := p.to.partition(), f.to.topics[p.to.Topic].ID
+	next := func(read provenance.Held) int64 {
+		f.to.date(tp, read)
+		return f.to.next(tp, read, start, end)
+	}
+	locate := func(read provenance.Held) int64 {
+		at := next(read)
+		if f.exact && err == nil {
+			at, err = f.firstUnread(ctx, tp, read, at, end)
+		}
+		return at
+	}
+	covered, text := f.from.reading(&p.from)
+	p.setCheckpoint(checkpoint{p.group, tp, p.from.At, next(covered), p.from.Metadata, copyID(id), p.from.entry.Stamp})
+	var own string
+	if p.to.err == nil && p.to.At >= 0 && p.to.TopicID == id && p.to.entry.Epoch == p.offer.Epoch { // a reset voids what was read
+		var here provenance.Held
+		here, own = f.to.reading(&p.to)
+		merge(covered, here)
+	}
+	p.offer.Resume = locate(covered)
+	p.checkpoint.downstream = p.offer.Resume
+	if text != "" {
+		text = translateCuts(text, p.from.At, p.offer.Resume, func(at int64) int64 {
+			read := f.from.covered(tp, at, -1)
+			f.to.date(tp, read)
+			merge(read, covered)
+			return locate(read)
+		})
+		p.checkpoint.metadata = text
+	}
+	p.covered, p.metadata = covered, cmp.Or(text, own, vectorText(covered))
+	return err
+}
+
+// firstUnread finds the first record of the target that a group has not read, by looking at the log. The index knows it only as far as
+// the other regions have read this one.
+func (f *following) firstUnread(ctx context.Context, tp connect.TopicPartition, covered provenance.Held, from, end int64) (int64, error) {
+	l := provenance.Log{Source: f.to.key(tp.Topic), Topic: tp.Topic, Partition: tp.Partition}
 	unread := end
-	err := f.target.readRange(ctx, p.to.partition(), p.offer.Resume, end, func(r *kgo.Record) bool {
+	err := f.target.readRange(ctx, tp, from, end, func(r *kgo.Record) bool {
 		o, _ := l.Origin(header(r), r.ProducerID, provenance.Position{Epoch: r.LeaderEpoch, Offset: r.Offset})
-		if read, is := p.covered[o.Source]; !is || o.After(read) {
+		if read, is := covered[o.Source]; !is || o.After(read) {
 			unread = r.Offset
 			return false
 		}
 		return true
 	})
-	if err == nil {
-		p.offer.Resume = unread
-	}
-	return err
+	return unread, err
 }
 
 // maintain runs the jobs of a flow until ctx ends.

@@ -19,22 +19,28 @@ import (
 // loader gives a writer the states of its partitions at the start of a round.
 type loader struct {
 	*writer
-	stored states
-	blocks index
-	places map[connect.TopicPartition]map[provenance.Source]place // of blocks
-	keys   map[connect.TopicPartition]map[string]bool             // in the topic of the index; nil until they are needed
+	reached []*inflow
+	theirs  map[*inflow]states // read when a topic was deleted
+	stored  states
+	blocks  index
+	places  map[connect.TopicPartition]map[provenance.Source]place // of blocks
+	keys    map[connect.TopicPartition]map[string]bool             // in the topic of the index; nil until they are needed
 }
 
 // logBounds are the log start offset, the last stable offset and the high watermark of a partition.
 type logBounds struct{ start, stable, end int64 }
 
 // load reads the states, and rebuilds from the headers in the log those that are missing or do not fit it.
-func (w *writer) load(ctx context.Context, ups []*upstream) (err error) {
+func (w *writer) load(ctx context.Context, reached []*inflow) (err error) {
 	names := w.target.topics.Names()
-	if len(names) == 0 {
+	if len(names) == 0 || len(reached) == 0 {
 		return nil
 	}
-	l := &loader{writer: w}
+	var ups []*upstream
+	for _, in := range reached {
+		ups = append(ups, in.upstream)
+	}
+	l := &loader{writer: w, reached: reached, theirs: map[*inflow]states{}}
 	if l.stored, err = w.target.states(ctx); err != nil {
 		return err
 	}
@@ -79,7 +85,11 @@ func (l *loader) state(ctx context.Context, tp connect.TopicPartition, log logBo
 		return l.restore(ctx, tp, log)
 	}
 	if p.topicID != l.target.key(tp.Topic).TopicID {
-		return l.rebuild(ctx, tp, newPart(), log.start, log.stable)
+		next, err := l.successor(ctx, tp, p)
+		if err != nil {
+			return nil, err
+		}
+		return l.rebuild(ctx, tp, next, log.start, log.stable)
 	}
 	last, removed, err := l.recordAt(ctx, tp, p.Last, log)
 	switch {

@@ -20,7 +20,9 @@ import (
 // stateTopic is the compacted topic of a region that has the state of its partitions.
 //
 //	key    {"topic":"orders","partition":0}
-//	value  {"topicID":…, "last":17, "origin":"1/…", "read":{…}, "held":{…}, "begun":{…}}
+//	value  {"topicID":…, "last":17, "origin":"1/…", "read":{…}, "held":{…}, "begun":{…}, "outdated":{…}}
+//
+// One more record has the key selectionKey.
 const stateTopic = "mm2-provenance.internal"
 
 // writer appends to the partitions of a region.
@@ -32,7 +34,7 @@ type writer struct {
 	batches  *live.Batches
 	parts    map[connect.TopicPartition]*part
 	index    blocks
-	gaps     []*kgo.Record                    // for the index, with the next transaction
+	pending  []*kgo.Record                    // gaps and the selection, for the next transaction
 	unsaved  map[connect.TopicPartition]*part // states for the next transaction
 }
 
@@ -46,6 +48,8 @@ type part struct {
 	Last    int64  // the offset of the last copy, -1 for none
 	Origin  []byte // its header
 	Indexed bool   // the index has all copies; not so after the upgrade from a version that had none
+	// Outdated are the topics of other regions that have the records of this topic's deleted predecessor.
+	Outdated []provenance.Source
 
 	first provenance.Source // the only one that is read yet; zero: all are
 	until int64             // where the others begin, too
@@ -61,14 +65,15 @@ type later struct {
 
 // stored is a part as JSON. Its keys are sources, which are no strings.
 type stored struct {
-	TopicID string         `json:"topicID"`
-	Last    int64          `json:"last"`
-	Origin  string         `json:"origin,omitempty"`
-	Read    []storedOffset `json:"read"`
-	Held    []storedOffset `json:"held"`
-	Begun   []storedOffset `json:"begun,omitempty"`
-	First   *storedOffset  `json:"first,omitempty"`
-	Indexed bool           `json:"indexed,omitempty"`
+	TopicID  string         `json:"topicID"`
+	Last     int64          `json:"last"`
+	Origin   string         `json:"origin,omitempty"`
+	Read     []storedOffset `json:"read"`
+	Held     []storedOffset `json:"held"`
+	Begun    []storedOffset `json:"begun,omitempty"`
+	First    *storedOffset  `json:"first,omitempty"`
+	Indexed  bool           `json:"indexed,omitempty"`
+	Outdated []storedOffset `json:"outdated,omitempty"`
 }
 
 type storedOffset struct {
@@ -96,6 +101,9 @@ func (p *part) encode(topicID string) []byte {
 	for source, at := range p.Held {
 		s.Held = append(s.Held, storedOffset{source.Cluster, source.TopicID, at.Epoch, at.Offset})
 	}
+	for _, source := range p.Outdated {
+		s.Outdated = append(s.Outdated, storedOffset{Cluster: source.Cluster, TopicID: source.TopicID})
+	}
 	if p.first != (provenance.Source{}) {
 		s.First = &storedOffset{p.first.Cluster, p.first.TopicID, 0, p.until}
 	}
@@ -122,6 +130,9 @@ func decodePart(value []byte) (p *part, topicID string, err error) {
 	for _, o := range s.Held {
 		p.Held[provenance.Source{Cluster: o.Cluster, TopicID: o.TopicID}] = provenance.Position{Epoch: o.Epoch, Offset: o.Offset}
 	}
+	for _, o := range s.Outdated {
+		p.Outdated = append(p.Outdated, provenance.Source{Cluster: o.Cluster, TopicID: o.TopicID})
+	}
 	return p, s.TopicID, nil
 }
 
@@ -143,10 +154,14 @@ func (p *part) awaitsTurn(from provenance.Source) bool {
 	return p.first != (provenance.Source{}) && p.first != from
 }
 
+// sources returns the topics of upstreams that the mesh has read for the partition.
+func (p *part) sources() []provenance.Source {
+	return slices.AppendSeq(slices.Collect(maps.Keys(p.Read)), maps.Keys(p.Begun))
+}
+
 // hasRead reports whether the mesh has read the partition in a cluster.
 func (p *part) hasRead(cluster string) bool {
-	sources := slices.AppendSeq(slices.Collect(maps.Keys(p.Read)), maps.Keys(p.Begun))
-	return slices.ContainsFunc(sources, func(s provenance.Source) bool { return s.Cluster == cluster })
+	return slices.ContainsFunc(p.sources(), func(s provenance.Source) bool { return s.Cluster == cluster })
 }
 
 // heldBefore returns the offset after the last record of an origin that the partition has.

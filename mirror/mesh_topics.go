@@ -50,6 +50,8 @@ type topicError struct {
 
 func (e topicError) Unwrap() error { return e.error }
 
+var errPipeline = errors.New("the handlers or transforms have failed")
+
 // refusals keeps a topic whose records are refused from aborting the transactions that all topics of a region share.
 type refusals map[string]int
 
@@ -60,7 +62,7 @@ func (r refusals) note(err error) string {
 		return ""
 	}
 	codes := []error{kerr.MessageTooLarge, kerr.RecordListTooLarge, kerr.InvalidRecord, kerr.InvalidTimestamp, kerr.PolicyViolation,
-		kerr.TopicAuthorizationFailed}
+		kerr.TopicAuthorizationFailed, errPipeline}
 	if !slices.ContainsFunc(codes, func(code error) bool { return errors.Is(failure, code) }) {
 		return ""
 	}

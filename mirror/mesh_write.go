@@ -1,7 +1,6 @@
 package mirror
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +47,9 @@ func (w *writer) transact(ctx context.Context, batch []arrival) error {
 			err = errors.Join(err, topicError{fmt.Errorf("reading the topic %s of %s: %w", e.Topic, a.from.alias, e.Err), e.Topic})
 		}
 		a.Fetches.EachRecord(func(r *kgo.Record) {
+			if err != nil { // the transaction is aborted
+				return
+			}
 			tp := connect.TopicPartition{Topic: r.Topic, Partition: r.Partition}
 			p, l := w.parts[tp], a.from.logs[tp]
 			touched[tp] = p
@@ -79,23 +81,25 @@ func (w *writer) transact(ctx context.Context, batch []arrival) error {
 				}
 				add(out)
 			})
-			err = cmp.Or(err, refused)
+			if refused != nil && err == nil {
+				err = topicError{fmt.Errorf("%w at offset %d of %s in %s: %w", errPipeline, r.Offset, tp, a.from.alias, refused), r.Topic}
+			}
 		})
 	}
 	if err = errors.Join(err, w.producer.Flush(ctx)); err == nil {
 		err = failed
 	}
-	if err == nil && len(touched) > 0 {
+	if err == nil && len(touched)+len(w.pending) > 0 {
 		for _, c := range copies {
 			p := w.parts[c.at]
 			p.Last, p.Origin = c.record.Offset, header(c.record)
 			w.index.add(c.at, c.origin, c.record.Offset, write)
 		}
 		w.index.flush(write)
-		for _, gap := range w.gaps {
-			write(gap)
+		for _, r := range w.pending {
+			write(r)
 		}
-		w.gaps = nil
+		w.pending = nil
 		for tp, p := range touched {
 			if p.first != (provenance.Source{}) && p.Read[p.first].Offset >= p.until {
 				p.first = provenance.Source{}

@@ -17,9 +17,10 @@ import (
 var (
 	keyProvenance    = connect.Optional("provenance.header.enable", false, "Whether the flow runs in provenance mode.")
 	keyAcceptGaps    = connect.Optional("provenance.accept.gaps", false, "Whether to continue behind records that were deleted uncopied.")
-	keyInitialSource = connect.Optional("provenance.initial.source", "", "The region that prevails where settings differ from the start.")
+	keyInitialSource = connect.Optional("provenance.initial.source", "", "The primary region, whose settings a standby does not change.")
+	keyRefill        = connect.Optional("provenance.refill.topics", []string{}, "The topics that are restored after a deletion.")
 	keyHomes         = connect.Optional("provenance.homes", "", "The regions that write some topics alone.")
-	provenanceKeys   = connect.ConfigDef{keyProvenance, keyAcceptGaps, keyInitialSource, keyHomes}
+	provenanceKeys   = connect.ConfigDef{keyProvenance, keyAcceptGaps, keyInitialSource, keyRefill, keyHomes}
 )
 
 // effect is what some settings do in provenance mode.
@@ -142,6 +143,9 @@ func (f Flow) refusals() (messages []string) {
 	}
 	if region := keyInitialSource.Get(f.config); region != "" && !slices.Contains(f.layout.Clusters, region) {
 		add(fmt.Sprintf("provenance.initial.source is %s, which clusters does not name", region))
+	}
+	if _, err := newFilter(keyRefill.Get(f.config), nil); err != nil {
+		add(fmt.Sprintf("%s: %v", keyRefill.Info().Name, err))
 	}
 	if p, err := newPipeline(f, slog.New(slog.DiscardHandler)); err == nil {
 		p.Close()

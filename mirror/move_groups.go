@@ -31,7 +31,7 @@ type offsetMove struct {
 func moveGroup(ctx context.Context, client *kgo.Client, group string, moves []offsetMove) (moved bool) {
 	moves = slices.DeleteFunc(moves, func(m offsetMove) bool {
 		if m.move == reconcile.Forward {
-			m.metadata = laterVector(m.to.Metadata, m.metadata)
+			m.metadata = laterCuts(m.to, m.offer.Resume, laterVector(m.to.Metadata, m.metadata))
 		}
 		return m.to.err != nil || m.to.At == m.offer.Resume && m.to.Metadata == m.metadata
 	})

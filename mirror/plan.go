@@ -39,6 +39,7 @@ func (l *Layout) Plan() (*Plan, error) {
 	}
 	if len(named) > 0 {
 		p.byName(named)
+		p.noteDetour(named)
 	}
 	if len(same) > 0 {
 		p.byTopology(l.Clusters, same)
@@ -71,6 +72,21 @@ func (p *Plan) byName(flows []Flow) {
 	}
 	if sound {
 		p.Proof = append(p.Proof, "Names: a copy has the alias of its source before its name, and no topic is copied to a cluster that its name has already.")
+	}
+}
+
+// noteDetour names the first region that gets a topic both directly and through a third region, as it does with MirrorMaker 2.
+func (p *Plan) noteDetour(flows []Flow) {
+	for _, first := range flows {
+		for _, second := range flows {
+			remote := first.remote("TOPIC")
+			direct := slices.ContainsFunc(flows, func(f Flow) bool { return f.Source == first.Source && f.Target == second.Target })
+			if direct && first.Target == second.Source && second.copies(remote, false) {
+				p.Notes = append(p.Notes, fmt.Sprintf("Copies of copies: %s gets both %s and %s, so a subscription by pattern reads records "+
+					"twice. To prevent that, add the names that begin with an alias to topics.exclude.", second.Target, remote, second.remote(remote)))
+				return
+			}
+		}
 	}
 }
 

@@ -109,6 +109,9 @@ func (s *session) takeSettings(ctx context.Context, t *Takeover) error {
 		return err
 	}
 	t.Mismatches = append(t.Mismatches, c.found...)
+	if err := s.recordFailback(ctx); err != nil {
+		return err
+	}
 	groups, err := s.source.admin.ListGroups(ctx)
 	for _, g := range groups.Sorted() {
 		if g.ProtocolType != "" && commitsOffsets(g) && hasMembers(g) && !strings.HasPrefix(g.Group, "mm2-") {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/mirror/handler"
 )
 
 // pipeline is what a flow does to a record: its handlers, and then its transforms. Provenance mode and Verify use it. In connector
@@ -62,7 +64,7 @@ func (p *pipeline) idle() bool { return p.chain == nil && p.flow.handler == nil 
 
 // apply calls emit for each record that the target gets. The records have the source's topic names.
 func (p *pipeline) apply(ctx context.Context, r *kgo.Record, emit func(*kgo.Record)) (err error) {
-	p.flow.handler.Do(r, func(r *kgo.Record) {
+	panicked := handle(p.flow.handler, r, func(r *kgo.Record) {
 		if p.chain == nil {
 			emit(r)
 			return
@@ -76,7 +78,19 @@ func (p *pipeline) apply(ctx context.Context, r *kgo.Record, emit func(*kgo.Reco
 			emit(out)
 		}
 	})
-	return err
+	return cmp.Or(panicked, err)
+}
+
+// handle passes a record through handlers, and returns their panic as an error.
+func handle(h *handler.Handler, r *kgo.Record, write func(*kgo.Record)) (err error) {
+	topic := r.Topic
+	defer func() {
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("a handler panicked on a record of the topic %s: %v\n%s", topic, cause, debug.Stack())
+		}
+	}()
+	h.Do(r, write)
+	return nil
 }
 
 // connectRecord returns a record as transforms see it.

@@ -24,6 +24,9 @@ func createCopy(ctx context.Context, admin *kadm.Client, log *slog.Logger, c con
 		if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 			return fmt.Errorf("creating the topic %s, with replication.factor=%d: %w", topic, replicas, withReason(err, created.ErrMessage))
 		}
+		if err == nil {
+			log.Info("created a topic", "topic", topic, "partitions", partitions, "replication.factor", replicas)
+		}
 		if err == nil && least > 1 && replicas <= least {
 			log.Warn("a new topic has no spare replica: writes to it wait while one of its brokers is down", "topic", topic, "replication.factor", replicas, "min.insync.replicas", least)
 		}

@@ -2,6 +2,7 @@ package mirror
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -49,7 +50,8 @@ func (r *Runner) Metrics(w io.Writer) {
 	r.reporters().Metrics(w)
 }
 
-// Run mirrors until ctx ends. A cluster that cannot be reached delays its own flows only.
+// Run mirrors until ctx ends. A cluster that cannot be reached delays its own flows only. Run fails if a provenance mirror for
+// other topics already writes to one of its regions.
 func (r *Runner) Run(ctx context.Context) error {
 	r.connectors.Client, r.connectors.Log, r.connectors.cache = r.Client, r.Log, &r.cache
 	for _, c := range r.Targets {
@@ -93,8 +95,14 @@ func (r *Runner) Run(ctx context.Context) error {
 		defer r.watch(flows)()
 	}
 	var running sync.WaitGroup
+	ctx, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
 	for _, m := range meshes {
-		running.Go(func() { m.run(ctx) })
+		running.Go(func() {
+			if err := m.run(ctx); err != nil {
+				stop(err)
+			}
+		})
 	}
 	for i, pair := range pairs {
 		running.Go(func() {
@@ -109,6 +117,9 @@ func (r *Runner) Run(ctx context.Context) error {
 		})
 	}
 	running.Wait()
+	if err := context.Cause(ctx); errors.Is(err, errOtherFile) {
+		return err
+	}
 	return nil
 }
 

@@ -87,6 +87,9 @@ func (s *session) withhold(ctx context.Context, u *upstream) error {
 			u.withhold(topic, fmt.Sprintf("the link %s copies it to %s", link, s.Target))
 		}
 	}
+	if s.provenance {
+		return s.withholdDeleted(ctx, u)
+	}
 	return nil
 }
 
@@ -251,3 +254,7 @@ func (p *purges) explain(ctx context.Context, g Gap) (bool, error) {
 }
 
 func (e *endpoint) purges() *purges { return &purges{e, map[string]kadm.FetchOffsetsResponses{}} }
+
+func ofStreams(topic string) bool {
+	return isRepartition(topic) || strings.HasSuffix(topic, "-changelog")
+}

@@ -27,8 +27,8 @@ type settingsKind struct {
 
 // settingsSide is how one cluster is observed.
 type settingsSide struct {
-	kind string                  // of its items
-	ids  map[string]kadm.TopicID // of the topics, if their settings end with them
+	kind   string                      // of its items
+	topics map[string]kadm.TopicDetail // by their names in the target, if their settings end with them
 	// read returns the values of the named topics, and may return those of others.
 	read func(ctx context.Context, from kmsg.Requestor, topics []string) (values, error)
 }
@@ -77,6 +77,10 @@ func (s *session) reconcileSettings(ctx context.Context, l *ledger, kind setting
 
 // settingsRound takes the steps of package reconcile. It returns errContended if another round is needed.
 func (s *session) settingsRound(ctx context.Context, l *ledger, kind settingsKind, topics []string) (differences, error) {
+	standby, err := s.standbyTopics(ctx, l)
+	if err != nil {
+		return nil, err
+	}
 	if err := l.load(ctx, l.source, l.target); err != nil {
 		return nil, err
 	}
@@ -94,7 +98,11 @@ func (s *session) settingsRound(ctx context.Context, l *ledger, kind settingsKin
 		if !observed {
 			continue
 		}
-		planned, differing := to.Plan(from, kind.rule(topic, source.now[topic], target.now[topic]), l.claim())
+		rule := kind.rule(topic, source.now[topic], target.now[topic])
+		if standby[topic] {
+			rule.Authority = reconcile.Standby
+		}
+		planned, differing := to.Plan(from, rule, l.claim())
 		found[topic] = differing
 		if to.Claim.Excludes(l.name, time.Now().UnixMilli()) {
 			again = true
@@ -154,7 +162,7 @@ func (k *settingsLook) item(topic string) item {
 
 // current returns the stored entry of a topic, unless it is about a deleted topic of that name.
 func (k *settingsLook) current(topic string) reconcile.Settings {
-	if entry := k.stored[topic]; entry.TopicID == idText(k.ids[topic]) {
+	if entry := k.stored[topic]; entry.TopicID == idText(k.topics[topic].ID) {
 		return entry
 	}
 	return reconcile.Settings{}
@@ -168,7 +176,7 @@ func (k *settingsLook) observe(ctx context.Context, l *ledger, peer *settingsLoo
 	var changed []string
 	for topic, was := range k.stored {
 		if now, exists := k.now[topic]; exists {
-			entry := was.Observe(idText(k.ids[topic]), now, peer.current(topic))
+			entry := was.Observe(idText(k.topics[topic].ID), now, peer.current(topic))
 			k.observed[topic] = entry
 			if was.Observed && (was.TopicID != entry.TopicID || !maps.Equal(was.Values, entry.Values)) {
 				changed = append(changed, topic)
@@ -211,14 +219,24 @@ func (k *settingsLook) corroborate(ctx context.Context, changed []string) error 
 			}
 		}
 	}
-	if k.ids == nil {
+	if k.topics == nil {
 		return nil
 	}
-	found, err := k.book.describe(ctx, changed)
-	for topic, now := range found {
-		if now.ID != k.ids[topic] {
+	found, err := k.book.describe(ctx, k.ownNames(changed))
+	for _, topic := range changed {
+		if was := k.topics[topic]; found[was.Topic].ID != was.ID {
 			k.drop(topic)
 		}
 	}
 	return err
+}
+
+// ownNames returns what the side's cluster calls those of the topics that it has.
+func (side settingsSide) ownNames(topics []string) (names []string) {
+	for _, topic := range topics {
+		if t, has := side.topics[topic]; has {
+			names = append(names, t.Topic)
+		}
+	}
+	return names
 }

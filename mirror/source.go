@@ -82,6 +82,11 @@ func (k *Connectors) planSource(ctx context.Context, c connect.Config, most int)
 	}
 	topics := u.topics
 	done, err := s.makeTopics(ctx, topics)
+	if done.created && err == nil && keyConfigs.Get(c) { // record the shared values, so that the source may shorten them later
+		l := s.ledger(settingsLedger, s.String()+" planner", keySyncsReplicas)
+		_, _ = s.syncConfigs(ctx, l) // the periodic job reports what fails
+		l.Close()
+	}
 	if done.grown && err == nil { // a producer that does not know a partition yet refuses its records
 		err = retry.Sleep(ctx, metadataAge+time.Second)
 	}

@@ -19,6 +19,7 @@ type wanted struct {
 
 // preparation is the result of makeTopics.
 type preparation struct {
+	created bool              // a topic was missing
 	grown   bool              // partitions were added to a topic
 	refused map[string]error  // why a topic or some of its partitions are missing, by its name in the target
 	before  kadm.TopicDetails // of the target
@@ -60,14 +61,23 @@ func (s *session) makeTopics(ctx context.Context, topics kadm.TopicDetails) (pre
 		if !there.Has(remote) {
 			missing[remote] = all[remote]
 		} else if want := all[remote].partitions; len(there[remote].Partitions) < want {
+			allowed, err := s.mayGrow(ctx, remote, len(there[remote].Partitions))
+			if err != nil {
+				return done, err
+			}
+			if !allowed { // Compare names the difference
+				continue
+			}
 			r, err := s.target.admin.UpdatePartitions(ctx, want, remote)
 			if err = cmp.Or(err, withReason(r.Error(), r[remote].ErrMessage)); err != nil {
 				done.refused[remote] = fmt.Errorf("adding partitions to the topic %s of %s: %w", remote, s.Target, err)
 			} else {
 				done.grown = true
+				s.log.Warn("added partitions to a topic", "in", s.Target, "topic", remote, "old", len(there[remote].Partitions), "new", want)
 			}
 		}
 	}
+	done.created = len(missing) > 0
 	if err := s.createCopies(ctx, target, missing, done.refused); err != nil {
 		return done, err
 	}
@@ -137,15 +147,15 @@ func knownSettings(ctx context.Context, u *upstream) topicConfigs {
 // prepareTarget creates the missing topics. It synchronizes the topics' settings before and after, so
 // that it can tell on which side they change later.
 func (s *session) prepareTarget(ctx context.Context, u *upstream, writer string) (preparation, error) {
-	sync := func() {
+	synchronize := func() {
 		ctx, cancel := context.WithTimeout(ctx, keyAdminTimeout.Get(s.config))
 		defer cancel()
 		_ = s.syncSettings(ctx, writer) // records are copied in any case; the periodic jobs and Compare report what fails
 	}
-	sync()
+	synchronize()
 	done, err := s.makeTopics(ctx, u.topics)
 	if err == nil {
-		sync()
+		synchronize()
 	}
 	return done, err
 }

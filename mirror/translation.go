@@ -279,6 +279,10 @@ func (k *translation) checkpoint(ctx context.Context, positions []*position) err
 		if end, listed := ends.Lookup(to.Topic, to.Partition); listed && end.Err == nil {
 			k.bound(&c, from, end.Offset)
 		}
+		c.metadata = translateCuts(c.metadata, p.from.At, c.downstream, func(at int64) int64 {
+			down, _ := k.translate(from, to.Topic, at)
+			return min(down, ends[to.Topic][to.Partition].Offset)
+		})
 		if k.note(c) {
 			k.news[key] = true
 		}

@@ -189,7 +189,7 @@ func (d *watchdog) compare(ctx context.Context) {
 	before := d.mismatches
 	d.mismatches = map[Mismatch]time.Time{}
 	for _, m := range c.found {
-		if m.Blocks || m.lasting {
+		if m.passing || m.lasting {
 			d.mismatches[m] = cmp.Or(before[m], time.Now())
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -41,6 +42,7 @@ type world struct {
 	stop   func()
 	ids    sync.Map // the client ids that the mirror has used
 	dials  atomic.Int64
+	logged lines
 }
 
 // site is one region.
@@ -104,7 +106,7 @@ func (w *world) options(props map[string]string) ([]kgo.Opt, error) {
 }
 
 func (w *world) log() *slog.Logger {
-	return slog.New(slog.NewTextHandler(testLog{w.T}, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	return slog.New(slog.NewTextHandler(io.MultiWriter(testLog{w.T}, &w.logged), &slog.HandlerOptions{Level: slog.LevelWarn}))
 }
 
 // run starts the mirror with more settings, and lets it settle.
@@ -126,6 +128,14 @@ func (w *world) is(what string, got any, want string) {
 	w.Helper()
 	if fmt.Sprint(got) != want {
 		w.Fatalf("%s: got %v, want %s", what, got, want)
+	}
+}
+
+// logs checks that the mirror has logged a text.
+func (w *world) logs(text string) {
+	w.Helper()
+	if !w.logged.has(text) {
+		w.Fatalf("the log lacks %q", text)
 	}
 }
 

@@ -5,6 +5,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"log/slog"
+	"os"
 	"regexp"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -59,7 +61,10 @@ func run(ctx context.Context, broker string) error {
 	if err != nil {
 		return err
 	}
-	ctx, stop := demo.Background(ctx, (&mirror.Runner{Layout: layout}).Run)
+	// Without Log the mirror is silent, and without Report `millrace doctor` does not see its findings.
+	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	runner := &mirror.Runner{Layout: layout, Log: log, Report: true}
+	ctx, stop := demo.Background(ctx, runner.Run)
 	defer stop()
 
 	if err := show(ctx, eu, us); err != nil {

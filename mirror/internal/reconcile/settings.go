@@ -28,6 +28,9 @@ type Settings struct {
 	// SeededBy is the id of the only topic that has the authority Seed over this one. Without it: 1. the primary loses a topic, 2. a producer
 	// auto-creates it, 3. the default retention reaches the standby, which has the only copies of the records.
 	SeededBy string `json:"seededBy,omitempty"`
+	// Longer has the keys by which the topic has kept records longer than in a source, by the id of the source's topic. Without it:
+	// 1. a region is an archive with unlimited retention, 2. the source goes from one day to two, 3. the archive loses the only copies.
+	Longer map[string][]string `json:"longer,omitempty"`
 }
 
 func keysOf[A, B any](a map[string]A, b map[string]B) []string {
@@ -40,7 +43,7 @@ func (s Settings) clone() Settings {
 	values, intent := map[string]Versioned{}, map[string]Versioned{}
 	maps.Copy(values, s.Values)
 	maps.Copy(intent, s.Intent)
-	s.Values, s.Intent = values, intent
+	s.Values, s.Intent, s.Longer = values, intent, maps.Collect(maps.All(s.Longer))
 	return s
 }
 
@@ -80,10 +83,11 @@ func (s Settings) Observe(topicID string, now map[string]Value, peer Settings) S
 type Authority int
 
 const (
-	Peer  Authority = iota // never: both values stand until an operator changes one
-	Seed                   // over values that the mirror has found at its first look
-	Lead                   // also over a concurrent change; for flows without a way back
-	Owner                  // always
+	Peer    Authority = iota // never: both values stand until an operator changes one
+	Seed                     // over values that the mirror has found at its first look
+	Lead                     // also over a concurrent change; for flows without a way back
+	Owner                    // always
+	Standby                  // not even with the later change
 )
 
 // Rule is how a flow replicates one kind of settings.
@@ -92,6 +96,9 @@ type Rule struct {
 	// KeepInitial forbids the removal of a value that the source is not known to have had. It protects the target's own ACLs.
 	KeepInitial bool
 	Covers      func(key string) bool
+	// Shortens has the keys whose value in the source would make the target delete records sooner. Such a value is replicated only as
+	// the later change of a value that both have shared.
+	Shortens []string
 }
 
 // Outcome is the state of a key whose values differ.
@@ -100,7 +107,7 @@ type Outcome int
 const (
 	Due      Outcome = iota // the flow replicates the source's value
 	Newer                   // the target has the later change
-	Conflict                // both have changed, or have differed from the start
+	Conflict                // both values stand until an operator changes one
 )
 
 // Difference is a key whose values differ.
@@ -133,20 +140,33 @@ func (s Settings) Plan(source Settings, rule Rule, claim Claim) (_ Settings, dif
 			rule.Authority = Peer
 		}
 	}
+	longer := slices.Clone(rule.Shortens)
 	for _, key := range keysOf(s.Values, source.Values) {
 		from, to := source.Values[key], s.Values[key]
 		switch {
 		case !rule.Covers(key):
 		case from.Value != to.Value:
 			outcome := rule.judge(from, to)
+			shared := from.Version > to.Version && !slices.Contains(s.Longer[source.TopicID], key)
+			if outcome == Due && (rule.Authority == Standby || slices.Contains(rule.Shortens, key) && !shared) {
+				outcome = Conflict
+				if from.Version > to.Version { // so that the change is not replicated under a later rule either
+					s.Values[key] = Versioned{to.Value, from.Version}
+				}
+			}
 			differences = append(differences, Difference{key, from.Value, to.Value, outcome})
 			if outcome == Due {
 				s.Intent[key], s.Claim = from, claim
+				longer = slices.DeleteFunc(longer, func(other string) bool { return other == key })
 			}
 		case from.Version > to.Version:
 			s.Values[key] = from
 			delete(s.Intent, key)
 		}
+	}
+	delete(s.Longer, source.TopicID)
+	if len(longer) > 0 {
+		s.Longer[source.TopicID] = longer
 	}
 	return s, differences
 }

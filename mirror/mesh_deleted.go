@@ -1,0 +1,184 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/mirror/provenance"
+)
+
+// A region that is lost loses its states with its topics, and is filled again. If a state has outlived its topic, a user has deleted
+// that topic. The mirror then does not create it, and a new topic of that name does not get the old records. It does not delete the
+// topic in the other regions either, so Compare names it until a user has done that.
+
+// topicHistory sums up the states of one topic of a region.
+type topicHistory struct {
+	read, held, outdated map[provenance.Source]bool
+}
+
+// history returns that of the topic with a name and an id.
+func (all states) history(topic, id string) topicHistory {
+	h := topicHistory{map[provenance.Source]bool{}, map[provenance.Source]bool{}, map[provenance.Source]bool{}}
+	for tp := (connect.TopicPartition{Topic: topic}); all[tp] != nil; tp.Partition++ {
+		p := all[tp]
+		if p.topicID != id {
+			continue
+		}
+		for _, source := range p.sources() {
+			h.read[source] = true
+		}
+		for source := range p.Held {
+			h.held[source] = true
+		}
+		for _, source := range p.Outdated {
+			h.outdated[source] = true
+		}
+	}
+	return h
+}
+
+// deletion is what the deletion of a topic in a flow's target means for the source's topic of that name.
+type deletion int
+
+const (
+	unrelated deletion = iota // the source has no such topic, or a newer one
+	refill                    // the target gets all records again
+	final                     // the source's records are those that the user has deleted
+	followUp                  // the source has deleted the topic first, and the target gets all records of its successor
+)
+
+// sourceStates returns none if the flow may not read them. A flow without a way back needs no such permission.
+func (s *session) sourceStates(ctx context.Context) (states, error) {
+	stored, err := s.source.states(ctx)
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return nil, nil
+	}
+	return stored, err
+}
+
+// judgeDeletion decides by the states of the source and the target.
+func (f Flow) judgeDeletion(source *upstream, theirs, ours states, topic string, deleted provenance.Source) deletion {
+	kept := source.key(topic)
+	here, there := ours.history(topic, deleted.TopicID), theirs.history(topic, kept.TopicID)
+	wanted, _ := newFilter(keyRefill.Get(f.config), nil) // Plan reports an invalid pattern
+	written := there.held[deleted]
+	neverUsed := len(here.held) == 0 && there.read[deleted] && keyInitialSource.Get(f.config) != f.Source
+	switch {
+	case idText(source.topics[topic].ID) == "" || !here.read[kept] && !there.read[deleted]:
+		return unrelated
+	case there.outdated[deleted]:
+		return followUp
+	case wanted.has(topic) || topic == defaultSchemasTopic: // records need their schemas
+		return refill
+	case written || neverUsed || here.outdated[kept] || f.intoPrimary() || ofStreams(topic):
+		return final
+	}
+	return refill // it had only the mirror's copies
+}
+
+// withholdDeleted takes the topics out of a survey of the source that a user has deleted in the target.
+func (s *session) withholdDeleted(ctx context.Context, u *upstream) error {
+	target, err := s.target.list(ctx)
+	if err != nil {
+		return err
+	}
+	missing := slices.DeleteFunc(u.topics.Names(), target.topics.Has)
+	if len(missing) == 0 {
+		return nil
+	}
+	described, err1 := s.target.describe(ctx, missing) // a list also lacks the topics that the mirror may not see
+	ours, err2 := s.target.states(ctx)
+	theirs, err3 := s.sourceStates(ctx)
+	if err := errors.Join(err1, err2, err3); err != nil {
+		return err
+	}
+	for _, topic := range missing {
+		old := ours[connect.TopicPartition{Topic: topic}]
+		if old != nil && errors.Is(described[topic].Err, kerr.UnknownTopicOrPartition) &&
+			s.judgeDeletion(u, theirs, ours, topic, provenance.Source{Cluster: target.cluster, TopicID: old.topicID}) == final {
+			u.withhold(topic, s.deletedInTarget())
+		}
+	}
+	return nil
+}
+
+func (f Flow) deletedInTarget() string {
+	return fmt.Sprintf("it was deleted in %s; delete it in %s too, or restore it by adding it to %s",
+		f.Target, f.Source, keyRefill.Info().Name)
+}
+
+// everything is a position after all records. It leaves room for arithmetic.
+var everything = provenance.Position{Epoch: math.MaxInt32, Offset: math.MaxInt64 / 2}
+
+// successor returns the first state of a partition whose topic has replaced a deleted one.
+func (l *loader) successor(ctx context.Context, tp connect.TopicPartition, old *part) (_ *part, err error) {
+	p, deleted := newPart(), provenance.Source{Cluster: l.target.cluster, TopicID: old.topicID}
+	verdict := unrelated
+	for _, in := range l.reached {
+		if l.theirs[in] == nil {
+			if l.theirs[in], err = in.flow.sourceStates(ctx); err != nil {
+				return nil, err
+			}
+		}
+		d := in.flow.judgeDeletion(in.upstream, l.theirs[in], l.stored, tp.Topic, deleted)
+		verdict = max(verdict, d)
+		if d != unrelated {
+			p.Outdated = append(p.Outdated, in.key(tp.Topic))
+		}
+	}
+	for _, source := range old.sources() { // a region that is unavailable may still have the topic
+		reached := slices.ContainsFunc(l.reached, func(in *inflow) bool { return in.cluster == source.Cluster })
+		if !reached && len(l.reached) < len(l.mesh.flows) {
+			p.Outdated = append(p.Outdated, source)
+		}
+	}
+	if verdict == refill || verdict == followUp || len(p.Outdated) == 0 {
+		return newPart(), nil
+	}
+	l.mesh.warn(tp.Topic+" "+old.topicID, "a topic was deleted and created again; its old records are not restored, and remain in the "+
+		"other regions until you delete the topic there", "topic", tp.Topic)
+	maps.Copy(p.Held, old.Held)
+	p.Held[deleted] = everything
+	return p, nil
+}
+
+// deletions names the topics that one region of a provenance flow has recreated, while the other still has the old records.
+func (c *comparison) deletions(ctx context.Context, target *upstream) error {
+	ours, err1 := c.target.states(ctx)
+	theirs, err2 := c.sourceStates(ctx)
+	for _, topic := range c.from.topics.Names() {
+		from, to := c.from.key(topic), target.key(topic)
+		const text = "%s was deleted and created again in %s, and %s still has its old records; delete it there too"
+		if theirs.history(topic, from.TopicID).outdated[to] {
+			c.add(staleWeight(topic), text, topic, c.Source, c.Target)
+		}
+		if ours.history(topic, to.TopicID).outdated[from] {
+			c.add(defect, text+", or see %s", topic, c.Target, c.Source, keyRefill.Info().Name)
+		}
+	}
+	source, err3 := c.source.list(ctx)
+	if err := errors.Join(err1, err2, err3); err != nil || c.partial {
+		return err
+	}
+	for _, topic := range target.topics.Names() {
+		if old := theirs[connect.TopicPartition{Topic: topic}]; old != nil && !source.topics.Has(topic) && c.Flow.copies(topic, false) {
+			c.add(staleWeight(topic), "%s was deleted in %s, and %s still has it", topic, c.Source, c.Target)
+		}
+	}
+	return nil
+}
+
+// staleWeight is that of old records in a target. A streams application would restore the state from before its reset.
+func staleWeight(topic string) severity {
+	if ofStreams(topic) {
+		return defect
+	}
+	return remark
+}

@@ -1,0 +1,94 @@
+package mirror
+
+import (
+	"cmp"
+	"encoding/base64"
+	"encoding/binary"
+	"slices"
+)
+
+// streamsCommit is the metadata of an offset that package streams has committed; streams/checkpoint.go has the format.
+//
+// An application processes a repartition topic in the order of event time. It commits the offset of the first unprocessed record, and
+// cuts, which say which later records are processed. Cuts have offsets too, so they need the same translation.
+type streamsCommit struct {
+	head   []byte   // the version and the partition time
+	others [][]byte // the entries without offsets
+	cuts   []streamsCut
+}
+
+// streamsCut covers the records before the offset end whose clock is lower, or is equal with an offset up to last.
+type streamsCut struct{ end, clock, last int64 }
+
+func (c streamsCut) compareRank(o streamsCut) int {
+	return cmp.Or(cmp.Compare(c.clock, o.clock), cmp.Compare(c.last, o.last))
+}
+
+// parseStreamsCommit reads the metadata of an offset. Like the application, it drops the cuts if a tool has moved the offset.
+func parseStreamsCommit(offset int64, metadata string) (c streamsCommit, valid bool) {
+	b, err := base64.StdEncoding.DecodeString(metadata)
+	if err != nil || len(b) < 13 || b[0] != 2 {
+		return c, false
+	}
+	c.head = b[:9:9]
+	moved := true
+	for rest := (fields{b: b[13:]}); len(rest.b) > 0; {
+		entry := rest.b
+		name, value := rest.take(max(int(rest.int32()), 0)), rest.int64()
+		switch {
+		case rest.err != nil:
+			return streamsCommit{}, false
+		case string(name) == "o":
+			moved = value != offset
+		case len(name) != 17 || name[0] != 'x':
+			c.others = append(c.others, entry[:len(entry)-len(rest.b)])
+		case !moved:
+			numbers := fields{b: name[1:]}
+			c.cuts = append(c.cuts, streamsCut{numbers.int64(), numbers.int64(), value})
+		}
+	}
+	return c, true
+}
+
+// metadata returns the text for a commit at an offset, without the cuts that cover nothing more.
+func (c streamsCommit) metadata(offset int64) string {
+	entry := func(kind byte, numbers ...int64) []byte { // the last number is the value
+		b := append(binary.BigEndian.AppendUint32(nil, uint32(1+8*(len(numbers)-1))), kind)
+		for _, n := range numbers {
+			b = binary.BigEndian.AppendUint64(b, uint64(n))
+		}
+		return b
+	}
+	entries, covered := append(slices.Clip(c.others), entry('o', offset)), offset
+	highestFirst := func(a, b streamsCut) int { return cmp.Or(b.compareRank(a), cmp.Compare(b.end, a.end)) }
+	for _, cut := range slices.SortedFunc(slices.Values(c.cuts), highestFirst) {
+		if cut.end > covered {
+			entries, covered = append(entries, entry('x', cut.end, cut.clock, cut.last)), cut.end
+		}
+	}
+	return base64.StdEncoding.EncodeToString(append(binary.BigEndian.AppendUint32(c.head, uint32(len(entries))), slices.Concat(entries...)...))
+}
+
+// translateCuts returns the metadata of the offset from in the source, for the offset to in the target. translate may return too low an
+// offset, so that records are processed twice, but never one that is too high.
+func translateCuts(metadata string, from, to int64, translate func(int64) int64) string {
+	c, _ := parseStreamsCommit(from, metadata)
+	if len(c.cuts) == 0 {
+		return metadata
+	}
+	for i, cut := range c.cuts {
+		c.cuts[i] = streamsCut{translate(cut.end), cut.clock, translate(max(cut.last+1, from)) - 1}
+	}
+	return c.metadata(to)
+}
+
+// laterCuts returns the metadata for a group that moves forward in the target, with what it has already processed there.
+func laterCuts(have groupOffset, offset int64, metadata string) string {
+	before, _ := parseStreamsCommit(have.At, have.Metadata)
+	c, valid := parseStreamsCommit(offset, metadata)
+	if !valid || len(before.cuts) == 0 {
+		return metadata
+	}
+	c.cuts = append(c.cuts, before.cuts...)
+	return c.metadata(offset)
+}
