@@ -54,6 +54,7 @@ var levels = map[level][]string{
 	2: {
 		"internal/client/unpack", "internal/front", "internal/oauth", "internal/s3client", "internal/schemalog", "server/internal/budget",
 		"server/internal/census", "server/internal/compare", "server/internal/peer", "server/internal/quota", "server/internal/vfs",
+		"internal/copyrules/...",
 	},
 	3: {"server/internal/commitlog/...", "server/internal/fetchsession", "server/internal/tier/..."},
 	4: {
@@ -94,6 +95,10 @@ var sameLayer = map[[2]string]bool{
 	{"internal/jaas", "internal/smallfile"}:             true,
 	{"internal/javaregex", "internal/work"}:             true,
 	{"internal/work", "internal/amount"}:                true,
+	// The verdict on schema ids rests on the comparison of two registries.
+	{"internal/copyrules", "internal/schemalog"}:           true,
+	{"internal/copyrules/copycases", "internal/schemalog"}: true,
+	{"internal/copyrules/copycases", "internal/copyrules"}: true,
 	// s3 implements tier.Store, and tiertest tests those that do, so they name its types.
 	{"server/internal/tier/s3", "server/internal/tier"}:                     true,
 	{"server/internal/tier/s3", "server/internal/tier/tiertest"}:            true, // in its tests

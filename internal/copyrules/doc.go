@@ -1,0 +1,9 @@
+// Package copyrules holds the rules that mirrors, links, backups and restores share when they copy between clusters.
+//
+//	topics.go    the role of a topic, by its name
+//	settings.go  which settings of a topic are portable
+//	acls.go      which changes of ACLs are safe together, and in which order
+//	schemas.go   whether copied records keep the meaning of their schema ids
+//
+// The package is pure. Each copier keeps its own stored state and sends its own requests, and its tests run the cases of package copycases.
+package copyrules

@@ -1,0 +1,48 @@
+package copyrules
+
+import "github.com/millrace-io/millrace/internal/schemalog"
+
+// SchemaVerdict says how the target's registry would decode copied records, which keep the schema ids of the source.
+type SchemaVerdict string
+
+// The verdicts.
+const (
+	// SchemasAgree means that the target has every schema of the source under the same id.
+	SchemasAgree SchemaVerdict = "agree"
+	// SchemasMissing means that the target lacks schemas, and may give their ids to others later. A copier reports that.
+	SchemasMissing SchemaVerdict = "missing"
+	// SchemasClash means that an id has another schema in the target. A copier refuses to move the clients of the affected topics.
+	SchemasClash SchemaVerdict = "clash"
+)
+
+// SchemaComparison is the result of CompareSchemas.
+type SchemaComparison struct {
+	Verdict SchemaVerdict
+	// Missing are the versions that the target does not have under the same id.
+	Missing []schemalog.Version
+
+	source  *schemalog.Log
+	clashes map[string]schemalog.Clash
+}
+
+// CompareSchemas compares two independent registries, including the schemas to which their schemas refer. A copier that cannot read
+// one of them has no verdict, and must say so.
+func CompareSchemas(source, target *schemalog.Log) SchemaComparison {
+	c := SchemaComparison{Verdict: SchemasAgree, Missing: source.Missing(target), source: source, clashes: source.ClashesBySubject(target)}
+	switch {
+	case len(c.clashes) > 0:
+		c.Verdict = SchemasClash
+	case len(c.Missing) > 0:
+		c.Verdict = SchemasMissing
+	}
+	return c
+}
+
+// Misreads returns a clash that affects a topic, given the ids in a sample of its records.
+func (c SchemaComparison) Misreads(topic string, sample schemalog.IDs) (_ schemalog.Clash, found bool) {
+	return c.source.ClashOf(topic, sample, c.clashes)
+}
+
+// SchemasMerge reports whether the records of the source's registry may be appended to the target's topic, which may be an
+// incomplete copy. That requires that no id clashes, and that at most one of the two has registered schemas of its own.
+func SchemasMerge(source, target *schemalog.Log) bool { return !source.Conflicts(target) }

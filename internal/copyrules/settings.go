@@ -1,0 +1,68 @@
+package copyrules
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// Portability says how a setting of a topic carries over to a copy in another cluster.
+type Portability string
+
+// The classes of settings.
+const (
+	// Local settings are the state of a link, a reassignment or a requested compaction in one cluster. They are never copied or compared.
+	Local Portability = "local"
+	// Operational settings, such as min.insync.replicas, depend on a cluster's brokers. They can be copied, but a copy may have its own.
+	Operational Portability = "operational"
+	// Layout settings say how a log is stored. A copy gets them if the original sets them itself.
+	Layout Portability = "layout"
+	// Decisive settings say which records a topic accepts and keeps. A copy needs their effective values, even if the original inherits
+	// them from its brokers, because another cluster's defaults could delete records.
+	Decisive Portability = "decisive"
+)
+
+var (
+	decisiveKeys = []string{
+		"cleanup.policy", "delete.retention.ms", "max.compaction.lag.ms", "max.message.bytes", "message.timestamp.after.max.ms",
+		"message.timestamp.before.max.ms", "message.timestamp.type", "min.compaction.lag.ms", "retention.bytes", "retention.ms",
+	}
+	layoutKeys = []string{
+		"compression.gzip.level", "compression.lz4.level", "compression.type", "compression.zstd.level", "index.interval.bytes",
+		"min.cleanable.dirty.ratio", "segment.bytes", "segment.index.bytes", "segment.jitter.ms", "segment.ms",
+	}
+	sourceKeys = slices.Sorted(slices.Values(slices.Concat(decisiveKeys, layoutKeys)))
+)
+
+// PortabilityOf classifies a setting of a topic. It also recognizes the Local settings of brokers.
+func PortabilityOf(key string) Portability {
+	switch {
+	case IsLinkKey(key), strings.Contains(key, ".replication.throttled."), key == "compaction.requested.ms":
+		return Local
+	case slices.Contains(decisiveKeys, key):
+		return Decisive
+	case slices.Contains(layoutKeys, key):
+		return Layout
+	}
+	return Operational
+}
+
+// Portable reports whether a setting has a meaning in another cluster.
+func Portable(key string) bool { return PortabilityOf(key) != Local }
+
+// IsLinkKey reports whether a setting of a topic says how the topic is linked.
+func IsLinkKey(key string) bool {
+	return key == kafka.TopicLink || strings.HasPrefix(key, kafka.TopicLink+".")
+}
+
+// SourceKeys returns the Decisive and the Layout settings, sorted. A read-only copy takes them from its source. The slice is shared.
+func SourceKeys() []string { return sourceKeys }
+
+// SameValue reports whether two values of a setting are equal. It accepts a fraction in another spelling, such as Java's 1.0E-4.
+func SameValue(a, b string) bool {
+	x, errA := strconv.ParseFloat(a, 64)
+	y, errB := strconv.ParseFloat(b, 64)
+	return a == b || errA == nil && errB == nil && x == y && strings.Contains(a+b, ".") // large integers differ where their floats do not
+}

@@ -1,0 +1,89 @@
+package copyrules
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// SchemasTopic is the default topic of a schema registry.
+const SchemasTopic = "_schemas"
+
+// Role is what a topic is used for.
+type Role string
+
+// The roles.
+const (
+	// Data is any topic without another role.
+	Data Role = "data"
+	// Changelog backs a state store of a streams application.
+	Changelog Role = "changelog"
+	// Repartition carries records between the tasks of a streams application, as the subscription topics of a foreign-key join do too.
+	// The application deletes the records that it has processed, so a copier that misses those has lost nothing.
+	Repartition Role = "repartition"
+	// Schemas is the topic of a schema registry.
+	Schemas Role = "schemas"
+	// Connect is the config, offset or status topic of a Connect cluster.
+	Connect Role = "connect"
+)
+
+// OfStreams reports whether the role is that of an internal topic of a streams application.
+func (r Role) OfStreams() bool { return r == Changelog || r == Repartition }
+
+// OfService reports whether the role is that of the state of a schema registry or of Connect.
+func (r Role) OfService() bool { return r == Schemas || r == Connect }
+
+func pattern(text string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(text) })
+}
+
+var (
+	subscriptionName = pattern(`(-subscription-(registration|response)|-KTABLE-FK-JOIN-SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d+)-topic$`)
+	connectName      = pattern(`(^|[-_.]|kafka)connect([-_.].*)?[-_.](configs?|offsets?|status(es)?)$`)
+)
+
+// RoleOf returns the role that a topic has by the usual names. Services can be given other names: see MayHoldSchemas and ConnectStores.
+func RoleOf(topic string) Role {
+	switch {
+	case topic == SchemasTopic:
+		return Schemas
+	case strings.HasSuffix(topic, "-changelog"):
+		return Changelog
+	case strings.HasSuffix(topic, "-repartition"), strings.HasSuffix(topic, "-topic") && subscriptionName().MatchString(topic):
+		return Repartition
+	case strings.Contains(topic, "connect") && connectName().MatchString(topic):
+		return Connect
+	}
+	return Data
+}
+
+// InternalTo reports whether a topic is named like an internal topic of a streams application.
+func InternalTo(topic, application string) bool {
+	return strings.HasPrefix(topic, application+"-") && RoleOf(topic).OfStreams()
+}
+
+// MayHoldSchemas reports whether a topic's name suggests a schema registry. The key of a record decides: see schemalog.IsKey.
+func MayHoldSchemas(topic string) bool {
+	return strings.Contains(topic, "schema") || strings.Contains(topic, "registry")
+}
+
+// ConnectStore recognizes one of the three topics of a Connect cluster under an unusual name.
+type ConnectStore struct{ name, key func() *regexp.Regexp }
+
+var connectStores = []ConnectStore{
+	{pattern(`(?i)configs?`), pattern(`^(session-key$|connector-|task-.+-\d+$|commit-|target-state-)`)},
+	{pattern(`(?i)offsets?`), pattern(`^(\{"schema":null,"payload":)?\[".+",(\{|null)`)},
+	{pattern(`(?i)status(es)?`), pattern(`^status-(connector|task|topic)-`)},
+}
+
+// ConnectStores returns the stores that a topic's name suggests. The key of a record decides.
+func ConnectStores(topic string) []ConnectStore {
+	return slices.DeleteFunc(slices.Clone(connectStores), func(s ConnectStore) bool { return !s.name().MatchString(topic) })
+}
+
+// Stem returns the part of a topic's name that it shares with the other two topics of its Connect cluster.
+func (s ConnectStore) Stem(topic string) string { return s.name().ReplaceAllString(topic, "") }
+
+// HasKey reports whether Connect writes such keys to the store.
+func (s ConnectStore) HasKey(key []byte) bool { return s.key().Match(key) }
