@@ -4,12 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/acl"
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
 )
 
@@ -24,11 +27,24 @@ func aclOf(topic, key string) (access.Rule, error) {
 	return r, err
 }
 
-// topicACLs returns the ACLs that name a topic literally.
+// topicACLs returns all ACLs on topics.
 func topicACLs(ctx context.Context, from kmsg.Requestor) ([]access.Rule, error) {
-	literal := access.On(nil)
-	literal.ResourceType, literal.ResourcePatternType = kmsg.ACLResourceTypeTopic, kmsg.ACLResourcePatternTypeLiteral
-	return access.Matching(ctx, from, literal)
+	onTopics := access.On(nil)
+	onTopics.ResourceType = kmsg.ACLResourceTypeTopic
+	return access.Matching(ctx, from, onTopics)
+}
+
+func isLiteral(r access.Rule) bool { return r.Pattern == kmsg.ACLResourcePatternTypeLiteral }
+
+func namesOneTopic(r access.Rule) bool {
+	return r.Kind == kmsg.ACLResourceTypeTopic && isLiteral(r) && r.Name != acl.Wildcard
+}
+
+func entriesOf(rules []access.Rule) (entries []acl.Entry) {
+	for _, r := range rules {
+		entries = append(entries, r.Entry())
+	}
+	return entries
 }
 
 // copiedACL returns what an ACL of a topic becomes in the target. With provenance, clients write in every region, so it stays as it is.
@@ -48,19 +64,24 @@ func (f Flow) copiedACL(r access.Rule) (_ access.Rule, copied bool) {
 	return r, true
 }
 
-func aclsSide(kind string, project func(access.Rule) (access.Rule, bool)) settingsSide {
-	return settingsSide{kind: kind, read: func(ctx context.Context, from kmsg.Requestor, topics []string) (values, error) {
+// aclsSide observes the literal ACLs of topics, and leaves all ACLs on topics in seen.
+func aclsSide(seen *[]acl.Entry, project func(access.Rule) (access.Rule, bool)) settingsSide {
+	return settingsSide{kind: "ACLs", read: func(ctx context.Context, from kmsg.Requestor, topics []string) (values, error) {
 		rules, err := topicACLs(ctx, from)
+		if err != nil {
+			return nil, err
+		}
+		*seen = entriesOf(rules)
 		all := values{}
 		for _, topic := range topics {
 			all[topic] = map[string]reconcile.Value{}
 		}
 		for _, rule := range rules {
-			if rule, copied := project(rule); copied && all[rule.Name] != nil {
+			if rule, copied := project(rule); copied && isLiteral(rule) && all[rule.Name] != nil {
 				all[rule.Name][aclKey(rule)] = reconcile.Value{Set: true}
 			}
 		}
-		return all, err
+		return all, nil
 	}}
 }
 
@@ -73,6 +94,7 @@ func (s *session) syncACLs(ctx context.Context, l *ledger) (differences, error) 
 	if err != nil {
 		return nil, fmt.Errorf("reading the ACLs of %s: %w", s.Source, err)
 	}
+	rules = slices.DeleteFunc(rules, func(r access.Rule) bool { return !isLiteral(r) })
 	source, err := s.selected(ctx)
 	if err != nil {
 		return nil, err
@@ -81,23 +103,28 @@ func (s *session) syncACLs(ctx context.Context, l *ledger) (differences, error) 
 	if err != nil {
 		return nil, err
 	}
+	var theirs, ours []acl.Entry
+	originals := map[string][]string{} // by the name of their copy
 	kind := settingsKind{
-		source: aclsSide("ACLs", s.copiedACL),
-		target: aclsSide("ACLs", func(r access.Rule) (access.Rule, bool) { return r, true }),
+		source: aclsSide(&theirs, s.copiedACL),
+		target: aclsSide(&ours, func(r access.Rule) (access.Rule, bool) { return r, true }),
 		write:  s.alterACLs,
+		unsafe: func(topic string, due []reconcile.Difference) map[string]string {
+			return s.unsafeACLs(theirs, ours, originals[topic], topic, due)
+		},
 		rule: func(topic string, _, _ map[string]reconcile.Value) reconcile.Rule {
 			return reconcile.Rule{Authority: s.authority(there.topics.Has(topic)), KeepInitial: true, Covers: func(string) bool { return true }}
 		},
 	}
 	var topics []string
 	for name := range source.topics {
-		topics = append(topics, s.remote(name))
+		originals[s.remote(name)] = append(originals[s.remote(name)], name)
 	}
 	if !s.provenance { // MirrorMaker 2 also copies the ACLs of topics that do not exist
 		kind.source.kind = "ACLs for " + s.Target
 		for _, rule := range rules {
-			if copied, is := s.copiedACL(rule); is && source.withheld[rule.Name] == "" {
-				topics = append(topics, copied.Name)
+			if copied, is := s.copiedACL(rule); is && source.withheld[rule.Name] == "" && originals[copied.Name] == nil {
+				originals[copied.Name] = []string{rule.Name}
 			}
 		}
 		if err := l.load(ctx, l.source, l.target); err != nil {
@@ -105,6 +132,7 @@ func (s *session) syncACLs(ctx context.Context, l *ledger) (differences, error) 
 		}
 		topics = append(topics, l.topicsOf(kind.source.kind, func(topic string) bool { return !there.topics.Has(topic) })...)
 	}
+	topics = slices.AppendSeq(topics, maps.Keys(originals))
 	slices.Sort(topics)
 	found, err := s.reconcileSettings(ctx, l, kind, slices.Compact(topics))
 	if errors.Is(err, kerr.SecurityDisabled) && len(rules) == 0 {
@@ -113,26 +141,55 @@ func (s *session) syncACLs(ctx context.Context, l *ledger) (differences, error) 
 	return found, err
 }
 
-func (s *session) alterACLs(ctx context.Context, topic string, due []reconcile.Difference) (err error) {
-	var granted, revoked []access.Rule
+// aclChanges returns what removes differences. Their keys were made of ACLs that a cluster has.
+func aclChanges(topic string, due []reconcile.Difference) (changes []copyrules.ACLChange) {
 	for _, d := range due {
-		switch rule, err := aclOf(topic, d.Key); {
-		case err != nil:
-			return fmt.Errorf("the topic %s has the unreadable ACL %q: %w", settingsLedger, d.Key, err)
-		case d.Source.Set:
-			granted = append(granted, rule)
-		default:
-			revoked = append(revoked, rule)
+		rule, _ := aclOf(topic, d.Key)
+		changes = append(changes, copyrules.ACLChange{Entry: rule.Entry(), Remove: !d.Source.Set})
+	}
+	return changes
+}
+
+// unsafeACLs returns why changes of a copy's ACLs would give access that neither cluster gives, by their keys.
+func (f Flow) unsafeACLs(source, target []acl.Entry, originals []string, topic string, due []reconcile.Difference) map[string]string {
+	applying := source // for the wildcard, which connector mode copies if topics keep their names
+	if topic != acl.Wildcard {
+		applying = nil
+		for _, name := range originals {
+			applying = append(applying, copyrules.OnTopic(source, name, topic)...)
 		}
 	}
-	if len(granted) > 0 { // first, because a topic without ACLs may be open to everyone
-		err = access.AddRules(ctx, s.target.client, granted)
+	_, withheld := copyrules.SafeACLChanges(applying, target, aclChanges(topic, due))
+	reasons := map[string]string{}
+	for _, w := range withheld {
+		reasons[aclKey(access.RuleOf(w.Entry))] = f.whyUnsafe(w)
 	}
-	if err == nil && len(revoked) > 0 {
-		_, err = access.RemoveRules(ctx, s.target.client, revoked)
+	return reasons
+}
+
+func (f Flow) whyUnsafe(w copyrules.Withheld) string {
+	if w.Because.Permission == acl.Deny {
+		return fmt.Sprintf("%q applies only in %s; create that deny in %s", access.RuleOf(w.Because), f.Source, f.Target)
 	}
-	if err != nil {
-		return fmt.Errorf("writing ACLs to %s: %w", s.Target, err)
+	return fmt.Sprintf("it restricts %q, which only %s has", access.RuleOf(w.Because), f.Target)
+}
+
+// alterACLs sends one request for each change, so that it stops at the first failure.
+func (s *session) alterACLs(ctx context.Context, topic string, due []reconcile.Difference) (err error) {
+	changes := aclChanges(topic, due)
+	slices.SortStableFunc(changes, func(a, b copyrules.ACLChange) int { return a.Rank() - b.Rank() })
+	for _, change := range changes {
+		rule, done := access.RuleOf(change.Entry), "added an ACL"
+		if change.Remove {
+			done = "removed an ACL"
+			_, err = access.RemoveRules(ctx, s.target.client, []access.Rule{rule})
+		} else {
+			err = access.AddRules(ctx, s.target.client, []access.Rule{rule})
+		}
+		if err != nil {
+			return fmt.Errorf("writing ACLs to %s: %w", s.Target, err)
+		}
+		s.log.Warn(done, "in", s.Target, "acl", rule.String())
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
 )
 
@@ -209,6 +210,8 @@ func (c *comparison) settings(ctx context.Context, job settingsJob, enabled *con
 				c.add(lag, "%s; the change is not replicated yet", text)
 			case d.Outcome == reconcile.Due:
 				c.add(pending, "%s; the change is not replicated yet", text)
+			case d.Outcome == reconcile.Unsafe:
+				c.add(max(weight, warning), "%s; it is not replicated, because %s", text, d.Reason)
 			case d.Outcome == reconcile.Newer:
 				c.add(remark, "%s; %s has the later change", text, c.Target)
 			default:
@@ -226,7 +229,8 @@ func (c *comparison) configs(ctx context.Context) (err error) {
 	named := map[[2]string]bool{}
 	describe := func(topic, key string) string {
 		from, to := c.originals[topic].text(key), c.copies[topic].text(key)
-		if from == to || named[[2]string{topic, key}] {
+		known := c.originals[topic][key].Name != "" && c.copies[topic][key].Name != ""
+		if !known || copyrules.SameValue(from, to) || named[[2]string{topic, key}] {
 			return ""
 		}
 		named[[2]string{topic, key}] = true
@@ -239,7 +243,10 @@ func (c *comparison) configs(ctx context.Context) (err error) {
 		return describe(topic, d.Key), remark
 	})
 	for _, topic := range slices.Sorted(maps.Keys(c.copies)) {
-		for _, key := range []string{"cleanup.policy", "max.message.bytes", "retention.bytes", "retention.ms"} {
+		for _, key := range copyrules.SourceKeys() {
+			if copyrules.PortabilityOf(key) != copyrules.Decisive {
+				continue
+			}
 			if text := describe(topic, key); text != "" && c.copies[topic].limit(key) <= c.originals[topic].limit(key) {
 				c.add(remark, "%s; broker defaults and excluded keys are not replicated", text)
 			}
@@ -250,12 +257,12 @@ func (c *comparison) configs(ctx context.Context) (err error) {
 
 // retained finds records that the source still retains, and whose copies the target has deleted.
 func (c *comparison) retained(ctx context.Context) error {
-	keys, err := c.copiedKeys()
+	copiesKey, err := c.copiedKeys()
 	if err != nil || len(c.copies) == 0 {
 		return err
 	}
 	weight := defect
-	ownRetention := !keyConfigs.Get(c.config) || !keys.has("retention.ms") || !keys.has("retention.bytes")
+	ownRetention := !keyConfigs.Get(c.config) || !copiesKey("retention.ms") || !copiesKey("retention.bytes")
 	if ownRetention && !c.forFailover() {
 		weight = remark
 	}
@@ -277,7 +284,7 @@ func (c *comparison) retained(ctx context.Context) error {
 		original, size := c.originals[remote], c.originals[remote].limit("retention.bytes")
 		bySize := size != noLimit && size <= c.copies[remote].limit("retention.bytes") // where each log starts depends on its segments
 		// Such a copy may well start later than its original, which matters only to a group that has yet to read the records.
-		expected := isRepartition(t.Topic) || original.compacted() && c.copies[remote].compacted() || bySize
+		expected := copyrules.RoleOf(t.Topic) == copyrules.Repartition || original.compacted() && c.copies[remote].compacted() || bySize
 		expires := strings.Contains(original.text("cleanup.policy"), "delete")
 		if !expires && c.copies[remote].text("cleanup.policy") == "compact" { // compaction may have moved the start
 			continue
@@ -335,66 +342,12 @@ func (c *comparison) firstKept(x index, tp connect.TopicPartition, start int64) 
 	return x.before(at, start)
 }
 
-func (c *comparison) acls(ctx context.Context) error {
-	err := c.settings(ctx, c.syncACLs, keyACLs, func(topic string, d reconcile.Difference) (string, severity) {
-		rule, _ := aclOf(topic, d.Key) // the key was made of an ACL that one cluster has
-		lacks, only := fmt.Sprintf("%s lacks %q", c.Target, rule), fmt.Sprintf("only %s has %q", c.Target, rule)
-		switch deny := rule.Permission == kmsg.ACLPermissionTypeDeny; {
-		case d.Source.Set && c.intoPrimary() && d.Outcome == reconcile.Conflict: // the standby's own
-			return lacks, remark
-		case d.Source.Set && deny:
-			return lacks, defect
-		case d.Source.Set:
-			return lacks, warning
-		case deny && c.provenance:
-			return only, warning
-		case !deny && (d.Outcome == reconcile.Due || c.intoPrimary()): // the source has revoked it
-			return only, defect
-		}
-		return only, remark
-	})
-	if err != nil || c.partial {
-		return err
-	}
-	theirs, err := access.Rules(ctx, c.source.client, nil)
-	if errors.Is(err, kerr.SecurityDisabled) {
-		return nil
-	}
-	theirs = slices.DeleteFunc(theirs, func(r access.Rule) bool { return !c.neededButNotCopied(r) })
-	if err != nil || len(theirs) == 0 {
-		return err
-	}
-	ours, err := access.Rules(ctx, c.target.client, nil)
-	has := map[access.Rule]bool{}
-	for _, rule := range ours {
-		has[rule] = true
-	}
-	for _, rule := range theirs {
-		if err == nil && !has[rule] {
-			c.add(remark, "%s lacks %q, which the mirror does not replicate", c.Target, rule)
-		}
-	}
-	return err
-}
-
-// neededButNotCopied reports whether clients may need an ACL after a failover although the flow leaves it out.
-func (c *comparison) neededButNotCopied(r access.Rule) bool {
-	switch {
-	case r.Kind != kmsg.ACLResourceTypeTopic:
-		return r.Kind == kmsg.ACLResourceTypeGroup || r.Kind == kmsg.ACLResourceTypeTransactionalId
-	case r.Pattern == kmsg.ACLResourcePatternTypePrefixed:
-		return slices.ContainsFunc(c.from.topics.Names(), func(name string) bool { return strings.HasPrefix(name, r.Name) })
-	}
-	copied, is := c.copiedACL(r)
-	return r.Name == "*" || c.from.topics.Has(r.Name) && (!is || copied.Operation != r.Operation)
-}
-
 func (c *comparison) schemas(ctx context.Context) error {
 	topics := slices.DeleteFunc(c.registryTopics(ctx, c.from), func(name string) bool {
 		alias, _ := c.policy.split(name)
-		return name == defaultSchemasTopic || alias != "" && !c.policy.identity
+		return name == copyrules.SchemasTopic || alias != "" && !c.policy.identity
 	})
-	for _, topic := range append(topics, defaultSchemasTopic) {
+	for _, topic := range append(topics, copyrules.SchemasTopic) {
 		shared := c.from.topics.Has(topic) && c.mayShareRegistry(topic)
 		r, err := c.registries(ctx, topic)
 		if err == nil {
@@ -403,13 +356,13 @@ func (c *comparison) schemas(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		clashes := r.source.Clashes(r.target.Log)
-		for _, clash := range clashes {
+		compared := copyrules.CompareSchemas(r.source.Log, r.target.Log)
+		for _, clash := range r.source.Clashes(r.target.Log) {
 			c.add(defect, "schema id %d is %s in %s and %s in %s, so copied records are decoded with the wrong schema",
 				clash.ID, clash.Source, c.Source, clash.Target, c.Target)
 		}
-		switch missing := r.source.Missing(r.target.Log); {
-		case shared && len(clashes) > 0:
+		switch missing := compared.Missing; {
+		case shared && compared.Verdict == copyrules.SchemasClash:
 			c.add(defect, "%s is not copied while schema ids conflict", topic)
 		case shared && r.conflict():
 			c.add(defect, "%s is not copied, because both registries have added schemas: %s in %s and %s in %s",

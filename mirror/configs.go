@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
 )
 
@@ -104,16 +105,17 @@ func (t topicConfigs) overrides(withDefaults bool) map[string]reconcile.Value {
 	return all
 }
 
-// copiedKeys chooses the keys of topic configurations that the flow replicates. Those of a link are the state of one cluster.
-func (f Flow) copiedKeys() (filter, error) {
-	return newFilter([]string{".*"}, slices.Concat(keyPropsOut.Get(f.config), []string{`link(\..*)?`}))
+// copiedKeys returns whether the flow replicates a key of topic configurations.
+func (f Flow) copiedKeys() (func(key string) bool, error) {
+	chosen, err := newFilter([]string{".*"}, keyPropsOut.Get(f.config))
+	return func(key string) bool { return copyrules.Portable(key) && chosen.has(key) }, err
 }
 
 func (f Flow) copiesDefaults() bool { return keyDefaults.Get(f.config) == "source" }
 
 // syncConfigs replicates the configurations of topics.
 func (s *session) syncConfigs(ctx context.Context, l *ledger) (differences, error) {
-	keys, err := s.copiedKeys()
+	copiesKey, err := s.copiedKeys()
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +143,7 @@ func (s *session) syncConfigs(ctx context.Context, l *ledger) (differences, erro
 		return reconcile.Rule{Authority: authority, Shortens: originals[topic].shorterThan(copies[topic]), Covers: func(key string) bool {
 			_, there := from[key]
 			_, here := to[key]
-			return there && here && keys.has(key)
+			return there && here && copiesKey(key)
 		}}
 	}
 	return s.reconcileSettings(ctx, l, kind, slices.Sorted(maps.Keys(byRemote)))

@@ -28,9 +28,9 @@ func TestTheKeysOfALinkAreNeverCopied(t *testing.T) {
 		t.Fatal(err)
 	}
 	flows, _ := l.Flows()
-	keys, _ := flows[0].copiedKeys()
+	copiesKey, _ := flows[0].copiedKeys()
 	for key, want := range map[string]bool{"link": false, "link.paused": false, "segment.ms": false, "retention.ms": true} {
-		if keys.has(key) != want {
+		if copiesKey(key) != want {
 			t.Errorf("%s is copied: %t", key, !want)
 		}
 	}

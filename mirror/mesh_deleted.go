@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -75,9 +76,9 @@ func (f Flow) judgeDeletion(source *upstream, theirs, ours states, topic string,
 		return unrelated
 	case there.outdated[deleted]:
 		return followUp
-	case wanted.has(topic) || topic == defaultSchemasTopic: // records need their schemas
+	case wanted.has(topic) || topic == copyrules.SchemasTopic: // records need their schemas
 		return refill
-	case written || neverUsed || here.outdated[kept] || f.intoPrimary() || ofStreams(topic):
+	case written || neverUsed || here.outdated[kept] || f.intoPrimary() || copyrules.RoleOf(topic).OfStreams():
 		return final
 	}
 	return refill // it had only the mirror's copies
@@ -177,7 +178,7 @@ func (c *comparison) deletions(ctx context.Context, target *upstream) error {
 
 // staleWeight is that of old records in a target. A streams application would restore the state from before its reset.
 func staleWeight(topic string) severity {
-	if ofStreams(topic) {
+	if copyrules.RoleOf(topic).OfStreams() {
 		return defect
 	}
 	return remark

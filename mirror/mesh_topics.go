@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/copyrules"
 )
 
 // prepare gives the target the topics and partitions of its upstreams, and returns it. All flows choose the same topics as the first.
@@ -97,8 +98,7 @@ func retryTime(reached []*inflow) <-chan time.Time {
 func (m *mesh) warnOfCompacted(ctx context.Context, target *upstream) {
 	described, _ := describeConfigs(ctx, target.client, target.topics.Names()) // only the warning depends on it
 	for topic, configs := range described {
-		ofService := topic == defaultSchemasTopic || connectName.MatchString(topic) || strings.HasSuffix(topic, "-changelog")
-		if configs.compacted() && !ofService && m.runner.Layout.home(topic) == "" {
+		if configs.compacted() && copyrules.RoleOf(topic) == copyrules.Data && m.runner.Layout.home(topic) == "" {
 			m.warn(topic, "regions may end with different values for a key of a compacted topic that is written in several of them; "+
 				"provenance.homes says which region writes it", "topic", topic)
 		}

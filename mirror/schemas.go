@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -14,23 +13,17 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/schemalog"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
-
-// defaultSchemasTopic is compared even if the flow does not copy it.
-const defaultSchemasTopic = "_schemas"
 
 // copiedSchemaHeader marks the copies in a registry's topic where they get no provenance header.
 const copiedSchemaHeader = "millrace-mirrored"
 
 // mayShareRegistry reports whether a topic may be a schema registry's, and has the same name in the target.
 func (f Flow) mayShareRegistry(topic string) bool {
-	return namedLikeRegistry(topic) && f.remote(topic) == topic
-}
-
-func namedLikeRegistry(topic string) bool {
-	return strings.Contains(topic, "schema") || strings.Contains(topic, "registry")
+	return copyrules.MayHoldSchemas(topic) && f.remote(topic) == topic
 }
 
 // registries follows the topics of one name in both clusters.
@@ -84,13 +77,13 @@ func (s *session) registries(ctx context.Context, topic string) (*registries, er
 	return r, r.source.read(ctx, s.source, topic)
 }
 
-func (r *registries) conflict() bool { return r.source.Conflicts(r.target.Log) }
+func (r *registries) conflict() bool { return !copyrules.SchemasMerge(r.source.Log, r.target.Log) }
 
 // registryTopics returns the topics of a survey of the source that belong to a schema registry.
 func (s *session) registryTopics(ctx context.Context, u *upstream) []string {
 	defer s.services.turn.take()()
 	return slices.DeleteFunc(u.topics.Names(), func(name string) bool {
-		return !namedLikeRegistry(name) || len(u.topics[name].Partitions) != 1 || !schemalog.IsKey(s.firstKey(ctx, u, name))
+		return !copyrules.MayHoldSchemas(name) || len(u.topics[name].Partitions) != 1 || !schemalog.IsKey(s.firstKey(ctx, u, name))
 	})
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -13,20 +12,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/copyrules"
 )
 
 // Two Connect clusters or two schema registries must never share their state. Their topics can have any name, so a name only makes a
 // topic a candidate, and its first record decides.
-
-// connectRoles are the three topics of a Connect cluster.
-var connectRoles = []struct{ name, key *regexp.Regexp }{
-	{regexp.MustCompile(`(?i)configs?`), regexp.MustCompile(`^(session-key$|connector-|task-.+-\d+$|commit-|target-state-)`)},
-	{regexp.MustCompile(`(?i)offsets?`), regexp.MustCompile(`^(\{"schema":null,"payload":)?\[".+",(\{|null)`)},
-	{regexp.MustCompile(`(?i)status(es)?`), regexp.MustCompile(`^status-(connector|task|topic)-`)},
-}
-
-// connectName matches the usual names, which need no record as evidence.
-var connectName = regexp.MustCompile(`(^|[-_.])connect([-_.].*)?[-_.](configs?|offsets?|status(es)?)$`)
 
 // services is what a session has found out about the topics of services.
 type services struct {
@@ -104,11 +94,8 @@ func (u *upstream) withhold(topic, reason string) {
 func (s *session) connectClusters(ctx context.Context, u *upstream) map[string][]string {
 	var candidates []string
 	for name := range u.topics {
-		for _, role := range connectRoles {
-			if role.name.MatchString(name) && s.remote(name) == name {
-				candidates = append(candidates, name)
-				break
-			}
+		if len(copyrules.ConnectStores(name)) > 0 && s.remote(name) == name {
+			candidates = append(candidates, name)
 		}
 	}
 	configs, _ := describeConfigs(ctx, u.client, candidates) // without an answer, the key decides
@@ -118,10 +105,9 @@ func (s *session) connectClusters(ctx context.Context, u *upstream) map[string][
 			continue
 		}
 		key := s.firstKey(ctx, u, name)
-		for _, role := range connectRoles {
-			switch stem := role.name.ReplaceAllString(name, ""); {
-			case stem == name:
-			case role.key.Match(key) || connectName.MatchString(name):
+		for _, store := range copyrules.ConnectStores(name) {
+			switch stem := store.Stem(name); {
+			case store.HasKey(key) || copyrules.RoleOf(name) == copyrules.Connect:
 				clusters[stem] = append(clusters[stem], name)
 			case key == nil:
 				empty[stem] = append(empty[stem], name)
@@ -214,12 +200,6 @@ func (e *endpoint) runsConnect(ctx context.Context) (bool, error) {
 // isTransient reports whether workers write a key of Connect just by starting and stopping.
 func isTransient(key string) bool { return key == "session-key" || strings.HasPrefix(key, "status-") }
 
-// isRepartition reports whether a streams application deletes the records of a topic once it has processed them.
-func isRepartition(topic string) bool {
-	return slices.ContainsFunc([]string{"-repartition", "-subscription-registration-topic", "-subscription-response-topic"},
-		func(suffix string) bool { return strings.HasSuffix(topic, suffix) })
-}
-
 // purges answers whether gaps are the work of streams applications. It asks about each topic once.
 type purges struct {
 	source    *endpoint
@@ -229,7 +209,7 @@ type purges struct {
 // explain reports whether the application that owns a repartition topic has processed the records of a gap. Their results are in its
 // changelogs and output topics, so the target does not need them.
 func (p *purges) explain(ctx context.Context, g Gap) (bool, error) {
-	if g.Copied || !isRepartition(g.Topic) {
+	if g.Copied || copyrules.RoleOf(g.Topic) != copyrules.Repartition {
 		return false, nil
 	}
 	owners, known := p.committed[g.Topic]
@@ -238,7 +218,7 @@ func (p *purges) explain(ctx context.Context, g Gap) (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		names := slices.DeleteFunc(groups.Groups(), func(group string) bool { return !strings.HasPrefix(g.Topic, group+"-") })
+		names := slices.DeleteFunc(groups.Groups(), func(group string) bool { return !copyrules.InternalTo(g.Topic, group) })
 		owners = p.source.admin.FetchManyOffsets(ctx, names...)
 		if err := owners.Error(); err != nil && !refusal(err) {
 			return false, err
@@ -254,7 +234,3 @@ func (p *purges) explain(ctx context.Context, g Gap) (bool, error) {
 }
 
 func (e *endpoint) purges() *purges { return &purges{e, map[string]kadm.FetchOffsetsResponses{}} }
-
-func ofStreams(topic string) bool {
-	return isRepartition(topic) || strings.HasSuffix(topic, "-changelog")
-}

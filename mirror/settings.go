@@ -23,6 +23,8 @@ type settingsKind struct {
 	source, target settingsSide
 	rule           func(topic string, source, target map[string]reconcile.Value) reconcile.Rule
 	write          func(ctx context.Context, topic string, due []reconcile.Difference) error
+	// unsafe returns Rule.Unsafe for changes that would be written together. It may be nil.
+	unsafe func(topic string, due []reconcile.Difference) map[string]string
 }
 
 // settingsSide is how one cluster is observed.
@@ -103,6 +105,10 @@ func (s *session) settingsRound(ctx context.Context, l *ledger, kind settingsKin
 			rule.Authority = reconcile.Standby
 		}
 		planned, differing := to.Plan(from, rule, l.claim())
+		if due := dueOf(differing); kind.unsafe != nil && len(due) > 0 {
+			rule.Unsafe = kind.unsafe(topic, due)
+			planned, differing = to.Plan(from, rule, l.claim())
+		}
 		found[topic] = differing
 		if to.Claim.Excludes(l.name, time.Now().UnixMilli()) {
 			again = true

@@ -91,7 +91,7 @@ func (s *session) makeTopics(ctx context.Context, topics kadm.TopicDetails) (pre
 
 // createCopies creates topics in the target, and notes those that fail.
 func (s *session) createCopies(ctx context.Context, target *upstream, missing map[string]wanted, failed map[string]error) error {
-	keys, err := s.copiedKeys()
+	copiesKey, err := s.copiedKeys()
 	if err != nil || len(missing) == 0 {
 		return err
 	}
@@ -111,7 +111,7 @@ func (s *session) createCopies(ctx context.Context, target *upstream, missing ma
 		}
 		configs := map[string]*string{}
 		for key, value := range original.overrides(s.copiesDefaults()) {
-			if value.Set && keys.has(key) && (known == nil || known[key].Name != "") {
+			if value.Set && copiesKey(key) && (known == nil || known[key].Name != "") {
 				configs[key] = &value.Text
 			}
 		}

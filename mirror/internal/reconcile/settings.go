@@ -99,6 +99,8 @@ type Rule struct {
 	// Shortens has the keys whose value in the source would make the target delete records sooner. Such a value is replicated only as
 	// the later change of a value that both have shared.
 	Shortens []string
+	// Unsafe has the reason for each key that must wait until an operator has changed something else.
+	Unsafe map[string]string
 }
 
 // Outcome is the state of a key whose values differ.
@@ -108,6 +110,7 @@ const (
 	Due      Outcome = iota // the flow replicates the source's value
 	Newer                   // the target has the later change
 	Conflict                // both values stand until an operator changes one
+	Unsafe                  // it would be Due; see Rule.Unsafe
 )
 
 // Difference is a key whose values differ.
@@ -115,6 +118,7 @@ type Difference struct {
 	Key            string
 	Source, Target Value
 	Outcome        Outcome
+	Reason         string // why it is Unsafe
 }
 
 func (r Rule) judge(source, target Versioned) Outcome {
@@ -154,7 +158,10 @@ func (s Settings) Plan(source Settings, rule Rule, claim Claim) (_ Settings, dif
 					s.Values[key] = Versioned{to.Value, from.Version}
 				}
 			}
-			differences = append(differences, Difference{key, from.Value, to.Value, outcome})
+			if outcome == Due && rule.Unsafe[key] != "" {
+				outcome = Unsafe
+			}
+			differences = append(differences, Difference{key, from.Value, to.Value, outcome, rule.Unsafe[key]})
 			if outcome == Due {
 				s.Intent[key], s.Claim = from, claim
 				longer = slices.DeleteFunc(longer, func(other string) bool { return other == key })

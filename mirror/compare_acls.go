@@ -1,0 +1,121 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/acl"
+	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/mirror/internal/reconcile"
+)
+
+// acls compares the ACLs of both clusters in both directions, including those that the flow does not replicate.
+func (c *comparison) acls(ctx context.Context) error {
+	theirs, err := access.Rules(ctx, c.source.client, nil)
+	if errors.Is(err, kerr.SecurityDisabled) {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("reading the ACLs of %s: %w", c.Source, err)
+	}
+	ours, err := access.Rules(ctx, c.target.client, nil)
+	if errors.Is(err, kerr.SecurityDisabled) && len(theirs) == 0 {
+		return nil
+	}
+	if err != nil {
+		return fmt.Errorf("reading the ACLs of %s: %w", c.Target, err)
+	}
+	target := entriesOf(ours)
+	err = c.settings(ctx, c.syncACLs, keyACLs, func(topic string, d reconcile.Difference) (string, severity) {
+		rule, _ := aclOf(topic, d.Key) // the key was made of an ACL that one cluster has
+		lacks, only := fmt.Sprintf("%s lacks %q", c.Target, rule), fmt.Sprintf("only %s has %q", c.Target, rule)
+		switch deny := rule.Permission == kmsg.ACLPermissionTypeDeny; {
+		case d.Source.Set && c.intoPrimary() && d.Outcome == reconcile.Conflict: // the standby's own
+			return lacks, remark
+		case d.Source.Set && (deny || len(copyrules.OnTopic(target, topic, topic)) == 0): // without ACLs, it may be open to everyone
+			return lacks, defect
+		case d.Source.Set:
+			return lacks, warning
+		case deny && c.provenance:
+			return only, warning
+		case !deny && (d.Outcome == reconcile.Due || c.intoPrimary()): // the source has revoked it
+			return only, defect
+		}
+		return only, remark
+	})
+	c.exposures(entriesOf(theirs), target)
+	if c.partial {
+		return err
+	}
+	for _, rule := range rulesNotIn(theirs, ours) {
+		if c.neededButNotCopied(rule) {
+			c.add(remark, "%s lacks %q, which the mirror does not replicate", c.Target, rule)
+		}
+	}
+	for _, rule := range rulesNotIn(ours, theirs) {
+		if c.forFailover() && (!namesOneTopic(rule) || c.awaitsTopic(rule)) {
+			c.add(remark, "only %s has %q, which the mirror does not replicate", c.Target, rule)
+		}
+	}
+	return err
+}
+
+func rulesNotIn(rules, others []access.Rule) []access.Rule {
+	has := map[access.Rule]bool{}
+	for _, rule := range others {
+		has[rule] = true
+	}
+	return slices.DeleteFunc(slices.Clone(rules), func(r access.Rule) bool { return has[r] })
+}
+
+// exposures names the copies on which the target allows what the source denies by a prefix or a wildcard. A deny of Write is left out,
+// because it may fence the source's producers for the failover.
+func (c *comparison) exposures(source, target []acl.Entry) {
+	denies := slices.DeleteFunc(source, func(e acl.Entry) bool {
+		return e.Permission != acl.Deny || e.Operation == acl.Write || namesOneTopic(access.RuleOf(e))
+	})
+	weight := defect
+	if !keyACLs.Get(c.config) || c.intoPrimary() {
+		weight = remark
+	}
+	for _, topic := range c.from.topics.Names() {
+		remote := c.remote(topic)
+		denied := copyrules.OnTopic(denies, topic, remote)
+		if len(denied) == 0 {
+			continue
+		}
+		var granted []copyrules.ACLChange
+		present := copyrules.OnTopic(target, remote, remote)
+		for _, e := range present {
+			granted = append(granted, copyrules.ACLChange{Entry: e})
+		}
+		if _, unsafe := copyrules.SafeACLChanges(denied, present, granted); len(unsafe) > 0 {
+			c.add(weight, "%q applies in %s, and %s", access.RuleOf(unsafe[0].Entry), c.Target, c.whyUnsafe(unsafe[0]))
+		}
+	}
+}
+
+// awaitsTopic reports whether an ACL that names one topic is replicated only once that topic exists.
+func (c *comparison) awaitsTopic(r access.Rule) bool {
+	return c.provenance && !c.from.topics.Has(r.Name) && c.Flow.copies(r.Name, false)
+}
+
+// neededButNotCopied reports whether an ACL of the source may matter after a failover although the flow leaves it out.
+func (c *comparison) neededButNotCopied(r access.Rule) bool {
+	switch {
+	case namesOneTopic(r):
+		copied, is := c.copiedACL(r)
+		return c.awaitsTopic(r) || c.from.topics.Has(r.Name) && (!is || copied.Operation != r.Operation)
+	case c.forFailover() || c.policy.identity: // a prefix may get its first topic later
+		return true
+	case r.Kind != kmsg.ACLResourceTypeTopic:
+		return r.Kind == kmsg.ACLResourceTypeGroup || r.Kind == kmsg.ACLResourceTypeTransactionalId
+	}
+	return copyrules.CoversAny(r.Entry(), c.from.topics.Names())
+}
