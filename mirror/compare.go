@@ -403,6 +403,8 @@ func (c *comparison) positions(all []*position) {
 		case p.to.members:
 		case p.to.err != nil:
 			why = p.to.err.Error()
+		case p.checkpoint == nil && p.to.At == reconcile.NoOffset && !c.provenance:
+			why = "its offset is before the first copy; promote commits the start of the partition, if " + c.Source + " is available"
 		case p.checkpoint == nil && p.to.At == reconcile.NoOffset:
 			why = "its offset cannot be translated, so auto.offset.reset applies"
 		case p.offer.Resume == p.to.At || move == reconcile.Stay:

@@ -40,7 +40,9 @@ func (l *links) set(region string, cut bool) {
 	}
 }
 
-func (l *links) dial(region string) func(context.Context, string, string) (net.Conn, error) {
+type dialer = func(ctx context.Context, network, address string) (net.Conn, error)
+
+func (l *links) dial(region string, connect dialer) dialer {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		l.mu.Lock()
 		cut := l.cut[region]
@@ -48,7 +50,7 @@ func (l *links) dial(region string) func(context.Context, string, string) (net.C
 		if cut {
 			return nil, errors.New("the link is cut")
 		}
-		c, err := (&net.Dialer{}).DialContext(ctx, network, address)
+		c, err := connect(ctx, network, address)
 		if err == nil {
 			l.mu.Lock()
 			l.open[region] = append(l.open[region], c)
@@ -109,7 +111,8 @@ func throughFaults(t *testing.T, names []string, length time.Duration, seed uint
 		r := mirror.Runner{Layout: l, Targets: []string{target}, Log: slog.New(slog.NewTextHandler(testLog{t}, &slog.HandlerOptions{Level: slog.LevelWarn})),
 			Client: func(props map[string]string) ([]kgo.Opt, error) {
 				opts, err := plain(props)
-				return append(opts, kgo.Dialer(p.links.dial(regionOf[props["bootstrap.servers"]])), kgo.RetryTimeout(5*time.Second)), err
+				dial := p.links.dial(regionOf[props["bootstrap.servers"]], new(net.Dialer).DialContext)
+				return append(opts, kgo.Dialer(dial), kgo.RetryTimeout(5*time.Second)), err
 			}}
 		ctx, cancel := context.WithCancel(context.Background())
 		ended := make(chan error, 1)

@@ -213,6 +213,48 @@ var features = map[string]func(p *pair){
 		produce(p.T, p.a.Cluster, &kgo.Record{Topic: "t", Value: []byte("old"), Timestamp: time.Now().Add(-time.Hour)})
 		p.probes(nil)
 	},
+	"a probe of a failed task with nothing behind": func(p *pair) {
+		if p.provenance {
+			p.Skip("it has no tasks")
+		}
+		p.run()
+		p.stop()
+		p.run("A->B.transforms=bad", "A->B.transforms.bad.type=org.apache.kafka.connect.transforms.ExtractField$Value",
+			"A->B.transforms.bad.field=x", "errors.restart=none")
+		p.a.commit("g", "t", 5) // the transform fails on its checkpoint
+		p.settle()
+		p.probes(mirror.ErrStalled)
+	},
+	"a restart that began at the latest offset": func(p *pair) {
+		p.run("A.consumer.auto.offset.reset=latest")
+		p.stop()
+		p.a.write("t", 3)
+		p.run()
+		p.is("copies", len(p.b.records(p.copy)), p.byMode("3", "13"))
+	},
+	"an offset before the first copy": func(p *pair) {
+		p.a.CreateTopic("tt", 1)
+		p.a.commit("g", "tt", 0)
+		p.a.commit("g", "t", 2)
+		trim(p.T, p.a.Cluster, "t", 3)
+		p.run("sync.group.offsets.enabled=false")
+		p.promote(p.b)
+		p.is("offsets", []int64{p.b.offset("g", p.copy), p.b.offset("g", p.copy+"t")}, "[0 0]")
+	},
+	"the ledger forgets groups that are gone": func(p *pair) {
+		const ledger = "mm2-sync-groups.internal"
+		p.b.CreateTopic(ledger, 1, "cleanup.policy", "compact")
+		p.a.commit("idle", "t", 1)
+		for group, days := range map[string]int{"gone": 9, "idle": 9, "recent": 1} {
+			produce(p.T, p.b.Cluster, &kgo.Record{Topic: ledger, Timestamp: time.Now().AddDate(0, 0, -days), Value: []byte(`{"revision":1}`),
+				Key: fmt.Appendf(nil, `{"kind":"offset","cluster":"c","topic":"t","group":%q,"writer":"A-\u003eB"}`, group)})
+		}
+		p.run()
+		removed := slices.DeleteFunc(p.b.records(ledger), func(r *kgo.Record) bool { return r.Value != nil })
+		if len(removed) != 1 || !strings.Contains(string(removed[0].Key), "gone") {
+			p.Fatalf("the ledger has %q", p.b.pairs(ledger))
+		}
+	},
 	"ACLs": func(p *pair) {
 		p.a.grant(reads("billing", "t"), reads("intern", "t"), rule("User:shop", kmsg.ACLOperationWrite, "t"))
 		p.run()
@@ -298,6 +340,12 @@ var features = map[string]func(p *pair){
 		p.a.commit("g", "t", 8)
 		p.run()
 		p.is("offsets", p.offsets(), "[8 8]")
+		p.a.write("t", 2)
+		p.a.commit("g", "t", 9)
+		p.settle()
+		p.is("later", fmt.Sprint(len(p.b.records(p.copy)), p.offsets()), "12 [9 9]")
+		p.promote(p.b)
+		p.promote(p.a)
 		p.differs(false, "needs Create, Read and Write on mm2-sync.internal")
 	},
 	"handlers and transforms": func(p *pair) {

@@ -25,6 +25,7 @@ type groupSync struct {
 	offsets offsetTranslator
 	ledger  *ledger
 	groups  []string // nil: all that the flow's settings choose
+	pruned  time.Time
 }
 
 // offsetTranslator knows where a copier has put the records.
@@ -321,7 +322,29 @@ func (g *groupSync) round(ctx context.Context, commit bool) (positions []*positi
 		}
 		return err
 	})
+	if err == nil && time.Since(g.pruned) > pruneSeconds*time.Second {
+		g.pruned = time.Now()
+		err = g.prune(ctx)
+	}
 	return positions, err
+}
+
+// entryRetention is how long an unchanged entry is kept at least. It exceeds the default offsets.retention.minutes, because the entry of
+// a deleted group keeps a third region from restoring that group.
+const entryRetention = 8 * 24 * time.Hour
+
+// prune removes the entries of groups that neither cluster has.
+func (g *groupSync) prune(ctx context.Context) error {
+	there, err1 := g.source.admin.ListGroups(ctx)
+	here, err2 := g.target.admin.ListGroups(ctx)
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	return g.ledger.prune(ctx, time.Now().Add(-entryRetention), func(it item) bool {
+		_, inSource := there[it.Group]
+		_, inTarget := here[it.Group]
+		return !inSource && !inTarget
+	})
 }
 
 // readCheckpoints returns the flow's last checkpoints of some groups, or of all for nil.
@@ -338,7 +361,7 @@ func (s *session) readCheckpoints(ctx context.Context, groups []string) (map[che
 	return last, nil
 }
 
-// translator returns that of the flow's mode, for all groups. An exact one may read records.
+// translator returns that of the flow's mode, for all groups. An exact one is for a promotion, and may read records.
 func (s *session) translator(ctx context.Context, exact bool) (offsetTranslator, error) {
 	if s.provenance {
 		return &following{session: s, exact: exact}, nil
@@ -347,5 +370,6 @@ func (s *session) translator(ctx context.Context, exact bool) (offsetTranslator,
 	if err != nil {
 		return nil, err
 	}
+	k.final = exact
 	return k, k.dropReplaced(ctx)
 }

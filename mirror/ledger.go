@@ -74,6 +74,7 @@ type book struct {
 	brokers  int
 	log      *tail
 	entries  map[item]revision
+	written  map[item]map[string]time.Time // when each writer has stored its last record
 	exists   bool
 	refused  error // the mirror may not use the topic
 	producer *live.Writer
@@ -82,7 +83,19 @@ type book struct {
 func (b *book) add(r *kgo.Record) {
 	var key ledgerKey
 	var value revision
-	if json.Unmarshal(r.Key, &key) == nil && json.Unmarshal(r.Value, &value) == nil && value.Revision > b.entries[key.item].Revision {
+	if json.Unmarshal(r.Key, &key) != nil {
+		return
+	}
+	if r.Value == nil { // prune removes the records of all writers together
+		delete(b.entries, key.item)
+		delete(b.written, key.item)
+		return
+	}
+	if b.written[key.item] == nil {
+		b.written[key.item] = map[string]time.Time{}
+	}
+	b.written[key.item][key.Writer] = r.Timestamp
+	if json.Unmarshal(r.Value, &value) == nil && value.Revision > b.entries[key.item].Revision {
 		b.entries[key.item] = value
 	}
 }
@@ -138,8 +151,11 @@ const readOnly = ""
 
 func (s *session) ledger(topic, writer string, replicas *connect.Key[int16]) *ledger {
 	open := func(e *endpoint) *book {
-		b := &book{endpoint: e, log: e.tail(topic), entries: map[item]revision{}}
-		b.log.forget = func() { clear(b.entries) }
+		b := &book{endpoint: e, log: e.tail(topic), entries: map[item]revision{}, written: map[item]map[string]time.Time{}}
+		b.log.forget = func() {
+			clear(b.entries)
+			clear(b.written)
+		}
 		return b
 	}
 	l := &ledger{session: s, name: writer, replicas: replicas.Get(s.config), source: open(s.source), target: open(s.target),
@@ -257,6 +273,27 @@ func (l *ledger) store(ctx context.Context, b *book, changed map[item]revision) 
 	}
 	maps.Copy(l.unsaved, changed)
 	return nil
+}
+
+// prune removes the obsolete items that this writer has written, unless they have changed since a time.
+func (l *ledger) prune(ctx context.Context, since time.Time, obsolete func(item) bool) (err error) {
+	maps.DeleteFunc(l.unsaved, func(it item, _ revision) bool { return obsolete(it) })
+	for _, b := range []*book{l.source, l.target} {
+		var tombstones []*kgo.Record
+		for it, writers := range b.written {
+			if _, own := writers[l.name]; !own || !obsolete(it) || slices.ContainsFunc(slices.Collect(maps.Values(writers)), since.Before) {
+				continue
+			}
+			for writer := range writers {
+				key, _ := json.Marshal(ledgerKey{it, writer})
+				tombstones = append(tombstones, &kgo.Record{Topic: b.log.topic, Key: key})
+			}
+		}
+		if len(tombstones) > 0 && b.refused == nil {
+			err = errors.Join(err, b.append(ctx, tombstones))
+		}
+	}
+	return err
 }
 
 // claim reserves an entry for as long as a round may take.

@@ -3,9 +3,12 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -24,12 +27,15 @@ var (
 const probePatience = 15 * time.Second
 
 // Probe checks that a flow is copying, given a recent result of [Runner.Status] without an error. It returns [ErrNotRunning] if no
-// process runs the flow. Otherwise it waits until each partition that was behind has advanced, and returns [ErrStalled] after 15
-// seconds, plus offset.flush.interval.ms for a flow that stores its progress only that often. Any other error means that the state of
-// the flow is unknown.
+// process runs the flow, and [ErrStalled] if one of its tasks has failed. Otherwise it waits until each partition that was behind has
+// advanced. It returns [ErrStalled] after 15 seconds, plus offset.flush.interval.ms for a flow that stores its progress only that often,
+// unless the flow is busy with the backlog of other partitions. Any other error means that the state of the flow is unknown.
 func (r *Runner) Probe(ctx context.Context, measured Status) error {
 	return r.with(measured.Flow, func(s *session) error {
 		if err := s.checkMembers(ctx); err != nil {
+			return err
+		}
+		if err := s.checkTasks(ctx); err != nil {
 			return err
 		}
 		return s.awaitProgress(ctx, measured)
@@ -55,6 +61,42 @@ func (s *session) checkMembers(ctx context.Context) error {
 	return nil
 }
 
+// checkTasks looks for a failed connector or task in the status topic of the flow's workers.
+func (s *session) checkTasks(ctx context.Context) error {
+	if s.provenance {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	statuses, err := s.target.table(ctx, s.layout.worker(s.Source, s.Target)["status.storage.topic"])
+	for _, key := range slices.Sorted(maps.Keys(statuses)) {
+		var status struct{ State, Trace string }
+		needed := !strings.Contains(key, "MirrorHeartbeatConnector")
+		if needed && json.Unmarshal(statuses[key], &status) == nil && status.State == "FAILED" {
+			cause, _, _ := strings.Cut(status.Trace, "\n")
+			return fmt.Errorf("%w: the %s has failed: %s", ErrStalled, strings.Replace(strings.TrimPrefix(key, "status-"), "-", " ", 1), cause)
+		}
+	}
+	if refusal(err) { // a user who only monitors the mirror still learns of a stall by the positions
+		return nil
+	}
+	return err
+}
+
+// inBacklog reports whether a partition has advanced since the status was measured, and has not even reached its end of that time.
+func (s Status) inBacklog(now map[wait]bool) bool {
+	advanced := maps.Clone(now)
+	for _, w := range s.waits {
+		delete(advanced, w)
+	}
+	for w := range advanced {
+		if w.offset < s.ends[w.Topic][w.Partition].Offset {
+			return true
+		}
+	}
+	return false
+}
+
 // awaitProgress compares positions, because old timestamps do not tell a stall from a backlog that is being copied.
 func (s *session) awaitProgress(ctx context.Context, measured Status) error {
 	delay := measured.storeDelay()
@@ -75,6 +117,9 @@ func (s *session) awaitProgress(ctx context.Context, measured Status) error {
 		still, err := s.waiting(ctx)
 		if err != nil {
 			return err
+		}
+		if time.Now().After(deadline) && measured.inBacklog(still) { // the others wait for their turn; the watchdog notices if it never comes
+			return nil
 		}
 		waiting = slices.DeleteFunc(waiting, func(w wait) bool { return !still[w] })
 	}

@@ -18,8 +18,10 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // source is the connector that copies records, and keeps partitions, settings and ACLs of topics in step.
@@ -153,7 +155,6 @@ type copied struct {
 	at     *connect.TopicPartition // in the source
 	from   *connect.Partition
 	id     string       // of the topic whose records were read last; "" while that is not known
-	stored int64        // the offset that was stored without an id, by MirrorMaker 2 for one; -1: none
 	next   atomic.Int64 // the offset that is read next; -1: not known
 	remote string
 	last   delivered
@@ -165,7 +166,7 @@ type copied struct {
 	figure *sourceFigure
 }
 
-func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.SourceContext) (_ connect.SourceTask, err error) {
+func (k *Connectors) openSource(ctx context.Context, c connect.Config, t *connect.SourceContext) (_ connect.SourceTask, err error) {
 	f, err := k.open(c)
 	if err != nil {
 		return nil, err
@@ -193,7 +194,7 @@ func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.
 			return nil, fmt.Errorf("%s has %q, which is no partition", keyPartitions.Info().Name, word)
 		}
 		tp := connect.TopicPartition{Topic: word[:i], Partition: int32(n)}
-		p := &copied{at: &tp, remote: f.remote(tp.Topic), stored: -1,
+		p := &copied{at: &tp, remote: f.remote(tp.Topic),
 			from: t.Partition(connect.Fields{"cluster": f.Source, "topic": tp.Topic, "partition": n})}
 		p.next.Store(-1)
 		p.block.place, p.figure = place{TopicPartition: tp}, k.figures.source(f.Flow, p.remote, tp.Partition)
@@ -209,11 +210,12 @@ func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.
 		if stored != nil {
 			begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(stored.Int("offset") + 1)
 			p.next.Store(stored.Int("offset") + 1)
-			if p.id = stored.Text("topicID"); p.id == "" {
-				p.stored = stored.Int("offset")
-			}
+			p.id = stored.Text("topicID")
 		}
 		task.suspects[tp.Topic] = true
+	}
+	if reset == kgo.NewOffset().AtEnd() {
+		task.pinEnds(ctx, begin)
 	}
 	if keySyncs.Get(c) {
 		var e *endpoint
@@ -244,6 +246,25 @@ func (k *Connectors) openSource(_ context.Context, c connect.Config, t *connect.
 	task.gate = f.gate(task.consumer)
 	task.stalls = task.monitorStalls(reset == kgo.NewOffset().AtStart())
 	return task, nil
+}
+
+// pinEnds has the partitions without a position begin at their present ends, which the first poll stores. Otherwise each restart would
+// look for the end again, and skip records. A partition whose leader does not answer gets its position with its first record.
+func (k *copier) pinEnds(ctx context.Context, begin live.Offsets) {
+	var unread []kafka.TopicPartition
+	for tp, p := range k.parts {
+		if p.next.Load() < 0 {
+			unread = append(unread, kafka.TopicPartition(tp))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	leaders := offsets.Leaders{Client: k.flow.source.client, Committed: true}
+	ends, _ := leaders.List(ctx, unread, kafka.TimestampLatest)
+	for tp, end := range ends {
+		k.parts[connect.TopicPartition(tp)].next.Store(end)
+		begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(end)
+	}
 }
 
 // pollRecords is how many records a call of Poll returns at most.
@@ -442,8 +463,9 @@ func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecor
 			continue
 		}
 		if p.id == "" {
-			if p.id = id; p.stored >= 0 {
-				positions = append(positions, connect.SourceRecord{From: p.from, At: p.position(p.stored)})
+			p.id = id
+			if next := p.next.Load(); next >= 0 { // pinned, or stored without an id, as by MirrorMaker 2
+				positions = append(positions, connect.SourceRecord{From: p.from, At: p.position(next - 1)})
 			} else if start, is := empty[tp]; is {
 				p.next.Store(start)
 				positions = append(positions, connect.SourceRecord{From: p.from, At: p.position(start - 1)})

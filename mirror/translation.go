@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -18,6 +20,7 @@ import (
 // translation turns the offsets of groups in the source into those of the target.
 type translation struct {
 	flow  *session
+	final bool                   // no later round follows, so a group must not be left to its auto.offset.reset
 	news  map[checkpointKey]bool // the checkpoints that have changed since the connector wrote them
 	last  map[checkpointKey]checkpoint
 	ids   live.IDs        // of the target's topics that checkpoints are about, when last seen
@@ -262,18 +265,26 @@ func (k *translation) checkpoint(ctx context.Context, positions []*position) err
 		return err
 	}
 	ends, _ := k.flow.target.admin.ListEndOffsets(ctx, topics...) // a partition without a leader must not hold up the others
+	starts := sync.OnceValue(func() kadm.ListedOffsets {
+		listed, _ := k.flow.target.admin.ListStartOffsets(ctx, topics...)
+		return listed
+	})
 	for _, p := range positions {
 		from, to := p.from.partition(), p.to.partition()
 		key := checkpointKey{p.group, to}
 		downstream, known := k.translate(from, to.Topic, p.from.At)
 		last, had := k.last[key]
-		if !known && !had || kerr.IsRetriable(found[to.Topic].Err) { // the topic is missing, and the next one has other offsets
+		needed := k.final && p.to.err == nil && p.to.At < 0
+		if !known && !had && !needed || kerr.IsRetriable(found[to.Topic].Err) { // the topic is missing, and the next one has other offsets
 			continue
 		}
-		// A reset to an offset that the index no longer has goes to the start of the copy. An earlier checkpoint would skip the replay.
-		if !known && p.from.At < last.upstream {
-			starts, _ := k.flow.target.admin.ListStartOffsets(ctx, to.Topic)
-			downstream = max(starts[to.Topic][to.Partition].Offset, 0)
+		// An offset before the index goes to the start of the copy. After a reset, an earlier checkpoint would skip the replay.
+		if !known && (!had || p.from.At < last.upstream) {
+			start, listed := starts().Lookup(to.Topic, to.Partition)
+			if needed && (!listed || start.Err != nil) {
+				p.to.err = fmt.Errorf("the start of %s in %s is not known", to, k.flow.Target)
+			}
+			downstream = max(start.Offset, 0)
 		}
 		c := checkpoint{p.group, to, p.from.At, downstream, p.from.Metadata, k.id(to.Topic), p.from.entry.Stamp}
 		if end, listed := ends.Lookup(to.Topic, to.Partition); listed && end.Err == nil {

@@ -58,14 +58,19 @@ func (r *Runner) Verify(ctx context.Context, chosen ...string) ([]Verified, erro
 		return nil, err
 	}
 	out := make([]Verified, len(flows))
-	unknown := slices.Clone(chosen)
+	unknown, allEmpty := slices.Clone(chosen), true
 	for i, f := range flows {
 		out[i].Flow = f
 		v := verifying{Runner: r, Verified: &out[i], hasher: hasher{seed: maphash.MakeSeed()}}
 		out[i].Err = r.with(f, func(s *session) error { return v.run(ctx, s, chosen) })
 		unknown = slices.DeleteFunc(unknown, func(name string) bool { return out[i].Err != nil || v.source.topics.Has(name) })
+		allEmpty = allEmpty && v.empty
 	}
-	if len(unknown) > 0 && len(out) > 0 {
+	if allEmpty {
+		for i := range out {
+			out[i].Err = cmp.Or(out[i].Err, errors.New("none of the topics is copied"))
+		}
+	} else if len(unknown) > 0 {
 		out[0].Err = fmt.Errorf("not compared, since no flow finds and copies them: %s", strings.Join(unknown, ", "))
 	}
 	return out, nil
@@ -78,6 +83,7 @@ type verifying struct {
 	source, target *upstream
 	pipelines      map[*upstream]*pipeline // for the records that were first written on each side
 	failed         error                   // of a transform
+	empty          bool                    // the flow has no topic to compare
 	progress       progress
 	index          index              // of a flow by names: where the records of the target probably come from
 	starts         kadm.ListedOffsets // of the source
@@ -108,7 +114,8 @@ func (v *verifying) run(ctx context.Context, s *session, chosen []string) (err e
 	}
 	names := slices.DeleteFunc(v.source.topics.Names(), func(name string) bool { return len(chosen) > 0 && !slices.Contains(chosen, name) })
 	if len(names) == 0 {
-		return errors.New("none of the topics is copied")
+		v.empty = true
+		return v.checkHidden(ctx, s, chosen)
 	}
 	if v.starts, _, err = bounds(ctx, v.source.admin, names...); err != nil {
 		return err
@@ -158,6 +165,11 @@ func (v *verifying) run(ctx context.Context, s *session, chosen []string) (err e
 			return fmt.Errorf("topic %s: %w", topic.Name, cmp.Or(err, v.failed))
 		}
 	}
+	return v.checkHidden(ctx, s, chosen)
+}
+
+// checkHidden returns an error if the flow may no longer see a topic that it has read.
+func (v *verifying) checkHidden(ctx context.Context, s *session, chosen []string) error {
 	if len(chosen) > 0 { // Verify names those that no flow finds
 		return nil
 	}

@@ -167,7 +167,7 @@ func (w *world) verify() {
 	flows, err := w.runner.Verify(w.Context())
 	w.must(err)
 	for _, f := range flows {
-		if len(f.Differences) > 0 || f.Twice > 0 || f.Err != nil && !strings.Contains(f.Err.Error(), "none of the topics") {
+		if len(f.Differences) > 0 || f.Twice > 0 || f.Err != nil {
 			w.Fatalf("%s: %v, %d twice, %v", f.Flow, f.Differences, f.Twice, f.Err)
 		}
 	}
