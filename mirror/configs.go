@@ -140,7 +140,8 @@ func (s *session) syncConfigs(ctx context.Context, l *ledger) (differences, erro
 		kind.source.kind, authority = "configs for "+s.Target, reconcile.Owner
 	}
 	kind.rule = func(topic string, from, to map[string]reconcile.Value) reconcile.Rule {
-		return reconcile.Rule{Authority: authority, Shortens: originals[topic].shorterThan(copies[topic]), Covers: func(key string) bool {
+		shortens := originals[topic].shorterThan(copies[topic])
+		return reconcile.Rule{Authority: authority, Shortens: shortens, KeepRetention: s.intoPrimary(), Covers: func(key string) bool {
 			_, there := from[key]
 			_, here := to[key]
 			return there && here && copiesKey(key)

@@ -122,7 +122,7 @@ func TestACLsThatAreNotReplicatedAreNamed(t *testing.T) {
 			p.differs(false, "create that deny in B")
 			p.b.grant(deny(p.copy + "*"))
 			p.settle()
-			p.is("with the deny", p.b.users(p.copy), "[* billing]")
+			p.is("with the deny", p.b.users(p.copy), "[* billing intern]")
 			p.verify()
 		},
 		"a deny follows its allow": func(p *pair) {

@@ -197,6 +197,18 @@ func TestACLsOfCopies(t *testing.T) {
 	}
 }
 
+func TestAPlanNamesCopiesOfCopies(t *testing.T) {
+	for exclude, want := range map[string]bool{"none": true, "[ABC][.].*": false} {
+		l, err := Parse(properties(three + "A->B.enabled=true\nB->C.enabled=true\nA->C.enabled=true\ntopics.exclude=" + exclude))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if p, _ := l.Plan(); strings.Contains(p.String(), "C gets both A.TOPIC and B.A.TOPIC") != want {
+			t.Errorf("without %s: %s", exclude, p)
+		}
+	}
+}
+
 // The files of the documentation can be used as they are.
 func TestLayoutsOfTheDocs(t *testing.T) {
 	files, err := filepath.Glob("../docs/examples/mirror/*.properties")

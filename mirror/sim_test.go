@@ -141,8 +141,11 @@ func simulate(t *testing.T, random *rand.Rand) {
 func TestSimulatedProcesses(t *testing.T) {
 	testrun.NeedsWhole(t)
 	t.Parallel()
-	seed := testrun.Seed(t)
-	for run := range uint64(4) {
+	seed, runs := testrun.Seed(t), uint64(2)
+	if testrun.Long() {
+		runs = 30
+	}
+	for run := range runs {
 		t.Run(fmt.Sprint(run), func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) { simulate(t, rand.New(rand.NewPCG(seed, run))) })

@@ -97,8 +97,9 @@ type Rule struct {
 	KeepInitial bool
 	Covers      func(key string) bool
 	// Shortens has the keys whose value in the source would make the target delete records sooner. Such a value is replicated only as
-	// the later change of a value that both have shared.
-	Shortens []string
+	// the later change of a value that both have shared, and with KeepRetention not at all.
+	Shortens      []string
+	KeepRetention bool
 	// Unsafe has the reason for each key that must wait until an operator has changed something else.
 	Unsafe map[string]string
 }
@@ -151,8 +152,8 @@ func (s Settings) Plan(source Settings, rule Rule, claim Claim) (_ Settings, dif
 		case !rule.Covers(key):
 		case from.Value != to.Value:
 			outcome := rule.judge(from, to)
-			shared := from.Version > to.Version && !slices.Contains(s.Longer[source.TopicID], key)
-			if outcome == Due && (rule.Authority == Standby || slices.Contains(rule.Shortens, key) && !shared) {
+			mayShorten := !rule.KeepRetention && from.Version > to.Version && !slices.Contains(s.Longer[source.TopicID], key)
+			if outcome == Due && (rule.Authority == Standby || slices.Contains(rule.Shortens, key) && !mayShorten) {
 				outcome = Conflict
 				if from.Version > to.Version { // so that the change is not replicated under a later rule either
 					s.Values[key] = Versioned{to.Value, from.Version}
@@ -160,6 +161,7 @@ func (s Settings) Plan(source Settings, rule Rule, claim Claim) (_ Settings, dif
 			}
 			if outcome == Due && rule.Unsafe[key] != "" {
 				outcome = Unsafe
+				s.Values[key] = Versioned{to.Value, min(to.Version, from.Version-1)} // so that it stays due after the authority Seed has ended
 			}
 			differences = append(differences, Difference{key, from.Value, to.Value, outcome, rule.Unsafe[key]})
 			if outcome == Due {

@@ -11,7 +11,9 @@ import (
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
-// The simulator interleaves the steps of all flows between two or three regions, crashes them, and lets clients act in between. The
+// This model checks the decisions in far more interleavings than TestSimulatedProcesses of package mirror, which runs the real rounds.
+//
+// It interleaves the steps of all flows between two or three regions, crashes them, and lets clients act in between. The
 // clients work in one region at a time, and move on after the flows have caught up. Two invariants are checked:
 //
 //   - After every step, the active region has the value that its clients have last written.
