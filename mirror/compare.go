@@ -309,7 +309,8 @@ func (c *comparison) retained(ctx context.Context) error {
 			if first >= next {
 				continue
 			}
-			text := fmt.Sprintf("%s: %s retains the offsets %d to %d, and %s has deleted their copies", tp, c.Source, first, next-1, c.Target)
+			text := fmt.Sprintf("%s: %s retains the offsets %d to %d, and %s has deleted their copies",
+				tp, c.Source, first, next-1, c.Target)
 			if !expected {
 				c.add(weight, "%s", text)
 				continue

@@ -45,6 +45,9 @@ type position struct {
 	offer      reconcile.Offer
 	metadata   string          // for the commit in the target
 	covered    provenance.Held // with provenance: what the group has read
+	// atStart says that the offer is the target's log start offset, which may be behind unread records. Without it: 1. the target deletes
+	// unread copies, 2. a promotion makes the offset local, and is refused, 3. the offset flows back, and the group skips the originals.
+	atStart bool
 }
 
 // groupOffset is one cluster's side of a position.

@@ -84,7 +84,7 @@ func TestTheOnlyCopyIsNotShortened(t *testing.T) {
 	for key, values := range map[string][3]string{ // of the archive, and two of the source
 		"retention.ms":    {"-1", "8000000", "9000000"},
 		"retention.bytes": {"-1", "8000000", "9000000"},
-		"cleanup.policy":  {"delete", "delete,compact", "compact"},
+		"cleanup.policy":  {"compact", "delete,compact", "compact,delete"},
 	} {
 		scenarios["an archive by "+key] = func(p *pair) {
 			p.a.CreateTopic("tt", 1, key, values[1])
@@ -186,6 +186,8 @@ func TestUnreadRecordsThatTheTargetHasDeletedBlockAFailover(t *testing.T) {
 			p.a.commit("g", topic, 1)
 			p.run()
 			trim(p.T, p.b.Cluster, topic, 2)
+			_, err := p.runner.Promote(p.Context(), "B", time.Minute)
+			p.must(err)
 			p.settle()
 			p.is("the group in A", p.a.offset("g", topic), "1")
 			p.differs(true, `let the group "g" read them in A first`)

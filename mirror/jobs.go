@@ -48,8 +48,8 @@ func (s *session) maintain(ctx context.Context, more ...job) {
 	}
 	if s.provenance || keyIndex.Get(s.config) {
 		jobs = append(jobs, syncJob("blocks of the offset index", pruneSeconds, s.pruneIndex),
-			job{"the mirror's topics are compacted late, which slows its start and its commands", "the mirror's topics are compacted promptly",
-				tuneSeconds, s.tuneStateTopics})
+			job{"the mirror's topics are compacted late, which slows its start and its commands",
+				"the mirror's topics are compacted promptly", tuneSeconds, s.tuneStateTopics})
 	}
 	var running sync.WaitGroup
 	for _, j := range jobs {

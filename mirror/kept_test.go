@@ -59,7 +59,8 @@ func TestARegionGetsEachRecordOnceAfterItHasLostATopic(t *testing.T) {
 	for _, lost := range []string{"orders", "mm2-provenance.internal", index} {
 		t.Run(lost, func(t *testing.T) {
 			t.Parallel()
-			m := startRegions(t, map[string]string{"refresh.topics.interval.seconds": "600", "provenance.refill.topics": "orders"}, "eu", "us")
+			props := map[string]string{"refresh.topics.interval.seconds": "600", "provenance.refill.topics": "orders"}
+			m := startRegions(t, props, "eu", "us")
 			eu, us := m.clusters["eu"], m.clusters["us"]
 			produce(t, us, &kgo.Record{Topic: "orders", Value: []byte("us")})
 			read(t, eu, "orders", 1)

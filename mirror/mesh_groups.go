@@ -209,6 +209,7 @@ func (f *following) translate(ctx context.Context, p *position, start, end int64
 	}
 	covered, text := f.from.reading(&p.from)
 	p.setCheckpoint(checkpoint{p.group, tp, p.from.At, next(covered), p.from.Metadata, copyID(id), p.from.entry.Stamp})
+	p.atStart = start > 0 && p.offer.At == start
 	var own string
 	if p.to.err == nil && p.to.At >= 0 && p.to.TopicID == id && p.to.entry.Epoch == p.offer.Epoch { // a reset voids what was read
 		var here provenance.Held

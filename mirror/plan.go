@@ -82,8 +82,9 @@ func (p *Plan) noteDetour(flows []Flow) {
 			remote := first.remote("TOPIC")
 			direct := slices.ContainsFunc(flows, func(f Flow) bool { return f.Source == first.Source && f.Target == second.Target })
 			if direct && first.Target == second.Source && second.copies(remote, false) {
-				p.Notes = append(p.Notes, fmt.Sprintf("Copies of copies: %s gets both %s and %s, so a subscription by pattern reads records "+
-					"twice. To prevent that, add the names that begin with an alias to topics.exclude.", second.Target, remote, second.remote(remote)))
+				p.Notes = append(p.Notes, fmt.Sprintf("Copies of copies: %s gets both %s and %s, so a subscription by pattern "+
+					"reads records twice. To prevent that, add the names that begin with an alias to topics.exclude.",
+					second.Target, remote, second.remote(remote)))
 				return
 			}
 		}

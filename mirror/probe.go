@@ -74,7 +74,8 @@ func (s *session) checkTasks(ctx context.Context) error {
 		needed := !strings.Contains(key, "MirrorHeartbeatConnector")
 		if needed && json.Unmarshal(statuses[key], &status) == nil && status.State == "FAILED" {
 			cause, _, _ := strings.Cut(status.Trace, "\n")
-			return fmt.Errorf("%w: the %s has failed: %s", ErrStalled, strings.Replace(strings.TrimPrefix(key, "status-"), "-", " ", 1), cause)
+			kind, name, _ := strings.Cut(strings.TrimPrefix(key, "status-"), "-")
+			return fmt.Errorf("%w: the %s %s has failed: %s", ErrStalled, kind, name, cause)
 		}
 	}
 	if refusal(err) { // a user who only monitors the mirror still learns of a stall by the positions
@@ -118,7 +119,7 @@ func (s *session) awaitProgress(ctx context.Context, measured Status) error {
 		if err != nil {
 			return err
 		}
-		if time.Now().After(deadline) && measured.inBacklog(still) { // the others wait for their turn; the watchdog notices if it never comes
+		if time.Now().After(deadline) && measured.inBacklog(still) { // the watchdog notices if a partition's turn never comes
 			return nil
 		}
 		waiting = slices.DeleteFunc(waiting, func(w wait) bool { return !still[w] })

@@ -153,7 +153,7 @@ func (s *session) takeGroups(ctx context.Context, t *Takeover, reachable bool) e
 		return err
 	}
 	return g.record(ctx, g.ledger.target, positions, func(p *position) reconcile.Offset {
-		p.to.members = true
+		p.to.members = p.to.members || !p.atStart
 		return p.to.observed(g.ledger.target, reconcile.Epoch{})
 	})
 }

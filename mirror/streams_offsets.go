@@ -66,7 +66,8 @@ func (c streamsCommit) metadata(offset int64) string {
 			entries, covered = append(entries, entry('x', cut.end, cut.clock, cut.last)), cut.end
 		}
 	}
-	return base64.StdEncoding.EncodeToString(append(binary.BigEndian.AppendUint32(c.head, uint32(len(entries))), slices.Concat(entries...)...))
+	head := binary.BigEndian.AppendUint32(c.head, uint32(len(entries)))
+	return base64.StdEncoding.EncodeToString(append(head, slices.Concat(entries...)...))
 }
 
 // translateCuts returns the metadata of the offset from in the source, for the offset to in the target. translate may return too low an

@@ -15,7 +15,8 @@ import (
 // countWhile runs an exactly-once application, which counts the records of the topic in by minute, for as long as work takes.
 func (s *site) countWhile(work func()) {
 	define := func(b *streams.Builder) {
-		byValue := streams.GroupBy(streams.StreamFrom[string, string](b, "in"), func(_, v string) string { return v }, streams.Topic("values"))
+		in := streams.StreamFrom[string, string](b, "in")
+		byValue := streams.GroupBy(in, func(_, v string) string { return v }, streams.Topic("values"))
 		counts := streams.Window(byValue, streams.Tumbling(time.Minute).Grace(time.Hour)).Count(streams.Store("counts"))
 		streams.Map(counts.ToStream(), func(w streams.Windowed[string], n int64) (string, string) {
 			return fmt.Sprint(w.Start), fmt.Sprint(n)

@@ -284,7 +284,7 @@ func (k *translation) checkpoint(ctx context.Context, positions []*position) err
 			if needed && (!listed || start.Err != nil) {
 				p.to.err = fmt.Errorf("the start of %s in %s is not known", to, k.flow.Target)
 			}
-			downstream = max(start.Offset, 0)
+			downstream, p.atStart = max(start.Offset, 0), true
 		}
 		c := checkpoint{p.group, to, p.from.At, downstream, p.from.Metadata, k.id(to.Topic), p.from.entry.Stamp}
 		if end, listed := ends.Lookup(to.Topic, to.Partition); listed && end.Err == nil {

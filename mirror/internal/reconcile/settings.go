@@ -161,7 +161,7 @@ func (s Settings) Plan(source Settings, rule Rule, claim Claim) (_ Settings, dif
 			}
 			if outcome == Due && rule.Unsafe[key] != "" {
 				outcome = Unsafe
-				s.Values[key] = Versioned{to.Value, min(to.Version, from.Version-1)} // so that it stays due after the authority Seed has ended
+				s.Values[key] = Versioned{to.Value, min(to.Version, from.Version-1)} // it stays due after the authority Seed has ended
 			}
 			differences = append(differences, Difference{key, from.Value, to.Value, outcome, rule.Unsafe[key]})
 			if outcome == Due {
