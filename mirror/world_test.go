@@ -235,8 +235,12 @@ func (s *site) config(topic, key string) string {
 	described, err := s.admin.DescribeTopicConfigs(s.w.Context(), topic)
 	s.w.must(err)
 	s.w.must(described[0].Err)
-	configs := described[0].Configs
-	return configs[slices.IndexFunc(configs, func(c kadm.Config) bool { return c.Key == key })].MaybeValue()
+	for _, c := range described[0].Configs {
+		if c.Key == key {
+			return c.MaybeValue()
+		}
+	}
+	return ""
 }
 
 func rule(principal string, op kmsg.ACLOperation, topic string) access.Rule {
