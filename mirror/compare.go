@@ -18,6 +18,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
 )
 
@@ -43,6 +44,7 @@ type Mismatch struct {
 	Blocks bool
 
 	lasting bool // the mirror will not remove it by itself, and an operator should know
+	passing bool // the mirror's next round should remove it
 }
 
 func (m Mismatch) String() string {
@@ -83,6 +85,7 @@ type severity int
 
 const (
 	remark  severity = iota // a note
+	pending                 // a note, and a finding if the mirror's next rounds do not remove it
 	warning                 // a note and a finding
 	lag                     // blocks until the mirror's next round
 	defect                  // blocks until an operator acts
@@ -90,7 +93,7 @@ const (
 
 func (c *comparison) add(weight severity, format string, args ...any) {
 	c.found = append(c.found, Mismatch{c.Source, c.Target, c.aspect, fmt.Sprintf(format, args...), weight >= lag,
-		weight == warning || weight == defect})
+		weight == warning || weight == defect, weight == pending || weight == lag})
 }
 
 func (c *comparison) check(ctx context.Context, aspect Aspect, compare func(context.Context) error) {
@@ -134,16 +137,35 @@ func (c *comparison) partitions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	standby, err := c.standbyTopics(ctx, c.ledger(settingsLedger, readOnly, keySyncsReplicas))
+	if err != nil {
+		return err
+	}
 	for _, t := range c.from.topics.Sorted() {
-		if remote := c.remote(t.Topic); len(there.topics[remote].Partitions) < len(t.Partitions) {
-			c.add(lag, "%s has %d of %s in %s", remote, len(there.topics[remote].Partitions),
-				amount.Of(int64(len(t.Partitions)), "partition"), c.Target)
+		remote, want := c.remote(t.Topic), amount.Of(int64(len(t.Partitions)), "partition")
+		switch has := len(there.topics[remote].Partitions); {
+		case has < len(t.Partitions) && standby[remote]:
+			c.add(warning, "%s has %d of %s in %s; a standby adds none to the primary, because that moves keys", remote, has, want, c.Target)
+		case has < len(t.Partitions):
+			c.add(lag, "%s has %d of %s in %s", remote, has, want, c.Target)
+		case has > len(t.Partitions) && c.provenance:
+			c.add(remark, "%s has %s in %s and %d in %s, so a failover moves keys", remote, want, c.Source, has, c.Target)
+		}
+	}
+	if c.provenance {
+		if err := c.deletions(ctx, there); err != nil {
+			return err
 		}
 	}
 	for _, topic := range slices.Sorted(maps.Keys(c.from.withheld)) {
 		weight := remark
-		if c.from.withheld[topic] == doubledConnect {
+		switch c.from.withheld[topic] {
+		case doubledConnect:
 			weight = warning
+		case c.deletedInTarget():
+			if !c.partial {
+				weight = defect
+			}
 		}
 		c.add(weight, "%s is not copied: %s", topic, c.from.withheld[topic])
 	}
@@ -173,22 +195,27 @@ func (c *comparison) mayWrite(ctx context.Context, topic string, exists bool) er
 	return cmp.Or(err, dry[topic].Err)
 }
 
-// settings adds what a job would find. describe returns "" for a difference that does not matter.
+// settings adds what a job would find. describe returns "" for a difference that does not matter, and otherwise its weight if it lasts.
+// That is defect only if a failover would lose records or widen access.
 func (c *comparison) settings(ctx context.Context, job settingsJob, enabled *connect.Key[bool],
-	describe func(topic string, d reconcile.Difference) string) error {
+	describe func(topic string, d reconcile.Difference) (string, severity)) error {
 	found, err := job(ctx, c.ledger(settingsLedger, readOnly, keySyncsReplicas))
 	for _, topic := range slices.Sorted(maps.Keys(found)) {
 		for _, d := range found[topic] {
-			switch text := describe(topic, d); {
+			switch text, weight := describe(topic, d); {
 			case text == "" || !c.remotes[topic]:
 			case !enabled.Get(c.config):
 				c.add(remark, "%s; %s is false", text, enabled.Info().Name)
-			case d.Outcome == reconcile.Due:
+			case d.Outcome == reconcile.Due && weight == defect:
 				c.add(lag, "%s; the change is not replicated yet", text)
+			case d.Outcome == reconcile.Due:
+				c.add(pending, "%s; the change is not replicated yet", text)
+			case d.Outcome == reconcile.Unsafe:
+				c.add(max(weight, warning), "%s; it is not replicated, because %s", text, d.Reason)
 			case d.Outcome == reconcile.Newer:
 				c.add(remark, "%s; %s has the later change", text, c.Target)
 			default:
-				c.add(defect, "%s; neither is known to be the later change, so correct the region that is wrong", text)
+				c.add(weight, "%s; the mirror overwrites neither, so correct a region if that is not intended", text)
 			}
 		}
 	}
@@ -202,15 +229,24 @@ func (c *comparison) configs(ctx context.Context) (err error) {
 	named := map[[2]string]bool{}
 	describe := func(topic, key string) string {
 		from, to := c.originals[topic].text(key), c.copies[topic].text(key)
-		if from == to || named[[2]string{topic, key}] {
+		known := c.originals[topic][key].Name != "" && c.copies[topic][key].Name != ""
+		if !known || copyrules.SameValue(from, to) || named[[2]string{topic, key}] {
 			return ""
 		}
 		named[[2]string{topic, key}] = true
 		return fmt.Sprintf("%s has %s=%s in %s and %s in %s", topic, key, from, c.Source, to, c.Target)
 	}
-	err = c.settings(ctx, c.syncConfigs, keyConfigs, func(topic string, d reconcile.Difference) string { return describe(topic, d.Key) })
+	err = c.settings(ctx, c.syncConfigs, keyConfigs, func(topic string, d reconcile.Difference) (string, severity) {
+		if slices.Contains(c.copies[topic].shorterThan(c.originals[topic]), d.Key) && !c.intoPrimary() { // a standby may be an archive
+			return describe(topic, d.Key), defect
+		}
+		return describe(topic, d.Key), remark
+	})
 	for _, topic := range slices.Sorted(maps.Keys(c.copies)) {
-		for _, key := range []string{"cleanup.policy", "max.message.bytes", "retention.bytes", "retention.ms"} {
+		for _, key := range copyrules.SourceKeys() {
+			if copyrules.PortabilityOf(key) != copyrules.Decisive {
+				continue
+			}
 			if text := describe(topic, key); text != "" && c.copies[topic].limit(key) <= c.originals[topic].limit(key) {
 				c.add(remark, "%s; broker defaults and excluded keys are not replicated", text)
 			}
@@ -221,12 +257,12 @@ func (c *comparison) configs(ctx context.Context) (err error) {
 
 // retained finds records that the source still retains, and whose copies the target has deleted.
 func (c *comparison) retained(ctx context.Context) error {
-	keys, err := c.copiedKeys()
+	copiesKey, err := c.copiedKeys()
 	if err != nil || len(c.copies) == 0 {
 		return err
 	}
 	weight := defect
-	ownRetention := !keyConfigs.Get(c.config) || !keys.has("retention.ms") || !keys.has("retention.bytes")
+	ownRetention := !keyConfigs.Get(c.config) || !copiesKey("retention.ms") || !copiesKey("retention.bytes")
 	if ownRetention && !c.forFailover() {
 		weight = remark
 	}
@@ -242,15 +278,19 @@ func (c *comparison) retained(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	positions := sync.OnceValues(func() ([]*position, error) { return c.sourcePositions(ctx, nil) })
 	for _, t := range c.from.topics.Sorted() {
 		remote := c.remote(t.Topic)
 		original, size := c.originals[remote], c.originals[remote].limit("retention.bytes")
 		bySize := size != noLimit && size <= c.copies[remote].limit("retention.bytes") // where each log starts depends on its segments
-		if isRepartition(t.Topic) || original.compacted() && c.copies[remote].compacted() || bySize {
+		// Such a copy may well start later than its original, which matters only to a group that has yet to read the records.
+		expected := copyrules.RoleOf(t.Topic) == copyrules.Repartition || original.compacted() && c.copies[remote].compacted() || bySize
+		expires := strings.Contains(original.text("cleanup.policy"), "delete")
+		if !expires && c.copies[remote].text("cleanup.policy") == "compact" { // compaction may have moved the start
 			continue
 		}
 		unexpired := sync.OnceValues(func() (kadm.ListedOffsets, error) {
-			if age, now := original.limit("retention.ms"), time.Now().UnixMilli(); age < now && !original.compacted() {
+			if age, now := original.limit("retention.ms"), time.Now().UnixMilli(); age < now && expires {
 				return c.source.admin.ListOffsetsAfterMilli(ctx, now-age, t.Topic)
 			}
 			return nil, nil
@@ -265,8 +305,26 @@ func (c *comparison) retained(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if first = max(first, young[t.Topic][n].Offset); first < next {
-				c.add(weight, "%s: %s retains the offsets %d to %d, and %s has deleted their copies", tp, c.Source, first, next-1, c.Target)
+			first = max(first, young[t.Topic][n].Offset)
+			if first >= next {
+				continue
+			}
+			text := fmt.Sprintf("%s: %s retains the offsets %d to %d, and %s has deleted their copies",
+				tp, c.Source, first, next-1, c.Target)
+			if !expected {
+				c.add(weight, "%s", text)
+				continue
+			}
+			if bySize {
+				text += "; copies can be larger, so raise retention.bytes"
+			}
+			groups, err := positions()
+			if i := slices.IndexFunc(groups, func(p *position) bool { return p.from.partition() == tp && p.from.At < next }); i >= 0 {
+				c.add(weight, "%s; let the group %q read them in %s first", text, groups[i].group, c.Source)
+			} else if err != nil {
+				return err
+			} else if bySize {
+				c.add(remark, "%s", text)
 			}
 		}
 	}
@@ -280,74 +338,17 @@ func (c *comparison) firstKept(x index, tp connect.TopicPartition, start int64) 
 		at.origin = originText(c.from.key(tp.Topic))
 	} else {
 		now := generation(idText(c.from.topics[tp.Topic].ID))
-		x, _ = x.since(at, func(b packed) bool { return b.epoch != now && b.epoch != 0 })
+		x, _ = x.since(at, func(b *packed) bool { return b.epoch != now && b.epoch != 0 })
 	}
-	var next int64
-	x.each(at, 0, func(_ int32, r run) {
-		if r.down < start {
-			next = r.up + min(r.n, start-r.down)
-		} else {
-			next = min(next, r.up) // records that were copied again
-		}
-	})
-	return next
-}
-
-func (c *comparison) acls(ctx context.Context) error {
-	err := c.settings(ctx, c.syncACLs, keyACLs, func(topic string, d reconcile.Difference) string {
-		rule, _ := aclOf(topic, d.Key) // the key was made of an ACL that one cluster has
-		switch {
-		case d.Source.Set:
-			return fmt.Sprintf("%s lacks %q", c.Target, rule)
-		case d.Outcome == reconcile.Due || c.provenance && rule.Permission == kmsg.ACLPermissionTypeDeny:
-			return fmt.Sprintf("only %s has %q", c.Target, rule)
-		case !c.provenance && c.remotes[topic]: // with provenance, the flow back names it
-			c.add(remark, "only %s has %q", c.Target, rule)
-		}
-		return ""
-	})
-	if err != nil || c.partial {
-		return err
-	}
-	theirs, err := access.Rules(ctx, c.source.client, nil)
-	if errors.Is(err, kerr.SecurityDisabled) {
-		return nil
-	}
-	theirs = slices.DeleteFunc(theirs, func(r access.Rule) bool { return !c.neededButNotCopied(r) })
-	if err != nil || len(theirs) == 0 {
-		return err
-	}
-	ours, err := access.Rules(ctx, c.target.client, nil)
-	has := map[access.Rule]bool{}
-	for _, rule := range ours {
-		has[rule] = true
-	}
-	for _, rule := range theirs {
-		if err == nil && !has[rule] {
-			c.add(remark, "%s lacks %q, which the mirror does not replicate", c.Target, rule)
-		}
-	}
-	return err
-}
-
-// neededButNotCopied reports whether clients may need an ACL after a failover although the flow leaves it out.
-func (c *comparison) neededButNotCopied(r access.Rule) bool {
-	switch {
-	case r.Kind != kmsg.ACLResourceTypeTopic:
-		return r.Kind == kmsg.ACLResourceTypeGroup || r.Kind == kmsg.ACLResourceTypeTransactionalId
-	case r.Pattern == kmsg.ACLResourcePatternTypePrefixed:
-		return slices.ContainsFunc(c.from.topics.Names(), func(name string) bool { return strings.HasPrefix(name, r.Name) })
-	}
-	copied, is := c.copiedACL(r)
-	return r.Name == "*" || c.from.topics.Has(r.Name) && (!is || copied.Operation != r.Operation)
+	return x.before(at, start)
 }
 
 func (c *comparison) schemas(ctx context.Context) error {
 	topics := slices.DeleteFunc(c.registryTopics(ctx, c.from), func(name string) bool {
 		alias, _ := c.policy.split(name)
-		return name == defaultSchemasTopic || alias != "" && !c.policy.identity
+		return name == copyrules.SchemasTopic || alias != "" && !c.policy.identity
 	})
-	for _, topic := range append(topics, defaultSchemasTopic) {
+	for _, topic := range append(topics, copyrules.SchemasTopic) {
 		shared := c.from.topics.Has(topic) && c.mayShareRegistry(topic)
 		r, err := c.registries(ctx, topic)
 		if err == nil {
@@ -356,13 +357,13 @@ func (c *comparison) schemas(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		clashes := r.source.Clashes(r.target.Log)
-		for _, clash := range clashes {
+		compared := copyrules.CompareSchemas(r.source.Log, r.target.Log)
+		for _, clash := range r.source.Clashes(r.target.Log) {
 			c.add(defect, "schema id %d is %s in %s and %s in %s, so copied records are decoded with the wrong schema",
 				clash.ID, clash.Source, c.Source, clash.Target, c.Target)
 		}
-		switch missing := r.source.Missing(r.target.Log); {
-		case shared && len(clashes) > 0:
+		switch missing := compared.Missing; {
+		case shared && compared.Verdict == copyrules.SchemasClash:
 			c.add(defect, "%s is not copied while schema ids conflict", topic)
 		case shared && r.conflict():
 			c.add(defect, "%s is not copied, because both registries have added schemas: %s in %s and %s in %s",
@@ -394,11 +395,17 @@ func (c *comparison) groups(ctx context.Context) error {
 func (c *comparison) positions(all []*position) {
 	named := map[[3]string]int{} // indexes of c.found
 	for _, p := range all {
+		if commit, _ := parseStreamsCommit(p.from.At, p.from.Metadata); len(commit.cuts) > 0 && !c.provenance && !keyIndex.Get(c.config) {
+			c.add(defect, "%q has processed %s out of order, which cannot be translated without the offset index; "+
+				"stop its producers, and let it catch up in %s", p.group, p.from.partition(), c.Source)
+		}
 		var why string
 		switch move := p.move(); {
 		case p.to.members:
 		case p.to.err != nil:
 			why = p.to.err.Error()
+		case p.checkpoint == nil && p.to.At == reconcile.NoOffset && !c.provenance:
+			why = "its offset is before the first copy; promote commits the start of the partition, if " + c.Source + " is available"
 		case p.checkpoint == nil && p.to.At == reconcile.NoOffset:
 			why = "its offset cannot be translated, so auto.offset.reset applies"
 		case p.offer.Resume == p.to.At || move == reconcile.Stay:

@@ -80,6 +80,21 @@ func (p *pair) byMode(connectors, provenance string) string {
 }
 
 var features = map[string]func(p *pair){
+	"processes join and leave": func(p *pair) {
+		if !p.provenance {
+			p.Skip("the workers need real ports; see TestProcessesShareAFile")
+		}
+		p.run()
+		first := p.stop
+		for i, change := range []func(){func() { p.run() }, func() { p.stop() }, func() { p.run() }, first} {
+			change()
+			p.settle()
+			p.a.write("t", 1)
+			p.b.write("t", 1)
+			p.settle()
+			p.is("records", []int{len(p.a.records("t")), len(p.b.records("t"))}, fmt.Sprint([]int{12 + 2*i, 12 + 2*i}))
+		}
+	},
 	"topic configurations": func(p *pair) {
 		p.run(`config.properties.exclude=segment\.ms`)
 		p.a.configure("t", "segment.ms", "7000000")
@@ -105,7 +120,7 @@ var features = map[string]func(p *pair){
 		p.run()
 		if p.provenance {
 			p.differs(true, "retention.ms=604800000 in A and 8000000 in B")
-			p.differs(true, `B lacks "allow User:billing read topic:t"`)
+			p.differs(false, `B lacks "allow User:billing read topic:t"`)
 			p.stop()
 			p.run("provenance.initial.source=A")
 		}
@@ -116,10 +131,8 @@ var features = map[string]func(p *pair){
 		p.a.configure("t", "retention.ms", "-1")
 		p.run("provenance.initial.source=A")
 		p.recreate()
-		p.is("retention", p.retention(), p.byMode("[604800000 604800000]", "[604800000 -1]"))
-		if p.provenance {
-			p.differs(true, "retention.ms=604800000 in A and -1 in B")
-		}
+		p.is("retention", p.retention(), "[604800000 -1]")
+		p.differs(false, "retention.ms=604800000 in A and -1 in B")
 	},
 	"a topic that is recreated with another configuration": func(p *pair) {
 		p.run("provenance.initial.source=A")
@@ -199,6 +212,48 @@ var features = map[string]func(p *pair){
 		p.run("B.offset.flush.interval.ms=60000", "message.handler=filter", "message.handler.args=value!=old")
 		produce(p.T, p.a.Cluster, &kgo.Record{Topic: "t", Value: []byte("old"), Timestamp: time.Now().Add(-time.Hour)})
 		p.probes(nil)
+	},
+	"a probe of a failed task with nothing behind": func(p *pair) {
+		if p.provenance {
+			p.Skip("it has no tasks")
+		}
+		p.run()
+		p.stop()
+		p.run("A->B.transforms=bad", "A->B.transforms.bad.type=org.apache.kafka.connect.transforms.ExtractField$Value",
+			"A->B.transforms.bad.field=x", "errors.restart=none")
+		p.a.commit("g", "t", 5) // the transform fails on its checkpoint
+		p.settle()
+		p.probes(mirror.ErrStalled)
+	},
+	"a restart that began at the latest offset": func(p *pair) {
+		p.run("A.consumer.auto.offset.reset=latest")
+		p.stop()
+		p.a.write("t", 3)
+		p.run()
+		p.is("copies", len(p.b.records(p.copy)), p.byMode("3", "13"))
+	},
+	"an offset before the first copy": func(p *pair) {
+		p.a.CreateTopic("tt", 1)
+		p.a.commit("g", "tt", 0)
+		p.a.commit("g", "t", 2)
+		trim(p.T, p.a.Cluster, "t", 3)
+		p.run("sync.group.offsets.enabled=false")
+		p.promote(p.b)
+		p.is("offsets", []int64{p.b.offset("g", p.copy), p.b.offset("g", p.copy+"t")}, "[0 0]")
+	},
+	"the ledger forgets groups that are gone": func(p *pair) {
+		const ledger = "mm2-sync-groups.internal"
+		p.b.CreateTopic(ledger, 1, "cleanup.policy", "compact")
+		p.a.commit("idle", "t", 1)
+		for group, days := range map[string]int{"gone": 9, "idle": 9, "recent": 1} {
+			produce(p.T, p.b.Cluster, &kgo.Record{Topic: ledger, Timestamp: time.Now().AddDate(0, 0, -days), Value: []byte(`{"revision":1}`),
+				Key: fmt.Appendf(nil, `{"kind":"offset","cluster":"c","topic":"t","group":%q,"writer":"A-\u003eB"}`, group)})
+		}
+		p.run()
+		removed := slices.DeleteFunc(p.b.records(ledger), func(r *kgo.Record) bool { return r.Value != nil })
+		if len(removed) != 1 || !strings.Contains(string(removed[0].Key), "gone") {
+			p.Fatalf("the ledger has %q", p.b.pairs(ledger))
+		}
 	},
 	"ACLs": func(p *pair) {
 		p.a.grant(reads("billing", "t"), reads("intern", "t"), rule("User:shop", kmsg.ACLOperationWrite, "t"))
@@ -285,6 +340,12 @@ var features = map[string]func(p *pair){
 		p.a.commit("g", "t", 8)
 		p.run()
 		p.is("offsets", p.offsets(), "[8 8]")
+		p.a.write("t", 2)
+		p.a.commit("g", "t", 9)
+		p.settle()
+		p.is("later", fmt.Sprint(len(p.b.records(p.copy)), p.offsets()), "12 [9 9]")
+		p.promote(p.b)
+		p.promote(p.a)
 		p.differs(false, "needs Create, Read and Write on mm2-sync.internal")
 	},
 	"handlers and transforms": func(p *pair) {
@@ -445,30 +506,35 @@ var features = map[string]func(p *pair){
 	},
 }
 
-func TestEveryFeatureInBothModes(t *testing.T) {
+func newPair(t *testing.T, provenance bool) *pair {
+	w := newWorld(t, map[string]string{"clusters": "A,B"})
+	p := &pair{world: w, a: w.sites["A"], b: w.sites["B"], provenance: provenance}
+	p.copy = p.byMode("A.t", "t")
+	p.set("A->B.enabled=true", "B->A.enabled=true", "sync.group.offsets.enabled=true", "emit.heartbeats.enabled=false",
+		fmt.Sprint("provenance.header.enable=", p.provenance))
+	p.a.CreateTopic("t", 1)
+	p.a.write("t", 10)
+	return p
+}
+
+// inModes runs each scenario with a new pair in each of the modes.
+func inModes(t *testing.T, scenarios map[string]func(*pair), modes ...string) {
 	t.Parallel()
 	drawn := testrun.Sample(t, 7)
-	for _, name := range slices.Sorted(maps.Keys(features)) {
-		for _, mode := range []string{"connectors", "provenance"} {
+	for _, name := range slices.Sorted(maps.Keys(scenarios)) {
+		for _, mode := range modes {
 			if !drawn() {
 				continue
 			}
 			t.Run(name+"/"+mode, func(t *testing.T) {
 				t.Parallel()
-				synctest.Test(t, func(t *testing.T) {
-					w := newWorld(t, map[string]string{"clusters": "A,B"})
-					p := &pair{world: w, a: w.sites["A"], b: w.sites["B"], provenance: mode == "provenance"}
-					p.copy = p.byMode("A.t", "t")
-					p.set("A->B.enabled=true", "B->A.enabled=true", "sync.group.offsets.enabled=true", "emit.heartbeats.enabled=false",
-						fmt.Sprint("provenance.header.enable=", p.provenance))
-					p.a.CreateTopic("t", 1)
-					p.a.write("t", 10)
-					features[name](p)
-				})
+				synctest.Test(t, func(t *testing.T) { scenarios[name](newPair(t, mode == "provenance")) })
 			})
 		}
 	}
 }
+
+func TestEveryFeatureInBothModes(t *testing.T) { inModes(t, features, "connectors", "provenance") }
 
 func TestARegionWhoseHandshakeFailsIsNotLost(t *testing.T) {
 	t.Parallel()

@@ -109,6 +109,9 @@ func (s *session) takeSettings(ctx context.Context, t *Takeover) error {
 		return err
 	}
 	t.Mismatches = append(t.Mismatches, c.found...)
+	if err := s.recordFailback(ctx); err != nil {
+		return err
+	}
 	groups, err := s.source.admin.ListGroups(ctx)
 	for _, g := range groups.Sorted() {
 		if g.ProtocolType != "" && commitsOffsets(g) && hasMembers(g) && !strings.HasPrefix(g.Group, "mm2-") {
@@ -150,7 +153,7 @@ func (s *session) takeGroups(ctx context.Context, t *Takeover, reachable bool) e
 		return err
 	}
 	return g.record(ctx, g.ledger.target, positions, func(p *position) reconcile.Offset {
-		p.to.members = true
+		p.to.members = p.to.members || !p.atStart
 		return p.to.observed(g.ledger.target, reconcile.Epoch{})
 	})
 }

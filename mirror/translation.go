@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -18,6 +20,7 @@ import (
 // translation turns the offsets of groups in the source into those of the target.
 type translation struct {
 	flow  *session
+	final bool                   // no later round follows, so a group must not be left to its auto.offset.reset
 	news  map[checkpointKey]bool // the checkpoints that have changed since the connector wrote them
 	last  map[checkpointKey]checkpoint
 	ids   live.IDs        // of the target's topics that checkpoints are about, when last seen
@@ -26,11 +29,10 @@ type translation struct {
 
 	syncs   *tail
 	offset  translator
-	exact   *tail
 	index   index
-	back    *tail // the index of the flow in the other direction, for topics that came from the target
-	reverse index
-	refused error // the source does not let this user read that index; only groups with offsets in such topics need it
+	reverse index                      // of the flow in the other direction, for topics that came from the target
+	dropped map[place]map[*packed]bool // blocks of either that may be about a deleted topic
+	refused error                      // the source does not let this user read that index; only groups with offsets in such topics need it
 }
 
 type checkpointKey struct {
@@ -49,9 +51,9 @@ func (k checkpointKey) compare(l checkpointKey) int {
 // translation loads the earlier checkpoints of the groups; nil means all groups.
 func (s *session) translation(ctx context.Context, groups []string) (_ *translation, err error) {
 	k := &translation{flow: s, news: map[checkpointKey]bool{}, ids: live.IDs{}, anew: map[string]bool{}, stale: map[string]bool{},
-		index: index{}, reverse: index{}}
+		index: index{}, reverse: index{}, dropped: map[place]map[*packed]bool{}}
 	e, topic := s.syncs()
-	k.syncs, k.exact, k.back = e.tail(topic), s.target.optionalTail(s.indexTopic()), s.source.optionalTail(s.policy.offsetIndex(s.Target))
+	k.syncs = e.tail(topic)
 	k.syncs.optional = !keySyncs.Get(s.config)
 	k.syncs.forget = func() { k.offset = translator{} }
 	// What was written before must not be taken back: the topic of syncs may have lost some that were finer.
@@ -77,7 +79,7 @@ func (k *translation) renew(ctx context.Context, more ...string) (map[string]liv
 		more = append(more, key.Topic)
 	}
 	slices.Sort(more)
-	found, err := live.Describe(ctx, k.exact.client, slices.Compact(more)...) // a cached id would let old offsets pass
+	found, err := live.Describe(ctx, k.flow.target.client, slices.Compact(more)...) // a cached id would let old offsets pass
 	if err != nil {
 		return nil, fmt.Errorf("asking %s whether topics were made anew: %w", k.flow.Target, err)
 	}
@@ -111,9 +113,21 @@ func (k *translation) dropWithoutID(tp connect.TopicPartition) {
 	} else if h != nil && !h[len(h)-1].copy.known() {
 		h.reset(h[0])
 	}
-	if p := (place{TopicPartition: tp}); k.index[p] != nil {
-		k.index[p] = slices.DeleteFunc(k.index[p], func(b packed) bool { return !b.copy.known() })
-	}
+	k.drop(k.index, place{TopicPartition: tp}, func(b *packed) bool { return !b.copy.known() })
+}
+
+// drop removes blocks from a snapshot of an index, and notes them for the later snapshots.
+func (k *translation) drop(x index, p place, stale func(*packed) bool) {
+	x[p] = slices.DeleteFunc(slices.Clone(x[p]), func(b *packed) bool {
+		if !stale(b) {
+			return false
+		}
+		if k.dropped[p] == nil {
+			k.dropped[p] = map[*packed]bool{}
+		}
+		k.dropped[p][b] = true
+		return true
+	})
 }
 
 // dropStale drops what has no id, of the topics that were just found replaced.
@@ -128,9 +142,9 @@ func (k *translation) dropStale() {
 			k.dropWithoutID(p.TopicPartition)
 		}
 	}
-	for p, blocks := range k.reverse {
+	for p := range k.reverse {
 		if k.stale[p.Topic] {
-			k.reverse[p] = slices.DeleteFunc(blocks, func(b packed) bool { return b.epoch == 0 })
+			k.drop(k.reverse, p, func(b *packed) bool { return b.epoch == 0 })
 		}
 	}
 	clear(k.stale)
@@ -147,11 +161,24 @@ func (k *translation) read(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the offset syncs: %w", err)
 	}
-	err, k.refused = k.back.readIndex(ctx, k.reverse), nil
+	k.refused = nil
+	reverse, err := k.flow.source.index(ctx, k.flow.policy.offsetIndex(k.flow.Target))
 	if errors.Is(err, kerr.TopicAuthorizationFailed) { // also the answer for a topic that does not exist
-		err, k.refused = nil, err
+		reverse, k.refused = index{}, err
+	} else if err != nil {
+		return err
 	}
-	return errors.Join(k.exact.readIndex(ctx, k.index), err)
+	forward, err := k.flow.readIndex(ctx)
+	if err != nil {
+		return err
+	}
+	k.index, k.reverse = forward, reverse
+	for p, dropped := range k.dropped {
+		for _, x := range []index{forward, reverse} {
+			k.drop(x, p, func(b *packed) bool { return dropped[b] })
+		}
+	}
+	return nil
 }
 
 // learn takes an offset sync. Checkpoints in a partition whose offsets have gone back are void: they may point past unread records.
@@ -184,7 +211,7 @@ func (k *translation) translate(tp connect.TopicPartition, to string, at int64) 
 	if k.flow.returns(tp.Topic) != "" {
 		p.Topic = to
 		now := generation(idText(k.ids[to]))
-		blocks, replaced := k.reverse.since(p, func(b packed) bool { return b.epoch != now && b.epoch != 0 && now != 0 })
+		blocks, replaced := k.reverse.since(p, func(b *packed) bool { return b.epoch != now && b.epoch != 0 && now != 0 })
 		offset, known = blocks.back(p, at)
 		return offset, known || replaced || k.anew[to]
 	}
@@ -196,7 +223,7 @@ func (k *translation) translate(tp connect.TopicPartition, to string, at int64) 
 		sparse = 0
 	}
 	outdated := deleted || k.indexOutdated(tp, k.anew[to])
-	blocks, replaced := k.index.since(p, func(b packed) bool { return b.copy.differs(id) || !b.copy.known() && outdated })
+	blocks, replaced := k.index.since(p, func(b *packed) bool { return b.copy.differs(id) || !b.copy.known() && outdated })
 	exact, two := blocks.target(p, at)
 	return max(sparse, exact), one || two || deleted || replaced || k.anew[to]
 }
@@ -238,23 +265,35 @@ func (k *translation) checkpoint(ctx context.Context, positions []*position) err
 		return err
 	}
 	ends, _ := k.flow.target.admin.ListEndOffsets(ctx, topics...) // a partition without a leader must not hold up the others
+	starts := sync.OnceValue(func() kadm.ListedOffsets {
+		listed, _ := k.flow.target.admin.ListStartOffsets(ctx, topics...)
+		return listed
+	})
 	for _, p := range positions {
 		from, to := p.from.partition(), p.to.partition()
 		key := checkpointKey{p.group, to}
 		downstream, known := k.translate(from, to.Topic, p.from.At)
 		last, had := k.last[key]
-		if !known && !had || kerr.IsRetriable(found[to.Topic].Err) { // the topic is missing, and the next one has other offsets
+		needed := k.final && p.to.err == nil && p.to.At < 0
+		if !known && !had && !needed || kerr.IsRetriable(found[to.Topic].Err) { // the topic is missing, and the next one has other offsets
 			continue
 		}
-		// A reset to an offset that the index no longer has goes to the start of the copy. An earlier checkpoint would skip the replay.
-		if !known && p.from.At < last.upstream {
-			starts, _ := k.flow.target.admin.ListStartOffsets(ctx, to.Topic)
-			downstream = max(starts[to.Topic][to.Partition].Offset, 0)
+		// An offset before the index goes to the start of the copy. After a reset, an earlier checkpoint would skip the replay.
+		if !known && (!had || p.from.At < last.upstream) {
+			start, listed := starts().Lookup(to.Topic, to.Partition)
+			if needed && (!listed || start.Err != nil) {
+				p.to.err = fmt.Errorf("the start of %s in %s is not known", to, k.flow.Target)
+			}
+			downstream, p.atStart = max(start.Offset, 0), true
 		}
 		c := checkpoint{p.group, to, p.from.At, downstream, p.from.Metadata, k.id(to.Topic), p.from.entry.Stamp}
 		if end, listed := ends.Lookup(to.Topic, to.Partition); listed && end.Err == nil {
 			k.bound(&c, from, end.Offset)
 		}
+		c.metadata = translateCuts(c.metadata, p.from.At, c.downstream, func(at int64) int64 {
+			down, _ := k.translate(from, to.Topic, at)
+			return min(down, ends[to.Topic][to.Partition].Offset)
+		})
 		if k.note(c) {
 			k.news[key] = true
 		}
@@ -295,13 +334,14 @@ func (k *translation) dropReplaced(ctx context.Context) error {
 		return err
 	}
 	ids := map[checkpointKey]string{}
-	err := k.flow.target.scan(ctx, k.flow.positionsTopic(), func(rec *kgo.Record) {
-		if of, is := partitionOf("MirrorCheckpointConnector", rec.Key); is {
-			at, _ := connect.ParseFields(rec.Value) // a tombstone has no id
+	positions, err := k.flow.target.table(ctx, k.flow.positionsTopic())
+	for key, value := range positions {
+		if of, is := partitionOf("MirrorCheckpointConnector", []byte(key)); is {
+			at, _ := connect.ParseFields(value) // a damaged position has no id
 			tp := connect.TopicPartition{Topic: of.Text("topic"), Partition: int32(of.Int("partition"))}
 			ids[checkpointKey{of.Text("group"), tp}] = at.Text("topicID")
 		}
-	})
+	}
 	if err != nil && !errors.Is(err, errUnstarted) {
 		return err
 	}
