@@ -22,7 +22,7 @@ import (
 //
 // The first byte of an entry's name is its type:
 //
-//	'c'                              the clock of the task
+//	'c'                              the clock of the input; release 0.6.0 wrote the highest time of its task
 //	'o'                              the offset; the cuts do not apply if a tool has moved it and kept the metadata
 //	'x' | end i64 | last clock i64   the last offset of a cut
 //	's' | changelog u32              window size << 8 | kind, of a store that the partition's records reach

@@ -37,6 +37,11 @@ type Config struct {
 	// may drop much of a backlog as late.
 	UpstreamIdle time.Duration
 
+	// MaxUpstreamWait is how long records wait for a source partition whose timestamps stay behind theirs, as with a slow producer
+	// clock. After it, that partition's records may be late. If zero, it is 10 minutes upstream of windows, sessions, stream-stream
+	// joins and versioned stores, and 5 s elsewhere, but at least twice UpstreamIdle.
+	MaxUpstreamWait time.Duration
+
 	// Cache is how many bytes of changes a thread may buffer until the next commit. Only the last buffered change
 	// of a key is forwarded. With 0 each change is forwarded at once.
 	Cache int

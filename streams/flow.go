@@ -57,7 +57,19 @@ func (t *Topology) downstreamOf(from *node) []*node {
 // needsPromptChanges reports whether the final results of a node would be wrong behind a cache. On a backlog, one commit can span hours
 // of stream time: by then windows have closed or expired, and both sides of a join have changed.
 func (n *node) needsPromptChanges() bool {
-	return n.inStep || n.temporal || slices.ContainsFunc(n.stores, func(s *store) bool { return s.kind != keyValues && s.kind != suppressed })
+	return n.inStep || n.temporal || n.dropsLateRecords()
+}
+
+// dropsLateRecords reports whether a node has a store whose entries expire by stream time.
+func (n *node) dropsLateRecords() bool {
+	return slices.ContainsFunc(n.stores, func(s *store) bool { return s.kind != keyValues && s.kind != suppressed })
+}
+
+// writesFromState reports whether some sinks get the results of an operator that changes a store. A later result may then replace an
+// earlier one, even if they come from different inputs.
+func writesFromState(sinks []*node) bool {
+	upstream := closure(sinks, func(n *node) []*node { return n.parents })
+	return slices.ContainsFunc(upstream, func(n *node) bool { return len(n.stores) > 0 && !n.temporal })
 }
 
 // feeding returns the subtopologies that write the repartition topics of a subtopology.

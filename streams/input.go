@@ -34,6 +34,10 @@ type input struct {
 
 	watermark *watermark // nil unless the topic is read in timestamp order
 	order     *reorder   // likewise; its records precede those in records
+
+	clock, committedClock int64 // see reorder.go
+	leads                 []*lead
+	wait                  inputWait
 }
 
 // An input is paused when more than enough records wait in it, or when fetches pile up to more than enoughBytes.
@@ -162,9 +166,8 @@ type running struct {
 
 	asked, learned time.Time // when its last lookup began, and when it took the last answer
 
-	resumption     resumption
-	committedClock int64
-	outage         outage
+	resumption resumption
+	outage     outage
 }
 
 // unwritten reports, between turns, whether what the task's processors wrote when they opened still waits here or in a cache.
@@ -173,10 +176,13 @@ func (t *running) unwritten() bool { return len(t.early) > 0 || t.cacheSize > 0 
 // choose returns the input whose next record has the lowest time. It returns nil if no input has a record, or while the task
 // waits for an empty input (max.task.idle.ms in Kafka Streams).
 func (t *running) choose(idle time.Duration, now func() time.Time, behind func(first *input) bool) *input {
-	if t.outage.failures > 0 && now().Before(t.outage.retryAt) || t.tooFarAhead() {
+	if t.outage.failures > 0 && now().Before(t.outage.retryAt) {
 		return nil
 	}
 	first, empty := t.earliest()
+	if first != nil && t.pauses(first) {
+		return nil
+	}
 	if first == nil || !empty || idle < 0 {
 		t.since = time.Time{}
 		return first
@@ -213,27 +219,40 @@ func (t *running) earliest() (first *input, empty bool) {
 		}
 		empty = empty || in.empty()
 	}
-	if first != nil && slices.ContainsFunc(blocked, func(in *input) bool { return t.waitsFor(in, first) }) {
+	if first != nil && t.waitsFor(blocked, first) {
 		signal(t.demand)
 		return nil, empty
 	}
 	return first, empty
 }
 
-// waitsFor reports whether the next record of first must wait for the watermark of an ordered input.
-func (t *running) waitsFor(ordered, first *input) bool {
-	slack := ordered.watermark.slack
-	if !t.coupled && (slack == 0 || first.order != nil) {
-		return false
+// waitsFor reports whether the next record of first must wait for the watermark of one of the blocked inputs.
+func (t *running) waitsFor(blocked []*input, first *input) bool {
+	inOrder := true
+	for _, ordered := range blocked {
+		slack := ordered.watermark.slack
+		if !t.coupled && (slack == 0 || first.order != nil) {
+			continue
+		}
+		at := first.headTime()
+		if ordered.order.permits(first, at-slack) || at > horizon() {
+			continue
+		}
+		inOrder = false
+		if first.wait.expired(first, ordered) {
+			continue
+		}
+		for _, in := range t.inputs {
+			if !t.coupled && in.order == nil && !in.empty() { // the watermark depends on this task, which will write nothing earlier
+				in.advanceClock(at)
+			}
+		}
+		return true
 	}
-	at := first.headTime()
-	if ordered.order.permits(first, at-slack) || at > horizon() {
-		return false
+	if inOrder && first.head().Offset+1 >= first.wait.began.value {
+		first.wait.began = dated{}
 	}
-	if !t.coupled && at > t.clock { // the watermark depends on this task, which commits that it will write nothing earlier
-		t.clock, first.dirty = at, true
-	}
-	return true
+	return false
 }
 
 func sortInputs(inputs []*input) {

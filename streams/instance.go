@@ -68,7 +68,6 @@ type instance struct {
 	sampled    map[int]bool          // the subtopologies that read or write those topics
 	demand     chan struct{}         // has a token when a task needs new watermarks
 	vacantTo   offsets.Map           // no unprocessed record lies below these offsets; only followWatermarks uses it
-	ticks      map[taskID]tick       // only followWatermarks uses it
 
 	mu      sync.Mutex
 	busy    map[taskID]chan struct{} // tasks whose state is in use; giveBack closes the channel

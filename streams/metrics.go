@@ -11,6 +11,8 @@ import (
 	"github.com/millrace-io/millrace/internal/metrics"
 )
 
+const metricPrefix = "millrace_streams_"
+
 // counts are what the application did since its start.
 type counts struct {
 	records, commits, aborts, restored, retries, misplaced atomic.Int64
@@ -19,14 +21,13 @@ type counts struct {
 
 // metrics writes the text format of Prometheus.
 func (a *App) metrics(w http.ResponseWriter, _ *http.Request) {
-	const prefix = "millrace_streams_"
 	id := a.config.ApplicationID
 	w.Header().Set("Content-Type", metrics.ContentType)
 	count := func(name, help string, value int64) {
-		metrics.Write(w, metrics.Counter(prefix+name+"_total", help).Add(float64(value), "application", id))
+		metrics.Write(w, metrics.Counter(metricPrefix+name+"_total", help).Add(float64(value), "application", id))
 	}
 	count("records", "Records taken from source and repartition topics.", a.counts.records.Load())
-	byReason, dropped := metrics.Counter(prefix+"drops_total", "Records left out, by reason."), int64(0)
+	byReason, dropped := metrics.Counter(metricPrefix+"drops_total", "Records left out, by reason."), int64(0)
 	for why := range reasons {
 		n := a.counts.dropped[why].Load()
 		byReason.Add(float64(n), "application", id, "reason", why.String())
@@ -45,10 +46,11 @@ func (a *App) metrics(w http.ResponseWriter, _ *http.Request) {
 		i.mu.Lock()
 		active, copies, restores = len(i.working), len(i.live)-len(i.working), slices.Collect(maps.Values(i.restores))
 		i.mu.Unlock()
+		i.writeWatermarks(w)
 	}
-	tasks := metrics.Gauge(prefix+"tasks", "Tasks that run here, and those with a copy or on their way.")
+	tasks := metrics.Gauge(metricPrefix+"tasks", "Tasks that run here, and those with a copy or on their way.")
 	tasks.Add(float64(active), "application", id, "state", "running").Add(float64(copies), "application", id, "state", "other")
-	restoring := metrics.Gauge(prefix+"restoring_records", "Records of the changelogs that tasks read before they begin.")
+	restoring := metrics.Gauge(metricPrefix+"restoring_records", "Records of the changelogs that tasks read before they begin.")
 	slices.SortFunc(restores, func(a, b Restoring) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
@@ -57,6 +59,6 @@ func (a *App) metrics(w http.ResponseWriter, _ *http.Request) {
 		restoring.Add(float64(r.Done), "application", id, "topic", r.Topic, "partition", partition, "state", "done")
 		restoring.Add(float64(r.Total-r.Done), "application", id, "topic", r.Topic, "partition", partition, "state", "left")
 	}
-	ready := metrics.Gauge(prefix+"ready", "Whether the instance runs all its tasks.").Add(float64(flag(a.Ready())), "application", id)
+	ready := metrics.Gauge(metricPrefix+"ready", "Whether the instance runs all its tasks.").Add(float64(flag(a.Ready())), "application", id)
 	metrics.Write(w, tasks, restoring, ready)
 }

@@ -1,23 +1,25 @@
 package streams
 
 import (
+	"cmp"
 	"encoding/binary"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// maxClockSkew is how far a timestamp may lie in the future and still advance the clock of a task. One wrong timestamp must not put
-// a task behind all others for good.
+// maxClockSkew is how far a timestamp may lie in the future and still advance the clock of an input. One wrong timestamp must not put
+// a partition behind all others for good.
 const maxClockSkew = time.Hour
 
 func horizon() int64 { return time.Now().Add(maxClockSkew).UnixMilli() }
 
-// The tasks that write a repartition topic share maxLeadBytes of records above its watermark, within these bounds for each.
+// The partitions that feed a repartition topic share maxLeadBytes of records above its watermark, within these bounds for each.
 const (
-	maxLeadBytes     = 16 << 20
-	minTaskLeadBytes = 256 << 10
-	maxTaskLeadBytes = 4 << 20
+	maxLeadBytes      = 16 << 20
+	minInputLeadBytes = 256 << 10
+	maxInputLeadBytes = 4 << 20
 )
 
 // ordering is the part of a task that takes part in the protocol of reorder.go.
@@ -26,18 +28,17 @@ type ordering struct {
 	// coupled says that the other inputs wait for the watermark of a repartition topic. If they feed that topic, they can only
 	// stay within its slack.
 	coupled bool
-	leads   map[string]*lead // by the repartition topic that the task writes
-	demand  chan<- struct{}  // asks for new grants
+	demand  chan<- struct{} // asks for new grants
+	reading *input          // of the record that the task processes, or has processed last
+	horizon int64           // later timestamps advance no clock
+	stamps  stamper
 }
 
-// lead is what a task has written to a repartition topic above its watermark. The readers hold that in memory.
+// lead is what the records of an input have written to a repartition topic above its watermark. The readers hold that in memory.
 type lead struct {
 	of           *watermark
 	chunks       []chunk
 	bytes, limit int
-
-	headers []kgo.RecordHeader // spare ones, so that a stamp costs no allocation
-	values  []byte
 }
 
 // chunk is a run of records in a lead.
@@ -49,33 +50,94 @@ type chunk struct {
 
 // newOrdering returns the ordering of a task, which has no effect in a subtopology without ordered topics.
 func (w *worker) newOrdering(id taskID) ordering {
-	o := ordering{enabled: w.ordered.Load(), demand: w.demand, leads: map[string]*lead{}}
-	o.coupled = w.sampled[id.group] && w.config.Idle >= 0 && !w.top.isCyclic(id.group)
-	for topic, mark := range w.watermarks {
-		if o.enabled && mark.writer == id.group {
-			share := maxLeadBytes / int(w.instance.tasks[id.group])
-			o.leads[topic] = &lead{of: mark, limit: min(max(share, minTaskLeadBytes), maxTaskLeadBytes)}
-		}
-	}
-	return o
+	coupled := w.sampled[id.group] && w.config.Idle >= 0 && !w.top.isCyclic(id.group)
+	return ordering{enabled: w.ordered.Load(), coupled: coupled, demand: w.demand}
 }
 
-// stamp adds the stamp to a record, and counts the record.
-func (l *lead) stamp(r *kgo.Record, clock int64) {
+// newLeads returns a lead for each ordered topic that the records of a topic are written to.
+func (i *instance) newLeads(topic string) (leads []*lead) {
+	for _, mark := range i.watermarks {
+		if !slices.Contains(mark.inputs, topic) {
+			continue
+		}
+		partitions := 0
+		for _, input := range mark.inputs {
+			partitions += int(i.partitions[input])
+		}
+		leads = append(leads, &lead{of: mark, limit: min(max(maxLeadBytes/partitions, minInputLeadBytes), maxInputLeadBytes)})
+	}
+	return leads
+}
+
+// leadTo returns nil if the input does not feed the topic of a watermark.
+func (in *input) leadTo(mark *watermark) *lead {
+	for _, l := range in.leads {
+		if l.of == mark {
+			return l
+		}
+	}
+	return nil
+}
+
+// advanceClock raises the clock of an input.
+func (in *input) advanceClock(to int64) {
+	if to > in.clock {
+		in.clock, in.dirty = to, true
+	}
+}
+
+// stamp stamps a result for an ordered topic. Only now does the source record advance the clock of its input, so a record that is
+// filtered out or only updates a table has no effect on any watermark.
+func (t *running) stamp(r *kgo.Record, mark *watermark) {
+	var l *lead
+	var clock int64
+	if in := t.reading; in != nil {
+		l = in.leadTo(mark)
+		if l != nil {
+			if !t.current.stamped && t.seen <= t.horizon {
+				in.advanceClock(t.seen)
+			}
+			clock = in.clock
+		}
+	}
+	if l == nil || mark.stateful || len(t.timers) > 0 { // the result must not overtake those of the other inputs
+		for _, in := range t.inputs {
+			if other := in.leadTo(mark); other != nil {
+				l, clock = cmp.Or(l, other), max(clock, in.clock)
+			}
+		}
+	}
+	t.stamps.stamp(r, clock, mark.latest.Load())
+	if l != nil {
+		l.add(r, clock)
+	}
+}
+
+// stamper has spare headers, so that a stamp costs no allocation.
+type stamper struct {
+	headers []kgo.RecordHeader
+	values  []byte
+}
+
+// stamp adds the header to a record. g may be nil.
+func (s *stamper) stamp(r *kgo.Record, clock int64, g *grant) {
 	watermark := int64(-1)
-	if g := l.of.latest.Load(); g != nil {
+	if g != nil {
 		watermark = g.watermark
 	}
-	if len(l.headers) == 0 {
-		l.headers, l.values = make([]kgo.RecordHeader, 128), make([]byte, 128*stampSize)
+	if len(s.headers) == 0 {
+		s.headers, s.values = make([]kgo.RecordHeader, 128), make([]byte, 128*stampSize)
 	}
 	if r.Headers == nil {
-		r.Headers = l.headers[:0:1]
+		r.Headers = s.headers[:0:1]
 	}
-	value := binary.BigEndian.AppendUint64(l.values[:0:stampSize], uint64(clock))
+	value := binary.BigEndian.AppendUint64(s.values[:0:stampSize], uint64(clock))
 	r.Headers = append(r.Headers, kgo.RecordHeader{Key: stampHeader, Value: binary.BigEndian.AppendUint64(value, uint64(watermark))})
-	l.headers, l.values = l.headers[1:], l.values[stampSize:]
+	s.headers, s.values = s.headers[1:], s.values[stampSize:]
+}
 
+// add counts a stamped record.
+func (l *lead) add(r *kgo.Record, clock int64) {
 	if n := len(l.chunks); n == 0 || l.chunks[n-1].bytes > l.limit/16 {
 		l.chunks = append(l.chunks, chunk{began: time.Now()})
 	}
@@ -94,18 +156,33 @@ func (l *lead) trim() {
 	}
 }
 
-// tooFarAhead reports whether the task must wait for the other writers of a repartition topic.
-func (o *ordering) tooFarAhead() bool {
-	for _, l := range o.leads {
+// fullLead returns the lead because of which an input must wait for the other partitions of a watermark, or nil.
+func (o *ordering) fullLead(in *input) *lead {
+	for _, l := range in.leads {
 		l.trim()
 		if len(l.chunks) > 1 || l.bytes > l.limit {
 			signal(o.demand)
 		}
 		if l.bytes > l.limit && l.of.throttled {
-			return true
+			return l
 		}
 	}
-	return false
+	return nil
+}
+
+// pauses reports whether the task must wait, because the input with its earliest record is too far ahead. The records of its other
+// inputs are no earlier, so their clocks follow. Otherwise they could hold back the watermark that the task waits for.
+func (t *running) pauses(first *input) bool {
+	l := t.fullLead(first)
+	if l == nil {
+		return false
+	}
+	for _, in := range t.inputs {
+		if len(in.leads) > 0 && !in.empty() {
+			in.advanceClock(l.chunks[len(l.chunks)-1].clock)
+		}
+	}
+	return true
 }
 
 // grantFor returns the newest grant for an ordered input, or nil.

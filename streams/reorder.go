@@ -13,12 +13,13 @@ import (
 // Several tasks write each partition of a repartition topic. On a backlog one of them can be hours ahead of another, and its records
 // would close the windows of the other's. So the reader restores the order in which the records would have arrived live:
 //
-//   - Each task has a clock, the highest timestamp that it has processed. It commits the clock with its offsets (checkpoint.go).
-//   - The watermark of a repartition topic is the lowest committed clock of the upstream tasks that are not idle (watermark.go).
-//   - A writer stamps each record with its clock and the watermark. It pauses when it is too far ahead, which bounds the reader's
+//   - Each input partition has a clock, the highest timestamp of its records that had a result in an ordered topic. It is committed
+//     with the offset (checkpoint.go).
+//   - The watermark of a repartition topic is the lowest committed clock of the partitions that feed it and are not idle (watermark.go).
+//   - A writer stamps each record with the clock and the watermark. It pauses when it is too far ahead, which bounds the reader's
 //     memory (ordering.go).
 //   - The reader holds records until the watermark reaches their clock, and processes them by clock and offset (this file). A clock
-//     never goes back, so the records of one writer keep their order, and one that was late in its source partition stays late.
+//     never goes back, so the records of one partition keep their order, and one that was late in its source partition stays late.
 
 // stampHeader has the value: clock i64 | watermark i64. The reader removes it.
 const (
@@ -104,10 +105,10 @@ func (o *reorder) admit(r *kgo.Record, clock, watermark int64) {
 	o.bytes += recordBytes(r) + recordOverhead
 }
 
-// apply lets the pending grant take effect.
+// apply lets the pending grant take effect. The watermark goes back when a backfill follows newer records.
 func (o *reorder) apply(tp kafka.TopicPartition) {
 	o.applied, o.pending = o.pending, nil
-	o.watermark, o.settledTo, o.overdue = max(o.watermark, o.applied.watermark), o.applied.settled.partitions[tp].end, 0
+	o.watermark, o.settledTo, o.overdue = o.applied.watermark, o.applied.settled.partitions[tp].end, 0
 	for _, h := range o.held {
 		if h.offset < o.settledTo {
 			o.overdue++

@@ -16,13 +16,13 @@ import (
 // stampedLog interleaves the records of three writers at random. The watermark of each is the lowest clock at that moment.
 func stampedLog(dice *rand.Rand, n int) (log []*kgo.Record) {
 	var clocks [3]int64
-	l := &lead{of: &watermark{}}
+	var stamps stamper
 	for offset := range int64(n) {
 		writer := dice.IntN(len(clocks))
-		l.of.latest.Store(&grant{watermark: slices.Min(clocks[:])})
+		g := &grant{watermark: slices.Min(clocks[:])}
 		clocks[writer] += dice.Int64N(int64(3 + 10*writer))
 		r := &kgo.Record{Offset: offset, Partition: int32(writer)}
-		l.stamp(r, clocks[writer])
+		stamps.stamp(r, clocks[writer], g)
 		log = append(log, r)
 	}
 	return log
@@ -67,63 +67,64 @@ func TestReorder(t *testing.T) {
 	}
 }
 
+// TestWatermark samples two partitions once a second for 20 s. The idle timeout is 2 s, and the longest wait 10 s.
 func TestWatermark(t *testing.T) {
-	now := time.UnixMilli(1_000_000)
-	type task struct {
-		progress
-		clock int64
+	const start = 1_000_000
+	type partition func(second int64) progress
+	stuck := func(clock int64) partition { return func(int64) progress { return progress{end: 5, clock: clock} } }
+	moving := func(from, lag int64) partition {
+		return func(s int64) progress {
+			return progress{position: s, end: s + lag, clock: from + 1000*s, time: from + 1000*s}
+		}
 	}
-	lagging, idle, loading := progress{end: 5}, progress{}, progress{quietSince: now, grew: true}
+	empty := func(int64) progress { return progress{} }
+	filtered := func(s int64) progress { return progress{position: s, end: s + 1, time: 3 + 1000*s} }
+	unreadable := func(s int64) progress { return progress{position: s, end: s + 1} }
 	for name, c := range map[string]struct {
-		tasks   []task
-		want    int64
-		settled bool
+		a, b partition
+		want map[int64]int64 // the watermark by second; -1 if all is settled
 	}{
-		"the slowest task decides":      {[]task{{lagging, 7}, {lagging, 3}}, 3, false},
-		"an idle task does not count":   {[]task{{lagging, 7}, {idle, 3}}, 7, false},
-		"all tasks are idle":            {[]task{{idle, 7}, {idle, 3}}, -1, true},
-		"history is being loaded":       {[]task{{idle, 7}, {loading, 3}}, 3, false},
-		"history may be loaded":         {[]task{{loading, 7}, {progress{quietSince: now}, 0}}, 0, false},
-		"live traffic waits for no one": {[]task{{loading, 999_900}, {progress{quietSince: now}, 0}}, -1, true},
+		"a backlog is awaited without a limit":      {stuck(7), stuck(3), map[int64]int64{0: 3, 20: 3}},
+		"live traffic waits for no one":             {moving(start, 0), empty, map[int64]int64{0: -1, 20: -1}},
+		"live traffic waits for a stalled task":     {moving(start, 1), stuck(start), map[int64]int64{20: start}},
+		"a backfill waits for a quiet partition":    {moving(7, 0), empty, map[int64]int64{1: 0, 2: 2007}},
+		"a backfill may outlast the longest wait":   {moving(5007, 0), moving(3, 0), map[int64]int64{20: 20_003}},
+		"a slow clock is abandoned":                 {moving(start, 0), moving(3, 0), map[int64]int64{9: 9003, 10: -1, 20: -1}},
+		"a busy slow clock does not stop a backlog": {stuck(500_000), moving(3, 1), map[int64]int64{9: 9003, 12: 500_000}},
+		"filtered records follow a backfill":        {moving(7, 0), filtered, map[int64]int64{1: 0, 20: 20_003}},
+		"unreadable records do not stop a backlog":  {stuck(7), unreadable, map[int64]int64{1: 0, 3: 7}},
 	} {
-		s := &sample{at: now, partitions: map[kafka.TopicPartition]progress{}, clocks: map[taskID]int64{}}
-		for n, task := range c.tasks {
-			task.task.partition = int32(n)
-			s.partitions[kafka.TopicPartition{Topic: "in", Partition: int32(n)}], s.clocks[task.task] = task.progress, task.clock
-		}
-		if g := (&watermark{upstream: []string{"in"}}).advance(s, time.Second); g.watermark != c.want || (g.settled == s) != c.settled {
-			t.Errorf("%s: the watermark is %d, settled %v", name, g.watermark, g.settled == s)
-		}
-	}
-}
-
-func TestAFrozenClockStopsHoldingRecordsBack(t *testing.T) {
-	w, ticks := &watermark{upstream: []string{"in"}}, map[taskID]tick{}
-	for _, step := range []struct {
-		second, clock int64
-		settled       bool
-	}{{0, 3, false}, {20, 4, false}, {50, 4, false}, {51, 4, true}, {52, 5, false}} {
-		now := time.Unix(1000+step.second, 0)
-		s := &sample{at: now, clocks: map[taskID]int64{{}: step.clock},
-			partitions: map[kafka.TopicPartition]progress{{Topic: "in"}: {quietSince: now, grew: true}}}
-		s.markFrozen(ticks, 30*time.Second)
-		if settled := w.advance(s, time.Second).settled == s; settled != step.settled {
-			t.Errorf("after %d s: settled is %v", step.second, settled)
+		w := &watermark{upstream: []string{"a", "b"}, idle: 2 * time.Second, maxWait: 10 * time.Second}
+		w.feeders = map[kafka.TopicPartition]*feeder{}
+		for second := range int64(21) {
+			partitions := map[kafka.TopicPartition]progress{{Topic: "a"}: c.a(second), {Topic: "b"}: c.b(second)}
+			g := w.advance(&sample{time.UnixMilli(start + 1000*second), partitions})
+			if want, checked := c.want[second]; checked && (g.watermark != want || (g.settled == g.sample) != (want < 0)) {
+				t.Errorf("%s: after %d s the watermark is %d, settled %v", name, second, g.watermark, g.settled == g.sample)
+			}
 		}
 	}
 }
 
 func TestAWriterPausesAheadOfTheWatermark(t *testing.T) {
-	l := &lead{of: &watermark{throttled: true}, limit: minTaskLeadBytes}
-	o, clock := ordering{leads: map[string]*lead{"": l}}, int64(0)
-	for ; !o.tooFarAhead(); clock++ {
-		if clock > minTaskLeadBytes/recordOverhead {
+	mark := &watermark{throttled: true}
+	feeding := func(records int) *input {
+		return &input{leads: []*lead{{of: mark, limit: minInputLeadBytes}}, records: make([]*kgo.Record, records)}
+	}
+	first, later, empty := feeding(1), feeding(1), feeding(0)
+	task := &running{Task: &Task{}, ordering: ordering{reading: first, horizon: horizon()}, inputs: []*input{first, later, empty}}
+	for !task.pauses(first) {
+		task.seen++
+		if task.seen > minInputLeadBytes/recordOverhead {
 			t.Fatal("the writer does not pause")
 		}
-		l.stamp(&kgo.Record{}, clock)
+		task.stamp(&kgo.Record{}, mark)
 	}
-	l.of.latest.Store(&grant{watermark: clock / 2, settled: &sample{}})
-	if o.tooFarAhead() {
+	if later.clock != task.seen || empty.clock != 0 {
+		t.Errorf("paused at %d, the other inputs have the clocks %d and %d", task.seen, later.clock, empty.clock)
+	}
+	mark.latest.Store(&grant{watermark: task.seen / 2, settled: &sample{}})
+	if task.pauses(first) {
 		t.Error("the writer does not continue")
 	}
 }

@@ -33,8 +33,8 @@ func (o *origin) Value(key any) any {
 
 // destination is a topic that a task writes.
 type destination struct {
-	topic string // the full name
-	lead  *lead  // nil unless its records are stamped
+	topic string     // the full name
+	mark  *watermark // nil unless its records are stamped
 }
 
 // emitter returns the function with which one task writes its results.
@@ -48,7 +48,9 @@ func (w *worker) emitter(t *running) func(message) {
 		to, known := destinations[flag(m.internal)][m.topic]
 		if !known {
 			to.topic = w.name(m.topic, m.internal)
-			to.lead = t.leads[to.topic]
+			if t.enabled {
+				to.mark = w.watermarks[to.topic]
+			}
 			destinations[flag(m.internal)][m.topic] = to
 			w.learnLimit(to.topic)
 		}
@@ -67,8 +69,8 @@ func (w *worker) emitter(t *running) func(message) {
 		}
 		m.fill(r, to.topic)
 		r.Context = from
-		if to.lead != nil {
-			to.lead.stamp(r, t.clock)
+		if to.mark != nil {
+			t.stamp(r, to.mark)
 		}
 		w.write(r, promise)
 	}

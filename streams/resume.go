@@ -76,8 +76,7 @@ func (w *worker) attach(t *running, inputs []*input) {
 	for _, in := range inputs {
 		c, known := t.resumption.committed[in.id()]
 		if known {
-			in.time, t.committedClock = c.time, max(t.committedClock, c.clock)
-			t.clock = t.committedClock
+			in.time, in.clock, in.committedClock = c.time, max(c.clock, 0), max(c.clock, 0)
 		}
 		if mark := w.watermarks[in.topic]; mark != nil && in.order == nil {
 			in.watermark, in.order = mark, newReorder(c.cuts)

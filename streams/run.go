@@ -84,6 +84,9 @@ func (a *App) once(ctx context.Context) (err error) {
 	if c.ApplicationID == "" {
 		return errors.New("streams.Config needs an ApplicationID")
 	}
+	if c.MaxUpstreamWait < 0 {
+		return errors.New("streams.Config.MaxUpstreamWait is negative: to turn timestamp ordering off, use a negative UpstreamIdle")
+	}
 	if len(c.Brokers) == 0 {
 		c.Brokers = []string{"127.0.0.1:9092"}
 	}

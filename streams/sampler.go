@@ -11,18 +11,16 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-const (
-	sampleInterval = 100 * time.Millisecond
-	stallWarning   = 30 * time.Second // how long a watermark may stand still before the log names the cause
-)
+const sampleInterval = 100 * time.Millisecond
 
 // planWatermarks creates a watermark for each repartition topic that is read in timestamp order.
 func (i *instance) planWatermarks() {
-	i.watermarks, i.sampled, i.ticks = map[string]*watermark{}, map[int]bool{}, map[taskID]tick{}
+	i.watermarks, i.sampled = map[string]*watermark{}, map[int]bool{}
 	for _, source := range i.top.orderedSources() {
-		upstream := i.top.upstreamOf(source)
-		w := &watermark{topic: i.name(source.topic, true), writer: i.top.writersOf(source)[0].group}
-		w.throttled = !i.top.isCyclic(w.writer) || !slices.ContainsFunc(upstream, func(n *node) bool { return n.internal })
+		upstream, writers := i.top.upstreamOf(source), i.top.writersOf(source)
+		w := &watermark{topic: i.name(source.topic, true), upstream: i.topicsOf(upstream...), inputs: i.topicsOf(i.top.sourcesOf(writers...)...),
+			stateful: writesFromState(writers), idle: i.config.UpstreamIdle, maxWait: i.maxWait(source), feeders: map[kafka.TopicPartition]*feeder{}}
+		w.throttled = !i.top.isCyclic(writers[0].group) || !slices.ContainsFunc(upstream, func(n *node) bool { return n.internal })
 		if i.config.Idle >= 0 && i.top.isCyclic(source.group) {
 			w.slack = i.top.slackOf(source)
 		}
@@ -30,10 +28,7 @@ func (i *instance) planWatermarks() {
 			i.app.warn(w.topic, "streams: a subtopology feeds itself, so on a backlog its joins can see later rows or drop records as late; "+
 				"see docs/use/streams-time.md#limits", "repartition", w.topic, "stores", stores)
 		}
-		for _, n := range upstream {
-			w.upstream = append(w.upstream, i.topicsOf(n)...)
-		}
-		i.watermarks[w.topic], i.sampled[source.group], i.sampled[w.writer] = w, true, true
+		i.watermarks[w.topic], i.sampled[source.group], i.sampled[writers[0].group] = w, true, true
 	}
 }
 
@@ -64,14 +59,12 @@ func (i *instance) sampleUntilSettled(ctx context.Context) {
 		settled := true
 		for _, w := range i.watermarks {
 			before := w.latest.Load()
-			g := w.advance(s, i.config.UpstreamIdle)
+			g := w.advance(s)
 			settled = settled && g.settled == s
 			if moved[w].IsZero() || g.watermark != before.watermark || g.settled != before.settled {
 				moved[w] = s.at
-			} else if s.at.Sub(moved[w]) > stallWarning {
-				i.app.warn(w.topic, "streams: repartitioned records wait for an upstream partition whose time does not advance",
-					"repartition", w.topic, "topic", g.slowest.Topic, "partition", g.slowest.Partition, "time", g.watermark)
 			}
+			i.logWaits(w, g, s.at.Sub(moved[w]))
 		}
 		if retry.Sleep(ctx, sampleInterval) != nil {
 			return
@@ -88,7 +81,7 @@ func (i *instance) sampleUntilSettled(ctx context.Context) {
 
 // sample asks the cluster for the progress of the subtopologies that read or write ordered topics.
 func (i *instance) sample(ctx context.Context, last *sample) (*sample, error) {
-	s := &sample{at: time.Now(), partitions: map[kafka.TopicPartition]progress{}, clocks: map[taskID]int64{}}
+	s := &sample{at: time.Now(), partitions: map[kafka.TopicPartition]progress{}}
 	internal, external, err := i.sampledPartitions(ctx)
 	if err != nil {
 		return nil, err
@@ -109,12 +102,9 @@ func (i *instance) sample(ctx context.Context, last *sample) (*sample, error) {
 	}
 	maps.Copy(ends, sourceEnds)
 	for _, tp := range all {
-		source := i.sources[tp.Topic]
 		p, known := last.partitions[tp]
-		p.task, p.internal = taskID{source.group, tp.Partition}, source.internal
-		if !known || p.end != ends[tp] {
-			p.end, p.quietSince, p.grew = ends[tp], s.at, known
-		}
+		p.internal, p.end = i.sources[tp.Topic].internal, ends[tp]
+		p.clock, p.time = max(committed[tp].clock, 0), max(committed[tp].time, 0)
 		if at := max(committed[tp].offset, i.vacantTo[tp]); !known || at != p.position || at >= p.end {
 			p.position, p.checked = at, s.at
 		}
@@ -124,9 +114,8 @@ func (i *instance) sample(ctx context.Context, last *sample) (*sample, error) {
 				p.position, i.vacantTo[tp] = p.end, p.end
 			}
 		}
-		s.partitions[tp], s.clocks[p.task] = p, max(s.clocks[p.task], committed[tp].clock)
+		s.partitions[tp] = p
 	}
-	s.markFrozen(i.ticks, max(i.config.UpstreamIdle, stallWarning))
 	return s, nil
 }
 

@@ -60,8 +60,6 @@ type Task struct {
 	stage       Stage    // of a panic now
 	time        int64    // the highest time taken
 	seen        int64    // the time of current, or -1 until it is decoded
-	clock       int64    // see reorder.go
-	horizon     int64    // later times do not advance the clock
 	closers     []func()
 	caches      []flusher
 	logs        map[*store]*changelog // changes of stores that wait with the caches
@@ -203,9 +201,6 @@ func (t *Task) step(m message) error {
 // observe notes the time of the current record, once a source has decoded it.
 func (t *Task) observe(time int64) {
 	t.current.time, t.seen = time, max(t.seen, time)
-	if !t.current.stamped && time <= t.horizon {
-		t.clock = max(t.clock, time)
-	}
 }
 
 // flush passes on what the task holds back until a commit.

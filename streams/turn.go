@@ -20,8 +20,10 @@ func (w *worker) due(ctx context.Context) bool {
 		return false
 	}
 	for _, t := range w.tasks {
-		awaited := len(t.leads) > 0 // downstream, such an input seems to have lag
-		if (awaited || now.Sub(w.began) > time.Second) && slices.ContainsFunc(t.inputs, (*input).uncommitted) {
+		if slices.ContainsFunc(t.inputs, func(in *input) bool {
+			awaited := t.enabled && len(in.leads) > 0 // downstream, such an input seems to have lag
+			return (awaited || now.Sub(w.began) > time.Second) && in.uncommitted()
+		}) {
 			return true
 		}
 		if t.choose(w.config.Idle, time.Now, func(first *input) bool { return w.behind(ctx, t, first) }) != nil {
@@ -123,8 +125,9 @@ func (w *worker) take(ctx context.Context, t *running, late *atomic.Bool) (taken
 	t.horizon = horizon()
 	for in := t.choose(w.config.Idle, time.Now, behind); in != nil; in = t.choose(w.config.Idle, time.Now, behind) {
 		r := in.head()
+		t.reading = in
 		if in.holds() {
-			t.clock = max(t.clock, in.headTime())
+			in.advanceClock(in.headTime())
 			if in.order.full() {
 				w.app.warn(in.topic, "streams: too many repartitioned records wait, so some are processed early", "topic", in.topic, "partition", in.partition)
 			}
@@ -184,7 +187,6 @@ func (w *worker) conclude(committed bool) error {
 	w.app.counts.commits.Add(1)
 	for id, t := range w.tasks {
 		w.app.reportDrops(t.Task)
-		t.committedClock = t.clock
 		for name := range t.stores {
 			if next, ok := written[w.name(name+"-changelog", true)][id.partition]; ok {
 				if err := w.savePosition(t.db, id, name+"-changelog", next); err != nil {
@@ -199,7 +201,7 @@ func (w *worker) conclude(committed bool) error {
 			if in.dirty && in.order != nil {
 				in.order.committed = slices.Clone(in.order.cuts)
 			}
-			in.dirty = false
+			in.dirty, in.committedClock = false, in.clock
 			if in.position() > in.committed {
 				in.committed = in.position()
 				if in.node.internal {
@@ -229,6 +231,7 @@ func (w *worker) goBack() error {
 	for topic, partitions := range w.inputs {
 		for p, in := range partitions {
 			in.records, in.extracted = nil, Null[int64]{}
+			in.clock, in.leads = in.committedClock, w.newLeads(topic) // no watermark would ever reach the aborted results
 			if in.order != nil {
 				in.order = newReorder(in.order.committed)
 			}

@@ -15,61 +15,106 @@ import (
 type sample struct {
 	at         time.Time
 	partitions map[kafka.TopicPartition]progress
-	clocks     map[taskID]int64
 }
 
-// progress is how far the application is in one partition.
+// progress is what the application has committed in one partition.
 type progress struct {
-	task          taskID
 	internal      bool
 	position, end int64
-	quietSince    time.Time // since when the end is known not to have moved
-	grew          bool      // it moved then; otherwise sampling began then
+	clock, time   int64     // see input
 	checked       time.Time // when the position last moved, or the rest of the log was last searched for a record
-	frozen        bool      // it grows, but the clock of its task does not advance
 }
 
-// tick is the committed clock of a task, and when it was first sampled.
-type tick struct {
-	clock int64
-	at    time.Time
-}
-
-// markFrozen updates ticks, and marks the growing partitions whose clock has stood still for longer than limit. Their records are
-// unreadable, aborted or far in the future. That looks like a load of history, but waiting for it would stop all results.
-func (s *sample) markFrozen(ticks map[taskID]tick, limit time.Duration) {
-	for tp, p := range s.partitions {
-		if last, known := ticks[p.task]; !known || last.clock != s.clocks[p.task] {
-			ticks[p.task] = tick{s.clocks[p.task], s.at}
+// of returns the partitions of some topics.
+func (s *sample) of(topics ...string) iter.Seq2[kafka.TopicPartition, progress] {
+	return func(yield func(kafka.TopicPartition, progress) bool) {
+		for tp, p := range s.partitions {
+			if slices.Contains(topics, tp.Topic) && !yield(tp, p) {
+				return
+			}
 		}
-		p.frozen = p.grew && s.at.Sub(ticks[p.task].at) > limit
-		s.partitions[tp] = p
 	}
 }
 
 // grant tells the readers of a repartition topic what they may process once they have fetched up to the ends in sample.
 type grant struct {
 	sample    *sample
-	watermark int64                // -1 if every upstream task is idle
+	watermark int64                // -1 if no partition holds it back
 	slowest   kafka.TopicPartition // the partition that determines the watermark
+	newest    int64                // the highest upstream clock
+	processed time.Time            // the upstream tasks have processed all input that existed then
 	// settled is an earlier sample, all of whose input the upstream tasks have processed. The records that existed then need not wait
 	// for the watermark. Without it: 1. one record has a timestamp in the future, 2. the other partitions are never idle, 3. all later
-	// records of its task wait until that time has come.
+	// records of its partition wait until that time has come.
 	settled *sample
+
+	waited    time.Duration          // how long records have waited for the producer of slowest
+	abandoned []kafka.TopicPartition // the partitions whose producers have just exceeded the longest wait
 }
 
 // unordered is the grant while the members of the group do not order records.
 var unordered = &grant{sample: &sample{}, watermark: math.MaxInt64, settled: &sample{}}
 
-// watermark follows the tasks upstream of one repartition topic.
+// dated is an offset or a clock, with the time of the sample that it is from.
+type dated struct {
+	value int64
+	at    time.Time
+}
+
+// feeder is the history of one partition upstream of a repartition topic.
+type feeder struct {
+	progress
+	// readTo says that the records which the partition had at that time are processed. Timeouts are measured by it, so they run while
+	// the application waits for a producer, and not while the application itself is behind.
+	readTo  time.Time
+	nextEnd dated // readTo advances when the position reaches this offset
+
+	clockMoved, timeMoved time.Time
+	gotOld                time.Time // when an old record last moved the clock
+	abandoned             bool      // records no longer wait for its producer
+}
+
+// readPast reports whether the records that arrived until d after a time are processed.
+func (f *feeder) readPast(t time.Time, d time.Duration) bool { return f.readTo.Sub(t) >= d }
+
+// update takes a new sample. A record with a timestamp before oldBefore is old.
+func (f *feeder) update(p progress, now, oldBefore time.Time) {
+	if p.clock != f.clock {
+		f.clockMoved = now
+		if !p.internal && p.clock < oldBefore.UnixMilli() {
+			f.gotOld = now
+		}
+	}
+	if p.time != f.time {
+		f.timeMoved = now
+	}
+	f.progress = p
+	switch {
+	case p.position >= p.end:
+		f.readTo, f.nextEnd = now, dated{p.end, now}
+	case p.position >= f.nextEnd.value:
+		f.readTo, f.nextEnd = f.nextEnd.at, dated{p.end, now}
+	}
+}
+
+// watermark decides how far the readers of one repartition topic may go, by the rules in docs/use/streams-time.md.
 type watermark struct {
 	topic    string
 	upstream []string // the topics that lead to it, the farthest first
-	writer   int      // the subtopology that writes it
+	inputs   []string // those of them that its writers read
+	stateful bool     // see writesFromState
 	// throttled is false if a writer that pauses could keep the slowest one from advancing, which takes a cycle of subtopologies.
-	throttled bool
-	slack     int64 // see slackOf
-	latest    atomic.Pointer[grant]
+	throttled     bool
+	slack         int64         // see slackOf
+	idle, maxWait time.Duration // Config.UpstreamIdle and Config.MaxUpstreamWait
+
+	latest atomic.Pointer[grant]
+	held   atomic.Int64 // records that wait in this instance
+
+	// Only advance uses the rest.
+	feeders  map[kafka.TopicPartition]*feeder
+	backfill time.Time // since when source partitions deliver old records; zero if none does
+	awaited  dated     // the highest clock of a sample; the wait is the time that the watermark takes to reach it
 
 	// anchor is the sample that becomes settled next. The topics before upstream[stage] are processed far enough for that, and this
 	// one must be processed up to its ends in target.
@@ -77,42 +122,109 @@ type watermark struct {
 	stage          int
 }
 
-// advance publishes the grant that follows from a new sample. idle is Config.UpstreamIdle.
-func (w *watermark) advance(s *sample, idle time.Duration) *grant {
-	g := &grant{sample: s, watermark: math.MaxInt64, settled: unordered.settled}
+// advance publishes the grant that follows from a new sample.
+func (w *watermark) advance(s *sample) *grant {
+	g := &grant{sample: s, watermark: -1, settled: unordered.settled, newest: w.observe(s)}
 	if last := w.latest.Load(); last != nil {
-		g.settled = last.settled
+		g.settled, g.processed = last.settled, last.processed
 	}
-	newest, replaying := int64(-1), false
-	for _, p := range s.of(w.upstream...) {
-		newest = max(newest, s.clocks[p.task])
+	if w.backfill.IsZero() {
+		w.awaited = dated{g.newest, s.at}
 	}
-	for tp, p := range s.of(w.upstream...) {
-		clock := s.clocks[p.task]
-		expected := p.expectsOldRecords(s.at, idle, clock, newest)
-		replaying = replaying || expected
-		if (expected || p.position < p.end) && clock < g.watermark {
-			g.watermark, g.slowest = clock, tp
+	g.abandoned = w.limitWait(g.newest)
+	w.detectBackfill(s.at)
+	for reached := (*sample)(nil); reached != s && w.reachesAnchor(s); {
+		reached, w.anchor = w.anchor, nil
+		g.processed = reached.at
+		if w.backfill.IsZero() {
+			g.settled = reached
 		}
 	}
-	if g.watermark == math.MaxInt64 {
-		g.watermark = -1
+	for tp, f := range w.feeders {
+		if at, holds := w.heldAt(tp, f); holds && (g.watermark < 0 || at < g.watermark) {
+			g.watermark, g.slowest, g.waited = at, tp, max(f.readTo.Sub(w.awaited.at), 0)
+		}
 	}
-	for g.settled != s && !replaying && w.reachesAnchor(s) {
-		g.settled, w.anchor = w.anchor, nil
+	if g.watermark >= w.awaited.value {
+		w.awaited, g.waited = dated{g.newest, s.at}, 0
 	}
 	w.latest.Store(g)
 	return g
 }
 
-// expectsOldRecords reports whether a source partition holds the watermark back even if it has no lag, because a producer may be
-// loading history into it. Live traffic does not wait for such a partition: its next record will be newer than all that is held.
-func (p progress) expectsOldRecords(now time.Time, idle time.Duration, clock, newest int64) bool {
-	if !p.grew {
-		clock = newest
+// observe updates the feeders, and returns the highest clock.
+func (w *watermark) observe(s *sample) (newest int64) {
+	current := false // a clock has moved to the present
+	for tp, p := range s.of(w.upstream...) {
+		if w.feeders[tp] == nil {
+			w.feeders[tp] = &feeder{readTo: s.at, nextEnd: dated{p.end, s.at}}
+		}
+		current = current || p.clock != w.feeders[tp].clock && p.clock >= s.at.Add(-w.idle).UnixMilli()
+		newest = max(newest, p.clock)
 	}
-	return !p.internal && !p.frozen && now.Sub(p.quietSince) < idle && clock < p.quietSince.Add(-idle).UnixMilli() &&
-		(!p.grew || p.position >= p.end || clock < p.quietSince.Add(-time.Minute).UnixMilli()) // the last record may be a live one
+	for tp, p := range s.of(w.upstream...) {
+		f, arrival := w.feeders[tp], s.at
+		if current { // sampling pauses between live records, so this one may have arrived as early as that
+			arrival = f.readTo
+		}
+		f.update(p, s.at, arrival.Add(-w.idle))
+	}
+	return newest
+}
+
+// abandonedFor is how long an abandoned partition must be quiet before it is awaited again, unless it catches up.
+const abandonedFor = time.Minute
+
+// limitWait abandons the source partitions that have not reached the awaited clock in time, and returns them.
+func (w *watermark) limitWait(newest int64) (abandoned []kafka.TopicPartition) {
+	for tp, f := range w.feeders {
+		if f.abandoned {
+			f.abandoned = f.clock < newest && !f.readPast(f.timeMoved, abandonedFor)
+		} else if at, expected := w.expectedAt(f); expected && at < w.awaited.value && f.readPast(w.awaited.at, w.maxWait) {
+			f.abandoned = true
+			abandoned = append(abandoned, tp)
+		}
+	}
+	return abandoned
+}
+
+// detectBackfill notes whether a source partition has had an old record within the idle timeout.
+func (w *watermark) detectBackfill(now time.Time) {
+	for _, f := range w.feeders {
+		if !f.abandoned && !f.readPast(f.gotOld, w.idle) {
+			if w.backfill.IsZero() {
+				w.backfill = now
+			}
+			return
+		}
+	}
+	w.backfill = time.Time{}
+}
+
+// expectedAt returns the time from which the producer of a partition is expected to continue a backfill.
+func (w *watermark) expectedAt(f *feeder) (at int64, expected bool) {
+	switch {
+	case w.backfill.IsZero() || f.internal || f.abandoned:
+		return 0, false
+	case !f.readPast(w.backfill, w.idle) || !f.readPast(f.clockMoved, w.idle):
+		return f.clock, true
+	}
+	return max(f.clock, f.time), !f.readPast(f.timeMoved, w.idle) // its recent records were all filtered out
+}
+
+// heldAt returns the time at which a partition holds the watermark back.
+func (w *watermark) heldAt(tp kafka.TopicPartition, f *feeder) (at int64, holds bool) {
+	if at, expected := w.expectedAt(f); expected {
+		return at, true
+	}
+	if f.position >= f.end {
+		return 0, false
+	}
+	if f.internal && (!w.backfill.IsZero() || slices.Index(w.upstream, tp.Topic) > w.stage) {
+		return f.clock, true // even its newest records may come from old input
+	}
+	// A busy partition always has unprocessed records. They do not count if they arrived long after those that wait.
+	return f.clock, !f.readPast(w.target.at, w.idle) && !f.readPast(w.awaited.at, w.idle)
 }
 
 // reachesAnchor reports whether all input of the anchor has passed through the upstream topics. Without an anchor, s becomes it.
@@ -133,15 +245,4 @@ func (w *watermark) reachesAnchor(s *sample) bool {
 		w.target = s
 	}
 	return true
-}
-
-// of returns the partitions of some topics.
-func (s *sample) of(topics ...string) iter.Seq2[kafka.TopicPartition, progress] {
-	return func(yield func(kafka.TopicPartition, progress) bool) {
-		for tp, p := range s.partitions {
-			if slices.Contains(topics, tp.Topic) && !yield(tp, p) {
-				return
-			}
-		}
-	}
 }

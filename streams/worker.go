@@ -37,6 +37,7 @@ type worker struct {
 	began   time.Time                  // the last turn
 	taken   int                        // records in it
 	done    map[string]map[int32]int64 // next offset of each repartition topic, to be purged up to
+	held    map[string]int             // its part of watermark.held, by topic
 
 	unfinished bool   // the last turn ran out of time
 	last       taskID // the task that it served last
@@ -76,7 +77,7 @@ func (i *instance) thread(ctx context.Context, number int) error {
 	produce, abandon := context.WithCancel(context.WithoutCancel(ctx))
 	defer abandon()
 	w := &worker{instance: i, number: number, tasks: map[taskID]*running{}, inputs: map[string]map[int32]*input{}, opening: map[taskID]context.CancelFunc{},
-		opened: make(chan openedTask), produce: produce, purged: time.Now(), done: map[string]map[int32]int64{},
+		opened: make(chan openedTask), produce: produce, purged: time.Now(), done: map[string]map[int32]int64{}, held: map[string]int{},
 		assigned: map[taskID][]string{}, lost: map[taskID]bool{}, written: map[string]map[int32]int64{}, efforts: map[taskID]effort{}}
 	if err := w.join(); err != nil {
 		return err
@@ -117,7 +118,7 @@ func (w *worker) release(id taskID, t *running) error {
 // awaitsWatermark reports whether a task waits for other tasks, which no fetch will signal, and whether one has paused its writes.
 func (w *worker) awaitsWatermark() (waits, throttled bool) {
 	for _, t := range w.tasks {
-		throttled = throttled || t.tooFarAhead()
+		throttled = throttled || slices.ContainsFunc(t.inputs, func(in *input) bool { return t.fullLead(in) != nil })
 		waits = waits || w.sampled[t.group] && slices.ContainsFunc(t.inputs, func(in *input) bool { return !in.empty() })
 	}
 	return waits, throttled
@@ -149,6 +150,7 @@ func (w *worker) loop(ctx context.Context) error {
 		} else {
 			w.unfinished = false
 		}
+		w.reportHeld()
 		w.client.AllowRebalance()
 		if w.outdated.Swap(false) {
 			w.client.ForceRebalance()
@@ -283,6 +285,7 @@ func (w *worker) inputsOf(id taskID, assigned []string) (all []*input) {
 		in := w.inputs[topic][id.partition]
 		if in == nil {
 			in = &input{node: n, topic: topic, partition: id.partition, next: -1, committed: -1, time: -1}
+			in.leads, in.wait.limit = w.newLeads(topic), w.maxWait(n)
 			w.inputs[topic][id.partition] = in
 		}
 		all = append(all, in)
@@ -341,7 +344,7 @@ func (w *worker) renew(id taskID, t *running) error {
 	t.early, opening.emit = nil, func(m message) { t.early = append(t.early, m) }
 	task, err := newTask(w.top, id.group, id.partition, t.db, opening)
 	if err == nil {
-		t.Task, task.clock = task, t.committedClock
+		t.Task, t.reading = task, nil
 		task.env.emit = w.emitter(t)
 	}
 	return err
