@@ -14,12 +14,14 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/streams/codec"
+	"github.com/millrace-io/millrace/streams/internal/destination"
 	"github.com/millrace-io/millrace/streams/state"
 )
 
 // Builder collects the operators of a topology. It numbers nodes and stores as Kafka Streams does, so that internal
 // topics have the same names.
 type Builder struct {
+	app     string // the application id
 	next    int
 	nodes   []*node
 	stores  []*store
@@ -231,7 +233,33 @@ func (n *need[T]) windowSuffix() int {
 	return 0
 }
 
-func needs[T any](b *Builder, given codec.Codec[T]) *need[T] {
+// For implements destination.Codec.
+func (n *need[T]) For(to destination.Topic) codec.Codec[T] {
+	return &need[T]{destination.Bind(n.Codec, to)}
+}
+
+// needs returns the codec that writes an internal topic, which is named without the application id.
+func needs[T any](b *Builder, given codec.Codec[T], topic string) *need[T] {
+	return needsFor(b, given, destination.Topic{Name: b.app + "-" + topic, Internal: true})
+}
+
+func needsFor[T any](b *Builder, given codec.Codec[T], to destination.Topic) *need[T] {
+	n := unbound(b, given)
+	b.checks = append(b.checks, func() {
+		top := &Topology{nodes: b.nodes, stores: b.stores}
+		to.Inputs = func(topic string) bool {
+			return slices.ContainsFunc(top.nodes, func(n *node) bool { return top.reads(n, topic) })
+		}
+		to.Outputs = func(topic string) bool {
+			return slices.ContainsFunc(top.nodes, func(n *node) bool { return n.source == nil && n.topic == topic })
+		}
+		n.Codec = destination.Bind(n.Codec, to)
+	})
+	return n
+}
+
+// unbound returns a codec that only decodes, or that is bound to its topic as a part of another one.
+func unbound[T any](b *Builder, given codec.Codec[T]) *need[T] {
 	n, at := &need[T]{given}, place()
 	b.checks = append(b.checks, func() {
 		if n.Codec != nil {
@@ -326,8 +354,11 @@ type Topology struct {
 }
 
 // Build runs the definition and checks it. Its error has all mistakes, each with its place.
-func Build(define func(*Builder)) (*Topology, error) {
-	b := &Builder{codecs: map[reflect.Type]any{}, renamed: map[string]string{}}
+func Build(define func(*Builder)) (*Topology, error) { return build(define, "test") }
+
+// build is Build for an application id. The test driver has none of its own.
+func build(define func(*Builder), app string) (*Topology, error) {
+	b := &Builder{app: app, codecs: map[reflect.Type]any{}, renamed: map[string]string{}}
 	define(b)
 	for i := 0; i < len(b.checks); i++ {
 		b.checks[i]()

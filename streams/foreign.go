@@ -141,10 +141,11 @@ func joinForeign[K, L, F, R, O any](l Table[K, L], r Table[F, R], foreign func(K
 	r.view.needStores()
 	ls, rs := l.view.needStores(), r.view.needStores()
 	const prefix = "KTABLE-FK-JOIN-SUBSCRIPTION-"
-	lk, lv, rk, rv := needs(b, l.key), needs(b, l.value), needs(b, r.key), needs(b, r.value)
 
 	// The left side subscribes.
 	request := b.number(prefix+"REGISTRATION-") + "-topic"
+	lk, lv := needs(b, l.key, request+"-left"), needs(b, l.value, request+"-left")
+	rk, rv := needs(b, r.key, request+"-right"), needs(b, r.value, request+"-right")
 	send := b.node(prefix+"REGISTRATION-", options{}, l.node)
 	out := &edge[[]byte, subscription]{}
 	l.out.to(func(t *Task) func(Record[K, change[L]]) error {

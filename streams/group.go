@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/streams/codec"
+	"github.com/millrace-io/millrace/streams/internal/destination"
 	"github.com/millrace-io/millrace/streams/state"
 )
 
@@ -96,7 +97,7 @@ func Window[K, V any](g Group[K, V, K], w Windows) Group[K, V, Windowed[K]] {
 		join:  func(k K, start, end int64) Windowed[K] { return Windowed[K]{k, start, end} },
 		split: func(w Windowed[K]) (K, int64) { return w.Key, w.Start },
 		codec: func(b *Builder, key codec.Codec[K]) codec.Codec[Windowed[K]] {
-			return windowCodec[K]{needs(b, key), w.size, false}
+			return windowCodec[K]{unbound(b, key), w.size, false}
 		}}
 }
 
@@ -115,6 +116,12 @@ type windowCodec[K any] struct {
 	key     codec.Codec[K]
 	size    int64
 	session bool
+}
+
+// For implements destination.Codec.
+func (c windowCodec[K]) For(to destination.Topic) codec.Codec[Windowed[K]] {
+	c.key = destination.Bind(c.key, to)
+	return c
 }
 
 func (c windowCodec[K]) windowBytes() int {
@@ -215,7 +222,7 @@ func grouped[K, V, T, A any](g Group[K, V, T], n *node, name string, opts option
 	if opts.key != nil {
 		key = chosen(b, opts.key, key)
 	}
-	k := kept[K, A]{key: needs(b, key), value: needs(b, value)}
+	k := kept[K, A]{key: needs(b, key, name+"-changelog"), value: needs(b, value, name+"-changelog")}
 	t := Table[T, A]{b: b, node: n, out: &edge[T, change[A]]{}, key: g.codec(b, key), value: value}
 	if g.windows == nil {
 		k.s = b.store(name, keyValues, 0, n)
@@ -600,7 +607,7 @@ func aggregateSessions[K, V, A any](g SessionGroup[K, V], what string, o []Optio
 	}
 	s := g.g.placedFor(name, opts.store != "")
 	n := b.named(nodeName, s.node)
-	key, value := needs(b, chosen(b, opts.key, s.key)), needs(b, chosen[A](b, opts.value, nil))
+	key, value := needs(b, chosen(b, opts.key, s.key), name+"-changelog"), needs(b, chosen[A](b, opts.value, nil), name+"-changelog")
 	grace := w.gap + w.grace
 	t := Table[Windowed[K], A]{b: b, node: n, out: &edge[Windowed[K], change[A]]{}, key: windowCodec[K]{key, 0, true}, value: value, grace: &grace}
 	kept := b.store(name, sessions, max(grace, w.kept), n)

@@ -118,7 +118,7 @@ func joinStreams[K, L, R, O any](l Stream[K, L], r Stream[K, R], w JoinWindow, l
 		waiting = b.store(names[2], keyValues, 0, this, other)
 		waiting.duplicates = true
 	}
-	key, lv, rv := needs(b, l.key), needs(b, l.value), needs(b, r.value)
+	key, lv, rv := needs(b, l.key, left.changelog), needs(b, l.value, left.changelog), needs(b, r.value, right.changelog)
 	out := &edge[K, O]{}
 	joinHalf(b, l.out, out, half[K, L, R, O]{true, leftToo, w.before, w.after, left, right, key, lv, rv, f}, w, waiting)
 	joinHalf(b, r.out, out, half[K, R, L, O]{false, rightToo, w.after, w.before, right, left, key, rv, lv, func(r Null[R], l Null[L]) O { return f(l, r) }}, w, waiting)

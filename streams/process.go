@@ -23,7 +23,8 @@ func (s KeyValues[K, V]) of() *store { return s.s }
 // KeyValueStore declares a store that the processors it is given to share.
 func KeyValueStore[K, V any](b *Builder, name string, o ...Option) KeyValues[K, V] {
 	opts := b.options(o, takesCodecs)
-	s := KeyValues[K, V]{b.store(name, keyValues, 0), needs(b, chosen[K](b, opts.key, nil)), needs(b, chosen[V](b, opts.value, nil))}
+	s := KeyValues[K, V]{b.store(name, keyValues, 0),
+		needs(b, chosen[K](b, opts.key, nil), name+"-changelog"), needs(b, chosen[V](b, opts.value, nil), name+"-changelog")}
 	s.s.codecs, s.s.text = [2]any{s.key, s.value}, texts(s.key, s.value)
 	return s
 }

@@ -21,7 +21,8 @@ func declare[K, V any](b *Builder, name string, k kind, retention time.Duration,
 	if retention < time.Millisecond {
 		b.failf("the store %s needs to keep what it has for at least 1 ms", name)
 	}
-	d := declared[K, V]{b.store(name, k, retention.Milliseconds()), needs(b, chosen[K](b, opts.key, nil)), needs(b, chosen[V](b, opts.value, nil))}
+	d := declared[K, V]{b.store(name, k, retention.Milliseconds()),
+		needs(b, chosen[K](b, opts.key, nil), name+"-changelog"), needs(b, chosen[V](b, opts.value, nil), name+"-changelog")}
 	d.s.codecs, d.s.text = [2]any{d.key, d.value}, texts(d.key, d.value)
 	return d
 }

@@ -31,8 +31,8 @@ func (o *origin) Value(key any) any {
 	return o.Context.Value(key)
 }
 
-// destination is a topic that a task writes.
-type destination struct {
+// outlet is a topic that a task writes.
+type outlet struct {
 	topic string     // the full name
 	mark  *watermark // nil unless its records are stamped
 }
@@ -40,7 +40,7 @@ type destination struct {
 // emitter returns the function with which one task writes its results.
 func (w *worker) emitter(t *running) func(message) {
 	promise, endless := w.produced, context.WithoutCancel(w.produce)
-	destinations := [2]map[string]destination{{}, {}} // outputs, and internal topics
+	destinations := [2]map[string]outlet{{}, {}} // outputs, and internal topics
 	var last Source
 	var from *origin
 	var spare []origin

@@ -76,7 +76,7 @@ func (a *App) restarting(ctx context.Context) error {
 
 // once works from a start until an error or the end of the context.
 func (a *App) once(ctx context.Context) (err error) {
-	top, err := Build(a.define)
+	top, err := build(a.define, a.config.ApplicationID)
 	if err != nil {
 		return err
 	}

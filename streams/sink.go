@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/streams/codec"
+	"github.com/millrace-io/millrace/streams/internal/destination"
 )
 
 // To writes the records to a topic.
@@ -41,7 +42,13 @@ type router[K, V any] func(*Task, Record[K, V]) (string, int32, error)
 
 // sink writes what comes over an edge to a topic. route may be nil.
 func sink[K, V any](b *Builder, in *edge[K, V], n *node, topic string, key codec.Codec[K], value codec.Codec[V], route router[K, V]) {
-	k, v := needs(b, key), needs(b, value)
+	to := destination.Topic{Name: topic, Internal: n.internal}
+	if n.internal {
+		to.Name = b.app + "-" + topic
+	} else if n.computed {
+		to.Name = b.app + "-" + n.name
+	}
+	k, v := needsFor(b, key, to), needsFor(b, value, to)
 	n.topic, n.codecs = topic, [2]any{k, v}
 	in.to(func(t *Task) func(Record[K, V]) error {
 		window := k.windowSuffix()

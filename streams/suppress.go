@@ -34,7 +34,7 @@ func suppress[K, V any](t Table[K, V], wait int64, l Limit, at func(K, int64) in
 	if name == "" {
 		name = b.number("KTABLE-SUPPRESS-STATE-STORE-")
 	}
-	key, value := needs(b, t.key), needs(b, t.value)
+	key, value := needs(b, t.key, name+"-changelog"), needs(b, t.value, name+"-changelog")
 	held := b.store(name, suppressed, 0, n)
 	out := Table[K, V]{b: b, node: n, out: &edge[K, change[V]]{}, key: t.key, value: t.value, grace: t.grace, selfJoined: t.selfJoined}
 	decode := func(bytes []byte) (v Null[V], err error) {

@@ -97,7 +97,7 @@ type held[K, V any] struct {
 // stored makes the view of a table with a store. If lazy, the store comes with the first operator that needs it.
 func stored[K, V any](b *Builder, n *node, name string, lazy bool, key codec.Codec[K], value codec.Codec[V]) *held[K, V] {
 	h := &held[K, V]{}
-	k, v := needs(b, key), needs(b, value)
+	k, v := needs(b, key, name+"-changelog"), needs(b, value, name+"-changelog")
 	need := func() *store {
 		if h.s == nil {
 			h.s = b.store(name, keyValues, 0, n)
@@ -273,7 +273,7 @@ func GroupTable[K, V, K2, V2 any](t Table[K, V], f func(K, V) (K2, V2), o ...Opt
 	t.view.needOld()
 	g := TableGroup[K2, V2]{b: t.b, node: t.b.node("KTABLE-SELECT-", opts, t.node), out: &edge[K2, change[V2]]{},
 		key: chosen[K2](t.b, opts.key, nil), value: chosen[V2](t.b, opts.value, nil)}
-	keys := needs(t.b, g.key)
+	keys := needs(t.b, g.key, g.node.name)
 	t.out.to(func(task *Task) func(Record[K, change[V]]) error {
 		next := g.out.open(task)
 		return func(r Record[K, change[V]]) error {
@@ -317,8 +317,8 @@ func GroupTable[K, V, K2, V2 any](t Table[K, V], f func(K, V) (K2, V2), o ...Opt
 //	old value | 0
 //	new value | 1
 //	length of the new value, zigzag varint | new value | old value | 2
-func changes[V any](b *Builder, value codec.Codec[V]) codec.Codec[change[V]] {
-	v := needs(b, value)
+func changes[V any](b *Builder, value codec.Codec[V], topic string) codec.Codec[change[V]] {
+	v := needs(b, value, topic)
 	return codec.New(func(dst []byte, c change[V]) ([]byte, error) {
 		var before, now []byte
 		var err, err2 error
@@ -397,7 +397,7 @@ func aggregateTable[K, V, A any](g TableGroup[K, V], what string, o []Option, ad
 	}
 	key, value := chosen(g.b, opts.key, g.key), chosen[A](g.b, opts.value, nil)
 	sinkName, sourceName := g.b.number("KSTREAM-SINK-"), g.b.number("KSTREAM-SOURCE-")
-	from, in := through(g.b, g.node, g.out, sinkName, sourceName, name+"-repartition", key, changes(g.b, g.value))
+	from, in := through(g.b, g.node, g.out, sinkName, sourceName, name+"-repartition", key, changes(g.b, g.value, name+"-repartition"))
 	n := g.b.node("KTABLE-"+what+"-", opts, from)
 	t := Table[K, A]{b: g.b, node: n, out: &edge[K, change[A]]{}, key: key, value: value}
 	h := stored(g.b, n, name, false, key, value)

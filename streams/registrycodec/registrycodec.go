@@ -4,22 +4,32 @@ package registrycodec
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"reflect"
+	"slices"
 	"sync/atomic"
+
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace-io/millrace/registry/serde"
 	"github.com/millrace-io/millrace/streams"
 	"github.com/millrace-io/millrace/streams/codec"
+	"github.com/millrace-io/millrace/streams/internal/destination"
 )
 
 // New returns a codec for a struct or map, or for a pointer to a Protobuf message. It reads records of any compatible schema. When it
-// first writes, it registers its own under the subject of the topic; add serde.Key for keys. Stores and repartition topics use that
-// subject too.
+// first writes, it registers its own under the subject of the topic; add serde.Key for keys.
+//
+// Stores and repartition topics have their own subjects. If the application only reads the topic, its subject is never changed, and an
+// output topic gets its own subject as well.
 //
 // New sends no request. While the registry is unavailable, the application retries the record and does not call OnError.
 func New[T any](registry *serde.Registry, topic string, schema serde.Schema, options ...serde.Option) (codec.Codec[T], error) {
-	c := &registered[T]{topic: topic, open: func() (*serde.Serde, error) { return registry.Serde(context.Background(), schema, options...) }}
+	c := &registered[T]{topic: topic, open: func(more ...serde.Option) (*serde.Serde, error) {
+		return registry.Serde(context.Background(), schema, slices.Concat(options, more)...)
+	}}
 	if len(schema.References) == 0 { // references need the registry, so such a schema is parsed at the first record
 		if _, err := c.load(); err != nil {
 			return nil, err
@@ -30,7 +40,7 @@ func New[T any](registry *serde.Registry, topic string, schema serde.Schema, opt
 
 type registered[T any] struct {
 	topic  string
-	open   func() (*serde.Serde, error)
+	open   func(more ...serde.Option) (*serde.Serde, error)
 	opened atomic.Pointer[serde.Serde]
 }
 
@@ -65,4 +75,64 @@ func (c *registered[T]) Decode(src []byte) (value T, err error) {
 	}
 	err = s.Decode(context.Background(), src, &value)
 	return value, err
+}
+
+// For implements destination.Codec.
+func (c *registered[T]) For(to destination.Topic) codec.Codec[T] {
+	foreign := to.Inputs(c.topic) && !to.Outputs(c.topic)
+	if !to.Internal && !foreign {
+		return c
+	}
+	return &redirected[T]{registered: c, to: to, foreign: foreign}
+}
+
+// redirected writes another topic than the one that the codec was made for.
+type redirected[T any] struct {
+	*registered[T]
+	to      destination.Topic
+	foreign bool // the subject of the codec's topic belongs to another application
+	chosen  atomic.Pointer[registered[T]]
+}
+
+func (c *redirected[T]) Append(dst []byte, value T) ([]byte, error) {
+	writer := c.chosen.Load()
+	if writer == nil {
+		var err error
+		if writer, err = c.choose(value); err != nil {
+			return nil, err
+		}
+		c.chosen.Store(writer)
+	}
+	return writer.Append(dst, value)
+}
+
+// choose registers the schema under the subject of the destination, and returns the codec that writes. An id that the schema has under
+// the subject of the codec's topic takes precedence: stored keys contain it, and the application may have no access to other subjects.
+func (c *redirected[T]) choose(value T) (*registered[T], error) {
+	own, existing := c.variant(c.to.Name), c.variant(c.topic, serde.LookUp())
+	if c.to.Internal { // other strategies share subjects between topics
+		own = c.variant(c.to.Name, serde.Subjects(serde.TopicName))
+	}
+	_, ownErr := own.Append(nil, value)
+	if ownErr != nil && !refused(ownErr) {
+		return nil, ownErr
+	}
+	if _, err := existing.Append(nil, value); !refused(err) {
+		return existing, err
+	}
+	if ownErr != nil && !c.foreign {
+		return c.registered, nil
+	}
+	return own, ownErr
+}
+
+func (c *registered[T]) variant(topic string, options ...serde.Option) *registered[T] {
+	return &registered[T]{topic: topic, open: func(...serde.Option) (*serde.Serde, error) { return c.open(options...) }}
+}
+
+// refused reports whether the registry has answered that it lacks or rejects a schema, or denies access to a subject.
+func refused(err error) bool {
+	answer, answered := errors.AsType[*sr.ResponseError](err)
+	refusals := []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity}
+	return answered && slices.Contains(refusals, answer.StatusCode)
 }
