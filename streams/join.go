@@ -357,7 +357,8 @@ func joinTable[K, V, R, O any](s Stream[K, V], t Table[K, R], left bool, prefix 
 	keepWindowsFor(n)
 	out := Stream[K, O]{b: s.b, node: n, out: &edge[K, O]{}, key: s.key}
 	s.out.to(func(task *Task) func(Record[K, V]) error {
-		return lookUp(task, out.out.open(task), t.view.get(task), func(r Record[K, V]) (K, bool) { return r.Key, !r.NoKey }, left, f)
+		next, get := out.out.open(task), noteMisses(task, n.stores, t.view.get(task))
+		return lookUp(task, next, get, func(r Record[K, V]) (K, bool) { return r.Key, !r.NoKey }, left, f)
 	})
 	return out
 }

@@ -15,8 +15,8 @@ const metricPrefix = "millrace_streams_"
 
 // counts are what the application did since its start.
 type counts struct {
-	records, commits, aborts, restored, retries, misplaced atomic.Int64
-	dropped                                                [reasons]atomic.Int64
+	records, commits, aborts, restored, retries, misplaced, earlyLookups atomic.Int64
+	dropped                                                              [reasons]atomic.Int64
 }
 
 // metrics writes the text format of Prometheus.
@@ -34,6 +34,7 @@ func (a *App) metrics(w http.ResponseWriter, _ *http.Request) {
 		dropped += n
 	}
 	metrics.Write(w, byReason)
+	count("early_lookups", "Records that found no table row, because the row has a newer timestamp.", a.counts.earlyLookups.Load())
 	count("retries", "Attempts that failed because a service was unavailable.", a.counts.retries.Load())
 	count("misplaced_keys", "Samples of a source partition with a key that its partitioner places elsewhere.", a.counts.misplaced.Load())
 	count("dropped_records", "Records left out: late, without a key, or skipped after an error.", dropped)

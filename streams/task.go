@@ -67,6 +67,7 @@ type Task struct {
 	encoder     encoder
 	dropped     [reasons]drops
 	lastDropped Source
+	misses      map[*store]*misses
 	err         error
 }
 
@@ -79,6 +80,7 @@ type env struct {
 	deadLetter   string
 	dropped      string
 	checkOutput  func(topic string) error // may be nil
+	unprocessed  func(*store) bool        // may be nil; see running.unprocessed
 	repartitions map[string]string        // the full names of repartition topics
 	cache        int                      // how many bytes of changes may wait for a flush
 }
@@ -99,6 +101,9 @@ func (t *Task) changed(s *store, key, value []byte, time int64) error {
 	}
 	if key == nil { // a codec has appended zero bytes to nil; a compacted topic refuses a null key
 		key = []byte{}
+	}
+	if missed := t.misses[s]; missed != nil && value != nil {
+		missed.arrived(key)
 	}
 	m := message{topic: s.changelog, internal: true, partition: t.Partition, key: key, value: value, time: time}
 	if s.kind == suppressed && value != nil {
@@ -154,7 +159,7 @@ func newTask(top *Topology, group int, partition int32, db state.DB, e env) (*Ta
 // openStores returns a task without operators, for reading changelogs. A processor that opened now would see stores that are not
 // restored yet, and what it wrote to them would be in no changelog.
 func openStores(top *Topology, group int, partition int32, db state.DB, e env) (*Task, error) {
-	t := &Task{Partition: partition, group: group, env: e, db: db, time: -1, logs: map[*store]*changelog{},
+	t := &Task{Partition: partition, group: group, env: e, db: db, time: -1, logs: map[*store]*changelog{}, misses: map[*store]*misses{},
 		stores: map[string]state.Store{}, shared: map[any]any{}, sources: map[string][]func(message) error{}}
 	t.subject, t.stage = &message{partition: partition, offset: -1}, Processing
 	for _, n := range top.nodes {

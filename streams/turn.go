@@ -187,6 +187,7 @@ func (w *worker) conclude(committed bool) error {
 	w.app.counts.commits.Add(1)
 	for id, t := range w.tasks {
 		w.app.reportDrops(t.Task)
+		w.app.reportMisses(t.Task)
 		for name := range t.stores {
 			if next, ok := written[w.name(name+"-changelog", true)][id.partition]; ok {
 				if err := w.savePosition(t.db, id, name+"-changelog", next); err != nil {

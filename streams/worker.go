@@ -345,7 +345,7 @@ func (w *worker) renew(id taskID, t *running) error {
 	task, err := newTask(w.top, id.group, id.partition, t.db, opening)
 	if err == nil {
 		t.Task, t.reading = task, nil
-		task.env.emit = w.emitter(t)
+		task.env.emit, task.env.unprocessed = w.emitter(t), t.unprocessed
 	}
 	return err
 }
