@@ -2,6 +2,8 @@ package streams
 
 import (
 	"cmp"
+	"crypto/rand"
+	"crypto/subtle"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -17,13 +19,14 @@ type balancer struct{ w *worker }
 
 // wishes is what a member tells the leader.
 type wishes struct {
-	Process string           `json:"process"`
-	Address string           `json:"address,omitempty"`
-	Writer  string           `json:"writer,omitempty"` // the transactional id
-	Active  []taskID         `json:"active,omitempty"`
-	Kept    map[taskID]int64 `json:"kept,omitempty"`
-	Layout  string           `json:"layout,omitempty"` // see layoutHash; empty up to 0.5.0
-	Orders  bool             `json:"orders,omitempty"` // it can take part in the protocol of reorder.go
+	Process    string           `json:"process"`
+	Address    string           `json:"address,omitempty"`
+	Writer     string           `json:"writer,omitempty"` // the transactional id
+	Active     []taskID         `json:"active,omitempty"`
+	Kept       map[taskID]int64 `json:"kept,omitempty"`
+	Layout     string           `json:"layout,omitempty"`     // see layoutHash; empty up to 0.5.0
+	Orders     bool             `json:"orders,omitempty"`     // it can take part in the protocol of reorder.go
+	SendsToken bool             `json:"sendsToken,omitempty"` // see routes.Token
 }
 
 // orders is what the leader tells a member.
@@ -42,6 +45,17 @@ type orders struct {
 type routes struct {
 	Hosts  map[taskID]string `json:"hosts,omitempty"`
 	Stores map[string]int    `json:"stores,omitempty"` // their subtopologies in the leader's version
+	// Token is the secret that a scan requires, so that only members of the group can list a store. The leader chooses it. It is empty
+	// while the group has a member of release 0.6.0, which scans without one.
+	Token string `json:"token,omitempty"`
+}
+
+// permitsScan reports whether a caller with a token may list a store.
+func (r routes) permitsScan(token string) bool {
+	if r.Token == "" {
+		return r.Stores != nil // otherwise the instance has not joined yet, or its leader has release 0.5.0
+	}
+	return subtle.ConstantTimeCompare([]byte(token), []byte(r.Token)) == 1
 }
 
 func (r routes) hostOf(store string, id taskID) string {
@@ -148,6 +162,16 @@ type partition struct {
 	writers []string
 }
 
+// token returns a new routes.Token.
+func (p *partition) token() string {
+	for _, says := range p.said {
+		if says.Layout != "" && !says.SendsToken {
+			return ""
+		}
+	}
+	return rand.Text()
+}
+
 type plan []kmsg.SyncGroupRequestGroupAssignment
 
 func (p plan) IntoSyncAssignment() []kmsg.SyncGroupRequestGroupAssignment { return p }
@@ -170,7 +194,7 @@ func (p *partition) Balance(counts map[string]int32) kgo.IntoSyncAssignment {
 	}
 	p.w.endWriters(p.writers)
 	shares := assign(p.members, tasks, func(t taskID) bool { return p.w.stateful[t.group] }, p.w.config.Standbys)
-	o := orders{routes: routes{map[taskID]string{}, map[string]int{}}, Writers: p.writers, Ordered: true, Layout: p.w.layout}
+	o := orders{routes: routes{map[taskID]string{}, map[string]int{}, p.token()}, Writers: p.writers, Ordered: true, Layout: p.w.layout}
 	for _, s := range p.w.top.logged() {
 		o.Stores[s.name] = s.nodes[0].group
 	}

@@ -246,7 +246,7 @@ func (w *worker) wishes() wishes {
 	}
 	w.mu.Unlock()
 	says := wishes{Process: w.process, Address: w.config.Address, Writer: w.writer(), Active: active, Kept: map[taskID]int64{},
-		Layout: w.layout, Orders: w.config.UpstreamIdle > 0}
+		Layout: w.layout, Orders: w.config.UpstreamIdle > 0, SendsToken: true}
 	w.instance.mu.Lock()
 	defer w.instance.mu.Unlock()
 	for id, topics := range w.kept {

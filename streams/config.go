@@ -42,6 +42,10 @@ type Config struct {
 	// joins and versioned stores, and 5 s elsewhere, but at least twice UpstreamIdle.
 	MaxUpstreamWait time.Duration
 
+	// RetryTimeout is how long Run retries an instance that cannot start, as when the cluster is unreachable, before it returns the
+	// error. If zero, there is no limit.
+	RetryTimeout time.Duration
+
 	// Cache is how many bytes of changes a thread may buffer until the next commit. Only the last buffered change
 	// of a key is forwarded. With 0 each change is forwarded at once.
 	Cache int

@@ -52,7 +52,7 @@ type found struct {
 //	GET /stores/NAME?key=KEY&from=&to=  the windows that begin, or the sessions that lie, within these times
 //	GET /metrics                        what the application did, for Prometheus
 //	GET /ready                          200 if App.Ready, otherwise 503
-//	POST /stores/NAME/query             for the StoreReader of another instance
+//	POST /stores/NAME/query             for the StoreReader of another instance; other callers cannot list a store
 //
 // An instance that does not have the key redirects to the one that has it, if that has a Config.Address.
 func (a *App) Handler() http.Handler {
@@ -100,10 +100,18 @@ func (r refused) Error() string { return r.why }
 
 const maxQuestionBytes = 4 << 20
 
+const notAMember = "only the current members of the application's group may list a store"
+
 func (s queried) serveQuestion(r *http.Request) (page, error) {
 	var q question
 	if err := json.NewDecoder(http.MaxBytesReader(nil, r.Body, maxQuestionBytes)).Decode(&q); err != nil {
 		return page{}, refused{http.StatusBadRequest, err.Error()}
+	}
+	s.mu.Lock()
+	member := s.routes.permitsScan(q.Token)
+	s.mu.Unlock()
+	if q.Scan && !member {
+		return page{}, refused{http.StatusForbidden, notAMember}
 	}
 	return s.askHere(q)
 }

@@ -30,6 +30,7 @@ type question struct {
 	From, To  int64
 	Scan      bool
 	Below     []byte // the key before which a scan ends; nil for none
+	Token     string // see routes.Token
 }
 
 // page is the answer to a question.
@@ -123,6 +124,9 @@ func (s queried) askHere(q question) (page, error) {
 func (s queried) askAt(ctx context.Context, host string, q question) (found page, err error) {
 	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
+	s.mu.Lock()
+	q.Token = s.routes.Token
+	s.mu.Unlock()
 	body, _ := json.Marshal(q)
 	address := "http://" + host + "/stores/" + url.PathEscape(s.store.name) + "/query"
 	request, err := http.NewRequestWithContext(ctx, http.MethodPost, address, bytes.NewReader(body))
@@ -140,7 +144,8 @@ func (s queried) askAt(ctx context.Context, host string, q question) (found page
 	}
 	text, _ := io.ReadAll(io.LimitReader(response.Body, 1024))
 	err = fmt.Errorf("%s answers %s: %s", address, response.Status, bytes.TrimSpace(text))
-	if response.StatusCode == http.StatusServiceUnavailable {
+	staleToken := bytes.HasPrefix(text, []byte(notAMember)) // a rebalance changes it
+	if response.StatusCode == http.StatusServiceUnavailable || staleToken {
 		err = fmt.Errorf("%w: %w", ErrNotReady, err)
 	}
 	return found, err

@@ -62,6 +62,13 @@ func TestQueriesReachEveryInstance(t *testing.T) {
 		time.Sleep(time.Second) // the stores commit after the transaction
 		for _, app := range apps {
 			awaitTasks(l.T, app, 1)
+			for _, body := range []string{`{"Scan":true}`, `{"Scan":true,"Token":"wrong"}`} {
+				w := httptest.NewRecorder()
+				app.Handler().ServeHTTP(w, httptest.NewRequest("POST", "/stores/rows/query", strings.NewReader(body)))
+				if w.Code != http.StatusForbidden {
+					l.Errorf("the scan %s from outside the group has the status %d", body, w.Code)
+				}
+			}
 			rows := streams.Query[string, string](app, "rows")
 			if all, some := keysOf(l.T, rows.All(ctx)), keysOf(l.T, rows.Range(ctx, "03", "17")); !slices.Equal(all, keys) || !slices.Equal(some, keys[3:18]) {
 				l.Errorf("All has %v, and Range has %v", all, some)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -39,7 +40,8 @@ func New(define func(*Builder), c Config) *App { return &App{define: define, con
 // once: outputs, changelogs and consumed offsets are one transaction. Several instances with the same application id
 // share the work.
 //
-// While the cluster is unreachable, Run logs warnings and keeps trying. It returns an error that waiting cannot fix.
+// While the cluster is unreachable, Run logs warnings and keeps trying, up to Config.RetryTimeout. It returns an error that waiting
+// cannot fix.
 func Run(ctx context.Context, define func(*Builder), c Config) error { return New(define, c).Run(ctx) }
 
 // Run is like the function [Run]. Meanwhile [Query] and [App.Handler] can read the stores.
@@ -59,13 +61,16 @@ func (a *App) Run(ctx context.Context) error {
 func (a *App) restarting(ctx context.Context) error {
 	for began, backoff := time.Now(), retry.Between(50*time.Millisecond, 2*time.Second); ; {
 		start := time.Now()
-		err := a.once(ctx)
-		if time.Since(start) > 10*time.Second || errors.Is(err, errIsolate) { // the last start had succeeded
+		opened, err := a.once(ctx)
+		if opened && time.Since(start) > 10*time.Second || errors.Is(err, errIsolate) { // the last start had succeeded
 			began = time.Now()
 			backoff.Reset()
 		}
 		if err == nil || !restartable(err) && (!mayPass(err) || time.Since(began) > time.Minute) {
 			return err
+		}
+		if limit := a.config.RetryTimeout; limit != 0 && !opened && time.Since(began) > limit {
+			return fmt.Errorf("the application has not started within its RetryTimeout of %v: %w", limit, err)
 		}
 		a.warn(err.Error(), "streams: restarting after an error", "cause", err)
 		if backoff.Wait(ctx) != nil {
@@ -74,18 +79,18 @@ func (a *App) restarting(ctx context.Context) error {
 	}
 }
 
-// once works from a start until an error or the end of the context.
-func (a *App) once(ctx context.Context) (err error) {
+// once works from a start until an error or the end of the context. opened says that it has reached the cluster and prepared its topics.
+func (a *App) once(ctx context.Context) (opened bool, err error) {
 	top, err := build(a.define, a.config.ApplicationID)
 	if err != nil {
-		return err
+		return false, err
 	}
 	c := a.config
 	if c.ApplicationID == "" {
-		return errors.New("streams.Config needs an ApplicationID")
+		return false, errors.New("streams.Config needs an ApplicationID")
 	}
 	if c.MaxUpstreamWait < 0 {
-		return errors.New("streams.Config.MaxUpstreamWait is negative: to turn timestamp ordering off, use a negative UpstreamIdle")
+		return false, errors.New("streams.Config.MaxUpstreamWait is negative: to turn timestamp ordering off, use a negative UpstreamIdle")
 	}
 	if len(c.Brokers) == 0 {
 		c.Brokers = []string{"127.0.0.1:9092"}
@@ -101,9 +106,9 @@ func (a *App) once(ctx context.Context) (err error) {
 		partitions: map[string]int32{}, shapes: map[string][]storeShape{}, demand: make(chan struct{}, 1), vacantTo: offsets.Map{}}
 	defer func() { err = errors.Join(err, i.close()) }()
 	if err := i.open(ctx); ctx.Err() != nil {
-		return nil
+		return false, nil
 	} else if err != nil {
-		return err
+		return false, err
 	}
 	a.running.Store(i)
 	defer a.running.Store(nil)
@@ -114,7 +119,7 @@ func (a *App) once(ctx context.Context) (err error) {
 	for _, g := range i.globals {
 		work = append(work, func(ctx context.Context) error { return i.followGlobal(ctx, g) })
 	}
-	return together(ctx, work)
+	return true, together(ctx, work)
 }
 
 // together runs functions side by side until all have returned. The first error ends the context of the others.

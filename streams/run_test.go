@@ -5,9 +5,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -166,5 +168,22 @@ func TestAMissingOutputTopicEndsRun(t *testing.T) {
 	err := streams.Run(ctx, wordCount, streams.Config{ApplicationID: "app", Client: append(c.KafkaOpts(), kgo.MetadataMinAge(10*time.Millisecond))})
 	if err == nil || !strings.Contains(err.Error(), "the output topic word-counts does not exist") {
 		t.Errorf("Run returned %v", err)
+	}
+}
+
+func TestRetryTimeout(t *testing.T) {
+	unreachable := kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
+		return nil, &net.OpError{Op: "dial", Err: errors.New("no route")}
+	})
+	for _, limit := range []time.Duration{0, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+			defer cancel()
+			began := time.Now()
+			config := streams.Config{ApplicationID: "app", RetryTimeout: limit, Client: []kgo.Opt{unreachable}, Logger: logTo(t.Output())}
+			if err := streams.Run(ctx, wordCount, config); (err != nil) != (limit > 0) || time.Since(began) < limit {
+				t.Errorf("with a limit of %v, Run returned after %v: %v", limit, time.Since(began), err)
+			}
+		})
 	}
 }
