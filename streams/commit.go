@@ -56,7 +56,7 @@ func (t transactions) begin() error { return t.Begin() }
 
 // end writes the offsets of what was taken. The session's own are those of what was fetched, part of which may wait still.
 func (t transactions) end(ctx context.Context, ok bool, offsets []taken) (bool, error) {
-	ok = ok && (len(offsets) > 0 || t.member(ctx))
+	ok = ok && (len(offsets) > 0 || isMember(ctx, t.Client()))
 	ctx = kgo.PreTxnCommitFnContext(ctx, func(r *kmsg.TxnOffsetCommitRequest) error {
 		topics := map[string]int{}
 		r.Topics = nil
@@ -80,13 +80,13 @@ func (t transactions) end(ctx context.Context, ok bool, offsets []taken) (bool, 
 	return t.End(ctx, kgo.TransactionEndTry(ok))
 }
 
-// member reports whether the worker still has its tasks. The group refuses the offsets of a former member, but it never sees a transaction
+// isMember reports whether the worker still has its tasks. The group refuses the offsets of a former member, but it never sees a transaction
 // with only the writes of timers or of an opening. These are in the changelogs by now, so a later owner waits for the transaction's end.
-func (t transactions) member(ctx context.Context) bool {
+func isMember(ctx context.Context, client *kgo.Client) bool {
 	beat := kmsg.NewPtrHeartbeatRequest()
-	beat.Group, _ = t.Client().OptValue(kgo.ConsumerGroup).(string)
-	beat.MemberID, beat.Generation = t.Client().GroupMetadata()
-	answer, err := beat.RequestWith(ctx, t.Client())
+	beat.Group, _ = client.OptValue(kgo.ConsumerGroup).(string)
+	beat.MemberID, beat.Generation = client.GroupMetadata()
+	answer, err := beat.RequestWith(ctx, client)
 	return err == nil && answer.ErrorCode == 0
 }
 

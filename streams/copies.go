@@ -24,7 +24,7 @@ type standby struct {
 
 // copies keeps the copies that the group wants from this process, until the context ends.
 func (i *instance) copies(ctx context.Context) (err error) {
-	held := map[taskID]*standby{}
+	held, renewed := map[taskID]*standby{}, time.Now()
 	reader, err := i.newReader()
 	if err != nil {
 		return err
@@ -78,6 +78,12 @@ func (i *instance) copies(ctx context.Context) (err error) {
 			return err
 		}
 		i.tellWarm(held, warming)
+		if time.Since(renewed) > renewalInterval {
+			renewed = time.Now()
+			if err := i.renewStandbys(ctx, held); err != nil {
+				return err
+			}
+		}
 	}
 	return nil
 }

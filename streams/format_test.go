@@ -22,7 +22,7 @@ func TestHash(t *testing.T) {
 
 func changeCodec(t testing.TB) codec.Codec[change[string]] {
 	b := &Builder{codecs: map[reflect.Type]any{}}
-	c := changes[string](b, nil)
+	c := changes[string](b, nil, "")
 	for _, check := range b.checks {
 		check()
 	}

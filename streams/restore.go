@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -13,11 +14,66 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/streams/state"
 )
 
 // tombstonesKept is how long a changelog surely keeps deletions: delete.retention.ms, less an hour.
 const tombstonesKept = 23 * time.Hour
+
+// renewalInterval is how often the positions of stores that are up to date get a new date. Without that, a store that has had no
+// write for tombstonesKept would be restored from the start.
+const renewalInterval = 10 * time.Minute
+
+// renewPositions renews the positions of the worker's tasks, between turns. While it is a member, nobody else writes their changelogs.
+func (w *worker) renewPositions(ctx context.Context) error {
+	if time.Since(w.renewed) < renewalInterval {
+		return nil
+	}
+	w.renewed = time.Now()
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
+	defer cancel()
+	if !isMember(ctx, w.client) {
+		return nil
+	}
+	for id, t := range w.tasks {
+		if t.unwritten() { // its stores have uncommitted changes
+			continue
+		}
+		w.instance.mu.Lock()
+		kept := maps.Clone(w.kept[id])
+		w.instance.mu.Unlock()
+		for changelog, next := range kept {
+			if err := w.savePosition(t.db, id, changelog, next); err != nil {
+				return err
+			}
+		}
+		if err := t.db.Commit(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// renewStandbys renews the positions of the standby stores that are at the end of their changelogs.
+func (i *instance) renewStandbys(ctx context.Context, held map[taskID]*standby) error {
+	for id, s := range held {
+		for topic, p := range s.logs {
+			tp := kafka.TopicPartition{Topic: topic, Partition: id.partition}
+			ends, err := i.offsetsAt(ctx, []kafka.TopicPartition{tp}, kafka.TimestampLatest)
+			if err != nil { // the fetches report it
+				return nil
+			}
+			if p.next != ends[tp] {
+				continue
+			}
+			if err := errors.Join(i.savePosition(s.db, id, p.name, p.next), s.db.Commit()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
 
 // placement is the position of a task's store in its changelog.
 type placement struct {

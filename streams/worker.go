@@ -33,6 +33,7 @@ type worker struct {
 	careful bool              // this turn writes its results one by one; see isolate
 	efforts map[taskID]effort // of this turn
 	purged  time.Time
+	renewed time.Time                  // see renewPositions
 	gaveUp  time.Time                  // when its patience with a lookup last ran out
 	began   time.Time                  // the last turn
 	taken   int                        // records in it
@@ -79,6 +80,7 @@ func (i *instance) thread(ctx context.Context, number int) error {
 	w := &worker{instance: i, number: number, tasks: map[taskID]*running{}, inputs: map[string]map[int32]*input{}, opening: map[taskID]context.CancelFunc{},
 		opened: make(chan openedTask), produce: produce, purged: time.Now(), done: map[string]map[int32]int64{}, held: map[string]int{},
 		assigned: map[taskID][]string{}, lost: map[taskID]bool{}, written: map[string]map[int32]int64{}, efforts: map[taskID]effort{}}
+	w.renewed = time.Now()
 	if err := w.join(); err != nil {
 		return err
 	}
@@ -141,6 +143,9 @@ func (w *worker) loop(ctx context.Context) error {
 			}
 		}
 		if err := w.poll(ctx, wait); err != nil {
+			return err
+		}
+		if err := w.renewPositions(ctx); err != nil {
 			return err
 		}
 		if w.due(ctx) {
