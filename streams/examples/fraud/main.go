@@ -1,8 +1,6 @@
 // Command fraud finds cards with many payments and a high sum without a pause of ten minutes.
 //
-// With a broker on 127.0.0.1:9092 (millrace up) and the topics payments and suspicious-cards:
-//
-//	go run ./streams/examples/fraud
+// docs/use/streams-examples.md runs it with sample input.
 package main
 
 import (
@@ -10,12 +8,13 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"syscall"
 
 	"github.com/millrace-io/millrace/streams"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := streams.Run(ctx, fraud, streams.Config{ApplicationID: "fraud"}); err != nil {
 		log.Fatal(err)

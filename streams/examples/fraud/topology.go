@@ -19,7 +19,8 @@ func fraud(b *streams.Builder) {
 	byCard := streams.StreamFrom[string, Payment](b, "payments").GroupByKey()
 	bursts := streams.AggregateSessions(streams.Session(byCard, streams.Inactivity(10*time.Minute).Grace(time.Minute)),
 		func(_ string, p Payment, b Burst) Burst { return Burst{b.Payments + 1, b.Cents + p.Cents} },
-		func(_ string, a, b Burst) Burst { return Burst{a.Payments + b.Payments, a.Cents + b.Cents} })
+		func(_ string, a, b Burst) Burst { return Burst{a.Payments + b.Payments, a.Cents + b.Cents} },
+		streams.Store("bursts"))
 	suspicious := func(_ streams.Windowed[string], b Burst) bool { return b.Payments > 5 && b.Cents > 100_000 }
 	bursts.ToStream().Filter(suspicious).To("suspicious-cards")
 }

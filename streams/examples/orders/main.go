@@ -1,8 +1,6 @@
 // Command orders makes a label of each order and its customer's address.
 //
-// With a broker on 127.0.0.1:9092 (millrace up) and the topics orders, customers and labels:
-//
-//	go run ./streams/examples/orders
+// docs/use/streams-examples.md runs it with sample input.
 package main
 
 import (
@@ -10,12 +8,13 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"syscall"
 
 	"github.com/millrace-io/millrace/streams"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := streams.Run(ctx, labels, streams.Config{ApplicationID: "orders"}); err != nil {
 		log.Fatal(err)

@@ -15,9 +15,9 @@ func labels(b *streams.Builder) {
 	streams.Use(b, codec.JSON[Order]())
 	streams.Use(b, codec.JSON[Customer]())
 	orders := streams.StreamFrom[string, Order](b, "orders")
-	customers := streams.TableFrom[string, Customer](b, "customers")
+	customers := streams.TableFrom[string, Customer](b, "customers", streams.Store("customers"))
 	byCustomer := streams.SelectKey(orders, func(_ string, o Order) string { return o.CustomerID })
-	streams.LeftJoinTable(byCustomer, customers, label).To("labels")
+	streams.LeftJoinTable(byCustomer, customers, label, streams.Topic("by-customer")).To("labels")
 }
 
 func label(o Order, c streams.Null[Customer]) string {

@@ -1,8 +1,6 @@
 // Command pageviews counts page views by region, in windows of five minutes.
 //
-// With a broker on 127.0.0.1:9092 (millrace up) and the topics page-views, users and views-by-region:
-//
-//	go run ./streams/examples/pageviews
+// docs/use/streams-examples.md runs it with sample input.
 package main
 
 import (
@@ -10,12 +8,13 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"syscall"
 
 	"github.com/millrace-io/millrace/streams"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := streams.Run(ctx, viewsByRegion, streams.Config{ApplicationID: "pageviews"}); err != nil {
 		log.Fatal(err)

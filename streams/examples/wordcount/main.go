@@ -1,8 +1,6 @@
 // Command wordcount counts the words of lines.
 //
-// With a broker on 127.0.0.1:9092 (millrace up) and the topics lines and word-counts:
-//
-//	go run ./streams/examples/wordcount
+// docs/use/streams.md runs it with sample input.
 package main
 
 import (
@@ -10,12 +8,13 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"syscall"
 
 	"github.com/millrace-io/millrace/streams"
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := streams.Run(ctx, wordCount, streams.Config{ApplicationID: "wordcount"}); err != nil {
 		log.Fatal(err)
