@@ -134,7 +134,7 @@ func (s *shop) history(topics ...string) (partitions [][]*kgo.Record, counts map
 				at = at.Add(10 * time.Minute)
 			}
 			if s.dice.IntN(20) == 0 || partition > 1 && kind == 1 {
-				records = append(records, s.record(topic, partition, "invalid", at.Add(time.Duration(s.dice.IntN(20)-5)*time.Hour)))
+				records = append(records, s.record(topic, partition, "invalid", at.Add(time.Duration(s.dice.IntN(16)-5)*time.Hour)))
 				continue
 			}
 			value := s.users[s.dice.IntN(shopPartitions)]

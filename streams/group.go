@@ -255,7 +255,7 @@ func (k kept[K, A]) get(t *Task) func(K, int64) (Null[A], int64, error) {
 	}
 	w := opened[*state.Windows](t, k.s)
 	return func(key K, start int64) (a Null[A], _ int64, err error) {
-		bytes, err := k.key.Append(nil, key)
+		bytes, err := encode(&t.encoder, k.key.Codec, key)
 		if err != nil {
 			return a, -1, err
 		}
@@ -277,8 +277,8 @@ func (k kept[K, A]) put(t *Task) func(key K, start int64, a A, time int64) error
 	}
 	w := opened[*state.Windows](t, k.s)
 	return func(key K, start int64, a A, time int64) error {
-		bytes, err := k.key.Append(nil, key)
-		value, err2 := k.value.Append([]byte{}, a)
+		bytes, err := encode(&t.encoder, k.key.Codec, key)
+		value, err2 := encode(&t.encoder, k.value.Codec, a)
 		if err := errors.Join(err, err2); err != nil {
 			return err
 		}

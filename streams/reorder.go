@@ -1,7 +1,6 @@
 package streams
 
 import (
-	"container/heap"
 	"encoding/binary"
 	"slices"
 
@@ -62,18 +61,34 @@ type heldRecord struct {
 	record *kgo.Record
 }
 
-// heldRecords is a min-heap by rank. admit appends and calls heap.Fix, because heap.Push would allocate for each record.
+// heldRecords is a min-heap by rank. Every repartitioned record passes through it, so it avoids the indirect calls of container/heap.
 type heldRecords []heldRecord
 
-func (h heldRecords) Len() int           { return len(h) }
-func (h heldRecords) Less(i, j int) bool { return h[i].before(h[j].rank) }
-func (h heldRecords) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *heldRecords) Push(r any)        { *h = append(*h, r.(heldRecord)) }
+func (h heldRecords) push(r heldRecord) heldRecords {
+	at := len(h)
+	h = append(h, r)
+	for parent := (at - 1) / 2; at > 0 && r.before(h[parent].rank); parent = (at - 1) / 2 {
+		h[at], at = h[parent], parent
+	}
+	h[at] = r
+	return h
+}
 
-// Pop discards the last element.
-func (h *heldRecords) Pop() any {
-	*h = slices.Delete(*h, len(*h)-1, len(*h))
-	return nil
+// pop removes the first record.
+func (h heldRecords) pop() heldRecords {
+	at, last := 0, len(h)-1
+	for child := 1; child < last; child = 2*at + 1 {
+		if h[child+1].before(h[child].rank) {
+			child++
+		}
+		if !h[child].before(h[last].rank) {
+			break
+		}
+		h[at], at = h[child], child
+	}
+	h[at] = h[last]
+	h[last] = heldRecord{}
+	return h[:last]
 }
 
 // reorder holds the records of one partition of a repartition topic until it is their turn.
@@ -100,8 +115,7 @@ func (o *reorder) admit(r *kgo.Record, clock, watermark int64) {
 	if slices.ContainsFunc(o.cuts, func(c cut) bool { return r.Offset < c.end && !c.last.before(at) }) {
 		return
 	}
-	o.held = append(o.held, heldRecord{at, r})
-	heap.Fix(&o.held, len(o.held)-1)
+	o.held = o.held.push(heldRecord{at, r})
 	o.bytes += recordBytes(r) + recordOverhead
 }
 
@@ -126,7 +140,7 @@ func (o *reorder) full() bool { return o.bytes > maxHeldBytes || len(o.cuts) >= 
 // pop removes the first held record, which was processed.
 func (o *reorder) pop() {
 	first := o.held[0]
-	heap.Pop(&o.held)
+	o.held = o.held.pop()
 	o.bytes -= recordBytes(first.record) + recordOverhead
 	if first.offset < o.settledTo {
 		o.overdue--

@@ -108,7 +108,7 @@ func (i *instance) sample(ctx context.Context, last *sample) (*sample, error) {
 		if at := max(committed[tp].offset, i.vacantTo[tp]); !known || at != p.position || at >= p.end {
 			p.position, p.checked = at, s.at
 		}
-		if s.at.Sub(p.checked) > 2*time.Second { // retention or compaction may have left nothing that a task could commit
+		if s.at.Sub(p.checked) > i.vacancyInterval(tp, p) {
 			p.checked = time.Now()
 			if i.vacant(ctx, span{TopicPartition: tp, next: p.position, end: p.end}) {
 				p.position, i.vacantTo[tp] = p.end, p.end
@@ -117,6 +117,17 @@ func (i *instance) sample(ctx context.Context, last *sample) (*sample, error) {
 		s.partitions[tp] = p
 	}
 	return s, nil
+}
+
+// vacancyInterval returns how long a position may stand still before the sampler checks whether retention or compaction has left
+// nothing to commit. That costs a fetch, and partitions ahead of the watermark often stand still because they are paused.
+func (i *instance) vacancyInterval(tp kafka.TopicPartition, p progress) time.Duration {
+	for _, w := range i.watermarks {
+		if g := w.latest.Load(); g != nil && p.clock <= g.watermark && slices.Contains(w.upstream, tp.Topic) {
+			return 2 * time.Second
+		}
+	}
+	return 30 * time.Second
 }
 
 // sampledPartitions returns the partitions that a sample covers, including those that were added since the start.

@@ -26,7 +26,8 @@ func (w *worker) due(ctx context.Context) bool {
 		}) {
 			return true
 		}
-		if t.choose(w.config.Idle, time.Now, func(first *input) bool { return w.behind(ctx, t, first) }) != nil {
+		if in := t.choose(w.config.Idle, time.Now, func(first *input) bool { return w.behind(ctx, t, first) }); in != nil {
+			in.dirty = true // the turn may take nothing after all, and kgo blocks for half a second after a transaction without offsets
 			return true
 		}
 		if t.timerDue(now) || t.unwritten() {
@@ -135,7 +136,6 @@ func (w *worker) take(ctx context.Context, t *running, late *atomic.Bool) (taken
 		if err := t.step(in.message()); err != nil {
 			if _, repeatable := errors.AsType[untouched](err); repeatable {
 				t.outage.extend(w.app, err)
-				in.dirty = true // after a transaction without offsets, kgo would block the other tasks for half a second
 				break
 			}
 			return taken, err

@@ -2,6 +2,7 @@ package state
 
 import (
 	"bytes"
+	"slices"
 	"sync/atomic"
 
 	"github.com/google/btree"
@@ -29,7 +30,8 @@ func (m *Memory) Get(key []byte) ([]byte, bool, error) {
 }
 
 func (m *Memory) Set(key, value []byte) error {
-	m.tree.ReplaceOrInsert(entry{bytes.Clone(key), bytes.Clone(value)})
+	both := slices.Concat(key, value)
+	m.tree.ReplaceOrInsert(entry{both[:len(key):len(key)], slices.Clip(both[len(key):])})
 	return nil
 }
 
@@ -39,7 +41,7 @@ func (m *Memory) Delete(key []byte) error {
 }
 
 func (m *Memory) DeleteRange(from, to []byte) error {
-	var gone []entry
+	gone := make([]entry, 0, 16)
 	err := m.Scan(from, to, func(key, _ []byte) bool { gone = append(gone, entry{key: key}); return true })
 	for _, e := range gone {
 		m.tree.Delete(e)
