@@ -13,7 +13,7 @@ const (
 	minFetchBytes = 32 << 10 // of one partition
 	maxFetchBytes = 256 << 10
 	fetchMemory   = 512 << 10 // what the fetched records of one partition should take at most
-	maxShares     = 16
+	maxShares     = 64
 )
 
 // firstFetchBytes is odd, which tells it from a size that the application has set.
@@ -60,7 +60,7 @@ func (w *worker) pollLimit() int {
 func (w *worker) pauseIfFull(in *input, piles bool) {
 	shares := 1
 	if w.sampled[in.node.group] {
-		shares = min(max(len(w.inputs[in.topic])/2, 1), maxShares)
+		shares = min(max(len(w.inputs[in.topic]), 1), maxShares)
 	}
 	if !in.paused && (len(in.records) > enough/shares || piles && sizeOf(in.records) > enoughBytes/shares) {
 		in.paused, in.low = true, min(len(in.records), enough/shares)/2

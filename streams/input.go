@@ -24,6 +24,7 @@ type input struct {
 	asked     time.Time
 	covered   int64 // the records below it were fetched before the task's last lookup began
 	paused    bool
+	recycles  bool  // see worker.recycles
 	low       int   // a paused input is fetched again when only so many records wait
 	time      int64 // the highest time taken
 
@@ -48,6 +49,9 @@ const (
 
 // shift removes the first fetched record. A pointer that stayed in the array would keep the record's whole batch in memory.
 func (in *input) shift() {
+	if in.recycles {
+		in.records[0].Recycle()
+	}
 	in.records[0] = nil
 	in.records = in.records[1:]
 }

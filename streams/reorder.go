@@ -94,6 +94,8 @@ func (h heldRecords) pop() heldRecords {
 // reorder holds the records of one partition of a repartition topic until it is their turn.
 type reorder struct {
 	held      heldRecords
+	spare     []*kgo.Record // for detach
+	copies    encoder       // likewise
 	bytes     int
 	end       int64 // the offset behind the last admitted record
 	watermark int64
@@ -115,8 +117,24 @@ func (o *reorder) admit(r *kgo.Record, clock, watermark int64) {
 	if slices.ContainsFunc(o.cuts, func(c cut) bool { return r.Offset < c.end && !c.last.before(at) }) {
 		return
 	}
+	r = o.detach(r)
 	o.held = o.held.push(heldRecord{at, r})
 	o.bytes += recordBytes(r) + recordOverhead
+}
+
+// detach copies a stamped record, except for a long key or value. Otherwise a single record of a writer that is far ahead would keep its
+// whole batch in memory.
+func (o *reorder) detach(r *kgo.Record) *kgo.Record {
+	if len(o.spare) == 0 {
+		o.spare = append(o.spare, new(kgo.Record))
+	}
+	held := o.spare[len(o.spare)-1]
+	o.spare = o.spare[:len(o.spare)-1]
+	*held = kgo.Record{Key: o.copies.keep(r.Key), Value: o.copies.keep(r.Value), Timestamp: r.Timestamp, Partition: r.Partition, Offset: r.Offset}
+	if len(r.Headers) > 1 { // more than the stamp
+		held.Headers = r.Headers
+	}
+	return held
 }
 
 // apply lets the pending grant take effect. The watermark goes back when a backfill follows newer records.
@@ -142,6 +160,8 @@ func (o *reorder) pop() {
 	first := o.held[0]
 	o.held = o.held.pop()
 	o.bytes -= recordBytes(first.record) + recordOverhead
+	*first.record = kgo.Record{}
+	o.spare = append(o.spare, first.record)
 	if first.offset < o.settledTo {
 		o.overdue--
 	}

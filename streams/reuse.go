@@ -88,14 +88,19 @@ func encode[T any](e *encoder, c codec.Codec[T], value T) ([]byte, error) {
 	if err != nil {
 		return nil, codecError(err)
 	}
+	return e.keep(bytes), nil
+}
+
+// keep copies bytes that fit the scratch buffer, and returns others as they are.
+func (e *encoder) keep(bytes []byte) []byte {
 	n := len(bytes)
 	if bytes == nil || n > len(e.scratch) {
-		return bytes, nil
+		return bytes
 	}
 	if n >= len(e.spare) {
 		e.spare = make([]byte, 4096)
 	}
 	kept := e.spare[:n:n]
 	e.spare = e.spare[copy(kept, bytes):]
-	return kept, nil
+	return kept
 }

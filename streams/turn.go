@@ -125,7 +125,6 @@ func (w *worker) take(ctx context.Context, t *running, late *atomic.Bool) (taken
 	quota := w.app.quota.Load()
 	t.horizon = horizon()
 	for in := t.choose(w.config.Idle, time.Now, behind); in != nil; in = t.choose(w.config.Idle, time.Now, behind) {
-		r := in.head()
 		t.reading = in
 		if in.holds() {
 			in.advanceClock(in.headTime())
@@ -142,9 +141,6 @@ func (w *worker) take(ctx context.Context, t *running, late *atomic.Bool) (taken
 		}
 		in.pop()
 		in.time, t.outage.failures = max(in.time, t.seen), 0
-		if w.recycles {
-			r.Recycle()
-		}
 		taken++
 		if len(in.records) <= in.low {
 			w.resume(in)
