@@ -80,7 +80,7 @@ func (t transactions) end(ctx context.Context, ok bool, offsets []taken) (bool, 
 	return t.End(ctx, kgo.TransactionEndTry(ok))
 }
 
-// isMember reports whether the worker still has its tasks. The group refuses the offsets of a former member, but it never sees a transaction
+// isMember reports whether the worker still has its tasks. The group refuses the offsets of a former member, but never sees a transaction
 // with only the writes of timers or of an opening. These are in the changelogs by now, so a later owner waits for the transaction's end.
 func isMember(ctx context.Context, client *kgo.Client) bool {
 	beat := kmsg.NewPtrHeartbeatRequest()

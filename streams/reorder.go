@@ -130,7 +130,8 @@ func (o *reorder) detach(r *kgo.Record) *kgo.Record {
 	}
 	held := o.spare[len(o.spare)-1]
 	o.spare = o.spare[:len(o.spare)-1]
-	*held = kgo.Record{Key: o.copies.keep(r.Key), Value: o.copies.keep(r.Value), Timestamp: r.Timestamp, Partition: r.Partition, Offset: r.Offset}
+	*held = kgo.Record{Key: o.copies.keep(r.Key), Value: o.copies.keep(r.Value),
+		Timestamp: r.Timestamp, Partition: r.Partition, Offset: r.Offset}
 	if len(r.Headers) > 1 { // more than the stamp
 		held.Headers = r.Headers
 	}

@@ -103,7 +103,7 @@ func (w *inputWait) expired(in, ordered *input) bool {
 func (i *instance) writeWatermarks(out http.ResponseWriter) {
 	watermark := metrics.Gauge(metricPrefix+"watermark_timestamp_seconds", "The event time up to which a repartition topic may be processed.")
 	held := metrics.Gauge(metricPrefix+"held_records", "Repartitioned records that this instance holds until the watermark reaches them.")
-	behind := metrics.Gauge(metricPrefix+"watermark_lag_seconds", "How far the partition that holds a watermark back is behind the newest one.")
+	behind := metrics.Gauge(metricPrefix+"watermark_lag_seconds", "How far the partition that holds a watermark back is behind the newest.")
 	for _, topic := range slices.Sorted(maps.Keys(i.watermarks)) {
 		w, labels := i.watermarks[topic], []string{"application", i.config.ApplicationID, "repartition", topic}
 		held.Add(float64(w.held.Load()), labels...)
