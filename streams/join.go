@@ -118,7 +118,7 @@ func joinStreams[K, L, R, O any](l Stream[K, L], r Stream[K, R], w JoinWindow, l
 		waiting = b.store(names[2], keyValues, 0, this, other)
 		waiting.duplicates = true
 	}
-	key, lv, rv := needs(b, l.key), needs(b, l.value), needs(b, r.value)
+	key, lv, rv := needs(b, l.key, left.changelog), needs(b, l.value, left.changelog), needs(b, r.value, right.changelog)
 	out := &edge[K, O]{}
 	joinHalf(b, l.out, out, half[K, L, R, O]{true, leftToo, w.before, w.after, left, right, key, lv, rv, f}, w, waiting)
 	joinHalf(b, r.out, out, half[K, R, L, O]{false, rightToo, w.after, w.before, right, left, key, rv, lv, func(r Null[R], l Null[L]) O { return f(l, r) }}, w, waiting)
@@ -357,7 +357,8 @@ func joinTable[K, V, R, O any](s Stream[K, V], t Table[K, R], left bool, prefix 
 	keepWindowsFor(n)
 	out := Stream[K, O]{b: s.b, node: n, out: &edge[K, O]{}, key: s.key}
 	s.out.to(func(task *Task) func(Record[K, V]) error {
-		return lookUp(task, out.out.open(task), t.view.get(task), func(r Record[K, V]) (K, bool) { return r.Key, !r.NoKey }, left, f)
+		next, get := out.out.open(task), noteMisses(task, n.stores, t.view.get(task))
+		return lookUp(task, next, get, func(r Record[K, V]) (K, bool) { return r.Key, !r.NoKey }, left, f)
 	})
 	return out
 }

@@ -1,7 +1,6 @@
 package streams
 
 import (
-	"container/heap"
 	"encoding/binary"
 	"slices"
 
@@ -13,12 +12,13 @@ import (
 // Several tasks write each partition of a repartition topic. On a backlog one of them can be hours ahead of another, and its records
 // would close the windows of the other's. So the reader restores the order in which the records would have arrived live:
 //
-//   - Each task has a clock, the highest timestamp that it has processed. It commits the clock with its offsets (checkpoint.go).
-//   - The watermark of a repartition topic is the lowest committed clock of the upstream tasks that are not idle (watermark.go).
-//   - A writer stamps each record with its clock and the watermark. It pauses when it is too far ahead, which bounds the reader's
+//   - Each input partition has a clock, the highest timestamp of its records that had a result in an ordered topic. It is committed
+//     with the offset (checkpoint.go).
+//   - The watermark of a repartition topic is the lowest committed clock of the partitions that feed it and are not idle (watermark.go).
+//   - A writer stamps each record with the clock and the watermark. It pauses when it is too far ahead, which bounds the reader's
 //     memory (ordering.go).
 //   - The reader holds records until the watermark reaches their clock, and processes them by clock and offset (this file). A clock
-//     never goes back, so the records of one writer keep their order, and one that was late in its source partition stays late.
+//     never goes back, so the records of one partition keep their order, and one that was late in its source partition stays late.
 
 // stampHeader has the value: clock i64 | watermark i64. The reader removes it.
 const (
@@ -61,23 +61,41 @@ type heldRecord struct {
 	record *kgo.Record
 }
 
-// heldRecords is a min-heap by rank. admit appends and calls heap.Fix, because heap.Push would allocate for each record.
+// heldRecords is a min-heap by rank. Every repartitioned record passes through it, so it avoids the indirect calls of container/heap.
 type heldRecords []heldRecord
 
-func (h heldRecords) Len() int           { return len(h) }
-func (h heldRecords) Less(i, j int) bool { return h[i].before(h[j].rank) }
-func (h heldRecords) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *heldRecords) Push(r any)        { *h = append(*h, r.(heldRecord)) }
+func (h heldRecords) push(r heldRecord) heldRecords {
+	at := len(h)
+	h = append(h, r)
+	for parent := (at - 1) / 2; at > 0 && r.before(h[parent].rank); parent = (at - 1) / 2 {
+		h[at], at = h[parent], parent
+	}
+	h[at] = r
+	return h
+}
 
-// Pop discards the last element.
-func (h *heldRecords) Pop() any {
-	*h = slices.Delete(*h, len(*h)-1, len(*h))
-	return nil
+// pop removes the first record.
+func (h heldRecords) pop() heldRecords {
+	at, last := 0, len(h)-1
+	for child := 1; child < last; child = 2*at + 1 {
+		if h[child+1].before(h[child].rank) {
+			child++
+		}
+		if !h[child].before(h[last].rank) {
+			break
+		}
+		h[at], at = h[child], child
+	}
+	h[at] = h[last]
+	h[last] = heldRecord{}
+	return h[:last]
 }
 
 // reorder holds the records of one partition of a repartition topic until it is their turn.
 type reorder struct {
 	held      heldRecords
+	spare     []*kgo.Record // for detach
+	copies    encoder       // likewise
 	bytes     int
 	end       int64 // the offset behind the last admitted record
 	watermark int64
@@ -99,15 +117,31 @@ func (o *reorder) admit(r *kgo.Record, clock, watermark int64) {
 	if slices.ContainsFunc(o.cuts, func(c cut) bool { return r.Offset < c.end && !c.last.before(at) }) {
 		return
 	}
-	o.held = append(o.held, heldRecord{at, r})
-	heap.Fix(&o.held, len(o.held)-1)
+	r = o.detach(r)
+	o.held = o.held.push(heldRecord{at, r})
 	o.bytes += recordBytes(r) + recordOverhead
 }
 
-// apply lets the pending grant take effect.
+// detach copies a stamped record, except for a long key or value. Otherwise a single record of a writer that is far ahead would keep its
+// whole batch in memory.
+func (o *reorder) detach(r *kgo.Record) *kgo.Record {
+	if len(o.spare) == 0 {
+		o.spare = append(o.spare, new(kgo.Record))
+	}
+	held := o.spare[len(o.spare)-1]
+	o.spare = o.spare[:len(o.spare)-1]
+	*held = kgo.Record{Key: o.copies.keep(r.Key), Value: o.copies.keep(r.Value),
+		Timestamp: r.Timestamp, Partition: r.Partition, Offset: r.Offset}
+	if len(r.Headers) > 1 { // more than the stamp
+		held.Headers = r.Headers
+	}
+	return held
+}
+
+// apply lets the pending grant take effect. The watermark goes back when a backfill follows newer records.
 func (o *reorder) apply(tp kafka.TopicPartition) {
 	o.applied, o.pending = o.pending, nil
-	o.watermark, o.settledTo, o.overdue = max(o.watermark, o.applied.watermark), o.applied.settled.partitions[tp].end, 0
+	o.watermark, o.settledTo, o.overdue = o.applied.watermark, o.applied.settled.partitions[tp].end, 0
 	for _, h := range o.held {
 		if h.offset < o.settledTo {
 			o.overdue++
@@ -125,8 +159,10 @@ func (o *reorder) full() bool { return o.bytes > maxHeldBytes || len(o.cuts) >= 
 // pop removes the first held record, which was processed.
 func (o *reorder) pop() {
 	first := o.held[0]
-	heap.Pop(&o.held)
+	o.held = o.held.pop()
 	o.bytes -= recordBytes(first.record) + recordOverhead
+	*first.record = kgo.Record{}
+	o.spare = append(o.spare, first.record)
 	if first.offset < o.settledTo {
 		o.overdue--
 	}
