@@ -30,7 +30,7 @@ func (t *TaskContext) Retrying(err error) {
 }
 
 // Skipped counts records that the task has given up without [SinkContext.Reject], for its status. why is one of a few constant texts,
-// such as "as drop.invalid.message says".
+// such as "as drop.invalid.message says". In a sink it also raises a lasting finding.
 func (t *TaskContext) Skipped(records int, why string) {
 	if h, ok := t.host.(interface{ Skipped(int, string) }); ok {
 		h.Skipped(records, why)

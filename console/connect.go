@@ -34,6 +34,8 @@ func (c *Console) connectRoutes() []route {
 		answers("DELETE /api/connect/{cluster}/connectors/{connector}/offsets", manageConnector, c.withWorker(resetConnector)),
 		answers("PATCH /api/connect/{cluster}/connectors/{connector}/offsets", manageConnector, c.withWorker(moveConnector)),
 		answers("POST /api/connect/{cluster}/connectors/{connector}/replay", manageConnector, c.withWorker(replayConnector)),
+		answers("GET /api/connect/{cluster}/connectors/{connector}/skip", viewConnector, c.withWorker(badRecords)),
+		answers("POST /api/connect/{cluster}/connectors/{connector}/skip", manageConnector, c.withWorker(skipRecord)),
 	}
 }
 

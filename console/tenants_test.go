@@ -63,6 +63,8 @@ func TestEveryRouteAuthorizes(t *testing.T) {
 		// The connector runs, and has no dead-letter topic.
 		{Request: "PATCH /api/connect/c/connectors/shop.sink/offsets", Body: `{"of":"{}","offset":"{}"}`, Needs: cluster(acl.Alter), Status: 400},
 		{Request: "POST /api/connect/c/connectors/shop.sink/replay", Body: `{}`, Needs: cluster(acl.Alter), Status: 400},
+		{Request: "GET /api/connect/c/connectors/shop.sink/skip", Needs: cluster(acl.Alter)},
+		{Request: "POST /api/connect/c/connectors/shop.sink/skip", Body: `{}`, Needs: cluster(acl.Alter), Status: 400},
 		{Request: "PUT /api/connect/c/connectors/shop.sink/config", Body: config, Needs: cluster(acl.Alter)},
 		{Request: "DELETE /api/topics/shop.orders", Needs: on(acl.Delete)},
 		{Request: "POST /api/topics", Body: `{"name":"shop.orders"}`, Needs: append(on(acl.Create), on(acl.Describe)...)},

@@ -30,7 +30,7 @@ var Protobuf = connect.ConverterClass{
 			}
 			return &protoFile{FileDescriptor: s.File()}, nil
 		})
-		return &protoConverter{r, protoOptions{protoFullNames.Get(c), protoScrub.Get(c), protoOptional.Get(c), protoWrap.Get(c), protoRaw.Get(c),
+		return &protoConverter{schemas: r, options: protoOptions{protoFullNames.Get(c), protoScrub.Get(c), protoOptional.Get(c), protoWrap.Get(c), protoRaw.Get(c),
 			protoInts.Get(c), protoSums.Get(c), protoEmpty.Get(c), protoIndex.Get(c), protoFlat.Get(c), keepNull.Get(c)}}, err
 	},
 }
@@ -73,6 +73,7 @@ type protoOptions struct {
 type protoConverter struct {
 	schemas *registered[*protoFile]
 	options protoOptions
+	lossReporter
 }
 
 // protoFile is a schema of the registry. A record says which message of it it is.
@@ -92,11 +93,17 @@ type protoRoot struct {
 // maxProtoPath is how deep in a file a message of a record may be.
 const maxProtoPath = 32
 
-func (c *protoConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (_ connect.Datum, err error) {
+func (c *protoConverter) Decode(topic string, h *[]connect.RawHeader, data []byte) (connect.Datum, error) {
+	return byHeaderOrPrefix(c.schemas.idHeader(h), data, func(header, data []byte) (connect.Datum, error) {
+		return c.read(topic, header, data)
+	})
+}
+
+func (c *protoConverter) read(topic string, idHeader, data []byte) (_ connect.Datum, err error) {
 	if data == nil {
 		return connect.Datum{}, nil
 	}
-	file, rest, err := c.schemas.written(data)
+	file, rest, err := c.schemas.written(idHeader, data)
 	if err != nil {
 		return connect.Datum{}, err
 	}
@@ -109,7 +116,7 @@ func (c *protoConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (
 	if err != nil {
 		return connect.Datum{}, err
 	}
-	values := protoValues{&c.options, newMeter(len(data))}
+	values := protoValues{protoOptions: &c.options, meter: newMeter(len(data))}
 	defer values.close(&err)
 	if !footprint.Protobuf(&values.Account, nil, root.descriptor, rest) {
 		return connect.Datum{}, values.Err()
@@ -119,6 +126,9 @@ func (c *protoConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (
 		return connect.Datum{}, err
 	}
 	v, err := values.message(root.schema, m)
+	if values.wrapped {
+		c.lose(topic, "uint64", "have unsigned integers from 2^63 on, which the converter has made negative. Add 2^64 to restore them.")
+	}
 	return connect.Datum{Schema: root.schema, Value: v}, err
 }
 

@@ -1,9 +1,12 @@
 package convert
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"math/big"
 	"slices"
 	"strconv"
@@ -11,6 +14,7 @@ import (
 	"time"
 	"unicode"
 
+	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -25,6 +29,11 @@ const (
 	protoDate      = "google.type.Date"
 	protoTime      = "google.type.TimeOfDay"
 	protoTimestamp = "google.protobuf.Timestamp"
+
+	// These contain each other, which no Connect schema can, so they become JSON text.
+	protoObject   = "google.protobuf.Struct"
+	protoAnyValue = "google.protobuf.Value"
+	protoList     = "google.protobuf.ListValue"
 )
 
 // protoWrappers are the messages that hold one plain value.
@@ -193,6 +202,8 @@ func (r *protoReader) value(f protoreflect.FieldDescriptor) (*connect.Schema, er
 			s = s.WithParam("connect.decimal.precision", strconv.Itoa(n))
 		}
 		return s.Optional(), nil
+	case protoObject, protoAnyValue, protoList:
+		return connect.StringSchema.Named("io.debezium.data.Json").Optional(), nil
 	case protoDate:
 		return connect.DateSchema.Optional(), nil
 	case protoTime:
@@ -264,6 +275,7 @@ func each(b []byte, number protowire.Number, do func([]byte)) {
 type protoValues struct {
 	*protoOptions
 	meter
+	wrapped bool // an unsigned integer has become negative
 }
 
 // message returns what a message is with the schema that protoReader has made of it.
@@ -286,6 +298,8 @@ func (o *protoValues) message(s *connect.Schema, m protoreflect.Message) (connec
 				return connect.Value{}, err
 			}
 			return rescale(connect.BytesValue(m.Get(f).Bytes()), int(number(3)), s.Scale())
+		case protoObject, protoAnyValue, protoList:
+			return o.jsonText(m)
 		case protoDate:
 			year, month, day := int(number(1)), time.Month(number(2)), int(number(3))
 			t := time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
@@ -363,6 +377,24 @@ func (o *protoValues) message(s *connect.Schema, m protoreflect.Message) (connec
 		at++
 	}
 	return connect.StructValue(s, fields...), nil
+}
+
+// jsonText converts a google.protobuf.Struct or one of its parts.
+func (o *protoValues) jsonText(m protoreflect.Message) (connect.Value, error) {
+	const growth = 3 * len(`\u0000`) // the longest escape of a byte, in three copies
+	size := proto.Size(m.Interface())
+	if size == 0 && m.Descriptor().FullName() == protoAnyValue {
+		return connect.Value{}, nil
+	}
+	if err := o.take(growth * size); err != nil {
+		return connect.Value{}, err
+	}
+	text, err := protojson.Marshal(m.Interface())
+	var compact bytes.Buffer // protojson varies its white space
+	if err == nil {
+		err = json.Compact(&compact, text)
+	}
+	return connect.StringValue(compact.String()), err
 }
 
 // defaultSize returns the size of a value that may be the default of its field, and so may have no bytes in the record.
@@ -444,6 +476,7 @@ func (o *protoValues) item(s *connect.Schema, f protoreflect.FieldDescriptor, v 
 	case protoreflect.DoubleKind:
 		return connect.Float64Value(v.Float()), nil
 	case protoreflect.Uint32Kind, protoreflect.Fixed32Kind, protoreflect.Uint64Kind, protoreflect.Fixed64Kind:
+		o.wrapped = o.wrapped || v.Uint() > math.MaxInt64
 		return connect.Int64Value(int64(v.Uint())), nil // the highest bit is a sign, as in Java
 	}
 	switch s.Type() {

@@ -1,6 +1,7 @@
 package convert
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,6 +9,8 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
+	"strconv"
 	"sync"
 	"time"
 
@@ -63,7 +66,7 @@ var registryKeys = connect.ConfigDef{
 	connect.Refused("context.name.strategy", "Put the context into the URL: http://HOST:PORT/contexts/.NAME.", "io.confluent.kafka.serializers.context.NullContextNameStrategy"),
 	connect.Refused("key.schema.id.serializer, value.schema.id.serializer", "The id of the schema is written before the data: remove the key.",
 		"io.confluent.kafka.serializers.schema.id.PrefixSchemaIdSerializer"),
-	connect.Refused("key.schema.id.deserializer, value.schema.id.deserializer", "The id of the schema is read before the data: remove the key.",
+	connect.Refused("key.schema.id.deserializer, value.schema.id.deserializer", "The id of the schema is read from a header or before the data: remove the key.",
 		"io.confluent.kafka.serializers.schema.id.DualSchemaIdDeserializer", "io.confluent.kafka.serializers.schema.id.PrefixSchemaIdDeserializer"),
 	connect.Refused("rule.executors, rule.executors.*, rule.actions, rule.actions.*", "The rules of data contracts, such as the encryption of fields, do not run. Hide fields with the transform MaskField."),
 
@@ -97,7 +100,7 @@ type registered[T any] struct {
 	parse   func(text format.Parsed) (T, error)
 
 	ids   memo.Memo[registeredKey, int]
-	known memo.Memo[int, T]
+	known memo.Memo[schemaID, T]
 
 	counted sync.Once // in schemaKeepers
 }
@@ -130,22 +133,49 @@ func (r *registered[T]) id(topic, name string, s *connect.Schema, text func() (s
 	})
 }
 
-// written returns what a record was written with, and the record without its header.
-func (r *registered[T]) written(data []byte) (made T, rest []byte, err error) {
-	var header sr.ConfluentHeader
-	id, rest, err := header.DecodeID(data)
-	if err != nil {
-		return made, nil, fmt.Errorf("there is no id of a schema in front: %w; %s", err, remedy(r.use, data))
+// schemaID has either the id or the GUID of a schema.
+type schemaID struct {
+	number int
+	guid   string
+}
+
+func (id schemaID) String() string { return cmp.Or(id.guid, strconv.Itoa(id.number)) }
+
+// idHeader returns the header in which Confluent's serializers can put the schema id instead of the prefix, or nil.
+func (r *registered[T]) idHeader(headers *[]connect.RawHeader) (value []byte) {
+	if headers == nil {
+		return nil
+	}
+	for _, h := range *headers {
+		if r.use == connect.ForKey && h.Key == "__key_schema_id" || r.use == connect.ForValue && h.Key == "__value_schema_id" {
+			value = h.Value
+		}
+	}
+	return value
+}
+
+// written returns what a record was written with, and the record without its prefix. header is the result of idHeader. If that has the id,
+// rest begins with what follows the id there: the message indexes of Protobuf.
+func (r *registered[T]) written(header, data []byte) (made T, rest []byte, err error) {
+	var wire sr.ConfluentHeader
+	var id schemaID
+	if header == nil {
+		if id.number, rest, err = wire.DecodeID(data); err != nil {
+			return made, nil, fmt.Errorf("unknown magic byte, so the record has no schema id; %s", remedy(r.use, data))
+		}
+	} else {
+		if id.number, id.guid, rest, err = wire.DecodeIDOrGUID(header); err != nil {
+			return made, nil, fmt.Errorf("the header with the schema id: %w", err)
+		}
+		rest = slices.Concat(rest, data)
 	}
 	made, err = r.known.Get(id, func() (made T, err error) {
-		ctx, cancel := context.WithTimeout(context.Background(), registryTime)
-		defer cancel()
-		parsed, err := r.schemas.ParseID(ctx, id)
+		parsed, err := r.fetch(id)
 		if err != nil {
-			return made, registryError(fmt.Errorf("schema %d: %w", id, err))
+			return made, registryError(fmt.Errorf("schema %s: %w", id, err))
 		}
 		if made, err = r.parse(parsed); err != nil {
-			return made, fmt.Errorf("schema %d: %w", id, err)
+			return made, fmt.Errorf("schema %s: %w", id, err)
 		}
 		weigh := func(s *connect.Schema) { r.known.Weigh(id, int64(weight.OfSchema(s)), r.cacheShare()) }
 		switch made := any(made).(type) {
@@ -159,6 +189,27 @@ func (r *registered[T]) written(data []byte) (made T, rest []byte, err error) {
 		return made, nil
 	})
 	return made, rest, err
+}
+
+func (r *registered[T]) fetch(id schemaID) (format.Parsed, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), registryTime)
+	defer cancel()
+	if id.guid != "" {
+		return r.schemas.ParseGUID(ctx, id.guid)
+	}
+	return r.schemas.ParseID(ctx, id.number)
+}
+
+// byHeaderOrPrefix decodes a record by the schema id in its header, and otherwise by its prefix. An application that copies headers to the
+// records that it writes leaves a stale id in them.
+func byHeaderOrPrefix(header, data []byte, decode func(header, data []byte) (connect.Datum, error)) (connect.Datum, error) {
+	d, err := decode(header, data)
+	if err != nil && header != nil && !errors.Is(err, connect.ErrRetriable) {
+		if prefixed, failure := decode(nil, data); failure == nil || errors.Is(failure, connect.ErrRetriable) {
+			return prefixed, failure
+		}
+	}
+	return d, err
 }
 
 // registryError makes an error retriable unless it is about the schema: the registry lacks or refuses it, or it cannot be parsed.

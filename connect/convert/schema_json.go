@@ -19,14 +19,21 @@ var JSONSchema = connect.ConverterClass{
 	Class: "io.confluent.connect.json.JsonSchemaConverter", Version: version,
 	Doc: "JSON, with the schema in a schema registry.", Config: slices.Concat(registryKeys, jsonSchemaKeys),
 	New: func(c connect.Config, use connect.Use) (connect.Converter, error) {
-		optional := notRequired.Get(c)
+		optional := unlessIndexed
+		if notRequired.Get(c) {
+			optional = always
+		} else if notRequired.IsSet(c) {
+			optional = never
+		}
 		r, err := newRegistered(c, use, func(p format.Parsed) (*connect.Schema, error) { return parseJSONSchema(p, optional) })
-		return &schemaConverter{r, &jsonConverter{numeric: schemaDecimals.Get(c) == "NUMERIC", replaceNull: !keepNull.Get(c)}}, err
+		plain := &jsonConverter{numeric: schemaDecimals.Get(c) == "NUMERIC", replaceNull: !keepNull.Get(c)}
+		return &schemaConverter{schemas: r, json: plain}, err
 	},
 }
 
 var (
-	notRequired    = connect.Optional("use.optional.for.nonrequired", false, "Whether a property that is not required may be null.")
+	notRequired = connect.Optional("use.optional.for.nonrequired", false,
+		"Whether a property that is not required may be null. If the key is not set, it may unless a Connect converter wrote the schema.")
 	schemaDecimals = connect.Optional("decimal.format", "BASE64", "How decimals are written: BASE64 or NUMERIC.", connect.OneOf("BASE64", "NUMERIC"))
 
 	jsonSchemaKeys = connect.ConfigDef{notRequired, schemaDecimals,
@@ -44,7 +51,18 @@ const (
 	oneOf     = jsonSpace + ".OneOf"
 )
 
+// optionality says when a property that is not required is an optional field.
+type optionality uint8
+
+const (
+	never optionality = iota
+	// unlessIndexed excepts the properties with connect.index, because converters write no list of required properties.
+	unlessIndexed
+	always
+)
+
 type schemaConverter struct {
+	lossReporter
 	schemas *registered[*connect.Schema]
 	json    *jsonConverter
 }
@@ -73,11 +91,17 @@ func (c *schemaConverter) Encode(dst []byte, topic string, _ *[]connect.RawHeade
 	return c.append(dst, "the value", s, d.Value)
 }
 
-func (c *schemaConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) (_ connect.Datum, err error) {
+func (c *schemaConverter) Decode(topic string, h *[]connect.RawHeader, data []byte) (connect.Datum, error) {
+	return byHeaderOrPrefix(c.schemas.idHeader(h), data, func(header, data []byte) (connect.Datum, error) {
+		return c.read(topic, header, data)
+	})
+}
+
+func (c *schemaConverter) read(topic string, idHeader, data []byte) (_ connect.Datum, err error) {
 	if data == nil {
 		return connect.Datum{}, nil
 	}
-	s, rest, err := c.schemas.written(data)
+	s, rest, err := c.schemas.written(idHeader, data)
 	if err != nil {
 		return connect.Datum{}, err
 	}
@@ -87,7 +111,12 @@ func (c *schemaConverter) Decode(_ string, _ *[]connect.RawHeader, data []byte) 
 	if err != nil {
 		return connect.Datum{}, err
 	}
-	v, err = m.fit("the value", s, m.shaped(s, v, new(int)), c.json.replaceNull)
+	lost := 0
+	v, err = m.fit("the value", s, m.shaped(s, v, &lost), c.json.replaceNull)
+	if err == nil && lost > 0 {
+		c.lose(topic, "undeclared", "have properties that their JSON Schema does not declare, which the converter has dropped. "+
+			"Add them to the schema.")
+	}
 	return connect.Datum{Schema: s, Value: v}, err
 }
 
@@ -348,23 +377,29 @@ func appendJSONSchema(dst []byte, s *connect.Schema, index int, numeric bool) []
 	return append(dst, '}')
 }
 
-// parseJSONSchema makes the schema that a JSON Schema has here. optional: what is not required may be null.
-func parseJSONSchema(p format.Parsed, optional bool) (_ *connect.Schema, err error) {
+// parseJSONSchema makes the schema that a JSON Schema has here.
+func parseJSONSchema(p format.Parsed, optional optionality) (_ *connect.Schema, err error) {
 	m := newMeter(0)
 	defer m.close(&err)
 	tree, err := format.ParseJSON(p.Canonical())
 	if err != nil {
 		return nil, err
 	}
-	return (&jsonSchemaParser{meter: &m, root: tree, optional: optional, open: map[string]bool{}}).schema(tree)
+	parser := &jsonSchemaParser{meter: &m, root: tree, optional: optional, open: map[*format.Node]bool{}}
+	if err := parser.readReferences(p); err != nil {
+		return nil, err
+	}
+	return parser.schema(tree)
 }
 
 type jsonSchemaParser struct {
 	*meter
-	root     *format.Node
-	optional bool
-	open     map[string]bool // references that are being read
-	merges   int             // merged schemas that are being read
+	root      *format.Node
+	documents []document                    // of other subjects
+	homes     map[*format.Node]*format.Node // the root of the document of each $ref in them
+	optional  optionality
+	open      map[*format.Node]bool // references that are being read
+	merges    int                   // merged schemas that are being read
 }
 
 func (p *jsonSchemaParser) schema(n *format.Node) (*connect.Schema, error) {
@@ -380,11 +415,11 @@ func (p *jsonSchemaParser) described(n *format.Node) (*connect.Schema, error) {
 		if err != nil {
 			return nil, err
 		}
-		if target == p.root || p.open[ref.Text] {
+		if target == p.root || p.open[target] {
 			return nil, ref.Errorf("%s contains itself, which a schema of Kafka Connect cannot do here", ref.Text)
 		}
-		p.open[ref.Text] = true
-		defer delete(p.open, ref.Text)
+		p.open[target] = true
+		defer delete(p.open, target)
 		return p.described(target)
 	}
 	branches := n.Get("oneOf")
@@ -433,34 +468,16 @@ func (p *jsonSchemaParser) described(n *format.Node) (*connect.Schema, error) {
 	return s, nil
 }
 
-// target returns the schema that a reference names.
-func (p *jsonSchemaParser) target(ref *format.Node) (*format.Node, error) {
-	target, local := p.root, strings.TrimPrefix(ref.Text, "#")
-	for _, step := range strings.Split(strings.TrimPrefix(local, "/"), "/") {
-		if step != "" {
-			target = target.Get(strings.NewReplacer("~1", "/", "~0", "~").Replace(step))
-		}
-	}
-	if local == ref.Text || target == nil {
-		return nil, ref.Errorf("the reference %s leads out of the schema, which this converter does not follow", ref.Text)
-	}
-	return target, nil
-}
-
 func (p *jsonSchemaParser) bare(n *format.Node) (*connect.Schema, error) {
 	own := ""
 	if t := n.Get("connect.type"); t != nil {
 		own = t.Text
 	}
 	if values := n.Get("enum"); values != nil {
-		params := []connect.Param{{Key: jsonSpace + ".Enum"}}
-		for _, v := range values.Items {
-			if v.Kind != format.String {
-				return nil, v.Errorf("a value of an enum is no text")
-			}
-			params = append(params, connect.Param{Key: jsonSpace + ".Enum." + v.Text, Value: v.Text})
-		}
-		return connect.StringSchema.WithParams(params...), nil
+		return enumSchema(n, values.Items)
+	}
+	if value := n.Get("const"); value != nil && n.Get("type") == nil {
+		return enumSchema(n, []*format.Node{value})
 	}
 	kind := ""
 	if t := n.Get("type"); t != nil {
@@ -514,9 +531,42 @@ func (p *jsonSchemaParser) bare(n *format.Node) (*connect.Schema, error) {
 			}
 			return connect.MapOf(connect.StringSchema, s), nil
 		}
+		if values := n.Get("additionalProperties"); values != nil && n.Get("properties") == nil && n.Get("patternProperties") == nil {
+			if s, err := p.schema(values); err == nil { // values of any type have no schema, and count as undeclared properties
+				return connect.MapOf(connect.StringSchema, s), nil
+			}
+		}
 		return p.object(n)
 	}
 	return nil, n.Errorf("a value of type %q has no schema in Kafka Connect", kind)
+}
+
+// enumSchema returns the type that the values of an enum share.
+func enumSchema(n *format.Node, values []*format.Node) (*connect.Schema, error) {
+	listed := slices.DeleteFunc(slices.Clone(values), func(v *format.Node) bool { return v.Kind == format.Null })
+	var s *connect.Schema
+	switch {
+	case slices.ContainsFunc(listed, func(v *format.Node) bool { return v.Kind != listed[0].Kind }):
+		return nil, n.Errorf("the values of an enum have different types")
+	case len(listed) == 0 || listed[0].Kind == format.String:
+		params := []connect.Param{{Key: jsonSpace + ".Enum"}}
+		for _, v := range listed {
+			params = append(params, connect.Param{Key: jsonSpace + ".Enum." + v.Text, Value: v.Text})
+		}
+		s = connect.StringSchema.WithParams(params...)
+	case listed[0].Kind == format.Bool:
+		s = connect.BoolSchema
+	case listed[0].Kind != format.Number:
+		return nil, n.Errorf("the values of an enum are objects or arrays")
+	case slices.ContainsFunc(listed, func(v *format.Node) bool { return strings.ContainsAny(v.Text, ".eE") }):
+		s = connect.Float64Schema
+	default:
+		s = connect.Int64Schema
+	}
+	if len(listed) < len(values) {
+		s = s.Optional()
+	}
+	return s, nil
 }
 
 func (p *jsonSchemaParser) object(n *format.Node) (*connect.Schema, error) {
@@ -535,7 +585,9 @@ func (p *jsonSchemaParser) object(n *format.Node) (*connect.Schema, error) {
 			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 		required := n.Get("required")
-		if p.optional && (required == nil || !slices.ContainsFunc(required.Items, func(r *format.Node) bool { return r.Text == name })) {
+		_, defaulted := s.Default()
+		optional := p.optional == always || p.optional == unlessIndexed && !defaulted && properties.Items[i].Get("connect.index") == nil
+		if optional && (required == nil || !slices.ContainsFunc(required.Items, func(r *format.Node) bool { return r.Text == name })) {
 			s = s.Optional()
 		}
 		index := i

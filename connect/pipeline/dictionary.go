@@ -188,17 +188,23 @@ func readDictionary(memory *event, path, text string, streaming bool) (*node, er
 
 func readCSVDictionary(memory *event, text string) (*node, error) {
 	entries, format := &node{owner: memory}, csv{separator: ",", quote: `"`}
+	var pairs, otherSeparator bool
 	for number := 1; text != ""; number++ {
 		memory.used = 0
 		row, rest, ok := format.row(memory, text)
 		if !ok {
 			return nil, fmt.Errorf("row %d is no valid CSV", number)
 		}
+		pairs = pairs || len(row) > 1
+		otherSeparator = otherSeparator || len(row) == 1 && strings.ContainsAny(row[0].text, ";\t")
 		memory.account.Give(nodeBytes + len(row)*memberBytes) // the next row uses the same node
 		if row = append(row, member{value: null}, member{value: null}); row[0].kind == kindText {
 			entries.put(row[0].text, row[1].value)
 		}
 		text = rest
+	}
+	if otherSeparator && !pairs {
+		return nil, errors.New("its columns are separated by semicolons or tabs, and must be separated by commas")
 	}
 	return entries, nil
 }

@@ -53,7 +53,8 @@ func TestChangedFilesAreReadAgain(t *testing.T) {
 }
 
 func TestFilesInOtherEncodingsAreRefused(t *testing.T) {
-	for content, want := range map[string]string{"\xff\xfea\x00": "UTF-16", "a,\xe9": "not UTF-8", "a,b\n\"c": "row 2 is no valid CSV"} {
+	for content, want := range map[string]string{"\xff\xfea\x00": "UTF-16", "a,\xe9": "not UTF-8", "a,b\n\"c": "row 2 is no valid CSV",
+		"a;b\nc;d": "separated by commas", "a\tb": "separated by commas"} {
 		path := filepath.Join(t.TempDir(), "words.csv")
 		writeFile(t, path, content)
 		if _, err := DictionaryLiteral(path); err == nil || !strings.Contains(err.Error(), want) {

@@ -52,6 +52,11 @@ func errorsOf(common connect.Config) task.Errors {
 
 // buildChain gives a task its converters and transforms. The caller closes the steps.
 func buildChain(spec *task.Spec, plugins *plugin.Set, connector, worker map[string]string) ([]plugin.Step, error) {
+	watch := func(part any) {
+		if lossy, is := part.(connect.Lossy); is {
+			lossy.OnLoss(spec.Losses.Report)
+		}
+	}
 	for key, to := range map[string]struct {
 		use  connect.Use
 		into *connect.Converter
@@ -64,10 +69,12 @@ func buildChain(spec *task.Spec, plugins *plugin.Set, connector, worker map[stri
 		if err != nil {
 			return nil, err
 		}
+		watch(converter)
 		*to.into = task.Named{Converter: converter, Class: name}
 	}
 	steps, err := plugins.MakeChain(connector)
 	for _, s := range steps {
+		watch(s.Apply)
 		spec.Steps = append(spec.Steps, task.Step(s))
 	}
 	return steps, err

@@ -54,14 +54,17 @@ func (a *api) runStep(ctx context.Context, source string, step rowdiff.Request) 
 	stored := a.ledgerOf(step.Sink)
 	digests := stored.digests()
 	if step.Step == rowdiff.Dismiss {
-		if step.Findings == "" || step.Findings == digests[step.Table] {
-			out.Dismissed, err = stored.dismiss(ctx, step.Table)
+		switch {
+		case step.Table == "":
+			out.Dismissed, err = stored.dismiss(ctx)
+		case step.Findings == "" || step.Findings == digests[step.Table]+digests[step.Topic]:
+			out.Dismissed, err = stored.dismiss(ctx, step.Table, step.Topic)
 		}
 		return out, err
 	}
 	out, err = a.compareRows(ctx, source, step)
 	for i, t := range out.Tables {
-		out.Tables[i].Findings = digests[t.Target]
+		out.Tables[i].Findings = digests[t.Target] + digests[t.Topic]
 	}
 	return out, err
 }
@@ -75,7 +78,7 @@ func (a *api) compareRows(ctx context.Context, source string, step rowdiff.Reque
 	if from.Source == nil || to.Sink == nil {
 		return none, badRequest("%s must be a source connector, and %s a sink connector", source, step.Sink)
 	}
-	p := verify.Pipeline{SourceClass: from.Source.Class, SinkClass: to.Sink.Class}
+	p := verify.Pipeline{SourceClass: from.Source.Class, SinkClass: to.Sink.Class, SinkName: step.Sink, Feeds: a.feeds}
 	p.Source, errSource = from.Config().Parse(sourceProps)
 	p.Sink, errSink = to.Config().Parse(sinkProps)
 	if err := cmp.Or(errSource, errSink); err != nil {
@@ -94,7 +97,7 @@ func (a *api) compareRows(ctx context.Context, source string, step rowdiff.Reque
 	defer admin.Close()
 	transactional := keyExactlyOnce.Get(a.settings) == "enabled"
 	p.Kafka = passage{admin, a.offsets.Of(source).Load, groupOf(step.Sink, sinkProps), sinkProps, transactional}
-	return p.Do(ctx, step)
+	return p.Do(capture.WithOffsets(ctx, a.offsets.Of(source).Load), step)
 }
 
 // passage implements verify.Kafka.

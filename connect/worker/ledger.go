@@ -5,28 +5,46 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture"
-	"github.com/millrace-io/millrace/connect/internal/jdbc"
 	"github.com/millrace-io/millrace/connect/internal/store"
+	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/internal/client/shellword"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
-// ledger has the lasting findings of a JDBC sink. Like the ids of topics, they are stored among the offsets of sources:
+// ledger has the lasting findings of a connector. Like the ids of topics, they are stored among the offsets of sources:
 //
 //	["__millrace.findings.SINK",{"cause":"truncated","table":"orders"}]    {"finding":"The table orders keeps…"}
-type ledger struct{ offsets store.ConnectorOffsets }
-
-func (w *Worker) ledgerOf(sink string) ledger {
-	return ledger{w.offsets.Of("__millrace.findings." + sink)}
+//
+// The field table has the subject of a loss, which may also be a topic.
+type ledger struct {
+	connector string
+	offsets   store.ConnectorOffsets
 }
 
-// Record implements jdbc.Ledger. It writes only what has changed.
-func (l ledger) Record(ctx context.Context, findings map[jdbc.Loss]string) error {
-	changed := map[*connect.Partition]connect.Fields{}
-	for loss, text := range findings {
-		if key := (connect.Fields{"table": loss.Table, "cause": loss.Cause}); l.offsets.Load(key).Text("finding") != text {
-			changed[connect.NewPartition(key, nil)] = connect.Fields{"finding": text}
+func (w *Worker) ledgerOf(connector string) ledger {
+	return ledger{connector, w.offsets.Of("__millrace.findings." + connector)}
+}
+
+// maxFindings bounds a ledger, because a transform can derive any number of topics from the data.
+const maxFindings = 1000
+
+// record returns when the losses are durable. It writes only what has changed.
+func (l ledger) record(ctx context.Context, losses []connect.Loss) error {
+	changed, room := map[*connect.Partition]connect.Fields{}, maxFindings-len(l.offsets.Partitions())
+	for _, loss := range losses {
+		key := connect.Fields{"table": loss.Subject, "cause": loss.Cause}
+		if l.offsets.Load(key) == nil {
+			room--
+			if room < 0 {
+				key = connect.Fields{"table": "others", "cause": "overflow"}
+			}
+		}
+		if l.offsets.Load(key).Text("finding") != loss.Text {
+			changed[connect.NewPartition(key, nil)] = connect.Fields{"finding": loss.Text}
 		}
 	}
 	if len(changed) == 0 {
@@ -35,7 +53,24 @@ func (l ledger) Record(ctx context.Context, findings map[jdbc.Loss]string) error
 	return l.offsets.Store(ctx, changed)
 }
 
-// digests returns a hash of the findings about each table that has some.
+// storeLosses flushes the losses of a task until stop is called, and once more then. The first is stored within a second.
+func (r *run) storeLosses(losses *task.Losses) (stop func()) {
+	end := capture.Every(r.life, time.Second, func(ctx context.Context) {
+		if stored, _ := losses.Flush(ctx); stored { // a loss stays pending after an error
+			_ = retry.Sleep(ctx, troubleInterval)
+		}
+	})
+	return func() {
+		end()
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.life), time.Second)
+		defer cancel()
+		if _, err := losses.Flush(ctx); err != nil {
+			r.w.log.Warn("a task has ended before its findings were stored", "unit", r.unit.String(), "err", err)
+		}
+	}
+}
+
+// digests returns a hash of the findings about each subject that has some.
 func (l ledger) digests() map[string]string {
 	all := map[string]string{}
 	for _, e := range l.offsets.All() {
@@ -51,23 +86,24 @@ func (l ledger) sentences() (all []string) {
 	var others []string
 	for _, e := range l.offsets.All() {
 		if len(all) < maxDescribed {
-			all = append(all, e.Offset.Text("finding"))
+			all = append(all, fmt.Sprintf("%s `millrace connect dismiss %s %s` clears this finding.",
+				e.Offset.Text("finding"), shellword.Quote(l.connector), shellword.Quote(e.Partition.Text("table"))))
 		} else {
 			others = append(others, e.Partition.Text("table"))
 		}
 	}
 	if others != nil {
 		slices.Sort(others)
-		all = append(all, fmt.Sprintf("Further findings are about these tables: %.4000s.", strings.Join(slices.Compact(others), ", ")))
+		all = append(all, fmt.Sprintf("Further findings are about these tables or topics: %.4000s.", strings.Join(slices.Compact(others), ", ")))
 	}
 	return all
 }
 
-// dismiss removes the findings about a table, and returns their number.
-func (l ledger) dismiss(ctx context.Context, table string) (int, error) {
+// dismiss removes the findings about some subjects, or all without any, and returns their number.
+func (l ledger) dismiss(ctx context.Context, subjects ...string) (int, error) {
 	removed := map[*connect.Partition]connect.Fields{}
 	for _, key := range l.offsets.Partitions() {
-		if key.Text("table") == table {
+		if len(subjects) == 0 || slices.Contains(subjects, key.Text("table")) {
 			removed[connect.NewPartition(key, nil)] = nil
 		}
 	}

@@ -4,9 +4,10 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
-	"github.com/millrace-io/millrace/connect/internal/jdbc"
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/internal/client/rowdiff"
 )
@@ -19,7 +20,7 @@ func TestASinksFindingsAreStoredUntilTheyAreDismissed(t *testing.T) {
 		return successor.offsets.Apply(records[0].Key, records[0].Value)
 	}
 	record := func(table, text string) (digest string) {
-		if err := w.ledgerOf("s").Record(t.Context(), map[jdbc.Loss]string{{Table: table, Cause: "truncated"}: text}); err != nil {
+		if err := w.ledgerOf("s").record(t.Context(), []connect.Loss{{Subject: table, Cause: "truncated", Text: text}}); err != nil {
 			t.Fatal(err)
 		}
 		return w.ledgerOf("s").digests()[table]
@@ -27,7 +28,7 @@ func TestASinksFindingsAreStoredUntilTheyAreDismissed(t *testing.T) {
 	dismiss := func(digest string, left ...string) {
 		t.Helper()
 		_, err := (&api{Worker: w}).runStep(t.Context(), "s", rowdiff.Request{Step: rowdiff.Dismiss, Sink: "s", Table: "a", Findings: digest})
-		if got := successor.ledgerOf("s").sentences(); err != nil || !slices.Equal(got, left) {
+		if got := successor.ledgerOf("s").sentences(); err != nil || !slices.EqualFunc(got, left, strings.HasPrefix) {
 			t.Errorf("got %q, want %q: %v", got, left, err)
 		}
 	}
@@ -42,7 +43,7 @@ func TestASinksFindingsAreStoredUntilTheyAreDismissed(t *testing.T) {
 	for i := range 21 {
 		record(fmt.Sprint("t", 10+i), "more")
 	}
-	if got := successor.ledgerOf("s").sentences(); got[len(got)-1] != "Further findings are about these tables: t29, t30." {
+	if got := successor.ledgerOf("s").sentences(); got[len(got)-1] != "Further findings are about these tables or topics: t29, t30." {
 		t.Errorf("got %q", got)
 	}
 }

@@ -85,16 +85,21 @@ func (a *api) Replay(ctx context.Context, connector string, ask rest.Replay) (ou
 	}
 	defer release()
 	r.producer = producer.For(live.Owner{Limit: a.clients.limit(props)})
-	opts, err := a.clients.options(consumer, under(props, "consumer.override."), "connect-replay-"+connector)
-	if err != nil {
-		return out, err
-	}
-	client, err := kgo.NewClient(opts...)
+	client, err := a.scanClient(props, "connect-replay-"+connector)
 	if err != nil {
 		return out, err
 	}
 	defer client.Close()
 	return out, r.run(ctx, client, from, &out)
+}
+
+// scanClient returns a client for a scan.Tail, with the settings of a sink's consumer.
+func (a *api) scanClient(props map[string]string, id string) (*kgo.Client, error) {
+	opts, err := a.clients.options(consumer, under(props, "consumer.override."), id)
+	if err != nil {
+		return nil, err
+	}
+	return kgo.NewClient(opts...)
 }
 
 func (r *replay) group() string { return "millrace-replay-" + r.connector }

@@ -85,6 +85,8 @@ func TestEveryRouteAuthorizes(t *testing.T) {
 		{Request: "PUT /connector-plugins/Failing/config/validate", Body: config, Needs: write},
 		{Request: "PUT /connector-plugins/Failing/config/plan", Body: config, Needs: write},
 		{Request: "POST /connectors/shop.sink/replay", Needs: write, Status: 400},
+		{Request: "GET /connectors/shop.sink/skip", Needs: write, Status: 200},
+		{Request: "POST /connectors/shop.sink/skip", Needs: write, Status: 400},
 		{Request: "POST /connectors/shop.sink/verify", Body: `{"sink":"shop.sink"}`, Needs: write, Status: 400},
 		{Request: "PUT /connectors/shop.sink/topics/reset", Needs: write},
 		{Request: "POST /connectors/shop.sink/tasks/0/restart", Needs: operate},

@@ -31,10 +31,11 @@ func (r *run) task(class plugin.Connector, c connect.Config, props map[string]st
 		Health:        &task.Health{Loans: w.memory.NewLoans()},
 		Log:           r.secrets.log(w.log).With("connector", r.unit.Connector, "task", r.unit.Task),
 		FlushInterval: keyFlushInterval.Get(w.settings), FlushTimeout: w.stopTimeout(), MaxBytes: w.share(),
-		Errors: errorsOf(common),
+		Errors: errorsOf(common), Losses: task.NewLosses(w.ledgerOf(r.unit.Connector).record),
 	}
 	defer spec.Health.Loans.Close()
 	defer r.watch(spec.Health)()
+	defer r.storeLosses(spec.Losses)()
 	steps, err := buildChain(&spec, w.plugins, props, w.props)
 	if errors.Is(err, connect.ErrRetriable) {
 		return err
@@ -134,7 +135,9 @@ func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, p
 	s := &task.Sink{Spec: spec, Class: *class, Consumer: r.w.clients.consumer(r.unit.Connector, r.unit.Task, props), MaxPoll: most,
 		Group: groupOf(r.unit.Connector, props), RebalanceTimeout: 30 * time.Second,
 		FirstIDs: r.w.firstIDs(props), Starts: r.w.starts(), ByID: plugin.TopicsIdentity.Get(common) == "id"}
-	return s.Run(jdbc.WithLedger(r.life, r.w.ledgerOf(r.unit.Connector)), r.control)
+	s.Errors.Approved = r.approvedSkips()
+	s.KeySchemas = keySchemas{r.w.offsets.Of("__millrace.keys." + r.unit.Connector)}
+	return s.Run(jdbc.WithFeeds(r.life, (&api{r.w}).feeds), r.control)
 }
 
 // createQueue creates the dead-letter queue of a sink if it is not there.

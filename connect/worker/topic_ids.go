@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/connect/internal/task"
 )
 
@@ -48,4 +49,18 @@ func (w *Worker) firstIDs(props map[string]string) task.FirstIDs {
 		}
 		return first, nil
 	}
+}
+
+// keySchemas implements task.KeySchemas:
+//
+//	["__millrace.keys.SINK",{"name":"TOPIC SCHEMA"}]    {"digest":"0b5e71c2"}
+type keySchemas struct{ offsets store.ConnectorOffsets }
+
+func (k keySchemas) Load(name string) string {
+	return k.offsets.Load(connect.Fields{"name": name}).Text("digest")
+}
+
+func (k keySchemas) Store(ctx context.Context, name, digest string) error {
+	key := connect.NewPartition(connect.Fields{"name": name}, nil)
+	return k.offsets.Store(ctx, map[*connect.Partition]connect.Fields{key: {"digest": digest}})
 }

@@ -87,20 +87,30 @@ func (q *Query) release(bytes int) { _ = q.meter.Keep(-bytes) } // giving back c
 func (q *Query) readLatest(ctx context.Context, in *input, row Row, next func(Row) error) error {
 	var all []*kept
 	index, indexSize, slots, keyless := make(map[string]*kept), 0, in.Slots(), int64(0)
+	var changes tableChanges
 	err := q.scan(ctx, in, func(r *scan.Record) error {
 		if r.Key == nil {
-			keyless++
+			if !changes.isTruncation(in, r) {
+				keyless++
+			} else if len(in.partitions()) == 1 {
+				for _, k := range all {
+					q.release(rowSize(k.values) + keptSize)
+				}
+				q.release(indexSize)
+				all, index, indexSize = nil, make(map[string]*kept), 0
+			}
 			return nil
 		}
-		k := index[string(r.Key)]
+		key := changes.identity(in, r)
+		k := index[string(key)]
 		switch {
 		case k == nil:
-			size := entrySize + plan.Allocated(len(r.Key))
+			size := entrySize + plan.Allocated(len(key))
 			if err := q.meter.Keep(size + keptSize); err != nil {
 				return err
 			}
 			k = new(kept)
-			index[string(r.Key)], all, indexSize = k, append(all, k), indexSize+size
+			index[string(key)], all, indexSize = k, append(all, k), indexSize+size
 		case k.partition != r.Partition && k.timestamp > r.Timestamp:
 			return nil
 		}
@@ -112,6 +122,7 @@ func (q *Query) readLatest(ctx context.Context, in *input, row Row, next func(Ro
 		k.values = nil
 		return nil
 	})
+	in.notes = append(in.notes, changes.notes(in)...)
 	if keyless > 0 {
 		in.notes = append(in.notes, fmt.Sprintf("table(%s) leaves out the records without a key (%s).", in.Topic, amount.Grouped(keyless)))
 	}

@@ -253,8 +253,8 @@ func (p *pipeline) must(args ...string) {
 	}
 }
 
-// start creates the connectors as the manual does, but with shorter intervals.
-func (p *pipeline) start(tables string, settings ...string) {
+// startSource creates the source as the manual does, but with shorter intervals.
+func (p *pipeline) startSource(tables string, settings ...string) {
 	args := []string{"capture", "add", p.source.url, "--name", p.name, "--tables", p.name + "." + strings.ReplaceAll(tables, ",", ","+p.name+".")}
 	settings = append(settings, "status.update.interval.ms=500", "retriable.restart.connector.wait.ms=300")
 	if p.source.isPostgres() {
@@ -269,17 +269,28 @@ func (p *pipeline) start(tables string, settings ...string) {
 	for _, s := range settings {
 		args = append(args, "--set", s)
 	}
-	converters := "key.converter=JsonConverter value.converter=JsonConverter value.converter.replace.null.with.default=false"
 	if p.avro {
 		args = append(args, "--avro", "http://"+p.registry)
-		converters = fmt.Sprintf(`key.converter=AvroConverter value.converter=AvroConverter value.converter.ignore.default.for.nullables=true
-			key.converter.schema.registry.url=http://%s value.converter.schema.registry.url=http://%[1]s`, p.registry)
 	}
 	p.must(args...)
+}
+
+// converters returns those of a sink.
+func (p *pipeline) converters() string {
+	if !p.avro {
+		return "key.converter=JsonConverter value.converter=JsonConverter value.converter.replace.null.with.default=false"
+	}
+	return fmt.Sprintf(`key.converter=AvroConverter value.converter=AvroConverter value.converter.ignore.default.for.nullables=true
+		key.converter.schema.registry.url=http://%s value.converter.schema.registry.url=http://%[1]s`, p.registry)
+}
+
+// start creates the source, and the sink of the manual.
+func (p *pipeline) start(tables string, settings ...string) {
+	p.startSource(tables, settings...)
 	p.must(strings.Fields(fmt.Sprintf(`connect create %s-sink connector.class=io.debezium.connector.jdbc.JdbcSinkConnector
 		topics.regex=%[1]s\..* connection.url=%s connection.username=%s insert.mode=upsert primary.key.mode=record_key
 		delete.enabled=true truncate.enabled=true schema.evolution=basic unwritable.record.handling.mode=skip %s`,
-		p.name, p.sink.jdbc, p.sink.user, converters))...)
+		p.name, p.sink.jdbc, p.sink.user, p.converters()))...)
 }
 
 // copyOf returns the name of a table in the sink.

@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/millrace-io/millrace/connect"
 )
 
 // bulkAnswer is the response to a bulk request, as filtered by bulkPath.
@@ -137,6 +139,10 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 			if !op.unique || op.unsent { // a copy of a data directory has the ids of its topics, and goes on at the same offsets
 				existing++
 			}
+			if op.unsent && !s.byHeaders { // not a replay, nor a pipeline that removes duplicates by their ids
+				s.ReportLoss(connect.Loss{Subject: op.mark.TopicPartition().Topic, Cause: "existing id", Text: "New records were skipped, " +
+					"because " + op.index + " has other documents with their ids. Set key.ignore=true unless the keys are unique."})
+			}
 			fallthrough
 		case status < 300 && problem == nil,
 			status == http.StatusNotFound && op.action == doDelete,
@@ -151,6 +157,10 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 			if delayed == nil && status != http.StatusConflict {
 				delayed = fmt.Errorf("index %s answers %d: %w", op.index, status, problem.error(status))
 			}
+		case status >= http.StatusInternalServerError && op.failures < s.retries:
+			op.failures++
+			o.again = append(o.again, op)
+			delayed = fmt.Errorf("index %s answers %d: %w", op.index, status, problem.error(status))
 		default:
 			if failed == nil { // the other documents of the request mostly have the same error
 				const text = "the cluster refused document %q of %s with %d: %w; " +
@@ -162,7 +172,7 @@ func (s *sink) judge(batch []*operation, answer *bulkAnswer) error {
 	}
 	if existing > 0 {
 		s.Event("skipped records whose ids the data stream has already: they are replayed, or their keys are not unique", "records", existing)
-		s.Skipped(existing, "whose ids the data stream has already")
+		s.Ignored(existing, "whose ids the data stream has already")
 	}
 	mayBeStored(o.again)
 	s.Retrying(delayed)

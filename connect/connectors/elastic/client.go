@@ -10,9 +10,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -159,8 +161,8 @@ func newStatusError(status int, text []byte) *statusError {
 	return e
 }
 
-// prepare creates an index if it does not exist, and sets the mapping unless the index has one.
-func (c *client) prepare(ctx context.Context, index string, mapping map[string]any) error {
+// create creates an index if it does not exist.
+func (c *client) create(ctx context.Context, index string) error {
 	path := "/" + url.PathEscape(index)
 	err := c.do(ctx, http.MethodHead, path, nil, nil)
 	var status *statusError
@@ -170,27 +172,30 @@ func (c *client) prepare(ctx context.Context, index string, mapping map[string]a
 			err = nil
 		}
 	}
-	if err != nil || mapping == nil {
-		return err
-	}
+	return err
+}
+
+// mapping returns the mapping of an index. Of an alias it takes the last index that has one, which is the newest after a rollover.
+func (c *client) mapping(ctx context.Context, index string) (last fieldMapping, _ error) {
 	var found map[string]struct {
-		Mappings struct {
-			Properties map[string]any `json:"properties"`
-		} `json:"mappings"`
+		Mappings fieldMapping `json:"mappings"`
 	}
-	if err := c.do(ctx, http.MethodGet, path+"/_mapping", nil, &found); err != nil {
-		return err
-	}
-	for _, index := range found {
-		if len(index.Mappings.Properties) > 0 {
-			return nil
+	err := c.do(ctx, http.MethodGet, "/"+url.PathEscape(index)+"/_mapping", nil, &found)
+	for _, name := range slices.Sorted(maps.Keys(found)) {
+		if len(found[name].Mappings.Properties) > 0 {
+			last = found[name].Mappings
 		}
 	}
+	return last, err
+}
+
+// extend adds fields to the mapping of an index.
+func (c *client) extend(ctx context.Context, index string, mapping map[string]any) error {
 	text, err := json.Marshal(mapping)
 	if err != nil {
 		return err
 	}
-	return c.do(ctx, http.MethodPut, path+"/_mapping", text, nil)
+	return c.do(ctx, http.MethodPut, "/"+url.PathEscape(index)+"/_mapping", text, nil)
 }
 
 // cause is an error of the cluster, with what caused it.

@@ -34,6 +34,7 @@ type operation struct {
 	version  int64 // from external.version.header; -1: none
 	offsetAt int   // where in lines the offset is given as the version; 0: it is not
 	revoked  int   // how often the partition had been revoked when the record came
+	failures int   // answers with a status of 500 or above, which max.retries limits
 	byOffset bool  // lines has an id that is made of topic, partition and offset
 	unique   bool  // its id has that of the topic: a document with that id is this one, sent before
 	unsent   bool  // no earlier task or request can have stored it: a document with its id is another one, even if it is unique

@@ -2,12 +2,12 @@ package elastic
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 	"github.com/millrace-io/millrace/connect/internal/unavailable"
 	"github.com/millrace-io/millrace/connect/internal/unordered"
 )
@@ -18,8 +18,8 @@ type sink struct {
 	*builder
 	client   *client
 	watch    *unavailable.Watch
-	prepared map[string]bool // indices that are ready; only Put uses it. Nil: the cluster creates them
-	assigned time.Time       // when the task last got partitions; only Assigned and Put use it
+	prepared map[indexSchema][]narrowField // indices that are ready; only Put uses it. Nil: the cluster creates them
+	assigned time.Time                     // when the task last got partitions; only Assigned and Put use it
 
 	documents, allowed, retries int
 	bytes                       int64
@@ -57,7 +57,7 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (connect.
 		queue: newQueue(buffered.Get(c)), wake: make(chan struct{}, 1), room: make(chan struct{}, 1),
 	}
 	if indexCreate.Get(c) == "sink" {
-		s.prepared = map[string]bool{}
+		s.prepared = map[indexSchema][]narrowField{}
 	}
 	t.Go("send documents", s.run)
 	return s, nil
@@ -76,12 +76,16 @@ func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
 	for i := range records {
 		r := &records[i]
 		op, err := s.build(r)
-		if err == nil && op != nil && s.prepared != nil && !s.prepared[op.index] {
+		if err == nil && op != nil && s.prepared != nil {
 			if err = s.prepare(ctx, op.index, r); err != nil && !blamesRecord(err) {
 				return err
 			}
 		}
 		switch {
+		case err != nil && envelope.IsTruncation(&r.Record): // it has no key
+			s.ReportLoss(envelope.DroppedTruncation("The Elasticsearch sink", r.Mark.TopicPartition().Topic))
+			s.Ignored(1, "as the sink does not apply truncate events")
+			s.Done(r.Mark)
 		case err != nil:
 			if err := s.invalid(r.Mark, err); err != nil {
 				return err
@@ -93,6 +97,9 @@ func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
 				if err := s.order.Check(r); err != nil {
 					return err
 				}
+			}
+			if op.byOffset {
+				envelope.CheckAppended(s.SinkContext, r)
 			}
 			op.unsent = r.Time.After(s.assigned)
 			ops = append(ops, op)
@@ -127,23 +134,37 @@ func (s *sink) Assigned(context.Context, []connect.TopicPartition) error {
 	return nil
 }
 
-// prepare creates an index before its first document. The cluster creates data streams itself, and mapped targets exist.
+// prepare creates an index before its first document, and checks a record against the mapping. The cluster creates data streams itself,
+// and mapped targets exist.
 func (s *sink) prepare(ctx context.Context, index string, r *connect.SinkRecord) error {
+	const maxPrepared = 10_000
 	if s.stream || s.names.targets != nil {
-		s.prepared[index] = true
 		return nil
 	}
-	err := s.client.prepare(ctx, index, s.mapping(r))
-	var status *statusError
-	if errors.As(err, &status) && status.status < 500 && !busy(status.status) {
-		return fmt.Errorf("create index %s: %w", index, err)
+	key := indexSchema{index, r.Value.Schema}
+	if _, known := s.prepared[key]; !known {
+		if len(s.prepared) >= maxPrepared {
+			clear(s.prepared)
+		}
+		narrow, err := s.prepareSchema(ctx, index, r)
+		if isFinal(err) {
+			return fmt.Errorf("create index %s: %w", index, err)
+		}
+		if err != nil {
+			return connect.Retry(fmt.Errorf("create index %s: %w", index, err))
+		}
+		s.prepared[key] = narrow
 	}
-	if err != nil {
-		return connect.Retry(fmt.Errorf("create index %s: %w", index, err))
-	}
-	s.prepared[index] = true
-	s.Event("index ready", "index", index)
+	s.checkMapping(key, r)
 	return nil
+}
+
+func (s *sink) prepareSchema(ctx context.Context, index string, r *connect.SinkRecord) ([]narrowField, error) {
+	if err := s.client.create(ctx, index); err != nil {
+		return nil, err
+	}
+	s.Event("index ready", "index", index)
+	return s.adaptMapping(ctx, index, r)
 }
 
 // add queues an operation, and waits while the queue is full. It returns false if the task ends.

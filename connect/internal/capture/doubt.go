@@ -41,7 +41,7 @@ func (d Doubt[ID]) Finding(connector, table string) string {
 	command := func(verb string) string {
 		return fmt.Sprintf("`millrace capture %s %s --name %s`", verb, shellword.Quote(table), shellword.Quote(connector))
 	}
-	snapshot, repair := command("copy"), command("verify --repair")
+	snapshot, repair := command("copy"), command("verify --repair")+", unless an application also inserts into its table"
 	switch d.Cause {
 	case StoppedCopy:
 		return fmt.Sprintf("The copy of %s was stopped. If it was the first or followed a gap, the topic lacks rows. Run %s.", table, snapshot)
@@ -52,8 +52,9 @@ func (d Doubt[ID]) Finding(connector, table string) string {
 		return fmt.Sprintf("The rows of %s may differ from its topic: a schema change near %s has affected existing rows. Run %s.",
 			table, d.At, snapshot)
 	case AlteredKey:
-		return fmt.Sprintf("The primary key of %s has changed near %s, so new records do not replace those with a former key. "+
-			"Drop or rename the table in each sink, and run %s.", table, d.At, snapshot)
+		return fmt.Sprintf("The primary key of %s was redefined near %s. Drop or rename the table in each sink and run %s only if the key has "+
+			"other columns now, because new records then do not replace the former ones. Otherwise run %s.",
+			table, d.At, snapshot, command("dismiss"))
 	case LostValues:
 		return fmt.Sprintf("The topic of %s lacks values that the connector could not convert or read. The worker's log has the columns and remedies. "+
 			"Apply that, and run %s, or accept the loss with %s.", table, snapshot, command("dismiss"))

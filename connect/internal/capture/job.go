@@ -43,6 +43,9 @@ type Copies[ID comparable] struct {
 	// Retired has the names of dropped and renamed tables and columns. Without it: 1. a table is dropped, and a sink keeps its rows,
 	// 2. the task restarts, 3. a dump creates the table again, and it looks like a new table whose rows are all in the log.
 	Retired NameSet `json:"retired,omitempty"`
+	// Unsent has the names of added nullable columns that no record has had yet. Without it: 1. such a column is added, 2. it gets a
+	// default, 3. a sink creates it for the next record, and gives the old rows that default.
+	Unsent NameSet `json:"unsent,omitempty"`
 }
 
 // Enqueue appends the jobs that do not wait already.

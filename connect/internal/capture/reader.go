@@ -56,6 +56,7 @@ type Row struct {
 	Hash   uint32 // of its values
 	Record connect.Record
 	Lost   []string // the columns whose values the record lacks
+	Exact  []string // see envelope.Writer.ExactFields
 }
 
 // NewRow converts the cells of a row. source is the field of that name in its record.
@@ -64,7 +65,7 @@ func NewRow(w *envelope.Writer, key rowdiff.Key, cells []envelope.Cell, source c
 	if err != nil {
 		return Row{}, err
 	}
-	row := Row{Key: key, Lost: w.Lost(), Record: w.Read(nil, values, source, time.Time{})[0].Record}
+	row := Row{Key: key, Lost: w.Lost(), Exact: w.ExactFields(cells, values), Record: w.Read(nil, values, source, time.Time{})[0].Record}
 	for _, cell := range cells {
 		row.Hash = crc32.Update(row.Hash+1, crc32.IEEETable, cell.Text)
 	}

@@ -79,3 +79,9 @@ func (w *Writer) append(dst []connect.SourceRecord, c change, source connect.Val
 
 // SkipsTruncations reports whether a truncation gives no record.
 func (f *Frame) SkipsTruncations() bool { return slices.Contains(f.skipped, opTruncate) }
+
+// EmptiesReplaced reports whether a table that replaces another may begin with a truncate event. A user who skips deletions wants to
+// keep the rows that the source no longer has.
+func (f *Frame) EmptiesReplaced() bool {
+	return !f.SkipsTruncations() && !slices.Contains(f.skipped, opDelete)
+}

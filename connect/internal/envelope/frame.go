@@ -58,6 +58,7 @@ type Frame struct {
 	schemas, tables, columns, messages filter
 	typedColumns, typedTypes           Patterns
 	keyRules                           []keyRule
+	hidden                             []string // see hiddenFields
 	masks                              []mask
 	schemaNames, fieldNames            adjustment
 
@@ -85,6 +86,7 @@ func New(c connect.Config, d *Dialect, source *connect.Schema, log *slog.Logger)
 	if f.prefix == "" {
 		return nil, connect.KeyError{Key: prefixKey, Err: fmt.Errorf("the configuration %q is required, and has no default value", prefixKey)}
 	}
+	f.hidden = hiddenFields(c)
 	f.heartbeatTopic = cmp.Or(heartbeatName.Get(c), f.topic(heartbeatPrefix.Get(c), f.prefix))
 	f.transactionTopic = f.topic(f.prefix, transactionTopic.Get(c))
 	if contextHeaders.Get(c) {

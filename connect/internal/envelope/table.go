@@ -24,6 +24,7 @@ func (t Table) id() string { return t.Schema + "." + t.Name }
 // Column says how the values of a column appear in records.
 type Column struct {
 	Name   string
+	Former []string        // see protection.go; it may have the present name too
 	Schema *connect.Schema // nil: records lack the column
 	Bare   *connect.Schema // Schema without a default
 	// Decode converts a value that is not NULL, and keeps no reference to text. With an error it may return what is left of the value.
@@ -88,6 +89,14 @@ func (f *Frame) Table(t Table) (*Writer, error) {
 // Uses reports whether the key or the value has the column at this place. Row ignores the cells of other columns.
 func (w *Writer) Uses(column int) bool { return w.used[column] }
 
+// HasDefault reports whether the schema of the column at this place has a default.
+func (w *Writer) HasDefault(column int) (has bool) {
+	if s := w.columns[column].Schema; s != nil {
+		_, has = s.Default()
+	}
+	return has
+}
+
 func (w *Writer) projectKey(t Table) error {
 	names, err := w.frame.KeyOf(t)
 	if len(names) == 0 {
@@ -113,6 +122,7 @@ func (w *Writer) projectValue() error {
 		switch ok, err := w.frame.columns.passes(w.id + "." + c.Name); {
 		case err != nil:
 			return err
+		case ok && c.Schema != nil && w.withholds(&c):
 		case ok && c.Schema != nil:
 			f := field{Column: &w.columns[at], at: at, schema: c.Schema}
 			if err := errors.Join(w.addMask(&f), w.addType(&f)); err != nil {
@@ -144,10 +154,15 @@ func (w *Writer) describe(p *projection, suffix string) error {
 // addMask gives a field the first mask that names its column.
 func (w *Writer) addMask(f *field) error {
 	for _, m := range w.frame.masks {
-		if ok, err := m.columns.Match(w.id + "." + f.Name); err != nil {
+		named, err := m.columns.Match(w.id + "." + f.Name)
+		if err != nil {
 			return err
-		} else if !ok || m.cuts && f.Length != Undeclared && f.Length <= m.length {
+		}
+		if !named && !m.columns.matchesAny(f.Former...) || m.cuts && f.Length != Undeclared && f.Length <= m.length {
 			continue
+		}
+		if !named {
+			w.warnOfFormerName(f.Column)
 		}
 		f.schema = f.schema.WithParams(m.param)
 		if t := f.Schema.Type(); t == connect.TypeString || m.cuts && t == connect.TypeBytes && f.Schema.Name() == "" {

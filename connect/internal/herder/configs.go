@@ -52,6 +52,10 @@ type Connector struct {
 	barrier int64
 	Fenced  int  // task count when producers were fenced last; -1: never
 	Fence   bool // tasks were configured since: their producers may run still
+
+	// stored is the number of task keys in the topic. Without it: 1. a connector has three tasks, 2. it is stopped and has none,
+	// 3. it is deleted, and the three configurations stay.
+	stored int
 }
 
 // Configs is the state that the records of the config topic give, in the order of the topic.
@@ -166,6 +170,7 @@ func (c *Configs) Apply(offset int64, r Record) (*Restart, error) {
 			if k.partial == nil {
 				k.partial = map[int]Props{}
 			}
+			k.stored = max(k.stored, min(number, fencedMost)+1)
 			k.partial[number] = propsOf(field("properties"))
 		}
 	case strings.HasPrefix(r.Key, keyCommit):
@@ -357,6 +362,14 @@ func TargetRecord(name string, s State) Record {
 // DeleteRecords remove a connector.
 func DeleteRecords(name string) []Record {
 	return []Record{{keyConnector + name, nil}, {keyTarget + name, nil}}
+}
+
+// taskTombstones let compaction remove the task configurations of a deleted connector, which may have secrets.
+func (k *Connector) taskTombstones() (all []Record) {
+	for i := range k.stored {
+		all = append(all, Record{keyTask + k.Name + "-" + strconv.Itoa(i), nil})
+	}
+	return all
 }
 
 // TaskRecords configure the tasks of a connector. The last one makes the others valid.

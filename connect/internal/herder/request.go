@@ -130,7 +130,7 @@ func (h *Herder) request(r Request) []Effect {
 		}
 		return h.write(r.ID, Outcome{Status: 200, Props: props}, ConnectorRecord(r.Connector, props))
 	case Delete:
-		return h.write(r.ID, Outcome{Status: 204}, DeleteRecords(r.Connector)...)
+		return h.write(r.ID, Outcome{Status: 204}, append(DeleteRecords(r.Connector), c.taskTombstones()...)...)
 	case Aimed: // to stop
 		return h.write(r.ID, Outcome{Status: 204}, append(TaskRecords(r.Connector, nil), TargetRecord(r.Connector, Stopped))...)
 	case RestartMany:

@@ -14,6 +14,7 @@ import (
 type encoder struct {
 	zone, dateZone *time.Location
 	julian         bool
+	debezium       bool  // Debezium's logical types apply
 	epochUnits     int64 // per second, of the fields of timestamp.fields.list
 }
 
@@ -30,6 +31,8 @@ type columnType struct {
 	anyCase  bool // its collation takes a and A as equal
 
 	notNull, hasDefault, primary bool
+	identity                     bool   // GENERATED ALWAYS AS IDENTITY: only an INSERT can set it
+	generated                    bool   // the database computes it from other columns
 	managed                      bool   // it has managedComment
 	spelling, declaration        string // in MySQL: its name in the case of the catalog, and its whole type
 }
@@ -125,7 +128,7 @@ func (e *encoder) text(s *connect.Schema, v connect.Value) string {
 	case connect.TypeBytes:
 		return `\x` + hex.EncodeToString(v.Bytes())
 	case connect.TypeArray, connect.TypeMap, connect.TypeStruct:
-		return string(v.AppendJSON(nil))
+		return string(e.appendJSON(nil, s, v))
 	}
 	return v.String()
 }

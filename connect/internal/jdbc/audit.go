@@ -27,9 +27,13 @@ type detached struct{ connect.SinkHost }
 
 func (detached) Event(string, ...any) {}
 
+func detachedContext() *connect.SinkContext {
+	return connect.NewSinkContext(slog.New(slog.DiscardHandler), "", 0, detached{})
+}
+
 // NewAuditor takes the configuration of a DebeziumSink. It does not connect yet.
 func NewAuditor(c connect.Config) (*Auditor, error) {
-	s, err := newDebeziumSink(c, connect.NewSinkContext(slog.New(slog.DiscardHandler), "", 0, detached{}))
+	s, err := newDebeziumSink(c, detachedContext())
 	return &Auditor{sink: s}, err
 }
 

@@ -11,9 +11,11 @@ import (
 	"github.com/millrace-io/millrace/connect"
 )
 
+const debeziumClass = "io.debezium.connector.jdbc.JdbcSinkConnector"
+
 // DebeziumSink is Sink with the keys of Debezium's JDBC sink. It reads change events and Debezium's logical types.
 var DebeziumSink = connect.Sink{
-	Class: "io.debezium.connector.jdbc.JdbcSinkConnector", Version: "1.0", Aliases: []string{"DebeziumJdbcSinkConnector"},
+	Class: debeziumClass, Version: "1.0", Aliases: []string{"DebeziumJdbcSinkConnector"},
 	Doc:      "Debezium's change events are applied to tables in PostgreSQL, MySQL or MariaDB.",
 	Validate: validateDebezium, Open: openDebezium,
 	Config: connect.ConfigDef{
@@ -46,9 +48,9 @@ var (
 	applyDeletes  = connect.Optional("delete.enabled", false,
 		"Whether deletions and tombstones delete rows. Needs primary.key.mode=record_key. Otherwise they are counted as skipped.")
 	applyTruncates = connect.Optional("truncate.enabled", false,
-		"Whether a truncation deletes all rows. Needs a topic with one partition. With false it is counted as skipped.")
+		"Whether a truncation deletes all rows. Needs a topic with one partition, and a table of its own. With false it is skipped.")
 	unwritableMode = connect.Optional("unwritable.record.handling.mode", "fail",
-		"For a record without a key, or with a NUL character for PostgreSQL: fail leaves it to errors.tolerance; "+
+		"For a record without a key, or with a value that the database cannot store: fail leaves it to errors.tolerance; "+
 			"skip raises a lasting finding about its table, and continues.", connect.AnyCase("fail", "skip"))
 	collection = connect.Optional("collection.name.format", "${topic}",
 		"The table. ${topic} is the topic with _ for each dot, and ${source.FIELD} is a field of the event's source.",
@@ -110,8 +112,8 @@ func openDebezium(ctx context.Context, c connect.Config, t *connect.SinkContext)
 	if err != nil {
 		return nil, err
 	}
-	s.ledger, _ = ctx.Value(ledgerKey{}).(Ledger)
-	s.skipsUnwritable = unwritableMode.Get(c) == "skip" && s.ledger != nil
+	s.feeds, _ = ctx.Value(feedsKey{}).(Feeds)
+	s.skipsUnwritable = unwritableMode.Get(c) == "skip"
 	return s, nil
 }
 
@@ -120,6 +122,7 @@ func newDebeziumSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 	if err != nil {
 		return nil, err
 	}
+	s.encoder.debezium = true
 	s.strict, s.terms, s.mapper.mode = true, debeziumTerms, primaryMode.Get(c)
 	s.mapper.events = &eventRules{applyTruncates.Get(c), includeFields.Get(c), excludeFields.Get(c), s.encoder.zone, applyTruncates.IsSet(c)}
 	return s, nil

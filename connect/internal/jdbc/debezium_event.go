@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
 // eventRules are the settings that only Debezium's class has.
@@ -31,7 +32,7 @@ var errKeylessEvent = fmt.Errorf("%w. %s", errNoKey, skipAdvice)
 // eventRow maps a change event, a tombstone, or a row that a transform has taken out of its event.
 func (w *rowMapper) eventRow(r connect.SinkRecord) (out row, err error) {
 	out = row{table: w.tableOf(r.Topic), action: ignore}
-	tombstone, op := r.Value.IsNull(), operationOf(r.Value.Value)
+	tombstone, op := r.Value.IsNull(), envelope.Operation(r.Value.Value)
 	switch {
 	case !tombstone && r.Value.Type() != connect.TypeStruct, w.mode == "record_key" && r.Key.Type() == connect.TypeMap:
 		return out, errNoSchema
@@ -74,16 +75,6 @@ func (w *rowMapper) eventRow(r connect.SinkRecord) (out row, err error) {
 	out.rekeyed = out.rekeyed || op == "c" // a row that moves to another partition comes without the header
 	err = w.events.convert(&out, r.Topic)
 	return out, err
-}
-
-// operationOf returns the op of an envelope, and "" for any other value. It goes by the fields, since converters change names.
-func operationOf(v connect.Value) string {
-	_, hasAfter := v.Field("after")
-	source, _ := v.Field("source")
-	if op, _ := v.Field("op"); hasAfter && source.Type() == connect.TypeStruct {
-		return op.Str()
-	}
-	return ""
 }
 
 // isNotice reports whether a schema is one of Debezium's that describes no row.

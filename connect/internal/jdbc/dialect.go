@@ -108,6 +108,8 @@ type auditing interface {
 	digest(text string) string
 	// number returns the SQL for an integer, and adds its argument to the statement.
 	number(st *statement, n int) string
+	// identity returns the query that tells a table from those with the same name on other servers, or in other databases or schemas.
+	identity(t *target, name string) *statement
 	// selectAll runs queries with the same columns, in few round trips, and returns their rows.
 	selectAll(ctx context.Context, all []*statement) ([][]string, error)
 }

@@ -82,17 +82,21 @@ func mysqlCode(err error) uint16 {
 	return 0
 }
 
+const featureNotSupported = "0A000"
+
 // postgresClass goes by the class of the SQLSTATE.
 func postgresClass(answer *pgconn.PgError) errorClass {
 	switch answer.Code[:min(2, len(answer.Code))] {
 	case "22", "23", "27", "44", "54", "P0": // data, constraints, triggers, WITH CHECK OPTION, sizes, PL/pgSQL
 		return badRecord
-	case "08", "40", "53", "55", "57", "58", "0A": // connection, rollback, resources, locks, shutdown, system; a table that changed under a prepared query
+	case "08", "40", "53", "55", "57", "58": // connection, rollback, resources, locks, shutdown, system
 		return transient
 	}
 	switch {
 	case answer.Routine == "exec_stmt_raise", answer.Routine == "ExecWithCheckOptions": // RAISE with a code of the user's choice; row-level security
 		return badRecord
+	case answer.Code == featureNotSupported && answer.Routine == "RevalidateCachedQuery": // a table has changed under a prepared query
+		return transient
 	case answer.Code == "25006": // read-only: the server is a standby after a failover
 		return transient
 	case answer.Code == "25P03", answer.Code == "25P04": // idle_in_transaction_session_timeout, transaction_timeout

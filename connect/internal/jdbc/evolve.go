@@ -1,10 +1,15 @@
 package jdbc
 
 import (
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/millrace-io/millrace/connect"
 )
@@ -47,7 +52,7 @@ func (s *sink) evolve(ctx context.Context, r *row, first bool) (err error) {
 		case sql == last:
 			return errorf(fatal, "%s has not changed the table", sql)
 		default:
-			if err := s.alter(ctx, sql); err != nil {
+			if err := s.alter(ctx, t, r, sql); err != nil {
 				return err
 			}
 			last = sql
@@ -58,17 +63,51 @@ func (s *sink) evolve(ctx context.Context, r *row, first bool) (err error) {
 	}
 }
 
-func (s *sink) alter(ctx context.Context, sql string) error {
+// alter runs the result of alteration. If the database refuses to widen a column, as it does below a view, the sink continues with the
+// values that fit.
+func (s *sink) alter(ctx context.Context, t *target, r *row, sql string) error {
 	if err := s.t.Confirm(ctx); err != nil {
 		return err
 	}
-	if _, err := s.db.define(ctx, sql); classify(err) != transient {
-		return errorf(fatal, "%s: %w", sql, err) // errors.tolerance must not skip all records with the new schema
-	} else if err != nil {
-		return err
+	_, err := s.db.define(ctx, sql)
+	if err == nil {
+		s.logChange(t, sql)
+		return nil
 	}
-	s.t.Event("changed a table", "sql", sql)
+	if classify(err) == transient {
+		return fmt.Errorf("%s: %w", sql, err)
+	}
+	if sql != s.nextWidening(t, r) {
+		return errorf(fatal, "%s: %w", sql, err) // errors.tolerance must not skip all records with the new key
+	}
+	s.refused[sql] = withoutValues(err)
+	if answer, is := errors.AsType[*pgconn.PgError](err); is && answer.Code == featureNotSupported {
+		s.refused[sql] = fmt.Errorf("%s: %s", answer.Message, answer.Detail) // the detail names the view
+	}
+	s.t.ReportLoss(tableLoss(r, "narrow", "could not be widened (%v), so values that do not fit are refused or rounded. "+
+		"Remove the obstacle, and run: %s;", s.refused[sql], sql))
 	return nil
+}
+
+// logChange takes a table as it was before a statement.
+func (s *sink) logChange(t *target, sql string) {
+	var before []string
+	for _, name := range slices.Sorted(maps.Keys(t.columns)) {
+		if strings.Contains(sql, s.db.quote(cmp.Or(t.columns[name].spelling, name))) {
+			before = append(before, name+" "+cmp.Or(t.columns[name].declaration, t.columns[name].declared))
+		}
+	}
+	s.t.Log.Info("changed a table", "sql", sql, "before", strings.Join(before, ", "))
+	s.t.Event("changed a table", "sql", sql)
+}
+
+// nextWidening widens all columns in one statement, or one at a time if the database has refused that. It is "" if none is left.
+func (s *sink) nextWidening(t *target, r *row) string {
+	clauses := slices.DeleteFunc(s.widenings(t, r, true), func(c string) bool { return s.refused[alterTable(t, []string{c})] != nil })
+	if s.refused[alterTable(t, clauses)] != nil {
+		clauses = clauses[:1]
+	}
+	return alterTable(t, clauses)
 }
 
 // fits reports whether each field of a row has a schema that is known to need no alteration.
@@ -99,7 +138,7 @@ func (s *sink) alteration(t *target, r *row) (string, error) {
 	if sql, err := s.keyAlteration(t, r); sql != "" || err != nil {
 		return sql, err
 	}
-	return alterTable(t, s.widenings(t, r, true)), nil
+	return s.nextWidening(t, r), nil
 }
 
 func alterTable(t *target, clauses []string) string {
@@ -126,7 +165,7 @@ func (s *sink) widenings(t *target, r *row, managed bool) (clauses []string) {
 // keyAlteration follows the rename of a key column. The existing rows cannot follow any other change of the key.
 func (s *sink) keyAlteration(t *target, r *row) (string, error) {
 	former := t.primaryKey()
-	if s.mode == "insert" || len(former) == 0 || slices.ContainsFunc(former, func(name string) bool { return !t.columns[name].managed }) {
+	if s.mode == "insert" || !t.managesKey() {
 		return "", nil
 	}
 	var added []field
@@ -157,11 +196,21 @@ func (t *target) primaryKey() []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(t.columns)), func(name string) bool { return !t.columns[name].primary })
 }
 
+func (t *target) managesKey() bool {
+	key := t.primaryKey()
+	return len(key) > 0 && !slices.ContainsFunc(key, func(name string) bool { return !t.columns[name].managed })
+}
+
 // remedy returns the advice for a row that columns which the sink does not manage may have refused, or "".
 func (s *sink) remedy(r *row) string {
 	t := s.tables[r.table]
 	if t == nil || t.kind == "VIEW" || r.action != store {
 		return ""
+	}
+	for _, clause := range s.widenings(t, r, true) {
+		if sql := alterTable(t, []string{clause}); s.refused[sql] != nil {
+			return fmt.Sprintf(". The table could not be widened (%v). Remove the obstacle, and run: %s;", s.refused[sql], sql)
+		}
 	}
 	values := map[string]connect.Value{}
 	for _, f := range r.fields {

@@ -22,6 +22,12 @@ var mysqlTypes = map[string]string{
 	"TEXT": longText, "XML": longText, "VARBIT": longText,
 }
 
+// The errors of values that no numeric or temporal column of MySQL can store.
+var (
+	errNotFinite = errors.New("the value is not a finite number; make the column a text")
+	errYear      = errors.New("MySQL has only the years 1 to 9999; make the column a text")
+)
+
 const longText = "LONGTEXT CHARACTER SET utf8mb4"
 
 func (s *mysqlWriter) newColumn(f field, keys int) (name, kind string) {
@@ -63,6 +69,8 @@ func (s *mysqlWriter) term(st *statement, f field, column string) (_ string, err
 	switch {
 	case numeric && kind == "TEXT" && st.table.round != s.round: // plan reads the table again: a text column would get 7 for 007
 		return "", errors.New("the column may have become a text")
+	case numeric && slices.Contains([]string{"NaN", "Infinity", "-Infinity"}, text):
+		return "", errNotFinite
 	case numeric && !plainNumber.MatchString(text):
 		return "", errors.New("the value is not a finite number")
 	case c.length > 0 && utf8.RuneCountInString(text) > c.length: // even strict mode cuts spaces off
@@ -115,7 +123,7 @@ func (s *mysqlWriter) timeFor(c columnType, f field, text string) (string, error
 	case err != nil || strings.Index(text, "-") == 2:
 		return text, nil
 	case isInfinite(t) || t.Year() < 1 || t.Year() > 9999:
-		return "", errors.New("MySQL has only the years 1 to 9999; make the column a text")
+		return "", errYear
 	case sqlType(f) == "TEXT":
 		t = t.In(zone)
 	}

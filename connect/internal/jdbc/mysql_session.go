@@ -139,6 +139,7 @@ func (m *mysqlSession) showColumns(ctx context.Context, table string) (all []mys
 		if r[1] == "longtext" && r[2] == "utf8mb4_bin" && c.managed && m.conn.MariaDB() { // its JSON, which has a CHECK
 			c.declaration = "json"
 		}
+		c.generated = strings.Contains(r[6], "VIRTUAL GENERATED") || strings.Contains(r[6], "STORED GENERATED")
 		c.invisible = strings.Contains(r[6], "INVISIBLE")
 		parts := mysqlDeclaration.FindStringSubmatch(r[1])
 		c.declared, c.anyCase, c.oneBit = parts[1], strings.HasSuffix(r[2], "_ci"), r[1] == "bit(1)"

@@ -65,7 +65,8 @@ SELECT c.oid, c.relkind::text, coalesce(a.attname::text, ''), coalesce(t.typoutp
 	coalesce(format_type(nullif(t.typbasetype, 0), t.typtypmod), format_type(a.atttypid, a.atttypmod), ''),
 	coalesce(a.attnotnull, false), coalesce(a.atthasdef OR a.attidentity <> '', false),
 	EXISTS (SELECT FROM pg_constraint WHERE conrelid = c.oid AND contype = 'p' AND a.attnum = ANY(conkey)),
-	coalesce(col_description(c.oid, a.attnum) = '` + managedComment + `', false)
+	coalesce(col_description(c.oid, a.attnum) = '` + managedComment + `', false),
+	coalesce(a.attidentity = 'a', false), coalesce(to_jsonb(a)->>'attgenerated' <> '', false)
 FROM pg_class c LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped
 	LEFT JOIN pg_type t ON t.oid = a.atttypid LEFT JOIN pg_type e ON e.oid = t.typelem
 WHERE c.oid = to_regclass($1) AND c.relkind IN ('r', 'p', 'v', 'm', 'f')`
@@ -86,7 +87,8 @@ func (s *postgresWriter) find(ctx context.Context, name string) (*target, error)
 			var kind, column string
 			var c columnType
 			add := func() error { t.columns[column] = c.withPostgresScale(); return nil }
-			into := []any{&oid, &kind, &column, &c.array, &c.json, &c.time, &c.declared, &c.notNull, &c.hasDefault, &c.primary, &c.managed}
+			into := []any{&oid, &kind, &column, &c.array, &c.json, &c.time, &c.declared, &c.notNull, &c.hasDefault, &c.primary, &c.managed,
+				&c.identity, &c.generated}
 			if _, err := pgx.ForEachRow(rows, into, add); err != nil {
 				return nil, err
 			}

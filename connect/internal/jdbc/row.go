@@ -198,7 +198,11 @@ func (w *rowMapper) fieldsOf(d connect.Datum) (out []field, err error) {
 			if e.Key.Type() != connect.TypeString {
 				return nil, errors.New("it is a map whose keys are not strings")
 			}
-			out = append(out, field{name: e.Key.Str(), value: e.Value})
+			f := field{name: e.Key.Str(), value: e.Value}
+			if d.Schema != nil && hasLogicalType(d.Schema.Values()) {
+				f.schema = d.Schema.Values().Optional()
+			}
+			out = append(out, f)
 		}
 		return out, nil
 	}

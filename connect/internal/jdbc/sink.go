@@ -9,9 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 	"github.com/millrace-io/millrace/connect/internal/unavailable"
 	"github.com/millrace-io/millrace/internal/retry"
 )
@@ -35,9 +34,13 @@ type sink struct {
 	warned map[[3]string]bool // see warnOnce
 	round  int                // counts transactions
 
-	ledger   Ledger             // nil except in a worker's task of Debezium's class
-	findings map[Loss]string    // that are not in the ledger yet
-	rounded  map[[2]string]bool // the tables and columns of those findings
+	feeds   Feeds              // nil except in a worker's task of Debezium's class
+	rounded map[[2]string]bool // the tables and columns that reportLoss has reported in this call of Put
+	// refused has the widenings that the database has refused on this connection. Without it, each transaction would try them again.
+	refused map[string]error
+	// origins has up to two source tables of the rows that the task has written to each table. Without it: 1. the source routes two tables
+	// to one topic, 2. one is truncated, 3. the sink sees a single topic, and deletes the rows of both.
+	origins map[string][]envelope.Origin
 
 	skipsUnwritable bool // unwritable.record.handling.mode=skip
 
@@ -68,7 +71,8 @@ func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 	s := &sink{t: t, c: c, mode: insertMode.Get(c), fold: quoting.Get(c) == "never", tables: map[string]*target{}}
 	s.db, s.strict, s.warned = d.writer(s), isMySQL(c), map[[3]string]bool{}
 	s.changes = map[place]*incompleteChange{}
-	s.findings, s.rounded = map[Loss]string{}, map[[2]string]bool{}
+	s.rounded, s.refused = map[[2]string]bool{}, map[string]error{}
+	s.origins = map[string][]envelope.Origin{}
 	s.evolves = autoEvolve.Get(c)
 	s.mapper = rowMapper{table: tableName.Get(c), mode: keyMode.Get(c), stringColumn: stringColumn.Get(c), keys: keyFields.Get(c), fields: valueFields.Get(c),
 		epochs: epochFields.Get(c), remove: deleteEnabled.Get(c), defaults: nullDefaults.Get(c)}
@@ -87,14 +91,15 @@ func (s *sink) Close() error { return s.db.hangUp() }
 
 // Put writes records in their order, batch.size in a transaction, and reports each transaction.
 func (s *sink) Put(ctx context.Context, records []connect.SinkRecord) error {
+	clear(s.rounded)
 	s.findIncompleteChanges(records)
 	for batch := range slices.Chunk(records, batchSize.Get(s.c)) {
 		if err := s.put(ctx, batch); err != nil {
-			return cmp.Or(s.recordFindings(ctx), err)
+			return err
 		}
 	}
 	clear(s.changes)
-	return s.recordFindings(ctx)
+	return nil
 }
 
 func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
@@ -102,7 +107,14 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 	for i := range records {
 		r, err := s.mapper.row(&records[i])
 		if r.action == removeAll {
-			err = s.checkTruncation(ctx, records[i].Mark.TopicPartition().Topic)
+			if err := s.write(ctx, rows, marks); err != nil { // they may create the table
+				return err
+			}
+			rows, marks = rows[:0], marks[:0]
+			err = s.checkTruncation(ctx, &r, &records[i])
+		}
+		if s.mode == "insert" || s.mapper.mode == "kafka" {
+			envelope.CheckAppended(s.t, &records[i])
 		}
 		if err != nil {
 			if s.skipUnwritable(&r, records[i].Mark, err) {
@@ -122,33 +134,20 @@ func (s *sink) put(ctx context.Context, records []connect.SinkRecord) error {
 		}
 		if r.action == ignore {
 			if r.skipped != "" {
-				s.t.Skipped(1, r.skipped)
+				s.t.Ignored(1, r.skipped)
 			}
 			if r.skipped == skippedTruncation && !s.mapper.events.truncateChosen {
-				s.reportTruncation(&r, records[i].Mark)
+				s.t.ReportLoss(tableLoss(&r, "truncated", "keeps rows that the source has truncated (record %s). "+
+					"Set truncate.enabled to true or false, and %s.", records[i].Mark, repairAdvice))
 			}
 			s.t.Done(records[i].Mark)
 			continue
 		}
+		s.noteOrigin(&r, records[i].Value.Value)
 		r.change = s.changes[placeOf(records[i].Mark)]
 		rows, marks = append(rows, r), append(marks, records[i].Mark)
 	}
 	return s.write(ctx, rows, marks)
-}
-
-// checkTruncation refuses a truncation that has no order with the records of other partitions.
-func (s *sink) checkTruncation(ctx context.Context, topic string) error {
-	count, err := s.t.PartitionCount(ctx, topic)
-	switch {
-	case errors.Is(err, kerr.UnknownTopicOrPartition): // a retry would hold up the task's other topics for ever
-		return fmt.Errorf("the topic %s was deleted, so its truncation may be out of order", topic)
-	case err != nil:
-		return connect.Retry(fmt.Errorf("counting the partitions of %s for a truncation: %w", topic, err))
-	case count > 1:
-		return fmt.Errorf("the topic %s has %d partitions, so its truncation could delete newer rows and leave older ones; "+
-			"set truncate.enabled=false, let the sink catch up, and delete the rows that the source's table lacks", topic, count)
-	}
-	return nil
 }
 
 // write commits a transaction, or splits it to find the records that the database refuses.
@@ -209,15 +208,23 @@ func (s *sink) retryLater(ctx context.Context, cause error) error {
 
 const oneByOne = "the table's engine has no transactions, so the sink writes records one by one; use InnoDB"
 
+// ensureConnected forgets the tables if it has to connect.
+func (s *sink) ensureConnected(ctx context.Context) error {
+	if s.db.connected() {
+		return nil
+	}
+	clear(s.tables)
+	clear(s.refused)
+	err := redial(ctx, &s.t.TaskContext, s.c, s.db)
+	if classify(err) == badRecord { // a wrong setting of the session has the class of wrong data, and so has a login trigger
+		return errorf(fatal, "%w", err)
+	}
+	return err
+}
+
 func (s *sink) transaction(ctx context.Context, rows []row) error {
-	if !s.db.connected() {
-		if err := redial(ctx, &s.t.TaskContext, s.c, s.db); err != nil {
-			if classify(err) == badRecord { // a wrong setting of the session has the class of wrong data, and so has a login trigger
-				return errorf(fatal, "%w", err)
-			}
-			return err
-		}
-		clear(s.tables)
+	if err := s.ensureConnected(ctx); err != nil {
+		return err
 	}
 	s.round++
 	all := make([]*statement, 0, len(rows))

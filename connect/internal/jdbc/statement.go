@@ -70,9 +70,16 @@ func (s *sink) shapeInsert(t *target, names []string, keys int) (err error) {
 	if keys == t.insert.keys && slices.Equal(names, t.insert.names) {
 		return nil
 	}
-	shape := insertShape{names: names, keys: keys, head: "INSERT INTO " + t.name + " (" + strings.Join(names, ", ") + ") VALUES "}
+	values, updated := ") VALUES ", slices.Clone(names[keys:])
+	for column, c := range t.columns {
+		if name := s.db.quote(column); c.identity && slices.Contains(names, name) {
+			values = ") OVERRIDING SYSTEM VALUE VALUES "
+			updated = slices.DeleteFunc(updated, func(other string) bool { return other == name })
+		}
+	}
+	shape := insertShape{names: names, keys: keys, head: "INSERT INTO " + t.name + " (" + strings.Join(names, ", ") + values}
 	if s.mode == "upsert" {
-		if shape.tail, err = s.db.onConflict(t, names[:keys], names[keys:]); err != nil {
+		if shape.tail, err = s.db.onConflict(t, names[:keys], updated); err != nil {
 			return err
 		}
 	}
@@ -92,6 +99,9 @@ func (s *sink) bind(st *statement) (names, terms []string, keys int, err error) 
 			s.warnOnce(st.row, column, incomplete)
 		}
 		if !ok || f.unavailable { // !ok: a null without a schema
+			continue
+		}
+		if s.mapper.events != nil && !f.key && st.table.columns[column].generated { // the table has the definition of its source
 			continue
 		}
 		name := s.db.quote(column)

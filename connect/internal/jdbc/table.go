@@ -57,7 +57,7 @@ func (s *sink) prepare(ctx context.Context, r *row) (t *target, err error) {
 	}
 	raced, failure := s.db.define(ctx, sql)
 	if failure == nil {
-		s.t.Event("changed a table", "sql", sql)
+		s.logChange(t, sql)
 	} else if !raced {
 		return nil, fmt.Errorf("%s: %w", sql, failure)
 	}

@@ -54,6 +54,7 @@ func (s *sink) warnUnavailable(r *row, text string) {
 	for _, f := range r.fields {
 		if f.unavailable {
 			s.warn(r, f.name, text)
+			s.t.ReportLoss(tableLoss(r, "unavailable "+f.name, "may have wrong values in the column %s: %s.", f.name, text))
 		}
 	}
 }

@@ -358,7 +358,11 @@ func (s *server) explain(r *request) error {
 			}
 			out.Add(there)
 		}
-		slices.Sort(out.Events) // each begins with its time
+		slices.SortStableFunc(out.Events, func(a, b string) int { // each begins with its time, in whole seconds
+			a, _, _ = strings.Cut(a, " ")
+			b, _, _ = strings.Cut(b, " ")
+			return strings.Compare(a, b)
+		})
 	}
 	return r.answer(http.StatusOK, out)
 }

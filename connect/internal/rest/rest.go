@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/store"
+	"github.com/millrace-io/millrace/internal/client/connectors"
 	"github.com/millrace-io/millrace/internal/client/rowdiff"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
 	"github.com/millrace-io/millrace/internal/front"
@@ -58,6 +59,10 @@ type Worker interface {
 	Others(connector string) []string
 	// Replay puts records of a dead-letter queue back.
 	Replay(ctx context.Context, connector string, ask Replay) (Replayed, error)
+	// BadRecords returns the records on which the tasks of a sink have failed.
+	BadRecords(ctx context.Context, sink string) (connectors.BadRecords, error)
+	// Skip lets a sink skip a record the next time that it fails on it.
+	Skip(ctx context.Context, sink string, p connectors.Position) error
 	// CompareRows runs a step of the comparison of a captured table with its copy.
 	CompareRows(ctx context.Context, source string, step rowdiff.Request) (rowdiff.Response, error)
 	Metrics(w io.Writer)
@@ -116,6 +121,8 @@ func (s *server) table() map[string]route {
 		"GET /connectors/{c}/offsets":   {readingStore, s.offsets},
 		"GET /connectors/{c}/explain":   {operating, s.explain},
 		"POST /connectors/{c}/replay":   {writingStore, s.replay},
+		"GET /connectors/{c}/skip":      {writingStore, s.badRecords},
+		"POST /connectors/{c}/skip":     {writingStore, s.skip},
 		"POST /connectors/{c}/verify":   {writingStore, s.compareRows},
 		"PUT /connectors/{c}/pause":     {operating, s.aim(herder.Paused, http.StatusAccepted)},
 		"PUT /connectors/{c}/resume":    {operating, s.aim(herder.Started, http.StatusAccepted)},

@@ -8,11 +8,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 	"github.com/millrace-io/millrace/connect/internal/weight"
 )
 
 // transform applies the chain to a record; keep false leaves it out.
 func (s *Spec) transform(ctx context.Context, r *connect.Record) (keep bool, err error) {
+	topic, truncation := r.Topic, len(s.Steps) > 0 && envelope.IsTruncation(r)
 	for i := range s.Steps {
 		step := &s.Steps[i]
 		if step.If != nil {
@@ -28,6 +30,9 @@ func (s *Spec) transform(ctx context.Context, r *connect.Record) (keep bool, err
 			keep, err = step.Apply.Apply(r)
 			return err
 		})
+		if truncation && err == nil {
+			truncation = s.checkTruncation(step, topic, r, keep)
+		}
 		if err != nil || !keep {
 			return false, err
 		}

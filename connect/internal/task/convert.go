@@ -15,7 +15,7 @@ func (s *Spec) Convert(ctx context.Context, r *connect.Record, out *kgo.Record) 
 		err = s.encode(ctx, r, out)
 	}
 	if err != nil && ctx.Err() == nil {
-		return false, s.tolerated(err, func() []any { return []any{"topic", r.Topic} })
+		return false, s.tolerated(err, r.Topic, connect.Mark{}, func() []any { return []any{"topic", r.Topic} })
 	}
 	return keep, err
 }

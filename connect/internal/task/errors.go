@@ -24,6 +24,8 @@ type Errors struct {
 	Log          bool
 	LogRecords   bool
 	DeadLetters  *DeadLetters // of a sink; nil: none
+	// Approved reports whether a user has asked to skip a record of a sink. It may be nil.
+	Approved func(connect.Mark) bool
 }
 
 // DeadLetters is the topic that takes the records that a sink could not handle.
@@ -87,7 +89,8 @@ func (s *Spec) attempt(ctx context.Context, stage, class string, f func() error)
 }
 
 // tolerated decides about a record that failed: nil if it is left out, and otherwise the error that fails the task.
-func (s *Spec) tolerated(err error, describe func() []any) error {
+// The mark is zero unless a sink has failed on a single record.
+func (s *Spec) tolerated(err error, topic string, m connect.Mark, describe func() []any) error {
 	s.Stats.failed()
 	if s.Errors.Log {
 		args := []any{"error", err}
@@ -96,19 +99,28 @@ func (s *Spec) tolerated(err error, describe func() []any) error {
 		}
 		s.Log.Error("a record cannot be handled", args...)
 	}
-	if !s.Errors.Tolerate {
-		return fmt.Errorf("%s: %w", "Tolerance exceeded in error handler", err) // Kafka's words, which people search for
-	}
 	// An outage is no fault of the record: it would skip all records while it lasts. What a task rejects is its own decision.
-	if e, ok := errors.AsType[*stageError](err); ok && e.stage != stagePut && errors.Is(err, connect.ErrRetriable) {
-		return fmt.Errorf("no record is skipped for an outage; errors.retry.timeout says how long a task retries: %w", err)
-	}
+	e, staged := errors.AsType[*stageError](err)
+	outage := staged && e.stage != stagePut && errors.Is(err, connect.ErrRetriable)
 	why := "as errors.tolerance=all says"
+	switch {
+	case s.Errors.Tolerate && outage:
+		return fmt.Errorf("no record is skipped for an outage; errors.retry.timeout says how long a task retries: %w", err)
+	case s.Errors.Tolerate:
+	case outage || m.IsZero():
+		return fmt.Errorf("%s: %w", toleranceExceeded, err)
+	case s.Errors.Approved != nil && s.Errors.Approved(m):
+		why = "as a user has requested"
+		s.Log.Warn("skipping a record, "+why, "record", m.String())
+	default:
+		return s.badRecordError(m, err)
+	}
+	s.Events.Add("a record was left out, "+why, append([]any{"error", err}, describe()...)...)
 	if s.Errors.DeadLetters != nil {
 		why += ": see the topic " + s.Errors.DeadLetters.Topic
 	}
 	s.Stats.skipped(1, why)
-	s.Events.Add("a record was left out, as errors.tolerance=all says", append([]any{"error", err}, describe()...)...)
+	s.Losses.Report(s.skipLoss(topic, m, err))
 	return nil
 }
 

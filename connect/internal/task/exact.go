@@ -246,7 +246,8 @@ func (r *source) enter(x *Exact, t *transaction, records []connect.SourceRecord)
 			if r.ctx.Err() != nil { // a later record may have the position of those before: without it they must not be committed
 				return context.Cause(r.ctx)
 			}
-			if err = r.tolerated(err, func() []any { return []any{"topic", rec.Topic, "from", fieldsOf(rec.From)} }); err != nil {
+			describe := func() []any { return []any{"topic", rec.Topic, "from", fieldsOf(rec.From)} }
+			if err = r.tolerated(err, rec.Topic, connect.Mark{}, describe); err != nil {
 				return err
 			}
 		}

@@ -97,7 +97,11 @@ func (r *source) commit(ctx context.Context) error {
 		return nil
 	}
 	r.Health.storing(r.FlushInterval)
-	if err := r.Offsets.Store(ctx, at); err != nil {
+	_, err := r.Losses.Flush(ctx)
+	if err == nil {
+		err = r.Offsets.Store(ctx, at)
+	}
+	if err != nil {
 		r.Stats.CommitFails.Add(1)
 		r.mu.Lock()
 		for from := range at {

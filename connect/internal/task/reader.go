@@ -100,7 +100,8 @@ func (r *sink) pass(tp cursor.Partition) error {
 		return nil
 	}
 	cause := &stageError{stageConsume, "org.apache.kafka.clients.consumer.KafkaConsumer", batch}
-	if err := r.tolerated(cause, func() []any { return []any{"batch", fmt.Sprintf("%s@%d", tp, batch.Offset)} }); err != nil {
+	describe := func() []any { return []any{"batch", fmt.Sprintf("%s@%d", tp, batch.Offset)} }
+	if err := r.tolerated(cause, tp.Topic, connect.Mark{}, describe); err != nil {
 		return err
 	}
 	last := batch.NextOffset - 1 // represents all records of the batch
@@ -241,6 +242,7 @@ func (r *sink) convert(ctx context.Context, control *Control, polled live.Consum
 	}
 	var b sinkRecord // it escapes to the heap, so all records share it
 	for _, f := range all {
+		var keySchema *connect.Schema
 		for _, rec := range f.records {
 			mark := connect.NewMark(&f.part.from, rec.Offset).WithTopic(f.topic)
 			if !r.claim(rec) {
@@ -250,6 +252,10 @@ func (r *sink) convert(ctx context.Context, control *Control, polled live.Consum
 			b.part, b.epoch, b.Mark, b.Partition = f.part, f.epoch, mark, &f.part.from.Partition
 			keep := false
 			weight, failed := r.decodeWithin(ctx, rec, &b.SinkRecord, drain)
+			if failed == nil && b.Key.Schema != keySchema {
+				keySchema = b.Key.Schema
+				r.checkKeySchema(ctx, mark, keySchema)
+			}
 			if failed == nil {
 				keep, failed = r.transform(ctx, &b.Record)
 			}

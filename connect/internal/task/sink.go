@@ -38,6 +38,8 @@ type Sink struct {
 	Starts *Starts
 	// ByID puts the id of every topic into Mark.Origin, also that of the first topic of its name.
 	ByID bool
+	// KeySchemas is nil where the schemas of keys are not remembered.
+	KeySchemas KeySchemas
 }
 
 // sink is a running Sink. Three goroutines meet here: the loop, which owns the task; the reader, which polls the consumer; and
@@ -59,6 +61,7 @@ type sink struct {
 	soon      chan struct{}       // has a token when a commit should not wait for its interval
 	topics    map[string]struct{} // seen by the reader
 	origins   map[origin]*string  // for Mark.Origin; the reader owns it
+	keys      map[string][]string // the digests that checkKeySchema has seen; the reader owns it
 	unflushed []connect.Mark      // put, and not yet flushed; the mutex protects it
 	course    course              // the loop owns it
 	flushing  atomic.Bool         // Flush is under way
@@ -95,7 +98,7 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 		Sink: s, host: newHost(context.WithoutCancel(ctx), &s.Spec), stop: ctx, parts: map[connect.TopicPartition]*part{},
 		control: make(chan func()), over: make(chan struct{}), batches: make(chan []sinkRecord, 1),
 		nudge: make(chan struct{}, 1), finished: make(chan struct{}, 1), soon: make(chan struct{}, 1),
-		topics: map[string]struct{}{}, origins: map[origin]*string{},
+		topics: map[string]struct{}{}, origins: map[origin]*string{}, keys: map[string][]string{},
 	}
 	r.consumer = live.NewConsumer(live.ConsumerConfig{
 		Policy:   cursor.Policy{OutOfRange: cursor.KeepOldest, Resume: cursor.AtFinished, Commits: cursor.ByOwner},
@@ -396,7 +399,11 @@ func (r *sink) commit(ctx context.Context) error {
 		return nil
 	}
 	r.Health.storing(r.FlushInterval)
-	if err := r.consumer.Commit(ctx); err != nil {
+	_, err := r.Losses.Flush(ctx)
+	if err == nil {
+		err = r.consumer.Commit(ctx)
+	}
+	if err != nil {
 		r.Stats.CommitFails.Add(1)
 		r.Events.Add("offsets were not committed; the next try comes with the next commit", "error", err)
 		return nil
@@ -428,7 +435,7 @@ func (r *sink) finish() {
 
 // reject leaves a record out, or returns the error that fails the task. With a dead-letter queue it is done when it is there.
 func (r *sink) reject(m connect.Mark, cause error) error {
-	if err := r.tolerated(cause, func() []any { return []any{"record", m.String()} }); err != nil {
+	if err := r.tolerated(cause, m.TopicPartition().Topic, m, func() []any { return []any{"record", m.String()} }); err != nil {
 		return err
 	}
 	var raw *kgo.Record

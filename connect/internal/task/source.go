@@ -307,7 +307,8 @@ func (r *source) produce(records []connect.SourceRecord) error {
 			if r.ctx.Err() != nil {
 				return nil
 			}
-			if err = r.tolerated(err, func() []any { return []any{"topic", rec.Topic, "from", fieldsOf(rec.From)} }); err != nil {
+			describe := func() []any { return []any{"topic", rec.Topic, "from", fieldsOf(rec.From)} }
+			if err = r.tolerated(err, rec.Topic, connect.Mark{}, describe); err != nil {
 				return err
 			}
 			keep = false
@@ -390,7 +391,8 @@ func (r *source) settle() {
 			}
 			err := error(writeErrorOf(f))
 			if live.Refused(err) {
-				err = r.tolerated(&stageError{stageProduce, "the producer", err}, func() []any { return []any{"topic", f.Record.Topic} })
+				refusal := &stageError{stageProduce, "the producer", err}
+				err = r.tolerated(refusal, f.Record.Topic, connect.Mark{}, func() []any { return []any{"topic", f.Record.Topic} })
 			} else {
 				r.Stats.failed()
 			}

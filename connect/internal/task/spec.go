@@ -38,6 +38,7 @@ type Spec struct {
 	Events  *Events
 	Stats   *Stats
 	Health  *Health
+	Losses  *Losses
 	Started func()                                        // the task is open; may be nil
 	Topic   func(ctx context.Context, topic string) error // before the first record of a topic; may be nil
 }

@@ -37,7 +37,7 @@ func NewWatch(c connect.Config, task *connect.SinkContext) *Watch {
 	return w
 }
 
-// Check warns in the log and in the task's events, once a minute for each topic.
+// Check raises a finding, and warns in the log and in the task's events, once a minute for each topic.
 func (w *Watch) Check(records []connect.SinkRecord) {
 	const text = "a change event lacks a large value, and the sink stores a placeholder for it; " + Advice
 	if w.placeholder.raw == "" {
@@ -55,6 +55,8 @@ func (w *Watch) Check(records []connect.SinkRecord) {
 			args := []any{"record", r.Mark.String(), "field", path[1:]}
 			w.task.Log.Warn(text, args...)
 			w.task.Event(text, args...)
+			w.task.ReportLoss(connect.Loss{Subject: topic, Cause: "placeholder", Text: "The sink has stored placeholders for large values " +
+				"that change events of " + topic + " lack; " + Advice + "."})
 		}
 	}
 }

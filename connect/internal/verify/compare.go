@@ -36,8 +36,18 @@ func differenceOf(row capture.Row, m jdbc.Match) (d rowdiff.Difference, differs 
 		d.Kind = rowdiff.Missing
 	} else if m.Columns == nil {
 		d.Kind, d.Columns = rowdiff.Lossy, row.Lost
+	} else if !repairable(row, m) {
+		d.Kind = rowdiff.Lossy
 	}
 	return d, true
+}
+
+// repairable reports whether a row can be written without storing a substitute, and without replacing a value of the sink by a rounded one.
+func repairable(row capture.Row, m jdbc.Match) bool {
+	if m.Key == nil {
+		return row.Lost == nil
+	}
+	return row.Exact == nil || !slices.ContainsFunc(m.Columns, func(column string) bool { return !slices.Contains(row.Exact, column) })
 }
 
 func (s *session) scanSource() (out rowdiff.Response, _ error) {
@@ -171,7 +181,7 @@ func (s *session) check() (out rowdiff.Response, err error) {
 		for i, m := range matches {
 			if d, differs := differenceOf(page.Rows[i], m); differs {
 				out.Differences = append(out.Differences, d)
-				if due(d) {
+				if due(d) && d.Kind != rowdiff.Lossy && repairable(page.Rows[i], m) {
 					written = append(written, records[i])
 				}
 			}

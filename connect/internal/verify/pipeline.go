@@ -22,6 +22,8 @@ type Pipeline struct {
 	Source, Sink           connect.Config
 	SourceChain, SinkChain []plugin.Step
 	Kafka                  Kafka
+	SinkName               string
+	Feeds                  jdbc.Feeds
 }
 
 // Kafka is what the worker knows about the way between the two connectors.
@@ -92,10 +94,10 @@ func (s *session) onTable() (none rowdiff.Response, _ error) {
 		return none, err
 	case r.Refusal != "":
 		return none, Refusal(r.Refusal)
-	case !s.Kafka.Consumes(r.topic):
-		return none, Refusal("the sink does not consume the topic " + r.topic)
+	case !s.Kafka.Consumes(r.Topic):
+		return none, Refusal("the sink does not consume the topic " + r.Topic)
 	case s.Step == rowdiff.Await:
-		return s.await(r.topic)
+		return s.await(r.Topic)
 	}
 	width := len(r.sample.Key.StructFields())
 	if s.After != nil && len(s.After) != width || slices.ContainsFunc(s.Suspects, func(d rowdiff.Difference) bool { return len(d.Key) != width }) {

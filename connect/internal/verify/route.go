@@ -9,6 +9,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
+	"github.com/millrace-io/millrace/connect/internal/jdbc"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/internal/client/rowdiff"
 )
@@ -16,7 +17,6 @@ import (
 // route is the way of a table's rows.
 type route struct {
 	rowdiff.Table
-	topic  string
 	sample connect.Record // as the sink gets it
 }
 
@@ -44,7 +44,7 @@ func (s *session) routeOf(table string) (r route, err error) {
 	if err := transform(s.SourceChain, &r.sample); err != nil {
 		return r, err
 	}
-	r.Name, r.topic = table, r.sample.Topic
+	r.Name, r.Topic = table, r.sample.Topic
 	refusal := transform(s.SinkChain, &r.sample)
 	r.Target, err = s.auditor.Target(r.sample)
 	if refusal = cmp.Or(refusal, err, s.checkSettings(table)); refusal != nil {
@@ -85,12 +85,13 @@ func (s *session) plan() (out rowdiff.Response, _ error) {
 		if err != nil {
 			return out, fmt.Errorf("%s: %w", table, err)
 		}
-		if s.Kafka.Consumes(r.topic) {
+		if s.Kafka.Consumes(r.Topic) {
 			routes = append(routes, r)
 			writers[strings.ToLower(r.Target)]++
-			foreign = slices.DeleteFunc(foreign, func(topic string) bool { return topic == r.topic })
+			foreign = slices.DeleteFunc(foreign, func(topic string) bool { return topic == r.Topic })
 		}
 	}
+	feeds := s.otherFeeds()
 	for _, r := range routes {
 		if named, _ := wanted.Match(r.Name); !named && len(wanted) > 0 {
 			continue
@@ -104,9 +105,23 @@ func (s *session) plan() (out rowdiff.Response, _ error) {
 			r.KeepsExtra = "other tables or topics may write to the same table"
 		}
 		r.KeepsExtra = cmp.Or(s.keepsDeleted(), r.KeepsExtra)
+		if r.KeepsExtra == "" {
+			r.KeepsExtra = jdbc.FindOtherWriter(s.ctx, feeds, s.SinkName, r.Topic, r.Target).Reason
+		}
 		out.Tables = append(out.Tables, r.Table)
 	}
 	return out, nil
+}
+
+// otherFeeds returns the JDBC sinks without the topics of this one, which plan follows with real records.
+func (s *session) otherFeeds() []jdbc.Feed {
+	feeds := s.Feeds(s.ctx)
+	for _, f := range feeds {
+		if f.Connector == s.SinkName {
+			clear(f.Routes)
+		}
+	}
+	return feeds
 }
 
 // reaches reports whether the records of another topic can go to the target of a route.

@@ -4,6 +4,7 @@ import { get, path, post, query, remove } from '../api.js'
 import { bytesIn, delayGraph, graphs, lagGraph, loadHistory, readGraph, recordsIn } from '../chart.js'
 import { editConnector } from '../connector_form.js'
 import { offsetsSection, replay } from '../connector_offsets.js'
+import { failedOnRecord, skipRecord } from '../connector_skip.js'
 import { dialog } from '../dialog.js'
 import { h } from '../dom.js'
 import { visible } from '../format.js'
@@ -86,6 +87,7 @@ function actions(page, c) {
   return [
     failedTasks(c).length > 0 ? run('Restart failed', () => restart(page, '/restart' + query({ failed: 'true' })), { class: 'main' }) : run('Restart', () => restart(page, '/restart')),
     c.state === 'paused' || c.state === 'stopped' ? run('Resume', () => steer(page, '/resume', 'Resuming the connector.')) : run('Pause', () => steer(page, '/pause', 'Pausing the connector.')),
+    c.tasks.some(failedOnRecord) && change('Skip record', () => skipRecord(page, address(page), queue)),
     change('Configure', async () => { if (await editConnector(page.params.worker, page.params.connector, c.config)) page.load() }),
     menu(failedTasks(c).length > 0 && run('Restart all', () => restart(page, '/restart')), c.state !== 'stopped' && run('Stop', () => steer(page, '/stop', 'Stopping the connector.')),
       queue && change('Replay dead letters', () => replay(address(page), queue)),

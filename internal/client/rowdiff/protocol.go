@@ -24,7 +24,7 @@ const (
 	Check      Step = "check"       // compares the rows of Suspects
 	Repair     Step = "repair"      // compares them, and corrects those that are still as they were
 	Await      Step = "await"       // advances a Barrier
-	Dismiss    Step = "dismiss"     // clears the sink's findings about Table, which here is a target. It needs no source connector
+	Dismiss    Step = "dismiss"     // clears the sink's findings about Table, which here is a target, and Topic; or else all
 )
 
 // MaxRows bounds the rows of a request.
@@ -35,6 +35,7 @@ type Request struct {
 	Step     Step         `json:"step"`
 	Sink     string       `json:"sink"`
 	Table    string       `json:"table"`
+	Topic    string       `json:"topic,omitempty"`
 	Rows     int          `json:"rows,omitempty"`
 	After    Key          `json:"after,omitempty"` // from the last response of a scan
 	Suspects []Difference `json:"suspects,omitempty"`
@@ -56,12 +57,13 @@ type Response struct {
 // Table is a captured table that a sink consumes.
 type Table struct {
 	Name    string   `json:"table"`
-	Target  string   `json:"target"`            // in the sink's database
+	Target  string   `json:"target"` // in the sink's database
+	Topic   string   `json:"topic,omitempty"`
 	Refusal string   `json:"refusal,omitempty"` // why it cannot be compared
 	Omitted []string `json:"omitted,omitempty"` // the columns that the connector cannot capture
 	// KeepsExtra says why rows that only the sink has are no differences, or is "".
 	KeepsExtra string `json:"keeps_extra,omitempty"`
-	// Findings is a hash of the sink's findings about the target, or "" if it has none.
+	// Findings is a hash of the sink's findings about the target and the topic, or "" if it has none.
 	Findings string `json:"findings,omitempty"`
 }
 

@@ -29,7 +29,10 @@ type Schema struct {
 }
 
 // briefCopy parses the copy of a schema for large values at its first use; see parseBrief.
-type briefCopy struct{ get func() (*Schema, error) }
+type briefCopy struct {
+	get        func() (*Schema, error)
+	references []format.Source
+}
 
 // home is the address of a schema that gives itself none. Nothing is fetched from anywhere.
 const home = "schema:///schema.json"
@@ -92,7 +95,7 @@ func Parse(text string, references []format.Source) (*Schema, error) {
 		s.branches += stepsEach / 4 // those of a recursion, as far as the meter allows
 	}
 	references = slices.Clone(references)
-	s.brief = &briefCopy{sync.OnceValues(func() (*Schema, error) { return parseBrief(text, references) })}
+	s.brief = &briefCopy{sync.OnceValues(func() (*Schema, error) { return parseBrief(text, references) }), references}
 	return s, nil
 }
 
@@ -186,6 +189,9 @@ func isDraft(address string) bool {
 		"json-schema.org/draft/2019-09/schema", "json-schema.org/draft/2020-12/schema",
 	}, address)
 }
+
+// References returns the documents that Parse was given.
+func (s *Schema) References() []format.Source { return slices.Clone(s.brief.references) }
 
 // Canonical is the text without white space, its keys in the order given.
 func (s *Schema) Canonical() string { return s.tree.String() }

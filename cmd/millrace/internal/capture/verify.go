@@ -83,7 +83,7 @@ func (v *verifier) run(cmd *cobra.Command, tables []string) error {
 		others, seen := settled[t.Name]
 		settled[t.Name] = (others || !seen) && equal && t.KeepsExtra == ""
 		if v.settings.Repair && equal && t.KeepsExtra == "" && t.Findings != "" {
-			step := rowdiff.Request{Step: rowdiff.Dismiss, Sink: t.Sink, Table: t.Target, Findings: t.Findings}
+			step := rowdiff.Request{Step: rowdiff.Dismiss, Sink: t.Sink, Table: t.Target, Topic: t.Topic, Findings: t.Findings}
 			if _, err := v.CompareRows(cmd, v.name, step); err != nil {
 				return fmt.Errorf("clearing the findings of %s: %w", t.Sink, err)
 			}
@@ -187,7 +187,7 @@ func (t *verdict) text() string {
 		lines = append(lines, "--output json lists all differences.")
 	}
 	if slices.ContainsFunc(t.Differences, func(d rowdiff.Difference) bool { return d.Kind == rowdiff.Lossy }) {
-		lines = append(lines, "A lossy row has a value that the source connector cannot convert, so --repair does not correct it.")
+		lines = append(lines, "A lossy row has a value that the source connector cannot convert exactly, so --repair does not correct it.")
 	}
 	if t.Omitted != nil {
 		lines = append(lines, "The source connector does not capture these columns: "+strings.Join(t.Omitted, ", ")+".")

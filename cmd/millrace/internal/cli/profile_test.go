@@ -47,6 +47,8 @@ var withProfile = map[string]string{
 	"connect pause":   "none-such",
 	"connect plugins": "",
 	"connect replay":  "none-such",
+	"connect skip":    "none-such",
+	"connect dismiss": "none-such",
 	"connect restart": "none-such",
 	"connect resume":  "none-such",
 	"connect status":  "none-such",

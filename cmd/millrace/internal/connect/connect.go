@@ -37,7 +37,7 @@ or Apache Kafka.`,
 	cmd.PersistentFlags().String("url", "", command.BesideWorker.Usage("the `URL` of a worker's REST API; with a name and password as http://NAME:PASSWORD@HOST:PORT"))
 	new(command.PropertyFlags).Flags(cmd, cmd.PersistentFlags(), "connect.url, connect.ssl.* or ssl.*, and basic.auth.user.info")
 	cmd.AddCommand(workerCommand(), c.list(), c.plugins(), c.create(), c.status(), c.explain(), c.offsets(), c.replay(), c.delete(),
-		c.show(), c.reset(), checkCommand(), moveCommand(), tryCommand(), fromLogstashCommand())
+		c.show(), c.reset(), c.skip(), c.dismiss(), checkCommand(), moveCommand(), tryCommand(), fromLogstashCommand())
 	for _, do := range []struct{ verb, method, path, short, done string }{
 		{"pause", "PUT", "/pause", "Pause a connector; its tasks stay on their workers", "Paused"},
 		{"resume", "PUT", "/resume", "Resume a paused or stopped connector", "Resumed"},

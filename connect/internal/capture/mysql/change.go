@@ -150,6 +150,9 @@ func (s *stream) learn(f *feed, r relation, m *binlog.Table) error {
 	f.known = cmp.Or(d, f.known)
 	former := f.table
 	f.table, err = s.logged(m, f.known)
+	if err == nil {
+		s.noteSent(f.table)
+	}
 	if err == nil && f.captured && former != nil && former.key != nil && !former.sameKey(f.table) {
 		s.diverged(r, capture.AlteredKey) // as after a migration, whose ALTER names another table
 	}

@@ -30,6 +30,7 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 			s.disturb(r)
 		}
 	}
+	s.noteRenames(st)
 	s.publish(e, st, tables)
 	if st.Kind == statement.AlterTable && len(tables) > 0 {
 		if err := s.checkKeyTypes(st, tables[0]); err != nil {

@@ -25,20 +25,39 @@ func (s *stream) resnapshot(r relation) {
 	}
 }
 
+func (r relation) columnHash(column string) uint32 {
+	return capture.HashName(r.Database, r.Name, strings.ToLower(column))
+}
+
+// noteSent takes the table of the next changes. Sinks create a column that has no default with NULL in the old rows.
+func (s *stream) noteSent(t *table) {
+	for i, c := range t.columns {
+		if !t.writer.HasDefault(i) {
+			s.Unsent = s.Unsent.Without(t.columnHash(c.Name))
+		}
+	}
+}
+
 // altered takes an ALTER TABLE. The former type of a column is unknown, so each MODIFY counts as a change of its values.
 func (s *stream) altered(e *binlog.Event, st statement.Statement, r relation) {
-	hash := func(column string) uint32 { return capture.HashName(r.Database, r.Name, strings.ToLower(column)) }
+	hash := r.columnHash
 	for _, c := range st.Columns {
 		if c.From != "" && c.From != c.To {
 			s.Retired = s.Retired.With(hash(c.From))
 		}
 	}
-	rewritten, extended := st.Converts || e.Cut, false
+	rewritten := st.Converts || e.Cut
 	for _, c := range st.Columns {
-		if c.To != "" && s.frame.CapturesColumn(r.Database, r.Name, c.To) {
-			extended = true
+		if c.To != "" && s.capturesColumn(r, c.To) {
 			rewritten = rewritten || !c.Null || s.Retired.Has(hash(c.To)) // a sink still has the values of the former column
+			if !rewritten {
+				s.Unsent = s.Unsent.With(hash(c.To))
+			}
 		}
+	}
+	for _, column := range st.Defaulted {
+		rewritten = rewritten || s.Unsent.Has(hash(column))
+		s.Unsent = s.Unsent.Without(hash(column))
 	}
 	if st.ChangesKey {
 		s.diverged(r, capture.AlteredKey)
@@ -46,8 +65,6 @@ func (s *stream) altered(e *binlog.Event, st statement.Statement, r relation) {
 	}
 	if rewritten {
 		s.diverged(r, capture.AlteredRows)
-	}
-	if rewritten || extended {
 		s.resnapshot(r)
 	}
 }
@@ -80,13 +97,16 @@ func (s *stream) checkKeyTypes(st statement.Statement, r relation) error {
 	return nil
 }
 
+func isInteger(name string) bool {
+	return strings.HasSuffix(name, "int") || name == "integer" || name == "serial"
+}
+
 // keepsKeys reports whether each value has the same text in both types.
 func keepsKeys(from, to string) bool {
-	integer := func(name string) bool { return strings.HasSuffix(name, "int") || name == "integer" || name == "serial" }
 	text := func(name string) bool {
 		return strings.HasSuffix(name, "char") || strings.HasSuffix(name, "text") || name == "enum"
 	}
-	return integer(from) && (integer(to) || text(to)) || text(from) && text(to)
+	return isInteger(from) && (isInteger(to) || text(to)) || text(from) && text(to)
 }
 
 // retire remembers the names of tables that are gone, and whose topics may have rows.
@@ -115,7 +135,7 @@ func (s *stream) succeed(r relation, complete bool) error {
 		return nil
 	}
 	s.Retired = s.Retired.Without(r.hash().short())
-	if !complete || capture.MigrationMode.Get(s.config) != "snapshot" {
+	if !complete || !s.frame.EmptiesReplaced() || capture.MigrationMode.Get(s.config) != "snapshot" {
 		s.diverged(r, capture.RemovedRows)
 		return nil
 	}

@@ -32,7 +32,9 @@ func TestWhatFollowsDDL(t *testing.T) {
 	for _, c := range []struct{ script, byDefault, automatic string }{
 		{alter + "ADD INDEX (v), DROP FOREIGN KEY f, ALTER v DROP DEFAULT, RENAME INDEX a TO b, DROP v, COMMENT 'a, ADD b'", "", ""},
 		{alter + "ADD secret int NOT NULL | ALTER TABLE x ADD w int NOT NULL | ALTER TABLE _t_gho MODIFY v text", "", ""},
-		{alter + "ADD COLUMN IF NOT EXISTS w decimal(5,2) DEFAULT NULL CHECK (w IS NOT NULL)", "", "copy"},
+		{alter + "ADD COLUMN IF NOT EXISTS w decimal(5,2) DEFAULT NULL CHECK (w IS NOT NULL)", "", ""},
+		{alter + "ADD w int | " + alter + "ALTER COLUMN w SET DEFAULT 1", "altered", "copy altered"},
+		{alter + "ALTER v SET DEFAULT 1, RENAME COLUMN secret TO w", "", ""},
 		{alter + "ADD w bool DEFAULT 0 NOT NULL | " + alter + "ADD z int DEFAULT 1", "altered", "copy altered"},
 		{alter + "ADD (w int, z int AS (v))", "altered", "copy altered"},
 		{alter + "NOWAIT ADD period int NOT NULL", "altered", "copy altered"},

@@ -33,6 +33,13 @@ func NewTableReader(ctx context.Context, c connect.Config) (capture.TableReader,
 	if err != nil {
 		return nil, err
 	}
+	if offset := capture.StoredOffset(ctx, c); offset != nil {
+		at, err := parsePosition(offset)
+		if err != nil {
+			return nil, err
+		}
+		f.renames = &at.Renames
+	}
 	chosen, err := (&task{Task: &capture.Task{Config: c}}).choose(ctx, nil)
 	if err != nil {
 		return nil, err

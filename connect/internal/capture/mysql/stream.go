@@ -106,8 +106,10 @@ func (t *transaction) id() string {
 }
 
 func newStream(c connect.Config, f *format, outside surroundings, at position) *stream {
-	return &stream{format: f, outside: outside, config: c, mode: modeOf(c), limit: heldBytes, position: at,
+	s := &stream{format: f, outside: outside, config: c, mode: modeOf(c), limit: heldBytes, position: at,
 		waiting: map[string]*body{}, feeds: map[relation]*feed{}}
+	f.renames = &s.Renames
+	return s
 }
 
 // resumeAfter returns the GTIDs after which the dump must begin, or nil if it must begin at the position's place.

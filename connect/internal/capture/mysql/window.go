@@ -241,6 +241,9 @@ func (s *stream) writeChunk(c *chunk) error {
 			return err
 		}
 	}
+	if w.job.Automatic {
+		envelope.MarkResent(records[len(s.records):])
+	}
 	s.records = records
 	return nil
 }

@@ -62,8 +62,8 @@ func (m *Mapping) Column(table string, a Attribute, inKey bool) (column envelope
 	}
 	column = envelope.Column{Name: a.Name, Schema: c.Schema, Bare: c.Schema, Decode: c.Decode, Length: a.length(), Scale: a.Scale}
 	column.TypeName = a.typeName()
-	if inKey && a.temporal() {
-		column.Decode = warningOfZeroDates(c.Decode)
+	if a.temporal() {
+		column.Decode = warningOfZeroDates(c.Decode, inKey)
 	}
 	if v := inUTF8.defaultOf(a); !v.IsNull() {
 		column.Schema = column.Schema.WithDefault(v)

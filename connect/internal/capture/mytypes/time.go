@@ -72,12 +72,17 @@ const errNoSuchDay = envelope.Caution("a date that the calendar lacks, such as F
 const errZeroKey = envelope.Caution("a zero date in a key is captured as the column's default or 1970-01-01, so different rows " +
 	"may share a key; message.key.columns chooses other columns")
 
-// warningOfZeroDates returns the decoder of a key's column.
-func warningOfZeroDates(decode func([]byte) (connect.Value, error)) func([]byte) (connect.Value, error) {
+const errZeroDate = envelope.Caution("a zero date is captured as null, or in a NOT NULL column as the default or 1970-01-01")
+
+// warningOfZeroDates returns a decoder that counts a zero date as a lost value.
+func warningOfZeroDates(decode func([]byte) (connect.Value, error), inKey bool) func([]byte) (connect.Value, error) {
 	return func(text []byte) (connect.Value, error) {
 		v, err := decode(text)
-		if v.IsNull() && (err == nil || errors.Is(err, errNoSuchDay)) {
+		if inKey && v.IsNull() && (err == nil || errors.Is(err, errNoSuchDay)) {
 			return v, errZeroKey
+		}
+		if v.IsNull() && err == nil {
+			return v, errZeroDate
 		}
 		return v, err
 	}

@@ -28,7 +28,8 @@ type format struct {
 	catalog          describer       // of the current session
 	schema           *connect.Schema // of the field source
 	prefix, database string
-	ownKeys          bool // message.key.columns is set
+	protected        protections // those of the position
+	ownKeys          bool        // message.key.columns is set
 }
 
 func newFormat(c connect.Config, log *slog.Logger) (f *format, err error) {

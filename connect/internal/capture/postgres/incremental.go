@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
 const (
@@ -99,7 +100,7 @@ func (f *follower) writeChunk() error {
 	c, j := f.stream.window.chunk, &f.at.Incremental[0]
 	from := provenance{time: time.Now(), commit: f.at.LastCommit}
 	if j.AtStart() && !j.Narrowed() {
-		if f.at.HasDoubt(j.Table, capture.ReplacedTable) && !f.format.frame.SkipsTruncations() {
+		if f.at.HasDoubt(j.Table, capture.ReplacedTable) && f.format.frame.EmptiesReplaced() {
 			return f.truncateReplaced(c.table, from)
 		}
 		f.at.CopyBegun(j.Table)
@@ -107,6 +108,7 @@ func (f *follower) writeChunk() error {
 	if c.memory.Bytes() > 0 { // a batch with a reservation is handed over at once, so the follower has none
 		f.Memory, c.memory = c.memory, nil
 	}
+	first := len(f.records)
 	for _, row := range c.rows {
 		if row == nil {
 			continue
@@ -114,6 +116,9 @@ func (f *follower) writeChunk() error {
 		if err := f.read(c.table, row, "incremental", from); err != nil {
 			return err
 		}
+	}
+	if j.Automatic {
+		envelope.MarkResent(f.records[first:])
 	}
 	j.After, j.Rows, f.stream.window.chunk = c.last, j.Rows+int64(len(c.rows)), nil
 	if c.final {

@@ -51,6 +51,8 @@ type listed struct {
 	captured bool   // by the user's lists
 	signals  bool   // it is signal.data.collection
 	topic    string // of a captured table, before transforms
+
+	sightings []sighting // its columns, if the connector masks or excludes any
 }
 
 // identified reports whether the server allows UPDATE and DELETE while the table is published.

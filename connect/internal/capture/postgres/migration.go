@@ -16,7 +16,7 @@ import (
 // migration is what has happened to a table between two listings.
 type migration struct {
 	table  *listed
-	causes []capture.Cause // none: it has only got columns that are NULL in all rows
+	causes []capture.Cause
 }
 
 // retypedKey says that a column of the primary key has another type, so new records may not replace the former ones. It is never stored.
@@ -55,7 +55,7 @@ func (p *position) migrate(tables listing) (found []migration, unwatched listing
 		case byOID[now.OID]: // it was renamed, and its new topic lacks the rows
 			m.causes = []capture.Cause{capture.AlteredRows}
 		}
-		if m.causes != nil || known && now.Width > former.Width {
+		if m.causes != nil {
 			found = append(found, m)
 		}
 		delete(byName, now.Name)
@@ -126,9 +126,15 @@ func (p *position) compare(former shape, now *outline) (causes []capture.Cause) 
 		switch {
 		case i >= len(former.columns):
 			altered = altered || c.Name != 0 && (now.filled[i] || p.Retired.Has(c.Name))
+			if c.Name != 0 && !altered && !slices.Contains(p.StrayNames, strayName{now.OID, c.Name}) {
+				p.Unsent = p.Unsent.With(c.Name)
+			}
 		case c != former.columns[i]:
 			altered = altered || c.Name != 0
 			p.Retired = p.Retired.With(former.columns[i].Name)
+		case now.filled[i] && p.Unsent.Has(c.Name):
+			altered = true
+			p.Unsent = p.Unsent.Without(c.Name)
 		}
 	}
 	if former.Key != now.Key {
@@ -155,6 +161,15 @@ func (c shapeColumn) isInteger() bool {
 	return c.Type == pgtype.Int2OID || c.Type == pgtype.Int4OID || c.Type == pgtype.Int8OID
 }
 
+// noteSent takes the definition of the next changes. Sinks create a column that has no default with NULL in the old rows.
+func (s *stream) noteSent(d *definition) {
+	for _, c := range d.columns {
+		if c.Default == "" {
+			s.at.Unsent = s.at.Unsent.Without(capture.HashName(d.schema, d.name, c.Name))
+		}
+	}
+}
+
 // decodeRow is table.decode for the main row of a record. A value that the row lacks leaves a doubt.
 func (o *output) decodeRow(t *table, cells []envelope.Cell) (envelope.Row, error) {
 	row, err := t.decode(cells)
@@ -167,8 +182,8 @@ func (o *output) decodeRow(t *table, cells []envelope.Cell) (envelope.Row, error
 // followMigration adds the doubts and the job that a migration calls for.
 func (s *session) followMigration(m migration) {
 	automatic := capture.Resnapshots(s.c, s.mode, m.table.String()) && s.at.fits()
-	truncates := automatic && !s.format.frame.SkipsTruncations()
-	due := m.causes == nil
+	truncates := automatic && s.format.frame.EmptiesReplaced()
+	due := false
 	for _, cause := range m.causes {
 		if cause == retypedKey && truncates {
 			cause = capture.ReplacedTable

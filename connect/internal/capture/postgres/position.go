@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pglogrepl"
 
@@ -60,6 +61,8 @@ type state struct {
 	// RenamedTables and StrayNames have the tables and columns whose changes have had other names since the last listing. See noteNames.
 	RenamedTables []uint32    `json:"renamed_tables,omitempty"`
 	StrayNames    []strayName `json:"stray_names,omitempty"`
+	// Protected lets masks and exclusions follow their columns through renames.
+	Protected protections `json:"protected,omitempty"`
 	// moved is true until the first look at another cluster, whose catalog was written by other transactions.
 	moved bool
 	// orphaned is true from a move that has dropped unfinished jobs until others take their place.
@@ -112,6 +115,12 @@ func (p *position) move(keepsOIDs bool) {
 	*p = position{initial: p.initial, state: p.state}
 	p.Runs, p.Trail, p.LastCommit, p.moved = runs{}, trail{}, 0, true
 	p.shapes, p.FormerKeys = "", nil
+	if !keepsOIDs {
+		p.Protected = slices.Clone(p.Protected)
+		for i := range p.Protected {
+			p.Protected[i].Table = 0
+		}
+	}
 	if !keepsOIDs && len(p.Snapshot)+len(p.Incremental) > 0 {
 		p.Snapshot, p.Incremental, p.orphaned = nil, nil, true
 	}

@@ -30,6 +30,13 @@ func NewTableReader(ctx context.Context, c connect.Config) (capture.TableReader,
 	if err != nil {
 		return nil, err
 	}
+	if offset := capture.StoredOffset(ctx, c); offset != nil {
+		at, err := parsePosition(offset)
+		if err != nil {
+			return nil, err
+		}
+		f.protected = at.Protected
+	}
 	k, err := dialTask(ctx, c)
 	if err != nil {
 		return nil, err
@@ -137,7 +144,9 @@ func (r *tableReader) Read(name string, keys []rowdiff.Key, after rowdiff.Key, l
 	for size := 0; err == nil && p.After == nil && rows.NextRow(); {
 		kept.set(rows.Values())
 		var row capture.Row
-		row, err = convert(kept.cells)
+		if err = t.allowNulls(kept.cells); err == nil { // a NOT NULL constraint may be NOT VALID
+			row, err = convert(kept.cells)
+		}
 		p.Rows, size = append(p.Rows, row), size+len(kept.text)
 		if len(p.Rows) == limit || size >= chunkBytes {
 			p.After = row.Key

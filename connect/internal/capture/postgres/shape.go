@@ -81,15 +81,16 @@ type outline struct {
 	key                []int16 // the attnums of the primary key
 }
 
-// outlineQuery counts varchar as text, because that change keeps all values.
+// outlineQuery counts varchar as text, because that change keeps all values. Only the partitions of a table have atthasmissing.
 const outlineQuery = `
+WITH inherited AS MATERIALIZED (SELECT relid::oid, attname FROM pg_attribute, pg_partition_ancestors(attrelid) WHERE atthasmissing)
 SELECT c.oid, c.relfilenode, a.names, a.types, a.filled, coalesce(a.writers, ''),
   (SELECT (indkey::int2[])[:indnkeyatts - 1] FROM pg_index WHERE indrelid = c.oid AND indisprimary),
   ARRAY(SELECT enumlabel::text FROM pg_enum WHERE enumtypid = ANY(a.types || ARRAY(
     SELECT greatest(typelem, typbasetype) FROM pg_type WHERE oid = ANY(a.types))) ORDER BY oid)
 FROM pg_class c, LATERAL (SELECT array_agg(attname::text ORDER BY attnum) AS names,
     array_agg(CASE atttypid WHEN 'varchar'::regtype THEN 'text'::regtype::oid ELSE atttypid END ORDER BY attnum) AS types,
-    array_agg(atthasmissing OR atthasdef OR attnotnull OR c.relkind = 'p' ORDER BY attnum) AS filled,
+    array_agg(atthasmissing OR atthasdef OR attnotnull OR (c.oid, attname) IN (TABLE inherited) ORDER BY attnum) AS filled,
     string_agg(xmin::text, ' ' ORDER BY attnum) AS writers
   FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0) a
 WHERE c.oid = ANY($1)`

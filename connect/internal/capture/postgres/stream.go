@@ -104,6 +104,8 @@ func (s *stream) describe(m *pglogrepl.RelationMessage) error {
 		s.at.recallKey(&d)
 	}
 	if err == nil {
+		s.protectNew(&d)
+		s.noteSent(&d)
 		s.tables[m.RelationID], err = s.table(d)
 	}
 	return err

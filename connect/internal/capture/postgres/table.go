@@ -123,8 +123,9 @@ func (t *table) build() (err error) {
 	if t.fullHarms {
 		described.WholeRows = "REPLICA IDENTITY FULL would make the updates of this table fail, because a generated column is not published"
 	}
-	for _, c := range t.columns {
+	for i, c := range t.columns {
 		form := t.format.types.Column(c.Attribute)
+		form.Former = t.format.protected.former(&t.definition, i)
 		form.Omitted = !t.full && !slices.Contains(t.identity, c.Name)
 		described.Columns = append(described.Columns, form)
 	}

@@ -22,6 +22,14 @@ func (st *Statement) readClause(s *scanner) {
 		st.Converts = st.Converts || s.is("TO")
 		return
 	}
+	if s.take("ALTER") {
+		s.take("COLUMN")
+		name := s.columnName()
+		if s.take("SET") && s.is("DEFAULT") {
+			st.Defaulted = append(st.Defaulted, name)
+		}
+		return
+	}
 	if !s.take("ADD", "DROP", "MODIFY", "CHANGE", "RENAME") {
 		return
 	}

@@ -60,6 +60,7 @@ type Statement struct {
 	ChangesKey bool     // it drops or adds the primary key
 	Converts   bool     // it converts all text columns to another character set
 	Columns    []Column // that ALTER TABLE changes
+	Defaulted  []string // the columns of ALTER COLUMN … SET DEFAULT
 	Optimized  []Name   // the tables of OPTIMIZE, which rebuilds them with the same rows
 }
 

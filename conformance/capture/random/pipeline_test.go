@@ -1,0 +1,235 @@
+package random
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/conformance/mysqlserver"
+	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
+)
+
+// TestRandomPipelines gives two tables a random set of consumers, and then migrates them. After each step:
+//
+//  1. No masked or excluded value is in a topic.
+//  2. No copy lacks a row that it is meant to keep, whatever the findings say.
+//  3. Each copy is right, or a lasting finding says that it may not be. No finding is an excuse while DDL has changed no row.
+func TestRandomPipelines(t *testing.T) {
+	products := []mysqlserver.Product{postgreSQL, mysqlserver.MariaDB, mysqlserver.MySQL8}
+	first, seeds := testrun.Seed(t), setting(t, "SEEDS", 70)
+	if isShortForm() {
+		products, seeds = products[first%2:][:1], 1
+	}
+	site := newSite(t)
+	for _, product := range products {
+		for seed := first; seed < first+uint64(seeds); seed++ {
+			k := pipelineKind{from: product, to: postgreSQL, avro: seed%3 == 0}
+			site.run(t, fmt.Sprint(product, "/", seed), k, seed, func(p *pipeline) { (&fanOut{pipeline: p}).run() })
+		}
+	}
+}
+
+// fanOut is a source with several consumers. Its tables have the columns id, n and a secret. Migrations change the table a; the rows
+// of b share some sinks with it. No id and no value of n is used twice.
+type fanOut struct {
+	*pipeline
+	secret    string // the present name of that column in a
+	protected bool
+	counter   int
+	rewritten bool     // DDL has changed or removed rows
+	archived  []string // the ids that a has had since its last TRUNCATE
+	consumers []consumer
+	sinks     []string
+}
+
+const secretValue = "top-secret"
+
+func (f *fanOut) run() {
+	defer f.deleteSinks()
+	f.secret = "secret"
+	for _, table := range []string{"a", "b"} {
+		f.exec("CREATE TABLE %s (id int PRIMARY KEY, n int, secret varchar(99))", table)
+		for range 12 {
+			f.insertRow(table)
+		}
+	}
+	settings := []string{"topic.creation.default.partitions=" + pick(f.random, "1", "1", "3")}
+	if rule := pick(f.random, "", "column.exclude.list", "column.mask.with.4.chars", "column.mask.hash.v2.MD5.with.salt.x"); rule != "" {
+		settings, f.protected = append(settings, rule+`=.*\.secret`), true
+	}
+	f.startSource("a,b", settings...)
+	for _, i := range f.random.Perm(len(consumerKinds))[:4] {
+		f.consumers = append(f.consumers, consumerKinds[i](f))
+	}
+	f.settle()
+	for _, c := range f.consumers {
+		if c.table != "" && f.random.IntN(3) == 0 {
+			f.execOn(f.sink, "CREATE VIEW %s_view AS SELECT * FROM %[1]s", c.table)
+		}
+	}
+	for _, i := range f.random.Perm(len(fanOutSteps))[:3] {
+		step, stopped := fanOutSteps[i], f.random.IntN(5) == 0
+		if stopped {
+			f.must("connect", "stop", f.name)
+		}
+		step.do(f)
+		f.rewritten = f.rewritten || step.rewrites
+		f.writeRows()
+		if stopped {
+			f.must("connect", "resume", f.name)
+		}
+		f.settle()
+	}
+}
+
+var fanOutSteps = []struct {
+	rewrites bool
+	do       func(*fanOut)
+}{
+	{false, func(f *fanOut) { f.exec("ALTER TABLE a ADD note text") }},
+	{false, func(f *fanOut) { f.exec("CREATE INDEX %s ON a (n)", f.newName()) }},
+	{true, func(f *fanOut) { f.exec("ALTER TABLE a ADD flag int NOT NULL DEFAULT 1") }},
+	{true, func(f *fanOut) { f.widen("id") }},
+	{true, func(f *fanOut) { f.widen("n") }},
+	{true, (*fanOut).renameSecret},
+	{true, (*fanOut).rebuild},
+	{true, func(f *fanOut) {
+		f.exec("TRUNCATE TABLE a")
+		f.archived = nil
+	}},
+}
+
+func (f *fanOut) widen(column string) {
+	f.alterColumn(&migrated{name: "a"}, &migratedColumn{kind("bigint", numberForm, ""), column, true}, "TYPE bigint")
+}
+
+// renameSecret goes through a name that only the log has, and may give the first name to a new column.
+func (f *fanOut) renameSecret() {
+	for range 2 {
+		name := f.newName()
+		f.exec("ALTER TABLE a RENAME COLUMN %s TO %s", f.secret, name)
+		f.secret = name
+		f.insertRow("a")
+	}
+	if f.random.IntN(2) == 0 {
+		f.exec("ALTER TABLE a ADD secret varchar(99)")
+	}
+}
+
+// rebuild swaps in a copy that lacks some rows.
+func (f *fanOut) rebuild() {
+	if f.source.isPostgres() {
+		f.exec("CREATE TABLE staged (LIKE a INCLUDING ALL)")
+	} else {
+		f.exec("CREATE TABLE staged LIKE a")
+	}
+	f.exec("INSERT INTO staged SELECT * FROM a WHERE MOD(id, 4) > 0; DROP TABLE a; ALTER TABLE staged RENAME TO a")
+}
+
+func (f *fanOut) next() int {
+	f.counter++
+	return f.counter
+}
+
+func (f *fanOut) insertRow(table string) {
+	f.exec("INSERT INTO %s (id, n, %s) VALUES (%d, %d, '%s')", table, f.secret, f.next(), f.next(), secretValue)
+	f.next() // so that ids have all remainders
+}
+
+func (f *fanOut) writeRows() {
+	f.insertRow("a")
+	for range 3 {
+		ids := idsOf(f.sourceRows("a"))
+		f.exec("UPDATE a SET n = %d WHERE id = %s", f.next(), pick(f.random, ids...))
+		f.exec("DELETE FROM a WHERE id = %s", pick(f.random, ids...))
+		f.insertRow("a")
+	}
+}
+
+// rowsIn returns the rows of a table as ID=N.
+func rowsIn(db session, table string) ([]string, error) {
+	return db.run("SELECT CONCAT(id, '=', n) FROM " + table)
+}
+
+func (f *fanOut) sourceRows(tables ...string) (all []string) {
+	for _, table := range tables {
+		rows, err := rowsIn(f.source, table)
+		check(err)
+		all = append(all, rows...)
+	}
+	slices.Sort(all)
+	return all
+}
+
+func idsOf(rows []string) (ids []string) {
+	for _, row := range rows {
+		id, _, _ := strings.Cut(row, "=")
+		ids = append(ids, id)
+	}
+	return ids
+}
+
+// settle lets the source react, writes a last row, and checks the invariants.
+func (f *fanOut) settle() {
+	time.Sleep(2 * time.Second) // no event shows that the source has polled the catalog and found nothing to do
+	f.await("the snapshots have ended", func() bool { return f.worker.explain(f.name).copied() })
+	f.insertRow("a")
+	f.archived = append(f.archived, idsOf(f.sourceRows("a"))...)
+	for _, c := range f.consumers {
+		deadline := time.Now().Add(patience)
+		for complaint := f.judge(c); complaint != ""; complaint = f.judge(c) {
+			if time.Now().After(deadline) {
+				fail(equal, "the copy %s %s", c.name, complaint)
+			}
+			time.Sleep(300 * time.Millisecond)
+		}
+	}
+	records, _ := f.client("consume", f.topicOf("a"))
+	if exposed := strings.Contains(records, secretValue); exposed == f.protected {
+		fail(harmless, "the column is protected: %t, and the topic has its values: %t", f.protected, exposed)
+	}
+}
+
+// judge returns what is wrong with a copy, or "".
+func (f *fanOut) judge(c consumer) string {
+	got, warned := c.read()
+	slices.Sort(got)
+	want := f.sourceRows(c.sources...)
+	lacks := func(all, some []string) []string {
+		return slices.DeleteFunc(slices.Clone(some), func(s string) bool { return slices.Contains(all, s) })
+	}
+	kept, right := idsOf(want), slices.Equal(got, want)
+	if c.keepsHistory {
+		kept = f.archived
+		right = len(lacks(got, want)) == 0 && len(slices.Compact(slices.Clone(got))) == len(got)
+	}
+	if lost := lacks(idsOf(got), kept); len(lost) > 0 {
+		return fmt.Sprintf("lacks the rows %v", lost)
+	}
+	if right || f.rewritten && (warned || f.hasFinding(f.name+"-"+c.name) || f.hasFinding(f.name)) {
+		return ""
+	}
+	return fmt.Sprintf("has %v without a finding, and the source %v", got, want)
+}
+
+// aboutRows matches the lasting findings that say that rows are stale or doubled.
+var aboutRows = regexp.MustCompile(`keeps? rows|out of order|have them twice|may differ`)
+
+func (f *fanOut) hasFinding(connector string) bool {
+	return slices.ContainsFunc(f.worker.explain(connector).Findings, aboutRows.MatchString)
+}
+
+func (f *fanOut) topicOf(table string) string { return f.name + "." + f.name + "." + table }
+
+// client runs a command that reads from the broker.
+func (f *fanOut) client(args ...string) (out, notes string) {
+	out, notes, err := process.Run(patience, f.binary, append(args, "-b", f.broker, "--registry", "http://"+f.registry)...)
+	if err != nil {
+		fail(testbed, "%v: %v\n%s", args, err, notes)
+	}
+	return out, notes
+}

@@ -1,0 +1,74 @@
+package convert
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// Records as Confluent's serializers write them, with the schema id in front, in a header, and in front despite a copied header.
+func TestRecordsOfOtherSerializers(t *testing.T) {
+	object := func(v string) sr.Schema {
+		return sr.Schema{Type: sr.TypeJSON, Schema: `{"type":"object","properties":{"v":` + v + `}}`,
+			References: []sr.SchemaReference{{Name: "name.json", Subject: "name", Version: 1}}}
+	}
+	message := func(kind string) sr.Schema {
+		return sr.Schema{Type: sr.TypeProtobuf, Schema: `syntax = "proto3"; import "google/protobuf/struct.proto"; message M { ` + kind + ` v = 1; }`}
+	}
+	for _, c := range []struct {
+		schema           sr.Schema
+		data, want, loss string
+	}{
+		{object(`{"type":"string"}`), `{}`, `{"v":null}`, ""},
+		{object(`{"type":"string","default":"d"}`), `{}`, `{"v":"d"}`, ""},
+		{object(`{"type":"integer","enum":[1,2]}`), `{"v":2}`, `{"v":2}`, ""},
+		{object(`{"type":["string","null"],"enum":["a",null]}`), `{"v":null}`, `{"v":null}`, ""},
+		{object(`{"const":1.5}`), `{"v":1.5}`, `{"v":1.5}`, ""},
+		{object(`{"$ref":"name.json"}`), `{"v":["a"]}`, `{"v":["a"]}`, ""},
+		{object(`{"$ref":"name.json#/definitions/part"}`), `{"v":"a"}`, `{"v":"a"}`, ""},
+		{object(`{"type":"object","additionalProperties":{"type":"integer"}}`), `{"v":{"a":1}}`, `{"v":{"a":1}}`, ""},
+		{object(`{"type":"object","additionalProperties":true}`), `{"v":{"a":1}}`, `{"v":{}}`, "undeclared"},
+		{message("uint64"), "\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x01", `{"v":-1}`, "uint64"},
+		{message("google.protobuf.Struct"), "\x0a\x09\x0a\x07\x0a\x01a\x12\x02\x20\x01", `{"v":"{\"a\":true}"}`, ""},
+		{sr.Schema{Schema: `{"type":"long","logicalType":"timestamp-micros"}`}, "\x02", "1", ""},
+	} {
+		registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			answer := c.schema
+			if strings.HasPrefix(r.URL.Path, "/subjects/name") {
+				const name = `{"type":"array","items":{"$ref":"#/definitions/part"},"definitions":{"part":{"type":"string"}}}`
+				answer = sr.Schema{Type: sr.TypeJSON, Schema: name}
+			}
+			_ = json.NewEncoder(w).Encode(answer)
+		}))
+		t.Cleanup(registry.Close)
+		class, indexes := map[sr.SchemaType]connect.ConverterClass{sr.TypeAvro: Avro, sr.TypeJSON: JSONSchema}[c.schema.Type], ""
+		if c.schema.Type == sr.TypeProtobuf {
+			class, indexes = Protobuf, "\x00"
+		}
+		converter, err := class.New(connect.Config{}.With("schema.registry.url", registry.URL), connect.ForValue)
+		if err != nil {
+			t.Fatal(err)
+		}
+		loss := ""
+		if lossy, is := converter.(connect.Lossy); is {
+			lossy.OnLoss(func(l connect.Loss) { loss += l.Cause })
+		}
+		header := &[]connect.RawHeader{{Key: "__value_schema_id", Value: []byte("\x010123456789abcdef" + indexes)}}
+		prefix := "\x00\x00\x00\x00\x01" + indexes
+		for _, form := range []struct {
+			headers *[]connect.RawHeader
+			prefix  string
+		}{{nil, prefix}, {header, ""}, {header, prefix}} {
+			d, err := converter.Decode("t", form.headers, []byte(form.prefix+c.data))
+			if got := d.Text(); err != nil || got != c.want || loss != c.loss {
+				t.Errorf("%s, prefix %q: got %s, the loss %q and %v", c.schema.Schema, form.prefix, got, loss, err)
+			}
+		}
+	}
+}

@@ -1,0 +1,104 @@
+package mysql
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect/internal/capture/statement"
+)
+
+// rename is DDL that may take columns out of the reach of a mask or an exclusion. Its JSON is part of stored offsets.
+// It has either two names of a table, or two of a column. These are equal for a masked column that has got another type.
+type rename struct {
+	From  string `json:"from"` // DATABASE.TABLE or DATABASE.TABLE.COLUMN
+	To    string `json:"to"`
+	Table bool   `json:"table,omitempty"`
+}
+
+// renames is immutable.
+type renames []rename
+
+// maxRenames keeps room in the offset.
+const maxRenames = 500
+
+// with makes room by forgetting the oldest rename of a table, since most of those concern no protected column.
+func (all renames) with(r rename) renames {
+	if slices.Contains(all, r) {
+		return all
+	}
+	if len(all) >= maxRenames {
+		oldest := max(0, slices.IndexFunc(all, func(r rename) bool { return r.Table }))
+		all = slices.Concat(all[:oldest], all[oldest+1:])
+	}
+	return append(slices.Clip(all), r)
+}
+
+// original returns the table of which gh-ost or pt-online-schema-change has made this copy, or else the table itself.
+func (r relation) original() relation {
+	if shadow.MatchString(r.Name) {
+		r.Name = strings.TrimLeft(r.Name[:strings.LastIndexByte(r.Name, '_')], "_")
+	}
+	return r
+}
+
+// former returns the names that a column may have had. It ignores the order of the renames, which can only protect more.
+func (all renames) former(table relation, column string) (names []string) {
+	add := func(name string) {
+		if !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	follow := func(name string) {
+		at := strings.LastIndexByte(name, '.')
+		for _, r := range all {
+			switch {
+			case r.Table && r.To == name[:max(at, 0)]:
+				add(r.From + name[max(at, 0):])
+			case !r.Table && strings.EqualFold(r.To, name):
+				add(r.From)
+			}
+		}
+	}
+	if original := table.original(); original != table {
+		add(original.String() + "." + column)
+	}
+	follow(table.String() + "." + column)
+	for i := 0; i < len(names); i++ {
+		follow(names[i])
+	}
+	return names
+}
+
+// noteRenames takes each statement, also one about a table that is not captured: it may be the copy that replaces a captured one.
+func (s *stream) noteRenames(st statement.Statement) {
+	if !s.frame.HasProtections() || len(st.Tables) == 0 {
+		return
+	}
+	table := relationOf(st.Tables[0]).original()
+	for _, c := range st.Columns {
+		if c.From == "" || c.To == "" {
+			continue
+		}
+		wasText := true // unless the task knows better
+		if last := s.feedOf(table).table; last != nil && last.index(c.From) >= 0 {
+			wasText = !isInteger(last.columns[last.index(c.From)].Type)
+		}
+		r := rename{From: table.String() + "." + c.From, To: table.String() + "." + c.To}
+		protected := func(name string) bool { return s.frame.Protects(name, wasText) }
+		if protected(r.From) || slices.ContainsFunc(s.Renames.former(table, c.From), protected) {
+			s.Renames = s.Renames.with(r)
+		}
+	}
+	for _, r := range st.Renames {
+		from, to := relationOf(r.From).original(), relationOf(r.To).original()
+		continues := slices.ContainsFunc(s.Renames, func(earlier rename) bool { return earlier.To == from.String() })
+		if from != to && (continues || s.captures(from) || s.captures(to)) {
+			s.Renames = s.Renames.with(rename{from.String(), to.String(), true})
+		}
+	}
+}
+
+// capturesColumn reports whether records have a column.
+func (s *stream) capturesColumn(r relation, column string) bool {
+	return s.frame.CapturesColumn(r.Database, r.Name, column) && !s.frame.Withholds(r.String()+"."+column, s.Renames.former(r, column))
+}

@@ -1,0 +1,37 @@
+package mysql
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestAProtectionFollowsItsColumn(t *testing.T) {
+	const renamed = "ALTER TABLE t RENAME COLUMN ssn TO "
+	for _, c := range []struct {
+		script, table string
+		hidden        bool // the column v of that table
+	}{
+		{renamed + "v", "t", true},
+		{renamed + "v", "u", false},
+		{renamed + "w | ALTER TABLE t CHANGE W v int", "t", true},
+		{renamed + "v | RENAME TABLE t TO x | RENAME TABLE x TO u", "u", true},
+		{"RENAME TABLE t TO u | ALTER TABLE u CHANGE ssn v int", "u", true},
+		{"ALTER TABLE t RENAME TO u, CHANGE ssn v int", "u", true},
+		{"ALTER TABLE _t_gho CHANGE ssn v int | RENAME TABLE t TO _t_del, _t_gho TO t", "t", true},
+		{"ALTER TABLE _t_gho CHANGE ssn v int", "_t_gho", true},
+		{"ALTER TABLE t DROP ssn, ADD v int", "t", false},
+	} {
+		for _, rule := range []string{"column.exclude.list=shop.t.ssn", "column.mask.with.3.chars=shop.t.ssn",
+			"transforms=m transforms.m.type=MaskField$Value transforms.m.fields=ssn"} {
+			b := benchOf("BEGIN; COMMIT", strings.Fields(rule)...)
+			for i, sql := range strings.Split(c.script, " | ") {
+				b.source.log(i+2, sql)
+				sure(0, b.readAll())
+				b = newBench(b.config, b.source, b.offset())
+			}
+			if used := sure(b.logged(mapOf(c.table), nil)).writer.Uses(1); used == c.hidden {
+				t.Errorf("%s with %s: the records of %s have the column: %t", c.script, rule, c.table, used)
+			}
+		}
+	}
+}

@@ -1,0 +1,89 @@
+package envelope
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// This file has what sinks need to know about change events.
+
+// Operation returns the op of a change event, and "" for any other value. It goes by the fields, since converters change names.
+func Operation(v connect.Value) string {
+	_, hasAfter := v.Field("after")
+	source, _ := v.Field("source")
+	if op, _ := v.Field("op"); hasAfter && source.Type() == connect.TypeStruct {
+		return op.Str()
+	}
+	return ""
+}
+
+// IsTruncation reports whether a record is a truncate event with a schema.
+func IsTruncation(r *connect.Record) bool {
+	return r.Key.IsNull() && r.Value.Type() == connect.TypeStruct && Operation(r.Value.Value) == opTruncate
+}
+
+// IsSynthetic reports whether a truncate event stands for a replaced table, and not for a TRUNCATE statement. Such an event has no
+// transaction in PostgreSQL, and no originating server in MySQL.
+func IsSynthetic(event connect.Value) bool {
+	source, _ := event.Field("source")
+	origin, has := source.Field("server_id")
+	if connector, _ := source.Field("connector"); connector.Str() == "postgresql" {
+		origin, has = source.Field("txId")
+	}
+	return has && origin.Int() == 0
+}
+
+// Origin has the topic prefix, the schema and the table of a change event.
+type Origin [3]string
+
+// OriginOf returns the zero value for anything but a change event.
+func OriginOf(event connect.Value) Origin {
+	source, _ := event.Field("source")
+	text := func(name string) string {
+		v, _ := source.Field(name)
+		return v.Str()
+	}
+	return Origin{text("name"), cmp.Or(text("schema"), text("db")), text("table")}
+}
+
+// HasOwnTopic reports whether a topic is named after the connector, the schema and the table of an event. Otherwise a transform of the
+// source has chosen it, and may have chosen it for other tables too.
+func HasOwnTopic(event connect.Value, topic string) bool {
+	parts := OriginOf(event)
+	return slices.ContainsFunc([]string{".", "_", "-"}, func(delimiter string) bool {
+		return strings.HasSuffix(topic, topicName(strings.Join(parts[:], delimiter))) // a mirror adds a prefix
+	})
+}
+
+// DroppedTruncation describes a truncate event that did not take effect. It has the time, so that a verification that began earlier does
+// not clear it.
+func DroppedTruncation(who, topic string) connect.Loss {
+	return connect.Loss{Subject: topic, Cause: "truncated", Text: fmt.Sprintf("%s has dropped a truncate event of %s at %s, "+
+		"so copies keep rows that the source has removed. For a JDBC sink, run `millrace capture verify --repair`. "+
+		"Empty any other copy, and run `millrace capture copy`.", who, topic, time.Now().UTC().Format(time.RFC3339))}
+}
+
+// resentHeader marks the first record of each chunk of an automatic snapshot.
+const resentHeader = "__millrace.resent"
+
+// MarkResent takes the records of a chunk of an automatic snapshot.
+func MarkResent(chunk []connect.SourceRecord) {
+	if len(chunk) > 0 {
+		chunk[0].Headers = append(slices.Clip(chunk[0].Headers), connect.Header{Key: resentHeader, Value: connect.String("true")})
+	}
+}
+
+// CheckAppended takes each record of a sink that appends, and reports an automatic snapshot that repeats rows.
+func CheckAppended(task *connect.SinkContext, r *connect.SinkRecord) {
+	if slices.ContainsFunc(r.Headers, func(h connect.Header) bool { return h.Key == resentHeader }) {
+		topic := r.Mark.TopicPartition().Topic
+		task.ReportLoss(connect.Loss{Subject: topic, Cause: "resent", Text: "The source has sent the rows of " + topic + " again after " +
+			"a schema change. This sink appends, so it may have them twice. Remove the duplicates; " +
+			"schema.change.handling.mode=warn on the source prevents further ones."})
+	}
+}

@@ -1,0 +1,61 @@
+package envelope
+
+import (
+	"math/big"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// ExactFields takes the last result of Row. If a value is lost or rounded, it returns the names of the other fields, and otherwise nil.
+func (w *Writer) ExactFields(cells []Cell, row Row) []string {
+	inexact := func(f field) bool { return slices.Contains(w.lost, f.Name) || f.rounds(cells[f.at].Text, row[f.at]) }
+	if !slices.ContainsFunc(w.value.fields, inexact) {
+		return nil
+	}
+	names := []string{}
+	for i, f := range w.value.fields {
+		if !inexact(f) {
+			names = append(names, w.value.schema.Fields()[i].Name)
+		}
+	}
+	return names
+}
+
+var (
+	belowMillisecond = regexp.MustCompile(`\.\d{3}0*[1-9]`)
+	calendarUnits    = regexp.MustCompile(`year|mon|day|P[^T]*[YMD]`)
+	exactNumberType  = regexp.MustCompile(`(?i)^_?(numeric|decimal|money)`)
+)
+
+// rounds reports whether decimal.handling.mode, time.precision.mode or interval.handling.mode has changed a value.
+func (c *Column) rounds(text []byte, v connect.Value) bool {
+	s := c.Schema
+	if s.Type() == connect.TypeArray {
+		s = s.Values()
+	}
+	switch {
+	case v.IsNull():
+		return false
+	case s.Name() == connect.TimeSchema.Name(), s.Name() == connect.TimestampSchema.Name():
+		return belowMillisecond.Match(text)
+	case s.Name() == "io.debezium.time.MicroDuration":
+		return calendarUnits.Match(text)
+	case s.Type() == connect.TypeFloat64 && exactNumberType.MatchString(c.TypeName):
+		return slices.ContainsFunc(strings.Split(strings.Trim(string(text), "{}"), ","), roundsAsFloat)
+	}
+	return false
+}
+
+func roundsAsFloat(decimal string) bool {
+	exact, finite := new(big.Rat).SetString(decimal)
+	if !finite {
+		return false
+	}
+	float, _ := exact.Float64()
+	printed, finite := new(big.Rat).SetString(strconv.FormatFloat(float, 'g', -1, 64))
+	return !finite || printed.Cmp(exact) != 0
+}

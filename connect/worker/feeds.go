@@ -1,0 +1,94 @@
+package worker
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/herder"
+	"github.com/millrace-io/millrace/connect/internal/jdbc"
+	"github.com/millrace-io/millrace/connect/internal/plugin"
+)
+
+// feeds implements jdbc.Feeds. Paused and stopped connectors count, because their rows are still in the table.
+func (a *api) feeds(ctx context.Context) (all []jdbc.Feed) {
+	stored := map[string]map[string]string{}
+	a.View(func(c *herder.Configs) {
+		for _, name := range c.Names() {
+			stored[name] = c.Get(name).Props
+		}
+	})
+	for _, name := range slices.Sorted(maps.Keys(stored)) {
+		class, err := a.plugins.Connector(stored[name]["connector.class"])
+		if err != nil || class.Class() != jdbc.Sink.Class && class.Class() != jdbc.DebeziumSink.Class {
+			continue
+		}
+		feed := jdbc.Feed{Connector: name, Class: class.Class()}
+		if err := a.describeFeed(ctx, &feed); err != nil {
+			feed.Routes = nil
+			a.log.Warn("the tables of a JDBC sink are unknown", "connector", name, "err", discreet{a}.secretsOf(name).hideIn(err))
+		}
+		all = append(all, feed)
+	}
+	return all
+}
+
+func (a *api) describeFeed(ctx context.Context, feed *jdbc.Feed) error {
+	class, props, err := a.class(feed.Connector)
+	if err != nil {
+		return err
+	}
+	if feed.Config, err = class.Config().Parse(props); err != nil {
+		return err
+	}
+	topics, err := a.subscribedTopics(ctx, props)
+	if err != nil {
+		return err
+	}
+	chain, err := a.plugins.MakeChain(props)
+	defer plugin.CloseChain(chain)
+	feed.Routes = map[string]string{}
+	for _, topic := range topics {
+		feed.Routes[topic] = routed(chain, props, topic)
+	}
+	return err
+}
+
+func (a *api) subscribedTopics(ctx context.Context, props map[string]string) ([]string, error) {
+	if strings.TrimSpace(props["topics.regex"]) == "" {
+		return topicsOf(props), nil
+	}
+	admin, err := a.clients.admin(under(props, "admin.override."))
+	if err != nil {
+		return nil, err
+	}
+	defer admin.Close()
+	return passage{admin: admin, sinkProps: props}.Topics(ctx)
+}
+
+// topicKeepers are the transforms that do not change the topic of a record.
+var topicKeepers = strings.Fields(`Cast DropHeaders ExtractField ExtractNewRecordState Filter Flatten HeaderFrom HoistField InsertField
+	InsertHeader MaskField ReadToInsertEvent ReplaceField SetSchemaMetadata TimestampConverter ValueToKey`)
+
+// routed returns the topic that the records of a topic have after a chain, or jdbc.AnyName if that depends on their content.
+func routed(chain []plugin.Step, props map[string]string, topic string) string {
+	r := connect.Record{Topic: topic}
+	for _, step := range chain {
+		class, _, _ := strings.Cut(step.Class[strings.LastIndexByte(step.Class, '.')+1:], "$")
+		own := under(props, "transforms."+step.Name+".")
+		byTopic := strings.HasSuffix(props["predicates."+own["predicate"]+".type"], "TopicNameMatches")
+		switch {
+		case slices.Contains(topicKeepers, class) && own["route.by.field"] == "":
+		case byTopic && step.If != nil && step.If(&r) == step.Negate:
+		case class != "RegexRouter" || step.If != nil && !byTopic:
+			return jdbc.AnyName
+		default:
+			if _, err := step.Apply.Apply(&r); err != nil {
+				return jdbc.AnyName
+			}
+		}
+	}
+	return r.Topic
+}

@@ -1,0 +1,128 @@
+package worker_test
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/kafkatest"
+)
+
+func (n *node) awaitText(path, want string) (text string) {
+	n.t.Helper()
+	await(n.t, want+" in "+path, func() bool {
+		_, text = n.call("GET", path, "")
+		return strings.Contains(text, want)
+	})
+	return text
+}
+
+func writeRecord(t *testing.T, c *kafkatest.Cluster, topic, key, value string) {
+	r := &kgo.Record{Topic: topic, Value: []byte(value)}
+	if key != "" {
+		r.Key = []byte(key)
+	}
+	if err := c.Client().ProduceSync(t.Context(), r).FirstErr(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestASkipLeavesOutExactlyTheBadRecord(t *testing.T) {
+	c, file := kafkatest.Start(t), filepath.Join(t.TempDir(), "out")
+	c.CreateTopic("events", 1)
+	for _, value := range []string{"0", "1", "oops", "3", "again", "5"} {
+		writeRecord(t, c, "events", "", value)
+	}
+	n := start(t, c, map[string]string{"offset.storage.file.filename": file + ".offsets"})
+	n.put("s", map[string]string{"connector.class": "FileStreamSink", "topics": "events", "file": file, "errors.restart": "none",
+		"value.converter": "JsonConverter", "value.converter.schemas.enable": "false", "errors.deadletterqueue.topic.name": "dead"})
+	skip := func(offset int) {
+		if code, text := n.call("POST", "/connectors/s/skip", fmt.Sprintf(`{"topic":"events","partition":0,"offset":%d}`, offset)); code != 202 {
+			t.Fatalf("%d %s", code, text)
+		}
+	}
+	n.awaitText("/connectors/s/status", "topic events, partition 0, offset 2")
+	skip(1) // a good record is not skipped, even on request
+	n.awaitText("/connectors/s/skip", `"value":"b29wcw=="`)
+	skip(2)
+	n.awaitText("/connectors/s/skip", `"offset":4`)
+	skip(4)
+	n.awaitText("/connectors/s/offsets", `"kafka_offset":6`)
+	if got := slices.Compact(slices.Sorted(strings.FieldsSeq(read(file)))); !slices.Equal(got, []string{"0", "1", "3", "5"}) {
+		t.Errorf("the sink has %q", got)
+	}
+	if _, text := n.call("GET", "/connectors/s/explain", ""); !strings.Contains(text, "events-0@4). They are in the dead-letter queue dead") {
+		t.Errorf("the offset was committed before the finding: %s", text)
+	}
+	n.put("dead", map[string]string{"connector.class": "FileStreamSink", "topics": "dead", "file": file + ".dead"})
+	await(t, "the dead letters", func() bool { return strings.Contains(read(file+".dead"), "oops\nagain\n") })
+}
+
+func TestALossOutlastsItsWorkerUntilItIsDismissed(t *testing.T) {
+	const truncation = `{"schema":{"type":"struct","name":"t.Envelope","fields":[{"field":"op","type":"string"},
+		{"field":"after","type":"struct","optional":true,"fields":[]},{"field":"source","type":"struct","fields":[]}]},
+		"payload":{"op":"t","source":{}}}`
+	const plain = `{"schema":null,"payload":1}`
+	key := func(kind string) string {
+		return `{"schema":{"type":"struct","name":"t.Key","fields":[{"field":"id","type":"` + kind + `"}]},"payload":{"id":1}}`
+	}
+	cases := map[string]struct {
+		partitions           int32
+		settings, key, value string
+		finding              string
+	}{
+		"unwrapped": {1, "transforms=x transforms.x.type=ExtractNewRecordState", "", truncation, "x has dropped a truncate event"},
+		"extracted": {1, "transforms=x transforms.x.type=ExtractField$Value transforms.x.field=after", "", truncation, "x has dropped"},
+		"filtered":  {1, "transforms=x transforms.x.type=Filter", "", truncation, ""},
+		"stored":    {1, "transforms=x transforms.x.type=DropHeaders transforms.x.headers=h", "", truncation, ""},
+		"tolerated": {1, "errors.tolerance=all", "", "oops", "Invalid records of the topic tolerated were skipped"},
+		"rekeyed":   {3, "", key("int64"), plain, "The schema of the keys of rekeyed has changed"},
+		"same-key":  {3, "", key("int32"), plain, ""},
+		"ordered":   {1, "", key("int64"), plain, ""},
+	}
+	c, dir := kafkatest.Start(t), t.TempDir()
+	// session runs a new worker until each sink has committed so many records.
+	session := func(records int) *node {
+		n := start(t, c, map[string]string{"offset.storage.file.filename": filepath.Join(dir, "offsets")})
+		for name, test := range cases {
+			props := map[string]string{"connector.class": "FileStreamSink", "topics": name, "file": filepath.Join(dir, name),
+				"key.converter": "JsonConverter", "value.converter": "JsonConverter"}
+			for setting := range strings.FieldsSeq(test.settings) {
+				key, value, _ := strings.Cut(setting, "=")
+				props[key] = value
+			}
+			n.put(name, props)
+		}
+		for name := range cases {
+			n.awaitText("/connectors/"+name+"/explain", "It runs")
+			await(t, "the offsets of "+name, func() bool {
+				_, text := n.call("GET", "/connectors/"+name+"/offsets", "")
+				return strings.Count(text, `"kafka_offset":1`)+2*strings.Count(text, `"kafka_offset":2`) == records
+			})
+		}
+		return n
+	}
+	for name, test := range cases {
+		c.CreateTopic(name, test.partitions)
+		writeRecord(t, c, name, key("int32"), `{"schema":null,"payload":{"after":1}}`)
+	}
+	session(1).Close()
+	for name, test := range cases {
+		writeRecord(t, c, name, test.key, test.value)
+	}
+	session(2).Close()
+	n := session(2)
+	for name, test := range cases {
+		_, text := n.call("GET", "/connectors/"+name+"/explain", "")
+		if !strings.Contains(text, cmp.Or(test.finding, `"findings":[]`)) {
+			t.Errorf("%s: %s", name, text)
+		}
+		n.call("POST", "/connectors/"+name+"/verify", `{"step":"dismiss","sink":"`+name+`"}`)
+		n.awaitText("/connectors/"+name+"/explain", `"findings":[]`)
+	}
+}
