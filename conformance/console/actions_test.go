@@ -81,6 +81,21 @@ func TestSecretsOffsetsAndDeadLettersOfAConnector(t *testing.T) {
 	p.see("Put 1 record back.")
 }
 
+func TestABadRecordIsShownAndSkipped(t *testing.T) {
+	kafka, web, _ := up(t)
+	write(t, client(t, kafka), &kgo.Record{Topic: "lines", Value: []byte("a stray line")})
+	send(t, "PUT", web+"/api/connect/connect/connectors/archive/config", quote(map[string]map[string]string{"config": {
+		"connector.class": "FileStreamSink", "file": filepath.Join(t.TempDir(), "out"), "topics": "lines", "errors.restart": "none",
+	}}))
+	p := open(t, web)
+	p.visit("/connectors/connect/archive")
+	p.see("topic lines, partition 0, offset 0")
+	p.click("Skip record")
+	p.see("a stray line", "no dead-letter queue")
+	p.click("Skip this record")
+	p.see("were skipped (the last is lines-0@0)")
+}
+
 // hold keeps the page's requests to addresses with an ending back, until the result is called.
 func (p *tab) hold(ending string) (release func()) {
 	until[bool](p, "hold requests", `(() => {

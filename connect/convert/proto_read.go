@@ -191,6 +191,9 @@ func (r *protoReader) value(f protoreflect.FieldDescriptor) (*connect.Schema, er
 		if err != nil {
 			return nil, err
 		}
+		if scale, err := strconv.Atoi(protoMeta(f)["scale"]); err == nil && value.IsDecimal() {
+			value = value.WithParam("scale", strconv.Itoa(scale))
+		}
 		return connect.MapOf(key, value).Named(mapName(string(f.Message().Name()))).Optional(), nil
 	}
 	switch name := f.Message().FullName(); name {

@@ -240,6 +240,9 @@ func (w *protoSource) field(o *protoScope, f connect.Field, branch bool) (string
 		if err != nil {
 			return "", err
 		}
+		if s.Values().IsDecimal() && s.Values().Scale() != 0 { // the value of an entry can have no options
+			meta["scale"] = strconv.Itoa(s.Values().Scale())
+		}
 		kind = "map<" + key + ", " + value + ">"
 	case s.Type() == connect.TypeArray:
 		s, label = s.Values().Required(), "repeated "

@@ -24,7 +24,7 @@ export async function skipRecord(page, address, queue) {
   if (!at) return dialog({ title, fields: () => h('p', 'No task is stopped at a record now. A task may be restarting; try again in a moment.') })
   const shown = await get(placeOf(at.topic, at), page.signal).then(r => () => content(r), e => () => problem(e))
   const done = await dialog({
-    title, wide: true, danger: true, button: 'Skip record',
+    title, wide: true, danger: true, button: 'Skip this record',
     fields: () => [
       facts(['Topic', named(at.topic)], ['Partition', at.partition], ['Offset', at.offset]),
       shown(),

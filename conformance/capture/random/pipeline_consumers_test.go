@@ -130,12 +130,12 @@ func readLake(ctx context.Context, bucket *s3client.Client) (rows []string) {
 		Offset  int64  `parquet:"__offset,optional"`
 	}
 	last := map[int64]change{}
-	for file := range bucket.ListObjects(ctx, "events", minio.ListObjectsOptions{Recursive: true}) {
+	for file := range bucket.Client.ListObjects(ctx, "events", minio.ListObjectsOptions{Recursive: true}) {
 		check(file.Err)
 		if !strings.HasSuffix(file.Key, ".parquet") {
 			continue
 		}
-		object, err := bucket.GetObject(ctx, "events", file.Key, minio.GetObjectOptions{})
+		object, err := bucket.Client.GetObject(ctx, "events", file.Key, minio.GetObjectOptions{})
 		check(err)
 		data, err := io.ReadAll(object)
 		check(errors.Join(err, object.Close()))

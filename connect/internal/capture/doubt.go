@@ -52,7 +52,7 @@ func (d Doubt[ID]) Finding(connector, table string) string {
 		return fmt.Sprintf("The rows of %s may differ from its topic: a schema change near %s has affected existing rows. Run %s.",
 			table, d.At, snapshot)
 	case AlteredKey:
-		return fmt.Sprintf("The primary key of %s was redefined near %s. Drop or rename the table in each sink and run %s only if the key has "+
+		return fmt.Sprintf("The primary key of %s has changed near %s. Drop or rename the table in each sink and run %s only if the key has "+
 			"other columns now, because new records then do not replace the former ones. Otherwise run %s.",
 			table, d.At, snapshot, command("dismiss"))
 	case LostValues:

@@ -90,7 +90,7 @@ func (v *verifier) run(cmd *cobra.Command, tables []string) error {
 		}
 	}
 	if v.settings.Repair && v.sink == "" && before != nil {
-		if err := v.clearFindings(cmd, settled, before); err != nil {
+		if err := v.clearFindings(cmd, all, settled, before); err != nil {
 			return fmt.Errorf("clearing the findings of %s: %w", v.name, err)
 		}
 	}
@@ -103,6 +103,15 @@ func (v *verifier) run(cmd *cobra.Command, tables []string) error {
 func isJDBCSink(props map[string]string) bool {
 	class := strings.TrimSpace(props["connector.class"])
 	return class == "io.debezium.connector.jdbc.JdbcSinkConnector" || strings.HasPrefix(class, "DebeziumJdbcSink")
+}
+
+// mayConsume reports whether a connector subscribes to a topic. An expression that only Java reads counts as a match.
+func mayConsume(props map[string]string, topic string) bool {
+	if expression := strings.TrimSpace(props["topics.regex"]); expression != "" {
+		matches, err := regexp.MatchString("^(?:"+expression+")$", topic)
+		return matches || err != nil
+	}
+	return slices.Contains(strings.Fields(strings.ReplaceAll(props["topics"], ",", " ")), topic)
 }
 
 // plan returns an empty verdict for each table and sink. Each name of the command line must match a table.
@@ -201,14 +210,15 @@ func (t *verdict) text() string {
 	if t.KeepsExtra != "" {
 		lines = append(lines, "Rows that only the sink has were not looked for: "+t.KeepsExtra+".")
 		if t.Findings != "" {
-			lines = append(lines, "So the sink's findings about the table stay until `millrace capture dismiss --sink` clears them.")
+			lines = append(lines, "So the sink's findings about the table stay until `millrace connect dismiss` clears them.")
 		}
 	}
 	return strings.Join(lines, "\n  ") + "\n"
 }
 
-// clearFindings dismisses the findings about the settled tables, unless a table has got another during the comparison.
-func (v *verifier) clearFindings(cmd *cobra.Command, settled map[string]bool, before *connect.Report) error {
+// clearFindings dismisses the findings about the settled tables, unless a table has got another during the comparison, or has
+// a sink that was not compared.
+func (v *verifier) clearFindings(cmd *cobra.Command, all []verdict, settled map[string]bool, before *connect.Report) error {
 	after, err := v.Report(cmd, v.name)
 	if after == nil {
 		return err
@@ -218,9 +228,20 @@ func (v *verifier) clearFindings(cmd *cobra.Command, settled map[string]bool, be
 		doubt := regexp.MustCompile(`^The (rows|topic|copy|primary key) of (further .* )?` + regexp.QuoteMeta(table) + `[ ,.]`)
 		about := slices.DeleteFunc(slices.Clone(after.Findings), func(f string) bool { return !doubt.MatchString(f) })
 		isNew := func(f string) bool { return !slices.Contains(before.Findings, f) }
-		if settled[table] && len(about) > 0 && !slices.ContainsFunc(about, isNew) {
-			tables = append(tables, table)
+		if !settled[table] || len(about) == 0 || slices.ContainsFunc(about, isNew) {
+			continue
 		}
+		topic := all[slices.IndexFunc(all, func(t verdict) bool { return t.Name == table })].Topic
+		others, err := v.NamesOf(cmd, func(props map[string]string) bool { return !isJDBCSink(props) && mayConsume(props, topic) })
+		if err != nil {
+			return err
+		}
+		if len(others) > 0 {
+			cmd.PrintErrf("The findings about %s stay, because %s also consumed it. Correct those copies, and run `millrace capture dismiss`.\n",
+				table, strings.Join(others, ", "))
+			continue
+		}
+		tables = append(tables, table)
 	}
 	if tables == nil {
 		return nil

@@ -59,7 +59,7 @@ var values = []struct{ settings, column, text, want string }{
 	{"", "float", "1.100000023841858", "float 1.1"}, {"", "float(5,2)", "1.5", "double 1.5"},
 	{"", "decimal(5,2)", "-0.01", `Decimal "/w=="`}, {"decimal.handling.mode=double", "decimal(5,2)", "-0.50", "double -0.5"},
 	{"", "bit(1)", "1", "boolean true"}, {"", "bit(9)", "256", `Bits "AAE="`}, {"", "bit(9)", "512", "Bits null!"},
-	{"", "year", "2155", "Year 2155"}, {"", "date", "2020-00-15", "Date null"}, {"", "date", "2021-02-29", "Date null!"},
+	{"", "year", "2155", "Year 2155"}, {"", "date", "2020-00-15", "Date null!"}, {"", "date", "2021-02-29", "Date null!"},
 	{"", "date", "0001-01-01", "Date 11323!"}, {"enable.time.adjuster=false", "date", "0001-01-01", "Date -719162"},
 	{"", "datetime(3)", "1969-12-31 23:59:59.120", "Timestamp -880"}, {"", "datetime(4)", "1970-01-01 00:00:00.0001", "MicroTimestamp 100"},
 	{times + "nanoseconds", "datetime", "9999-01-01 00:00:00", "NanoTimestamp null!"},
