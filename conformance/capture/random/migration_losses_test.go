@@ -29,6 +29,7 @@ func TestRareMigrations(t *testing.T) {
 		{"InexactBits", postgreSQL, inexact("varbit", "'001'", "varbit.handling.mode", "bits", "string")},
 		{"InexactYear", mysqlserver.MariaDB, inexact("date", "'0001-01-01'", "enable.time.adjuster", "true", "false")},
 		{"InexactUnsigned", mysqlserver.MariaDB, inexact("bigint unsigned", "~0", "bigint.unsigned.handling.mode", "long", "precise")},
+		{"PreloadedSharedTable", postgreSQL, (*pipeline).preloadedSharedTable},
 		{"GeneratedIdentity", postgreSQL18, (*pipeline).generatedIdentity},
 	} {
 		site.run(t, fmt.Sprint(c.from, "/", c.name), pipelineKind{from: c.from, to: postgreSQL}, 1, c.test)
@@ -218,4 +219,28 @@ func (p *pipeline) generatedIdentity() {
 	t := plain("a")
 	t.columns = append(t.columns, &migratedColumn{name: "g"})
 	p.awaitEqual(t)
+}
+
+// The sink's table comes from a dump of the source, and a second connector writes to it. A repair harms neither kind of row.
+func (p *pipeline) preloadedSharedTable() {
+	const dump = `CREATE TABLE %s (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, v numeric); INSERT INTO %[1]s (v) VALUES ('NaN')`
+	p.exec(dump, "a")
+	p.execOn(p.sink, dump, "shared")
+	p.exec("CREATE TABLE b (id int PRIMARY KEY, v numeric); INSERT INTO a (v) VALUES (2)")
+	p.startSource("a,b", "snapshot.mode=no_data")
+	f := &fanOut{pipeline: p}
+	defer f.deleteSinks()
+	f.createJDBCSink("first", "shared", mirroring, "a")
+	f.createJDBCSink("second", "shared", mirroring, "b")
+	rows := func() string {
+		all, err := p.sink.run("SELECT CONCAT(id, '=', v) FROM shared ORDER BY id")
+		check(err)
+		return strings.Join(all, " ")
+	}
+	p.exec("INSERT INTO b VALUES (9, 9)")
+	p.await("the second sink has written", func() bool { return rows() == "1=NaN 9=9" })
+	out := p.command("capture", "verify", "--repair", "--name", p.name, "--sink", p.name+"-first")
+	if got := rows(); got != "1=NaN 2=2 9=9" {
+		fail(equal, "the repair has left %s:\n%s", got, out)
+	}
 }

@@ -56,9 +56,14 @@ func (f *fanOut) deleteSinks() {
 	}
 }
 
-func (f *fanOut) jdbcSink(name, table, settings string, sources ...string) consumer {
+func (f *fanOut) createJDBCSink(name, table, settings string, sources ...string) {
 	f.createSink(name, fmt.Sprintf("connector.class=DebeziumJdbcSink connection.url=%s connection.username=%s schema.evolution=basic "+
-		"collection.name.format=%s %s %s", f.sink.jdbc, f.sink.user, table, settings, pick(f.random, "", unwrapping, filtering)), sources...)
+		"collection.name.format=%s %s", f.sink.jdbc, f.sink.user, table, settings), sources...)
+}
+
+// jdbcSink also draws the sink's transform.
+func (f *fanOut) jdbcSink(name, table, settings string, sources ...string) consumer {
+	f.createJDBCSink(name, table, settings+pick(f.random, "", unwrapping, filtering), sources...)
 	return consumer{name: name, table: table, sources: sources, read: func() ([]string, bool) {
 		rows, _ := rowsIn(f.sink, table) // the table may not exist yet
 		return rows, false

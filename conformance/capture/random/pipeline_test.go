@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
 	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -179,18 +180,24 @@ func (f *fanOut) settle() {
 	f.await("the snapshots have ended", func() bool { return f.worker.explain(f.name).copied() })
 	f.insertRow("a")
 	f.archived = append(f.archived, idsOf(f.sourceRows("a"))...)
+	var complaints []string
+	deadline := time.Now().Add(patience)
 	for _, c := range f.consumers {
-		deadline := time.Now().Add(patience)
-		for complaint := f.judge(c); complaint != ""; complaint = f.judge(c) {
-			if time.Now().After(deadline) {
-				fail(equal, "the copy %s %s", c.name, complaint)
-			}
-			time.Sleep(300 * time.Millisecond)
+		complaint := f.judge(c)
+		for pauses := retry.Between(300*time.Millisecond, 5*time.Second); complaint != "" && time.Now().Before(deadline); {
+			time.Sleep(pauses.Next())
+			complaint = f.judge(c)
+		}
+		if complaint != "" {
+			complaints = append(complaints, "the copy "+c.name+" "+complaint)
 		}
 	}
 	records, _ := f.client("consume", f.topicOf("a"))
 	if exposed := strings.Contains(records, secretValue); exposed == f.protected {
-		fail(harmless, "the column is protected: %t, and the topic has its values: %t", f.protected, exposed)
+		complaints = append(complaints, fmt.Sprintf("the column is protected: %t, and the topic has its values: %t", f.protected, exposed))
+	}
+	if complaints != nil {
+		fail(equal, "%s", strings.Join(complaints, "\n"))
 	}
 }
 
