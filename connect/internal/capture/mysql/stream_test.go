@@ -104,7 +104,7 @@ func TestAMigrationToAnotherKeyIsNamed(t *testing.T) {
 		b := benchOf("BEGIN; t - 1=1; COMMIT | RENAME TABLE t TO _t_del, _t_gho TO t | BEGIN; t 1=1 -; COMMIT")
 		b.source.events[len(b.source.events)-2].Table.Key = key
 		b.expect(t, "c 1=1, d 1=1")
-		if got := b.findingsAfterARestart(); strings.Contains(got, "former key") != (len(key) > 1) {
+		if got := b.findingsAfterARestart(); strings.Contains(got, "The primary key of") != (len(key) > 1) {
 			t.Errorf("%v: warnings: %q", key, got)
 		}
 	}
