@@ -150,6 +150,7 @@ var operations = []operation{
 	{"schema import $DIR/free.json", "", "", "", success(""), "PUT /mode/i POST /subjects/i/versions DELETE /mode/i"},
 
 	{"connect pause c", "", "POST $C/pause", "", refusal(""), ""},
+	{"connect skip c", "", "POST $C/skip {}", "", refusal("not found"), ""},
 	{"connect create c connector.class=FileStreamSink", "", `PUT $C/config {"config":{"connector.class":"FileStreamSink"}}`, "",
 		refusal("topics"), ""},
 	{"connect create c $DIR/sink.json", "", `PUT $C/config {"config":$SINK}`, "",
@@ -161,6 +162,7 @@ var operations = []operation{
 	{"connect reset c", "", "DELETE $C/offsets", "", refusal("STOPPED"), ""},
 	{"connect replay c --to dead", "", `POST $C/replay {"topic":"dead"}`, "", refusal("the dead-letter queue itself"), ""},
 	{"connect replay c", "", "POST $C/replay {}", "", success(""), "POST /connectors/c/replay"},
+	{"connect dismiss c", "", "", "", success(""), "POST /connectors/c/verify"},
 	{"connect restart c", "", "POST $C/restart", "", success(""), "POST /connectors/c/restart"},
 	{"connect pause c", "", "POST $C/pause", "", success(""), "PUT /connectors/c/pause"},
 	{"connect resume c", "", "POST $C/resume", "", success(""), "PUT /connectors/c/resume"},
