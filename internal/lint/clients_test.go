@@ -109,6 +109,7 @@ var withoutTail = map[string]string{
 	"cmd/millrace/internal/records/consume.go": "Tail.Skip finds its ends",
 	"connect/internal/store/topics.go":         "Tail.Sync finds its ends",
 	"internal/backup/cluster_logs.go":          "it copies the bytes of batches, of many topics in one request",
+	"internal/client/canary/consume.go":        "it has no end",
 	"internal/client/groups/age.go":            "it wants one timestamp of each partition, and does without it after a timeout",
 	"internal/client/live/fetcher.go":          "it has no end",
 	"internal/client/live/reader.go":           "it has no end",

@@ -163,7 +163,7 @@ var libraries = map[string][]string{
 	"github.com/coreos/go-systemd/v22":         {"cmd/millrace/..."},
 	"github.com/spf13/pflag":                   {"cmd/millrace/..."},
 	"github.com/prometheus/client_golang":      {"server/internal/observe/metrics", "server/internal/observe/endpoint"},
-	"github.com/prometheus/client_model":       {"server/internal/observe/metrics", "server/internal/observe/endpoint", "internal/metrics"},
+	"github.com/prometheus/client_model":       {"server/internal/observe/metrics", "server/internal/observe/endpoint", "internal/metrics", "internal/client/canary"},
 	"github.com/prometheus/common":             {"internal/metrics"},
 }
 

@@ -1,0 +1,96 @@
+package canary
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/client/canary/check"
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+const (
+	// maxOutstanding is shared by the windows of all partitions, each of which gets at least minWindow.
+	maxOutstanding = 1 << 18
+	minWindow      = 64
+	cleanupTimeout = 30 * time.Second
+)
+
+// logs returns the number of partitions in all topics. The ledger numbers them topic by topic.
+func (t *Test) logs() int32 { return int32(len(t.topics)) * t.config.Partitions }
+
+func (t *Test) logOf(topic string, partition int32) int32 {
+	return int32(slices.Index(t.topics, topic))*t.config.Partitions + partition
+}
+
+func (t *Test) partitionOf(log int32) kafka.TopicPartition {
+	return kafka.TopicPartition{Topic: t.topics[log/t.config.Partitions], Partition: log % t.config.Partitions}
+}
+
+func (t *Test) createTopics(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, t.config.Timeout)
+	defer cancel()
+	if t.config.Partitions == 0 {
+		cluster, err := kadm.NewClient(t.admin).BrokerMetadata(ctx)
+		if err != nil {
+			return fmt.Errorf("cannot list the brokers: %w", faults.Explain(err))
+		}
+		t.config.Partitions = 2 * int32(len(cluster.Brokers))
+	}
+	var replicas int16
+	for _, name := range t.topics {
+		spec := topics.Spec{Name: name, Partitions: t.config.Partitions, Replicas: t.config.Replicas}
+		spec.Set(t.config.topicConfigs())
+		results, err := topics.Create(ctx, t.admin, false, spec)
+		if err := topics.One(results, err); err != nil {
+			return fmt.Errorf("cannot create the topic %s: %w", name, err)
+		}
+		t.created = append(t.created, name)
+		replicas = results[0].Replicas
+	}
+	shape := amount.Of(int64(t.config.Partitions), "partition")
+	if replicas > 0 { // brokers tell it only to users with DescribeConfigs
+		shape += " of " + amount.Of(int64(replicas), "replica")
+	}
+	t.config.Notify(fmt.Sprintf("Created %s, with %s.", strings.Join(t.created, " and "), shape))
+
+	c := check.Config{Run: t.id, Window: max(maxOutstanding/int(t.logs()), minWindow), MaxAge: t.config.maxAge(), Report: t.stats.violate}
+	for log := range t.logs() {
+		p := t.partitionOf(log)
+		c.Logs = append(c.Logs, fmt.Sprintf("%s-%d", p.Topic, p.Partition))
+	}
+	t.locked(func(time.Time) { t.ledger = check.NewLedger(c) })
+	return nil
+}
+
+// cleanUp deletes the group and the topics that this test has created, unless they are evidence. It returns the remaining topics.
+func (t *Test) cleanUp(ctx context.Context, verdict Verdict) []string {
+	kept := []string{}
+	if t.config.Keep || verdict == WrongData {
+		return append(kept, t.created...)
+	}
+	ctx, cancel := context.WithTimeout(ctx, min(t.config.Timeout, cleanupTimeout))
+	defer cancel()
+	for _, name := range t.created {
+		if err := topics.One(topics.Delete(ctx, t.admin, name)); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			t.config.Notify(fmt.Sprintf("Cannot delete the topic %s: %v", name, err))
+			kept = append(kept, name)
+		}
+	}
+	if len(t.created) == len(t.topics) {
+		if err := groups.Delete(ctx, t.admin, t.name)[t.name]; err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+			t.config.Notify(fmt.Sprintf("Cannot delete the group %s: %v", t.name, err))
+		}
+	}
+	return kept
+}
