@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/redact"
 	"github.com/millrace-io/millrace/internal/topicpolicy"
 )
 
@@ -127,11 +128,15 @@ func alterEntity(cmd *cobra.Command, c *command.Connection, e Entity, values map
 	return nil
 }
 
-// Alterations says what was altered in words.
+// Alterations says what was altered in words, without the values of secrets.
 func Alterations(values map[string]string, unset []string) string {
 	var words []string
 	for _, key := range command.SortedKeys(values) {
-		words = append(words, key+"="+values[key])
+		value := values[key]
+		if redact.IsSecret(strings.TrimRight(key, "+-")) {
+			value = redact.Hidden
+		}
+		words = append(words, key+"="+value)
 	}
 	if len(unset) > 0 {
 		words = append(words, "without "+strings.Join(unset, ", "))
