@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/canary/check"
 	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -89,6 +90,7 @@ func TestAHealthyClusterPassesAndKeepsOtherTopics(t *testing.T) {
 }
 
 func TestKillsAreOutagesAndNoWrongData(t *testing.T) {
+	testrun.NeedsWhole(t)
 	withCluster(t, func(t *testing.T, f *fixture) {
 		f.config.Duration, f.config.Replicas, f.config.Rate = 0, 3, 20
 		r := f.run(Passed, func() {

@@ -13,8 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/canary/check"
-	"github.com/millrace-io/millrace/internal/client/groups"
-	"github.com/millrace-io/millrace/internal/client/offsets"
 )
 
 const commitInterval = 500 * time.Millisecond
@@ -23,13 +21,13 @@ const commitInterval = 500 * time.Millisecond
 // coordinator falls between the two.
 type committer struct {
 	*session
-	client  replaceable // a client without retries may keep the address of a dead coordinator
-	group   *check.Group
-	pending []int64 // the commit that has not succeeded yet
+	coordinator *kgo.Broker // nil after an error
+	group       *check.Group
+	pending     []int64 // the commit that has not succeeded yet
 }
 
 func (s *session) newCommitter() worker {
-	c := &committer{session: s, client: replaceable{session: s, options: s.options.committer}, group: s.ledger.NewGroup()}
+	c := &committer{session: s, group: s.ledger.NewGroup()}
 	step := func(ctx context.Context) error {
 		return s.timed(CommitOffsets, func() error { return c.attempt(ctx) })
 	}
@@ -40,7 +38,17 @@ func (c *committer) attempt(ctx context.Context) error {
 	if err := c.compare(ctx); err != nil {
 		return err
 	}
-	return c.client.use(ctx, func(client *kgo.Client) error { return c.commit(ctx, client) })
+	if c.pending == nil {
+		c.locked(func(time.Time) { c.pending = c.ledger.Positions() })
+	}
+	if err := c.commit(ctx); err != nil {
+		c.group.Fail(c.pending)
+		c.coordinator = nil
+		return err
+	}
+	c.group.Acknowledge(c.pending)
+	c.pending = nil
+	return nil
 }
 
 // compare names the partitions in its request. A response for all partitions would silently omit those that an ACL hides.
@@ -78,23 +86,39 @@ func (c *committer) compare(ctx context.Context) error {
 	return nil
 }
 
-func (c *committer) commit(ctx context.Context, client *kgo.Client) error {
-	if c.pending == nil {
-		c.locked(func(time.Time) { c.pending = c.ledger.Positions() })
+// commitByName excludes the versions that need topic ids.
+type commitByName struct{ *kmsg.OffsetCommitRequest }
+
+func (commitByName) MaxVersion() int16 { return 9 }
+
+// commit addresses the coordinator itself. The client would otherwise retry, and check.Group must learn of every failed attempt.
+func (c *committer) commit(ctx context.Context) error {
+	if c.coordinator == nil {
+		found := kadm.NewClient(c.admin).FindGroupCoordinators(ctx, c.name)[c.name]
+		if found.Err != nil {
+			return found.Err
+		}
+		c.coordinator = c.admin.Broker(int(found.NodeID))
 	}
-	plan := offsets.Map{}
-	for log, offset := range c.pending {
-		plan[c.partitionOf(int32(log))] = offset
+	request := kmsg.NewPtrOffsetCommitRequest()
+	request.Group = c.name
+	for _, name := range c.topics {
+		topic := kmsg.OffsetCommitRequestTopic{Topic: name}
+		for partition := range c.config.Partitions {
+			p := kmsg.NewOffsetCommitRequestTopicPartition()
+			p.Partition, p.Offset = partition, c.pending[c.logOf(name, partition)]
+			topic.Partitions = append(topic.Partitions, p)
+		}
+		request.Topics = append(request.Topics, topic)
 	}
-	refusals, err := groups.Commit(ctx, kadm.NewClient(client), &groups.Group{Name: c.name}, plan)
-	if len(refusals) > 0 {
-		err = refusals[0].Err
-	}
+	response, err := c.coordinator.Request(ctx, commitByName{request})
 	if err != nil {
-		c.group.Fail(c.pending)
 		return err
 	}
-	c.group.Acknowledge(c.pending)
-	c.pending = nil
-	return nil
+	for _, topic := range response.(*kmsg.OffsetCommitResponse).Topics {
+		for _, p := range topic.Partitions {
+			err = cmp.Or(err, kerr.ErrorForCode(p.ErrorCode))
+		}
+	}
+	return err
 }

@@ -67,7 +67,7 @@ func (c *Config) topicConfigs() map[string]string {
 }
 
 // clientOptions has the options for each role of a client.
-type clientOptions struct{ producer, transactional, consumer, committer []kgo.Opt }
+type clientOptions struct{ producer, transactional, consumer []kgo.Opt }
 
 func (c *Config) clientOptions(transactionalID string) (clientOptions, error) {
 	p := c.Properties.Over(client.Properties{
@@ -94,6 +94,5 @@ func (c *Config) clientOptions(transactionalID string) (clientOptions, error) {
 		producer:      slices.Concat(base, producer, writing),
 		transactional: slices.Concat(base, transactional, writing),
 		consumer:      slices.Concat(base, consumer),
-		committer:     slices.Concat(base, []kgo.Opt{kgo.RequestRetries(0)}), // check.Group must learn of every failed attempt
 	}, errors.Join(producerErr, transactionalErr, consumerErr)
 }

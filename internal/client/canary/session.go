@@ -41,29 +41,6 @@ func (s *session) open(ctx context.Context, options []kgo.Opt) (*kgo.Client, err
 	return client, err
 }
 
-// replaceable is a client that is opened on demand, and closed after any error.
-type replaceable struct {
-	session *session
-	options []kgo.Opt
-	client  *kgo.Client
-	close   context.CancelFunc
-}
-
-func (r *replaceable) use(ctx context.Context, do func(*kgo.Client) error) (err error) {
-	if r.client == nil {
-		ctx, r.close = context.WithCancel(ctx)
-		r.client, err = r.session.open(ctx, r.options)
-	}
-	if err == nil {
-		err = do(r.client)
-	}
-	if err != nil {
-		r.close()
-		r.client = nil
-	}
-	return err
-}
-
 func (s *session) start(ctx context.Context) error {
 	producer, err := s.newProducer(ctx)
 	if err != nil {

@@ -18,12 +18,12 @@ const (
 // transactor writes one transaction at a time.
 type transactor struct {
 	writer
-	producer     replaceable // a new client fences the old one, which completes or aborts its transaction
+	closeClient  context.CancelFunc
 	transactions int
 }
 
 func (s *session) newTransactor() worker {
-	t := &transactor{writer: writer{session: s, topic: s.topics[1]}, producer: replaceable{session: s, options: s.options.transactional}}
+	t := &transactor{writer: writer{session: s, topic: s.topics[1]}}
 	probe := func(ctx context.Context) error { return t.run(ctx, kgo.TryCommit, t.sendToAll) }
 	return worker{Transact, transactionInterval, t.step, probe}
 }
@@ -44,11 +44,21 @@ func (t *transactor) step(ctx context.Context) error {
 
 type sendFunc func(context.Context, *check.Transaction) error
 
-func (t *transactor) run(ctx context.Context, end kgo.TransactionEndTry, send sendFunc) error {
-	return t.producer.use(ctx, func(client *kgo.Client) error {
-		t.client = client
-		return t.timed(Transact, func() error { return t.attempt(ctx, end, send) })
-	})
+// run replaces the client after any error. The new one fences the old one, which completes or aborts its transaction.
+func (t *transactor) run(ctx context.Context, end kgo.TransactionEndTry, send sendFunc) (err error) {
+	if t.client == nil {
+		var lifetime context.Context
+		lifetime, t.closeClient = context.WithCancel(ctx)
+		t.client, err = t.open(lifetime, t.options.transactional)
+	}
+	if err == nil {
+		err = t.timed(Transact, func() error { return t.attempt(ctx, end, send) })
+	}
+	if err != nil {
+		t.closeClient()
+		t.client = nil
+	}
+	return err
 }
 
 func (t *transactor) attempt(ctx context.Context, end kgo.TransactionEndTry, send sendFunc) error {
