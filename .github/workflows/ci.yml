@@ -17,4 +17,4 @@ jobs:
   run:
     uses: ./.github/workflows/steps.yml
     with:
-      steps: '["format", "lint", "test", "conformance", "race", "fuzz", "sim", "platforms", "release", "upgrade", "compatibility"]'
+      steps: '["format", "lint", "test", "invariants", "conformance", "race", "fuzz", "sim", "platforms", "release", "upgrade", "compatibility"]'

@@ -12,7 +12,7 @@ jobs:
   long:
     uses: ./.github/workflows/steps.yml
     with:
-      steps: '["test", "conformance", "race", "fuzz", "sim", "upgrade", "compatibility"]'
+      steps: '["test", "invariants", "conformance", "race", "fuzz", "sim", "upgrade", "compatibility"]'
       long: true
   govulncheck:
     uses: ./.github/workflows/steps.yml
