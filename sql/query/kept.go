@@ -92,7 +92,7 @@ func (q *Query) readLatest(ctx context.Context, in *input, row Row, next func(Ro
 		if r.Key == nil {
 			if !changes.isTruncation(in, r) {
 				keyless++
-			} else if len(in.partitions()) == 1 {
+			} else if changes.obstacle == "" {
 				for _, k := range all {
 					q.release(rowSize(k.values) + keptSize)
 				}

@@ -2,8 +2,10 @@ package query
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/sql/plan"
@@ -14,14 +16,17 @@ import (
 type tableChanges struct {
 	truncated place  // the last truncate event
 	source    string // its table
+	obstacle  string // why it does not remove the earlier records, or ""
 
 	key, fields []byte // reused
 	firstFields string // see appendFields
 	mixedKeys   bool   // a key has had other fields than the first
+	firstName   string // of the schema of the first key
+	mixedNames  bool   // a key has had a schema with another name
 }
 
 // identity returns the bytes by which records are the same row, until the next call. A key that is a struct counts by its content,
-// because its own bytes change with its schema, as from int to bigint.
+// because its own bytes change with its schema, as from int to bigint. The name of the schema tells apart tables that share a topic.
 func (c *tableChanges) identity(in *input, r *scan.Record) []byte {
 	const raw, decoded = 0, 1
 	c.key = append(append(c.key[:0], raw), r.Key...)
@@ -34,10 +39,14 @@ func (c *tableChanges) identity(in *input, r *scan.Record) []byte {
 	}
 	c.fields = appendFields(c.fields[:0], key.Bytes)
 	if c.firstFields == "" {
-		c.firstFields = string(c.fields)
+		c.firstFields, c.firstName = string(c.fields), key.Name
 	}
 	c.mixedKeys = c.mixedKeys || c.firstFields != string(c.fields)
 	c.key = append(append(c.key[:0], decoded), key.Bytes...)
+	if key.Name != c.firstName {
+		c.mixedNames = true
+		c.key = append(c.key, key.Name...)
+	}
 	return c.key
 }
 
@@ -65,25 +74,45 @@ func appendFields(dst, text []byte) []byte {
 func (c *tableChanges) isTruncation(in *input, r *scan.Record) bool {
 	var event struct {
 		Op     string
-		Source struct{ Connector, Table string }
+		Source struct{ Connector, DB, Schema, Table string }
 	}
 	text := in.decode(r.Partition, in.visible(r), false, true).Value.Bytes
 	if !bytes.Contains(text, []byte(`"t"`)) || json.Unmarshal(text, &event) != nil || event.Op != "t" || event.Source.Connector == "" {
 		return false
 	}
 	c.truncated, c.source = place{in, r.Partition, r.Offset}, event.Source.Table
+	table := cmp.Or(event.Source.Schema, event.Source.DB) + "." + event.Source.Table
+	owner := cmp.Or(strings.TrimSuffix(c.firstName, ".Key"), in.Topic)
+	switch {
+	case len(in.partitions()) > 1:
+		c.obstacle = "the event has no order with other partitions"
+	case c.mixedNames || !strings.HasSuffix(adjusted("."+owner), adjusted("."+table)):
+		c.obstacle = "the topic may also have the rows of other tables"
+	default:
+		c.obstacle = ""
+	}
 	return true
+}
+
+// adjusted replaces each character that the name of a topic or of an Avro schema may have lost.
+func adjusted(name string) string {
+	return strings.Map(func(c rune) rune {
+		if 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' {
+			return c
+		}
+		return '_'
+	}, name)
 }
 
 func (c *tableChanges) notes(in *input) (notes []string) {
 	if c.truncated.in != nil {
 		effect := "leaves out all earlier records"
-		if len(in.partitions()) > 1 {
-			effect = "may have removed rows in it, because the event has no order with other partitions"
+		if c.obstacle != "" {
+			effect = "may still have the removed rows, because " + c.obstacle
 		}
 		notes = append(notes, fmt.Sprintf("The table %q was truncated at %s. table(%s) %s.", c.source, c.truncated, in.Topic, effect))
 	}
-	if c.mixedKeys {
+	if c.mixedKeys || c.mixedNames {
 		notes = append(notes, fmt.Sprintf("The keys of %s have different fields or types, so table() may have a row under each.", in.Topic))
 	}
 	return notes

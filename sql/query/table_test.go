@@ -8,8 +8,11 @@ import (
 
 func TestATableFollowsDDL(t *testing.T) {
 	row := func(field, kind string, id, n int) string {
-		return fmt.Sprintf(`{"schema":{"type":"struct","fields":[{"field":%q,"type":%q}]},"payload":{%[1]q:%[3]d}}={"n":%d}`, field, kind, id, n)
+		const key = `{"schema":{"type":"struct","name":"shop.eu.t.Key","fields":[{"field":%q,"type":%q}]},"payload":{%[1]q:%[3]d}}`
+		return fmt.Sprintf(key+`={"n":%d}`, field, kind, id, n)
 	}
+	const truncate = `{"op":"t","source":{"connector":"mysql","db":"eu","table":"t"}}`
+	ofOtherTable := strings.NewReplacer("eu", "us").Replace
 	m, first := start(t), row("id", "int32", 1, 1)
 	for topic, c := range map[string]struct {
 		later     []string
@@ -17,7 +20,10 @@ func TestATableFollowsDDL(t *testing.T) {
 	}{
 		"widened":   {[]string{row("id", "int64", 1, 10), row("id", "int64", 2, 20)}, "[[30]]", ""},
 		"renamed":   {[]string{row("k", "int32", 1, 10)}, "[[11]]", "different fields"},
-		"truncated": {[]string{`{"op":"t","source":{"connector":"mysql"}}`, row("id", "int32", 2, 20)}, "[[20]]", "was truncated"},
+		"truncated": {[]string{truncate, row("id", "int32", 2, 20)}, "[[20]]", "was truncated"},
+		"shared":    {[]string{ofOtherTable(row("id", "int32", 1, 10))}, "[[11]]", "different fields or types"},
+		"both":      {[]string{ofOtherTable(row("id", "int32", 2, 10)), truncate}, "[[11]]", "other tables"},
+		"another":   {[]string{ofOtherTable(truncate)}, "[[1]]", "other tables"},
 		"keyless":   {[]string{`{"op":"t"}`}, "[[1]]", "without a key"},
 	} {
 		m.write(topic, append([]string{first}, c.later...)...)

@@ -180,7 +180,7 @@ func (d *Decoder) unwrap(b []byte) (Opened, error) {
 	if !d.affords(w.out) {
 		return Opened{}, d.Account.Err()
 	}
-	opened := decoded(w.out, Connect, 0)
+	opened := decoded(w.out, Connect, 0, root.Name)
 	opened.Payload = root.field([]byte(`"payload"`)) == nil
 	return opened, nil
 }

@@ -57,12 +57,13 @@ type Opened struct {
 	plan.Datum
 	Language format.Type // of the schema, in the form plan.Schema
 	ID       int         // of that schema; 0 if the record has named none
+	Name     string      // the full name of the record, message or struct, or the title of a JSON Schema; it may be empty
 	// Doubt says why bytes that may have a schema were not decoded. Unlike Err, it is also set if they can be text or a number.
 	Doubt error
 }
 
-func decoded(json []byte, language format.Type, id int) Opened {
-	return Opened{Datum: plan.Datum{Bytes: json, Form: plan.Schema}, Language: language, ID: id}
+func decoded(json []byte, language format.Type, id int, name string) Opened {
+	return Opened{Datum: plan.Datum{Bytes: json, Form: plan.Schema}, Language: language, ID: id, Name: name}
 }
 
 // NewAccount returns the account of a row or a record that may take so many bytes; 0 for no limit.

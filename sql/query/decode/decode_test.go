@@ -83,6 +83,18 @@ func TestWhatBytesAre(t *testing.T) {
 	}
 }
 
+func TestADecodedKeyHasTheNameOfItsType(t *testing.T) {
+	for key, want := range map[string]string{
+		"\x00\x00\x00\x00\x01\x02\x01\x00\x00\x00\x00\x00": "n.Node",
+		"\x00\x00\x00\x00\x02\x00":                         "Other",
+		"\x00\x00\x00\x00\x02\x02\x02":                     "Order",
+	} {
+		if got := New(t.Context(), registry(new(int))).Read(KeyPart, []byte(key), nil); got.Name != want {
+			t.Errorf("%q is %+v, want the name %s", key, got, want)
+		}
+	}
+}
+
 func TestBinaryDataDoesNotFloodTheRegistry(t *testing.T) {
 	asked := 0
 	d := New(t.Context(), registry(&asked))

@@ -23,16 +23,7 @@ import (
 func (d *Decoder) protobufCodec(schema *protobuf.Schema) codec {
 	types := protobufTypes{dynamicpb.NewTypes(schema.Files()), d}
 	return func(dst []byte, index []int, payload []byte) ([]byte, error) {
-		all := schema.File().Messages()
-		var descriptor protoreflect.MessageDescriptor
-		for _, i := range index {
-			if i < 0 || i >= all.Len() {
-				descriptor = nil
-				break
-			}
-			descriptor = all.Get(i)
-			all = descriptor.Messages()
-		}
+		descriptor := messageAt(schema.File(), index)
 		if descriptor == nil {
 			return nil, fmt.Errorf("the schema has no message at %v", index)
 		}
@@ -45,6 +36,19 @@ func (d *Decoder) protobufCodec(schema *protobuf.Schema) codec {
 		}
 		return types.appendMessage(dst, m), nil
 	}
+}
+
+// messageAt returns nil if a file has no message at an index.
+func messageAt(file protoreflect.FileDescriptor, index []int) (message protoreflect.MessageDescriptor) {
+	all := file.Messages()
+	for _, i := range index {
+		if i < 0 || i >= all.Len() {
+			return nil
+		}
+		message = all.Get(i)
+		all = message.Messages()
+	}
+	return message
 }
 
 type protobufTypes struct {

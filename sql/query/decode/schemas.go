@@ -11,11 +11,13 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/millrace-io/millrace/internal/client/subjects"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/registry/format"
 	avroformat "github.com/millrace-io/millrace/registry/format/avro"
+	"github.com/millrace-io/millrace/registry/format/jsonschema"
 	"github.com/millrace-io/millrace/registry/format/protobuf"
 	"github.com/millrace-io/millrace/registry/serde"
 )
@@ -46,6 +48,18 @@ type schema struct {
 	language format.Type
 	codec    codec
 	index    []int // of the message that Use has named
+
+	typeName string                      // see Opened.Name
+	file     protoreflect.FileDescriptor // of Protobuf, whose records each name their message
+}
+
+func (s *schema) typeNameAt(index []int) string {
+	if s.file != nil {
+		if message := messageAt(s.file, index); message != nil {
+			return string(message.FullName())
+		}
+	}
+	return s.typeName
 }
 
 // reference is how a record names its schema: by an id, or by a GUID.
@@ -167,7 +181,7 @@ func (d *Decoder) decode(s *schema, index []int, payload []byte) (Opened, error)
 	if err != nil {
 		return Opened{}, fmt.Errorf("it does not fit its schema %s: %w", s.name, err)
 	}
-	return decoded(json, s.language, s.id), nil
+	return decoded(json, s.language, s.id, s.typeNameAt(index)), nil
 }
 
 // find returns a schema of the registry. Without a registry it returns neither a schema nor an error.
@@ -209,11 +223,13 @@ func (d *Decoder) ask(r reference) (format.Parsed, error) {
 
 func (d *Decoder) schemaOf(parsed format.Parsed, name string) *schema {
 	s := &schema{name: name, language: format.JSON}
-	switch parsed.(type) {
+	switch parsed := parsed.(type) {
 	case *avroformat.Schema:
-		s.language = format.Avro
+		s.language, s.typeName = format.Avro, parsed.Name()
 	case *protobuf.Schema:
-		s.language = format.Protobuf
+		s.language, s.file = format.Protobuf, parsed.File()
+	case *jsonschema.Schema:
+		s.typeName = parsed.Title()
 	}
 	switch {
 	case d.Style != ForConditions:
