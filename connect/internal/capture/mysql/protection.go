@@ -4,7 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture/statement"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
 // rename is DDL that may take columns out of the reach of a mask or an exclusion. Its JSON is part of stored offsets.
@@ -13,6 +15,8 @@ type rename struct {
 	From  string `json:"from"` // DATABASE.TABLE or DATABASE.TABLE.COLUMN
 	To    string `json:"to"`
 	Table bool   `json:"table,omitempty"`
+	// Unprotected marks a column that no rule names. It counts only if its table replaces one in which the column is protected.
+	Unprotected bool `json:"unprotected,omitempty"`
 }
 
 // renames is immutable.
@@ -21,13 +25,19 @@ type renames []rename
 // maxRenames keeps room in the offset.
 const maxRenames = 500
 
-// with makes room by forgetting the oldest rename of a table, since most of those concern no protected column.
+// with makes room by forgetting the oldest rename of an unprotected column, or else of a table.
 func (all renames) with(r rename) renames {
 	if slices.Contains(all, r) {
 		return all
 	}
 	if len(all) >= maxRenames {
-		oldest := max(0, slices.IndexFunc(all, func(r rename) bool { return r.Table }))
+		oldest := slices.IndexFunc(all, func(r rename) bool { return r.Unprotected })
+		if oldest < 0 && r.Unprotected {
+			return all
+		}
+		if oldest < 0 {
+			oldest = max(0, slices.IndexFunc(all, func(r rename) bool { return r.Table }))
+		}
 		all = slices.Concat(all[:oldest], all[oldest+1:])
 	}
 	return append(slices.Clip(all), r)
@@ -54,7 +64,7 @@ func (all renames) former(table relation, column string) (names []string) {
 			switch {
 			case r.Table && r.To == name[:max(at, 0)]:
 				add(r.From + name[max(at, 0):])
-			case !r.Table && strings.EqualFold(r.To, name):
+			case !r.Table && !r.Unprotected && strings.EqualFold(r.To, name):
 				add(r.From)
 			}
 		}
@@ -67,6 +77,33 @@ func (all renames) former(table relation, column string) (names []string) {
 		follow(names[i])
 	}
 	return names
+}
+
+// formerNames is renames.former for a column of records. A mask has never applied to a number or a time whose type has stayed, so a
+// rename of the table alone does not withhold it.
+func (f *format) formerNames(table relation, c envelope.Column) []string {
+	names := f.renames.former(table, c.Name)
+	altered := slices.ContainsFunc(*f.renames, func(r rename) bool { return !r.Table && !r.Unprotected && slices.Contains(names, r.From) })
+	if altered || c.Schema == nil || c.Schema.Type() == connect.TypeString || c.Schema.Type() == connect.TypeBytes && !c.Schema.IsDecimal() {
+		return names
+	}
+	return slices.DeleteFunc(names, func(name string) bool { return !f.frame.Protects(name, false) })
+}
+
+// protects reports whether a setting names a column by its present name or a former one.
+func (s *stream) protects(table relation, column string, text bool) bool {
+	names := append(s.Renames.former(table, column), table.String()+"."+column)
+	return slices.ContainsFunc(names, func(name string) bool { return s.frame.Protects(name, text) })
+}
+
+// protectRebuilt applies the renames of a copy's columns to the table whose name the copy takes.
+func (s *stream) protectRebuilt(rebuilt, table relation) {
+	prefix := rebuilt.String() + "."
+	for _, r := range s.Renames {
+		if column, own := strings.CutPrefix(r.From, prefix); own && r.Unprotected && s.protects(table, column, true) {
+			s.Renames = s.Renames.with(rename{From: table.String() + "." + column, To: table.String() + "." + strings.TrimPrefix(r.To, prefix)})
+		}
+	}
 }
 
 // noteRenames takes each statement, also one about a table that is not captured: it may be the copy that replaces a captured one.
@@ -84,8 +121,8 @@ func (s *stream) noteRenames(st statement.Statement) {
 			wasText = !isInteger(last.columns[last.index(c.From)].Type)
 		}
 		r := rename{From: table.String() + "." + c.From, To: table.String() + "." + c.To}
-		protected := func(name string) bool { return s.frame.Protects(name, wasText) }
-		if protected(r.From) || slices.ContainsFunc(s.Renames.former(table, c.From), protected) {
+		r.Unprotected = !s.protects(table, c.From, wasText)
+		if !r.Unprotected || r.From != r.To {
 			s.Renames = s.Renames.with(r)
 		}
 	}
@@ -93,7 +130,8 @@ func (s *stream) noteRenames(st statement.Statement) {
 		from, to := relationOf(r.From).original(), relationOf(r.To).original()
 		continues := slices.ContainsFunc(s.Renames, func(earlier rename) bool { return earlier.To == from.String() })
 		if from != to && (continues || s.captures(from) || s.captures(to)) {
-			s.Renames = s.Renames.with(rename{from.String(), to.String(), true})
+			s.Renames = s.Renames.with(rename{From: from.String(), To: to.String(), Table: true})
+			s.protectRebuilt(from, to)
 		}
 	}
 }

@@ -5,6 +5,17 @@ import (
 	"testing"
 )
 
+func TestARenamedTableKeepsANumberThatNoMaskAppliedTo(t *testing.T) {
+	for rule, want := range map[string]bool{"column.mask.with.3.chars": true, "column.exclude.list": false} {
+		b := benchOf("BEGIN; COMMIT", rule+"=shop.t.v")
+		b.source.log(2, "RENAME TABLE t TO u")
+		sure(0, b.readAll())
+		if used := sure(b.logged(mapOf("u"), nil)).writer.Uses(1); used != want {
+			t.Errorf("with %s, the records have the column: %t", rule, used)
+		}
+	}
+}
+
 func TestAProtectionFollowsItsColumn(t *testing.T) {
 	const renamed = "ALTER TABLE t RENAME COLUMN ssn TO "
 	for _, c := range []struct {
@@ -19,6 +30,8 @@ func TestAProtectionFollowsItsColumn(t *testing.T) {
 		{"ALTER TABLE t RENAME TO u, CHANGE ssn v int", "u", true},
 		{"ALTER TABLE _t_gho CHANGE ssn v int | RENAME TABLE t TO _t_del, _t_gho TO t", "t", true},
 		{"ALTER TABLE _t_gho CHANGE ssn v int", "_t_gho", true},
+		{"ALTER TABLE n CHANGE ssn w int | ALTER TABLE n CHANGE w v int | RENAME TABLE t TO o, n TO t", "t", true},
+		{"ALTER TABLE t CHANGE w v int | " + renamed + "w", "t", false},
 		{"ALTER TABLE t DROP ssn, ADD v int", "t", false},
 	} {
 		for _, rule := range []string{"column.exclude.list=shop.t.ssn", "column.mask.with.3.chars=shop.t.ssn",

@@ -145,7 +145,7 @@ func (f *format) table(d *definition) (*table, error) {
 		if described.Columns[i], err = f.types.Column(d.String(), a, inKey); err != nil {
 			return nil, fmt.Errorf("table %s, column %s: %w", d.relation, a.Name, err)
 		}
-		described.Columns[i].Former = f.renames.former(d.relation, a.Name)
+		described.Columns[i].Former = f.formerNames(d.relation, described.Columns[i])
 	}
 	t.writer, err = f.frame.Table(described)
 	return t, err

@@ -173,6 +173,7 @@ func (s *session) adopt(tables listing) (changed listing, err error) {
 	gone := func(j job) bool { return s.byOID[j.Table] == nil }
 	s.at.Snapshot, s.at.Incremental = slices.DeleteFunc(s.at.Snapshot, gone), slices.DeleteFunc(s.at.Incremental, gone)
 	s.at.Doubts = slices.DeleteFunc(s.at.Doubts, func(d capture.Doubt[uint32]) bool { return s.byOID[d.Table] == nil })
+	s.at.protectRebuilt(tables, s.format.frame)
 	s.format.protect(&s.at, tables)
 	if !s.mode.Streams {
 		return nil, nil
