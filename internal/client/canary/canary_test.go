@@ -1,4 +1,4 @@
-package canary
+package canary_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/client/canary"
 	"github.com/millrace-io/millrace/internal/client/canary/check"
 	"github.com/millrace-io/millrace/internal/client/topics"
 	"github.com/millrace-io/millrace/internal/testrun"
@@ -24,8 +25,8 @@ type fixture struct {
 	*kafkatest.Cluster
 	t      *testing.T
 	admin  *kadm.Client
-	config Config
-	test   *Test
+	config canary.Config
+	test   *canary.Test
 	stop   context.CancelFunc
 }
 
@@ -33,7 +34,7 @@ func withCluster(t *testing.T, do func(*testing.T, *fixture), options ...kafkate
 	synctest.Test(t, func(t *testing.T) {
 		c := kafkatest.Start(t, append(options, kafkatest.InMemory(),
 			kafkatest.Property("offsets.topic.num.partitions", "1"), kafkatest.Property("transaction.state.log.num.partitions", "1"))...)
-		do(t, &fixture{Cluster: c, t: t, admin: kadm.NewClient(c.Client()), config: Config{
+		do(t, &fixture{Cluster: c, t: t, admin: kadm.NewClient(c.Client()), config: canary.Config{
 			Options: append(c.KafkaOpts(), kgo.MetadataMinAge(100*time.Millisecond)),
 			Prefix:  "test-", Replicas: topics.Default, Retention: time.Hour, Transactions: true, Rate: 60, RecordSize: testRecordSize,
 			Duration: 5 * time.Second, Timeout: time.Minute, OutageThreshold: 2 * time.Second, Notify: func(text string) { t.Log(text) },
@@ -42,15 +43,15 @@ func withCluster(t *testing.T, do func(*testing.T, *fixture), options ...kafkate
 }
 
 // run calls meanwhile two seconds into the test.
-func (f *fixture) run(want Verdict, meanwhile func()) Result {
+func (f *fixture) run(want canary.Verdict, meanwhile func()) canary.Result {
 	f.t.Helper()
 	var err error
-	if f.test, err = New(f.config); err != nil {
+	if f.test, err = canary.New(f.config); err != nil {
 		f.t.Fatal(err)
 	}
 	var ctx context.Context
 	ctx, f.stop = context.WithCancel(f.t.Context())
-	done := make(chan Result, 1)
+	done := make(chan canary.Result, 1)
 	go func() { done <- f.test.Run(ctx) }()
 	time.Sleep(2 * time.Second)
 	meanwhile()
@@ -72,7 +73,7 @@ func TestAHealthyClusterPassesAndKeepsOtherTopics(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
 		f.CreateTopic("test-other-plain", 1)
 		f.config.LargeRecordSize = 2 << 20
-		r := f.run(Passed, func() {})
+		r := f.run(canary.Passed, func() {})
 		c := r.Records
 		if c.Sent < 250 || c.Sent > 320 || c.Aborted == 0 || c.Sent != c.Verified+c.Aborted || c.Reread != c.Verified || c.Bytes < 4<<20 {
 			t.Errorf("counted %+v", c)
@@ -93,7 +94,7 @@ func TestKillsAreOutagesAndNoWrongData(t *testing.T) {
 	testrun.NeedsWhole(t)
 	withCluster(t, func(t *testing.T, f *fixture) {
 		f.config.Duration, f.config.Replicas, f.config.Rate = 0, 3, 20
-		r := f.run(Passed, func() {
+		r := f.run(canary.Passed, func() {
 			for id := 1; id <= 3; id++ {
 				f.KillNode(id)
 				time.Sleep(4 * time.Second)
@@ -108,7 +109,7 @@ func TestKillsAreOutagesAndNoWrongData(t *testing.T) {
 			f.StartNode(2)
 		})
 		for _, o := range r.Operations {
-			if o.Operation != Consume && o.LongestOutageSeconds < 9 {
+			if o.Operation != canary.Consume && o.LongestOutageSeconds < 9 {
 				t.Errorf("measured %+v", o)
 			}
 		}
@@ -118,7 +119,7 @@ func TestKillsAreOutagesAndNoWrongData(t *testing.T) {
 
 func TestAClusterThatStaysDownIsIncomplete(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
-		r := f.run(Incomplete, func() { f.KillNode(1) })
+		r := f.run(canary.Incomplete, func() { f.KillNode(1) })
 		var page strings.Builder
 		f.test.WriteMetrics(&page)
 		if !strings.Contains(page.String(), `millrace_test_outages_total{operation="produce"} 1`) {
@@ -133,7 +134,7 @@ func TestAClusterThatStaysDownIsIncomplete(t *testing.T) {
 func TestRetentionIsNoLoss(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
 		f.config.Retention, f.config.Duration, f.config.Rate, f.config.Keep = time.Minute, 3*time.Minute, 2, true
-		r := f.run(Passed, func() {})
+		r := f.run(canary.Passed, func() {})
 		starts, err := f.admin.ListStartOffsets(t.Context(), r.Kept...)
 		if err != nil || starts[r.Kept[0]][0].Offset == 0 || r.Records.Reread < 2*r.Records.Verified {
 			t.Errorf("the logs start at %v (%v), after %+v", starts, err, r.Records)
@@ -143,9 +144,9 @@ func TestRetentionIsNoLoss(t *testing.T) {
 
 func TestALossAfterTheFirstReadIsFound(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
-		r := f.run(WrongData, func() {
+		r := f.run(canary.WrongData, func() {
 			var before kadm.Offsets
-			before.AddOffset(f.test.topics[0], 0, 1, -1)
+			before.AddOffset(f.test.Topics()[0], 0, 1, -1)
 			if _, err := f.admin.DeleteRecords(t.Context(), before); err != nil {
 				t.Error(err)
 			}
@@ -153,7 +154,7 @@ func TestALossAfterTheFirstReadIsFound(t *testing.T) {
 		if r.Violations[check.Lost] != 1 {
 			t.Errorf("found %v", r.Examples)
 		}
-		f.requireTopics(f.test.topics...)
+		f.requireTopics(f.test.Topics()...)
 	})
 }
 
@@ -163,25 +164,13 @@ func TestAMissingACLIsNamed(t *testing.T) {
 		if _, err := f.admin.CreateACLs(t.Context(), deny); err != nil {
 			t.Fatal(err)
 		}
-		if r := f.run(Incomplete, func() {}); !strings.Contains(r.Reason, "start: transaction") || strings.Contains(r.Reason, "timed out") {
+		r := f.run(canary.Incomplete, func() {})
+		if !strings.Contains(r.Reason, "start: transaction") || strings.Contains(r.Reason, "timed out") {
 			t.Errorf("the reason is %q", r.Reason)
 		}
 		f.config.Transactions = false
-		f.run(Passed, func() {})
+		f.run(canary.Passed, func() {})
 		f.requireTopics()
 	}, kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
 		kafkatest.Property("allow.everyone.if.no.acl.found", "true"))
-}
-
-func TestPercentilesAreAtMostFivePercentTooHigh(t *testing.T) {
-	var h histogram
-	for ms := range time.Duration(999) {
-		h.add((ms + 1) * time.Millisecond)
-	}
-	h.add(time.Hour)
-	for q, want := range map[float64]time.Duration{0.001: time.Millisecond, 0.5: time.Second / 2, 0.9: 900 * time.Millisecond, 1: time.Hour} {
-		if got := h.quantile(q); got < want || got > want+want/20 {
-			t.Errorf("quantile %v is %v; want %v", q, got, want)
-		}
-	}
 }

@@ -1,4 +1,4 @@
-package canary
+package canary_test
 
 import (
 	"bytes"
@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/client/canary"
 	"github.com/millrace-io/millrace/internal/client/canary/check"
 )
 
@@ -133,7 +134,7 @@ func requireFound(t *testing.T, kind check.Kind, wrap func(net.Conn, *atomic.Boo
 			}
 			return wrap(conn, &active), nil
 		}))
-		r := f.run(WrongData, func() {
+		r := f.run(canary.WrongData, func() {
 			active.Store(true)
 			time.Sleep(2 * time.Second)
 			active.Store(false)

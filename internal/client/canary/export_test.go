@@ -1,0 +1,3 @@
+package canary
+
+func (t *Test) Topics() []string { return t.topics }
