@@ -1,0 +1,91 @@
+package production
+
+import (
+	"errors"
+	"io"
+	"net/http"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/conformance/kafka/oracle"
+	"github.com/millrace-io/millrace/conformance/node"
+	"github.com/millrace-io/millrace/conformance/process"
+	"github.com/millrace-io/millrace/internal/testrun"
+)
+
+// canary is a running `millrace cluster test`, always of this commit.
+type canary struct {
+	*daemon
+	metrics string
+}
+
+var (
+	ongoingOutage = regexp.MustCompile(`(?m)^millrace_test_current_outage_seconds\S+ [1-9].*`)
+	successes     = regexp.MustCompile(`(?m)^millrace_test_latency_seconds_count(\S+) (\S+)`)
+)
+
+func (s *site) startCanary(connection ...string) *canary {
+	c := &canary{daemon: &daemon{site: s, name: "cluster test", user: "canary"}, metrics: process.FreeAddr(s.t)}
+	rate := "4"
+	if testrun.Long() {
+		rate = "100"
+	}
+	c.args = append(strings.Fields("cluster test --duration 0 --partitions 3 --rate "+rate+" --metrics "+c.metrics), connection...)
+	c.startBinary(node.Binary(s.t))
+	c.AwaitOutput(s.t, "The load is running", timeout)
+	return c
+}
+
+// check waits until every operation has succeeded again, and none has an outage.
+func (c *canary) check() {
+	first := map[string]float64{}
+	c.site.await("the canary makes progress", func() error {
+		c.requireRunning()
+		if strings.Contains(c.Output(), "Wrong data") {
+			c.site.t.Fatalf("cluster test:\n%s", c.Output())
+		}
+		response, err := http.Get("http://" + c.metrics + "/metrics")
+		if err != nil {
+			return err
+		}
+		defer response.Body.Close()
+		page, err := io.ReadAll(response.Body)
+		for _, sample := range successes.FindAllStringSubmatch(string(page), -1) {
+			operation, count := sample[1], must(strconv.ParseFloat(sample[2], 64))
+			if _, seen := first[operation]; !seen {
+				first[operation] = count
+			}
+			if count == first[operation] {
+				err = errors.New(sample[0])
+			}
+		}
+		if len(first) == 0 || ongoingOutage.Match(page) {
+			err = errors.New(c.Output())
+		}
+		return err
+	})
+}
+
+// finish requires the verdict "passed".
+func (c *canary) finish() {
+	c.stop()
+	c.site.t.Log(regexp.MustCompile(`(?m)^Verified .* after .*\n`).ReplaceAllString(c.Output(), ""))
+}
+
+// The canary must not take the normal behaviour of another implementation for wrong data.
+func TestTheCanaryPassesOnApacheKafkaThroughKills(t *testing.T) {
+	testrun.NeedsLong(t)
+	kafka := oracle.StartCluster(t, 3, nil)
+	c := (&site{t: t, dir: t.TempDir()}).startCanary("-b", kafka.Addr)
+	c.check()
+	for range 2 {
+		kafka.Kill()
+		c.AwaitOutput(t, "The outage of produce has ended", timeout) // only the first round waits for the failover
+		kafka.Restart(t)
+		oracle.AwaitBrokers(t, strings.Split(kafka.Addr, ","), timeout)
+		c.check()
+	}
+	c.finish()
+}

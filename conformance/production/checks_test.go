@@ -1,0 +1,148 @@
+package production
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/millrace-io/millrace/conformance/node"
+)
+
+func (r *rehearsal) workAndCheck() {
+	var times []string
+	for _, part := range []struct {
+		name string
+		run  func()
+	}{
+		{"nodes", r.awaitInSync},
+		{"canary", r.canary.check},
+		{"work", r.work},
+		{"records", r.checkRecords},
+		{"schemas", r.checkSchemas},
+		{"access", r.checkAccess},
+		{"pipeline", r.pipeline.check},
+		{"doctor", r.checkDoctor},
+	} {
+		start := time.Now()
+		part.run()
+		times = append(times, fmt.Sprint(part.name, " ", time.Since(start).Round(time.Second)))
+	}
+	r.t.Log("checked:", strings.Join(times, ", "))
+}
+
+func (r *rehearsal) checkRecords() {
+	r.compareRecords(r.site, "admin")
+	r.billed++
+}
+
+// compareRecords reads the teams' topics in a site, and the next record of the group.
+func (r *rehearsal) compareRecords(s *site, groupUser string) {
+	for topic, model := range r.topics {
+		var want strings.Builder
+		for i, value := range model.values {
+			fmt.Fprintln(&want, model.offsets[i], value)
+		}
+		if got := s.run("admin", "consume --registry off", topic, "--format", `%o %v\n`); got != want.String() {
+			r.t.Fatalf("%s has\n%swant\n%s", topic, got, &want)
+		}
+	}
+	got := s.run(groupUser, "consume --registry off --count 1", ordersTopic, "--group", billingGroup)
+	if want := r.topics[ordersTopic].values[r.billed]; strings.TrimSpace(got) != want {
+		r.t.Fatalf("%s continues with %q; want %s", billingGroup, got, want)
+	}
+}
+
+func (r *rehearsal) checkSchemas() {
+	for _, registry := range r.instances("registry") {
+		for id, want := range r.schemas {
+			var got string
+			r.await("a registry has schema "+id, func() (err error) {
+				got, err = registry.request(shopUser, "/schemas/ids/"+id+"/schema", "", http.StatusOK)
+				return err
+			})
+			if strings.TrimSpace(got) != want {
+				r.t.Fatalf("%s has %s as schema %s; want %s", registry.name, got, id, want)
+			}
+		}
+	}
+}
+
+// checkAccess requires the reason of each refusal, so that an outage does not pass for one.
+func (r *rehearsal) checkAccess() {
+	refused := func(reason, user, line string, more ...string) {
+		if _, err := r.try(user, line, more...); err == nil || !strings.Contains(err.Error(), reason) {
+			r.t.Errorf("%s must be refused to %s with %q: %v", line, user, reason, err)
+		}
+	}
+	refused("needs an ACL", r.payUser, "consume --registry off", ordersTopic)
+	for _, m := range r.nodes {
+		for _, user := range r.revoked {
+			refused("Authentication failed", user, "topic list -b", m.clients)
+		}
+	}
+	refused("needs an ACL", shopUser, "acl allow", shopUser, "read", "topic:"+cardsTopic)
+	refused("policy", shopUser, "topic create shop.wide --partitions 13")
+	if quotas := r.run("admin", "quota list"); !strings.Contains(quotas, r.payUser) {
+		r.t.Fatalf("%s has no quota:\n%s", r.payUser, quotas)
+	}
+	for _, forbidden := range []struct{ service, path, body string }{
+		{"registry", versionsPath, `{"schema":"\"string\""}`},
+		{"connect", "/connectors/shop.db/config", ""},
+		{"rest-proxy", "/topics/" + ordersTopic, `{"records":[{"value":1}]}`},
+		{"console", "/api/topics/" + ordersTopic + "/records", ""},
+	} {
+		for _, d := range r.instances(forbidden.service) {
+			for user, status := range map[string]int{"": http.StatusUnauthorized, r.payUser: http.StatusForbidden} {
+				if _, err := d.request(user, forbidden.path, forbidden.body, status); err != nil {
+					r.t.Error(err)
+				}
+			}
+		}
+	}
+}
+
+// checkDoctor waits until doctor has no warning or error. It ignores disks, whose state depends on the machine. Notes may stay: they
+// recall the failures that the calendar has caused.
+func (r *rehearsal) checkDoctor() {
+	r.await("doctor is clean", func() error {
+		for _, d := range r.services {
+			d.requireRunning()
+		}
+		out, err := r.try("admin", "doctor --output json")
+		if out == "" {
+			return fmt.Errorf("doctor prints nothing: %v", err)
+		}
+		var problems []error
+		for line := range strings.Lines(out) {
+			var c node.Check
+			require(r.t, json.Unmarshal([]byte(line), &c))
+			if !slices.Contains([]string{"ok", "note"}, c.Level) && c.About != "disks" && !slices.Contains(r.lasting, c.Code) {
+				problems = append(problems, errors.New(line))
+			}
+		}
+		return errors.Join(problems...)
+	})
+}
+
+func (r *rehearsal) checkReplicas() {
+	const exitIncomplete = 3
+	r.await("all replicas are compared", func() error {
+		_, err := r.try("admin", "cluster verify --rate 0 --read-tier")
+		if exit, is := errors.AsType[*exec.ExitError](err); is && exit.ExitCode() != exitIncomplete {
+			r.t.Fatal(err)
+		}
+		return err
+	})
+}
+
+func (r *rehearsal) checkAuditLog() {
+	log := r.run("admin", "consume --registry off audit")
+	if !strings.Contains(log, "SET_PASSWORD") || strings.Contains(log, password("")) {
+		r.t.Errorf("the audit log must have the new users, without their passwords:\n%s", log)
+	}
+}

@@ -1,0 +1,13 @@
+// Package production rehearses the manual's procedures on the deployment that the manual prescribes.
+//
+// The deployment is docs/examples/production, whose files run as real processes: three secured nodes, two instances of each HTTP
+// service, a backup, and two teams. One team captures PostgreSQL tables into two sinks and a foreign-key join. `millrace cluster test` runs
+// throughout.
+//
+// A calendar is a seeded sequence of rows from the table in steps_test.go. After each step the teams write more data, and the checks of
+// checks_test.go compare everything with a model. To rehearse another procedure, add a row.
+//
+//	MILLRACE_PREVIOUS=BINARY go test -run TestUpgrade    starts on that release, upgrades, and draws two quick steps
+//	LONG=1 SEED=7 MILLRACE_PREVIOUS=BINARY go test …     runs every step after the upgrade, in the seed's order
+//	STEPS=roll,replace-ca go test -run TestChosenSteps   runs these steps on this commit
+package production

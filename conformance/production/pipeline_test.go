@@ -1,0 +1,185 @@
+package production
+
+import (
+	"context"
+	"encoding/json"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/millrace-io/millrace/client"
+	"github.com/millrace-io/millrace/conformance/connect"
+	"github.com/millrace-io/millrace/internal/testrun/elasticmock"
+	"github.com/millrace-io/millrace/streams"
+	"github.com/millrace-io/millrace/streams/codec"
+)
+
+const (
+	itemsTopic  = "shop.db.public.items"
+	makersTopic = "shop.db.public.makers"
+	joinedTopic = "shop.catalog"
+)
+
+// pipeline is the team shop's CDC. PostgreSQL computes what each of its ends must contain.
+//
+//	items ──┬──▸ JDBC sink
+//	        ├──▸ Elasticsearch sink, with a mock
+//	makers ─┴──▸ foreign-key join, in the test's process
+type pipeline struct {
+	*site
+	db       *pgx.Conn
+	search   *elasticmock.Cluster
+	stateDir string
+	stopJoin func()
+}
+
+// row has the columns of both tables.
+type row struct {
+	ID, Maker int
+	Name      string
+}
+
+func startPipeline(s *site) *pipeline {
+	database := connect.StartPostgres(s.t)
+	p := &pipeline{site: s, search: elasticmock.New(s.t, 1), stateDir: s.t.TempDir()}
+	p.db = must(pgx.Connect(s.t.Context(), database.String()))
+	s.t.Cleanup(func() { p.db.Close(context.Background()) })
+	must(p.db.Exec(s.t.Context(), `
+		CREATE TABLE makers (id int PRIMARY KEY, name text);
+		CREATE TABLE items (id int PRIMARY KEY, name text, maker int);
+		CREATE TABLE copied (LIKE items INCLUDING ALL);
+		ALTER TABLE makers REPLICA IDENTITY FULL;
+		ALTER TABLE items REPLICA IDENTITY FULL;
+		INSERT INTO makers SELECT n, 'first' FROM generate_series(0, 4) n;
+		INSERT INTO items SELECT n, 'first', n % 5 FROM generate_series(0, 29) n`))
+	for _, topic := range []string{itemsTopic, makersTopic, joinedTopic} {
+		s.run(shopUser, "topic create --partitions 2 --config cleanup.policy=compact", topic)
+	}
+	replaceFile(s.t, s.path("secrets/shop.properties"), "jaas="+jaas(connectorUser))
+	replaceFile(s.t, s.path("secrets/systems.properties"), strings.Join([]string{
+		"host=" + database.Hostname(), "port=" + database.Port(), "database=postgres", "user=postgres", "password=not-checked",
+		"jdbc=jdbc:postgresql://" + database.Host + "/postgres", "search=" + p.search.URL,
+	}, "\n"))
+	s.run("admin", "apply -f connectors.yaml")
+	p.startJoin()
+	return p
+}
+
+type primaryKey struct {
+	ID int `json:"id"`
+}
+
+// catalog is a left join. The inner join can keep a stale result if an item changes while its maker is deleted.
+func catalog(b *streams.Builder) {
+	streams.Use(b, codec.JSON[primaryKey]())
+	streams.Use(b, codec.JSON[row]())
+	items := streams.TableFrom[primaryKey, row](b, itemsTopic)
+	makers := streams.TableFrom[primaryKey, row](b, makersTopic)
+	makerOf := func(_ primaryKey, item row) primaryKey { return primaryKey{item.Maker} }
+	join := func(item row, maker streams.Null[row]) row {
+		return row{item.ID, item.Maker, item.Name + "/" + maker.V.Name}
+	}
+	streams.LeftJoinForeign(items, makers, makerOf, join).ToStream().To(joinedTopic)
+}
+
+func (p *pipeline) startJoin() {
+	options := must(client.Options(p.clientProperties(shopUser)))
+	config := streams.Config{
+		ApplicationID: "shop-streams.join", Brokers: p.brokers(), Client: options, StateDir: p.stateDir, Guarantee: streams.ExactlyOnce,
+		Commit: time.Second,
+		Logger: slog.New(slog.NewTextHandler(p.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})),
+	}
+	ctx, cancel := context.WithCancel(p.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := streams.Run(ctx, catalog, config); err != nil && p.t.Context().Err() == nil {
+			p.t.Errorf("the join has failed: %v", err)
+		}
+	})
+	p.stopJoin = func() {
+		cancel()
+		running.Wait()
+	}
+	p.t.Cleanup(p.stopJoin)
+}
+
+func (p *pipeline) changeRows(random *rand.Rand) {
+	for range 20 {
+		item, maker, name := random.IntN(40), random.IntN(6), strconv.Itoa(random.IntN(1e6))
+		var err error
+		switch ctx := p.t.Context(); random.IntN(10) {
+		case 0:
+			_, err = p.db.Exec(ctx, "DELETE FROM makers WHERE id = $1", maker)
+		case 1, 2:
+			_, err = p.db.Exec(ctx, "DELETE FROM items WHERE id = $1", item)
+		case 3, 4, 5:
+			_, err = p.db.Exec(ctx, "INSERT INTO makers VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET name = $2", maker, name)
+		default:
+			_, err = p.db.Exec(ctx, "INSERT INTO items VALUES ($1, $2, $3) ON CONFLICT (id) DO UPDATE SET name = $2, maker = $3",
+				item, name, maker)
+		}
+		require(p.t, err)
+	}
+}
+
+// check does not report a timeout as one, because it may be a loss.
+func (p *pipeline) check() {
+	items := p.query("SELECT id, maker, name FROM items")
+	for _, end := range []struct {
+		name string
+		want map[int]row
+		read func() map[int]row
+	}{
+		{"the JDBC sink", items, func() map[int]row { return p.query("SELECT id, maker, name FROM copied") }},
+		{"the Elasticsearch sink", items, p.documents},
+		{"the join", p.query("SELECT i.id, maker, concat(i.name, '/', m.name) FROM items i LEFT JOIN makers m ON m.id = maker"), p.joined},
+	} {
+		for start := time.Now(); !maps.Equal(end.read(), end.want); time.Sleep(time.Second) {
+			if time.Since(start) > timeout {
+				p.t.Fatalf("%s has\n%v\nwant\n%v\n%s", end.name, end.read(), end.want, p.run("admin", "connect list"))
+			}
+		}
+	}
+}
+
+func (p *pipeline) query(sql string) map[int]row {
+	rows := map[int]row{}
+	for _, r := range must(pgx.CollectRows(must(p.db.Query(p.t.Context(), sql)), pgx.RowToStructByPos[row])) {
+		rows[r.ID] = r
+	}
+	return rows
+}
+
+func (p *pipeline) documents() map[int]row {
+	rows := map[int]row{}
+	for id, text := range p.search.Texts(itemsTopic) {
+		var r row
+		require(p.t, json.Unmarshal([]byte(text), &r))
+		rows[must(strconv.Atoi(id))] = r
+	}
+	return rows
+}
+
+func (p *pipeline) joined() map[int]row {
+	rows := map[int]row{}
+	out := p.run(shopUser, "consume --registry off --isolation read_committed --null null", joinedTopic,
+		"--format", `{"key":%k,"value":%v}\n`)
+	for line := range strings.Lines(out) {
+		var record struct {
+			Key   primaryKey
+			Value *row
+		}
+		require(p.t, json.Unmarshal([]byte(line), &record))
+		delete(rows, record.Key.ID)
+		if record.Value != nil {
+			rows[record.Key.ID] = *record.Value
+		}
+	}
+	return rows
+}

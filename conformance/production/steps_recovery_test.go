@@ -1,0 +1,161 @@
+package production
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// whileDown waits until the cluster has noticed that a node is down, and works without it.
+func (r *rehearsal) whileDown(down *member) {
+	other := r.nodes[down.id%len(r.nodes)]
+	r.pipeline.changeRows(r.random)
+	r.await(down.name+" is fenced", func() error {
+		out, err := r.try("admin", "cluster info -b", other.clients)
+		if strings.Contains(out, down.clients) {
+			return errors.New(out)
+		}
+		return err
+	})
+	r.canary.check()
+}
+
+func killNode(r *rehearsal) {
+	m := pick(r, r.nodes)
+	m.Kill()
+	r.whileDown(m)
+	m.start()
+}
+
+func pauseNode(r *rehearsal) {
+	m := pick(r, r.nodes)
+	require(r.t, m.Signal(syscall.SIGSTOP))
+	r.whileDown(m)
+	require(r.t, m.Signal(syscall.SIGCONT))
+}
+
+func killAllNodes(r *rehearsal) {
+	// With unclean.shutdown.trust.enable=false, the controller cannot know that nothing is lost.
+	r.lasting = append(r.lasting, "partition.unclean_election", "node.warning_logged")
+	for _, m := range r.nodes {
+		m.Kill()
+	}
+	r.pipeline.changeRows(r.random)
+	for _, m := range r.nodes {
+		m.start()
+	}
+}
+
+func killServices(r *rehearsal) {
+	for _, d := range r.services {
+		d.Kill()
+		r.pipeline.changeRows(r.random)
+		d.start()
+	}
+	for _, d := range r.services {
+		d.await(d.probe)
+	}
+}
+
+func replaceDisk(r *rehearsal) {
+	m := pick(r, r.nodes)
+	m.Kill()
+	require(r.t, os.RemoveAll(m.logDir))
+	r.whileDown(m)
+	m.format()
+	m.start()
+}
+
+func restoreDisk(r *rehearsal) {
+	m := pick(r, r.nodes)
+	snapshot := m.logDir + ".snapshot"
+	m.Kill() // a snapshot of a running node has the state of a crash
+	require(r.t, exec.Command("cp", "-a", m.logDir, snapshot).Run())
+	m.start()
+	r.workAndCheck()
+	m.stop()
+	require(r.t, os.RemoveAll(m.logDir))
+	require(r.t, os.Rename(snapshot, m.logDir))
+	m.start()
+}
+
+func recopy(r *rehearsal) {
+	r.run("admin", "cluster recopy --yes", pick(r, []string{ordersTopic, cardsTopic}), "0", "--node", fmt.Sprint(pick(r, r.nodes).id))
+}
+
+// awaitRestorePoint returns the time of an exact restore point that has everything written so far.
+func (r *rehearsal) awaitRestorePoint() string {
+	latest := func() string {
+		out, _ := r.try("admin", "backup show") // it fails before the first restore point
+		first, _, _ := strings.Cut(out, "\n")
+		return first
+	}
+	for range 2 { // the first may have begun earlier
+		previous := latest()
+		r.await("the backup writes an exact restore point", func() error {
+			if now := latest(); now == previous || !strings.Contains(now, "exact") {
+				return fmt.Errorf("the latest is %q", now)
+			}
+			return nil
+		})
+	}
+	return time.Now().UTC().Format(time.RFC3339Nano)
+}
+
+func undelete(r *rehearsal) {
+	topic := pick(r, []string{ordersTopic, cardsTopic})
+	r.awaitRestorePoint()
+	r.run("admin", "topic delete --yes", topic)
+	r.run("admin", "topic undelete", topic)
+	r.topics[topic].restored()
+}
+
+func undoRelease(r *rehearsal) {
+	before := r.awaitRestorePoint()
+	r.run(shopUser, "consume --registry off --count 1", ordersTopic, "--group", billingGroup)
+	r.pipe("garbage", r.payUser, "produce --registry off", cardsTopic)
+	r.awaitRestorePoint()
+	r.run("admin", "topic delete --yes", cardsTopic)
+	r.run("admin", "backup restore", cardsTopic, "--groups", billingGroup, "--at", before)
+	r.topics[cardsTopic].restored()
+}
+
+// inSecondCluster runs a drill in an empty cluster. The teams stay in the first one.
+func (r *rehearsal) inSecondCluster(drill func(*site)) {
+	second := newSite(r.t, r.binary, r.secrets)
+	for _, m := range second.nodes {
+		m.override("audit.topic=") // the nodes would create this topic, and a restore refuses one that exists
+	}
+	second.startNodes()
+	drill(second)
+	for _, m := range second.nodes {
+		m.Kill()
+	}
+}
+
+func restoreCluster(r *rehearsal) {
+	r.awaitRestorePoint()
+	r.inSecondCluster(func(second *site) {
+		second.run("admin", "backup restore --from", r.path("backup"))
+		r.compareRecords(second, shopUser) // with a restored password and restored ACLs
+	})
+}
+
+func promoteLink(r *rehearsal) {
+	r.inSecondCluster(func(second *site) {
+		var source strings.Builder
+		for key, value := range r.clientProperties("backup") {
+			fmt.Fprintf(&source, "%s=%s\n", key, value)
+		}
+		replaceFile(r.t, second.path("source.properties"), source.String())
+		second.run("admin", "link create first --config source.properties", "--from", strings.Join(r.brokers(), ","),
+			"--topics", ordersTopic+"|"+cardsTopic, "--groups", billingGroup)
+		r.work()
+		second.run("admin", "link promote first --all --yes")
+		r.compareRecords(second, "admin")
+	})
+}
