@@ -12,6 +12,7 @@ import (
 
 // whileDown waits until the cluster has noticed that a node is down, and works without it.
 func (r *rehearsal) whileDown(down *member) {
+	r.lasting = append(r.lasting, "node.warning_logged") // if it leads the audit topic, the others may warn that they cannot write
 	other := r.nodes[down.id%len(r.nodes)]
 	r.pipeline.changeRows(r.random)
 	r.await(down.name+" is fenced", func() error {
