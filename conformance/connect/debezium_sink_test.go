@@ -73,9 +73,10 @@ func testChangeEvents(t *testing.T, db anyDatabase) {
 	k.Put(slices.Concat(changeEvent("t", 0), event("r", 9, "z", "9"), changeEvent("t", 0), event("r", 1, "a", "[1]"), event("c", 2, "b", "2"),
 		event("u", 1, "c", absent), event("u", 1, "c", absent), event("u", 1, absent, absent), changeEvent("d", 2))...)
 	db.expect(rows, "(1,c,[1],3)")
-	if len(k.Rejected()) > 0 || k.log.String() != "" {
+	if len(k.Rejected()) > 0 || strings.Contains(k.log.String(), "level=WARN") {
 		t.Errorf("%v\n%s", k.Rejected(), k.log)
 	}
+	mentions(t, k.log.String(), "changed a table", "deleting all rows")
 	k.Put(event("u", 3, absent, "3")...)
 	mentions(t, k.log.String(), "lacks a large value", "column=c0")
 	k.rejects(event("c", 4, absent, "4"), "REPLICA IDENTITY FULL", "c0", `id="4"`)

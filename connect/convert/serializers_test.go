@@ -19,7 +19,8 @@ func TestRecordsOfOtherSerializers(t *testing.T) {
 			References: []sr.SchemaReference{{Name: "name.json", Subject: "name", Version: 1}}}
 	}
 	message := func(kind string) sr.Schema {
-		return sr.Schema{Type: sr.TypeProtobuf, Schema: `syntax = "proto3"; import "google/protobuf/struct.proto"; message M { ` + kind + ` v = 1; }`}
+		return sr.Schema{Type: sr.TypeProtobuf,
+			Schema: `syntax = "proto3"; import "google/protobuf/struct.proto"; message M { ` + kind + ` v = 1; }`}
 	}
 	for _, c := range []struct {
 		schema           sr.Schema

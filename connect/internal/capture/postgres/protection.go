@@ -113,7 +113,8 @@ func (all protections) former(d *definition, at int) []string {
 // readSightings gives each captured table its columns.
 func (k *catalog) readSightings(tables listing) error {
 	captured := tables.where(func(t *listed) bool { return t.captured }).byOID()
-	rows, _ := k.db.Query(k.ctx, `SELECT attrelid, attnum, attname, typcategory IN ('S', 'E', 'I') OR typname IN ('json', 'jsonb', 'uuid', 'xml')
+	rows, _ := k.db.Query(k.ctx, `SELECT attrelid, attnum, attname,
+			typcategory IN ('S', 'E', 'I') OR typname IN ('json', 'jsonb', 'uuid', 'xml')
 		FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = ANY($1) AND attnum > 0 ORDER BY attnum`,
 		slices.Collect(maps.Keys(captured))) // the rows have the error
 	var c sighting
