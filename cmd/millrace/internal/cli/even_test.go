@@ -27,8 +27,8 @@ var (
 		simulate, sql, storage info, capture verify, storage random-uuid, topic describe, topic list, txn describe, txn list, user list,
 		version`)
 	// serving commands run a process, or are a step of an image or a package.
-	serving = listed(`backup run, backup serve, connect worker, console, container configure, container launch, man, mirror run, registry,
-		rest-proxy, server`)
+	serving = listed(`backup run, backup serve, cluster test, connect worker, console, container configure, container launch, man,
+		mirror run, registry, rest-proxy, server`)
 	// local commands change something with the files, programs or logins of the user's machine. The console lacks them, and the tests
 	// of their nouns have their dry runs.
 	local = listed(`apply, backup expire, backup restore, capture add, capture cancel, capture copy, cluster roll, connect from-logstash,
