@@ -27,6 +27,8 @@ type Finding struct {
 	passing bool
 	// members marks what Choice.IgnoreMembers accepts.
 	members bool
+	// unready marks a note that makes a standby not ready. It does not stop a promotion, during which neither cluster accepts writes.
+	unready bool
 }
 
 func (f Finding) String() string {
@@ -334,8 +336,8 @@ func (l *Link) judgeGroups(all *findings, e *evidence) {
 	}
 }
 
-// judgeLeftovers names the offsets of copied groups that the source lacks. A link deletes none, so a group that was deleted there in order
-// to read from the start would skip records here.
+// judgeLeftovers names the topics in which copied groups have offsets only here. A link keeps them, so a group that was deleted there
+// in order to read from the start would skip records here.
 func (l *Link) judgeLeftovers(all *findings, e *evidence) {
 	if slices.ContainsFunc(e.now.source.Notes, func(note string) bool { return strings.HasPrefix(note, linkproto.GroupsUnknown) }) {
 		return
@@ -346,9 +348,16 @@ func (l *Link) judgeLeftovers(all *findings, e *evidence) {
 			_, isCopy := slices.BinarySearch(copies, topic)
 			return !isCopy || slices.Contains(theirs[id], topic)
 		})
-		if len(topics) > 0 && copied.Match(id) {
-			all.note("", "the group %s has offsets in %s here, and none at the source; it continues at them", id, kafka.SomeOf(topics))
+		if len(topics) == 0 || !copied.Match(id) {
+			continue
 		}
+		f := Finding{Text: fmt.Sprintf("the group %s has offsets in %s here, and none at the source; it continues at them",
+			id, kafka.SomeOf(topics))}
+		if l.standby() && !e.acting {
+			f.Text += ", and may skip records; delete the group here, and the link copies the source's offsets again"
+			f.unready = len(theirs[id]) > 0 // a group that the source lacks may be this cluster's own, or out of use
+		}
+		*all = append(*all, f)
 	}
 }
 

@@ -71,6 +71,11 @@ func (l *Link) Assess(ctx context.Context) (*Status, error) {
 // readiness adds the state of the link to the findings of a comparison with its source.
 func (s *Status) readiness(role Role, all findings) *Readiness {
 	r := &Readiness{Role: role}
+	for i, f := range all {
+		if f.unready {
+			all[i].Blocks, all[i].Lasts = true, true
+		}
+	}
 	if s.Paused {
 		all.refuse("", "the link is paused; `millrace link resume %s` resumes it", s.Link)
 	}

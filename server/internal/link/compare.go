@@ -130,6 +130,9 @@ func (c *comparison) onlyInStandby() (names []string) {
 	}
 	wanted := linkproto.PatternsOf(settings, kafka.LinkTopics)
 	for t := range c.image.TopicsFrom("") {
+		if settings[kafka.LinkLeft+t.Name] != "" && !c.image.Promoted(c.link, t.Name) { // a user has excluded it
+			continue
+		}
 		if c.all.topics[t.Name] == nil && c.image.LinkOf(t.Name) == "" && !kafka.IsInternalTopic(t.Name) && wanted.Match(t.Name) {
 			names = append(names, t.Name)
 		}

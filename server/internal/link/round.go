@@ -116,8 +116,7 @@ func (r *runner) round(ctx context.Context, only []string, anew bool) (report *R
 	case <-ctx.Done():
 		return &Report{Trouble: "the round before has not ended in time"}, false
 	}
-	// In a standby, a client may have replaced a settled offset, and a forced promotion cannot ask the source again.
-	if anew || linkproto.IsStandby(r.m.o.Image().Link(r.name)) || time.Since(r.settledAt) > settledFor {
+	if anew || time.Since(r.settledAt) > settledFor {
 		r.settled, r.settledAt = make(map[string]map[kafka.TopicPartition]offset), time.Now()
 	}
 	report = &Report{}
@@ -245,7 +244,8 @@ func (r *runner) copyOffsets(ctx context.Context, src *source, s *step,
 		} else if len(g.offsets) == 0 {
 			continue
 		}
-		if r.settled[g.id] == nil {
+		// In a standby, a client may have replaced a settled offset, and a forced promotion cannot ask the source again.
+		if r.settled[g.id] == nil || linkproto.IsStandby(s.image.Link(s.link)) {
 			r.settled[g.id] = make(map[kafka.TopicPartition]offset)
 		}
 		changed := slices.DeleteFunc(g.offsets, func(o offset) bool { return r.settled[g.id][o.TopicPartition] == o })

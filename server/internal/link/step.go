@@ -198,7 +198,29 @@ func (s *step) commit(group string, offsets []offset, state copies, ends map[kaf
 		last := &c.request.Topics[len(c.request.Topics)-1]
 		last.Partitions = append(last.Partitions, one)
 	}
+	if linkproto.IsStandby(s.image.Link(s.link)) {
+		s.addDeletions(c.request, offsets)
+	}
 	return c
+}
+
+// addDeletions adds kafka.NoOffset for the partitions of a request's topics in which the group has no offset at the source. Without it:
+// 1. a drill commits in such a partition, 2. its records are cut, 3. after a failover the group skips the records that took their place.
+// It needs all offsets of the group, which each round of a standby sends.
+func (s *step) addDeletions(request *wire.OffsetCommitRequest, offsets []offset) {
+	has := make(map[kafka.TopicPartition]bool, len(offsets))
+	for _, o := range offsets {
+		has[o.TopicPartition] = true
+	}
+	for i := range request.Topics {
+		t := &request.Topics[i]
+		for p := range int32(len(s.image.Topic(t.Name).Partitions)) {
+			if !has[kafka.TopicPartition{Topic: t.Name, Partition: p}] {
+				t.Partitions = append(t.Partitions,
+					wire.OffsetCommitRequestPartitions{PartitionIndex: p, CommittedOffset: kafka.NoOffset, CommittedLeaderEpoch: kafka.NoEpoch})
+			}
+		}
+	}
 }
 
 // agrees reports whether a copy has heard of its source, and is not known to have other records.

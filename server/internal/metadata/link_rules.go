@@ -186,7 +186,7 @@ func (i *Image) RuleDifferences(source *wire.CreateAclsRequestLink) (changes []R
 	if len(scope.copies) == 0 {
 		return nil
 	}
-	standby := linkproto.IsStandby(settings)
+	standby := scope.standby
 	theirs, ours := SourceRules(source), i.Rules()
 	keys := slices.Concat(slices.Collect(maps.Keys(theirs)), slices.Collect(maps.Keys(settings)))
 	if standby {
@@ -245,14 +245,18 @@ func (i *Image) MarksWithout(deleted, other string) map[string]string {
 
 // ruleScope has the topics that decide which rules a link copies. Each list is sorted.
 type ruleScope struct {
+	standby  bool
 	patterns linkproto.Patterns
 	copies   []string
 	promoted []string // with the copies that link.sync.hold matches
 	others   []string // all topics of users that the link does not copy
-	foreign  []string // those of the others that are outside the patterns, or copies of another link
+	foreign  []string // the others, except those that match the patterns and are excluded by name, as an audit log is
+	// tenants are the principals that are allowed to use one of the others by its name or by a prefix.
+	tenants map[string]bool
 }
 
 func (i *Image) ruleScope(link string) (s ruleScope) {
+	s.standby = linkproto.IsStandby(i.Link(link))
 	s.patterns = linkproto.PatternsOf(i.Link(link), kafka.LinkTopics)
 	held := linkproto.PatternsOf(i.Link(link), linkproto.HoldKey)
 	for t := range i.TopicsFrom("") {
@@ -264,9 +268,15 @@ func (i *Image) ruleScope(link string) (s ruleScope) {
 			}
 		case !kafka.IsInternalTopic(t.Name):
 			s.others = append(s.others, t.Name)
-			if owner != "" || !s.patterns.Match(t.Name) {
+			if owner != "" || !s.patterns.Match(t.Name) || i.Link(link)[kafka.LinkLeft+t.Name] == "" {
 				s.foreign = append(s.foreign, t.Name)
 			}
+		}
+	}
+	s.tenants = make(map[string]bool)
+	for a := range i.ACLs() {
+		if a.ResourceType == ACLTopic && a.Permission == acl.Allow && a.ResourceName != acl.Wildcard && a.Covers(s.others) {
+			s.tenants[a.Principal] = true
 		}
 	}
 	for key := range i.Link(link) {
@@ -286,7 +296,7 @@ func (i *Image) Promoted(link, topic string) bool {
 }
 
 // takes reports whether a link copies a rule that is new to it. It takes the ACLs that deny on any topic: one that it takes may allow on a
-// prefix, and they are its exceptions.
+// prefix, and they are its exceptions. Only a standby takes the ACLs of future topics: another target may use those names itself.
 func (s ruleScope) takes(r Rule) bool {
 	a := r.ACL
 	switch {
@@ -295,7 +305,7 @@ func (s ruleScope) takes(r Rule) bool {
 	case !a.OfClients() || a.Operation < aclFirstOperation || a.Operation > aclLastOperation:
 		return false
 	}
-	return a.ResourceType != ACLTopic || a.Permission != acl.Allow || a.Covers(s.copies) || s.coversFutureCopies(a)
+	return a.ResourceType != ACLTopic || a.Permission != acl.Allow || a.Covers(s.copies) || s.standby && s.coversFutureCopies(a)
 }
 
 // coversFutureCopies reports whether an ACL is about topics that do not exist here, and that the link would copy.
@@ -309,14 +319,29 @@ func (s ruleScope) coversFutureCopies(a ACL) bool {
 
 // servesOnlyCopies reports whether no client of this cluster's own topics can depend on a rule.
 func (s ruleScope) servesOnlyCopies(r Rule) bool {
+	own := s.foreign
+	if s.concernsTenant(r) {
+		own = s.others
+	}
 	switch a := r.ACL; {
 	case a.ResourceType != ACLTopic:
-		return len(s.foreign) == 0
+		return len(own) == 0
 	case a.Covers(s.copies):
-		return !a.Covers(s.foreign)
+		return !a.Covers(own)
 	default:
 		return s.coversFutureCopies(a)
 	}
+}
+
+// concernsTenant reports whether a rule can apply to one of the tenants. A quota that names no user applies to all.
+func (s ruleScope) concernsTenant(r Rule) bool {
+	principal := cmp.Or(r.ACL.Principal, acl.AnyUser)
+	for _, part := range r.Entity {
+		if part.Type == "user" && part.Name != nil {
+			principal = "User:" + *part.Name
+		}
+	}
+	return s.tenants[principal] || s.tenants[acl.AnyUser] || principal == acl.AnyUser && len(s.tenants) > 0
 }
 
 // frozen reports whether a rule may concern the clients of a promoted topic. They depend on it here, whatever is cleaned up at the source.

@@ -118,8 +118,26 @@ func TestAStandbyUndoesADrill(t *testing.T) {
 	primary.allowsOnly("User:leaver")
 }
 
+func TestAStandbyIsNotReadyWithOffsetsThatWouldSkipRecords(t *testing.T) {
+	primary, standby := standbyPair(t)
+	primary.CreateTopic("retries", 2)
+	standby.catchesUp(primary, "retries")
+	standby.commit("reader", "retries", 2, 1)
+	standby.assesses(links.Passive, true, "the group reader has offsets in retries here")
+	standby.commit("app", "retries", 2, 1)
+	standby.assesses(links.Passive, false, "the group app has offsets in retries here")
+	primary.commit("app", "retries", 0, 0)
+	standby.hasCommitted("app", "retries", 1, "none")
+	standby.assesses(links.Passive, true, "")
+	standby.hasCommitted("reader", "retries", 1, "2m")
+	standby.succeeds(standby.admin.DeleteGroup(t.Context(), "app"))
+	standby.hasCommitted("app", "retries", 0, "0m")
+}
+
 func TestAStandbyCopiesAReusedNameAndNeverChangesThePrimary(t *testing.T) {
 	primary, standby := standbyPair(t)
+	standby.must(kafka.ResourceLink, "far", "link.left.audit=true")
+	standby.CreateTopic("audit", 1)
 	standby.CreateTopic("scratch", 1)
 	standby.assesses(links.Passive, true, "would copy them to the other cluster: scratch")
 	primary.succeeds(primary.admin.DeleteTopic(t.Context(), "orders"))

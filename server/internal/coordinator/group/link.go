@@ -14,7 +14,7 @@ import (
 // LinkCommit commits offsets that a link has read at its source. Topics are named by their ids. A group with members here is left alone
 // (NON_EMPTY_GROUP, or UNKNOWN_MEMBER_ID where it lacks the source's offset for that reason), and so is an offset that a client
 // has committed here (POLICY_VIOLATION). A topic that the link does not copy, as after its promotion, is refused with
-// UNKNOWN_TOPIC_ID.
+// UNKNOWN_TOPIC_ID. kafka.NoOffset deletes an offset.
 func (c *Coordinator) LinkCommit(request *wire.OffsetCommitRequest, done func(*wire.OffsetCommitResponse, error)) {
 	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		var refusal kafka.ErrorCode
@@ -65,6 +65,11 @@ func (s *Shard) copyOffset(r *wire.OffsetCommitRequest, id kafka.TopicID, p wire
 		return kafka.UnstableOffsetCommit
 	case s.offsets.unstable(where):
 		return kafka.PolicyViolation
+	case theirs.Offset == kafka.NoOffset:
+		if has && replaceable {
+			res.Records = append(res.Records, where.tombstone())
+		}
+		return kafka.None
 	case !has || s.superseded(ours, t):
 	case same && theirs.CommitMs-ours.CommitMs < s.c.o.Config.OffsetsRetention.Milliseconds()/2: // else it would expire while the source has it
 		return kafka.None
@@ -86,8 +91,13 @@ func (s *Shard) lacksOffset(r *wire.OffsetCommitRequest, id kafka.TopicID, p wir
 	}
 	where, theirs := place{r.GroupID, t.Name, p.PartitionIndex}, Offset{Offset: p.CommittedOffset}
 	ours, has := s.offsets.get(where)
-	return !s.offsets.unstable(where) &&
-		(!has || s.superseded(ours, t) || ours.Offset != theirs.Offset && replaces(theirs, ours, image, t.Name))
+	switch {
+	case s.offsets.unstable(where):
+		return false
+	case !has || s.superseded(ours, t):
+		return theirs.Offset != kafka.NoOffset
+	}
+	return ours.Offset != theirs.Offset && replaces(theirs, ours, image, t.Name)
 }
 
 // replaces reports whether the offset of the source replaces ours. A topic that was linked back has commits of clients
