@@ -147,7 +147,25 @@ func (s *session) syncConfigs(ctx context.Context, l *ledger) (differences, erro
 			return there && here && copiesKey(key)
 		}}
 	}
-	return s.reconcileSettings(ctx, l, kind, slices.Sorted(maps.Keys(byRemote)))
+	found, err := s.reconcileSettings(ctx, l, kind, slices.Sorted(maps.Keys(byRemote)))
+	if err == nil && l.name == s.String() { // only the periodic job keeps its ledger
+		s.logKeptRetention(found, l.kept, originals, copies)
+		l.kept = found
+	}
+	return found, err
+}
+
+// logKeptRetention logs the new differences that stay because the source's value would delete records in the target.
+func (s *session) logKeptRetention(found, logged differences, originals, copies map[string]topicConfigs) {
+	for topic, all := range found {
+		for _, d := range all {
+			shortens := slices.Contains(originals[topic].shorterThan(copies[topic]), d.Key)
+			if shortens && d.Outcome == reconcile.Conflict && !slices.Contains(logged[topic], d) {
+				s.log.Warn("a configuration is not replicated, because it could delete the only copies of records; set it yourself if intended",
+					"in", s.Target, "topic", topic, "key", d.Key, "kept", copies[topic].text(d.Key), "source", originals[topic].text(d.Key))
+			}
+		}
+	}
 }
 
 // configsSide observes the overrides of topics, and leaves their last effective configurations in seen.

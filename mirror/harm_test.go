@@ -94,6 +94,7 @@ func TestTheOnlyCopyIsNotShortened(t *testing.T) {
 			p.settle()
 			p.promote(p.b)
 			p.is(key, p.b.config(p.copy+"t", key), values[0])
+			p.logs("key=" + key + " kept=" + values[0])
 			p.verify()
 		}
 	}

@@ -144,6 +144,7 @@ type ledger struct {
 	view           map[item]revision // what get has returned since load
 	unsaved        map[item]revision
 	warned         bool
+	kept           differences // of the last synchronization of configurations, so that each is logged once
 }
 
 // readOnly is the writer of a ledger that stores nothing.
