@@ -114,13 +114,10 @@ func (c *redirected[T]) choose(value T) (*registered[T], error) {
 		own = c.variant(c.to.Name, serde.Subjects(serde.TopicName))
 	}
 	_, ownErr := own.Append(nil, value)
-	if ownErr != nil && !refused(ownErr) {
-		return nil, ownErr
-	}
 	if _, err := existing.Append(nil, value); !refused(err) {
 		return existing, err
 	}
-	if ownErr != nil && !c.foreign {
+	if refused(ownErr) && !c.foreign {
 		return c.registered, nil
 	}
 	return own, ownErr

@@ -29,6 +29,7 @@ func everyWriter(b *streams.Builder) {
 }
 
 func TestSubjects(t *testing.T) {
+	const noLeader = "no leader"
 	for name, c := range map[string]struct {
 		topic    string
 		existing string // the subject that has the schema, with the id 1; a registration gives the id 2
@@ -39,6 +40,7 @@ func TestSubjects(t *testing.T) {
 		"a reader":                      {"in", "", "", 2, []string{"out-value", "test-rekeyed-repartition-value", "test-rows-changelog-value"}},
 		"stored keys keep their id":     {"in", "in-value", "", 1, []string{"test-rows-changelog-value"}},
 		"access only to the input":      {"in", "in-value", "in-", 1, nil},
+		"no leader for new subjects":    {"in", "in-value", noLeader, 1, nil},
 		"access only to the output":     {"out", "", "out-", 2, []string{"out-value"}},
 		"a subject that is not a topic": {"shared", "", "", 2, []string{"shared-value", "test-rows-changelog-value"}},
 	} {
@@ -54,6 +56,8 @@ func TestSubjects(t *testing.T) {
 				case strings.HasPrefix(subject, c.writable):
 					registered = append(registered, subject)
 					fmt.Fprint(w, `{"id":2}`)
+				case c.writable == noLeader:
+					http.Error(w, `{"error_code":50004}`, http.StatusInternalServerError)
 				default:
 					http.Error(w, `{"error_code":40301}`, http.StatusForbidden)
 				}
