@@ -38,8 +38,8 @@ type Config struct {
 	UpstreamIdle time.Duration
 
 	// MaxUpstreamWait is how long records wait for a source partition whose timestamps stay behind theirs, as with a slow producer
-	// clock. After it, that partition's records may be late. If zero, it is 10 minutes upstream of windows, sessions, stream-stream
-	// joins and versioned stores, and 5 s elsewhere, but at least twice UpstreamIdle.
+	// clock. After it, that partition's records may be late. If zero, it is 24 hours; but where no window, session, stream-stream
+	// join or versioned store follows, a producer that is not catching up is awaited only for 5 s, or twice UpstreamIdle if that is longer.
 	MaxUpstreamWait time.Duration
 
 	// RetryTimeout is how long Run retries an instance that cannot start, as when the cluster is unreachable, before it returns the

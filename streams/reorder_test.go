@@ -67,7 +67,7 @@ func TestReorder(t *testing.T) {
 	}
 }
 
-// TestWatermark samples two partitions once a second for 20 s. The idle timeout is 2 s, and the longest wait 10 s.
+// TestWatermark samples two partitions once a second for 20 s. The idle timeout is 2 s, and the waits are 10 s for a skew and 18 s in all.
 func TestWatermark(t *testing.T) {
 	const start = 1_000_000
 	type partition func(second int64) progress
@@ -77,6 +77,7 @@ func TestWatermark(t *testing.T) {
 			return progress{position: s, end: s + lag, clock: from + 1000*s, time: from + 1000*s}
 		}
 	}
+	catchingUp := func(s int64) progress { return progress{position: s, end: s, clock: 3 + 2000*s, time: 3 + 2000*s} }
 	empty := func(int64) progress { return progress{} }
 	filtered := func(s int64) progress { return progress{position: s, end: s + 1, time: 3 + 1000*s} }
 	unreadable := func(s int64) progress { return progress{position: s, end: s + 1} }
@@ -89,12 +90,13 @@ func TestWatermark(t *testing.T) {
 		"live traffic waits for a stalled task":     {moving(start, 1), stuck(start), map[int64]int64{20: start}},
 		"a backfill waits for a quiet partition":    {moving(7, 0), empty, map[int64]int64{1: 0, 2: 2007}},
 		"a backfill may outlast the longest wait":   {moving(5007, 0), moving(3, 0), map[int64]int64{20: 20_003}},
+		"a producer that catches up is awaited":     {moving(start, 0), catchingUp, map[int64]int64{17: 34_003, 18: -1}},
 		"a slow clock is abandoned":                 {moving(start, 0), moving(3, 0), map[int64]int64{9: 9003, 10: -1, 20: -1}},
 		"a busy slow clock does not stop a backlog": {stuck(500_000), moving(3, 1), map[int64]int64{9: 9003, 12: 500_000}},
 		"filtered records follow a backfill":        {moving(7, 0), filtered, map[int64]int64{1: 0, 20: 20_003}},
 		"unreadable records do not stop a backlog":  {stuck(7), unreadable, map[int64]int64{1: 0, 3: 7}},
 	} {
-		w := &watermark{upstream: []string{"a", "b"}, idle: 2 * time.Second, maxWait: 10 * time.Second}
+		w := &watermark{upstream: []string{"a", "b"}, idle: 2 * time.Second, skewWait: 10 * time.Second, maxWait: 18 * time.Second}
 		w.feeders = map[kafka.TopicPartition]*feeder{}
 		for second := range int64(21) {
 			partitions := map[kafka.TopicPartition]progress{{Topic: "a"}: c.a(second), {Topic: "b"}: c.b(second)}

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"cmp"
 	"maps"
 	"net/http"
 	"slices"
@@ -10,10 +11,10 @@ import (
 	"github.com/millrace-io/millrace/internal/metrics"
 )
 
-// The defaults of Config.MaxUpstreamWait. The end of a wait costs records if there are windows, and only their order otherwise.
+// The defaults of Config.MaxUpstreamWait. The end of a wait can cost records, so it is early only for a skewed clock without windows.
 const (
-	maxWaitWithWindows    = 10 * time.Minute
-	maxWaitWithoutWindows = 5 * time.Second
+	defaultMaxWait  = 24 * time.Hour
+	defaultSkewWait = 5 * time.Second
 )
 
 const (
@@ -21,18 +22,28 @@ const (
 	stallWarning = 30 * time.Second // how long a watermark may stand still before the log names the cause
 )
 
-// maxWait returns how long the records of a source wait for the producers of other partitions.
-func (i *instance) maxWait(source *node) time.Duration {
-	if i.config.MaxUpstreamWait > 0 {
-		return i.config.MaxUpstreamWait
-	}
-	wait, downstream := maxWaitWithoutWindows, i.top.downstreamOf(source)
+// maxWait returns how long records wait for the producers of other partitions.
+func (i *instance) maxWait() time.Duration {
+	return cmp.Or(i.config.MaxUpstreamWait, max(defaultMaxWait, 2*i.config.UpstreamIdle))
+}
+
+// skewWait returns how long the records of a source wait for a producer that is not catching up.
+func (i *instance) skewWait(source *node) time.Duration {
+	downstream := i.top.downstreamOf(source)
 	// The updates of a table that is only looked up delay no result.
 	onlyLookedUp := source.table && !slices.ContainsFunc(downstream, func(n *node) bool { return n.topic != "" })
-	if onlyLookedUp || slices.ContainsFunc(downstream, (*node).dropsLateRecords) {
-		wait = maxWaitWithWindows
+	if i.config.MaxUpstreamWait > 0 || onlyLookedUp || slices.ContainsFunc(downstream, (*node).dropsLateRecords) {
+		return i.maxWait()
 	}
-	return max(wait, 2*i.config.UpstreamIdle)
+	return max(defaultSkewWait, 2*i.config.UpstreamIdle)
+}
+
+// gain moves d to a clock that has advanced by a margin more than the wall clock since d. That tells a producer that is catching up from
+// one with a skewed clock.
+func (d *dated) gain(clock dated, margin time.Duration) {
+	if clock.value-d.value > (clock.at.Sub(d.at) + margin).Milliseconds() {
+		*d = clock
+	}
 }
 
 // logWaits logs the partitions that hold a watermark back for long. stalled is how long it has not moved.
@@ -40,7 +51,7 @@ func (i *instance) logWaits(w *watermark, g *grant, stalled time.Duration) {
 	for _, tp := range g.abandoned {
 		i.app.warn(w.topic, "streams: records no longer wait for a partition whose timestamps stay behind, so its records may be late; "+
 			"check the clock of its producer, or raise Config.MaxUpstreamWait",
-			"repartition", w.topic, "topic", tp.Topic, "partition", tp.Partition, "limit", w.maxWait)
+			"repartition", w.topic, "topic", tp.Topic, "partition", tp.Partition, "limit", w.skewWait)
 	}
 	switch {
 	case g.waited > waitWarning:
@@ -68,8 +79,9 @@ func (w *worker) reportHeld() {
 	for _, t := range w.tasks {
 		for _, in := range t.inputs {
 			if wait := &in.wait; wait.cause != nil {
-				w.app.warn(in.topic, "streams: an input is ahead of the repartitioned records that its task reads, and waits up to the limit",
-					"topic", in.topic, "partition", in.partition, "repartition", wait.cause.topic, "limit", max(wait.limit, wait.cause.maxWait))
+				w.app.warn(in.topic,
+					"streams: an input is ahead of the repartitioned records that its task reads, and waits while they catch up, or up to the limit",
+					"topic", in.topic, "partition", in.partition, "repartition", wait.cause.topic, "limit", max(wait.limit, wait.cause.skewWait))
 				wait.cause = nil
 			}
 		}
@@ -78,9 +90,10 @@ func (w *worker) reportHeld() {
 
 // inputWait is the wait of an input for the watermark of another input of its task.
 type inputWait struct {
-	limit time.Duration
-	began dated      // the records below this offset have waited since then
-	cause *watermark // of a long wait that is not logged yet
+	limit  time.Duration // see skewWait
+	gained dated         // the watermark when it last gained on the wall clock
+	began  dated         // the records below this offset have waited since then
+	cause  *watermark    // of a long wait that is not logged yet
 }
 
 // expired notes that the next record of an input waits for an ordered one, and reports whether it has waited too long. Only the time
@@ -88,15 +101,19 @@ type inputWait struct {
 func (w *inputWait) expired(in, ordered *input) bool {
 	if w.began.at.IsZero() {
 		w.began = dated{in.next, time.Now()}
+		w.gained = dated{ordered.order.watermark, w.began.at}
 	}
 	if ordered.order.applied == nil {
 		return false
 	}
-	waited, limit := ordered.order.applied.processed.Sub(w.began.at), max(w.limit, ordered.watermark.maxWait)
-	if waited > min(limit, waitWarning) {
-		w.cause = ordered.watermark
+	mark, g := ordered.watermark, ordered.order.applied
+	w.gained.gain(dated{g.watermark, g.sample.at}, mark.idle)
+	waited := g.processed.Sub(w.began.at)
+	expired := waited > mark.maxWait || min(waited, g.processed.Sub(w.gained.at)) > max(w.limit, mark.skewWait)
+	if expired || waited > waitWarning {
+		w.cause = mark
 	}
-	return waited > limit
+	return expired
 }
 
 // writeWatermarks writes the metrics of the ordered repartition topics.

@@ -66,3 +66,27 @@ func TestPausedWritersContinue(t *testing.T) {
 		s.awaitCounts(want)
 	})
 }
+
+// TestAnUnevenBackfillJoinsTheRowsOfItsTime has no windows. The rows are deleted after the slow producer's last record, in event time.
+func TestAnUnevenBackfillJoinsTheRowsOfItsTime(t *testing.T) {
+	inBubble(t, func(l life) {
+		s, start, want := newShop(l, 1), time.Now().Add(-12*time.Hour), map[string]int{}
+		defer s.start(func(b *streams.Builder) {
+			users := usersOf(b)
+			users.ToStream().To("more")
+			joined := known(text(b, "in").Repartition(), users)
+			streams.Map(joined, func(_, id string) (string, string) { return id, "1" }).To("out")
+		})()
+		for n := range 15 {
+			s.write(s.record("in", 0, fmt.Sprint(n), start.Add(time.Duration(n)*time.Minute)))
+			want[fmt.Sprint(n)] = 1
+			if n == 1 {
+				deletion := s.record("users", 0, "", start.Add(time.Hour))
+				deletion.Value, want["fast"] = nil, 1
+				s.write(deletion, s.record("in", 1, "fast", start.Add(2*time.Hour)))
+			}
+			s.collect(time.Second)
+		}
+		s.awaitCounts(want)
+	})
+}

@@ -71,6 +71,7 @@ type feeder struct {
 
 	clockMoved, timeMoved time.Time
 	gotOld                time.Time // when an old record last moved the clock
+	gained                dated     // the clock when it last gained on the wall clock, or kept no record waiting
 	abandoned             bool      // records no longer wait for its producer
 }
 
@@ -107,6 +108,7 @@ type watermark struct {
 	throttled     bool
 	slack         int64         // see slackOf
 	idle, maxWait time.Duration // Config.UpstreamIdle and Config.MaxUpstreamWait
+	skewWait      time.Duration // see instance.skewWait
 
 	latest atomic.Pointer[grant]
 	held   atomic.Int64 // records that wait in this instance
@@ -131,7 +133,7 @@ func (w *watermark) advance(s *sample) *grant {
 	if w.backfill.IsZero() {
 		w.awaited = dated{g.newest, s.at}
 	}
-	g.abandoned = w.limitWait(g.newest)
+	g.abandoned = w.limitWait(g.newest, s.at)
 	w.detectBackfill(s.at)
 	for reached := (*sample)(nil); reached != s && w.reachesAnchor(s); {
 		reached, w.anchor = w.anchor, nil
@@ -157,7 +159,7 @@ func (w *watermark) observe(s *sample) (newest int64) {
 	current := false // a clock has moved to the present
 	for tp, p := range s.of(w.upstream...) {
 		if w.feeders[tp] == nil {
-			w.feeders[tp] = &feeder{readTo: s.at, nextEnd: dated{p.end, s.at}}
+			w.feeders[tp] = &feeder{readTo: s.at, nextEnd: dated{p.end, s.at}, gained: dated{p.clock, s.at}}
 		}
 		current = current || p.clock != w.feeders[tp].clock && p.clock >= s.at.Add(-w.idle).UnixMilli()
 		newest = max(newest, p.clock)
@@ -176,11 +178,17 @@ func (w *watermark) observe(s *sample) (newest int64) {
 const abandonedFor = time.Minute
 
 // limitWait abandons the source partitions that have not reached the awaited clock in time, and returns them.
-func (w *watermark) limitWait(newest int64) (abandoned []kafka.TopicPartition) {
+func (w *watermark) limitWait(newest int64, now time.Time) (abandoned []kafka.TopicPartition) {
 	for tp, f := range w.feeders {
-		if f.abandoned {
-			f.abandoned = f.clock < newest && !f.readPast(f.timeMoved, abandonedFor)
-		} else if at, expected := w.expectedAt(f); expected && at < w.awaited.value && f.readPast(w.awaited.at, w.maxWait) {
+		at, expected := w.expectedAt(f)
+		if !expected || at >= w.awaited.value {
+			f.abandoned = f.abandoned && f.clock < newest && !f.readPast(f.timeMoved, abandonedFor)
+			f.gained = dated{f.clock, now}
+			continue
+		}
+		f.gained.gain(dated{at, now}, w.idle)
+		skewed := f.readPast(w.awaited.at, w.skewWait) && f.readPast(f.gained.at, w.skewWait)
+		if skewed || f.readPast(w.awaited.at, w.maxWait) {
 			f.abandoned = true
 			abandoned = append(abandoned, tp)
 		}

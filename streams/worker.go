@@ -290,7 +290,7 @@ func (w *worker) inputsOf(id taskID, assigned []string) (all []*input) {
 		in := w.inputs[topic][id.partition]
 		if in == nil {
 			in = &input{node: n, topic: topic, partition: id.partition, next: -1, committed: -1, time: -1, recycles: w.recycles}
-			in.leads, in.wait.limit = w.newLeads(topic), w.maxWait(n)
+			in.leads, in.wait.limit = w.newLeads(topic), w.skewWait(n)
 			w.inputs[topic][id.partition] = in
 		}
 		all = append(all, in)
