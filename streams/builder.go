@@ -373,7 +373,7 @@ func build(define func(*Builder), app string) (*Topology, error) {
 	t.group()
 	for _, s := range t.stores {
 		s.sources = t.sourcesOf(s.nodes...)
-		s.uncached = len(s.nodes) > 0 && slices.ContainsFunc(t.downstreamOf(s.nodes[0]), (*node).needsPromptChanges)
+		s.uncached = s.uncached || len(s.nodes) > 0 && slices.ContainsFunc(t.downstreamOf(s.nodes[0]), (*node).needsPromptChanges)
 	}
 	if err := t.sharePartitioners(); err != nil {
 		return nil, err

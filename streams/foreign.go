@@ -14,6 +14,9 @@ import (
 // A join by foreign key takes two hops. An entry of the left table subscribes, by its foreign key, at the task that has
 // the right table's entry; that task answers, by the left key, with the right value, now and on each change. The answer
 // carries the hash of the left value it was made for, so that an answer to an older value is known and left out.
+//
+// An inner join does not answer an update whose right entry is missing. So if the answer that is left out would have deleted the result,
+// no other may follow, and the left side subscribes again with tellAlways. Without such a race, it writes what Kafka Streams writes.
 
 // order is what a subscription asks for.
 type order byte
@@ -198,6 +201,9 @@ func joinForeign[K, L, F, R, O any](l Table[K, L], r Table[F, R], foreign func(K
 	answerNew, answerChange := b.node(prefix+"PROCESSOR-", options{}, receive), b.node(prefix+"PROCESSOR-", options{}, r.node)
 	held := b.store(storeName, keyValues, 0, receive, answerChange)
 	useAll(rs, answerNew)
+	for _, s := range rs { // a cache would swallow the deletion of a new entry that has already been sent in an answer
+		s.uncached = true
+	}
 	back := &edge[[]byte, answer]{}
 	asked.to(func(t *Task) func(Record[[]byte, subscription]) error {
 		next, get, store := answering(back.open(t)), r.view.get(t), opened[*state.KeyValues](t, held)
@@ -286,7 +292,24 @@ func joinForeign[K, L, F, R, O any](l Table[K, L], r Table[F, R], foreign func(K
 	value := chosen[O](b, opts.value, nil)
 	joined := &edge[K, O]{}
 	replies.to(func(t *Task) func(Record[[]byte, answer]) error {
-		next, get := joined.open(t), l.view.get(t)
+		next, get, subscribe := joined.open(t), l.view.get(t), out.open(t)
+		lookUp := func(k K) (Null[L], hashed, error) {
+			current, _, err := get(k)
+			if err != nil || !current.Valid {
+				return current, hashed{}, err
+			}
+			bytes, err := lv.Append([]byte{}, current.V)
+			return current, hashOf(bytes), err
+		}
+		repeated := map[string]hashed{} // the unanswered second subscriptions by left key, so that they do not pile up for a busy key
+		subscribeAgain := func(r Record[[]byte, answer], to F, hash hashed) error {
+			key, err := rk.Append([]byte{}, to)
+			if err != nil {
+				return err
+			}
+			repeated[string(r.Key)] = hash
+			return subscribe(with(r, key, subscription{hash, tellAlways, r.Key, t.Partition}))
+		}
 		return func(r Record[[]byte, answer]) error {
 			// A hook of the producer, such as one for tracing, may have added headers behind the mark.
 			if at := slices.IndexFunc(r.Headers, func(h Header) bool { return h.Key == emptyHeader }); at >= 0 && r.Value.value == nil {
@@ -296,17 +319,24 @@ func joinForeign[K, L, F, R, O any](l Table[K, L], r Table[F, R], foreign func(K
 			if err != nil {
 				return err
 			}
-			current, _, err := get(k)
+			if repeated[string(r.Key)] == r.Value.hash {
+				delete(repeated, string(r.Key))
+			}
+			current, hash, err := lookUp(k)
+			deletes := r.Value.value == nil && (!left || !r.Value.hash.Valid)
+			if err == nil && deletes && hash != r.Value.hash && t.cacheSize > 0 { // a cache could still discard the newer value
+				if err := t.flush(); err != nil {
+					return err
+				}
+				current, hash, err = lookUp(k)
+			}
 			if err != nil {
 				return err
 			}
-			var bytes []byte
-			if current.Valid {
-				if bytes, err = lv.Append([]byte{}, current.V); err != nil {
-					return err
+			if hash != r.Value.hash {
+				if deletes && !left && current.Valid && repeated[string(r.Key)] != hash {
+					return subscribeAgain(r, foreign(k, current.V), hash)
 				}
-			}
-			if hashOf(bytes) != r.Value.hash {
 				return nil
 			}
 			var right Null[R]
