@@ -15,6 +15,7 @@ const shortCalendarSteps = 2
 
 func TestUpgradeAndCalendar(t *testing.T) {
 	r := deploy(t, testrun.NeedsVariable(t, "MILLRACE_PREVIOUS"))
+	r.lasting = append(r.lasting, "backup.missed_records") // the backup of 0.6.0 reports the records that a join purges
 	calendar := slices.Clone(steps)
 	r.random.Shuffle(len(calendar), func(i, j int) { calendar[i], calendar[j] = calendar[j], calendar[i] })
 	if !testrun.Long() {
@@ -61,7 +62,6 @@ func deploy(t *testing.T, binary string) *rehearsal {
 		topics:  map[string]*topicModel{ordersTopic: {}, cardsTopic: {}},
 		schemas: map[string]string{},
 		payUser: "pay-1",
-		lasting: []string{"backup.missed_records"}, // the join purges its internal topics, sometimes before the backup has read them
 	}
 	r.startNodes()
 	r.run("admin", "apply -f resources")

@@ -75,17 +75,17 @@ type primaryKey struct {
 	ID int `json:"id"`
 }
 
-// catalog is a left join. The inner join can keep a stale result if an item changes while its maker is deleted.
+// catalog joins each item with its maker.
 func catalog(b *streams.Builder) {
 	streams.Use(b, codec.JSON[primaryKey]())
 	streams.Use(b, codec.JSON[row]())
 	items := streams.TableFrom[primaryKey, row](b, itemsTopic)
 	makers := streams.TableFrom[primaryKey, row](b, makersTopic)
 	makerOf := func(_ primaryKey, item row) primaryKey { return primaryKey{item.Maker} }
-	join := func(item row, maker streams.Null[row]) row {
-		return row{item.ID, item.Maker, item.Name + "/" + maker.V.Name}
+	join := func(item row, maker row) row {
+		return row{item.ID, item.Maker, item.Name + "/" + maker.Name}
 	}
-	streams.LeftJoinForeign(items, makers, makerOf, join).ToStream().To(joinedTopic)
+	streams.JoinForeign(items, makers, makerOf, join).ToStream().To(joinedTopic)
 }
 
 func (p *pipeline) startJoin() {
@@ -138,7 +138,7 @@ func (p *pipeline) check() {
 	}{
 		{"the JDBC sink", items, func() map[int]row { return p.query("SELECT id, maker, name FROM copied") }},
 		{"the Elasticsearch sink", items, p.documents},
-		{"the join", p.query("SELECT i.id, maker, concat(i.name, '/', m.name) FROM items i LEFT JOIN makers m ON m.id = maker"), p.joined},
+		{"the join", p.query("SELECT i.id, maker, concat(i.name, '/', m.name) FROM items i JOIN makers m ON m.id = maker"), p.joined},
 	} {
 		for start := time.Now(); !maps.Equal(end.read(), end.want); time.Sleep(time.Second) {
 			if time.Since(start) > timeout {

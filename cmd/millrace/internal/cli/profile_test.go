@@ -32,6 +32,7 @@ var withProfile = map[string]string{
 	"acl explain": "none-such write topic:none-such",
 	"acl learn":   "", "acl list": "",
 	"acl remove":   "none-such write topic:none-such",
+	"cluster test": "",
 	"cluster info": "", "cluster status": "",
 	"config delete":   "topic none-such retention.ms",
 	"config describe": "topic none-such",
