@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
 // A replica whose log has lost records is rebuilt from its leader. While it is in the ISR or the ELR it could be elected, or count for what
@@ -83,13 +84,23 @@ func (m *Manager) damaged(p *Partition) {
 	}
 	h.mu.Unlock()
 	if part := m.image.Load().TopicByID(p.topic.id).Partition(p.index); part != nil && part.HasReplica(m.nodeID) {
-		m.reportDamaged(p, part)
+		m.reportDamaged(p, part, p.disk.Usable())
+	}
+}
+
+// yieldTo gives up the leadership of a damaged replica that has had to refuse a follower's fetch, if that follower is in the ELR. It has
+// all committed records, and could never rejoin the ISR. A follower that can catch up does so first, which keeps the records of acks=1.
+func (p *Partition) yieldTo(follower replication.Member) {
+	m := p.dir.manager
+	part := m.image.Load().TopicByID(p.topic.id).Partition(p.index)
+	if part != nil && part.Leader == m.nodeID && slices.Contains(part.ELR, follower.Node) && p.mayJoin(follower) {
+		m.reportDamaged(p, part, false)
 	}
 }
 
 // reportDamaged reports a damaged replica to the controller, once in each partition epoch, and returns what is left to do.
-func (m *Manager) reportDamaged(p *Partition, part *metadata.Partition) cure {
-	do := cureOf(part, m.nodeID, p.disk.Usable())
+func (m *Manager) reportDamaged(p *Partition, part *metadata.Partition, serves bool) cure {
+	do := cureOf(part, m.nodeID, serves)
 	if do != cureReport && do != cureServe || m.cluster == nil || p.dir.Offline() {
 		return do
 	}
@@ -126,7 +137,7 @@ func (m *Manager) cureAll(image *metadata.Image, wake *wakes) {
 		part := now.Partition(p.index)
 		if p.currentRole().gone || part == nil || !part.HasReplica(m.nodeID) {
 			m.healed(p)
-		} else if m.reportDamaged(p, part) == cureRebuild && !p.dir.Offline() && !p.dir.Full() {
+		} else if m.reportDamaged(p, part, p.disk.Usable()) == cureRebuild && !p.dir.Offline() && !p.dir.Full() {
 			m.rebuild(p, now, wake)
 		}
 	}

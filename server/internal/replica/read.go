@@ -59,6 +59,9 @@ func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPar
 		r.Aborted, r.Diverging, r.Nearest = nil, EpochEnd{-1, -1}, kafka.NoNode
 		return p.readFailed(errTruncated)
 	}
+	if err != nil && req.ReplicaID >= 0 && kafka.CodeOf(err) == kafka.CorruptMessage {
+		p.yieldTo(replication.Member{Node: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch})
+	}
 	return err
 }
 
