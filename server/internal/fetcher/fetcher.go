@@ -55,6 +55,8 @@ type fetcher struct {
 	backoff                 time.Duration
 	failures                streak.Streak
 	throttled               time.Duration // what the last response asked a Consumer to wait
+	// servedFirst is the first partition that got records in the last response outside a session, or nil.
+	servedFirst *kafka.TopicIDPartition
 }
 
 // following is a replica that follows the leader of a fetcher.
@@ -262,7 +264,7 @@ func (f *fetcher) request() *wire.FetchRequest {
 			r.MaxWaitMs = 0 // the response creates the session, so ask for it at once
 		}
 		f.due, f.gone = f.due[:0], f.gone[:0]
-		for _, key := range slices.SortedFunc(maps.Keys(f.parts), compareKeys) {
+		for _, key := range f.fullOrder() {
 			x := f.parts[key]
 			x.inSession, x.isDue = false, true
 			f.due = append(f.due, x)
@@ -287,7 +289,7 @@ func (f *fetcher) request() *wire.FetchRequest {
 		}
 		x.inSession, x.asked, x.askedEpoch, x.sentIn = true, now, x.epoch, cmp.Or(x.sentIn, f.sent)
 		at, known := topics[x.Key.TopicID]
-		if !known {
+		if !known || f.sessionEpoch == 0 && at < len(r.Topics)-1 { // a full request names a topic twice to keep its order
 			at = len(r.Topics)
 			topics[x.Key.TopicID] = at
 			r.Topics = append(r.Topics, wire.FetchRequestTopics{TopicID: x.Key.TopicID, Topic: x.Topic})
@@ -304,6 +306,32 @@ func (f *fetcher) request() *wire.FetchRequest {
 	f.gone = f.gone[:0]
 	f.sessionEpoch = fetchsession.NextEpoch(f.sessionEpoch)
 	return r
+}
+
+// fullOrder returns the partitions of a full request. The first with records may fill the response, and only a session rotates them on
+// the leader. So without one, the partition that was served first goes last (KIP-74). The caller holds mu.
+func (f *fetcher) fullOrder() []kafka.TopicIDPartition {
+	keys := slices.SortedFunc(maps.Keys(f.parts), compareKeys)
+	if f.servedFirst == nil {
+		return keys
+	}
+	next, found := slices.BinarySearchFunc(keys, *f.servedFirst, compareKeys)
+	if found {
+		next++
+	}
+	return slices.Concat(keys[next:], keys[:next])
+}
+
+// firstWithRecords returns the first partition of a response that has records, or nil.
+func firstWithRecords(r *wire.FetchResponse) *kafka.TopicIDPartition {
+	for _, t := range r.Responses {
+		for i := range t.Partitions {
+			if p := &t.Partitions[i]; len(p.Records) > 0 {
+				return &kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p.PartitionIndex}
+			}
+		}
+	}
+	return nil
 }
 
 // ask returns what a request says about one partition. The caller holds mu.
@@ -353,6 +381,7 @@ func (f *fetcher) take(r fetchResult) {
 	f.sessionless = f.sessionID == 0 && f.opening()
 	if f.sessionID == 0 { // the leader has no room for a session, or has closed an empty one
 		f.sessionEpoch = 0
+		f.servedFirst = cmp.Or(firstWithRecords(r.response), f.servedFirst)
 	}
 	f.backoff = 0
 	if f.failures != (streak.Streak{}) { // the arguments would be allocated for each response

@@ -90,3 +90,35 @@ func TestAFetcherLeavesNoSessionBehindAfterAnEmptyOne(t *testing.T) {
 		}
 	})
 }
+
+// The leader has no room for a session, and one partition fills its response. Each topic has two busy partitions and an idle one.
+func TestPartitionsTakeTurnsWithoutASession(t *testing.T) {
+	const topics, busy, turns = 2, 2, 3
+	pool, replica := newPool(nil, new(quota.Throttle)), new(stub)
+	pool.Manual()
+	defer pool.Close()
+	for topic := range byte(topics) {
+		for p := range int32(busy + 1) {
+			key := kafka.TopicIDPartition{TopicID: kafka.TopicID{topic}, Partition: p}
+			pool.Follow(new(Slot), Partition{Key: key, Replica: replica, Directory: replica}, 1, 0)
+		}
+	}
+	var served [topics][busy]int
+	for range topics * busy * turns {
+		response := wire.NewFetchResponse()
+		for _, topic := range pool.Next(1).Topics {
+			for _, p := range topic.Partitions {
+				if p.Partition < busy && len(response.Responses) == 0 {
+					records := backlog()
+					records[0].PartitionIndex = p.Partition
+					response.Responses = []wire.FetchResponseResponses{{TopicID: topic.TopicID, Partitions: records}}
+					served[topic.TopicID[0]][p.Partition]++
+				}
+			}
+		}
+		pool.Take(1, response, func() {}, nil)
+	}
+	if served != [topics][busy]int{{turns, turns}, {turns, turns}} {
+		t.Errorf("the partitions were served %v times, want %d each", served, turns)
+	}
+}
