@@ -52,13 +52,23 @@ func (s *instance) secure(n *node) error {
 			if k.tls, err = login.NewTLS(login.For(k.cfg.Name, s.setting(n), alone...), s.log.With("listener", k.cfg.Name)); err != nil {
 				return fmt.Errorf("the listener %s speaks TLS: %w", k.cfg.Name, err)
 			}
-			k.tls.SetHost(cmp.Or(k.cfg.Advertise.Host, k.cfg.Host))
+			k.tls.SetHost(s.cfg.dialedHost(k.cfg))
 			if k.cfg.Controller || k.cfg.Name == s.cfg.InterBroker {
 				k.tls.BetweenNodes()
 			}
 		}
 	}
 	return nil
+}
+
+// dialedHost returns the host by which others connect to a listener, or "" if it is not known.
+func (c *Config) dialedHost(l Listener) string {
+	for _, v := range c.Voters {
+		if v.ID == c.NodeID && l.Name == c.ControllerListener {
+			return v.Host
+		}
+	}
+	return cmp.Or(l.Advertise.Host, l.Host)
 }
 
 // withJAASFile returns the settings of a listener with logins, including the JAAS file that KAFKA_OPTS names. A file that cannot
