@@ -26,6 +26,16 @@ func historyOf(image *metadata.Image) kafka.UUID {
 	return id
 }
 
+// reportDroppedUsers names the users of this node's bootstrap metadata that the first batch of the log has removed.
+func (m *machine) reportDroppedUsers(formatted *metadata.Image) {
+	for c := range formatted.ScramCredentials() {
+		if m.Image().ScramCredential(c.User, c.Mechanism) == nil {
+			m.node.log.Warn("ignoring a user of --add-scram that the cluster's first controller was not formatted with; "+
+				"if it is missing, create it with `millrace user add`", "user", c.User)
+		}
+	}
+}
+
 // drawHistory gives the history its bootstrap metadata and its id, if it lacks them. This node has just begun to lead, and its
 // controller does not write yet.
 func (m *machine) drawHistory(epoch int32) {
@@ -34,7 +44,7 @@ func (m *machine) drawHistory(epoch int32) {
 	}
 	for _, batch := range metadata.BootstrapBatches(m.Image(), m.node.nodeID) {
 		if _, err := m.node.quorum.ProposeAsync(epoch, batch, func(int64, error) {}); err != nil {
-			m.node.log.Warn("cannot append the bootstrap metadata to the metadata log; the next leader retries", "err", err)
+			m.node.log.Info("cannot append the bootstrap metadata to the metadata log; the next leader retries", "err", err)
 			break
 		}
 		if m.Image().Offset() >= 0 {

@@ -254,8 +254,12 @@ func (m *machine) tell(c *controller.Controller) {
 
 // Apply implements quorum.StateMachine.
 func (m *machine) Apply(baseOffset int64, epoch int32, timestampMs int64, records [][]byte) error {
+	before := m.Image()
 	if err := m.Loader.Apply(baseOffset, epoch, timestampMs, records); err != nil {
 		return err
+	}
+	if before.Offset() < 0 {
+		m.reportDroppedUsers(before)
 	}
 	if c := m.node.controller; c != nil {
 		m.tell(c)

@@ -75,6 +75,7 @@ var warningRows = map[warningKind][]string{
 		"another controller follows it only from empty directories",
 		"no leader answers, and by the stored metadata",
 		"overrides the one in this node's file",
+		"ignoring a user of --add-scram",
 		"object storage has a topic that this cluster lacks",
 		"a tiered segment before the partition's start has no index",
 	},
