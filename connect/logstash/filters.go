@@ -156,12 +156,6 @@ func (m *mover) copyDictionary(f *file, translate *pipeline.Plugin) {
 	if _, missing := os.Stat(path); missing != nil { // the check of the filter has reported it
 		return
 	}
-	if text, _ := os.ReadFile(path); strings.EqualFold(filepath.Ext(path), ".csv") {
-		if first, _, _ := strings.Cut(string(text), "\n"); strings.ContainsAny(first, ";\t") && !strings.Contains(first, ",") {
-			m.note(placeOf(translate.Start), false,
-				"translate: %s has no comma in its first row. Only commas separate keys from values.", path)
-		}
-	}
 	if err != nil || len(hash) > maxDictionary || f.escapes || translate.Get("yaml_load_strategy") != nil {
 		m.note(placeOf(translate.Start), false, "translate: each worker needs the file %s.", path)
 		return
