@@ -17,6 +17,8 @@ type rename struct {
 	Table bool   `json:"table,omitempty"`
 	// Unprotected marks a column that no rule names. It counts only if its table replaces one in which the column is protected.
 	Unprotected bool `json:"unprotected,omitempty"`
+	// NonString marks a column that is known to have had a type to which no mask applies.
+	NonString bool `json:"nonstring,omitempty"`
 }
 
 // renames is immutable.
@@ -79,28 +81,40 @@ func (all renames) former(table relation, column string) (names []string) {
 	return names
 }
 
-// formerNames is renames.former for a column of records. A mask has never applied to a number or a time whose type has stayed, so a
-// rename of the table alone does not withhold it.
+// formerNames is renames.former for a column of records. A mask has never applied to a number or a time that has never been a
+// string, so DDL does not withhold it.
 func (f *format) formerNames(table relation, c envelope.Column) []string {
 	names := f.renames.former(table, c.Name)
-	altered := slices.ContainsFunc(*f.renames, func(r rename) bool { return !r.Table && !r.Unprotected && slices.Contains(names, r.From) })
-	if altered || c.Schema == nil || c.Schema.Type() == connect.TypeString || c.Schema.Type() == connect.TypeBytes && !c.Schema.IsDecimal() {
+	altered := slices.ContainsFunc(*f.renames, func(r rename) bool {
+		return !r.Table && !r.Unprotected && !r.NonString && slices.Contains(names, r.From)
+	})
+	if altered || c.Schema == nil || c.Schema.Type() == connect.TypeString || c.Schema.Type() == connect.TypeBytes && c.Schema.Name() == "" {
 		return names
 	}
 	return slices.DeleteFunc(names, func(name string) bool { return !f.frame.Protects(name, false) })
 }
 
 // protects reports whether a setting names a column by its present name or a former one.
-func (s *stream) protects(table relation, column string, text bool) bool {
+func (s *stream) protects(table relation, column string) bool {
 	names := append(s.Renames.former(table, column), table.String()+"."+column)
-	return slices.ContainsFunc(names, func(name string) bool { return s.frame.Protects(name, text) })
+	return slices.ContainsFunc(names, func(name string) bool { return s.frame.Protects(name, true) })
+}
+
+// wasNonString reports whether the session has read a change of a table, in which a column was not a string.
+func (s *stream) wasNonString(table relation, column string) bool {
+	last := s.feedOf(table).table
+	if last == nil || last.index(column) < 0 {
+		return false
+	}
+	c, err := s.types.Column(table.String(), last.columns[last.index(column)], false)
+	return err == nil && c.Schema.Type() != connect.TypeString
 }
 
 // protectRebuilt applies the renames of a copy's columns to the table whose name the copy takes.
 func (s *stream) protectRebuilt(rebuilt, table relation) {
 	prefix := rebuilt.String() + "."
 	for _, r := range s.Renames {
-		if column, own := strings.CutPrefix(r.From, prefix); own && r.Unprotected && s.protects(table, column, true) {
+		if column, own := strings.CutPrefix(r.From, prefix); own && r.Unprotected && s.protects(table, column) {
 			s.Renames = s.Renames.with(rename{From: table.String() + "." + column, To: table.String() + "." + strings.TrimPrefix(r.To, prefix)})
 		}
 	}
@@ -116,13 +130,9 @@ func (s *stream) noteRenames(st statement.Statement) {
 		if c.From == "" || c.To == "" {
 			continue
 		}
-		wasText := true // unless the task knows better
-		if last := s.feedOf(table).table; last != nil && last.index(c.From) >= 0 {
-			wasText = !isInteger(last.columns[last.index(c.From)].Type)
-		}
 		r := rename{From: table.String() + "." + c.From, To: table.String() + "." + c.To}
-		r.Unprotected = !s.protects(table, c.From, wasText)
-		if !r.Unprotected || r.From != r.To {
+		r.Unprotected, r.NonString = !s.protects(table, c.From), s.wasNonString(table, c.From)
+		if r.From != r.To || !r.Unprotected && !r.NonString {
 			s.Renames = s.Renames.with(r)
 		}
 	}

@@ -16,6 +16,33 @@ func TestARenamedTableKeepsANumberThatNoMaskAppliedTo(t *testing.T) {
 	}
 }
 
+func TestAMaskWithholdsOnlyAColumnThatWasAString(t *testing.T) {
+	const modify, rename = "ALTER TABLE t MODIFY v bigint", "ALTER TABLE t RENAME COLUMN v TO w"
+	for _, c := range []struct {
+		before, script, after string
+		published             bool
+	}{
+		{"v decimal(5,2)", modify, "v bigint", true},
+		{"v double", modify + " | " + modify, "v bigint", true},
+		{"v year", rename, "w year", true},
+		{"v varchar(9) utf8mb4", modify, "v bigint", false},
+		{"v int", "ALTER TABLE t MODIFY v text | " + rename, "w text utf8mb4", false},
+	} {
+		b := benchOf("BEGIN; COMMIT", "column.mask.with.3.chars=shop.t.v")
+		b.feedOf(relation{"shop", "t"}).table = shopTable(b.format, "id int", c.before)
+		for i, sql := range strings.Split(c.script, " | ") {
+			b.source.log(i+2, sql)
+		}
+		sure(0, b.readAll())
+		b = newBench(b.config, b.source, b.offset())
+		after := shopTable(b.format, "id int", c.after)
+		event := readRow(b.format, after, "1", "2020").Record.Value
+		if got := after.writer.Uses(1) && !strings.Contains(event.Text(), "***"); got != c.published {
+			t.Errorf("%+v: %s", c, event.Text())
+		}
+	}
+}
+
 func TestAProtectionFollowsItsColumn(t *testing.T) {
 	const renamed = "ALTER TABLE t RENAME COLUMN ssn TO "
 	for _, c := range []struct {

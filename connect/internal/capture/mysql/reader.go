@@ -83,8 +83,17 @@ func (r *tableReader) Sample(name string) (connect.Record, error) {
 	return row.Record, err
 }
 
+// row counts a zero date outside the key as rounded, not as lost: a sink that has its documented substitute is correct.
 func (r *tableReader) row(t *table, key rowdiff.Key, cells []envelope.Cell) (capture.Row, error) {
-	return capture.NewRow(t.writer, key, cells[:len(t.columns)], r.format.source(t.relation, "true", provenance{time: time.Now()}))
+	row, err := capture.NewRow(t.writer, key, cells[:len(t.columns)], r.format.source(t.relation, "true", provenance{time: time.Now()}))
+	var lost []string
+	for _, name := range row.Lost {
+		if at := t.index(name); t.writer.InKey(at) || !t.columns[at].IsZeroDate(cells[at].Text) {
+			lost = append(lost, name)
+		}
+	}
+	row.Lost = lost
+	return row, err
 }
 
 func (r *tableReader) Read(name string, keys []rowdiff.Key, after rowdiff.Key, limit int) (p capture.Page, err error) {

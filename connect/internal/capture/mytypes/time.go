@@ -3,6 +3,7 @@ package mytypes
 import (
 	"bytes"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
@@ -34,10 +35,12 @@ func numbersOf(text []byte, separators string) (n [7]int, ok bool) {
 	return n, at >= 2 && digits > 0
 }
 
+const dateSeparators = "-- ::."
+
 // instants is the codec of DATE, DATETIME and TIMESTAMP. A date with a zero in place of its year, month or day gives null.
 func (m *Mapping) instants(form logical.Instants) codec {
 	return newCodec(form.Schema, epoch, func(text []byte) (connect.Value, error) {
-		n, ok := numbersOf(text, "-- ::.")
+		n, ok := numbersOf(text, dateSeparators)
 		year, month, day := n[0], n[1], n[2]
 		switch {
 		case !ok:
@@ -73,6 +76,12 @@ const errZeroKey = envelope.Caution("a zero date in a key is captured as the col
 	"may share a key; message.key.columns chooses other columns")
 
 const errZeroDate = envelope.Caution("a zero date is captured as null, or in a NOT NULL column as the default or 1970-01-01")
+
+// IsZeroDate reports whether a value of the column has a zero in place of its year, month or day.
+func (a Attribute) IsZeroDate(text []byte) bool {
+	n, ok := numbersOf(text, dateSeparators)
+	return a.temporal() && ok && slices.Contains(n[:3], 0)
+}
 
 // warningOfZeroDates returns a decoder that counts a zero date as a lost value.
 func warningOfZeroDates(decode func([]byte) (connect.Value, error), inKey bool) func([]byte) (connect.Value, error) {
