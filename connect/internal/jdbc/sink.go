@@ -38,8 +38,8 @@ type sink struct {
 	rounded map[[2]string]bool // the tables and columns that reportLoss has reported in this call of Put
 	// refused has the widenings that the database has refused on this connection. Without it, each transaction would try them again.
 	refused map[string]error
-	// origins has up to two source tables of the rows that the task has written to each table. Without it: 1. the source routes two tables
-	// to one topic, 2. one is truncated, 3. the sink sees a single topic, and deletes the rows of both.
+	// origins has up to two source tables of the rows that the task has written to each table. Without it: 1. the source routes a table
+	// to the topic of another, 2. that one is truncated, 3. the sink sees a single topic, and deletes the rows of both.
 	origins map[string][]envelope.Origin
 
 	skipsUnwritable bool // unwritable.record.handling.mode=skip

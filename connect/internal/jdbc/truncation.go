@@ -18,25 +18,26 @@ type truncation struct {
 	synthetic  bool // the source has emitted it for a replaced table, so no user has asked for it
 	deletes    bool // delete.enabled
 	ownTopic   bool // see envelope.HasOwnTopic
+	anonymous  bool // the event does not name its connector, so the name of its topic tells nothing
 	created    bool // the sink has created the table
 	partitions int
 	other      OtherWriter
 }
 
-// objection returns why the rows must stay, or "". A TRUNCATE statement is applied unless it is known to delete the rows of others.
-// A synthetic event is applied only if all rows are known to come from its table.
+// objection returns why the rows must stay, or "". A TRUNCATE statement is applied unless the table is known to be shared, or its
+// topic may be. A synthetic event is applied only if all rows are known to come from its table.
 func (t truncation) objection() string {
 	switch {
 	case t.other.Certain:
 		return t.other.Reason
+	case !t.ownTopic && (t.synthetic || !t.anonymous):
+		return "the source has renamed the topic, which may have the rows of other tables"
 	case !t.synthetic:
 		return ""
 	case !t.deletes:
 		return "delete.enabled is false"
 	case t.partitions > 1:
 		return "the topic has several partitions"
-	case !t.ownTopic:
-		return "the source has renamed the topic, which may have the rows of other tables"
 	case !t.created:
 		return "the sink has not created the table, which may have rows from elsewhere"
 	}
@@ -48,6 +49,7 @@ func (t truncation) objection() string {
 func (s *sink) checkTruncation(ctx context.Context, r *row, record *connect.SinkRecord) (err error) {
 	topic, event := record.Mark.TopicPartition().Topic, record.Value.Value
 	t := truncation{synthetic: envelope.IsSynthetic(event), deletes: s.mapper.remove, ownTopic: envelope.HasOwnTopic(event, topic)}
+	t.anonymous = envelope.OriginOf(event)[0] == ""
 	t.partitions, err = s.t.PartitionCount(ctx, topic)
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition): // a retry would hold up the task's other topics for ever

@@ -13,7 +13,8 @@ func TestWhenATruncateEventEmptiesATable(t *testing.T) {
 	}{
 		"a private mirror":           {func(*truncation) {}, true, true},
 		"an archive":                 {func(t *truncation) { t.deletes = false }, true, false},
-		"a routed topic":             {func(t *truncation) { t.ownTopic = false }, true, false},
+		"a routed topic":             {func(t *truncation) { t.ownTopic = false }, false, false},
+		"an event without a source":  {func(t *truncation) { t.ownTopic, t.anonymous = false, true }, true, false},
 		"a user's table":             {func(t *truncation) { t.created = false }, true, false},
 		"a table that may be shared": {func(t *truncation) { t.other = OtherWriter{"may", false} }, true, false},
 		"a shared table":             {func(t *truncation) { t.other = OtherWriter{"is", true} }, false, false},
