@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"reflect"
 	"slices"
@@ -22,8 +23,9 @@ import (
 // New returns a codec for a struct or map, or for a pointer to a Protobuf message. It reads records of any compatible schema. When it
 // first writes, it registers its own under the subject of the topic; add serde.Key for keys.
 //
-// Stores and repartition topics have their own subjects. If the application only reads the topic, its subject is never changed, and an
-// output topic gets its own subject as well.
+// Stores and repartition topics have their own subjects. If the application only reads the topic, an output topic gets its own subject as
+// well, and the input's subject is changed only if the application may not write those. With serde.RecordName, inputs and outputs share
+// one subject.
 //
 // New sends no request. While the registry is unavailable, the application retries the record and does not call OnError.
 func New[T any](registry *serde.Registry, topic string, schema serde.Schema, options ...serde.Option) (codec.Codec[T], error) {
@@ -117,10 +119,17 @@ func (c *redirected[T]) choose(value T) (*registered[T], error) {
 	if _, err := existing.Append(nil, value); !refused(err) {
 		return existing, err
 	}
-	if refused(ownErr) && !c.foreign {
-		return c.registered, nil
+	if !refused(ownErr) || c.foreign && status(ownErr) == http.StatusConflict {
+		return own, ownErr
 	}
-	return own, ownErr
+	if _, err := c.registered.Append(nil, value); err != nil { // the refusal may be temporary, so the next attempt chooses again
+		return nil, fmt.Errorf("%v; %w", ownErr, err) // only err decides whether the record is retried
+	}
+	if c.foreign {
+		slog.Warn("streams: a schema was registered under the subject of an input, which can block the schema changes of its producers; "+
+			"allow the application to write the subject of the destination", "input", c.topic, "destination", c.to.Name, "error", ownErr)
+	}
+	return c.registered, nil
 }
 
 func (c *registered[T]) variant(topic string, options ...serde.Option) *registered[T] {
@@ -129,7 +138,14 @@ func (c *registered[T]) variant(topic string, options ...serde.Option) *register
 
 // refused reports whether the registry has answered that it lacks or rejects a schema, or denies access to a subject.
 func refused(err error) bool {
-	answer, answered := errors.AsType[*sr.ResponseError](err)
 	refusals := []int{http.StatusUnauthorized, http.StatusForbidden, http.StatusNotFound, http.StatusConflict, http.StatusUnprocessableEntity}
-	return answered && slices.Contains(refusals, answer.StatusCode)
+	return slices.Contains(refusals, status(err))
+}
+
+// status returns the HTTP status of an error of the registry, or 0.
+func status(err error) int {
+	if answer, answered := errors.AsType[*sr.ResponseError](err); answered {
+		return answer.StatusCode
+	}
+	return 0
 }
