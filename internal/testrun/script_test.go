@@ -52,7 +52,8 @@ func newCheckout(t *testing.T) checkout {
 	}
 	c := checkout{t, home, filepath.Join(home, "repository")}
 	setup := `mkdir bin repository; for name in ` + utilities + `; do ln -s "$(command -v $name)" bin; done
-		cp -R "$0" repository; cd repository; mkdir -p internal/lint a b c c/testdata bench conformance conformance/d release
+		cp -R "$0" repository; cd repository; : >.ci/differences.patch
+		mkdir -p internal/lint a b c c/testdata bench conformance conformance/d release
 		touch go.mod bench/go.mod conformance/go.mod release/go.mod internal/lint/lint.go c/c.go c/testdata/old conformance/d/d.go
 		echo sync.Mutex | tee a/a.go b/b.go; git config --global user.name a; git config --global user.email a@example.com
 		git init -q -b main; git add .; git commit -qm first
