@@ -190,7 +190,7 @@ var destructions = map[string]destruction{
 	"quorum.Store.restart":       {raftQuorum, "the leader's snapshot is in place"},
 	"quorum.Store.openLog":       {raftQuorum, "a snapshot holds only what was committed, and the log ends before it or contradicts it"},
 	"quorum.Store.deleteBefore":  {anotherCopy, "a snapshot has the records, and was read whole just before"},
-	"quorum.Store.retain":        {anotherCopy, "the next snapshot was read whole just before"},
+	"quorum.Store.Retain":        {anotherCopy, "the next snapshot was read whole just before"},
 	"quorum.Store.PlaceSnapshot": {noRecords, "a partial file"},
 	"quorum.TakeSnapshot":        {noRecords, "a partial file"},
 	"quorum.fetchSnapshot":       {noRecords, "a partial file"},

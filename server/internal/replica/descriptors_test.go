@@ -67,7 +67,13 @@ func TestOutOfDescriptors(t *testing.T) {
 				if code := kafka.CodeOf(res.Err); code != kafka.None && code != kafka.KafkaStorageError {
 					t.Errorf("fetch: %v", res.Err)
 				}
-				values(t, res)
+				// A range beyond the share of pinned descriptors opens its file when it is sent, so the shortage can fail it too.
+				if r := res.Slice.Range; r != nil {
+					if read, err := r.ReadAt(make([]byte, r.Len()), 0); read < r.Len() && !vfs.IsOutOfFiles(err) {
+						t.Errorf("read: %v", err)
+					}
+					r.Release()
+				}
 			}
 			all := func(n *node, when string) {
 				t.Helper()
