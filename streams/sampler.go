@@ -120,8 +120,8 @@ func (i *instance) sample(ctx context.Context, last *sample) (*sample, error) {
 	return s, nil
 }
 
-// vacancyInterval returns how long a position may stand still before the sampler checks whether retention or compaction has left
-// nothing to commit. That costs a fetch, and partitions ahead of the watermark often stand still because they are paused.
+// vacancyInterval returns how long a position may be stalled before the sampler checks whether retention or compaction has left
+// nothing to commit. That costs a fetch, and partitions ahead of the watermark often do not advance because they are paused.
 func (i *instance) vacancyInterval(tp kafka.TopicPartition, p progress) time.Duration {
 	for _, w := range i.watermarks {
 		if g := w.latest.Load(); g != nil && p.clock <= g.watermark && slices.Contains(w.upstream, tp.Topic) {

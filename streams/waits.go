@@ -19,7 +19,7 @@ const (
 
 const (
 	waitWarning  = 10 * time.Second // how long records may wait for a producer before the log names its partition
-	stallWarning = 30 * time.Second // how long a watermark may stand still before the log names the cause
+	stallWarning = 30 * time.Second // how long a watermark may be stalled before the log names the cause
 )
 
 // maxWait returns how long records wait for the producers of other partitions.
