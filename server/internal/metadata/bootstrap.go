@@ -14,18 +14,21 @@ import (
 // leader appends its bootstrap metadata as the first batch of the log, and that batch replaces the snapshot on every node.
 //
 // A log that began without that batch does not say which voter has the original snapshot. There each voter appends its users when
-// it first leads, and nothing is removed. It leaves out the feature levels: those of a replaced disk must not change the cluster's.
+// it first leads, and a node takes only those that it lacks, so a mistyped password on one disk replaces no correct one. The voter
+// leaves out the feature levels: those of a replaced disk must not change the cluster's.
 //
 // The last record is a setting of NotesBroker in both cases, so earlier releases replay the batches like any other.
 const (
 	// bootstrapNote ends the first batch. With a node id as its suffix, it ends the records of that voter.
 	bootstrapNote = "millrace.bootstrap.appended"
+	// recoveryNote begins each batch of a voter's users.
+	recoveryNote = "millrace.bootstrap.recovered"
 	// maxBootstrapRecords keeps the batches of a cluster with many users below the size limit.
 	maxBootstrapRecords = 1000
 )
 
 // BootstrapBatches returns the batches that a new leader must append before any other, if there are any. They change nothing in its
-// own image but a note.
+// own image but notes.
 func BootstrapBatches(image *Image, leader int32) [][][]byte {
 	var records [][]byte
 	if image.Offset() < 0 {
@@ -44,7 +47,19 @@ func BootstrapBatches(image *Image, leader int32) [][][]byte {
 	if len(records) == 0 {
 		return nil
 	}
-	return slices.Collect(slices.Chunk(append(records, noteRecord(ownNote)), maxBootstrapRecords))
+	var batches [][][]byte
+	for chunk := range slices.Chunk(append(records, noteRecord(ownNote)), maxBootstrapRecords) {
+		batches = append(batches, append([][]byte{recoveryRecord}, chunk...))
+	}
+	return batches
+}
+
+var recoveryRecord = noteRecord(recoveryNote)
+
+// recoversKnownUser reports whether a record of a batch is another voter's copy of a credential that the image has.
+func recoversKnownUser(image *Image, batch [][]byte, m wire.Message) bool {
+	user, is := m.(*wire.UserScramCredentialRecord)
+	return is && bytes.Equal(batch[0], recoveryRecord) && image.ScramCredential(user.Name, user.Mechanism) != nil
 }
 
 func noteRecord(name string) []byte {

@@ -91,3 +91,17 @@ func TestALogWithoutBootstrapMetadataRecoversItsUsers(t *testing.T) {
 		voters.expectOriginal(t)
 	}
 }
+
+func TestRecoveredUsersReplaceNoPassword(t *testing.T) {
+	voters := formatVoters(t, originalBootstrap(), []wire.Message{saltedUser("admin", "mistyped")})
+	voters.commit(t, noteRecord("an earlier record"))
+	voters.elect(t, 1, 0)
+	voters[:1].expectOriginal(t)
+
+	voters.commit(t, wire.AppendMetadataRecord(nil, saltedUser("admin", "changed"), 0))
+	for id, l := range voters {
+		if salt := l.Image().ScramCredential("admin", 2).Salt; string(salt) != "changed" {
+			t.Errorf("after a password change, voter %d has %s", id, salt)
+		}
+	}
+}

@@ -152,6 +152,9 @@ func (l *Loader) Apply(baseOffset int64, epoch int32, timestampMs int64, records
 			open = nil
 			delta = NewDelta(image)
 		default:
+			if recoversKnownUser(image, records, m) {
+				break
+			}
 			if err := delta.Replay(m); err != nil {
 				return fail(offset, m, version, err)
 			}
