@@ -12,6 +12,10 @@ func TestChartAppliesAChangedMinISR(t *testing.T) {
 	call := `{kind: ConfigMap, apiVersion: v1, metadata: {name: call}, ` +
 		`data: {set: "{{ include "millrace.changedMinISR" (list . .Values.global) }}"}}`
 	chart := packChart(t, append(slices.Clone(files), entry{name: "templates/call.yaml", data: []byte("# test\n" + call)}), err)
+	synced, err := helmTemplate(t, chart, "nodes: {settings: {min.insync.replicas: 3}}")
+	if err != nil || synced["Job/millrace-min-isr"] != nil {
+		t.Errorf("a sync by Argo CD would replace the cluster default, or fail: %v", err)
+	}
 	for _, c := range []struct{ installed, settings, want string }{
 		{"2", "", ""},
 		{"2", "min.insync.replicas: 3", "min.insync.replicas=3"},
@@ -19,7 +23,7 @@ func TestChartAppliesAChangedMinISR(t *testing.T) {
 		{"1", "", "min.insync.replicas=2"},
 	} {
 		objects, err := helmTemplate(t, chart, "global: {server.properties: min.insync.replicas="+c.installed+"}\n"+
-			"nodes: {settings: {"+c.settings+"}}\ntls: {enabled: true, secret: own}")
+			"nodes: {settings: {"+c.settings+"}}\ntls: {enabled: true, secret: own}", "--is-upgrade")
 		if err != nil {
 			t.Fatal(err)
 		}

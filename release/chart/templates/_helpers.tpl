@@ -118,8 +118,8 @@ While it has no ready pod, the ID itself may be the mistake, so it can change. T
 {{- end }}
 
 {{/*
-(list $ DATA): min.insync.replicas=N, if that differs from the DATA of the installed ConfigMap. `helm template` has no DATA, so there it is
-whatever nodes.settings names.
+(list $ DATA): min.insync.replicas=N, if that differs from the DATA of the installed ConfigMap. `helm template` has no DATA, and a sync
+must not replace a value that an operator has set. So there it is what nodes.settings names, and only with --is-upgrade.
 */}}
 {{- define "millrace.changedMinISR" }}
   {{- $root := first . }}{{ $installed := last . }}{{ $settings := dict }}{{ $line := `(?m)^min\.insync\.replicas=\d+$` }}
@@ -128,7 +128,7 @@ whatever nodes.settings names.
   {{- $wanted := regexFind $line (get $data "server.properties") }}
   {{- if $installed }}
     {{- if ne $wanted (regexFind $line (get $installed "server.properties")) }}{{ $wanted }}{{ end }}
-  {{- else if hasKey $settings "min.insync.replicas" }}
+  {{- else if and $root.Release.IsUpgrade (hasKey $settings "min.insync.replicas") }}
     {{- $wanted }}
   {{- end }}
 {{- end }}
