@@ -261,7 +261,13 @@ func (r *Registry) judge(ctx context.Context, s *state.Snapshot, subject string,
 		return j, errInvalidSchema.with("Version %d is not one more than the previous version %d", v.Version, next-1)
 	}
 	j.version = v
-	return j, nil
+	if force {
+		return j, nil
+	}
+	if importing { // the registry of origin has accepted the version
+		return j, checkReplacement(s, v, j.id)
+	}
+	return j, r.checkFloatingReferences(s, subject, parsed)
 }
 
 // idFor returns the id of a new version: that of the same content elsewhere in the context, or the next one.

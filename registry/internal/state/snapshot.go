@@ -252,6 +252,7 @@ func (s *Snapshot) ReferencedBy(subject string, version int, deleted bool) []Con
 	if last := s.Latest(subject); last != nil && last.Version == version {
 		find(-1)
 	}
+	s.reads.add(func(other *Snapshot) bool { return slices.Equal(other.ReferencedBy(subject, version, deleted), ids) })
 	return ids
 }
 

@@ -1,0 +1,38 @@
+package registry_test
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/millrace-io/millrace/kafkatest"
+)
+
+func TestAnImportedIDKeepsItsMeaning(t *testing.T) {
+	t.Parallel()
+	i := start(t, kafkatest.Start(t), nil)
+	state := func(attributes, fields string) string {
+		return fmt.Sprintf(`{"schema":%q%s}`, `{"type":"enum","name":"State",`+attributes+`}`, fields)
+	}
+	const paid, reordered = `"symbols":["PAID"]`, `"symbols":["OPEN","PAID"]`
+	const list = `{"schema":"{\"type\":\"array\",\"items\":\"State\"}","id":2,"references":[{"name":"State","subject":"state","version":-1}]}`
+	for _, step := range []struct{ method, path, body, refusal string }{
+		{"PUT", "/mode", `{"mode":"IMPORT"}`, ""},
+		{"POST", "/subjects/state/versions", state(paid, `,"id":1,"version":1`), ""},
+		{"POST", "/subjects/state/versions", state(reordered, `,"id":9,"version":1`), "has the id 1"},
+		{"POST", "/subjects/list/versions", list, ""},
+		{"POST", "/subjects/state/versions", state(paid, `,"id":1,"version":1`), ""},
+		{"PUT", "/mode", `{"mode":"READWRITE"}`, ""},
+		{"POST", "/subjects/state/versions", state(paid+`,"doc":"The same encoding."`, ""), ""},
+		{"POST", "/subjects/state/versions", state(reordered, ""), "id 2 refers to version -1"},
+		{"DELETE", "/subjects/list", "", ""},
+		{"POST", "/subjects/state/versions", state(reordered, ""), "id 2 refers to version -1"},
+		{"POST", "/subjects/state/versions?force=true", state(reordered, ""), ""},
+	} {
+		status, answer := i.do(t, step.method, step.path, step.body)
+		if (status == http.StatusOK) != (step.refusal == "") || !strings.Contains(answer, step.refusal) {
+			t.Fatalf("%+v: %d %s", step, status, answer)
+		}
+	}
+}
