@@ -94,6 +94,8 @@ type shortfall struct {
 	witnesses []int32
 	// since is when its disk was put back.
 	since time.Duration
+	// leftISR is false while the session of the previous process keeps the replica in the ISR, which then proves nothing.
+	leftISR bool
 }
 
 func (w *world) excuse(format string, args ...any) {
@@ -151,8 +153,9 @@ func (w *world) watchShortfalls() {
 		}
 		part, id := w.head.partition(int32(p)), s.node.id
 		s.witnesses = slices.DeleteFunc(s.witnesses, func(id int32) bool { return !electable(part.ISR, part.ELR, id) })
+		s.leftISR = s.leftISR || !slices.Contains(part.ISR, id)
 		switch {
-		case !electable(part.ISR, part.ELR, id), slices.Contains(part.ISR, id) && part.Leader > 0 && part.Leader != id:
+		case !electable(part.ISR, part.ELR, id), s.leftISR && slices.Contains(part.ISR, id) && part.Leader > 0 && part.Leader != id:
 			w.short[p], s.node.lackedBefore[p] = nil, part.LeaderEpoch
 			w.report.Witnessed++
 		case len(s.witnesses) == 0:
