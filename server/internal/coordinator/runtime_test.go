@@ -457,6 +457,11 @@ func TestAHungWritePutsTimersOff(t *testing.T) {
 	if at, _ := s.timers.At(Timer{Group: "a"}); at.Sub(w.now) != 9*time.Second {
 		t.Errorf("the timer comes in %v", at.Sub(w.now))
 	}
+	s.mu.Lock()
+	s.tick(w.now, time.Minute)
+	if at, _ := s.timers.At(Timer{Group: "a"}); at.Sub(w.now) != 9*time.Second {
+		t.Errorf("after the loop has noticed the same pause, the timer comes in %v", at.Sub(w.now))
+	}
 }
 
 func TestWhatWasLoadedIsNotAnsweredBeforeItIsCommitted(t *testing.T) {

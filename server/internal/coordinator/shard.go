@@ -45,6 +45,9 @@ type shard[M Machine] struct {
 	machine   M
 	journal   Journal
 	timers    Timers
+	// shiftedAt is when a pause last postponed the timers. Without it: 1. the process pauses while a tick waits for mu, 2. that tick
+	// postpones the timers, 3. the loop notices the same pause, and postpones them again.
+	shiftedAt time.Time
 	log       Log
 	batch     batch
 	scratch   scratch
@@ -164,7 +167,8 @@ func (s *shard[M]) tick(now time.Time, late time.Duration) {
 		return
 	}
 	if late > 0 {
-		s.timers.shift(late)
+		s.timers.shift(max(0, min(late, now.Sub(s.shiftedAt))))
+		s.shiftedAt = now
 	}
 	s.guard(func() {
 		for {
