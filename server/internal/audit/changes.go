@@ -58,6 +58,8 @@ func changesOf(request, response wire.Message) []change {
 		return deletedACLs(orEmpty[wire.DeleteAclsResponse](response))
 	case *wire.AlterUserScramCredentialsRequest:
 		return alteredUsers(r, orEmpty[wire.AlterUserScramCredentialsResponse](response))
+	case *wire.CreateDelegationTokenRequest:
+		return createdToken(orEmpty[wire.CreateDelegationTokenResponse](response))
 	case *wire.AlterClientQuotasRequest:
 		return alteredQuotas(r, orEmpty[wire.AlterClientQuotasResponse](response))
 	case *wire.AlterConfigsRequest:
@@ -125,6 +127,17 @@ func alteredUsers(request *wire.AlterUserScramCredentialsRequest, response *wire
 		add("SET_PASSWORD", u.Name, u.Mechanism)
 	}
 	return all
+}
+
+func createdToken(response *wire.CreateDelegationTokenResponse) []change {
+	if response.ErrorCode != kafka.None {
+		return nil
+	}
+	created := change{Action: "CREATE_TOKEN", Resource: "DELEGATION_TOKEN", Name: response.TokenID}
+	if response.TokenID != "" {
+		created.Details = details{"owner": response.PrincipalType + ":" + response.PrincipalName}
+	}
+	return []change{created}
 }
 
 func alteredQuotas(request *wire.AlterClientQuotasRequest, response *wire.AlterClientQuotasResponse) (all []change) {

@@ -31,6 +31,7 @@ func TestChangesAreRecordedByTheirOutcome(t *testing.T) {
 		return &wire.AlterConfigsRequest{ValidateOnly: dryRun, Resources: []wire.AlterConfigsRequestResources{
 			{ResourceType: int8(owner), Configs: []wire.AlterConfigsRequestConfigs{{Name: key, Value: new("v")}}}}}
 	}
+	token := &wire.CreateDelegationTokenResponse{TokenID: "id", PrincipalType: "User", PrincipalName: "ada", Hmac: []byte("secret")}
 	altered := &wire.AlterConfigsResponse{}
 	for name, c := range map[string]struct {
 		request, response wire.Message
@@ -44,6 +45,7 @@ func TestChangesAreRecordedByTheirOutcome(t *testing.T) {
 		"a broker":    {setting(kafka.ResourceBroker, "k", false), altered, `{"k":"(hidden)"}`},
 		"a link":      {setting(kafka.ResourceLink, "k", false), altered, `{"k":"(hidden)"}`},
 		"too long":    {setting(kafka.ResourceTopic, strings.Repeat("k", maxChangeBytes), false), nil, `{"omitted":"too long"}`},
+		"a token":     {&wire.CreateDelegationTokenRequest{}, token, `"name":"id","details":{"owner":"User:ada"},"node":7`},
 		"a heartbeat": {&wire.BrokerHeartbeatRequest{}, nil, ""},
 	} {
 		var log strings.Builder
