@@ -2,6 +2,7 @@ package group
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -41,7 +42,16 @@ func (c *Coordinator) describeShareOffsets(request *wire.DescribeShareGroupOffse
 	}
 	c.run(request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
 		summary := &wire.ReadShareGroupStateSummaryRequest{GroupID: request.GroupID}
+		answered := done
 		if g, ok := s.find(request.GroupID).(*share.Group); ok {
+			if added := g.AddedPartitions(); len(added) > 0 && endOffsets != nil {
+				answered = func(answer wire.DescribeShareGroupOffsetsResponseGroups, err error) {
+					endOffsets(added, func(ends []int64, errs []error) {
+						addBacklog(answer.Topics, added, ends, errs)
+						done(answer, err)
+					})
+				}
+			}
 			for _, t := range g.InitializedPartitions() {
 				topic := wire.ReadShareGroupStateSummaryRequestTopics{TopicID: t.Topic}
 				for _, p := range t.Partitions {
@@ -55,9 +65,21 @@ func (c *Coordinator) describeShareOffsets(request *wire.DescribeShareGroupOffse
 				refuse(err)
 				return
 			}
-			c.summarize(summary, wire.DescribeShareGroupOffsetsResponseGroups{GroupID: request.GroupID}, endOffsets, done)
+			c.summarize(summary, wire.DescribeShareGroupOffsetsResponseGroups{GroupID: request.GroupID}, endOffsets, answered)
 		}
 	}, refuse)
+}
+
+// addBacklog adds to topics those of share.Group.AddedPartitions that have records.
+func addBacklog(topics []wire.DescribeShareGroupOffsetsResponseTopics, added []kafka.TopicPartition, ends []int64, errs []error) {
+	for i, tp := range added {
+		t := slices.IndexFunc(topics, func(t wire.DescribeShareGroupOffsetsResponseTopics) bool { return t.TopicName == tp.Topic })
+		if t >= 0 && errs[i] == nil && ends[i] > 0 {
+			p := nowhere(tp.Partition)
+			p.StartOffset, p.Lag = 0, ends[i]
+			topics[t].Partitions = append(topics[t].Partitions, p)
+		}
+	}
 }
 
 // summaryOf is the question to the share coordinators, and the answer for topics that do not exist: a group is nowhere in them.

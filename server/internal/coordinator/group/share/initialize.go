@@ -73,6 +73,27 @@ func (g *Group) missing(before, after []string, now time.Time) assign.Partitions
 	return set.Partitions()
 }
 
+// AddedPartitions returns the partitions of the group's topics that have no state, because no member has asked for one. The next member
+// reads them from offset 0: see initialize.
+func (g *Group) AddedPartitions() (added []kafka.TopicPartition) {
+	if !g.Empty() || g.env.asks[g.ID] != nil {
+		return nil
+	}
+	states := g.states()
+	for _, known := range states.initialized {
+		t := g.env.Image().TopicByID(known.Topic)
+		if t == nil {
+			continue
+		}
+		for p := range int32(len(t.Partitions)) {
+			if !states.initialized.Has(t.ID, p) && !states.initializing.Has(t.ID, p) {
+				added = append(added, kafka.TopicPartition{Topic: t.Name, Partition: p})
+			}
+		}
+	}
+	return added
+}
+
 func (g *Group) look() look { return look{g.env.Image(), g.states(), g.Epoch, g.TargetEpoch} }
 
 // initialize asks the share coordinator to begin a state for partitions. Unless an administrator has set the start offset, the leader
