@@ -15,6 +15,7 @@ import (
 func (c *Console) findingRoutes() []route {
 	return []route{
 		answers("GET /api/findings", anyRight, c.listFindings),
+		answers("GET /api/checklist", viewCluster, c.showChecklist),
 		answers("POST /api/findings/mute", manageCluster, c.muteFinding),
 		answers("POST /api/findings/unmute", manageCluster, c.unmuteFinding),
 	}

@@ -52,6 +52,8 @@ func TestFindingsFollowRightsAndCanBeMuted(t *testing.T) {
 	if answer := guarded.by("guest", "GET /api/findings", "", http.StatusOK, "group/shop-1", `"hidden":1`); strings.Contains(answer, "bank-1") {
 		t.Errorf("the guest sees %s", answer)
 	}
+	guarded.by("admin", "GET /api/checklist", "", http.StatusOK, "the topic orders has 1 replica")
+	guarded.by("guest", "GET /api/checklist", "", http.StatusForbidden)
 
 	s := open(t, console.Config{Kafka: c.KafkaOpts()})
 	guarded.by("admin", "POST /api/findings/mute", `{"code":"settings.min_isr","seconds":0}`, http.StatusBadRequest, "30 days")

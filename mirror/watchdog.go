@@ -77,6 +77,9 @@ func (r *Runner) watch(flows []Flow) (stop func()) {
 		d := &watchdog{runner: r, flow: f, turn: make(turn, 1), reporter: reporter.New(c)}
 		d.slack = slackOf(r.Layout.worker(f.Source, f.Target)["offset.flush.interval.ms"])
 		d.reporter.Board.Add(finding.Source{Name: "the flow " + f.String(), Every: lookInterval, Look: d.look})
+		if settings, err := resolve(r.Layout.props); err == nil { // otherwise the checklist says that they were not checked
+			d.reporter.WatchCertificates(settings)
+		}
 		var target []kgo.Opt
 		_ = r.with(f, func(s *session) error { // the flow fails with the same error
 			opts, err := s.target.options("producer") // its login has the right to write to the topic

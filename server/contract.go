@@ -210,8 +210,8 @@ func (c *contract) serves(n *node) {
 	if gone > 0 {
 		c.broken("1", "this node has started without a directory that it had; it copies those replicas from other brokers, if they have them",
 			"replicas", gone)
-	} else if kept > 0 && !n.replicas.StoppedCleanly() {
-		c.broken("3", "the process before this one did not stop cleanly: it was killed, or it or its machine failed")
+	} else if kept > 0 && !n.replicas.StoppedCleanly() && len(n.replicas.Broken()) == 0 { // no stop with an offline log counts as clean
+		c.broken("3", "the previous process did not stop cleanly: it was killed, it or its machine failed, or one of its logs was offline")
 	}
 }
 

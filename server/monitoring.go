@@ -50,6 +50,7 @@ func (s *instance) publishParts(n *node) {
 			p.Certificates = append(p.Certificates, observe.ListenerTLS{Name: k.cfg.Name, TLS: k.tls})
 		}
 	}
+	p.Certificates = append(p.Certificates, n.outgoing...) // a broker has settings for the controller listener, but no such socket
 	s.parts.Store(p)
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/audit"
 	"github.com/millrace-io/millrace/server/internal/login"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/observe"
 	"github.com/millrace-io/millrace/server/internal/peer"
 )
 
@@ -26,12 +27,12 @@ func (l Listener) logsIn() bool { return l.Protocol == "SASL_PLAINTEXT" || l.Pro
 func (s *instance) secure(n *node) error {
 	var open []string
 	for _, l := range s.cfg.Listeners {
-		if auth, _ := login.For(l.Name, s.setting(n))("ssl.client.auth"); !l.Controller && !l.logsIn() && !(l.encrypts() && auth == "required") && !ownMachine(l.Host) {
+		if !l.Controller && !l.authenticates(s.setting(n)) && !ownMachine(l.Host) {
 			open = append(open, l.String())
 		}
 	}
 	if len(open) > 0 {
-		s.log.Warn("clients of other machines get in without a login", "listeners", strings.Join(open, ","))
+		s.log.Warn("a listener accepts unauthenticated connections from other machines", "listeners", strings.Join(open, ","))
 	}
 	for _, k := range s.sockets {
 		var err error
@@ -109,6 +110,9 @@ func (s *instance) entry(n *node, name, mechanism string) (func(context.Context,
 		}, nil
 	}
 	e.BetweenNodes()
+	if e.TLS() != nil {
+		n.outgoing = append(n.outgoing, observe.ListenerTLS{Name: name, TLS: e.TLS()})
+	}
 	return func(ctx context.Context, nc net.Conn, at peer.Endpoint) (net.Conn, time.Time, error) {
 		return e.Enter(ctx, nc, at.Host)
 	}, nil

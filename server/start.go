@@ -31,6 +31,8 @@ import (
 
 // node is the rooms of a running node.
 type node struct {
+	outgoing []observe.ListenerTLS // of the connections to other nodes
+
 	budget     *budget.Budget
 	census     *census.Census
 	spare      int // file descriptors that are for others than connections and logs

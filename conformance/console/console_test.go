@@ -292,7 +292,7 @@ func TestPagesFitANarrowWindow(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, page := range []string{"/", "/topics", "/topics/" + long, "/topics/" + long + "/partitions", "/topics/" + long + "/consumers", "/topics/" + long + "/settings",
-		"/groups", "/groups/" + url.PathEscape(markup), "/clients", "/sql", "/flows", "/backup", "/schemas", "/connectors",
+		"/groups", "/groups/" + url.PathEscape(markup), "/clients", "/checklist", "/sql", "/flows", "/backup", "/schemas", "/connectors",
 		"/access", "/access/users", "/access/quotas", "/brokers", "/brokers/1", "/reassignments", "/nowhere"} {
 		p.visit(page)
 		until[bool](p, "load "+page, "document.querySelector('#main h1') && !document.querySelector('.loading')")

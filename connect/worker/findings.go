@@ -27,6 +27,7 @@ func (w *Worker) newReporter() *reporter.Reporter {
 func (w *Worker) startReports() {
 	var options []kgo.Opt
 	if w.config.Report {
+		w.startChecks()
 		own, err := w.ownClient()
 		if err != nil {
 			w.log.Warn("the worker cannot report to its cluster", "err", err)

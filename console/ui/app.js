@@ -11,6 +11,7 @@ import access from './pages/access.js'
 import backup from './pages/backup.js'
 import broker from './pages/broker.js'
 import brokers from './pages/brokers.js'
+import checklist from './pages/checklist.js'
 import clients from './pages/clients.js'
 import connector from './pages/connector.js'
 import connectors from './pages/connectors.js'
@@ -44,6 +45,7 @@ const pages = Object.entries({
   '/topics/:topic/settings': topicSettings,
   '/groups': groups,
   '/groups/:group': group,
+  '/checklist': checklist,
   '/clients': clients,
   '/sql': sql,
   '/flows': flows,

@@ -3,7 +3,7 @@
 import { path, post } from './api.js'
 import { choice, dialog, field } from './dialog.js'
 import { h } from './dom.js'
-import { clock, lasted, plural, time } from './format.js'
+import { clock, lasted, time } from './format.js'
 import { changer, icon, link, more, named, say, worded } from './parts.js'
 
 const change = changer('cluster', 'manage', undefined, { operation: 'alter-configs' })
@@ -19,12 +19,14 @@ export function findings(page, answer) {
   // A node that has just stopped has only a note, or no finding yet.
   const down = page.data.cluster?.brokers.some(b => !b.online) || page.data.cluster?.controllersDown?.length > 0 ||
     answer.findings.some(f => f.code === 'node.down')
-  const quiet = answer.findings.every(f => f.severity === 'note') && answer.hidden === 0
+  // A note can need attention too: a stuck group has one until its coordinator raises the warning.
+  const calm = !down && answer.findings.length === 0
   return h('div', { class: 'findings' },
-    quiet && (down ? h('p', { class: 'warn' }, 'A node is down. Start it again, unless it is being restarted.')
+    down && answer.findings.every(f => f.severity === 'note') &&
+      h('p', { class: 'warn' }, 'A node is down. Start it again, unless it is being restarted.'),
+    calm && (answer.hidden > 0 ? h('p', { class: 'small' }, 'There are no findings about the resources that your user may see.')
       : h('p', { class: 'well' }, icon('tick'), 'Nothing needs attention.')),
-    boxes.length > 0 && h('ul', { class: 'attention' }, boxes.map(([key, all]) => box(page, answer, key, all))),
-    answer.hidden > 0 && h('p', { class: 'small' }, `The cluster has ${plural(answer.hidden, 'finding')} that your user may not see.`))
+    boxes.length > 0 && h('ul', { class: 'attention' }, boxes.map(([key, all]) => box(page, answer, key, all))))
 }
 
 function box(page, answer, key, all) {
@@ -42,7 +44,7 @@ const line = (page, answer, f, below) => h('div', { class: 'finding', key: f.sub
   h('p', worded(sentence(f))),
   h('p', { class: 'small about' }, subject(f),
     f.since && h('span', { title: time(Date.parse(f.since)) }, `for ${lasted(Date.now() - Date.parse(f.since))}`),
-    f.muted_until && h('span', `muted until ${day(Date.parse(f.muted_until))}`),
+    f.muted_until && h('span', mutedUntil(Date.parse(f.muted_until))),
     muting(page, answer, f)),
   below)
 
@@ -51,6 +53,9 @@ const remedy = f => f.remedy && h('p', { class: 'remedy' }, worded(f.remedy))
 // sentence returns the text with a full stop, and with a capital unless it begins with a name.
 const sentence = ({ text, subject }) => text.replace(/(?<![.!?])$/, '.')
   .replace(/^[a-z]+(?= )/, word => [...namesIn(subject).values()].includes(word) ? word : word[0].toUpperCase() + word.slice(1))
+
+// A temporary mute lasts 30 days at most.
+const mutedUntil = ms => ms - Date.now() > 365 * 24 * hour * 1000 ? 'muted permanently' : `muted until ${day(ms)}`
 
 const day = ms => time(ms).slice(0, 10) === time(Date.now()).slice(0, 10) ? clock(ms) : time(ms).slice(0, 16)
 
@@ -88,7 +93,8 @@ function unescaped(part) {
   }
 }
 
-const covers = (mute, f) => mute.code === f.code && (mute.subject === '' || `${f.subject}/`.startsWith(`${mute.subject}/`))
+const covers = (mute, f) => mute.code === f.code &&
+  (mute.subject === '' || `${f.subject}/`.startsWith(mute.subject.endsWith('*') ? mute.subject.slice(0, -1) : `${mute.subject}/`))
 
 function muting(page, { mutes, mutable }, f) {
   if (!mutable) return null

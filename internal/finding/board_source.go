@@ -18,7 +18,8 @@ type sighting struct {
 	form     form
 	position int64 // of work that is due
 	text     string
-	overdue  bool // the delay of the code has passed before the first sighting
+	remedy   string // empty for that of the catalogue
+	overdue  bool   // the delay of the code has passed before the first sighting
 }
 
 type form int8
@@ -48,6 +49,15 @@ func (r *Round) Due(code Code, subject string, position int64, text string) {
 // Overdue is Due for work that is known to have been stalled for the delay of the code, as before a restart. It is a finding at once.
 func (r *Round) Overdue(code Code, subject string, position int64, text string) {
 	r.add(key{code, subject}, sighting{form: due, position: position, text: text, overdue: true})
+}
+
+// Advise replaces the catalogue's remedy of a condition that this round has reported. It is for a command that needs more than the names
+// in the subject. The remedies of services do not reach the cluster.
+func (r *Round) Advise(code Code, subject, remedy string) {
+	if s, ok := r.seen[key{code, subject}]; ok {
+		s.remedy = remedy
+		r.seen[key{code, subject}] = s
+	}
 }
 
 func (r *Round) add(k key, s sighting) {
@@ -158,6 +168,7 @@ func (c *condition) see(k key, seen sighting, listed bool, elapsed time.Duration
 	}
 	c.finding = draft(k.code, k.subject, seen.text)
 	c.finding.Since = since
+	c.finding.Remedy = seen.remedy
 	if seen.form == expected {
 		c.finding.Severity = Note
 	}

@@ -21,7 +21,7 @@ var (
 	AccessNoLogin = define(Kind{
 		Code:     "access.no_login",
 		Severity: Warning,
-		Meaning:  "A PLAINTEXT listener accepts clients from other machines without authentication.",
+		Meaning:  "A listener accepts clients from other machines without authentication. It is a note if the listener uses TLS.",
 		Remedy: "Set SASL_SSL in listener.security.protocol.map, or SSL with ssl.client.auth=required. " +
 			"Otherwise let only trusted machines reach the broker.",
 		OnlyClients: true,
@@ -29,8 +29,10 @@ var (
 	AccessCertificateExpires = define(Kind{
 		Code:     "access.certificate_expires",
 		Severity: Warning,
-		Meaning:  "A certificate of a listener has expired, or expires within 30 days and is in the last quarter of its validity period.",
-		Remedy:   "Put a new certificate in the file at ssl.keystore.location. Millrace loads it without a restart.",
+		Meaning: "A certificate or CA of a node, link, service or connector has expired, or expires within 30 days and is in the last " +
+			"quarter of its validity period. It is a note for one of several trusted CAs, which may be unused.",
+		Remedy: "Put a new certificate into the keystore or truststore that the finding names, or remove a CA that is unused. " +
+			"A node loads both without a restart. Restart a service or connector after you change its truststore.",
 	})
 	SettingsReplicationFactor = define(Kind{
 		Code:     "settings.replication_factor",

@@ -246,8 +246,9 @@ var (
 		Code:     "group.losing_records",
 		Severity: Warning,
 		Delay:    DefaultDelay,
-		Meaning:  "Retention deletes records before a running group has read them.",
-		Remedy:   "Add members or make them faster, and keep records longer: `millrace config set topic TOPIC retention.ms=TIME`.",
+		Meaning: "Retention deletes records before a running group, or any share group, has read them. " +
+			"It is a note if the coordinator has not seen a member of the share group within a day.",
+		Remedy: "Add members or make them faster, and keep records longer: `millrace config set topic TOPIC retention.ms=TIME`.",
 	})
 	GroupBehind = define(Kind{
 		Code:     "group.behind",

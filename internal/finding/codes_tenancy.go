@@ -21,7 +21,7 @@ var (
 		Severity: Warning,
 		Meaning: "An ACL for User:* lets every user administer a schema registry or a Connect cluster, operate all connectors, or read their " +
 			"secrets. It is a note if the ACL names one user and all topics or groups.",
-		Remedy: "Replace the ACL with ACLs for single users and prefixes.",
+		Remedy: "Replace the ACL with ACLs for single users and prefixes, unless it belongs to a backup or a standby, which must read all topics.",
 	})
 	TopicPolicyViolated = define(Kind{
 		Code:        "topic.policy_violated",

@@ -8,13 +8,23 @@ import (
 	"time"
 )
 
-// MuteLongest is how long a mute can last.
-const MuteLongest = 30 * 24 * time.Hour
+const (
+	// MuteLongest is how long a temporary mute can last.
+	MuteLongest = 30 * 24 * time.Hour
+	// MuteForever is the duration of a permanent mute. It is stored like any other, so release 0.6.0 honours it after a rollback.
+	MuteForever = 100 * 365 * 24 * time.Hour
+)
+
+// Permanent reports whether the end of a mute is that of a permanent one.
+func Permanent(until time.Time) bool { return time.Until(until) > MuteForever/2 }
+
+// AboutGroups reports whether a code describes a group. Only those can be muted permanently, since an application may lag by design.
+func (c Code) AboutGroups() bool { return strings.HasPrefix(string(c), "group.") }
 
 // Mute keeps findings out of alerts and exit codes for a time. It ends early when they get worse.
 type Mute struct {
 	Code    Code   `json:"code"`
-	Subject string `json:"subject,omitempty"` // covers the subjects below it, too; empty for all
+	Subject string `json:"subject,omitempty"` // covers the subjects below it, too; empty for all; a final * makes it a prefix
 	// For is what the operator asks for. The controller sets Until by its own clock, and By to the operator's principal.
 	For   time.Duration `json:"for,omitempty"`
 	Until time.Time     `json:"until,omitzero"`
@@ -30,6 +40,9 @@ type Mute struct {
 // NewMute returns a mute for what a list has of a code and a subject now.
 func NewMute(code Code, subject string, duration time.Duration, current []Finding) Mute {
 	m := Mute{Code: code, Subject: subject, For: duration, Severity: code.Kind().Severity}
+	if duration == MuteForever { // the next group that it covers must not end it
+		return m
+	}
 	named := true
 	for _, f := range current {
 		unnamed := f.Code == code && f.Subject == "" && m.mayCoverRest(f.Severity, current)
@@ -67,7 +80,9 @@ func (m *Mute) check() error {
 	switch {
 	case !m.Code.Known():
 		return fmt.Errorf("the cluster does not know the code %q", oneLine(string(m.Code), 64))
-	case m.For <= 0 || m.For > MuteLongest:
+	case m.For == MuteForever && !m.Code.AboutGroups():
+		return errors.New("only findings about groups can be muted permanently")
+	case m.For <= 0 || m.For > MuteLongest && m.For != MuteForever:
 		return errors.New("a mute lasts for more than 0 s, and at most 30 days")
 	case m.Count < 0 || len(m.Known) > MaxSubjects || len(strings.Join(m.Known, "")) > 4*subjectMost:
 		return fmt.Errorf("a mute names at most %d subjects, with %d bytes in all", MaxSubjects, 4*subjectMost)
@@ -84,6 +99,9 @@ func (m *Mute) check() error {
 
 // Covers reports whether a finding has the mute's code and subject.
 func (m Mute) Covers(f Finding) bool {
+	if prefix, isPattern := strings.CutSuffix(m.Subject, "*"); isPattern { // Subject escapes a * in a name
+		return f.Code == m.Code && strings.HasPrefix(f.Subject, prefix)
+	}
 	rest, below := strings.CutPrefix(f.Subject, m.Subject)
 	return f.Code == m.Code && below && (m.Subject == "" || rest == "" || rest[0] == '/')
 }

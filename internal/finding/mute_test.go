@@ -92,3 +92,20 @@ func TestAMuteThatCanCoverNothingIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestAPermanentMuteOutlastsNewFindings(t *testing.T) {
+	behind := func(group string) Finding { return New(GroupBehind, Subject("group", group), "") }
+	list := []Finding{behind("job-1"), behind("job-2"), behind("shop")}
+	m := NewMute(GroupBehind, "group/job-*", MuteForever, list[:1])
+	m.Until = time.Now().Add(m.For)
+	ApplyMutes(list, []Mute{m}, time.Now().AddDate(5, 0, 0))
+	if err := m.check(); err != nil || !Permanent(list[0].Muted) || !Permanent(list[1].Muted) || !list[2].Muted.IsZero() {
+		t.Errorf("got %+v, %v", list, err)
+	}
+	if literal := (Mute{Code: GroupBehind, Subject: Subject("group", "job-*")}); literal.Covers(list[0]) {
+		t.Error("the name of a group acts as a pattern")
+	}
+	if disks := NewMute(DiskFull, "", MuteForever, nil); disks.check() == nil {
+		t.Error("a full disk can be muted permanently")
+	}
+}

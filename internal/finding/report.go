@@ -58,6 +58,10 @@ type NodeReport struct {
 	Findings []Finding `json:"findings"`
 	Services []Service `json:"services,omitempty"` // the roster, from the active controller
 	Resting  []int32   `json:"resting,omitempty"`  // the nodes that have stopped cleanly within Grace, from any controller
+
+	// These are only for callers with DescribeConfigs on the cluster.
+	Checks        Checks          `json:"checks,omitempty"`
+	ServiceChecks []ServiceChecks `json:"service_checks,omitempty"` // from the active controller
 }
 
 // Service is an entry of the roster.
@@ -117,6 +121,7 @@ type ServiceReport struct {
 	Topic    string    `json:"topic,omitempty"` // has the state of the service; the right to write to it is the right to report
 	Phase    Phase     `json:"phase"`
 	Findings []Finding `json:"findings,omitempty"`
+	Checks   Checks    `json:"checks,omitempty"`
 }
 
 // Phase says what a report means for the roster.
@@ -162,6 +167,7 @@ func (s Submission) Bytes() []byte {
 	}
 	report := *s.Report
 	s.Report = &report
+	report.Checks = report.Checks.bounded()
 	report.Findings = slices.Clone(report.Findings)
 	Sort(report.Findings)
 	report.Findings = report.Findings[:min(len(report.Findings), findingsMost)]
@@ -237,7 +243,10 @@ func (r *ServiceReport) check() error {
 		return errors.New("the phase of a report is running, stopping or one-off")
 	case len(r.Findings) > findingsMost:
 		return fmt.Errorf("a report has at most %d findings", findingsMost)
+	case len(r.Checks) > maxChecks:
+		return fmt.Errorf("a report has at most %d checks", maxChecks)
 	}
+	r.Checks = r.Checks.bounded()
 	for i, f := range r.Findings {
 		r.Findings[i] = r.accept(f)
 	}
@@ -267,7 +276,7 @@ func (r *ServiceReport) owns(code Code) bool {
 	case "backup":
 		return code.Known() && ServiceKind(r.Service) == BackupKind
 	case "access":
-		return code == AccessWildcardACL
+		return code == AccessWildcardACL || code == AccessCertificateExpires
 	case "capture", "check", "connect", "connector", "mirror", "registry", "service":
 		return code.Known() && code != ServiceSilent
 	}

@@ -98,3 +98,18 @@ func FuzzAnswer(f *testing.F) {
 		}
 	})
 }
+
+func TestChecksOfAServiceAreBounded(t *testing.T) {
+	checks := Checks{CheckTLS: nil}
+	for range 1000 {
+		checks.Fail(CheckPasswords, "line\n%1000s", "")
+	}
+	s, err := ParseSubmission(Submission{Report: &ServiceReport{Service: "connect/a", Phase: Running, Checks: checks}}.Bytes())
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, evaluated := s.Report.Checks[CheckTLS]
+	if got := s.Report.Checks[CheckPasswords]; !evaluated || strings.Contains(got[0], "\n") || got[len(got)-1] != "and 995 more" {
+		t.Errorf("got %q", s.Report.Checks)
+	}
+}

@@ -56,7 +56,7 @@ var levels = map[level][]string{
 		"internal/client/unpack", "internal/front", "internal/oauth", "internal/s3client", "internal/schemalog", "server/internal/budget",
 		"server/internal/census", "server/internal/compare", "server/internal/peer", "server/internal/quota", "server/internal/vfs",
 		"server/internal/codecs",
-		"internal/copyrules/...",
+		"internal/copyrules/...", "internal/expiry",
 	},
 	3: {"server/internal/commitlog/...", "server/internal/fetchsession", "server/internal/tier/..."},
 	4: {

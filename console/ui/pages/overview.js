@@ -21,7 +21,7 @@ export default {
     ...may('cluster', 'view') && { history: loadHistory(page, '') },
   }),
   draw: page => [
-    heading('Overview'),
+    heading('Overview', may('cluster', 'view') && link('/checklist', 'Production checklist')),
     page.data.cluster && page.data.cluster.topics === page.data.cluster.internalTopics && firstSteps(page),
     totals(page.data),
     section('Needs attention', attention(page)),

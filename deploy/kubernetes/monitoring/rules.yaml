@@ -32,7 +32,7 @@ spec:
           annotations:
             summary: access.certificate_expires in {{ $labels.job }}
             description: >-
-              A certificate of a listener has expired, or expires within 30 days and is in the last quarter of its validity period. `millrace doctor` names the subject and the remedy.
+              A certificate or CA of a node, link, service or connector has expired, or expires within 30 days and is in the last quarter of its validity period. It is a note for one of several trusted CAs, which may be unused. `millrace doctor` names the subject and the remedy.
         - alert: MillraceAccessUnprotected
           expr: max by (job, namespace) (millrace_findings{code="access.unprotected",muted="false",severity!="note"}) > 0
           for: 5m
@@ -294,7 +294,7 @@ spec:
           annotations:
             summary: group.losing_records{{ if $labels.group }} for {{ $labels.group }}{{ end }} in {{ $labels.job }}
             description: >-
-              Retention deletes records before a running group has read them. `millrace doctor` names the subject and the remedy.
+              Retention deletes records before a running group, or any share group, has read them. It is a note if the coordinator has not seen a member of the share group within a day. `millrace doctor` names the subject and the remedy.
         - alert: MillraceGroupStuck
           expr: max by (job, namespace, group) (millrace_group_findings{code="group.stuck",muted="false"}) > 0 or on (job, namespace) max by (job, namespace) (millrace_findings{code="group.stuck",muted="false",severity!="note"}) > 0
           for: 5m

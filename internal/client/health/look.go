@@ -167,6 +167,10 @@ func (v *visit) ask(ctx context.Context, cluster string, patience time.Duration)
 	reading, cancel := context.WithTimeout(ctx, 2*patience)
 	defer cancel()
 	v.settings, v.settingsErr = configs.Query{Kind: configs.Broker, Keys: judgedSettings}.Of(reading, v, strconv.Itoa(int(v.id)))
+	if keys := clientAuthKeys(v.settings); len(keys) > 0 {
+		more, _ := configs.Query{Kind: configs.Broker, Keys: keys}.Of(reading, v, strconv.Itoa(int(v.id))) // without them, nothing is claimed
+		v.settings = append(v.settings, more...)
+	}
 	v.answer, v.answerErr = askFindings(reading, v, cluster, finding.AskNode)
 }
 

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/millrace-io/millrace/internal/finding"
 )
 
@@ -28,6 +30,10 @@ type Report struct {
 	Judged bool
 	// Reporting says that the nodes give findings of their own, though some may not have answered.
 	Reporting bool
+
+	// Metadata and Nodes are the answers that the report was made from.
+	Metadata kadm.Metadata
+	Nodes    map[int32]finding.NodeReport
 
 	said []finding.Finding // by the nodes
 	own  []finding.Finding // by the client, beyond those
@@ -93,6 +99,7 @@ func nodeOf(f finding.Finding) (id int32, ok bool) {
 // fault is a note.
 func (l *look) report(seen *history) (r *Report, settled bool) {
 	r = &Report{Status: l.status, StatusErr: l.statusErr, Judged: l.judged(), Reporting: l.reporting(), Mutes: l.mutes, said: l.merged()}
+	r.Metadata, r.Nodes = l.meta, l.nodes
 	for _, n := range l.nodes {
 		if n.Active {
 			r.Services = n.Services

@@ -270,8 +270,11 @@ func TestTheRestsOfAllNodesAreCountedAndMutesCoverTheClientsFindings(t *testing.
 }
 
 func TestOpenListeners(t *testing.T) {
-	got := openListeners("PLAINTEXT://:9092,CLIENTS://0.0.0.0:9094,OWN://127.0.0.1:9095,NODES://10.0.0.1:9096,CONTROLLER://:9093",
-		"CLIENTS:SASL_SSL,NODES:PLAINTEXT,OWN:PLAINTEXT,CONTROLLER:PLAINTEXT")
+	got := exposedListeners(configs.Entries{
+		{Name: listenersKey, Value: new("PLAINTEXT://:9092,CLIENTS://0.0.0.0:9094,OWN://127.0.0.1:9095," +
+			"NODES://10.0.0.1:9096,CONTROLLER://:9093")},
+		{Name: protocolsKey, Value: new("CLIENTS:SASL_SSL,NODES:PLAINTEXT,OWN:PLAINTEXT,CONTROLLER:PLAINTEXT")},
+	}, "PLAINTEXT")
 	if want := []string{"PLAINTEXT://:9092", "NODES://10.0.0.1:9096", "CONTROLLER://:9093"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

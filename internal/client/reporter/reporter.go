@@ -11,6 +11,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -47,15 +48,16 @@ type Reporter struct {
 	enrolled atomic.Bool
 	taken    atomic.Bool // the cluster has taken the last report
 
-	mu   sync.Mutex
-	stop func(cause error) // nil while it does not run
+	mu     sync.Mutex
+	stop   func(cause error) // nil while it does not run
+	checks finding.Checks
 }
 
 // New returns a reporter that does nothing before Start.
 func New(c Config) *Reporter {
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	c.Topic = cmp.Or(c.Topic, finding.ServicesTopic)
-	return &Reporter{Board: finding.NewBoard(), config: c, process: rand.Text()}
+	return &Reporter{Board: finding.NewBoard(), config: c, process: rand.Text(), checks: finding.Checks{}}
 }
 
 // Subject is the subject of findings about the service as a whole.
@@ -123,7 +125,8 @@ func (r *Reporter) report(running, sending context.Context, options []kgo.Opt) {
 	var said complaint
 	for running.Err() == nil {
 		next := r.current()
-		if time.Since(sent) >= finding.ReportEvery || next.Phase != last.Phase || !slices.Equal(next.Findings, last.Findings) {
+		same := next.Phase == last.Phase && slices.Equal(next.Findings, last.Findings) && maps.EqualFunc(next.Checks, last.Checks, slices.Equal)
+		if !same || time.Since(sent) >= finding.ReportEvery {
 			last = next
 			sent = time.Now()
 			err := to.submit(sending, next)
@@ -150,7 +153,9 @@ func (r *Reporter) current() finding.ServiceReport {
 	if r.enrolled.Load() {
 		phase = finding.Running
 	}
-	return finding.ServiceReport{Service: r.config.Service, Process: r.process, Topic: r.config.Topic, Phase: phase, Findings: r.Board.List()}
+	return finding.ServiceReport{
+		Service: r.config.Service, Process: r.process, Topic: r.config.Topic, Phase: phase, Findings: r.Board.List(), Checks: r.currentChecks(),
+	}
 }
 
 func (r *Reporter) warn(reason error) {

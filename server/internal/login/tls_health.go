@@ -1,21 +1,27 @@
 package login
 
-import "crypto/x509"
+import "github.com/millrace-io/millrace/internal/expiry"
 
-// Health returns the chain of certificates that new connections get, and why the present settings and files are not in use, if they
-// are not. It looks at the files, as a new connection does.
-func (t *TLS) Health() (chain []*x509.Certificate, refusal error) {
-	if certificates := t.now().config.Certificates; len(certificates) > 0 {
-		for _, der := range certificates[0].Certificate {
-			if c, err := x509.ParseCertificate(der); err == nil {
-				chain = append(chain, c)
-			}
-		}
-	}
+// Stores returns the certificates that apply to new connections. It looks at the files, as a new connection does.
+func (t *TLS) Stores(owner string) expiry.Stores {
+	id := t.now().identity
+	return expiry.Stores{Owner: owner, Chain: id.Chain(), Trusted: id.Trusted()}
+}
+
+// Refusal returns why the present settings and files are not in use, or nil.
+func (t *TLS) Refusal() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.refused != "" && t.refused == t.look() {
-		refusal = t.refusal
+		return t.refusal
 	}
-	return chain, refusal
+	return nil
+}
+
+// TLS returns the TLS settings of the connections, or nil. The entry may be nil.
+func (e *Entry) TLS() *TLS {
+	if e == nil {
+		return nil
+	}
+	return e.tls
 }

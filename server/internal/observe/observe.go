@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/expiry"
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/audit"
@@ -46,6 +47,10 @@ type Node interface {
 	Impaired(shows func(topic string) bool) []string
 	// Behind describes what the node has not caught up on. It names only the topics that shows accepts.
 	Behind(shows func(topic string) bool) []string
+	// Checks evaluates the production checklist for the node's current settings. It returns nil unless the node is serving.
+	Checks() finding.Checks
+	// HTTPStores reads the certificates of the HTTP port and of the schema registry's client.
+	HTTPStores(owner string) []expiry.Stores
 }
 
 // Options are the facts about a node that are known before it starts.

@@ -80,6 +80,19 @@ func (d *logDir) asideLogs() []asideLog {
 	return slices.Clone(d.aside.logs)
 }
 
+// unlistedStrays returns the paths of the stray logs that belong to the operator.
+func (d *logDir) unlistedStrays() (paths []string, err error) {
+	entries, err := d.FS().ReadDir(d.Path)
+	listed := d.asideLogs()
+	for _, e := range entries {
+		isEntry := func(a asideLog) bool { return a.Directory == e.Name() }
+		if strings.HasSuffix(e.Name(), commitlog.StrayDirSuffix) && !slices.ContainsFunc(listed, isEntry) {
+			paths = append(paths, d.File(e.Name()))
+		}
+	}
+	return paths, err
+}
+
 // loadAside reads which logs were set aside before the node started.
 func (d *logDir) loadAside() {
 	text, err := vfs.ReadFile(d.FS(), d.File(asideFile))

@@ -269,13 +269,15 @@ type DirWatch struct {
 	*logdir.Dir
 	// Retention is retention.Janitor.Progress, and Scrub is scrub.Scrubber.Progress.
 	Retention, Scrub func() (position int64, due bool)
+	// Strays lists the paths of the stray logs that the node will not delete. It reads the disk.
+	Strays func() ([]string, error)
 }
 
 // WatchDirs returns the log directories, in the order of the configuration. It may be called before Load.
 func (m *Manager) WatchDirs() []DirWatch {
 	dirs := make([]DirWatch, len(m.dirs))
 	for i, d := range m.dirs {
-		dirs[i] = DirWatch{d.Dir, d.janitor.Progress, d.scrubber.Progress}
+		dirs[i] = DirWatch{d.Dir, d.janitor.Progress, d.scrubber.Progress, d.unlistedStrays}
 	}
 	return dirs
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -39,6 +40,7 @@ type report struct {
 	at       time.Time
 	phase    finding.Phase
 	findings []finding.Finding
+	checks   finding.Checks
 	bytes    int
 }
 
@@ -69,6 +71,10 @@ func (r *Roster) Take(sent *finding.ServiceReport, now time.Time) (runs bool, er
 	latest := report{at: now, phase: sent.Phase, findings: sent.Findings, bytes: overhead + len(sent.Service) + len(sent.Process)}
 	for _, f := range sent.Findings {
 		latest.bytes += overhead + len(f.Subject) + len(f.Text) + len(f.Remedy)
+	}
+	latest.checks = sent.Checks
+	for check, violations := range sent.Checks {
+		latest.bytes += overhead + len(check) + len(strings.Join(violations, ""))
 	}
 	kind, bytes := finding.ServiceKind(sent.Service), latest.bytes
 
@@ -124,6 +130,18 @@ func (r *Roster) Judge(entries map[string]Entry, now time.Time) (found []finding
 		services = append(services, s)
 	}
 	return found, services, true
+}
+
+// Checks returns the checks of each process that reports, in no order.
+func (r *Roster) Checks(now time.Time) (all []finding.ServiceChecks) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for p, latest := range r.reports {
+		if latest.current(now) {
+			all = append(all, finding.ServiceChecks{Service: p.service, Checks: latest.checks})
+		}
+	}
+	return all
 }
 
 // merge returns the findings of the current reports, each code and subject once, and how many processes of each service run.

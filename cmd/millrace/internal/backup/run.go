@@ -103,6 +103,7 @@ func Watch(cmd *cobra.Command, o *backup.Options, flag, address string) (_ *repo
 
 func run(cmd *cobra.Command, c *command.Connection, o backup.Options, reports *reporter.Reporter) error {
 	cl, err := c.Open(cmd, func(p dial.Properties) (_ []kgo.Opt, err error) { // it explains a wrong address or login
+		reports.WatchCertificates(p)
 		o.Client, err = dial.Options(cmd.Context(), p)
 		return nil, err
 	})

@@ -19,7 +19,7 @@ func Label(f finding.Finding) string {
 		label += ", since " + Clock(new(f.Since.Local()))
 	}
 	if !f.Muted.IsZero() {
-		label += ", muted until " + Clock(new(f.Muted.Local()))
+		label += ", muted until " + muteEnd(f.Muted)
 	}
 	return label
 }
@@ -70,7 +70,7 @@ func printMutes(w io.Writer, mutes []finding.Mute) {
 	fmt.Fprintln(w)
 	t := command.NewTable("MUTED", "SUBJECT", "UNTIL", "BY")
 	for _, m := range mutes {
-		t.Add(m.Code, cmp.Or(m.Subject, "(all)"), Clock(new(m.Until.Local())), cmp.Or(m.By, "-"))
+		t.Add(m.Code, cmp.Or(m.Subject, "(all)"), muteEnd(m.Until), cmp.Or(m.By, "-"))
 	}
 	t.Print(w)
 }

@@ -55,18 +55,21 @@ func muteCommand() *cobra.Command {
 		Use:   "mute CODE [SUBJECT] --for DURATION",
 		Short: "Keep a finding out of alerts and exit codes for a time",
 		Long: `Mute keeps the findings of a code out of alerts and exit codes. They stay in all lists, marked as muted. A subject narrows the
-mute to that subject and to those below it: topic/orders covers topic/orders/partition/3.
+mute to that subject and to those below it: topic/orders covers topic/orders/partition/3. A final * matches any ending.
 
 A mute lasts 30 days at most. It ends early when its findings get worse, or when another subject gets one. A mute that is set before
-any finding, as for planned work, covers all matching findings that appear. Muting needs AlterConfigs on the cluster.`,
+any finding, as for planned work, covers all matching findings that appear. Muting needs AlterConfigs on the cluster.
+
+Findings about groups can also be muted with --for forever, as for batch consumers. Only unmute ends such a mute.`,
 		Example: `  millrace cluster mute node.down node/3 --for 4h
-  millrace cluster mute group.behind group/billing --for 2d`,
+  millrace cluster mute group.behind group/billing --for 2d
+  millrace cluster mute group.behind 'group/nightly-*' --for forever`,
 		Args:              command.Arguments(1, 2, "a code, and maybe a subject"),
 		ValidArgsFunction: completeCodes,
 	}
 	c.Flags(cmd)
 	command.DryRunFlag(cmd)
-	cmd.Flags().StringVar(&lasts, "for", "", "how long the mute lasts: a `DURATION` such as 30m, 4h or 2d")
+	cmd.Flags().StringVar(&lasts, "for", "", "how long the mute lasts: a `DURATION` such as 30m, 4h or 2d, or forever")
 	cmd.RegisterFlagCompletionFunc("for", cobra.NoFileCompletions)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		code, subject := codeAndSubject(args)
@@ -77,21 +80,34 @@ any finding, as for planned work, covers all matching findings that appear. Muti
 		if !code.Known() {
 			return command.Usagef("%q is not the code of a finding; `%s cluster status` shows the code of each", code, command.Called(cmd))
 		}
+		if duration == finding.MuteForever && !code.AboutGroups() {
+			return command.Usagef("--for forever is only for findings about groups; %s can be muted for at most 30d", code)
+		}
 		return examining(&c, func(cmd *cobra.Command, e *health.Examiner, args []string) error {
 			covered, err := e.Mute(cmd.Context(), code, subject, duration)
 			if err != nil {
 				return err
 			}
 			covers := "There is no such finding now; the mute covers those that come."
-			if n := subjectsOf(covered); n > 0 {
+			if n := subjectsOf(covered); n > 0 && duration == finding.MuteForever {
+				covers = fmt.Sprintf("It covers %s, and those that come.", command.Plural(n, "finding"))
+			} else if n > 0 {
 				covers = fmt.Sprintf("It covers %s, and ends early if that gets worse.", command.Plural(n, "finding"))
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "%s %s until %s. %s\n", command.Did(cmd, "Muted", "Would mute"),
-				strings.Join(args, " "), Clock(new(time.Now().Add(duration))), covers)
+				strings.Join(args, " "), muteEnd(time.Now().Add(duration)), covers)
 			return nil
 		})(cmd, args)
 	}
 	return cmd
+}
+
+// muteEnd completes "muted until".
+func muteEnd(until time.Time) string {
+	if finding.Permanent(until) {
+		return "unmuted"
+	}
+	return Clock(new(until.Local()))
 }
 
 func subjectsOf(list []finding.Finding) (n int64) {
@@ -104,6 +120,9 @@ func subjectsOf(list []finding.Finding) (n int64) {
 func parseMuteTime(text string) (time.Duration, error) {
 	if text == "" {
 		return 0, command.Usagef("a mute needs an end: give --for, such as --for 4h")
+	}
+	if text == "forever" {
+		return finding.MuteForever, nil
 	}
 	duration, err := time.ParseDuration(text)
 	if days, is := strings.CutSuffix(text, "d"); is {

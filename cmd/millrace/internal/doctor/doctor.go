@@ -2,6 +2,8 @@
 package doctor
 
 import (
+	"cmp"
+
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/bundle"
@@ -12,13 +14,14 @@ import (
 
 func Command() *cobra.Command {
 	var (
-		c       command.Connection
-		machine hostFlags
-		out     command.OutputFlag
-		path    string // of the bundle
+		c          command.Connection
+		machine    hostFlags
+		production productionFlags
+		out        command.OutputFlag
+		path       string // of the bundle
 	)
 	cmd := &cobra.Command{
-		Use:     "doctor [--host [DIR...]]",
+		Use:     "doctor [--production | --host [DIR...]]",
 		GroupID: command.ClientGroup,
 		Short:   "Diagnose common cluster problems, and suggest fixes",
 		Long: `Doctor prints the findings of a cluster and its services, each with its code and its remedy, and changes nothing. It asks every
@@ -47,9 +50,13 @@ With --host it checks the Linux machine that it runs on, for the node of --confi
 
 That takes 15 s at most, writes up to 66 MiB to each disk, leaves no file behind, and may run beside the node.
 
-The exit code is 1 if there is an error that is not muted, and otherwise 0. A check that could not be made is shown as skipped.`,
+The exit code is 1 if there is an error that is not muted, and otherwise 0. A check that could not be made is shown as skipped.
+
+With --production it evaluates each item of the production checklist as passed, failed or not checkable, and prints the fix. The exit
+code is then 1 if an item has failed, and otherwise 3 if an automatic check could not run, as for lack of a permission.`,
 		Example: `  millrace doctor
   millrace doctor -b kafka-1:9092 --output json
+  millrace doctor --production --skip backup
   millrace doctor --bundle millrace-bundle.zip
   millrace doctor --host --config /etc/millrace/server.properties
   millrace doctor --host /mnt/data --output json > host.json`,
@@ -60,12 +67,16 @@ The exit code is 1 if there is an error that is not muted, and otherwise 0. A ch
 	cmd.Flags().StringVar(&path, "bundle", "", "also write a new ZIP `FILE` for a bug report: findings, versions, settings, metrics "+
 		"and profiles; no records or secrets")
 	command.Exclusive(cmd, "bundle", "host")
+	production.flags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, dirs []string) error {
-		if err := machine.check(dirs); err != nil {
+		if err := cmp.Or(machine.check(dirs), production.check()); err != nil {
 			return err
 		}
 		if machine.on {
 			return machine.run(cmd, dirs, out)
+		}
+		if production.on {
+			return production.run(cmd, &c, out)
 		}
 		var file *bundle.Bundle
 		if cmd.Flags().Changed("bundle") {

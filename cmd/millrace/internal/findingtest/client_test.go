@@ -80,6 +80,15 @@ func init() {
 			})
 		},
 	}, scenario{
+		code: finding.AccessNoLogin, name: "TLS without client certificates",
+		play: func(s *scene) {
+			s.cluster.SetProperty(1, "ssl.truststore.location", s.addTLSListener(365*24*time.Hour))
+			s.cluster.SetProperty(1, "ssl.truststore.type", "PEM")
+			s.restartWith(1, "listeners", "PLAINTEXT://"+s.cluster.Addrs()[0]+",SSL://:1")
+			s.seeNote("node/1")
+			s.byHand("ssl.client.auth=required", func() { s.restartWith(1, "listener.name.ssl.ssl.client.auth", "required") })
+		},
+	}, scenario{
 		code: finding.AccessNoLogin,
 		play: func(s *scene) { // a node in memory opens no socket
 			own := "PLAINTEXT://" + s.cluster.Addrs()[0]

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/finding"
@@ -81,6 +82,41 @@ func init() {
 				stop()
 				s.commit("billing", "orders", 10)
 			})
+		},
+	}, scenario{
+		code: finding.GroupLosingRecords, name: "a share group without members", waits: 3 * time.Minute,
+		play: func(s *scene) {
+			s.queueJobs("share.record.lock.duration.ms=30000")
+			work := func(ctx context.Context) error { return s.work(ctx, 0, accept) }
+			stop := s.background(work)
+			time.Sleep(30 * time.Second)
+			stop()
+			time.Sleep(time.Minute)
+			s.produce("jobs", 10)
+			s.deleteRecords(s.admin, "jobs", 8)
+			s.seeSaying("group/workers", "has no members, and the log has deleted up to 5 records")
+			s.restartWithProperties(1, nil) // the coordinator forgets that the group had members
+			s.seeNote("group/workers")
+			s.byHand("add members", func() { s.background(work) })
+		},
+	}, scenario{
+		code: finding.GroupBehind, name: "a partition was added to a queue without workers", waits: 10 * time.Minute,
+		play: func(s *scene) {
+			s.shortenDelay()
+			s.queueJobs("share.record.lock.duration.ms=30000")
+			stop := s.background(func(ctx context.Context) error { return s.work(ctx, 0, accept) })
+			time.Sleep(30 * time.Second)
+			stop()
+			time.Sleep(time.Minute)
+			_, err := s.admin.UpdatePartitions(s.Context(), 2, "jobs")
+			s.must(err)
+			producer := s.cluster.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+			for range 7 {
+				s.must(producer.ProduceSync(s.Context(), &kgo.Record{Topic: "jobs", Partition: 1}).FirstErr())
+			}
+			time.Sleep(10 * time.Minute)
+			s.seeSaying("group/workers", "a lag of 7 records")
+			s.follow("group delete workers")
 		},
 	}, scenario{
 		code: finding.GroupBehind, waits: 10 * time.Minute,

@@ -70,7 +70,21 @@ func init() {
 		play: func(s *scene) {
 			s.restartWithProperties(1, settings{"min.insync.replicas": "2"})
 			s.seeSaying("node/1/setting/min.insync.replicas", "the cluster default min.insync.replicas=1 overrides it")
-			s.follow("config set cluster", "VALUE", "2")
+			s.follow("config set cluster min.insync.replicas=2")
+		},
+	}, scenario{
+		code: finding.NodeSettingOverridden, name: "a synonym", properties: settings{"log.retention.hours": "2"},
+		play: func(s *scene) {
+			s.millrace("config", "set", "cluster", "log.retention.ms=3600000")
+			s.seeNote("node/1/setting/log.retention.ms")
+			s.follow("config delete cluster log.retention.ms")
+		},
+	}, scenario{
+		code: finding.NodeSettingOverridden, name: "one broker", properties: settings{"log.retention.ms": "7200000"},
+		play: func(s *scene) {
+			s.millrace("config", "set", "broker", "1", "log.retention.ms=3600000")
+			s.seeNote("node/1/setting/log.retention.ms")
+			s.follow("config delete broker 1 log.retention.ms")
 		},
 	}, scenario{
 		code: finding.AccessUnprotected,
@@ -89,6 +103,8 @@ func init() {
 			s.must(s.disk(1).WriteFile("/data/foreign-0/"+segmentZero, nil))
 			s.must(s.disk(1).WriteFile("/data/foreign-0/partition.metadata", []byte("version: 0\ntopic_id: 4L6g3nShT-eMCtK--X86sw")))
 			s.cluster.StartNode(1)
+			s.seeSaying("node/1/dir/", "foreign-0")
+			s.restartWithProperties(1, nil)
 			dir, _ := finding.Name(s.seeSaying("node/1/dir/", "foreign-0").Subject, "dir")
 			s.byHand("delete the directory "+dir, func() { s.must(s.disk(1).Remove(dir)) })
 		},

@@ -91,6 +91,15 @@ func init() {
 			s.byHand("put a new certificate", func() { s.issueCertificate(store, 365*24*time.Hour) })
 		},
 	}, scenario{
+		code: finding.AccessCertificateExpires, name: "a service", waits: time.Minute,
+		play: func(s *scene) {
+			store := filepath.Join(s.TempDir(), "client.pem")
+			s.issueCertificate(store, 10*time.Minute)
+			s.start("connect", "worker", s.workerFile("producer.ssl.keystore.type=PEM", "producer.ssl.keystore.location="+store))
+			s.seeSaying("service/", "the certificate of connect/workers (producer.ssl*) is valid until")
+			s.byHand("put a new certificate", func() { s.issueCertificate(store, 365*24*time.Hour) })
+		},
+	}, scenario{
 		code: finding.NodeErrorLogged, properties: twoDirs,
 		play: func(s *scene) {
 			s.cluster.CreateTopic("orders", 1)

@@ -99,6 +99,8 @@ func TestAMutedGroupHasItsSeriesBeforeItsFinding(t *testing.T) {
 		}{
 			{"mute group.behind group/weekly --for 1h", map[string]bool{"weekly": true, "billing": false}},
 			{"unmute group.behind group/weekly", map[string]bool{"weekly": false}},
+			{"mute group.behind group/bill* --for forever", map[string]bool{"billing": true}},
+			{"unmute group.behind group/bill*", map[string]bool{"billing": false}},
 			{"mute group.behind --for 1h", map[string]bool{"billing": true}},
 		} {
 			s.millrace(strings.Fields("cluster " + step.command)...)

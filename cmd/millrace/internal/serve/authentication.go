@@ -17,13 +17,15 @@ import (
 
 // authentication is how a service knows its callers.
 type authentication struct {
-	login *front.Login    // nil for none. With kafka, openGate sets it
-	kafka *tenancy.Config // nil unless authentication.method is KAFKA
+	login    *front.Login    // nil for none. With kafka, openGate sets it
+	kafka    *tenancy.Config // nil unless authentication.method is KAFKA
+	settings dial.Properties // the whole file, which names the service's keystores and truststores
 }
 
 // readAuthentication reads the authentication.* settings, and returns those that have no effect with the chosen method.
 // own has the properties of the service's Kafka client, and variables may name a JAAS file.
 func (a *authentication) readAuthentication(p, own dial.Properties, probe string, variables ...string) (inert []string, err error) {
+	a.settings = p
 	keys := slices.DeleteFunc(slices.Sorted(maps.Keys(p)), func(key string) bool { return p[key] == "" })
 	if !tenancy.Enabled(p) {
 		a.login, err = front.ReadLogin(p, variables...)
@@ -36,6 +38,9 @@ func (a *authentication) readAuthentication(p, own dial.Properties, probe string
 	a.kafka = &c
 	return slices.DeleteFunc(keys, func(key string) bool { return key != front.AuthenticationFile && key != "authentication.realm" }), err
 }
+
+// required reports whether the service identifies its callers.
+func (a *authentication) required() bool { return a.login != nil || a.kafka != nil }
 
 func refuseWithKafka(p dial.Properties, reason string, keys ...string) error {
 	for _, key := range keys {

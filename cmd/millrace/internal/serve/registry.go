@@ -185,6 +185,8 @@ func serveRegistry(cmd *cobra.Command, file string, log command.Logger) (err err
 	}
 	defer front.Unbind(f.listeners)
 	reports := RegistryReporter(r, log)
+	reports.SetChecks(front.Checks(f.listeners, f.required()))
+	reports.WatchCertificates(f.settings)
 	reports.Start(f.Kafka)
 	defer func() { reports.Stop(err) }()
 	started := reports.Board.Begin(finding.ServiceStartStalled, reports.Subject(),

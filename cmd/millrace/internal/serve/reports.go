@@ -37,10 +37,12 @@ func WatchRegistry(board *finding.Board, r *registry.Registry) {
 	board.Add(finding.Source{Name: "the schema registry", Every: registryInterval, Look: look})
 }
 
-// enrol tells a cluster of a service that has no findings of its own, so that its death is one. Processes with the same client.id
+// enrol tells a cluster of a service that has no state of its own, so that its death is one. Processes with the same client.id
 // are one service.
-func enrol(kind string, cluster []kgo.Opt, log command.Logger) *reporter.Reporter {
+func enrol(kind string, cluster []kgo.Opt, settings map[string]string, checks finding.Checks, log command.Logger) *reporter.Reporter {
 	r := reporter.New(reporter.Config{Service: kind + "/" + clientID(cluster), Log: log})
+	r.SetChecks(checks)
+	r.WatchCertificates(settings)
 	r.Enrol()
 	r.Start(cluster)
 	return r

@@ -35,7 +35,18 @@ type Readers struct {
 // Readers returns the groups that have members, or that have committed since a time. A share group has no commits, so hadMembers
 // says when the caller last saw a member of it. Readers stops adding groups at a number of partitions. It waits until ctx ends for a
 // coordinator whose disk hangs.
-func (c *Coordinator) Readers(ctx context.Context, since time.Time, hadMembers map[string]time.Time, limit int) (all Readers) {
+func (c *Coordinator) Readers(ctx context.Context, since time.Time, hadMembers map[string]time.Time, limit int) Readers {
+	return c.selectReaders(ctx, since, limit, func(r *Reader) bool {
+		return !r.Share || len(r.Members) > 0 || !hadMembers[r.Name].Before(since)
+	})
+}
+
+// EmptyShareGroups is Readers for all share groups without members.
+func (c *Coordinator) EmptyShareGroups(ctx context.Context, now time.Time, limit int) Readers {
+	return c.selectReaders(ctx, now, limit, func(r *Reader) bool { return r.Share && len(r.Members) == 0 })
+}
+
+func (c *Coordinator) selectReaders(ctx context.Context, since time.Time, limit int, wanted func(*Reader) bool) (all Readers) {
 	unserved := c.runtime.Unserved()
 	for _, p := range c.runtime.Partitions() {
 		if slices.ContainsFunc(unserved, func(u coordinator.Unserved) bool { return u.Partition == p }) {
@@ -43,7 +54,7 @@ func (c *Coordinator) Readers(ctx context.Context, since time.Time, hadMembers m
 		}
 		some := c.readersOf(ctx, p, since, limit)
 		for _, r := range some.Groups {
-			if r.Share && len(r.Members) == 0 && hadMembers[r.Name].Before(since) {
+			if !wanted(r) {
 				continue
 			}
 			if r.Share && !c.addShareOffsets(ctx, r) {

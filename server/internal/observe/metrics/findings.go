@@ -15,7 +15,7 @@ var findingCount = desc("millrace_findings",
 func (f *Collector) collectFindings(out chan<- prometheus.Metric) {
 	_, gauge := into(out)
 	findings := f.findings()
-	collectGroupFindings(out, findings, f.mutes(), f.progress())
+	collectGroupFindings(out, findings, f.mutes(), f.knownGroups())
 	for series, count := range finding.Tally(findings) {
 		gauge(findingCount, float64(count), string(series.Code), series.Severity.String(), strconv.FormatBool(series.Muted))
 	}

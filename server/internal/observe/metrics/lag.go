@@ -79,7 +79,11 @@ func (f *Collector) collectLag(groups *group.Coordinator, byPartition bool, gaug
 			gauge(lagSeconds, p.seconds, p.Group, p.Group, p.Topic, n)
 		}
 	}
+	var lagging []string
 	for name, t := range topics {
+		if t.records > 0 {
+			lagging = append(lagging, name[0])
+		}
 		gauge(offsetSum, float64(t.offsets), name[0], name[0], name[1])
 		if t.incomplete {
 			continue
@@ -89,6 +93,7 @@ func (f *Collector) collectLag(groups *group.Coordinator, byPartition bool, gaug
 			gauge(lagSecondsMax, t.seconds, name[0], name[0], name[1])
 		}
 	}
+	f.lagging.Store(&lagging)
 }
 
 // measureLag finds the records and seconds of each lag within lagPatience. This node reads its logs while the other leaders read theirs.

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
@@ -36,6 +37,9 @@ type Collector struct {
 	recent   *recent
 	// asking holds a token while the groups are asked for their figures.
 	asking chan struct{}
+	// lagging has the groups with a lag. Without it: 1. a weekly job has not committed for a day, 2. its coordinator stops watching it,
+	// 3. a mute of several groups no longer gives it a series, and its lag raises the alert.
+	lagging atomic.Pointer[[]string]
 }
 
 // New returns the collector of a node whose memory budget exists. findings returns the current findings of the node,
@@ -215,12 +219,12 @@ func (f *Collector) Collect(out chan<- prometheus.Metric) {
 		f.collectRecent(out)
 	}
 	f.requests.collect(out)
-	f.collectFindings(out)
 	if f.collectInTime(out, f.collectCoordinators) {
 		gauge(coordinatorsLate, 0)
 	} else {
 		gauge(coordinatorsLate, 1)
 	}
+	f.collectFindings(out)
 }
 
 // replicas returns those of a broker that serves, else nil.

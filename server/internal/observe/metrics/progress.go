@@ -2,7 +2,6 @@ package metrics
 
 import (
 	"strconv"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -34,15 +33,15 @@ func collectProgress(out chan<- prometheus.Metric, groups map[string]observe.Pro
 //
 // A muted group has its series before it has the finding. Alerts that also fire on a measurement are suppressed by the presence of the
 // series, and would otherwise fire just before the finding appears, or when the group is no longer watched.
-func collectGroupFindings(out chan<- prometheus.Metric, findings []finding.Finding, mutes []finding.Mute, watched map[string]observe.Progress) {
+func collectGroupFindings(out chan<- prometheus.Metric, findings []finding.Finding, mutes []finding.Mute, groups map[string]bool) {
 	values := map[[3]string]float64{} // by labels, since a repeated series would fail the scrape
 	set := func(code finding.Code, subject string, muted bool, value float64) {
-		if name, named := finding.Name(subject, "group"); named && aboutGroups(code) {
+		if name, named := finding.Name(subject, "group"); named && code.AboutGroups() {
 			values[[3]string{string(code), name, strconv.FormatBool(muted)}] = value
 		}
 	}
 	for _, m := range mutes {
-		for _, subject := range mutedSubjects(m, watched) {
+		for _, subject := range mutedSubjects(m, groups) {
 			set(m.Code, subject, true, 0)
 		}
 	}
@@ -57,23 +56,35 @@ func collectGroupFindings(out chan<- prometheus.Metric, findings []finding.Findi
 	}
 }
 
-func aboutGroups(code finding.Code) bool { return strings.HasPrefix(string(code), "group.") }
-
-// mutedSubjects returns the subjects of the groups whose future findings a mute covers.
-func mutedSubjects(m finding.Mute, watched map[string]observe.Progress) (subjects []string) {
-	switch {
-	case !aboutGroups(m.Code):
+// mutedSubjects returns the subjects of the groups whose future findings, or whose lag, a mute covers. groups says of each group
+// whether it is watched.
+func mutedSubjects(m finding.Mute, groups map[string]bool) (subjects []string) {
+	if !m.Code.AboutGroups() {
 		return nil
-	case m.Subject != "":
-		if name, _ := finding.Name(m.Subject, "group"); m.Subject == finding.Subject("group", name) {
-			return []string{m.Subject}
+	}
+	if name, _ := finding.Name(m.Subject, "group"); m.Subject == finding.Subject("group", name) {
+		return []string{m.Subject}
+	}
+	for name, watched := range groups {
+		subject := finding.Subject("group", name)
+		ends := watched && m.Count > 0 // the finding of another group ends such a mute
+		if !ends && m.Covers(finding.Finding{Code: m.Code, Subject: subject}) {
+			subjects = append(subjects, subject)
 		}
-		return nil
-	case m.Count > 0: // the finding of another group ends it
-		return m.Known
 	}
-	for name := range watched {
-		subjects = append(subjects, finding.Subject("group", name))
+	return append(subjects, m.Known...)
+}
+
+// knownGroups returns the groups that are watched, with true, and the others that had a lag in the last scrape.
+func (f *Collector) knownGroups() map[string]bool {
+	groups := make(map[string]bool)
+	if lagging := f.lagging.Load(); lagging != nil {
+		for _, name := range *lagging {
+			groups[name] = false
+		}
 	}
-	return subjects
+	for name := range f.progress() {
+		groups[name] = true
+	}
+	return groups
 }

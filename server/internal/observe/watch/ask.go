@@ -42,9 +42,25 @@ func (f *Watcher) Answer(ctx context.Context, caller controller.Caller, question
 	if finding.Question(question) == finding.AskControllersToo {
 		asking.Go(func() { others = f.askControllers(ctx) })
 	}
-	own = f.Ask(ctx)
+	own = f.askWithChecks(ctx)
 	asking.Wait()
-	return finding.Answer{Nodes: append([]finding.NodeReport{own}, others...), Mutes: f.Mutes()}.Bytes()
+	reports := append([]finding.NodeReport{own}, others...)
+	if !f.shows(caller, api.OpDescribeConfigs, api.ResCluster, auth.ClusterName) { // the checks reveal settings
+		for i := range reports {
+			reports[i].Checks, reports[i].ServiceChecks = nil, nil
+		}
+	}
+	return finding.Answer{Nodes: reports, Mutes: f.Mutes()}.Bytes()
+}
+
+// askWithChecks is Ask with the results for the production checklist.
+func (f *Watcher) askWithChecks(ctx context.Context) finding.NodeReport {
+	report := f.Ask(ctx)
+	report.Checks = f.node.Checks()
+	if report.Active {
+		report.ServiceChecks = f.roster.Checks(time.Now())
+	}
+	return report
 }
 
 // shows reports whether a caller has a right, without an entry in the audit log.

@@ -32,6 +32,8 @@ type diskWatch struct {
 	dirs []watchedDir
 	// metadata is the directory of the metadata log, unless that is a log directory.
 	metadata string
+	// listed has the log directories that were searched for stray logs. Only measure uses it.
+	listed map[string]bool
 
 	mu      sync.Mutex
 	usage   map[string]vfs.Usage     // as last measured, by path
@@ -51,7 +53,7 @@ type syncCount struct {
 }
 
 func newDiskWatch(n *observe.Parts) *diskWatch {
-	w := &diskWatch{n: n, usage: map[string]vfs.Usage{}, volumes: map[string]volumeHistory{}}
+	w := &diskWatch{n: n, listed: map[string]bool{}, usage: map[string]vfs.Usage{}, volumes: map[string]volumeHistory{}}
 	if n.Replicas != nil {
 		for _, d := range n.Replicas.WatchDirs() {
 			w.dirs = append(w.dirs, watchedDir{DirWatch: d})
@@ -73,6 +75,7 @@ func (w *diskWatch) measure(_ context.Context, r *finding.Round) error {
 		if d := w.dirs[i].Dir; !d.Offline() && d.Hang() == logdir.NoHang {
 			paths = append(paths, d.Path)
 			w.sampleVolume(d)
+			w.listStrays(w.dirs[i].DirWatch)
 		}
 	}
 	for _, path := range paths {
@@ -85,6 +88,18 @@ func (w *diskWatch) measure(_ context.Context, r *finding.Round) error {
 		w.mu.Unlock()
 	}
 	return nil
+}
+
+// listStrays logs the stray logs of earlier processes, once. The warning raises disk.stray_log until the directory is gone.
+func (w *diskWatch) listStrays(d replica.DirWatch) {
+	if w.listed[d.Path] {
+		return
+	}
+	paths, err := d.Strays()
+	w.listed[d.Path] = err == nil
+	for _, path := range paths[:min(len(paths), maxStrayLogs)] {
+		w.n.Log.Warn("a stray log uses disk space; delete the directory when nothing in it is needed", "dir", path)
+	}
 }
 
 func (w *diskWatch) sampleVolume(d *logdir.Dir) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/finding"
@@ -19,7 +20,9 @@ func (f *Watcher) lookAtSettings(_ context.Context, r *finding.Round) error {
 		if o.weakensDurability() {
 			report = r.See
 		}
-		report(finding.NodeSettingOverridden, finding.NodeSubject(n.NodeID)+"/"+finding.Subject("setting", o.dynamic.name), o.text(n.NodeID))
+		subject := finding.NodeSubject(n.NodeID) + "/" + finding.Subject("setting", o.dynamic.name)
+		report(finding.NodeSettingOverridden, subject, o.text(n.NodeID))
+		r.Advise(finding.NodeSettingOverridden, subject, o.remedy(n.NodeID))
 	}
 	return nil
 }
@@ -92,4 +95,16 @@ func (o override) text(node int32) string {
 		scope = "this broker's dynamic config"
 	}
 	return fmt.Sprintf("%s in the properties of node %d has no effect: %s %s overrides it", file, node, scope, dynamic)
+}
+
+// remedy has the command that applies the file's value. It prefers to set a cluster default, since min.insync.replicas cannot be deleted.
+func (o override) remedy(node int32) string {
+	command := fmt.Sprintf("set cluster %s=%s", o.dynamic.name, strings.TrimSpace(o.file.value))
+	switch {
+	case o.dynamic.source == config.SourceDynamicBroker:
+		command = fmt.Sprintf("delete broker %d %s", node, o.dynamic.name)
+	case o.secret || o.file.name != o.dynamic.name: // a synonym may have another unit
+		command = "delete cluster " + o.dynamic.name
+	}
+	return fmt.Sprintf("To apply the file's value, run `millrace config %s`. Otherwise correct the file of node %d.", command, node)
 }

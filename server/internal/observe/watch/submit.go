@@ -104,7 +104,7 @@ func (f *Watcher) isTopicOf(caller controller.Caller, r *finding.ServiceReport) 
 func (f *Watcher) Decide(ctx context.Context, caller controller.Caller, request *wire.DescribeClusterRequest) (wire.Message, int64, error) {
 	response := wire.NewDescribeClusterResponse()
 	if request.Findings != 0 {
-		response.Findings = finding.Answer{Nodes: []finding.NodeReport{f.Ask(ctx)}}.Bytes()
+		response.Findings = finding.Answer{Nodes: []finding.NodeReport{f.askWithChecks(ctx)}}.Bytes()
 		return response, -1, nil
 	}
 	offset, err := f.take(ctx, caller, request)

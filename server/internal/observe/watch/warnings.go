@@ -108,7 +108,7 @@ func (w *warningWatch) take(r slog.Record) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if kind == strayLog {
-		if len(w.strays) < maxStrayLogs {
+		if len(w.strays) < maxStrayLogs && w.strays[dir] == "" { // the first warning has the cause
 			w.strays[dir] = text
 		}
 		return

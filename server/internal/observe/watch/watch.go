@@ -7,6 +7,7 @@
 //	links.go       links
 //	groups.go      groups and their dead letters
 //	lags.go        the lags of those groups
+//	share_losses.go records that share groups without members have lost
 //	verdicts.go    the verdicts on those groups, for metrics and clients
 //	connections.go connection limits, and connections to other nodes
 //	settings.go    values of the properties file that dynamic configs override
@@ -24,6 +25,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/expiry"
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/redact"
 	"github.com/millrace-io/millrace/kafka"
@@ -46,7 +48,10 @@ func (f *Watcher) WatchWork(onClose func(what string, end func(context.Context) 
 		groups, endGroups := endable((&groupWatch{n: n, verdicts: &f.verdicts}).look) // it sends requests, which the stop waits for
 		onClose("the questions about groups", endGroups)
 		f.verdicts.refreshWith(groups)
+		losses, endLosses := endable(f.lookAtShareLosses)
+		onClose("the questions about share groups", endLosses)
 		sources = append(sources,
+			finding.Source{Name: "the share groups without members", Every: shareLossesEvery, Look: losses},
 			finding.Source{Name: "the partitions", Look: (&partitionWatch{n: n, board: f.Board}).look},
 			finding.Source{Name: "the groups", Every: groupsEvery, Look: groups})
 	}
@@ -113,25 +118,21 @@ func (f *Watcher) lookAtNode(_ context.Context, r *finding.Round) error {
 // certificatesEvery is the time between two looks at the TLS files.
 const certificatesEvery = 10 * time.Second
 
-// lookAtCertificates checks the TLS of every listener, also of those that only other nodes use.
+// lookAtCertificates checks the keystores and truststores of the listeners, of the node's own connections, and of the links.
 func (f *Watcher) lookAtCertificates(_ context.Context, r *finding.Round) error {
-	id, now := f.NodeID, time.Now()
-	for _, k := range f.node.Parts().Certificates {
-		chain, refusal := k.TLS.Health()
-		if refusal != nil {
-			r.See(finding.NodeTLSUnusable, finding.NodeSubject(id),
-				fmt.Sprintf("node %d cannot use the new TLS settings of the listener %s: %s", id, k.Name, cause(refusal)))
+	n, subject := f.node.Parts(), finding.NodeSubject(f.NodeID)
+	var stores []expiry.Stores
+	for _, k := range n.Certificates {
+		stores = append(stores, k.TLS.Stores(fmt.Sprintf("the listener %s of node %d", k.Name, n.NodeID)))
+		if refusal := k.TLS.Refusal(); refusal != nil {
+			r.See(finding.NodeTLSUnusable, subject,
+				fmt.Sprintf("node %d cannot use the new TLS settings of the listener %s: %s", n.NodeID, k.Name, cause(refusal)))
 		}
-		if len(chain) == 0 {
-			continue
-		}
-		if first, soon := finding.FirstToExpire(chain, now); soon {
-			ends := "is valid until"
-			if now.After(first.NotAfter) {
-				ends = "expired on"
-			}
-			r.See(finding.AccessCertificateExpires, finding.NodeSubject(id),
-				fmt.Sprintf("the certificate of the listener %s of node %d %s %s", k.Name, id, ends, first.NotAfter.Format(time.DateOnly)))
+	}
+	expiry.Report(r, subject, append(stores, f.node.HTTPStores(fmt.Sprint("node ", n.NodeID))...)...)
+	if n.Links != nil {
+		for name, settings := range n.Links.TLS() {
+			expiry.Report(r, finding.Subject("link", name), settings.Stores("the link "+name))
 		}
 	}
 	return nil

@@ -1,0 +1,84 @@
+package worker
+
+import (
+	"context"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect/connectors/file"
+	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/expiry"
+	"github.com/millrace-io/millrace/internal/finding"
+)
+
+// startChecks evaluates the production checklist for the worker's settings, and watches those of its connectors.
+func (w *Worker) startChecks() {
+	checks := finding.Checks{finding.CheckFileAccess: nil, finding.CheckCredentials: nil}
+	if dirs := file.Directories.Get(w.settings); len(dirs) == 0 || slices.Contains(dirs, "/") {
+		checks.Fail(finding.CheckFileAccess, "connectors can read and write every file that the worker %s can", w.id())
+	}
+	if hasCredentials(w.inherited()) {
+		checks.Fail(finding.CheckCredentials, "connectors inherit the credentials of the worker %s", w.id())
+	}
+	w.reporter.SetChecks(checks)
+	w.reporter.WatchCertificates(w.props)
+	w.reporter.Board.Add(finding.Source{Name: "the connectors' passwords", Look: w.lookAtPasswords})
+	w.reporter.Board.Add(finding.Source{Name: "the connectors' certificates", Every: reporter.CertificateInterval, Look: w.lookAtCertificates})
+}
+
+// connectorConfigs returns the configurations as they were written, by connector.
+func (w *Worker) connectorConfigs() map[string]map[string]string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	all := make(map[string]map[string]string)
+	for _, name := range w.herder.Configs.Names() {
+		all[name] = maps.Clone(w.herder.Configs.Get(name).Props)
+	}
+	return all
+}
+
+func (w *Worker) lookAtCertificates(_ context.Context, r *finding.Round) error {
+	for name, props := range w.connectorConfigs() {
+		maps.DeleteFunc(props, func(key, _ string) bool { return !strings.Contains(key, "ssl") })
+		// A connector whose settings or stores cannot be read fails, which has a finding of its own.
+		if expanded, err := w.expand(props); err == nil {
+			stores, _ := expiry.Read("the connector "+name, expanded)
+			expiry.Report(r, finding.Subject("connector", name), stores...)
+		}
+	}
+	return nil
+}
+
+func (w *Worker) lookAtPasswords(context.Context, *finding.Round) error {
+	if w.starting.Load() != nil { // it has not read all configurations
+		return nil
+	}
+	checks := finding.Checks{finding.CheckPasswords: nil}
+	for name, props := range w.connectorConfigs() {
+		for key, value := range props {
+			if hasLiteralPassword(key, value) {
+				checks.Fail(finding.CheckPasswords, "the connector %s has a password in %s", name, key)
+			}
+		}
+	}
+	slices.Sort(checks[finding.CheckPasswords])
+	w.reporter.SetChecks(checks)
+	return nil
+}
+
+// These are narrower than package redact, which hides whatever might be a secret: a match here fails the checklist.
+var (
+	passwordKey      = regexp.MustCompile(`(password|secret|token|user\.info|(secret|api|keystore|secret\.access)\.key)$`)
+	embeddedPassword = regexp.MustCompile(`(?i)(password|secret)\s*=\s*["']?[^"'&;\s]|://[^/:@]*:[^/@]+@`)
+)
+
+// hasLiteralPassword reports whether a setting contains a password that does not come from a config provider.
+func hasLiteralPassword(key, value string) bool {
+	if passwordKey.MatchString(key) {
+		return !reference.MatchString(value) && !slices.Contains([]string{"", "true", "false"}, strings.TrimSpace(value))
+	}
+	embeds := strings.HasSuffix(key, "url") || strings.HasSuffix(key, "jaas.config")
+	return embeds && embeddedPassword.MatchString(reference.ReplaceAllString(value, ""))
+}

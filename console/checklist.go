@@ -1,0 +1,28 @@
+package console
+
+import (
+	"github.com/millrace-io/millrace/console/rights"
+	"github.com/millrace-io/millrace/internal/client/checklist"
+)
+
+// checklistView is the answer of GET /api/checklist.
+type checklistView struct {
+	Items []checklist.Result `json:"items"`
+	// Detailed is false for a user who may not see all topics and connectors, since the details name them.
+	Detailed bool `json:"detailed"`
+}
+
+func (c *Console) showChecklist(r *call) (any, error) {
+	report, err := c.report.getWithin(r.ctx, c.asks, freshLeast, healthFresh, c.examiner.Check)
+	if err != nil {
+		return nil, err
+	}
+	view := checklistView{Items: checklist.Evaluate(r.ctx, c.client, report, nil)}
+	view.Detailed = r.overseesTopics() && permitOf(r.Request).access.OnAll(rights.Connectors) >= rights.View
+	if !view.Detailed {
+		for i := range view.Items {
+			view.Items[i].Details = nil
+		}
+	}
+	return view, nil
+}

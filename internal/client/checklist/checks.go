@@ -1,0 +1,163 @@
+package checklist
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/acl"
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/expiry"
+	"github.com/millrace-io/millrace/internal/finding"
+)
+
+// With these, a cluster loses one node without losing records or availability.
+const minReplicas, minInSync = 3, 2
+
+func checkNodeCount(e *evidence, v *verdict) {
+	if !e.listsNodes(v) || e.StatusErr != nil {
+		return
+	}
+	var brokers, voters int64
+	for _, n := range e.Status.Nodes {
+		if slices.Contains(n.Roles, "broker") {
+			brokers++
+		}
+		if n.Voter {
+			voters++
+		}
+	}
+	if brokers < minReplicas {
+		v.fail("the cluster has %s", amount.Of(brokers, "broker"))
+	}
+	if voters == 0 {
+		v.miss("the cluster does not describe its metadata quorum")
+	} else if voters < minReplicas {
+		v.fail("the metadata quorum has %s", amount.Of(voters, "voter"))
+	}
+}
+
+// eachTopic passes on a setting of each topic that has it.
+func (e *evidence) eachTopic(v *verdict, key string, visit func(topic, value string)) {
+	v.scope = "checked the " + amount.Of(int64(len(e.topics)), "topic") + " that this user may describe"
+	if e.topicsErr != nil {
+		v.miss("the settings of topics cannot be read: %v", e.topicsErr)
+	}
+	for name, d := range e.topics {
+		switch value := d.Value(key); {
+		case errors.Is(d.Err, kerr.UnknownTopicOrPartition): // it was just deleted
+		case d.Err != nil:
+			v.miss("the settings of the topic %s cannot be read: %v", name, d.Err)
+		case value != nil:
+			visit(name, *value)
+		}
+	}
+}
+
+func checkTopicReplicas(e *evidence, v *verdict) {
+	for name, t := range e.Metadata.Topics {
+		fewest := minReplicas
+		for _, p := range t.Partitions {
+			fewest = min(fewest, len(p.Replicas))
+		}
+		if fewest < minReplicas {
+			v.fail("the topic %s has %s", name, amount.Of(int64(fewest), "replica"))
+		}
+	}
+	e.eachTopic(v, minInSyncKey, func(topic, value string) {
+		if n, _ := config.ParseInt64(value); n < minInSync {
+			v.fail("the topic %s has %s=%d", topic, minInSyncKey, n)
+		}
+	})
+}
+
+func checkDurability(e *evidence, v *verdict) {
+	e.eachTopic(v, durabilityKey, func(topic, value string) {
+		if value != "disk" {
+			v.fail("the topic %s has %s=%s", topic, durabilityKey, value)
+		}
+	})
+	e.eachTopic(v, uncleanKey, func(topic, value string) {
+		if config.IsTrue(value) {
+			v.fail("the topic %s has %s=true", topic, uncleanKey)
+		}
+	})
+}
+
+func checkRacks(e *evidence, v *verdict) {
+	var without []int32
+	for _, b := range e.Metadata.Brokers {
+		if b.Rack == nil || *b.Rack == "" {
+			without = append(without, b.NodeID)
+		}
+	}
+	if len(without) == len(e.Metadata.Brokers) {
+		v.undecided = append(v.undecided, "no broker has a rack")
+	} else if len(without) > 0 {
+		v.fail("%s: broker.rack is not set, although other brokers have it", nodesNamed(without))
+	}
+}
+
+// harmless are the operations that neither reveal records nor change anything.
+var harmless = []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationDescribeConfigs, kmsg.ACLOperationIdempotentWrite}
+
+func checkWildcards(e *evidence, v *verdict) {
+	if e.aclsErr != nil {
+		v.miss("the ACLs cannot be read: %v", e.aclsErr)
+	}
+	for _, r := range e.acls {
+		everyone := r.Principal == acl.AnyUser || r.Principal == "User:ANONYMOUS"
+		everything := r.Kind == kmsg.ACLResourceTypeCluster || r.Name == acl.Wildcard && r.Pattern == kmsg.ACLResourcePatternTypeLiteral
+		if everyone && everything && r.Permission == kmsg.ACLPermissionTypeAllow && !slices.Contains(harmless, r.Operation) {
+			v.fail("there is the ACL %q", r)
+		}
+	}
+	e.failOn(v, finding.AccessWildcardACL, finding.Warning)
+}
+
+func checkCertificates(e *evidence, v *verdict) {
+	onNodes(finding.CheckCertificates)(e, v)
+	e.readServices(v, allServices, finding.CheckCertificates, func(_, unreadable string) { v.miss("%s", unreadable) })
+	e.failOn(v, finding.AccessCertificateExpires, finding.Note)
+	e.failOn(v, finding.NodeTLSUnusable, finding.Warning)
+	v.missing = append(v.missing, e.unreadable...)
+	for _, p := range expiry.Problems(e.ownStores, e.now) {
+		v.fail("%s", p.Text)
+	}
+}
+
+func checkServiceAuthentication(e *evidence, v *verdict) {
+	onServices(httpServices, finding.CheckAuthentication)(e, v)
+	e.failOn(v, finding.ConnectUnsignedRequests, finding.Warning)
+}
+
+func checkHealth(e *evidence, v *verdict) {
+	for _, f := range e.Findings {
+		switch {
+		case !f.Muted.IsZero():
+		case f.Severity == finding.Unknown:
+			v.miss("the cluster has the finding %s", f.Code)
+		case f.Severity >= finding.Warning:
+			v.fail("the cluster has the %s %s", f.Severity, f.Code)
+		}
+	}
+}
+
+func checkBackup(e *evidence, v *verdict) {
+	has := func(state finding.ServiceState) bool {
+		return slices.ContainsFunc(e.Services, func(s finding.Service) bool {
+			return finding.ServiceKind(s.Name) == finding.BackupKind && s.State == state
+		})
+	}
+	switch {
+	case has(finding.Reporting):
+	case !e.Judged || has(finding.Awaited):
+		v.miss("no active controller has reported whether a backup runs")
+	default:
+		v.fail("no backup reports to the cluster")
+	}
+	e.failOn(v, finding.BackupKind+".", finding.Warning)
+}

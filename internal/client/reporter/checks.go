@@ -1,0 +1,48 @@
+package reporter
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/expiry"
+	"github.com/millrace-io/millrace/internal/finding"
+)
+
+// CertificateInterval is the time between two reads of a service's keystores.
+const CertificateInterval = 30 * time.Second
+
+// SetChecks adds results for the production checklist to the reports. They replace earlier results of the same checks.
+func (r *Reporter) SetChecks(checks finding.Checks) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.Copy(r.checks, checks)
+}
+
+func (r *Reporter) currentChecks() finding.Checks {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return maps.Clone(r.checks)
+}
+
+// WatchCertificates reports the expiry of the certificates that a service's settings name. A service reloads its keystores but not its
+// truststores, so the CAs that count are those at the time of this call.
+func (r *Reporter) WatchCertificates(settings map[string]string) {
+	settings = maps.Clone(settings)
+	loaded, unreadable := expiry.Read(r.config.Service, settings)
+	r.SetChecks(finding.Checks{finding.CheckCertificates: unreadable})
+	if len(loaded) == 0 {
+		return
+	}
+	look := func(_ context.Context, round *finding.Round) error {
+		current, _ := expiry.Read(r.config.Service, settings) // in the same order
+		for i, stores := range current {
+			if len(stores.Chain) > 0 { // otherwise the service keeps the previous certificate
+				loaded[i].Chain = stores.Chain
+			}
+		}
+		expiry.Report(round, r.Subject(), loaded...)
+		return nil
+	}
+	r.Board.Add(finding.Source{Name: "the certificates", Every: CertificateInterval, Look: look})
+}
