@@ -101,6 +101,9 @@ func warningOf(file *ast.File, call *ast.CallExpr) ast.Expr {
 	if !ok || method.Sel.Name == "broken" && file.Name.Name != "server" {
 		return nil
 	}
+	if types.ExprString(method) == "checks.Fail" { // finding.Checks logs nothing
+		return nil
+	}
 	// Beside those of slog, these are the methods of listener.Listener, server.contract and streak.Streak.
 	at, warns := map[string]int{"Warn": 0, "WarnContext": 1, "warn": 0, "broken": 1, "Fail": 2}[method.Sel.Name]
 	if level := slices.IndexFunc(call.Args, func(e ast.Expr) bool { return types.ExprString(e) == "slog.LevelWarn" }); level >= 0 {
