@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/effects"
 )
 
 func (c *Console) accessRoutes() []route {
@@ -94,7 +96,23 @@ func (c *Console) createACLs(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return done{}, access.AddRules(r.ctx, c.client, rules)
+	var answer warned
+	checked := map[access.Resource]bool{}
+	ctx, cancel := context.WithTimeout(r.ctx, partTimeout)
+	defer cancel()
+	for _, rule := range rules {
+		if doubt := rule.Doubt(); doubt != "" && !slices.Contains(answer.Warnings, doubt) {
+			answer.Warnings = append(answer.Warnings, doubt)
+		}
+		if checked[rule.Resource] || !r.overseesTopics() || !r.may(viewGroup, "") { // the warning names another resource
+			continue
+		}
+		checked[rule.Resource] = true
+		if resource := effects.Resource(ctx, c.client, rule.Resource); resource.Misspelled {
+			answer.Warnings = append(answer.Warnings, resource.Warning)
+		}
+	}
+	return answer, access.AddRules(r.ctx, c.client, rules)
 }
 
 // deleteACLs deletes the entries that a request names whole, and answers how many there were.
@@ -226,5 +244,6 @@ func (c *Console) putQuota(r *call) (any, error) {
 		}
 		entry.Ops = append(entry.Ops, op)
 	}
-	return done{}, access.AlterQuotas(r.ctx, c.client, entry.Entity, entry.Ops, false)
+	preview := effects.OfQuotas(r.ctx, c.client, entry.Entity, entry.Ops)
+	return warned{preview.Warnings}, access.AlterQuotas(r.ctx, c.client, entry.Entity, entry.Ops, false)
 }

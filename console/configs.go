@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/effects"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -37,7 +39,8 @@ type configLine struct {
 	Sensitive bool     `json:"sensitive"`
 	Type      string   `json:"type"`
 	Doc       *string  `json:"doc"`
-	Values    []string `json:"values"` // the allowed values; null where they are unknown
+	Values    []string `json:"values"`          // the allowed values; null where they are unknown
+	Local     bool     `json:"local,omitempty"` // the state of a link or a reassignment, which a clone of the topic does not get
 }
 
 // sources are the words for where a value comes from.
@@ -116,7 +119,7 @@ func (c *Console) showConfigs(r *call, of func(*call) (owner, error)) (any, erro
 
 func newConfigLine(entry configs.Entry, of kmsg.ConfigResourceType) configLine {
 	line := configLine{Name: entry.Name, Value: entry.Value, Source: sources[entry.Source], ReadOnly: entry.ReadOnly, Sensitive: entry.IsSensitive,
-		Type: strings.ToLower(entry.ConfigType.String()), Values: choices[entry.Name]}
+		Type: strings.ToLower(entry.ConfigType.String()), Values: choices[entry.Name], Local: !copyrules.Portable(entry.Name)}
 	if entry.Documentation != nil {
 		line.Doc = new(html.UnescapeString(markup.ReplaceAllString(*entry.Documentation, "")))
 	}
@@ -141,8 +144,9 @@ func newConfigLine(entry configs.Entry, of kmsg.ConfigResourceType) configLine {
 
 func (c *Console) changeConfigs(r *call, of func(*call) (owner, error)) (any, error) {
 	var ask struct {
-		Set   settingMap `json:"set"`
-		Reset []string   `json:"reset"`
+		Set    settingMap `json:"set"`
+		Reset  []string   `json:"reset"`
+		DryRun bool       `json:"dryRun"`
 	}
 	if err := r.decode(&ask); err != nil {
 		return nil, err
@@ -163,8 +167,16 @@ func (c *Console) changeConfigs(r *call, of func(*call) (owner, error)) (any, er
 			return nil, err
 		}
 	}
-	defer c.changed()
-	return done{}, configs.Editor{To: c.client, Kind: o.kind}.Alter(r.ctx, o.name, configs.Changes(ask.Set, ask.Reset)...)
+	changes := configs.Changes(ask.Set, ask.Reset)
+	// The console's own principal sees all names, so warnings about other topics or groups are only for users who may see them all.
+	warnings := effects.OfUnits(changes)
+	if o.kind == configs.Topic || o.kind == configs.Group && r.may(viewGroup, "") || o.kind == configs.Broker && r.overseesTopics() {
+		warnings = effects.OfSettings(r.ctx, c.client, o.kind, o.name, changes).Warnings
+	}
+	if !ask.DryRun {
+		defer c.changed()
+	}
+	return warned{warnings}, configs.Editor{To: c.client, Kind: o.kind, CheckOnly: ask.DryRun}.Alter(r.ctx, o.name, changes...)
 }
 
 // retention is how long a topic keeps its records, for lists.

@@ -108,7 +108,7 @@ func (cfg Config) clusterIDs() (ids []string, err error) {
 // Service is an HTTP API beside the cluster.
 type Service struct {
 	Name           string       // of a Connect cluster, as browsers see it
-	URL            string       // such as http://127.0.0.1:8083
+	URL            string       // such as http://127.0.0.1:8083, or a comma-separated list whose addresses are tried in turn
 	Client         *http.Client // nil for one with Go's defaults
 	User, Password string       // "" for no login
 }

@@ -153,11 +153,12 @@ func (c *Console) showGroup(r *call) (any, error) {
 		return nil, err
 	}
 	c.fetchVerdicts(r.ctx, g)
+	c.readTails(r.ctx, g)
 	return newGroup(g, c.watch.pace(g)), nil
 }
 
-// fetchVerdicts asks the coordinators for their verdicts. For the running groups that the console must judge itself, it finds the open
-// transactions.
+// fetchVerdicts asks the coordinators for their verdicts. For the groups that the console must judge itself, it adds what their
+// offsets do not show.
 func (c *Console) fetchVerdicts(ctx context.Context, backlogs ...backlog) {
 	ctx, cancel := context.WithTimeout(ctx, partTimeout)
 	defer cancel()
@@ -166,13 +167,21 @@ func (c *Console) fetchVerdicts(ctx context.Context, backlogs ...backlog) {
 		all[i] = g.Group
 	}
 	groups.FetchVerdicts(ctx, c.client, all...)
-	var unjudged [][]groups.Lag
+	var unjudged, running [][]groups.Lag
 	for _, g := range backlogs {
-		if len(g.Members) > 0 && !g.Judged(g.lags) {
-			unjudged = append(unjudged, g.lags)
+		if g.Judged(g.lags) {
+			continue
+		}
+		unjudged = append(unjudged, g.lags)
+		if len(g.Members) > 0 {
+			running = append(running, g.lags)
 		}
 	}
-	groups.FindOpenTransactions(ctx, c.client, unjudged...)
+	groups.FindOutOfRange(ctx, c.client, unjudged...)
+	groups.FindOpenTransactions(ctx, c.client, running...)
+	for _, lags := range running {
+		c.watch.markDrained(lags)
+	}
 }
 
 // backlogNow reads one group and the topics that it reads. Those that were deleted are missing.
@@ -226,6 +235,7 @@ func (c *Console) askGroups(ctx context.Context) ([]*group, error) {
 	}
 	c.fetchVerdicts(ctx, backlogs...)
 	c.watch.sawGroups(backlogs, time.Now())
+	c.readTails(ctx, backlogs...)
 	list := make([]*group, len(all))
 	for i, g := range backlogs {
 		list[i] = newGroup(g, c.watch.pace(g))
@@ -336,6 +346,8 @@ type resetLine struct {
 	Before    *int64 `json:"before"`
 	Start     int64  `json:"start"` // of the log, where a group without an offset counts as standing
 	After     int64  `json:"after"`
+	Skipped   int64  `json:"skipped,omitempty"` // unread offsets that the reset passes
+	Clamped   bool   `json:"clamped,omitempty"` // the offset that was asked for is outside the log
 }
 
 // resetGroup sets the offsets of a group. Offsets outside the log become its start or its end.
@@ -376,7 +388,7 @@ func (c *Console) resetGroup(r *call) (any, error) {
 	plan, err := c.planReset(r.ctx, ask, g)
 	lines := []resetLine{}
 	for _, s := range plan {
-		lines = append(lines, resetLine{s.Topic, s.Partition, s.Before, s.Start, s.After})
+		lines = append(lines, resetLine{s.Topic, s.Partition, s.Before, s.Start, s.After, s.Skipped(), s.Wanted != s.After})
 	}
 	if err != nil || ask.DryRun {
 		return map[string]any{"offsets": lines}, err

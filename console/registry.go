@@ -2,7 +2,6 @@ package console
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"net/http"
 	"net/url"
@@ -39,24 +38,19 @@ func (c *Console) registryRoutes() []route {
 // registry is the schema registry: its REST API for pages, and its schemas for records.
 type registry struct {
 	*service
-	others  []*service // more addresses of the same registry
 	schemas *serde.Registry
 }
 
 // openRegistry makes a client of a registry, whose URL may be a list.
 func openRegistry(s Service) (*registry, error) {
-	var all []*service
-	var urls []string
-	for url := range strings.SplitSeq(s.URL, ",") {
-		s.URL = strings.TrimSpace(url)
-		o, err := openService("the schema registry", errRegistry, s)
-		if err != nil {
-			return nil, err
-		}
-		s.Client = o.client
-		all, urls = append(all, o), append(urls, o.base.String())
+	first, err := openService("the schema registry", errRegistry, s)
+	if err != nil {
+		return nil, err
 	}
-	first := all[0]
+	urls := []string{first.base.String()}
+	for _, o := range first.others {
+		urls = append(urls, o.base.String())
+	}
 	options := []sr.ClientOpt{sr.HTTPClient(first.client), sr.UserAgent("millrace-console"), sr.URLs(urls...)}
 	if first.user != "" {
 		options = append(options, sr.BasicAuth(first.user, first.password))
@@ -65,19 +59,7 @@ func openRegistry(s Service) (*registry, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &registry{first, all[1:], serde.With(client)}, nil
-}
-
-// call sends a request to the first address that answers.
-func (g *registry) call(ctx context.Context, method, path string, in, out any) error {
-	err := g.service.call(ctx, method, path, in, out)
-	for _, next := range g.others {
-		if p, ok := errors.AsType[*problem](err); !ok || p.Code != errRegistry.code {
-			break
-		}
-		err = next.call(ctx, method, path, in, out)
-	}
-	return err
+	return &registry{first, serde.With(client)}, nil
 }
 
 // away returns the error of a registry that does not answer, nil for any other.
@@ -289,7 +271,19 @@ func checkSchema(r *call, g *registry) (any, error) {
 	if missing(err) {
 		answer.Compatible, err = true, nil
 	}
-	return map[string]any{"compatible": answer.Compatible, "messages": append([]string{}, answer.Messages...)}, err
+	verdict := map[string]any{"compatible": answer.Compatible, "messages": append([]string{}, answer.Messages...)}
+	if w := checkSubject(r, g); w.Warnings != nil {
+		verdict["warnings"] = w.Warnings
+	}
+	return verdict, err
+}
+
+// checkSubject warns if the path names a subject without versions, for which a registry accepts any schema and any level.
+func checkSubject(r *call, g *registry) (w warned) {
+	if name := r.PathValue("subject"); name != "" && missing(g.call(r.ctx, "GET", pathOf("subjects", name, "versions"), nil, nil)) {
+		w.Warnings = []string{"there is no subject " + name}
+	}
+	return w
 }
 
 // setCompatibility sets the level of a subject, or of all others where the path has none; null resets it.
@@ -307,7 +301,7 @@ func setCompatibility(r *call, g *registry) (any, error) {
 	if ask.Level == nil {
 		return done{}, g.call(r.ctx, "DELETE", at, nil, nil)
 	}
-	return done{}, g.call(r.ctx, "PUT", at, map[string]string{"compatibility": *ask.Level}, nil)
+	return checkSubject(r, g), g.call(r.ctx, "PUT", at, map[string]string{"compatibility": *ask.Level}, nil)
 }
 
 // deleteSchemas deletes a subject, or a version of it. What is deleted for good is first deleted as usual, as registries want it.

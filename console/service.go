@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
 	"sync/atomic"
@@ -28,11 +29,40 @@ type service struct {
 	base           *url.URL
 	client         *http.Client
 	user, password string
+	others         []*service // more addresses of the same service
 
 	administering atomic.Pointer[tenancy.Permission] // what allows a Kafka user everything there; nil until the service has answered
 }
 
+// openService makes a client of a service, whose URL may be a comma-separated list.
 func openService(what string, away fault, s Service) (*service, error) {
+	var all []*service
+	for _, address := range splitURLs(s.URL) {
+		s.URL = address
+		o, err := openAddress(what, away, s)
+		if err != nil {
+			return nil, err
+		}
+		s.Client = o.client
+		all = append(all, o)
+	}
+	all[0].others = all[1:]
+	return all[0], nil
+}
+
+// splitURLs splits a list at each comma that a scheme follows. Any other comma may be part of a password.
+func splitURLs(list string) (urls []string) {
+	for part := range strings.SplitSeq(list, ",") {
+		if len(urls) == 0 || strings.Contains(part, "://") {
+			urls = append(urls, strings.TrimSpace(part))
+		} else {
+			urls[len(urls)-1] += "," + part
+		}
+	}
+	return urls
+}
+
+func openAddress(what string, away fault, s Service) (*service, error) {
 	u, err := url.Parse(strings.TrimSuffix(s.URL, "/"))
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, fmt.Errorf("the address of %s is %q; it is a URL such as http://127.0.0.1:8081", what,
@@ -66,8 +96,27 @@ type warned struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// call sends a request, whose path may have a query, and reads the answer. Either may be nil.
+// call sends a request, whose path may have a query, and reads the answer. Either may be nil. It tries the addresses in turn. A change
+// goes to the next address only if no connection was made, because a repeated replay or skip would act twice.
 func (s *service) call(ctx context.Context, method, path string, in, out any) error {
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
+	err := s.callAddress(ctx, method, path, in, out)
+	for _, next := range s.others {
+		p, failed := errors.AsType[*problem](err)
+		unanswered := failed && (p.Code == s.away.code || p.Code == errTimeout.code)
+		if !unanswered || ctx.Err() != nil || connected.Load() && method != http.MethodGet {
+			break
+		}
+		err = next.callAddress(ctx, method, path, in, out)
+		if err == nil {
+			s.administering.Store(next.administering.Load())
+		}
+	}
+	return err
+}
+
+func (s *service) callAddress(ctx context.Context, method, path string, in, out any) error {
 	var body io.Reader
 	if in != nil {
 		b, err := json.Marshal(in)

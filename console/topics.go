@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/effects"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/scan"
@@ -287,7 +289,10 @@ func (c *Console) createTopic(r *call) (any, error) {
 	}
 	c.spread(r.ctx, ask.Name, true)
 	c.changed()
-	return map[string]string{"name": ask.Name}, nil
+	return struct {
+		Name string `json:"name"`
+		warned
+	}{ask.Name, warned{effects.OfUnits(configs.Changes(ask.Configs, nil))}}, nil
 }
 
 // spread waits until all brokers know that a topic was created or deleted: the next request of the browser may go to any of them.

@@ -48,6 +48,7 @@ type watch struct {
 
 	ends    map[kafka.TopicPartition]int64
 	sizes   map[replica]int64
+	tails   map[groupPosition]tailRead
 	paces   map[string]*groups.Pace
 	brokers map[int32]kadm.BrokerDetail // all that were seen; metadata leaves out those that are down
 
@@ -171,8 +172,10 @@ func (w *watch) sawGroups(all []backlog, now time.Time) {
 				lag[g.Name] += float64(*l.Behind)
 			}
 		}
-		if len(g.Members) > 0 || !pace.LastCommit.IsZero() { // that of an abandoned group would only count the time
-			delay[g.Name] = pace.Delay().Seconds()
+		waited := pace.Delay()
+		delay[g.Name] = waited.Seconds()
+		if len(g.Members) == 0 && pace.LastCommit.IsZero() && waited > 0 && waited == now.Sub(pace.Since) {
+			delay[g.Name] = math.NaN() // the backlog is older than the first sample, by an unknown time
 		}
 		allRead, allLag = allRead+read[g.Name], allLag+lag[g.Name]
 		if len(g.lags) == 0 { // its topics are unknown, as when its only member has failed before a commit

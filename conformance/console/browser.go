@@ -48,6 +48,9 @@ func open(t testing.TB, base string) *tab {
 	t.Helper()
 	options := append(chromedp.DefaultExecAllocatorOptions[:], chromedp.DisableGPU, chromedp.Flag("disable-quic", true), chromedp.Flag("disable-component-update", true),
 		chromedp.Flag("lang", "en-US"), chromedp.Env("TZ=UTC"), chromedp.WindowSize(1280, 900), chromedp.StartTimeout(patience), chromedp.UserDataDir(profile(t)))
+	if strings.HasPrefix(base, "https:") { // `up --secure` has a CA of its own
+		options = append(options, chromedp.Flag("ignore-certificate-errors", true))
+	}
 	if os.Geteuid() == 0 { // Chromium does not start as root with its sandbox
 		options = append(options, chromedp.NoSandbox)
 	}

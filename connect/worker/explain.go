@@ -70,6 +70,8 @@ func (d *diagnosis) summary() string {
 		return fmt.Sprintf("It runs, with %d of %d tasks, but %s.", d.running, d.tasks, firstOf(d.skipping))
 	case d.running == d.tasks:
 		return fmt.Sprintf("It runs, with %d of %d tasks.", d.running, d.tasks)
+	case d.running == 0:
+		return "No task is running."
 	}
 	return fmt.Sprintf("Only %d of its %d tasks are running.", d.running, d.tasks)
 }

@@ -4,7 +4,7 @@ import { patch, post, remove } from './api.js'
 import { area, dialog, field, input } from './dialog.js'
 import { h } from './dom.js'
 import { plural, visible } from './format.js'
-import { button, named, nothing, say } from './parts.js'
+import { button, named, nothing, notice, say } from './parts.js'
 import { table } from './table.js'
 
 const mono = text => h('span', { class: 'mono' }, visible(text))
@@ -39,12 +39,19 @@ const reset = (page, address) => change(page, {
   button: 'Reset offsets', type: page.params.connector, act: () => remove(`${address}/offsets`),
 }, 'Deleted the offsets.')
 
+// skipped counts the records between two offsets of a sink. The offsets of a source have no common format.
+function skipped(before, after) {
+  const [from, to] = [before, after].map(text => Number(/"kafka_offset"\s*:\s*"?(\d+)/.exec(text)?.[1]))
+  return to > from && notice('warn', `This skips up to ${plural(to - from, 'unread record')}.`)
+}
+
 const move = (page, address, of) => change(page, {
   title: ['Change an offset of ', named(page.params.connector)],
-  fields: () => [
+  fields: now => [
     h('p', mono(of)),
     field('Offset', area('offset', page.data.offsets.offsets.find(o => o.partition === of)?.offset, { rows: 3, required: true }),
       'JSON; null deletes the offset. The connector may then copy records again, or skip some.'),
+    skipped(page.data.offsets.offsets.find(o => o.partition === of)?.offset, now.offset),
   ],
   button: 'Change offset', act: ({ offset }) => patch(`${address}/offsets`, { of, offset }),
 }, 'Changed the offset.')

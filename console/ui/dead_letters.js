@@ -5,6 +5,7 @@ import { h } from './dom.js'
 import { count, plural, time, visible } from './format.js'
 import { changer, link, named, notice, section } from './parts.js'
 import { glimpse } from './record.js'
+import { may } from './session.js'
 import { table } from './table.js'
 import { watch } from './transfer.js'
 
@@ -18,12 +19,13 @@ export function lettersSection(page) {
   if (!page.failed.letters && !page.data.letters?.topic) return false
   return section('Dead letters', page.part('letters', ({ topic, letters, ...all }) => {
     const change = changer('groups', 'manage', page.params.group)
+    const writable = letters.length > 0 ? letters.some(l => may('topics', 'write', l.topic)) : may('topics', 'write')
     return [
       all.problems.map(text => notice('warn', text)),
       h('div', { class: 'tools' },
         h('span', { class: 'muted' }, `${dead(all)} in `, link(path('topics', topic), named(topic)), all.resent > 0 && `; ${count(all.resent)} sent back`,
           all.dead > letters.length && `. The list has ${count(letters.length)}`, '.'),
-        h('span', { class: 'push' }), (all.dead > 0 || !all.complete) && change('Send all back', () => sendBack(page))),
+        h('span', { class: 'push' }), (all.dead > 0 || !all.complete) && writable && change('Send all back', () => sendBack(page))),
       letters.length > 0 && table(page, {
         name: 'Dead letters', id: 'letters.', rows: letters, key: l => l.record, noun: 'dead letter',
         columns: [
@@ -34,7 +36,8 @@ export function lettersSection(page) {
           { title: 'Cause', whole: true, by: l => l.cause, cell: l => visible(l.cause) },
           { title: 'Deliveries', number: true, minor: true, by: l => l.deliveries, cell: l => count(l.deliveries) },
           { title: 'Value', fill: true, minor: true, cell: l => l.value ? h('span', { class: 'mono' }, glimpse(l.value)) : h('span', { class: 'muted' }, '–') },
-          { title: 'Action', whole: true, cell: l => change('Send back', () => sendBack(page, [l.record]), { class: 'quiet' }) },
+          { title: 'Action', whole: true,
+            cell: l => may('topics', 'write', l.topic) && change('Send back', () => sendBack(page, [l.record]), { class: 'quiet' }) },
         ],
       }),
     ]

@@ -36,9 +36,10 @@ export function selection(page, rows, key, noun, label = row => row.name) {
 //
 //	fields  the content above the list
 //	about   async row => what the user should know of a row before the action
+//	confirm async (rows, values of the form) => false to return to the form
 //	act     async (row, values of the form)
 //	danger  true if the action loses something; the user then types what, such as “2 topics”
-async function forEach(rows, verb, what, { label, fields, about, act, danger }) {
+async function forEach(rows, verb, what, { label, fields, about, confirm, act, danger }) {
   const title = `${verb} ${what}`, done = new Set(), notes = new Map(), failures = new Map()
   let redraw, applied, closed = false
   const lookUp = async () => {
@@ -58,6 +59,7 @@ async function forEach(rows, verb, what, { label, fields, about, act, danger }) 
       return [fields, h('table', h('tbody', rows.map(row => h('tr', h('td', named(label(row))), h('td', note(row))))))]
     },
     act: async (values, isOpen) => {
+      if (confirm && !await confirm(rows, values)) return false
       if (applied !== JSON.stringify(values)) done.clear()
       applied = JSON.stringify(values)
       failures.clear()

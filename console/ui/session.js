@@ -17,8 +17,12 @@ const levels = ['view', 'read', 'write', 'operate', 'manage']
 export function may(kind, level, name, only = {}) {
   const applies = r => r.kind === kind && (name === undefined || matches(r.pattern, name))
   return (session.rights?.some(r => applies(r) && levels.indexOf(r.level) >= levels.indexOf(level)) ?? true) &&
-    (session.acls?.some(o => o.kind === kind && o.level === level && offers(o, name, only)) ?? true)
+    aclsAllow(kind, level, name, only)
 }
+
+// aclsAllow is the part of may that the ACLs of a Kafka user decide, for a permission that only the brokers ask for.
+export const aclsAllow = (kind, level, name, only = {}) =>
+  session.acls?.some(o => o.kind === kind && o.level === level && offers(o, name, only)) ?? true
 
 // offers reports whether an entry of session.acls covers a control.
 export function offers(offer, name, only) {

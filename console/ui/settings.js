@@ -7,6 +7,7 @@ import { bytes, span, visible } from './format.js'
 import { breakable, changer, say } from './parts.js'
 import { finder, table } from './table.js'
 import { readSize, readSpan } from './typed.js'
+import { accepted, previewSettings } from './warnings.js'
 
 // The settings that most people come for, in their order.
 const common = ['cleanup.policy', 'retention.ms', 'retention.bytes', 'min.insync.replicas', 'durability', 'max.message.bytes', 'compression.type', 'segment.bytes', 'segment.ms',
@@ -71,7 +72,10 @@ async function edit(page, config, address, own) {
       config.source === own && tick('reset', ['Reset to the default', config.default !== null && [': ', h('code', visible(config.default))]]),
     ],
     button: 'Change',
-    act: ({ value, reset }) => patch(address, reset ? { set: {}, reset: [config.name] } : { set: { [config.name]: exact(config, value) }, reset: [] }),
+    act: async ({ value, reset }, isOpen) => {
+      const change = reset ? { reset: [config.name] } : { set: { [config.name]: exact(config, value) } }
+      return await accepted(await previewSettings(address, change)) && isOpen() && patch(address, change)
+    },
   })
   if (!done) return
   say(`Changed ${config.name}.`)

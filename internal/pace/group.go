@@ -20,9 +20,8 @@ type Group struct {
 	Streams     bool // it is an application of Kafka Streams, of either protocol
 	Members     []Member
 
-	// Only a coordinator knows these.
 	Standalone bool      // no member has ever joined, so its consumers assign partitions themselves
-	LastCommit time.Time // zero in a share group
+	LastCommit time.Time // only a coordinator knows it; zero in a share group
 }
 
 // OfSink reports whether the group has the name of a sink connector's.
@@ -42,6 +41,7 @@ type Lag struct {
 	Exact      bool     // the offset before End is known to be a record, and no transaction marker
 	Open       *int64   // the first offset of an open transaction that the group has not passed; End is not above it
 
+	OutOfRange  bool // At is above a high watermark that was read after it. End cannot show that, because it may be older or lower
 	Uncompacted bool // the topic is known not to be compacted. A coordinator sets it where At is nil
 
 	Behind   *int64 // offsets between the group and the end; in a share group, the unfinished records

@@ -16,6 +16,7 @@ const (
 	Stuck         = "stuck"
 	Rebalancing   = "rebalancing"
 	LosingRecords = "losing records"
+	OutOfRange    = "out of range" // a committed offset is beyond the end of the log
 	FallingBehind = "falling behind"
 	NotRead       = "not read" // records wait in partitions that no member has, or were deleted there
 	Reading       = "reading"
@@ -100,6 +101,7 @@ func (p *Pace) Judge(g *Group, lags []Lag) *Finding {
 	found := func(condition, format string, args ...any) *Finding {
 		return &Finding{condition, fmt.Sprintf(format, args...)}
 	}
+	beyond := slices.IndexFunc(lags, func(l Lag) bool { return l.OutOfRange })
 	switch {
 	case rebalances(g) && !p.unstable.IsZero() && p.at.Sub(p.unstable) >= patienceLeast:
 		return found(Rebalancing, "The rebalance has lasted %s. It waits for a member that is busy or has died, until that member polls or times out.",
@@ -110,6 +112,10 @@ func (p *Pace) Judge(g *Group, lags []Lag) *Finding {
 		return &Finding{Stuck, t.whyStuck()}
 	case t.loses(g, speed):
 		return t.loss()
+	case beyond >= 0:
+		l := lags[beyond]
+		return found(OutOfRange, "Its offset %d in partition %d of %s is beyond the end of the log, so its consumers can skip records. "+
+			"Reset its offsets.", *l.At, l.Partition, l.Topic)
 	case t.overtaken:
 		return found(NotRead, "It has no members, and a lag of %s. The log has deleted %s before the group read them.",
 			amount.Of(t.lag, "record"), amount.Of(t.deleted, "record"))

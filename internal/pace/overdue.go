@@ -27,22 +27,32 @@ type checkpoints struct {
 	empty    bool          // the group had no members at the last observation
 	last     time.Time     // the last commit without members; zero if none is known
 	interval time.Duration // how long records waited for that commit
+	// reset is the last commit that was probably an offset reset. Without it: 1. the members stop, 2. an operator resets the offsets,
+	// 3. the group counts as running for maxWait.
+	reset time.Time
 }
 
-// observe takes an observation. advanced says that an offset has risen, and waited for how long records had been waiting by then.
-func (c *checkpoints) observe(g *Group, advanced bool, waited time.Duration, now time.Time) {
+// movement is how the offsets of a group have changed between two observations.
+type movement struct{ advanced, rewound bool }
+
+// observe takes an observation. waited says for how long records had been waiting by then.
+func (c *checkpoints) observe(g *Group, moved movement, waited time.Duration, now time.Time) {
 	if len(g.Members) > 0 {
 		*c = checkpoints{}
 		return
 	}
-	if advanced && c.empty {
-		if !c.last.IsZero() {
+	first := c.last.IsZero()
+	if moved.advanced && c.empty {
+		if !first {
 			c.interval = min(waited, now.Sub(c.last), maxCheckpointInterval)
 		}
 		c.last = now
 	}
 	if (g.Standalone || !c.last.IsZero()) && g.LastCommit.After(c.last) { // an idle job commits the same offsets again
 		c.last = g.LastCommit
+	}
+	if moved.rewound || first && !g.Standalone {
+		c.reset = c.last
 	}
 	c.empty = true
 }
@@ -52,7 +62,7 @@ func (c *checkpoints) timeout() time.Duration { return max(maxWait, 2*c.interval
 
 // running reports whether the next checkpoint can still be expected.
 func (c *checkpoints) running(now time.Time) bool {
-	return !c.last.IsZero() && now.Sub(c.last) < c.timeout()
+	return c.last.After(c.reset) && now.Sub(c.last) < c.timeout()
 }
 
 // retryDelay returns for how long the consumer of a topic is assumed to hold records back on purpose. Spring Kafka names its retry

@@ -94,7 +94,7 @@ func (p *Pace) Observe(g *Group, lags []Lag, now time.Time) (read int64) {
 	if !g.Standalone && g.LastCommit.Before(p.Since) {
 		p.idleSince = g.LastCommit
 	}
-	waited := p.Delay()
+	waited, rewound := p.Delay(), false
 	tracks, lag := make(map[kafka.TopicPartition]*track, len(lags)), int64(0)
 	members := make(map[string]turn, len(g.Members))
 	for _, m := range g.Members {
@@ -115,6 +115,7 @@ func (p *Pace) Observe(g *Group, lags []Lag, now time.Time) (read int64) {
 		lag += *l.Behind
 		moved := t.position != positionOf(l)
 		if moved {
+			rewound = rewound || positionOf(l) < t.position
 			read += p.advance(t, l, now)
 		}
 		if t.wait(l, now); !moved || len(l.Members) == 0 {
@@ -131,7 +132,7 @@ func (p *Pace) Observe(g *Group, lags []Lag, now time.Time) (read int64) {
 	} else if p.unstable.IsZero() {
 		p.unstable = now
 	}
-	p.checkpoints.observe(g, read > 0, waited, now)
+	p.checkpoints.observe(g, movement{advanced: read > 0, rewound: rewound}, waited, now)
 	p.at, p.partitions, p.members, p.read = now, tracks, members, p.read+read
 	p.extend(total{now, p.read, lag})
 	return read

@@ -198,3 +198,30 @@ func TestTheRecordsOfADeletedTopicDoNotWait(t *testing.T) {
 		t.Errorf("records have waited for %v", p.Delay())
 	}
 }
+
+func TestAnOffsetResetIsNoCheckpoint(t *testing.T) {
+	for name, c := range map[string]struct {
+		standalone bool
+		commits    []int64
+		want       string
+	}{
+		"a stopped group is moved forward": {false, []int64{10, 20}, NotRead},
+		"a stopped job is rewound":         {true, []int64{10, 5}, NotRead},
+		"a job takes over the group":       {false, []int64{10, 20, 30}, Reading},
+		"a job continues from a savepoint": {true, []int64{10, 5, 8}, Reading},
+	} {
+		var p Pace
+		var f *Finding
+		for i, offset := range c.commits {
+			g := &Group{Standalone: c.standalone, LastCommit: time.Unix(1e9+10*int64(i), 0)}
+			lags := []Lag{{At: &offset, Start: new(int64), End: new(int64(100))}}
+			lags[0].Measure(false)
+			p.Observe(g, lags, g.LastCommit.Add(time.Second))
+			p.Observe(g, lags, g.LastCommit.Add(2*time.Second))
+			f = p.Judge(g, lags)
+		}
+		if f.Condition != c.want {
+			t.Errorf("%s: it is %+v", name, f)
+		}
+	}
+}

@@ -180,7 +180,7 @@ var header sr.ConfluentHeader
 func (r *Registry) writer(ctx context.Context, record []byte) (c codec, index []int, rest []byte, err error) {
 	id, guid, rest, err := header.DecodeIDOrGUID(record)
 	if err != nil {
-		return nil, nil, nil, fmt.Errorf("the record has no schema id in front: %w", err)
+		return nil, nil, nil, fmt.Errorf("unknown magic byte: the record does not begin with a schema id: %w", err)
 	}
 	if c, err = r.byID(ctx, id, guid); err != nil {
 		return nil, nil, nil, err

@@ -6,6 +6,7 @@ import { h } from '../dom.js'
 import { plural } from '../format.js'
 import { changer, heading, named, nothing, say, state, tabs } from '../parts.js'
 import { finder, table } from '../table.js'
+import { acknowledge } from '../warnings.js'
 
 const change = changer('cluster', 'manage', undefined, { operation: 'alter' })
 
@@ -67,7 +68,7 @@ const add = () => dialog({
       principal: given.user.includes(':') ? given.user : `User:${given.user}`, host: given.host || '*', operation, permission: given.permission ?? 'ALLOW', resourceType, resourceName,
       patternType: given.prefixed && resourceName !== '*' && resourceType !== 'CLUSTER' ? 'PREFIXED' : 'LITERAL',
     }))
-    await post('/acls', { acls })
+    await acknowledge(await post('/acls', { acls }))
     say(`Created ${plural(acls.length, 'ACL')} for ${given.user}.`)
   },
 })
@@ -78,6 +79,6 @@ const drop = async a => {
     fields: () => h('p', named(a.principal), a.permission === 'DENY' ? ' is no longer denied ' : ' is no longer allowed ', h('strong', a.operation), ` on ${a.resourceType} `, named(a.resourceName), '.'),
     button: 'Delete ACL', danger: true, act: () => remove('/acls', { acls: [a] }),
   })
-  if (done) say('Deleted the ACL.')
+  if (done) say(done.deleted > 0 ? 'Deleted the ACL.' : 'The ACL no longer exists.')
   return done
 }

@@ -8,11 +8,11 @@ import { failedOnRecord, skipRecord } from '../connector_skip.js'
 import { dialog } from '../dialog.js'
 import { h } from '../dom.js'
 import { visible } from '../format.js'
-import { button, changer, copier, facts, heading, link, menu, more, named, notice, problem, say, section, worded } from '../parts.js'
+import { button, changer, copier, facts, heading, link, menu, more, named, nothing, notice, problem, say, section, worded } from '../parts.js'
 import { write } from '../properties.js'
 import { may } from '../session.js'
 import { table } from '../table.js'
-import { connectorState, deletion, failedTasks, leftBehind } from './connectors.js'
+import { connectorState, deletion, expiry, failedTasks, leftBehind } from './connectors.js'
 
 const address = ({ params }, ...rest) => path('connect', params.worker, 'connectors', params.connector, ...rest)
 
@@ -38,16 +38,17 @@ export default {
     h('div', { role: 'status', class: 'outcome' }, page.memory.outcome),
     page.part('connector', c => [
       page.data.explanation?.findings.map(sentence => notice(['failed', 'retrying'].includes(c.worst) ? 'bad' : 'warn', worded(sentence))),
+      c.type === 'sink' && c.state === 'stopped' && expiry(),
       facts(['State', connectorState(c.worst)], ['Type', c.type], c.group && ['Group', link(path('groups', c.group), named(c.group))],
         c.topics?.length > 0 && ['Topics', c.topics.map((t, i) => [i > 0 && ', ', link(path('topics', t), named(t))])],
-        ['Class', named(c.class.split('.').at(-1))], ['Worker', named(c.worker || '–')], ['Connect cluster', named(page.params.worker)]),
+        c.class !== '' && ['Class', named(c.class.split('.').at(-1))], ['Worker', named(c.worker || '–')], ['Connect cluster', named(page.params.worker)]),
       page.data.explanation?.progress && section('Progress', page.data.explanation.progress.map(sentence => h('p', visible(sentence)))),
       c.trace && h('pre', { class: 'value bad', tabindex: 0 }, c.trace),
       page.data.history && Object.values(page.data.history.recent).some(mean => mean !== null) && (c.group ? graphs(page, lagGraph, readGraph, delayGraph) : graphs(page, ...[recordsIn, bytesIn].map(g => ({ ...g, title: `${g.title} ${c.topics[0]}` })))),
       section('Tasks', tasks(page, c)),
       page.data.explanation?.events.length > 0 && more('Recent events', h('ul', { class: 'events' }, page.data.explanation.events.toReversed().map(e => h('li', visible(e))))),
       manages(page) && offsetsSection(page, address(page)),
-      configuration(page, c),
+      c.config ? configuration(page, c) : section('Configuration', nothing('Your user lacks Read on the config topic of this Connect cluster.')),
     ]),
   ],
 }
@@ -55,7 +56,7 @@ export default {
 const manages = ({ params }) => may('connectors', 'manage', params.connector, { worker: params.worker })
 
 // configuration hides what may be a secret until a click. Copy takes what is on the screen.
-function configuration(page, { config = {}, hidden }) {
+function configuration(page, { config, hidden }) {
   const text = write(page.memory.revealed ? config : { ...config, ...hidden })
   const toggle = () => {
     page.memory.revealed = !page.memory.revealed
@@ -88,7 +89,7 @@ function actions(page, c) {
     failedTasks(c).length > 0 ? run('Restart failed', () => restart(page, '/restart' + query({ failed: 'true' })), { class: 'main' }) : run('Restart', () => restart(page, '/restart')),
     c.state === 'paused' || c.state === 'stopped' ? run('Resume', () => steer(page, '/resume', 'Resuming the connector.')) : run('Pause', () => steer(page, '/pause', 'Pausing the connector.')),
     c.tasks.some(failedOnRecord) && change('Skip record', () => skipRecord(page, address(page), queue)),
-    change('Configure', async () => { if (await editConnector(page.params.worker, page.params.connector, c.config)) page.load() }),
+    c.config && change('Configure', async () => { if (await editConnector(page.params.worker, page.params.connector, c.config)) page.load() }),
     menu(failedTasks(c).length > 0 && run('Restart all', () => restart(page, '/restart')), c.state !== 'stopped' && run('Stop', () => steer(page, '/stop', 'Stopping the connector.')),
       queue && change('Replay dead letters', () => replay(address(page), queue)),
       change('Delete', () => drop(page), { class: 'danger' })),

@@ -51,7 +51,10 @@ export const leftBehind = address => get(`${address}/explain`).then(
   failure => notice('warn', `It is unknown what the connector leaves behind. ${failure.message}`))
 
 const actions = ({ tools, action, chosen }) => tools(
-  ['Pause', 'Resume', 'Stop', 'Restart'].map(verb => action(verb, { act: c => post(`${address(c)}/${verb.toLowerCase()}`) })),
+  ['Pause', 'Resume', 'Stop', 'Restart'].map(verb => action(verb, {
+    fields: verb === 'Stop' && chosen.some(c => c.type === 'sink') && expiry(),
+    act: c => post(`${address(c)}/${verb.toLowerCase()}`),
+  })),
   chosen.every(c => may('connectors', 'manage', c.name, { worker: c.cluster })) && action('Delete', {
     fields: h('p', `This deletes their configurations. ${deletion}`), danger: true, about: c => leftBehind(address(c)), act: c => remove(address(c)),
   }))
@@ -71,7 +74,7 @@ function list(page, workers) {
         { title: 'State', whole: true, by: c => c.worst, cell: c => connectorState(c.worst) },
         { title: 'Tasks', by: c => failedTasks(c).length, cell: tasks },
         { title: 'Type', minor: true, by: c => c.type, cell: c => c.group ? ['sink, group ', link(path('groups', c.group), named(c.group))] : c.type },
-        { title: 'Class', minor: true, whole: true, by: c => short(c.class), cell: c => named(short(c.class)) },
+        { title: 'Class', minor: true, whole: true, by: c => short(c.class), cell: c => named(short(c.class) || '–') },
         workers.length > 1 && { title: 'Cluster', minor: true, by: c => c.cluster, cell: c => named(c.cluster) },
       ].filter(Boolean),
     }),
@@ -83,6 +86,9 @@ function tasks(c) {
   if (c.cause && c.worst !== 'failed') return [plural(c.tasks.length, 'task'), ', ', cut(c.cause, 120)]
   return failed > 0 ? h('span', { class: 'bad' }, `${failed} of ${plural(c.tasks.length, 'task')} failed`) : c.tasks.length === 0 ? 'no tasks' : plural(c.tasks.length, 'task')
 }
+
+export const expiry = () =>
+  notice('warn', 'The offsets of a stopped sink expire after offsets.retention.minutes, 7 days by default. A paused sink keeps them.')
 
 // short removes the package from the name of a class.
 const short = name => name.split('.').at(-1)

@@ -7,6 +7,7 @@ import { choice, dialog, field, input } from '../dialog.js'
 import { h } from '../dom.js'
 import { clock, count, lasted, plural, ranges, rate, span, time, visible } from '../format.js'
 import { changer, facts, heading, link, menu, more, named, nothing, notice, numbers, say, section } from '../parts.js'
+import { aclsAllow } from '../session.js'
 import { settings } from '../settings.js'
 import { finder, table } from '../table.js'
 import { readTime } from '../typed.js'
@@ -41,11 +42,16 @@ export default {
   ],
 }
 
+// Brokers change the offsets of a group only for a user who may read the topic.
+const mayCommit = topic => aclsAllow('topics', 'read', topic)
+
 function actions(page, group) {
   const change = operation => changer('groups', 'manage', group.name, { operation })
+  const resettable = inputsOf(group).length > 0 ? inputsOf(group).some(mayCommit) : mayCommit()
   return [
-    change('read')('Reset offsets', () => reset(page, group)),
-    menu(topicsOf(group).length > 1 && change('delete')('Delete offsets', () => deleteOffsets(page, group), { class: 'danger' }),
+    resettable && change('read')('Reset offsets', () => reset(page, group)),
+    menu(topicsOf(group).length > 1 && topicsOf(group).some(mayCommit) &&
+      change('delete')('Delete offsets', () => deleteOffsets(page, group), { class: 'danger' }),
       change('delete')('Delete group', () => drop(page, group), { class: 'danger' })),
   ]
 }
@@ -75,8 +81,9 @@ const verdict = finding => finding && notice({ bad: 'bad', good: 'good' }[condit
   h('strong', `${finding.condition[0].toUpperCase()}${finding.condition.slice(1)}. `), finding.reason)
 
 // Only the explanation knows whether a single offset of lag is a record.
-const why = ({ finding, lag }, explanation) => [
-  verdict(finding?.condition === 'up to date' && lag > 0 && explanation?.finding || finding),
+const why = ({ finding, lag, members }, explanation) => [
+  finding?.condition === 'reading' && members === 0 ? h('p', h('strong', 'Committed recently. '), finding.reason)
+    : verdict(finding?.condition === 'up to date' && lag > 0 && explanation?.finding || finding),
   explanation?.findings.map(sentence => notice('warn', sentence)),
 ]
 
@@ -143,7 +150,7 @@ const busy = group => h('p', `The group has ${plural(group.memberList.length, 'm
 async function reset(page, group) {
   const title = ['Reset offsets of ', named(group.name)]
   if (group.memberList.length > 0) return dialog({ title, fields: () => busy(group) })
-  const topics = inputsOf(group)
+  const topics = inputsOf(group).filter(mayCommit)
   const single = now => now.topic || topics.length <= 1
   const done = await dialog({
     title,
@@ -151,6 +158,7 @@ async function reset(page, group) {
       topics.length > 0
         ? field('Topic', choice('topic', '', [['', topics.length === 1 ? topics[0] : `all ${topics.length} topics`], ...topics.length === 1 ? [] : topics]))
         : field('Topic', input('topic', '', { required: true }), 'The group has no committed offsets, so enter a topic.'),
+      topics.length < inputsOf(group).length && h('p', { class: 'muted' }, 'Topics that you may not read keep their offsets.'),
       single(now) && field('Partition', input('partition', '', { type: 'number', min: 0, placeholder: 'all' })),
       field('Reset to', choice('to', 'earliest', [['earliest', 'Earliest'], ['latest', 'Latest'], ['time', 'Time'], ['offset', 'Offset'], ['shift', 'Shift by']])),
       now.to === 'time' && field('Time', input('time', '', { required: true, placeholder: '2 hours ago' }),
@@ -179,12 +187,14 @@ function typedTime(text) {
 async function preview(page, wanted) {
   const { offsets } = await post(address(page, 'reset'), { ...wanted, dryRun: true })
   const moved = offsets.filter(o => o.before !== o.after)
-  const sum = sign => moved.reduce((all, o) => all + Math.max(0, sign * (o.after - (o.before ?? o.start))), 0)
+  const sum = sign => moved.reduce((all, o) => all + Math.max(0, sign * (o.after - Math.max(o.before ?? 0, o.start))), 0)
+  const clamped = offsets.filter(o => o.clamped).length
   return await dialog({
     wide: true,
     title: `New offsets for ${plural(moved.length, 'partition')} of ${count(offsets.length)}`,
     fields: () => [
       wanted.to === 'time' && h('p', `The first records since ${time(wanted.value)}.`),
+      clamped > 0 && notice('warn', `The offset is outside the log in ${plural(clamped, 'partition')}, so its start or end is used.`),
       sum(-1) > 0 && h('p', h('strong', plural(sum(-1), 'record')), ' will be consumed again.'),
       sum(1) > 0 && h('p', h('strong', plural(sum(1), 'record')), ' will be skipped.'),
       moved.length === 0 ? nothing('The group is at these offsets already.') : h('div', { class: 'scroll' }, h('table',
@@ -197,12 +207,18 @@ async function preview(page, wanted) {
   }) ?? false
 }
 
+function unread(offsets) {
+  const sum = offsets.reduce((all, o) => all + (o.lag ?? 0), 0)
+  return sum > 0 && notice('warn', `Consumers with auto.offset.reset=latest will skip up to ${plural(sum, 'unread record')}.`)
+}
+
 async function deleteOffsets(page, group) {
   const done = await dialog({
     title: ['Delete offsets of ', named(group.name)],
-    fields: () => [
-      field('Topic', choice('topic', '', topicsOf(group))),
+    fields: now => [
+      field('Topic', choice('topic', '', topicsOf(group).filter(mayCommit))),
       h('p', 'This deletes the committed offsets for the topic. No member may be subscribed to it.'),
+      unread(group.offsets.filter(o => o.topic === now.topic)),
     ],
     button: 'Delete offsets', danger: true,
     act: ({ topic }) => remove(address(page, 'offsets') + query({ topic })),
@@ -217,7 +233,8 @@ async function drop(page, group) {
   if (group.memberList.length > 0) return dialog({ title, fields: () => busy(group) })
   const done = await dialog({
     title,
-    fields: () => h('p', `This deletes its committed offsets for ${plural(group.offsets.filter(o => o.committed !== null).length, 'partition')}. Consumers that join a group with this name again start at their auto.offset.reset.`),
+    fields: () => [h('p', `This deletes its committed offsets for ${plural(group.offsets.filter(o => o.committed !== null).length, 'partition')}. Consumers that join a group with this name again start at their auto.offset.reset.`),
+      unread(group.offsets)],
     button: 'Delete group', danger: true,
     act: () => remove(address(page)),
   })

@@ -32,13 +32,17 @@ export const groupTable = (page, groups, empty) => [
 const topics = ({ topics }) => topics.length === 0 ? '–' : [link(path('topics', topics[0]), named(topics[0])), topics.length > 1 && ` and ${topics.length - 1} more`]
 
 // conditions has the mark of each condition of a group, the worst first.
-export const conditions = { stuck: 'bad', rebalancing: 'bad', 'losing records': 'bad', 'falling behind': 'busy', 'not read': 'idle', reading: 'good', 'up to date': 'good' }
+export const conditions = {
+  stuck: 'bad', rebalancing: 'bad', 'losing records': 'bad', 'out of range': 'bad', 'falling behind': 'busy', 'not read': 'idle',
+  reading: 'good', 'up to date': 'good',
+}
 
 const states = { stable: 'good', empty: 'idle', dead: 'bad' } // all others are steps of a rebalance
 
 // condition shows how a group does. A group without lag, such as one of Connect workers, has only its state.
 // A lag of one offset may be a record or the marker of a transaction; only the group's page finds out.
-export const condition = ({ finding, state: word, lag }) => finding?.condition === 'up to date' && lag > 0 ? state('near the end', 'idle')
+export const condition = ({ finding, state: word, lag, members }) => finding?.condition === 'up to date' && lag > 0 ? state('near the end', 'idle')
+  : finding?.condition === 'reading' && members === 0 ? state('committed recently', 'idle') // by a checkpoint, or by an offset reset
   : finding ? state(finding.condition, conditions[finding.condition]) : state(word.toLowerCase(), states[word.toLowerCase()] ?? 'busy')
 
 // lag shows a lag; 0 recedes.

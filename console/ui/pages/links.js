@@ -11,12 +11,16 @@ import { finder, table } from '../table.js'
 
 const change = changer('cluster', 'manage', undefined, { operation: 'alter-configs' })
 
+// An action on a whole link also needs its permission on all topics.
+const onAll = level => (...control) => may('topics', level, '*') && change(...control)
+const changeAll = onAll('manage')
+
 export default {
   title: 'Links',
   every: 3_000,
   loads: () => ({ links: signal => get('/links', signal) }),
   draw: page => [
-    heading('Links', page.data.links?.supported && change('Create link', () => create(page), { class: 'main' })),
+    heading('Links', page.data.links?.supported && changeAll('Create link', () => create(page), { class: 'main' })),
     page.part('links', ({ supported, links }) => !supported ? nothing('This cluster has no links: it is Apache Kafka, or an earlier Millrace.')
       : links.length === 0 ? nothing('There are no links. A link copies topics of another Kafka with the same offsets.')
         : links.map(l => one(page, l))),
@@ -31,11 +35,11 @@ function one(page, l) {
   const copies = l.topics.filter(isCopy), troubled = l.groups.filter(g => g.note)
   return h('section', { key: l.link },
     h('div', { class: 'heading' }, h('h2', named(l.link)), h('div', { class: 'actions' },
-      copies.length > 0 && change('Promote all', () => promote(page, l, [])),
+      copies.length > 0 && changeAll('Promote all', () => promote(page, l, [])),
       menu(
-        copies.length > 0 && change('Verify all', () => verify(l, [])),
-        l.paused ? change('Resume the link', () => act(page, l, 'resume', [], 'Resumed')) : change('Pause the link', () => act(page, l, 'pause', [], 'Paused')),
-        change('Link topics back', () => back(page, l)),
+        copies.length > 0 && onAll('view')('Verify all', () => verify(l, [])),
+        l.paused ? changeAll('Resume the link', () => act(page, l, 'resume', [], 'Resumed')) : changeAll('Pause the link', () => act(page, l, 'pause', [], 'Paused')),
+        may('topics', 'manage') && change('Link topics back', () => back(page, l)),
         change('Delete the link', () => drop(page, l), { class: 'danger' })))),
     l.trouble && notice('bad', worded(l.trouble)),
     facts(['Source', named(l.source)], l.paused && ['State', state('paused', 'idle')], l.topicPatterns && ['Topics', named(l.topicPatterns)],

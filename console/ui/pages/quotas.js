@@ -7,6 +7,7 @@ import { bytes, count } from '../format.js'
 import { changer, named, say } from '../parts.js'
 import { table } from '../table.js'
 import { accessTop } from './access.js'
+import { acknowledge } from '../warnings.js'
 
 const change = changer('cluster', 'manage', undefined, { operation: 'alter-configs' })
 
@@ -64,7 +65,7 @@ async function edit(quota) {
       // null removes a quota that exists.
       const values = Object.fromEntries(Object.keys(limits).filter(key => given[key] || quota && key in quota.values).map(key => [key, given[key] ? Number(given[key]) : null]))
       if (Object.keys(values).length === 0) throw new Error('Enter at least one limit.')
-      await put('/quotas', { entity, values })
+      await acknowledge(await put('/quotas', { entity, values }))
       say('Set the quota.')
     },
   })

@@ -7,11 +7,12 @@ import { h } from '../dom.js'
 import { firstSteps } from '../first_steps.js'
 import { bytes, count, plural, rate, span } from '../format.js'
 import { changer, heading, link, named, say } from '../parts.js'
-import { read } from '../properties.js'
+import { read, write } from '../properties.js'
 import { selection } from '../selection.js'
 import { may } from '../session.js'
 import { finder, table } from '../table.js'
 import { afterDeletion } from './backup.js'
+import { accepted, acknowledge, previewSettings } from '../warnings.js'
 
 const change = changer('topics', 'manage', undefined, { operation: 'create' })
 
@@ -53,9 +54,20 @@ export const held = t => [h('strong', t.records === null ? 'all records' : plura
 
 const mayAll = (topics, operation) => topics.every(t => may('topics', 'manage', t.name, { operation }))
 
+// unlessRefused ignores the refusal of a dry run, which the change then reports in the topic's row.
+function unlessRefused(failure) {
+  if (failure.status >= 400 && failure.status < 500) return []
+  throw failure
+}
+
 const actions = (page, { tools, action, chosen }) => tools(
   mayAll(chosen, 'alter-configs') && action('Configure', {
     fields: field('Settings', area('set', '', { rows: 3, required: true, placeholder: 'retention.ms=86400000' }), 'One name=value per line'),
+    confirm: async (topics, { set }) => {
+      const change = { set: read(set) }, warnings = []
+      for (const t of topics) warnings.push(...await previewSettings(path('topics', t.name, 'configs'), change).catch(unlessRefused))
+      return accepted(warnings)
+    },
     act: async (t, { set }) => patch(path('topics', t.name, 'configs'), { set: read(set) }),
   }),
   mayAll(chosen, 'delete') && action('Empty', {
@@ -85,25 +97,32 @@ export function retention({ cleanup, retentionMs }) {
   return !cleanup?.includes('compact') ? time : cleanup.includes('delete') ? `compacted, ${time}` : 'compacted'
 }
 
-async function create() {
+// clone opens the form for a new topic with the settings of another.
+export async function clone(page, { name, partitions, replicas }) {
+  const { configs } = await get(path('topics', name, 'configs'))
+  const own = configs.filter(c => c.source === 'topic' && !c.local && c.value !== null)
+  if (await create({ partitions, replicas, more: write(Object.fromEntries(own.map(c => [c.name, c.value]))) })) page.go('/topics')
+}
+
+async function create(like = { partitions: '', replicas: '', more: '' }) {
   const done = await dialog({
     title: 'Create topic',
     fields: now => [
       field('Name', input('name', '', { required: true, maxlength: 249, pattern: '[a-zA-Z0-9._\\-]+', title: 'ASCII letters, digits, dots, underscores and hyphens', spellcheck: 'false', autocomplete: 'off' })),
       row(
-        field('Partitions', input('partitions', '', { type: 'number', min: 1, placeholder: 'default' })),
-        field('Replicas', input('replicas', '', { type: 'number', min: 1, placeholder: 'default' }))),
+        field('Partitions', input('partitions', like.partitions, { type: 'number', min: 1, placeholder: 'default' })),
+        field('Replicas', input('replicas', like.replicas, { type: 'number', min: 1, placeholder: 'default' }))),
       row(
         field('Cleanup policy', choice('cleanup', '', [['', 'default'], 'delete', 'compact', 'compact,delete'])),
         now.cleanup?.includes('delete') && field('Retention in days', input('days', '7', { type: 'number', min: 0, step: 'any' }), '0 for unlimited')),
-      field('More settings', area('more', '', { rows: 2, placeholder: 'min.insync.replicas=2' }), 'One name=value per line'),
+      field('More settings', area('more', like.more, { rows: like.more ? 6 : 2, placeholder: 'min.insync.replicas=2' }), 'One name=value per line'),
     ],
     button: 'Create',
     act: async ({ name, partitions, replicas, cleanup, days, more }) => {
       const configs = read(more)
       if (cleanup) configs['cleanup.policy'] = cleanup
       if (days !== undefined) configs['retention.ms'] = Number(days) === 0 ? '-1' : String(Math.round(Number(days) * 86_400_000))
-      await post('/topics', { name, partitions: Number(partitions) || null, replicas: Number(replicas) || null, configs })
+      await acknowledge(await post('/topics', { name, partitions: Number(partitions) || null, replicas: Number(replicas) || null, configs }))
       say(`Created topic ${name}.`)
     },
   })

@@ -111,6 +111,8 @@ type Lag struct {
 	Retained   *int64    // the part of Behind that retention has not deleted
 	Open       *int64    // see FindOpenTransactions
 	Exact      bool      // the caller has read a record within the lag, so a single offset is no marker
+	Drained    bool      // the caller has read the lag up to Open or End, and found only markers and aborted records
+	OutOfRange bool      // see FindOutOfRange
 }
 
 // Lags compares a group with the start and end offsets of the logs; either map may lack partitions. It returns the partitions that are
@@ -157,4 +159,24 @@ func (g *Group) LogOffsets(ctx context.Context, leaders offsets.Leaders, timesta
 		}
 	}
 	return found, nil
+}
+
+// FindOutOfRange sets OutOfRange where a committed offset is beyond the end of the log. It asks for those ends again, because the
+// caller may have read them before the offsets.
+func FindOutOfRange(ctx context.Context, client *kgo.Client, lagsOfGroups ...[]Lag) {
+	ahead := make(map[kafka.TopicPartition][]*Lag)
+	for _, lags := range lagsOfGroups {
+		for i, l := range lags {
+			if l.At != nil && l.End != nil && *l.At > *l.End {
+				ahead[l.TopicPartition] = append(ahead[l.TopicPartition], &lags[i])
+			}
+		}
+	}
+	// Where a leader does not answer, nothing is reported.
+	ends, _ := offsets.Leaders{Client: client}.List(ctx, slices.Collect(maps.Keys(ahead)), kafka.TimestampLatest)
+	for tp, end := range ends {
+		for _, l := range ahead[tp] {
+			l.OutOfRange = *l.At > end
+		}
+	}
 }

@@ -11,6 +11,7 @@ const (
 	Stuck         = pace.Stuck
 	Rebalancing   = pace.Rebalancing
 	LosingRecords = pace.LosingRecords
+	OutOfRange    = pace.OutOfRange
 	FallingBehind = pace.FallingBehind
 	NotRead       = pace.NotRead
 	Reading       = pace.Reading
@@ -42,6 +43,7 @@ func (p *Pace) Judge(g *Group, lags []Lag) *Finding {
 
 func (g *Group) paced() *pace.Group {
 	p := &pace.Group{Name: g.Name, State: g.State, Streams: g.Type == Streams || g.Assignor == pace.StreamsAssignor}
+	p.Standalone = g.Protocol == ""
 	for i := range g.Members {
 		p.Members = append(p.Members, g.Members[i].paced())
 	}
@@ -54,7 +56,7 @@ func (m *Member) paced() pace.Member { return pace.Member{ID: m.ID, Client: m.Cl
 func (l *Lag) paced() pace.Lag {
 	return pace.Lag{
 		TopicPartition: l.TopicPartition, At: l.At, Unfinished: l.Unfinished, Waiting: l.Waiting,
-		Start: l.Start, End: l.End, Behind: l.Behind, Retained: l.Retained, Exact: l.Exact,
+		Start: l.Start, End: l.End, Behind: l.Behind, Retained: l.Retained, Exact: l.Exact, OutOfRange: l.OutOfRange,
 	}
 }
 
@@ -65,6 +67,9 @@ func pacedLags(lags []Lag) []pace.Lag {
 		if l, open := &all[i], lags[i].Open; open != nil {
 			unstable := *l.End - *open
 			l.Open, l.End, l.Behind, l.Retained = open, open, new(max(0, *l.Behind-unstable)), new(max(0, *l.Retained-unstable))
+		}
+		if l := &all[i]; lags[i].Drained {
+			l.End, l.Behind, l.Retained = l.At, new(int64), new(int64)
 		}
 		for _, m := range lags[i].Members {
 			all[i].Members = append(all[i].Members, m.paced())

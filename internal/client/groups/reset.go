@@ -49,6 +49,9 @@ type Step struct {
 	After  int64  // the nearest offset of the log
 }
 
+// Skipped returns how many retained offsets the step passes. Without a committed offset, the whole log counts as unread.
+func (s Step) Skipped() int64 { return max(0, s.After-max(s.Start, *cmp.Or(s.Before, &s.Start))) }
+
 // Plan has the steps of a reset, by topic and partition.
 type Plan []Step
 

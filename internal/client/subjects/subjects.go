@@ -3,6 +3,7 @@ package subjects
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"net/http"
@@ -38,6 +39,14 @@ func Explain(err error) error {
 	}
 	if failed, ok := errors.AsType[*url.Error](err); ok && !errors.Is(err, context.Canceled) {
 		u, _ := url.Parse(failed.URL)
+		if _, untrusted := errors.AsType[x509.UnknownAuthorityError](err); untrusted {
+			return fmt.Errorf("the certificate of the schema registry at %s is not trusted: %w; "+
+				"set schema.registry.ssl.truststore.location to a file with its CA", u.Host, failed.Err)
+		}
+		if strings.Contains(failed.Err.Error(), "tls: ") || errors.Is(err, http.ErrSchemeMismatch) { // TLS alerts have no exported type
+			return fmt.Errorf("the TLS handshake with the schema registry at %s failed: %w; check its URL and schema.registry.ssl.*",
+				u.Host, failed.Err)
+		}
 		return fmt.Errorf("no schema registry answers at %s: %w; --registry URL says where it is", u.Host, failed.Err)
 	}
 	return err

@@ -314,7 +314,7 @@ func TestWhyThereIsNoCoordinatorIsSaidOnce(t *testing.T) {
 	ask()
 	controller.why = "two brokers for three replicas"
 	ask()
-	if said := g.log.String(); strings.Count(said, "so there are none") != 2 {
+	if said := g.log.String(); strings.Count(said, "could not be created; is") != 2 {
 		t.Errorf("three times, for two reasons:\n%s", said)
 	}
 	at := c.t.groupCreation.refused.at

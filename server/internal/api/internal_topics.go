@@ -21,7 +21,7 @@ import (
 // internalTopic is a topic of a coordinator, which is created when the first client asks for it.
 type internalTopic struct {
 	name string
-	// what it stores, in the words of the log.
+	// what is its name in log messages.
 	what string
 	// The settings of brokers that begin with prefix say how it is created: num.partitions, replication.factor, segment.bytes.
 	prefix string
@@ -30,16 +30,16 @@ type internalTopic struct {
 }
 
 var (
-	groupTopic = &internalTopic{name: group.Topic, what: "groups", prefix: "offsets.topic.", configs: func(*Table) map[string]string {
+	groupTopic = &internalTopic{name: group.Topic, what: "offsets topic", prefix: "offsets.topic.", configs: func(*Table) map[string]string {
 		return map[string]string{"cleanup.policy": "compact", "compression.type": "producer"}
 	}}
-	transactionTopic = &internalTopic{name: txn.Topic, what: "transactions", prefix: "transaction.state.log.", configs: func(t *Table) map[string]string {
+	transactionTopic = &internalTopic{name: txn.Topic, what: "transaction state topic", prefix: "transaction.state.log.", configs: func(t *Table) map[string]string {
 		return map[string]string{
 			"cleanup.policy": "compact", "compression.type": "uncompressed", "unclean.leader.election.enable": "false",
 			"min.insync.replicas": t.setting("transaction.state.log.min.isr"),
 		}
 	}}
-	shareStateTopic = &internalTopic{name: share.Topic, what: "state of share groups", prefix: "share.coordinator.state.topic.", configs: func(t *Table) map[string]string {
+	shareStateTopic = &internalTopic{name: share.Topic, what: "share group state topic", prefix: "share.coordinator.state.topic.", configs: func(t *Table) map[string]string {
 		return map[string]string{
 			"cleanup.policy": "delete", "retention.ms": "-1", "compression.type": "producer", // the coordinator deletes what it needs no more
 			"min.insync.replicas": t.setting("share.coordinator.state.topic.min.isr"),
@@ -100,7 +100,7 @@ func (t *Table) createInternal(image *metadata.Image, caller controller.Caller, 
 	}
 	if more && time.Since(creation.asked) < brokersWait {
 		if creation.refused.anew("waits", time.Now()) {
-			t.o.Log.Info("the topic of the "+topic.what+" is not created yet: it waits for the brokers of other nodes to register", "topic", topic.name, "brokers", replicas, "wanted", wanted, "at most", brokersWait)
+			t.o.Log.Info("the "+topic.what+" is not created yet: it waits for the brokers of other nodes to register", "topic", topic.name, "brokers", replicas, "wanted", wanted, "at most", brokersWait)
 		}
 		creation.underWay.Store(false)
 		return
@@ -127,14 +127,14 @@ func (t *Table) createInternal(image *metadata.Image, caller controller.Caller, 
 		response, err := t.o.Forwarder.Forward(ctx, caller, request, 7)
 		if err != nil {
 			if creation.refused.anew(err.Error(), time.Now()) {
-				t.o.Log.Warn("the topic of the "+topic.what+" could not be created", "topic", topic.name, "err", err)
+				t.o.Log.Warn("an internal topic could not be created", "topic", topic.name, "err", err)
 			}
 			return
 		}
 		for _, answer := range response.(*wire.CreateTopicsResponse).Topics {
 			switch answer.ErrorCode {
 			case kafka.None:
-				t.o.Log.Info("created the topic of the "+topic.what, "topic", topic.name, "partitions", one.NumPartitions, "replicas", one.ReplicationFactor)
+				t.o.Log.Info("created the "+topic.what, "topic", topic.name, "partitions", one.NumPartitions, "replicas", one.ReplicationFactor)
 				if int64(replicas) < wanted {
 					t.o.Log.Warn("an internal topic has fewer replicas than the setting asks for, since there are no more brokers; when more join, the balancer adds replicas unless balance.mode is off",
 						"topic", topic.name, "setting", topic.prefix+"replication.factor", "wanted", wanted, "replicas", replicas)
@@ -148,7 +148,7 @@ func (t *Table) createInternal(image *metadata.Image, caller controller.Caller, 
 				if !creation.refused.anew(message, time.Now()) {
 					continue
 				}
-				t.o.Log.Error("the topic of the "+topic.what+" cannot be created, so there are none; is "+topic.prefix+"replication.factor larger than the number of brokers?",
+				t.o.Log.Error("an internal topic could not be created; is "+topic.prefix+"replication.factor larger than the number of brokers?",
 					"topic", topic.name, "replicas", one.ReplicationFactor, "err", message)
 			}
 		}

@@ -423,7 +423,7 @@ func (v *view) checkTopicConfigs(wanted, old map[string]string) error {
 		}
 		k, ok := v.topic.Lookup(key)
 		if !ok {
-			return kafka.InvalidConfig.Errorf("a topic has no such setting: %v", v.topic.Unknown(key))
+			return unknownTopicKey(v.topic, key)
 		}
 		if err := k.Check(value); err != nil {
 			return kafka.InvalidConfig.Errorf("%v", err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/effects"
 )
 
 func ACLCommand() *cobra.Command {
@@ -174,6 +175,11 @@ func aclAddCommand(word string, permission kmsg.ACLPermissionType) *cobra.Comman
 		}
 		for _, r := range added {
 			fmt.Fprintf(cmd.OutOrStdout(), "%s: %s\n", command.Did(cmd, "Added", "Would add"), r)
+		}
+		if cl.Client != nil {
+			if resource := effects.Resource(cmd.Context(), cl.Client, added[0].Resource); resource.Misspelled {
+				command.Warn(cmd, resource.Warning)
+			}
 		}
 		if doubt := added[0].Doubt(); doubt != "" {
 			cmd.PrintErrln("millrace:", doubt)

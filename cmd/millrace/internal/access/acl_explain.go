@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/effects"
 )
 
 func aclExplainCommand() *cobra.Command {
@@ -63,6 +64,9 @@ It exits with 0 when the operation is allowed and with 1 when it is denied.`,
 		d := decision{asked[0].Principal, access.Word(asked[0].Operation), asked[0].Resource.String(), allowed, why}
 		if err := out.Print(cmd, d, fmt.Sprintf("%s %s %s %s: %s\n", d.Principal, word, d.Operation, d.Resource, why)); err != nil {
 			return err
+		}
+		if resource := effects.Resource(cmd.Context(), cl.Client, asked[0].Resource); resource.Warning != "" {
+			command.Warn(cmd, resource.Warning)
 		}
 		if !allowed {
 			return command.ExitCode(1)

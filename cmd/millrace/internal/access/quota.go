@@ -12,6 +12,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/effects"
 )
 
 // quotaKeys are the quotas by the words for them.
@@ -153,6 +154,9 @@ func quotaSetCommand() *cobra.Command {
 			}
 			ops = append(ops, kadm.AlterClientQuotaOp{Key: key, Value: limit})
 		}
+		if len(ops) == 0 {
+			return command.Usagef("%s needs a quota, such as produce=10MiB", cmd.CommandPath())
+		}
 		return alterQuota(cmd, &c, of, ops)
 	}
 	return cmd
@@ -209,8 +213,13 @@ func alterQuota(cmd *cobra.Command, c *command.Connection, of kadm.ClientQuotaEn
 		return err
 	}
 	defer cl.Close()
+	preview := effects.OfQuotas(cmd.Context(), cl.Client, of, ops)
 	if err := access.AlterQuotas(cmd.Context(), cl.Client, of, ops, command.DryRun(cmd)); err != nil {
 		return err
+	}
+	command.Warn(cmd, preview.Warnings...)
+	if preview.NoChange {
+		return nil
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "%s the quotas of %s.\n", command.Did(cmd, "Altered", "Would alter"), quotaOwner(of))
 	return nil

@@ -7,12 +7,32 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kerr"
+
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/balance"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
+
+// ReplicationFactor begins the reassignments that give an existing topic a replication factor. It reports whether any were needed.
+func ReplicationFactor(ctx context.Context, cl *command.Cluster, topic string, factor int, dryRun bool) (changed bool, err error) {
+	r := &run{Applier: &Applier{DryRun: dryRun}, Targets: Targets{Kafka: cl.Client}}
+	r.Placement = func(ctx context.Context) (balance.Cluster, []kafka.TopicPartition, error) { return placed(ctx, cl) }
+	t := &manifest.Topic{Header: manifest.Header{Kind: manifest.KindTopic, Name: topic}, Replicas: factor}
+	j := job{t.Header, func(ctx context.Context, v *view) (plan, error) {
+		p, err := r.topic(ctx, v, t)
+		if p.creates {
+			return plan{}, kerr.UnknownTopicOrPartition
+		}
+		return p, err
+	}}
+	var result Result
+	err = r.reconcile(ctx, j, newView(cl.Client, "", []job{j}), &result)
+	return len(result.Changes) > 0, err
+}
 
 // otherFactor returns the number of replicas of a partition that does not have the wanted number, or 0. A partition that is being
 // reassigned counts with the replicas that it will have.
@@ -34,7 +54,7 @@ func (r *run) otherFactor(ctx context.Context, t *manifest.Topic, have partition
 		m, underWay := moving[kafka.TopicPartition{Topic: t.Name, Partition: p.Partition}]
 		switch {
 		case underWay && len(m.Replicas)-len(m.Removing) != t.Replicas:
-			return 0, fmt.Errorf("partition %d is being reassigned to another number of replicas; apply again when that has ended", p.Partition)
+			return 0, fmt.Errorf("partition %d is being reassigned to another number of replicas; try again when that has ended", p.Partition)
 		case !underWay && len(p.Replicas) != t.Replicas:
 			from = len(p.Replicas)
 		}
@@ -107,7 +127,7 @@ func assignments(c balance.Cluster, names []kafka.TopicPartition, topic string, 
 		}
 	}
 	if len(lacking) > 0 {
-		return nil, fmt.Errorf("spec.replicas is %d, but the cluster has too few brokers that can take a replica", factor)
+		return nil, fmt.Errorf("the replication factor is %d, but the cluster has too few brokers that can take a replica", factor)
 	}
 	return request, nil
 }

@@ -18,7 +18,7 @@ func TestAssignments(t *testing.T) {
 	}{
 		{"a new replica goes to another rack", []balance.Replica{{Broker: 1}, {Broker: 3}}, 0, 3, "map[t-0:[1 3 4]] <nil>"},
 		{"a broker that drains takes none", []balance.Replica{{Broker: 1}, {Broker: 3}}, 4, 3, "map[t-0:[1 3 2]] <nil>"},
-		{"too few brokers", []balance.Replica{{Broker: 1}}, 0, 5, "map[] spec.replicas is 5, but the cluster has too few brokers that can take a replica"},
+		{"too few brokers", []balance.Replica{{Broker: 1}}, 0, 5, "map[] the replication factor is 5, but the cluster has too few brokers that can take a replica"},
 		{"a replica in a shared rack goes", []balance.Replica{{Broker: 1}, {Broker: 3}, {Broker: 2}}, 0, 2, "map[t-0:[1 3]] <nil>"},
 		{"one that is behind goes first", []balance.Replica{{Broker: 1}, {Broker: 2}, {Broker: 3, Behind: true}}, 0, 2, "map[t-0:[1 2]] <nil>"},
 		{"a partition that moves stays", []balance.Replica{{Broker: 1, Removing: true}, {Broker: 2, Adding: true}}, 0, 1, "map[] <nil>"},

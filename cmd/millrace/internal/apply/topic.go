@@ -14,7 +14,9 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
 	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/effects"
 	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 type partitions = []kmsg.MetadataResponseTopicPartition
@@ -27,9 +29,14 @@ func (r *run) topic(ctx context.Context, v *view, t *manifest.Topic) (p plan, er
 	case err != nil, t.Absent && len(have) == 0:
 		return p, err
 	case t.Absent:
-		return plan{steps: []step{r.deleteTopic(t.Name)}}, nil
+		var all []kafka.TopicPartition
+		for _, p := range have {
+			all = append(all, kafka.TopicPartition{Topic: t.Name, Partition: p.Partition})
+		}
+		return plan{steps: []step{r.deleteTopic(t.Name)}, notes: effects.OfTopicDeletion(ctx, r.Kafka, all)}, nil
 	case len(have) == 0:
-		return plan{creates: true, steps: []step{r.createTopic(t)}}, nil
+		edits, _ := editsOf(t.Config, nil)
+		return plan{creates: true, steps: []step{r.createTopic(t)}, notes: effects.OfUnits(changesOf(edits))}, nil
 	case t.Partitions > 0 && t.Partitions < len(have):
 		return p, fmt.Errorf("spec.partitions is %d, but the topic has %d, and partitions cannot be removed", t.Partitions, len(have))
 	}
@@ -45,10 +52,12 @@ func (r *run) topic(ctx context.Context, v *view, t *manifest.Topic) (p plan, er
 	}
 	edits, notes := editsOf(t.Config, settings)
 	if least := inSyncAfter(edits, settings); from > t.Replicas && t.Replicas < least {
-		return p, fmt.Errorf("spec.replicas is %d, but %s is %d; lower that as well", t.Replicas, minInSync, least)
+		return p, fmt.Errorf("the replication factor is %d, but %s is %d; lower that as well", t.Replicas, minInSync, least)
 	}
 	edits, later := holdBack(edits, have, cmp.Or(t.Replicas, len(have[0].Replicas)))
-	if p.notes = notes; len(edits) > 0 {
+	p.notes = notes
+	if len(edits) > 0 {
+		p.notes = append(p.notes, effects.OfSettings(ctx, r.Kafka, configs.Topic, t.Name, changesOf(edits)).Warnings...)
 		p.steps = append(p.steps, r.alterTopic(t.Name, edits))
 	}
 	if t.Partitions > len(have) {
@@ -106,10 +115,17 @@ func (r *run) addPartitions(name string, from, to int) step {
 	})
 }
 
-func (r *run) alterTopic(name string, edits []edit) (s step) {
-	var changes []configs.Change
+func changesOf(edits []edit) (changes []configs.Change) {
 	for _, e := range edits {
-		changes, s.changes = append(changes, configs.To(e.What, e.value)), append(s.changes, e.Change)
+		changes = append(changes, configs.To(e.What, e.value))
+	}
+	return changes
+}
+
+func (r *run) alterTopic(name string, edits []edit) (s step) {
+	changes := changesOf(edits)
+	for _, e := range edits {
+		s.changes = append(s.changes, e.Change)
 	}
 	return checked(s.changes, func(ctx context.Context, checkOnly bool) error {
 		return configs.Editor{To: r.Kafka, Kind: configs.Topic, CheckOnly: checkOnly}.Alter(ctx, name, changes...)

@@ -35,7 +35,7 @@ func TestApply(t *testing.T) {
 	s.until(`"replicationFactor":3,"configs":{"min.insync.replicas":"2"},"partitions":\[({[^}]*"isr":\[\d,\d,\d\][^}]*},?){3}\]`,
 		"topic", "describe", "orders", "-o", "json")
 	s.agree()
-	s.fails(1, "stdin:1: KafkaTopic orders: spec.replicas is 1, but min.insync.replicas is 2", topicManifest("replicas: 1"), "apply", "-f", "-")
+	s.fails(1, "stdin:1: KafkaTopic orders: the replication factor is 1, but min.insync.replicas is 2", topicManifest("replicas: 1"), "apply", "-f", "-")
 	results := decode[apply.Result](t, s.run(topicManifest("replicas: 2"), "apply", "-f", "-", "-o", "json"))
 	s.is(fmt.Sprint(results), "[{KafkaTopic orders stdin 1 changed [replicas 3 → 2] []  false}]")
 

@@ -20,6 +20,7 @@ var kafkaFlags = map[string]string{
 	"produce producer.config":   "use --command-config",
 	"produce compression-codec": "use --compression",
 	"produce file":              "files are arguments: `millrace produce TOPIC FILE...`",
+	"consume where":             "`millrace export TOPIC --where CONDITION` selects records",
 	"topic list":                "use `millrace topic list`",
 	"topic create":              "use `millrace topic create TOPIC`",
 	"topic describe":            "use `millrace topic describe TOPIC`",
@@ -34,6 +35,9 @@ var kafkaFlags = map[string]string{
 func flagHint(cmd *cobra.Command, flag string) string {
 	if hint := kafkaFlags[strings.TrimPrefix(cmd.CommandPath(), "millrace ")+" "+flag]; hint != "" {
 		return hint
+	}
+	if (flag == "brokers" || flag == "broker") && cmd.Flags().Lookup("bootstrap-server") != nil {
+		return "use --bootstrap-server"
 	}
 	if cmd.Flags().Lookup("dry-run") != nil {
 		switch flag {

@@ -158,6 +158,8 @@ var operations = []operation{
 	{"connect show c", "", "GET $C", "", success("[hidden]"), ""},
 	{"connect create c $DIR/sink.json db.password=[hidden]", "", `PUT $C/config {"config":{"db.password":"[hidden]"}}`, "",
 		refusal("in place of its value"), ""},
+	{"connect set c tasks.max=x", "", "", "", refusal("tasks.max"), ""},
+	{"connect set c errors.log.enable=true", "", "", "", success("errors.log.enable of connector c"), "PATCH /connectors/c/config"},
 	{"connect offsets c", "", "GET $C/offsets", "", soon(":9}"), ""},
 	{"connect reset c", "", "DELETE $C/offsets", "", refusal("STOPPED"), ""},
 	{"connect replay c --to dead", "", `POST $C/replay {"topic":"dead"}`, "", refusal("the dead-letter queue itself"), ""},

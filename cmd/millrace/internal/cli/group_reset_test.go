@@ -3,6 +3,7 @@ package cli_test
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -18,16 +19,16 @@ func TestGroupReset(t *testing.T) {
 	dry := func(args ...string) string {
 		t.Helper()
 		code, out, stderr := s.try("", append([]string{"group", "reset", "g"}, args...)...)
-		if code != 0 || stderr != "Nothing was changed; --execute does it.\n" {
+		if code != 0 || !strings.HasSuffix(stderr, "Nothing was changed; --execute does it.\n") {
 			t.Errorf("%v: code %d, %q", args, code, stderr)
 		}
 		return out
 	}
-	s.fails(1, "group g has committed no offsets; name the topics that it is to read", "", "group", "reset", "g", "--to", "earliest")
+	s.fails(1, "to create the group, name the topics that it is to read", "", "group", "reset", "g", "--to", "earliest")
 	s.is(dry("t", "--to", "latest"), head+"t              0          -    3    0\nt              1          -    0    0\n")
-	s.fails(1, "group g has committed no offsets", "", "group", "reset", "g", "--shift", "1") // which shows that it was dry
+	s.fails(1, `lists no group "g"`, "", "group", "reset", "g", "--shift", "1") // which shows that it was dry
 	code, out, stderr := s.try("", "group", "reset", "g", "t:0", "--to", "1", "--execute")
-	if code != 0 || stderr != "Reset group g in 1 partition: it continues at the offsets under NEW.\n" {
+	if code != 0 || !strings.HasSuffix(stderr, "Reset group g in 1 partition: it continues at the offsets under NEW.\n") {
 		t.Errorf("code %d, %q", code, stderr)
 	}
 	s.is(out, head+"t              0          -    1    2\n")
@@ -41,6 +42,8 @@ func TestGroupReset(t *testing.T) {
 		{[]string{"--to", "2001-01-01T00:00:00Z"}, "t              0          1    0    3\n"},
 		{[]string{"--to", "2999-01-01"}, "t              0          1    3    0\n"},
 		{[]string{"--by", "-1h"}, "t              0          1    0    3\n"},
+		{[]string{"--by", "-1d"}, "t              0          1    0    3\n"},
+		{[]string{"--by", "0"}, "t              0          1    3    0\n"},
 		{[]string{"--shift", "1"}, "t              0          1    2    1\n"},
 		{[]string{"--shift", "-5"}, "t              0          1    0    3\n"},
 		{[]string{"--shift", "9223372036854775807"}, "t              0          1    3    0\n"},
@@ -48,7 +51,7 @@ func TestGroupReset(t *testing.T) {
 	} {
 		s.is(dry(c.args...), head+c.row)
 	}
-	s.is(s.run("", "group", "reset", "g", "--from", file, "--execute", "-o", "json"), `{"group":"g","topic":"t","partition":0,"committed":1,"offset":2,"lag":1,"executed":true}`+"\n")
+	s.is(s.run("", "group", "reset", "g", "--from", file, "--execute", "-o", "json"), `{"group":"g","topic":"t","partition":0,"committed":1,"offset":2,"lag":1,"executed":true,"skipped":1}`+"\n")
 	s.is(dry("--shift", "0"), head+"t              0          2    2    1\n")
 
 	s.fails(2, "takes exactly one of --to, --by, --shift and --from", "", "group", "reset", "g")
@@ -65,15 +68,15 @@ func TestGroupReset(t *testing.T) {
 
 	s.join("busy", "t")
 	s.fails(1, "group busy has members (it is Stable), which would overwrite the new offsets; stop them, then reset it", "", "group", "reset", "busy", "t", "--to", "1", "--execute")
-	if code, _, stderr := s.try("", "group", "reset", "busy", "t", "--to", "1"); code != 0 || stderr != "Group busy has members (it is Stable); it can be reset when they have stopped.\nNothing was changed; --execute does it.\n" {
+	if code, _, stderr := s.try("", "group", "reset", "busy", "t", "--to", "0"); code != 0 || stderr != "Group busy has members (it is Stable); it can be reset when they have stopped.\nNothing was changed; --execute does it.\n" {
 		t.Errorf("a plan for a busy group: code %d, %q", code, stderr)
 	}
 
 	s.fails(1, "group busy has members; stop them, then delete it", "", "group", "delete", "busy")
 	s.fails(1, "there is no group x; --if-exists ignores that", "", "group", "delete", "x")
 	s.is(s.run("", "group", "delete", "x", "--if-exists"), "")
-	s.is(s.run("", "group", "delete", "g"), "Deleted group g.\n")
-	s.fails(1, "group g has committed no offsets", "", "group", "reset", "g", "--to", "earliest")
+	s.tells(0, "group delete g", "Deleted group g.", "up to 1 unread record")
+	s.fails(1, `lists no group "g"`, "", "group", "reset", "g", "--to", "earliest")
 }
 
 // write makes a file with a text.

@@ -85,7 +85,7 @@ func TestGroups(t *testing.T) {
 	m := member(t, s, "g", "t", 8, 3)
 
 	s.is(s.run("", "group", "list"), "GROUP  TYPE     STATE   PROTOCOL  COORDINATOR\ng      classic  Stable  consumer            1\n")
-	if _, out, stderr := s.try("", "group", "list", "--state", "empty"); out != "" || stderr != "No group is like that.\n" {
+	if _, out, stderr := s.try("", "group", "list", "--state", "empty"); out != "" || stderr != "No group matches.\n" {
 		t.Errorf("--state: %q, %q", out, stderr)
 	}
 	if list := decode[struct{ Group, Type, State string }](t, s.run("", "group", "list", "^g", "--type", "Classic", "--state", "stable,empty", "-o", "json")); len(list) != 1 || list[0].Group != "g" || list[0].State != "Stable" {
@@ -167,7 +167,7 @@ func explains(t *testing.T, s *shell) {
 		return code, out.String(), errs.String()
 	}
 	code, out, stderr := explain("g", "--http", node)
-	if code != 0 || stderr != "" || !strings.HasPrefix(out, "Group g (classic) is Empty. What is known begins at ") {
+	if code != 0 || stderr != "" || !strings.HasPrefix(out, "Group g (classic) is Empty. History since ") {
 		t.Errorf("code %d, %q\n%s", code, stderr, out)
 	}
 	rest := out

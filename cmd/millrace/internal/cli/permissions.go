@@ -28,7 +28,7 @@ var permissions = map[string]struct{ cluster, topic, group string }{
 	"quota list":      {cluster: "DescribeConfigs"},
 	"quota remove":    {cluster: "AlterConfigs"},
 	"quota set":       {cluster: "AlterConfigs"},
-	"topic alter":     {topic: "Alter (for partitions) or AlterConfigs (for settings)"},
+	"topic alter":     {cluster: "Describe and Alter", topic: "Alter (for partitions) or AlterConfigs (for settings)"},
 	"topic delete":    {topic: "Delete"},
 	"topic trim":      {topic: "Delete"},
 	"user add":        {cluster: "Alter"},

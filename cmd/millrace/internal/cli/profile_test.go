@@ -48,6 +48,7 @@ var withProfile = map[string]string{
 	"connect pause":   "none-such",
 	"connect plugins": "",
 	"connect replay":  "none-such",
+	"connect set":     "none-such a=b",
 	"connect skip":    "none-such",
 	"connect dismiss": "none-such",
 	"connect restart": "none-such",

@@ -142,10 +142,11 @@ func Root() *cobra.Command {
   millrace consume greetings -f      read them, and follow new ones
 
   millrace server FILE.properties    start a node from Kafka's own properties`,
-		Version:       command.Version(),
-		SilenceUsage:  true,
-		SilenceErrors: true,
-		Args:          cobra.ArbitraryArgs,
+		Version:          command.Version(),
+		PersistentPreRun: warnOfUnits,
+		SilenceUsage:     true,
+		SilenceErrors:    true,
+		Args:             cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return shortHelp(cmd)

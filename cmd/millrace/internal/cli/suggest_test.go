@@ -107,7 +107,7 @@ func TestProfilesAndTheEnvironment(t *testing.T) {
 		{"MILLRACE_PROFILE", "test", nil, "Asked at    " + b + " (profile test, by MILLRACE_PROFILE)\n"},
 		{"MILLRACE_PROFILE", "gone", []string{"--profile", "test"}, "Asked at    " + b + " (profile test)\n"},
 		{"MILLRACE_PROFILE", "gone", []string{"-b", b}, "Asked at    " + b + "\n"},
-		{"MILLRACE_PROFILE", "gone", nil, "the address is that of profile gone, by MILLRACE_PROFILE"},
+		{"MILLRACE_PROFILE", "gone", nil, "the address is from profile gone, by MILLRACE_PROFILE"},
 		{"MILLRACE_PROFILE", "tset", nil, `there is no profile "tset" (MILLRACE_PROFILE); did you mean test?`},
 		{"", "", []string{"--profile", "test", "--command-config", "x"}, "do not go together"},
 	} {

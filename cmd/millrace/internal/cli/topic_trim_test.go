@@ -33,11 +33,11 @@ func TestTrimKeepsWhatItsPositionNames(t *testing.T) {
 	if err := cmp.Or(producer.BeginTransaction(), producer.ProduceSync(t.Context(), &kgo.Record{Topic: "t"}).FirstErr()); err != nil {
 		t.Fatal(err)
 	}
-	s.says("of 1 offset ", "topic trim t --before -2")
+	s.says("up to 1 record ", "topic trim t --before -2")
 	if err := producer.EndTransaction(t.Context(), kgo.TryAbort); err != nil {
 		t.Fatal(err)
 	}
-	s.says("of 1 offset ", "topic trim t --before -1")
+	s.says("up to 1 record ", "topic trim t --before -1")
 	s.comesToSay("^d\n$", "consume t -X isolation.level=read_committed")
 }
 

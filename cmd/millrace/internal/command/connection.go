@@ -159,6 +159,8 @@ func (c *Connection) Load(cmd *cobra.Command) (dial.Properties, error) {
 		c.Source = "profile " + profile.name
 	case variable != "":
 		p["bootstrap.servers"], c.Source = variable, "$"+bootstrapVariable
+	case p["bootstrap.servers"] != "" && profile.name == DefaultProfile:
+		c.Source = "the default profile"
 	case p["bootstrap.servers"] != "":
 		c.Source = fmt.Sprintf("profile %s, by %s", profile.name, profile.by)
 	}
@@ -199,7 +201,7 @@ func (c *Connection) Open(cmd *cobra.Command, options func(dial.Properties) ([]k
 	client, err := dial.Open(cmd.Context(), p, more...)
 	if err != nil {
 		if _, away := errors.AsType[*dial.Unreachable](err); away && c.Source != "" {
-			err = fmt.Errorf("%w; the address is that of %s", err, c.Source)
+			err = fmt.Errorf("%w; the address is from %s", err, c.Source)
 		}
 		if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed && p["security.protocol"] == "" {
 			servers, _ := p.Bootstrap() // Open has checked them

@@ -3,6 +3,7 @@ package command
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -33,6 +34,16 @@ func Did(cmd *cobra.Command, done, would string) string {
 func Would(cmd *cobra.Command, format string, args ...any) error {
 	_, err := fmt.Fprintf(cmd.OutOrStdout(), "Would %s.\n", fmt.Sprintf(format, args...))
 	return err
+}
+
+// Warn prints warnings. They do not change the exit code.
+func Warn(cmd *cobra.Command, warnings ...string) {
+	for _, text := range warnings {
+		if !strings.HasSuffix(text, "?") {
+			text += "."
+		}
+		cmd.PrintErrln("Warning:", text)
+	}
 }
 
 // Unchecked names a check that only the action can make.

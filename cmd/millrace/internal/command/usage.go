@@ -17,8 +17,24 @@ const (
 	ClientGroup = "client"
 )
 
+// equivalents has the commands for the names that users know from other tools.
+var equivalents = map[string]string{
+	"topic purge":    "topic trim TOPIC --before end",
+	"topic truncate": "topic trim TOPIC --before end",
+	"topic copy":     "resend TOPIC TARGET",
+	"topic clone":    "topic create NEW --like TOPIC",
+	"topic consume":  "consume TOPIC",
+	"topic produce":  "produce TOPIC",
+	"group seek":     "group reset GROUP --to POSITION",
+	"group lag":      "group list --lag",
+	"connect update": "connect set NAME KEY=VALUE",
+}
+
 // UnknownCommand says so, with the nearest names.
 func UnknownCommand(cmd *cobra.Command, name string) error {
+	if line := equivalents[cmd.Name()+" "+name]; line != "" {
+		return Usagef("%s has no command %q; did you mean `millrace %s`?", cmd.CommandPath(), name, line)
+	}
 	if twin := map[string]string{"log": "logs", "logs": "log"}[cmd.Name()]; twin != "" { // two commands that differ in one letter
 		if meant, _, err := cmd.Root().Find([]string{twin, name}); err == nil && meant.Name() == name {
 			return Usagef("%s has no command %q; did you mean `%s`?", cmd.CommandPath(), name, meant.CommandPath())

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/effects"
 )
 
 func describeCommand() *cobra.Command {
@@ -49,7 +50,7 @@ With keys it shows all about them: type, where else a value comes from, and what
 			return err
 		}
 		defer cl.Close()
-		entries, err := pick(cmd.Context(), cl, e, keys, len(keys) > 0 || out.JSON)
+		entries, err := pick(cmd, cl, e, keys, len(keys) > 0 || out.JSON)
 		if err != nil {
 			return err
 		}
@@ -115,7 +116,7 @@ func getCommand() *cobra.Command {
 			return err
 		}
 		defer cl.Close()
-		entries, err := pick(cmd.Context(), cl, e, keys, out.JSON)
+		entries, err := pick(cmd, cl, e, keys, out.JSON)
 		if err != nil {
 			return err
 		}
@@ -149,7 +150,8 @@ func Entries(ctx context.Context, c *command.Cluster, e Entity, docs bool) ([]co
 }
 
 // pick returns the configs of an entity: those of the keys, in their order, or all.
-func pick(ctx context.Context, c *command.Cluster, e Entity, keys []string, docs bool) ([]configLine, error) {
+func pick(cmd *cobra.Command, c *command.Cluster, e Entity, keys []string, docs bool) ([]configLine, error) {
+	ctx := cmd.Context()
 	if e.Kind == kmsg.ConfigResourceTypeTopic && c.Controllers == nil {
 		if _, err := c.Topic(ctx, e.Name); err != nil {
 			return nil, err
@@ -158,6 +160,12 @@ func pick(ctx context.Context, c *command.Cluster, e Entity, keys []string, docs
 	entries, err := Entries(ctx, c, e, docs)
 	if err != nil {
 		return nil, err
+	}
+	configured := slices.ContainsFunc(entries, func(entry configs.Entry) bool { return entry.Source == kmsg.ConfigSourceGroupConfig })
+	if e.Kind == configs.Group && !configured && c.Client != nil {
+		if group := effects.Group(ctx, c.Client, e.Name); group.Warning != "" {
+			command.Warn(cmd, group.Warning)
+		}
 	}
 	lines := make([]configLine, len(entries))
 	for i, entry := range entries {

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/effects"
 	"github.com/millrace-io/millrace/internal/redact"
 	"github.com/millrace-io/millrace/internal/topicpolicy"
 )
@@ -116,15 +117,29 @@ func alterEntity(cmd *cobra.Command, c *command.Connection, e Entity, values map
 			return err
 		}
 	}
-	if err := AlterConfigs(cmd.Context(), cl, e, values, unset, dryRun); err != nil {
+	if err := Alter(cmd, cl, e, values, unset, dryRun); err != nil {
 		return err
 	}
 	WarnOfEffects(cmd, cl, values)
-	did := "Altered"
-	if dryRun {
-		did = "Would alter"
+	return nil
+}
+
+// Alter is AlterConfigs for a change that the user has typed. It prints the outcome with its warnings.
+func Alter(cmd *cobra.Command, cl *command.Cluster, e Entity, values map[string]string, unset []string, dryRun bool) error {
+	changes := changesOf(values, unset)
+	preview := effects.Preview{Warnings: effects.OfUnits(changes)}
+	if cl.Client != nil { // controllers know no offsets
+		preview = effects.OfSettings(cmd.Context(), cl.Client, e.Kind, e.Name, changes)
 	}
-	fmt.Fprintf(cmd.OutOrStdout(), "%s %s: %s.\n", did, e, Alterations(values, unset))
+	if err := AlterConfigs(cmd.Context(), cl, e, values, unset, dryRun); err != nil {
+		return err
+	}
+	if preview.NoChange {
+		fmt.Fprintf(cmd.OutOrStdout(), "Nothing to change in %s.\n", e)
+	} else {
+		fmt.Fprintf(cmd.OutOrStdout(), "%s %s: %s.\n", command.Did(cmd, "Altered", "Would alter"), e, Alterations(values, unset))
+	}
+	command.Warn(cmd, preview.Warnings...)
 	return nil
 }
 
@@ -144,9 +159,8 @@ func Alterations(values map[string]string, unset []string) string {
 	return strings.Join(words, ", ")
 }
 
-// AlterConfigs sets and deletes configs of an entity; a key that ends in + or - adds to a list or takes away.
-func AlterConfigs(ctx context.Context, c *command.Cluster, e Entity, values map[string]string, unset []string, dryRun bool) error {
-	var keys []string
+// changesOf returns the changes that set and delete keys. A key that ends in + or - adds to a list or removes from it.
+func changesOf(values map[string]string, unset []string) []configs.Change {
 	changes := configs.Changes(values, unset)
 	for i := range changes {
 		change := &changes[i]
@@ -155,6 +169,15 @@ func AlterConfigs(ctx context.Context, c *command.Cluster, e Entity, values map[
 		} else if list, ok := strings.CutSuffix(change.Name, "-"); ok && change.Value != nil {
 			change.Name, change.Op = list, kmsg.IncrementalAlterConfigOpSubtract
 		}
+	}
+	return changes
+}
+
+// AlterConfigs sets and deletes configs of an entity.
+func AlterConfigs(ctx context.Context, c *command.Cluster, e Entity, values map[string]string, unset []string, dryRun bool) error {
+	var keys []string
+	changes := changesOf(values, unset)
+	for _, change := range changes {
 		keys = append(keys, change.Name)
 	}
 	editor := configs.Editor{To: c.Requestor(), Kind: e.Kind, CheckOnly: dryRun}

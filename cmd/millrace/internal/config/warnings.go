@@ -8,6 +8,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/configs"
+	"github.com/millrace-io/millrace/internal/client/effects"
 )
 
 // WarnOfEffects warns of settings that the cluster accepts, but that will not do what the user expects.
@@ -26,4 +27,9 @@ func WarnOfEffects(cmd *cobra.Command, cl *command.Cluster, values map[string]st
 			return
 		}
 	}
+}
+
+// WarnOfUnits warns of the settings of a new topic that were probably given in another unit.
+func WarnOfUnits(cmd *cobra.Command, values map[string]string) {
+	command.Warn(cmd, effects.OfUnits(configs.Changes(values, nil))...)
 }

@@ -37,7 +37,7 @@ or Apache Kafka.`,
 	cmd.PersistentFlags().String("url", "", command.BesideWorker.Usage("the `URL` of a worker's REST API; with a name and password as http://NAME:PASSWORD@HOST:PORT"))
 	new(command.PropertyFlags).Flags(cmd, cmd.PersistentFlags(), "connect.url, connect.ssl.* or ssl.*, and basic.auth.user.info")
 	cmd.AddCommand(workerCommand(), c.list(), c.plugins(), c.create(), c.status(), c.explain(), c.offsets(), c.replay(), c.delete(),
-		c.show(), c.reset(), c.skip(), c.dismiss(), checkCommand(), moveCommand(), tryCommand(), fromLogstashCommand())
+		c.show(), c.set(), c.reset(), c.skip(), c.dismiss(), checkCommand(), moveCommand(), tryCommand(), fromLogstashCommand())
 	for _, do := range []struct{ verb, method, path, short, done string }{
 		{"pause", "PUT", "/pause", "Pause a connector; its tasks stay on their workers", "Paused"},
 		{"resume", "PUT", "/resume", "Resume a paused or stopped connector", "Resumed"},
@@ -47,6 +47,9 @@ or Apache Kafka.`,
 		steer := &cobra.Command{
 			Use: do.verb + " NAME", Short: do.short, Example: "  millrace connect " + do.verb + " lines", Args: command.Arguments(1, 1, "the name of a connector"),
 			RunE: func(cmd *cobra.Command, args []string) error {
+				if do.verb == "stop" {
+					c.warnOfExpiry(cmd, args[0])
+				}
 				if command.DryRun(cmd) {
 					if _, err := c.config(cmd, args[0]); err != nil {
 						return err

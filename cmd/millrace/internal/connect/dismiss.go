@@ -28,6 +28,7 @@ It corrects no data. "millrace connect explain NAME" lists the findings.`,
 				return err
 			}
 			if command.DryRun(cmd) {
+				command.Unchecked(cmd, "whether there are such findings")
 				return command.Would(cmd, "clear the findings of %s%s", step.Sink, about)
 			}
 			body, err := c.call(cmd, "POST", "/connectors/"+url.PathEscape(step.Sink)+"/verify", step)

@@ -36,6 +36,9 @@ func (c workerClient) printOffsets(cmd *cobra.Command, output command.OutputFlag
 	if err := c.read(cmd, "/connectors/"+url.PathEscape(name)+"/offsets", &all); err != nil {
 		return err
 	}
+	if len(all.Offsets) == 0 && !output.JSON {
+		cmd.PrintErrf("Connector %s has stored no offsets.\n", name)
+	}
 	slices.SortFunc(all.Offsets, func(a, b position) int { return bytes.Compare(a.Partition, b.Partition) })
 	for _, o := range all.Offsets {
 		if err := output.Print(cmd, o, fmt.Sprintf("%s at %s\n", o.Partition, o.Offset)); err != nil {
@@ -80,4 +83,12 @@ so it may copy records again, or skip some. It asks for confirmation on a termin
 	yes.Flag(cmd)
 	command.DryRunFlag(cmd)
 	return cmd
+}
+
+// warnOfExpiry warns before a sink is stopped: its group then has no members, so the brokers expire its offsets.
+func (c workerClient) warnOfExpiry(cmd *cobra.Command, name string) {
+	var s connectStatus
+	if c.read(cmd, "/connectors/"+url.PathEscape(name)+"/status", &s) == nil && s.Type == "sink" {
+		command.Warn(cmd, "the offsets of a stopped sink expire after offsets.retention.minutes, 7 days by default; a paused sink keeps them")
+	}
 }

@@ -51,8 +51,8 @@ func (s Setup) Put(cmd *cobra.Command, props map[string]string) error {
 	return err
 }
 
-// checkPut is the dry run of Put.
-func (s Setup) checkPut(cmd *cobra.Command, props map[string]string) error {
+// checkValid returns an error if the worker would refuse a configuration.
+func (s Setup) checkValid(cmd *cobra.Command, props map[string]string) error {
 	if props["connector.class"] == "" {
 		return errors.New("the configuration has no connector.class")
 	}
@@ -60,6 +60,14 @@ func (s Setup) checkPut(cmd *cobra.Command, props map[string]string) error {
 		return err
 	} else if faults != nil {
 		return errors.New(strings.Join(faults, "\n"))
+	}
+	return nil
+}
+
+// checkPut is the dry run of Put.
+func (s Setup) checkPut(cmd *cobra.Command, props map[string]string) error {
+	if err := s.checkValid(cmd, props); err != nil {
+		return err
 	}
 	stored, err := s.Stored(cmd, props["name"])
 	if err != nil {

@@ -35,6 +35,7 @@ for confirmation on a terminal, but not in a script.`,
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "a group that does not exist is not an error")
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
 		names = slices.Compact(slices.Sorted(slices.Values(names)))
+		warnOfUnread(cmd, cl, names)
 		if err := yes.Ask(cmd, "Delete %s and the offsets committed there?", strings.Join(names, ", ")); err != nil {
 			return err
 		}

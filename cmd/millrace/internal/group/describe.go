@@ -130,6 +130,14 @@ func measure(cmd *cobra.Command, c *command.Cluster, g *groups.Group) (*groupDes
 	if g.Verdict != nil {
 		d.Status, d.Reason = g.Verdict.Condition, g.Verdict.Reason
 	}
+	groups.FindOutOfRange(ctx, c.Client, lags)
+	if g.Verdict == nil || g.Verdict.Healthy() { // the coordinator may be Apache Kafka, or may not watch the group
+		unjudged := *g
+		unjudged.Verdict = nil
+		if own := new(groups.Pace).Judge(&unjudged, lags); own != nil && own.Condition == groups.OutOfRange {
+			d.Status, d.Reason = own.Condition, own.Reason
+		}
+	}
 	if d.Status == groups.Stuck {
 		d.Stuck = d.Reason
 	}
@@ -177,9 +185,10 @@ func (d *groupDescription) print(cmd *cobra.Command) {
 	if d.DeadLetterTopic != "" {
 		fmt.Fprintf(w, "%-11s %s; `millrace group dead-letters` lists its records\n", "DLQ", command.Printable(d.DeadLetterTopic))
 	}
+	verdict := groups.Finding{Condition: d.Status}
 	if d.Stuck != "" {
 		fmt.Fprintf(w, "%-11s %s\n", "Stuck", command.Printable(d.Stuck))
-	} else if verdict := (groups.Finding{Condition: d.Status}); d.Status != "" && len(d.Members) > 0 && !verdict.Healthy() {
+	} else if d.Status == groups.OutOfRange || d.Status != "" && len(d.Members) > 0 && !verdict.Healthy() {
 		fmt.Fprintf(w, "%-11s %s\n", "Status", command.Printable(d.Status+". "+d.Reason))
 	}
 	if d.Blocked != "" {

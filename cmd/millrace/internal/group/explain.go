@@ -61,7 +61,7 @@ The group's coordinator, a Millrace node, keeps the events since it loaded the g
 
 // printExplanation prints a line for each event, and the date whenever it changes.
 func printExplanation(w io.Writer, e *groups.Explanation, zone *time.Location) {
-	fmt.Fprintf(w, "Group %s (%s) is %s. What is known begins at %s.\n", e.Group, e.Type, e.State, e.Since.In(zone).Format("2006-01-02 15:04:05"))
+	fmt.Fprintf(w, "Group %s (%s) is %s. History since %s.\n", e.Group, e.Type, e.State, e.Since.In(zone).Format("2006-01-02 15:04:05"))
 	if len(e.Events) == 0 {
 		fmt.Fprintln(w, "Nothing has happened since.")
 		return

@@ -36,12 +36,13 @@ func listCommand() *cobra.Command {
 		c             command.Connection
 		out           command.OutputFlag
 		states, kinds []string
+		withLag       bool
 	)
 	cmd := &cobra.Command{
 		Use:     "list [REGEXP]",
 		Aliases: []string{"ls"},
 		Short:   "List groups",
-		Example: `  millrace group list
+		Example: `  millrace group list --lag
   millrace group list '^billing-' --state stable`,
 		Args:              command.Arguments(0, 1, "at most one regular expression"),
 		ValidArgsFunction: command.CompleteGroups(&c, 1),
@@ -50,6 +51,7 @@ func listCommand() *cobra.Command {
 	out.Flag(cmd, "table")
 	cmd.Flags().StringSliceVar(&states, "state", nil, "list only groups in these comma-separated `STATES`, such as stable,empty")
 	cmd.Flags().StringSliceVar(&kinds, "type", nil, "list only groups of these `TYPES`: classic, consumer, share, streams")
+	cmd.Flags().BoolVar(&withLag, "lag", false, "show the lag of each group, or - if it is unknown (default true for a table on a terminal)")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		matches, err := command.NameFilter(args)
 		if err != nil {
@@ -64,24 +66,46 @@ func listCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		list := out.Listing(cmd, "GROUP", "TYPE", "STATE", "PROTOCOL", ">COORDINATOR")
-		for _, listed := range all {
-			g := lineOf(listed)
-			found, err := matches(g.Group)
+		warnOfUnknown(cmd, "state", states, groupStates)
+		warnOfUnknown(cmd, "type", kinds, []string{groups.Classic, groups.Consumer, groups.Share, groups.Streams})
+		var chosen []*groups.Group
+		for _, g := range all {
+			found, err := matches(g.Name)
 			if err != nil {
 				return err
 			}
-			if !found || !anyFold(states, g.State) || !anyFold(kinds, g.Type) {
-				continue
+			if found && anyFold(states, g.State) && anyFold(kinds, g.Type) {
+				chosen = append(chosen, g)
 			}
-			list.Add(g, g.Group, g.Type, g.State, cmp.Or(g.ProtocolType, "-"), g.Coordinator)
+		}
+		var lags map[string]*int64
+		if withLag || !cmd.Flags().Changed("lag") && !out.JSON && command.Terminal(cmd.OutOrStdout()) {
+			lags = totalLags(cmd.Context(), cl, chosen)
+		}
+		list := out.Listing(cmd, "GROUP", "TYPE", "STATE", "PROTOCOL", ">COORDINATOR", ">LAG")
+		for _, listed := range chosen {
+			g := listedGroup{lineOf(listed), lags[listed.Name]}
+			list.Add(g, g.Group, g.Type, g.State, cmp.Or(g.ProtocolType, "-"), g.Coordinator, command.OrDash(g.Lag))
+		}
+		if lags == nil {
+			list.Drop("LAG")
 		}
 		if len(all) > 0 {
-			return list.End("No group is like that.")
+			return list.End("No group matches.")
 		}
 		return list.End("There are no groups yet; a consumer with a group id creates one.")
 	}
 	return cmd
+}
+
+var groupStates = []string{"Empty", "Stable", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "NotReady", "Dead"}
+
+func warnOfUnknown(cmd *cobra.Command, what string, words, known []string) {
+	for _, word := range words {
+		if !anyFold(known, strings.TrimSpace(word)) {
+			command.Warn(cmd, fmt.Sprintf("there is no group %s %q; it is one of %s", what, word, strings.Join(known, ", ")))
+		}
+	}
 }
 
 // anyFold reports whether a word is in a list, ignoring case. An empty list matches every word.
@@ -89,7 +113,13 @@ func anyFold(list []string, word string) bool {
 	return len(list) == 0 || slices.ContainsFunc(list, func(s string) bool { return strings.EqualFold(strings.TrimSpace(s), word) })
 }
 
-// groupLine is a line of `group list --output json`.
+// listedGroup is a line of `group list --output json`.
+type listedGroup struct {
+	groupLine
+	Lag *int64 `json:"lag,omitempty"` // with --lag, if it is known
+}
+
+// groupLine is what the list and the description of a group have in common.
 type groupLine struct {
 	Group        string `json:"group"`
 	Type         string `json:"type"`

@@ -2,14 +2,19 @@ package group
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -32,4 +37,49 @@ func timestampsAt(cmd *cobra.Command, c *command.Connection, offsets map[kafka.T
 	ctx, cancel := context.WithTimeout(cmd.Context(), timestampsTimeout)
 	defer cancel()
 	return groups.TimestampsAt(ctx, cl.Client, offsets), cmd.Context().Err()
+}
+
+// lagsTimeout bounds the wait for coordinators and leaders in totalLags.
+const lagsTimeout = 10 * time.Second
+
+// totalLags returns the lag of each group by name. It leaves out a group without offsets, and one whose lag is unknown in some partition.
+func totalLags(ctx context.Context, cl *command.Cluster, all []*groups.Group) map[string]*int64 {
+	ctx, cancel := context.WithTimeout(ctx, lagsTimeout)
+	defer cancel()
+	groups.FetchOffsets(ctx, cl.Client, all...)
+	var partitions []kafka.TopicPartition
+	for _, g := range all {
+		partitions = append(partitions, g.Committed()...)
+	}
+	ends, failed := offsets.Leaders{Client: cl.Client}.List(ctx, partitions, kafka.TimestampLatest)
+	totals := map[string]*int64{}
+	for _, g := range all {
+		sum, known := int64(0), g.OffsetsErr == nil && len(g.Committed()) > 0
+		for _, l := range g.Lags(nil, ends) {
+			if l.Behind != nil {
+				sum += *l.Behind
+			} else if l.Err != nil || l.At != nil && !errors.Is(failed[l.TopicPartition], kerr.UnknownTopicOrPartition) {
+				known = false
+			}
+		}
+		if known {
+			totals[g.Name] = &sum
+		}
+	}
+	return totals
+}
+
+// warnOfUnread says how many records the groups that are about to be deleted have not read.
+func warnOfUnread(cmd *cobra.Command, cl *command.Cluster, names []string) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), lagsTimeout)
+	defer cancel()
+	all, _ := cl.Groups(ctx) // the deletion reports its own errors
+	all = slices.DeleteFunc(all, func(g *groups.Group) bool { return !g.Idle() || !slices.Contains(names, g.Name) })
+	lags := totalLags(ctx, cl, all)
+	for _, name := range command.SortedKeys(lags) {
+		if lag := *lags[name]; lag > 0 {
+			command.Warn(cmd, fmt.Sprintf("group %s has up to %s, which consumers with auto.offset.reset=latest will skip",
+				name, command.Plural(lag, "unread record")))
+		}
+	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/effects"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
@@ -68,7 +69,7 @@ does not exist yet is created as a share group.`,
 	o.out.Flag(cmd, "table")
 	f := cmd.Flags()
 	f.StringVar(&o.to, "to", "", "the `POSITION` to continue at: "+resetTargetHelp)
-	f.StringVar(&o.by, "by", "", "continue at a time in the past, given as a `DURATION` such as -1h or -90s")
+	f.StringVar(&o.by, "by", "", "continue at a time in the past, given as a `DURATION` such as -1h or -2d")
 	f.Int64Var(&o.shift, "shift", 0, "move the committed offset by this many records; a negative number moves it back")
 	f.StringVar(&o.file, "from", "", "continue at the offsets in a `FILE`, whose lines are TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET")
 	f.BoolVar(&o.execute, "execute", false, "change the offsets instead of only printing the plan")
@@ -92,11 +93,14 @@ func (o resetOptions) target(cmd *cobra.Command, group string, topics []string) 
 		at, err := parseResetTarget(o.to, time.Now())
 		return groups.Target{To: at}, err
 	case "by":
-		d, err := time.ParseDuration(o.by)
-		if err != nil || d > 0 {
-			return groups.Target{}, command.Usagef("--by is %q; it counts back from now, such as -1h or -90s", o.by)
+		now := time.Now()
+		at, err := command.ParseTime(o.by, now)
+		if d, notDuration := time.ParseDuration(o.by); notDuration == nil && d == 0 {
+			at = now
+		} else if err != nil || !strings.HasPrefix(o.by, "-") {
+			return groups.Target{}, command.Usagef("--by is %q; it counts back from now, such as -90s, -1h or -2d", o.by)
 		}
-		return groups.Target{To: offsets.Since(time.Now().Add(d))}, nil
+		return groups.Target{To: offsets.Since(at)}, nil
 	case "shift":
 		return groups.Target{Shift: &o.shift}, nil
 	}
@@ -140,14 +144,18 @@ func groupReset(cmd *cobra.Command, o resetOptions, group string, topics []strin
 		return err
 	}
 	defer cl.Close()
-	g, err := checkReset(cmd, cl, group, o)
+	all, err := cl.Groups(cmd.Context())
+	if err != nil {
+		return err
+	}
+	g, err := checkReset(cmd, all, group, o)
 	if err == nil {
 		err = cl.FetchOffsets(cmd.Context(), g)
 	}
 	if err != nil {
 		return err
 	}
-	r := groupResetter{Cluster: cl, group: g, target: target}
+	r := groupResetter{Cluster: cl, group: g, target: target, absence: effects.GroupAmong(all, group)}
 	if err := r.makePlan(cmd.Context(), topics); err != nil {
 		return err
 	}
@@ -172,6 +180,9 @@ func groupReset(cmd *cobra.Command, o resetOptions, group string, topics []strin
 	if err := r.print(cmd, o); err != nil {
 		return err
 	}
+	if !o.out.JSON { // the lines of JSON have fields for these facts
+		command.Warn(cmd, r.warnings()...)
+	}
 	switch done := len(r.plan) - len(r.failed); {
 	case command.DryRun(cmd):
 		cmd.PrintErrln("Nothing was changed; --execute without --dry-run does it.")
@@ -184,11 +195,7 @@ func groupReset(cmd *cobra.Command, o resetOptions, group string, topics []strin
 }
 
 // checkReset finds the group, and checks that it has no members; a plan only warns of them. A reset creates a group that does not exist.
-func checkReset(cmd *cobra.Command, c *command.Cluster, name string, o resetOptions) (*groups.Group, error) {
-	all, err := c.Groups(cmd.Context())
-	if err != nil {
-		return nil, err
-	}
+func checkReset(cmd *cobra.Command, all []*groups.Group, name string, o resetOptions) (*groups.Group, error) {
 	g := groups.Find(all, name)
 	switch {
 	case g == nil && o.share:
@@ -209,10 +216,11 @@ func checkReset(cmd *cobra.Command, c *command.Cluster, name string, o resetOpti
 // groupResetter resets one group.
 type groupResetter struct {
 	*command.Cluster
-	group  *groups.Group
-	target groups.Target
-	plan   groups.Plan
-	failed map[kafka.TopicPartition]error // of the commit
+	group   *groups.Group
+	absence effects.Absence // of the group before the reset
+	target  groups.Target
+	plan    groups.Plan
+	failed  map[kafka.TopicPartition]error // of the commit
 }
 
 // allowed checks the rights that the commit needs.
@@ -246,7 +254,10 @@ func (r *groupResetter) makePlan(ctx context.Context, words []string) error {
 func (r *groupResetter) scope(ctx context.Context, words []string) (map[string][]int32, error) {
 	scope := make(map[string][]int32)
 	for _, word := range words {
-		topic, list, _ := strings.Cut(word, ":")
+		topic, list, limited := strings.Cut(word, ":")
+		if limited && list == "" {
+			return nil, command.Usagef("%s names no partitions; leave out the colon to reset all of them", word)
+		}
 		all, err := r.partitionsOf(ctx, topic)
 		if err != nil {
 			return nil, err
@@ -268,6 +279,9 @@ func (r *groupResetter) scope(ctx context.Context, words []string) (map[string][
 	of := r.group.ResetScope()
 	if r.target.Offsets != nil {
 		of = r.target.Offsets.Sorted()
+	}
+	if len(of) == 0 && r.absence.Warning != "" {
+		return nil, fmt.Errorf("%s; to create the group, name the topics that it is to read", r.absence.Warning)
 	}
 	if len(of) == 0 {
 		return nil, fmt.Errorf("group %s has committed no offsets; name the topics that it is to read", r.group.Name)
@@ -303,6 +317,10 @@ type resetLine struct {
 	Offset    int64  `json:"offset"`
 	Lag       int64  `json:"lag"` // of the new offset
 	Executed  bool   `json:"executed"`
+
+	Skipped   int64  `json:"skipped,omitempty"`   // unread offsets that the reset passes
+	Requested *int64 `json:"requested,omitempty"` // the offset that was asked for, if it is outside the log
+	NewGroup  bool   `json:"newGroup,omitempty"`
 }
 
 func (r *groupResetter) print(cmd *cobra.Command, o resetOptions) error {
@@ -312,7 +330,13 @@ func (r *groupResetter) print(cmd *cobra.Command, o resetOptions) error {
 	}
 	list := o.out.Listing(cmd, columns...)
 	for _, s := range r.plan {
-		line := resetLine{r.group.Name, s.Topic, s.Partition, s.Before, s.After, s.End - s.After, o.execute && r.failed[s.TopicPartition] == nil}
+		line := resetLine{
+			Group: r.group.Name, Topic: s.Topic, Partition: s.Partition, Committed: s.Before, Offset: s.After, Lag: s.End - s.After,
+			Executed: o.execute && r.failed[s.TopicPartition] == nil, Skipped: s.Skipped(), NewGroup: r.absence.Warning != "",
+		}
+		if s.Wanted != s.After {
+			line.Requested = &s.Wanted
+		}
 		cells := []any{s.Topic, s.Partition, command.OrDash(s.Before), line.Offset, line.Lag}
 		if len(r.failed) > 0 {
 			cells = append(cells, map[bool]string{true: "yes", false: "no"}[line.Executed])

@@ -53,6 +53,7 @@ func compatibilityCommand() *cobra.Command {
 		if err != nil {
 			return ExplainRegistry(err)
 		}
+		warnIfMissing(cmd, client, subject)
 		return out.Print(cmd, map[string]string{"subject": subject, "compatibility": level}, text)
 	})
 	return cmd

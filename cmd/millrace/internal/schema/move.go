@@ -88,6 +88,9 @@ the output into any other schema registry, with the same ids. It includes soft-d
 			if err != nil {
 				return err
 			}
+			if len(all) == 0 {
+				command.Warn(cmd, "no subject matches, so the export is empty")
+			}
 			if err := addLevels(cmd.Context(), client, all); err != nil {
 				cmd.PrintErrf("Warning: the export lacks compatibility levels, beginning with %v\n", err)
 			}

@@ -121,6 +121,9 @@ func listCommand() *cobra.Command {
 			for _, s := range all {
 				list.Add(s, s.Subject, s.Type, s.Version, s.ID)
 			}
+			if len(all) == 0 && len(args) > 0 {
+				command.Warn(cmd, "no subject begins with "+args[0])
+			}
 			return list.End("")
 		}),
 	}
@@ -243,6 +246,9 @@ level. It registers nothing, and exits with 1 if the schema is incompatible.`,
 				return ExplainRegistry(err)
 			}
 			v := verdict{args[0], compatible, command.List(reasons)}
+			if compatible && warnIfMissing(cmd, client, args[0]) {
+				return out.Print(cmd, v, fmt.Sprintf("%s can be the first version of %s; there is none to compare it with.\n", args[1], args[0]))
+			}
 			if compatible {
 				return out.Print(cmd, v, fmt.Sprintf("%s can be the next version of %s.\n", args[1], args[0]))
 			}
@@ -265,6 +271,15 @@ type verdict struct {
 // incompatible is the error of a schema that the subject's compatibility level refuses.
 func incompatible(file, subject string, reasons []string) error {
 	return errors.New(strings.Join(append([]string{file + " cannot be the next version of " + subject + ":"}, reasons...), "\n"))
+}
+
+// warnIfMissing warns of a subject without versions, and reports whether it did.
+func warnIfMissing(cmd *cobra.Command, client *sr.Client, subject string) bool {
+	err := ask(cmd.Context(), client, http.MethodGet, subjects.Path(subject)+"/versions", nil, new([]int))
+	if notFound(err) {
+		command.Warn(cmd, explainSubject(cmd.Context(), client, subject, err).Error())
+	}
+	return notFound(err)
 }
 
 // explainSubject explains an error about SUBJECT[:VERSION]. For an unknown subject it suggests similar ones.

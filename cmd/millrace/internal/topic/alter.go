@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/cmd/millrace/internal/apply"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
 	"github.com/millrace-io/millrace/internal/client/topics"
@@ -20,12 +21,16 @@ func alterCommand() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:   "alter TOPIC...",
-		Short: "Add partitions to topics, and set or delete their configs",
+		Short: "Change the partitions, replication factor or configs of topics",
 		Long: `Alter adds partitions to topics, and sets or deletes their configs.
 
 Partitions cannot be removed. Adding partitions changes which partition a key maps to, so the records of one key can be in two partitions
-and lose their ordering.`,
+and lose their ordering.
+
+--replication-factor starts a reassignment without a throttle, which continues after the command. It places new replicas by rack and
+load, keeps the leaders, and refuses to go below min.insync.replicas.`,
 		Example: `  millrace topic alter orders --partitions 12
+  millrace topic alter orders --replication-factor 3
   millrace topic alter orders --config retention.ms=3600000 --delete-config segment.bytes`,
 		Args:              command.Arguments(1, -1, "the name of a topic"),
 		ValidArgsFunction: command.CompleteTopics(&c, -1),
@@ -37,6 +42,10 @@ and lose their ordering.`,
 	shape.configFlag(cmd, &c, "a config to set, as `KEY=VALUE`; may be repeated")
 	f.StringArrayVar(&unset, "delete-config", nil, "the `KEY` of a config to put back to its default; may be repeated")
 	f.BoolVar(&dryRun, "dry-run", false, "have the cluster check everything, and alter nothing")
+	f.Int16VarP(&shape.replicas, "replication-factor", "r", 0, "the new number of replicas of each partition")
+	for _, other := range []string{"partitions", "config", "delete-config"} {
+		command.Exclusive(cmd, "replication-factor", other)
+	}
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
 		configs, err := command.KeyValues("--config", shape.configs)
 		if err == nil {
@@ -51,8 +60,10 @@ and lose their ordering.`,
 		}
 		more := cmd.Flags().Changed("partitions")
 		switch {
-		case !more && len(configs) == 0 && len(unset) == 0:
-			return command.Usagef("nothing to alter: say --partitions, --config or --delete-config")
+		case cmd.Flags().Changed("replication-factor") && shape.replicas < 1:
+			return command.Usagef("--replication-factor is %d; it is at least 1", shape.replicas)
+		case !more && shape.replicas == 0 && len(configs) == 0 && len(unset) == 0:
+			return command.Usagef("nothing to alter: say --partitions, --replication-factor, --config or --delete-config")
 		case assignment != nil && !more:
 			return command.Usagef("--assignment says where new partitions go; say how many there are to be with --partitions")
 		}
@@ -64,7 +75,12 @@ and lose their ordering.`,
 		config.WarnOfEffects(cmd, cl, configs)
 		var failures command.Failures
 		for _, name := range names {
-			if err := alterTopic(cmd, cl, name, more, shape.partitions, assignment, configs, unset, dryRun); err != nil {
+			if shape.replicas > 0 {
+				err = alterReplicas(cmd, cl, name, int(shape.replicas))
+			} else {
+				err = alterTopic(cmd, cl, name, more, shape.partitions, assignment, configs, unset, dryRun)
+			}
+			if err != nil {
 				failures.Add("%w", err)
 			}
 		}
@@ -90,10 +106,29 @@ func alterTopic(cmd *cobra.Command, c *command.Cluster, name string, more bool, 
 		fmt.Fprintf(cmd.OutOrStdout(), "%s topic %s: %d partitions, there were %d.\n", did, name, partitions, len(detail.Partitions))
 	}
 	if len(configs)+len(unset) > 0 {
-		if err := config.AlterConfigs(cmd.Context(), c, config.Entity{Kind: kmsg.ConfigResourceTypeTopic, Name: name}, configs, unset, dryRun); err != nil {
+		return config.Alter(cmd, c, config.Entity{Kind: kmsg.ConfigResourceTypeTopic, Name: name}, configs, unset, dryRun)
+	}
+	return nil
+}
+
+func alterReplicas(cmd *cobra.Command, cl *command.Cluster, name string, factor int) error {
+	if _, err := cl.Topic(cmd.Context(), name); err != nil {
+		return err
+	}
+	changed, err := apply.ReplicationFactor(cmd.Context(), cl, name, factor, command.DryRun(cmd))
+	switch replicas := command.Plural(int64(factor), "replica"); {
+	case err != nil:
+		return fmt.Errorf("topic %s: %w", name, err)
+	case !changed:
+		fmt.Fprintf(cmd.OutOrStdout(), "Topic %s is already assigned %s.\n", name, replicas)
+	case command.DryRun(cmd):
+		if err := cl.May(cmd, kmsg.ACLOperationAlter); err != nil {
 			return err
 		}
-		fmt.Fprintf(cmd.OutOrStdout(), "%s topic %s: %s.\n", did, name, config.Alterations(configs, unset))
+		return command.Would(cmd, "reassign topic %s to %s", name, replicas)
+	default:
+		fmt.Fprintf(cmd.OutOrStdout(), "Reassigning topic %s to %s; %s shows which are in sync.\n",
+			name, replicas, cl.From.Suggest("topic", "describe", name))
 	}
 	return nil
 }

@@ -19,6 +19,7 @@ func createCommand() *cobra.Command {
 		c           command.Connection
 		out         command.OutputFlag
 		shape       topicShape
+		like        string
 		ifNotExists bool
 		dryRun      bool
 	)
@@ -26,6 +27,7 @@ func createCommand() *cobra.Command {
 		Use:   "create TOPIC...",
 		Short: "Create topics",
 		Example: `  millrace topic create orders --partitions 6
+  millrace topic create orders-v2 --like orders
   millrace topic create prices --config cleanup.policy=compact --config retention.ms=7d`,
 		Args:              command.Arguments(1, -1, "the name of a topic"),
 		ValidArgsFunction: cobra.NoFileCompletions,
@@ -41,6 +43,9 @@ func createCommand() *cobra.Command {
 	shape.configFlag(cmd, &c, "a config of the topic, as `KEY=VALUE`; may be repeated")
 	f.BoolVar(&ifNotExists, "if-not-exists", false, "a topic that exists is not an error, and is left as it is")
 	f.BoolVar(&dryRun, "dry-run", false, "have the cluster check everything, and create nothing")
+	f.StringVar(&like, "like", "", "copy the partition count, replication factor and configs of a `TOPIC`; other flags override them")
+	cmd.RegisterFlagCompletionFunc("like", command.CompleteTopics(&c, -1))
+	command.Exclusive(cmd, "like", "bootstrap-controller")
 	command.Exclusive(cmd, "assignment", "partitions")
 	command.Exclusive(cmd, "assignment", "replication-factor")
 	cmd.RunE = func(cmd *cobra.Command, names []string) error {
@@ -55,21 +60,29 @@ func createCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		var specs []topics.Spec
 		for _, name := range names {
 			if strings.Contains(name, "=") {
 				return command.Usagef("%s is not the name of a topic; a config follows --config", name)
 			}
-			spec := topics.Spec{Name: name, Partitions: shape.partitions, Replicas: shape.replicas}
-			spec.Assign(assignment)
-			spec.Set(configs)
-			specs = append(specs, spec)
 		}
 		cl, err := c.Open(cmd, nil)
 		if err != nil {
 			return err
 		}
 		defer cl.Close()
+		if cmd.Flags().Changed("like") {
+			if err := copyShape(cmd.Context(), cl, like, &shape, configs); err != nil {
+				return err
+			}
+		}
+		var specs []topics.Spec
+		for _, name := range names {
+			spec := topics.Spec{Name: name, Partitions: shape.partitions, Replicas: shape.replicas}
+			spec.Assign(assignment)
+			spec.Set(configs)
+			specs = append(specs, spec)
+		}
+		config.WarnOfUnits(cmd, configs)
 		config.WarnOfEffects(cmd, cl, configs)
 		created, err := topics.Create(cmd.Context(), cl.Requestor(), dryRun, specs...)
 		if err != nil {

@@ -59,7 +59,10 @@ It asks for confirmation on a terminal, but not in a script.`,
 		if err != nil {
 			return err
 		}
-		what := fmt.Sprintf("the records of %s in %s", command.Plural(count, "offset"), args[0])
+		what := fmt.Sprintf("up to %s of %s", command.Plural(count, "record"), args[0])
+		if count == 0 {
+			what = fmt.Sprintf("no records of %s, because none are before %s", args[0], before)
+		}
 		if command.DryRun(cmd) {
 			if err := command.Permitted(cmd, access.OnTopic(cmd.Context(), cl.Client, args[0], kmsg.ACLOperationDelete)); err != nil {
 				return err

@@ -85,7 +85,7 @@ that no coordinator will end. Consumers with read_committed cannot read past suc
 		for _, l := range all {
 			list.Add(l, l.ID, l.State, l.ProducerID, l.Coordinator)
 		}
-		return list.End("No transactional id is like that.")
+		return list.End("No transactional id matches.")
 	}
 	return cmd
 }

@@ -98,7 +98,7 @@ func openSafe(dir, listen, registry, connect string) (*safe, error) {
 	reached, _ := command.Reachable(listen)
 	name, _, _ := net.SplitHostPort(reached)
 	if err := s.check(cmp.Or(name, "127.0.0.1")); err != nil {
-		return nil, fmt.Errorf("clients would not trust %s: %w; remove the file, and the next start makes another", s.path(nodeFile), err)
+		return nil, fmt.Errorf("clients would not trust %s: %w; %s", s.path(nodeFile), err, renewal(ca, time.Now()))
 	}
 	if err := s.make(command.ClientFile, 0o600, func() (string, error) { return clientProperties(string(ca), rand.Text(), registry, connect), nil }); err != nil {
 		return nil, err
@@ -118,6 +118,17 @@ func openSafe(dir, listen, registry, connect string) (*safe, error) {
 		return nil, err
 	}
 	return s, s.write(librdkafkaFile, 0o600, "# For kcat and other clients built on librdkafka. Each start writes this file from "+command.ClientFile+".\n"+s.librdkafka())
+}
+
+// renewal says how to replace a certificate that clients would not trust. A new one from an expired CA would fail in the same way.
+func renewal(ca []byte, now time.Time) string {
+	for block, rest := pem.Decode(ca); block != nil; block, rest = pem.Decode(rest) {
+		if c, err := x509.ParseCertificate(block.Bytes); err == nil && now.Before(c.NotAfter) {
+			return "remove the file, and the next start makes another"
+		}
+	}
+	return fmt.Sprintf("its CA has expired. Remove %s, %s, %s and %s; the next start creates them again, "+
+		"and clients then need the new CA and the new password of admin", nodeFile, authorityFile, trustFile, command.ClientFile)
 }
 
 // addServices completes a ClientFile that a start without services has written, as for a restore. It leaves an edited file alone.

@@ -3,10 +3,16 @@
 package up
 
 import (
+	"crypto/x509"
+	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/keystore"
 )
 
 func TestSecureFilesAreNeverReplaced(t *testing.T) {
@@ -46,5 +52,23 @@ func TestTheClientFileLogsInToEachService(t *testing.T) {
 		if text := clientProperties("ca", "word", at[0], at[1]); strings.Count(text, "\nbasic.auth.user.info=admin:word\n") != 1 {
 			t.Errorf("the file for %q has not one login for HTTP:\n%s", at, text)
 		}
+	}
+}
+
+func TestTheAdviceForAnExpiredCAWorks(t *testing.T) {
+	dir := t.TempDir()
+	expired, err := keystore.Issue(&x509.Certificate{IsCA: true, KeyUsage: x509.KeyUsageCertSign}, nil, -time.Minute)
+	if err = errors.Join(err, os.WriteFile(filepath.Join(dir, authorityFile), []byte(expired), 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	_, err = openSafe(dir, "127.0.0.1:0", "", "")
+	if err == nil {
+		t.Fatal("an expired CA was accepted")
+	}
+	for _, name := range regexp.MustCompile(`\w+\.(pem|properties)`).FindAllString(err.Error(), -1) {
+		os.Remove(filepath.Join(dir, name))
+	}
+	if _, after := openSafe(dir, "127.0.0.1:0", "", ""); after != nil {
+		t.Errorf("after the advice %q: %v", err, after)
 	}
 }

@@ -106,7 +106,7 @@ func (t tail) setEnd(l *pace.Lag, share bool) {
 	case share: // its position passes markers and aborted records, and its lag was counted up to its own end
 		l.End = cmp.Or(l.End, new(t.high))
 	case l.At != nil && *l.At > t.stable: // it reads uncommitted records
-		l.End = new(t.high)
+		l.End, l.OutOfRange = new(t.high), *l.At > t.high
 	case t.readable != replica.ReadableEndPending:
 		l.End, l.Exact = new(t.readable), t.exact
 		if t.stable < t.high {

@@ -17,7 +17,7 @@ var warningRows = map[warningKind][]string{
 		"fetching a snapshot of the metadata failed",
 	},
 	retriedLater: {
-		"the topic of the ",
+		"an internal topic could not be created",
 		"preferred elections are skipped",
 		"leaders could not be moved to the first replicas",
 		"the balancer could not begin its moves",

@@ -128,9 +128,9 @@ func (e *Event) cause() string {
 }
 
 func (e *Event) allIn() string {
-	text := fmt.Sprintf("Generation %d has %s and assigns by %s; to join took %s", e.Epoch, members(e.Members), e.By, round(e.Took))
+	text := fmt.Sprintf("Generation %d has %s and assigns by %s; joining took %s", e.Epoch, members(e.Members), e.By, round(e.Took))
 	if e.Member != nil {
-		text += fmt.Sprintf(", and the last to come was %s after %s", e.Member, round(e.Waited))
+		text += fmt.Sprintf(", and the last to join was %s after %s", e.Member, round(e.Waited))
 	}
 	return text + "."
 }

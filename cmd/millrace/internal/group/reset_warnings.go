@@ -1,0 +1,40 @@
+package group
+
+import (
+	"time"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+)
+
+// warnings returns what the table of a reset does not show at a glance.
+func (r *groupResetter) warnings() (all []string) {
+	if r.absence.Warning != "" {
+		all = append(all, r.absence.Warning+"; this reset creates a new group")
+	}
+	if to := r.target.To; to.Kind == offsets.Time && to.N > time.Now().UnixMilli() {
+		all = append(all, "the time is in the future; a time in the past has a minus, as in --by -1h")
+	}
+	var skipped, beyond, before int64
+	for _, s := range r.plan {
+		if r.failed[s.TopicPartition] != nil {
+			continue
+		}
+		skipped += s.Skipped()
+		if s.Wanted > s.After {
+			beyond++
+		} else if s.Wanted < s.After {
+			before++
+		}
+	}
+	if beyond > 0 {
+		all = append(all, "the offset is beyond the end of "+command.Plural(beyond, "partition")+", so the end is used")
+	}
+	if before > 0 {
+		all = append(all, "the offset is before the start of "+command.Plural(before, "partition")+", so the start is used")
+	}
+	if skipped > 0 {
+		all = append(all, "this reset skips up to "+command.Plural(skipped, "unread record"))
+	}
+	return all
+}
