@@ -66,9 +66,8 @@ func TestChangesSayWhatTheyDeleteOrSkip(t *testing.T) {
 	p.click("Change")
 	p.see("keeps records for only 3.6s", "deletes up to 3 records of orders") // so the cancelled change was not made
 	p.click("Change anyway")
-	p.see("Changed retention.ms.")
+	p.see("Changed retention.ms.", "3600")
 
-	p.click("More actions")
 	p.click("Clone settings")
 	p.fill("Name", "copy")
 	p.click("Create")

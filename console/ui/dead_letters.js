@@ -5,7 +5,7 @@ import { h } from './dom.js'
 import { count, plural, time, visible } from './format.js'
 import { changer, link, named, notice, section } from './parts.js'
 import { glimpse } from './record.js'
-import { may } from './session.js'
+import { aclsAllow, may } from './session.js'
 import { table } from './table.js'
 import { watch } from './transfer.js'
 
@@ -18,7 +18,8 @@ export const lettersNotice = letters => letters?.dead > 0 &&
 export function lettersSection(page) {
   if (!page.failed.letters && !page.data.letters?.topic) return false
   return section('Dead letters', page.part('letters', ({ topic, letters, ...all }) => {
-    const change = changer('groups', 'manage', page.params.group)
+    const receipts = ['read', 'write'].every(level => aclsAllow('topics', level, `${topic}.receipts`))
+    const change = (...control) => receipts && changer('groups', 'manage', page.params.group)(...control)
     const writable = letters.length > 0 ? letters.some(l => may('topics', 'write', l.topic)) : may('topics', 'write')
     return [
       all.problems.map(text => notice('warn', text)),

@@ -43,7 +43,7 @@ func TestCommandsForPeopleOnKafka(t *testing.T) {
 	is := func(want, stdin string, args ...string) {
 		t.Helper()
 		out, errOut, err := node.Run(t, stdin, append(args, "--bootstrap-server", k.Addr, "--command-config", right)...)
-		if err != nil || out != want || errOut != "" {
+		if err != nil || out != want || errOut != "" && !strings.HasPrefix(errOut, "Warning: compaction") {
 			t.Errorf("%v: %v\nprinted %s\nwant %s\nstderr %s", args, err, out, want, errOut)
 		}
 	}

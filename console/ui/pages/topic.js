@@ -7,11 +7,9 @@ import { bytes, count, plural, rate } from '../format.js'
 import { changer, facts, heading, link, menu, named, say, state, tabs } from '../parts.js'
 import { may } from '../session.js'
 import { afterDeletion } from './backup.js'
-import { clone, held, retention } from './topics.js'
+import { held, retention } from './topics.js'
 
 export const loadTopic = ({ params }) => signal => get(path('topics', params.topic), signal)
-
-const creator = changer('topics', 'manage', undefined, { operation: 'create' })
 
 // titled returns the title of a page about a topic.
 export const titled = what => ({ params }) => `${params.topic}, ${what}`
@@ -23,7 +21,6 @@ export function top(page, tab, ...actions) {
   const to = (end, label) => [address + end, label, end === tab]
   return [
     heading(named(name), ...actions, menu( // there from the start: the buttons beside it must not move under the pointer
-      creator('Clone settings', () => clone(page, topic).catch(e => say(e.message)), { disabled: !topic }),
       change('alter')('Add partitions', () => grow(page, topic), { disabled: !topic }),
       change('delete')('Delete records', () => empty(page, topic), { class: 'danger', disabled: !topic }),
       change('delete')('Delete topic', () => drop(page, topic), { class: 'danger', disabled: !topic }))),

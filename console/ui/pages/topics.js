@@ -97,9 +97,9 @@ export function retention({ cleanup, retentionMs }) {
   return !cleanup?.includes('compact') ? time : cleanup.includes('delete') ? `compacted, ${time}` : 'compacted'
 }
 
-// clone opens the form for a new topic with the settings of another.
-export async function clone(page, { name, partitions, replicas }) {
-  const { configs } = await get(path('topics', name, 'configs'))
+// clone opens the form for a new topic with the settings that a page has loaded.
+export async function clone(page) {
+  const { topic: { partitions, replicas }, configs: { configs } } = page.data
   const own = configs.filter(c => c.source === 'topic' && !c.local && c.value !== null)
   if (await create({ partitions, replicas, more: write(Object.fromEntries(own.map(c => [c.name, c.value]))) })) page.go('/topics')
 }

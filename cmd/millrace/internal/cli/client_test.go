@@ -160,7 +160,7 @@ func TestTopics(t *testing.T) {
 	}
 	s.fails(1, `there is no topic "oders"; did you mean orders?`, "", "topic", "describe", "oders")
 
-	s.is(s.run("", "topic", "alter", "orders", "-p", "4", "--config", "retention.ms=1000", "--delete-config", "segment.bytes"),
+	s.tells(0, "topic alter orders -p 4 --config retention.ms=1000 --delete-config segment.bytes", "up to 2 records of orders",
 		"Altered topic orders: 4 partitions, there were 3.\nAltered topic orders: retention.ms=1000, without segment.bytes.\n")
 	s.is(s.run("", "topic", "alter", "orders", "-p", "9", "--dry-run"), "Would alter topic orders: 9 partitions, there were 4.\n")
 	if got := decode[struct{ Partitions []any }](t, s.run("", "topic", "describe", "orders", "-o", "json")); len(got[0].Partitions) != 4 {

@@ -142,7 +142,8 @@ func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) (err e
 		for _, a := range f.listeners {
 			address, open := command.Reachable(a.Listener.Addr().String())
 			if open && f.login == nil && f.SignOn == nil {
-				log.Warn("the console is open to the network without a login: every client has the console's rights at the cluster; authentication.method=BASIC adds a login", "listener", a.Listener.Addr())
+				log.Warn("the console is open to the network without authentication, so every client has its Kafka permissions; "+
+					"set authentication.method", "listener", a.Listener.Addr())
 			}
 			fmt.Fprintf(cmd.OutOrStdout(), "The console answers on %s://%s.\n", a.Scheme, address)
 		}
