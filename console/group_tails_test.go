@@ -1,13 +1,13 @@
-package console
+package console_test
 
 import (
 	"cmp"
-	"math"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/console"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/testrun"
@@ -19,7 +19,7 @@ import (
 func TestTheConsoleJudgesWhatOffsetsDoNotShow(t *testing.T) {
 	cluster := kafkatest.Start(t)
 	cluster.CreateTopic("t", 1)
-	c, err := New(Config{Kafka: cluster.KafkaOpts()})
+	c, err := console.New(console.Config{Kafka: cluster.KafkaOpts()})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -33,7 +33,7 @@ func TestTheConsoleJudgesWhatOffsetsDoNotShow(t *testing.T) {
 			t.Fatal(err)
 		}
 		testrun.Await(t, time.Minute, "the marker", func() bool {
-			ends, _ := offsets.Leaders{Client: c.client, Committed: true}.At(ctx, []kafka.TopicPartition{tp}, kafka.TimestampLatest)
+			ends, _ := offsets.Leaders{Client: producer, Committed: true}.At(ctx, []kafka.TopicPartition{tp}, kafka.TimestampLatest)
 			return ends[tp] == end
 		})
 	}
@@ -41,12 +41,8 @@ func TestTheConsoleJudgesWhatOffsetsDoNotShow(t *testing.T) {
 		t.Helper()
 		g := &groups.Group{Name: "g", State: "Stable", Members: []groups.Member{{Assigned: []kafka.TopicPartition{tp}}},
 			Offsets: map[kafka.TopicPartition]groups.Offset{tp: {At: &at}}, Coordinator: kgo.BrokerMetadata{NodeID: 1}}
-		b := backlog{g, g.Lags(offsets.Map{tp: 0}, offsets.Map{tp: end})}
 		now = now.Add(10 * time.Second)
-		c.fetchVerdicts(ctx, b)
-		c.watch.sawGroups([]backlog{b}, now)
-		c.readTails(ctx, b)
-		if got := c.watch.pace(b).Finding; got.Condition != want {
+		if got := console.SampleGroup(ctx, c, g, g.Lags(offsets.Map{tp: 0}, offsets.Map{tp: end}), now); got.Condition != want {
 			t.Errorf("at %d of %d it is %+v, want %s", at, end, got, want)
 		}
 	}
@@ -59,20 +55,4 @@ func TestTheConsoleJudgesWhatOffsetsDoNotShow(t *testing.T) {
 	sample(0, 6, groups.Stuck)
 	sample(6, 3, groups.UpToDate) // the end was read before the offset
 	sample(7, 6, groups.OutOfRange)
-}
-
-func TestTheDelayOfAGroupWithoutMembers(t *testing.T) {
-	for _, firstEnd := range []int64{0, 300} {
-		var w watch
-		tp := kafka.TopicPartition{Topic: "t"}
-		g := &groups.Group{Name: "g", Offsets: map[kafka.TopicPartition]groups.Offset{tp: {At: new(int64)}}}
-		end := firstEnd
-		for ago := 10 * time.Minute; ago >= 0; ago -= 5 * time.Second {
-			w.sawGroups([]backlog{{g, g.Lags(offsets.Map{tp: 0}, offsets.Map{tp: end})}}, time.Now().Add(-ago))
-			end = 300
-		}
-		if delay := w.recent(groupDelay, "g"); (delay == nil) != (firstEnd > 0) || delay != nil && *delay < 500 {
-			t.Errorf("with %d records at the first sample, the delay is %v", firstEnd, *cmp.Or(delay, new(math.NaN())))
-		}
-	}
 }

@@ -154,6 +154,7 @@ KafkaUser @u {quotas: {producerByteRate: 5}, template: {secret: {metadata: {labe
 KafkaTopic x-t created: retention.ms 5
 note: message.format.version is left out: Kafka 4.0 has removed it
 note: message.downconversion.enable is left out: Kafka 4.0 has removed it
+note: retention.ms is in milliseconds, so 5 keeps records for only 5ms
 KafkaUser x-u created: producer_byte_rate 5
 note: spec.template has no effect: apply writes no Secret
 2 created`)

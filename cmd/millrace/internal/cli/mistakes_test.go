@@ -116,8 +116,12 @@ func TestMistakesAreNamed(t *testing.T) {
 // newStageForMistakes adds the group billing, the subject prices, the sink c and some files. The topic log has 9 records.
 func newStageForMistakes(t *testing.T) *stage {
 	s := newStage(t)
-	const topic = "{apiVersion: kafka.strimzi.io/v1, kind: KafkaTopic, metadata: {name: log}, spec: {config: {retention.ms: 30000}}}"
-	s.must(os.WriteFile(filepath.Join(s.dir, "short.yaml"), []byte(topic), 0o600), os.WriteFile(filepath.Join(s.dir, "empty"), nil, 0o600))
+	const topic = "{apiVersion: kafka.strimzi.io/v1, kind: KafkaTopic, metadata: {name: log}, spec: "
+	for name, text := range map[string]string{
+		"short.yaml": topic + "{config: {retention.ms: 30000}}}", "absent.yaml": topic + "{state: absent}}", "empty": "",
+	} {
+		s.must(os.WriteFile(filepath.Join(s.dir, name), []byte(text), 0o600))
+	}
 	for _, line := range listed(`group reset billing log --to 4 --execute, schema register prices $DIR/int.avsc,
 		connect create c $DIR/sink.json`) {
 		if code, _, said := s.command(line); code != 0 {
