@@ -94,9 +94,9 @@ func TestLearning(t *testing.T) {
 	}
 	s := newShell(t, standard, kafkatest.Property("audit.topic", "audit"), kafkatest.Property("authorizer.learning", "true"))
 	s.cluster.CreateTopic("orders", 1)
-	s.cluster.CreateTopic("others", 1)
-	s.run("a\n", "produce", "others")
-	s.run("", "consume", "others", "--group", "b*", "--count", "1")
+	s.cluster.CreateTopic("payments", 1)
+	s.run("a\n", "produce", "payments")
+	s.run("", "consume", "payments", "--group", "b*", "--count", "1")
 	if _, err := kadm.NewClient(s.cluster.Client()).ListTopics(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func TestLearning(t *testing.T) {
 	}
 
 	if strings.Contains(proposed, "topic:*") {
-		t.Errorf("who uses some topics needs to see no others:\n%s", proposed)
+		t.Errorf("who uses some topics needs to see no payments:\n%s", proposed)
 	}
 
 	strict := newShell(t, standard, kafkatest.Property("allow.everyone.if.no.acl.found", "true"))

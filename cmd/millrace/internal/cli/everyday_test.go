@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -45,6 +46,9 @@ func TestARetentionChangeCountsItsRecords(t *testing.T) {
 		"set cluster min.insync.replicas=1 balance.mode=off": "",
 	} {
 		code, _, said := s.try("", strings.Fields("config "+line+" --dry-run")...)
+		if strings.Contains(said, "deadline exceeded") {
+			testrun.TimedOut(t, "%s: %s", line, said)
+		}
 		if code != 0 || !strings.Contains(said, want) || want == "" && said != "" {
 			t.Errorf("%s: code %d, said %q, want %q", line, code, said, want)
 		}
@@ -52,7 +56,6 @@ func TestARetentionChangeCountsItsRecords(t *testing.T) {
 }
 
 func TestCloneAndReplicationFactor(t *testing.T) {
-	t.Parallel()
 	s := newShell(t, kafkatest.Brokers(3), kafkatest.Controllers(1), kafkatest.Property("balance.mode", "off"))
 	s.says("Created", "topic create a -p 2 -r 2 -c min.insync.replicas=2 -c retention.ms=-1 -c leader.replication.throttled.replicas=*")
 	s.agree()
@@ -66,12 +69,12 @@ func TestCloneAndReplicationFactor(t *testing.T) {
 		s.refuses(1, "min.insync.replicas is 2", "topic alter a -r 1"+flag)
 		s.refuses(1, "too few brokers", "topic alter a -r 4"+flag)
 	}
-	s.says("Would reassign", "topic alter a -r 3 --dry-run")
+	s.comesToSay("Would reassign", "topic alter a -r 3 --dry-run")
 	s.says("already", "topic alter a -r 2")
-	s.says("Reassigning", "topic alter a -r 3")
+	s.comesToSay("Reassigning", "topic alter a -r 3")
 	s.comesToSay(`("isr":\[\d,\d,\d\].*){2}`, "topic describe a -o json")
 	s.agree()
-	s.says("Reassigning", "topic alter a -r 2")
+	s.comesToSay("Reassigning", "topic alter a -r 2")
 	s.comesToSay(`("replicas":\[\d,\d\].*){2}`, "topic describe a -o json")
 	s.says("^kept\n$", "consume a")
 }

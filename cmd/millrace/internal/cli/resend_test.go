@@ -149,7 +149,7 @@ func TestDeadLettersGoBackOnce(t *testing.T) {
 		s.write(&kgo.Record{Topic: "jobs", Partition: 1, Key: jobs[0].Key, Value: jobs[0].Value, Timestamp: time.Now().Add(ahead)})
 		s.tells(3, "group resend w --again --dry-run", want) // a restored record, or a new one that looks the same
 	}
-	s.run("", "config", "set", "topic", "jobs", "cleanup.policy=compact")
+	s.tells(0, "config set topic jobs cleanup.policy=compact", "Altered")
 	s.agree()
 	s.tells(3, "group resend w --again", "Sent 0 jobs back.", "jobs is compacted")
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/config"
 )
 
 var levels = []string{"BACKWARD", "BACKWARD_TRANSITIVE", "FORWARD", "FORWARD_TRANSITIVE", "FULL", "FULL_TRANSITIVE", "NONE"}
@@ -53,7 +54,11 @@ func compatibilityCommand() *cobra.Command {
 		if err != nil {
 			return ExplainRegistry(err)
 		}
-		warnIfMissing(cmd, client, subject)
+		// A level is often set before the first version, so then only a similar name suggests a mistake.
+		similar := func(other string) bool { return config.Mistyped(subject, other) || other == subject+"-value" }
+		if len(args) == 1 || slices.ContainsFunc(r.subjectNames(cmd), similar) {
+			warnIfMissing(cmd, client, subject)
+		}
 		return out.Print(cmd, map[string]string{"subject": subject, "compatibility": level}, text)
 	})
 	return cmd
