@@ -126,7 +126,7 @@ func TestLearning(t *testing.T) {
 	}
 
 	if strings.Contains(proposed, "topic:*") {
-		t.Errorf("who uses some topics needs to see no payments:\n%s", proposed)
+		t.Errorf("who uses some topics needs to see no others:\n%s", proposed)
 	}
 
 	strict := newShell(t, standard, kafkatest.Property("allow.everyone.if.no.acl.found", "true"))
