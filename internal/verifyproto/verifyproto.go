@@ -1,8 +1,9 @@
-// Package verifyproto holds what brokers and commands exchange to compare replicas, and to copy one anew.
+// Package verifyproto holds what brokers and commands exchange to compare replicas, to copy one anew, and to purge them.
 //
 // The messages are JSON in private tags. A broker of an earlier release, or Apache Kafka, answers without the tag.
 //
 //	DescribeLogDirs      command ── Compare ──▸ leader ── State, Digest, Key, Mark ──▸ each in-sync replica
+//	DescribeLogDirs      command ── Purge ────▸ each broker
 //	AlterReplicaLogDirs  command ── Recopy ───▸ the broker of the replica
 package verifyproto
 
@@ -46,6 +47,7 @@ type Ask struct {
 	Key     *KeyAsk     `json:"key,omitempty"`
 	Mark    *MarkAsk    `json:"mark,omitempty"`
 	Recopy  *RecopyAsk  `json:"recopy,omitempty"`
+	Purge   *PurgeAsk   `json:"purge,omitempty"`
 }
 
 // Answer has an error, or says that the job runs, or has the pointer that belongs to the Ask.
@@ -61,6 +63,7 @@ type Answer struct {
 	Digest *Digest `json:"digest,omitempty"`
 	Key    []byte  `json:"key,omitempty"`
 	Copy   *Copy   `json:"copy,omitempty"`
+	Purged *Purged `json:"purged,omitempty"`
 }
 
 // Refusal is the error in an Answer.
@@ -109,7 +112,7 @@ func ParseAsk(b []byte) (a Ask, err error) {
 		return a, Refuse(kafka.InvalidRequest, "the request is malformed: %v", err)
 	}
 	parts := 0
-	for _, has := range []bool{a.Compare != nil, a.State != nil, a.Digest != nil, a.Key != nil, a.Mark != nil, a.Recopy != nil} {
+	for _, has := range []bool{a.Compare != nil, a.State != nil, a.Digest != nil, a.Key != nil, a.Mark != nil, a.Recopy != nil, a.Purge != nil} {
 		if has {
 			parts++
 		}

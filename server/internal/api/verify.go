@@ -8,7 +8,7 @@ import (
 
 // The private tags of DescribeLogDirs and AlterReplicaLogDirs that compare replicas and copy one anew (package verifyproto). A request
 // with such a tag does nothing else. A comparison and a copy need Alter on the cluster, and a key in the result also Read on its topic.
-// What brokers ask each other needs ClusterAction.
+// What brokers ask each other needs ClusterAction. A purge needs the same permissions as a requested compaction.
 
 var errNeedsAlter = verifyproto.Refuse(kafka.ClusterAuthorizationFailed, "this needs the right Alter on the cluster")
 
@@ -22,6 +22,8 @@ func describingLogDirs(c *call, request *wire.DescribeLogDirsRequest, respond fu
 	fromNode := c.shows(OpClusterAction, ResCluster, clusterName)
 	switch forOperators := ask.Compare != nil && !ask.Compare.Background; {
 	case err != nil:
+	case ask.Purge != nil:
+		err = c.checkPurge(ask.Topic)
 	case forOperators && !c.allowed(OpAlter, ResCluster, clusterName):
 		err = errNeedsAlter
 	case !forOperators && !fromNode:
@@ -39,8 +41,23 @@ func describingLogDirs(c *call, request *wire.DescribeLogDirsRequest, respond fu
 	}()
 }
 
+func (c *call) checkPurge(id kafka.TopicID) error {
+	switch topic := c.image.TopicByID(id); {
+	case !c.allowed(OpDescribe, ResCluster, clusterName):
+		return verifyproto.Refuse(kafka.ClusterAuthorizationFailed, "this needs the permission Describe on the cluster")
+	case topic == nil:
+		return verifyproto.Refuse(kafka.UnknownTopicID, "the broker does not know the topic")
+	case !c.allowed(OpAlterConfigs, ResTopic, topic.Name):
+		return verifyproto.Refuse(kafka.TopicAuthorizationFailed, "this needs the permission AlterConfigs on the topic")
+	}
+	return nil
+}
+
 // visible returns what a caller may see of an answer. It may have named the job of another caller.
 func visible(answer verifyproto.Answer, ask verifyproto.Ask, fromNode, showsKeys bool) verifyproto.Answer {
+	if ask.Purge != nil {
+		return verifyproto.Answer{Code: answer.Code, Error: answer.Error, Running: answer.Running, Purged: answer.Purged}
+	}
 	if !fromNode || ask.Key == nil {
 		answer.Key = nil
 	}

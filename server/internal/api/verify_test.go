@@ -25,6 +25,9 @@ func TestComparisonsAndCopiesNeedTheirRights(t *testing.T) {
 		{verifyproto.Ask{Key: &verifyproto.KeyAsk{}}, "Alter Cluster", denied},
 		{verifyproto.Ask{Mark: &verifyproto.MarkAsk{Differs: "x"}}, "Alter Cluster", denied},
 		{verifyproto.Ask{State: &verifyproto.StateAsk{}}, "ClusterAction Cluster", kafka.None},
+		{verifyproto.Ask{Purge: &verifyproto.PurgeAsk{}}, "AlterConfigs Topic t", denied},
+		{verifyproto.Ask{Purge: &verifyproto.PurgeAsk{}}, "Describe Cluster, Write Topic t", kafka.TopicAuthorizationFailed},
+		{verifyproto.Ask{Purge: &verifyproto.PurgeAsk{}}, "Describe Cluster, AlterConfigs Topic t", kafka.None},
 		{verifyproto.Ask{Recopy: &verifyproto.RecopyAsk{}}, "Describe Cluster, ClusterAction Cluster", denied},
 		{verifyproto.Ask{Recopy: &verifyproto.RecopyAsk{}}, "Alter Cluster", kafka.InvalidReplicaAssignment}, // the only replica
 	} {

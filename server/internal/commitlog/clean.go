@@ -102,7 +102,7 @@ func (l *Log) Cleanable(firstDirty, limit int64, now time.Time) (Cleanable, erro
 	if err != nil {
 		return c, err
 	}
-	c.FirstDirty = l.firstDirty(firstDirty)
+	c.FirstDirty = l.CompactedBelow(firstDirty)
 	n, err := l.cleanable(segs, &config, min(limit, l.flushed.Load()), now)
 	if err != nil {
 		return c, err
@@ -128,8 +128,8 @@ func (l *Log) Cleanable(firstDirty, limit int64, now time.Time) (Cleanable, erro
 	return c, nil
 }
 
-// firstDirty is where the dirty part begins if it was said to begin at an offset: one outside of the log is of another time.
-func (l *Log) firstDirty(known int64) int64 {
+// CompactedBelow is where the dirty part begins if it was said to begin at an offset: one outside of the log is of another time.
+func (l *Log) CompactedBelow(known int64) int64 {
 	if start := l.start.Load(); known < start || known > l.end.Load() {
 		return start
 	}
@@ -194,7 +194,7 @@ func (l *Log) Roll(now time.Time) error {
 func (l *Log) Clean(ctx context.Context, o CleanOptions) (Cleaned, error) {
 	l.walks.Add(1)
 	defer l.walks.Add(-1)
-	done := Cleaned{FirstDirty: l.firstDirty(o.FirstDirty)}
+	done := Cleaned{FirstDirty: l.CompactedBelow(o.FirstDirty)}
 	// What is replaced must be on the disk with its indexes, and the producers behind it.
 	if _, err := l.PrepareCheckpoint(); err != nil {
 		return done, err

@@ -81,3 +81,14 @@ func isSuffixed(name string) bool {
 	_, err := hex.DecodeString(name[dot+1:])
 	return err == nil
 }
+
+// IsSuffixedDirOf reports whether a name with one of the suffixes above may be that of a log of the topic.
+func IsSuffixedDirOf(name, topic string) bool {
+	for _, suffix := range []string{DeleteDirSuffix, FutureDirSuffix, StrayDirSuffix} {
+		if base, found := strings.CutSuffix(name, suffix); found && isSuffixed(base) {
+			tp, ok := ParseDirName(base[:strings.LastIndexByte(base, '.')])
+			return ok && (tp.Topic == topic || len(name) == maxDirName && strings.HasPrefix(topic, tp.Topic))
+		}
+	}
+	return false
+}

@@ -126,7 +126,7 @@
 // Apache Kafka's own are .lock, meta.properties, the checkpoints and .kafka_cleanshutdown. Kafka ignores ours:
 //
 //	millrace-durable-floor     how far each log was flushed (floor.go)
-//	millrace-journal.0 and .1  small appends; they exist while the node runs (journal.go)
+//	millrace-journal.0 and .1  small appends; they exist while the node runs (journal.go); an erasure empties them (journal_wipe.go)
 //	millrace-journal.kept.*    what the journal had of a log that was missing or damaged at a start (journal_kept.go)
 //	millrace-compaction-basis  what compaction has removed from each log (basis.go)
 //	millrace-manifest          a summary of every log at a clean stop, so that a start opens none of them (manifest.go)

@@ -51,6 +51,12 @@ var scenes = []scene{
 		}
 		l.pause(time.Second)
 	}, after: cutLast},
+	{name: "wipe", topic: "t", before: func(l *life, tp kafka.TopicPartition) {
+		for range 5 {
+			l.append(tp, 4000)
+		}
+		cutLast(l, tp)
+	}, play: wipeJournal, after: cutLast},
 	{name: "roll", topic: "t", before: fillSegments, play: func(l *life, tp kafka.TopicPartition) {
 		l.append(tp, journalShare)
 		l.append(tp, 4000)

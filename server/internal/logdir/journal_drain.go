@@ -81,11 +81,8 @@ func (j *journal) pacer(h *half) pace {
 // The same cut gives back the space of a grown half that the disk no longer affords.
 func (j *journal) free(h *half) {
 	var err error
-	if h.file != nil && (h.used < j.limit/2 || h.size > j.largest()) {
-		h.size = h.used
-		if err = h.file.Truncate(h.used); err == nil {
-			err = h.file.Sync()
-		}
+	if h.used < j.limit/2 || h.size > j.largest() {
+		err = h.shorten(h.used)
 	}
 	switch {
 	case err == nil:
@@ -95,6 +92,18 @@ func (j *journal) free(h *half) {
 	default:
 		j.dir.Fail(fmt.Errorf("shorten the journal of small appends: %w", err))
 	}
+}
+
+// shorten truncates the file of a drained half, durably.
+func (h *half) shorten(size int64) error {
+	if h.file == nil {
+		return nil
+	}
+	h.size = size
+	if err := h.file.Truncate(size); err != nil {
+		return err
+	}
+	return h.file.Sync()
 }
 
 // syncJournaled makes the logs and their floors durable, so that they no longer depend on the journal.

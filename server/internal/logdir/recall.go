@@ -67,14 +67,10 @@ func (l *Log) Recall(subdirectory string, s Shelved, config commitlog.Config) er
 
 // awaitEnd waits until the floor and the journal have forgotten the replica's last log. A crash would replay its bytes into the next.
 func (l *Log) awaitEnd() error {
-	d, s := l.dir, settling{done: make(chan error, 1)}
-	if !d.sync.settle(s) {
+	d := l.dir
+	if !d.awaitRound() {
 		return errStopping
 	}
-	if d.tasks.crank != nil {
-		d.sync.runNow()
-	}
-	<-s.done
 	if d.Offline() || d.floor.isEnding(l.key()) {
 		return fmt.Errorf("the durable floor of %s cannot be written: %w", d.Path, kafka.KafkaStorageError)
 	}

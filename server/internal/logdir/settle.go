@@ -26,12 +26,28 @@ import (
 // errChanging says that the files of a log are being changed.
 var errChanging = errors.New("the files of the log are being changed")
 
-// settling is a log that waits for the syncer to settle it. Without a log it waits for the ends of removed ones.
+// settling is work that waits for the syncer to run it between two rounds.
 type settling struct {
-	log  *Log
-	keep int64
+	do   func() error
 	done chan error
 }
+
+var errClosing = fmt.Errorf("the log directory is closing: %w", kafka.KafkaStorageError)
+
+// betweenRounds runs do on the syncer, after it has ended the removed logs, and returns its error or errClosing.
+func (d *Dir) betweenRounds(do func() error) error {
+	s := settling{do, make(chan error, 1)}
+	if !d.sync.settle(s) {
+		return errClosing
+	}
+	if d.tasks.crank != nil {
+		d.sync.runNow()
+	}
+	return <-s.done
+}
+
+// awaitRound waits until the next round begins. It returns false if the directory is closing.
+func (d *Dir) awaitRound() bool { return d.betweenRounds(func() error { return nil }) == nil }
 
 // hold is the limit on a settled log.
 type hold struct {
@@ -72,14 +88,10 @@ func (l *Log) Settle(keep int64) (release func(), err error) {
 		if h := d.floor.holdOf(l); h != nil {
 			<-h.over
 		}
-		s := settling{l, keep, make(chan error, 1)}
-		if !d.sync.settle(s) {
-			return nil, fmt.Errorf("the log directory of %s is closing: %w", l.name, kafka.KafkaStorageError)
-		}
-		if d.tasks.crank != nil {
-			d.sync.runNow()
-		}
-		err = <-s.done
+		err = d.betweenRounds(func() error { return d.settleNow(l, keep) })
+	}
+	if err == errClosing {
+		return nil, fmt.Errorf("%s: %w", l.name, err)
 	}
 	if err != nil {
 		return nil, d.notSettled(l, err)
@@ -125,7 +137,7 @@ func (d *Dir) notSettled(l *Log, err error) error {
 	return err
 }
 
-// settle asks the syncer to settle a log before its next round. It returns false if the syncer is closed.
+// settle asks the syncer to do some work before its next round. It returns false if the syncer is closed.
 func (s *syncer) settle(l settling) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -138,7 +150,7 @@ func (s *syncer) settle(l settling) bool {
 	return true
 }
 
-// settleAll settles the logs that wait for it. Only the goroutine that runs a round calls it.
+// settleAll does the work that waits for it. Only the goroutine that runs a round calls it.
 func (s *syncer) settleAll(logs []settling) {
 	if len(logs) == 0 {
 		return
@@ -146,11 +158,7 @@ func (s *syncer) settleAll(logs []settling) {
 	s.dir.stall.start()
 	defer s.dir.stall.stop()
 	for _, x := range logs {
-		if x.log == nil {
-			x.done <- nil
-			continue
-		}
-		x.done <- s.dir.settleNow(x.log, x.keep)
+		x.done <- x.do()
 		s.dir.stall.progress()
 	}
 }

@@ -127,6 +127,17 @@ func (l *Log) QueueSync() {
 	s.waits.Store(true)
 }
 
+// SyncNow has a round flush the log, and waits for the end of that round. The log's flushed offset tells whether it has succeeded.
+func (l *Log) SyncNow() {
+	if !l.unflushed() {
+		return
+	}
+	l.QueueSync()
+	if l.dir.awaitRound() { // this round takes the log, and has ended when the next one begins
+		l.dir.awaitRound()
+	}
+}
+
 // SyncEventually has the next checkpoint flush the log, after an append whose acknowledgement does not wait for the disk.
 func (l *Log) SyncEventually() { l.dir.pointMoved() }
 

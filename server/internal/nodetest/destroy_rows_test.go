@@ -131,6 +131,8 @@ var destructions = map[string]destruction{
 	"logdir.removeJournal":        {anotherCopy, "logs that were found have its bytes; the others have a kept file"},
 	"logdir.replay.writeKept":     {anotherCopy, "the journal still has the entries"},
 	"logdir.journal.dropKept":     {metadataRecord, "the replica has ended; or its log is back, and has the bytes"},
+	"logdir.half.shorten":         {itsCallers, "truncates a file of the journal"},
+	"logdir.wipe.step":            {anotherCopy, "the half is drained, so its logs are synced"},
 	"logdir.journal.free":         {anotherCopy, "the logs of these runs are synced"},
 	"logdir.frameScanner.next":    {onlyInMemory, "skips bytes of a reader"},
 	"logdir.room.giveTailReserve": {noRecords, "a reserve"},

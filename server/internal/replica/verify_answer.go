@@ -23,6 +23,10 @@ func (m *Manager) Examine(ask verifyproto.Ask) (verifyproto.Answer, error) {
 }
 
 func (m *Manager) examine(ctx context.Context, ask verifyproto.Ask, read *atomic.Int64) (answer verifyproto.Answer, err error) {
+	if ask.Purge != nil {
+		answer.Purged, err = m.purgeCompacted(ctx, ask.Topic, *ask.Purge)
+		return answer, err
+	}
 	p, err := m.find("", ask.Topic, ask.Partition)
 	switch {
 	case err != nil:

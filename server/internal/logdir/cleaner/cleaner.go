@@ -10,6 +10,7 @@ import (
 	"errors"
 	"iter"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,6 +46,9 @@ type Cleaner struct {
 
 	mu    sync.Mutex
 	stats Stats // the part that is about passes
+	// waiting are the directories that have found no free thread. Without it: 1. two directories scan at the same moment, as they do
+	// for a request, 2. one gets the only thread, 3. the other waits for its next scan, where the same can happen again.
+	waiting []*logdir.Dir
 }
 
 // New returns a cleaner. Start it for each directory.
@@ -147,8 +151,7 @@ func (c *Cleaner) Run(d *logdir.Dir) {
 		if t.config = *c.o.Config(); !t.config.Enabled {
 			return
 		}
-		if int(c.threads.Add(1)) > t.config.Threads {
-			c.threads.Add(-1)
+		if !c.takeThread(d, t.config.Threads) {
 			return
 		}
 		j, more := c.dirtiest(d, c.o.Wall())
@@ -161,8 +164,32 @@ func (c *Cleaner) Run(d *logdir.Dir) {
 		}
 		c.threads.Add(-1)
 		if j == nil || !d.Active() {
+			c.runWaiting()
 			return
 		}
+	}
+}
+
+// takeThread counts one more thread, or lists the directory as waiting.
+func (c *Cleaner) takeThread(d *logdir.Dir, limit int) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.waiting = slices.DeleteFunc(c.waiting, func(other *logdir.Dir) bool { return other == d })
+	if int(c.threads.Load()) >= limit {
+		c.waiting = append(c.waiting, d)
+		return false
+	}
+	c.threads.Add(1)
+	return true
+}
+
+func (c *Cleaner) runWaiting() {
+	c.mu.Lock()
+	waiting := c.waiting
+	c.waiting = nil
+	c.mu.Unlock()
+	for _, d := range waiting {
+		d.Go(func() { c.Run(d) })
 	}
 }
 
@@ -243,6 +270,7 @@ func (j *job) measure(config *commitlog.Config, now time.Time) *State {
 	if wanted && j.asking != config.CompactionRequested {
 		if err = log.Roll(now); err == nil {
 			j.asking, j.target = config.CompactionRequested, log.EndOffset()
+			l.SyncNow() // only flushed segments are compacted, and durability=cache flushes late
 		}
 	}
 	if err == nil {
@@ -257,7 +285,7 @@ func (j *job) measure(config *commitlog.Config, now time.Time) *State {
 		return s
 	}
 	switch {
-	case wanted && s.Dirty == 0 && l.Owner().HighWatermark() >= j.target:
+	case wanted && s.Dirty == 0 && min(l.Owner().HighWatermark(), log.Flushed()) >= j.target:
 		j.asked = config.CompactionRequested
 		s.Asked = j.asked
 	case s.Dirty == 0:

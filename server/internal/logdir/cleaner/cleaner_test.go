@@ -3,7 +3,9 @@ package cleaner
 import (
 	"errors"
 	"log/slog"
+	"maps"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
@@ -69,4 +71,29 @@ func TestRetryAfterTheClockWasSetBack(t *testing.T) {
 	if !j.scan(time.Now(), &cold).due {
 		t.Error("the log is not due after the pause")
 	}
+}
+
+func TestADirectoryGetsTheThreadThatAnotherHasFinishedWith(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first, second := dirtyLog(t), dirtyLog(t)
+		scanned := false
+		var c *Cleaner
+		c = New(Options{
+			Config: func() *Config { return &Config{Enabled: true, Threads: 1} },
+			Logs:   maps.All(map[*logdir.Log]*Slot{first: {}, second: {}}),
+			Now:    func() time.Duration { return 0 }, Wall: time.Now,
+			Paused: func(l *logdir.Log) bool {
+				if l == first {
+					c.Run(second.Dir())
+				}
+				scanned = l == second
+				return true
+			},
+		})
+		c.Run(first.Dir())
+		synctest.Wait()
+		if !scanned {
+			t.Error("the second directory waits for its next scan")
+		}
+	})
 }

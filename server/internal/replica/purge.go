@@ -1,0 +1,53 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// maxLeftovers bounds the paths that one log directory adds to an answer.
+const maxLeftovers = 100
+
+// purgeCompacted answers a verifyproto.PurgeAsk. It wipes the journals of all directories, since a replica may have moved.
+func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, ask verifyproto.PurgeAsk) (*verifyproto.Purged, error) {
+	topic := m.image.Load().TopicByID(id)
+	if topic == nil {
+		return nil, verifyproto.Refuse(kafka.UnknownTopicID, "node %d does not know the topic", m.nodeID)
+	}
+	result := &verifyproto.Purged{Compacted: map[int32]int64{}}
+	for i := range int32(len(topic.Partitions)) {
+		p, err := m.find("", id, i)
+		if err != nil || !p.disk.Online() {
+			continue
+		}
+		// The offset is read first: a pass raises it after it has replaced its segments.
+		result.Compacted[i] = p.log.CompactedBelow(p.disk.FirstDirty())
+		if ask.DryRun {
+			continue
+		}
+		if err := cmp.Or(p.log.Unlink(), p.log.Err()); err != nil {
+			return nil, fmt.Errorf("delete the replaced segments of %s: %w", p.tp(), err)
+		}
+	}
+	for _, d := range m.dirs {
+		if d.Offline() {
+			result.Offline = append(result.Offline, d.Path)
+			continue
+		}
+		if !ask.DryRun {
+			if err := d.WipeJournal(ctx); err != nil {
+				return nil, err
+			}
+		}
+		paths, err := d.Remains(topic.Name, id)
+		if err != nil {
+			return nil, err
+		}
+		result.Leftovers = append(result.Leftovers, paths[:min(len(paths), maxLeftovers)]...)
+	}
+	return result, nil
+}
