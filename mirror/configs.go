@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/topicpolicy"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
 )
 
@@ -105,10 +106,13 @@ func (t topicConfigs) overrides(withDefaults bool) map[string]reconcile.Value {
 	return all
 }
 
-// copiedKeys returns whether the flow replicates a key of topic configurations.
+// copiedKeys returns whether the flow replicates a key of topic configurations. Each cluster has its own deletion protection: the
+// target may not know the setting, and does not describe it until it is set.
 func (f Flow) copiedKeys() (func(key string) bool, error) {
 	chosen, err := newFilter([]string{".*"}, keyPropsOut.Get(f.config))
-	return func(key string) bool { return copyrules.Portable(key) && chosen.has(key) }, err
+	return func(key string) bool {
+		return copyrules.Portable(key) && key != topicpolicy.DeletionProtection && chosen.has(key)
+	}, err
 }
 
 func (f Flow) copiesDefaults() bool { return keyDefaults.Get(f.config) == "source" }

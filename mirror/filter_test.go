@@ -29,7 +29,8 @@ func TestTheKeysOfALinkAreNeverCopied(t *testing.T) {
 	}
 	flows, _ := l.Flows()
 	copiesKey, _ := flows[0].copiedKeys()
-	for key, want := range map[string]bool{"link": false, "link.paused": false, "segment.ms": false, "retention.ms": true} {
+	for key, want := range map[string]bool{"link": false, "link.paused": false, "segment.ms": false, "retention.ms": true,
+		"deletion.protection.enable": false} {
 		if copiesKey(key) != want {
 			t.Errorf("%s is copied: %t", key, !want)
 		}

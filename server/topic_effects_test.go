@@ -121,6 +121,7 @@ func TestEveryTopicSettingHasAnEffectOrAnOwner(t *testing.T) {
 	for _, k := range api.TopicKeys() { // Confluent's; TestSchemasAreChecked shows what they do
 		listed[k.Name] = true
 	}
+	listed["deletion.protection.enable"] = true // see TestDeletionProtection of the controller
 	for _, own := range []string{"compaction.requested.ms", "durability"} {
 		t.Run(own, func(t *testing.T) { effects[own](t, b.on(t)) })
 	}

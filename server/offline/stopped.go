@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/topicpolicy"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
@@ -400,7 +401,7 @@ func isNote(m *wire.ConfigRecord) bool {
 // ownKey reports whether a setting of a topic, a broker or a group is one of ours alone.
 func ownKey(name string) bool {
 	return name == "durability" || name == "log.durability" || name == "compaction.requested.ms" || strings.HasPrefix(name, "balance.") ||
-		name == metadata.ShareBackoff || name == metadata.ShareBackoffMax || copyrules.IsLinkKey(name)
+		name == metadata.ShareBackoff || name == metadata.ShareBackoffMax || name == topicpolicy.DeletionProtection || copyrules.IsLinkKey(name)
 }
 
 // ofNewCluster reports whether a setting is the one that every new cluster stores by itself. No user will miss it.

@@ -127,7 +127,7 @@ func (c *call) checkControllers() error {
 	return nil
 }
 
-// levelNeed is a change that finalizes a level of metadata.LinkFeature, with the words for its refusal.
+// levelNeed is a change that needs a level of metadata.LinkFeature, with the words for its refusal.
 type levelNeed struct {
 	level        int16
 	change, harm string

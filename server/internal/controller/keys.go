@@ -10,7 +10,7 @@ import (
 
 // TopicKeys are the topic keys that the controller alone reads. The others are declared where they act, in commitlog and replica.
 func TopicKeys() []config.Key {
-	return append(linkTopicKeys(), config.Key{
+	return append(linkTopicKeys(), protectionKey(), config.Key{
 		Name: "errors.deadletterqueue.group.enable", Type: config.Bool, Default: config.Value("false"), Importance: config.Medium,
 		Doc: "Whether share groups may use this topic as their dead-letter queue.",
 	})

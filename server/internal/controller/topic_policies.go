@@ -61,6 +61,9 @@ func (a *admission) total(p topicpolicy.Policy) float64 {
 
 // admit judges the records that a request has for a topic, and returns them if they satisfy all policies.
 func (a *admission) admit(name string, records []record) ([]record, error) {
+	if err := a.checkProtection(name, records); err != nil {
+		return nil, err
+	}
 	covering := slices.DeleteFunc(slices.Clone(a.policies), func(p topicpolicy.Policy) bool { return !p.Covers(name) })
 	if len(covering) == 0 {
 		return records, nil

@@ -355,6 +355,13 @@ func (v *view) deleteTopics(r *wire.DeleteTopicsRequest, version int16) (change,
 	answered := make(map[string]bool)
 	answeredIDs := make(map[kafka.TopicID]bool)
 	var records []record
+	remove := func(t *metadata.Topic) {
+		err := v.checkDeletable(t.Name)
+		if err == nil {
+			records = append(records, v.deleteTopic(t)...)
+		}
+		answer(&t.Name, t.ID, err)
+	}
 	for _, t := range wanted {
 		switch {
 		case t.Name != nil && !t.TopicID.IsZero():
@@ -375,8 +382,7 @@ func (v *view) deleteTopics(r *wire.DeleteTopicsRequest, version int16) (change,
 			case ids[topic.ID] > 0:
 				answer(t.Name, topic.ID, kafka.InvalidRequest.Errorf("the request names the topic %q by its name and by its id", *t.Name))
 			default:
-				records = append(records, v.deleteTopic(topic)...)
-				answer(t.Name, topic.ID, nil)
+				remove(topic)
 			}
 			answered[*t.Name] = true
 		default:
@@ -390,8 +396,7 @@ func (v *view) deleteTopics(r *wire.DeleteTopicsRequest, version int16) (change,
 			case names[topic.Name] > 0:
 				// said where it is named by its name
 			default:
-				records = append(records, v.deleteTopic(topic)...)
-				answer(&topic.Name, topic.ID, nil)
+				remove(topic)
 			}
 			answeredIDs[t.TopicID] = true
 		}

@@ -43,7 +43,7 @@ func (v *view) decide(caller Caller, request wire.Message, version int16) (chang
 	case *wire.CreatePartitionsRequest:
 		return v.createPartitions(r)
 	case *wire.AlterConfigsRequest:
-		return v.alterConfigs(caller, r)
+		return v.alterConfigs(caller, v.keepingProtection(r))
 	case *wire.IncrementalAlterConfigsRequest:
 		return v.incrementalAlterConfigs(caller, r)
 	case *wire.BrokerRegistrationRequest:

@@ -62,7 +62,7 @@ func KafkaFeatures() map[string]FeatureRange {
 // BrokerFeatures are the levels that a broker registers with: KafkaFeatures, and Millrace's own.
 func BrokerFeatures() map[string]FeatureRange {
 	ranges := KafkaFeatures()
-	ranges[LinkFeature] = FeatureRange{0, StandbyLevel}
+	ranges[LinkFeature] = FeatureRange{0, ProtectionLevel}
 	return ranges
 }
 

@@ -57,6 +57,10 @@ const SafeguardsLevel = 5
 // The controller requires it of all brokers when one of them is set.
 const StandbyLevel = 6
 
+// ProtectionLevel is the level of a node that enforces deletion.protection.enable. It is never finalized, so that a node can be rolled
+// back. All nodes need it when the setting is added.
+const ProtectionLevel = 7
+
 // ProducerIDBase returns what a cluster adds to its count of producer ids. Every cluster counts from 0, and a producer that moves here from
 // the source of a link keeps its id. A partition would take its batches for duplicates of another producer's.
 //

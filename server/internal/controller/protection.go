@@ -1,0 +1,72 @@
+package controller
+
+import (
+	"slices"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/topicpolicy"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+// protectionKey is described only where it is set, so that a tool that copies all settings of a topic to Apache Kafka keeps working.
+func protectionKey() config.Key {
+	return config.Key{
+		Name: topicpolicy.DeletionProtection, Type: config.Bool, Default: config.Value("false"), Importance: config.Medium, OnlySet: true,
+		Doc: "Whether the controller refuses to delete this topic, for every client. Retention, compaction and DeleteRecords still " +
+			"delete records. This setting is specific to Millrace.",
+	}
+}
+
+func (v *view) checkDeletable(topic string) error {
+	if config.IsTrue(v.image.Config(kafka.ResourceTopic, topic)[topicpolicy.DeletionProtection]) {
+		return kafka.PolicyViolation.Errorf("%s", topicpolicy.ProtectedText(topic))
+	}
+	return nil
+}
+
+// checkProtection judges the records that change a topic. It refuses to add the setting while a node would ignore it, with the error
+// code that such a node gives; a broker has checked the voters that are not brokers. It also refuses to restart the copy of a protected
+// topic, which deletes the topic if its source was recreated.
+func (a *admission) checkProtection(topic string, records []record) error {
+	const key = topicpolicy.DeletionProtection
+	if !sets(records, key) && !sets(records, kafka.TopicLinkRestart) {
+		return nil
+	}
+	_, after := a.effectOf(topic, records)
+	_, had := a.v.image.Config(kafka.ResourceTopic, topic)[key]
+	protected := config.IsTrue(after.Setting(key))
+	if protected && config.IsTrue(after.Setting(kafka.TopicLinkRestart)) {
+		return kafka.PolicyViolation.Errorf("%s deletes all records, and %s", kafka.TopicLinkRestart, topicpolicy.ProtectedText(topic))
+	}
+	if sets(records, key) && (protected || !had) {
+		if err := a.v.checkBrokersKnow(key, metadata.ProtectionLevel); err != nil {
+			return kafka.InvalidConfig.Errorf("%s", *kafka.MessageOf(err))
+		}
+	}
+	return nil
+}
+
+func sets(records []record, key string) bool {
+	return slices.ContainsFunc(records, func(r record) bool {
+		m, is := r.message.(*wire.ConfigRecord)
+		return is && m.Name == key && m.Value != nil
+	})
+}
+
+// keepingProtection returns the request with the setting added for each protected topic for which it does not name it. AlterConfigs
+// replaces all settings, so a tool that only knows those of Kafka would otherwise remove the protection.
+func (v *view) keepingProtection(request *wire.AlterConfigsRequest) *wire.AlterConfigsRequest {
+	const key = topicpolicy.DeletionProtection
+	kept := *request
+	kept.Resources = slices.Clone(request.Resources)
+	for i, r := range kept.Resources {
+		value := v.image.Config(kafka.ResourceTopic, r.ResourceName)[key]
+		named := slices.ContainsFunc(r.Configs, func(c wire.AlterConfigsRequestConfigs) bool { return c.Name == key })
+		if kafka.ResourceType(r.ResourceType) == kafka.ResourceTopic && config.IsTrue(value) && !named {
+			kept.Resources[i].Configs = append(slices.Clip(r.Configs), wire.AlterConfigsRequestConfigs{Name: key, Value: &value})
+		}
+	}
+	return &kept
+}

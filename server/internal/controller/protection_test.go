@@ -1,0 +1,56 @@
+package controller
+
+import (
+	"testing"
+
+	"github.com/millrace-io/millrace/internal/topicpolicy"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+func TestDeletionProtection(t *testing.T) {
+	const key, refusal = topicpolicy.DeletionProtection, "orders has deletion.protection.enable=true"
+	k := tierCluster{newCluster(t, 1, nil)}
+	k.joinAt(1, metadata.ProtectionLevel)
+	create := func(name string, configs ...wire.CreateTopicsRequestConfigs) string {
+		return k.answer(&wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{
+			{Name: name, NumPartitions: 1, ReplicationFactor: 1, Configs: configs}}})
+	}
+	remove := func(topics ...wire.DeleteTopicsRequestTopics) string {
+		return k.answer(&wire.DeleteTopicsRequest{Topics: topics})
+	}
+	protected, byName := wire.CreateTopicsRequestConfigs{Name: key, Value: new(" TRUE")}, wire.DeleteTopicsRequestTopics{Name: new("orders")}
+	create("orders", protected)
+	create("other")
+	k.says(remove(byName, wire.DeleteTopicsRequestTopics{Name: new("other")}), refusal)
+	k.says(remove(wire.DeleteTopicsRequestTopics{TopicID: k.log.committed.Topic("orders").ID}), refusal)
+	k.answer(&wire.AlterConfigsRequest{Resources: []wire.AlterConfigsRequestResources{
+		{ResourceType: int8(kafka.ResourceTopic), ResourceName: "orders"}}})
+	k.says(remove(byName), refusal)
+
+	// A broker that is rolled back registers. The protection stays and can be removed, but none is added.
+	k.joinAt(2, metadata.SafeguardsLevel)
+	k.says(remove(byName), refusal)
+	k.says(create("new", protected), "broker 2 runs a release without "+key)
+	k.set(key, "false")
+	k.says(k.set(key, "true"), "INVALID_CONFIG")
+	remove(byName)
+	for topic := range k.log.committed.Topics() {
+		t.Errorf("%s exists", topic.Name)
+	}
+}
+
+func TestAProtectedCopyIsNotRestarted(t *testing.T) {
+	k := tierCluster{newCluster(t, 1, nil)}
+	k.joinAt(1, metadata.ProtectionLevel)
+	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")
+	k.report("orders", 7, 1, "delete")
+	k.set(topicpolicy.DeletionProtection, "true")
+	k.report("orders", 7, 1, "compact")
+	k.says(k.set(kafka.TopicLinkRestart, "true"), "POLICY_VIOLATION")
+	k.report("orders", 8, 1, "delete")
+	if id := k.log.committed.Topic("orders").ID; id != (kafka.TopicID{0: 7}) {
+		t.Errorf("the topic was replaced by %s", id)
+	}
+}
