@@ -137,6 +137,11 @@ func (p *Producer) partition(t *topic, e entry) int32 {
 	switch {
 	case p.Manual:
 		return e.record.Partition
+	case p.ByKey != nil:
+		if chosen := p.ByKey(e.record.Key, int(n)); chosen != AnyPartition {
+			e.record.Partition = int32(chosen)
+			return e.record.Partition
+		}
 	case p.RoundRobin:
 		t.next = (t.next + 1) % n
 		e.record.Partition = t.next

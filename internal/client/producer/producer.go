@@ -25,6 +25,8 @@ type Config struct {
 	client.ProducerConfig
 	NoCreate bool // a topic that does not exist is not made
 	Manual   bool // Partition of a record says where it goes
+	// ByKey replaces the partitioner of the properties. It may be nil.
+	ByKey KeyPartitioner
 
 	// Waiting is called when a broker refuses a batch that is sent again, and with nil when the partition takes batches again.
 	// It may be nil.

@@ -1,4 +1,4 @@
-// Package replicas has a cluster compare the replicas of its partitions, and copy one anew.
+// Package replicas has a cluster compare the replicas of its partitions, copy one anew, and purge them.
 package replicas
 
 import (
@@ -42,6 +42,20 @@ func tagOf(tags *kmsg.Tags) (value []byte) {
 		}
 	})
 	return value
+}
+
+// sender returns the function with which verifyproto.Await reaches a broker.
+func sender(client *kgo.Client, broker int32) func(context.Context, []byte) ([]byte, error) {
+	return func(ctx context.Context, ask []byte) ([]byte, error) {
+		request := kmsg.NewPtrDescribeLogDirsRequest()
+		request.Topics = []kmsg.DescribeLogDirsRequestTopic{} // null would have another broker list all
+		setTag(&request.UnknownTags, ask)
+		response, err := request.RequestWith(ctx, client.Broker(int(broker)))
+		if err != nil {
+			return nil, err
+		}
+		return tagOf(&response.UnknownTags), nil
+	}
 }
 
 var errDeleted = errors.New("its topic was deleted")

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/verifyproto"
 	"github.com/millrace-io/millrace/kafka"
@@ -106,19 +105,9 @@ func (v *Verification) askLeader(ctx context.Context, p Partition, progress func
 	if p.Leader < 0 {
 		return nil, errors.New("it has no leader")
 	}
-	send := func(ctx context.Context, ask []byte) ([]byte, error) {
-		request := kmsg.NewPtrDescribeLogDirsRequest()
-		request.Topics = []kmsg.DescribeLogDirsRequestTopic{} // null would have another broker list all
-		setTag(&request.UnknownTags, ask)
-		response, err := request.RequestWith(ctx, v.Client.Broker(int(p.Leader)))
-		if err != nil {
-			return nil, err
-		}
-		return tagOf(&response.UnknownTags), nil
-	}
 	ask := p.ask()
 	ask.Compare = &v.Ask
-	answer, err := verifyproto.Await(ctx, ask, send, progress)
+	answer, err := verifyproto.Await(ctx, ask, sender(v.Client, p.Leader), progress)
 	if err == nil && answer.Result == nil {
 		err = verifyproto.ErrUnsupported
 	}

@@ -5,23 +5,60 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/topicpolicy"
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Policy has the settings by which the leaders of a topic refuse to write or to delete records.
-type Policy struct{ topic, link, cleanup string }
+// Policy has the settings that decide which records a topic takes, and what may be deleted.
+type Policy struct {
+	// CompactionLagMs is min.compaction.lag.ms.
+	CompactionLagMs int64
+
+	topic, link, cleanup string
+	protected            bool
+	// retentionMs is positive if records expire by the timestamps that producers give them.
+	retentionMs int64
+}
 
 // PolicyOf reads the policy of a topic. After an error, the policy refuses only what the topic's name forbids.
 func PolicyOf(ctx context.Context, from kmsg.Requestor, topic string) (Policy, error) {
 	settings, err := configs.Query{Kind: configs.Topic}.Of(ctx, from, topic)
 	text := func(key string) string { return *cmp.Or(settings.Value(key), new("")) }
-	return Policy{topic, text(kafka.TopicLink), text("cleanup.policy")}, err
+	p := Policy{topic: topic, link: text(kafka.TopicLink), cleanup: text("cleanup.policy")}
+	p.protected = config.IsTrue(text(topicpolicy.DeletionProtection))
+	p.CompactionLagMs, _ = config.ParseInt64(text("min.compaction.lag.ms"))
+	if strings.Contains(p.cleanup, "delete") && text("message.timestamp.type") != "LogAppendTime" {
+		p.retentionMs, _ = config.ParseInt64(text("retention.ms"))
+	}
+	return p, err
+}
+
+// Expired reports whether a new record with this timestamp is already older than retention.ms.
+func (p Policy) Expired(timestamp time.Time) bool {
+	return p.retentionMs > 0 && timestamp.UnixMilli() > 0 && time.Since(timestamp).Milliseconds() > p.retentionMs
+}
+
+// ExpiryWarning is the sentence about a number of such records.
+func (p Policy) ExpiryWarning(records int64) string {
+	return fmt.Sprintf("Retention may delete %s within minutes: the timestamps are older than retention.ms of %s.",
+		amount.Of(records, "record"), p.topic)
+}
+
+// CheckDelete returns an error if the topic has deletion protection.
+func (p Policy) CheckDelete() error {
+	if p.protected {
+		return violation("%s", topicpolicy.ProtectedText(p.topic))
+	}
+	return nil
 }
 
 // Compacted reports whether cleanup.policy has compact.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/producer"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/topics"
 )
@@ -38,6 +40,8 @@ func Copy(r *scan.Record) *kgo.Record {
 type Resender struct {
 	// KeepTime keeps the timestamps. The target's retention then counts from them.
 	KeepTime bool
+	// ByKey chooses the partition of every record. It may be nil.
+	ByKey producer.KeyPartitioner
 
 	writer        *live.Writer
 	topic         string
@@ -50,6 +54,7 @@ type Resender struct {
 	places           []Place // of the window's records
 	bytes            int
 	flushed, written int64 // records
+	expired          int64 // records that are older than the retention of the target
 }
 
 // NewResender checks the target, which must exist. The writer must leave a record in the partition that it names. A nil writer makes a
@@ -67,13 +72,16 @@ func NewResender(ctx context.Context, from *scan.Topic, target string, writer *l
 		samePartition: len(to.Partitions) == len(from.Detail.Partitions)}, nil
 }
 
-// Warnings says how the resend changes the target beyond adding records.
+// Warnings says how the resend changes the target beyond adding records. Writing records may add to its end.
 func (s *Resender) Warnings() (all []string) {
 	if s.policy.Compacted() {
 		all = append(all, s.topic+" is compacted: each record that is sent replaces the current value of its key, even a newer one or a deletion.")
 	}
-	if !s.samePartition && s.partitions > 1 {
+	if !s.samePartition && s.partitions > 1 && s.ByKey == nil {
 		all = append(all, "The topics differ in their number of partitions, so keys are placed as Java's producer does it; librdkafka's default differs.")
+	}
+	if s.expired > 0 {
+		all = append(all, s.policy.ExpiryWarning(s.expired))
 	}
 	return all
 }
@@ -85,8 +93,17 @@ func (s *Resender) Write(ctx context.Context, r *scan.Record) error {
 	if s.samePartition {
 		made.Partition = r.Partition
 	}
+	if s.ByKey != nil {
+		made.Partition = int32(s.ByKey(r.Key, s.partitions))
+		if made.Partition == producer.AnyPartition {
+			made.Partition = int32(rand.IntN(s.partitions))
+		}
+	}
 	if s.KeepTime {
 		made.Timestamp = time.UnixMilli(r.Timestamp)
+	}
+	if s.policy.Expired(made.Timestamp) {
+		s.expired++
 	}
 	s.window, s.places = append(s.window, made), append(s.places, placeOf(r))
 	s.bytes += recordBytes + len(r.Key) + len(r.Value)

@@ -36,7 +36,7 @@ var (
 		capture dismiss, log accept-loss, up start-node, up stop-node`)
 	// notInTheConsole are the other operations that only a command has.
 	notInTheConsole = listed(`cluster balance, cluster drain, cluster forget, cluster recopy, link alter, schema import, topic compact,
-		connect dismiss, txn abort`)
+		connect dismiss, topic erase, txn abort`)
 )
 
 func listed(text string) []string { return regexp.MustCompile(`,\s+`).Split(text, -1) }

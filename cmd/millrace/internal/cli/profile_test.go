@@ -93,6 +93,7 @@ var withProfile = map[string]string{
 	"topic create":    "none-such",
 	"topic delete":    "none-such",
 	"topic describe":  "none-such",
+	"topic erase":     "none-such k",
 	"topic list":      "",
 	"topic undelete":  "none-such",
 	"txn abort":       "none-such/0 1",

@@ -7,9 +7,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -41,9 +41,9 @@ type consumeOptions struct {
 func ConsumeCommand() *cobra.Command {
 	var o consumeOptions
 	cmd := &cobra.Command{
-		Use:   "consume TOPIC",
-		Short: "Print the records of a topic",
-		Long: `Consume prints the records of a topic, from its start to its current end. With --follow or --from end it continues
+		Use:   "consume TOPIC...",
+		Short: "Print the records of topics",
+		Long: `Consume prints the records of topics, from their start to their current end. With --follow or --from end it continues
 with new records until Ctrl-C. Records of one partition are in order; those of different partitions are interleaved.
 
 With --group it is a member of a consumer group: the members divide the partitions, start at the group's committed offsets,
@@ -51,10 +51,13 @@ and commit what they have printed. With --share it is a member of a share group:
 a queue, and acknowledge what they have printed. It then stops when the group has finished all records, or none comes for 15 seconds.
 
 Records that were written with a schema of the registry are printed as JSON; --registry off prints them as they are. With
---output json they are decoded only when --registry, --payload or a schema is given, so that "produce --input json" copies them.
+--output json they are decoded only when --registry, --payload or a schema is given.
+
+To copy records, use "millrace export" or "millrace resend": by default, consume also prints those of aborted transactions.
 
 ` + formatHelp,
 		Example: `  millrace consume orders
+  millrace consume orders refunds --format '%t %v\n'
   millrace consume orders --from -10 --follow
   millrace consume orders --from @-1h --format '%T{rfc3339} %p/%o %k=%v\n'
   millrace consume orders --partition 0 --from 100 --to 200 --output json
@@ -62,9 +65,9 @@ Records that were written with a schema of the registry are printed as JSON; --r
   millrace consume orders --group billing --follow
   millrace consume jobs --share workers --count 10`,
 		GroupID:           command.ClientGroup,
-		Args:              command.Arguments(1, 1, "the name of a topic"),
-		ValidArgsFunction: command.CompleteTopics(&o.Connection, 1),
-		RunE:              func(cmd *cobra.Command, args []string) error { return consume(cmd, o, args[0]) },
+		Args:              command.Arguments(1, -1, "the name of a topic"),
+		ValidArgsFunction: command.CompleteTopics(&o.Connection, -1),
+		RunE:              func(cmd *cobra.Command, args []string) error { return consume(cmd, o, args) },
 	}
 	o.Flags(cmd)
 	o.registry.flags(cmd)
@@ -72,7 +75,7 @@ Records that were written with a schema of the registry are printed as JSON; --r
 	f := cmd.Flags()
 	f.StringVar(&o.from, "from", "start", "the `POSITION` of the first record: "+command.PositionHelp)
 	f.StringVar(&o.to, "to", "end", "the `POSITION` to stop before, in the format of --from")
-	f.StringVarP(&o.partitions, "partition", "p", "", "the partitions to read, such as 0,2-4 (default all)")
+	f.StringVarP(&o.partitions, "partition", "p", "", "the partitions to read of each topic, such as 0,2-4 (default all)")
 	f.StringVarP(&o.group, "group", "g", "", "read as a member of a consumer `GROUP`")
 	f.StringVar(&o.share, "share", "", "read as a member of a share `GROUP`")
 	f.Int64VarP(&o.count, "count", "n", 0, "stop after this many records (default no limit)")
@@ -89,7 +92,8 @@ Records that were written with a schema of the registry are printed as JSON; --r
 	return cmd
 }
 
-func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
+func consume(cmd *cobra.Command, o consumeOptions, topics []string) error {
+	topics = slices.Compact(slices.Sorted(slices.Values(topics)))
 	from, err := command.ParsePosition("--from", o.from, time.Now())
 	if err != nil {
 		return err
@@ -110,6 +114,11 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 		o.Implied = append(o.Implied, "isolation.level="+o.isolation)
 	}
 	warn := func(format string, args ...any) { cmd.PrintErrf("millrace: "+format+"\n", args...) }
+	for _, name := range []string{"partition", "group", "share"} {
+		if cmd.Flags().Changed(name) && command.FlagText(cmd, name) == "" {
+			warn("--%s is empty, and is ignored", name)
+		}
+	}
 	if o.group != "" {
 		if err := o.checkGroup(cmd, from); err != nil {
 			return err
@@ -120,11 +129,11 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 		return err
 	}
 	o.Implied = append(o.Implied, "allow.auto.create.topics=false") // reading must not create a mistyped or deleted topic
-	r := &reader{topic: topic, out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<16), most: o.count, warn: warn,
+	r := &reader{topics: topics, out: bufio.NewWriterSize(cmd.OutOrStdout(), 1<<16), most: o.count, warn: warn,
 		outages: newOutages(cmd.ErrOrStderr())}
 	r.print = r.text(parts)
 	if o.out.JSON {
-		r.print = r.json()
+		r.print = r.json(o.share == "")
 	}
 	if r.print, err = o.registry.decoding(cmd, o.format, o.out.JSON, r.print); err != nil {
 		return err
@@ -147,12 +156,12 @@ func consume(cmd *cobra.Command, o consumeOptions, topic string) error {
 type reader struct {
 	*command.Cluster                // of the client that fetches
 	source           *live.Consumer // nil in a share group
-	topic            string
-	id               kadm.TopicID // of the topic whose ends are in last
+	topics           []string
+	details          kadm.TopicDetails // of the topics whose ends are in last
 	out              *bufio.Writer
 	print            func(*kgo.Record) error
-	committed        bool
-	most             int64 // records to print; 0 is no limit
+	isolation        string // isolation.level, or "" for the default
+	most             int64  // records to print; 0 is no limit
 	warn             func(format string, args ...any)
 	outages          *outages
 
@@ -160,15 +169,39 @@ type reader struct {
 	endless  bool   // it reads partitions without an end
 	reported string // the last warning about a fetch
 	printed  int64
-	next     map[int32]int64 // the offset that comes next, of partitions that are not at their end
-	last     map[int32]int64 // the offset to stop before
+	next     offsets.Map // the offset that comes next, of partitions that are not at their end
+	last     offsets.Map // the offset to stop before
+}
+
+func (r *reader) committed() bool { return r.isolation == "read_committed" }
+
+// names lists the topics for a message.
+func (r *reader) names() string { return strings.Join(r.topics, ", ") }
+
+// prefix begins a message about a partition with its topic, if there are several.
+func (r *reader) prefix(topic string) string {
+	if len(r.topics) == 1 {
+		return ""
+	}
+	return "topic " + topic + ": "
+}
+
+// describe looks up the topics, which must all exist.
+func (r *reader) describe(ctx context.Context) (err error) {
+	r.details = kadm.TopicDetails{}
+	for _, topic := range r.topics {
+		if r.details[topic], err = r.Cluster.Topic(ctx, topic); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // opener returns what opens the client that fetches, with the options of a consumer and those that own returns.
 func (r *reader) opener(cmd *cobra.Command, o *consumeOptions, own func(dial.Properties) ([]kgo.Opt, error)) live.Opener {
 	return func(more ...kgo.Opt) (*kgo.Client, error) {
 		cluster, err := o.Open(cmd, func(p dial.Properties) ([]kgo.Opt, error) {
-			r.committed = p["isolation.level"] == "read_committed"
+			r.isolation = p["isolation.level"]
 			options, err := p.Consumer()
 			if err != nil {
 				return nil, err
@@ -227,48 +260,56 @@ func (r *reader) text(parts []part) func(*kgo.Record) error {
 	}
 }
 
-func (r *reader) json() func(*kgo.Record) error {
+// json prints the lines that `produce --input json` reads. With warns, it says once that such a copy could commit aborted records.
+func (r *reader) json(warns bool) func(*kgo.Record) error {
 	e := json.NewEncoder(r.out)
 	e.SetEscapeHTML(false)
-	return func(record *kgo.Record) error { return e.Encode(newJSONRecord(record)) }
+	return func(record *kgo.Record) error {
+		if warns && r.isolation == "" && record.Attrs.IsTransactional() {
+			warns = false
+			r.warn("%s has transactions, and aborted records are printed too, so a copy would commit them; "+
+				"use `millrace export`, or choose with --isolation", record.Topic)
+		}
+		return e.Encode(newJSONRecord(record))
+	}
 }
 
 // assign sets the first and the last offset of each partition.
 func (r *reader) assign(cmd *cobra.Command, list string, from, to offsets.Position, follow bool) error {
 	ctx := cmd.Context()
-	detail, err := r.Cluster.Topic(ctx, r.topic)
+	if err := r.describe(ctx); err != nil {
+		return err
+	}
+	var partitions []cursor.Partition
+	for _, topic := range r.topics {
+		numbers, err := command.ParsePartitions("--partition", list, r.details[topic].Partitions.Numbers())
+		if err != nil {
+			return fmt.Errorf("%s%w", r.prefix(topic), err)
+		}
+		partitions = append(partitions, offsets.Partitions(topic, numbers...)...)
+	}
+	leaders := r.Leaders(r.committed())
+	spans, err := leaders.Spans(ctx, partitions)
 	if err != nil {
 		return err
 	}
-	r.id = detail.ID
-	partitions, err := command.ParsePartitions("--partition", list, detail.Partitions.Numbers())
+	first, err := findBound(cmd, "--from", from, leaders, spans)
 	if err != nil {
 		return err
 	}
-	leaders := r.Leaders(r.committed)
-	spans, err := leaders.Spans(ctx, offsets.Partitions(r.topic, partitions...))
+	last, err := findBound(cmd, "--to", to, leaders, spans)
 	if err != nil {
 		return err
 	}
-	first, err := scan.Find(ctx, leaders, from, spans)
-	if err != nil {
-		return err
-	}
-	last, err := scan.Find(ctx, leaders, to, spans)
-	if err != nil {
-		return err
-	}
-	r.next, r.last = make(map[int32]int64), make(map[int32]int64)
-	assignment := make(map[cursor.Partition]int64)
-	for _, tp := range first.Sorted() {
-		p, s := tp.Partition, spans[tp]
-		r.next[p], r.last[p] = first[tp], last[tp]
+	r.next, r.last = first, last
+	for _, p := range first.Sorted() {
+		s := spans[p]
 		switch next := r.next[p]; {
 		case next < s.Start:
-			cmd.PrintErrf("millrace: partition %d begins with offset %d: earlier records are deleted\n", p, s.Start)
+			r.warn("%spartition %d begins with offset %d: earlier records are deleted", r.prefix(p.Topic), p.Partition, s.Start)
 			r.next[p] = s.Start
 		case next > s.End:
-			return fmt.Errorf("offset %d is beyond the end of partition %d, which is %d", next, p, s.End)
+			return fmt.Errorf("%soffset %d is beyond the end of partition %d, which is %d", r.prefix(p.Topic), next, p.Partition, s.End)
 		}
 		switch {
 		case follow && to.Kind == offsets.End:
@@ -278,15 +319,18 @@ func (r *reader) assign(cmd *cobra.Command, list string, from, to offsets.Positi
 		}
 		if r.next[p] >= r.last[p] {
 			delete(r.next, p)
-			continue
 		}
-		assignment[tp] = r.next[p]
 	}
-	r.source.Expect(r.topic, cursor.Topic{ID: detail.ID, Partitions: int32(len(detail.Partitions))})
-	r.source.Assign(slices.Collect(maps.Keys(assignment)), assignment)
+	if len(r.next) == 0 && (from.Kind != offsets.Start || to.Kind != offsets.End) {
+		r.warn("there are no records between --from %s and --to %s", command.FlagText(cmd, "from"), command.FlagText(cmd, "to"))
+	}
+	for topic, detail := range r.details {
+		r.source.Expect(topic, cursor.Topic{ID: detail.ID, Partitions: int32(len(detail.Partitions))})
+	}
+	r.source.Assign(r.next.Sorted(), r.next)
 	r.follows, r.endless = follow, follow && to.Kind == offsets.End
 	if r.endless && list == "" {
-		r.source.Follow(r.topic)
+		r.source.Follow(r.topics...)
 	}
 	return nil
 }
@@ -310,12 +354,13 @@ func (r *reader) read(ctx context.Context) error {
 			return fmt.Errorf("cannot write the records: %w", err)
 		}
 		errs := slices.DeleteFunc(polled.Errors, func(e kgo.FetchError) bool { // those behind the end of a partition
-			last, assigned := r.last[e.Partition]
-			at, _ := r.source.Cursor(cursor.Partition{Topic: e.Topic, Partition: e.Partition})
+			last, assigned := r.last[partitionOf(e)]
+			at, _ := r.source.Cursor(partitionOf(e))
 			return assigned && at.At.Offset >= last
 		})
 		if e, failed := r.fatal(polled.NumRecords(), errs); failed {
-			return fmt.Errorf("reading partition %d of %s from offset %d on: %w", e.Partition, r.topic, r.next[e.Partition], faults.Explain(e.Err))
+			return fmt.Errorf("reading partition %d of %s from offset %d on: %w",
+				e.Partition, cmp.Or(e.Topic, r.names()), r.next[partitionOf(e)], faults.Explain(e.Err))
 		}
 		if len(polled.Batches) > 0 || len(polled.Notices) > 0 {
 			continue
@@ -333,9 +378,13 @@ func (r *reader) read(ctx context.Context) error {
 	return nil
 }
 
+func partitionOf(e kgo.FetchError) cursor.Partition {
+	return cursor.Partition{Topic: e.Topic, Partition: e.Partition}
+}
+
 // printBatch prints the records of a batch up to the end of its partition, and reports whether there are enough now.
 func (r *reader) printBatch(b live.Batch) (enough bool, err error) {
-	p := b.Lease.Partition.Partition
+	p := b.Lease.Partition
 	if r.endless { // the partition may be one that was added
 		r.next[p], r.last[p] = 0, math.MaxInt64
 	}
@@ -375,7 +424,7 @@ func (r *reader) tell(notices []live.Notice, follow bool) error {
 	for _, n := range notices {
 		switch {
 		case n.Kind == live.Replaced && !follow:
-			return r.replaced()
+			return replaced(n.Topic)
 		case n.Kind != live.Failing, follow && errors.Is(n.Err, kerr.UnknownTopicID): // fatal judges the other errors
 			r.warn("%v", n)
 		}
@@ -383,8 +432,8 @@ func (r *reader) tell(notices []live.Notice, follow bool) error {
 	return nil
 }
 
-func (r *reader) replaced() error {
-	return fmt.Errorf("topic %s was deleted and created again while it was read", r.topic)
+func replaced(topic string) error {
+	return fmt.Errorf("topic %s was deleted and created again while it was read", topic)
 }
 
 // fatal returns the fetch error that retrying does not fix; the client would retry at damaged records, too, in silence. Of the other
@@ -406,14 +455,14 @@ func (r *reader) fatal(records int, errs []kgo.FetchError) (failed kgo.FetchErro
 }
 
 // end stops reading a partition.
-func (r *reader) end(p int32) {
+func (r *reader) end(p cursor.Partition) {
 	delete(r.next, p)
-	r.source.Pause(cursor.Partition{Topic: r.topic, Partition: p}, true)
+	r.source.Pause(p, true)
 }
 
 // passed reports whether the consumer has gone on behind the start of a range, and then prints its notices.
-func (r *reader) passed(gone scan.Range) bool {
-	at, _ := r.source.Cursor(cursor.Partition{Topic: r.topic, Partition: gone.Partition})
+func (r *reader) passed(topic string, gone scan.Range) bool {
+	at, _ := r.source.Cursor(cursor.Partition{Topic: topic, Partition: gone.Partition})
 	if at.At.Offset <= gone.From {
 		return false
 	}
@@ -426,25 +475,36 @@ func (r *reader) passed(gone scan.Range) bool {
 // skipGaps moves partitions to their ends if their last offsets have no records: compaction has removed them, or DeleteRecords
 // has while we read. The client would wait for them for ever.
 func (r *reader) skipGaps(ctx context.Context) error {
-	detail, err := r.Cluster.Topic(ctx, r.topic)
+	for _, topic := range r.topics {
+		if err := r.skipGapsOf(ctx, topic); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *reader) skipGapsOf(ctx context.Context, topic string) error {
+	detail, err := r.Cluster.Topic(ctx, topic)
 	if err != nil || r.endless {
 		return err
 	}
-	if cursor.Differ(detail.ID, r.id) {
-		return r.replaced()
+	if cursor.Differ(detail.ID, r.details[topic].ID) {
+		return replaced(topic)
 	}
 	var left []scan.Range
 	for p, next := range r.next {
-		left = append(left, scan.Range{Partition: p, From: next, To: r.last[p]})
+		if p.Topic == topic {
+			left = append(left, scan.Range{Partition: p.Partition, From: next, To: r.last[p]})
+		}
 	}
 	deleted := map[int32]scan.Range{}
-	tail := scan.Tail{Client: r.Client, Topic: r.topic, ID: r.id, Isolation: scan.IsolationOf(r.committed),
+	tail := scan.Tail{Client: r.Client, Topic: topic, ID: r.details[topic].ID, Isolation: scan.IsolationOf(r.committed()),
 		Deleted: func(gone scan.Range) { deleted[gone.Partition] = gone }}
 	err = tail.Skip(ctx, left)
 	for _, l := range left {
-		r.next[l.Partition] = l.From
-		if gone, is := deleted[l.Partition]; is && l.From >= l.To && !r.passed(gone) { // otherwise the consumer reports it
-			r.warn("%v", live.Notice{Kind: live.Skipped, Topic: r.topic, Partition: l.Partition, From: gone.From, To: gone.To})
+		r.next[cursor.Partition{Topic: topic, Partition: l.Partition}] = l.From
+		if gone, is := deleted[l.Partition]; is && l.From >= l.To && !r.passed(topic, gone) { // otherwise the consumer reports it
+			r.warn("%v", live.Notice{Kind: live.Skipped, Topic: topic, Partition: l.Partition, From: gone.From, To: gone.To})
 		}
 	}
 	if r.follows && errors.Is(err, scan.ErrTruncated) {

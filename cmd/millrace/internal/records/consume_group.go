@@ -4,14 +4,17 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
@@ -24,8 +27,8 @@ type groupReader struct {
 	*reader
 	group  string
 	follow bool
-	joined atomic.Bool            // the last rebalance has ended, possibly with an empty assignment
-	leases map[int32]cursor.Lease // in which the ends in last were looked up
+	joined atomic.Bool                       // the last rebalance has ended, possibly with an empty assignment
+	leases map[cursor.Partition]cursor.Lease // in which the ends in last were looked up
 }
 
 // checkGroup checks that the other flags fit --group, and sets auto.offset.reset from --from.
@@ -68,12 +71,11 @@ func (g *groupReader) run(cmd *cobra.Command, o *consumeOptions) error {
 		policy.Commits = cursor.Automatic
 	}
 	g.source.SetPolicy(policy)
-	detail, err := g.Cluster.Topic(cmd.Context(), g.topic)
-	if err != nil {
+	if err := g.describe(cmd.Context()); err != nil {
 		return err
 	}
-	g.id = detail.ID
-	options := slices.Concat(g.Client.Opts(), membership, []kgo.Opt{kgo.ConsumeTopics(g.topic)})
+	g.warnOfNewGroup(cmd.Context(), g.group)
+	options := slices.Concat(g.Client.Opts(), membership, []kgo.Opt{kgo.ConsumeTopics(g.topics...)})
 	err = g.source.Join(live.Membership{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(options, more)...)
 	}})
@@ -82,6 +84,19 @@ func (g *groupReader) run(cmd *cobra.Command, o *consumeOptions) error {
 	}
 	defer g.source.AutoCommit(context.WithoutCancel(cmd.Context()))
 	return g.read(cmd.Context())
+}
+
+// warnOfNewGroup says so if joining creates a group whose name is close to that of another.
+func (r *reader) warnOfNewGroup(ctx context.Context, group string) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	listed, err := r.Admin.ListGroups(ctx)
+	if _, exists := listed[group]; exists || err != nil || len(group) <= 4 { // short names are all alike
+		return
+	}
+	if near := config.Nearest(group, maps.Keys(listed)); near != "" {
+		r.warn("group %s does not exist, and is created; did you mean %s?", group, near)
+	}
 }
 
 // read prints records until our partitions are at the end that they had when we got them, there are enough
@@ -97,7 +112,7 @@ func (g *groupReader) read(ctx context.Context) error {
 			return err
 		}
 		if e, failed := g.fatal(polled.NumRecords(), polled.Errors); failed {
-			return fmt.Errorf("reading %s in group %s: %w", g.topic, g.group, faults.Explain(e.Err))
+			return fmt.Errorf("reading %s in group %s: %w", cmp.Or(e.Topic, g.names()), g.group, faults.Explain(e.Err))
 		}
 		if !g.follow && len(polled.Notices) == 0 {
 			if done, err := g.atEnds(ctx, len(polled.Batches) == 0); done || err != nil && !g.outages.explains(err) {
@@ -160,7 +175,7 @@ func (g *groupReader) atEnds(ctx context.Context, nothing bool) (bool, error) {
 // learn takes the positions from the consumer, and looks up the ends of newly assigned partitions. It reports whether each partition
 // has a position.
 func (g *groupReader) learn(ctx context.Context) (placed bool, err error) {
-	next, last, leases := map[int32]int64{}, map[int32]int64{}, map[int32]cursor.Lease{}
+	next, last, leases := offsets.Map{}, offsets.Map{}, map[cursor.Partition]cursor.Lease{}
 	var fresh []cursor.Partition
 	assigned := g.source.Assigned()
 	for _, tp := range assigned {
@@ -169,21 +184,20 @@ func (g *groupReader) learn(ctx context.Context) (placed bool, err error) {
 			fresh = append(fresh, tp) // for the error of a partition without a leader
 			continue
 		}
-		p := tp.Partition
-		next[p], leases[p] = at.At.Offset, at.Lease()
-		if g.leases[p] == at.Lease() {
-			next[p], last[p] = max(next[p], g.next[p]), g.last[p]
+		next[tp], leases[tp] = at.At.Offset, at.Lease()
+		if g.leases[tp] == at.Lease() {
+			next[tp], last[tp] = max(next[tp], g.next[tp]), g.last[tp]
 		} else {
 			fresh = append(fresh, tp)
 		}
 	}
 	if len(fresh) > 0 {
-		spans, err := g.Leaders(g.committed).Spans(ctx, fresh)
+		spans, err := g.Leaders(g.committed()).Spans(ctx, fresh)
 		if err != nil {
 			return false, err
 		}
 		for tp, s := range spans {
-			last[tp.Partition] = s.End
+			last[tp] = s.End
 		}
 	}
 	g.next, g.last, g.leases = next, last, leases

@@ -51,15 +51,15 @@ func (o *consumeOptions) checkShare(cmd *cobra.Command) error {
 
 // shareOptions makes the client a member of the group. With --count it acquires no more records than it prints: one that it
 // releases counts as delivered.
-func (o *consumeOptions) shareOptions(p dial.Properties, topic string, warn func(format string, args ...any)) ([]kgo.Opt, error) {
+func (o *consumeOptions) shareOptions(p dial.Properties, topics []string, warn func(format string, args ...any)) ([]kgo.Opt, error) {
 	options, err := p.ShareGroup(o.share)
 	if o.count > 0 {
 		options = append(options, kgo.ShareMaxRecords(int32(min(o.count, shareAcquired))), kgo.ShareMaxRecordsStrict())
 	}
-	return append(options, kgo.ConsumeTopics(topic), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
+	return append(options, kgo.ConsumeTopics(topics...), kgo.ShareAckCallback(func(_ *kgo.Client, results kgo.ShareAckResults) {
 		for _, r := range results {
 			if r.Err != nil {
-				warn("records of partition %d that were printed are delivered again: %v", r.Partition, faults.Explain(r.Err))
+				warn("records of partition %d of %s that were printed are delivered again: %v", r.Partition, r.Topic, faults.Explain(r.Err))
 			}
 		}
 	})), err
@@ -67,13 +67,13 @@ func (o *consumeOptions) shareOptions(p dial.Properties, topic string, warn func
 
 // run joins the share group, and reads.
 func (s *shareReader) run(cmd *cobra.Command, o *consumeOptions) error {
-	open := s.opener(cmd, o, func(p dial.Properties) ([]kgo.Opt, error) { return o.shareOptions(p, s.topic, s.warn) })
+	open := s.opener(cmd, o, func(p dial.Properties) ([]kgo.Opt, error) { return o.shareOptions(p, s.topics, s.warn) })
 	source, err := live.NewReader(live.ReaderConfig{Mode: live.Sharing, Open: open})
 	if err != nil {
 		return err
 	}
 	defer source.Close()
-	if _, err := s.Cluster.Topic(cmd.Context(), s.topic); err != nil {
+	if err := s.describe(cmd.Context()); err != nil {
 		return err
 	}
 	return s.read(cmd.Context(), source)
@@ -112,7 +112,7 @@ func (s *shareReader) read(ctx context.Context, source *live.Reader) (err error)
 		}
 		s.Client.MarkAcks(kgo.AckAccept) // of all that came
 		if e, failed := s.fatal(fetches.NumRecords(), polled.Errors); failed {
-			return fmt.Errorf("reading %s in share group %s: %w", s.topic, s.group, faults.Explain(e.Err))
+			return fmt.Errorf("reading %s in share group %s: %w", cmp.Or(e.Topic, s.names()), s.group, faults.Explain(e.Err))
 		}
 		switch {
 		case s.most > 0 && s.printed >= s.most:
@@ -137,7 +137,7 @@ func (s *shareReader) warnOfWaiting(ctx context.Context) {
 	_ = s.FetchOffsets(ctx, g) // atEnds has reported its errors
 	var waiting int64
 	for tp, o := range g.Offsets {
-		if tp.Topic == s.topic {
+		if s.details.Has(tp.Topic) {
 			waiting += o.Waiting
 		}
 	}
@@ -146,19 +146,20 @@ func (s *shareReader) warnOfWaiting(ctx context.Context) {
 	}
 }
 
-// atEnds reports whether the group is done with every record of the topic.
+// atEnds reports whether the group is done with every record of the topics.
 func (s *shareReader) atEnds(ctx context.Context) (bool, error) {
-	detail, err := s.Cluster.Topic(ctx, s.topic)
-	if err != nil {
+	if err := s.describe(ctx); err != nil {
 		return false, err
 	}
 	g := &groups.Group{Name: s.group, Type: groups.Share}
 	if err := s.FetchOffsets(ctx, g); err != nil {
 		return false, err
 	}
-	for _, p := range detail.Partitions.Numbers() {
-		if left := g.Offsets[kafka.TopicPartition{Topic: s.topic, Partition: p}].Unfinished; left == nil || *left > 0 {
-			return false, nil
+	for topic, detail := range s.details {
+		for _, p := range detail.Partitions.Numbers() {
+			if left := g.Offsets[kafka.TopicPartition{Topic: topic, Partition: p}].Unfinished; left == nil || *left > 0 {
+				return false, nil
+			}
 		}
 	}
 	return true, nil

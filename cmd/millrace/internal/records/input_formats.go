@@ -100,11 +100,16 @@ func formatHint(name string, in *bufio.Reader) string {
 		return fmt.Sprintf(hint, name, "an export", "json", "exported record")
 	case textfile.LooksLikeArray(start):
 		return fmt.Sprintf(hint, name, "a JSON array", "json-array", "element")
+	case indentedObject.Match(start):
+		return fmt.Sprintf(hint, name, "pretty-printed JSON", "files", "file (`jq -c .` makes a line of each object)")
 	case extension == ".csv" || extension == ".tsv" || textfile.LooksLikeCSV(start):
 		return fmt.Sprintf(hint, name, "CSV", "csv", "row")
 	}
 	return ""
 }
+
+// indentedObject matches the start of a JSON object that continues in the second line.
+var indentedObject = regexp.MustCompile(`^\s*\{(\s*".*[,{\[])?[ \t\r]*\n\s*["{]`)
 
 // exportLine matches the start of what `export` writes.
 var exportLine = regexp.MustCompile(`^\{"topic":"[^"]+","partition":\d+,"offset":\d+,`)

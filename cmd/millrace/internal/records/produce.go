@@ -64,11 +64,12 @@ With --input json-array each element of a JSON array becomes a record. Both chec
 any of it. With --value-schema the schema decides the types, and all rows must fit it before the first is written.
 A file with one JSON value in each line needs no --input.
 
-With --input json each line is an object as "consume --output json" prints it, of which key, value, headers and
+With --input json each line is an object as "millrace export" prints it, of which key, value, headers and
 timestamp are written: {"key":"k","value":"v","headers":[{"key":"h","value":"x"}]}. Fields keyBase64 and valueBase64
 hold bytes. Topic and offset are ignored, and so is the partition without --keep-partition.`,
 		Example: `  echo hello | millrace produce greetings
   millrace produce prices --key-separator : < prices.txt
+  millrace produce prices --key-separator : --partitioner consistent_random < prices.txt
   millrace produce orders orders.csv --input csv --key-field id
   millrace produce orders orders.json --input json-array
   millrace produce pictures --input files --key holiday *.jpg
@@ -118,6 +119,7 @@ hold bytes. Topic and offset are ignored, and so is the partition without --keep
 	cmd.RegisterFlagCompletionFunc("input", cobra.FixedCompletions(inputFormats, cobra.ShellCompDirectiveNoFileComp))
 	cmd.RegisterFlagCompletionFunc("compression", cobra.FixedCompletions([]string{"none", "gzip", "snappy", "lz4", "zstd"}, cobra.ShellCompDirectiveNoFileComp))
 	cmd.RegisterFlagCompletionFunc("acks", cobra.FixedCompletions([]string{"all", "1", "0"}, cobra.ShellCompDirectiveNoFileComp))
+	partitionerFlag(cmd)
 	command.DryRunFlag(cmd)
 	return cmd
 }
@@ -227,7 +229,14 @@ func produce(cmd *cobra.Command, o produceOptions, topic string, files []string)
 	if o.keepPartition && (o.input != "json" || cmd.Flags().Changed("partition")) {
 		return command.Usagef("--keep-partition needs --input json, and cannot be combined with --partition")
 	}
+	if cmd.Flags().Changed("partitioner") && (o.keepPartition || cmd.Flags().Changed("partition")) {
+		return command.Usagef("--partitioner cannot be combined with --partition or --keep-partition")
+	}
 	if err := o.producerProperties(); err != nil {
+		return err
+	}
+	byKey, err := takePartitioner(cmd, &o.PropertyFlags)
+	if err != nil {
 		return err
 	}
 	in, err := o.source(cmd.InOrStdin(), files)
@@ -249,6 +258,7 @@ func produce(cmd *cobra.Command, o produceOptions, topic string, files []string)
 		if err != nil {
 			return nil, err
 		}
+		records.ByKey = byKey
 		w.records, in.Most = records, records.RequestSize
 		records.MaxBlock = 0 // a pipe waits as long as it takes
 		records.NoCreate = o.noCreate
@@ -267,7 +277,10 @@ func produce(cmd *cobra.Command, o produceOptions, topic string, files []string)
 	if cmd.Flags().Changed("partition") && (o.partition < 0 || int(o.partition) >= partitions) {
 		return fmt.Errorf("there is no partition %d; topic %s has %s, from 0", o.partition, topic, command.Plural(int64(partitions), "partition"))
 	}
-	in.parse = o.placing(in, partitions)
+	in.parse = o.placing(in, partitions, !w.records.Manual && byKey == nil)
+	if o.input == "json" { // only these records bring their timestamps
+		w.policy, _ = topics.PolicyOf(cmd.Context(), w.Client, topic) // a producer needs no permission to read the settings
+	}
 	if o.input != "json" && o.input != "files" && !o.quiet { // these two have the bytes that the user wants
 		o.schemas.warnOfSubject(cmd, topic)
 	}
@@ -395,6 +408,7 @@ type writer struct {
 	topic     string
 	rate      float64
 	keepGoing bool
+	policy    topics.Policy
 	began     time.Time
 	records   *producer.Producer
 	check     func(*kgo.Record) error // takes the place of records in a dry run
@@ -402,6 +416,7 @@ type writer struct {
 
 	mu                           sync.Mutex
 	read, written, bytes, losses int64
+	expired                      int64  // written records that are older than the retention
 	last                         place  // that was read
 	lost                         []loss // the first of them
 }
@@ -540,6 +555,9 @@ func (w *writer) settle(r *kgo.Record, at place, err error) {
 	defer w.mu.Unlock()
 	if err == nil {
 		w.written++
+		if w.policy.Expired(r.Timestamp) {
+			w.expired++
+		}
 		w.bytes += int64(len(r.Key) + len(r.Value))
 		return
 	}
@@ -617,6 +635,12 @@ func (w *writer) finish(cmd *cobra.Command, err error, o produceOptions) error {
 		cmd.Printf("Would write %s (%s) to %s.\n", command.Plural(w.written, "record"), command.Size(w.bytes), w.topic)
 	} else if !o.quiet && command.Terminal(cmd.ErrOrStderr()) {
 		cmd.PrintErrln(w.summary() + ".")
+	}
+	if w.expired > 0 {
+		cmd.PrintErrln("millrace:", w.policy.ExpiryWarning(w.expired))
+	}
+	if w.read == 0 && err == nil && !o.quiet && cmd.Context().Err() == nil {
+		cmd.PrintErrln("millrace: the input has no records, so nothing was written")
 	}
 	var failures command.Failures
 	for _, l := range w.lost {

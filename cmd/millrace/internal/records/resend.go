@@ -2,6 +2,7 @@ package records
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -81,8 +82,8 @@ func ResendCommand() *cobra.Command {
 		Use:   "resend TOPIC TARGET",
 		Short: "Write selected records to a topic again",
 		Long: `Resend writes the records of a topic that the flags select to another topic, or to the end of the same one. Keys, values and
-headers keep their bytes. A record keeps its partition number if both topics have the same partition count; otherwise it is partitioned by
-key.
+headers keep their bytes. A record keeps its partition number if both topics have the same partition count; otherwise, or with
+--partitioner, it is partitioned by key.
 
 Each run writes the records again. For the dead-letter records of a share group, "group resend" remembers what it has sent.
 If records are missing, the command says so and exits with 3.`,
@@ -96,7 +97,12 @@ If records are missing, the command says so and exits with 3.`,
 	o.flags(cmd)
 	send.flags(cmd)
 	cmd.Flags().BoolVar(&keepTime, "keep-time", false, "keep the timestamps; the retention of the target then counts from them")
+	partitionerFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		byKey, err := takePartitioner(cmd, &o.PropertyFlags)
+		if err != nil {
+			return err
+		}
 		cl, err := o.Open(cmd, readerOptions)
 		if err != nil {
 			return err
@@ -118,7 +124,9 @@ If records are missing, the command says so and exits with 3.`,
 		if err != nil {
 			return err
 		}
-		for _, warning := range preview.Warnings() {
+		preview.ByKey = byKey
+		warned := preview.Warnings()
+		for _, warning := range warned {
 			cmd.PrintErrln("millrace:", warning)
 		}
 		writer, closeWriter, err := send.writer(cmd, &o.Connection,
@@ -131,8 +139,9 @@ If records are missing, the command says so and exits with 3.`,
 		if err != nil {
 			return err
 		}
-		to.KeepTime = keepTime
+		to.KeepTime, to.ByKey = keepTime, byKey
 		p, err := o.run(cmd, s, to)
+		p.Note(slices.DeleteFunc(to.Warnings(), func(text string) bool { return slices.Contains(warned, text) })...)
 		return send.finish(cmd, p, err, "record", "to "+args[1])
 	}
 	return cmd

@@ -86,7 +86,7 @@ func (o *selectionFlags) choose(cmd *cobra.Command, cl *command.Cluster, topic s
 	if s.Topic.Detail, err = cl.Topic(cmd.Context(), topic); err != nil {
 		return s, err
 	}
-	if s.Ranges, err = o.ranges(cmd.Context(), cl, s.Topic); err != nil || !cmd.Flags().Changed("where") {
+	if s.Ranges, err = o.ranges(cmd, cl, s.Topic); err != nil || !cmd.Flags().Changed("where") {
 		return s, err
 	}
 	return s, o.narrow(cmd.Context(), &s)
@@ -107,13 +107,13 @@ func (o *selectionFlags) committed(cmd *cobra.Command) (bool, error) {
 	return level != "read_uncommitted", nil
 }
 
-func (o *selectionFlags) ranges(ctx context.Context, cl *command.Cluster, topic *scan.Topic) (ranges []scan.Range, _ error) {
+func (o *selectionFlags) ranges(cmd *cobra.Command, cl *command.Cluster, topic *scan.Topic) (ranges []scan.Range, _ error) {
 	partitions, err := command.ParsePartitions("--partition", o.partitions, topic.Detail.Partitions.Numbers())
 	if err != nil {
 		return nil, err
 	}
 	leaders := cl.Leaders(topic.Committed)
-	spans, err := leaders.Spans(ctx, offsets.Partitions(topic.Detail.Topic, partitions...))
+	spans, err := leaders.Spans(cmd.Context(), offsets.Partitions(topic.Detail.Topic, partitions...))
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +122,7 @@ func (o *selectionFlags) ranges(ctx context.Context, cl *command.Cluster, topic 
 		if err != nil {
 			return nil, err
 		}
-		return scan.Find(ctx, leaders, position, spans)
+		return findBound(cmd, flag, position, leaders, spans)
 	}
 	first, err := find("--from", o.from)
 	if err != nil {
@@ -165,7 +165,12 @@ func (o *selectionFlags) narrow(ctx context.Context, s *transfer.Selection) (err
 func (o *selectionFlags) run(cmd *cobra.Command, s transfer.Selection, to transfer.Sink) (transfer.Progress, error) {
 	report, end := showTransfer(cmd)
 	defer end()
+	withheld := s.Withheld(cmd.Context())
 	p, err := s.Run(cmd.Context(), to, report)
+	p.Note(withheld...)
+	if err == nil && p.Matched == 0 && len(p.Problems) == 0 {
+		p.Note(fmt.Sprintf("No record of %s was selected (%s read).", s.Topic.Detail.Topic, command.Grouped(p.Read)))
+	}
 	if o.filter != nil {
 		p.Problems, p.Notes = append(p.Problems, o.filter.Problems()...), append(p.Notes, o.filter.Notes()...)
 	}
@@ -181,8 +186,8 @@ func showTransfer(cmd *cobra.Command) (report func(transfer.Progress) error, end
 	}, line.End
 }
 
-// exitIncomplete is the exit code of a transfer that lacks records, as that of an incomplete answer in SQL.
-const exitIncomplete = 3
+// ExitIncomplete is the exit code of a transfer that lacks records, as that of an incomplete answer in SQL.
+const ExitIncomplete = 3
 
 // conclude prints the notes and the problems of a transfer, and returns what the command ends with.
 func conclude(cmd *cobra.Command, p transfer.Progress, err error) error {
@@ -193,7 +198,7 @@ func conclude(cmd *cobra.Command, p transfer.Progress, err error) error {
 		cmd.PrintErrln("millrace: incomplete:", text)
 	}
 	if err == nil && len(p.Problems) > 0 {
-		return command.ExitCode(exitIncomplete)
+		return command.ExitCode(ExitIncomplete)
 	}
 	return err
 }

@@ -1,10 +1,12 @@
 package topic
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -12,7 +14,9 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 func deleteCommand() *cobra.Command {
@@ -26,7 +30,7 @@ func deleteCommand() *cobra.Command {
 		Aliases: []string{"rm"},
 		Short:   "Delete topics and all their records",
 		Long: `Delete deletes topics and all their records. It asks for confirmation on a terminal, but not in a script.
-Either all of the topics exist and are deleted, or none is.
+Either all of the topics exist and are deleted, or none is. A topic with deletion.protection.enable=true is refused.
 
 "millrace topic undelete" restores what a backup has copied of a topic. Without a backup, the records are lost permanently.`,
 		Example: `  millrace topic delete orders
@@ -39,19 +43,40 @@ Either all of the topics exist and are deleted, or none is.
 	yes.Flag(cmd)
 	cmd.Flags().BoolVar(&ifExists, "if-exists", false, "a topic that does not exist is not an error")
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
+		attended := command.DryRun(cmd) || command.Terminal(cmd.ErrOrStderr()) // scripts may treat any output on stderr as a failure
 		var existing []string
+		var partitions []kafka.TopicPartition
 		for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
 			detail, err := cl.Topic(cmd.Context(), name)
 			if ifExists && errors.Is(err, kerr.UnknownTopicOrPartition) {
+				if attended {
+					cmd.PrintErrln("millrace: skipped:", err)
+				}
 				continue
 			}
 			if err != nil {
 				return err
 			}
+			policy, err := topics.PolicyOf(cmd.Context(), cl.Client, name)
+			if err != nil && command.DryRun(cmd) { // a deletion needs no permission to read the settings
+				command.Unchecked(cmd, "the deletion protection of "+name)
+			}
+			if err := policy.CheckDelete(); err != nil {
+				return fmt.Errorf("no topic was deleted: %w", err)
+			}
 			existing = append(existing, detail.Topic)
+			partitions = append(partitions, offsets.Partitions(name, detail.Partitions.Numbers()...)...)
 		}
 		if len(existing) == 0 {
 			return nil
+		}
+		if attended {
+			describeLoss(cmd, cl, existing, partitions)
+		}
+		for _, name := range existing {
+			if warning := topics.DeletionWarning(name); warning != "" {
+				cmd.PrintErrln("millrace: warning:", warning)
+			}
 		}
 		if err := yes.Ask(cmd, "Only a backup can undo this. Delete %s and all records in it?", strings.Join(existing, ", ")); err != nil {
 			return err
@@ -71,6 +96,30 @@ Either all of the topics exist and are deleted, or none is.
 		return failures.Error()
 	})
 	return cmd
+}
+
+// countTimeout bounds the count of records, since a topic without a leader can be deleted too.
+const countTimeout = 3 * time.Second
+
+// describeLoss says how many records the topics have.
+func describeLoss(cmd *cobra.Command, cl *command.Cluster, names []string, partitions []kafka.TopicPartition) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), countTimeout)
+	defer cancel()
+	spans, _ := offsets.Leaders{Client: cl.Client}.Spans(ctx, partitions)
+	records, uncounted := map[string]int64{}, map[string]bool{}
+	for _, tp := range partitions {
+		span, known := spans[tp]
+		records[tp.Topic] += span.End - span.Start
+		uncounted[tp.Topic] = uncounted[tp.Topic] || !known
+	}
+	for _, name := range names {
+		switch {
+		case uncounted[name]:
+			cmd.PrintErrf("The records of topic %s could not be counted.\n", name)
+		case records[name] > 0:
+			cmd.PrintErrf("Topic %s has up to %s.\n", name, command.Plural(records[name], "record"))
+		}
+	}
 }
 
 func deleteTopics(cmd *cobra.Command, cl *command.Cluster, names []string) (results []topics.Result, _ error) {

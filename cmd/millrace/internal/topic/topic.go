@@ -22,7 +22,7 @@ func Command() *cobra.Command {
 		RunE:    command.Parent,
 	}
 	cmd.AddCommand(createCommand(), listCommand(), describeCommand(), alterCommand(), compactCommand(), deleteCommand(),
-		trimCommand(), backup.UndeleteCommand())
+		trimCommand(), eraseCommand(), backup.UndeleteCommand())
 	return cmd
 }
 

@@ -1,0 +1,136 @@
+package cli_test
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/rig"
+	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafkatest"
+)
+
+func (s *shell) disk(node int) rig.Disk {
+	return rig.OfKafkatest.(rig.Kafkatest[kafkatest.Option, *kafkatest.Cluster]).Control(s.cluster).Disk(node)
+}
+
+// newRiggedShell starts a cluster whose disks a test can read.
+func newRiggedShell(t *testing.T, brokers int) *shell {
+	rigs := rig.OfKafkatest.(rig.Kafkatest[kafkatest.Option, *kafkatest.Cluster])
+	around := rig.Surroundings{Store: rigs.NewDisk(), Release: func() string { return "" }}
+	return newShell(t, kafkatest.Brokers(brokers), kafkatest.Property("log.cleaner.backoff.ms", "200"),
+		kafkatest.Property("broker.session.timeout.ms", "10000"), rigs.With(rig.Setup{Surroundings: around}))
+}
+
+// filesWith lists the files of some nodes that contain a text.
+func (s *shell) filesWith(text string, nodes ...int) string {
+	var found []string
+	for _, node := range nodes {
+		for _, name := range s.disk(node).List("/data") {
+			if data, _ := s.disk(node).ReadFile(name); bytes.Contains(data, []byte(text)) {
+				found = append(found, fmt.Sprint(node, ":", name))
+			}
+		}
+	}
+	return strings.Join(found, " ")
+}
+
+// inTransaction writes records to the partitions that they name, and returns the function that ends their transaction.
+func (s *shell) inTransaction(records ...*kgo.Record) func(kgo.TransactionEndTry) {
+	s.t.Helper()
+	client := s.cluster.Client(kgo.TransactionalID("x"), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	if err := client.BeginTransaction(); err != nil {
+		s.t.Fatal(err)
+	}
+	if err := client.ProduceSync(s.t.Context(), records...).FirstErr(); err != nil {
+		s.t.Fatal(err)
+	}
+	return func(how kgo.TransactionEndTry) {
+		if err := client.EndTransaction(s.t.Context(), how); err != nil {
+			s.t.Error(err)
+		}
+	}
+}
+
+func TestEraseLeavesTheValuesInNoFile(t *testing.T) {
+	t.Parallel()
+	s := newRiggedShell(t, 3)
+	s.cluster.CreateTopic("t", 3, "cleanup.policy", "compact", "min.insync.replicas", "2")
+	var keys, records strings.Builder
+	for i := range 30 {
+		fmt.Fprintf(&keys, "user-%d\r\n", i)
+		fmt.Fprintf(&records, "user-%d:secret\nother-%d:kept\n", i, i)
+	}
+	for round := range 4 {
+		if round == 2 {
+			s.tells(0, "topic alter t --partitions 5", "5 partitions")
+			s.agree()
+		}
+		s.run(records.String(), "produce", "t", "-K", ":", "--partitioner", "consistent_random")
+	}
+	if files := s.filesWith("secret", 1, 2, 3); !strings.Contains(files, "journal") {
+		t.Fatalf("no journal has the values: %s", files)
+	}
+	s.reports(0, "Found 120 values of 30 keys in 5 partitions", keys.String(), "topic", "erase", "t", "--keys-file", "-", "--dry-run")
+	s.is(fmt.Sprint(strings.Count(s.run("", "consume", "t"), "\n")), "240")
+	s.reports(0, "journals of 3 brokers", keys.String(), "topic", "erase", "t", "--keys-file", "-")
+	s.is(s.filesWith("secret", 1, 2, 3), "")
+	s.reports(0, `{"n":30}`, "", "sql", "select count(*) as n from table(t)", "-o", "json")
+
+	s.run("late:secret\n", "produce", "t", "-K", ":")
+	s.cluster.StopNode(3)
+	s.tells(3, "topic erase t late", "broker 3 may keep the values")
+	s.is(s.filesWith("secret", 1, 2), "")
+	s.cluster.StartNode(3)
+	s.comesToSay(`(?s)Wrote 0 tombstones.*Erased`, "topic erase t late")
+	s.is(s.filesWith("secret", 3), "")
+}
+
+func TestEraseReportsWhatHoldsItBack(t *testing.T) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	s := newRiggedShell(t, 1)
+	s.cluster.CreateTopic("t", 1, "cleanup.policy", "compact", "durability", "cache", "min.compaction.lag.ms", "3600000")
+	s.run("ada:secret\nbob:private\n", "produce", "t", "-K", ":")
+	s.tells(3, "topic erase t ada --dry-run", "min.compaction.lag.ms=3600000")
+	s.tells(3, "topic erase t ada", "min.compaction.lag.ms=3600000", "1 value can still be read")
+	s.tells(0, "config delete topic t min.compaction.lag.ms", "Altered")
+	s.run("ada:\n", "produce", "t", "-K", ":", "--null", "", "-H", "was=secret")
+	s.tells(0, "topic erase t ada adda", "Wrote 1 tombstone", `no record with the key "adda"`)
+	s.is(s.filesWith("secret", 1), "")
+
+	end := s.inTransaction(&kgo.Record{Topic: "t", Key: []byte("bob")})
+	s.tells(3, "topic erase t bob --timeout 1s", "Wrote 1 tombstone", "has not finished within 1s")
+	end(kgo.TryAbort)
+	s.tells(0, "topic erase t 626f62 --key-format hex", "Erased")
+	s.is(s.filesWith("private", 1), "")
+
+	stray := "/data/t-0." + strings.Repeat("a", 32) + "-stray"
+	if err := s.disk(1).WriteFile(stray, nil); err != nil {
+		t.Fatal(err)
+	}
+	s.tells(3, "topic erase t bob", stray)
+	s.tells(1, "topic erase t eve", "nothing was erased")
+	s.tells(1, "topic erase tt ada", "there is no topic")
+	s.tells(1, "topic erase __transaction_state x", "only the brokers write")
+	s.tells(2, "topic erase t --keys-file -", "no key to erase")
+	s.tells(2, "topic erase t ada --key-format int64", "not in the format int64")
+	s.fails(2, "a key is empty", "", "topic", "erase", "t", "")
+}
+
+func TestEraseFindsAKeyUnderEachVersionOfItsSchema(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.cluster.CreateTopic("t", 1, "cleanup.policy", "compact")
+	row := func(name, kind string, id int) string {
+		const key = `{"schema":{"type":"struct","name":%q,"fields":[{"field":"id","type":%q}]},"payload":{"id":%d}}`
+		return fmt.Sprintf(key+"|%[3]d\n", name, kind, id)
+	}
+	s.run(row("a", "int32", 1)+row("a", "int64", 1)+row("a", "int32", 2)+row("b", "int32", 2), "produce", "t", "-K", "|")
+	s.reports(0, "Wrote 2 tombstones", "", "topic", "erase", "t", `{"id": 1}`, "--registry", "off")
+	s.tells(1, `topic erase t {"id":2} --registry off`, `the schemas "a" and "b"`)
+	s.is(s.run("", "consume", "t", "-F", "%v"), "22")
+}

@@ -1,0 +1,320 @@
+package topic
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/cmd/millrace/internal/records"
+	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/erasure"
+	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/internal/client/unpack"
+	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/sql/query/decode"
+)
+
+// eraseOptions are the flags of `millrace topic erase`.
+type eraseOptions struct {
+	command.Connection
+	yes                 command.YesFlag
+	schemas             records.KeySchemas
+	keysFile, keyFormat string
+	timeout             time.Duration
+}
+
+func eraseCommand() *cobra.Command {
+	var o eraseOptions
+	cmd := &cobra.Command{
+		Use:   "erase TOPIC [KEY...]",
+		Short: "Erase all values of some keys from a compacted topic",
+		Long: `Erase finds keys in every partition of a compacted topic, writes tombstones there, and compacts every replica. The brokers
+then delete the replaced segments and empty their journals. Finally it reads the topic again to verify that the values are gone.
+A key with a schema is given as JSON, as "consume --payload" prints it.
+
+It exits with 0 once no file of the topic on any broker has the values, and with 1 if it finds none of the keys. If values may remain,
+as on an offline broker, it says where and exits with 3; run it again later. It does not reach backups, other topics or clusters, or
+consumers. It asks for confirmation on a terminal, but not in a script.`,
+		Example: `  millrace topic erase customers ada
+  millrace topic erase customers --keys-file keys.txt --dry-run
+  millrace topic erase shop.public.customers '{"id":42}'`,
+		Args:              command.Arguments(1, -1, "the name of a topic"),
+		ValidArgsFunction: command.CompleteTopics(&o.Connection, 1),
+		RunE:              func(cmd *cobra.Command, args []string) error { return o.run(cmd, args[0], args[1:]) },
+	}
+	o.Flags(cmd)
+	o.yes.Flag(cmd)
+	o.schemas.Flags(cmd)
+	command.DryRunFlag(cmd)
+	f := cmd.Flags()
+	f.StringVar(&o.keysFile, "keys-file", "", "a `FILE` with one key in each line, or - for stdin")
+	f.StringVar(&o.keyFormat, "key-format", "text", "the `FORMAT` of the keys: text, hex, base64, int32 or int64")
+	f.DurationVar(&o.timeout, "timeout", 10*time.Minute, "how long to wait for open transactions and for compaction")
+	cmd.RegisterFlagCompletionFunc("key-format", cobra.FixedCompletions(command.SortedKeys(keyFormats), cobra.ShellCompDirectiveNoFileComp))
+	return cmd
+}
+
+// eraser is one run of the command.
+type eraser struct {
+	*eraseOptions
+	cmd     *cobra.Command
+	cluster *command.Cluster
+	writing []kgo.Opt
+	tail    *scan.Tail
+	policy  topics.Policy
+	query   erasure.Query
+}
+
+func (o *eraseOptions) run(cmd *cobra.Command, topic string, args []string) error {
+	if o.timeout <= 0 {
+		return command.Usagef("--timeout is %v; it is a positive duration, such as 10m", o.timeout)
+	}
+	typed, keys, err := o.keys(cmd, args)
+	if err != nil {
+		return err
+	}
+	e := &eraser{eraseOptions: o, cmd: cmd, query: erasure.Query{Keys: keys, SchemaHeader: decode.KeyPart.Header()}}
+	if o.keyFormat == "text" {
+		if e.query.Decode, err = o.schemas.Decoder(cmd.Context()); err != nil {
+			return err
+		}
+	}
+	o.Implied = append(o.Implied, "acks=all")
+	if e.cluster, err = o.Open(cmd, e.clientOptions); err != nil {
+		return err
+	}
+	defer e.cluster.Close()
+	brokers, err := e.check(topic)
+	if err != nil {
+		return err
+	}
+	found, err := e.find(typed)
+	if err != nil {
+		return err
+	}
+	if !command.DryRun(cmd) {
+		return e.erase(found)
+	}
+	cmd.Printf("Would write %s.\n", command.Plural(int64(found.Tombstones()), "tombstone"))
+	if err := compactTopic(cmd, e.cluster, topic); err != nil {
+		return err
+	}
+	problems := slices.Concat(brokers.Unreached(), undecoded(found))
+	if found.Tombstones() > 0 {
+		problems = append(problems, e.compactionLag()...)
+	}
+	return e.conclude(found, problems)
+}
+
+// eraseFetchBytes bounds the response of each broker, and so the memory of a search.
+const eraseFetchBytes = 4 << 20
+
+// clientOptions returns the options for reading, and keeps those for writing.
+func (e *eraser) clientOptions(p dial.Properties) ([]kgo.Opt, error) {
+	writing, errWriting := p.Writer()
+	limit, errLimit := unpack.Limit(p)
+	e.writing = writing
+	return []kgo.Opt{unpack.Option(limit), kgo.FetchMaxBytes(eraseFetchBytes)}, errors.Join(errWriting, errLimit)
+}
+
+// check refuses what would fail after the tombstones are written. It returns the state of the brokers.
+func (e *eraser) check(topic string) (erasure.Brokers, error) {
+	ctx, client := e.cmd.Context(), e.cluster.Client
+	detail, err := e.cluster.Topic(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	if e.policy, err = topics.PolicyOf(ctx, client, topic); err != nil {
+		return nil, fmt.Errorf("the settings of topic %s: %w", topic, err)
+	}
+	if err := e.policy.CheckWrite(); err != nil {
+		return nil, err
+	}
+	if !e.policy.Compacted() {
+		return nil, fmt.Errorf("topic %s is not compacted, so single keys cannot be erased. Wait for its retention, delete its oldest "+
+			"records with `millrace topic trim`, or copy the other keys with `millrace resend --where` and delete the topic", topic)
+	}
+	if err := command.Permitted(e.cmd, access.OnTopic(ctx, client, topic, kmsg.ACLOperationWrite)); err != nil {
+		return nil, fmt.Errorf("topic %s: %w", topic, err)
+	}
+	e.tail = &scan.Tail{Client: client, Topic: topic, ID: detail.ID, Isolation: scan.Uncommitted}
+	brokers, err := erasure.Purge(ctx, e.tail, verifyproto.PurgeAsk{DryRun: true})
+	if err == nil {
+		err = brokers.Refusal()
+	}
+	if err != nil {
+		return nil, fmt.Errorf("nothing was erased from %s: %w", topic, err)
+	}
+	return brokers, nil
+}
+
+// find searches the topic, and prints the result. It fails if the topic has none of the keys.
+func (e *eraser) find(typed []string) (*erasure.Result, error) {
+	found, err := e.query.Search(e.cmd.Context(), e.tail)
+	if err != nil {
+		return nil, fmt.Errorf("nothing was erased from %s: %w", e.tail.Topic, err)
+	}
+	var missing []string
+	for _, i := range found.Missing {
+		missing = append(missing, strconv.Quote(typed[i]))
+	}
+	if len(missing) == len(typed) {
+		return nil, errors.Join(fmt.Errorf("nothing was erased: %s has no record with the key %s; --key-format takes binary keys",
+			e.tail.Topic, kafka.SomeOf(missing)), found.Undecoded)
+	}
+	e.cmd.Printf("Found %s of %s in %s of %s.\n", command.Plural(found.Values, "value"),
+		command.Plural(int64(len(typed)-len(missing)), "key"), command.Plural(int64(len(found.Ends)), "partition"), e.tail.Topic)
+	for _, key := range missing {
+		e.cmd.PrintErrf("millrace: there is no record with the key %s\n", key)
+	}
+	return found, nil
+}
+
+func (e *eraser) erase(found *erasure.Result) error {
+	if err := e.yes.Ask(e.cmd, "Compaction also removes the replaced values of all other keys. Erase these keys?"); err != nil {
+		return err
+	}
+	ctx, began := e.cmd.Context(), time.Now()
+	writer, err := live.NewWriter(live.WriterConfig{Options: slices.Concat(e.cluster.Client.Opts(), e.writing)})
+	if err != nil {
+		return err
+	}
+	defer writer.Close()
+	if err := found.WriteTombstones(ctx, writer, e.tail.Topic); err != nil {
+		return err
+	}
+	e.cmd.Printf("Wrote %s. Waiting up to %v for compaction.\n", command.Plural(int64(found.Tombstones()), "tombstone"), e.timeout)
+	var problems []string
+	if err := e.compact(found.Ends); err != nil {
+		problems = append(problems, err.Error())
+	}
+	brokers, err := erasure.Purge(ctx, e.tail, verifyproto.PurgeAsk{})
+	if err != nil {
+		return fmt.Errorf("the erasure is not complete; run the command again: %w", err)
+	}
+	left, err := e.query.Search(ctx, e.tail)
+	if err != nil {
+		return fmt.Errorf("the erasure is not verified; run the command again: %w", err)
+	}
+	// The ends of the second search cover a value and a tombstone that were written meanwhile.
+	for partition, end := range left.Ends {
+		found.Ends[partition] = max(found.Ends[partition], end)
+	}
+	if behind := brokers.Behind(found.Ends); len(behind) > 0 {
+		problems = slices.Concat(problems, behind, e.compactionLag())
+	}
+	if left.Tombstones() > 0 {
+		problems = append(problems, "a producer has written one of the keys again")
+	}
+	if left.Values > 0 {
+		problems = append(problems, command.Plural(left.Values, "value")+" can still be read")
+	}
+	problems = slices.Concat(problems, brokers.Unreached(), undecoded(left))
+	if len(problems) == 0 {
+		e.cmd.Printf("Erased in %.1f s: the values are gone from the segments and journals of %s.\n",
+			time.Since(began).Seconds(), command.Plural(int64(len(brokers)), "broker"))
+	}
+	return e.conclude(found, problems)
+}
+
+// maxCompactions bounds the requests of one erasure. A request misses the tombstones on a follower that has not fetched them yet, and
+// in a segment that ends with an open transaction.
+const maxCompactions = 4
+
+// compact requests compaction until the online replicas are compacted up to the ends.
+func (e *eraser) compact(ends map[int32]int64) error {
+	timedOut := fmt.Errorf("compaction has not finished within %v (--timeout)", e.timeout)
+	ctx, cancel := context.WithTimeoutCause(e.cmd.Context(), e.timeout, timedOut)
+	defer cancel()
+	defer e.cmd.SetContext(e.cmd.Context())
+	e.cmd.SetContext(ctx)
+	for attempt := range maxCompactions {
+		retry.Sleep(ctx, time.Duration(attempt)*time.Second)
+		done, err := e.compactOnce(ctx, ends)
+		if err != nil && ctx.Err() != nil {
+			return context.Cause(ctx)
+		}
+		if done || err != nil || e.policy.CompactionLagMs > 0 {
+			return err
+		}
+	}
+	return nil
+}
+
+func (e *eraser) compactOnce(ctx context.Context, ends map[int32]int64) (done bool, err error) {
+	if err := e.awaitTransactions(ctx, offsets.Partitions(e.tail.Topic, slices.Sorted(maps.Keys(ends))...)); err != nil {
+		return false, err
+	}
+	if err := compactTopic(e.cmd, e.cluster, e.tail.Topic); err != nil {
+		return false, err
+	}
+	brokers, err := erasure.Purge(ctx, e.tail, verifyproto.PurgeAsk{DryRun: true})
+	return len(brokers.Behind(ends)) == 0, err
+}
+
+// awaitTransactions waits for the transactions that are open now, because compaction stops at the first of them.
+func (e *eraser) awaitTransactions(ctx context.Context, partitions []kafka.TopicPartition) error {
+	high, err := e.cluster.Leaders(false).Spans(ctx, partitions)
+	if err != nil {
+		return err
+	}
+	explain := sync.OnceFunc(func() { e.cmd.PrintErrln("millrace: waiting for an open transaction; `millrace txn list` shows it") })
+	for {
+		stable, err := e.cluster.Leaders(true).Spans(ctx, partitions)
+		if err != nil || !slices.ContainsFunc(partitions, func(tp kafka.TopicPartition) bool { return stable[tp].End < high[tp].End }) {
+			return err
+		}
+		explain()
+		if err := retry.Sleep(ctx, 200*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+func (e *eraser) compactionLag() []string {
+	if e.policy.CompactionLagMs <= 0 {
+		return nil
+	}
+	return []string{fmt.Sprintf("min.compaction.lag.ms=%d keeps the values until the tombstones are that old", e.policy.CompactionLagMs)}
+}
+
+func undecoded(r *erasure.Result) []string {
+	if r.Undecoded == nil {
+		return nil
+	}
+	return []string{r.Undecoded.Error()}
+}
+
+// conclude names what the erasure does not reach, and returns what the command ends with.
+func (e *eraser) conclude(found *erasure.Result, problems []string) error {
+	e.cmd.Println("Not reached: backups, copies in other topics or clusters, sinks and consumers.")
+	if found.Trimmed > 0 {
+		e.cmd.Printf("Not searched: the deleted records of %s. Those in the first segment stay on disk until it is deleted.\n",
+			command.Plural(int64(found.Trimmed), "partition"))
+	}
+	e.cmd.Println("The tombstones contain the keys, and stay for at least delete.retention.ms.")
+	if len(problems) == 0 {
+		return nil
+	}
+	for _, text := range problems {
+		e.cmd.PrintErrln("millrace: incomplete:", text)
+	}
+	e.cmd.PrintErrln("millrace: run the command again when that is resolved")
+	return command.ExitCode(records.ExitIncomplete)
+}
