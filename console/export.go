@@ -32,7 +32,7 @@ func (c *Console) selection(ctx context.Context, r *call, chosen []string, commi
 	if s.decoder, err = c.decoderFor(ctx, r, 0); err != nil {
 		return s, err
 	}
-	if s.Topic, _, err = c.searched(r, s.wanted); err != nil {
+	if s.Topic, err = c.searched(r, s.wanted); err != nil {
 		return s, err
 	}
 	from := r.URL.Query().Get("from")
@@ -56,7 +56,9 @@ func (c *Console) selection(ctx context.Context, r *call, chosen []string, commi
 }
 
 func (s selection) run(ctx context.Context, to transfer.Sink, report func(transfer.Progress) error) (transfer.Progress, error) {
+	withheld := s.Withheld(ctx)
 	p, err := s.Run(ctx, to, report)
+	p.Note(withheld...)
 	if s.where != nil {
 		p.Problems = append(p.Problems, s.where.Problems()...)
 		p.Note(s.where.Notes()...)
@@ -112,7 +114,9 @@ func (c *Console) exportRecords(r *call) (any, error) {
 		return nil, errInvalid.with("format is %q; it is json or csv.", ask.Format)
 	}
 	return c.newJob(r, func(j *job) error {
-		s, err := c.selection(j.ctx, r, ask.Records, false)
+		// JSON lines can be imported, which would commit aborted records.
+		committed := ask.Format != "csv" && r.URL.Query().Get("isolation") == ""
+		s, err := c.selection(j.ctx, r, ask.Records, committed)
 		j.file = topic + extension
 		j.work = func(file io.Writer, report func(transfer.Progress) error) (transfer.Progress, error) {
 			if ask.Format == "csv" {

@@ -95,7 +95,7 @@ func (c *Console) readRecord(r *call, partition int32, offset int64, do func(*wa
 	if err != nil {
 		return err
 	}
-	topic, _, err := c.searched(r, w)
+	topic, err := c.searched(r, w)
 	if err != nil {
 		return err
 	}

@@ -48,6 +48,8 @@ type recordLine struct {
 	Value         *datum       `json:"value"`
 	Headers       []headerLine `json:"headers"`
 	Size          int          `json:"size"` // of key, value and headers in bytes
+	// Uncommitted is set by a search if the record is aborted, or follows the start of an open transaction.
+	Uncommitted bool `json:"uncommitted,omitempty"`
 
 	passed int64 // how many records of its partition the search has passed before it
 }
@@ -59,15 +61,14 @@ type headerLine struct {
 
 // recordsView is the answer of GET /api/topics/{topic}/records.
 type recordsView struct {
-	Records       []*recordLine `json:"records"`
-	Next          string        `json:"next"`    // the cursor of what comes after them
-	More          bool          `json:"more"`    // there is something after them already
-	Scanned       int64         `json:"scanned"` // records up to that cursor; the pages of a search count each record once
-	Total         int64         `json:"total"`   // offsets of the partitions that are searched
-	Problems      []string      `json:"problems"`
-	Notes         []string      `json:"notes"`
-	SearchedAs    string        `json:"searchedAs,omitempty"`    // of the parameter q: condition or text
-	KeyPartitions []int32       `json:"keyPartitions,omitempty"` // the only ones that were searched for the exact key
+	Records    []*recordLine `json:"records"`
+	Next       string        `json:"next"`    // the cursor of what comes after them
+	More       bool          `json:"more"`    // there is something after them already
+	Scanned    int64         `json:"scanned"` // records up to that cursor; the pages of a search count each record once
+	Total      int64         `json:"total"`   // offsets of the partitions that are searched
+	Problems   []string      `json:"problems"`
+	Notes      []string      `json:"notes"`
+	SearchedAs string        `json:"searchedAs,omitempty"` // of the parameter q: condition or text
 }
 
 func (c *Console) searchRecords(r *call) (any, error) {
@@ -83,7 +84,7 @@ func (c *Console) searchRecords(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	topic, byKey, err := c.searched(r, w)
+	topic, err := c.searched(r, w)
 	if err != nil {
 		return nil, err
 	}
@@ -91,7 +92,7 @@ func (c *Console) searchRecords(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	v := recordsView{SearchedAs: w.searchedAs, KeyPartitions: byKey}
+	v := recordsView{SearchedAs: w.searchedAs}
 	for _, l := range lanes {
 		v.Total += l.end - l.start
 	}
@@ -106,9 +107,13 @@ func (c *Console) searchRecords(r *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.Unpacked, s.fetch, s.look = unpack.LimitOf(c.client), topic.Fetch, func(r *scan.Record) *recordLine { return w.line(d, r) }
+	commits := commitCheck{topic, map[int32]bool{}}
+	s.Unpacked, s.fetch, s.look = unpack.LimitOf(c.client), commits.fetch, func(r *scan.Record) *recordLine { return w.line(d, r) }
 	if v.Records, v.More, err = s.run(r.ctx); err != nil {
 		return nil, scanProblem(err)
+	}
+	if err := commits.mark(r.ctx, v.Records); err != nil {
+		w.notes = append(w.notes, fmt.Sprintf("Records of aborted transactions could not be marked: %v.", err))
 	}
 	next := cursor{back: back, at: make(map[int32]int64)}
 	for _, l := range lanes {
@@ -122,22 +127,13 @@ func (c *Console) searchRecords(r *call) (any, error) {
 	return v, nil
 }
 
-// searched returns the topic of a search. If the exact key chooses the partitions, it restricts the search to them, and returns them.
-func (c *Console) searched(r *call, w *wanted) (topic *scan.Topic, byKey []int32, err error) {
+// searched returns the topic of a search.
+func (c *Console) searched(r *call, w *wanted) (*scan.Topic, error) {
 	t, err := c.topic(r)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	switch all := r.URL.Query().Get("allPartitions"); all {
-	case "true":
-	case "", "false":
-		if byKey = w.keyPartitions(len(t.Partitions)); byKey != nil {
-			w.partitions = byKey
-		}
-	default:
-		return nil, nil, errInvalid.with("allPartitions is %q; it is true or false.", all)
-	}
-	return &scan.Topic{Client: c.client, Detail: t, Committed: w.committed}, byKey, nil
+	return &scan.Topic{Client: c.client, Detail: t, Committed: w.committed}, nil
 }
 
 // narrow shortens the lanes to what the condition allows of times, offsets and partitions.

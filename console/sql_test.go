@@ -35,7 +35,6 @@ type foundRecords struct {
 	Records         []markedRecord
 	Scanned, Total  int
 	SearchedAs      string
-	KeyPartitions   []int
 	Notes, Problems []string
 }
 
@@ -105,13 +104,13 @@ func TestFindARecord(t *testing.T) {
 		}
 	}
 	byKey := s.findIn("orders", "exactKey", "o1")
-	if byKey.keys() != "o1" || fmt.Sprint(byKey.KeyPartitions) != fmt.Sprint([]int{byKey.Records[0].Partition}) || byKey.Scanned >= 12 {
+	if byKey.keys() != "o1" {
 		t.Fatalf("by its key: %+v", byKey)
 	}
-	elsewhere := int32(byKey.KeyPartitions[0]+1) % 4
+	elsewhere := int32(byKey.Records[0].Partition+1) % 4
 	produceAll(t, c.Client(kgo.RecordPartitioner(kgo.ManualPartitioner())), &kgo.Record{Topic: "orders", Partition: elsewhere, Key: []byte("o1"), Value: []byte(`{"total":"n/a"}`)})
-	if one, all := s.findIn("orders", "exactKey", "o1"), s.findIn("orders", "exactKey", "o1", "allPartitions", "true"); one.keys() != "o1" || all.keys() != "o1 o1" {
-		t.Errorf("a key in two partitions is found as %q, and in all as %q", one.keys(), all.keys())
+	if all := s.findIn("orders", "exactKey", "o1"); all.keys() != "o1 o1" {
+		t.Errorf("a key in two partitions is found as %q", all.keys())
 	}
 
 	found := s.findIn("orders", "q", "total > 110")

@@ -97,7 +97,7 @@ func (c *Console) openTail(ctx context.Context, w http.ResponseWriter, request *
 	if err != nil {
 		return nil, err
 	}
-	topic, _, err := c.searched(r, wanted)
+	topic, err := c.searched(r, wanted)
 	if err != nil {
 		return nil, err
 	}

@@ -1,14 +1,11 @@
 package console
 
 import (
-	"bytes"
 	"context"
 	"maps"
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/record"
@@ -111,31 +108,6 @@ func (w *wanted) isCondition(text string) bool {
 		w.notes = append(w.notes, "This was searched as text. In a condition, write a string in single quotes: region = 'eu'.")
 	}
 	return constant && (plan.Condition(e) || e.Kind == syntax.Call)
-}
-
-// keyPartitions returns the partitions to which Java's partitioner sends the exact key: one, and for a whole number also those of its 4 and its
-// 8 bytes. It returns nil if all partitions must be read.
-func (w *wanted) keyPartitions(count int) (partitions []int32) {
-	formats := []string{w.keyAs}
-	switch {
-	case w.exactKey == nil || w.partitions != nil || count == 0:
-		return nil
-	case w.keyAs != automatic:
-	case bytes.ContainsAny(w.exactKey[:1], `{["`): // it may be the JSON of other bytes
-		return nil
-	default:
-		formats = []string{asText, "int32", "int64"}
-	}
-	for _, as := range formats {
-		if key, err := bytesOf(string(w.exactKey), as); err == nil {
-			partitions = append(partitions, int32(kgo.StickyKeyPartitioner(nil).ForTopic(w.topic).Partition(&kgo.Record{Key: key}, count)))
-		}
-	}
-	slices.Sort(partitions)
-	if partitions = slices.Compact(partitions); len(partitions) == count {
-		return nil
-	}
-	return partitions
 }
 
 func lower(text string) []byte {

@@ -33,7 +33,7 @@ func (c *Console) writeRoutes() []route {
 // writeRecord writes one record.
 func (c *Console) writeRecord(r *call) (any, error) {
 	var ask struct {
-		Partition *int32  `json:"partition"` // null: by the key, as Kafka's producers do it
+		Partition *int32  `json:"partition"` // null: that of a copied key, or else by Java's partitioner
 		Key       *string `json:"key"`
 		Value     *string `json:"value"` // null is a tombstone
 		Headers   []struct {
@@ -118,6 +118,9 @@ func (c *Console) copyInto(r *call, made *kgo.Record, of *original) error {
 		}
 		if of.Key {
 			made.Key = stored.Key
+		}
+		if made.Partition < 0 && made.Key != nil && bytes.Equal(made.Key, visible.Key) { // its producer may hash keys differently
+			made.Partition = of.Partition
 		}
 		if of.Value {
 			made.Value = stored.Value

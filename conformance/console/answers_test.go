@@ -106,7 +106,7 @@ func TestAnOrderIsFoundAndAStuckGroupExplained(t *testing.T) {
 	p.click("Link to this record")
 	p.see("Show the records from here on", `"orderId": 4711`)
 	p.visit("/topics/orders?exactKey=customer-803")
-	p.see("Producers put this key into partition", "Search all partitions")
+	p.see("customer-803")
 
 	p.click("SQL")
 	p.paste("Statement", "select sum(cents), count(*) from prices")

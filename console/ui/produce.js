@@ -39,7 +39,12 @@ export async function produce(name, topic, like) {
       !now.noValue && half('value', now, like?.value),
       like?.headers.map((x, i) => tick(`header${i}`, ['Header ', h('code', visible(cut(`${x.key}=${x.value?.text ?? 'null'}`, 100)))], true)),
       field(like?.headers.length > 0 ? 'More headers' : 'Headers', area('headers', '', { rows: 2, placeholder: 'trace=1234' }), 'One name=value per line'),
-      field('Partition', choice('partition', '', [['', 'chosen by the key'], ...(topic?.partitionList ?? []).map(p => [p.partition, p.partition])])),
+      field('Partition', choice('partition', '', [['', 'chosen by the key'], ...(topic?.partitionList ?? []).map(p => [p.partition, p.partition])]),
+        !now.partition && !now.noKey && (like?.key ? `An unchanged key stays in partition ${like.partition}.`
+          : 'The key is hashed as by Java clients. librdkafka’s default differs.')),
+      now.noValue && topic?.partitions > 1 && h('p', { class: 'warn' },
+        'A tombstone deletes its key only in its own partition. ', h('code', 'millrace topic erase'), ' finds a key in all partitions.'),
+      like?.uncommitted && h('p', { class: 'warn' }, 'The original is not committed, but the copy will be.'),
     ],
     button: 'Produce',
     act: async given => {

@@ -101,6 +101,7 @@ function exact(d) {
 // copy opens the form with the whole record.
 async function copy(page, r, place) {
   const like = await get(place + query({ decode: exact(r.value) || page.query.get('decode'), decodeKey: exact(r.key) || 'auto' }), page.signal).catch(e => void failed(e))
+  if (like) like.uncommitted = r.uncommitted // only a search reports it
   if (like && await produce(page.params.topic, page.data.topic, like) && !page.query.has('live')) page.load('records')
 }
 

@@ -9,13 +9,13 @@ import { conditionOf, isCondition, readTime } from './typed.js'
 // The ways to search, by the parameter of the API.
 const ways = { text: 'Text', where: 'Condition', exactKey: 'Exact key', key: 'Text in the key', value: 'Text in the value', header: 'Text in a header' }
 
-const noSearch = { ...Object.fromEntries(Object.keys(ways).map(name => [name, ''])), allPartitions: '' }
+const noSearch = Object.fromEntries(Object.keys(ways).map(name => [name, '']))
 
 // filters returns the parameters that say how a record is shown and what is marked in it.
 export const filters = page => Object.fromEntries(['decode', 'valueSchema', ...Object.keys(ways)].map(name => [name, page.query.get(name)]))
 
 // wanted returns the parameters that the address and the API share.
-export const wanted = page => ({ ...filters(page), ...Object.fromEntries(['partition', 'isolation', 'allPartitions'].map(name => [name, page.query.get(name)])) })
+export const wanted = page => ({ ...filters(page), ...Object.fromEntries(['partition', 'isolation'].map(name => [name, page.query.get(name)])) })
 
 const guess = words => isCondition(words) ? 'where' : 'text'
 
@@ -78,9 +78,9 @@ function rest({ query, data }) {
 }
 
 // whyNone explains an answer without records. If the search has read none, the topic may still have some outside its bounds.
-export function whyNone(query, { scanned, total, keyPartitions }) {
+export function whyNone(query, { scanned, total }) {
   if (scanned > 0) return `None of ${plural(scanned, 'record')} matches.`
-  const from = query.get('from') ?? '', partitions = query.get('partition') ?? keyPartitions?.join(' or ')
+  const from = query.get('from') ?? '', partitions = query.get('partition')
   const bounds = [
     partitions && `in partition ${partitions}`,
     /^\d+$/.test(from) && `from offset ${from} on`,
@@ -92,7 +92,7 @@ export function whyNone(query, { scanned, total, keyPartitions }) {
 }
 
 // suggestions offers the searches that could be meant: the exact match among many hits of a text, or a wider search after none.
-export function suggestions(page, { records, keyPartitions }) {
+export function suggestions(page, { records }) {
   const q = page.query, text = q.get('text'), meant = text && conditionOf(text)
   const offer = (label, query) => button(label, () => show(page, { ...noSearch, ...query }), { class: 'chip' })
   const all = [
@@ -104,12 +104,10 @@ export function suggestions(page, { records, keyPartitions }) {
       meant && offer(visible(meant), { where: meant }),
       offer('Search in headers', { header: text }),
     ] : [],
-    keyPartitions && offer('Search all partitions', { exactKey: q.get('exactKey'), allPartitions: 'true' }),
     records.length === 0 && q.has('where') && offer('Search for it as text', { text: q.get('where') }),
   ].filter(Boolean)
   return all.length > 0 && h('div', { class: 'tools' }, h('span', { class: 'muted' },
-    keyPartitions ? `Producers put this key into partition ${keyPartitions.join(' or ')}.`
-      : records.length === 0 ? 'Try:' : text ? 'Only exact matches:' : ''), all)
+    records.length === 0 ? 'Try:' : text ? 'Only exact matches:' : ''), all)
 }
 
 // conditionsFor returns conditions for the fields of JSON values that equal a text.

@@ -94,7 +94,7 @@ export async function exportRecords(page, found) {
       which(page, found),
       field('Format', choice('format', 'json', [['json', 'JSON lines'], ['csv', 'CSV']]), now.format === 'csv'
         ? 'Decoded, for a spreadsheet. A cell that it would run or rewrite gets an apostrophe in front.'
-        : 'Preserves every byte. millrace produce --input json can import the file.'),
+        : 'Only committed records, with every byte. millrace produce --input json can import the file.'),
     ],
     button: 'Export',
     act: given => startExport(page, given.format, given.which === 'listed' ? found.records : undefined),

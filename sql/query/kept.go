@@ -43,6 +43,7 @@ type kept struct {
 	next      *kept // of a join: with the same key
 	partition int32
 	matched   bool // of a join: it has had a partner
+	tombstone bool // of a table: the record has no value
 }
 
 // store replaces the values by those of a row.
@@ -103,6 +104,9 @@ func (q *Query) readLatest(ctx context.Context, in *input, row Row, next func(Ro
 		}
 		key := changes.identity(in, r)
 		k := index[string(key)]
+		if k != nil && k.partition != r.Partition && (r.Value != nil || !k.tombstone) && changes.spread[0].in == nil {
+			changes.spread = [2]place{{in, k.partition, k.offset}, {in, r.Partition, r.Offset}}
+		}
 		switch {
 		case k == nil:
 			size := entrySize + plan.Allocated(len(key))
@@ -115,6 +119,7 @@ func (q *Query) readLatest(ctx context.Context, in *input, row Row, next func(Ro
 			return nil
 		}
 		k.partition, k.offset, k.timestamp = r.Partition, r.Offset, r.Timestamp
+		k.tombstone = r.Value == nil
 		if r.Value != nil && q.fill(in, r, row) {
 			return q.store(k, row, slots)
 		}

@@ -18,6 +18,8 @@ type tableChanges struct {
 	source    string // its table
 	obstacle  string // why it does not remove the earlier records, or ""
 
+	spread [2]place // the first two records, not both tombstones, with one key in different partitions
+
 	key, fields []byte // reused
 	firstFields string // see appendFields
 	mixedKeys   bool   // a key has had other fields than the first
@@ -111,6 +113,10 @@ func (c *tableChanges) notes(in *input) (notes []string) {
 			effect = "may still have the removed rows, because " + c.obstacle
 		}
 		notes = append(notes, fmt.Sprintf("The table %q was truncated at %s. table(%s) %s.", c.source, c.truncated, in.Topic, effect))
+	}
+	if c.spread[0].in != nil {
+		notes = append(notes, fmt.Sprintf("A key is in several partitions (%s; %s). table() takes its newest record, but a tombstone "+
+			"or compaction removes values only from its own partition.", c.spread[0], c.spread[1]))
 	}
 	if c.mixedKeys || c.mixedNames {
 		notes = append(notes, fmt.Sprintf("The keys of %s have different fields or types, so table() may have a row under each.", in.Topic))

@@ -4,6 +4,9 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 func TestATableFollowsDDL(t *testing.T) {
@@ -29,6 +32,19 @@ func TestATableFollowsDDL(t *testing.T) {
 		m.write(topic, append([]string{first}, c.later...)...)
 		notes := strings.Join(m.is("select sum(n) from table("+topic+")", c.sum, "").Notes, " ")
 		if !strings.Contains(notes, c.note) || c.note == "" && notes != "" {
+			t.Errorf("%s has the notes %q", topic, notes)
+		}
+	}
+}
+
+func TestATableReportsAValueBehindATombstoneInAnotherPartition(t *testing.T) {
+	m := start(t)
+	for topic, value := range map[string][]byte{"kept": []byte("secret"), "erased": nil} {
+		m.CreateTopic(topic, 2)
+		m.produce(&kgo.Record{Topic: topic, Key: []byte("k"), Value: value, Timestamp: time.Now().Add(-time.Minute)},
+			&kgo.Record{Topic: topic, Key: []byte("k"), Partition: 1})
+		notes := strings.Join(m.is("select count(*) from table("+topic+")", "[[0]]", "").Notes, " ")
+		if strings.Contains(notes, "several partitions") != (value != nil) {
 			t.Errorf("%s has the notes %q", topic, notes)
 		}
 	}

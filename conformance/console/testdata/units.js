@@ -70,7 +70,7 @@ async () => {
     ['where=a>1', { total: 0 }, 'There are no records here.'],
     ['partition=1&from=99', { total: 3 }, 'There are no records in partition 1, from offset 99 on.'],
     ['from=time:5', { total: 3 }, 'There are no records from this time on.'],
-    ['exactKey=a', { total: 0, keyPartitions: [0, 2] }, 'There are no records in partition 0 or 2.'],
+    ['exactKey=a', { total: 0 }, 'There are no records here.'],
     ['isolation=read_committed', { total: 0 }, 'There are no committed records here.'],
     ['where=rowoffset>9', { total: 3 }, 'There are no records within the partitions, offsets and times that the condition allows.'],
   ]) same(`the empty search ${address}`, whyNone(new URLSearchParams(address), { scanned: 0, ...found }), want)

@@ -141,7 +141,9 @@ function list(page, records) {
     h('tbody', records.map(r => [
       h('tr', { key: id(r), class: 'record', onclick: event => { if (!event.target.closest('button') && getSelection().isCollapsed) toggle(r) } },
         h('td', { class: 'tight' }, h('button', { type: 'button', class: 'quiet', 'aria-expanded': String(open.has(id(r))), 'aria-label': `Record ${id(r)}`, onclick: () => toggle(r) }, open.has(id(r)) ? '▾' : '▸')),
-        h('td', { class: 'tight time' }, time(r.timestamp)), h('td', { class: 'number tight minor' }, r.partition), h('td', { class: 'number tight minor' }, count(r.offset)),
+        h('td', { class: 'tight time' }, time(r.timestamp),
+          r.uncommitted && h('div', { class: 'warn', title: 'Aborted, or held back by an open transaction' }, 'not committed')),
+        h('td', { class: 'number tight minor' }, r.partition), h('td', { class: 'number tight minor' }, count(r.offset)),
         h('td', { class: 'number tight minor' }, bytes(r.size)), h('td', { class: 'tight key' }, h('div', glimpse(r.key))),
         columns.map(column => h('td', { class: 'tight key chosen' }, h('div', { 'data-title': visible(column) }, cell(r.value, column)))),
         h('td', { class: 'fill mono' }, glimpse(r.value))),
