@@ -317,7 +317,7 @@ func TestProduceMakesTopicsWhereTheClusterDoes(t *testing.T) {
 
 func TestConsumeFromHereToThere(t *testing.T) {
 	s := newShell(t)
-	s.run("", "topic", "create", "t", "-p", "2")
+	s.run("", "topic", "create", "t", "-p", "2", "-c", "retention.ms=-1")
 	var lines [2]strings.Builder
 	for i := range 10 {
 		fmt.Fprintf(&lines[i%2], "{\"value\":\"%d\",\"key\":null,\"timestamp\":%d}\n", i, 1_700_000_000_000+i*1000)
@@ -337,8 +337,6 @@ func TestConsumeFromHereToThere(t *testing.T) {
 		{"-p 1 --from @1700000003001", "5 7 9 "},
 		{"-p 0 --from @2023-11-14T22:13:26Z", "6 8 "},
 		{"-p 0 --to @1700000004000", "0 2 "},
-		{"-p 0 --from 5", ""},
-		{"-p 0 --from 3 --to 1", ""},
 		{"-p 0 --to 99", "0 2 4 6 8 "},
 		{"-p 0 -n 2", "0 2 "},
 		{"-p 0 -n 2 -f", "0 2 "},
@@ -353,6 +351,7 @@ func TestConsumeFromHereToThere(t *testing.T) {
 			t.Errorf("%s printed %q, want %q", c.args, got, c.want)
 		}
 	}
+	s.tells(0, "consume t -p 0 --from 5", "no records between")
 	s.fails(1, "offset 6 is beyond the end of partition 0, which is 5", "", "consume", "t", "--from", "6")
 	s.fails(1, "there is no partition 2; the topic has 2 partitions, from 0", "", "consume", "t", "-p", "1-2")
 	s.fails(1, `there is no topic "tt"; did you mean t?`, "", "consume", "tt")
@@ -549,7 +548,7 @@ func TestCompletion(t *testing.T) {
 	}{
 		{[]string{"consume", "-b", addr, ""}, "alpha beta :4"},
 		{[]string{"topic", "delete", "-b", addr, "alpha", ""}, "beta :4"},
-		{[]string{"consume", "-b", addr, "alpha", ""}, ":4"},
+		{[]string{"consume", "-b", addr, "alpha", ""}, "beta :4"},
 		{[]string{"config", "get", ""}, "topic group broker cluster :4"},
 		{[]string{"config", "get", "-b", addr, "topic", ""}, "alpha beta :4"},
 		{[]string{"config", "get", "-b", addr, "topic", "alpha", "retention."}, "retention.bytes retention.ms :4"},

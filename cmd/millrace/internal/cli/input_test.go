@@ -133,7 +133,7 @@ func TestSettingsTakeUnits(t *testing.T) {
 func TestHintsForOtherSpellings(t *testing.T) {
 	for command, want := range map[string]string{
 		"consume t --from-beginning": "starts at the beginning by default",
-		"consume --topic t":          "the topic is an argument: `millrace consume TOPIC`",
+		"consume --topic t":          "the topic is an argument: `millrace consume TOPIC...`",
 		"topic describe --topic t":   "`millrace topic describe TOPIC...`",
 		"topic --list":               "use `millrace topic list`",
 		"log add nginx":              "did you mean `millrace logs add`?",

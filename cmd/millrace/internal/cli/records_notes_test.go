@@ -82,5 +82,4 @@ func TestConsumeReadsSeveralTopics(t *testing.T) {
 		slices.Sort(printed)
 		s.is(c[0]+": "+strings.Join(printed, " "), c[0]+": "+c[1])
 	}
-	s.tells(0, "consume a --group biling", "did you mean billing?")
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -14,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
@@ -74,7 +72,9 @@ func (g *groupReader) run(cmd *cobra.Command, o *consumeOptions) error {
 	if err := g.describe(cmd.Context()); err != nil {
 		return err
 	}
-	g.warnOfNewGroup(cmd.Context(), g.group)
+	if command.Terminal(cmd.ErrOrStderr()) {
+		g.warnOfNewGroup(cmd.Context())
+	}
 	options := slices.Concat(g.Client.Opts(), membership, []kgo.Opt{kgo.ConsumeTopics(g.topics...)})
 	err = g.source.Join(live.Membership{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(options, more)...)
@@ -86,16 +86,13 @@ func (g *groupReader) run(cmd *cobra.Command, o *consumeOptions) error {
 	return g.read(cmd.Context())
 }
 
-// warnOfNewGroup says so if joining creates a group whose name is close to that of another.
-func (r *reader) warnOfNewGroup(ctx context.Context, group string) {
+// warnOfNewGroup says that the group has no offsets, since its name may be misspelled. It suggests no other name: to list the groups
+// would add a permission on the cluster to the audit log.
+func (g *groupReader) warnOfNewGroup(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	listed, err := r.Admin.ListGroups(ctx)
-	if _, exists := listed[group]; exists || err != nil || len(group) <= 4 { // short names are all alike
-		return
-	}
-	if near := config.Nearest(group, maps.Keys(listed)); near != "" {
-		r.warn("group %s does not exist, and is created; did you mean %s?", group, near)
+	if committed, err := g.Admin.FetchOffsets(ctx, g.group); err == nil && len(committed) == 0 {
+		g.warn("group %s is new, or has no committed offsets; --from decides where it begins", g.group)
 	}
 }
 

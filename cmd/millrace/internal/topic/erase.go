@@ -119,7 +119,7 @@ func (o *eraseOptions) run(cmd *cobra.Command, topic string, args []string) erro
 	if found.Tombstones() > 0 {
 		problems = append(problems, e.compactionLag()...)
 	}
-	return e.conclude(found, problems)
+	return e.conclude(problems)
 }
 
 // eraseFetchBytes bounds the response of each broker, and so the memory of a search.
@@ -169,6 +169,10 @@ func (e *eraser) find(typed []string) (*erasure.Result, error) {
 	found, err := e.query.Search(e.cmd.Context(), e.tail)
 	if err != nil {
 		return nil, fmt.Errorf("nothing was erased from %s: %w", e.tail.Topic, err)
+	}
+	if found.Trimmed > 0 {
+		e.cmd.Printf("Not searched: the deleted records of %s. Those in the first segment stay on disk until it is deleted.\n",
+			command.Plural(int64(found.Trimmed), "partition"))
 	}
 	var missing []string
 	for _, i := range found.Missing {
@@ -230,7 +234,7 @@ func (e *eraser) erase(found *erasure.Result) error {
 		e.cmd.Printf("Erased in %.1f s: the values are gone from the segments and journals of %s.\n",
 			time.Since(began).Seconds(), command.Plural(int64(len(brokers)), "broker"))
 	}
-	return e.conclude(found, problems)
+	return e.conclude(problems)
 }
 
 // maxCompactions bounds the requests of one erasure. A request misses the tombstones on a follower that has not fetched them yet, and
@@ -302,12 +306,8 @@ func undecoded(r *erasure.Result) []string {
 }
 
 // conclude names what the erasure does not reach, and returns what the command ends with.
-func (e *eraser) conclude(found *erasure.Result, problems []string) error {
+func (e *eraser) conclude(problems []string) error {
 	e.cmd.Println("Not reached: backups, copies in other topics or clusters, sinks and consumers.")
-	if found.Trimmed > 0 {
-		e.cmd.Printf("Not searched: the deleted records of %s. Those in the first segment stay on disk until it is deleted.\n",
-			command.Plural(int64(found.Trimmed), "partition"))
-	}
 	e.cmd.Println("The tombstones contain the keys, and stay for at least delete.retention.ms.")
 	if len(problems) == 0 {
 		return nil

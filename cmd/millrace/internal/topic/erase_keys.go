@@ -37,7 +37,8 @@ func bigEndian(text string, size int) ([]byte, error) {
 func (o *eraseOptions) keys(cmd *cobra.Command, args []string) (typed []string, keys [][]byte, err error) {
 	parse := keyFormats[o.keyFormat]
 	if parse == nil {
-		return nil, nil, command.Usagef("--key-format is %q; it is one of %s", o.keyFormat, strings.Join(command.SortedKeys(keyFormats), ", "))
+		return nil, nil, command.Usagef("--key-format is %q; it is one of %s",
+			o.keyFormat, strings.Join(command.SortedKeys(keyFormats), ", "))
 	}
 	if o.keyFormat != "text" && cmd.Flags().Changed("key-schema") {
 		return nil, nil, command.Usagef("--key-schema needs --key-format text")
