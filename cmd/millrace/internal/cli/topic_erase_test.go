@@ -58,7 +58,8 @@ func (s *shell) inTransaction(records ...*kgo.Record) func(kgo.TransactionEndTry
 func TestEraseLeavesTheValuesInNoFile(t *testing.T) {
 	t.Parallel()
 	s := newRiggedShell(t, 3)
-	s.cluster.CreateTopic("t", 3, "cleanup.policy", "compact", "min.insync.replicas", "2")
+	s.tells(0, "topic create t --assignment 1:2:3,2:3:1,3:1:2 -c cleanup.policy=compact -c min.insync.replicas=2", "3 replicas")
+	s.agree()
 	var keys, records strings.Builder
 	for i := range 30 {
 		fmt.Fprintf(&keys, "user-%d\r\n", i)
