@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -24,8 +25,8 @@ type groupReader struct {
 	*reader
 	group  string
 	follow bool
-	joined atomic.Bool            // the last rebalance has ended, possibly with an empty assignment
-	leases map[int32]cursor.Lease // in which the ends in last were looked up
+	joined atomic.Bool                       // the last rebalance has ended, possibly with an empty assignment
+	leases map[cursor.Partition]cursor.Lease // in which the ends in last were looked up
 }
 
 // checkGroup checks that the other flags fit --group, and sets auto.offset.reset from --from.
@@ -68,12 +69,13 @@ func (g *groupReader) run(cmd *cobra.Command, o *consumeOptions) error {
 		policy.Commits = cursor.Automatic
 	}
 	g.source.SetPolicy(policy)
-	detail, err := g.Cluster.Topic(cmd.Context(), g.topic)
-	if err != nil {
+	if err := g.describe(cmd.Context()); err != nil {
 		return err
 	}
-	g.id = detail.ID
-	options := slices.Concat(g.Client.Opts(), membership, []kgo.Opt{kgo.ConsumeTopics(g.topic)})
+	if command.Terminal(cmd.ErrOrStderr()) {
+		g.warnOfNewGroup(cmd.Context())
+	}
+	options := slices.Concat(g.Client.Opts(), membership, []kgo.Opt{kgo.ConsumeTopics(g.topics...)})
 	err = g.source.Join(live.Membership{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		return kgo.NewClient(slices.Concat(options, more)...)
 	}})
@@ -82,6 +84,16 @@ func (g *groupReader) run(cmd *cobra.Command, o *consumeOptions) error {
 	}
 	defer g.source.AutoCommit(context.WithoutCancel(cmd.Context()))
 	return g.read(cmd.Context())
+}
+
+// warnOfNewGroup says that the group has no offsets, since its name may be misspelled. It suggests no other name: to list the groups
+// would add a permission on the cluster to the audit log.
+func (g *groupReader) warnOfNewGroup(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	if committed, err := g.Admin.FetchOffsets(ctx, g.group); err == nil && len(committed) == 0 {
+		g.warn("group %s is new, or has no committed offsets; --from decides where it begins", g.group)
+	}
 }
 
 // read prints records until our partitions are at the end that they had when we got them, there are enough
@@ -97,7 +109,7 @@ func (g *groupReader) read(ctx context.Context) error {
 			return err
 		}
 		if e, failed := g.fatal(polled.NumRecords(), polled.Errors); failed {
-			return fmt.Errorf("reading %s in group %s: %w", g.topic, g.group, faults.Explain(e.Err))
+			return fmt.Errorf("reading %s in group %s: %w", cmp.Or(e.Topic, g.names()), g.group, faults.Explain(e.Err))
 		}
 		if !g.follow && len(polled.Notices) == 0 {
 			if done, err := g.atEnds(ctx, len(polled.Batches) == 0); done || err != nil && !g.outages.explains(err) {
@@ -160,7 +172,7 @@ func (g *groupReader) atEnds(ctx context.Context, nothing bool) (bool, error) {
 // learn takes the positions from the consumer, and looks up the ends of newly assigned partitions. It reports whether each partition
 // has a position.
 func (g *groupReader) learn(ctx context.Context) (placed bool, err error) {
-	next, last, leases := map[int32]int64{}, map[int32]int64{}, map[int32]cursor.Lease{}
+	next, last, leases := offsets.Map{}, offsets.Map{}, map[cursor.Partition]cursor.Lease{}
 	var fresh []cursor.Partition
 	assigned := g.source.Assigned()
 	for _, tp := range assigned {
@@ -169,21 +181,20 @@ func (g *groupReader) learn(ctx context.Context) (placed bool, err error) {
 			fresh = append(fresh, tp) // for the error of a partition without a leader
 			continue
 		}
-		p := tp.Partition
-		next[p], leases[p] = at.At.Offset, at.Lease()
-		if g.leases[p] == at.Lease() {
-			next[p], last[p] = max(next[p], g.next[p]), g.last[p]
+		next[tp], leases[tp] = at.At.Offset, at.Lease()
+		if g.leases[tp] == at.Lease() {
+			next[tp], last[tp] = max(next[tp], g.next[tp]), g.last[tp]
 		} else {
 			fresh = append(fresh, tp)
 		}
 	}
 	if len(fresh) > 0 {
-		spans, err := g.Leaders(g.committed).Spans(ctx, fresh)
+		spans, err := g.Leaders(g.committed()).Spans(ctx, fresh)
 		if err != nil {
 			return false, err
 		}
 		for tp, s := range spans {
-			last[tp.Partition] = s.End
+			last[tp] = s.End
 		}
 	}
 	g.next, g.last, g.leases = next, last, leases
