@@ -28,7 +28,7 @@ func (s *instance) startShares(n *node) error {
 	}
 	n.shares = sharepartition.NewManager(sharepartition.Options{
 		NodeID: s.cfg.NodeID, Config: settings, Replicas: n.replicas, Persister: n.shareState, Log: s.log,
-		DeadLetters: n.deadLetters, OnLost: n.findings.NoteLostLetters,
+		DeadLetters: n.deadLetters, OnLost: n.findings.NoteLostLetters, Budget: n.budget,
 	})
 	s.onClose("the share partitions", func(context.Context) error {
 		n.shares.Close()

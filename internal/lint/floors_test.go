@@ -58,7 +58,7 @@ var levels = map[level][]string{
 		"server/internal/codecs",
 		"internal/copyrules/...",
 	},
-	3: {"server/internal/commitlog/...", "server/internal/fetchsession", "server/internal/tier/..."},
+	3: {"server/internal/commitlog/...", "server/internal/fetchsession", "server/internal/oldformat", "server/internal/tier/..."},
 	4: {
 		"server/internal/digest", "server/internal/fetcher", "server/internal/logdir/...", "server/internal/metadata",
 		"server/internal/quorum", "server/internal/replication", "server/internal/tiering",
@@ -90,13 +90,14 @@ var levels = map[level][]string{
 
 // sameLayer has the imports within a layer of the node, beyond those of a package's own subfolders.
 var sameLayer = map[[2]string]bool{
-	{"server/internal/api", "server/internal/listener"}: true, // api implements listener.Handler
-	{"config", "internal/javaregex"}:                    true, // for allowlist.pattern
-	{"internal/testrun/mutate", "internal/testrun"}:     true,
-	{"config", "internal/smallfile"}:                    true,
-	{"internal/jaas", "internal/smallfile"}:             true,
-	{"internal/javaregex", "internal/work"}:             true,
-	{"internal/work", "internal/amount"}:                true,
+	{"server/internal/api", "server/internal/listener"}:  true, // api implements listener.Handler
+	{"server/internal/codecs", "server/internal/budget"}: true,
+	{"config", "internal/javaregex"}:                     true, // for allowlist.pattern
+	{"internal/testrun/mutate", "internal/testrun"}:      true,
+	{"config", "internal/smallfile"}:                     true,
+	{"internal/jaas", "internal/smallfile"}:              true,
+	{"internal/javaregex", "internal/work"}:              true,
+	{"internal/work", "internal/amount"}:                 true,
 	// The verdict on schema ids rests on the comparison of two registries.
 	{"internal/copyrules", "internal/schemalog"}:           true,
 	{"internal/copyrules/copycases", "internal/schemalog"}: true,

@@ -1,5 +1,7 @@
 package record
 
+import "iter"
+
 // A log that was imported may mix batches with messages of magic 0 and 1. The functions here take either.
 
 // Split splits the first batch or old message off buf, which must not be empty, and returns its header. An old message is described as by
@@ -47,6 +49,14 @@ func NextConverted(buf []byte, d *Decompressor) (b Batch, rest []byte, err error
 		return nil, buf, err
 	}
 	return b, rest, nil
+}
+
+// RecordsOf iterates over the records of one batch or old message that Split has accepted.
+func RecordsOf(one []byte, d *Decompressor) iter.Seq2[Record, error] {
+	if IsOld(one) {
+		return Message(one).Records(d)
+	}
+	return Batch(one).Records(d)
 }
 
 // IsOld reports whether buf begins with a message of magic 0 or 1.

@@ -39,6 +39,8 @@ type Decompressor struct {
 	// MaxBytes caps the decompressed size of a batch; beyond it reading fails with ErrTooLarge. 0 is
 	// DefaultMaxBytes.
 	MaxBytes int64
+	// MaxHeldBytes, unless 0, caps one decompressed record and one snappy block. Beyond it reading fails with ErrHeld.
+	MaxHeldBytes int
 
 	pool   *Pool
 	plain  plainBytes
@@ -84,7 +86,7 @@ func (p *Pool) Put(d *Decompressor) {
 
 // trim drops what a large batch left behind, and all references to batches.
 func (d *Decompressor) trim() {
-	d.MaxBytes = 0
+	d.MaxBytes, d.MaxHeldBytes = 0, 0
 	d.plain, d.lz4.src, d.snappy.src = plainBytes{}, nil, nil
 	d.gzipIn.Reset(nil)
 	d.zstdIn.Reset(nil)
@@ -187,6 +189,7 @@ func (d *Decompressor) open(payload []byte, codec Codec, magic int8) (blocks, er
 		if err := d.snappy.reset(payload, limit); err != nil {
 			return nil, err
 		}
+		d.snappy.maxHeld = d.MaxHeldBytes
 		return &d.snappy, nil
 	case CodecLz4:
 		if err := d.lz4.reset(payload, magic); err != nil {

@@ -27,6 +27,9 @@ var (
 
 	// ErrTooLarge says that records are larger decompressed than the cap allows.
 	ErrTooLarge = errors.New("too large when decompressed")
+
+	// ErrHeld says that more than Decompressor.MaxHeldBytes would be in memory at once. It is a kind of ErrTooLarge.
+	ErrHeld = fmt.Errorf("%w for the reserved memory", ErrTooLarge)
 )
 
 // CorruptError says what is wrong with a batch. It is an ErrCorrupt.

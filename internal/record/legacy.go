@@ -9,8 +9,8 @@ import (
 	"iter"
 )
 
-// Messages of magic 0 and 1 are found in logs from before Kafka 0.11 (KIP-31, KIP-32). Producers cannot write them any more (KIP-724).
-// They are served and replicated as they are, since every client can read them. All integers are big-endian.
+// Messages of magic 0 and 1 are found in logs from before Kafka 0.11 (KIP-31, KIP-32). They are served and replicated as they
+// are. Old clients also send and fetch them (legacy_clients.go). All integers are big-endian.
 //
 //	 0        8      12     16    17   18          26 (v0: 18)
 //	+--------+------+-----+-----+----+-----------+---------+-----+-----------+-------+
@@ -203,7 +203,7 @@ func (m Message) Messages(d *Decompressor) iter.Seq2[Message, error] {
 		var base int64
 		if m.Magic() == 1 && m.Offset() != 0 { // some producers left 0 there: then offsets count from 0
 			last := int64(-1)
-			for inner, err := range m.inner(d, value) {
+			for inner, err := range m.inner(d, value, NextMessage) {
 				if err != nil {
 					fail(err)
 					return
@@ -216,7 +216,7 @@ func (m Message) Messages(d *Decompressor) iter.Seq2[Message, error] {
 			}
 		}
 		empty := true
-		for inner, err := range m.inner(d, value) {
+		for inner, err := range m.inner(d, value, NextMessage) {
 			if err != nil {
 				fail(err)
 				return
@@ -233,8 +233,8 @@ func (m Message) Messages(d *Decompressor) iter.Seq2[Message, error] {
 	}
 }
 
-// inner iterates over the messages of a wrapper as they are.
-func (m Message) inner(d *Decompressor, value []byte) iter.Seq2[Message, error] {
+// inner iterates over the messages of a wrapper as next splits them.
+func (m Message) inner(d *Decompressor, value []byte, next func([]byte) (Message, []byte, error)) iter.Seq2[Message, error] {
 	return func(yield func(Message, error) bool) {
 		src, err := d.open(value, m.Codec(), m.Magic())
 		if err != nil {
@@ -270,7 +270,7 @@ func (m Message) inner(d *Decompressor, value []byte) iter.Seq2[Message, error] 
 				return
 			}
 			buf = append(buf, body...)
-			inner, _, err := NextMessage(buf)
+			inner, _, err := next(buf)
 			if err == nil && inner.Codec() != CodecNone {
 				err = malformed("a wrapper inside a wrapper")
 			}

@@ -64,7 +64,7 @@ func (b Batch) Records(d *Decompressor) iter.Seq2[Record, error] {
 		for i := int32(0); i < count; i++ {
 			body, err := s.record()
 			if err == nil {
-				d.header, err = r.parse(body, d.header)
+				d.header, err = r.parse(body, d.header, d.MaxHeldBytes)
 			}
 			if err != nil {
 				fail(fmt.Errorf("record %d of %d: %w", i, count, err))
@@ -84,8 +84,38 @@ func (b Batch) Records(d *Decompressor) iter.Seq2[Record, error] {
 	}
 }
 
-// parse reads the body of a record. The timestamp is left as its delta. Headers are put into scratch.
-func (r *Record) parse(body []byte, scratch []RecordHeader) ([]RecordHeader, error) {
+// Timestamps is Records with only the offset and the timestamp of each record. It holds no large record in memory.
+func (b Batch) Timestamps(d *Decompressor) iter.Seq2[Record, error] {
+	return func(yield func(Record, error) bool) {
+		fail := func(err error) { yield(Record{}, fmt.Errorf("batch at offset %d: %w", b.BaseOffset(), err)) }
+		src, err := d.open(b.Payload(), b.Codec(), b.Magic())
+		if err != nil {
+			fail(err)
+			return
+		}
+		s := d.scanner(src)
+		for range b.Count() {
+			g, err := s.glance(0)
+			if err != nil {
+				fail(err)
+				return
+			}
+			r := Record{Offset: b.BaseOffset() + int64(g.offsetDelta), OffsetDelta: g.offsetDelta, Timestamp: b.BaseTimestamp() + g.timestampDelta}
+			if b.LogAppendTime() {
+				r.Timestamp = b.MaxTimestamp()
+			}
+			if !yield(r, nil) {
+				return
+			}
+		}
+		if err := s.end(); err != nil {
+			fail(err)
+		}
+	}
+}
+
+// parse reads the body of a record. The timestamp is left as its delta. Headers are put into scratch, which may take maxHeld bytes.
+func (r *Record) parse(body []byte, scratch []RecordHeader, maxHeld int) ([]RecordHeader, error) {
 	f := fields{b: body}
 	r.Attributes = f.int8()
 	r.Timestamp = f.varlong()
@@ -95,6 +125,10 @@ func (r *Record) parse(body []byte, scratch []RecordHeader) ([]RecordHeader, err
 	n := f.varint()
 	if f.bad || n < 0 || int(n) > len(f.b) {
 		return scratch, malformed("its %d bytes do not hold its fields", len(body))
+	}
+	const headerBytes = 48 // two slices
+	if maxHeld > 0 && int(n) > maxHeld/headerBytes {
+		return scratch, ErrHeld
 	}
 	scratch = scratch[:0]
 	for range n {
@@ -274,6 +308,9 @@ func (s *scanner) take(n int) ([]byte, error) {
 			return nil, short(err)
 		}
 		part := s.cur[:min(len(s.cur), n-len(carry))]
+		if limit := s.d.MaxHeldBytes; limit > 0 && len(carry)+len(part) > limit {
+			return nil, ErrHeld
+		}
 		carry = append(carry, part...)
 		s.cur = s.cur[len(part):]
 	}

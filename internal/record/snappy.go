@@ -27,10 +27,11 @@ const (
 
 // snappyBlocks reads the blocks of either form.
 type snappyBlocks struct {
-	src   []byte
-	bare  bool
-	block []byte
-	limit int // largest block worth decompressing
+	src     []byte
+	bare    bool
+	block   []byte
+	limit   int // largest block worth decompressing
+	maxHeld int // Decompressor.MaxHeldBytes
 }
 
 func (s *snappyBlocks) reset(src []byte, limit int) error {
@@ -84,6 +85,8 @@ func (s *snappyBlocks) next() ([]byte, error) {
 	case n > 64*len(block):
 		// The shortest copy makes 64 bytes of 3, so this length is a lie: no memory for it.
 		return nil, fmt.Errorf("%w: snappy block of %d bytes claims %d", ErrDecompress, len(block), n)
+	case s.maxHeld > 0 && n > s.maxHeld:
+		return nil, ErrHeld
 	}
 	if cap(s.block) < n {
 		s.block = make([]byte, max(n, xerialBlockBytes))

@@ -88,8 +88,12 @@ func (f *Fetch) decode(r *Reader, version int16) {
 	}
 	f.MaxWaitMs = r.Int32()
 	f.MinBytes = r.Int32()
-	f.MaxBytes = r.Int32()
-	f.IsolationLevel = r.Int8()
+	if version >= 3 {
+		f.MaxBytes = r.Int32()
+	}
+	if version >= 4 {
+		f.IsolationLevel = r.Int8()
+	}
 	if version >= 7 {
 		f.SessionID = r.Int32()
 		f.SessionEpoch = r.Int32()
@@ -298,7 +302,9 @@ func (e *FetchEncoder) Begin(version int16, correlationID, throttleTimeMs int32,
 	if e.flex {
 		dst = append(dst, 0)
 	}
-	dst = appendInt32(dst, throttleTimeMs)
+	if version >= 1 {
+		dst = appendInt32(dst, throttleTimeMs)
+	}
 	if version >= 7 {
 		dst = appendInt16(dst, int16(err))
 		dst = appendInt32(dst, sessionID)
@@ -330,11 +336,15 @@ func (e *FetchEncoder) Partition(p *FetchResult) {
 	dst := appendInt32(e.dst, p.Partition)
 	dst = appendInt16(dst, int16(p.Err))
 	dst = appendInt64(dst, p.HighWatermark)
-	dst = appendInt64(dst, p.LastStableOffset)
+	if e.version >= 4 {
+		dst = appendInt64(dst, p.LastStableOffset)
+	}
 	if e.version >= 5 {
 		dst = appendInt64(dst, p.LogStartOffset)
 	}
-	dst = appendArray(dst, p.Aborted, e.version, e.flex, true)
+	if e.version >= 4 {
+		dst = appendArray(dst, p.Aborted, e.version, e.flex, true)
+	}
 	if e.version >= 11 {
 		dst = appendInt32(dst, p.PreferredReadReplica)
 	}

@@ -55,7 +55,7 @@ func TestRequestHeaderIsUnsupported(t *testing.T) {
 		{"a key that does not exist", "7fff 0000 00000005 0001 78", wire.RequestHeader{Key: 0x7fff, CorrelationID: 5}},
 		{"a key that Kafka removed", "0004 0007 00000005 0001 78", wire.RequestHeader{Key: 4, Version: 7, CorrelationID: 5}},
 		{"a negative key", "ffff 0000 00000005", wire.RequestHeader{Key: -1, CorrelationID: 5}},
-		{"Produce 2, which is advertised and not there", "0000 0002 00000005 0001 78", wire.RequestHeader{Version: 2, CorrelationID: 5}},
+		{"a version that Kafka removed", "0038 0001 00000005 0001 78", wire.RequestHeader{Key: 56, Version: 1, CorrelationID: 5}},
 		{"an unstable version", "0016 0006 00000005 0001 78 00", wire.RequestHeader{Key: wire.KeyInitProducerId, Version: 6, CorrelationID: 5}},
 		{"ApiVersions of the future, in full", "0012 0063 00000005 0001 78 00", wire.RequestHeader{Key: wire.KeyApiVersions, Version: 99, CorrelationID: 5, ClientID: "x"}},
 		{"ApiVersions of a negative version", "0012 ffff 00000005 0001 78", wire.RequestHeader{Key: wire.KeyApiVersions, Version: -1, CorrelationID: 5, ClientID: "x"}},

@@ -75,8 +75,10 @@ func (p *Produce) Decode(version int16, body []byte) error {
 func (p *Produce) decode(r *Reader, version int16) {
 	p.Reset()
 	flex := version >= 9
-	if n := r.stringLen(flex); n >= 0 {
-		p.TransactionalID = r.Take(n)
+	if version >= 3 {
+		if n := r.stringLen(flex); n >= 0 {
+			p.TransactionalID = r.Take(n)
+		}
 	}
 	p.Acks = r.Int16()
 	p.TimeoutMs = r.Int32()
@@ -211,7 +213,9 @@ func (e *ProduceEncoder) Partition(p *ProduceResult) {
 	dst := appendInt32(e.dst, p.Index)
 	dst = appendInt16(dst, int16(p.Err))
 	dst = appendInt64(dst, p.BaseOffset)
-	dst = appendInt64(dst, p.LogAppendTimeMs)
+	if e.version >= 2 {
+		dst = appendInt64(dst, p.LogAppendTimeMs)
+	}
 	if e.version >= 5 {
 		dst = appendInt64(dst, p.LogStartOffset)
 	}
@@ -234,7 +238,10 @@ func (e *ProduceEncoder) Partition(p *ProduceResult) {
 // can be reached.
 func (e *ProduceEncoder) End(throttleTimeMs int32, endpoints []ProduceResponseNodeEndpoints) []byte {
 	e.due.end()
-	dst := appendInt32(e.dst, throttleTimeMs)
+	dst := e.dst
+	if e.version >= 1 {
+		dst = appendInt32(dst, throttleTimeMs)
+	}
 	if e.flex {
 		dst = appendEndpointsTag(dst, endpoints, e.version, e.version >= 10)
 	}

@@ -4,7 +4,7 @@ package wire
 
 import "github.com/millrace-io/millrace/kafka"
 
-// ProduceRequest is a request of API key 0, versions 3-13.
+// ProduceRequest is a request of API key 0, versions 0-13.
 type ProduceRequest struct {
 	TransactionalID *string
 	Acks            int16
@@ -16,12 +16,14 @@ func NewProduceRequest() *ProduceRequest { m := new(ProduceRequest); m.SetDefaul
 
 func (m *ProduceRequest) SetDefaults() { *m = ProduceRequest{} }
 
-func (*ProduceRequest) Info() MessageInfo { return MessageInfo{"ProduceRequest", 0, 3, 13, 13, 9} }
+func (*ProduceRequest) Info() MessageInfo { return MessageInfo{"ProduceRequest", 0, 0, 13, 13, 9} }
 
 func (m *ProduceRequest) Decode(r *Reader, version int16) {
 	m.SetDefaults()
 	flex := version >= 9
-	m.TransactionalID = r.stringPtr(flex, true)
+	if version >= 3 {
+		m.TransactionalID = r.stringPtr(flex, true)
+	}
 	m.Acks = r.Int16()
 	m.TimeoutMs = r.Int32()
 	m.TopicData = decodeArray[ProduceRequestTopicData](r, version, flex, never, 3)
@@ -32,7 +34,9 @@ func (m *ProduceRequest) Decode(r *Reader, version int16) {
 
 func (m *ProduceRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 9
-	dst = appendStringPtr(dst, m.TransactionalID, flex, true)
+	if version >= 3 {
+		dst = appendStringPtr(dst, m.TransactionalID, flex, true)
+	}
 	dst = appendInt16(dst, m.Acks)
 	dst = appendInt32(dst, m.TimeoutMs)
 	dst = appendArrayLen(dst, len(m.TopicData), flex, false)
@@ -109,7 +113,7 @@ func (m *ProduceRequestPartitionData) appendTo(dst []byte, version int16) []byte
 	return dst
 }
 
-// FetchRequest is a request of API key 1, versions 4-18.
+// FetchRequest is a request of API key 1, versions 0-18.
 type FetchRequest struct {
 	ReplicaID           int32
 	MaxWaitMs           int32
@@ -133,7 +137,7 @@ func (m *FetchRequest) SetDefaults() {
 	*m = FetchRequest{ReplicaID: -1, MaxBytes: 2147483647, SessionEpoch: -1, ReplicaState: FetchRequestReplicaState{ReplicaID: -1, ReplicaEpoch: -1}}
 }
 
-func (*FetchRequest) Info() MessageInfo { return MessageInfo{"FetchRequest", 1, 4, 18, 18, 12} }
+func (*FetchRequest) Info() MessageInfo { return MessageInfo{"FetchRequest", 1, 0, 18, 18, 12} }
 
 func (m *FetchRequest) Decode(r *Reader, version int16) {
 	m.SetDefaults()
@@ -143,8 +147,12 @@ func (m *FetchRequest) Decode(r *Reader, version int16) {
 	}
 	m.MaxWaitMs = r.Int32()
 	m.MinBytes = r.Int32()
-	m.MaxBytes = r.Int32()
-	m.IsolationLevel = r.Int8()
+	if version >= 3 {
+		m.MaxBytes = r.Int32()
+	}
+	if version >= 4 {
+		m.IsolationLevel = r.Int8()
+	}
 	if version >= 7 {
 		m.SessionID = r.Int32()
 	}
@@ -185,8 +193,12 @@ func (m *FetchRequest) AppendTo(dst []byte, version int16) []byte {
 	}
 	dst = appendInt32(dst, m.MaxWaitMs)
 	dst = appendInt32(dst, m.MinBytes)
-	dst = appendInt32(dst, m.MaxBytes)
-	dst = appendInt8(dst, m.IsolationLevel)
+	if version >= 3 {
+		dst = appendInt32(dst, m.MaxBytes)
+	}
+	if version >= 4 {
+		dst = appendInt8(dst, m.IsolationLevel)
+	}
 	if version >= 7 {
 		dst = appendInt32(dst, m.SessionID)
 	}
@@ -466,7 +478,7 @@ func (m *FetchRequestReplicaState) appendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// ListOffsetsRequest is a request of API key 2, versions 1-11.
+// ListOffsetsRequest is a request of API key 2, versions 0-11.
 type ListOffsetsRequest struct {
 	ReplicaID      int32
 	IsolationLevel int8
@@ -484,7 +496,7 @@ func NewListOffsetsRequest() *ListOffsetsRequest {
 func (m *ListOffsetsRequest) SetDefaults() { *m = ListOffsetsRequest{} }
 
 func (*ListOffsetsRequest) Info() MessageInfo {
-	return MessageInfo{"ListOffsetsRequest", 2, 1, 11, 11, 6}
+	return MessageInfo{"ListOffsetsRequest", 2, 0, 11, 11, 6}
 }
 
 func (m *ListOffsetsRequest) Decode(r *Reader, version int16) {
@@ -575,21 +587,25 @@ type ListOffsetsRequestPartitions struct {
 	PartitionIndex     int32
 	CurrentLeaderEpoch int32
 	Timestamp          int64
+	MaxNumOffsets      int32
 	TimestampsAt       []int64
 }
 
 func NewListOffsetsRequestPartitions() ListOffsetsRequestPartitions {
-	return ListOffsetsRequestPartitions{CurrentLeaderEpoch: -1}
+	return ListOffsetsRequestPartitions{CurrentLeaderEpoch: -1, MaxNumOffsets: 1}
 }
 
 func (m *ListOffsetsRequestPartitions) decode(r *Reader, version int16) {
-	*m = ListOffsetsRequestPartitions{CurrentLeaderEpoch: -1}
+	*m = ListOffsetsRequestPartitions{CurrentLeaderEpoch: -1, MaxNumOffsets: 1}
 	flex := version >= 6
 	m.PartitionIndex = r.Int32()
 	if version >= 4 {
 		m.CurrentLeaderEpoch = r.Int32()
 	}
 	m.Timestamp = r.Int64()
+	if version == 0 {
+		m.MaxNumOffsets = r.Int32()
+	}
 	if flex {
 		for n := r.tags(); n > 0 && r.err == nil; n-- {
 			tag, behind := r.openTag()
@@ -611,6 +627,9 @@ func (m *ListOffsetsRequestPartitions) appendTo(dst []byte, version int16) []byt
 		dst = appendInt32(dst, m.CurrentLeaderEpoch)
 	}
 	dst = appendInt64(dst, m.Timestamp)
+	if version == 0 {
+		dst = appendInt32(dst, m.MaxNumOffsets)
+	}
 	if flex {
 		tags := 0
 		hasTimestampsAt := len(m.TimestampsAt) > 0
@@ -710,7 +729,7 @@ func (m *MetadataRequestTopics) appendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// OffsetCommitRequest is a request of API key 8, versions 2-10.
+// OffsetCommitRequest is a request of API key 8, versions 0-10.
 type OffsetCommitRequest struct {
 	GroupID                   string
 	GenerationIDOrMemberEpoch int32
@@ -733,19 +752,23 @@ func (m *OffsetCommitRequest) SetDefaults() {
 }
 
 func (*OffsetCommitRequest) Info() MessageInfo {
-	return MessageInfo{"OffsetCommitRequest", 8, 2, 10, 10, 8}
+	return MessageInfo{"OffsetCommitRequest", 8, 0, 10, 10, 8}
 }
 
 func (m *OffsetCommitRequest) Decode(r *Reader, version int16) {
 	m.SetDefaults()
 	flex := version >= 8
 	m.GroupID = r.String(flex)
-	m.GenerationIDOrMemberEpoch = r.Int32()
-	m.MemberID = r.String(flex)
+	if version >= 1 {
+		m.GenerationIDOrMemberEpoch = r.Int32()
+	}
+	if version >= 1 {
+		m.MemberID = r.String(flex)
+	}
 	if version >= 7 {
 		m.GroupInstanceID = r.stringPtr(flex, true)
 	}
-	if version <= 4 {
+	if version >= 2 && version <= 4 {
 		m.RetentionTimeMs = r.Int64()
 	}
 	m.Topics = decodeArray[OffsetCommitRequestTopics](r, version, flex, never, 3)
@@ -768,12 +791,16 @@ func (m *OffsetCommitRequest) Decode(r *Reader, version int16) {
 func (m *OffsetCommitRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 8
 	dst = appendString(dst, m.GroupID, flex)
-	dst = appendInt32(dst, m.GenerationIDOrMemberEpoch)
-	dst = appendString(dst, m.MemberID, flex)
+	if version >= 1 {
+		dst = appendInt32(dst, m.GenerationIDOrMemberEpoch)
+	}
+	if version >= 1 {
+		dst = appendString(dst, m.MemberID, flex)
+	}
 	if version >= 7 {
 		dst = appendStringPtr(dst, m.GroupInstanceID, flex, true)
 	}
-	if version <= 4 {
+	if version >= 2 && version <= 4 {
 		dst = appendInt64(dst, m.RetentionTimeMs)
 	}
 	dst = appendArrayLen(dst, len(m.Topics), flex, false)
@@ -851,20 +878,24 @@ type OffsetCommitRequestPartitions struct {
 	PartitionIndex       int32
 	CommittedOffset      int64
 	CommittedLeaderEpoch int32
+	CommitTimestamp      int64
 	CommittedMetadata    *string
 }
 
 func NewOffsetCommitRequestPartitions() OffsetCommitRequestPartitions {
-	return OffsetCommitRequestPartitions{CommittedLeaderEpoch: -1}
+	return OffsetCommitRequestPartitions{CommittedLeaderEpoch: -1, CommitTimestamp: -1}
 }
 
 func (m *OffsetCommitRequestPartitions) decode(r *Reader, version int16) {
-	*m = OffsetCommitRequestPartitions{CommittedLeaderEpoch: -1}
+	*m = OffsetCommitRequestPartitions{CommittedLeaderEpoch: -1, CommitTimestamp: -1}
 	flex := version >= 8
 	m.PartitionIndex = r.Int32()
 	m.CommittedOffset = r.Int64()
 	if version >= 6 {
 		m.CommittedLeaderEpoch = r.Int32()
+	}
+	if version == 1 {
+		m.CommitTimestamp = r.Int64()
 	}
 	m.CommittedMetadata = r.stringPtr(flex, true)
 	if flex {
@@ -879,6 +910,9 @@ func (m *OffsetCommitRequestPartitions) appendTo(dst []byte, version int16) []by
 	if version >= 6 {
 		dst = appendInt32(dst, m.CommittedLeaderEpoch)
 	}
+	if version == 1 {
+		dst = appendInt64(dst, m.CommitTimestamp)
+	}
 	dst = appendStringPtr(dst, m.CommittedMetadata, flex, true)
 	if flex {
 		dst = append(dst, 0)
@@ -886,7 +920,7 @@ func (m *OffsetCommitRequestPartitions) appendTo(dst []byte, version int16) []by
 	return dst
 }
 
-// OffsetFetchRequest is a request of API key 9, versions 1-10.
+// OffsetFetchRequest is a request of API key 9, versions 0-10.
 type OffsetFetchRequest struct {
 	Groups        []OffsetFetchRequestGroups
 	GroupID       string
@@ -903,7 +937,7 @@ func NewOffsetFetchRequest() *OffsetFetchRequest {
 func (m *OffsetFetchRequest) SetDefaults() { *m = OffsetFetchRequest{} }
 
 func (*OffsetFetchRequest) Info() MessageInfo {
-	return MessageInfo{"OffsetFetchRequest", 9, 1, 10, 10, 6}
+	return MessageInfo{"OffsetFetchRequest", 9, 0, 10, 10, 6}
 }
 
 func (m *OffsetFetchRequest) Decode(r *Reader, version int16) {
@@ -1575,7 +1609,7 @@ func (m *ApiVersionsRequest) AppendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// CreateTopicsRequest is a request of API key 19, versions 2-7.
+// CreateTopicsRequest is a request of API key 19, versions 0-7.
 type CreateTopicsRequest struct {
 	Topics       []CreateTopicsRequestTopics
 	TimeoutMs    int32
@@ -1591,7 +1625,7 @@ func NewCreateTopicsRequest() *CreateTopicsRequest {
 func (m *CreateTopicsRequest) SetDefaults() { *m = CreateTopicsRequest{TimeoutMs: 60000} }
 
 func (*CreateTopicsRequest) Info() MessageInfo {
-	return MessageInfo{"CreateTopicsRequest", 19, 2, 7, 7, 5}
+	return MessageInfo{"CreateTopicsRequest", 19, 0, 7, 7, 5}
 }
 
 func (m *CreateTopicsRequest) Decode(r *Reader, version int16) {
@@ -1599,7 +1633,9 @@ func (m *CreateTopicsRequest) Decode(r *Reader, version int16) {
 	flex := version >= 5
 	m.Topics = decodeArray[CreateTopicsRequestTopics](r, version, flex, never, 10)
 	m.TimeoutMs = r.Int32()
-	m.ValidateOnly = r.Bool()
+	if version >= 1 {
+		m.ValidateOnly = r.Bool()
+	}
 	if flex {
 		r.SkipTags()
 	}
@@ -1612,7 +1648,9 @@ func (m *CreateTopicsRequest) AppendTo(dst []byte, version int16) []byte {
 		dst = m.Topics[i].appendTo(dst, version)
 	}
 	dst = appendInt32(dst, m.TimeoutMs)
-	dst = appendBool(dst, m.ValidateOnly)
+	if version >= 1 {
+		dst = appendBool(dst, m.ValidateOnly)
+	}
 	if flex {
 		dst = append(dst, 0)
 	}
@@ -1752,7 +1790,7 @@ func (m *CreateTopicsRequestLink) appendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// DeleteTopicsRequest is a request of API key 20, versions 1-6.
+// DeleteTopicsRequest is a request of API key 20, versions 0-6.
 type DeleteTopicsRequest struct {
 	Topics     []DeleteTopicsRequestTopics
 	TopicNames []string
@@ -1768,7 +1806,7 @@ func NewDeleteTopicsRequest() *DeleteTopicsRequest {
 func (m *DeleteTopicsRequest) SetDefaults() { *m = DeleteTopicsRequest{} }
 
 func (*DeleteTopicsRequest) Info() MessageInfo {
-	return MessageInfo{"DeleteTopicsRequest", 20, 1, 6, 6, 4}
+	return MessageInfo{"DeleteTopicsRequest", 20, 0, 6, 6, 4}
 }
 
 func (m *DeleteTopicsRequest) Decode(r *Reader, version int16) {
@@ -1985,7 +2023,7 @@ func (m *InitProducerIdRequest) AppendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// OffsetForLeaderEpochRequest is a request of API key 23, versions 2-4.
+// OffsetForLeaderEpochRequest is a request of API key 23, versions 0-4.
 type OffsetForLeaderEpochRequest struct {
 	ReplicaID int32
 	Topics    []OffsetForLeaderEpochRequestTopics
@@ -2000,7 +2038,7 @@ func NewOffsetForLeaderEpochRequest() *OffsetForLeaderEpochRequest {
 func (m *OffsetForLeaderEpochRequest) SetDefaults() { *m = OffsetForLeaderEpochRequest{ReplicaID: -2} }
 
 func (*OffsetForLeaderEpochRequest) Info() MessageInfo {
-	return MessageInfo{"OffsetForLeaderEpochRequest", 23, 2, 4, 4, 4}
+	return MessageInfo{"OffsetForLeaderEpochRequest", 23, 0, 4, 4, 4}
 }
 
 func (m *OffsetForLeaderEpochRequest) Decode(r *Reader, version int16) {
@@ -2039,7 +2077,7 @@ type OffsetForLeaderEpochRequestTopics struct {
 func (m *OffsetForLeaderEpochRequestTopics) decode(r *Reader, version int16) {
 	flex := version >= 4
 	m.Topic = r.String(flex)
-	m.Partitions = decodeArray[OffsetForLeaderEpochRequestPartitions](r, version, flex, never, 12)
+	m.Partitions = decodeArray[OffsetForLeaderEpochRequestPartitions](r, version, flex, never, 8)
 	if flex {
 		r.SkipTags()
 	}
@@ -2073,7 +2111,9 @@ func (m *OffsetForLeaderEpochRequestPartitions) decode(r *Reader, version int16)
 	*m = OffsetForLeaderEpochRequestPartitions{CurrentLeaderEpoch: -1}
 	flex := version >= 4
 	m.Partition = r.Int32()
-	m.CurrentLeaderEpoch = r.Int32()
+	if version >= 2 {
+		m.CurrentLeaderEpoch = r.Int32()
+	}
 	m.LeaderEpoch = r.Int32()
 	if flex {
 		r.SkipTags()
@@ -2083,7 +2123,9 @@ func (m *OffsetForLeaderEpochRequestPartitions) decode(r *Reader, version int16)
 func (m *OffsetForLeaderEpochRequestPartitions) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 4
 	dst = appendInt32(dst, m.Partition)
-	dst = appendInt32(dst, m.CurrentLeaderEpoch)
+	if version >= 2 {
+		dst = appendInt32(dst, m.CurrentLeaderEpoch)
+	}
 	dst = appendInt32(dst, m.LeaderEpoch)
 	if flex {
 		dst = append(dst, 0)
@@ -2321,7 +2363,7 @@ func (m *EndTxnRequest) AppendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// WriteTxnMarkersRequest is a request of API key 27, versions 1-2.
+// WriteTxnMarkersRequest is a request of API key 27, versions 0-2.
 type WriteTxnMarkersRequest struct {
 	Markers []WriteTxnMarkersRequestMarkers
 }
@@ -2335,21 +2377,27 @@ func NewWriteTxnMarkersRequest() *WriteTxnMarkersRequest {
 func (m *WriteTxnMarkersRequest) SetDefaults() { *m = WriteTxnMarkersRequest{} }
 
 func (*WriteTxnMarkersRequest) Info() MessageInfo {
-	return MessageInfo{"WriteTxnMarkersRequest", 27, 1, 2, 2, 1}
+	return MessageInfo{"WriteTxnMarkersRequest", 27, 0, 2, 2, 1}
 }
 
 func (m *WriteTxnMarkersRequest) Decode(r *Reader, version int16) {
 	m.SetDefaults()
-	m.Markers = decodeArray[WriteTxnMarkersRequestMarkers](r, version, true, never, 17)
-	r.SkipTags()
+	flex := version >= 1
+	m.Markers = decodeArray[WriteTxnMarkersRequestMarkers](r, version, flex, never, 17)
+	if flex {
+		r.SkipTags()
+	}
 }
 
 func (m *WriteTxnMarkersRequest) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArrayLen(dst, len(m.Markers), true, false)
+	flex := version >= 1
+	dst = appendArrayLen(dst, len(m.Markers), flex, false)
 	for i := range m.Markers {
 		dst = m.Markers[i].appendTo(dst, version)
 	}
-	dst = append(dst, 0)
+	if flex {
+		dst = append(dst, 0)
+	}
 	return dst
 }
 
@@ -2364,22 +2412,26 @@ type WriteTxnMarkersRequestMarkers struct {
 }
 
 func (m *WriteTxnMarkersRequestMarkers) decode(r *Reader, version int16) {
+	flex := version >= 1
 	m.ProducerID = r.Int64()
 	m.ProducerEpoch = r.Int16()
 	m.TransactionResult = r.Bool()
-	m.Topics = decodeArray[WriteTxnMarkersRequestTopics](r, version, true, never, 3)
+	m.Topics = decodeArray[WriteTxnMarkersRequestTopics](r, version, flex, never, 3)
 	m.CoordinatorEpoch = r.Int32()
 	if version == 2 {
 		m.TransactionVersion = r.Int8()
 	}
-	r.SkipTags()
+	if flex {
+		r.SkipTags()
+	}
 }
 
 func (m *WriteTxnMarkersRequestMarkers) appendTo(dst []byte, version int16) []byte {
+	flex := version >= 1
 	dst = appendInt64(dst, m.ProducerID)
 	dst = appendInt16(dst, m.ProducerEpoch)
 	dst = appendBool(dst, m.TransactionResult)
-	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
 	for i := range m.Topics {
 		dst = m.Topics[i].appendTo(dst, version)
 	}
@@ -2387,7 +2439,9 @@ func (m *WriteTxnMarkersRequestMarkers) appendTo(dst []byte, version int16) []by
 	if version == 2 {
 		dst = appendInt8(dst, m.TransactionVersion)
 	}
-	dst = append(dst, 0)
+	if flex {
+		dst = append(dst, 0)
+	}
 	return dst
 }
 
@@ -2398,15 +2452,21 @@ type WriteTxnMarkersRequestTopics struct {
 }
 
 func (m *WriteTxnMarkersRequestTopics) decode(r *Reader, version int16) {
-	m.Name = r.String(true)
-	m.PartitionIndexes = r.int32s(true, never)
-	r.SkipTags()
+	flex := version >= 1
+	m.Name = r.String(flex)
+	m.PartitionIndexes = r.int32s(flex, never)
+	if flex {
+		r.SkipTags()
+	}
 }
 
 func (m *WriteTxnMarkersRequestTopics) appendTo(dst []byte, version int16) []byte {
-	dst = appendString(dst, m.Name, true)
-	dst = appendInt32s(dst, m.PartitionIndexes, true, false)
-	dst = append(dst, 0)
+	flex := version >= 1
+	dst = appendString(dst, m.Name, flex)
+	dst = appendInt32s(dst, m.PartitionIndexes, flex, false)
+	if flex {
+		dst = append(dst, 0)
+	}
 	return dst
 }
 
@@ -2562,7 +2622,7 @@ func (m *TxnOffsetCommitRequestPartitions) appendTo(dst []byte, version int16) [
 	return dst
 }
 
-// DescribeAclsRequest is a request of API key 29, versions 1-3.
+// DescribeAclsRequest is a request of API key 29, versions 0-3.
 type DescribeAclsRequest struct {
 	ResourceTypeFilter int8
 	ResourceNameFilter *string
@@ -2582,7 +2642,7 @@ func NewDescribeAclsRequest() *DescribeAclsRequest {
 func (m *DescribeAclsRequest) SetDefaults() { *m = DescribeAclsRequest{PatternTypeFilter: 3} }
 
 func (*DescribeAclsRequest) Info() MessageInfo {
-	return MessageInfo{"DescribeAclsRequest", 29, 1, 3, 3, 2}
+	return MessageInfo{"DescribeAclsRequest", 29, 0, 3, 3, 2}
 }
 
 func (m *DescribeAclsRequest) Decode(r *Reader, version int16) {
@@ -2590,7 +2650,9 @@ func (m *DescribeAclsRequest) Decode(r *Reader, version int16) {
 	flex := version >= 2
 	m.ResourceTypeFilter = r.Int8()
 	m.ResourceNameFilter = r.stringPtr(flex, true)
-	m.PatternTypeFilter = r.Int8()
+	if version >= 1 {
+		m.PatternTypeFilter = r.Int8()
+	}
 	m.PrincipalFilter = r.stringPtr(flex, true)
 	m.HostFilter = r.stringPtr(flex, true)
 	m.Operation = r.Int8()
@@ -2604,7 +2666,9 @@ func (m *DescribeAclsRequest) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendInt8(dst, m.ResourceTypeFilter)
 	dst = appendStringPtr(dst, m.ResourceNameFilter, flex, true)
-	dst = appendInt8(dst, m.PatternTypeFilter)
+	if version >= 1 {
+		dst = appendInt8(dst, m.PatternTypeFilter)
+	}
 	dst = appendStringPtr(dst, m.PrincipalFilter, flex, true)
 	dst = appendStringPtr(dst, m.HostFilter, flex, true)
 	dst = appendInt8(dst, m.Operation)
@@ -2615,7 +2679,7 @@ func (m *DescribeAclsRequest) AppendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// CreateAclsRequest is a request of API key 30, versions 1-3.
+// CreateAclsRequest is a request of API key 30, versions 0-3.
 type CreateAclsRequest struct {
 	Creations []CreateAclsRequestCreations
 	Link      *CreateAclsRequestLink
@@ -2629,7 +2693,7 @@ func NewCreateAclsRequest() *CreateAclsRequest {
 
 func (m *CreateAclsRequest) SetDefaults() { *m = CreateAclsRequest{} }
 
-func (*CreateAclsRequest) Info() MessageInfo { return MessageInfo{"CreateAclsRequest", 30, 1, 3, 3, 2} }
+func (*CreateAclsRequest) Info() MessageInfo { return MessageInfo{"CreateAclsRequest", 30, 0, 3, 3, 2} }
 
 func (m *CreateAclsRequest) Decode(r *Reader, version int16) {
 	m.SetDefaults()
@@ -2692,7 +2756,9 @@ func (m *CreateAclsRequestCreations) decode(r *Reader, version int16) {
 	flex := version >= 2
 	m.ResourceType = r.Int8()
 	m.ResourceName = r.String(flex)
-	m.ResourcePatternType = r.Int8()
+	if version >= 1 {
+		m.ResourcePatternType = r.Int8()
+	}
 	m.Principal = r.String(flex)
 	m.Host = r.String(flex)
 	m.Operation = r.Int8()
@@ -2706,7 +2772,9 @@ func (m *CreateAclsRequestCreations) appendTo(dst []byte, version int16) []byte 
 	flex := version >= 2
 	dst = appendInt8(dst, m.ResourceType)
 	dst = appendString(dst, m.ResourceName, flex)
-	dst = appendInt8(dst, m.ResourcePatternType)
+	if version >= 1 {
+		dst = appendInt8(dst, m.ResourcePatternType)
+	}
 	dst = appendString(dst, m.Principal, flex)
 	dst = appendString(dst, m.Host, flex)
 	dst = appendInt8(dst, m.Operation)
@@ -2826,7 +2894,7 @@ func (m *CreateAclsRequestEntity) appendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// DeleteAclsRequest is a request of API key 31, versions 1-3.
+// DeleteAclsRequest is a request of API key 31, versions 0-3.
 type DeleteAclsRequest struct {
 	Filters []DeleteAclsRequestFilters
 }
@@ -2839,7 +2907,7 @@ func NewDeleteAclsRequest() *DeleteAclsRequest {
 
 func (m *DeleteAclsRequest) SetDefaults() { *m = DeleteAclsRequest{} }
 
-func (*DeleteAclsRequest) Info() MessageInfo { return MessageInfo{"DeleteAclsRequest", 31, 1, 3, 3, 2} }
+func (*DeleteAclsRequest) Info() MessageInfo { return MessageInfo{"DeleteAclsRequest", 31, 0, 3, 3, 2} }
 
 func (m *DeleteAclsRequest) Decode(r *Reader, version int16) {
 	m.SetDefaults()
@@ -2882,7 +2950,9 @@ func (m *DeleteAclsRequestFilters) decode(r *Reader, version int16) {
 	flex := version >= 2
 	m.ResourceTypeFilter = r.Int8()
 	m.ResourceNameFilter = r.stringPtr(flex, true)
-	m.PatternTypeFilter = r.Int8()
+	if version >= 1 {
+		m.PatternTypeFilter = r.Int8()
+	}
 	m.PrincipalFilter = r.stringPtr(flex, true)
 	m.HostFilter = r.stringPtr(flex, true)
 	m.Operation = r.Int8()
@@ -2896,7 +2966,9 @@ func (m *DeleteAclsRequestFilters) appendTo(dst []byte, version int16) []byte {
 	flex := version >= 2
 	dst = appendInt8(dst, m.ResourceTypeFilter)
 	dst = appendStringPtr(dst, m.ResourceNameFilter, flex, true)
-	dst = appendInt8(dst, m.PatternTypeFilter)
+	if version >= 1 {
+		dst = appendInt8(dst, m.PatternTypeFilter)
+	}
 	dst = appendStringPtr(dst, m.PrincipalFilter, flex, true)
 	dst = appendStringPtr(dst, m.HostFilter, flex, true)
 	dst = appendInt8(dst, m.Operation)
@@ -2907,7 +2979,7 @@ func (m *DeleteAclsRequestFilters) appendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// DescribeConfigsRequest is a request of API key 32, versions 1-4.
+// DescribeConfigsRequest is a request of API key 32, versions 0-4.
 type DescribeConfigsRequest struct {
 	Resources            []DescribeConfigsRequestResources
 	IncludeSynonyms      bool
@@ -2923,14 +2995,16 @@ func NewDescribeConfigsRequest() *DescribeConfigsRequest {
 func (m *DescribeConfigsRequest) SetDefaults() { *m = DescribeConfigsRequest{} }
 
 func (*DescribeConfigsRequest) Info() MessageInfo {
-	return MessageInfo{"DescribeConfigsRequest", 32, 1, 4, 4, 4}
+	return MessageInfo{"DescribeConfigsRequest", 32, 0, 4, 4, 4}
 }
 
 func (m *DescribeConfigsRequest) Decode(r *Reader, version int16) {
 	m.SetDefaults()
 	flex := version >= 4
 	m.Resources = decodeArray[DescribeConfigsRequestResources](r, version, flex, never, 4)
-	m.IncludeSynonyms = r.Bool()
+	if version >= 1 {
+		m.IncludeSynonyms = r.Bool()
+	}
 	if version >= 3 {
 		m.IncludeDocumentation = r.Bool()
 	}
@@ -2945,7 +3019,9 @@ func (m *DescribeConfigsRequest) AppendTo(dst []byte, version int16) []byte {
 	for i := range m.Resources {
 		dst = m.Resources[i].appendTo(dst, version)
 	}
-	dst = appendBool(dst, m.IncludeSynonyms)
+	if version >= 1 {
+		dst = appendBool(dst, m.IncludeSynonyms)
+	}
 	if version >= 3 {
 		dst = appendBool(dst, m.IncludeDocumentation)
 	}
@@ -3159,7 +3235,7 @@ func (m *AlterConfigsRequestConfigs) appendTo(dst []byte, version int16) []byte 
 	return dst
 }
 
-// AlterReplicaLogDirsRequest is a request of API key 34, versions 1-2.
+// AlterReplicaLogDirsRequest is a request of API key 34, versions 0-2.
 type AlterReplicaLogDirsRequest struct {
 	Dirs   []AlterReplicaLogDirsRequestDirs
 	Recopy []byte
@@ -3174,7 +3250,7 @@ func NewAlterReplicaLogDirsRequest() *AlterReplicaLogDirsRequest {
 func (m *AlterReplicaLogDirsRequest) SetDefaults() { *m = AlterReplicaLogDirsRequest{} }
 
 func (*AlterReplicaLogDirsRequest) Info() MessageInfo {
-	return MessageInfo{"AlterReplicaLogDirsRequest", 34, 1, 2, 2, 2}
+	return MessageInfo{"AlterReplicaLogDirsRequest", 34, 0, 2, 2, 2}
 }
 
 func (m *AlterReplicaLogDirsRequest) Decode(r *Reader, version int16) {
@@ -3271,7 +3347,7 @@ func (m *AlterReplicaLogDirsRequestTopics) appendTo(dst []byte, version int16) [
 	return dst
 }
 
-// DescribeLogDirsRequest is a request of API key 35, versions 1-5.
+// DescribeLogDirsRequest is a request of API key 35, versions 0-5.
 type DescribeLogDirsRequest struct {
 	Topics []DescribeLogDirsRequestTopics
 	Rates  bool
@@ -3287,7 +3363,7 @@ func NewDescribeLogDirsRequest() *DescribeLogDirsRequest {
 func (m *DescribeLogDirsRequest) SetDefaults() { *m = DescribeLogDirsRequest{} }
 
 func (*DescribeLogDirsRequest) Info() MessageInfo {
-	return MessageInfo{"DescribeLogDirsRequest", 35, 1, 5, 5, 2}
+	return MessageInfo{"DescribeLogDirsRequest", 35, 0, 5, 5, 2}
 }
 
 func (m *DescribeLogDirsRequest) Decode(r *Reader, version int16) {
@@ -3500,7 +3576,7 @@ func (m *CreatePartitionsRequestAssignments) appendTo(dst []byte, version int16)
 	return dst
 }
 
-// CreateDelegationTokenRequest is a request of API key 38, versions 1-3.
+// CreateDelegationTokenRequest is a request of API key 38, versions 0-3.
 type CreateDelegationTokenRequest struct {
 	OwnerPrincipalType *string
 	OwnerPrincipalName *string
@@ -3517,7 +3593,7 @@ func NewCreateDelegationTokenRequest() *CreateDelegationTokenRequest {
 func (m *CreateDelegationTokenRequest) SetDefaults() { *m = CreateDelegationTokenRequest{} }
 
 func (*CreateDelegationTokenRequest) Info() MessageInfo {
-	return MessageInfo{"CreateDelegationTokenRequest", 38, 1, 3, 3, 2}
+	return MessageInfo{"CreateDelegationTokenRequest", 38, 0, 3, 3, 2}
 }
 
 func (m *CreateDelegationTokenRequest) Decode(r *Reader, version int16) {
@@ -3580,7 +3656,7 @@ func (m *CreateDelegationTokenRequestRenewers) appendTo(dst []byte, version int1
 	return dst
 }
 
-// RenewDelegationTokenRequest is a request of API key 39, versions 1-2.
+// RenewDelegationTokenRequest is a request of API key 39, versions 0-2.
 type RenewDelegationTokenRequest struct {
 	Hmac          []byte
 	RenewPeriodMs int64
@@ -3595,7 +3671,7 @@ func NewRenewDelegationTokenRequest() *RenewDelegationTokenRequest {
 func (m *RenewDelegationTokenRequest) SetDefaults() { *m = RenewDelegationTokenRequest{} }
 
 func (*RenewDelegationTokenRequest) Info() MessageInfo {
-	return MessageInfo{"RenewDelegationTokenRequest", 39, 1, 2, 2, 2}
+	return MessageInfo{"RenewDelegationTokenRequest", 39, 0, 2, 2, 2}
 }
 
 func (m *RenewDelegationTokenRequest) Decode(r *Reader, version int16) {
@@ -3618,7 +3694,7 @@ func (m *RenewDelegationTokenRequest) AppendTo(dst []byte, version int16) []byte
 	return dst
 }
 
-// ExpireDelegationTokenRequest is a request of API key 40, versions 1-2.
+// ExpireDelegationTokenRequest is a request of API key 40, versions 0-2.
 type ExpireDelegationTokenRequest struct {
 	Hmac               []byte
 	ExpiryTimePeriodMs int64
@@ -3633,7 +3709,7 @@ func NewExpireDelegationTokenRequest() *ExpireDelegationTokenRequest {
 func (m *ExpireDelegationTokenRequest) SetDefaults() { *m = ExpireDelegationTokenRequest{} }
 
 func (*ExpireDelegationTokenRequest) Info() MessageInfo {
-	return MessageInfo{"ExpireDelegationTokenRequest", 40, 1, 2, 2, 2}
+	return MessageInfo{"ExpireDelegationTokenRequest", 40, 0, 2, 2, 2}
 }
 
 func (m *ExpireDelegationTokenRequest) Decode(r *Reader, version int16) {
@@ -3656,7 +3732,7 @@ func (m *ExpireDelegationTokenRequest) AppendTo(dst []byte, version int16) []byt
 	return dst
 }
 
-// DescribeDelegationTokenRequest is a request of API key 41, versions 1-3.
+// DescribeDelegationTokenRequest is a request of API key 41, versions 0-3.
 type DescribeDelegationTokenRequest struct {
 	Owners []DescribeDelegationTokenRequestOwners
 }
@@ -3670,7 +3746,7 @@ func NewDescribeDelegationTokenRequest() *DescribeDelegationTokenRequest {
 func (m *DescribeDelegationTokenRequest) SetDefaults() { *m = DescribeDelegationTokenRequest{} }
 
 func (*DescribeDelegationTokenRequest) Info() MessageInfo {
-	return MessageInfo{"DescribeDelegationTokenRequest", 41, 1, 3, 3, 2}
+	return MessageInfo{"DescribeDelegationTokenRequest", 41, 0, 3, 3, 2}
 }
 
 func (m *DescribeDelegationTokenRequest) Decode(r *Reader, version int16) {

@@ -4,7 +4,7 @@ package wire
 
 import "github.com/millrace-io/millrace/kafka"
 
-// ProduceResponse is a response of API key 0, versions 3-13.
+// ProduceResponse is a response of API key 0, versions 0-13.
 type ProduceResponse struct {
 	Responses      []ProduceResponseResponses
 	ThrottleTimeMs int32
@@ -15,13 +15,15 @@ func NewProduceResponse() *ProduceResponse { m := new(ProduceResponse); m.SetDef
 
 func (m *ProduceResponse) SetDefaults() { *m = ProduceResponse{} }
 
-func (*ProduceResponse) Info() MessageInfo { return MessageInfo{"ProduceResponse", 0, 3, 13, 13, 9} }
+func (*ProduceResponse) Info() MessageInfo { return MessageInfo{"ProduceResponse", 0, 0, 13, 13, 9} }
 
 func (m *ProduceResponse) Decode(r *Reader, version int16) {
 	m.SetDefaults()
 	flex := version >= 9
 	m.Responses = decodeArray[ProduceResponseResponses](r, version, flex, never, 3)
-	m.ThrottleTimeMs = r.Int32()
+	if version >= 1 {
+		m.ThrottleTimeMs = r.Int32()
+	}
 	if flex {
 		for n := r.tags(); n > 0 && r.err == nil; n-- {
 			tag, behind := r.openTag()
@@ -42,7 +44,9 @@ func (m *ProduceResponse) AppendTo(dst []byte, version int16) []byte {
 	for i := range m.Responses {
 		dst = m.Responses[i].appendTo(dst, version)
 	}
-	dst = appendInt32(dst, m.ThrottleTimeMs)
+	if version >= 1 {
+		dst = appendInt32(dst, m.ThrottleTimeMs)
+	}
 	if flex {
 		tags := 0
 		hasNodeEndpoints := version >= 10 && len(m.NodeEndpoints) > 0
@@ -78,7 +82,7 @@ func (m *ProduceResponseResponses) decode(r *Reader, version int16) {
 	if version <= 12 {
 		m.Name = r.String(flex)
 	}
-	m.PartitionResponses = decodeArray[ProduceResponsePartitionResponses](r, version, flex, never, 22)
+	m.PartitionResponses = decodeArray[ProduceResponsePartitionResponses](r, version, flex, never, 14)
 	if flex {
 		r.SkipTags()
 	}
@@ -124,7 +128,9 @@ func (m *ProduceResponsePartitionResponses) decode(r *Reader, version int16) {
 	m.Index = r.Int32()
 	m.ErrorCode = kafka.ErrorCode(r.Int16())
 	m.BaseOffset = r.Int64()
-	m.LogAppendTimeMs = r.Int64()
+	if version >= 2 {
+		m.LogAppendTimeMs = r.Int64()
+	}
 	if version >= 5 {
 		m.LogStartOffset = r.Int64()
 	}
@@ -153,7 +159,9 @@ func (m *ProduceResponsePartitionResponses) appendTo(dst []byte, version int16) 
 	dst = appendInt32(dst, m.Index)
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendInt64(dst, m.BaseOffset)
-	dst = appendInt64(dst, m.LogAppendTimeMs)
+	if version >= 2 {
+		dst = appendInt64(dst, m.LogAppendTimeMs)
+	}
 	if version >= 5 {
 		dst = appendInt64(dst, m.LogStartOffset)
 	}
@@ -257,7 +265,7 @@ func (m *ProduceResponseNodeEndpoints) appendTo(dst []byte, version int16) []byt
 	return dst
 }
 
-// FetchResponse is a response of API key 1, versions 4-18.
+// FetchResponse is a response of API key 1, versions 0-18.
 type FetchResponse struct {
 	ThrottleTimeMs int32
 	ErrorCode      kafka.ErrorCode
@@ -271,12 +279,14 @@ func NewFetchResponse() *FetchResponse { m := new(FetchResponse); m.SetDefaults(
 
 func (m *FetchResponse) SetDefaults() { *m = FetchResponse{} }
 
-func (*FetchResponse) Info() MessageInfo { return MessageInfo{"FetchResponse", 1, 4, 18, 18, 12} }
+func (*FetchResponse) Info() MessageInfo { return MessageInfo{"FetchResponse", 1, 0, 18, 18, 12} }
 
 func (m *FetchResponse) Decode(r *Reader, version int16) {
 	m.SetDefaults()
 	flex := version >= 12
-	m.ThrottleTimeMs = r.Int32()
+	if version >= 1 {
+		m.ThrottleTimeMs = r.Int32()
+	}
 	if version >= 7 {
 		m.ErrorCode = kafka.ErrorCode(r.Int16())
 	}
@@ -302,7 +312,9 @@ func (m *FetchResponse) Decode(r *Reader, version int16) {
 
 func (m *FetchResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 12
-	dst = appendInt32(dst, m.ThrottleTimeMs)
+	if version >= 1 {
+		dst = appendInt32(dst, m.ThrottleTimeMs)
+	}
 	if version >= 7 {
 		dst = appendInt16(dst, int16(m.ErrorCode))
 	}
@@ -358,7 +370,7 @@ func (m *FetchResponseResponses) decode(r *Reader, version int16) {
 	if version <= 12 {
 		m.Topic = r.String(flex)
 	}
-	m.Partitions = decodeArray[FetchResponsePartitions](r, version, flex, never, 30)
+	m.Partitions = decodeArray[FetchResponsePartitions](r, version, flex, never, 18)
 	if flex {
 		r.SkipTags()
 	}
@@ -410,11 +422,15 @@ func (m *FetchResponsePartitions) decode(r *Reader, version int16) {
 	m.PartitionIndex = r.Int32()
 	m.ErrorCode = kafka.ErrorCode(r.Int16())
 	m.HighWatermark = r.Int64()
-	m.LastStableOffset = r.Int64()
+	if version >= 4 {
+		m.LastStableOffset = r.Int64()
+	}
 	if version >= 5 {
 		m.LogStartOffset = r.Int64()
 	}
-	m.AbortedTransactions = decodeArray[FetchResponseAbortedTransactions](r, version, flex, allowed, 16)
+	if version >= 4 {
+		m.AbortedTransactions = decodeArray[FetchResponseAbortedTransactions](r, version, flex, allowed, 16)
+	}
 	if version >= 11 {
 		m.PreferredReadReplica = r.Int32()
 	}
@@ -448,13 +464,17 @@ func (m *FetchResponsePartitions) appendTo(dst []byte, version int16) []byte {
 	dst = appendInt32(dst, m.PartitionIndex)
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendInt64(dst, m.HighWatermark)
-	dst = appendInt64(dst, m.LastStableOffset)
+	if version >= 4 {
+		dst = appendInt64(dst, m.LastStableOffset)
+	}
 	if version >= 5 {
 		dst = appendInt64(dst, m.LogStartOffset)
 	}
-	dst = appendArrayLen(dst, len(m.AbortedTransactions), flex, m.AbortedTransactions == nil)
-	for i := range m.AbortedTransactions {
-		dst = m.AbortedTransactions[i].appendTo(dst, version)
+	if version >= 4 {
+		dst = appendArrayLen(dst, len(m.AbortedTransactions), flex, m.AbortedTransactions == nil)
+		for i := range m.AbortedTransactions {
+			dst = m.AbortedTransactions[i].appendTo(dst, version)
+		}
 	}
 	if version >= 11 {
 		dst = appendInt32(dst, m.PreferredReadReplica)
@@ -674,7 +694,7 @@ func (m *FetchResponseNodeEndpoints) appendTo(dst []byte, version int16) []byte 
 	return dst
 }
 
-// ListOffsetsResponse is a response of API key 2, versions 1-11.
+// ListOffsetsResponse is a response of API key 2, versions 0-11.
 type ListOffsetsResponse struct {
 	ThrottleTimeMs int32
 	Topics         []ListOffsetsResponseTopics
@@ -689,7 +709,7 @@ func NewListOffsetsResponse() *ListOffsetsResponse {
 func (m *ListOffsetsResponse) SetDefaults() { *m = ListOffsetsResponse{} }
 
 func (*ListOffsetsResponse) Info() MessageInfo {
-	return MessageInfo{"ListOffsetsResponse", 2, 1, 11, 11, 6}
+	return MessageInfo{"ListOffsetsResponse", 2, 0, 11, 11, 6}
 }
 
 func (m *ListOffsetsResponse) Decode(r *Reader, version int16) {
@@ -728,7 +748,7 @@ type ListOffsetsResponseTopics struct {
 func (m *ListOffsetsResponseTopics) decode(r *Reader, version int16) {
 	flex := version >= 6
 	m.Name = r.String(flex)
-	m.Partitions = decodeArray[ListOffsetsResponsePartitions](r, version, flex, never, 22)
+	m.Partitions = decodeArray[ListOffsetsResponsePartitions](r, version, flex, never, 10)
 	if flex {
 		r.SkipTags()
 	}
@@ -749,12 +769,13 @@ func (m *ListOffsetsResponseTopics) appendTo(dst []byte, version int16) []byte {
 
 // ListOffsetsResponsePartitions is partitions of ListOffsetsResponse.
 type ListOffsetsResponsePartitions struct {
-	PartitionIndex int32
-	ErrorCode      kafka.ErrorCode
-	Timestamp      int64
-	Offset         int64
-	LeaderEpoch    int32
-	Timestamps     []int64
+	PartitionIndex  int32
+	ErrorCode       kafka.ErrorCode
+	OldStyleOffsets []int64
+	Timestamp       int64
+	Offset          int64
+	LeaderEpoch     int32
+	Timestamps      []int64
 }
 
 func NewListOffsetsResponsePartitions() ListOffsetsResponsePartitions {
@@ -766,8 +787,15 @@ func (m *ListOffsetsResponsePartitions) decode(r *Reader, version int16) {
 	flex := version >= 6
 	m.PartitionIndex = r.Int32()
 	m.ErrorCode = kafka.ErrorCode(r.Int16())
-	m.Timestamp = r.Int64()
-	m.Offset = r.Int64()
+	if version == 0 {
+		m.OldStyleOffsets = r.int64s(flex, never)
+	}
+	if version >= 1 {
+		m.Timestamp = r.Int64()
+	}
+	if version >= 1 {
+		m.Offset = r.Int64()
+	}
 	if version >= 4 {
 		m.LeaderEpoch = r.Int32()
 	}
@@ -789,8 +817,15 @@ func (m *ListOffsetsResponsePartitions) appendTo(dst []byte, version int16) []by
 	flex := version >= 6
 	dst = appendInt32(dst, m.PartitionIndex)
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendInt64(dst, m.Timestamp)
-	dst = appendInt64(dst, m.Offset)
+	if version == 0 {
+		dst = appendInt64s(dst, m.OldStyleOffsets, flex, false)
+	}
+	if version >= 1 {
+		dst = appendInt64(dst, m.Timestamp)
+	}
+	if version >= 1 {
+		dst = appendInt64(dst, m.Offset)
+	}
 	if version >= 4 {
 		dst = appendInt32(dst, m.LeaderEpoch)
 	}
@@ -1031,7 +1066,7 @@ func (m *MetadataResponsePartitions) appendTo(dst []byte, version int16) []byte 
 	return dst
 }
 
-// OffsetCommitResponse is a response of API key 8, versions 2-10.
+// OffsetCommitResponse is a response of API key 8, versions 0-10.
 type OffsetCommitResponse struct {
 	ThrottleTimeMs int32
 	Topics         []OffsetCommitResponseTopics
@@ -1046,7 +1081,7 @@ func NewOffsetCommitResponse() *OffsetCommitResponse {
 func (m *OffsetCommitResponse) SetDefaults() { *m = OffsetCommitResponse{} }
 
 func (*OffsetCommitResponse) Info() MessageInfo {
-	return MessageInfo{"OffsetCommitResponse", 8, 2, 10, 10, 8}
+	return MessageInfo{"OffsetCommitResponse", 8, 0, 10, 10, 8}
 }
 
 func (m *OffsetCommitResponse) Decode(r *Reader, version int16) {
@@ -1140,7 +1175,7 @@ func (m *OffsetCommitResponsePartitions) appendTo(dst []byte, version int16) []b
 	return dst
 }
 
-// OffsetFetchResponse is a response of API key 9, versions 1-10.
+// OffsetFetchResponse is a response of API key 9, versions 0-10.
 type OffsetFetchResponse struct {
 	ThrottleTimeMs int32
 	Groups         []OffsetFetchResponseGroups
@@ -1157,7 +1192,7 @@ func NewOffsetFetchResponse() *OffsetFetchResponse {
 func (m *OffsetFetchResponse) SetDefaults() { *m = OffsetFetchResponse{} }
 
 func (*OffsetFetchResponse) Info() MessageInfo {
-	return MessageInfo{"OffsetFetchResponse", 9, 1, 10, 10, 6}
+	return MessageInfo{"OffsetFetchResponse", 9, 0, 10, 10, 6}
 }
 
 func (m *OffsetFetchResponse) Decode(r *Reader, version int16) {
@@ -2212,7 +2247,7 @@ func (m *ApiVersionsResponseFinalizedFeatures) appendTo(dst []byte, version int1
 	return dst
 }
 
-// CreateTopicsResponse is a response of API key 19, versions 2-7.
+// CreateTopicsResponse is a response of API key 19, versions 0-7.
 type CreateTopicsResponse struct {
 	ThrottleTimeMs int32
 	Topics         []CreateTopicsResponseTopics
@@ -2227,14 +2262,16 @@ func NewCreateTopicsResponse() *CreateTopicsResponse {
 func (m *CreateTopicsResponse) SetDefaults() { *m = CreateTopicsResponse{} }
 
 func (*CreateTopicsResponse) Info() MessageInfo {
-	return MessageInfo{"CreateTopicsResponse", 19, 2, 7, 7, 5}
+	return MessageInfo{"CreateTopicsResponse", 19, 0, 7, 7, 5}
 }
 
 func (m *CreateTopicsResponse) Decode(r *Reader, version int16) {
 	m.SetDefaults()
 	flex := version >= 5
-	m.ThrottleTimeMs = r.Int32()
-	m.Topics = decodeArray[CreateTopicsResponseTopics](r, version, flex, never, 6)
+	if version >= 2 {
+		m.ThrottleTimeMs = r.Int32()
+	}
+	m.Topics = decodeArray[CreateTopicsResponseTopics](r, version, flex, never, 4)
 	if flex {
 		r.SkipTags()
 	}
@@ -2242,7 +2279,9 @@ func (m *CreateTopicsResponse) Decode(r *Reader, version int16) {
 
 func (m *CreateTopicsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 5
-	dst = appendInt32(dst, m.ThrottleTimeMs)
+	if version >= 2 {
+		dst = appendInt32(dst, m.ThrottleTimeMs)
+	}
 	dst = appendArrayLen(dst, len(m.Topics), flex, false)
 	for i := range m.Topics {
 		dst = m.Topics[i].appendTo(dst, version)
@@ -2277,7 +2316,9 @@ func (m *CreateTopicsResponseTopics) decode(r *Reader, version int16) {
 		m.TopicID = r.UUID()
 	}
 	m.ErrorCode = kafka.ErrorCode(r.Int16())
-	m.ErrorMessage = r.stringPtr(flex, true)
+	if version >= 1 {
+		m.ErrorMessage = r.stringPtr(flex, true)
+	}
 	if version >= 5 {
 		m.NumPartitions = r.Int32()
 	}
@@ -2308,7 +2349,9 @@ func (m *CreateTopicsResponseTopics) appendTo(dst []byte, version int16) []byte 
 		dst = appendUUID(dst, m.TopicID)
 	}
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = appendStringPtr(dst, m.ErrorMessage, flex, true)
+	if version >= 1 {
+		dst = appendStringPtr(dst, m.ErrorMessage, flex, true)
+	}
 	if version >= 5 {
 		dst = appendInt32(dst, m.NumPartitions)
 	}
@@ -2371,7 +2414,7 @@ func (m *CreateTopicsResponseConfigs) appendTo(dst []byte, version int16) []byte
 	return dst
 }
 
-// DeleteTopicsResponse is a response of API key 20, versions 1-6.
+// DeleteTopicsResponse is a response of API key 20, versions 0-6.
 type DeleteTopicsResponse struct {
 	ThrottleTimeMs int32
 	Responses      []DeleteTopicsResponseResponses
@@ -2386,13 +2429,15 @@ func NewDeleteTopicsResponse() *DeleteTopicsResponse {
 func (m *DeleteTopicsResponse) SetDefaults() { *m = DeleteTopicsResponse{} }
 
 func (*DeleteTopicsResponse) Info() MessageInfo {
-	return MessageInfo{"DeleteTopicsResponse", 20, 1, 6, 6, 4}
+	return MessageInfo{"DeleteTopicsResponse", 20, 0, 6, 6, 4}
 }
 
 func (m *DeleteTopicsResponse) Decode(r *Reader, version int16) {
 	m.SetDefaults()
 	flex := version >= 4
-	m.ThrottleTimeMs = r.Int32()
+	if version >= 1 {
+		m.ThrottleTimeMs = r.Int32()
+	}
 	m.Responses = decodeArray[DeleteTopicsResponseResponses](r, version, flex, never, 4)
 	if flex {
 		r.SkipTags()
@@ -2401,7 +2446,9 @@ func (m *DeleteTopicsResponse) Decode(r *Reader, version int16) {
 
 func (m *DeleteTopicsResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 4
-	dst = appendInt32(dst, m.ThrottleTimeMs)
+	if version >= 1 {
+		dst = appendInt32(dst, m.ThrottleTimeMs)
+	}
 	dst = appendArrayLen(dst, len(m.Responses), flex, false)
 	for i := range m.Responses {
 		dst = m.Responses[i].appendTo(dst, version)
@@ -2608,7 +2655,7 @@ func (m *InitProducerIdResponse) AppendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// OffsetForLeaderEpochResponse is a response of API key 23, versions 2-4.
+// OffsetForLeaderEpochResponse is a response of API key 23, versions 0-4.
 type OffsetForLeaderEpochResponse struct {
 	ThrottleTimeMs int32
 	Topics         []OffsetForLeaderEpochResponseTopics
@@ -2623,13 +2670,15 @@ func NewOffsetForLeaderEpochResponse() *OffsetForLeaderEpochResponse {
 func (m *OffsetForLeaderEpochResponse) SetDefaults() { *m = OffsetForLeaderEpochResponse{} }
 
 func (*OffsetForLeaderEpochResponse) Info() MessageInfo {
-	return MessageInfo{"OffsetForLeaderEpochResponse", 23, 2, 4, 4, 4}
+	return MessageInfo{"OffsetForLeaderEpochResponse", 23, 0, 4, 4, 4}
 }
 
 func (m *OffsetForLeaderEpochResponse) Decode(r *Reader, version int16) {
 	m.SetDefaults()
 	flex := version >= 4
-	m.ThrottleTimeMs = r.Int32()
+	if version >= 2 {
+		m.ThrottleTimeMs = r.Int32()
+	}
 	m.Topics = decodeArray[OffsetForLeaderEpochResponseTopics](r, version, flex, never, 3)
 	if flex {
 		r.SkipTags()
@@ -2638,7 +2687,9 @@ func (m *OffsetForLeaderEpochResponse) Decode(r *Reader, version int16) {
 
 func (m *OffsetForLeaderEpochResponse) AppendTo(dst []byte, version int16) []byte {
 	flex := version >= 4
-	dst = appendInt32(dst, m.ThrottleTimeMs)
+	if version >= 2 {
+		dst = appendInt32(dst, m.ThrottleTimeMs)
+	}
 	dst = appendArrayLen(dst, len(m.Topics), flex, false)
 	for i := range m.Topics {
 		dst = m.Topics[i].appendTo(dst, version)
@@ -2658,7 +2709,7 @@ type OffsetForLeaderEpochResponseTopics struct {
 func (m *OffsetForLeaderEpochResponseTopics) decode(r *Reader, version int16) {
 	flex := version >= 4
 	m.Topic = r.String(flex)
-	m.Partitions = decodeArray[OffsetForLeaderEpochResponsePartitions](r, version, flex, never, 18)
+	m.Partitions = decodeArray[OffsetForLeaderEpochResponsePartitions](r, version, flex, never, 14)
 	if flex {
 		r.SkipTags()
 	}
@@ -2694,7 +2745,9 @@ func (m *OffsetForLeaderEpochResponsePartitions) decode(r *Reader, version int16
 	flex := version >= 4
 	m.ErrorCode = kafka.ErrorCode(r.Int16())
 	m.Partition = r.Int32()
-	m.LeaderEpoch = r.Int32()
+	if version >= 1 {
+		m.LeaderEpoch = r.Int32()
+	}
 	m.EndOffset = r.Int64()
 	if flex {
 		r.SkipTags()
@@ -2705,7 +2758,9 @@ func (m *OffsetForLeaderEpochResponsePartitions) appendTo(dst []byte, version in
 	flex := version >= 4
 	dst = appendInt16(dst, int16(m.ErrorCode))
 	dst = appendInt32(dst, m.Partition)
-	dst = appendInt32(dst, m.LeaderEpoch)
+	if version >= 1 {
+		dst = appendInt32(dst, m.LeaderEpoch)
+	}
 	dst = appendInt64(dst, m.EndOffset)
 	if flex {
 		dst = append(dst, 0)
@@ -2975,7 +3030,7 @@ func (m *EndTxnResponse) AppendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// WriteTxnMarkersResponse is a response of API key 27, versions 1-2.
+// WriteTxnMarkersResponse is a response of API key 27, versions 0-2.
 type WriteTxnMarkersResponse struct {
 	Markers []WriteTxnMarkersResponseMarkers
 }
@@ -2989,21 +3044,27 @@ func NewWriteTxnMarkersResponse() *WriteTxnMarkersResponse {
 func (m *WriteTxnMarkersResponse) SetDefaults() { *m = WriteTxnMarkersResponse{} }
 
 func (*WriteTxnMarkersResponse) Info() MessageInfo {
-	return MessageInfo{"WriteTxnMarkersResponse", 27, 1, 2, 2, 1}
+	return MessageInfo{"WriteTxnMarkersResponse", 27, 0, 2, 2, 1}
 }
 
 func (m *WriteTxnMarkersResponse) Decode(r *Reader, version int16) {
 	m.SetDefaults()
-	m.Markers = decodeArray[WriteTxnMarkersResponseMarkers](r, version, true, never, 10)
-	r.SkipTags()
+	flex := version >= 1
+	m.Markers = decodeArray[WriteTxnMarkersResponseMarkers](r, version, flex, never, 10)
+	if flex {
+		r.SkipTags()
+	}
 }
 
 func (m *WriteTxnMarkersResponse) AppendTo(dst []byte, version int16) []byte {
-	dst = appendArrayLen(dst, len(m.Markers), true, false)
+	flex := version >= 1
+	dst = appendArrayLen(dst, len(m.Markers), flex, false)
 	for i := range m.Markers {
 		dst = m.Markers[i].appendTo(dst, version)
 	}
-	dst = append(dst, 0)
+	if flex {
+		dst = append(dst, 0)
+	}
 	return dst
 }
 
@@ -3014,18 +3075,24 @@ type WriteTxnMarkersResponseMarkers struct {
 }
 
 func (m *WriteTxnMarkersResponseMarkers) decode(r *Reader, version int16) {
+	flex := version >= 1
 	m.ProducerID = r.Int64()
-	m.Topics = decodeArray[WriteTxnMarkersResponseTopics](r, version, true, never, 3)
-	r.SkipTags()
+	m.Topics = decodeArray[WriteTxnMarkersResponseTopics](r, version, flex, never, 3)
+	if flex {
+		r.SkipTags()
+	}
 }
 
 func (m *WriteTxnMarkersResponseMarkers) appendTo(dst []byte, version int16) []byte {
+	flex := version >= 1
 	dst = appendInt64(dst, m.ProducerID)
-	dst = appendArrayLen(dst, len(m.Topics), true, false)
+	dst = appendArrayLen(dst, len(m.Topics), flex, false)
 	for i := range m.Topics {
 		dst = m.Topics[i].appendTo(dst, version)
 	}
-	dst = append(dst, 0)
+	if flex {
+		dst = append(dst, 0)
+	}
 	return dst
 }
 
@@ -3036,18 +3103,24 @@ type WriteTxnMarkersResponseTopics struct {
 }
 
 func (m *WriteTxnMarkersResponseTopics) decode(r *Reader, version int16) {
-	m.Name = r.String(true)
-	m.Partitions = decodeArray[WriteTxnMarkersResponsePartitions](r, version, true, never, 7)
-	r.SkipTags()
+	flex := version >= 1
+	m.Name = r.String(flex)
+	m.Partitions = decodeArray[WriteTxnMarkersResponsePartitions](r, version, flex, never, 6)
+	if flex {
+		r.SkipTags()
+	}
 }
 
 func (m *WriteTxnMarkersResponseTopics) appendTo(dst []byte, version int16) []byte {
-	dst = appendString(dst, m.Name, true)
-	dst = appendArrayLen(dst, len(m.Partitions), true, false)
+	flex := version >= 1
+	dst = appendString(dst, m.Name, flex)
+	dst = appendArrayLen(dst, len(m.Partitions), flex, false)
 	for i := range m.Partitions {
 		dst = m.Partitions[i].appendTo(dst, version)
 	}
-	dst = append(dst, 0)
+	if flex {
+		dst = append(dst, 0)
+	}
 	return dst
 }
 
@@ -3058,15 +3131,21 @@ type WriteTxnMarkersResponsePartitions struct {
 }
 
 func (m *WriteTxnMarkersResponsePartitions) decode(r *Reader, version int16) {
+	flex := version >= 1
 	m.PartitionIndex = r.Int32()
 	m.ErrorCode = kafka.ErrorCode(r.Int16())
-	r.SkipTags()
+	if flex {
+		r.SkipTags()
+	}
 }
 
 func (m *WriteTxnMarkersResponsePartitions) appendTo(dst []byte, version int16) []byte {
+	flex := version >= 1
 	dst = appendInt32(dst, m.PartitionIndex)
 	dst = appendInt16(dst, int16(m.ErrorCode))
-	dst = append(dst, 0)
+	if flex {
+		dst = append(dst, 0)
+	}
 	return dst
 }
 
@@ -3175,7 +3254,7 @@ func (m *TxnOffsetCommitResponsePartitions) appendTo(dst []byte, version int16) 
 	return dst
 }
 
-// DescribeAclsResponse is a response of API key 29, versions 1-3.
+// DescribeAclsResponse is a response of API key 29, versions 0-3.
 type DescribeAclsResponse struct {
 	ThrottleTimeMs int32
 	ErrorCode      kafka.ErrorCode
@@ -3192,7 +3271,7 @@ func NewDescribeAclsResponse() *DescribeAclsResponse {
 func (m *DescribeAclsResponse) SetDefaults() { *m = DescribeAclsResponse{} }
 
 func (*DescribeAclsResponse) Info() MessageInfo {
-	return MessageInfo{"DescribeAclsResponse", 29, 1, 3, 3, 2}
+	return MessageInfo{"DescribeAclsResponse", 29, 0, 3, 3, 2}
 }
 
 func (m *DescribeAclsResponse) Decode(r *Reader, version int16) {
@@ -3239,7 +3318,9 @@ func (m *DescribeAclsResponseResources) decode(r *Reader, version int16) {
 	flex := version >= 2
 	m.ResourceType = r.Int8()
 	m.ResourceName = r.String(flex)
-	m.PatternType = r.Int8()
+	if version >= 1 {
+		m.PatternType = r.Int8()
+	}
 	m.Acls = decodeArray[DescribeAclsResponseAcls](r, version, flex, never, 5)
 	if flex {
 		r.SkipTags()
@@ -3250,7 +3331,9 @@ func (m *DescribeAclsResponseResources) appendTo(dst []byte, version int16) []by
 	flex := version >= 2
 	dst = appendInt8(dst, m.ResourceType)
 	dst = appendString(dst, m.ResourceName, flex)
-	dst = appendInt8(dst, m.PatternType)
+	if version >= 1 {
+		dst = appendInt8(dst, m.PatternType)
+	}
 	dst = appendArrayLen(dst, len(m.Acls), flex, false)
 	for i := range m.Acls {
 		dst = m.Acls[i].appendTo(dst, version)
@@ -3292,7 +3375,7 @@ func (m *DescribeAclsResponseAcls) appendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// CreateAclsResponse is a response of API key 30, versions 1-3.
+// CreateAclsResponse is a response of API key 30, versions 0-3.
 type CreateAclsResponse struct {
 	ThrottleTimeMs int32
 	Results        []CreateAclsResponseResults
@@ -3308,7 +3391,7 @@ func NewCreateAclsResponse() *CreateAclsResponse {
 func (m *CreateAclsResponse) SetDefaults() { *m = CreateAclsResponse{} }
 
 func (*CreateAclsResponse) Info() MessageInfo {
-	return MessageInfo{"CreateAclsResponse", 30, 1, 3, 3, 2}
+	return MessageInfo{"CreateAclsResponse", 30, 0, 3, 3, 2}
 }
 
 func (m *CreateAclsResponse) Decode(r *Reader, version int16) {
@@ -3401,7 +3484,7 @@ func (m *CreateAclsResponseLink) appendTo(dst []byte, version int16) []byte {
 	return dst
 }
 
-// DeleteAclsResponse is a response of API key 31, versions 1-3.
+// DeleteAclsResponse is a response of API key 31, versions 0-3.
 type DeleteAclsResponse struct {
 	ThrottleTimeMs int32
 	FilterResults  []DeleteAclsResponseFilterResults
@@ -3416,7 +3499,7 @@ func NewDeleteAclsResponse() *DeleteAclsResponse {
 func (m *DeleteAclsResponse) SetDefaults() { *m = DeleteAclsResponse{} }
 
 func (*DeleteAclsResponse) Info() MessageInfo {
-	return MessageInfo{"DeleteAclsResponse", 31, 1, 3, 3, 2}
+	return MessageInfo{"DeleteAclsResponse", 31, 0, 3, 3, 2}
 }
 
 func (m *DeleteAclsResponse) Decode(r *Reader, version int16) {
@@ -3497,7 +3580,9 @@ func (m *DeleteAclsResponseMatchingAcls) decode(r *Reader, version int16) {
 	m.ErrorMessage = r.stringPtr(flex, true)
 	m.ResourceType = r.Int8()
 	m.ResourceName = r.String(flex)
-	m.PatternType = r.Int8()
+	if version >= 1 {
+		m.PatternType = r.Int8()
+	}
 	m.Principal = r.String(flex)
 	m.Host = r.String(flex)
 	m.Operation = r.Int8()
@@ -3513,7 +3598,9 @@ func (m *DeleteAclsResponseMatchingAcls) appendTo(dst []byte, version int16) []b
 	dst = appendStringPtr(dst, m.ErrorMessage, flex, true)
 	dst = appendInt8(dst, m.ResourceType)
 	dst = appendString(dst, m.ResourceName, flex)
-	dst = appendInt8(dst, m.PatternType)
+	if version >= 1 {
+		dst = appendInt8(dst, m.PatternType)
+	}
 	dst = appendString(dst, m.Principal, flex)
 	dst = appendString(dst, m.Host, flex)
 	dst = appendInt8(dst, m.Operation)
@@ -3524,7 +3611,7 @@ func (m *DeleteAclsResponseMatchingAcls) appendTo(dst []byte, version int16) []b
 	return dst
 }
 
-// DescribeConfigsResponse is a response of API key 32, versions 1-4.
+// DescribeConfigsResponse is a response of API key 32, versions 0-4.
 type DescribeConfigsResponse struct {
 	ThrottleTimeMs int32
 	Results        []DescribeConfigsResponseResults
@@ -3539,7 +3626,7 @@ func NewDescribeConfigsResponse() *DescribeConfigsResponse {
 func (m *DescribeConfigsResponse) SetDefaults() { *m = DescribeConfigsResponse{} }
 
 func (*DescribeConfigsResponse) Info() MessageInfo {
-	return MessageInfo{"DescribeConfigsResponse", 32, 1, 4, 4, 4}
+	return MessageInfo{"DescribeConfigsResponse", 32, 0, 4, 4, 4}
 }
 
 func (m *DescribeConfigsResponse) Decode(r *Reader, version int16) {
@@ -3581,7 +3668,7 @@ func (m *DescribeConfigsResponseResults) decode(r *Reader, version int16) {
 	m.ErrorMessage = r.stringPtr(flex, true)
 	m.ResourceType = r.Int8()
 	m.ResourceName = r.String(flex)
-	m.Configs = decodeArray[DescribeConfigsResponseConfigs](r, version, flex, never, 9)
+	m.Configs = decodeArray[DescribeConfigsResponseConfigs](r, version, flex, never, 7)
 	if flex {
 		for n := r.tags(); n > 0 && r.err == nil; n-- {
 			tag, behind := r.openTag()
@@ -3628,6 +3715,7 @@ type DescribeConfigsResponseConfigs struct {
 	Name          string
 	Value         *string
 	ReadOnly      bool
+	IsDefault     bool
 	ConfigSource  int8
 	IsSensitive   bool
 	Synonyms      []DescribeConfigsResponseSynonyms
@@ -3645,9 +3733,16 @@ func (m *DescribeConfigsResponseConfigs) decode(r *Reader, version int16) {
 	m.Name = r.String(flex)
 	m.Value = r.stringPtr(flex, true)
 	m.ReadOnly = r.Bool()
-	m.ConfigSource = r.Int8()
+	if version == 0 {
+		m.IsDefault = r.Bool()
+	}
+	if version >= 1 {
+		m.ConfigSource = r.Int8()
+	}
 	m.IsSensitive = r.Bool()
-	m.Synonyms = decodeArray[DescribeConfigsResponseSynonyms](r, version, flex, never, 4)
+	if version >= 1 {
+		m.Synonyms = decodeArray[DescribeConfigsResponseSynonyms](r, version, flex, never, 4)
+	}
 	if version >= 3 {
 		m.ConfigType = r.Int8()
 	}
@@ -3664,11 +3759,18 @@ func (m *DescribeConfigsResponseConfigs) appendTo(dst []byte, version int16) []b
 	dst = appendString(dst, m.Name, flex)
 	dst = appendStringPtr(dst, m.Value, flex, true)
 	dst = appendBool(dst, m.ReadOnly)
-	dst = appendInt8(dst, m.ConfigSource)
+	if version == 0 {
+		dst = appendBool(dst, m.IsDefault)
+	}
+	if version >= 1 {
+		dst = appendInt8(dst, m.ConfigSource)
+	}
 	dst = appendBool(dst, m.IsSensitive)
-	dst = appendArrayLen(dst, len(m.Synonyms), flex, false)
-	for i := range m.Synonyms {
-		dst = m.Synonyms[i].appendTo(dst, version)
+	if version >= 1 {
+		dst = appendArrayLen(dst, len(m.Synonyms), flex, false)
+		for i := range m.Synonyms {
+			dst = m.Synonyms[i].appendTo(dst, version)
+		}
 	}
 	if version >= 3 {
 		dst = appendInt8(dst, m.ConfigType)
@@ -4111,7 +4213,7 @@ func (m *AlterConfigsResponseResponses) appendTo(dst []byte, version int16) []by
 	return dst
 }
 
-// AlterReplicaLogDirsResponse is a response of API key 34, versions 1-2.
+// AlterReplicaLogDirsResponse is a response of API key 34, versions 0-2.
 type AlterReplicaLogDirsResponse struct {
 	ThrottleTimeMs int32
 	Results        []AlterReplicaLogDirsResponseResults
@@ -4127,7 +4229,7 @@ func NewAlterReplicaLogDirsResponse() *AlterReplicaLogDirsResponse {
 func (m *AlterReplicaLogDirsResponse) SetDefaults() { *m = AlterReplicaLogDirsResponse{} }
 
 func (*AlterReplicaLogDirsResponse) Info() MessageInfo {
-	return MessageInfo{"AlterReplicaLogDirsResponse", 34, 1, 2, 2, 2}
+	return MessageInfo{"AlterReplicaLogDirsResponse", 34, 0, 2, 2, 2}
 }
 
 func (m *AlterReplicaLogDirsResponse) Decode(r *Reader, version int16) {
@@ -4226,7 +4328,7 @@ func (m *AlterReplicaLogDirsResponsePartitions) appendTo(dst []byte, version int
 	return dst
 }
 
-// DescribeLogDirsResponse is a response of API key 35, versions 1-5.
+// DescribeLogDirsResponse is a response of API key 35, versions 0-5.
 type DescribeLogDirsResponse struct {
 	ThrottleTimeMs int32
 	ErrorCode      kafka.ErrorCode
@@ -4244,7 +4346,7 @@ func NewDescribeLogDirsResponse() *DescribeLogDirsResponse {
 func (m *DescribeLogDirsResponse) SetDefaults() { *m = DescribeLogDirsResponse{} }
 
 func (*DescribeLogDirsResponse) Info() MessageInfo {
-	return MessageInfo{"DescribeLogDirsResponse", 35, 1, 5, 5, 2}
+	return MessageInfo{"DescribeLogDirsResponse", 35, 0, 5, 5, 2}
 }
 
 func (m *DescribeLogDirsResponse) Decode(r *Reader, version int16) {
@@ -4729,7 +4831,7 @@ func (m *CreatePartitionsResponseResults) appendTo(dst []byte, version int16) []
 	return dst
 }
 
-// CreateDelegationTokenResponse is a response of API key 38, versions 1-3.
+// CreateDelegationTokenResponse is a response of API key 38, versions 0-3.
 type CreateDelegationTokenResponse struct {
 	ErrorCode                   kafka.ErrorCode
 	PrincipalType               string
@@ -4753,7 +4855,7 @@ func NewCreateDelegationTokenResponse() *CreateDelegationTokenResponse {
 func (m *CreateDelegationTokenResponse) SetDefaults() { *m = CreateDelegationTokenResponse{} }
 
 func (*CreateDelegationTokenResponse) Info() MessageInfo {
-	return MessageInfo{"CreateDelegationTokenResponse", 38, 1, 3, 3, 2}
+	return MessageInfo{"CreateDelegationTokenResponse", 38, 0, 3, 3, 2}
 }
 
 func (m *CreateDelegationTokenResponse) Decode(r *Reader, version int16) {
@@ -4802,7 +4904,7 @@ func (m *CreateDelegationTokenResponse) AppendTo(dst []byte, version int16) []by
 	return dst
 }
 
-// RenewDelegationTokenResponse is a response of API key 39, versions 1-2.
+// RenewDelegationTokenResponse is a response of API key 39, versions 0-2.
 type RenewDelegationTokenResponse struct {
 	ErrorCode         kafka.ErrorCode
 	ExpiryTimestampMs int64
@@ -4818,7 +4920,7 @@ func NewRenewDelegationTokenResponse() *RenewDelegationTokenResponse {
 func (m *RenewDelegationTokenResponse) SetDefaults() { *m = RenewDelegationTokenResponse{} }
 
 func (*RenewDelegationTokenResponse) Info() MessageInfo {
-	return MessageInfo{"RenewDelegationTokenResponse", 39, 1, 2, 2, 2}
+	return MessageInfo{"RenewDelegationTokenResponse", 39, 0, 2, 2, 2}
 }
 
 func (m *RenewDelegationTokenResponse) Decode(r *Reader, version int16) {
@@ -4843,7 +4945,7 @@ func (m *RenewDelegationTokenResponse) AppendTo(dst []byte, version int16) []byt
 	return dst
 }
 
-// ExpireDelegationTokenResponse is a response of API key 40, versions 1-2.
+// ExpireDelegationTokenResponse is a response of API key 40, versions 0-2.
 type ExpireDelegationTokenResponse struct {
 	ErrorCode         kafka.ErrorCode
 	ExpiryTimestampMs int64
@@ -4859,7 +4961,7 @@ func NewExpireDelegationTokenResponse() *ExpireDelegationTokenResponse {
 func (m *ExpireDelegationTokenResponse) SetDefaults() { *m = ExpireDelegationTokenResponse{} }
 
 func (*ExpireDelegationTokenResponse) Info() MessageInfo {
-	return MessageInfo{"ExpireDelegationTokenResponse", 40, 1, 2, 2, 2}
+	return MessageInfo{"ExpireDelegationTokenResponse", 40, 0, 2, 2, 2}
 }
 
 func (m *ExpireDelegationTokenResponse) Decode(r *Reader, version int16) {
@@ -4884,7 +4986,7 @@ func (m *ExpireDelegationTokenResponse) AppendTo(dst []byte, version int16) []by
 	return dst
 }
 
-// DescribeDelegationTokenResponse is a response of API key 41, versions 1-3.
+// DescribeDelegationTokenResponse is a response of API key 41, versions 0-3.
 type DescribeDelegationTokenResponse struct {
 	ErrorCode      kafka.ErrorCode
 	Tokens         []DescribeDelegationTokenResponseTokens
@@ -4900,7 +5002,7 @@ func NewDescribeDelegationTokenResponse() *DescribeDelegationTokenResponse {
 func (m *DescribeDelegationTokenResponse) SetDefaults() { *m = DescribeDelegationTokenResponse{} }
 
 func (*DescribeDelegationTokenResponse) Info() MessageInfo {
-	return MessageInfo{"DescribeDelegationTokenResponse", 41, 1, 3, 3, 2}
+	return MessageInfo{"DescribeDelegationTokenResponse", 41, 0, 3, 3, 2}
 }
 
 func (m *DescribeDelegationTokenResponse) Decode(r *Reader, version int16) {

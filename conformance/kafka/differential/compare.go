@@ -139,13 +139,13 @@ type Known struct {
 	minVersion, latest int16
 }
 
-//go:embed known.txt
+//go:embed known*.txt
 var knownFile embed.FS
 
-// loadKnown reads known.txt: a line per difference, with the columns of Known separated by " | ". Alternatives of where
+// loadKnown reads a file: a line per difference, with the columns of Known separated by " | ". Alternatives of where
 // are separated by commas; each is an entry of its own.
-func loadKnown() ([]*Known, error) {
-	f, err := knownFile.Open("known.txt")
+func loadKnown(file string) ([]*Known, error) {
+	f, err := knownFile.Open(file)
 	if err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func loadKnown() ([]*Known, error) {
 		}
 		c := strings.Split(line, " | ")
 		if len(c) != 7 {
-			return nil, fmt.Errorf("known.txt:%d: %d columns, want API | versions | path | where | Kafka | Millrace | reason", n, len(c))
+			return nil, fmt.Errorf("%s:%d: %d columns, want API | versions | path | where | Kafka | Millrace | reason", file, n, len(c))
 		}
 		for i := range c {
 			c[i] = strings.TrimSpace(c[i])
@@ -169,13 +169,13 @@ func loadKnown() ([]*Known, error) {
 			low, high, ranged := strings.Cut(k.Versions, "-")
 			a, err := strconv.Atoi(low)
 			if err != nil {
-				return nil, fmt.Errorf("known.txt:%d: versions %q", n, k.Versions)
+				return nil, fmt.Errorf("%s:%d: versions %q", file, n, k.Versions)
 			}
 			k.minVersion, k.latest = int16(a), int16(a)
 			if ranged {
 				b, err := strconv.Atoi(high)
 				if err != nil {
-					return nil, fmt.Errorf("known.txt:%d: versions %q", n, k.Versions)
+					return nil, fmt.Errorf("%s:%d: versions %q", file, n, k.Versions)
 				}
 				k.latest = int16(b)
 			}

@@ -118,7 +118,7 @@ func pass(t *testing.T, r *Runner, next uint64, wanted func(wire.APIKey) bool) u
 		if *version >= 0 {
 			times = *per
 		}
-		for v := info.MinVersion; v <= info.MaxVersion; v++ {
+		for v := info.Key.Baseline(); v <= info.MaxVersion; v++ {
 			if *version >= 0 && v != int16(*version) {
 				continue
 			}
@@ -205,7 +205,7 @@ func drawn(t *testing.T) uint64 {
 
 // begin starts the two servers.
 func begin(t *testing.T, settings map[string]string) (*Runner, *oracle.Kafka) {
-	known, err := loadKnown()
+	known, err := loadKnown("known.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,4 +11,6 @@
 //
 // known.txt lists the differences that are known and wanted, each with its reason. An entry that nothing hits fails the run, so the
 // list cannot outlive what it describes.
+//
+// TestOldVersions compares the versions that Kafka 4 has removed with Kafka 3.9, and has its own list.
 package differential

@@ -13,7 +13,7 @@ import (
 // TestEpochs is the comparison of what both say of leader epochs that are over, of which one node has some only when it was
 // stopped and started again: who believes in an old one is fenced, and hears where it ended.
 func TestEpochs(t *testing.T) {
-	known, err := loadKnown()
+	known, err := loadKnown("known.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

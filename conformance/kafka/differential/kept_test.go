@@ -19,7 +19,7 @@ func TestNoTopicIsDeleted(t *testing.T) {
 	kept := newWorld(first, before).makeNamed("kept", 1, nil)
 	run(t, r, before)
 	info, _ := wire.Lookup(wire.KeyDeleteTopics)
-	for version := info.MinVersion; version <= info.MaxVersion; version++ {
+	for version := info.Key.Baseline(); version <= info.MaxVersion; version++ {
 		for _, listener := range []string{"", controllerConn} {
 			q := &Sequence{API: wire.KeyDeleteTopics, Version: version, Seed: first + 1 + uint64(version), Again: again}
 			w := newWorld(q.Seed, q)

@@ -131,7 +131,7 @@ func rounds(key wire.APIKey, asked int) int { return max(asked, books[key].round
 // rounds is after how many times every move was made.
 func (b book) rounds(key wire.APIKey) int {
 	info, _ := wire.Lookup(key)
-	versions := int(info.MaxVersion-info.MinVersion) + 1
+	versions := int(info.MaxVersion-info.Key.Baseline()) + 1
 	moves := max(len(b.valid), len(b.bad))
 	return (moves + versions*movesEach - 1) / (versions * movesEach)
 }

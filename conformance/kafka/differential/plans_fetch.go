@@ -275,10 +275,10 @@ var fetchValid = []move{
 }
 
 var fetchBad = []move{
-	func(w *world) { // versions that are no more
+	func(w *world) { // versions that do not exist
 		for version := range int16(3) {
 			w.fetch(w.topic(), 0, 0, nil)
-			w.last().Future = 1 + version
+			w.last().Future = 100 + version
 		}
 	},
 	func(w *world) {

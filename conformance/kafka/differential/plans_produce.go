@@ -322,10 +322,10 @@ var produceBad = []move{
 			}
 		}
 	},
-	func(w *world) { // versions that are no more
+	func(w *world) { // versions that do not exist
 		for version := range int16(2) {
 			w.produceOnce(-1)
-			w.last().Future = 1 + version
+			w.last().Future = 100 + version
 		}
 	},
 	func(w *world) { // batches that end within their header, plain and of a transaction

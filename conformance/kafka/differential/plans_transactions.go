@@ -65,7 +65,7 @@ func (x *transaction) at(key wire.APIKey, modernFrom, highest int16) int16 {
 		return modernFrom + int16(x.w.IntN(int(highest-modernFrom)+1))
 	}
 	info, _ := wire.Lookup(key)
-	return info.MinVersion + int16(x.w.IntN(int(modernFrom-info.MinVersion)))
+	return info.Key.Baseline() + int16(x.w.IntN(int(modernFrom-info.Key.Baseline())))
 }
 
 // hold remembers the producer that a side names as the holder of the id.

@@ -307,6 +307,9 @@ func listener(kind string, i int) string {
 // off behind the last whole batch is left out, since no reader sees it: Apache Kafka fills its answer up with the
 // beginning of the next batch, Millrace ends it.
 func (s *Side) batches(b []byte, recoded, free bool) string {
+	if rec.IsOld(b) {
+		return oldMessages(b)
+	}
 	var out []string
 	for len(b) >= rec.HeaderLen {
 		size := int(int32(binary.BigEndian.Uint32(b[8:]))) + rec.LogOverhead
@@ -317,6 +320,23 @@ func (s *Side) batches(b []byte, recoded, free bool) string {
 		b = b[size:]
 	}
 	return strings.Join(out, " ")
+}
+
+// oldMessages renders the records of a message set. How they are divided among wrappers, and the padding after them, is a server's choice.
+func oldMessages(set []byte) string {
+	var out []string
+	for {
+		m, rest, err := rec.NextMessage(set)
+		if m == nil || err != nil {
+			return strings.Join(out, " ")
+		}
+		for r, err := range m.Records(nil) {
+			out = append(out, fmt.Sprintf("{offset %d magic %d %v append-time %v time %d key %#v value %d:%08x null %v errors %v %v}",
+				r.Offset, m.Magic(), m.Codec(), m.LogAppendTime(), min(r.Timestamp, clockFrom), r.Key, len(r.Value), crc32.ChecksumIEEE(r.Value),
+				r.Value == nil, m.CheckCRC(), err))
+		}
+		set = rest
+	}
 }
 
 func (s *Side) batch(b rec.Batch, recoded, free bool) string {

@@ -118,7 +118,7 @@ func (w *world) last() *Step { return &w.seq.Steps[len(w.seq.Steps)-1] }
 // version is a random version of an API that both sides have.
 func (w *world) version(key wire.APIKey) int16 {
 	info, _ := wire.Lookup(key)
-	return info.MinVersion + int16(w.IntN(int(info.MaxVersion-info.MinVersion)+1))
+	return info.Key.Baseline() + int16(w.IntN(int(info.MaxVersion-info.Key.Baseline())+1))
 }
 
 // controllerAPIs are those that clients may send to controllers as well (KIP-919). Apache Kafka's controllers also list

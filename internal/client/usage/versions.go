@@ -35,7 +35,7 @@ var baseline = map[wire.APIKey]int16{
 func oldVersion(sent wire.DescribeClusterResponseVersions) (OldVersion, bool) {
 	key := wire.APIKey(sent.ApiKey)
 	info, known := wire.Lookup(key)
-	tooNew := sent.Refused && sent.Version > info.MinVersion
+	tooNew := sent.Refused && sent.Version > key.Baseline()
 	old := known && !tooNew && (sent.Refused || sent.Version < baseline[key])
 	return OldVersion{API: info.Name, Version: sent.Version, Refused: sent.Refused}, old
 }

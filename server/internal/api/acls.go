@@ -6,7 +6,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/auth"
 )
 
-// DescribeAcls, CreateAcls and DeleteAcls, versions 1 to 3: the access control entries of the cluster. Any node describes them, and the
+// DescribeAcls, CreateAcls and DeleteAcls, versions 0 to 3: the access control entries of the cluster. Any node describes them, and the
 // controller changes them. Without an authorizer the answer is SECURITY_DISABLED, as in Kafka. Tools that copy ACLs (MirrorMaker) take that to
 // mean that there are no ACLs, whereas they take a missing API for a failure and retry for ever.
 

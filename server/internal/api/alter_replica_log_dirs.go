@@ -5,7 +5,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// AlterReplicaLogDirs, versions 1 and 2 (KIP-113): replicas on this broker move to other log directories. The answer comes when a move
+// AlterReplicaLogDirs, versions 0 to 2 (KIP-113): replicas on this broker move to other log directories. The answer comes when a move
 // has begun; DescribeLogDirs says how far it is.
 func alterReplicaLogDirs(c *call, request *wire.AlterReplicaLogDirsRequest) wire.Message {
 	if len(request.Recopy) > 0 {

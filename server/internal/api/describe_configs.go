@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// DescribeConfigs, versions 1 to 4: the effective settings of topics, brokers ("" is the default of all), groups and client-metrics
+// DescribeConfigs, versions 0 to 4: the effective settings of topics, brokers ("" is the default of all), groups and client-metrics
 // subscriptions, with their sources. On request it adds synonyms, and from version 3 on documentation and types. For a broker it also lists
 // the keys of Kafka that have no effect here, and keys that are set but not declared. Any broker answers for topics; a broker's own settings
 // come from that broker only. An empty list of keys means all keys, as null does. A result without an error has an empty message, not null. A
@@ -196,6 +196,8 @@ func shownConfig(e config.Entry, kind kafka.ResourceType, request *wire.Describe
 	one.Name, one.Value, one.ConfigSource = e.Key.Name, e.Value, int8(e.Source)
 	one.IsSensitive, one.ConfigType = e.Sensitive, int8(e.Key.Type)
 	one.ReadOnly = e.ReadOnly && (kind == kafka.ResourceBroker || kind == kafka.ResourceBrokerLogger) // the others can always be changed
+	// Version 0 has no source. Its clients take a value that is not a default for the resource's own.
+	one.IsDefault = e.Source == config.SourceDefault || kind == kafka.ResourceTopic && e.Source != config.SourceTopic
 	if request.IncludeSynonyms {
 		for _, s := range e.Synonyms {
 			one.Synonyms = append(one.Synonyms, wire.DescribeConfigsResponseSynonyms{Name: s.Name, Value: s.Value, Source: int8(s.Source)})

@@ -7,7 +7,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replica"
 )
 
-// DescribeLogDirs, versions 1 to 5: the log directories of this broker with the sizes of their replicas. No topics at all
+// DescribeLogDirs, versions 0 to 5: the log directories of this broker with the sizes of their replicas. No topics at all
 // (null) means every one; total and usable bytes from version 4 on (KIP-827). Private tags say how far a log is compacted,
 // how far a copy has come, what object storage lacks, and on request how much is written to it and read from it. Only our own clients
 // get any of them without asking for the rates.

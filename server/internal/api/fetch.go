@@ -15,7 +15,7 @@ import (
 // version 9 on, diverging epochs from version 12 on, hints of the new leader from version 16 on. Clients of versions 4 and 5 may not know
 // KAFKA_STORAGE_ERROR, and get NOT_LEADER_OR_FOLLOWER.
 //
-// Records are ranges of files from the log to the socket: nothing on the way looks at them.
+// Records are ranges of files from the log to the socket: nothing on the way looks at them. For versions 0 to 3, see fetch_old.go.
 
 // fetchCall is the memory of one request on its way.
 type fetchCall struct {
@@ -60,6 +60,9 @@ func (t *Table) fetch(r *listener.Request) {
 		partitions += len(in.Topics[i].Partitions)
 	}
 	defer t.token(partitions)()
+	if c.isOld() {
+		in.ReplicaID = -1
+	}
 	f.Version, f.ReplicaID, f.ReplicaEpoch = r.Header.Version, in.ReplicaID, in.ReplicaEpoch
 	if in.ReplicaID >= 0 {
 		r.Exempt() // its quotas are those of replication
@@ -106,9 +109,16 @@ func (t *Table) fetch(r *listener.Request) {
 		}
 	}
 	c.in.Reset()
+	if c.isOld() {
+		c.fetchOld()
+		return
+	}
 	r.OnClose(c.cancel)
 	t.o.Replicas.Fetch(f)
 }
+
+// isOld reports whether the client needs an old message format.
+func (c *fetchCall) isOld() bool { return c.r.Header.Version < 4 }
 
 // repeated reports whether a request asks for a partition more than once.
 func repeated(asked []replica.FetchPartition) bool {
@@ -267,6 +277,10 @@ func (c *fetchCall) complete(leaders []int32) {
 		})
 	}
 	response := c.encoder.End(endpoints)
+	if c.isOld() {
+		c.r.Complete(inOnePiece(response)) // the call is not reused, because its goroutine still refers to it
+		return
+	}
 	response.OnRelease = c.release
 	c.r.Complete(response)
 }

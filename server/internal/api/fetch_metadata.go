@@ -13,6 +13,8 @@ import (
 func fetchMetadata(c *call, request *wire.FetchRequest) wire.Message {
 	response := wire.NewFetchResponse()
 	switch {
+	case c.version() < wire.KeyFetch.Baseline():
+		return nil
 	case !c.allowed(OpClusterAction, ResCluster, clusterName):
 		response.ErrorCode = kafka.ClusterAuthorizationFailed
 		return response

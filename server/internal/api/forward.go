@@ -10,7 +10,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// What the active controller decides. CreateTopics 2-7, DeleteTopics 1-6, CreatePartitions 0-3, AlterConfigs 0-2,
+// What the active controller decides. CreateTopics 0-7, DeleteTopics 0-6, CreatePartitions 0-3, AlterConfigs 0-2,
 // IncrementalAlterConfigs 0-1, ElectLeaders 0-2, UpdateFeatures 0-2 and UnregisterBroker 0 come from clients, the
 // others from brokers. A gate only carries the request, and answers for a controller that cannot be reached: each
 // response says so in its own place, as the client looks for it.
@@ -28,7 +28,8 @@ func forward[P wire.Message](c *call, request P, refuse func(request P, code kaf
 		ctx, cancel = context.WithTimeout(ctx, time.Duration(ms)*time.Millisecond)
 		defer cancel()
 	}
-	response, err := c.t.o.Forwarder.Forward(ctx, c.caller(), request, c.version())
+	version := max(c.version(), wire.APIKey(request.Info().Type).Baseline())
+	response, err := c.t.o.Forwarder.Forward(ctx, c.caller(), request, version)
 	if err != nil {
 		return refuse(request, kafka.CodeOf(err), kafka.MessageOf(err))
 	}

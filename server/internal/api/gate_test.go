@@ -62,7 +62,7 @@ var (
 func newGate(t *testing.T) *gate {
 	g := &gate{t: t, image: metadata.Empty(), client: "tester", cluster: nobody{}}
 	g.o = Options{
-		NodeID: 1, ClusterID: "a-cluster", Image: func() *metadata.Image { return g.image },
+		NodeID: 1, ClusterID: "a-cluster", Budget: budget.New(64 << 20), Image: func() *metadata.Image { return g.image },
 		TopicConfigs: topicKeys, BrokerConfigs: brokerKeys, GroupConfigs: groupKeys, ClientMetricsConfigs: metricsKeys,
 		Static: map[string]string{"num.partitions": "3", "ssl.key.password": "secret"},
 		Log:    slog.New(slog.NewTextHandler(&g.log, nil)),
@@ -103,7 +103,7 @@ func (g *gate) serve(table *Table) (ask func(request, response wire.Message, ver
 	if !table.ofBroker {
 		name = "CONTROLLER"
 	}
-	l := listener.New(listener.Config{Name: name, Controller: !table.ofBroker, Budget: budget.New(64 << 20)}, table)
+	l := listener.New(listener.Config{Name: name, Controller: !table.ofBroker, Budget: g.o.Budget}, table)
 	conn, far := net.Pipe()
 	socket := &oneConn{conns: make(chan net.Conn, 1), closed: make(chan struct{})}
 	socket.conns <- pipeEnd{far}

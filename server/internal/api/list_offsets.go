@@ -10,7 +10,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replica"
 )
 
-// ListOffsets, versions 1 to 11. Negative timestamps are special, each from some version on: -1 latest, -2 earliest, -3 the largest timestamp
+// ListOffsets, versions 0 to 11. Negative timestamps are special, each from some version on: -1 latest, -2 earliest, -3 the largest timestamp
 // (7), -4 earliest local (8), -5 latest tiered (9), -6 earliest that waits to be tiered (11). Any other, or one that the version lacks, is
 // UNSUPPORTED_VERSION. A partition that appears twice in a request gets INVALID_REQUEST, once. Clients below version 5 do not know
 // OFFSET_NOT_AVAILABLE, and get LEADER_NOT_AVAILABLE.
@@ -121,21 +121,57 @@ func (c *call) listOffset(request *wire.ListOffsetsRequest, topic string, p *wir
 		one.ErrorCode = kafka.InvalidRequest
 	case p.Timestamp < 0 && (!known || c.version() < since):
 		one.ErrorCode = kafka.UnsupportedVersion
+	case c.version() == 0:
+		one.OldStyleOffsets, one.ErrorCode = c.oldStyleOffsets(request, topic, *p)
 	default:
-		found, err := c.offsets().ListOffsets(replica.OffsetQuery{Topic: topic, Partition: p.PartitionIndex, CurrentLeaderEpoch: p.CurrentLeaderEpoch,
-			Timestamp: p.Timestamp, ReplicaID: request.ReplicaID, Isolation: kafka.IsolationLevel(request.IsolationLevel), Context: c.Context})
-		one.ErrorCode = c.t.code(err, "list offsets", topic, p.PartitionIndex)
-		if errors.Is(err, replica.ErrInDoubt) {
-			one.ErrorCode = offsetsInDoubt
-		} else if one.ErrorCode == kafka.OffsetNotAvailable && c.version() < 5 {
-			one.ErrorCode = kafka.LeaderNotAvailable
-		}
-		one.Offset, one.Timestamp, one.LeaderEpoch = found.Offset, found.Timestamp, found.LeaderEpoch
-		if err == nil && p.Timestamp == kafka.TimestampLatest {
-			one.Offset = c.visibleEnd(request.ReplicaID, topic, p.PartitionIndex, found.Offset)
-		}
+		return c.findOffset(request, topic, p)
 	}
 	return one
+}
+
+// findOffset asks the partition's replica.
+func (c *call) findOffset(request *wire.ListOffsetsRequest, topic string,
+	p *wire.ListOffsetsRequestPartitions) wire.ListOffsetsResponsePartitions {
+	one := wire.ListOffsetsResponsePartitions{PartitionIndex: p.PartitionIndex}
+	found, err := c.offsets().ListOffsets(replica.OffsetQuery{Topic: topic, Partition: p.PartitionIndex, CurrentLeaderEpoch: p.CurrentLeaderEpoch,
+		Timestamp: p.Timestamp, ReplicaID: request.ReplicaID, Isolation: kafka.IsolationLevel(request.IsolationLevel), Context: c.Context})
+	one.ErrorCode = c.t.code(err, "list offsets", topic, p.PartitionIndex)
+	if errors.Is(err, replica.ErrInDoubt) {
+		one.ErrorCode = offsetsInDoubt
+	} else if one.ErrorCode == kafka.OffsetNotAvailable && c.version() < 5 {
+		one.ErrorCode = kafka.LeaderNotAvailable
+	}
+	one.Offset, one.Timestamp, one.LeaderEpoch = found.Offset, found.Timestamp, found.LeaderEpoch
+	if err == nil && p.Timestamp == kafka.TimestampLatest {
+		one.Offset = c.visibleEnd(request.ReplicaID, topic, p.PartitionIndex, found.Offset)
+	}
+	return one
+}
+
+// oldStyleOffsets answers version 0, which wants descending offsets from which a consumer gets all records since a time. Kafka lists the
+// starts of segments by the times of their files. This list has the exact offset, and then the start of the log.
+func (c *call) oldStyleOffsets(request *wire.ListOffsetsRequest, topic string,
+	p wire.ListOffsetsRequestPartitions) ([]int64, kafka.ErrorCode) {
+	found := c.findOffset(request, topic, &p)
+	if found.ErrorCode == kafka.None && found.Offset < 0 {
+		p.Timestamp = kafka.TimestampLatest
+		found = c.findOffset(request, topic, &p)
+	}
+	if found.ErrorCode != kafka.None || p.MaxNumOffsets <= 0 {
+		return nil, found.ErrorCode
+	}
+	offsets := []int64{found.Offset}
+	if p.MaxNumOffsets > 1 {
+		p.Timestamp = kafka.TimestampEarliest
+		start := c.findOffset(request, topic, &p)
+		if start.ErrorCode != kafka.None {
+			return nil, start.ErrorCode
+		}
+		if start.Offset < found.Offset {
+			offsets = append(offsets, start.Offset)
+		}
+	}
+	return offsets, kafka.None
 }
 
 // refuseAllOffsets answers for all partitions of a request.

@@ -7,10 +7,10 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// OffsetFetch, versions 1 to 10: where groups are. One group before version 8, several after (KIP-709); all of its
+// OffsetFetch, versions 0 to 10: where groups are. One group before version 8, several after (KIP-709); all of its
 // partitions when the topics are null (from version 2 on); topics by id from version 10 on.
 //
-//	error of a group   in its place from version 8 on, before that once for the response, and in version 1, which has no
+//	error of a group   in its place from version 8 on, before that once for the response, and below version 2, with no
 //	                   such place, in every partition
 //
 // With require_stable (version 7) an offset that an open transaction may still replace is UNSTABLE_OFFSET_COMMIT (KIP-447).

@@ -5,7 +5,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// OffsetForLeaderEpoch, versions 2 to 4 (KIP-320): where a leader epoch ended. What is not known is -1.
+// OffsetForLeaderEpoch, versions 0 to 4 (KIP-320): where a leader epoch ended. What is not known is -1.
 func offsetForLeaderEpoch(c *call, request *wire.OffsetForLeaderEpochRequest) wire.Message {
 	response := wire.NewOffsetForLeaderEpochResponse()
 	follower := c.allowed(OpClusterAction, ResCluster, clusterName)

@@ -8,10 +8,11 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/listener"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/oldformat"
 	"github.com/millrace-io/millrace/server/internal/replica"
 )
 
-// Produce, versions 3 to 13 (0 to 2 are advertised and refused). Topics go by name, from version 13 on by id.
+// Produce, versions 0 to 13. Topics go by name, from version 13 on by id. Below version 3 the records may have an old message format.
 //
 // acks is 0 (no response; an error closes the connection), 1 or -1. From version 8 on the response says which records of a batch were refused
 // (KIP-467), from version 10 on it names the current leader (KIP-951). A partition that appears twice in a request counts once, with its last
@@ -78,7 +79,11 @@ func (t *Table) produce(r *listener.Request) {
 	c := t.newProduceCall()
 	c.t, c.r = t, r
 	// A few bytes that name a partition must not cost hundreds.
-	c.in.MaxPartitions = max(manyPartitions, len(r.Body)/record.HeaderLen)
+	smallest := record.HeaderLen
+	if r.Header.Version < 3 {
+		smallest = record.MessageFormat{}.Size(&record.Record{})
+	}
+	c.in.MaxPartitions = max(manyPartitions, len(r.Body)/smallest)
 	if err := c.in.Decode(r.Header.Version, r.Body); err != nil {
 		c.recycle()
 		r.Fail(err)
@@ -92,6 +97,7 @@ func (t *Table) produce(r *listener.Request) {
 	a.Entries, c.topics = a.Entries[:0], c.topics[:0]
 	image := t.o.Image()
 	c.whole, c.told, c.transaction, c.mixed = nil, false, producer{id: record.NoProducerID}, false
+	charged := int64(0) // for converted batches
 	for i := range c.in.Topics {
 		topic := &c.in.Topics[i]
 		name := ""
@@ -107,6 +113,9 @@ func (t *Table) produce(r *listener.Request) {
 			e := c.entry()
 			e.Topic, e.TopicID, e.Partition, e.Records = name, topic.TopicID, p.Index, p.Records
 			transaction := c.judgeFirst(e)
+			if r.Header.Version < 3 && !denied {
+				charged += c.convert(e, image)
+			}
 			switch {
 			case name == "" && r.Header.Version >= 13:
 				e.Err = kafka.UnknownTopicID
@@ -137,6 +146,28 @@ func (t *Table) produce(r *listener.Request) {
 	}
 	c.in.Reset()
 	t.o.Replicas.Append(a) // passes over the entries that have an error
+	if charged > 0 {
+		t.o.Budget.Release(charged)
+	}
+}
+
+// convert replaces a message set by a batch. If that does not fit into the request's buffer, convert charges the budget for it, and returns
+// the amount.
+func (c *produceCall) convert(e *replica.AppendEntry, image *metadata.Image) (charged int64) {
+	if !record.IsOld(e.Records) || c.whole != nil {
+		return 0
+	}
+	if image.Topic(e.Topic).Partition(e.Partition) == nil {
+		e.Err = kafka.UnknownTopicOrPartition
+		return 0
+	}
+	sent := len(e.Records)
+	e.Records, e.Err = oldformat.Up(c.t.o.Budget, e.Records)
+	if len(e.Records) > sent {
+		charged = int64(len(e.Records))
+		c.t.o.Budget.Charge(charged)
+	}
+	return charged
 }
 
 // entry makes room for an entry of the request; what it had before is gone.
@@ -319,6 +350,9 @@ func (c *produceCall) refuse(result *wire.ProduceResult, e *replica.AppendEntry,
 	result.Err = kafka.CodeOf(e.Err)
 	if result.Err == kafka.UnknownServerError {
 		c.t.complain("a produce request failed", "topic", e.Topic, "partition", e.Partition, "err", e.Err)
+	}
+	if result.Err == kafka.KafkaStorageError && c.r.Header.Version < 3 { // these clients do not know that it is retriable
+		result.Err = kafka.NotLeaderOrFollower
 	}
 	for _, one := range e.RecordErrors {
 		text := one.Message

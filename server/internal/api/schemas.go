@@ -2,8 +2,8 @@ package api
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
-	"iter"
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
@@ -66,6 +66,8 @@ func (c *produceCall) checkSchemas(e *replica.AppendEntry, image *metadata.Image
 	}
 	wrong, err := c.unregistered(e, keys, values, settings)
 	switch {
+	case errors.Is(err, kafka.MessageTooLarge):
+		e.Err = c.afterSent(e, image, err)
 	case err != nil && strings.TrimSpace(c.t.o.Static[registryURL]) == "": // no retry would help
 		e.Err = c.afterSent(e, image, kafka.InvalidRecord.Errorf("the topic has schema validation, but broker %d has no %s", c.t.o.NodeID, registryURL))
 	case err != nil: // cached schemas stay valid; for the others the client gets a retriable error
@@ -87,16 +89,22 @@ type schemaUse struct {
 // maxSchemaErrors bounds the records that a response names, and the unregistered schemas that one batch is searched for.
 const maxSchemaErrors = 10_000
 
+// maxSchemaUses bounds the distinct schemas of one batch that are held in memory.
+const maxSchemaUses = 2 * maxSchemaErrors
+
 // unregistered lists the records that have no registered schema. It asks the registry between two passes over the records, so that it holds
 // no codec while it waits.
 func (c *produceCall) unregistered(e *replica.AppendEntry, keys, values bool, settings map[string]string) (wrong []record.RecordError, err error) {
 	var distinct []schemaUse
 	problems := make(map[schemaUse]string)
-	for _, use := range schemaUses(e.Records, keys, values) {
-		if _, seen := problems[use]; !seen {
+	err = c.visitSchemas(e.Records, keys, values, func(_ int32, use schemaUse) {
+		if _, seen := problems[use]; !seen && len(distinct) < maxSchemaUses {
 			problems[use] = ""
 			distinct = append(distinct, use)
 		}
+	})
+	if err != nil {
+		return nil, err
 	}
 	refused := 0
 	for i := 0; i < len(distinct) && refused < maxSchemaErrors; i++ {
@@ -109,15 +117,18 @@ func (c *produceCall) unregistered(e *replica.AppendEntry, keys, values bool, se
 			refused++
 		}
 	}
+	if refused == 0 && len(distinct) == maxSchemaUses {
+		return nil, kafka.MessageTooLarge.Errorf("the batch has %d schemas or more", maxSchemaUses)
+	}
 	if refused == 0 {
 		return nil, nil
 	}
-	for index, use := range schemaUses(e.Records, keys, values) {
+	err = c.visitSchemas(e.Records, keys, values, func(index int32, use schemaUse) {
 		if problem := problems[use]; problem != "" && len(wrong) < maxSchemaErrors {
 			wrong = append(wrong, record.RecordError{Index: index, Message: problem})
 		}
-	}
-	return wrong, nil
+	})
+	return wrong, err
 }
 
 // schemaProblem returns why a key or value is refused, or "".
@@ -135,32 +146,41 @@ func (c *produceCall) schemaProblem(topic string, use schemaUse, settings map[st
 	return fmt.Sprintf("the schema %d of the %s is not registered for the topic", use.id, what), nil
 }
 
-// schemaUses yields the keys and values that are not null, with the index of their record. It ends at bytes that are not valid, which the
-// log refuses. The body of the loop holds a codecs.Lease.
-func schemaUses(records []byte, keys, values bool) iter.Seq2[int32, schemaUse] {
-	return func(yield func(int32, schemaUse) bool) {
-		lease := codecs.AcquireAny()
-		defer lease.Release()
-		index := int32(0)
-		visit := func(field []byte, key bool) bool {
-			use := schemaUse{key: key, framed: len(field) >= 5 && field[0] == 0}
-			if use.framed {
-				use.id = int32(binary.BigEndian.Uint32(field[1:]))
-			}
-			return field == nil || yield(index, use)
-		}
-		for rest := records; len(rest) > 0; {
-			batch, after, err := record.Next(rest)
-			if err != nil || batch == nil {
-				return
-			}
-			for r, err := range batch.Records(lease.Decompressor) {
-				if err != nil || keys && !visit(r.Key, true) || values && !visit(r.Value, false) {
-					return
-				}
-				index++
-			}
-			rest = after
-		}
+// visitSchemas calls visit once for each key and value that is not null, with the index of its record. visit holds a codecs.Lease. Bytes that
+// are not valid and further batches are left to the log, which refuses them. The only error is MESSAGE_TOO_LARGE.
+func (c *produceCall) visitSchemas(records []byte, keys, values bool, visit func(index int32, use schemaUse)) error {
+	batch, _, err := record.Next(records)
+	if err != nil || batch == nil {
+		return nil
 	}
+	visited := int32(0) // Within may begin again
+	visitField := func(field []byte, key bool) {
+		use := schemaUse{key: key, framed: len(field) >= 5 && field[0] == 0}
+		if use.framed {
+			use.id = int32(binary.BigEndian.Uint32(field[1:]))
+		}
+		visit(visited, use)
+	}
+	return codecs.Within(c.t.o.Budget, 0, func(lease codecs.Lease) error {
+		skip := visited
+		for r, err := range batch.Records(lease.Decompressor) {
+			switch {
+			case errors.Is(err, record.ErrHeld):
+				return err
+			case err != nil:
+				return nil
+			case skip > 0:
+				skip--
+				continue
+			}
+			if keys && r.Key != nil {
+				visitField(r.Key, true)
+			}
+			if values && r.Value != nil {
+				visitField(r.Value, false)
+			}
+			visited++
+		}
+		return nil
+	})
 }

@@ -15,7 +15,9 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/budget"
 	"github.com/millrace-io/millrace/server/internal/census"
+	"github.com/millrace-io/millrace/server/internal/codecs"
 	"github.com/millrace-io/millrace/server/internal/controller"
 	"github.com/millrace-io/millrace/server/internal/coordinator/group"
 	"github.com/millrace-io/millrace/server/internal/coordinator/share"
@@ -87,6 +89,8 @@ type Options struct {
 	// Links and Census are a broker's.
 	Links  *link.Manager
 	Census *census.Census
+	// Budget pays for records that are converted or decompressed. A broker needs it.
+	Budget *budget.Budget
 
 	TopicConfigs, BrokerConfigs, GroupConfigs, ClientMetricsConfigs, LinkConfigs *config.Table
 	// Static is the properties file.
@@ -115,6 +119,7 @@ type Table struct {
 	// groupCreation, txnCreation and shareCreation are those of the topics of the coordinators.
 	groupCreation, txnCreation, shareCreation creation
 	wide                                      chan struct{} // holds a token for each request about many partitions that is at work
+	converting                                chan struct{} // holds a token for each old Fetch that converts records
 	noise                                     listener.Noise
 	// produceCalls is not shared with other nodes of the process: a call keeps its timer, which may belong to a testing/synctest bubble.
 	produceCalls sync.Pool
@@ -209,14 +214,17 @@ func blocking[M any, P interface {
 		go func() {
 			defer cancel()
 			defer func() { c.back() }()
-			defer func() {
-				if p := recover(); p != nil {
-					t.o.Log.Error("a request ended in a panic; its connection is closed", "api", r.Header.Key, "version", r.Header.Version, "panic", p)
-					r.Fail(fmt.Errorf("%s version %d ended in a panic: %v", r.Header.Key, r.Header.Version, p))
-				}
-			}()
+			defer t.failOnPanic(r)
 			respond(r, f(c, request))
 		}()
+	}
+}
+
+// failOnPanic is deferred by a goroutine that runs a request, so that a panic costs the connection and not the node.
+func (t *Table) failOnPanic(r *listener.Request) {
+	if p := recover(); p != nil {
+		t.o.Log.Error("a request ended in a panic; its connection is closed", "api", r.Header.Key, "version", r.Header.Version, "panic", p)
+		r.Fail(fmt.Errorf("%s version %d ended in a panic: %v", r.Header.Key, r.Header.Version, p))
 	}
 }
 
@@ -280,6 +288,7 @@ func NewController(o Options) *Table {
 
 func (t *Table) ready() *Table {
 	t.wide = make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))
+	t.converting = make(chan struct{}, max(2, codecs.Limit()/2))
 	if t.o.Log == nil {
 		t.o.Log = slog.New(slog.DiscardHandler)
 	}
@@ -288,8 +297,8 @@ func (t *Table) ready() *Table {
 			continue
 		}
 		low := info.MinVersion
-		if info.Key == wire.KeyProduce {
-			low = 0 // librdkafka takes a broker that does not list it for one without compression
+		if !t.ofBroker && info.Key == wire.KeyFetch {
+			low = info.Key.Baseline() // the metadata log is never converted
 		}
 		t.versions = append(t.versions, wire.ApiVersionsResponseApiKeys{ApiKey: int16(info.Key), MinVersion: low, MaxVersion: info.MaxVersion})
 	}
@@ -435,7 +444,11 @@ func (t *Table) Handle(r *listener.Request) {
 			t.later.Handle(r)
 			return
 		}
-		r.Fail(t.unanswered(key, r.Conn.Listener))
+		err := t.unanswered(key, r.Conn.Listener)
+		if key < wire.FirstPrivate {
+			r.Conn.Client().Refused(err.Error(), r.Received)
+		}
+		r.Fail(err)
 		return
 	}
 	if !r.Conn.Worked && !asksTheWay(key) {

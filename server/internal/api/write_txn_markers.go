@@ -7,7 +7,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/coordinator/txn"
 )
 
-// WriteTxnMarkers, versions 1 and 2: end transactions in partitions that this node leads. It comes from their coordinators, or from an
+// WriteTxnMarkers, versions 0 to 2: end transactions in partitions that this node leads. It comes from their coordinators, or from an
 // operator's tool that aborts a hanging transaction (KIP-664).
 func writeTxnMarkers(c *call, request *wire.WriteTxnMarkersRequest, respond func(wire.Message)) {
 	response := wire.NewWriteTxnMarkersResponse()

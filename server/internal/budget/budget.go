@@ -42,6 +42,9 @@ type Budget struct {
 	// reclaims are called periodically while a caller waits, to get memory back from holders that can release it.
 	reclaims []func(n int64)
 
+	// scratch queues the callers of Scratch. It is made at the first call.
+	scratch *Budget
+
 	waits    atomic.Int64
 	refusals atomic.Int64
 

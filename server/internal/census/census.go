@@ -72,6 +72,7 @@ type Census struct {
 	departedUses int
 	unlisted     int64 // open connections without a client
 	forgotten    int64
+	refusals     []Refusal
 }
 
 // New returns an empty census.

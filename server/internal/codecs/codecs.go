@@ -25,7 +25,7 @@ func Limit() int { return cap(slots) }
 // Lease is the right to use codecs. Until Release its holder only computes: it must not wait for a disk, the network or another lease.
 type Lease struct {
 	Decompressor *record.Decompressor
-	Compressor   *record.Compressor // nil unless it comes from AcquireBoth
+	Compressor   *record.Compressor // nil unless it comes from Within
 	pool         *record.Pool
 }
 
@@ -43,8 +43,8 @@ func AcquireAny() Lease {
 	return Lease{Decompressor: decompressors.Get(), pool: &decompressors}
 }
 
-// AcquireBoth is AcquireAny with a compressor.
-func AcquireBoth() Lease {
+// acquireBoth is AcquireAny with a compressor.
+func acquireBoth() Lease {
 	l := AcquireAny()
 	l.Compressor = compressors.Get().(*record.Compressor)
 	return l

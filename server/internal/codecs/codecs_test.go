@@ -11,7 +11,7 @@ func TestOnlyUncompressedBatchesPassTheLimit(t *testing.T) {
 	defer func(usual chan struct{}) { slots = usual }(slots)
 	synctest.Test(t, func(t *testing.T) {
 		slots = make(chan struct{}, 2) // Wait sees only the channels of its bubble
-		first, second := AcquireBoth(), AcquireAny()
+		first, second := acquireBoth(), AcquireAny()
 		defer second.Release()
 		granted := make(chan Lease, 1)
 		go func() { granted <- Acquire(record.CodecZstd) }()

@@ -113,15 +113,15 @@ func (l *Log) searchTime(seg *segment.Segment, ts, start int64) (at TimestampOff
 	}
 }
 
-// recordsOf iterates over the records of a batch of any magic. A batch of an old format is one message, or several that were
-// compressed together; its header then has only the last offset.
+// recordsOf iterates over the offsets and timestamps of a batch of any magic. A batch of an old format is one message, or several that
+// were compressed together; its header then has only the last offset.
 // The body of the loop holds a codecs.Lease.
 func recordsOf(b *segment.Batch, bytes []byte) iter.Seq2[record.Record, error] {
 	return func(yield func(record.Record, error) bool) {
 		lease := codecs.Acquire(b.Codec())
 		defer lease.Release()
 		if b.Magic == 2 {
-			record.Batch(bytes).Records(lease.Decompressor)(yield)
+			record.Batch(bytes).Timestamps(lease.Decompressor)(yield)
 		} else {
 			record.Message(bytes).Records(lease.Decompressor)(yield)
 		}

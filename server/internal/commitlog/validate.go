@@ -2,12 +2,12 @@ package commitlog
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/budget"
 	"github.com/millrace-io/millrace/server/internal/codecs"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/invariants"
@@ -21,6 +21,8 @@ type verdict struct {
 	producer     bool // a batch has a producer id
 	rebuilt      *[]byte
 	handles      *segment.Handles // of the directory, which bounds the rebuilt batches
+	memory       *budget.Budget   // may be nil
+	charged      int64            // for rebuilt
 }
 
 // release gives back the memory of rebuilt batches.
@@ -33,6 +35,9 @@ func (v *verdict) release() {
 		rebuilds.Put(v.rebuilt)
 	}
 	v.rebuilt = nil
+	if v.charged > 0 {
+		v.memory.Release(v.charged)
+	}
 	v.handles.EndRebuild()
 }
 
@@ -48,7 +53,7 @@ func (l *Log) validate(records []byte, a *AppendOptions, c *Config, now time.Tim
 		BeforeMaxMs: c.TimestampBeforeMax, AfterMaxMs: c.TimestampAfterMax,
 	}
 	v.maxTimestamp = record.NoTimestamp
-	v.handles = l.handles
+	v.handles, v.memory = l.handles, l.handles.Budget()
 	if a.Origin == Client {
 		valid, err := validateBatch(records, &o)
 		if err != nil {
@@ -114,38 +119,25 @@ func (v *verdict) rebuild(valid *record.Valid, c *Config) error {
 	}
 	v.handles.BeginRebuild()
 	v.rebuilt = rebuilds.Get().(*[]byte)
-	err := v.encode(valid, codec, level, int64(invariants.Threshold(largeBatchBytes, 64)))
-	if errors.Is(err, record.ErrTooLarge) {
-		largeBatch.Lock()
-		defer largeBatch.Unlock()
-		err = v.encode(valid, codec, level, record.DefaultMaxBytes)
-	}
-	if err != nil {
-		return err
-	}
-	v.batches = *v.rebuilt
-	if size := len(v.batches); c.MaxMessageBytes > 0 && size > int(c.MaxMessageBytes) {
-		return tooLarge(size, c.MaxMessageBytes)
-	}
-	return nil
-}
-
-// A batch is decompressed as a whole to be re-encoded. Those beyond largeBatchBytes hold largeBatch, so that only one is in memory.
-const largeBatchBytes = 16 << 20
-
-var largeBatch sync.Mutex
-
-// encode fills rebuilt, unless the records have more than maxBytes.
-func (v *verdict) encode(valid *record.Valid, codec record.Codec, level int, maxBytes int64) (err error) {
-	lease := codecs.AcquireBoth()
-	defer lease.Release()
-	lease.Decompressor.MaxBytes = maxBytes
 	encode := record.Recompress
 	if valid.Renumber {
 		encode = record.Renumbered
 	}
-	*v.rebuilt, err = encode((*v.rebuilt)[:0], valid.Batch, codec, level, lease.Decompressor, lease.Compressor)
-	return err
+	return codecs.Within(v.memory, int(valid.Bytes), func(lease codecs.Lease) error {
+		rebuilt, err := encode((*v.rebuilt)[:0], b, codec, level, lease.Decompressor, lease.Compressor)
+		if err != nil {
+			return err
+		}
+		if c.MaxMessageBytes > 0 && len(rebuilt) > int(c.MaxMessageBytes) {
+			return tooLarge(len(rebuilt), c.MaxMessageBytes)
+		}
+		*v.rebuilt, v.batches = rebuilt, rebuilt
+		if v.memory != nil { // it waits for the disk
+			v.charged = int64(cap(rebuilt))
+			v.memory.Charge(v.charged)
+		}
+		return nil
+	})
 }
 
 // markerOf reads the control record that ends a transaction:

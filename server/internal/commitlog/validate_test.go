@@ -7,7 +7,9 @@ import (
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/budget"
 	"github.com/millrace-io/millrace/server/internal/codecs"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -39,10 +41,27 @@ func TestRebuiltBatchesOfADirectoryAreBounded(t *testing.T) {
 
 func TestALargeBatchIsRecompressed(t *testing.T) {
 	l := newTestLog(t, vfs.NewMem(), testConfig(func(c *Config) { c.Recompress, c.Codec, c.Level = true, record.CodecZstd, 1 }))
-	s := plain(t0.UnixMilli(), strings.Repeat("x", largeBatchBytes))
+	s := plain(t0.UnixMilli(), strings.Repeat("x", 16<<20))
 	s.codec = record.CodecLz4
 	mustAppend(t, l, s, 0, t0)
 	if got := readAll(t, l, 0); len(got) != 1 || got[0].value != s.values[0] {
 		t.Error("the record has changed")
+	}
+}
+
+func TestRecompressionIsWithinTheBudget(t *testing.T) {
+	c := testConfig(func(c *Config) { c.Recompress, c.Codec, c.Level = true, record.CodecZstd, 1 })
+	l, memory := newTestLog(t, vfs.NewMem(), c), budget.New(16<<20)
+	l.handles.SetHolding(segment.Holding{Budget: memory})
+	for size, want := range map[int]kafka.ErrorCode{1 << 20: kafka.None, 33 << 20: kafka.MessageTooLarge} {
+		s := plain(t0.UnixMilli(), strings.Repeat("x", size))
+		s.codec = record.CodecLz4
+		var v verdict
+		err := l.validate(s.batch(), &AppendOptions{ProduceVersion: 12}, &c, t0, &v)
+		waiting := memory.InUse()
+		v.release()
+		if kafka.CodeOf(err) != want || (waiting > 0) != (err == nil) || memory.InUse() != 0 {
+			t.Errorf("%d bytes: %v; %d bytes are counted before the write, and %d after it", size, err, waiting, memory.InUse())
+		}
 	}
 }

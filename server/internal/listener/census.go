@@ -54,8 +54,9 @@ func (c *Conn) attend(key wire.APIKey, version int16, now time.Time) {
 
 // attendRefused notes a request in a version that the broker does not have. Its connection ends, so the census is where an operator
 // finds the client. The client id has the same place in the headers of all versions.
-func (c *Conn) attendRefused(h wire.RequestHeader, frame []byte) {
+func (c *Conn) attendRefused(refusal *wire.UnsupportedError, frame []byte) {
 	const idAt = 10
+	h := refusal.Header
 	if _, known := wire.Lookup(h.Key); !known || len(frame) < idAt {
 		return
 	}
@@ -63,6 +64,7 @@ func (c *Conn) attendRefused(h wire.RequestHeader, frame []byte) {
 		c.clientID = string(frame[idAt : idAt+n])
 	}
 	c.attend(h.Key, h.Version, time.Now())
+	c.Client().Refused(refusal.Error(), time.Now())
 }
 
 // depart takes the connection out of the census.

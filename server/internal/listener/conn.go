@@ -216,7 +216,7 @@ func (c *Conn) run(frame []byte) error {
 		var unsupported *wire.UnsupportedError
 		if !errors.As(err, &unsupported) || unsupported.Header.Key != wire.KeyApiVersions {
 			if unsupported != nil {
-				c.attendRefused(unsupported.Header, frame)
+				c.attendRefused(unsupported, frame)
 			}
 			recycle(r)
 			return err

@@ -89,7 +89,7 @@ func (c *conn) version(m wire.Message) (int16, error) {
 		return info.MaxVersion, nil
 	}
 	highest, ok := c.versions[key]
-	if !ok || highest < info.MinVersion {
+	if !ok || highest < key.Baseline() {
 		return 0, kafka.UnsupportedVersion.Errorf("%s does not answer %s in a version of this node", c.nc.RemoteAddr(), key)
 	}
 	return min(highest, info.MaxVersion), nil

@@ -167,7 +167,7 @@ func timestampIn(batch []byte, offset int64) (ms int64, found bool, err error) {
 	}
 	lease := codecs.Acquire(b.Codec())
 	defer lease.Release()
-	for r, err := range b.Records(lease.Decompressor) {
+	for r, err := range b.Timestamps(lease.Decompressor) {
 		if err != nil {
 			return 0, false, err
 		}

@@ -158,7 +158,6 @@ const copyBytes = 1 << 20
 // copyRecords adds records with their keys and values. It returns the offset of the next record that it has not added, because the log does not
 // have it any more.
 func (p *partition) copyRecords(b *deadLetterBatch, l *DeadLetter) (next int64, err error) {
-	var d record.Decompressor
 	// addUpTo adds the offsets for which the log has no record.
 	addUpTo := func(end int64) (err error) {
 		for ; next < min(end, l.Last+1) && err == nil; next++ {
@@ -172,38 +171,21 @@ func (p *partition) copyRecords(b *deadLetterBatch, l *DeadLetter) (next int64, 
 		if err != nil || slice.Range == nil {
 			return next, nil
 		}
-		bytes := make([]byte, slice.Range.Len())
-		_, err = slice.Range.ReadAt(bytes, 0)
+		originals, end, err := readOriginals(p.m.o.Budget, slice.Range, next, min(slice.NextOffset, l.Last+1), b.most)
 		slice.Range.Release()
 		if err != nil {
 			return next, fmt.Errorf("read records: %w", err)
 		}
-		for len(bytes) > 0 && next <= l.Last {
-			batch, rest, err := record.NextConverted(bytes, &d)
-			if err != nil {
-				return next, nil // the remaining dead letters get no copy of their record
+		for _, o := range originals {
+			if err := addUpTo(o.offset); err != nil {
+				return next, err
 			}
-			for r, err := range batch.Records(&d) {
-				if err != nil {
-					return next, fmt.Errorf("read records: %w", err)
-				}
-				if r.Offset > l.Last {
-					break
-				}
-				if r.Offset < next {
-					continue
-				}
-				if err := addUpTo(r.Offset); err != nil {
-					return next, err
-				}
-				if err := b.add(l, next, &r); err != nil {
-					return next, err
-				}
-				next++
+			if err := b.add(l, next, &o); err != nil {
+				return next, err
 			}
-			bytes = rest
+			next++
 		}
-		if err := addUpTo(slice.NextOffset); err != nil {
+		if err := addUpTo(end); err != nil {
 			return next, err
 		}
 		if next == from {
@@ -224,7 +206,7 @@ type deadLetterBatch struct {
 
 // add adds a record with the headers of KIP-1191. It writes the batch before if that is full. The record has a key and a value if there is an
 // original to copy. The headers that Kafka lacks come last, and only where they fit: they never cost a letter or its copy.
-func (b *deadLetterBatch) add(l *DeadLetter, offset int64, original *record.Record) error {
+func (b *deadLetterBatch) add(l *DeadLetter, offset int64, copied *original) error {
 	reason := "Offset delivery count exceeded the threshold."
 	if l.Rejected {
 		reason = "Offset rejected by client."
@@ -237,14 +219,15 @@ func (b *deadLetterBatch) add(l *DeadLetter, offset int64, original *record.Reco
 		{Key: []byte("__dlq.errors.delivery.count"), Value: strconv.AppendInt(nil, int64(l.Deliveries), 10)},
 		{Key: []byte("__dlq.errors.message"), Value: []byte(reason)},
 	}}
-	if original != nil {
-		r.Key, r.Value = original.Key, original.Value
+	size := 0
+	if copied != nil {
+		r.Key, r.Value, size = copied.key, copied.value, copied.size
 	}
 	const slack = 32 // for fields whose size depends on the position in the batch
 	fits := func() bool { return record.HeaderLen+record.Size(&r, 0, 0)+slack <= b.most }
 	extras := []record.RecordHeader{{Key: []byte("__dlq.errors.topic.id"), Value: b.topicID}}
-	if !fits() {
-		why := fmt.Sprintf("Its %d bytes are too large for max.message.bytes of the dead-letter topic.", len(r.Key)+len(r.Value))
+	if size > b.most || !fits() {
+		why := fmt.Sprintf("Its %d bytes are too large for max.message.bytes of the dead-letter topic.", size)
 		r.Key, r.Value = nil, nil
 		extras = append(extras, record.RecordHeader{Key: []byte("__dlq.errors.copy.omitted"), Value: []byte(why)})
 	}

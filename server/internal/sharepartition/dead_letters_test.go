@@ -95,7 +95,7 @@ func TestTheTopicIDNeverCostsALetterItsCopy(t *testing.T) {
 	for size := 1; size < 1000; size++ {
 		b := deadLetterBatch{most: 1000, topicID: []byte(topicT.String())}
 		b.Reset(record.NewBuilderOptions())
-		check(t, "add", b.add(&DeadLetter{}, 0, &record.Record{Value: make([]byte, size)}), nil)
+		check(t, "add", b.add(&DeadLetter{}, 0, &original{value: make([]byte, size), size: size}), nil)
 		batch := string(b.Build(nil))
 		check(t, "it fits", len(batch) <= b.most, true)
 		forms = append(forms, fmt.Sprintf("copy=%t id=%t", !strings.Contains(batch, "copy.omitted"), strings.Contains(batch, "topic.id")))

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/budget"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/replica"
 )
@@ -27,6 +28,8 @@ type Options struct {
 	Config    Config
 	Replicas  *replica.Manager
 	Persister Persister
+	// Budget pays for the records that are copied to dead letters. It may be nil.
+	Budget *budget.Budget
 	// DeadLetters may be nil. Then there is no dead-letter queue.
 	DeadLetters DeadLetters
 	// OnLost hears of records that were archived although their dead letters could not be written. It must not block, and may be nil.

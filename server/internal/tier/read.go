@@ -326,7 +326,7 @@ func (c *chunk) search(from, to, ms int64) (at TimestampOffset, found bool, err 
 		// The offsets of what is compressed in an old format are set in place while it is read.
 		bytes := c.bytes[c.start(i):b.at]
 		h, err := record.ParseHeader(bytes)
-		records := record.Batch(bytes).Records
+		records := record.Batch(bytes).Timestamps
 		if errors.Is(err, record.ErrMagic) {
 			h, err = record.ParseMessageHeader(bytes)
 			records = record.Message(slices.Clone(bytes)).Records

@@ -155,12 +155,12 @@ func TestOldAndRefusedVersionsAreListed(t *testing.T) {
 		conn, err := s.cluster.Dialer()(s.Context(), "tcp", s.cluster.Addrs()[0])
 		s.must(err)
 		defer conn.Close()
-		_, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("ancient")).AppendRequest(nil, &kmsg.ProduceRequest{Version: 2}, 1))
+		_, err = conn.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID("ancient")).AppendRequest(nil, &kmsg.ShareFetchRequest{}, 1))
 		s.must(err)
 		io.Copy(io.Discard, conn)
 		synctest.Wait()
 		s.says("client list", "refused the protocol version of 1 client")
-		s.says("client list --old", `^legacy .* Produce v5$`, `^ancient .* Produce v2 \(refused\)$`, "!current")
+		s.says("client list --old", `^legacy .* Produce v5$`, `^ancient .* ShareFetch v0 \(refused\)$`, "!current")
 	})
 }
 

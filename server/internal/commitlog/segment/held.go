@@ -52,6 +52,9 @@ const (
 	quietSweeps = 3
 )
 
+// Budget returns the memory budget of the directory, or nil.
+func (hs *Handles) Budget() *budget.Budget { return hs.holder.Budget }
+
 // ErrHeld is wrapped by the error for a file whose tail could not be written because the disk is full. The bytes stay in memory.
 var ErrHeld = errors.New("the disk has no space for bytes that are held in memory")
 

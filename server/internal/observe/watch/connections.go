@@ -1,9 +1,11 @@
 package watch
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/kafka"
@@ -35,6 +37,19 @@ func (f *Watcher) lookAtConnections(_ context.Context, r *finding.Round) error {
 		if b := n.Loader.Image().Broker(failure.Node); b != nil && !b.Fenced {
 			see("broker", failure)
 		}
+	}
+	return nil
+}
+
+// refusalLife is how long a refused request is reported.
+const refusalLife = 10 * time.Minute
+
+// lookAtClients reports the clients whose request versions the broker could not serve.
+func (f *Watcher) lookAtClients(_ context.Context, r *finding.Round) error {
+	n := f.node.Parts()
+	for _, c := range n.Census.Refusals(time.Now().Add(-refusalLife)) {
+		r.See(finding.NodeClientRefused, finding.NodeSubject(n.NodeID)+"/"+finding.Subject("client", cmp.Or(c.ClientID, "-")),
+			fmt.Sprintf("node %d has refused a request of the client %q (%s at %s): %s", n.NodeID, c.ClientID, c.Principal, c.Host, c.Reason))
 	}
 	return nil
 }

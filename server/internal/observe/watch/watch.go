@@ -37,6 +37,7 @@ func (f *Watcher) WatchWork(onClose func(what string, end func(context.Context) 
 	sources := []finding.Source{
 		{Name: "the node", Look: f.lookAtNode},
 		{Name: "the connections", Look: f.lookAtConnections},
+		{Name: "the clients", Look: f.lookAtClients},
 		{Name: "the settings", Look: f.lookAtSettings},
 		{Name: "the disks", Look: disks.look},
 		{Name: "the free space of the disks", Every: spaceEvery, Look: disks.measure},

@@ -1,0 +1,50 @@
+package codecs
+
+import (
+	"errors"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/budget"
+	"github.com/millrace-io/millrace/server/internal/invariants"
+)
+
+const (
+	// firstHeld is what Within reserves first if its caller expects less. Most records and batches are smaller.
+	firstHeld = 256 << 10
+	// alwaysHeld may be held under any budget. It is the default buffer.memory of Java's producer.
+	alwaysHeld = 32 << 20
+	// copies is how often held bytes are in memory: decompressed, re-encoded and compressed.
+	copies = 3
+)
+
+// Within runs work that keeps decompressed bytes in memory, and counts them in the budget. expected is their size, if it is known.
+//
+// work may hold Decompressor.MaxHeldBytes at once. If it returns record.ErrHeld, it runs again from its start with a larger reservation.
+// The largest is a quarter of the budget, and beyond it the error is MESSAGE_TOO_LARGE. With a nil budget nothing is counted.
+func Within(memory *budget.Budget, expected int, work func(Lease) error) error {
+	limit := record.DefaultMaxBytes
+	if memory != nil {
+		limit = int(min(max(memory.Limit()/4, alwaysHeld), record.DefaultMaxBytes))
+	}
+	for held := max(expected, invariants.Threshold(firstHeld, 64)); held <= limit; held = min(4*held, limit) {
+		if err := holding(memory, held, work); !errors.Is(err, record.ErrHeld) {
+			return err
+		}
+		if held == limit {
+			break
+		}
+	}
+	return kafka.MessageTooLarge.Errorf("the decompressed records exceed the %d bytes that memory.budget.bytes allows at once", limit)
+}
+
+func holding(memory *budget.Budget, held int, work func(Lease) error) error {
+	if memory != nil {
+		release := memory.Scratch(copies * int64(held))
+		defer release()
+	}
+	lease := acquireBoth()
+	defer lease.Release()
+	lease.Decompressor.MaxHeldBytes = held
+	return work(lease)
+}
