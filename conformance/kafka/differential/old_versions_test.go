@@ -33,10 +33,13 @@ func TestOldVersions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	theirs := oracle.StartWithZooKeeper(t, "broker-3.9", with("kafka.security.authorizer.AclAuthorizer"))
+	ofKafka := with("kafka.security.authorizer.AclAuthorizer")
+	ofKafka["log.dirs"] = t.TempDir()
+	theirs := oracle.StartWithZooKeeper(t, "broker-3.9", ofKafka)
 	n := node.Start(t, with("org.apache.kafka.metadata.authorizer.StandardAuthorizer"))
 	r := &Runner{Known: known, Codes: make(map[wire.APIKey]map[kafka.ErrorCode]int), Log: t.Logf}
-	r.Kafka, r.Millrace = newSide("Apache Kafka", theirs, "", "", ""), newSide("Millrace", n.Addr, n.ControllerAddr, n.Dir, n.ClusterID)
+	r.Kafka = newSide("Apache Kafka", theirs, theirs, ofKafka["log.dirs"], "not compared")
+	r.Millrace = newSide("Millrace", n.Addr, n.ControllerAddr, n.Dir, n.ClusterID)
 	if *trace {
 		r.Trace = t.Logf
 	}
@@ -92,7 +95,8 @@ func (p *oldPlan) checkCoverage(r *Runner) {
 
 func (p *oldPlan) ask(m wire.Message, versions ...int16) {
 	for _, v := range versions {
-		p.Steps = append(p.Steps, Step{What: m.Info().Name, Key: wire.APIKey(m.Info().Type), Version: v, Make: func(*Side) wire.Message { return m }})
+		step := Step{What: m.Info().Name, Key: wire.APIKey(m.Info().Type), Version: v, Make: func(*Side) wire.Message { return m }}
+		p.Steps = append(p.Steps, step)
 	}
 }
 
@@ -113,7 +117,8 @@ func (p *oldPlan) produce(topic string, set []byte, versions ...int16) {
 
 func (p *oldPlan) fetch(topic string, offset int64, versions ...int16) {
 	m := wire.NewFetchRequest()
-	m.Topics = []wire.FetchRequestTopics{{Topic: topic, Partitions: []wire.FetchRequestPartitions{{FetchOffset: offset, PartitionMaxBytes: 1 << 20}}}}
+	partitions := []wire.FetchRequestPartitions{{FetchOffset: offset, PartitionMaxBytes: 1 << 20}}
+	m.Topics = []wire.FetchRequestTopics{{Topic: topic, Partitions: partitions}}
 	p.ask(m, versions...)
 }
 

@@ -371,6 +371,14 @@ spec:
             summary: mirror.topics_hidden in {{ $labels.job }}
             description: >-
               A replication flow is no longer authorized for topics that it used to replicate, so it has stopped replicating them. `millrace doctor` names the subject and the remedy.
+        - alert: MillraceNodeClientRefused
+          expr: max by (job, namespace, instance) (millrace_findings{code="node.client_refused",muted="false",severity!="note"}) > 0
+          for: 5m
+          labels: {severity: warning, code: node.client_refused}
+          annotations:
+            summary: node.client_refused on {{ $labels.instance }}
+            description: >-
+              A broker has refused a request version of a client, or could not convert records to the client's old message format. Some clients report no error then, although they store or read nothing. `millrace doctor` names the subject and the remedy.
         - alert: MillraceNodeClockSkew
           expr: max by (job, namespace, instance) (millrace_findings{code="node.clock_skew",muted="false",severity!="note"}) > 0
           for: 5m
