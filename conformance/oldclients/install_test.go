@@ -55,7 +55,8 @@ func java(t *testing.T, version string) []string {
 	testrun.NeedsLong(t)
 	jars := maven.Jars(t, "kafka-clients-"+version, fmt.Appendf(nil, `<project><modelVersion>4.0.0</modelVersion>
 <groupId>test</groupId><artifactId>old</artifactId><version>1</version><dependencies><dependency>
-<groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>%s</version></dependency></dependencies></project>`, version))
+<groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>%s</version>
+</dependency></dependencies></project>`, version))
 	return []string{"java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", jars + "/*", "testdata/Driver.java"}
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/snappy"
+	"github.com/klauspost/compress/snappy/xerial"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -580,7 +581,7 @@ func decompress(b []byte, codec int16) ([]byte, error) {
 		}
 		return io.ReadAll(z)
 	case 2:
-		return snappy.Decode(nil, b)
+		return xerial.Decode(b)
 	case 3:
 		return io.ReadAll(lz4.NewReader(bytes.NewReader(b)))
 	case 4:

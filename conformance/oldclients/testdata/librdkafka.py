@@ -5,7 +5,10 @@ import sys
 from ctypes import CDLL, Structure, c_int, c_int64, c_size_t, c_void_p, create_string_buffer, string_at
 
 address, topic, codecs, count, total, *protocol = sys.argv[1:]
-library = CDLL(str(next(pathlib.Path(os.environ["PYTHONPATH"]).rglob("librdkafka*.so*"))))
+path = next(pathlib.Path(os.environ["PYTHONPATH"]).rglob("librdkafka*.so*"))
+if os.environ.get("LD_LIBRARY_PATH") != str(path.parent):  # its dependencies are beside it
+    os.execve(sys.executable, sys.orig_argv, {**os.environ, "LD_LIBRARY_PATH": str(path.parent)})
+library = CDLL(str(path))
 PRODUCER, CONSUMER, COPY = 0, 1, 2
 
 

@@ -172,8 +172,8 @@ func (x *oldFetch) reserve(read []replica.FetchedPartition) (release func(), err
 
 // convert returns the message set of a partition, or sets its error.
 //
-// An old client moves its position only by the messages that it gets. So convert reads on where the batches yield none, as at a transaction
-// marker or after compaction. Otherwise the client would ask for the same batches for ever.
+// An old client moves its position only by the messages that it gets. So convert reads on where the batches yield none, as at a
+// transaction marker or after compaction. Otherwise the client would ask for the same batches for ever.
 func (x *oldFetch) convert(p *replica.FetchedPartition) []byte {
 	asked := &x.fetch.Partitions[x.indexOf(p)]
 	start := len(x.messages)

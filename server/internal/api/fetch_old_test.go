@@ -147,7 +147,8 @@ func TestSchemasOfOldAndLargeRecords(t *testing.T) {
 		{9, batchOfSizes(record.CodecLz4, 33<<20, 1), "MESSAGE_TOO_LARGE"},
 	} {
 		partitions := []wire.ProduceRequestPartitionData{{Records: c.records}}
-		request := &wire.ProduceRequest{Acks: 1, TimeoutMs: 60_000, TopicData: []wire.ProduceRequestTopicData{{Name: "t", PartitionData: partitions}}}
+		request := &wire.ProduceRequest{Acks: 1, TimeoutMs: 60_000}
+		request.TopicData = []wire.ProduceRequestTopicData{{Name: "t", PartitionData: partitions}}
 		var response wire.ProduceResponse
 		if err := ask(request, &response, c.version); err != nil {
 			t.Fatal(err)

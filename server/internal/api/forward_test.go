@@ -143,7 +143,8 @@ func TestForward(t *testing.T) {
 						}
 						c.mu.Lock()
 						defer c.mu.Unlock()
-						if c.version != max(version, wire.APIKey(info.Type).Baseline()) || c.caller.Principal != "User:ANONYMOUS" || !bytes.Equal(c.request.AppendTo(nil, version), test.request.AppendTo(nil, version)) {
+						if c.version != max(version, wire.APIKey(info.Type).Baseline()) || c.caller.Principal != "User:ANONYMOUS" ||
+							!bytes.Equal(c.request.AppendTo(nil, version), test.request.AppendTo(nil, version)) {
 							t.Errorf("version %d: carried %+v of version %d for %+v", version, c.request, c.version, c.caller)
 						}
 					}

@@ -133,8 +133,9 @@ func (c *call) listOffset(request *wire.ListOffsetsRequest, topic string, p *wir
 func (c *call) findOffset(request *wire.ListOffsetsRequest, topic string,
 	p *wire.ListOffsetsRequestPartitions) wire.ListOffsetsResponsePartitions {
 	one := wire.ListOffsetsResponsePartitions{PartitionIndex: p.PartitionIndex}
-	found, err := c.offsets().ListOffsets(replica.OffsetQuery{Topic: topic, Partition: p.PartitionIndex, CurrentLeaderEpoch: p.CurrentLeaderEpoch,
-		Timestamp: p.Timestamp, ReplicaID: request.ReplicaID, Isolation: kafka.IsolationLevel(request.IsolationLevel), Context: c.Context})
+	found, err := c.offsets().ListOffsets(replica.OffsetQuery{Topic: topic, Partition: p.PartitionIndex,
+		CurrentLeaderEpoch: p.CurrentLeaderEpoch, Timestamp: p.Timestamp,
+		ReplicaID: request.ReplicaID, Isolation: kafka.IsolationLevel(request.IsolationLevel), Context: c.Context})
 	one.ErrorCode = c.t.code(err, "list offsets", topic, p.PartitionIndex)
 	if errors.Is(err, replica.ErrInDoubt) {
 		one.ErrorCode = offsetsInDoubt

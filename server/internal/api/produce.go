@@ -151,8 +151,8 @@ func (t *Table) produce(r *listener.Request) {
 	}
 }
 
-// convert replaces a message set by a batch. If that does not fit into the request's buffer, convert charges the budget for it, and returns
-// the amount.
+// convert replaces a message set by a batch. If that does not fit into the request's buffer, convert charges the budget for it,
+// and returns the amount.
 func (c *produceCall) convert(e *replica.AppendEntry, image *metadata.Image) (charged int64) {
 	if !record.IsOld(e.Records) || c.whole != nil {
 		return 0

@@ -146,8 +146,8 @@ func (c *produceCall) schemaProblem(topic string, use schemaUse, settings map[st
 	return fmt.Sprintf("the schema %d of the %s is not registered for the topic", use.id, what), nil
 }
 
-// visitSchemas calls visit once for each key and value that is not null, with the index of its record. visit holds a codecs.Lease. Bytes that
-// are not valid and further batches are left to the log, which refuses them. The only error is MESSAGE_TOO_LARGE.
+// visitSchemas calls visit once for each key and value that is not null, with the index of its record. visit holds a codecs.Lease.
+// Bytes that are not valid and further batches are left to the log, which refuses them. The only error is MESSAGE_TOO_LARGE.
 func (c *produceCall) visitSchemas(records []byte, keys, values bool, visit func(index int32, use schemaUse)) error {
 	batch, _, err := record.Next(records)
 	if err != nil || batch == nil {

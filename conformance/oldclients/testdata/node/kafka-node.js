@@ -13,7 +13,8 @@ producer.once('ready', async () => {
   consumer.on('message', async record => {
     if (records.push(record) !== Number(total)) return
     records.sort((a, b) => a.offset - b.offset) // it decompresses wrappers concurrently
-    await promisify(consumer.sendOffsetCommitRequest).call(consumer, [{ topic, partition: 0, offset: records.at(-1).offset + 1, metadata: '' }])
+    const commit = { topic, partition: 0, offset: records.at(-1).offset + 1, metadata: '' }
+    await promisify(consumer.sendOffsetCommitRequest).call(consumer, [commit])
     process.stdout.write(records.map(r => `${r.offset} ${r.key} ${r.value}\n`).join(''), () => process.exit())
   })
 })
