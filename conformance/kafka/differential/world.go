@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/snappy"
+	"github.com/klauspost/compress/snappy/xerial"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
 	"github.com/twmb/franz-go/pkg/kbin"
@@ -118,7 +119,7 @@ func (w *world) last() *Step { return &w.seq.Steps[len(w.seq.Steps)-1] }
 // version is a random version of an API that both sides have.
 func (w *world) version(key wire.APIKey) int16 {
 	info, _ := wire.Lookup(key)
-	return info.MinVersion + int16(w.IntN(int(info.MaxVersion-info.MinVersion)+1))
+	return info.Key.Baseline() + int16(w.IntN(int(info.MaxVersion-info.Key.Baseline())+1))
 }
 
 // controllerAPIs are those that clients may send to controllers as well (KIP-919). Apache Kafka's controllers also list
@@ -580,7 +581,7 @@ func decompress(b []byte, codec int16) ([]byte, error) {
 		}
 		return io.ReadAll(z)
 	case 2:
-		return snappy.Decode(nil, b)
+		return xerial.Decode(b)
 	case 3:
 		return io.ReadAll(lz4.NewReader(bytes.NewReader(b)))
 	case 4:
