@@ -10,12 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/client/access"
-	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -92,28 +90,13 @@ func (r *Restore) checkUsers(ctx context.Context, _ *cluster) error {
 
 func byName(a, b format.User) int { return strings.Compare(a.Name, b.Name) }
 
-// addUsers sends all credentials of a user in one request, so that a later run finds the user whole or absent.
 func (r *Restore) addUsers(ctx context.Context) error {
-	request := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
-	for i, u := range r.users {
-		one := kmsg.AlterUserSCRAMCredentialsRequestUpsertion{Name: u.Name, Mechanism: u.Mechanism, Iterations: u.Iterations}
-		one.UnknownTags.Set(backupproto.Tag, backupproto.Keys{Salt: u.Salt, StoredKey: u.StoredKey, ServerKey: u.ServerKey}.Field())
-		request.Upsertions = append(request.Upsertions, one)
-		if i+1 < len(r.users) && (len(request.Upsertions) < resourcesAtOnce || r.users[i+1].Name == u.Name) {
-			continue
-		}
-		response, err := request.RequestWith(ctx, r.o.Client)
-		if err != nil {
-			return faults.Explain(err)
-		}
-		for _, result := range response.Results {
-			if err := faults.Code(result.ErrorCode, result.ErrorMessage); err != nil {
-				return fmt.Errorf("%s: %w", result.User, err)
-			}
-		}
-		request = kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+	var all []access.Credential
+	for _, u := range r.users {
+		all = append(all, access.Credential{User: u.Name, Mechanism: kadm.ScramMechanism(u.Mechanism), Iterations: u.Iterations,
+			Keys: backupproto.Keys{Salt: u.Salt, StoredKey: u.StoredKey, ServerKey: u.ServerKey}})
 	}
-	return nil
+	return access.StoreCredentials(ctx, r.o.Client, all)
 }
 
 // checkACLs refuses a cluster that would give protected records to every client.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
@@ -27,7 +28,7 @@ permissions, and "millrace quota" their quotas.`,
   millrace user remove orders`,
 		GroupID: command.ClientGroup, Args: cobra.ArbitraryArgs, RunE: command.Parent,
 	}
-	cmd.AddCommand(userAddCommand(), userListCommand(), userRemoveCommand())
+	cmd.AddCommand(userAddCommand(), userImportCommand(), userListCommand(), userRemoveCommand())
 	return cmd
 }
 
@@ -95,6 +96,7 @@ func userAddCommand() *cobra.Command {
 		fmt.Fprintf(cmd.ErrOrStderr(), "The user %s logs in by SCRAM-SHA-512 or SCRAM-SHA-256.\n", args[0])
 		if len(before[args[0]].CredInfos) > 0 {
 			cmd.PrintErrln("The user existed, and this has replaced its password. Clients need the new one for their next connection.")
+			warnOfTokens(cmd, cl, args[0])
 		}
 		warnOfPlain(cmd, &c, args[0])
 		if file != "" {
@@ -156,7 +158,10 @@ func userRemoveCommand() *cobra.Command {
 		}
 		if u := users[args[0]]; u.Err != nil {
 			warnOfPlain(cmd, &c, args[0])
-			return fmt.Errorf("there is no user %s: %w", args[0], u.Err)
+			if errors.Is(u.Err, kerr.ResourceNotFound) {
+				return fmt.Errorf("there is no user %s", args[0])
+			}
+			return fmt.Errorf("%s: %w", args[0], u.Err)
 		}
 		if command.DryRun(cmd) {
 			if err := cl.May(cmd, kmsg.ACLOperationAlter); err != nil {
@@ -174,6 +179,7 @@ func userRemoveCommand() *cobra.Command {
 		}
 		fmt.Fprintf(cmd.OutOrStdout(), "Removed the user %s. Its open connections keep working, unless the brokers set connections.max.reauth.ms.\n", args[0])
 		warnOfPlain(cmd, &c, args[0])
+		warnOfTokens(cmd, cl, args[0])
 		sayWhatRemains(cmd, cl, args[0])
 		return nil
 	})
@@ -189,6 +195,14 @@ func warnOfPlain(cmd *cobra.Command, c *command.Connection, user string) {
 	if own, _, _ := read.Properties.Login(); own == user {
 		cmd.PrintErrf("millrace: the PLAIN password of %s still works. It is in the brokers' sasl.jaas.config; with `up --secure`, change it in %s and restart\n",
 			user, command.ClientFile)
+	}
+}
+
+// warnOfTokens names the delegation tokens of a user, which do not depend on its password.
+func warnOfTokens(cmd *cobra.Command, cl *command.Cluster, user string) {
+	if tokens, _ := cl.Admin.DescribeDelegationTokens(cmd.Context(), kadm.Principal{Type: "User", Name: user}); len(tokens) > 0 {
+		cmd.PrintErrf("It owns or renews %s. Tokens stay valid until they expire; `kafka-delegation-tokens --expire` revokes one.\n",
+			command.Plural(int64(len(tokens)), "delegation token"))
 	}
 }
 

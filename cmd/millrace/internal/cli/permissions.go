@@ -32,6 +32,7 @@ var permissions = map[string]struct{ cluster, topic, group string }{
 	"topic delete":    {topic: "Delete"},
 	"topic trim":      {topic: "Delete"},
 	"user add":        {cluster: "Alter"},
+	"user import":     {cluster: "Alter"},
 	"user list":       {cluster: "Describe"},
 	"user remove":     {cluster: "Alter"},
 }
