@@ -97,20 +97,11 @@ func NewConfig(properties config.Properties) (*Config, error) {
 	if _, kraft := properties.Get("process.roles"); !kraft {
 		if _, old := properties.Get("zookeeper.connect"); old {
 			return nil, errors.New("zookeeper.connect is set and process.roles is not: the nodes keep the metadata themselves (KRaft), without ZooKeeper. " +
-				"Replace zookeeper.connect by process.roles=broker,controller, node.id, controller.listener.names with its listener, and controller.quorum.voters. " +
-				"A cluster that has its metadata in ZooKeeper must first migrate to KRaft with Apache Kafka 3.9, or be copied by `millrace mirror`")
+				"`millrace assess FILE` converts this file. " +
+				"Start the node on empty directories, and copy the topics with `millrace link`, which keeps their offsets")
 		}
 	}
-	bound, _ := properties.Get("listeners")
-	protocols, _ := properties.Get("listener.security.protocol.map")
-	controllers, _ := properties.Get("controller.listener.names")
-	names := listenerNames(bound)
-	for _, name := range splitList(controllers) { // which other nodes may have, and this one connect to
-		if name = strings.ToUpper(name); !slices.Contains(names, name) {
-			names = append(names, name)
-		}
-	}
-	table := join(append(secureKeys(names, protocols), append(brokerKeys(listenerNames(bound)...), inertKeys())...)...)
+	table := tableFor(properties)
 	inert, err := checkKeys(table, properties)
 	if err != nil {
 		return nil, err

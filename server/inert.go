@@ -25,6 +25,7 @@ var reasons = map[string]string{
 	"java":      "belongs to the JVM",
 	"zookeeper": "belonged to ZooKeeper",
 	"removed":   "was removed from Kafka itself",
+	"token key": "is the former name of delegation.token.secret.key; set that instead",
 	unknown:     "is no key of a broker; it may be a plug-in's",
 	refused:     "names a Java class that cannot run here, and ignoring it would bypass its checks",
 

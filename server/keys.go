@@ -2,6 +2,7 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
@@ -83,6 +84,20 @@ func brokerTable(listeners ...string) *config.Table {
 	return join(append(brokerKeys(listeners...), inertKeys())...)
 }
 
+// tableFor is brokerTable for the listeners of some properties, with their security settings.
+func tableFor(properties config.Properties) *config.Table {
+	bound, _ := properties.Get("listeners")
+	protocols, _ := properties.Get("listener.security.protocol.map")
+	controllers, _ := properties.Get("controller.listener.names")
+	names := listenerNames(bound)
+	for _, name := range splitList(controllers) { // which other nodes may have, and this one connect to
+		if name = strings.ToUpper(name); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return join(append(secureKeys(names, protocols), append(brokerKeys(listenerNames(bound)...), inertKeys())...)...)
+}
+
 // brokerKeys are those of every room, and those of the listeners of these names.
 func brokerKeys(listeners ...string) [][]config.Key {
 	var ofListeners []config.Key
@@ -118,43 +133,15 @@ func join(rooms ...[]config.Key) *config.Table {
 // checkKeys checks the properties against the keys of the table, and the rest against the keys that are common in files although no broker
 // declares them. It returns those that are accepted without effect, and the error of the first wrong line.
 func checkKeys(table *config.Table, properties config.Properties) (inert []string, err error) {
-	var stray map[string]string
+	for _, r := range review(table, properties) {
+		if r.Err != nil {
+			return nil, lineError(r.Property, r.Err)
+		}
+		inert = append(inert, r.Key)
+	}
 	set := properties.Map()
 	get := func(key string) string { return set[key] }
-	_, authorizes, wrong := auth.ParseSettings(get)
-	for _, p := range properties.All() {
-		k, declared := table.Lookup(p.Key)
-		if declared && k.Owner == refused {
-			if value := strings.TrimSpace(p.Value); value == "" || k.Default != nil && value == *k.Default {
-				continue
-			}
-			return nil, lineError(p, fmt.Errorf("%s cannot be obeyed: it %s; remove it", p.Key, reason(refused)))
-		}
-		if declared {
-			if err := k.Check(p.Value); err != nil {
-				return nil, lineError(p, err)
-			}
-			if k.Owner != "" {
-				inert = append(inert, p.Key)
-			}
-			continue
-		}
-		if authorizes && auth.Reads(p.Key) || tier.Reads(get, p.Key) {
-			continue
-		}
-		if stray == nil {
-			stray = strayKeys()
-		}
-		_, known := stray[p.Key]
-		if _, prefixed := prefixOf(p.Key); !known && !prefixed {
-			// Kafka passes over any key that it does not know. Most belong to plug-ins; one that is nearly ours is a slip, and the
-			// setting that was meant would not hold.
-			if err := slip(p.Key, table, stray); err != nil {
-				return nil, lineError(p, err)
-			}
-		}
-		inert = append(inert, p.Key)
-	}
+	_, _, wrong := auth.ParseSettings(get)
 	if wrong == nil {
 		var tiering tier.Settings
 		tiering, wrong = tier.ParseSettings(get)

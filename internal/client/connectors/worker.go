@@ -91,6 +91,13 @@ func (w *Worker) Names(ctx context.Context) (names []string, err error) {
 	return names, err
 }
 
+// Config returns the configuration of a connector, with its secrets.
+func (w *Worker) Config(ctx context.Context, name string) (map[string]string, error) {
+	p := &placed{on: w, name: name}
+	err := p.call(ctx, "GET", "", nil, p)
+	return p.Config, err
+}
+
 // placed is a connector on one worker, as it was when it was read.
 type placed struct {
 	on     *Worker

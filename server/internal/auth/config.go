@@ -39,8 +39,15 @@ func BrokerKeys() []config.Key {
 		_, err := acl.ParsePrincipals(value)
 		return err
 	})
+	known := config.In("", StandardAuthorizer)
+	authorizers := config.Func(known.String(), func(value string) error {
+		if known.Check(value) != nil {
+			return fmt.Errorf("want %s, which replaces the authorizers for ZooKeeper; other classes cannot run here", StandardAuthorizer)
+		}
+		return nil
+	})
 	return []config.Key{
-		{Name: "authorizer.class.name", Type: config.String, Default: config.Value(""), Valid: config.In("", StandardAuthorizer), Importance: config.Low,
+		{Name: "authorizer.class.name", Type: config.String, Default: config.Value(""), Valid: authorizers, Importance: config.Low,
 			Doc: "With " + StandardAuthorizer + " the access control lists of the cluster say who may do what; without it everything is allowed."},
 		{Name: backupproto.PrincipalsKey, Type: config.String, Default: config.Value(""), Valid: principals,
 			Importance: config.Medium, OnlySet: true,

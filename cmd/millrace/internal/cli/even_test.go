@@ -25,7 +25,7 @@ var (
 		group explain, group list, group members, link status, link verify, log check, log dump, logs recipes, logs show, mirror plan,
 		mirror status, mirror verify, plan, profile list, quota list, schema check, schema diff, schema export, schema list, schema show,
 		simulate, sql, storage info, capture verify, storage random-uuid, topic describe, topic list, txn describe, txn list, user list,
-		version`)
+		version, assess`)
 	// serving commands run a process, or are a step of an image or a package.
 	serving = listed(`backup run, backup serve, cluster test, connect worker, console, container configure, container launch, man,
 		mirror run, registry, rest-proxy, server`)
@@ -33,7 +33,7 @@ var (
 	// of their nouns have their dry runs.
 	local = listed(`apply, backup expire, backup restore, capture add, capture cancel, capture copy, cluster roll, connect from-logstash,
 		connect move, logs add, mirror failback, mirror promote, storage export, storage format, storage import, topic undelete,
-		capture dismiss, log accept-loss, up start-node, up stop-node`)
+		capture dismiss, log accept-loss, up start-node, up stop-node, user import`)
 	// notInTheConsole are the other operations that only a command has.
 	notInTheConsole = listed(`cluster balance, cluster drain, cluster forget, cluster recopy, link alter, schema import, topic compact,
 		connect dismiss, txn abort`)

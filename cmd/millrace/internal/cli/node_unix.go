@@ -3,6 +3,7 @@
 package cli
 
 import (
+	"github.com/millrace-io/millrace/cmd/millrace/internal/assess"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/container"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/serve"
@@ -18,5 +19,6 @@ var (
 	restProxyCommand = serve.RESTProxyCommand
 	consoleCommand   = serve.ConsoleCommand
 	storageCommand   = node.StorageCommand
+	assessCommand    = assess.Command
 	logCommand       = node.LogCommand
 )

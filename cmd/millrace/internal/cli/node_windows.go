@@ -17,6 +17,7 @@ var (
 	restProxyCommand = onlyUnix("rest-proxy", "Start a REST proxy for any Kafka", command.NodeGroup)
 	consoleCommand   = onlyUnix("console", "Start a web console for any Kafka", command.NodeGroup)
 	storageCommand   = onlyUnix("storage", "Work on the log directories of a node that is not running", command.NodeGroup)
+	assessCommand    = onlyUnix("assess", "Report what a migration from Apache Kafka would change", command.NodeGroup)
 	logCommand       = onlyUnix("log", "Check and dump the segment files of partitions", command.NodeGroup)
 	kafkaServerStart = onlyUnix("kafka-server-start", "Kafka's script that starts a node", command.KafkaGroup)
 	kafkaServerStop  = onlyUnix("kafka-server-stop", "Kafka's script that stops the nodes of this machine", command.KafkaGroup)

@@ -56,6 +56,7 @@ var withProfile = map[string]string{
 	"connect stop":    "none-such",
 	"apply":           "-f topic.yaml",
 	"consume":         "none-such",
+	"assess":          "",
 	"doctor":          "",
 	"group delete":    "none-such",
 	"group describe":  "none-such",
@@ -99,6 +100,7 @@ var withProfile = map[string]string{
 	"txn describe":    "none-such",
 	"txn list":        "",
 	"user add":        "none-such",
+	"user import":     "-",
 	"user list":       "",
 	"user remove":     "none-such",
 }

@@ -50,6 +50,7 @@ var commands = []func() *cobra.Command{
 	connect.LogsCommand,
 	capture.Command,
 	consoleCommand,
+	assessCommand,
 	mirror.Command,
 	link.Command,
 	backup.Command,

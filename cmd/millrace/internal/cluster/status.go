@@ -63,7 +63,7 @@ without --check.`,
 		if err != nil {
 			return err
 		}
-		if report.StatusErr != nil {
+		if report.StatusErr != nil && (report.Status == nil || !faults.Unsupported(report.StatusErr)) { // ZooKeeper has no quorum
 			return faults.Explain(report.StatusErr)
 		}
 		status := statusOf(report)
@@ -153,6 +153,10 @@ func (s *Status) print(w io.Writer) {
 	if s.Leader >= 0 {
 		leader = fmt.Sprintf("node %d, epoch %d", s.Leader, s.Epoch)
 	}
+	zooKeeper := s.Leader < 0 && s.Stale == "" // a quorum without a leader is stale
+	if zooKeeper {
+		leader = "elected in ZooKeeper"
+	}
 	fmt.Fprintf(w, "Cluster     %s\nController  %s\n\n", s.ID, leader)
 	if s.Stale != "" {
 		fmt.Fprint(w, command.FitHelp(s.Stale+"."), "\n")
@@ -174,6 +178,10 @@ func (s *Status) print(w io.Writer) {
 		}
 		t.Add(n.ID, strings.Join(n.Roles, ","), n.State, cmp.Or(n.Address, "-"), vote, lag, n.Leads, n.Copies, Clock(n.LastHeard))
 		silent = silent || n.LastHeard != nil
+	}
+	if zooKeeper {
+		t.Drop("QUORUM")
+		t.Drop("LAG")
 	}
 	if !silent {
 		t.Drop("LAST HEARD")

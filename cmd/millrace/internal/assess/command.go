@@ -1,0 +1,100 @@
+//go:build unix
+
+package assess
+
+import (
+	"fmt"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/config"
+)
+
+func Command() *cobra.Command {
+	var (
+		c      command.Connection
+		out    command.OutputFlag
+		voters string
+	)
+	cmd := &cobra.Command{
+		Use:     "assess [server.properties]",
+		GroupID: command.NodeGroup,
+		Short:   "Report what a migration from Apache Kafka would change",
+		Long: `Assess reads an Apache Kafka cluster, and changes nothing. It needs no Millrace cluster. It checks the cluster's health, broker
+settings, plugins, topics, ACLs, users, groups and transactional applications, and estimates the size of the new cluster. With --connect it
+also checks the connectors of a Connect cluster. Each result has a level:
+
+  blocker   Millrace cannot do this; resolve it before the migration
+  change    this behaves differently, or needs a step of its own
+  unknown   this could not be checked
+  note      this needs no action
+
+The user needs Describe and DescribeConfigs on the cluster and on all topics, and Describe on all groups and transactional ids.
+
+Given a broker's server.properties, also one for ZooKeeper, assess prints the file for a Millrace node, with the results as comments.
+The output has the passwords of that file. It then reads a cluster only if a flag names one.
+
+The exit code is 1 if there is a blocker.`,
+		Example: `  millrace assess -b kafka-1:9092 --connect http://connect-1:8083
+  millrace assess server.properties --voters 1@new-1:9093,2@new-2:9093,3@new-3:9093 > millrace.properties`,
+		Args: command.Arguments(0, 1, "the path of a server.properties, or nothing"),
+	}
+	c.Flags(cmd)
+	out.Flag(cmd, "text")
+	worker := command.BesideWorker
+	worker.Flag = "connect"
+	cmd.Flags().String(worker.Flag, "", "the `URL` of a Connect worker (default connect.url of the profile)")
+	cmd.Flags().StringVar(&voters, "voters", "", "the controllers of the new cluster for the converted file, as `ID@HOST:PORT,...`")
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		r := &report{Results: []result{}}
+		if len(args) == 0 && voters != "" {
+			return command.Usagef("--voters needs the server.properties to convert")
+		}
+		if len(args) == 1 {
+			if err := r.convertFile(args[0], voters); err != nil {
+				return err
+			}
+		}
+		live := len(args) == 0 || c.Given() || cmd.Flags().Changed("bootstrap-server")
+		if live {
+			cl, err := c.Open(cmd, nil)
+			if err != nil {
+				return err
+			}
+			defer cl.Close()
+			if err := r.assessCluster(cmd.Context(), cl); err != nil {
+				return err
+			}
+		}
+		if cmd.Flags().Changed(worker.Flag) || live && worker.Named(cmd) {
+			api, err := worker.Open(cmd)
+			if err != nil {
+				return err
+			}
+			defer api.Client.CloseIdleConnections()
+			r.unseen("connectors", r.assessConnectors(cmd.Context(), api))
+		} else if live {
+			r.add(unknown, "connectors", "", "Connectors were not checked. Name each Connect cluster with --connect.")
+		}
+		return r.finish(cmd, out)
+	}
+	return cmd
+}
+
+func (r *report) convertFile(path, voters string) error {
+	file, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer file.Close()
+	properties, err := config.ParseProperties(file)
+	if err == nil {
+		err = r.convert(properties, voters)
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	return nil
+}

@@ -1,0 +1,2 @@
+// Package assess is `millrace assess`.
+package assess
