@@ -129,6 +129,9 @@ func (s *session) compare(ctx context.Context, topics []string) (*comparison, er
 		c.check(ctx, AspectRecords, c.retained)
 		c.check(ctx, AspectACLs, c.acls)
 	}
+	if s.failsBack() {
+		c.check(ctx, AspectRecords, c.foreignWrites)
+	}
 	return c, nil
 }
 
@@ -159,10 +162,10 @@ func (c *comparison) partitions(ctx context.Context) error {
 	}
 	for _, topic := range slices.Sorted(maps.Keys(c.from.withheld)) {
 		weight := remark
-		switch c.from.withheld[topic] {
-		case doubledConnect:
+		switch reason := c.from.withheld[topic]; {
+		case reason == doubledConnect:
 			weight = warning
-		case c.deletedInTarget():
+		case reason == c.deletedInTarget() || c.from.diverged[topic]:
 			if !c.partial {
 				weight = defect
 			}
@@ -398,6 +401,10 @@ func (c *comparison) positions(all []*position) {
 		if commit, _ := parseStreamsCommit(p.from.At, p.from.Metadata); len(commit.cuts) > 0 && !c.provenance && !keyIndex.Get(c.config) {
 			c.add(defect, "%q has processed %s out of order, which cannot be translated without the offset index; "+
 				"stop its producers, and let it catch up in %s", p.group, p.from.partition(), c.Source)
+		}
+		if why := p.skips(); why != "" && c.failsBack() {
+			c.add(defect, "%q has %s of %s in %s%s: %s", p.group, offsetText(p.to.At), p.to.partition(), c.Target, p.instead(), why)
+			continue
 		}
 		var why string
 		switch move := p.move(); {

@@ -57,6 +57,9 @@ type groupOffset struct {
 	err       error // why the offset is not known
 	entry     reconcile.Offset
 	recreated bool // the stored entry was about an earlier topic of this name
+	// clamped says that the mirror may have raised the offset to the log start offset. Without it: 1. a region deletes unread copies,
+	// 2. the group gets the start there, 3. that offset travels on to a third region, where the group skips records that still exist.
+	clamped bool
 }
 
 func (o *groupOffset) partition() connect.TopicPartition {
@@ -251,10 +254,32 @@ func (g *groupSync) look(ctx context.Context) ([]*position, error) {
 		incomplete = errors.Join(incomplete, errContended)
 	}
 	positions = slices.DeleteFunc(positions, func(p *position) bool { return p.from.err != nil })
+	g.markClamped(ctx, source, positions)
+	g.markClamped(ctx, target, positions)
 	if err := g.offsets.resume(ctx, positions); err != nil {
 		return nil, err
 	}
 	return positions, incomplete
+}
+
+// markClamped sets clamped on one side of positions.
+func (g *groupSync) markClamped(ctx context.Context, b *book, positions []*position) {
+	mirrored := map[string][]*groupOffset{}
+	for _, p := range positions {
+		if o, _ := g.sideIn(b, p); o.At > 0 && !o.entry.Local() {
+			mirrored[o.Topic] = append(mirrored[o.Topic], o)
+		}
+	}
+	if len(mirrored) == 0 {
+		return
+	}
+	starts, _ := b.admin.ListStartOffsets(ctx, slices.Collect(maps.Keys(mirrored))...) // without an answer, the offset is in doubt
+	for topic, offsets := range mirrored {
+		for _, o := range offsets {
+			start, listed := starts.Lookup(topic, o.Partition)
+			o.clamped = !listed || start.Err != nil || o.At <= start.Offset
+		}
+	}
 }
 
 // recall is look for a source that is lost. The positions are those of its last checkpoints.

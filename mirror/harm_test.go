@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/mirror"
 	"github.com/millrace-io/millrace/mirror/handler"
 )
@@ -197,6 +199,28 @@ func TestUnreadRecordsThatTheTargetHasDeletedBlockAFailover(t *testing.T) {
 		}
 	}
 	inModes(t, scenarios, "connectors", "provenance")
+}
+
+func TestAnOffsetBehindDeletedCopiesDoesNotReachAThirdRegion(t *testing.T) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, map[string]string{"clusters": "A, B, C"})
+		a, b, c := w.sites["A"], w.sites["B"], w.sites["C"]
+		a.CreateTopic("t", 1)
+		a.write("t", 10)
+		a.commit("g", "t", 2)
+		for flow := range strings.FieldsSeq("A->B A->C B->A B->C C->A C->B") {
+			w.set(flow + ".enabled=true")
+		}
+		w.run("provenance.header.enable=true", "sync.group.offsets.enabled=true")
+		trim(t, b.Cluster, "t", 6)
+		w.settle()
+		w.is("the offsets in B and C", []int64{b.offset("g", "t"), c.offset("g", "t")}, "[6 2]")
+		a.commit("g", "t", 8)
+		w.settle()
+		w.is("the offset in C", c.offset("g", "t"), "8")
+	})
 }
 
 func TestTwoFilesInOneRegion(t *testing.T) {

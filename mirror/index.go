@@ -26,6 +26,7 @@ import (
 //	                                   in the source, and in the target, and its length
 //
 // The blocks of a flow have a copyHeader. Blocks whose origin begins with "gap:" are about records that were not copied; see gapPlace.
+// The origin "fork" marks where a failback begins.
 
 // run is a stretch of records that are consecutive in both logs.
 type run struct{ up, down, n int64 }

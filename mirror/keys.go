@@ -33,7 +33,11 @@ var (
 	keyHandlerArgs = connect.Optional("message.handler.args", "", "The argument of the handler; those of several with semicolons between.")
 	keyIndex       = connect.Optional("emit.offset-index.enabled", true,
 		"Whether to write an index that translates offsets exactly. This setting is specific to Millrace.")
+	keyFailback = connect.Optional("link.failback.enabled", false,
+		"Whether the target is the former source of a link, and gets only the records that were written after the promotion. "+
+			"This setting is specific to Millrace.")
 	common = connect.ConfigDef{keySource, keyTarget, keyEnabled, keyPolicy, keySeparator, keyInternalSep, keyAdminTimeout, keyTopics, keyTopicsOut, keySyncsAt, keyHandler, keyHandlerArgs, keyIndex,
+		keyFailback,
 		connect.Family("source.cluster.bootstrap.servers, source.cluster.security.protocol, source.cluster.ssl.*, source.cluster.sasl.*", "How to reach the source. bootstrap.servers is required."),
 		connect.Family("target.cluster.bootstrap.servers, target.cluster.security.protocol, target.cluster.ssl.*, target.cluster.sasl.*", "How to reach the target. bootstrap.servers is required."),
 		connect.Family("consumer.*, producer.*, admin.*", "Properties of the connector's own clients. The worker's producer, which writes the copies, has producer.override.*."),
@@ -130,7 +134,7 @@ func newFlow(c connect.Config, parseHandler func(names, args string) (*handler.H
 	f.topics, topics = newFilter(keyTopics.Get(c), keyTopicsOut.Get(c))
 	var handling error
 	f.handler, handling = parseHandler(keyHandler.Get(c), keyHandlerArgs.Get(c))
-	return f, errors.Join(err, topics, handling)
+	return f, errors.Join(err, topics, handling, checkFailback(c))
 }
 
 var errEmptyAlias = errors.New("source.cluster.alias is empty; to keep the names of topics, set replication.policy.class=" + identityPolicy)
@@ -151,6 +155,9 @@ func validate(_ context.Context, c connect.Config) []connect.KeyError {
 	}
 	if _, err := handler.Parse(keyHandler.Get(c), keyHandlerArgs.Get(c)); err != nil {
 		out = append(out, connect.KeyError{Key: keyHandler.Info().Name, Err: err})
+	}
+	if err := checkFailback(c); err != nil {
+		out = append(out, connect.KeyError{Key: keyFailback.Info().Name, Err: err})
 	}
 	for _, key := range []string{"source.cluster.bootstrap.servers", "target.cluster.bootstrap.servers"} {
 		if v, _ := c.Lookup(key); v == "" {

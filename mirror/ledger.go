@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
 )
 
@@ -109,6 +110,12 @@ func (b *book) read(ctx context.Context) error {
 	return b.failed(err)
 }
 
+// linked reports whether the topic is a link's copy of another cluster's ledger. A write to it would wait for its promotion.
+func (b *book) linked(ctx context.Context) bool {
+	configs, _ := describeConfigs(ctx, b.client, []string{b.log.topic}) // the mirror does not need this permission otherwise
+	return configs[b.log.topic].text(kafka.TopicLink) != ""
+}
+
 // failed returns an error unless it is a refusal, which the book remembers.
 func (b *book) failed(err error) error {
 	if err == nil {
@@ -186,6 +193,9 @@ func (l *ledger) load(ctx context.Context, books ...*book) error {
 		b.id, b.brokers, b.refused = cmp.Or(brokers.Cluster, b.alias), len(brokers.Brokers), nil
 		if err := b.read(ctx); err != nil {
 			return err
+		}
+		if b == l.source && b.exists {
+			b.exists = !b.linked(ctx)
 		}
 	}
 	if l.source.id == l.target.id { // a flow within one cluster, or between clones

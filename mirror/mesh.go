@@ -270,6 +270,9 @@ func (m *mesh) round(ctx context.Context) (err error) {
 			if w.batches.Outgrown() {
 				return errAgain
 			}
+			if errors.Is(err, context.Canceled) && ctx.Err() != nil { // a new topic has ended the round, which is no failure
+				return context.Cause(ctx)
+			}
 			return err
 		}
 	}

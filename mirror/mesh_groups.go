@@ -146,7 +146,10 @@ var memberID = regexp.MustCompile(`^$|^[A-Za-z0-9_-]{22}$|[0-9a-f]{8}(-[0-9a-f]{
 
 // reading returns what a group has read by its offset in the region, and the metadata that are the group's own.
 func (g *region) reading(o *groupOffset) (covered provenance.Held, text string) {
-	covered = g.covered(o.partition(), o.At, o.LeaderEpoch)
+	covered = provenance.Held{}
+	if !o.clamped {
+		covered = g.covered(o.partition(), o.At, o.LeaderEpoch)
+	}
 	v, isVector := parseVector(o.Metadata)
 	if !o.entry.Reset || !o.entry.Local() { // a tool may have kept the metadata from before its reset
 		merge(covered, v)

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -18,6 +19,10 @@ type upstream struct {
 	cluster  string
 	topics   kadm.TopicDetails
 	withheld map[string]string // why each topic that the flow's patterns choose is not among topics
+
+	// Only a failback has these.
+	forks    map[connect.TopicPartition]fork // of the partitions that it has not begun
+	diverged map[string]bool                 // the withheld topics whose later records the target lacks
 }
 
 // key names a topic of the upstream in the state of a partition.
@@ -43,7 +48,7 @@ func (e *endpoint) list(ctx context.Context) (*upstream, error) {
 		}
 		detail := kadm.TopicDetail{Topic: *t.Topic, ID: t.TopicID, Partitions: kadm.PartitionDetails{}}
 		for _, p := range t.Partitions {
-			detail.Partitions[p.Partition] = kadm.PartitionDetail{Topic: detail.Topic, Partition: p.Partition}
+			detail.Partitions[p.Partition] = kadm.PartitionDetail{Topic: detail.Topic, Partition: p.Partition, LeaderEpoch: p.LeaderEpoch}
 		}
 		u.topics[detail.Topic] = detail
 	}

@@ -80,6 +80,9 @@ func (s *session) withhold(ctx context.Context, u *upstream) error {
 	if s.provenance {
 		return s.withholdDeleted(ctx, u)
 	}
+	if s.failsBack() {
+		return s.withholdDiverged(ctx, u)
+	}
 	return nil
 }
 

@@ -80,7 +80,9 @@ func (k *Connectors) planSource(ctx context.Context, c connect.Config, most int)
 		return nil, err
 	}
 	for topic, reason := range u.withheld {
-		s.log.Warn("a topic is not copied", "topic", topic, "reason", reason)
+		if reason != stillLinked {
+			s.log.Warn("a topic is not copied", "topic", topic, "reason", reason)
+		}
 	}
 	topics := u.topics
 	done, err := s.makeTopics(ctx, topics)
@@ -93,6 +95,9 @@ func (k *Connectors) planSource(ctx context.Context, c connect.Config, most int)
 		err = retry.Sleep(ctx, metadataAge+time.Second)
 	}
 	if err != nil {
+		return nil, err
+	}
+	if err := s.storeForks(ctx, u); err != nil {
 		return nil, err
 	}
 	for remote, err := range done.refused {
@@ -214,7 +219,11 @@ func (k *Connectors) openSource(ctx context.Context, c connect.Config, t *connec
 		}
 		task.suspects[tp.Topic] = true
 	}
-	if reset == kgo.NewOffset().AtEnd() {
+	if f.failsBack() {
+		if err := task.beginAtForks(ctx, begin); err != nil {
+			return nil, connect.Retry(err)
+		}
+	} else if reset == kgo.NewOffset().AtEnd() {
 		task.pinEnds(ctx, begin)
 	}
 	if keySyncs.Get(c) {

@@ -182,6 +182,12 @@ func (s *session) progress(ctx context.Context, u *upstream) (p progress, err er
 		if at == lostPlace(at.TopicPartition) {
 			continue
 		}
+		if at == forkPlace(at.TopicPartition) {
+			if first := p.index.firstToCopy(at.TopicPartition, u.topics[at.Topic].ID); first > 0 {
+				p.next[at.TopicPartition] = max(p.next[at.TopicPartition], first)
+			}
+			continue
+		}
 		if b.epoch == generation(idText(u.topics[at.Topic].ID)) || b.epoch == 0 && !gone[at.TopicPartition] {
 			p.next[at.TopicPartition] = max(p.next[at.TopicPartition], b.last.up+b.last.n)
 		}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // translation turns the offsets of groups in the source into those of the target.
@@ -269,10 +270,27 @@ func (k *translation) checkpoint(ctx context.Context, positions []*position) err
 		listed, _ := k.flow.target.admin.ListStartOffsets(ctx, topics...)
 		return listed
 	})
+	configs := sync.OnceValue(func() map[string]topicConfigs { // of a failback, whose topics have the same names in both clusters
+		described, _ := describeConfigs(ctx, k.flow.source.client, topics) // the comparison reports a topic that is not described
+		return described
+	})
 	for _, p := range positions {
 		from, to := p.from.partition(), p.to.partition()
 		key := checkpointKey{p.group, to}
 		downstream, known := k.translate(from, to.Topic, p.from.At)
+		if p.from.clamped {
+			downstream, known = 0, false
+		}
+		if k.flow.failsBack() {
+			if _, begun := k.index.fork(from); !begun {
+				if configs()[from.Topic].text(kafka.TopicLink) == "" || p.from.At <= p.to.At {
+					continue
+				}
+				downstream = p.from.At // the group has moved to a linked topic before its producers
+			}
+			// Below the log start offset, auto.offset.reset would apply.
+			downstream, known = max(downstream, starts()[to.Topic][to.Partition].Offset), true
+		}
 		last, had := k.last[key]
 		needed := k.final && p.to.err == nil && p.to.At < 0
 		if !known && !had && !needed || kerr.IsRetriable(found[to.Topic].Err) { // the topic is missing, and the next one has other offsets

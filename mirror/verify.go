@@ -115,6 +115,12 @@ func (v *verifying) run(ctx context.Context, s *session, chosen []string) (err e
 	names := slices.DeleteFunc(v.source.topics.Names(), func(name string) bool { return len(chosen) > 0 && !slices.Contains(chosen, name) })
 	if len(names) == 0 {
 		v.empty = true
+		for _, topic := range slices.Sorted(maps.Keys(v.source.diverged)) {
+			err = errors.Join(err, fmt.Errorf("%s is not copied: %s", topic, v.source.withheld[topic]))
+		}
+		if err != nil {
+			return err
+		}
 		return v.checkHidden(ctx, s, chosen)
 	}
 	if v.starts, _, err = bounds(ctx, v.source.admin, names...); err != nil {
@@ -163,6 +169,9 @@ func (v *verifying) run(ctx context.Context, s *session, chosen []string) (err e
 		}
 		if err := compare(ctx, topic.Name); err != nil || v.failed != nil {
 			return fmt.Errorf("topic %s: %w", topic.Name, cmp.Or(err, v.failed))
+		}
+		if v.failsBack() && v.Unplaced > 0 {
+			return fmt.Errorf("%s was written to in %s after the promotion", topic.Name, v.Flow.Target)
 		}
 	}
 	return v.checkHidden(ctx, s, chosen)

@@ -38,21 +38,33 @@ func TestTheWayBackToApacheKafka(t *testing.T) {
 	write(home, "after")
 
 	home.link("verify", "eu")
-	home.link("delete", "eu")
-	if _, err := old.admin.DeleteTopic(old.context(), topic); err != nil {
+	failBack(t, startWayBack(t, home, old))
+
+	written.judge(t, "the topic in Kafka", old.readAll(topic))
+	if err := old.consume(old.context(), "billing", topic, read, written.hasAll(read)); err != nil {
 		t.Fatal(err)
 	}
+	written.judge(t, "the group", read)
+}
+
+// startWayBack runs the manual's file with more lines, and returns its path.
+func startWayBack(t *testing.T, home, old *cluster, more ...string) string {
 	text := string(must(os.ReadFile("../../docs/examples/mirror/back-to-kafka.properties")))
 	text = strings.NewReplacer("millrace-1:9092", home.bootstrap(), "kafka-1:9092", old.bootstrap()).Replace(text)
+	text += strings.Join(more, "\n") + "\n"
 	for _, of := range []string{"", "config.storage.", "offset.storage.", "status.storage.", "checkpoints.topic.", "heartbeats.topic.",
 		"offset-syncs.topic."} {
-		text += fmt.Sprintf("%sreplication.factor = %d\n", of, len(old.nodes))
+		text += fmt.Sprintf("%sreplication.factor = %d\n", of, len(old.members))
 	}
 	file := filepath.Join(t.TempDir(), "back.properties")
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	process.Start(t, "mirror", exec.Command(node.Binary(t), "mirror", "run", file))
+	return file
+}
+
+func failBack(t *testing.T, file string) {
 	for _, args := range [][]string{{"mirror", "verify", file}, {"mirror", "promote", file, "kafka"}} {
 		eventually(t, args[1], func() error {
 			if out, errOut, err := node.Run(t, "", args...); err != nil {
@@ -61,10 +73,4 @@ func TestTheWayBackToApacheKafka(t *testing.T) {
 			return nil
 		})
 	}
-
-	written.judge(t, "the topic in Kafka", old.readAll(topic))
-	if err := old.consume(old.context(), "billing", topic, read, written.hasAll(read)); err != nil {
-		t.Fatal(err)
-	}
-	written.judge(t, "the group", read)
 }

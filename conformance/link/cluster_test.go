@@ -60,6 +60,7 @@ type cluster struct {
 	members []oracle.Member
 	nodes   []*process.Process
 	admin   *kadm.Client
+	login   []kgo.Opt // of its clients
 }
 
 // small keeps the internal topics small, so that a cluster is ready soon.
@@ -144,7 +145,8 @@ func (c *cluster) bootstrap() string { return strings.Join(c.addrs(), ",") }
 func (c *cluster) open(options ...kgo.Opt) *kgo.Client {
 	return must(kgo.NewClient(append([]kgo.Opt{kgo.SeedBrokers(c.addrs()...), kgo.MetadataMinAge(50 * time.Millisecond),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }), kgo.FetchMaxWait(500 * time.Millisecond),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.DisableClientMetrics()}, options...)...))
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.DisableClientMetrics()},
+		slices.Concat(c.login, options)...)...))
 }
 
 func (c *cluster) client(options ...kgo.Opt) *kgo.Client {

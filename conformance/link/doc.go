@@ -19,4 +19,8 @@
 // A large promotion, and the swaps:
 //
 //	NODES=3 LINK_PARTITIONS=1000 LINK_GROUPS=100 LINK_PROMOTE_MS=10000 go test -v -run 'ManyGroups|Swap' ./link
+//
+// The migration from Kafka 2.8 and 3.9 with ZooKeeper, and back:
+//
+//	LONG=1 go test -v -timeout 30m -run TestMigrationFromZooKeeper ./link
 package link

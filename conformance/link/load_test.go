@@ -94,7 +94,7 @@ func (l load) start(c *cluster, name string) (stop func(grace time.Duration)) {
 	for i := range len(codecs) + 1 {
 		options := []kgo.Opt{kgo.WithContext(ctx), kgo.ProducerBatchCompression(codecs[i%len(codecs)])}
 		if i < len(codecs) {
-			options = append(options, kgo.TransactionalID(fmt.Sprint("load-", i)), kgo.TransactionTimeout(20*time.Second))
+			options = append(options, kgo.TransactionalID(fmt.Sprint("load-", l.topic, i)), kgo.TransactionTimeout(20*time.Second))
 		}
 		running.Go(func() {
 			for turn := 0; !closed(ending); {
@@ -130,7 +130,7 @@ func (l load) start(c *cluster, name string) (stop func(grace time.Duration)) {
 func (l load) abortEverywhere(c *cluster) {
 	for i := range codecs {
 		eventually(c.t, "abort a transaction", func() error {
-			client := c.open(kgo.TransactionalID(fmt.Sprint("load-", i)))
+			client := c.open(kgo.TransactionalID(fmt.Sprint("load-", l.topic, i)))
 			defer client.Close()
 			var records []*kgo.Record
 			for turn := 0; turn < l.partitions; turn += 2 {

@@ -39,6 +39,7 @@ var jars = map[string]func() (string, error){
 	"connect": sync.OnceValues(func() (string, error) { return resolve("connect") }),
 
 	"broker-2.1": sync.OnceValues(func() (string, error) { return resolve("broker-2.1") }),
+	"broker-2.8": sync.OnceValues(func() (string, error) { return resolve("broker-2.8") }),
 	"broker-3.9": sync.OnceValues(func() (string, error) { return resolve("broker-3.9") }),
 }
 

@@ -6,14 +6,38 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/process"
 )
 
-// StartWithZooKeeper starts ZooKeeper and one broker of "broker-2.1" or "broker-3.9", and returns the broker's address.
+// StartWithZooKeeper starts ZooKeeper and one broker of a release such as "broker-3.9", and returns the broker's address.
 func StartWithZooKeeper(t testing.TB, release string, more map[string]string) string {
+	t.Helper()
+	return StartZooKeeperCluster(t, release, more).Addr
+}
+
+// ZooKeeperCluster is one broker and its ZooKeeper.
+type ZooKeeperCluster struct {
+	Member
+	release, keeper string
+}
+
+// Configs runs kafka-configs with --zookeeper, and returns what it prints.
+func (c ZooKeeperCluster) Configs(t testing.TB, args ...string) string {
+	t.Helper()
+	command := java(t, c.release, small("256m"), "kafka.admin.ConfigCommand", append(args, "--zookeeper", c.keeper)...)
+	out, errOut, err := process.Run(3*time.Minute, command[0], command[1:]...)
+	if err != nil {
+		t.Fatalf("kafka-configs: %v\n%s%s", err, out, errOut)
+	}
+	return out
+}
+
+// StartZooKeeperCluster is StartWithZooKeeper for a test that needs more than the address. In more, {addr} stands for that address.
+func StartZooKeeperCluster(t testing.TB, release string, more map[string]string) ZooKeeperCluster {
 	t.Helper()
 	base, keeper, addr := t.TempDir(), process.FreeAddr(t), process.FreeAddr(t)
 	start := func(class, addr, settings string) {
@@ -38,9 +62,9 @@ transaction.state.log.min.isr=1
 group.initial.rebalance.delay.ms=0
 `, keeper, addr, base)
 	for key, value := range more {
-		settings += key + "=" + value + "\n"
+		settings += key + "=" + strings.ReplaceAll(value, "{addr}", addr) + "\n"
 	}
 	start("kafka.Kafka", addr, settings)
 	AwaitBrokers(t, []string{addr}, 2*time.Minute)
-	return addr
+	return ZooKeeperCluster{Member{Addr: addr, Dir: base + "/data", Properties: base + "/kafka.Kafka.properties"}, release, keeper}
 }

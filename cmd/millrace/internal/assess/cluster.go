@@ -55,8 +55,7 @@ func (r *report) assessCluster(ctx context.Context, cl *command.Cluster) error {
 		r.unseen(check.area, check.run(bounded))
 		cancel()
 	}
-	r.add(unknown, "clients", "", "Kafka does not report the versions of its clients, or the tools that use ZooKeeper or JMX. "+
-		"Millrace has neither.")
+	r.add(unknown, "clients", "", "Kafka does not report its clients' versions, or the tools that depend on ZooKeeper or JMX.")
 	return nil
 }
 

@@ -49,6 +49,9 @@ func (r *report) judgeBroker(table *config.Table, entries configs.Entries) {
 		if explicit {
 			set[e.Name] = *e.Value
 		}
+		if successors := renamedKeys[e.Name]; successors != nil && !explicit { // the last one has another default
+			e.Name = successors[len(successors)-1]
+		}
 		k, declared := table.Lookup(e.Name)
 		if !declared || k.Owner != "" || k.Hidden() || !copyrules.Portable(e.Name) || slices.Contains(ownKeys, e.Name) {
 			continue

@@ -26,7 +26,7 @@ func Command() *cobra.Command {
 settings, plugins, topics, ACLs, users, groups and transactional applications, and estimates the size of the new cluster. With --connect it
 also checks the connectors of a Connect cluster. Each result has a level:
 
-  blocker   Millrace cannot do this; resolve it before the migration
+  blocker   resolve this before the migration
   change    this behaves differently, or needs a step of its own
   unknown   this could not be checked
   note      this needs no action

@@ -104,7 +104,7 @@ func TestTheSettingsOfAnOldCluster(t *testing.T) {
 		{static, "offsets.retention.minutes=10080", change, "[]"},
 		{static, "metric.reporters=example.Reporter", change, "is not loaded"},
 		{static, "principal.builder.class=example.Own", blocker, "Java class"},
-		{kmsg.ConfigSourceDefaultConfig, "log.message.timestamp.after.max.ms=7", change, "7 in Kafka, and 3600000"},
+		{kmsg.ConfigSourceDefaultConfig, "log.message.timestamp.difference.max.ms=7", change, "7 in Kafka, and 3600000"},
 		{kmsg.ConfigSourceDynamicDefaultBrokerConfig, "min.insync.replicas=2", change, "dynamically"},
 		{own, "retention.ms=5", change, "[]"},
 		{own, "segment.bytes=20000", change, "1048576"},

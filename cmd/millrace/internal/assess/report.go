@@ -93,7 +93,7 @@ func (r *report) finish(cmd *cobra.Command, out command.OutputFlag) error {
 	if err := out.Print(cmd, r, r.text()); err != nil || blockers == 0 {
 		return err
 	}
-	return fmt.Errorf("the report has %s", command.Plural(blockers, "blocker"))
+	return fmt.Errorf("the report has %s; the first is: %s", command.Plural(blockers, "blocker"), r.Results[0].Text)
 }
 
 func (r *report) text() string {

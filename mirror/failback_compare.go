@@ -1,0 +1,108 @@
+package mirror
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/mirror/internal/reconcile"
+)
+
+// foreignWrites finds records that others have written to the target of a running failback. A translated offset would skip them.
+func (c *comparison) foreignWrites(ctx context.Context) error {
+	x, err := c.readIndex(ctx)
+	if err != nil {
+		return err
+	}
+	starts, ends, err := bounds(ctx, c.target.admin, slices.Collect(maps.Keys(c.copies))...)
+	if err != nil {
+		return err
+	}
+	_, sourceEnds, err := bounds(ctx, c.source.admin, c.from.topics.Names()...) // later, so that they cover the originals of all copies
+	if err != nil {
+		return err
+	}
+	for _, t := range c.from.topics.Sorted() {
+		for _, n := range slices.Sorted(maps.Keys(t.Partitions)) {
+			tp := connect.TopicPartition{Topic: t.Topic, Partition: n}
+			if _, begun := x.fork(tp); !begun {
+				c.add(lag, "the failback of %s has not begun yet", tp)
+				break
+			}
+			end := run{up: sourceEnds[t.Topic][n].Offset, down: ends[t.Topic][n].Offset}
+			if err := c.unindexedRecords(ctx, x, tp, starts[t.Topic][n].Offset, end); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// maxUnindexed bounds the records that are counted between two runs of the index.
+const maxUnindexed = 1 << 20
+
+// unindexedRecords reads the target between the runs of the index. The index lags, and a crash leaves holes in it, so records there are
+// foreign only if the source has fewer between the same runs. A single offset after a transactional copy is taken for its marker, because
+// reading all of those would take as long as Verify, which does so.
+func (c *comparison) unindexedRecords(ctx context.Context, x index, tp connect.TopicPartition, start int64, end run) error {
+	var markers int64
+	if strings.EqualFold(c.layout.worker(c.Source, c.Target)["exactly.once.source.support"], "enabled") {
+		markers = 1
+	}
+	f, _ := x.fork(tp)
+	var holes [][2]run
+	last, expected := run{up: f.up, down: f.down}, int64(0)
+	reach := func(next run) {
+		if next.down-last.down > expected && next.down > start {
+			holes = append(holes, [2]run{last, next})
+		}
+		last, expected = run{up: next.up + next.n, down: next.down + next.n}, markers
+	}
+	for _, r := range x.runs(place{TopicPartition: tp}, f.down) {
+		reach(r)
+	}
+	reach(end)
+	for _, hole := range holes {
+		from, to := hole[0], hole[1]
+		surplus := 0
+		err := c.target.readRange(ctx, tp, max(from.down, start), min(to.down, end.down), func(*kgo.Record) bool {
+			surplus++
+			return surplus < maxUnindexed
+		})
+		if err == nil && surplus > 0 {
+			err = c.source.readRange(ctx, tp, from.up, min(to.up, end.up), func(*kgo.Record) bool {
+				surplus--
+				return surplus > 0
+			})
+		}
+		if err != nil {
+			return err
+		}
+		if surplus > 0 {
+			c.add(defect, "%s was written to in %s after the promotion, within the offsets %d to %d; groups may skip those records",
+				tp, c.Target, from.down, to.down-1)
+			break
+		}
+	}
+	return nil
+}
+
+// skips returns why a group would skip records after a failback, or "". Its offset in the target may be from before the promotion.
+func (p *position) skips() string {
+	switch {
+	case p.to.err != nil:
+	case p.checkpoint == nil && p.to.At == reconcile.NoOffset:
+		return "the failback of that partition has not begun"
+	case p.checkpoint == nil:
+	case p.to.members && p.to.At == reconcile.NoOffset:
+		return "stop its members there, so that it can get an offset"
+	case p.to.members || p.move() >= reconcile.Forward:
+	case p.to.At == reconcile.NoOffset || p.to.At > p.offer.Resume:
+		return "it would skip records; reset it to that offset"
+	}
+	return ""
+}
