@@ -21,7 +21,7 @@ func TestOptionsOfOlderReleasesNameTheirReplacement(t *testing.T) {
 		"kafka-get-offsets --broker-list b:9092 --topic t":                          "replaced by --bootstrap-server",
 		"kafka-console-consumer --whitelist t":                                      "replaced by --include",
 		"topic list --zookeeper z:2181":                                             "use --bootstrap-server",
-		"server " + file:                                                            "Replace zookeeper.connect by process.roles",
+		"server " + file:                                                            "`millrace assess FILE` converts this file",
 	} {
 		if code, _, stderr := millrace(t, strings.Fields(command)...); code == 0 || !strings.Contains(stderr, want) {
 			t.Errorf("%s: code %d, %q", command, code, stderr)
