@@ -124,7 +124,8 @@ func migrate(t *testing.T, release string) {
 	home := newSecured(t, "millrace", addr, secure)
 	users := save(t, origin.Configs(t, "--describe", "--entity-type", "users"))
 	home.run("user import %s", users)
-	if _, errOut, _ := node.Run(t, "", "user", "import", users, "--replace", "-b", origin.Addr); !strings.Contains(errOut, "not a Millrace") {
+	_, errOut, _ := node.Run(t, "", "user", "import", users, "--replace", "-b", origin.Addr)
+	if !strings.Contains(errOut, "not a Millrace") {
 		t.Fatalf("an import into Kafka was not refused: %s", errOut)
 	}
 

@@ -22,7 +22,7 @@ func Command() *cobra.Command {
 		Use:     "assess [server.properties]",
 		GroupID: command.NodeGroup,
 		Short:   "Report what a migration from Apache Kafka would change",
-		Long: `Assess reads an Apache Kafka cluster, and changes nothing. It needs no Millrace cluster. It checks the cluster's health, broker
+		Long: `Assess reads an Apache Kafka cluster, and changes nothing. It needs no Millrace cluster. It checks health, broker
 settings, plugins, topics, ACLs, users, groups and transactional applications, and estimates the size of the new cluster. With --connect it
 also checks the connectors of a Connect cluster. Each result has a level:
 
