@@ -18,7 +18,7 @@ func TestUserImport(t *testing.T) {
 	s := newShell(t)
 	s.tells(0, line+" --dry-run", "import 2 users")
 	s.tells(0, "user list", "no users")
-	s.run("", "user", "add", "bob o+x@example.com")
+	s.try("", "user", "add", "bob o+x@example.com")
 	s.comesToSay(`bob.*SCRAM.*SCRAM`, "user list")
 	s.tells(0, line, "keep their passwords", "Imported 1 user: alice.")
 	s.tells(0, line+" --replace", "Imported 2 users")
@@ -31,7 +31,7 @@ func TestAssess(t *testing.T) {
 		kafkatest.Property("offsets.retention.minutes", "43200"))
 	s.cluster.CreateTopic("orders", 2)
 	s.run("a\nb\n", "produce", "orders")
-	s.run("", "user", "add", "shop")
+	s.tells(0, "user add shop", "logs in")
 	s.says("Added", "acl allow clerk read topic:payroll")
 	s.comesToSay("payroll", "acl list")
 	connector := func(class string) any {
