@@ -57,6 +57,7 @@ var withProfile = map[string]string{
 	"connect stop":    "none-such",
 	"apply":           "-f topic.yaml",
 	"consume":         "none-such",
+	"assess":          "",
 	"doctor":          "",
 	"group delete":    "none-such",
 	"group describe":  "none-such",
@@ -101,6 +102,7 @@ var withProfile = map[string]string{
 	"txn describe":    "none-such",
 	"txn list":        "",
 	"user add":        "none-such",
+	"user import":     "-",
 	"user list":       "",
 	"user remove":     "none-such",
 }
