@@ -181,3 +181,11 @@ func TestAdminListeners(t *testing.T) {
 		}
 	}
 }
+
+func TestListenersMayComeFromAConfigProvider(t *testing.T) {
+	props, file := secretFile(t, "address=127.0.0.1:0\n")
+	props["listeners"] = "http://${file:" + file + ":address}"
+	if address := serve(t, kafkatest.Start(t), props); !strings.HasPrefix(address, "127.0.0.1:") {
+		t.Errorf("the worker listens on %s", address)
+	}
+}

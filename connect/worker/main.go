@@ -85,7 +85,11 @@ func Serve(ctx context.Context, c Config, connectors []string, running func(net.
 		}
 		configs = append(configs, props)
 	}
-	fronts, err := listen(c.Properties)
+	props, err := expand(providers(c.Properties), c.Properties)
+	if err != nil {
+		return err
+	}
+	fronts, err := listen(props)
 	if err != nil {
 		return err
 	}

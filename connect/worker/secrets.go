@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -11,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"unicode"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/connect/internal/herder"
@@ -43,31 +45,36 @@ var reference = regexp.MustCompile(`\$\{[^}]*\}`)
 // learn adds the values that the references in a configuration resolve to. expanded is the configuration with these values.
 func (s *secrets) learn(providers []string, props, expanded map[string]string) {
 	var found []secret
-	pairs, references := slices.Clone(providers), []string(nil)
+	add := func(key, value, shown string) {
+		for _, form := range forms(value) {
+			if len(form) >= shortestSecret && form != "true" && form != "false" && !isPlainName(key, expanded[key], form) {
+				found = append(found, secret{Value: form, Shown: shown})
+			}
+		}
+	}
+	pairs := slices.Clone(providers)
+	var references, keys []string
 	for _, key := range slices.Sorted(maps.Keys(props)) {
 		if written := props[key]; written != expanded[key] && !isProviderKey(key) {
-			found = append(found, secret{Value: expanded[key], Shown: referencesOf(written)})
+			add(key, expanded[key], referencesOf(written))
 			for _, r := range reference.FindAllString(written, -1) {
 				pairs = append(pairs, strconv.Itoa(len(references)), r)
-				references = append(references, r)
+				references, keys = append(references, r), append(keys, key)
 			}
 		}
 	}
 	if values, err := config.PropertiesOf(pairs...).Expand(); err == nil { // an error: a file has changed since; found has the whole values
 		for i, r := range references {
 			if value, _ := values.Get(strconv.Itoa(i)); value != r {
-				found = append(found, secret{Value: value, Shown: r})
+				add(keys[i], value, r)
 			}
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, f := range found {
-		for _, form := range forms(f.Value) {
-			one := secret{Value: form, Shown: f.Shown}
-			if len(form) >= shortestSecret && form != "true" && form != "false" && !slices.Contains(s.known, one) {
-				s.known = append(s.known, one)
-			}
+	for _, one := range found {
+		if !slices.Contains(s.known, one) {
+			s.known = append(s.known, one)
 		}
 	}
 	literal := redact.Secrets(expanded)
@@ -77,6 +84,28 @@ func (s *secrets) learn(providers []string, props, expanded map[string]string) {
 		}
 	}
 	s.known = slices.Delete(s.known, 0, max(len(s.known)-keptSecrets, 0))
+}
+
+var (
+	// word matches a value that also occurs in ordinary text.
+	word = regexp.MustCompile(`^[a-z]{1,10}$`)
+	// token matches what hide takes as a unit: a reference, an escape, or a run of lower-case letters.
+	token = regexp.MustCompile(`\$\{[^}]*\}|\\u[0-9a-f]{4}|\\[nrt]|%[0-9a-f]{2}|[a-z]+`)
+	// nameKey matches the settings that name a user, a database, a host or a resource of Kafka.
+	nameKey  = regexp.MustCompile(`(^|\.)(user|(user|db|host)?name|topics?|topic\.prefix|(group|client)\.id)$`)
+	jaasUser = regexp.MustCompile(`\busername\s*=\s*["']?(\w+)`)
+)
+
+// isPlainName reports whether a part of a setting's value is an ordinary word that serves as a name, such as the user "connect".
+func isPlainName(key, value, part string) bool {
+	user := jaasUser.FindStringSubmatch(value)
+	return word.MatchString(part) && (nameKey.MatchString(key) || user != nil && user[1] == part && countWord(value, part) == 1)
+}
+
+// countWord counts a word as a whole value of a JAAS configuration.
+func countWord(jaas, word string) int {
+	values := strings.FieldsFunc(jaas, func(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(`="';`, r) })
+	return len(slices.DeleteFunc(values, func(v string) bool { return v != word }))
 }
 
 // referencesOf leaves out the text around the references of a value, which may have a secret of its own.
@@ -111,13 +140,25 @@ func (s *secrets) all() []secret {
 	return slices.Clone(s.known)
 }
 
-// hide returns a text with references in place of values.
+// hide returns a text with references in place of values. It does not replace an ordinary word within a longer one.
 func (s *secrets) hide(text string) string {
 	known := s.all()
 	if s.worker != nil {
 		known = append(known, s.worker.all()...)
 	}
-	return redact.Replace(text, known)
+	words := map[string]string{}
+	known = slices.DeleteFunc(known, func(k secret) bool {
+		if !strings.Contains(text, k.Value) || !word.MatchString(k.Value) {
+			return false
+		}
+		words[k.Value] = cmp.Or(words[k.Value], k.Shown)
+		return true
+	})
+	text = redact.Replace(text, known)
+	if len(words) == 0 {
+		return text
+	}
+	return token.ReplaceAllStringFunc(text, func(t string) string { return cmp.Or(words[t], t) })
 }
 
 // log returns a logger that hides these values.

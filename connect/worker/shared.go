@@ -104,14 +104,14 @@ func (w *Worker) startShared(ctx context.Context) error {
 		Lacks: w.lacks, Millrace: w.isMillrace,
 		Assign: func(eager bool, last, generation int32, offset int64, members map[string][]herder.Unit, lacking herder.Lacking) (
 			map[string]herder.Share, int64, bool) {
-			units, read := w.configured()
+			units, read := w.configured(offset)
 			if read < offset { // another member has read further: what it has read must be there
 				ctx, cancel := context.WithTimeout(w.ctx, 3*time.Second)
 				defer cancel()
 				if topics.Sync(ctx, configTopic) == nil {
 					w.drained(ctx)
 				}
-				if units, read = w.configured(); read < offset {
+				if units, read = w.configured(offset); read < offset {
 					return nil, 0, false
 				}
 			}
@@ -121,16 +121,17 @@ func (w *Worker) startShared(ctx context.Context) error {
 			return balance.Assign(time.Now(), last, generation, units, members, lacking), read, true
 		},
 	})
-	w.post(herder.Ready{})
+	end, _ := topics.Position(configTopic, 0)
+	w.post(herder.Ready{End: end})
 	w.loops.Go(w.rotateKeys)
 	w.loops.Go(w.repairStatuses)
 	return nil
 }
 
-func (w *Worker) configured() ([]herder.Unit, int64) {
+func (w *Worker) configured(wanted int64) ([]herder.Unit, int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.herder.Configs.Units(), w.herder.Configs.Offset
+	return w.herder.Configs.Units(), w.herder.ReadTo(wanted)
 }
 
 // drained waits until the herder has seen all events that are posted.

@@ -263,9 +263,9 @@ func (c *Configs) at(name string) *Connector {
 	return k
 }
 
-// drop forgets a connector of which nothing is left.
+// drop forgets a connector of which nothing is left. The count of its producers stays, so that a successor with its name fences them.
 func (c *Configs) drop(k *Connector) {
-	if k.Props == nil && k.Target == Started {
+	if k.Props == nil && k.Target == Started && k.Fenced <= 0 {
 		delete(c.Connectors, k.Name)
 	}
 }

@@ -15,6 +15,9 @@ type Herder struct {
 	replaying bool      // the config topic is read for the first time
 	stepped   time.Time // of the last event
 
+	// replayed is where that reading has ended. Without it: 1. the topic ends with a tombstone, 2. compaction removes it, 3. this worker
+	// restarts, and waits for the offset that the others have read.
+	replayed int64
 	// Membership. What is in mine may run here; it changes only by assignments, and is empty when the membership is lost.
 	mine       map[Unit]bool
 	generation int32
@@ -74,7 +77,9 @@ type (
 		Record
 	}
 	// Ready follows the last record that was in the topic when the worker started.
-	Ready struct{}
+	Ready struct {
+		End int64 // of the topic at that time
+	}
 	// Joined ends a round of rebalancing.
 	Joined struct {
 		Generation        int32
@@ -165,6 +170,10 @@ func (h *Herder) Orphaned(u Unit) bool {
 	return h.IsLeader() && h.delayed && !owned
 }
 
+// ReadTo returns how far the config topic counts as read if another worker has read it to an offset. It passes a gap only that far,
+// because the others do not count a transaction marker at the end.
+func (h *Herder) ReadTo(wanted int64) int64 { return max(h.Configs.Offset, min(wanted, h.replayed)) }
+
 // Generation returns the generation of the last assignment.
 func (h *Herder) Generation() int32 { return h.generation }
 
@@ -192,7 +201,7 @@ func (h *Herder) Step(now time.Time, e Event) []Effect {
 	case Read:
 		out = h.read(e)
 	case Ready:
-		h.replaying = false
+		h.replaying, h.replayed = false, e.End
 	case Joined:
 		out = h.assigned(now, e)
 	case Called:
@@ -283,6 +292,7 @@ func (h *Herder) written(e Written) []Effect {
 func (h *Herder) assigned(now time.Time, e Joined) (out []Effect) {
 	h.joining = false
 	h.joined, h.generation, h.member, h.leader, h.leaderURL = true, e.Generation, e.Member, e.Leader, e.LeaderURL
+	h.Configs.Offset = h.ReadTo(e.Offset)
 	if h.need = e.Offset; e.Mismatch {
 		h.shape = -1 // it joins again when the topic is read to there
 		return nil
