@@ -126,6 +126,9 @@ func (p *pipeline) lossyValues() {
 		INSERT INTO a VALUES (1, 'NaN', '{{1},{2}}', '294276-01-01', '01')`)
 	p.start("a", "varbit.handling.mode=bits")
 	p.says(p.name, "length of a bit string")
+	p.await("the generated column is named", func() bool {
+		return strings.Contains(p.worker.explain(p.name).text, "Records lack the generated columns "+p.name+".a.g,")
+	})
 	p.verifyFailsWith(`lossy      ["1"]  v, grid, at, bits`, "does not capture these columns: g.")
 	p.must("connect", "restart", p.name)
 	p.exec("UPDATE a SET v = 1, grid = NULL, at = NULL, bits = NULL")

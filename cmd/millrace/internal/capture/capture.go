@@ -205,6 +205,11 @@ func await(cmd *cobra.Command, worker connect.Setup, name string, outcome func(*
 			return fmt.Errorf("the state of connector %s is %s\n%s", name, r.State, strings.Join(r.Findings, "\n"))
 		case sentence != "":
 			progress.End()
+			for _, note := range r.Progress {
+				if strings.HasPrefix(note, "Records lack ") {
+					fmt.Fprintln(cmd.ErrOrStderr(), note)
+				}
+			}
 			fmt.Fprintln(cmd.OutOrStdout(), strings.Join(append(r.Findings, sentence), "\n"))
 			return nil
 		default:

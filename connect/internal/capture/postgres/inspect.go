@@ -41,7 +41,9 @@ func inspect(ctx context.Context, c connect.Config) (r connect.Report, err error
 	erasable, err := k.erasable(s)
 	miskeyed, errKeys := k.miskeyed(s)
 	r.Findings = slices.Concat(r.Findings, s.findings(c), erasable, miskeyed)
-	return r, cmp.Or(err, errKeys)
+	unpublished, errColumns := k.unpublished(s)
+	r.Progress = append(r.Progress, unpublished...)
+	return r, cmp.Or(err, errKeys, errColumns)
 }
 
 func (s *slot) describe(c connect.Config, r *connect.Report) {
