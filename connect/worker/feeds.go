@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/internal/jdbc"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
@@ -51,7 +50,11 @@ func (a *api) describeFeed(ctx context.Context, feed *jdbc.Feed) error {
 	defer plugin.CloseChain(chain)
 	feed.Routes = map[string]string{}
 	for _, topic := range topics {
-		feed.Routes[topic] = routed(chain, props, topic)
+		name, certain := routed(chain, props, topic)
+		if !certain {
+			name = jdbc.AnyName
+		}
+		feed.Routes[topic] = name
 	}
 	return err
 }
@@ -66,29 +69,4 @@ func (a *api) subscribedTopics(ctx context.Context, props map[string]string) ([]
 	}
 	defer admin.Close()
 	return passage{admin: admin, sinkProps: props}.Topics(ctx)
-}
-
-// topicKeepers are the transforms that do not change the topic of a record.
-var topicKeepers = strings.Fields(`Cast DropHeaders ExtractField ExtractNewRecordState Filter Flatten HeaderFrom HoistField InsertField
-	InsertHeader MaskField ReadToInsertEvent ReplaceField SetSchemaMetadata TimestampConverter ValueToKey`)
-
-// routed returns the topic that the records of a topic have after a chain, or jdbc.AnyName if that depends on their content.
-func routed(chain []plugin.Step, props map[string]string, topic string) string {
-	r := connect.Record{Topic: topic}
-	for _, step := range chain {
-		class, _, _ := strings.Cut(step.Class[strings.LastIndexByte(step.Class, '.')+1:], "$")
-		own := under(props, "transforms."+step.Name+".")
-		byTopic := strings.HasSuffix(props["predicates."+own["predicate"]+".type"], "TopicNameMatches")
-		switch {
-		case slices.Contains(topicKeepers, class) && own["route.by.field"] == "":
-		case byTopic && step.If != nil && step.If(&r) == step.Negate:
-		case class != "RegexRouter" || step.If != nil && !byTopic:
-			return jdbc.AnyName
-		default:
-			if _, err := step.Apply.Apply(&r); err != nil {
-				return jdbc.AnyName
-			}
-		}
-	}
-	return r.Topic
 }

@@ -126,3 +126,31 @@ func TestALossOutlastsItsWorkerUntilItIsDismissed(t *testing.T) {
 		n.awaitText("/connectors/"+name+"/explain", `"findings":[]`)
 	}
 }
+
+func TestASinkStopsAtTheRenameOfAColumnThatItHides(t *testing.T) {
+	c, file := kafkatest.Start(t), filepath.Join(t.TempDir(), "out")
+	c.CreateTopic("t", 1)
+	write := func(column, value string) {
+		writeRecord(t, c, "t", "", fmt.Sprintf(`{"schema":{"type":"struct","name":"t.Value","fields":[{"field":%q,"type":"string"}]},
+			"payload":{%[1]q:%q}}`, column, value))
+	}
+	restart := func(fields string) *node {
+		n := start(t, c, map[string]string{"offset.storage.file.filename": file + ".offsets"})
+		n.put("s", map[string]string{"connector.class": "FileStreamSink", "topics": "t", "file": file, "value.converter": "JsonConverter",
+			"errors.tolerance": "all", "transforms": "m", "transforms.m.type": "MaskField$Value", "transforms.m.fields": fields})
+		return n
+	}
+	write("note", "open")
+	write("ssn", "secret")
+	write("tax_id", "secret")
+	for range 2 {
+		n := restart("ssn")
+		n.awaitText("/connectors/s/status", "lacks the masked or excluded columns")
+		n.awaitText("/connectors/s/offsets", `"kafka_offset":2`)
+		n.Close()
+	}
+	restart("ssn,tax_id").awaitText("/connectors/s/offsets", `"kafka_offset":3`)
+	if got := read(file); strings.Contains(got, "secret") || !strings.Contains(got, "tax_id") {
+		t.Errorf("the sink has %s", got)
+	}
+}

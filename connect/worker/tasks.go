@@ -99,7 +99,7 @@ func (r *run) source(class *connect.Source, spec task.Spec, common connect.Confi
 	if err := r.w.readOffsets(r.life); err != nil {
 		return err
 	}
-	return s.Run(r.life, r.control)
+	return s.Run(r.withRouting(props), r.control)
 }
 
 // readOffsets catches up with what other workers have stored.
@@ -137,7 +137,7 @@ func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, p
 		FirstIDs: r.w.firstIDs(props), Starts: r.w.starts(), ByID: plugin.TopicsIdentity.Get(common) == "id"}
 	s.Errors.Approved = r.approvedSkips()
 	s.KeySchemas = keySchemas{r.w.offsets.Of("__millrace.keys." + r.unit.Connector)}
-	return s.Run(jdbc.WithFeeds(r.life, (&api{r.w}).feeds), r.control)
+	return s.Run(jdbc.WithWorker(r.life, jdbc.Worker{Feeds: (&api{r.w}).feeds, History: r.topicHistory(props)}), r.control)
 }
 
 // createQueue creates the dead-letter queue of a sink if it is not there.

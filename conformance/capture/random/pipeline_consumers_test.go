@@ -23,7 +23,8 @@ type consumer struct {
 	name         string
 	table        string // of a JDBC sink
 	sources      []string
-	keepsHistory bool // deleted rows stay
+	keepsHistory bool     // deleted rows stay
+	foreign      []string // the rows that another writer has added since the last TRUNCATE
 	// read returns the rows as ID=N. warned: the result itself says that it may be wrong.
 	read func() (rows []string, warned bool)
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
-// TestRandomPipelines gives two tables a random set of consumers, and then migrates them. After each step:
+// TestRandomPipelines gives two tables a random set of consumers and foreign writers, and then migrates them. After each step:
 //
 //  1. No masked or excluded value is in a topic.
 //  2. No copy lacks a row that it is meant to keep, whatever the findings say.
@@ -72,6 +72,11 @@ func (f *fanOut) run() {
 			f.execOn(f.sink, "CREATE VIEW %s_view AS SELECT * FROM %[1]s", c.table)
 		}
 	}
+	for i, c := range f.consumers {
+		if c.table != "" && !c.keepsHistory {
+			f.consumers[i].foreign = f.writeForeignRows(c)
+		}
+	}
 	for _, i := range f.random.Perm(len(fanOutSteps))[:3] {
 		step, stopped := fanOutSteps[i], f.random.IntN(5) == 0
 		if stopped {
@@ -87,6 +92,22 @@ func (f *fanOut) run() {
 	}
 }
 
+// writeForeignRows may let an application, or a connector that is then deleted, add rows to a sink's table. It returns those rows.
+func (f *fanOut) writeForeignRows(c consumer) []string {
+	switch dice := f.random.IntN(3); {
+	case dice == 0:
+		return nil
+	case dice == 1 || slices.Contains(c.sources, "b"):
+		f.execOn(f.sink, "INSERT INTO %s (id, n) VALUES (-1, -1)", c.table)
+		return []string{"-1=-1"}
+	}
+	f.createJDBCSink("former", c.table, mirroring, "b")
+	c.foreign = f.sourceRows("b")
+	f.await("the second connector has written", func() bool { return f.judge(c) == "" })
+	f.worker.call("DELETE", "/connectors/"+f.name+"-former", nil)
+	return c.foreign
+}
+
 var fanOutSteps = []struct {
 	rewrites bool
 	do       func(*fanOut)
@@ -98,9 +119,13 @@ var fanOutSteps = []struct {
 	{true, func(f *fanOut) { f.widen("n") }},
 	{true, (*fanOut).renameSecret},
 	{true, (*fanOut).rebuild},
+	{true, (*fanOut).rebuild},
 	{true, func(f *fanOut) {
 		f.exec("TRUNCATE TABLE a")
 		f.archived = nil
+		for i := range f.consumers {
+			f.consumers[i].foreign = nil
+		}
 	}},
 }
 
@@ -121,12 +146,21 @@ func (f *fanOut) renameSecret() {
 	}
 }
 
-// rebuild swaps in a copy that lacks some rows.
+// rebuild swaps in a copy that lacks some rows, and in which the secret may have another name.
 func (f *fanOut) rebuild() {
 	if f.source.isPostgres() {
 		f.exec("CREATE TABLE staged (LIKE a INCLUDING ALL)")
 	} else {
 		f.exec("CREATE TABLE staged LIKE a")
+	}
+	if f.random.IntN(2) == 0 {
+		name := f.newName()
+		rename := "ALTER TABLE staged RENAME COLUMN %s TO %s"
+		if !f.source.isPostgres() { // as if the copy had been created with that name
+			rename = "SET sql_log_bin = 0; " + rename + "; SET sql_log_bin = 1"
+		}
+		f.exec(rename, f.secret, name)
+		f.secret = name
 	}
 	f.exec("INSERT INTO staged SELECT * FROM a WHERE MOD(id, 4) > 0; DROP TABLE a; ALTER TABLE staged RENAME TO a")
 }
@@ -205,7 +239,8 @@ func (f *fanOut) settle() {
 func (f *fanOut) judge(c consumer) string {
 	got, warned := c.read()
 	slices.Sort(got)
-	want := f.sourceRows(c.sources...)
+	want := append(f.sourceRows(c.sources...), c.foreign...)
+	slices.Sort(want)
 	lacks := func(all, some []string) []string {
 		return slices.DeleteFunc(slices.Clone(some), func(s string) bool { return slices.Contains(all, s) })
 	}

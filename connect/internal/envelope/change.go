@@ -11,7 +11,7 @@ import (
 type change struct {
 	op                 string
 	key, before, after connect.Datum
-	otherKey           connect.Header // of an update that changes the key
+	header             connect.Header // the other key of an update that changes the key, or SharedHeader
 }
 
 // Read appends the record of a row of a snapshot.
@@ -33,9 +33,9 @@ func (w *Writer) Update(dst []connect.SourceRecord, before, after Row, source co
 	c := change{op: opUpdate, key: w.key.of(after), before: w.value.of(before), after: w.value.of(after)}
 	if before != nil && w.keyChanges(before, after) {
 		old := w.oldKey(before)
-		deletion := change{op: opDelete, key: old, before: c.before, otherKey: connect.Header{Key: "__debezium.newkey", Value: c.key}}
+		deletion := change{op: opDelete, key: old, before: c.before, header: connect.Header{Key: "__debezium.newkey", Value: c.key}}
 		dst = w.append(dst, deletion, source, now)
-		c = change{op: opCreate, key: c.key, after: c.after, otherKey: connect.Header{Key: "__debezium.oldkey", Value: old}}
+		c = change{op: opCreate, key: c.key, after: c.after, header: connect.Header{Key: "__debezium.oldkey", Value: old}}
 	} else if w.frame.skipUnchanged && c.before.Equal(c.after.Value) {
 		return dst
 	}
@@ -52,7 +52,11 @@ func (w *Writer) Delete(dst []connect.SourceRecord, before Row, source connect.V
 
 // Truncate appends the record of a truncation, which has no key.
 func (w *Writer) Truncate(dst []connect.SourceRecord, source connect.Value, now time.Time) []connect.SourceRecord {
-	return w.append(dst, change{op: opTruncate}, source, now)
+	c := change{op: opTruncate}
+	if f := w.frame; !f.SkipsTruncations() && f.SharesTopic != nil && f.SharesTopic(w.schema, w.name) {
+		c.header = connect.Header{Key: SharedHeader, Value: connect.String("true")}
+	}
+	return w.append(dst, c, source, now)
 }
 
 func (w *Writer) append(dst []connect.SourceRecord, c change, source connect.Value, now time.Time) []connect.SourceRecord {
@@ -61,8 +65,8 @@ func (w *Writer) append(dst []connect.SourceRecord, c change, source connect.Val
 		return dst
 	}
 	headers := f.headers
-	if c.otherKey.Key != "" {
-		headers = slices.Clip(append([]connect.Header{c.otherKey}, headers...))
+	if c.header.Key != "" {
+		headers = slices.Clip(append([]connect.Header{c.header}, headers...))
 	}
 	var transaction connect.Value
 	if c.op != opRead {

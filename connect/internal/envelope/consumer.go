@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
@@ -51,14 +50,8 @@ func OriginOf(event connect.Value) Origin {
 	return Origin{text("name"), cmp.Or(text("schema"), text("db")), text("table")}
 }
 
-// HasOwnTopic reports whether a topic is named after the connector, the schema and the table of an event. Otherwise a transform of the
-// source has chosen it, and may have chosen it for other tables too.
-func HasOwnTopic(event connect.Value, topic string) bool {
-	parts := OriginOf(event)
-	return slices.ContainsFunc([]string{".", "_", "-"}, func(delimiter string) bool {
-		return strings.HasSuffix(topic, topicName(strings.Join(parts[:], delimiter))) // a mirror adds a prefix
-	})
-}
+// SharedHeader marks a truncate event whose topic also gets the changes of another table.
+const SharedHeader = "__millrace.shared"
 
 // DroppedTruncation describes a truncate event that did not take effect. It has the time, so that a verification that began earlier does
 // not clear it.

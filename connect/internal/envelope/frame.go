@@ -48,6 +48,9 @@ func Field(name string, s *connect.Schema) connect.Field { return connect.Field{
 
 // Frame holds what the records of all tables share. One goroutine at a time may make records with it and its writers.
 type Frame struct {
+	// SharesTopic takes the schema and the name of a table, and reports whether another table is routed to its topic. It may be nil.
+	SharesTopic func(schema, table string) bool
+
 	log                              *slog.Logger
 	dialect                          *Dialect
 	prefix, delimiter                string

@@ -3,6 +3,7 @@ package envelope
 import (
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/millrace-io/millrace/connect"
 )
@@ -11,17 +12,24 @@ import (
 // under which a column was protected, as SCHEMA.TABLE.COLUMN, and this file applies the present rules to those names too.
 // A protection ends when no rule matches the former name any more.
 
-// hiddenFields returns the fields that the connector's transforms mask or remove.
+func splitNames(list string) []string {
+	return strings.FieldsFunc(list, func(c rune) bool { return c == ',' || unicode.IsSpace(c) })
+}
+
+// HiddenBy returns the fields that a transform of a connector masks or removes.
+func HiddenBy(c connect.Config, step string) []string {
+	own := c.Under("transforms." + step + ".")
+	if !strings.Contains(own["type"], "MaskField") && !strings.Contains(own["type"], "ReplaceField") {
+		return nil
+	}
+	return splitNames(own["fields"] + "," + own["exclude"] + "," + own["blacklist"])
+}
+
+// hiddenFields is HiddenBy for all transforms.
 func hiddenFields(c connect.Config) (names []string) {
 	chain, _ := c.Lookup("transforms")
-	split := func(list string) []string {
-		return strings.FieldsFunc(list, func(c rune) bool { return c == ',' || c == ' ' })
-	}
-	for _, step := range split(chain) {
-		own := c.Under("transforms." + step + ".")
-		if strings.Contains(own["type"], "MaskField") || strings.Contains(own["type"], "ReplaceField") {
-			names = append(names, split(own["fields"]+","+own["exclude"]+","+own["blacklist"])...)
-		}
+	for _, step := range splitNames(chain) {
+		names = append(names, HiddenBy(c, step)...)
 	}
 	return names
 }
@@ -47,6 +55,11 @@ func (f *Frame) Protects(name string, text bool) bool {
 		text && slices.ContainsFunc(f.masks, func(m mask) bool { return m.columns.matchesAny(name) })
 }
 
+// Hides reports whether a mask that replaces whole strings matches one of the names of a column.
+func (f *Frame) Hides(names ...string) bool {
+	return slices.ContainsFunc(f.masks, func(m mask) bool { return !m.cuts && m.columns.matchesAny(names...) })
+}
+
 // Withholds reports whether a column is left out because of one of its former names. A transform cannot follow a column.
 func (f *Frame) Withholds(name string, former []string) bool {
 	return f.columns.exclude.matchesAny(former...) || slices.ContainsFunc(former, f.hiddenByTransform) && !f.hiddenByTransform(name)
@@ -54,11 +67,10 @@ func (f *Frame) Withholds(name string, former []string) bool {
 
 // withholds is Frame.Withholds with a warning. It also leaves out a masked column that has got a type to which no mask applies.
 func (w *Writer) withholds(c *Column) bool {
-	hides := func(m mask) bool { return !m.cuts && m.columns.matchesAny(c.Former...) }
 	switch {
 	case w.frame.Withholds(w.id+"."+c.Name, c.Former):
 		w.warnOfFormerName(c)
-	case c.Schema.Type() != connect.TypeString && slices.ContainsFunc(w.frame.masks, hides):
+	case c.Schema.Type() != connect.TypeString && w.frame.Hides(c.Former...):
 		w.frame.log.Warn("a masked column is left out, because no mask applies to its new type; add it to column.exclude.list",
 			"table", w.id, "column", c.Name, "type", c.TypeName)
 	default:

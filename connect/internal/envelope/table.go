@@ -42,13 +42,14 @@ const Undeclared = math.MinInt
 
 // Writer makes the records of one version of a table.
 type Writer struct {
-	frame      *Frame
-	id, topic  string
-	wholeRows  string
-	columns    []Column
-	used       []bool // by column: the key or the value has it
-	key, value projection
-	envelope   *connect.Schema
+	frame        *Frame
+	id, topic    string
+	schema, name string
+	wholeRows    string
+	columns      []Column
+	used         []bool // by column: the key or the value has it
+	key, value   projection
+	envelope     *connect.Schema
 
 	warnedOfKey bool     // see oldKey
 	cautioned   []int    // the columns whose Caution is logged
@@ -73,6 +74,7 @@ type field struct {
 // Table returns the writer of a table.
 func (f *Frame) Table(t Table) (*Writer, error) {
 	w := &Writer{frame: f, id: t.id(), topic: f.TopicOf(t.Schema, t.Name), columns: t.Columns, used: make([]bool, len(t.Columns))}
+	w.schema, w.name = t.Schema, t.Name
 	w.partialKeys, w.wholeRows = map[string]*connect.Schema{}, t.WholeRows
 	_, undecided := f.captures(t.Schema, t.Name)
 	if err := errors.Join(undecided, w.projectKey(t), w.projectValue()); err != nil {

@@ -112,7 +112,7 @@ func openDebezium(ctx context.Context, c connect.Config, t *connect.SinkContext)
 	if err != nil {
 		return nil, err
 	}
-	s.feeds, _ = ctx.Value(feedsKey{}).(Feeds)
+	s.worker, _ = ctx.Value(workerKey{}).(Worker)
 	s.skipsUnwritable = unwritableMode.Get(c) == "skip"
 	return s, nil
 }

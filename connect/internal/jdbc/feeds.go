@@ -26,11 +26,17 @@ const AnyName = "\x00"
 // Feeds lists the JDBC sinks of a Connect cluster.
 type Feeds func(context.Context) []Feed
 
-type feedsKey struct{}
+// Worker is what a task learns from its worker when it gets a truncate event.
+type Worker struct {
+	Feeds   Feeds
+	History History
+}
 
-// WithFeeds returns the context for connect.Sink.Open, which knows only its own connector.
-func WithFeeds(ctx context.Context, f Feeds) context.Context {
-	return context.WithValue(ctx, feedsKey{}, f)
+type workerKey struct{}
+
+// WithWorker returns the context for connect.Sink.Open.
+func WithWorker(ctx context.Context, w Worker) context.Context {
+	return context.WithValue(ctx, workerKey{}, w)
 }
 
 // OtherWriter says that a table may have the rows of a second topic. It is zero if there is no such topic.

@@ -34,12 +34,12 @@ type sink struct {
 	warned map[[3]string]bool // see warnOnce
 	round  int                // counts transactions
 
-	feeds   Feeds              // nil except in a worker's task of Debezium's class
+	worker  Worker             // zero except in a worker's task of Debezium's class
 	rounded map[[2]string]bool // the tables and columns that reportLoss has reported in this call of Put
 	// refused has the widenings that the database has refused on this connection. Without it, each transaction would try them again.
 	refused map[string]error
-	// origins has up to two source tables of the rows that the task has written to each table. Without it: 1. the source routes a table
-	// to the topic of another, 2. that one is truncated, 3. the sink sees a single topic, and deletes the rows of both.
+	// origins has up to two source tables of the rows that the task has written to each table. Without it: 1. a source that sets no
+	// envelope.SharedHeader routes two tables to one topic, 2. one is truncated, 3. the sink deletes the rows of both.
 	origins map[string][]envelope.Origin
 
 	skipsUnwritable bool // unwritable.record.handling.mode=skip
@@ -245,6 +245,11 @@ func (s *sink) transaction(ctx context.Context, rows []row) error {
 		}
 		all = append(all, st)
 	}
+	return s.commit(ctx, all)
+}
+
+// commit runs statements in a transaction, if the task still has its partitions.
+func (s *sink) commit(ctx context.Context, all []*statement) error {
 	if err := s.t.Confirm(ctx); err != nil { // a table may have no rollback
 		return err
 	}

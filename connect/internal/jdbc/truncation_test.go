@@ -1,30 +1,72 @@
 package jdbc
 
 import (
+	"context"
+	"iter"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
-func TestWhenATruncateEventEmptiesATable(t *testing.T) {
-	for name, c := range map[string]struct {
-		change               func(*truncation)
-		statement, synthetic bool
-	}{
-		"a private mirror":           {func(*truncation) {}, true, true},
-		"an archive":                 {func(t *truncation) { t.deletes = false }, true, false},
-		"a routed topic":             {func(t *truncation) { t.ownTopic = false }, false, false},
-		"an event without a source":  {func(t *truncation) { t.ownTopic, t.anonymous = false, true }, true, false},
-		"a user's table":             {func(t *truncation) { t.created = false }, true, false},
-		"a table that may be shared": {func(t *truncation) { t.other = OtherWriter{"may", false} }, true, false},
-		"a shared table":             {func(t *truncation) { t.other = OtherWriter{"is", true} }, false, false},
+// eventOf reads "OP TABLE ID" as three characters.
+func eventOf(text string) *connect.SinkRecord {
+	one := func(name, value string) connect.Datum {
+		return connect.Struct(connect.StructOf("", envelope.Field(name, connect.StringSchema)), connect.StringValue(value))
+	}
+	key, source := one("id", text[2:]), one("table", text[1:2])
+	schema := connect.StructOf("", envelope.Field("after", key.Schema), envelope.Field("source", source.Schema),
+		envelope.Field("op", connect.StringSchema))
+	value := connect.Struct(schema, key.Value, source.Value, connect.StringValue(text[:1]))
+	return &connect.SinkRecord{Record: connect.Record{Topic: "t", Key: key, Value: value}}
+}
+
+func TestWhichRowsAReplacedTableHasDelivered(t *testing.T) {
+	s, err := newDebeziumSink(connect.Config{}.With("connection.url", "jdbc:postgresql://127.0.0.1/d", "primary.key.mode", "record_key",
+		"delete.enabled", "true", "truncate.enabled", "true"), detachedContext())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for events, want := range map[string]string{
+		"": "", "ra1 ca2 ua1": "12", "ca1 ca2 da1": "2", "ca1 da1 ca1": "1", "ca1 ta0 ca2": "2", "ca1 ca2 cb1 cb3": "2",
 	} {
-		for synthetic, want := range map[bool]bool{false: c.statement, true: c.synthetic} {
-			known := truncation{synthetic: synthetic, deletes: true, ownTopic: true, created: true, partitions: 1}
-			c.change(&known)
-			if objection := known.objection(); (objection == "") != want {
-				t.Errorf("%s, synthetic=%t: %q", name, synthetic, objection)
+		s.worker.History = func(context.Context, connect.Mark) iter.Seq2[*connect.SinkRecord, error] {
+			return func(yield func(*connect.SinkRecord, error) bool) {
+				for _, text := range slices.Backward(strings.Fields(events)) {
+					if !yield(eventOf(text), nil) {
+						return
+					}
+				}
 			}
+		}
+		got := ""
+		for key := range s.deliveredKeys(t.Context(), "t", eventOf("ta0")) {
+			got += key[0].value.Str()
+		}
+		if got != want {
+			t.Errorf("after %q the keys are %q, want %q", events, got, want)
+		}
+	}
+}
+
+func TestAnEarlierKeyMustMatchOneRow(t *testing.T) {
+	s := &sink{}
+	s.db = &postgresWriter{sink: s}
+	for name, c := range map[string]struct {
+		columns map[string]columnType
+		want    bool
+	}{
+		"the same key":   {map[string]columnType{"id": {primary: true}}, true},
+		"a renamed key":  {map[string]columnType{"code": {primary: true, managed: true}}, true},
+		"a user's key":   {map[string]columnType{"code": {primary: true}}, false},
+		"another key":    {map[string]columnType{"id": {}, "code": {primary: true, managed: true}}, false},
+		"a longer key":   {map[string]columnType{"id": {primary: true}, "tenant": {primary: true}}, false},
+		"no primary key": {map[string]columnType{"id": {}}, false},
+	} {
+		if got := s.fitKey(&target{columns: c.columns}, []field{{name: "id", key: true}}); got != c.want {
+			t.Errorf("%s fits: %t", name, got)
 		}
 	}
 }

@@ -19,3 +19,15 @@ func (s *Spec) Convert(ctx context.Context, r *connect.Record, out *kgo.Record) 
 	}
 	return keep, err
 }
+
+// Decode deserializes and transforms one record as a sink task does, for callers that fetch it themselves.
+func (s *Spec) Decode(ctx context.Context, in *kgo.Record, r *connect.SinkRecord) (keep bool, err error) {
+	mark := connect.NewMark(&connect.TopicPartition{Topic: in.Topic, Partition: in.Partition}, in.Offset)
+	r.Mark, r.Partition = mark, &in.Partition
+	if err := s.decode(ctx, in, r); err != nil {
+		return false, err
+	}
+	keep, err = s.transform(ctx, &r.Record)
+	r.Mark = mark // whatever a transform did
+	return keep, err
+}

@@ -242,7 +242,7 @@ func (r *sink) convert(ctx context.Context, control *Control, polled live.Consum
 	}
 	var b sinkRecord // it escapes to the heap, so all records share it
 	for _, f := range all {
-		var keySchema *connect.Schema
+		var keySchema, valueSchema *connect.Schema
 		for _, rec := range f.records {
 			mark := connect.NewMark(&f.part.from, rec.Offset).WithTopic(f.topic)
 			if !r.claim(rec) {
@@ -255,6 +255,15 @@ func (r *sink) convert(ctx context.Context, control *Control, polled live.Consum
 			if failed == nil && b.Key.Schema != keySchema {
 				keySchema = b.Key.Schema
 				r.checkKeySchema(ctx, mark, keySchema)
+			}
+			if failed == nil && r.hidden != nil && b.Value.Schema != nil && b.Value.Schema != valueSchema {
+				valueSchema = b.Value.Schema
+				if err := r.checkHiddenFields(ctx, &b.Record); ctx.Err() != nil {
+					return nil
+				} else if err != nil {
+					drain() // so that the earlier records are stored with the present settings
+					return err
+				}
 			}
 			if failed == nil {
 				keep, failed = r.transform(ctx, &b.Record)

@@ -53,6 +53,7 @@ type sink struct {
 	consumer *live.Consumer
 	growth   growth
 
+	hidden    []hiddenFields
 	control   chan func()         // run by the loop between two calls of the task
 	over      chan struct{}       // closed when nothing runs them any more
 	batches   chan []sinkRecord   // from the reader
@@ -98,7 +99,7 @@ func (s *Sink) Run(ctx context.Context, control *Control) error {
 		Sink: s, host: newHost(context.WithoutCancel(ctx), &s.Spec), stop: ctx, parts: map[connect.TopicPartition]*part{},
 		control: make(chan func()), over: make(chan struct{}), batches: make(chan []sinkRecord, 1),
 		nudge: make(chan struct{}, 1), finished: make(chan struct{}, 1), soon: make(chan struct{}, 1),
-		topics: map[string]struct{}{}, origins: map[origin]*string{}, keys: map[string][]string{},
+		topics: map[string]struct{}{}, origins: map[origin]*string{}, keys: map[string][]string{}, hidden: s.hiddenFields(),
 	}
 	r.consumer = live.NewConsumer(live.ConsumerConfig{
 		Policy:   cursor.Policy{OutOfRange: cursor.KeepOldest, Resume: cursor.AtFinished, Commits: cursor.ByOwner},

@@ -19,12 +19,12 @@ type format struct {
 	schema        *connect.Schema // of the field source
 	prefix        string
 	schemaChanges bool
-	renames       *renames // of the position, or empty for code that makes no records
+	protected     *protections // of the position, or empty for code that makes no records
 }
 
 func newFormat(c connect.Config, log *slog.Logger) (f *format, err error) {
 	f = &format{dialect: envelope.MySQL, log: log, prefix: envelope.TopicPrefix.Get(c), schemaChanges: schemaChanges.Get(c)}
-	f.renames = new(renames)
+	f.protected = new(protections)
 	if ofMariaDB(c) {
 		f.dialect = envelope.MariaDB
 	}

@@ -42,8 +42,7 @@ type state struct {
 	// Lists are nil in a position that Debezium or a user has written.
 	Lists     *lists    `json:"lists,omitempty"`
 	Creations creations `json:"creations,omitzero"`
-	// Renames lets masks and exclusions follow their columns.
-	Renames renames `json:"renames,omitempty"`
+	protections
 	// Joining says that tables are pending. Only `millrace connect move` reads it.
 	Joining bool `json:"joining,omitempty"`
 	// Initial is true until a snapshot of all tables is complete. Its jobs are those of Snapshot, and the log is read during them too.

@@ -5,20 +5,28 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/capture/statement"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
+// protections lets masks and exclusions follow their columns. Its JSON is part of stored offsets.
+type protections struct {
+	Renames renames         `json:"renames,omitempty"`
+	Layouts capture.Layouts `json:"layouts,omitempty"`
+	// Strings has the protected columns that have been strings. Without it: 1. a mask matches a text and a number, 2. MODIFY makes both
+	// a BIGINT, 3. the binlog does not say which of them has values that the mask has hidden.
+	Strings capture.NameSet `json:"strings,omitempty"`
+}
+
 // rename is DDL that may take columns out of the reach of a mask or an exclusion. Its JSON is part of stored offsets.
-// It has either two names of a table, or two of a column. These are equal for a masked column that has got another type.
+// It has either two names of a table, or two of a column.
 type rename struct {
 	From  string `json:"from"` // DATABASE.TABLE or DATABASE.TABLE.COLUMN
 	To    string `json:"to"`
 	Table bool   `json:"table,omitempty"`
 	// Unprotected marks a column that no rule names. It counts only if its table replaces one in which the column is protected.
 	Unprotected bool `json:"unprotected,omitempty"`
-	// NonString marks a column that is known to have had a type to which no mask applies.
-	NonString bool `json:"nonstring,omitempty"`
 }
 
 // renames is immutable.
@@ -81,40 +89,34 @@ func (all renames) former(table relation, column string) (names []string) {
 	return names
 }
 
-// formerNames is renames.former for a column of records. A mask has never applied to a number or a time that has never been a
-// string, so DDL does not withhold it.
+func hashOfColumn(name string) uint32 { return capture.HashName(strings.ToLower(name)) }
+
+// formerNames is renames.former for a column of records. A mask has never hidden a column that has never been a string, so DDL does not
+// withhold it.
 func (f *format) formerNames(table relation, c envelope.Column) []string {
-	names := f.renames.former(table, c.Name)
-	altered := slices.ContainsFunc(*f.renames, func(r rename) bool {
-		return !r.Table && !r.Unprotected && !r.NonString && slices.Contains(names, r.From)
-	})
-	if altered || c.Schema == nil || c.Schema.Type() == connect.TypeString || c.Schema.Type() == connect.TypeBytes && c.Schema.Name() == "" {
+	names := f.protected.Renames.former(table, c.Name)
+	if c.Schema == nil || c.Schema.Type() == connect.TypeString {
 		return names
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return !f.frame.Protects(name, false) })
-}
-
-// protects reports whether a setting names a column by its present name or a former one.
-func (s *stream) protects(table relation, column string) bool {
-	names := append(s.Renames.former(table, column), table.String()+"."+column)
-	return slices.ContainsFunc(names, func(name string) bool { return s.frame.Protects(name, true) })
-}
-
-// wasNonString reports whether the session has read a change of a table, in which a column was not a string.
-func (s *stream) wasNonString(table relation, column string) bool {
-	last := s.feedOf(table).table
-	if last == nil || last.index(column) < 0 {
-		return false
+	all := append(slices.Clip(names), table.String()+"."+c.Name)
+	if slices.ContainsFunc(all, func(name string) bool { return f.protected.Strings.Has(hashOfColumn(name)) }) {
+		return all
 	}
-	c, err := s.types.Column(table.String(), last.columns[last.index(column)], false)
-	return err == nil && c.Schema.Type() != connect.TypeString
+	binary := c.Schema.Type() == connect.TypeBytes && c.Schema.Name() == "" // column.truncate.* applies to it
+	return slices.DeleteFunc(names, func(name string) bool { return !f.frame.Protects(name, false) && (!binary || f.frame.Hides(name)) })
+}
+
+// protects reports whether a setting names a column by its present name or a former one. Masks count only for text.
+func (f *format) protects(table relation, column string, text bool) bool {
+	names := append(f.protected.Renames.former(table, column), table.String()+"."+column)
+	return slices.ContainsFunc(names, func(name string) bool { return f.frame.Protects(name, text) })
 }
 
 // protectRebuilt applies the renames of a copy's columns to the table whose name the copy takes.
 func (s *stream) protectRebuilt(rebuilt, table relation) {
 	prefix := rebuilt.String() + "."
 	for _, r := range s.Renames {
-		if column, own := strings.CutPrefix(r.From, prefix); own && r.Unprotected && s.protects(table, column) {
+		if column, own := strings.CutPrefix(r.From, prefix); own && r.Unprotected && s.protects(table, column, true) {
 			s.Renames = s.Renames.with(rename{From: table.String() + "." + column, To: table.String() + "." + strings.TrimPrefix(r.To, prefix)})
 		}
 	}
@@ -127,14 +129,14 @@ func (s *stream) noteRenames(st statement.Statement) {
 	}
 	table := relationOf(st.Tables[0]).original()
 	for _, c := range st.Columns {
-		if c.From == "" || c.To == "" {
+		if c.From == "" || c.From == c.To {
 			continue
 		}
-		r := rename{From: table.String() + "." + c.From, To: table.String() + "." + c.To}
-		r.Unprotected, r.NonString = !s.protects(table, c.From), s.wasNonString(table, c.From)
-		if r.From != r.To || !r.Unprotected && !r.NonString {
+		if c.To != "" {
+			r := rename{From: table.String() + "." + c.From, To: table.String() + "." + c.To, Unprotected: !s.protects(table, c.From, true)}
 			s.Renames = s.Renames.with(r)
 		}
+		s.alterLayout(table, c)
 	}
 	for _, r := range st.Renames {
 		from, to := relationOf(r.From).original(), relationOf(r.To).original()

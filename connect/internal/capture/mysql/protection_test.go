@@ -17,6 +17,7 @@ func TestARenamedTableKeepsANumberThatNoMaskAppliedTo(t *testing.T) {
 }
 
 func TestAMaskWithholdsOnlyAColumnThatWasAString(t *testing.T) {
+	const swap = "RENAME TABLE t TO o, n TO t"
 	const modify, rename = "ALTER TABLE t MODIFY v bigint", "ALTER TABLE t RENAME COLUMN v TO w"
 	for _, c := range []struct {
 		before, script, after string
@@ -24,12 +25,20 @@ func TestAMaskWithholdsOnlyAColumnThatWasAString(t *testing.T) {
 	}{
 		{"v decimal(5,2)", modify, "v bigint", true},
 		{"v double", modify + " | " + modify, "v bigint", true},
+		{"v varbinary(9)", rename, "w varbinary(9)", true},
+		{"v varchar(9) utf8mb4", swap, "w text utf8mb4", false},
+		{"v varchar(9) utf8mb4", swap, "v bigint", false},
+		{"v varchar(9) utf8mb4", "DROP TABLE t | CREATE TABLE t (id int, w text)", "w text utf8mb4", false},
+		{"v varchar(9) utf8mb4", rename + " | " + swap, "x text utf8mb4", false},
+		{"v varchar(9) utf8mb4", "ALTER TABLE t DROP v, ADD w text", "w text utf8mb4", true},
+		{"v int", swap, "w text utf8mb4", true},
 		{"v year", rename, "w year", true},
 		{"v varchar(9) utf8mb4", modify, "v bigint", false},
 		{"v int", "ALTER TABLE t MODIFY v text | " + rename, "w text utf8mb4", false},
 	} {
 		b := benchOf("BEGIN; COMMIT", "column.mask.with.3.chars=shop.t.v")
-		b.feedOf(relation{"shop", "t"}).table = shopTable(b.format, "id int", c.before)
+		shopTable(b.format, "id int", c.before)
+		b = newBench(b.config, b.source, b.offset())
 		for i, sql := range strings.Split(c.script, " | ") {
 			b.source.log(i+2, sql)
 		}
@@ -64,6 +73,7 @@ func TestAProtectionFollowsItsColumn(t *testing.T) {
 		for _, rule := range []string{"column.exclude.list=shop.t.ssn", "column.mask.with.3.chars=shop.t.ssn",
 			"transforms=m transforms.m.type=MaskField$Value transforms.m.fields=ssn"} {
 			b := benchOf("BEGIN; COMMIT", strings.Fields(rule)...)
+			b.Strings = b.Strings.With(hashOfColumn("shop.t.ssn"))
 			for i, sql := range strings.Split(c.script, " | ") {
 				b.source.log(i+2, sql)
 				sure(0, b.readAll())

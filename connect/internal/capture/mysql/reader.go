@@ -38,7 +38,7 @@ func NewTableReader(ctx context.Context, c connect.Config) (capture.TableReader,
 		if err != nil {
 			return nil, err
 		}
-		f.renames = &at.Renames
+		f.protected = &at.protections
 	}
 	chosen, err := (&task{Task: &capture.Task{Config: c}}).choose(ctx, nil)
 	if err != nil {

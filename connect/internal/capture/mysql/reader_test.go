@@ -13,6 +13,7 @@ import (
 func shopTable(f *format, columns ...string) *table {
 	d := definitionOf([]int{0}, columns...)
 	d.relation = relation{"shop", "t"}
+	f.noteLayout(d)
 	return sure(f.table(d))
 }
 

@@ -43,6 +43,7 @@ type session struct {
 func (t *task) Session(ctx context.Context) (pause time.Duration, err error) {
 	s := &session{task: t, ctx: ctx, most: capture.BatchRecords.Get(t.Config)}
 	s.stream = newStream(t.Config, t.format, s, position{})
+	t.format.frame.SharesTopic = s.sharesTopic
 	var from *position // nil: the task begins at the present
 	if t.Handed != nil {
 		if s.stream.position, err = parsePosition(t.Handed); err != nil {
@@ -155,6 +156,9 @@ func (s *session) plan() error {
 			return err
 		}
 		p.watchCreations(now)
+	}
+	if err := s.surveyProtections(tables); err != nil {
+		return err
 	}
 	s.lister.ended = time.Now()
 	p.adopt(listsOf(s.Config), tables)

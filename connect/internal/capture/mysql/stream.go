@@ -108,7 +108,7 @@ func (t *transaction) id() string {
 func newStream(c connect.Config, f *format, outside surroundings, at position) *stream {
 	s := &stream{format: f, outside: outside, config: c, mode: modeOf(c), limit: heldBytes, position: at,
 		waiting: map[string]*body{}, feeds: map[relation]*feed{}}
-	f.renames = &s.Renames
+	f.protected = &s.protections
 	return s
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
@@ -59,6 +60,17 @@ func (s *session) capturedOf(all []listed) (tables []relation) {
 	}
 	slices.SortStableFunc(tables, func(a, b relation) int { return rank[a] - rank[b] })
 	return tables
+}
+
+// sharesTopic implements envelope.Frame.SharesTopic, for the tables that the session has listed or has met in the binlog.
+func (s *session) sharesTopic(database, name string) bool {
+	var others []string
+	for _, r := range slices.AppendSeq(slices.Collect(maps.Keys(s.estimates)), maps.Keys(s.stream.feeds)) {
+		if r.original() != (relation{database, name}).original() && s.stream.feedOf(r).captured {
+			others = append(others, s.format.frame.TopicOf(r.Database, r.Name))
+		}
+	}
+	return capture.SharesTopic(s.ctx, s.format.frame.TopicOf(database, name), others)
 }
 
 func (s *session) obey(sig capture.Signal) error {

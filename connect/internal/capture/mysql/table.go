@@ -86,6 +86,7 @@ func (f *format) logged(m *binlog.Table, known *definition) (*table, error) {
 			d.key = nil
 		}
 	}
+	f.noteLayout(d)
 	return f.table(d)
 }
 

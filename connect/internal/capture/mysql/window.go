@@ -186,6 +186,7 @@ func (s *stream) due(c *chunk) bool { return s.open.phase == between && s.read.C
 func (s *stream) merge(c *chunk) (complete bool, err error) {
 	w := s.window
 	if w.table == nil && c.definition != nil {
+		s.noteLayout(c.definition)
 		if w.table, err = s.table(c.definition); err != nil {
 			return false, err
 		}

@@ -57,6 +57,7 @@ type follower struct {
 func (s *session) follow() (err error) {
 	f := &follower{session: s, stream: newStream(s.format, &s.output, capture.SignalTable.Get(s.c)), socket: s.log.Conn(), wire: s.logWire,
 		heard: time.Now(), beater: aside{c: s.c}, reader: aside{c: s.c}}
+	s.format.frame.SharesTopic = f.sharesTopic
 	if f.readerFormat, err = quietFormat(s.c); err != nil {
 		return err
 	}
@@ -285,4 +286,23 @@ func (f *follower) checkSender() error {
 func (f *follower) closeAfter(limit time.Duration) *time.Timer {
 	socket := f.db.PgConn().Conn()
 	return time.AfterFunc(limit, func() { _ = socket.Close() })
+}
+
+// sharesTopic implements envelope.Frame.SharesTopic. The WAL may have tables that are newer than the listing.
+func (f *follower) sharesTopic(schema, name string) bool {
+	var others []string
+	add := func(r relation) {
+		if r.schema != schema || r.name != name {
+			others = append(others, f.format.frame.TopicOf(r.schema, r.name))
+		}
+	}
+	for _, t := range f.byOID {
+		add(t.relation)
+	}
+	for oid, t := range f.stream.tables {
+		if t != nil && f.byOID[oid] == nil {
+			add(t.relation)
+		}
+	}
+	return capture.SharesTopic(f.ctx, f.format.frame.TopicOf(schema, name), others)
 }

@@ -62,7 +62,8 @@ type state struct {
 	RenamedTables []uint32    `json:"renamed_tables,omitempty"`
 	StrayNames    []strayName `json:"stray_names,omitempty"`
 	// Protected lets masks and exclusions follow their columns through renames.
-	Protected protections `json:"protected,omitempty"`
+	Protected protections     `json:"protected,omitempty"`
+	Layouts   capture.Layouts `json:"layouts,omitempty"`
 	// moved is true until the first look at another cluster, whose catalog was written by other transactions.
 	moved bool
 	// orphaned is true from a move that has dropped unfinished jobs until others take their place.

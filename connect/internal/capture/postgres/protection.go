@@ -16,8 +16,8 @@ import (
 // protectedColumn is a column that a setting has masked or excluded. Its JSON is part of stored offsets.
 type protectedColumn struct {
 	Table  uint32 `json:"oid,omitempty"` // 0 after a move to another cluster
-	Number int    `json:"attnum"`
-	Name   string `json:"name"` // SCHEMA.TABLE.COLUMN, as the setting has matched it
+	Number int    `json:"attnum"`        // negative if only the WAL has had the column
+	Name   string `json:"name"`          // SCHEMA.TABLE.COLUMN, as the setting has matched it
 	// Renamed is its last name, if that is another one. Without it: 1. the column is renamed, 2. a dump restores the table,
 	// 3. neither the OID nor the name finds the column.
 	Renamed string `json:"renamed,omitempty"`
@@ -149,18 +149,21 @@ func (s *stream) protectNew(d *definition) {
 	if !s.frame.HasProtections() {
 		return
 	}
+	t := &listed{relation: d.relation}
 	var seen []sighting
 	for at, column := range d.columns {
 		c, schema := d.sighting(at), s.types.Column(column.Attribute).Schema
 		c.text = schema != nil && schema.Type() == connect.TypeString
+		t.sightings = append(t.sightings, c)
 		if c.number != 0 && s.at.Protected.namesOf(c) == nil && s.frame.Protects(c.name, c.text) {
 			seen = append(seen, c)
 		}
 	}
 	if seen != nil && len(s.at.Protected)+len(seen) <= maxProtections {
 		s.at.Protected = s.at.Protected.with(seen, s.frame)
-		s.protected = s.at.Protected
 	}
+	s.at.protectRebuilt(listing{t}, s.frame)
+	s.protected = s.at.Protected
 }
 
 // findings names the existing columns that only a former name protects, and says if the limit is reached.

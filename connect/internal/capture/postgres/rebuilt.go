@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -8,37 +9,41 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
-// protectRebuilt handles a table that has replaced another, and lacks one of its protected columns. Any new column may have those values,
-// so each inherits the protection before a snapshot publishes it. It must precede format.protect and position.migrate.
+// protectRebuilt takes tables with their sightings, from the catalog or the WAL. If one has replaced another, and lacks one of its
+// protected columns, each new column inherits that protection.
 func (p *position) protectRebuilt(tables listing, frame *envelope.Frame) {
-	if len(p.Protected) == 0 {
-		return
-	}
-	stored, _ := parseShapes(p.shapes) // parsePosition has checked them
-	byName := map[uint32]shape{}
-	for _, s := range stored {
-		byName[s.Name] = s
-	}
-	for _, t := range tables {
-		if former, known := byName[capture.HashName(t.schema, t.name)]; known && former.OID != t.oid {
-			p.Protected = slices.Concat(p.Protected, p.Protected.inheritedBy(t, former, frame))
+	var seen []capture.Layout
+	for _, t := range tables.where(func(t *listed) bool { return t.sightings != nil }) {
+		former := p.Layouts.Of(t.String())
+		for _, column := range former.MissingIn(p.Protected.layoutOf(t, frame)) {
+			p.Protected = slices.Concat(p.Protected, p.Protected.inheritedBy(t, former, t.String()+"."+column, frame))
 		}
+		seen = append(seen, p.Protected.layoutOf(t, frame))
 	}
+	p.Layouts = p.Layouts.With(seen...)
 }
 
-func (all protections) inheritedBy(t *listed, former shape, frame *envelope.Frame) (inherited protections) {
-	missing := slices.DeleteFunc(slices.Clone(all), func(p protectedColumn) bool {
-		return p.Table != former.OID || slices.ContainsFunc(t.sightings, func(c sighting) bool { return c.name == p.lastName() })
-	})
+func (t *listed) columnOf(c sighting) string { return strings.TrimPrefix(c.name, t.String()+".") }
+
+func (all protections) layoutOf(t *listed, frame *envelope.Frame) capture.Layout {
+	l := capture.Layout{Table: t.String(), OID: t.oid}
 	for _, c := range t.sightings {
-		hash := capture.HashName(t.schema, t.name, strings.TrimPrefix(c.name, t.String()+"."))
-		existed := slices.ContainsFunc(former.columns, func(old shapeColumn) bool { return old.Name == hash })
-		if existed || all.namesOf(c) != nil || frame.Protects(c.name, c.text) {
+		l.Add(t.columnOf(c), all.namesOf(c) != nil || frame.Protects(c.name, c.text))
+	}
+	return l
+}
+
+// inheritedBy returns the protections that the new columns of a table get from a missing one. Within one table the attnum tells a
+// renamed column from a new one, unless only the WAL had the column.
+func (all protections) inheritedBy(t *listed, former capture.Layout, missing string, frame *envelope.Frame) (inherited protections) {
+	for _, p := range all {
+		if p.Name != missing && p.Renamed != missing || former.OID == t.oid && p.Number > 0 {
 			continue
 		}
-		for _, p := range missing {
-			if frame.Protects(p.Name, c.text) {
-				inherited = append(inherited, protectedColumn{Table: t.oid, Number: c.number, Name: p.Name, Renamed: c.name})
+		for i, c := range t.sightings {
+			heir := protectedColumn{Table: t.oid, Number: cmp.Or(c.number, -1-i), Name: p.Name, Renamed: c.name}
+			if !former.Has(t.columnOf(c)) && !frame.Protects(c.name, c.text) && frame.Protects(p.Name, c.text) {
+				inherited = append(inherited, heir)
 			}
 		}
 	}
