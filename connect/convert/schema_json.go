@@ -25,9 +25,12 @@ var JSONSchema = connect.ConverterClass{
 		} else if notRequired.IsSet(c) {
 			optional = never
 		}
-		r, err := newRegistered(c, use, func(p format.Parsed) (*connect.Schema, error) { return parseJSONSchema(p, optional) })
-		plain := &jsonConverter{numeric: schemaDecimals.Get(c) == "NUMERIC", replaceNull: !keepNull.Get(c)}
-		return &schemaConverter{schemas: r, json: plain}, err
+		made := &schemaConverter{json: &jsonConverter{numeric: schemaDecimals.Get(c) == "NUMERIC", replaceNull: !keepNull.Get(c)}}
+		var err error
+		made.schemas, err = newRegistered(c, use, func(p format.Parsed) (*connect.Schema, error) {
+			return parseJSONSchema(p, optional, made.noMaps)
+		})
+		return made, err
 	},
 }
 
@@ -65,8 +68,11 @@ type schemaConverter struct {
 	lossReporter
 	schemas *registered[*connect.Schema]
 	json    *jsonConverter
+	noMaps  bool
 }
 
+// AvoidMaps makes additionalProperties count as undeclared. The worker calls it before the first record if a transform refuses maps.
+func (c *schemaConverter) AvoidMaps() { c.noMaps = true }
 func (c *schemaConverter) Encode(dst []byte, topic string, _ *[]connect.RawHeader, d connect.Datum) ([]byte, error) {
 	if d.Schema == nil {
 		if d.IsNull() {
@@ -378,14 +384,14 @@ func appendJSONSchema(dst []byte, s *connect.Schema, index int, numeric bool) []
 }
 
 // parseJSONSchema makes the schema that a JSON Schema has here.
-func parseJSONSchema(p format.Parsed, optional optionality) (_ *connect.Schema, err error) {
+func parseJSONSchema(p format.Parsed, optional optionality, noMaps bool) (_ *connect.Schema, err error) {
 	m := newMeter(0)
 	defer m.close(&err)
 	tree, err := format.ParseJSON(p.Canonical())
 	if err != nil {
 		return nil, err
 	}
-	parser := &jsonSchemaParser{meter: &m, root: tree, optional: optional, open: map[*format.Node]bool{}}
+	parser := &jsonSchemaParser{meter: &m, root: tree, optional: optional, noMaps: noMaps, open: map[*format.Node]bool{}}
 	if err := parser.readReferences(p); err != nil {
 		return nil, err
 	}
@@ -398,6 +404,7 @@ type jsonSchemaParser struct {
 	documents []document                    // of other subjects
 	homes     map[*format.Node]*format.Node // the root of the document of each $ref in them
 	optional  optionality
+	noMaps    bool
 	open      map[*format.Node]bool // references that are being read
 	merges    int                   // merged schemas that are being read
 }
@@ -531,7 +538,8 @@ func (p *jsonSchemaParser) bare(n *format.Node) (*connect.Schema, error) {
 			}
 			return connect.MapOf(connect.StringSchema, s), nil
 		}
-		if values := n.Get("additionalProperties"); values != nil && n.Get("properties") == nil && n.Get("patternProperties") == nil {
+		values := n.Get("additionalProperties")
+		if values != nil && !p.noMaps && n.Get("properties") == nil && n.Get("patternProperties") == nil {
 			if s, err := p.schema(values); err == nil { // values of any type have no schema, and count as undeclared properties
 				return connect.MapOf(connect.StringSchema, s), nil
 			}

@@ -3,6 +3,8 @@ package worker
 import (
 	"context"
 	"log/slog"
+	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -50,6 +52,13 @@ func errorsOf(common connect.Config) task.Errors {
 	}
 }
 
+// flattens reports whether a connector has the transform Flatten, which fails for a map with a schema.
+func flattens(connector map[string]string) bool {
+	return slices.ContainsFunc(fields(connector["transforms"]), func(step string) bool {
+		return strings.Contains(connector["transforms."+step+".type"], "Flatten$")
+	})
+}
+
 // buildChain gives a task its converters and transforms. The caller closes the steps.
 func buildChain(spec *task.Spec, plugins *plugin.Set, connector, worker map[string]string) ([]plugin.Step, error) {
 	watch := func(part any) {
@@ -70,6 +79,9 @@ func buildChain(spec *task.Spec, plugins *plugin.Set, connector, worker map[stri
 			return nil, err
 		}
 		watch(converter)
+		if c, can := converter.(interface{ AvoidMaps() }); can && flattens(connector) {
+			c.AvoidMaps()
+		}
 		*to.into = task.Named{Converter: converter, Class: name}
 	}
 	steps, err := plugins.MakeChain(connector)

@@ -3,6 +3,8 @@ package worker_test
 import (
 	"cmp"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -153,4 +155,20 @@ func TestASinkStopsAtTheRenameOfAColumnThatItHides(t *testing.T) {
 	if got := read(file); strings.Contains(got, "secret") || !strings.Contains(got, "tax_id") {
 		t.Errorf("the sink has %s", got)
 	}
+}
+
+func TestFlattenDoesNotFailForAdditionalProperties(t *testing.T) {
+	const schema = `{"type":"object","properties":{"id":{"type":"string"},"tags":{"type":"object","additionalProperties":{"type":"string"}}}}`
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"schemaType":"JSON","schema":%q}`, schema)
+	}))
+	defer registry.Close()
+	c, file := kafkatest.Start(t), filepath.Join(t.TempDir(), "out")
+	c.CreateTopic("t", 1)
+	writeRecord(t, c, "t", "", "\x00\x00\x00\x00\x01"+`{"id":"first","tags":{"a":"b"}}`)
+	n := start(t, c, nil)
+	n.put("s", map[string]string{"connector.class": "FileStreamSink", "topics": "t", "file": file, "value.converter": "JsonSchemaConverter",
+		"value.converter.schema.registry.url": registry.URL, "transforms": "f", "transforms.f.type": "Flatten$Value"})
+	await(t, "the record", func() bool { return strings.Contains(read(file), "first") })
+	n.awaitText("/connectors/s/explain", "the converter has dropped")
 }

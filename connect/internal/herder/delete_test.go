@@ -28,7 +28,8 @@ func TestADeletionRemovesAllTaskConfigurations(t *testing.T) {
 func TestASuccessorFencesTheTasksOfADeletedConnector(t *testing.T) {
 	c, props := NewConfigs(), Props{"name": "c"}
 	create := []Record{ConnectorRecord("c", props)}
-	for offset, r := range slices.Concat(create, []Record{FencingRecord("c", 3)}, DeleteRecords("c"), create, TaskRecords("c", []Props{props})) {
+	history := slices.Concat(create, []Record{FencingRecord("c", 3)}, DeleteRecords("c"), create, TaskRecords("c", []Props{props}))
+	for offset, r := range history {
 		if _, err := c.Apply(int64(offset), r); err != nil {
 			t.Fatal(err)
 		}
