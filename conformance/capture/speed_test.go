@@ -46,8 +46,10 @@ func (w *worker) measure(b *testing.B, name string, end func() int64, write func
 	total := int64(0)
 	capture := func(changes int64) {
 		write(changes)
-		total += changes
-		w.await(name, "the records", func() bool { return end() >= total })
+		for goal := total + changes; total < goal; { // in steps, so that a slow machine exceeds no timeout
+			total = min(total+50_000, goal)
+			w.await(name, "the records", func() bool { return end() >= total })
+		}
 	}
 	capture(warmChanges)
 	before := w.cpuSeconds()
