@@ -3,6 +3,8 @@ package worker_test
 import (
 	"cmp"
 	"fmt"
+	"net/http"
+	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -125,4 +127,48 @@ func TestALossOutlastsItsWorkerUntilItIsDismissed(t *testing.T) {
 		n.call("POST", "/connectors/"+name+"/verify", `{"step":"dismiss","sink":"`+name+`"}`)
 		n.awaitText("/connectors/"+name+"/explain", `"findings":[]`)
 	}
+}
+
+func TestASinkStopsAtTheRenameOfAColumnThatItHides(t *testing.T) {
+	c, file := kafkatest.Start(t), filepath.Join(t.TempDir(), "out")
+	c.CreateTopic("t", 1)
+	write := func(column, value string) {
+		writeRecord(t, c, "t", "", fmt.Sprintf(`{"schema":{"type":"struct","name":"t.Value","fields":[{"field":%q,"type":"string"}]},
+			"payload":{%[1]q:%q}}`, column, value))
+	}
+	restart := func(fields string) *node {
+		n := start(t, c, map[string]string{"offset.storage.file.filename": file + ".offsets"})
+		n.put("s", map[string]string{"connector.class": "FileStreamSink", "topics": "t", "file": file, "value.converter": "JsonConverter",
+			"errors.tolerance": "all", "transforms": "m", "transforms.m.type": "MaskField$Value", "transforms.m.fields": fields})
+		return n
+	}
+	write("note", "open")
+	write("ssn", "secret")
+	write("tax_id", "secret")
+	for range 2 {
+		n := restart("ssn")
+		n.awaitText("/connectors/s/status", "lacks the masked or excluded columns")
+		n.awaitText("/connectors/s/offsets", `"kafka_offset":2`)
+		n.Close()
+	}
+	restart("ssn,tax_id").awaitText("/connectors/s/offsets", `"kafka_offset":3`)
+	if got := read(file); strings.Contains(got, "secret") || !strings.Contains(got, "tax_id") {
+		t.Errorf("the sink has %s", got)
+	}
+}
+
+func TestFlattenDoesNotFailForAdditionalProperties(t *testing.T) {
+	const schema = `{"type":"object","properties":{"id":{"type":"string"},"tags":{"type":"object","additionalProperties":{"type":"string"}}}}`
+	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, `{"schemaType":"JSON","schema":%q}`, schema)
+	}))
+	defer registry.Close()
+	c, file := kafkatest.Start(t), filepath.Join(t.TempDir(), "out")
+	c.CreateTopic("t", 1)
+	writeRecord(t, c, "t", "", "\x00\x00\x00\x00\x01"+`{"id":"first","tags":{"a":"b"}}`)
+	n := start(t, c, nil)
+	n.put("s", map[string]string{"connector.class": "FileStreamSink", "topics": "t", "file": file, "value.converter": "JsonSchemaConverter",
+		"value.converter.schema.registry.url": registry.URL, "transforms": "f", "transforms.f.type": "Flatten$Value"})
+	await(t, "the record", func() bool { return strings.Contains(read(file), "first") })
+	n.awaitText("/connectors/s/explain", "the converter has dropped")
 }
