@@ -131,7 +131,14 @@ func (i *instance) placements(ctx context.Context, id taskID, t *Task, db state.
 		if err != nil {
 			return nil, err
 		}
-		if at > 0 && !same || at > end {
+		promoted, err := adoptEpoch(db, topic, id.partition, ends[topic][id.partition].LeaderEpoch)
+		if err != nil {
+			return nil, err
+		}
+		if at > 0 && same && promoted {
+			i.config.log().Info("streams: restoring a store from the start, because a failover may have replaced records of its changelog",
+				"topic", topic, "partition", id.partition)
+		} else if at > 0 && !same || at > end {
 			i.config.log().Warn("streams: dropping a store whose changelog was deleted; only what the new changelog has is restored",
 				"topic", topic, "partition", id.partition)
 		}
@@ -139,7 +146,7 @@ func (i *instance) placements(ctx context.Context, id taskID, t *Task, db state.
 		if err != nil {
 			return nil, err
 		}
-		if !same || !fits || at < start || at > end {
+		if !same || promoted || !fits || at < start || at > end {
 			if err := errors.Join(p.store.Clear(), db.Delete(i.positionKey(p.name, id.partition))); err != nil {
 				return nil, err
 			}
