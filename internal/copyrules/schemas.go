@@ -1,6 +1,13 @@
 package copyrules
 
-import "github.com/millrace-io/millrace/internal/schemalog"
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/schemalog"
+	"github.com/millrace-io/millrace/kafka"
+)
 
 // SchemaVerdict says how the target's registry would decode copied records, which keep the schema ids of the source.
 type SchemaVerdict string
@@ -41,6 +48,27 @@ func CompareSchemas(source, target *schemalog.Log) SchemaComparison {
 // Misreads returns a clash that affects a topic, given the ids in a sample of its records.
 func (c SchemaComparison) Misreads(topic string, sample schemalog.IDs) (_ schemalog.Clash, found bool) {
 	return c.source.ClashOf(topic, sample, c.clashes)
+}
+
+// SchemaScanBytes is how much a copier reads of whole topics in search of clashing ids. It samples the topics that do not fit.
+const SchemaScanBytes = 256 << 20
+
+// SampleWarning is what a copier says about the topics in whose samples it has found no clash.
+func (c SchemaComparison) SampleWarning(topics []string) string {
+	return fmt.Sprintf("the ids of the subjects %s mean other schemas in this cluster's registry. Only a sample of %s was searched "+
+		"for them; any other record with these ids is decoded with the wrong schema",
+		kafka.SomeOf(slices.Sorted(maps.Keys(c.clashes))), kafka.SomeOf(topics))
+}
+
+// MayBeOtherRegistry reports whether a topic has the shape of a registry's, and a likely name other than the default.
+func MayBeOtherRegistry(topic string, partitions int, cleanupPolicy string) bool {
+	return topic != SchemasTopic && MayHoldSchemas(topic) && partitions == 1 && cleanupPolicy == "compact"
+}
+
+// OtherRegistryWarning is what a copier says about a topic for which MayBeOtherRegistry holds.
+func OtherRegistryWarning(topic string) string {
+	return fmt.Sprintf("%s may belong to a schema registry, and only %s is compared; "+
+		"records keep their schema ids, so another registry can decode them with the wrong schema", topic, SchemasTopic)
 }
 
 // SchemasMerge reports whether the records of the source's registry may be appended to the target's topic, which may be an

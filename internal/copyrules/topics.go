@@ -40,6 +40,7 @@ func pattern(text string) func() *regexp.Regexp {
 
 var (
 	subscriptionName = pattern(`(-subscription-(registration|response)|-KTABLE-FK-JOIN-SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d+)-topic$`)
+	canaryName       = pattern(`^millrace-test-.*[0-9a-f]{12}-(plain|txn)$`)
 	connectName      = pattern(`(^|[-_.]|kafka)connect([-_.].*)?[-_.](configs?|offsets?|status(es)?)$`)
 )
 
@@ -62,6 +63,10 @@ func RoleOf(topic string) Role {
 func InternalTo(topic, application string) bool {
 	return strings.HasPrefix(topic, application+"-") && RoleOf(topic).OfStreams()
 }
+
+// OfCanary reports whether a topic is named like one of `millrace cluster test`. Each run creates and deletes its own topics, and
+// tests one cluster, so they take no part in a failover.
+func OfCanary(topic string) bool { return canaryName().MatchString(topic) }
 
 // MayHoldSchemas reports whether a topic's name suggests a schema registry. The key of a record decides: see schemalog.IsKey.
 func MayHoldSchemas(topic string) bool {

@@ -49,5 +49,8 @@ func Syncs(settings map[string]string, kind string) bool {
 	return slices.Contains(config.ParseList(settings[SyncKey]), kind)
 }
 
+// MaybeChained ends the note about a source that is a copy, and does not tell the link of which cluster.
+const MaybeChained = "unless this is a planned swap, promote there first"
+
 // TieredUnfit is in the note of a tiered copy whose source has got settings that do not go with tiered storage.
 const TieredUnfit = "a tiered copy cannot have the source's settings"

@@ -8,7 +8,7 @@ func (l *Log) Empty() bool { return len(l.live) == 0 }
 // ClashOf picks from the result of ClashesBySubject a clash that affects a topic: one of a subject that is named after the topic, or
 // that has one of the ids in its records.
 func (l *Log) ClashOf(topic string, ids IDs, clashes map[string]Clash) (Clash, bool) {
-	for _, subject := range append([]string{topic + "-key", topic + "-value"}, l.subjectsOf(ids)...) {
+	for _, subject := range append([]string{topic + "-key", topic + "-value"}, l.SubjectsOf(ids)...) {
 		if clash, found := clashes[subject]; found {
 			return clash, true
 		}
@@ -16,8 +16,8 @@ func (l *Log) ClashOf(topic string, ids IDs, clashes map[string]Clash) (Clash, b
 	return Clash{}, false
 }
 
-// subjectsOf returns the subjects that have a schema with one of these ids, in any context.
-func (l *Log) subjectsOf(ids IDs) (subjects []string) {
+// SubjectsOf returns the subjects that have a schema with one of these ids, in any context.
+func (l *Log) SubjectsOf(ids IDs) (subjects []string) {
 	for _, s := range l.live {
 		if ids[s.id] {
 			subjects = append(subjects, s.Subject)

@@ -117,7 +117,7 @@ func giveUp(link string) string {
 
 // openView reads the point, and gives the chosen topics their new names and ids.
 func (r *Restore) openView(ctx context.Context) (err error) {
-	r.reading, err = Read(ctx, r.o.Backup, r.point, r.o.Request, func(done, total int) {
+	r.reading, err = Read(ctx, r.o.Backup, r.point, r.withoutAuditTopic(), func(done, total int) {
 		r.o.Progress(Progress{Step: StepIndex, Done: int64(done), Total: int64(total)})
 	})
 	if err != nil {

@@ -108,3 +108,36 @@ func TestSharedCasesOfSchemas(t *testing.T) {
 		})
 	}
 }
+
+func TestARestoreAndALinkFindAClashOutsideTheSample(t *testing.T) {
+	t.Parallel()
+	source, target := start(t, secured...), start(t, secured...)
+	for s, schema := range map[*site]string{source: "Refund", target: "another Refund"} {
+		s.CreateTopic(copyrules.SchemasTopic, 1)
+		s.register(1, "shop.Refund", schema, "")
+	}
+	target.CreateTopic("team-schemas", 1, "cleanup.policy", "compact")
+	values := []string{"a", "b", "c", "d", "\x00\x00\x00\x00\x01"}
+	source.CreateTopic(copycases.Topic, int32(len(values)))
+	producer := source.producer(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	for p, value := range values {
+		check(producer.ProduceSync(source.ctx, &kgo.Record{Topic: copycases.Topic, Partition: int32(p), Value: []byte(value)}).FirstErr())
+	}
+	want := []string{"the id 1 is", "team-schemas may belong to a schema registry"}
+	r := must(restore.Prepare(t.Context(), restore.Options{Request: oneTopic, Backup: source.backUp(t.TempDir()), Client: target.client}))
+	defer r.Close()
+	says(t, fmt.Sprint(r.Plan.Obstacles, r.Plan.Notes), want...)
+	link := target.linkTo(source)
+	says(t, must(link.Behind(t.Context())), want...)
+	says(t, must(link.Promote(t.Context(), links.Choice{Force: true}, 0, nil)).Findings, "the id 1 is|schemas cannot be compared")
+}
+
+func TestALinkNamesASuspectIDWithoutTheSchemasOfItsSource(t *testing.T) {
+	t.Parallel()
+	source, target := sourceOfCases(t), start(t, secured...)
+	source.write(source.client, copycases.Topic, "\x00\x00\x00\x00\x01")
+	target.CreateTopic("people", 1)
+	target.CreateTopic(copyrules.SchemasTopic, 1)
+	target.register(1, "people-value", "Person", "")
+	says(t, must(target.linkTo(source).Behind(t.Context())), "the schema id 1, which is people-value")
+}

@@ -90,6 +90,8 @@ type cluster struct {
 	brokers int    // also those that are down, since they get replicas; countBrokers sets it
 	topics  map[string]kafka.TopicID
 	factor  int // default.replication.factor; checkTopicSettings sets it
+
+	partitions map[string]int // of each topic
 }
 
 func (r *Restore) metadata(ctx context.Context) (*cluster, error) {
@@ -97,13 +99,14 @@ func (r *Restore) metadata(ctx context.Context) (*cluster, error) {
 	if err != nil {
 		return nil, faults.Explain(err)
 	}
-	c := &cluster{id: *cmp.Or(response.ClusterID, new("")), topics: map[string]kafka.TopicID{}}
+	c := &cluster{id: *cmp.Or(response.ClusterID, new("")), topics: map[string]kafka.TopicID{}, partitions: map[string]int{}}
 	for _, b := range response.Brokers {
 		c.address, c.broker = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))), b.NodeID
 	}
 	for _, t := range response.Topics {
 		if t.Topic != nil && !t.IsInternal {
 			c.topics[*t.Topic] = t.TopicID
+			c.partitions[*t.Topic] = len(t.Partitions)
 		}
 	}
 	if c.address == "" {
@@ -133,7 +136,7 @@ func (r *Restore) check(ctx context.Context) error {
 	}
 	checks := []func(context.Context, *cluster) error{r.countBrokers, r.checkNames, r.checkDropped, r.checkGroups, r.checkRewinds,
 		r.checkDeleted, r.checkTopicSettings, r.checkDisk, r.checkDefaults, r.checkInherited, r.checkGroupSettings, r.checkQuotas,
-		r.checkPolicies, r.checkUsers, r.checkACLs, r.checkTopicRights, r.checkSchemas}
+		r.checkPolicies, r.checkUsers, r.checkACLs, r.checkTopicRights, r.checkSchemas, r.noteOtherRegistries}
 	if r.o.offsetsAlone() {
 		checks = []func(context.Context, *cluster) error{r.checkGroups, r.checkRewinds}
 	}

@@ -117,6 +117,8 @@ type Restore struct {
 	groups   map[string]map[string]string // their settings
 	users    []format.User
 	quotas   []format.Quota
+
+	auditTopic string // the audit.topic of the target, in a restore of the whole cluster
 }
 
 // topic is a topic as it is restored.
@@ -138,8 +140,8 @@ func Prepare(ctx context.Context, o Options) (*Restore, error) {
 	}
 	r := &Restore{o: o, Plan: Plan{Notes: []string{}, Obstacles: []string{}, Contents: []Content{}, Missing: []Missing{},
 		Rewinds: []Rewind{}, Moved: []string{}}}
-	for _, step := range []func(context.Context) error{r.checkRequest, r.choosePoint, r.openView, r.makeRoom, r.delayCompaction,
-		r.check, r.openSource} {
+	for _, step := range []func(context.Context) error{r.checkRequest, r.choosePoint, r.findAuditTopic, r.openView, r.makeRoom,
+		r.delayCompaction, r.check, r.openSource} {
 		if err := step(ctx); err != nil {
 			r.Close()
 			if r.Plan.Continues && format.Unavailable(err) {

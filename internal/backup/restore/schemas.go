@@ -1,12 +1,14 @@
 package restore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/record"
@@ -36,6 +38,23 @@ func (r *Restore) checkSchemas(ctx context.Context, c *cluster) error {
 	return ctx.Err()
 }
 
+// noteOtherRegistries names the target's registries that checkSchemas does not compare.
+func (r *Restore) noteOtherRegistries(ctx context.Context, c *cluster) error {
+	if c.id == r.o.Backup.ClusterID || r.o.IgnoreSchemas || !slices.ContainsFunc(r.topics, (*topic).mayUseSchemas) {
+		return nil
+	}
+	for _, name := range r.ownTopics(c) {
+		if !copyrules.MayHoldSchemas(name) {
+			continue
+		}
+		settings, _ := configs.Query{Kind: configs.Topic}.Of(ctx, r.o.Client, name) // a restore needs no permission on this topic
+		if copyrules.MayBeOtherRegistry(name, c.partitions[name], *cmp.Or(settings.Value(keyCleanup), new("compact"))) {
+			r.Plan.note("%s", copyrules.OtherRegistryWarning(name))
+		}
+	}
+	return ctx.Err()
+}
+
 func (t *topic) mayUseSchemas() bool {
 	return !t.promoted && t.bytes > 0 && t.original != copyrules.SchemasTopic
 }
@@ -50,19 +69,30 @@ func (r *Restore) compareSchemas(ctx context.Context, schemas format.Topic) erro
 		return fmt.Errorf("reading %s: %w", copyrules.SchemasTopic, err)
 	}
 	compared := copyrules.CompareSchemas(saved, present)
-	var misread []string
+	var misread, sampled []string
+	budget := int64(copyrules.SchemaScanBytes)
 	var example schemalog.Clash
 	for _, t := range r.topics {
 		if compared.Verdict != copyrules.SchemasClash || !t.mayUseSchemas() {
 			continue
 		}
-		ids, err := r.sampleIDs(ctx, t)
+		find, whole := r.sampleIDs, t.bytes <= budget
+		if whole {
+			find = r.allIDs
+			budget -= t.bytes
+		}
+		ids, err := find(ctx, t)
 		if err != nil {
 			return err
 		}
 		if clash, found := compared.Misreads(t.original, ids); found {
 			misread, example = append(misread, t.Name), clash
+		} else if !whole {
+			sampled = append(sampled, t.Name)
 		}
+	}
+	if len(sampled) > 0 {
+		r.Plan.note("%s", compared.SampleWarning(sampled))
 	}
 	if len(misread) > 0 {
 		r.Plan.refuse("this cluster's registry would decode records of %s with the wrong schema: the id %d is %s in the backup, and another schema here, %s. "+
@@ -82,14 +112,18 @@ func (r *Restore) savedSchemas(ctx context.Context, t format.Topic) (*schemalog.
 		return nil, err
 	}
 	log := schemalog.New()
-	for _, p := range t.Partitions {
+	return log, readPartitions(ctx, index, t.Partitions, log.AddStored)
+}
+
+func readPartitions(ctx context.Context, index *format.Index, partitions []format.Partition, each func(record.Record)) error {
+	for _, p := range partitions {
 		for piece := range index.Pieces(p.Copy, p.Start) {
-			if err := readPiece(ctx, index, p.Cut, piece, log.AddStored); err != nil {
-				return nil, err
+			if err := readPiece(ctx, index, p.Cut, piece, each); err != nil {
+				return err
 			}
 		}
 	}
-	return log, nil
+	return nil
 }
 
 // presentSchemas reads the registry's topic from the target.
@@ -112,6 +146,11 @@ func (r *Restore) presentSchemas(ctx context.Context) (*schemalog.Log, error) {
 		err = errors.New(reading.Problems[0])
 	}
 	return log, err
+}
+
+func (r *Restore) allIDs(ctx context.Context, t *topic) (schemalog.IDs, error) {
+	ids := schemalog.IDs{}
+	return ids, readPartitions(ctx, r.view.Index, t.Partitions, ids.Collect)
 }
 
 // sampleIDs returns the schema ids in the oldest and newest records of a topic. Reading all records would take as long as the restore.

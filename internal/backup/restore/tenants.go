@@ -17,9 +17,13 @@ import (
 
 // The checks in this file concern a target that is in use, and has its own topics, ACLs, quotas or group settings.
 
-// ownTopics returns the target's topics that this restore has not created, sorted.
+// ownTopics returns the target's topics that this restore has not created, sorted. A cluster that has only its audit log counts as empty.
 func (r *Restore) ownTopics(c *cluster) []string {
-	return slices.DeleteFunc(slices.Sorted(maps.Keys(c.topics)), func(name string) bool { return r.created(name, c.topics[name]) })
+	own := slices.DeleteFunc(slices.Sorted(maps.Keys(c.topics)), func(name string) bool { return r.created(name, c.topics[name]) })
+	if slices.Equal(own, []string{r.auditTopic}) {
+		return nil
+	}
+	return own
 }
 
 // ownGroups returns the groups that the point lacks, if the target has topics of its own.
@@ -37,8 +41,20 @@ func (r *Restore) ownGroups(ctx context.Context, c *cluster) []string {
 	return listed.Groups()
 }
 
-// checkMergedACLs refuses ACLs that would change who may use the target's own topics or groups. It also names the target's ACLs that
-// give additional access to the restored topics.
+// ownTransactionalIDs returns all that the target knows, if it has topics of its own. A restore creates none.
+func (r *Restore) ownTransactionalIDs(ctx context.Context, c *cluster) []string {
+	if len(r.ownTopics(c)) == 0 {
+		return nil
+	}
+	listed, err := kadm.NewClient(r.o.Client).ListTransactions(ctx, nil, nil)
+	if err != nil {
+		r.Plan.note("it is unknown whether the backup's ACLs apply to this cluster's own transactional ids: %v", err)
+	}
+	return listed.TransactionalIDs()
+}
+
+// checkMergedACLs refuses ACLs that would change who may use the target's own topics, groups or transactional ids. It also names
+// the target's ACLs that give additional access to the restored topics.
 func (r *Restore) checkMergedACLs(ctx context.Context, c *cluster, present []access.Rule) {
 	saved := r.savedRules()
 	added := func(rules, existing []access.Rule) []access.Rule {
@@ -54,6 +70,10 @@ func (r *Restore) checkMergedACLs(ctx context.Context, c *cluster, present []acc
 	for _, name := range r.ownGroups(ctx, c) {
 		const group = kmsg.ACLResourceTypeGroup
 		imposed.add("group "+name, added(applying(saved, group, name), applying(present, group, name)))
+	}
+	for _, name := range r.ownTransactionalIDs(ctx, c) {
+		const id = kmsg.ACLResourceTypeTransactionalId
+		imposed.add("transactional id "+name, added(applying(saved, id, name), applying(present, id, name)))
 	}
 	for _, t := range r.topics {
 		gained.add(t.Name, unmatched(covering(present, t.Name), covering(saved, t.Name), kmsg.ACLPermissionTypeAllow))

@@ -2,10 +2,13 @@ package restore_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/acl"
@@ -13,6 +16,8 @@ import (
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/copyrules/copycases"
+	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafkatest"
 )
 
 const deliveryLimit = "share.delivery.count.limit"
@@ -62,4 +67,36 @@ func TestARestoreGivesNoAccessToTheTargetsOwnGroups(t *testing.T) {
 	target.CreateTopic("invoices", 1)
 	target.commit("billing", "invoices", 0)
 	target.refuses(source.backUp(t.TempDir()), restore.Request{}, "own group billing: allow User:app")
+}
+
+func TestARestoreGivesNoAccessToTheTargetsOwnTransactionalIDs(t *testing.T) {
+	t.Parallel()
+	source, target := sourceOfCases(t), start(t, secured...)
+	rule := access.RuleOf(copycases.Allow("User:app", acl.Write, "bill*"))
+	rule.Kind = kmsg.ACLResourceTypeTransactionalId
+	check(access.AddRules(source.ctx, source.client, []access.Rule{rule}))
+	target.CreateTopic("invoices", 1)
+	check(target.producer(kgo.TransactionalID("billing")).BeginTransaction())
+	b := source.backUp(t.TempDir())
+	target.refuses(b, restore.Request{}, "own transactional id billing: allow User:app")
+	check(access.AddRules(target.ctx, target.client, []access.Rule{rule}))
+	target.restore(b, restore.Request{})
+}
+
+func TestAnAuditLogDoesNotBlockTheRestoreOfACluster(t *testing.T) {
+	t.Parallel()
+	source, target := sourceOfCases(t), start(t, append(slices.Clip(secured), kafkatest.Property("audit.topic", "audit"))...)
+	source.CreateTopic("audit", 1)
+	source.write(source.client, "audit", "old")
+	source.allowReading("User:auditor", "audit")
+	source.set(configs.Broker, "", "log.retention.ms", "999999999")
+	testrun.Await(t, time.Minute, "the audit log", func() bool {
+		must(access.Rules(target.ctx, target.client, nil)) // a decision to log
+		return must(target.admin.ListTopics(target.ctx)).Has("audit")
+	})
+	b := source.backUp(t.TempDir())
+	says(t, target.restore(b, restore.Request{}).Notes, "audit is not restored.*--as audit-restored", "log.retention.ms")
+	target.has(copycases.Topic, "0:a")
+	target.restore(b, restore.Request{Topics: []string{"audit"}, As: "audit-restored"})
+	target.has("audit-restored", "0:old")
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/wire"
@@ -30,6 +31,9 @@ type Return struct {
 	// Lost counts the offsets here that the other side never copied or has deleted. Cut is the most that one partition has of them.
 	Lost int64 `json:"lost"`
 	Cut  int64 `json:"cut"`
+	// Connectors are those that workers with this status topic are running. Note says that, or why it is unknown.
+	Connectors []string `json:"connectors,omitempty"`
+	Note       string   `json:"note,omitempty"`
 
 	local localTopic
 }
@@ -47,6 +51,7 @@ func (l *Link) PlanBack(ctx context.Context, names []string) (all []Return, err 
 	if err == nil && len(all) == 0 {
 		err = refusef("the source of %s has a copy of no topic that is written here", l.Name)
 	}
+	l.noteWorkers(ctx, all)
 	return all, err
 }
 
@@ -60,6 +65,8 @@ func (l *Link) Back(ctx context.Context, names []string, cut int64) ([]Return, e
 	var whole, shortened localTopics
 	for _, r := range all {
 		switch {
+		case len(r.Connectors) > 0 && !l.IgnoreWorkers:
+			return nil, refusef("%s; stop the workers first, or run `millrace link back` with --ignore-workers", r.Note)
 		case r.Cut > cut:
 			most := slices.MaxFunc(all, func(a, b Return) int { return cmp.Compare(a.Cut, b.Cut) })
 			return nil, refusef("%s has %s that the source of %s lacks; a cut of %d deletes them, and --plan counts them for each topic",
@@ -204,7 +211,7 @@ func (l *Link) checkAllCopied(topics localTopics, source *sourceView) error {
 		excluded := l.Settings[kafka.LinkLeft+t.name] != "" && !l.promoted(t)
 		if theirs := source.topics[t.name]; !source.lacks(t.name) && l.related(t, theirs) {
 			swap = swap || theirs.Link != ""
-		} else if wanted.Match(t.name) && !excluded {
+		} else if wanted.Match(t.name) && !excluded && !copyrules.OfCanary(t.name) {
 			uncopied = append(uncopied, t.name)
 		}
 	}
@@ -242,6 +249,9 @@ func (l *Link) countLost(ctx context.Context, r *Return, theirs *sourceTopic) er
 	for _, has := range ranges {
 		last := max(0, has.To-max(has.From, common[has.Partition]))
 		first := max(0, min(starts[has.Partition], has.To-last)-has.From)
+		if copyrules.RoleOf(r.Topic) == copyrules.Repartition { // the application there keeps deleting what it has processed
+			first = 0
+		}
 		lost := first + last + markers[has.Partition]
 		r.Lost, r.Cut = r.Lost+lost, max(r.Cut, lost)
 	}

@@ -131,3 +131,22 @@ func TestACopyOfACopyIsPromotedAfterItsSource(t *testing.T) {
 		}
 	}
 }
+
+func TestVerifyNamesTheThirdClusterOfACopyOfACopy(t *testing.T) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	middle := kafkatest.Start(t)
+	linkOrders(t, startWith(t, "orders"), middle, true, "")
+	l := linkOrders(t, middle, kafkatest.Start(t), false, "third cluster")
+	verify := func() {
+		t.Helper()
+		found, err := l.Verify(t.Context(), []string{"orders"}, func(links.Verified) {}, nil)
+		if err != nil || !strings.Contains(fmt.Sprint(found), "at the source too") {
+			t.Errorf("got %v, %v", found, err)
+		}
+	}
+	verify()
+	_, err := l.Promote(t.Context(), links.Choice{Force: true}, 0, nil)
+	noError(t, err)
+	verify()
+}

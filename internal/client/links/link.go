@@ -52,7 +52,9 @@ type Link struct {
 	Name      string
 	Settings  map[string]string // as they were when it was opened; a secret is ""
 	CheckOnly bool              // Pause, Resume, Restart, Back and Delete make their checks and change nothing
-	client    *kgo.Client
+	// IgnoreWorkers lets Back proceed while Connect workers run connectors.
+	IgnoreWorkers bool
+	client        *kgo.Client
 }
 
 func (l *Link) paused() bool { return config.IsTrue(l.Settings[kafka.LinkPaused]) }
@@ -119,7 +121,7 @@ func (l *Link) Alter(ctx context.Context, set map[string]string, unset []string,
 	if slices.Contains(unset, kafka.LinkServers) { // for the brokers that is Delete
 		return nil, refusef("a link needs %s; `millrace link delete %s` deletes the link", kafka.LinkServers, l.Name)
 	}
-	c := change(resourceLink, l.Name, set, slices.Compact(slices.Sorted(slices.Values(unset)))...)
+	c := change(resourceLink, l.Name, set, unset...)
 	if err := alter(ctx, l.client, true, c); err != nil || dryRun {
 		return l, err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -97,7 +98,13 @@ func (l *Link) lasting(ctx context.Context, topics localTopics, c Choice) ([]Fin
 	case e.noRound != nil:
 		return nil, e.noRound
 	}
-	return slices.DeleteFunc(l.judge(e), func(f Finding) bool { return f.passing }), nil
+	all := findings(slices.DeleteFunc(l.judge(e), func(f Finding) bool { return f.passing }))
+	for _, note := range e.now.source.Notes {
+		if strings.HasPrefix(note, linkproto.Chained) {
+			all.note("", "%s; that cluster may have further records, so run `millrace link verify` at the source too", note)
+		}
+	}
+	return all, nil
 }
 
 // chosen returns the topics of a promotion.
@@ -178,12 +185,13 @@ func (l *Link) gather(ctx context.Context, topics localTopics, c Choice) (e *evi
 	return e, nil
 }
 
-// lookAgain looks when the ends have had time to move. They cannot where the source's topics are copies themselves, as in a planned swap.
+// lookAgain looks when the ends have had time to move. They cannot in a planned swap, where the source's topics are copies of ours.
 func (l *Link) lookAgain(ctx context.Context, e *evidence) (err error) {
 	if e.before.away != nil {
 		return nil
 	}
-	if slices.ContainsFunc(e.before.source.SourceTopics, func(t sourceTopic) bool { return t.Link == "" }) {
+	maybeChained := strings.Contains(strings.Join(e.before.source.Notes, "\n"), linkproto.MaybeChained)
+	if maybeChained || slices.ContainsFunc(e.before.source.SourceTopics, func(t sourceTopic) bool { return t.Link == "" }) {
 		if err := retry.Sleep(ctx, standStill-time.Since(e.before.at)); err != nil {
 			return err
 		}

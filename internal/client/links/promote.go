@@ -173,7 +173,9 @@ func (p *promoting) takeStock(ctx context.Context) (err error) {
 	}
 	e.now.at = time.Now()
 	e.before = e.now
-	for _, f := range p.judge(e) {
+	comparing, cancel := context.WithTimeout(ctx, sourcePatience)
+	defer cancel()
+	for _, f := range append(p.judge(e), p.checkSchemas(comparing, p.copies, p.Choice)...) {
 		text, _, _ := strings.Cut(f.Text, "; `") // the advice comes too late
 		p.done.Findings = append(p.done.Findings, Finding{Topic: f.Topic, Text: text})
 	}

@@ -134,7 +134,7 @@ func change(kind kmsg.ConfigResourceType, name string, set map[string]string, un
 	for _, key := range slices.Sorted(maps.Keys(set)) {
 		c.Configs = append(c.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Value: new(set[key])})
 	}
-	for _, key := range unset {
+	for _, key := range slices.Compact(slices.Sorted(slices.Values(unset))) {
 		c.Configs = append(c.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Op: kmsg.IncrementalAlterConfigOpDelete})
 	}
 	return c

@@ -4,55 +4,116 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/schemalog"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // checkSchemas refuses the copies whose schema ids mean other schemas in this cluster's registry. It reads records, so a command calls
 // it once, and not for each look. A restore has compared the schemas in its own plan.
 func (l *Link) checkSchemas(ctx context.Context, copies localTopics, c Choice) findings {
-	if c.IgnoreSchemas || c.FromBackup {
+	if c.IgnoreSchemas || c.FromBackup || slices.Contains(copies.names(), copyrules.SchemasTopic) {
 		return nil
 	}
 	const risk = "this cluster's registry may decode copied records with the wrong schema"
 	all, err := l.compareSchemas(ctx, copies)
-	switch denied := errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed); {
-	case denied && !l.standby(): // the source may have no registry at all
+	switch {
+	case isDenied(err) && !l.standby(): // the source may have no registry at all
 		all.note("", "%s; a permission to compare the schemas is missing: %v", risk, err)
 	case err != nil:
-		all.refuse("", "%s, and the schemas cannot be compared: %v. `millrace link promote --ignore-schemas` accepts that", risk, err)
+		all.refuse("", "%s, and the schemas cannot be compared: %v; `millrace link promote --ignore-schemas` accepts that", risk, err)
 	}
 	return all
 }
 
+func isDenied(err error) bool {
+	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)
+}
+
 func (l *Link) compareSchemas(ctx context.Context, copies localTopics) (all findings, _ error) {
 	topics, err := l.topics(ctx)
-	ownSchemas := func(t localTopic) bool { return t.name == copyrules.SchemasTopic && l.copies(t) != nil }
-	if err != nil || !slices.ContainsFunc(topics, ownSchemas) {
+	if err != nil {
 		return nil, err
+	}
+	own := slices.DeleteFunc(slices.Clone(topics), func(t localTopic) bool { return l.copies(t) == nil || l.promoted(t) })
+	for _, t := range own {
+		if copyrules.MayBeOtherRegistry(t.name, t.partitions, t.settings[keyCleanup]) {
+			all.note("", "%s", copyrules.OtherRegistryWarning(t.name))
+		}
+	}
+	switch i := slices.Index(topics.names(), copyrules.SchemasTopic); {
+	case i < 0 && l.hidesSchemas(ctx):
+		all.note("", "schema ids are not compared, which needs DESCRIBE_CONFIGS and READ on %s here", copyrules.SchemasTopic)
+		return all, nil
+	case i < 0, l.copies(topics[i]) == nil:
+		return all, nil
 	}
 	ours, err := l.readSchemas(ctx, here)
 	if err != nil || ours.Empty() {
-		return nil, err
+		return all, err
 	}
+	theirs, err := l.sourceSchemas(ctx)
+	switch {
+	case isDenied(err), err == nil && theirs == nil:
+		return append(all, l.judgeUnknownSchemas(ctx, copies, own, ours)...), err
+	case err != nil:
+		return all, err
+	}
+	clashes, err := l.judgeSchemas(ctx, copies, theirs, ours)
+	return append(all, clashes...), err
+}
+
+// hidesSchemas reports whether the user may not know if this cluster has a registry.
+func (l *Link) hidesSchemas(ctx context.Context) bool {
+	described, err := kadm.NewClient(l.client).DescribeTopicConfigs(ctx, copyrules.SchemasTopic)
+	return isDenied(err) || len(described) == 1 && isDenied(described[0].Err)
+}
+
+// sourceSchemas returns nil if the source has no topic of the default name.
+func (l *Link) sourceSchemas(ctx context.Context) (*schemalog.Log, error) {
 	var view *sourceView
-	err = patiently(ctx, func() (err error) {
+	err := patiently(ctx, func() (err error) {
 		view, err = l.lookAtOffsets(ctx, copyrules.SchemasTopic)
 		return err
 	})
 	if err != nil || view.lacks(copyrules.SchemasTopic) {
 		return nil, err
 	}
-	theirs, err := l.readSchemas(ctx, there)
-	if err != nil {
-		return nil, err
+	return l.readSchemas(ctx, there)
+}
+
+// judgeUnknownSchemas names the copies with an id that this cluster's registry uses only for its own topics. Without the source's
+// schemas that proves no clash: the schemas may be equal, or the records may merely begin like those of a registry's serializer.
+func (l *Link) judgeUnknownSchemas(ctx context.Context, copies, own localTopics, ours *schemalog.Log) (all findings) {
+	ctx, cancel := context.WithTimeout(ctx, readPatience)
+	defer cancel()
+	ownSubjects := map[string]bool{}
+	for _, t := range own {
+		ownSubjects[t.name+"-key"], ownSubjects[t.name+"-value"] = true, true
 	}
+	for _, t := range copies {
+		ids, _, _ := l.findIDs(ctx, t.name, new(int)) // a sample that fails has no ids
+		for _, id := range slices.Sorted(maps.Keys(ids)) {
+			subjects := ours.SubjectsOf(schemalog.IDs{id: true})
+			if len(subjects) > 0 && !slices.ContainsFunc(subjects, func(subject string) bool { return !ownSubjects[subject] }) {
+				all.note(t.name, "its records have the schema id %d, which is %s in this cluster's registry, and so probably the wrong "+
+					"schema; keep its consumers and producers on the source's registry", id, kafka.SomeOf(subjects))
+				break
+			}
+		}
+	}
+	return all
+}
+
+func (l *Link) judgeSchemas(ctx context.Context, copies localTopics, theirs, ours *schemalog.Log) (all findings, _ error) {
 	compared := copyrules.CompareSchemas(theirs, ours)
 	if compared.Verdict != copyrules.SchemasClash {
 		if compared.Verdict == copyrules.SchemasMissing {
@@ -61,48 +122,80 @@ func (l *Link) compareSchemas(ctx context.Context, copies localTopics) (all find
 		return all, nil
 	}
 	var unread error
+	var sampled []string
+	budget := copyrules.SchemaScanBytes
 	for _, t := range copies {
-		ids, err := l.sampleIDs(ctx, t.name)
+		ids, whole, err := l.findIDs(ctx, t.name, &budget)
 		if err != nil {
 			unread = fmt.Errorf("reading %s: %w", t.name, err)
 		}
 		if clash, found := compared.Misreads(t.name, ids); found {
 			all.refuse(t.name, "this cluster's registry would decode its records with the wrong schema: the id %d is %s at the source, and another "+
-				"schema here, %s. Keep its consumers and producers on the source's registry, and run `millrace link promote` with --ignore-schemas",
-				clash.ID, clash.Source, clash.Target)
+				"schema here, %s. Keep its consumers and producers on the source's registry; "+
+				"`millrace link promote --ignore-schemas` then proceeds", clash.ID, clash.Source, clash.Target)
+		} else if !whole {
+			sampled = append(sampled, t.name)
 		}
 		if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {
 			break
 		}
+	}
+	if len(sampled) > 0 {
+		all.note("", "%s", compared.SampleWarning(sampled))
 	}
 	return all, unread
 }
 
 func (l *Link) readSchemas(ctx context.Context, s side) (*schemalog.Log, error) {
 	schemas := schemalog.New()
-	all := func(ranges []scan.Range) []scan.Range { return ranges }
-	if err := l.readRecords(ctx, s, copyrules.SchemasTopic, all, schemas.AddStored); err != nil {
+	if err := l.readRecords(ctx, s, copyrules.SchemasTopic, allRanges, schemas.AddStored); err != nil {
 		return nil, fmt.Errorf("reading %s %s: %w", copyrules.SchemasTopic, s, err)
 	}
 	return schemas, nil
 }
 
-// sampleIDs returns the schema ids in the oldest and the newest batches of some partitions. It reads the source, because the copy
-// may still be empty.
-func (l *Link) sampleIDs(ctx context.Context, topic string) (schemalog.IDs, error) {
-	const sampledOffsets = 16 // more than one, because of transaction markers
-	ends := func(ranges []scan.Range) (samples []scan.Range) {
-		ranges = slices.DeleteFunc(ranges, func(r scan.Range) bool { return r.From >= r.To })
-		for _, r := range ranges[:min(len(ranges), schemalog.SampledPartitions)] {
-			oldest, newest := r, r
-			oldest.To = min(r.To, r.From+sampledOffsets)
-			newest.From = max(oldest.To, r.To-sampledOffsets)
-			samples = append(samples, oldest, newest)
+// findIDs returns the schema ids in a topic. It reads a short topic whole while the budget of bytes lasts, and samples any other.
+// It reads the source, because the copy may still be empty.
+func (l *Link) findIDs(ctx context.Context, topic string, budget *int) (ids schemalog.IDs, whole bool, err error) {
+	const shortTopicOffsets = 20_000
+	choose := func(ranges []scan.Range) []scan.Range {
+		var offsets int64
+		for _, r := range ranges {
+			offsets += r.To - r.From
 		}
-		return samples
+		if whole = offsets <= shortTopicOffsets && *budget > 0; whole {
+			return ranges
+		}
+		return sampleRanges(ranges)
 	}
-	ids := schemalog.IDs{}
-	return ids, l.readRecords(ctx, there, topic, ends, ids.Collect)
+	reading, cancel := context.WithCancel(ctx)
+	defer cancel()
+	ids = schemalog.IDs{}
+	err = l.readRecords(reading, there, topic, choose, func(r record.Record) {
+		ids.Collect(r)
+		if *budget -= len(r.Key) + len(r.Value); whole && *budget <= 0 {
+			cancel()
+		}
+	})
+	if whole && *budget <= 0 {
+		return ids, false, l.readRecords(ctx, there, topic, sampleRanges, ids.Collect)
+	}
+	return ids, whole, err
+}
+
+func allRanges(ranges []scan.Range) []scan.Range { return ranges }
+
+// sampleRanges chooses the oldest and the newest batches of some partitions.
+func sampleRanges(ranges []scan.Range) (samples []scan.Range) {
+	const sampledOffsets = 16 // more than one, because of transaction markers
+	ranges = slices.DeleteFunc(ranges, func(r scan.Range) bool { return r.From >= r.To })
+	for _, r := range ranges[:min(len(ranges), schemalog.SampledPartitions)] {
+		oldest, newest := r, r
+		oldest.To = min(r.To, r.From+sampledOffsets)
+		newest.From = max(oldest.To, r.To-sampledOffsets)
+		samples = append(samples, oldest, newest)
+	}
+	return samples
 }
 
 // readRecords calls each for the records of the batches that overlap the chosen ranges of a topic.

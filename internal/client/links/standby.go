@@ -3,11 +3,16 @@ package links
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/linkproto"
 )
 
@@ -32,9 +37,34 @@ type Readiness struct {
 }
 
 // comparisonTimeout bounds the wait for a source that may have been lost.
-const comparisonTimeout = 15 * time.Second
+const comparisonTimeout = 45 * time.Second
 
 func (l *Link) standby() bool { return linkproto.IsStandby(l.Settings) }
+
+// RulesReplaced describes the ACLs and quotas that a link in standby mode would delete or overwrite after a change of its settings.
+// The link need not exist.
+func RulesReplaced(ctx context.Context, client *kgo.Client, name string, set map[string]string, unset []string) ([]string, error) {
+	request := kmsg.NewPtrIncrementalAlterConfigsRequest()
+	request.ValidateOnly = true
+	request.Resources = []resourceChange{change(resourceLink, name, set, unset...)}
+	response, err := request.RequestWith(ctx, client)
+	if err != nil {
+		return nil, err
+	}
+	if len(response.Resources) != 1 {
+		return nil, errors.New("the broker's response says nothing about the link")
+	}
+	result := response.Resources[0]
+	if result.ErrorCode != 0 || result.ErrorMessage == nil || *result.ErrorMessage == "" {
+		return nil, faults.Code(result.ErrorCode, result.ErrorMessage)
+	}
+	return strings.Split(*result.ErrorMessage, "\n"), nil
+}
+
+// RulesReplaced is the function of that name for this link.
+func (l *Link) RulesReplaced(ctx context.Context, set map[string]string, unset []string) ([]string, error) {
+	return RulesReplaced(ctx, l.client, l.Name, set, unset)
+}
 
 // Assess is Status, and adds the readiness of a link in standby mode. That has the checks of a promotion, except those that fail merely
 // because clients are running. What cannot be compared counts as not ready.

@@ -307,7 +307,7 @@ func sharedHandlers() map[wire.APIKey]handler {
 		wire.KeyCreatePartitions:             blocking(createPartitionsWithin),
 		wire.KeyDescribeConfigs:              deferred(describingConfigs),
 		wire.KeyAlterConfigs:                 blocking(alterConfigs),
-		wire.KeyIncrementalAlterConfigs:      blocking(incrementalAlterConfigs),
+		wire.KeyIncrementalAlterConfigs:      blocking(alterConfigsWithPreview),
 		wire.KeyDescribeCluster:              blocking(describeCluster),
 		wire.KeyDescribeQuorum:               answer(describeQuorum),
 		wire.KeyElectLeaders:                 blocking(electLeaders),

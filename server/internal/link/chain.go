@@ -9,20 +9,24 @@ import (
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// chainNotes names the copies whose source is itself a copy of a third cluster. A promotion sees neither that cluster's producers nor
-// the source's lag. In a planned swap the source is a copy too, but of this cluster.
-func (s *source) chainNotes(ctx context.Context, image *metadata.Image, v *survey, ourCluster string) (notes []string) {
+// chainNotes names the copies and promoted topics whose source is itself a copy of a third cluster. The checks see neither that
+// cluster's producers nor the source's lag. In a planned swap the source is a copy too, but of this cluster.
+func (s *source) chainNotes(ctx context.Context, local *step, ourCluster string) (notes []string) {
+	image, v := local.image, local.source
 	byLink := map[string][]string{}
 	for _, name := range v.names() {
-		if theirs := v.topics[name].settings[kafka.TopicLink]; theirs != "" && image.LinkOf(name) != "" {
+		copied := image.LinkOf(name) != "" || image.Promoted(local.link, name)
+		if theirs := v.topics[name].settings[kafka.TopicLink]; theirs != "" && copied {
 			byLink[theirs] = append(byLink[theirs], name)
 		}
 	}
 	// Two topics can copy each other only after `link back` on one side. That shows without a permission on the source's cluster.
 	cannotBeSwap := func(topic string) bool {
+		if image.LinkOf(topic) == "" { // the source may have copied it anew from here
+			return false
+		}
 		return v.topics[topic].settings[kafka.TopicLinkSince] == "" && image.Config(kafka.ResourceTopic, topic)[kafka.TopicLinkSince] == ""
 	}
 	for _, link := range slices.Sorted(maps.Keys(byLink)) {
@@ -31,7 +35,7 @@ func (s *source) chainNotes(ctx context.Context, image *metadata.Image, v *surve
 		case cluster == ourCluster:
 		case cluster == "" && !slices.ContainsFunc(byLink[link], cannotBeSwap):
 			notes = append(notes, fmt.Sprintf("the source's link %s copies %s, and the source did not say from where, which needs "+
-				"DESCRIBE_CONFIGS on its cluster; unless this is a planned swap, promote there first", link, topics))
+				"DESCRIBE_CONFIGS on its cluster; %s", link, topics, linkproto.MaybeChained))
 		default:
 			notes = append(notes, fmt.Sprintf("%s: its link %s copies %s", linkproto.Chained, link, topics))
 		}

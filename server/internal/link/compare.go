@@ -130,7 +130,8 @@ func (c *comparison) onlyInStandby() (names []string) {
 	}
 	wanted := linkproto.PatternsOf(settings, kafka.LinkTopics)
 	for t := range c.image.TopicsFrom("") {
-		if settings[kafka.LinkLeft+t.Name] != "" && !c.image.Promoted(c.link, t.Name) { // a user has excluded it
+		excluded := settings[kafka.LinkLeft+t.Name] != "" && !c.image.Promoted(c.link, t.Name)
+		if excluded || copyrules.OfCanary(t.Name) {
 			continue
 		}
 		if c.all.topics[t.Name] == nil && c.image.LinkOf(t.Name) == "" && !kafka.IsInternalTopic(t.Name) && wanted.Match(t.Name) {

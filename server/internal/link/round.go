@@ -235,6 +235,7 @@ func (r *runner) copyOffsets(ctx context.Context, src *source, s *step,
 	}
 	var results []wire.DescribeConfigsResponseCopiedGroups
 	var due [][]offset
+	var withoutOffsets []string
 	partitions := make(map[kafka.TopicPartition]bool)
 	for _, g := range groups {
 		g.offsets = slices.DeleteFunc(g.offsets, func(o offset) bool { return !takes[o.Topic] })
@@ -242,6 +243,9 @@ func (r *runner) copyOffsets(ctx context.Context, src *source, s *step,
 		if g.code != kafka.None {
 			result.Pending, result.Note = 1, fmt.Sprintf("the source does not give its offsets: %s", g.code)
 		} else if len(g.offsets) == 0 {
+			if !g.share {
+				withoutOffsets = append(withoutOffsets, g.id)
+			}
 			continue
 		}
 		// In a standby, a client may have replaced a settled offset, and a forced promotion cannot ask the source again.
@@ -254,6 +258,7 @@ func (r *runner) copyOffsets(ctx context.Context, src *source, s *step,
 		}
 		results, due = append(results, result), append(due, changed)
 	}
+	r.clearGroups(ctx, s, withoutOffsets)
 	if len(partitions) == 0 {
 		return results
 	}
@@ -267,7 +272,7 @@ func (r *runner) copyOffsets(ctx context.Context, src *source, s *step,
 	ends := src.ends(ctx, roundLane, s.source, beyond)
 	each(len(results), func(i int) {
 		if len(due[i]) > 0 {
-			r.send(ctx, s.commit(results[i].GroupID, due[i], state, ends), &results[i])
+			r.send(ctx, s, s.commit(results[i].GroupID, due[i], state, ends), &results[i])
 		}
 	})
 	return results
@@ -275,7 +280,7 @@ func (r *runner) copyOffsets(ctx context.Context, src *source, s *step,
 
 // send commits the offsets of one group. An offset that a client has committed here is not pending. One that the group lacks
 // because it has members here is pending: they may read other topics, and would later begin this one at an old offset.
-func (r *runner) send(ctx context.Context, c commit, result *wire.DescribeConfigsResponseCopiedGroups) {
+func (r *runner) send(ctx context.Context, s *step, c commit, result *wire.DescribeConfigsResponseCopiedGroups) {
 	result.Pending, result.Note = c.pending, c.note
 	if len(c.request.Topics) == 0 {
 		return
@@ -285,6 +290,7 @@ func (r *runner) send(ctx context.Context, c commit, result *wire.DescribeConfig
 		result.Pending, result.Note = c.pending+int32(len(c.exact)), fmt.Sprintf("its offsets cannot be committed here: %v", err)
 		return
 	}
+	r.deleteLeftovers(ctx, s, result.GroupID, result.Topics, response)
 	settled, lacked, members := r.settled[result.GroupID], int32(0), false
 	for _, t := range response.Topics {
 		for _, p := range t.Partitions {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -30,11 +31,15 @@ func (s *step) role() role {
 	if !linkproto.IsStandby(s.image.Link(s.link)) {
 		return migrating
 	}
+	return s.standbyRole(s.wasActive())
+}
+
+func (s *step) standbyRole(wasActive bool) role {
 	writable := s.anyTopic(s.writableHere)
 	switch hasCopies := s.hasCopies(); {
 	case hasCopies && writable:
 		return divided
-	case !hasCopies && (writable || s.wasActive()):
+	case !hasCopies && (writable || wasActive):
 		return active
 	}
 	return passive
@@ -82,6 +87,8 @@ func (s *step) skips(theirs *sourceTopic, r role) (skipped bool, note string) {
 		return false, ""
 	case r == migrating:
 		return left, ""
+	case copyrules.OfCanary(theirs.name):
+		return true, ""
 	case s.writableHere(theirs) && !copiedThere && theirs.settingsCode == kafka.None:
 		return true, linkproto.Writable + " and in the other cluster; run `millrace link back` in the one that is to be the standby"
 	case r == active:

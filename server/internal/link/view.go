@@ -96,7 +96,7 @@ func (m *Manager) View(ctx context.Context, link string, topics []string, offset
 	note("the source did not report its other topics", err)
 	followers, err := s.followerNotes(ctx, &c.step)
 	note("the source did not report the state of its copies", err)
-	view.Notes = slices.Concat(view.Notes, c.differences(), followers, tombstoneRisks(v), s.chainNotes(ctx, image, v, m.o.ClusterID))
+	view.Notes = slices.Concat(view.Notes, c.differences(), followers, tombstoneRisks(v), s.chainNotes(ctx, &c.step, m.o.ClusterID))
 	return view, nil
 }
 

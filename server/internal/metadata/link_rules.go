@@ -181,8 +181,25 @@ func (i *Image) RuleChanges(source *wire.CreateAclsRequestLink) (changes []RuleC
 }
 
 // RuleDifferences compares the rules that a link has read with its marks, and with the rules here. It returns what the link should change.
-func (i *Image) RuleDifferences(source *wire.CreateAclsRequestLink) (changes []RuleChange) {
-	settings, scope := i.Link(source.Name), i.ruleScope(source.Name)
+func (i *Image) RuleDifferences(source *wire.CreateAclsRequestLink) []RuleChange {
+	return i.ruleDifferences(source, i.Link(source.Name), nil)
+}
+
+// RulesReplaced returns the rules here that a link would delete or overwrite if it had these settings, and copies of these new topics.
+func (i *Image) RulesReplaced(source *wire.CreateAclsRequestLink, settings map[string]string, newCopies []string) (replaced []Rule) {
+	ours := i.Rules()
+	for _, c := range i.ruleDifferences(source, settings, newCopies) {
+		if r, exists := ours[c.MarkKey]; exists && c.Apply {
+			replaced = append(replaced, r)
+		}
+	}
+	return replaced
+}
+
+func (i *Image) ruleDifferences(source *wire.CreateAclsRequestLink, settings map[string]string, newCopies []string) (changes []RuleChange) {
+	scope := i.ruleScope(source.Name, settings)
+	scope.copies = append(scope.copies, newCopies...)
+	slices.Sort(scope.copies)
 	if len(scope.copies) == 0 {
 		return nil
 	}
@@ -234,7 +251,7 @@ func (i *Image) markedByAnother(link, markKey string) bool {
 // MarksWithout returns the marks that another link needs once a link is deleted. The clients of the deleted link's promoted topics depend
 // on the rules that both sources had, so these no longer follow the other source.
 func (i *Image) MarksWithout(deleted, other string) map[string]string {
-	marks, scope := make(map[string]string), i.ruleScope(deleted)
+	marks, scope := make(map[string]string), i.ruleScope(deleted, i.Link(deleted))
 	for key, r := range i.Rules() {
 		if i.Link(deleted)[key] != "" && i.Link(other)[key] == ruleMark(true, r.Value) && scope.frozen(r) {
 			marks[key] = ruleMark(false, r.Value)
@@ -255,10 +272,10 @@ type ruleScope struct {
 	tenants map[string]bool
 }
 
-func (i *Image) ruleScope(link string) (s ruleScope) {
-	s.standby = linkproto.IsStandby(i.Link(link))
-	s.patterns = linkproto.PatternsOf(i.Link(link), kafka.LinkTopics)
-	held := linkproto.PatternsOf(i.Link(link), linkproto.HoldKey)
+func (i *Image) ruleScope(link string, settings map[string]string) (s ruleScope) {
+	s.standby = linkproto.IsStandby(settings)
+	s.patterns = linkproto.PatternsOf(settings, kafka.LinkTopics)
+	held := linkproto.PatternsOf(settings, linkproto.HoldKey)
 	for t := range i.TopicsFrom("") {
 		switch owner := i.LinkOf(t.Name); {
 		case owner == link:
@@ -266,9 +283,10 @@ func (i *Image) ruleScope(link string) (s ruleScope) {
 			if held.Match(t.Name) {
 				s.promoted = append(s.promoted, t.Name)
 			}
+		case s.standby && copyrules.OfCanary(t.Name):
 		case !kafka.IsInternalTopic(t.Name):
 			s.others = append(s.others, t.Name)
-			if owner != "" || !s.patterns.Match(t.Name) || i.Link(link)[kafka.LinkLeft+t.Name] == "" {
+			if owner != "" || !s.patterns.Match(t.Name) || settings[kafka.LinkLeft+t.Name] == "" {
 				s.foreign = append(s.foreign, t.Name)
 			}
 		}
@@ -279,7 +297,7 @@ func (i *Image) ruleScope(link string) (s ruleScope) {
 			s.tenants[a.Principal] = true
 		}
 	}
-	for key := range i.Link(link) {
+	for key := range settings {
 		if name, left := strings.CutPrefix(key, kafka.LinkLeft); left && i.Promoted(link, name) {
 			s.promoted = append(s.promoted, name)
 		}

@@ -118,20 +118,63 @@ func TestAStandbyUndoesADrill(t *testing.T) {
 	primary.allowsOnly("User:leaver")
 }
 
-func TestAStandbyIsNotReadyWithOffsetsThatWouldSkipRecords(t *testing.T) {
+func TestAStandbyDeletesOffsetsThatWouldSkipRecords(t *testing.T) {
 	primary, standby := standbyPair(t)
+	standby.must(kafka.ResourceLink, "far", "link.left.local=true")
+	for _, s := range []*site{primary, standby} {
+		s.CreateTopic("local", 1)
+		s.commit("idle", "local", 0, 0)
+	}
 	primary.CreateTopic("retries", 2)
 	standby.catchesUp(primary, "retries")
+	primary.commit("partial", "retries", 0, 0)
 	standby.commit("reader", "retries", 2, 1)
+	for _, group := range []string{"app", "idle", "partial"} {
+		standby.commit(group, "retries", 2, 1)
+		standby.hasCommitted(group, "retries", 1, "none")
+	}
 	standby.assesses(links.Passive, true, "the group reader has offsets in retries here")
-	standby.commit("app", "retries", 2, 1)
-	standby.assesses(links.Passive, false, "the group app has offsets in retries here")
-	primary.commit("app", "retries", 0, 0)
-	standby.hasCommitted("app", "retries", 1, "none")
-	standby.assesses(links.Passive, true, "")
 	standby.hasCommitted("reader", "retries", 1, "2m")
-	standby.succeeds(standby.admin.DeleteGroup(t.Context(), "app"))
-	standby.hasCommitted("app", "retries", 0, "0m")
+	standby.hasCommitted("app", "orders", 0, "1m")
+	standby.hasCommitted("idle", "local", 0, "0m")
+	standby.hasCommitted("partial", "retries", 0, "0m")
+}
+
+func TestAStandbyLeavesEachClusterItsCanary(t *testing.T) {
+	primary, standby := standbyPair(t)
+	const theirs, ours = "millrace-test-0123456789ab-plain", "millrace-test-ba9876543210-txn"
+	primary.CreateTopic(theirs, 1)
+	standby.CreateTopic(ours, 1)
+	wildcard := access.RuleOf(copycases.Allow("User:tester", acl.Read, "*"))
+	standby.succeeds(nil, access.AddRules(t.Context(), standby.client, []access.Rule{wildcard}))
+	standby.commitOnceMore()
+	standby.allowsOnly("User:leaver")
+	primary.failsOverTo(standby)
+	primary.commitOnceMore()
+	if topics, err := primary.open().Topics(t.Context()); fmt.Sprint(topics) != "[orders]" {
+		t.Fatalf("the copies are %v: %v", topics, err)
+	}
+}
+
+func TestAStandbyListsTheRulesThatItWouldDelete(t *testing.T) {
+	primary, standby := standbyPair(t)
+	standby.must(kafka.ResourceLink, "far", "link.standby")
+	standby.allowOnly("User:tester")
+	replaces := func(set map[string]string, want string) {
+		t.Helper()
+		standby.until("the preview", want+" <nil>", func() string {
+			return fmt.Sprint(links.RulesReplaced(t.Context(), standby.client, "far", set, nil))
+		})
+	}
+	const doomed = "[allow User:tester READ on topic orders]"
+	replaces(map[string]string{"link.standby": "true"}, doomed)
+	standby.succeeds(standby.admin.DeleteTopic(t.Context(), "orders"))
+	standby.succeeds(nil, standby.open().Delete(t.Context()))
+	settings := map[string]string{kafka.LinkServers: primary.Addrs()[0], "link.standby": "true", "link.topics": ".*", "link.sync": "acls"}
+	replaces(settings, doomed)
+	settings["link.standby.active"] = "true"
+	replaces(settings, "[]")
+	standby.allowsOnly("User:tester")
 }
 
 func TestAStandbyCopiesAReusedNameAndNeverChangesThePrimary(t *testing.T) {

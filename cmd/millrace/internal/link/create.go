@@ -166,7 +166,11 @@ that the source lacks, and overwrites offsets that were committed here.`,
 		case err != nil:
 			return fmt.Errorf("the link %s was not created: %w", args[0], err)
 		case shape.plan:
-			return printChecked(cmd, out, args[0])
+			replaced, err := links.RulesReplaced(cmd.Context(), cl.Client, args[0], settings, nil)
+			if err != nil {
+				return err
+			}
+			return printChecked(cmd, out, args[0], replaced)
 		}
 		return printLinked(cmd, &c, out, l)
 	}
@@ -179,10 +183,17 @@ func withStandbyDefaults(given map[string]string) map[string]string {
 	return settings
 }
 
-func printChecked(cmd *cobra.Command, out command.OutputFlag, link string) error {
+func printChecked(cmd *cobra.Command, out command.OutputFlag, link string, replaced []string) error {
 	command.Unchecked(cmd, "settings of topics; `millrace link promote --plan` names those that differ once the topics are linked")
 	if out.JSON {
-		return command.PrintJSON(cmd.OutOrStdout(), map[string]any{"link": link, "ready": true})
+		return command.PrintJSON(cmd.OutOrStdout(), struct {
+			Link     string   `json:"link"`
+			Ready    bool     `json:"ready"`
+			Replaced []string `json:"replacedRules,omitempty"`
+		}{link, true, replaced})
+	}
+	if len(replaced) > 0 {
+		fmt.Fprintf(cmd.OutOrStdout(), "The link would delete or overwrite these ACLs and quotas:\n  %s\n", strings.Join(replaced, "\n  "))
 	}
 	fmt.Fprintln(cmd.OutOrStdout(), "The source answers, and no right is missing there. Nothing was changed.")
 	return nil
@@ -271,7 +282,11 @@ secrets again. A linked topic that no longer matches --topics keeps replicating 
 			case err != nil:
 				return fmt.Errorf("the link %s was not altered: %w", args[0], err)
 			case shape.plan:
-				return printChecked(cmd, out, args[0])
+				replaced, err := l.RulesReplaced(cmd.Context(), settings, unset)
+				if err != nil {
+					return err
+				}
+				return printChecked(cmd, out, args[0], replaced)
 			default:
 				return printLinked(cmd, &c, out, l)
 			}

@@ -138,11 +138,12 @@ func printPromotion(w io.Writer, out command.OutputFlag, p *links.Promotion) (er
 
 func backCommand() *cobra.Command {
 	var (
-		c         command.Connection
-		out       command.OutputFlag
-		yes       command.YesFlag
-		all, plan bool
-		cut       uint32
+		c             command.Connection
+		out           command.OutputFlag
+		yes           command.YesFlag
+		all, plan     bool
+		cut           uint32
+		ignoreWorkers bool
 	)
 	cmd := &cobra.Command{
 		Use:   "back LINK TOPIC...",
@@ -166,6 +167,7 @@ are any, and --cut deletes them.`,
 	cutFlag(cmd, &cut)
 	cmd.Flags().BoolVar(&all, "all", false, "reverse all topics that were replicated to the link's source")
 	cmd.Flags().BoolVar(&plan, "plan", false, "count the records that would be deleted, and change nothing")
+	cmd.Flags().BoolVar(&ignoreWorkers, "ignore-workers", false, "proceed although Connect workers with these topics are running connectors")
 	command.Exclusive(cmd, "plan", "cut")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		topics := args[1:]
@@ -173,6 +175,7 @@ are any, and --cut deletes them.`,
 			return err
 		}
 		return withLink(cmd, &c, args[0], func(l *links.Link) (err error) {
+			l.IgnoreWorkers = ignoreWorkers
 			var returns []links.Return
 			if plan {
 				returns, err = l.PlanBack(cmd.Context(), topics)
@@ -200,6 +203,8 @@ func printReturns(w io.Writer, out command.OutputFlag, link string, returns []li
 			if err := command.PrintJSON(w, r); err != nil {
 				return err
 			}
+		} else if r.Note != "" {
+			fmt.Fprintln(w, "note:", r.Note)
 		}
 		t.Add(r.Topic, r.Partitions, map[bool]string{true: "a copy", false: "promoted"}[r.Swap], command.Grouped(r.Lost), r.Cut)
 		names = append(names, r.Topic)

@@ -15,6 +15,8 @@ import (
 // (NON_EMPTY_GROUP, or UNKNOWN_MEMBER_ID where it lacks the source's offset for that reason), and so is an offset that a client
 // has committed here (POLICY_VIOLATION). A topic that the link does not copy, as after its promotion, is refused with
 // UNKNOWN_TOPIC_ID. kafka.NoOffset deletes an offset.
+//
+// In a standby, the response ends with the link's other topics in which the group has offsets. They have no partitions.
 func (c *Coordinator) LinkCommit(request *wire.OffsetCommitRequest, done func(*wire.OffsetCommitResponse, error)) {
 	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		var refusal kafka.ErrorCode
@@ -39,8 +41,30 @@ func (c *Coordinator) LinkCommit(request *wire.OffsetCommitRequest, done func(*w
 			}
 			response.Topics = append(response.Topics, topic)
 		}
+		if refusal == kafka.None {
+			response.Topics = append(response.Topics, s.otherCopies(request)...)
+		}
 		return res, func(err error) { done(response, err) }
 	}, func(err error) { done(nil, err) })
+}
+
+// otherCopies returns the copies of a standby in which the group has offsets, and which a request does not name.
+func (s *Shard) otherCopies(r *wire.OffsetCommitRequest) (others []wire.OffsetCommitResponseTopics) {
+	image := s.c.image.Load()
+	if !linkproto.IsStandby(image.Link(r.Link)) {
+		return nil
+	}
+	named := make(map[kafka.TopicID]bool)
+	for _, t := range r.Topics {
+		named[t.TopicID] = true
+	}
+	for where := range s.offsets.of(r.GroupID) {
+		if t := image.Topic(where.topic); t != nil && !named[t.ID] && image.LinkOf(t.Name) == r.Link {
+			named[t.ID] = true
+			others = append(others, wire.OffsetCommitResponseTopics{TopicID: t.ID, Name: t.Name})
+		}
+	}
+	return others
 }
 
 // copyOffset adds the record of one offset to res, unless the group has that offset already.
