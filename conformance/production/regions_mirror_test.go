@@ -58,7 +58,7 @@ func (p *mirroredPair) prepare() {
 		replaceFile(p.t, r.path("mm2.properties"), file)
 		r.services = append(r.services, &daemon{site: r.site, name: "mirror in " + r.name, user: "mirror", args: strings.Fields(lines[i])})
 		r.replaceCanary()
-		r.launch("registry", "connect", "backup", "mirror")
+		r.launch("registry", "connect", "mirror")
 	}
 	p.clients.work(p.eu)
 	p.us.retry(shopUser, "topic describe", visitsTopic)

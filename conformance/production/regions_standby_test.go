@@ -55,7 +55,7 @@ func (p *standbyPair) run(line string, more ...string) string {
 }
 
 func (p *standbyPair) setUp() {
-	p.east.launch("registry", "connect", "backup")
+	p.east.launch("registry", "connect")
 	p.east.replaceCanary()
 	p.clients = newMovingClients(p.east)
 	p.clients.startCounter(p.east)
@@ -66,7 +66,7 @@ func (p *standbyPair) setUp() {
 	for _, line := range p.commands("Set up", 2) {
 		p.run(line, "--config", "link.properties", "--set", "link.left.audit=true")
 	}
-	p.west.launch("registry", "backup")
+	p.west.launch("registry")
 	p.west.replaceCanary()
 	p.east.replaceCanary()
 	awaitStandby(p.west, p.east)
@@ -179,7 +179,7 @@ func (p *standbyPair) loseEast() {
 	p.startClients(p.west)
 
 	p.east.restartNodes()
-	p.east.launch("registry", "backup")
+	p.east.launch("registry")
 	p.clients.forDrill().sell(p.east, 5)
 	cut := p.plannedCut(lines[1])
 	if _, err := p.try(lines[2]); err == nil {

@@ -32,7 +32,7 @@ func startRegions(t *testing.T, first, second string) (*region, *region) {
 		r.startNodes()
 		replaceFile(t, r.path("resources/replication.yaml"), string(must(os.ReadFile("testdata/replication-users.yaml"))))
 		r.run("admin", "apply -f resources")
-		r.addUsers("registry", "connect", "backup", "canary", "link", "mirror", shopUser, connectorUser)
+		r.addUsers("registry", "connect", "canary", "link", "mirror", shopUser, connectorUser)
 		return r
 	}
 	return start(first), start(second)
@@ -61,7 +61,7 @@ func (r *region) replaceCanary() {
 	if r.canary != nil && !r.canary.Exited() {
 		r.canary.stop()
 	}
-	r.canary = r.startCanary(clientArgs("--rate 2")...)
+	r.canary = r.startCanary(clientArgs("--rate 1 --partitions 1")...)
 }
 
 // lose kills every process of the region.
