@@ -95,6 +95,18 @@ func (n *notes) due(now time.Time, all bool) (due map[decision]int, dropped int)
 	return due, dropped
 }
 
+// putBack makes decisions due again that could not be written.
+func (n *notes) putBack(due map[decision]int) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for d, count := range due {
+		if later := n.of[d]; later != nil {
+			count += later.count
+		}
+		n.of[d] = &note{count: count}
+	}
+}
+
 // logUnwritten logs how many decisions a stopped node has not written. The requests that nodes send each other until then do not count.
 func (n *notes) logUnwritten(log *slog.Logger) {
 	due, missing := n.due(time.Now(), true)

@@ -89,6 +89,10 @@ func (r *recorder) record(ctx context.Context, c changeRecord) {
 func (n *notes) addChange(r record.Record) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	n.addChangeLocked(r)
+}
+
+func (n *notes) addChangeLocked(r record.Record) {
 	if n.changeBytes+len(r.Value) > maxPendingBytes {
 		n.dropped++
 		return
@@ -106,19 +110,23 @@ func (n *notes) takeChanges() []record.Record {
 	return changes
 }
 
-// writeChanges returns how many changes it could not write, and why.
-func (w *Writer) writeChanges(ctx context.Context) (left int, err error) {
-	notes := w.Authorizer.notes
-	for changes := notes.takeChanges(); len(changes) > 0; {
-		b, taken := record.NewBuilder(record.NewBuilderOptions()), 0
-		for size := 0; taken < len(changes) && size < maxBatchBytes; taken++ {
-			b.Append(changes[taken])
-			size += len(changes[taken].Key) + len(changes[taken].Value)
-		}
-		if err := w.writePatiently(ctx, notes.topic, b.Build(nil)); err != nil {
-			return len(changes), err
-		}
-		changes = changes[taken:]
+// putBackChanges undoes takeChanges. The newest changes are dropped if all exceed the limit.
+func (n *notes) putBackChanges(changes []record.Record) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	all := append(changes, n.changes...)
+	n.changes, n.changeBytes = nil, 0
+	for _, r := range all {
+		n.addChangeLocked(r)
 	}
-	return 0, nil
+}
+
+// batchOfChanges returns a batch with the first changes, and their number.
+func batchOfChanges(changes []record.Record) (batch []byte, taken int) {
+	b := record.NewBuilder(record.NewBuilderOptions())
+	for size := 0; taken < len(changes) && size < maxBatchBytes; taken++ {
+		b.Append(changes[taken])
+		size += len(changes[taken].Key) + len(changes[taken].Value)
+	}
+	return b.Build(nil), taken
 }

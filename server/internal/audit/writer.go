@@ -3,6 +3,7 @@ package audit
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -55,23 +56,45 @@ func (w *Writer) OthersCanLead() bool {
 	return p != nil && slices.ContainsFunc(p.ISR, func(id int32) bool { return id != w.NodeID })
 }
 
-// writeNotes writes the decisions that are due, or all that are not written yet. It logs how many it cannot write.
+// writeNotes writes the decisions that are due, or all that are not written yet.
 func (w *Writer) writeNotes(ctx context.Context, now time.Time, all bool) {
+	w.drain(now, all, func(batch []byte) error { return w.writePatiently(ctx, w.Authorizer.notes.topic, batch) })
+}
+
+// drain passes the changes and the decisions to write. Those that it cannot write wait for the next call, because a failover of the
+// topic can take longer than any timeout here. A batch that the topic refuses for good is dropped, or it would block all later ones.
+func (w *Writer) drain(now time.Time, all bool, write func(batch []byte) error) {
 	notes := w.Authorizer.notes
+	settle := func(batch []byte, records int) bool {
+		err := write(batch)
+		if code, is := errors.AsType[kafka.ErrorCode](err); is && !code.Retriable() {
+			w.Log.Error("decisions cannot be written to their log", "topic", notes.topic, "decisions", records, "err", err)
+		} else if err != nil {
+			w.Log.Warn("the audit topic is unavailable; will retry", "topic", notes.topic, "err", err)
+			return false
+		}
+		return true
+	}
 	due, dropped := notes.due(now, all)
+	defer notes.putBack(due)
 	if dropped > 0 {
 		w.Log.Warn("decisions are missing in the log of them: there were too many different ones", "missing", dropped)
 	}
-	if left, err := w.writeChanges(ctx); err != nil {
-		w.Log.Error("decisions cannot be written to their log", "topic", notes.topic, "changes", left, "err", err)
-	}
-	left := len(due)
-	for some := range slices.Chunk(slices.Collect(maps.Keys(due)), notesInBatch) {
-		if err := w.writePatiently(ctx, notes.topic, w.batchOfDecisions(some, due, now)); err != nil {
-			w.Log.Error("decisions cannot be written to their log", "topic", notes.topic, "decisions", left, "err", err)
+	for changes := notes.takeChanges(); len(changes) > 0; {
+		batch, taken := batchOfChanges(changes)
+		if !settle(batch, taken) {
+			notes.putBackChanges(changes)
 			return
 		}
-		left -= len(some)
+		changes = changes[taken:]
+	}
+	for some := range slices.Chunk(slices.Collect(maps.Keys(due)), notesInBatch) {
+		if !settle(w.batchOfDecisions(some, due, now), len(some)) {
+			return
+		}
+		for _, d := range some {
+			delete(due, d)
+		}
 	}
 }
 

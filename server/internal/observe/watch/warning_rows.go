@@ -15,6 +15,7 @@ var warningRows = map[warningKind][]string{
 		"a replica could not delete what its leader has deleted",
 		"the longest log cannot lead until its start offset is saved",
 		"fetching a snapshot of the metadata failed",
+		"the audit topic is unavailable",
 	},
 	retriedLater: {
 		"the topic of the ",
