@@ -17,9 +17,12 @@ import (
 	"github.com/millrace-io/millrace/conformance/process"
 )
 
-// binary builds the binary once for all tests of a package. Packages that run side by side each put the same file
-// in the same place; another checkout has a place of its own.
-var binary = sync.OnceValues(func() (string, error) {
+// binary builds the binary once for all tests of a package.
+var binary = sync.OnceValues(func() (string, error) { return Build() })
+
+// Build builds the binary with flags of `go build`, and returns its path. Packages that run side by side each put the same file in the
+// same place; another checkout, or other flags, have a place of their own.
+func Build(flags ...string) (string, error) {
 	// The product is built in its own module, with its own dependencies.
 	out, errOut, err := process.Run(time.Minute, "go", "list", "-m", "-f", "{{.Dir}}", "github.com/millrace-io/millrace")
 	if err != nil {
@@ -29,19 +32,20 @@ var binary = sync.OnceValues(func() (string, error) {
 	if source := os.Getenv("MILLRACE_SOURCE"); source != "" { // a later commit is tested for compatibility with this one
 		root = source
 	}
-	path, err := cache.Path(filepath.Join("bin", fmt.Sprintf("%x", sha256.Sum256([]byte(root)))[:16], "millrace"))
+	path, err := cache.Path(filepath.Join("bin", fmt.Sprintf("%x", sha256.Sum256([]byte(root+strings.Join(flags, " "))))[:16], "millrace"))
 	if err != nil {
 		return "", err
 	}
 	partial := fmt.Sprintf("%s.%d", path, os.Getpid())
 	_ = os.Link(path, partial) // if an earlier package has left the same binary, go build does not link it again
 	defer os.Remove(partial)   // renaming a file to another of its names keeps both
-	out, errOut, err = process.Run(10*time.Minute, "go", "build", "-C", root, "-o", partial, "./cmd/millrace")
+	args := append([]string{"build", "-C", root, "-o", partial}, flags...)
+	out, errOut, err = process.Run(30*time.Minute, "go", append(args, "./cmd/millrace")...)
 	if err != nil {
 		return "", fmt.Errorf("build millrace: %v\n%s%s", err, out, errOut)
 	}
 	return path, os.Rename(partial, path)
-})
+}
 
 // Binary returns the path of the built binary.
 func Binary(t testing.TB) string {

@@ -1,8 +1,6 @@
 package node_test
 
 import (
-	"cmp"
-	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -11,9 +9,6 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
@@ -96,71 +91,20 @@ func (f *fleet) roll(binary string, flags ...string) (order, output string, err 
 	return order, roll.Output(), roll.Await(f.t, time.Second)
 }
 
-// write sends numbers with acks=all until the returned function is called, which reads them all again.
-func (f *fleet) write() (check func()) {
-	const partitions = 10
-	client, err := kgo.NewClient(kgo.SeedBrokers(f.addrs...), kgo.DefaultProduceTopic("t"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerLinger(0), kgo.MetadataMinAge(50*time.Millisecond), kgo.AlwaysRetryEOF(), kgo.RecordDeliveryTimeout(time.Minute))
-	if err != nil {
-		f.t.Fatal(err)
-	}
-	f.t.Cleanup(client.Close)
-	if _, err := kadm.NewClient(client).CreateTopic(f.t.Context(), partitions, 3, nil, "t"); err != nil {
-		f.t.Fatal(err)
-	}
-	writing, stop := context.WithCancel(f.t.Context())
-	written := make(chan int, 1)
-	go func() {
-		n := 0
-		for ; writing.Err() == nil; n++ {
-			if err := client.ProduceSync(f.t.Context(), &kgo.Record{Partition: int32(n % partitions), Value: fmt.Append(nil, n)}).FirstErr(); err != nil {
-				if f.t.Context().Err() == nil {
-					f.t.Errorf("record %d: %v", n, err)
-				}
-				break
-			}
-		}
-		written <- n
-	}()
-	return func() {
-		stop()
-		n := <-written
-		reading, cancel := context.WithTimeout(f.t.Context(), time.Minute)
-		defer cancel()
-		client.AddConsumeTopics("t")
-		for read := 0; read < n; {
-			client.PollFetches(reading).EachRecord(func(r *kgo.Record) {
-				if read++; string(r.Value) != fmt.Sprint(r.Offset*partitions+int64(r.Partition)) {
-					f.t.Fatalf("partition %d has %s at offset %d", r.Partition, r.Value, r.Offset)
-				}
-			})
-			if reading.Err() != nil {
-				f.t.Fatalf("%d of %d records came", read, n)
-			}
-		}
-		f.t.Logf("%d records were acknowledged and read, and no write failed", n)
-	}
-}
-
-// TestRoll restarts five nodes under load. With MILLRACE_PREVIOUS, the binary of an earlier release, it upgrades them from that.
+// TestRoll restarts five nodes with different roles under load.
 func TestRoll(t *testing.T) {
-	previous, current := os.Getenv("MILLRACE_PREVIOUS"), node.Binary(t)
-	first := cmp.Or(previous, current)
-	f := startFleet(t, first)
-	check := f.write()
+	binary := node.Binary(t)
+	f := startFleet(t, binary)
+	load := node.StartLoad(t, f.addrs...)
 
-	order, out, err := f.roll(first)
+	order, out, err := f.roll(binary)
 	if t.Log(out); err == nil || order != "5" || !strings.Contains(out, "its binary was not replaced") {
 		t.Errorf("with the same binary it restarted %q and ended with %v", order, err)
 	}
 
-	var flags []string
-	if previous == "" {
-		flags = []string{"--since", "now"}
-	}
-	order, out, err = f.roll(current, flags...)
+	order, out, err = f.roll(binary, "--since", "now")
 	if t.Log(out); err != nil || !regexp.MustCompile(`^54[123]{3}$`).MatchString(order) || strings.Count(out, "in sync after") != 5 {
 		t.Errorf("it restarted %q and ended with %v", order, err)
 	}
-	check()
+	load.Check()
 }

@@ -51,7 +51,7 @@ func Start(t testing.TB, name string, cmd *exec.Cmd) *Process {
 	}()
 	t.Cleanup(func() {
 		p.Kill()
-		if t.Skipped() && crash.MatchString(p.Output()) { // testrun.TimedOut skips, and CI would repeat the test
+		if t.Skipped() && p.Crashed() { // testrun.TimedOut skips, and CI would repeat the test
 			t.Errorf("%s has crashed", name)
 		}
 		if t.Failed() {
@@ -60,6 +60,9 @@ func Start(t testing.TB, name string, cmd *exec.Cmd) *Process {
 	})
 	return p
 }
+
+// Crashed reports whether the end of the output has a panic or a data race.
+func (p *Process) Crashed() bool { return crash.MatchString(p.Output()) }
 
 // Pid returns the process id.
 func (p *Process) Pid() int { return p.cmd.Process.Pid }

@@ -11,17 +11,35 @@ import (
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
-const shortCalendarSteps = 2
+const (
+	shortCalendarSteps = 2
+
+	stepInterval = 16 * oneDay // with this jump after each step, the long calendar takes a year
+	retention    = 30 * oneDay // the most that the teams' policies allow
+)
 
 func TestUpgradeAndCalendar(t *testing.T) {
-	r := deploy(t, testrun.NeedsVariable(t, "MILLRACE_PREVIOUS"))
+	previous := testrun.NeedsVariable(t, "MILLRACE_PREVIOUS")
+	r := deployBuilds(t, previous, instrumentedBinary(t))
 	r.lasting = append(r.lasting, "backup.missed_records") // the backup of 0.6.0 reports the records that a join purges
 	calendar := slices.Clone(steps)
 	r.random.Shuffle(len(calendar), func(i, j int) { calendar[i], calendar[j] = calendar[j], calendar[i] })
-	if !testrun.Long() {
+	r.workAndCheck()
+	r.take(upgradeStep)
+	if testrun.Long() {
+		// The last release has the real time, so the rollback comes before the first jump.
+		for _, s := range []step{rollbackStep, upgradeStep} {
+			r.workAndCheck()
+			r.take(s)
+		}
+	} else {
 		calendar = slices.DeleteFunc(calendar, func(s step) bool { return s.length != quick })[:shortCalendarSteps]
 	}
-	r.follow(append([]step{upgradeStep}, calendar...))
+	r.interval = stepInterval
+	r.follow(calendar)
+	if testrun.Long() && r.clock.wall < year {
+		t.Errorf("the calendar has only %d days", r.clock.wall/oneDay)
+	}
 }
 
 func TestChosenSteps(t *testing.T) {
@@ -33,12 +51,17 @@ func TestChosenSteps(t *testing.T) {
 		}
 		calendar = append(calendar, steps[i])
 	}
-	deploy(t, node.Binary(t)).follow(calendar)
+	binary := instrumentedBinary(t)
+	r := deployBuilds(t, binary, binary)
+	r.interval = stepInterval
+	r.follow(calendar)
 }
 
 // rehearsal is a site, its load, and the model of what it must contain.
 type rehearsal struct {
 	*site
+	first    string        // the binary to roll back to
+	interval time.Duration // the jump of the clock after each step; 0 unless all processes are instrumented
 	random   *rand.Rand
 	canary   *canary
 	pipeline *pipeline
@@ -53,8 +76,10 @@ type rehearsal struct {
 }
 
 // deploy follows docs/operate/production-example.md.
-func deploy(t *testing.T, binary string) *rehearsal {
-	node.Binary(t) // the build must not compete with the nodes
+func deploy(t *testing.T, binary string) *rehearsal { return deployBuilds(t, binary, node.Binary(t)) }
+
+// deployBuilds starts with one binary, and has another for the canary and the upgrade.
+func deployBuilds(t *testing.T, binary, current string) *rehearsal {
 	start := time.Now()
 	r := &rehearsal{
 		site:    newSite(t, binary, newSecrets(t)),
@@ -63,6 +88,7 @@ func deploy(t *testing.T, binary string) *rehearsal {
 		schemas: map[string]string{},
 		payUser: "pay-1",
 	}
+	r.first, r.current = binary, current
 	r.startNodes()
 	r.run("admin", "apply -f resources")
 	r.addUsers("registry", "connect", "rest-proxy", "console", "backup", "canary", shopUser, connectorUser, r.payUser)
@@ -81,17 +107,32 @@ func deploy(t *testing.T, binary string) *rehearsal {
 
 func (r *rehearsal) follow(calendar []step) {
 	r.workAndCheck()
+	r.checkAuditLog()
 	for _, s := range calendar {
-		r.t.Logf("day %d: %s (%s)", r.day, s.name, s.manual)
-		start := time.Now()
-		s.run(r)
-		r.t.Logf("the step took %v", time.Since(start).Round(time.Second))
+		r.take(s)
+		r.awaitRecovery()
+		r.clock.jump(r.interval)
 		r.workAndCheck()
 	}
 	r.canary.finish()
 	r.checkReplicas()
-	r.checkAuditLog()
 	r.pipeline.stopJoin()
+}
+
+func (r *rehearsal) take(s step) {
+	r.t.Logf("day %d: %s (%s)", r.clock.wall/oneDay, s.name, s.manual)
+	start := time.Now()
+	s.run(r)
+	r.t.Logf("the step took %v", time.Since(start).Round(time.Second))
+}
+
+// awaitRecovery must precede a jump of the clock. Otherwise an outage would last for days, and outlive the tombstones and
+// the producers' state.
+func (r *rehearsal) awaitRecovery() {
+	r.awaitInSync()
+	r.canary.check()
+	r.pipeline.check()
+	r.checkDoctor()
 }
 
 func pick[T any](r *rehearsal, items []T) T { return items[r.random.IntN(len(items))] }

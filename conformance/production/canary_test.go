@@ -10,7 +10,6 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
-	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
@@ -28,12 +27,9 @@ var (
 
 func (s *site) startCanary(connection ...string) *canary {
 	c := &canary{daemon: &daemon{site: s, name: "cluster test", user: "canary"}, metrics: process.FreeAddr(s.t)}
-	rate := "4"
-	if testrun.Long() {
-		rate = "100"
-	}
-	c.args = append(strings.Fields("cluster test --duration 0 --partitions 3 --rate "+rate+" --metrics "+c.metrics), connection...)
-	c.startBinary(node.Binary(s.t))
+	// The retention outlasts a calendar, so the last pass reads every record again.
+	c.args = append(strings.Fields("cluster test --duration 0 --partitions 3 --rate 6 --retention 20000h --metrics "+c.metrics), connection...)
+	c.startBinary(s.currentBinary())
 	c.AwaitOutput(s.t, "The load is running", timeout)
 	return c
 }

@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/conformance/node"
@@ -35,24 +36,40 @@ func (r *rehearsal) workAndCheck() {
 	r.t.Log("checked:", strings.Join(times, ", "))
 }
 
+// checkRecords leaves the group among the latest orders, which outlast the next jump of the clock.
 func (r *rehearsal) checkRecords() {
-	r.compareRecords(r.site, "admin")
-	r.billed++
+	orders := r.topics[ordersTopic]
+	count := max(1, orders.countBefore(r.clock.now().Add(-oneDay))-r.billed)
+	r.compareTopics(r.site)
+	r.compareGroup(r.site, "admin", count)
+	r.billed += count
 }
 
 // compareRecords reads the teams' topics in a site, and the next record of the group.
 func (r *rehearsal) compareRecords(s *site, groupUser string) {
+	r.compareTopics(s)
+	r.compareGroup(s, groupUser, 1)
+}
+
+// compareTopics requires all records within the retention, and none that is several times as old.
+func (r *rehearsal) compareTopics(s *site) {
 	for topic, model := range r.topics {
-		var want strings.Builder
+		var want []string
 		for i, value := range model.values {
-			fmt.Fprintln(&want, model.offsets[i], value)
+			want = append(want, fmt.Sprintln(model.offsets[i], value))
 		}
-		if got := s.run("admin", "consume --registry off", topic, "--format", `%o %v\n`); got != want.String() {
-			r.t.Fatalf("%s has\n%swant\n%s", topic, got, &want)
+		got := slices.Collect(strings.Lines(s.run("admin", "consume --registry off", topic, "--format", `%o %v\n`)))
+		deleted := len(want) - len(got)
+		least, most := model.countBefore(r.clock.now().Add(-4*retention)), model.countBefore(r.clock.now().Add(-retention))
+		if deleted < least || deleted > most || !slices.Equal(got, want[deleted:]) {
+			r.t.Fatalf("%s has\n%s\nwant these, without the first %d to %d:\n%s", topic, got, least, most, want)
 		}
 	}
-	got := s.run(groupUser, "consume --registry off --count 1", ordersTopic, "--group", billingGroup)
-	if want := r.topics[ordersTopic].values[r.billed]; strings.TrimSpace(got) != want {
+}
+
+func (r *rehearsal) compareGroup(s *site, user string, count int) {
+	got := s.run(user, fmt.Sprint("consume --registry off --count ", count), ordersTopic, "--group", billingGroup)
+	if want := r.topics[ordersTopic].values[r.billed:][:count]; !slices.Equal(strings.Fields(got), want) {
 		r.t.Fatalf("%s continues with %q; want %s", billingGroup, got, want)
 	}
 }
@@ -74,10 +91,14 @@ func (r *rehearsal) checkSchemas() {
 
 // checkAccess requires the reason of each refusal, so that an outage does not pass for one.
 func (r *rehearsal) checkAccess() {
+	var requests sync.WaitGroup
+	defer requests.Wait()
 	refused := func(reason, user, line string, more ...string) {
-		if _, err := r.try(user, line, more...); err == nil || !strings.Contains(err.Error(), reason) {
-			r.t.Errorf("%s must be refused to %s with %q: %v", line, user, reason, err)
-		}
+		requests.Go(func() {
+			if _, err := r.try(user, line, more...); err == nil || !strings.Contains(err.Error(), reason) {
+				r.t.Errorf("%s must be refused to %s with %q: %v", line, user, reason, err)
+			}
+		})
 	}
 	refused("needs an ACL", r.payUser, "consume --registry off", ordersTopic)
 	for _, m := range r.nodes {
@@ -98,9 +119,11 @@ func (r *rehearsal) checkAccess() {
 	} {
 		for _, d := range r.instances(forbidden.service) {
 			for user, status := range map[string]int{"": http.StatusUnauthorized, r.payUser: http.StatusForbidden} {
-				if _, err := d.request(user, forbidden.path, forbidden.body, status); err != nil {
-					r.t.Error(err)
-				}
+				requests.Go(func() {
+					if _, err := d.request(user, forbidden.path, forbidden.body, status); err != nil {
+						r.t.Error(err)
+					}
+				})
 			}
 		}
 	}

@@ -4,10 +4,14 @@
 // service, a backup, and two teams. One team captures PostgreSQL tables into two sinks and a foreign-key join. `millrace cluster test` runs
 // throughout.
 //
-// A calendar is a seeded sequence of rows from the table in steps_test.go. After each step the teams write more data, and the checks of
-// checks_test.go compare everything with a model. To rehearse another procedure, add a row.
+// A calendar is a seeded sequence of rows from the table in steps_test.go. After each step the clock jumps by 16 days, the teams write more
+// data, and the checks of checks_test.go compare everything with a model. To rehearse another procedure, add a row.
 //
 //	MILLRACE_PREVIOUS=BINARY go test -run TestUpgrade    starts on that release, upgrades, and draws two quick steps
-//	LONG=1 SEED=7 MILLRACE_PREVIOUS=BINARY go test …     runs every step after the upgrade, in the seed's order
+//	LONG=1 SEED=7 MILLRACE_PREVIOUS=BINARY go test …     also rolls back, and runs a year with every step, in the seed's order
 //	STEPS=roll,replace-ca go test -run TestChosenSteps   runs these steps on this commit
+//	LONG=1 go test -run TestAge                          measures the processes with a month of state, and after things have expired
+//
+// BUILD_FLAGS=-race or BUILD_FLAGS=-tags=invariants applies to the processes of this commit in these tests. Several runs can share a
+// machine.
 package production

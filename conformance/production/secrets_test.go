@@ -53,7 +53,7 @@ func (s *secrets) issue() (serials []string) {
 			IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 			ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		}
-		replaceFile(s.t, filepath.Join(s.dir, name+".pem"), must(keystore.Issue(c, s.authority, year)))
+		replaceFile(s.t, filepath.Join(s.dir, name+".pem"), must(keystore.Issue(c, s.authority, 2*year)))
 		serials = append(serials, c.SerialNumber.String())
 	}
 	return serials

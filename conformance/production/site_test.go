@@ -26,6 +26,8 @@ type site struct {
 	secrets   *secrets
 	dir       string
 	binary    string // the installed release, which processes get at their next start
+	current   string // the binary of this commit, if it is not node.Binary
+	clock     *clock
 	clusterID string
 	env       []string
 	nodes     []*member
@@ -54,7 +56,8 @@ type member struct {
 
 // newSite prepares the files and addresses, and starts nothing.
 func newSite(t *testing.T, binary string, secrets *secrets) *site {
-	s := &site{t: t, secrets: secrets, dir: t.TempDir(), binary: binary}
+	s := &site{t: t, secrets: secrets, dir: t.TempDir(), binary: binary, clock: newClock(t)}
+	t.Cleanup(s.reportRaces)
 	require(t, os.CopyFS(s.dir, os.DirFS("../../docs/examples/production")))
 	require(t, os.Symlink(secrets.dir, s.path("secrets")))
 	s.clusterID = strings.TrimSpace(s.succeed(s.execute("", nil, "storage", "random-uuid")))
@@ -82,7 +85,7 @@ func newSite(t *testing.T, binary string, secrets *secrets) *site {
 			add(strings.ToUpper(kind.user)+"_URLS", "https://"+d.address)
 		}
 	}
-	s.services = append(s.services, &daemon{site: s, name: "backup", user: "backup", args: clientArgs("backup run --every 5s")})
+	s.services = append(s.services, &daemon{site: s, name: "backup", user: "backup", args: clientArgs("backup run --every 5s --keep 30d")})
 	for name, dir := range map[string]string{"TIER_DIR": "tier", "BACKUP_URL": "backup", "FILES_DIR": "files"} {
 		require(t, os.Mkdir(s.path(dir), 0o700))
 		add(name, s.path(dir))
@@ -102,14 +105,26 @@ func (s *site) fileOf(d *daemon) string {
 		return file
 	}
 	own := s.path(d.name + ".properties")
-	replaceFile(s.t, own, strings.Replace(string(must(os.ReadFile(file))), "https://:8083", "https://"+d.address, 1))
+	replaceFile(s.t, own, strings.Replace(string(must(os.ReadFile(file))), "https://:8083", "https://"+d.address, 1)+smallWorker)
 	return own
 }
+
+// smallWorker has the only settings of the workers that differ from the example.
+const smallWorker = `
+offset.storage.partitions=2
+status.storage.partitions=2
+heartbeat.interval.ms=1000
+consumer.heartbeat.interval.ms=1000
+consumer.session.timeout.ms=10000
+`
 
 // smallScale has the only settings of the nodes that differ from the example.
 var smallScale = []string{
 	"offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3", "group.initial.rebalance.delay.ms=0",
-	"remote.log.manager.task.interval.ms=5000", "log.retention.check.interval.ms=5000",
+	"remote.log.manager.task.interval.ms=2000", "log.retention.check.interval.ms=2000", "offsets.retention.check.interval.ms=5000",
+	"transaction.remove.expired.transaction.cleanup.interval.ms=5000", "broker.heartbeat.interval.ms=500",
+	// A jump of the clock stands for days in which groups would have committed, and the backup would have read.
+	fmt.Sprint("offsets.retention.minutes=", retention.Minutes()), fmt.Sprint("log.retention.ms=", retention.Milliseconds()),
 }
 
 func (s *site) newMember(id int) *member {
@@ -134,6 +149,13 @@ func (m *member) override(settings ...string) {
 func (m *member) format() {
 	s, admin := m.site, "SCRAM-SHA-512=[name=admin,password="+password("admin")+"]"
 	s.succeed(s.execute("", m.env, "storage", "format", "--cluster-id="+s.clusterID, "--config", "server.properties", "--add-scram", admin))
+}
+
+// replaceDisk formats an empty directory. The node must get the users from the others.
+func (m *member) replaceDisk() {
+	s := m.site
+	require(s.t, os.RemoveAll(m.logDir))
+	s.succeed(s.execute("", m.env, "storage", "format", "--cluster-id="+s.clusterID, "--config", "server.properties"))
 }
 
 func (s *site) startNodes() {
@@ -182,7 +204,25 @@ func (s *site) command(ctx context.Context, binary string, env, args []string) *
 	cmd := exec.CommandContext(ctx, binary, args...)
 	cmd.Dir = s.dir
 	cmd.Env = slices.Concat([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + s.dir, "GOMEMLIMIT=1GiB"}, s.env, env)
+	cmd.Env = append(cmd.Env, "SEED="+os.Getenv("SEED"), "GORACE=atexit_sleep_ms=0 log_path="+s.path("race"))
+	if s.clock != nil {
+		cmd.Env = append(cmd.Env, "REHEARSAL_CLOCK="+s.clock.file.Name())
+	}
 	return cmd
+}
+
+// reportRaces also covers processes that were killed, and commands whose failure was expected.
+func (s *site) reportRaces() {
+	for _, file := range must(filepath.Glob(s.path("race.*"))) {
+		s.t.Errorf("a process has a data race:\n%s", must(os.ReadFile(file)))
+	}
+}
+
+func (s *site) currentBinary() string {
+	if s.current == "" {
+		return node.Binary(s.t)
+	}
+	return s.current
 }
 
 // execute runs the installed binary to its end, and returns its stdout. The error has all output.
@@ -192,6 +232,7 @@ func (s *site) execute(input string, env []string, args ...string) (string, erro
 	defer cancel()
 	var stdout, stderr strings.Builder
 	cmd := s.command(ctx, s.binary, env, args)
+	cmd.Env = append(cmd.Env, "GOGC=off") // collections are a large part of the cost of a short command
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &stdout, &stderr
 	err := cmd.Run()
 	if err != nil {
@@ -273,7 +314,7 @@ func (s *site) retry(user, line string, more ...string) {
 // await polls slowly, because most conditions start a process or log in.
 func (s *site) await(what string, holds func() error) {
 	s.t.Helper()
-	slow := time.After(20 * time.Second)
+	start, slow := time.Now(), time.After(20*time.Second)
 	node.Await(s.t, what, func() error {
 		err := holds()
 		if err == nil {
@@ -282,7 +323,7 @@ func (s *site) await(what string, holds func() error) {
 		select {
 		case <-slow:
 			s.t.Logf("still waiting until %s: %v", what, err)
-		case <-time.After(500 * time.Millisecond):
+		case <-time.After(min(100*time.Millisecond+time.Since(start)/4, 2*time.Second)):
 		}
 		return err
 	})
@@ -291,6 +332,9 @@ func (s *site) await(what string, holds func() error) {
 func (d *daemon) start() { d.startBinary(d.site.binary) }
 
 func (d *daemon) startBinary(binary string) {
+	if d.Process != nil && d.Crashed() {
+		d.site.t.Fatalf("%s had crashed before its restart:\n%s", d.name, d.Output())
+	}
 	d.Process = process.Start(d.site.t, d.name, d.site.command(context.Background(), binary, append(credentials(d.user), d.env...), d.args))
 }
 

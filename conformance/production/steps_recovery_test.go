@@ -12,7 +12,6 @@ import (
 
 // whileDown waits until the cluster has noticed that a node is down, and works without it.
 func (r *rehearsal) whileDown(down *member) {
-	r.lasting = append(r.lasting, "node.warning_logged") // if it leads the audit topic, the others may warn that they cannot write
 	other := r.nodes[down.id%len(r.nodes)]
 	r.pipeline.changeRows(r.random)
 	r.await(down.name+" is fenced", func() error {
@@ -51,6 +50,13 @@ func killAllNodes(r *rehearsal) {
 	}
 }
 
+// suspendAll fires the timers of hourly work, such as the rotation of Connect's session key, and ends every session.
+func suspendAll(r *rehearsal) {
+	r.lasting = nil // their hour passes
+	r.pipeline.changeRows(r.random)
+	r.clock.suspend(9 * time.Hour)
+}
+
 func killServices(r *rehearsal) {
 	for _, d := range r.services {
 		d.Kill()
@@ -65,9 +71,8 @@ func killServices(r *rehearsal) {
 func replaceDisk(r *rehearsal) {
 	m := pick(r, r.nodes)
 	m.Kill()
-	require(r.t, os.RemoveAll(m.logDir))
-	r.whileDown(m)
-	m.format()
+	m.replaceDisk()
+	r.pipeline.changeRows(r.random)
 	m.start()
 }
 
@@ -104,7 +109,7 @@ func (r *rehearsal) awaitRestorePoint() string {
 			return nil
 		})
 	}
-	return time.Now().UTC().Format(time.RFC3339Nano)
+	return r.clock.now().UTC().Format(time.RFC3339Nano)
 }
 
 func undelete(r *rehearsal) {
@@ -128,6 +133,7 @@ func undoRelease(r *rehearsal) {
 // inSecondCluster runs a drill in an empty cluster. The teams stay in the first one.
 func (r *rehearsal) inSecondCluster(drill func(*site)) {
 	second := newSite(r.t, r.binary, r.secrets)
+	second.clock = r.clock
 	for _, m := range second.nodes {
 		m.override("audit.topic=") // the nodes would create this topic, and a restore refuses one that exists
 	}

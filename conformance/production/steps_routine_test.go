@@ -7,45 +7,62 @@ import (
 	"os"
 	"slices"
 	"strings"
-
-	"github.com/millrace-io/millrace/conformance/node"
 )
 
-func upgrade(r *rehearsal) {
-	r.binary = node.Binary(r.t)
+func upgrade(r *rehearsal) { r.install(r.currentBinary()) }
+
+func rollBack(r *rehearsal) { r.install(r.first) }
+
+func (r *rehearsal) install(binary string) {
+	r.binary = binary
 	roll(r)
 	r.restartServices()
 }
 
 func roll(r *rehearsal) { r.roll(clientArgs("")...) }
 
+// restartServices restarts the first instance of each service, and then the second.
 func (r *rehearsal) restartServices() {
-	for _, d := range r.services {
-		d.stop()
-		d.start()
-		d.await(d.probe)
+	for instance := range 2 {
+		for i := instance; i < len(r.services); i += 2 {
+			r.services[i].stop()
+			r.services[i].start()
+		}
+		for i := instance; i < len(r.services); i += 2 {
+			r.services[i].await(r.services[i].probe)
+		}
 	}
 }
 
-// scale adds a broker, gives it replicas, and decommissions it.
-func scale(r *rehearsal) {
+func (r *rehearsal) addBroker() *member {
 	m := r.newMember(100 + r.day)
 	m.override("process.roles=broker", "listeners=CLIENTS://"+m.clients+",NODES://"+m.peers)
 	m.args = append(m.args, "--cluster-id="+r.clusterID)
 	m.start()
 	m.await(m.probe)
+	return m
+}
+
+func (r *rehearsal) unregister(m *member) {
+	r.run("admin", fmt.Sprint("kafka-cluster unregister --id ", m.id), "--bootstrap-server", r.nodes[0].clients)
+}
+
+// scale adds a broker, gives it replicas, and decommissions it.
+func scale(r *rehearsal) {
+	m := r.addBroker()
 	sameRack := r.nodes[(m.id-1)%3]
 	r.run("admin", fmt.Sprint("cluster drain ", sameRack.id))
 	r.checkRecords()
 	r.run("admin", fmt.Sprint("cluster drain --cancel ", sameRack.id))
 	r.run("admin", fmt.Sprint("cluster drain ", m.id))
 	m.stop()
-	r.run("admin", fmt.Sprint("kafka-cluster unregister --id ", m.id), "--bootstrap-server", sameRack.clients)
+	r.unregister(m)
 }
 
 func resetGroup(r *rehearsal) {
 	offsets := r.topics[ordersTopic].offsets
-	r.billed = r.random.IntN(len(offsets))
+	old := r.topics[ordersTopic].countBefore(r.clock.now().Add(-oneDay))
+	r.billed = old + r.random.IntN(len(offsets)-old)
 	r.run(shopUser, "group reset --execute", billingGroup, "--to", fmt.Sprint(offsets[r.billed]))
 }
 
@@ -69,17 +86,17 @@ func createAndDelete(r *rehearsal) {
 	apply(strings.ReplaceAll(manifest, "spec:\n", "spec:\n  state: absent\n"), false)
 }
 
+var stateTopics = []string{"__consumer_offsets", "__transaction_state", "_schemas", "connect-configs", "connect-offsets", "connect-status"}
+
 // compact has the coordinators, the services and the join load their state from compacted topics.
 func compact(r *rehearsal) {
-	topics := []string{"__consumer_offsets", "__transaction_state", "_schemas", "connect-configs", "connect-offsets", "connect-status"}
+	topics := slices.Clone(stateTopics)
 	for _, word := range strings.Fields(r.run(shopUser, "topic list")) {
 		if strings.HasSuffix(word, "-changelog") || strings.HasPrefix(word, "shop.db.") {
 			topics = append(topics, word)
 		}
 	}
-	for _, topic := range topics {
-		r.run("admin", "topic compact", topic)
-	}
+	r.run("admin", "topic compact", topics...)
 	roll(r)
 	r.restartServices()
 	r.pipeline.stopJoin()

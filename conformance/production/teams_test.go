@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
+	"time"
 )
 
 const (
@@ -22,6 +24,7 @@ type topicModel struct {
 	values  []string
 	offsets []int
 	end     int
+	written []time.Time // of the values up to the last call of stamp
 }
 
 func (m *topicModel) add(values ...string) {
@@ -29,6 +32,19 @@ func (m *topicModel) add(values ...string) {
 		m.values, m.offsets = append(m.values, value), append(m.offsets, m.end)
 		m.end++
 	}
+}
+
+// stamp dates the values that were added since its last call.
+func (m *topicModel) stamp(now time.Time) {
+	for len(m.written) < len(m.values) {
+		m.written = append(m.written, now)
+	}
+}
+
+// countBefore returns the number of values that were written before a time.
+func (m *topicModel) countBefore(t time.Time) int {
+	count, _ := slices.BinarySearchFunc(m.written, t, time.Time.Compare)
+	return count
 }
 
 // restored accounts for the control record with which a restore ends.
@@ -60,6 +76,9 @@ func (r *rehearsal) work() {
 			continue
 		}
 		r.topics[cardsTopic].add(card)
+	}
+	for _, model := range r.topics {
+		model.stamp(r.clock.now())
 	}
 	r.registerSchema()
 }

@@ -1,0 +1,229 @@
+package production
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/client"
+	"github.com/millrace-io/millrace/internal/testrun"
+)
+
+// usage has measures of a process, or their sums over the instances of a service, whose work moves between them.
+type usage map[measure]int
+
+type measure string
+
+const (
+	heapBytes      measure = "bytes of heap"
+	goroutines     measure = "goroutines"
+	descriptors    measure = "file descriptors"
+	files          measure = "files"
+	series         measure = "metric series"
+	allocatedBytes measure = "bytes allocated" // since the start
+	readBytes      measure = "bytes read"      // since the start, from files and sockets
+)
+
+func deployForAging(t *testing.T) *rehearsal {
+	testrun.NeedsLong(t)
+	binary := instrumentedBinary(t)
+	r := deployBuilds(t, binary, binary)
+	r.workAndCheck()
+	return r
+}
+
+// The history is over 10 MiB in each topic, so a service that keeps it, or reads it again, exceeds the margins.
+func TestAgeAddsNoPeriodicWork(t *testing.T) {
+	r := deployForAging(t)
+	restartAndMeasure := func() map[string]usage {
+		roll(r)
+		r.restartServices()
+		r.workAndCheck()
+		r.awaitRestorePoint()
+		before := r.usage()
+		r.clock.suspend(2 * time.Hour) // every periodic job runs once
+		r.awaitRecovery()
+		r.workAndCheck()
+		after := r.usage()
+		for service, u := range after {
+			u[allocatedBytes] -= before[service][allocatedBytes]
+			u[readBytes] -= before[service][readBytes]
+		}
+		t.Log(after)
+		return after
+	}
+	young := restartAndMeasure()
+	margins := usage{heapBytes: 4 << 20, allocatedBytes: 32 << 20, readBytes: 4 << 20}
+	r.writeHistory()
+	if err := compareUsage(restartAndMeasure(), young, 3, margins); err != nil {
+		t.Errorf("before compaction:\n%v", err)
+	}
+	r.run("admin", "topic compact", stateTopics...)
+	if err := compareUsage(restartAndMeasure(), young, 3, margins); err != nil {
+		t.Errorf("after compaction:\n%v", err)
+	}
+	r.canary.finish()
+}
+
+// writeHistory adds a month with a write every minute to the state of the workers, the registries and the group coordinators.
+// It repeats the latest records, so the state itself stays the same.
+func (r *rehearsal) writeHistory() {
+	const minutes = 30 * 24 * 60
+	for _, d := range r.services {
+		d.stop()
+	}
+	for _, topic := range []string{"_schemas", "connect-configs", "connect-offsets", "connect-status"} {
+		keys := strings.Split(r.run("admin", "consume --registry off", topic, "--format", `%k\n`), "\n")
+		latest := map[string]string{}
+		for i, record := range slices.Collect(strings.Lines(r.run("admin", "export", topic))) {
+			if topic != "connect-configs" || keys[i] == "session-key" { // the order of its other records matters
+				latest[keys[i]] = record
+			}
+		}
+		if len(latest) == 0 {
+			r.t.Fatalf("%s has nothing to repeat", topic)
+		}
+		records := strings.Join(slices.Sorted(maps.Values(latest)), "")
+		r.pipe(strings.Repeat(records, minutes/len(latest)), "admin", "produce --input json --keep-partition --compression none", topic)
+	}
+	admin := kadm.NewClient(r.connect("admin"))
+	defer admin.Close()
+	ends := must(admin.ListEndOffsets(r.t.Context())).Offsets()
+	for range minutes / len(ends.Sorted()) {
+		require(r.t, admin.CommitAllOffsets(r.t.Context(), "history", ends))
+	}
+	for _, d := range r.services {
+		d.start()
+	}
+}
+
+// The first wave fills caches and pools. Each margin for a count is below the number of names in the later waves.
+func TestAgeLeavesNothingOfWhatHasExpired(t *testing.T) {
+	r := deployForAging(t)
+	r.churn(0)
+	level := r.usage()
+	r.churn(1)
+	r.churn(2)
+	margins := usage{heapBytes: 4 << 20, goroutines: 90, descriptors: 90, files: 90, series: 90}
+	r.await("the usage returns to its level", func() error { return compareUsage(r.usage(), level, 1, margins) })
+	t.Logf("after one wave: %v\nafter three: %v", level, r.usage())
+	r.canary.finish()
+}
+
+// churn creates short-lived things, deletes those that never expire, and waits until the others have expired.
+func (r *rehearsal) churn(wave int) {
+	const names = 50
+	ctx := r.t.Context()
+	var manifests []string
+	for n := range names {
+		documents := strings.Split(string(must(os.ReadFile("testdata/trial.yaml"))), "---\n")
+		if n%10 != 0 {
+			documents = documents[:len(documents)-1] // each connector costs a rebalance
+		}
+		rename := strings.NewReplacer("trial", fmt.Sprintf("trial-%d-%d", wave, n), "partitions: 3", "partitions: 1")
+		manifests = append(manifests, rename.Replace(strings.Join(documents, "---\n")))
+	}
+	manifest := strings.Join(manifests, "---\n")
+	replaceFile(r.t, r.path("trial.yaml"), manifest)
+	r.run("admin", "apply -f trial.yaml")
+	for n := range names {
+		r.useAndAbandon(ctx, fmt.Sprintf("trial-%d-%d", wave, n))
+	}
+	replaceFile(r.t, r.path("trial.yaml"), strings.ReplaceAll(manifest, "spec:\n", "spec:\n  state: absent\n"))
+	r.run("admin", "apply -f trial.yaml")
+	for range 2 {
+		r.clock.jump(stepInterval)
+		r.workAndCheck()
+	}
+	r.await("the groups and the transactional ids have expired", func() error {
+		if out := r.run("admin", "group list") + r.run("admin", "txn list"); strings.Contains(out, "trial") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	r.run("admin", "topic compact", stateTopics...)
+	r.clock.suspend(2 * time.Hour)
+	r.awaitRecovery()
+}
+
+// useAndAbandon leaves a client id, a producer id, a transactional id, a group and a REST consumer behind.
+func (r *rehearsal) useAndAbandon(ctx context.Context, name string) {
+	c := r.connect("admin", kgo.ClientID(name), kgo.TransactionalID(name))
+	defer c.Close()
+	require(r.t, c.BeginTransaction())
+	require(r.t, c.ProduceSync(ctx, &kgo.Record{Topic: name + ".events", Timestamp: r.clock.now()}).FirstErr())
+	require(r.t, c.EndTransaction(ctx, kgo.TryCommit))
+	offsets := kadm.OffsetsList{{Topic: joinedTopic, LeaderEpoch: -1}}.Offsets()
+	require(r.t, kadm.NewClient(c).CommitAllOffsets(ctx, name, offsets))
+	r.succeed(pick(r, r.instances("rest-proxy")).request("admin", "/consumers/"+name, `{"format":"json"}`, http.StatusOK))
+}
+
+func (s *site) connect(user string, more ...kgo.Opt) *kgo.Client {
+	options := append(must(client.Options(s.clientProperties(user))), kgo.SeedBrokers(s.brokers()...))
+	return must(kgo.NewClient(append(options, more...)...))
+}
+
+// compareUsage checks the measures that have a margin.
+func compareUsage(got, level map[string]usage, factor int, margins usage) (err error) {
+	for service := range level {
+		for m, margin := range margins {
+			if got[service][m] > factor*level[service][m]+margin {
+				err = errors.Join(err, fmt.Errorf("%s: %d %s, after %d", service, got[service][m], m, level[service][m]))
+			}
+		}
+	}
+	return err
+}
+
+func (s *site) usage() map[string]usage {
+	all := map[string]usage{"nodes": {}}
+	for _, m := range s.nodes {
+		m.addUsage(all["nodes"])
+		require(s.t, filepath.WalkDir(m.logDir, func(string, fs.DirEntry, error) error {
+			all["nodes"][files]++
+			return nil // the node deletes files meanwhile
+		}))
+	}
+	for _, d := range s.services {
+		if all[d.user] == nil {
+			all[d.user] = usage{}
+		}
+		d.addUsage(all[d.user])
+	}
+	return all
+}
+
+// addUsage needs an instrumented binary.
+func (d *daemon) addUsage(sum usage) {
+	var heap, allocated, running, read int
+	s, proc := d.site, fmt.Sprint("/proc/", d.Pid())
+	replaceFile(s.t, s.path("usage"), "")
+	require(s.t, d.Signal(syscall.SIGWINCH))
+	s.await(d.name+" reports its usage", func() error {
+		_, err := fmt.Sscan(string(must(os.ReadFile(s.path("usage")))), &heap, &allocated, &running)
+		return err
+	})
+	must(fmt.Sscanf(string(must(os.ReadFile(proc+"/io"))), "rchar: %d", &read))
+	sum[heapBytes] += heap
+	sum[allocatedBytes] += allocated
+	sum[goroutines] += running
+	sum[readBytes] += read
+	sum[descriptors] += len(must(os.ReadDir(proc + "/fd")))
+	if d.address != "" && d.user != "console" {
+		page := s.succeed(d.request("admin", "/metrics", "", http.StatusOK))
+		sum[series] += strings.Count(page, "\n") - strings.Count(page, "\n#")
+	}
+}
