@@ -76,16 +76,26 @@ func (r *rehearsal) compareGroup(s *site, user string, count int) {
 
 func (r *rehearsal) checkSchemas() {
 	for _, registry := range r.instances("registry") {
-		for id, want := range r.schemas {
-			var got string
-			r.await("a registry has schema "+id, func() (err error) {
-				got, err = registry.request(shopUser, "/schemas/ids/"+id+"/schema", "", http.StatusOK)
+		r.await(registry.name+" has every schema", func() error {
+			body, err := registry.request(shopUser, "/schemas?subjectPrefix=shop.Order", "", http.StatusOK)
+			if err != nil {
 				return err
-			})
-			if strings.TrimSpace(got) != want {
-				r.t.Fatalf("%s has %s as schema %s; want %s", registry.name, got, id, want)
 			}
-		}
+			var schemas []struct {
+				ID     json.Number
+				Schema string
+			}
+			require(r.t, json.Unmarshal([]byte(body), &schemas))
+			for _, got := range schemas {
+				if want := r.schemas[got.ID.String()]; got.Schema != want {
+					r.t.Fatalf("%s has %s as schema %s; want %s", registry.name, got.Schema, got.ID, want)
+				}
+			}
+			if len(schemas) != len(r.schemas) {
+				return fmt.Errorf("it has %d of %d", len(schemas), len(r.schemas))
+			}
+			return nil
+		})
 	}
 }
 

@@ -122,7 +122,7 @@ consumer.session.timeout.ms=10000
 var smallScale = []string{
 	"offsets.topic.num.partitions=3", "transaction.state.log.num.partitions=3", "group.initial.rebalance.delay.ms=0",
 	"remote.log.manager.task.interval.ms=2000", "log.retention.check.interval.ms=2000", "offsets.retention.check.interval.ms=5000",
-	"transaction.remove.expired.transaction.cleanup.interval.ms=5000", "broker.heartbeat.interval.ms=500",
+	"transaction.remove.expired.transaction.cleanup.interval.ms=5000", "broker.heartbeat.interval.ms=1000",
 	// A jump of the clock stands for days in which groups would have committed, and the backup would have read.
 	fmt.Sprint("offsets.retention.minutes=", retention.Minutes()), fmt.Sprint("log.retention.ms=", retention.Milliseconds()),
 }
@@ -183,7 +183,7 @@ func (s *site) roll(connection ...string) {
 	args := slices.Concat([]string{"cluster", "roll", "--since", "now", "--timeout", timeout.String()}, connection)
 	roll := &daemon{site: s, name: "cluster roll", user: "admin", args: append(args, "--", "touch", requests+"/{id}")}
 	restarted := 0
-	for roll.start(); !roll.Exited(); time.Sleep(20 * time.Millisecond) { // a file has no event to wait for
+	for roll.start(); !roll.Exited(); time.Sleep(100 * time.Millisecond) { // a file has no event to wait for
 		for _, m := range s.nodes {
 			if os.Remove(filepath.Join(requests, fmt.Sprint(m.id))) == nil {
 				m.stop()
@@ -205,6 +205,9 @@ func (s *site) command(ctx context.Context, binary string, env, args []string) *
 	cmd.Dir = s.dir
 	cmd.Env = slices.Concat([]string{"PATH=" + os.Getenv("PATH"), "HOME=" + s.dir, "GOMEMLIMIT=1GiB"}, s.env, env)
 	cmd.Env = append(cmd.Env, "SEED="+os.Getenv("SEED"), "GORACE=atexit_sleep_ms=0 log_path="+s.path("race"))
+	if args[0] != "server" {
+		cmd.Env = append(cmd.Env, "GOMAXPROCS=1") // a dozen mostly idle processes would spend much of their time waking threads
+	}
 	if s.clock != nil {
 		cmd.Env = append(cmd.Env, "REHEARSAL_CLOCK="+s.clock.file.Name())
 	}

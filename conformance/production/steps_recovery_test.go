@@ -112,12 +112,18 @@ func (r *rehearsal) awaitRestorePoint() string {
 	return r.clock.now().UTC().Format(time.RFC3339Nano)
 }
 
+// finishRestore takes back the extension of the retention, which exceeds the team's policy.
+func (r *rehearsal) finishRestore(topic string) {
+	r.topics[topic].restored()
+	r.run("admin", "config set topic", topic, fmt.Sprint("retention.ms=", retention.Milliseconds()))
+}
+
 func undelete(r *rehearsal) {
 	topic := pick(r, []string{ordersTopic, cardsTopic})
 	r.awaitRestorePoint()
 	r.run("admin", "topic delete --yes", topic)
 	r.run("admin", "topic undelete", topic)
-	r.topics[topic].restored()
+	r.finishRestore(topic)
 }
 
 func undoRelease(r *rehearsal) {
@@ -127,7 +133,7 @@ func undoRelease(r *rehearsal) {
 	r.awaitRestorePoint()
 	r.run("admin", "topic delete --yes", cardsTopic)
 	r.run("admin", "backup restore", cardsTopic, "--groups", billingGroup, "--at", before)
-	r.topics[cardsTopic].restored()
+	r.finishRestore(cardsTopic)
 }
 
 // inSecondCluster runs a drill in an empty cluster. The teams stay in the first one.
