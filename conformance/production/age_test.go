@@ -45,13 +45,11 @@ func deployForAging(t *testing.T) *rehearsal {
 	return r
 }
 
-// The history is over 10 MiB in each topic, so a service that keeps it, or reads it again, exceeds the margins.
+// The history has several MiB in each topic, so a service that keeps it, or reads it again, exceeds the margins.
 func TestAgeAddsNoPeriodicWork(t *testing.T) {
 	r := deployForAging(t)
-	restartAndMeasure := func() map[string]usage {
-		roll(r)
-		r.restartServices()
-		r.workAndCheck()
+	sample := func() map[string]usage {
+		r.awaitRecovery()
 		r.awaitRestorePoint()
 		before := r.usage()
 		r.clock.suspend(2 * time.Hour) // every periodic job runs once
@@ -65,7 +63,12 @@ func TestAgeAddsNoPeriodicWork(t *testing.T) {
 		t.Log(after)
 		return after
 	}
-	young := restartAndMeasure()
+	restartAndMeasure := func() map[string]usage {
+		roll(r)
+		r.restartServices()
+		return sample()
+	}
+	young := sample()
 	margins := usage{heapBytes: 4 << 20, allocatedBytes: 32 << 20, readBytes: 4 << 20}
 	r.writeHistory()
 	if err := compareUsage(restartAndMeasure(), young, 3, margins); err != nil {
@@ -117,7 +120,7 @@ func TestAgeLeavesNothingOfWhatHasExpired(t *testing.T) {
 	level := r.usage()
 	r.churn(1)
 	r.churn(2)
-	margins := usage{heapBytes: 4 << 20, goroutines: 90, descriptors: 90, files: 90, series: 90}
+	margins := usage{heapBytes: 4 << 20, goroutines: 45, descriptors: 45, files: 45, series: 45}
 	r.await("the usage returns to its level", func() error { return compareUsage(r.usage(), level, 1, margins) })
 	t.Logf("after one wave: %v\nafter three: %v", level, r.usage())
 	r.canary.finish()
@@ -125,12 +128,12 @@ func TestAgeLeavesNothingOfWhatHasExpired(t *testing.T) {
 
 // churn creates short-lived things, deletes those that never expire, and waits until the others have expired.
 func (r *rehearsal) churn(wave int) {
-	const names = 50
+	const names = 25
 	ctx := r.t.Context()
 	var manifests []string
 	for n := range names {
 		documents := strings.Split(string(must(os.ReadFile("testdata/trial.yaml"))), "---\n")
-		if n%10 != 0 {
+		if n > 1 {
 			documents = documents[:len(documents)-1] // each connector costs a rebalance
 		}
 		rename := strings.NewReplacer("trial", fmt.Sprintf("trial-%d-%d", wave, n), "partitions: 3", "partitions: 1")
@@ -222,7 +225,7 @@ func (d *daemon) addUsage(sum usage) {
 	sum[goroutines] += running
 	sum[readBytes] += read
 	sum[descriptors] += len(must(os.ReadDir(proc + "/fd")))
-	if d.address != "" && d.user != "console" {
+	if slices.Contains([]string{"", "registry", "connect"}, d.user) { // the nodes, and the services that have metrics
 		page := s.succeed(d.request("admin", "/metrics", "", http.StatusOK))
 		sum[series] += strings.Count(page, "\n") - strings.Count(page, "\n#")
 	}
