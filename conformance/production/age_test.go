@@ -63,21 +63,28 @@ func TestAgeAddsNoPeriodicWork(t *testing.T) {
 		t.Log(after)
 		return after
 	}
-	restartAndMeasure := func() map[string]usage {
-		roll(r)
-		r.restartServices()
-		return sample()
-	}
 	young := sample()
-	margins := usage{heapBytes: 4 << 20, allocatedBytes: 32 << 20, readBytes: 4 << 20}
-	r.writeHistory()
-	if err := compareUsage(restartAndMeasure(), young, 3, margins); err != nil {
-		t.Errorf("before compaction:\n%v", err)
+	restartAfter := func(change string, apply func()) {
+		for _, d := range r.services {
+			d.stop()
+		}
+		apply()
+		roll(r)
+		for _, d := range r.services {
+			d.start()
+		}
+		for _, d := range r.services {
+			d.await(d.probe)
+		}
+		old := sample()
+		kept := compareUsage(old, young, 1, usage{heapBytes: 8 << 20})
+		worked := compareUsage(old, young, 2, usage{allocatedBytes: 32 << 20, readBytes: 4 << 20})
+		if err := errors.Join(kept, worked); err != nil {
+			t.Errorf("after %s:\n%v", change, err)
+		}
 	}
-	r.run("admin", "topic compact", stateTopics...)
-	if err := compareUsage(restartAndMeasure(), young, 3, margins); err != nil {
-		t.Errorf("after compaction:\n%v", err)
-	}
+	restartAfter("a month", r.writeHistory)
+	restartAfter("compaction", func() { r.run("admin", "topic compact", stateTopics...) })
 	r.canary.finish()
 }
 
@@ -85,13 +92,13 @@ func TestAgeAddsNoPeriodicWork(t *testing.T) {
 // It repeats the latest records, so the state itself stays the same.
 func (r *rehearsal) writeHistory() {
 	const minutes = 30 * 24 * 60
-	for _, d := range r.services {
-		d.stop()
-	}
 	for _, topic := range []string{"_schemas", "connect-configs", "connect-offsets", "connect-status"} {
 		keys := strings.Split(r.run("admin", "consume --registry off", topic, "--format", `%k\n`), "\n")
 		latest := map[string]string{}
 		for i, record := range slices.Collect(strings.Lines(r.run("admin", "export", topic))) {
+			if topic == "_schemas" {
+				clear(latest) // earlier records may be of a leader that is fenced now
+			}
 			if topic != "connect-configs" || keys[i] == "session-key" { // the order of its other records matters
 				latest[keys[i]] = record
 			}
@@ -107,9 +114,6 @@ func (r *rehearsal) writeHistory() {
 	ends := must(admin.ListEndOffsets(r.t.Context())).Offsets()
 	for range minutes / len(ends.Sorted()) {
 		require(r.t, admin.CommitAllOffsets(r.t.Context(), "history", ends))
-	}
-	for _, d := range r.services {
-		d.start()
 	}
 }
 
