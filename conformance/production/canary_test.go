@@ -28,7 +28,8 @@ var (
 func (s *site) startCanary(connection ...string) *canary {
 	c := &canary{daemon: &daemon{site: s, name: "cluster test", user: "canary"}, metrics: process.FreeAddr(s.t)}
 	// The retention outlasts a calendar, so the last pass reads every record again.
-	c.args = append(strings.Fields("cluster test --duration 0 --partitions 3 --rate 4 --retention 20000h --metrics "+c.metrics), connection...)
+	const line = "cluster test --duration 0 --partitions 3 --rate 4 --retention 20000h --metrics "
+	c.args = append(strings.Fields(line+c.metrics), connection...)
 	c.startBinary(s.currentBinary())
 	c.AwaitOutput(s.t, "The load is running", timeout)
 	return c

@@ -48,6 +48,13 @@ func TestRiskyProceduresAreRunOrMarkedUntested(t *testing.T) {
 			}
 		}
 	}
+	tests := map[string][]string{}
+	hasTest := func(dir, name string) bool {
+		if tests[dir] == nil {
+			tests[dir] = testsOf(t, dir, false)
+		}
+		return slices.Contains(tests[dir], name)
+	}
 	steps := read("conformance/production/steps_test.go")
 	for line := range strings.Lines(read(proceduresTable)) {
 		if line == "\n" || line[0] == '#' {
@@ -61,7 +68,7 @@ func TestRiskyProceduresAreRunOrMarkedUntested(t *testing.T) {
 		switch kind, name, _ := strings.Cut(evidence, " "); {
 		case evidence == "mention":
 		case kind == "step" && strings.Contains(steps, `{"`+name+`",`):
-		case kind == "step" || !slices.Contains(testsOf(t, kind, false), name):
+		case kind == "step" || !hasTest(kind, name):
 			t.Errorf("%s: %q does not exist", proceduresTable, evidence)
 		}
 	}
