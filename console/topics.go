@@ -48,6 +48,8 @@ type topicLine struct {
 	RetentionMs     *int64   `json:"retentionMs"`
 	Rate            *float64 `json:"rate"`             // records a second
 	CopyOf          string   `json:"copyOf,omitempty"` // the link that writes the topic
+	// DeletionWarning says what depends on an internal topic.
+	DeletionWarning string `json:"deletionWarning,omitempty"`
 }
 
 // topicView is the answer of GET /api/topics/{topic}.
@@ -133,6 +135,7 @@ func (c *Console) showTopic(r *call) (any, error) {
 // sum sums up what is known of a topic.
 func sum(t kadm.TopicDetail, at *logBounds, sizes map[kafka.TopicPartition]int64) topicLine {
 	line := topicLine{Name: t.Topic, Internal: t.IsInternal || isInternal(t.Topic), Partitions: len(t.Partitions), Replicas: t.Partitions.NumReplicas()}
+	line.DeletionWarning = topics.DeletionWarning(t.Topic)
 	records, size, all, sized := int64(0), int64(0), at != nil, false
 	for _, p := range t.Partitions {
 		tp := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}

@@ -67,7 +67,8 @@ async function drop(page, t) {
     title: ['Delete topic ', named(t.name)],
     fields: (_, redraw) => {
       asking ??= afterDeletion(t.name, page.signal).then(answer => { backup = answer }).then(redraw)
-      return [h('p', 'This deletes ', held(t), ', the settings of the topic and its committed offsets.'), backup]
+      return [h('p', 'This deletes ', held(t), ', the settings of the topic and its committed offsets.'),
+        t.deletionWarning && h('p', { class: 'warn' }, t.deletionWarning), backup]
     },
     button: 'Delete topic', danger: true, type: t.name,
     act: () => remove(path('topics', t.name)),

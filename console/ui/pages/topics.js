@@ -76,7 +76,8 @@ const actions = (page, { tools, action, chosen }) => tools(
   }),
   mayAll(chosen, 'delete') && action('Delete', {
     fields: h('p', 'This deletes their records, settings and committed offsets.'),
-    danger: true, about: async t => [held(t), await afterDeletion(t.name, page.signal)], act: t => remove(path('topics', t.name)),
+    about: async t => [held(t), t.deletionWarning && h('p', { class: 'warn' }, t.deletionWarning), await afterDeletion(t.name, page.signal)],
+    danger: true, act: t => remove(path('topics', t.name)),
   }))
 
 // load shows the names first: offsets, sizes and settings of many topics take a while.
