@@ -2,6 +2,7 @@ package production
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -189,6 +190,15 @@ func (p *standbyPair) loseEast() {
 		p.t.Errorf("verify does not name %s", salesTopic)
 	}
 	p.run(lines[2], "--cut", cut)
+	for _, group := range []string{"connect-shop.copy", "connect-shop.search"} {
+		p.east.await("the lost members of "+group+" have timed out", func() error {
+			out, err := p.east.try("admin", "group describe", group)
+			if err == nil && !strings.Contains(out, "Empty") {
+				return errors.New(out)
+			}
+			return err
+		})
+	}
 }
 
 func (p *standbyPair) failOverWithTieredTopic() {
