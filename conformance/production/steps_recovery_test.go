@@ -140,9 +140,6 @@ func undoRelease(r *rehearsal) {
 func (r *rehearsal) inSecondCluster(drill func(*site)) {
 	second := newSite(r.t, r.binary, r.secrets)
 	second.clock = r.clock
-	for _, m := range second.nodes {
-		m.override("audit.topic=") // the nodes would create this topic, and a restore refuses one that exists
-	}
 	second.startNodes()
 	drill(second)
 	for _, m := range second.nodes {
