@@ -239,6 +239,9 @@ func (w *world) story() {
 	w.await(w.converged)
 	if w.failure == nil {
 		w.rest = true
+		if w.DrawsSettings { // a follower that fetches one batch at a time can have a backlog
+			w.await(w.settled)
+		}
 		w.run(w.now + restFor)
 	}
 	if w.failure == nil {
