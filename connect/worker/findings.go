@@ -47,6 +47,7 @@ func (w *Worker) lookAtConnectors(_ context.Context, r *finding.Round) error {
 			fmt.Sprintf("the start of the worker %s waits for %s", w.id(), *awaited))
 		return nil
 	}
+	w.forgetDeleted()
 	w.mu.Lock()
 	names := w.herder.Configs.Names()
 	w.mu.Unlock()

@@ -64,6 +64,7 @@ func retryingSeconds(h *history) int64 {
 // Metrics writes what Kafka's worker has in JMX, under the same names, for Prometheus.
 func (a *api) Metrics(w io.Writer) {
 	const prefix = "kafka_connect_"
+	a.forgetDeleted()
 	a.runsMu.Lock()
 	units := maps.Clone(a.history)
 	a.runsMu.Unlock()

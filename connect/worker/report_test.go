@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
@@ -45,4 +46,9 @@ func TestReportsReachExplainAndMetrics(t *testing.T) {
 	says("/connectors/a/tasks", `"task.class":"io.debezium.TestConnectorTask"`) // for a worker of Apache Kafka that takes over
 	n.call("PUT", "/connectors/a/stop", "")
 	says("/connectors/a/explain", `It is stopped.*"figures":{"kept":7}`)
+	n.call("DELETE", "/connectors/a", "")
+	await(t, "the end of a deleted connector's metrics", func() bool {
+		status, text := n.call("GET", "/metrics", "")
+		return status == 200 && !strings.Contains(text, `connector="a"`)
+	})
 }

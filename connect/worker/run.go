@@ -117,6 +117,26 @@ func (w *Worker) stop(e herder.Stop) {
 	})
 }
 
+// forgetDeleted releases the state and the metrics of deleted connectors. It keeps those of a task that has not stopped.
+func (w *Worker) forgetDeleted() {
+	w.mu.Lock()
+	names := w.herder.Configs.Names()
+	w.mu.Unlock()
+	w.runsMu.Lock()
+	defer w.runsMu.Unlock()
+	for unit, r := range w.runs {
+		select {
+		case <-r.done:
+		default:
+			continue
+		}
+		if r.ctx.Err() != nil && len(r.turn) == 0 && !slices.Contains(names, unit.Connector) {
+			delete(w.runs, unit)
+			delete(w.history, unit)
+		}
+	}
+}
+
 // flushStatuses waits a while until the statuses are written.
 func (w *Worker) flushStatuses() {
 	if w.topics == nil {

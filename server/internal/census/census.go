@@ -96,8 +96,13 @@ func (c *Census) Join(id Identity, now time.Time) *Client {
 		c.clients[id] = client
 	} else if !connected {
 		c.takeFromDeparted(client)
+		if client.user.expired {
+			client.user = c.userOf(id.Principal)
+		}
 	}
 	client.connections++
+	client.user.connections++
+	client.user.lastConnected = now
 	return client
 }
 
@@ -110,6 +115,7 @@ func (c *Census) Leave(client *Client) {
 		return
 	}
 	client.connections--
+	client.user.connections--
 	if client.connections > 0 {
 		return
 	}

@@ -14,9 +14,19 @@ const maxUsers = 256
 const OtherUsers = "(other)"
 
 // user has the counters of all clients of a principal. They outlive its clients, because a metric's counter must not fall.
-type user struct{ written, read, throttled atomic.Int64 }
+type user struct {
+	written, read, throttled atomic.Int64
 
-// UserTotals is what a user has done since the broker started.
+	// Census.mu guards these.
+	connections   int
+	lastConnected time.Time
+	expired       bool
+}
+
+// userRetention is how long the counters outlive the user's last connection, so that deleted users make room for new ones.
+const userRetention = 7 * 24 * time.Hour
+
+// UserTotals is what a user has done since its counters were created.
 type UserTotals struct {
 	WrittenBytes, ReadBytes int64
 	Throttled               time.Duration // summed over its connections
@@ -34,12 +44,20 @@ func (c *Census) userOf(principal string) *user {
 	return c.users[name]
 }
 
-// Users returns the totals by user name.
-func (c *Census) Users() map[string]UserTotals {
+// Users returns the totals by user name, and removes those that have expired.
+func (c *Census) Users(now time.Time) map[string]UserTotals {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := make(map[string]UserTotals, len(c.users))
 	for name, u := range c.users {
+		if u.connections > 0 {
+			u.lastConnected = now
+		}
+		if now.Sub(u.lastConnected) > userRetention {
+			u.expired = true
+			delete(c.users, name)
+			continue
+		}
 		all[name] = UserTotals{u.written.Load(), u.read.Load(), time.Duration(u.throttled.Load())}
 	}
 	return all

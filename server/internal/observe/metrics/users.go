@@ -3,6 +3,7 @@ package metrics
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
@@ -12,7 +13,7 @@ import (
 
 var (
 	userBytesIn   = desc("millrace_user_bytes_in_total", "Bytes of record batches that a user has produced. Users after the first 256 count as `(other)`.", "user")
-	userBytesOut  = desc("millrace_user_bytes_out_total", "Bytes of record batches that a user has fetched.", "user")
+	userBytesOut  = desc("millrace_user_bytes_out_total", "Bytes of record batches that a user has fetched. A user's series end after a week without a connection.", "user")
 	userThrottled = desc("millrace_user_throttled_seconds_total", "Seconds for which quotas have throttled a user, summed over its connections.", "user")
 )
 
@@ -20,7 +21,7 @@ func collectUsers(out chan<- prometheus.Metric, clients *census.Census) {
 	if clients == nil {
 		return
 	}
-	for name, u := range clients.Users() {
+	for name, u := range clients.Users(time.Now()) {
 		out <- prometheus.MustNewConstMetric(userBytesIn, prometheus.CounterValue, float64(u.WrittenBytes), name)
 		out <- prometheus.MustNewConstMetric(userBytesOut, prometheus.CounterValue, float64(u.ReadBytes), name)
 		out <- prometheus.MustNewConstMetric(userThrottled, prometheus.CounterValue, u.Throttled.Seconds(), name)
