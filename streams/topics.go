@@ -56,6 +56,9 @@ func (i *instance) read(ctx context.Context, reader *live.Reader, most int) (kgo
 	}
 	for _, e := range polled.Errors {
 		if !errors.Is(e.Err, context.DeadlineExceeded) && !errors.Is(e.Err, context.Canceled) && !kerr.IsRetriable(e.Err) {
+			if e.Topic == "" {
+				return nil, fmt.Errorf("reading the input topics: %w", e.Err)
+			}
 			return nil, fmt.Errorf("reading topic %s, partition %d: %w", e.Topic, e.Partition, e.Err)
 		}
 	}
