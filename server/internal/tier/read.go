@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"sort"
 	"time"
@@ -83,7 +82,7 @@ func (p *Partition) readPiece(in piece, offset int64, maxBytes int, first bool, 
 	}
 	defer held.release()
 	x := held.value.(*index)
-	r := &chunks{}
+	r := &chunks{cache: p.t.chunks}
 	next := offset
 	for at = x.find(offset); at < len(x.chunks) && x.chunks[at].offset < in.to; at++ {
 		wake := ready
@@ -109,7 +108,7 @@ func (p *Partition) readPiece(in piece, offset int64, maxBytes int, first bool, 
 		it.finished.Store(whole)
 		if stop > n {
 			next = part.bounds[stop-1].next
-			r.add(it, part.bytes[begin:part.start(stop)])
+			r.add(span{want: x.want(in.segment, at), begin: begin, end: part.bounds[stop-1], pinned: it})
 		} else {
 			it.release()
 		}
@@ -129,6 +128,7 @@ func (p *Partition) readPiece(in piece, offset int64, maxBytes int, first bool, 
 	}
 	s.NextOffset = next
 	if r.length > 0 {
+		r.expiry = time.AfterFunc(abandonedAfter, r.unpin)
 		s.Range = r
 		for _, t := range x.aborted {
 			if t.LastOffset >= offset && t.FirstOffset < next {
@@ -146,52 +146,6 @@ func (x *index) find(offset int64) int {
 
 func (x *index) want(s *segment, n int) want {
 	return want{place: place{s, n}, index: x, size: x.stop(n) - x.chunks[n].position}
-}
-
-// chunks is a range of batches that lie in chunks of the cache.
-type chunks struct {
-	items  []*item
-	parts  [][]byte
-	length int
-}
-
-func (r *chunks) add(it *item, b []byte) {
-	r.items, r.parts, r.length = append(r.items, it), append(r.parts, b), r.length+len(b)
-}
-
-// Len implements wire.Range.
-func (r *chunks) Len() int { return r.length }
-
-// ReadAt implements wire.Range.
-func (r *chunks) ReadAt(p []byte, off int64) (n int, err error) {
-	if off < 0 || off > int64(r.length) {
-		return 0, fmt.Errorf("read at %d of a range of %d bytes: %w", off, r.length, io.ErrUnexpectedEOF)
-	}
-	for _, part := range r.parts {
-		if off >= int64(len(part)) {
-			off -= int64(len(part))
-			continue
-		}
-		n += copy(p[n:], part[off:])
-		off = 0
-	}
-	if n < len(p) {
-		err = io.EOF
-	}
-	return n, err
-}
-
-// File implements wire.Range.
-func (r *chunks) File() (fd uintptr, pos int64, ok bool) { return 0, 0, false }
-
-// Intact implements wire.Range.
-func (r *chunks) Intact() error { return nil }
-
-// Release implements wire.Range.
-func (r *chunks) Release() {
-	for _, it := range r.items {
-		it.release()
-	}
 }
 
 // reader returns the stream that ended at an offset, or nil.
