@@ -46,10 +46,13 @@ func GroupAmong(all []*groups.Group, name string) Absence {
 	return absence("group", name, names)
 }
 
-// Group looks for a group among those that the user may see.
+// Group looks for a group, if the user may see all groups.
 func Group(ctx context.Context, client *kgo.Client, name string) Absence {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	if !SeesAllGroups(ctx, client) {
+		return Absence{}
+	}
 	all, err := groups.List(ctx, client, nil, nil)
 	if err != nil {
 		return Absence{}

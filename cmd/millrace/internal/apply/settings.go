@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/topicpolicy"
 )
 
 // edit is the change of one setting of a topic.
@@ -45,6 +46,8 @@ func editsOf(wanted map[string]*string, have map[string]setting) (edits []edit, 
 		case value != nil:
 			edits = append(edits, edit{Change{key, now.value, shown(*value)}, value})
 		case !now.own || !listed && ofCommands(key):
+		case !listed && key == topicpolicy.DeletionProtection:
+			notes = append(notes, fmt.Sprintf("%s stays %s; list it, or write null to remove it", key, now.value))
 		case !listed && keepsRecords(key):
 			notes = append(notes, fmt.Sprintf("%s stays %s, because its default may delete records; list it, or write null for the default",
 				key, shown(now.value)))

@@ -96,7 +96,14 @@ func checked(changes []Change, do func(ctx context.Context, checkOnly bool) erro
 }
 
 func (r *run) deleteTopic(name string) step {
-	return step{do: func(ctx context.Context) error {
+	check := func(ctx context.Context) error {
+		policy, err := effects.PolicyOf(ctx, r.Kafka, name)
+		if err != nil {
+			r.warnings = append(r.warnings, "its deletion protection was not checked: "+err.Error())
+		}
+		return policy.CheckDelete()
+	}
+	return step{check: check, do: func(ctx context.Context) error {
 		if r.Confirm != nil {
 			if err := r.Confirm(name); err != nil {
 				return err

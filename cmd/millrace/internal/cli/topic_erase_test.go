@@ -135,3 +135,15 @@ func TestEraseFindsAKeyUnderEachVersionOfItsSchema(t *testing.T) {
 	s.tells(1, `topic erase t {"id":2} --registry off`, `the schemas "a" and "b"`)
 	s.is(s.run("", "consume", "t", "-F", "%v"), "22")
 }
+
+func TestEraseIsIncompleteForAKeyThatWasTrimmed(t *testing.T) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	s := newShell(t)
+	s.tells(0, "topic create t -c cleanup.policy=compact,delete", "Created")
+	s.run("a:1\nb:2\n", "produce", "t", "-K", ":")
+	s.tells(0, "topic trim t --before 1", "Deleted")
+	s.tells(3, "topic erase t a b --dry-run", "below the log start offset")
+	s.tells(3, "topic erase t a b", "below the log start offset")
+	s.tells(0, "topic erase t b", "Erased")
+}

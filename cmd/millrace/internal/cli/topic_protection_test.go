@@ -19,3 +19,14 @@ func TestOnlyTheFirstProtectedTopicNeedsAllControllers(t *testing.T) {
 	s.tells(1, "topic create second -c "+protect, "node 4 does not answer")
 	s.tells(1, "config set topic first "+protect, "node 4 does not answer")
 }
+
+func TestApplyRespectsDeletionProtection(t *testing.T) {
+	t.Parallel()
+	const topic = "apiVersion: kafka.strimzi.io/v1\nkind: KafkaTopic\nmetadata: {name: t}\nspec: "
+	s := newShell(t)
+	s.tells(0, "topic create t -c deletion.protection.enable=true", "Created")
+	s.reports(0, "stays true", topic+"{config: {segment.ms: 3600000}}", "apply", "-f", "-")
+	s.reports(1, "has deletion.protection.enable=true", topic+"{state: absent}", "apply", "-f", "-", "--dry-run")
+	s.reports(0, "1 changed", topic+"{config: {deletion.protection.enable: null}}", "apply", "-f", "-")
+	s.tells(0, "topic delete t", "Deleted")
+}

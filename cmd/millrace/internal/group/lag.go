@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/internal/client/effects"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
@@ -69,12 +70,22 @@ func totalLags(ctx context.Context, cl *command.Cluster, all []*groups.Group) ma
 	return totals
 }
 
+// unreadTimeout bounds how long warnOfUnread delays a deletion while a broker is down.
+const unreadTimeout = 3 * time.Second
+
 // warnOfUnread says how many records the groups that are about to be deleted have not read.
 func warnOfUnread(cmd *cobra.Command, cl *command.Cluster, names []string) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), lagsTimeout)
+	ctx, cancel := context.WithTimeout(cmd.Context(), unreadTimeout)
 	defer cancel()
-	all, _ := cl.Groups(ctx) // the deletion reports its own errors
-	all = slices.DeleteFunc(all, func(g *groups.Group) bool { return !g.Idle() || !slices.Contains(names, g.Name) })
+	var all []*groups.Group
+	if effects.SeesAllGroups(ctx, cl.Client) {
+		all, _ = cl.Groups(ctx) // the deletion reports its own errors
+		all = slices.DeleteFunc(all, func(g *groups.Group) bool { return !g.Idle() || !slices.Contains(names, g.Name) })
+	} else {
+		for _, name := range names { // only share groups need another request for their offsets
+			all = append(all, &groups.Group{Name: name, Type: groups.Classic})
+		}
+	}
 	lags := totalLags(ctx, cl, all)
 	for _, name := range command.SortedKeys(lags) {
 		if lag := *lags[name]; lag > 0 {

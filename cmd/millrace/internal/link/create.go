@@ -273,6 +273,11 @@ secrets again. A linked topic that no longer matches --topics keeps replicating 
 			return command.Usagef("nothing to alter: say --topics, --groups, --config or another flag of `%s --help`", cmd.CommandPath())
 		}
 		return withLink(cmd, &c, args[0], func(l *links.Link) error {
+			for _, key := range unset {
+				if _, set := l.Settings[key]; !set {
+					command.Warn(cmd, key+" is not set on the link "+l.Name)
+				}
+			}
 			for _, key := range command.SortedKeys(l.Settings) {
 				if _, again := settings[key]; shape.file+shape.profile != "" && links.Connects(key) && key != kafka.LinkServers && !again {
 					unset = append(unset, key)

@@ -12,7 +12,9 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client/effects"
 	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -35,6 +37,10 @@ Run all of these commands against the Millrace cluster that holds the linked top
 
 // withLink opens the cluster and one of its links.
 func withLink(cmd *cobra.Command, c *command.Connection, name string, do func(*links.Link) error) error {
+	return withClusterAndLink(cmd, c, name, func(_ *command.Cluster, l *links.Link) error { return do(l) })
+}
+
+func withClusterAndLink(cmd *cobra.Command, c *command.Connection, name string, do func(*command.Cluster, *links.Link) error) error {
 	cl, err := c.Open(cmd, nil)
 	if err != nil {
 		return err
@@ -48,7 +54,7 @@ func withLink(cmd *cobra.Command, c *command.Connection, name string, do func(*l
 		return err
 	}
 	l.CheckOnly = command.DryRun(cmd)
-	return do(l)
+	return do(cl, l)
 }
 
 // completeLink completes the name of a link, and then the topics that a function returns; nil for no topics.
@@ -206,7 +212,10 @@ at the source, or for a compacted topic whose replication has lagged for too lon
 	command.DryRunFlag(cmd)
 	yes.Flag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		return withLink(cmd, &c, args[0], func(l *links.Link) error {
+		return withClusterAndLink(cmd, &c, args[0], func(cl *command.Cluster, l *links.Link) error {
+			if !l.CheckOnly && command.Terminal(cmd.OutOrStdout()) {
+				describeLoss(cmd, cl, args[1:])
+			}
 			if err := yes.Ask(cmd, "Delete the records of %s here, and copy them anew?", someTopics(args[1:])); err != nil {
 				return err
 			}
@@ -214,6 +223,7 @@ at the source, or for a compacted topic whose replication has lagged for too lon
 				return err
 			}
 			if l.CheckOnly {
+				describeLoss(cmd, cl, args[1:])
 				return command.Would(cmd, "delete the records of %s here, and copy them anew", someTopics(args[1:]))
 			}
 			if config.IsTrue(l.Settings[kafka.LinkPaused]) {
@@ -226,6 +236,21 @@ at the source, or for a compacted topic whose replication has lagged for too lon
 		})
 	}
 	return cmd
+}
+
+// describeLoss says how many records a restart deletes.
+func describeLoss(cmd *cobra.Command, cl *command.Cluster, names []string) {
+	var partitions []kafka.TopicPartition
+	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
+		detail, err := cl.Topic(cmd.Context(), name)
+		if err != nil {
+			return // the restart reports it
+		}
+		partitions = append(partitions, offsets.Partitions(name, detail.Partitions.Numbers()...)...)
+	}
+	for _, text := range effects.OfTopicDeletion(cmd.Context(), cl.Client, partitions) {
+		fmt.Fprintf(cmd.OutOrStdout(), "%s: %s.\n", someTopics(names), text)
+	}
 }
 
 func deleteCommand() *cobra.Command {

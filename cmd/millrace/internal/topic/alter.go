@@ -27,8 +27,8 @@ func alterCommand() *cobra.Command {
 Partitions cannot be removed. Adding partitions changes which partition a key maps to, so the records of one key can be in two partitions
 and lose their ordering.
 
---replication-factor starts a reassignment without a throttle, which continues after the command. It places new replicas by rack and
-load, keeps the leaders, and refuses to go below min.insync.replicas.`,
+--replication-factor starts a reassignment, which continues after the command. It places new replicas by rack and load, keeps the
+leaders, and refuses to go below min.insync.replicas. balance.bytes.per.second throttles it, unless balancing is off.`,
 		Example: `  millrace topic alter orders --partitions 12
   millrace topic alter orders --replication-factor 3
   millrace topic alter orders --config retention.ms=3600000 --delete-config segment.bytes`,

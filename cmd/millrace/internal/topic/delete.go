@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/effects"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/topics"
 	"github.com/millrace-io/millrace/kafka"
@@ -57,7 +58,7 @@ Either all of the topics exist and are deleted, or none is. A topic with deletio
 			if err != nil {
 				return err
 			}
-			policy, err := topics.PolicyOf(cmd.Context(), cl.Client, name)
+			policy, err := effects.PolicyOf(cmd.Context(), cl.Client, name)
 			if err != nil && command.DryRun(cmd) { // a deletion needs no permission to read the settings
 				command.Unchecked(cmd, "the deletion protection of "+name)
 			}

@@ -115,7 +115,7 @@ func (o *eraseOptions) run(cmd *cobra.Command, topic string, args []string) erro
 	if err := compactTopic(cmd, e.cluster, topic); err != nil {
 		return err
 	}
-	problems := slices.Concat(brokers.Unreached(), undecoded(found))
+	problems := slices.Concat(brokers.Unreached(), undecoded(found), unsearched(found))
 	if found.Tombstones() > 0 {
 		problems = append(problems, e.compactionLag()...)
 	}
@@ -229,7 +229,7 @@ func (e *eraser) erase(found *erasure.Result) error {
 	if left.Values > 0 {
 		problems = append(problems, command.Plural(left.Values, "value")+" can still be read")
 	}
-	problems = slices.Concat(problems, brokers.Unreached(), undecoded(left))
+	problems = slices.Concat(problems, brokers.Unreached(), undecoded(left), unsearched(found))
 	if len(problems) == 0 {
 		e.cmd.Printf("Erased in %.1f s: the values are gone from the segments and journals of %s.\n",
 			time.Since(began).Seconds(), command.Plural(int64(len(brokers)), "broker"))
@@ -303,6 +303,14 @@ func undecoded(r *erasure.Result) []string {
 		return nil
 	}
 	return []string{r.Undecoded.Error()}
+}
+
+// unsearched reports the keys that get no tombstone although a segment may have their values below the log start offset.
+func unsearched(r *erasure.Result) []string {
+	if r.Trimmed == 0 || len(r.Missing) == 0 {
+		return nil
+	}
+	return []string{"a key that was not found may have values below the log start offset, until retention deletes the first segment"}
 }
 
 // conclude names what the erasure does not reach, and returns what the command ends with.
