@@ -21,10 +21,18 @@ type Stores struct {
 
 // Problem is a certificate that should be replaced.
 type Problem struct {
-	Text     string
-	Severity finding.Severity // Note for a CA that may be unused
-	end      time.Time
+	Text string
+	use  use
+	end  time.Time
 }
+
+// use says how likely connections depend on a certificate.
+type use int
+
+const (
+	possible use = iota // one of several trusted CAs
+	likely
+)
 
 // unusedAfter is how long after its expiry a CA that nobody has replaced counts as unused. Public bundles keep such CAs for years.
 const unusedAfter = 30 * 24 * time.Hour
@@ -38,7 +46,7 @@ func Problems(all []Stores, now time.Time) (problems []Problem) {
 				if first != s.Chain[0] {
 					what = fmt.Sprintf("the issuer %q in the keystore of %s", first.Subject, s.Owner)
 				}
-				problems = append(problems, problem(what, first, finding.Warning, now))
+				problems = append(problems, problem(what, first, likely, now))
 			}
 		}
 		for _, ca := range s.Trusted {
@@ -47,22 +55,22 @@ func Problems(all []Stores, now time.Time) (problems []Problem) {
 			}
 			what := fmt.Sprintf("the CA %q in the truststore of %s", ca.Subject, s.Owner)
 			if s.needs(ca) {
-				problems = append(problems, problem(what, ca, finding.Warning, now))
+				problems = append(problems, problem(what, ca, likely, now))
 			} else if now.Sub(ca.NotAfter) < unusedAfter {
-				problems = append(problems, problem(what, ca, finding.Note, now))
+				problems = append(problems, problem(what, ca, possible, now))
 			}
 		}
 	}
-	slices.SortStableFunc(problems, func(a, b Problem) int { return cmp.Or(cmp.Compare(b.Severity, a.Severity), a.end.Compare(b.end)) })
+	slices.SortStableFunc(problems, func(a, b Problem) int { return cmp.Or(cmp.Compare(b.use, a.use), a.end.Compare(b.end)) })
 	return problems
 }
 
-func problem(what string, c *x509.Certificate, severity finding.Severity, now time.Time) Problem {
+func problem(what string, c *x509.Certificate, u use, now time.Time) Problem {
 	state := "is valid until"
 	if now.After(c.NotAfter) {
 		state = "expired on"
 	}
-	return Problem{fmt.Sprintf("%s %s %s", what, state, c.NotAfter.Format(time.DateOnly)), severity, c.NotAfter}
+	return Problem{fmt.Sprintf("%s %s %s", what, state, c.NotAfter.Format(time.DateOnly)), u, c.NotAfter}
 }
 
 // hasRenewed reports whether the truststore has a later certificate for the same CA.
@@ -85,13 +93,10 @@ func (s Stores) signedBy(ca *x509.Certificate) bool {
 	})
 }
 
-// Report adds the most urgent problem of a subject's stores to a round.
+// Report adds the most urgent problem of a subject's stores to a round. It is a note, because settings can name a store that no
+// connection uses. The production checklist fails on it.
 func Report(r *finding.Round, subject string, all ...Stores) {
-	switch problems := Problems(all, time.Now()); {
-	case len(problems) == 0:
-	case problems[0].Severity == finding.Note:
+	if problems := Problems(all, time.Now()); len(problems) > 0 {
 		r.Note(finding.AccessCertificateExpires, subject, problems[0].Text)
-	default:
-		r.See(finding.AccessCertificateExpires, subject, problems[0].Text)
 	}
 }

@@ -35,19 +35,19 @@ func TestProblems(t *testing.T) {
 		want           string
 	}{
 		"all valid":          {own, list{ca("a", 900)}, ""},
-		"its certificate":    {list{issue("node", "a", -1)}, nil, "warning the certificate of x expired on"},
-		"an intermediate":    {list{issue("node", "i", 300), issue("i", "a", 1)}, nil, `warning the issuer "CN=i"`},
-		"its CA":             {own, list{ca("a", 1), ca("b", 900)}, `warning the CA "CN=a"`},
-		"its CA, long ago":   {own, list{ca("a", -90), ca("b", 900)}, `warning the CA "CN=a"`},
+		"its certificate":    {list{issue("node", "a", -1)}, nil, "likely the certificate of x expired on"},
+		"an intermediate":    {list{issue("node", "i", 300), issue("i", "a", 1)}, nil, `likely the issuer "CN=i"`},
+		"its CA":             {own, list{ca("a", 1), ca("b", 900)}, `likely the CA "CN=a"`},
+		"its CA, long ago":   {own, list{ca("a", -90), ca("b", 900)}, `likely the CA "CN=a"`},
 		"a renewed CA":       {own, list{ca("a", 1), ca("a", 900)}, ""},
-		"a client's only CA": {nil, list{ca("a", 1)}, `warning the CA "CN=a"`},
-		"another CA":         {own, list{ca("a", 900), ca("b", 1)}, `note the CA "CN=b"`},
+		"a client's only CA": {nil, list{ca("a", 1)}, `likely the CA "CN=a"`},
+		"another CA":         {own, list{ca("a", 900), ca("b", 1)}, `possible the CA "CN=b"`},
 		"a forgotten CA":     {own, list{ca("a", 900), ca("b", -90)}, ""},
-		"a warning is first": {own, list{ca("b", 1), ca("a", 9), ca("c", 900)}, `warning the CA "CN=a"`},
+		"its CA is first":    {own, list{ca("b", 1), ca("a", 9), ca("c", 900)}, `likely the CA "CN=a"`},
 	} {
 		got := ""
 		for _, p := range Problems([]Stores{{"x", c.chain, c.trusted}}, now) {
-			got += p.Severity.String() + " " + p.Text
+			got += map[use]string{possible: "possible ", likely: "likely "}[p.use] + p.Text
 		}
 		if !strings.HasPrefix(got, c.want) || c.want == "" && got != "" {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)

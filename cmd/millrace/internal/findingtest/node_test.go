@@ -96,7 +96,9 @@ func init() {
 			store := filepath.Join(s.TempDir(), "client.pem")
 			s.issueCertificate(store, 10*time.Minute)
 			s.start("connect", "worker", s.workerFile("producer.ssl.keystore.type=PEM", "producer.ssl.keystore.location="+store))
-			s.seeSaying("service/", "the certificate of connect/workers (producer.ssl*) is valid until")
+			if text := s.seeNote("service/").Text; !strings.Contains(text, "the certificate of connect/workers (producer.ssl*) is valid until") {
+				s.Error(text)
+			}
 			s.byHand("put a new certificate", func() { s.issueCertificate(store, 365*24*time.Hour) })
 		},
 	}, scenario{

@@ -122,15 +122,21 @@ const certificatesEvery = 10 * time.Second
 // lookAtCertificates checks the keystores and truststores of the listeners, of the node's own connections, and of the links.
 func (f *Watcher) lookAtCertificates(_ context.Context, r *finding.Round) error {
 	n, subject := f.node.Parts(), finding.NodeSubject(f.NodeID)
-	var stores []expiry.Stores
+	var stores, presented []expiry.Stores
 	for _, k := range n.Certificates {
-		stores = append(stores, k.TLS.Stores(fmt.Sprintf("the listener %s of node %d", k.Name, n.NodeID)))
+		s := k.TLS.Stores(fmt.Sprintf("the listener %s of node %d", k.Name, n.NodeID))
+		stores = append(stores, s)
+		presented = append(presented, expiry.Stores{Owner: s.Owner, Chain: s.Chain})
 		if refusal := k.TLS.Refusal(); refusal != nil {
 			r.See(finding.NodeTLSUnusable, subject,
 				fmt.Sprintf("node %d cannot use the new TLS settings of the listener %s: %s", n.NodeID, k.Name, cause(refusal)))
 		}
 	}
-	expiry.Report(r, subject, append(stores, f.node.HTTPStores(fmt.Sprint("node ", n.NodeID))...)...)
+	if problems := expiry.Problems(presented, time.Now()); len(problems) > 0 {
+		r.See(finding.AccessCertificateExpires, subject, problems[0].Text)
+	} else {
+		expiry.Report(r, subject, append(stores, f.node.HTTPStores(fmt.Sprint("node ", n.NodeID))...)...)
+	}
 	if n.Links != nil {
 		for name, settings := range n.Links.TLS() {
 			expiry.Report(r, finding.Subject("link", name), settings.Stores("the link "+name))
