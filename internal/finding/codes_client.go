@@ -30,7 +30,7 @@ var (
 		Code:     "access.certificate_expires",
 		Severity: Warning,
 		Meaning: "A certificate or CA of a node, link, service or connector has expired, or expires within 30 days and is in the last " +
-			"quarter of its validity period. It is a note for one of several trusted CAs, which may be unused.",
+			"quarter of its validity period. It is a warning only for the keystore of a node's listener.",
 		Remedy: "Put a new certificate into the keystore or truststore that the finding names, or remove a CA that is unused. " +
 			"A node loads both without a restart. Restart a service or connector after you change its truststore.",
 	})
