@@ -153,7 +153,7 @@ func (c *produceCall) visitSchemas(records []byte, keys, values bool, visit func
 	if err != nil || batch == nil {
 		return nil
 	}
-	visited := int32(0) // Within may begin again
+	visited := int32(0) // the work may begin again
 	visitField := func(field []byte, key bool) {
 		use := schemaUse{key: key, framed: len(field) >= 5 && field[0] == 0}
 		if use.framed {
@@ -161,7 +161,7 @@ func (c *produceCall) visitSchemas(records []byte, keys, values bool, visit func
 		}
 		visit(visited, use)
 	}
-	return codecs.Within(c.t.o.Budget, 0, func(lease codecs.Lease) error {
+	return codecs.WithinOrAlone(c.t.o.Budget, 0, func(lease codecs.Lease) error {
 		skip := visited
 		for r, err := range batch.Records(lease.Decompressor) {
 			switch {

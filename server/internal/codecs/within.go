@@ -23,10 +23,24 @@ const (
 // work may hold Decompressor.MaxHeldBytes at once. If it returns record.ErrHeld, it runs again from its start with a larger reservation.
 // The largest is a quarter of the budget, and beyond it the error is MESSAGE_TOO_LARGE. With a nil budget nothing is counted.
 func Within(memory *budget.Budget, expected int, work func(Lease) error) error {
-	limit := record.DefaultMaxBytes
-	if memory != nil {
-		limit = int(min(max(memory.Limit()/4, alwaysHeld), record.DefaultMaxBytes))
+	return upTo(maxCounted(memory), memory, expected, work)
+}
+
+// WithinOrAlone is Within for work that must succeed for every batch that a log accepts. Beyond the largest reservation it runs alone, and
+// the excess is not counted, because that would stall all other requests.
+func WithinOrAlone(memory *budget.Budget, expected int, work func(Lease) error) error {
+	return upTo(record.DefaultMaxBytes, memory, expected, work)
+}
+
+// maxCounted returns the largest reservation.
+func maxCounted(memory *budget.Budget) int {
+	if memory == nil {
+		return record.DefaultMaxBytes
 	}
+	return int(min(max(memory.Limit()/4, alwaysHeld), record.DefaultMaxBytes))
+}
+
+func upTo(limit int, memory *budget.Budget, expected int, work func(Lease) error) error {
 	for held := max(expected, invariants.Threshold(firstHeld, 64)); held <= limit; held = min(4*held, limit) {
 		if err := holding(memory, held, work); !errors.Is(err, record.ErrHeld) {
 			return err
@@ -35,12 +49,15 @@ func Within(memory *budget.Budget, expected int, work func(Lease) error) error {
 			break
 		}
 	}
+	if limit == record.DefaultMaxBytes {
+		return kafka.MessageTooLarge.Errorf("the decompressed records exceed %d bytes", limit)
+	}
 	return kafka.MessageTooLarge.Errorf("the decompressed records exceed the %d bytes that memory.budget.bytes allows at once", limit)
 }
 
 func holding(memory *budget.Budget, held int, work func(Lease) error) error {
 	if memory != nil {
-		release := memory.Scratch(copies * int64(held))
+		release := memory.Scratch(copies * int64(min(held, maxCounted(memory))))
 		defer release()
 	}
 	lease := acquireBoth()

@@ -62,3 +62,29 @@ func TestLargeWorkTakesTurnsEvenIfRequestsFillTheBudget(t *testing.T) {
 		}
 	})
 }
+
+func TestWorkBeyondTheLargestReservationRunsAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		memory := budget.New(256 << 20)
+		finish, results := make(chan error), make(chan error)
+		work := func(lease Lease) error {
+			if lease.Decompressor.MaxHeldBytes < 500<<20 {
+				return record.ErrHeld
+			}
+			return <-finish
+		}
+		for _, expected := range []int{0, 500 << 20} {
+			go func() { results <- WithinOrAlone(memory, expected, work) }()
+		}
+		for range 2 {
+			synctest.Wait()
+			if held := memory.InUse(); held != copies*64<<20 {
+				t.Errorf("%d bytes are counted", held)
+			}
+			finish <- nil
+			if err := <-results; err != nil {
+				t.Error(err)
+			}
+		}
+	})
+}

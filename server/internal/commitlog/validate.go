@@ -123,7 +123,7 @@ func (v *verdict) rebuild(valid *record.Valid, c *Config) error {
 	if valid.Renumber {
 		encode = record.Renumbered
 	}
-	return codecs.Within(v.memory, int(valid.Bytes), func(lease codecs.Lease) error {
+	return codecs.WithinOrAlone(v.memory, int(valid.Bytes), func(lease codecs.Lease) error {
 		rebuilt, err := encode((*v.rebuilt)[:0], b, codec, level, lease.Decompressor, lease.Compressor)
 		if err != nil {
 			return err

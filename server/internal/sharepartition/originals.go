@@ -35,7 +35,7 @@ func readOriginals(memory *budget.Budget, from wire.Range, next, limit int64, ma
 		if err != nil {
 			return originals, limit, nil
 		}
-		err = codecs.Within(memory, 0, func(lease codecs.Lease) error {
+		err = codecs.WithinOrAlone(memory, 0, func(lease codecs.Lease) error {
 			for r, err := range record.RecordsOf(batches[:h.Length], lease.Decompressor) {
 				if err != nil || r.Offset >= limit {
 					return err

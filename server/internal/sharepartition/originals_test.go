@@ -33,6 +33,6 @@ func TestOriginalsAreCopiedInBoundedPieces(t *testing.T) {
 		got += "| "
 		next = end
 	}
-	check(t, "copies", got, "1:600/600 2:0/1048576 3:600/600 | 4:600/600 6:5/5 | ")
+	check(t, "copies", got, "1:600/600 2:0/1048576 3:600/600 | 4:600/600 5:0/34603008 6:5/5 | ")
 	check(t, "bytes in use", memory.InUse(), 0)
 }
