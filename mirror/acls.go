@@ -59,6 +59,9 @@ func (f Flow) copiedACL(r access.Rule) (_ access.Rule, copied bool) {
 	}
 	r.Name = f.remote(r.Name)
 	if allow && r.Operation == kmsg.ACLOperationAll {
+		if f.failsBack() { // the link would copy the Read back, where it would outlast a revocation of All
+			return r, false
+		}
 		r.Operation = kmsg.ACLOperationRead
 	}
 	return r, true

@@ -42,6 +42,8 @@ func (c *comparison) acls(ctx context.Context) error {
 			return lacks, defect
 		case d.Source.Set:
 			return lacks, warning
+		case c.failsBack() && slices.Contains(theirs, rule): // the link has copied it
+			return "", remark
 		case deny && c.provenance:
 			return only, warning
 		case !deny && (d.Outcome == reconcile.Due || c.intoPrimary()): // the source has revoked it

@@ -148,7 +148,8 @@ func (s *session) syncConfigs(ctx context.Context, l *ledger) (differences, erro
 		return reconcile.Rule{Authority: authority, Shortens: shortens, KeepRetention: s.intoPrimary(), Covers: func(key string) bool {
 			_, there := from[key]
 			_, here := to[key]
-			return there && here && copiesKey(key)
+			leftByLink := s.failsBack() && !from[key].Set && copyrules.PortabilityOf(key) == copyrules.Operational
+			return there && here && copiesKey(key) && !leftByLink
 		}}
 	}
 	found, err := s.reconcileSettings(ctx, l, kind, slices.Sorted(maps.Keys(byRemote)))

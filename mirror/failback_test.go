@@ -8,8 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/connect/worker"
+	"github.com/millrace-io/millrace/internal/client/access"
 	clusterlinks "github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
@@ -22,7 +24,8 @@ func failbackWorld(t *testing.T) (w *world, old, home *site) {
 	w = &world{T: t, sites: map[string]*site{}, props: props}
 	w.must(err)
 	for _, name := range []string{"kafka", "millrace"} {
-		c := kafkatest.Start(t, kafkatest.Property("offsets.topic.num.partitions", "1"))
+		c := kafkatest.Start(t, kafkatest.Property("offsets.topic.num.partitions", "1"), kafkatest.Property("super.users", "User:ANONYMOUS"),
+			kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"))
 		client := c.Client(kgo.MetadataMinAge(10 * time.Millisecond))
 		w.sites[name] = &site{c, w, name, client, kadm.NewClient(client)}
 		w.set(name + ".bootstrap.servers=" + name + ":1")
@@ -48,8 +51,11 @@ func TestAFailbackAppendsToTheLinksSource(t *testing.T) {
 	w, old, home := failbackWorld(t)
 	first := []string{"t-busy", "t-quiet", "t-expired", "t-stray"}
 	for _, topic := range append(first, "t-second", "t-linked") {
-		old.CreateTopic(topic, 1)
+		old.CreateTopic(topic, 1, "flush.messages", "7")
 		old.write(topic, 5)
+	}
+	for _, s := range []*site{old, home} {
+		w.must(access.AddRules(t.Context(), s.client, []access.Rule{rule("User:owner", kmsg.ACLOperationAll, "t-busy")}))
 	}
 	old.trim("t-expired", 5)
 	old.commit("nightly", "t-expired", 5)
@@ -95,6 +101,8 @@ func TestAFailbackAppendsToTheLinksSource(t *testing.T) {
 	home.commit("early", "t-linked", 4)
 	w.promote(old)
 	w.verify()
+	w.is("a setting that the link has not copied", old.config("t-busy", "flush.messages"), "7")
+	w.is("the ACLs", old.users("t-busy"), "[owner]")
 	counts := map[string]int{"t-busy": 10, "t-quiet": 5, "t-expired": 3, "t-stray": 8, "t-new": 3, "t-second": 6, "t-linked": 5}
 	for topic, want := range counts {
 		if got := len(old.records(topic)); got != want {
