@@ -98,7 +98,7 @@ func (t topicConfigs) overrides(withDefaults bool) map[string]reconcile.Value {
 		switch {
 		case c.IsSensitive:
 		case c.Value != nil && (c.Source == kmsg.ConfigSourceDynamicTopicConfig || withDefaults && c.Source == kmsg.ConfigSourceDefaultConfig):
-			all[key] = reconcile.Value{Set: true, Text: *c.Value}
+			all[key] = reconcile.Value{Set: true, Text: copyrules.NearestValue(key, *c.Value)}
 		default:
 			all[key] = reconcile.Value{}
 		}

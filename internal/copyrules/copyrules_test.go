@@ -118,3 +118,16 @@ func TestSafeChangesGiveNoNewAccess(t *testing.T) {
 		}
 	}
 }
+
+func TestNearestValue(t *testing.T) {
+	for _, c := range []struct{ key, value, want string }{
+		{"segment.bytes", "20000", "1048576"},
+		{"segment.bytes", "1048577", "1048577"},
+		{"segment.bytes", "small", "small"},
+		{"segment.ms", "20000", "20000"},
+	} {
+		if got := copyrules.NearestValue(c.key, c.value); got != c.want {
+			t.Errorf("%s=%s becomes %s, want %s", c.key, c.value, got, c.want)
+		}
+	}
+}

@@ -60,6 +60,20 @@ func IsLinkKey(key string) bool {
 // SourceKeys returns the Decisive and the Layout settings, sorted. A read-only copy takes them from its source. The slice is shared.
 func SourceKeys() []string { return sourceKeys }
 
+// minSegmentBytes is the lowest segment.bytes of Millrace and Apache Kafka 4. Earlier releases of Kafka accept less.
+const minSegmentBytes = 1 << 20
+
+// NearestValue returns the value that a copy gets for a setting of a topic: the same, unless it is below today's minimum.
+func NearestValue(key, value string) string {
+	if key != "segment.bytes" {
+		return value
+	}
+	if n, err := strconv.Atoi(strings.TrimSpace(value)); err == nil && n < minSegmentBytes {
+		return strconv.Itoa(minSegmentBytes)
+	}
+	return value
+}
+
 // SameValue reports whether two values of a setting are equal. It accepts a fraction in another spelling, such as Java's 1.0E-4.
 func SameValue(a, b string) bool {
 	x, errA := strconv.ParseFloat(a, 64)

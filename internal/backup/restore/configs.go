@@ -220,6 +220,13 @@ func checkMinInSync(settings map[string]string, replicas int) error {
 func (r *Restore) checkTopicSettings(ctx context.Context, c *cluster) (err error) {
 	verdicts, dropped := map[string]map[string]error{}, map[string][]string{}
 	for _, t := range r.topics {
+		for key, value := range t.Configs {
+			if nearest := copyrules.NearestValue(key, value); nearest != value {
+				t.Configs[key] = nearest
+				text := fmt.Sprintf("%s is raised to the minimum of %s", key, nearest)
+				dropped[text] = append(dropped[text], t.Name)
+			}
+		}
 		kind := fmt.Sprintf("%#v", t.TopicSettings)
 		refused, known := verdicts[kind]
 		if !known {

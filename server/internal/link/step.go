@@ -123,6 +123,7 @@ func (s *step) settings(theirs *sourceTopic) (wanted map[string]string, note str
 		if ours, _ := s.keys.Effective(key, s.defaults...); !theirs.own[key] && k.Canonical(ours) == k.Canonical(value) {
 			continue
 		}
+		value = copyrules.NearestValue(key, value) // the comparison names the difference
 		if err := k.Check(value); err != nil {
 			note = fmt.Sprintf("a setting is not copied: %v", err)
 			continue

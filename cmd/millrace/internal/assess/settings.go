@@ -5,10 +5,10 @@ package assess
 import (
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/server"
 )
 
@@ -33,7 +33,6 @@ func (s settings) properties() (p config.Properties) {
 const (
 	authorizerKey      = "authorizer.class.name"
 	standardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-	minSegmentBytes    = 1 << 20
 )
 
 // renamedKeys are the settings that Kafka has replaced with others of the same value.
@@ -55,7 +54,7 @@ var renamedClasses = map[string]string{
 func (r *report) modernize(s settings) {
 	for _, key := range slices.Sorted(maps.Keys(s)) {
 		value := s.get(key)
-		number, notNumber := config.ParseInt64(value)
+		nearest := copyrules.NearestValue(strings.TrimPrefix(key, "log."), value)
 		switch {
 		case renamedKeys[key] != nil:
 			for _, successor := range renamedKeys[key] {
@@ -66,8 +65,8 @@ func (r *report) modernize(s settings) {
 		case renamedClasses[value] != "":
 			s[key] = renamedClasses[value]
 			r.add(note, "plugins", key, "Replaced by %s.", s[key])
-		case key == "log.segment.bytes" && notNumber == nil && number < minSegmentBytes:
-			s[key] = strconv.Itoa(minSegmentBytes)
+		case nearest != value:
+			s[key] = nearest
 			r.add(change, "settings", key, "Raised to the minimum of %s.", s[key])
 		case key == "quota.producer.default" || key == "quota.consumer.default":
 			delete(s, key)
