@@ -198,7 +198,9 @@ func inertWarning(table *config.Table, inert []string) string {
 	byReason := make(map[string][]string)
 	for _, name := range inert {
 		owner := stray[name]
-		if k, ok := table.Lookup(name); ok {
+		if isIgnoredHandler(name) {
+			owner = "java"
+		} else if k, ok := table.Lookup(name); ok {
 			owner = k.Owner
 		} else if owner == "" {
 			if owner, ok = prefixOf(name); !ok {

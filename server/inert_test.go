@@ -273,3 +273,15 @@ func TestInternalKeysOfTopicsAreToldWhereTheyAreSet(t *testing.T) {
 		}
 	}
 }
+
+func TestAnIgnoredCallbackHandlerIsNamed(t *testing.T) {
+	for mechanism, want := range map[string]bool{"plain": true, "scram-sha-512": true, "gssapi": true, "oauthbearer": false} {
+		key := "listener.name.sasl_plaintext." + mechanism + ".sasl.server.callback.handler.class"
+		var p config.Properties
+		p.Set("listeners", "SASL_PLAINTEXT://localhost:9092")
+		p.Set(key, "org.example.Ldap")
+		if inert, err := checkKeys(tableFor(p), p); err != nil || slices.Contains(inert, key) != want {
+			t.Errorf("%s: %v, and without an effect are %v", mechanism, err, inert)
+		}
+	}
+}

@@ -139,6 +139,11 @@ func checkKeys(table *config.Table, properties config.Properties) (inert []strin
 		}
 		inert = append(inert, r.Key)
 	}
+	for _, p := range properties.All() {
+		if isIgnoredHandler(p.Key) && !slices.Contains(inert, p.Key) {
+			inert = append(inert, p.Key)
+		}
+	}
 	set := properties.Map()
 	get := func(key string) string { return set[key] }
 	_, _, wrong := auth.ParseSettings(get)
@@ -148,6 +153,12 @@ func checkKeys(table *config.Table, properties config.Properties) (inert []strin
 		inert = append(inert, tiering.Inert...)
 	}
 	return inert, wrong
+}
+
+// isIgnoredHandler reports whether a key names the callback handler of a mechanism other than OAUTHBEARER.
+func isIgnoredHandler(key string) bool {
+	scope, is := strings.CutSuffix(key, "."+login.HandlerKey)
+	return is && (strings.HasSuffix(scope, ".plain") || strings.HasSuffix(scope, ".gssapi") || strings.Contains(scope, ".scram-sha-"))
 }
 
 // slip is the error for a name that is nearly one that is known; nil for any other.
