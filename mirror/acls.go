@@ -59,7 +59,7 @@ func (f Flow) copiedACL(r access.Rule) (_ access.Rule, copied bool) {
 	}
 	r.Name = f.remote(r.Name)
 	if allow && r.Operation == kmsg.ACLOperationAll {
-		if f.failsBack() { // the link would copy the Read back, where it would outlast a revocation of All
+		if f.failsBack() { // the target has All already, and an added Read would outlast its revocation
 			return r, false
 		}
 		r.Operation = kmsg.ACLOperationRead
