@@ -33,6 +33,7 @@ var reachedThrough = map[string]string{
 	"internal/wire.decodeTyped":                         "FuzzStored: by DecodeMetadataRecord and its siblings",
 	"internal/finding.decode":                           "FuzzSubmission: by ParseSubmission",
 	"internal/record.ParseControlKey":                   "FuzzSnapshot: of the quorum",
+	"internal/record.nextSent":                          "FuzzUp: by the conversion of old messages",
 	"server/internal/commitlog.parseTextCheckpoint":     "FuzzCheckpoint: by ParseCheckpoint",
 	"server/internal/commitlog/segment.parseBatch":      "FuzzIndexes: by the scanner",
 	"server/internal/commitlog/segment.ParseAbortedTxn": "FuzzIndexes: by TxnIndex.All",
