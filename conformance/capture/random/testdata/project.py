@@ -116,12 +116,16 @@ def write(model):
 
 
 def keep_writing(current, done):
+    if connection.vendor == "mysql":
+        # MariaDB does not detect this deadlock: delete() has locked the many-to-many table in InnoDB and waits for a metadata lock,
+        # while ALTER TABLE has the metadata lock and waits for the many-to-many table. The writer must give up first.
+        connection.cursor().execute("SET lock_wait_timeout = 2")
     while not done.wait(0.2):
         for model in list(current):
             try:
                 write(model)
             except DatabaseError:
-                pass  # the model is one migration behind its table
+                pass  # the model is one migration behind its table, or the table is locked
 
 
 def install():
