@@ -64,19 +64,20 @@ func (p *pipeline) routedTruncations() {
 	p.says(p.name+"-sink", "(?s)_b may keep rows.*_d may keep rows")
 }
 
-// An application has added a row to the copy of a, and has reused the key of a deleted one. The topic takes several steps to read.
+// An application has added a row to the copy of a, has overwritten one, and has reused the key of a deleted one.
+// The topic takes several steps to read.
 func (p *pipeline) replacedTable() {
 	rows := make([]string, 4500)
 	for i := range rows {
 		rows[i] = fmt.Sprint("(", i, ")")
 	}
-	p.exec("CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a VALUES %s", strings.Join(rows, ","))
+	p.exec("CREATE TABLE a (id int PRIMARY KEY, n int); INSERT INTO a (id) VALUES %s", strings.Join(rows, ","))
 	p.exec("CREATE TABLE b (id int PRIMARY KEY); INSERT INTO b VALUES (1)")
 	p.start("a,b")
 	p.exec("DELETE FROM a WHERE id = 7")
 	p.awaitCopy("a", "SELECT count(*) FROM %s", "4499")
-	p.execOn(p.sink, "INSERT INTO %s VALUES (-1), (7)", p.copyOf("a"))
-	for _, c := range [][2]string{{"b", "9"}, {"a", "-1 7 9"}} {
+	p.execOn(p.sink, "INSERT INTO %s (id) VALUES (-1), (7); UPDATE %[1]s SET n = 1 WHERE id = 8", p.copyOf("a"))
+	for _, c := range [][2]string{{"b", "9"}, {"a", "-1 7 8 9"}} {
 		p.exec("DROP TABLE %s; CREATE TABLE %[1]s (id int PRIMARY KEY); INSERT INTO %[1]s VALUES (9)", c[0])
 		p.awaitCopy(c[0], allIDs, c[1])
 	}

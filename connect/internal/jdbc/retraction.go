@@ -6,6 +6,7 @@ import (
 	"hash/maphash"
 	"iter"
 	"slices"
+	"strings"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
@@ -46,14 +47,14 @@ func (s *sink) deleteDelivered(ctx context.Context, table string, event *connect
 	}
 	s.t.Log.Info("deleting the rows that a replaced source table has delivered", "table", table, "record", event.Mark.String())
 	var batch []*statement
-	for key, err := range s.deliveredKeys(ctx, table, event) {
+	for r, err := range s.deliveredRows(ctx, table, event) {
 		if err != nil {
 			return false, err
 		}
-		if !s.fitKey(t, key) {
+		if !s.fitKey(t, r.key()) {
 			break
 		}
-		if st, err := s.statement(t, &row{table: table, action: remove, fields: key}, s.mode); err == nil { // or no row can have the key
+		if st, err := s.deletionIfUnchanged(t, r); err == nil { // or the table cannot have the row
 			batch = append(batch, st)
 		}
 		if len(batch) == batchSize.Get(s.c) {
@@ -66,6 +67,29 @@ func (s *sink) deleteDelivered(ctx context.Context, table string, event *connect
 	return s.deleteBatch(ctx, t, batch)
 }
 
+// deletionIfUnchanged returns a statement that deletes a row only if it has the values of its record. Without that: 1. the sink stores a
+// row, 2. an application or another source overwrites it, 3. the first source table is replaced, and the sink deletes their data.
+func (s *sink) deletionIfUnchanged(t *target, r *row) (*statement, error) {
+	st, err := s.statement(t, &row{table: r.table, action: remove, fields: r.key()}, s.mode)
+	if err != nil {
+		return nil, err
+	}
+	conditions := []string{st.tail}
+	for _, f := range r.fields[len(r.key()):] {
+		column, exists := s.db.column(t, f.name)
+		if !exists || f.unavailable || t.columns[column].generated {
+			continue
+		}
+		term, err := s.db.term(st, f, column)
+		if err != nil {
+			return nil, err
+		}
+		conditions = append(conditions, s.db.equality(t, column, term))
+	}
+	st.tail = strings.Join(conditions, " AND ")
+	return st, nil
+}
+
 func (s *sink) deleteBatch(ctx context.Context, t *target, batch []*statement) (empty bool, _ error) {
 	if err := s.commit(ctx, batch); err != nil {
 		return false, err
@@ -74,10 +98,10 @@ func (s *sink) deleteBatch(ctx context.Context, t *target, batch []*statement) (
 	return err == nil && len(rows) == 0, err
 }
 
-// deliveredKeys returns each key whose last record before a truncate event has stored a row of the event's source table.
+// deliveredRows returns the last row of each key before a truncate event, if the event's source table has stored it.
 // Another writer may have reused a key since its deletion, or since an earlier truncation.
-func (s *sink) deliveredKeys(ctx context.Context, table string, event *connect.SinkRecord) iter.Seq2[[]field, error] {
-	return func(yield func([]field, error) bool) {
+func (s *sink) deliveredRows(ctx context.Context, table string, event *connect.SinkRecord) iter.Seq2[*row, error] {
+	return func(yield func(*row, error) bool) {
 		if s.worker.History == nil {
 			return
 		}
@@ -103,7 +127,7 @@ func (s *sink) deliveredKeys(ctx context.Context, table string, event *connect.S
 			superseded := seen[hash.Sum64()]
 			seen[hash.Sum64()] = true
 			own := r.action == store && envelope.OriginOf(record.Value.Value) == envelope.OriginOf(event.Value.Value)
-			if own && !superseded && !yield(slices.Clone(r.key()), nil) {
+			if own && !superseded && !yield(&r, nil) {
 				return
 			}
 		}

@@ -42,8 +42,8 @@ func TestWhichRowsAReplacedTableHasDelivered(t *testing.T) {
 			}
 		}
 		got := ""
-		for key := range s.deliveredKeys(t.Context(), "t", eventOf("ta0")) {
-			got += key[0].value.Str()
+		for r := range s.deliveredRows(t.Context(), "t", eventOf("ta0")) {
+			got += r.key()[0].value.Str()
 		}
 		if got != want {
 			t.Errorf("after %q the keys are %q, want %q", events, got, want)
