@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
@@ -67,8 +68,10 @@ func (r *sink) checkHiddenFields(ctx context.Context, record *connect.Record) er
 		return nil
 	}
 	name := fmt.Sprint(record.Topic, " ", schema, " ", envelope.OriginOf(record.Value.Value))
-	stored, now := r.KeySchemas.Load(name), strings.Join(columns, "\n")
-	if stored == now {
+	lines := strings.Split(r.KeySchemas.Load(name), "\n") // the timestamp of a record, and its columns
+	since, _ := strconv.ParseInt(lines[0], 10, 64)
+	former, now := lines[1:], max(0, record.Time.UnixMilli())
+	if slices.Equal(former, columns) || now < since { // a replay or a lagging partition would show the migrations in reverse
 		return nil
 	}
 	// split returns the hidden and the visible columns that only the first list has.
@@ -84,14 +87,13 @@ func (r *sink) checkHiddenFields(ctx context.Context, record *connect.Record) er
 		}
 		return hidden, visible
 	}
-	former := strings.Split(stored, "\n")
 	missing, _ := split(former, columns)
-	if covered, exposed := split(columns, former); stored != "" && len(missing) > len(covered) && len(exposed) > 0 {
+	if covered, exposed := split(columns, former); len(missing) > len(covered) && len(exposed) > 0 {
 		return fmt.Errorf("record %s lacks the masked or excluded columns %q, and has the new columns %q. If a column was renamed, "+
 			"add its new name to the setting that hides it. If it was dropped, remove it from that setting for this topic",
 			record.Mark, missing, exposed)
 	}
-	if err := r.KeySchemas.Store(ctx, name, now); err != nil {
+	if err := r.KeySchemas.Store(ctx, name, fmt.Sprintf("%d\n%s", now, strings.Join(columns, "\n"))); err != nil {
 		return fmt.Errorf("storing the columns of %s: %w", record.Topic, err)
 	}
 	return nil
