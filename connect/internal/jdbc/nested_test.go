@@ -1,0 +1,19 @@
+package jdbc
+
+import (
+	"testing"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
+)
+
+func TestANestedPointStaysAnObject(t *testing.T) {
+	point := connect.StructOf("io.debezium.data.geometry.Point",
+		envelope.Field("x", connect.Float64Schema), envelope.Field("y", connect.Float64Schema))
+	schema := connect.StructOf("", envelope.Field("center", point))
+	circle := connect.StructValue(schema, connect.StructValue(point, connect.Float64Value(1.5), connect.Float64Value(-2.5)))
+	const want = `{"center":{"x":1.5,"y":-2.5}}`
+	if got := (&encoder{debezium: true}).appendJSON(nil, schema, circle); string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
