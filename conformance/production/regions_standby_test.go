@@ -182,6 +182,12 @@ func (p *standbyPair) loseEast() {
 	p.east.restartNodes()
 	p.east.launch("registry")
 	p.clients.forDrill().sell(p.east, 5)
+	p.east.await("the lost workers have timed out", func() error {
+		if out, _ := p.try(lines[1], "--output", "json"); strings.Contains(out, `"connectors"`) {
+			return errors.New(out)
+		}
+		return nil
+	})
 	cut := p.plannedCut(lines[1])
 	if _, err := p.try(lines[2]); err == nil {
 		p.t.Fatal("records were deleted without --cut")
