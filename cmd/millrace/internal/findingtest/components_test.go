@@ -58,7 +58,7 @@ var withoutWork = map[string][]string{
 	"it is a step of the stop": {
 		"the leadership of the quorum", "the leaderships of the broker", "the look at the other brokers", "the members of groups",
 		"the notice of the stop", "the questions about groups", "the registration of the broker",
-		"the note that the metadata is missing",
+		"the note that the metadata is missing", "the questions about share groups",
 	},
 	"a check that hangs is check.unknown": {"the board of findings", "the findings about the cluster"},
 	"no record waits for it":              {"the announcement of the controller's listeners", "the log of decisions", "the sweep of object storage"},
