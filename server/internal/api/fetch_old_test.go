@@ -144,7 +144,7 @@ func TestSchemasOfOldAndLargeRecords(t *testing.T) {
 		{2, old(3), "INVALID_RECORD"},
 		{3, old(2), "INVALID_RECORD"},
 		{9, batchOfSizes(record.CodecLz4, 1, 2<<20, 1), "INVALID_RECORD 0 2"},
-		{9, batchOfSizes(record.CodecLz4, 33<<20, 1), "MESSAGE_TOO_LARGE"},
+		{9, batchOfSizes(record.CodecLz4, 33<<20, 1), "INVALID_RECORD 1"},
 	} {
 		partitions := []wire.ProduceRequestPartitionData{{Records: c.records}}
 		request := &wire.ProduceRequest{Acks: 1, TimeoutMs: 60_000}
