@@ -133,17 +133,22 @@ func matchesAny(rule access.Rule, sorted []string) bool {
 }
 
 func (s *survey) users(ctx context.Context) error {
-	users, err := s.cluster.Admin.DescribeUserSCRAMs(ctx)
-	for _, u := range users.Sorted() {
-		if len(u.CredInfos) > 0 {
-			s.add(change, "users", u.User, "A link does not copy SCRAM users. With `millrace user import` they keep their passwords.")
-		}
-	}
 	tokens, _ := s.cluster.Admin.DescribeDelegationTokens(ctx) // most clusters have them disabled
 	for _, token := range tokens {
 		s.add(change, "users", token.Owner.Name, "Delegation tokens are not copied. Their owners must create new ones.")
 	}
-	return err
+	// An empty list means all users, as null does. But Kafka 3 sends no response when it denies a request with null.
+	request := kmsg.DescribeUserSCRAMCredentialsRequest{Users: []kmsg.DescribeUserSCRAMCredentialsRequestUser{}}
+	users, err := request.RequestWith(ctx, s.cluster.Client)
+	if err != nil {
+		return err
+	}
+	for _, u := range users.Results {
+		if len(u.CredentialInfos) > 0 {
+			s.add(change, "users", u.User, "A link does not copy SCRAM users. With `millrace user import` they keep their passwords.")
+		}
+	}
+	return faults.Code(users.ErrorCode, users.ErrorMessage)
 }
 
 func (s *survey) quotas(ctx context.Context) error {

@@ -4,11 +4,13 @@ package assess
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/sizing"
@@ -68,9 +70,12 @@ func (r *report) add(l level, area, subject, format string, args ...any) {
 
 // unseen notes why an area was not checked, unless err is nil.
 func (r *report) unseen(area string, err error) {
-	if faults.Unsupported(err) {
+	switch {
+	case faults.Unsupported(err):
 		r.add(unknown, area, "", "This version of Kafka cannot list them.")
-	} else if err != nil {
+	case errors.Is(err, kerr.ClusterAuthorizationFailed):
+		r.add(unknown, area, "", "Not checked: the user needs Describe and DescribeConfigs on the cluster.")
+	case err != nil:
 		r.add(unknown, area, "", "Not checked: %v", faults.Explain(err))
 	}
 }

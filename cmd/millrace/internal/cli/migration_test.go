@@ -57,6 +57,6 @@ func TestAssess(t *testing.T) {
 
 	s.says("Added", "acl allow * cluster-action cluster") // which takes the other permissions on the cluster away
 	for _, area := range []string{"settings", "acls", "users", "quotas"} {
-		s.comesToSay(`unknown +`+area+` +Not checked`, "assess")
+		s.comesToSay(`unknown +`+area+` +Not checked: the user needs Describe`, "assess")
 	}
 }
