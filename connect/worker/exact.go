@@ -21,6 +21,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // transactionalID is that of a task's producer. All workers and Apache Kafka's give the same one, so that the next owner of a task fences
@@ -34,10 +35,17 @@ func (r *run) exact(s *task.Source, common connect.Config, props map[string]stri
 	var large live.LargeTopics
 	for {
 		batches := &live.Batches{Large: &large}
-		if err := r.exactWith(batches, *s, common, props); !errors.Is(err, kerr.MessageTooLarge) || !batches.Outgrown() {
+		switch err := r.exactWith(batches, *s, common, props); {
+		case errors.Is(err, kerr.MessageTooLarge) && batches.Outgrown():
+			r.events.Add("the task is opened again for a record that fits max.message.bytes only when it is compressed")
+		case errors.Is(err, kerr.InvalidProducerIDMapping):
+			r.events.Add("the task is opened again, because its transactional id has expired (transactional.id.expiration.ms)")
+			if retry.Sleep(r.life, time.Second) != nil {
+				return nil
+			}
+		default:
 			return err
 		}
-		r.events.Add("the task is opened again for a record that fits max.message.bytes only when it is compressed")
 	}
 }
 
