@@ -110,6 +110,7 @@ func run(cmd *cobra.Command, c *command.Connection, o backup.Options, reports *r
 	if err != nil {
 		return err
 	}
+	warnOfUnmatched(cmd, cl, o.Exclude)
 	cl.Close()
 	fmt.Fprintf(cmd.OutOrStdout(), "Backing up %s to %s.\n", c.Address, o.Store)
 	quiet, leftOut := false, ""
@@ -140,6 +141,23 @@ func run(cmd *cobra.Command, c *command.Connection, o backup.Options, reports *r
 	err = backup.Run(cmd.Context(), o)
 	reports.Stop(err)
 	return faults.Explain(err)
+}
+
+// warnOfUnmatched names the values of --exclude that match no topic. They are no error, because the topic may be created later.
+func warnOfUnmatched(cmd *cobra.Command, cl *command.Cluster, exclude []string) {
+	if len(exclude) == 0 {
+		return
+	}
+	topics, err := cl.Admin.ListTopicsWithInternal(cmd.Context())
+	if err != nil {
+		return // the backup reports it
+	}
+	names := topics.Names()
+	for _, text := range exclude {
+		if pattern, err := format.ParseTopics(text); err == nil && !slices.ContainsFunc(names, pattern.Match) {
+			command.Warn(cmd, "--exclude "+text+" matches no topic")
+		}
+	}
 }
 
 func printPoint(w io.Writer, p backup.Progress) {

@@ -44,3 +44,11 @@ func TestLinkCommandsWarnOfTheirEffects(t *testing.T) {
 	s.tells(0, "link restart l t --dry-run", "deletes up to 2 records")
 	s.tells(0, "link alter l --unset link.rat", "link.rat is not set")
 }
+
+func TestBackupWarnsOfAMisspelledExclusion(t *testing.T) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	s := newShell(t)
+	s.cluster.CreateTopic("logs", 1)
+	s.reports(0, "--exclude lgos matches no topic", "", "backup", "run", t.TempDir(), "--once", "--exclude", "lo.*,lgos")
+}
