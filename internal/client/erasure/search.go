@@ -38,13 +38,18 @@ type Result struct {
 	Missing []int
 	// Ends has, for each partition with one of the keys, the offset after the last such record.
 	Ends map[int32]int64
-	// Trimmed counts the partitions whose first records were deleted. These may still be in a segment, but cannot be read.
-	Trimmed int
+	// Trimmed are the partitions whose first records were deleted. These may still be in a segment, but cannot be read.
+	Trimmed []int32
+	// Decoded says that a key has matched by its content, so records that cannot be read may have it with other bytes.
+	Decoded bool
 	// Undecoded is the first error of the Decoder.
 	Undecoded error
 
 	// pending has the keys whose last record in a partition is not a plain tombstone, with the headers for one.
 	pending map[storedKey][]kgo.RecordHeader
+	// seen has the keys with any record in a partition, and encodings their bytes with the headers for a tombstone.
+	seen      map[storedKey]bool
+	encodings map[string][]kgo.RecordHeader
 }
 
 // storedKey is what one tombstone removes.
@@ -73,7 +78,7 @@ func (q Query) Search(ctx context.Context, tail *scan.Tail) (*Result, error) {
 	s := newSearch(q)
 	for _, r := range ranges {
 		if r.From > 0 {
-			s.Trimmed++
+			s.Trimmed = append(s.Trimmed, r.Partition)
 		}
 	}
 	err = tail.Read(ctx, ranges, func(part scan.Part) error {
@@ -95,7 +100,8 @@ func (q Query) Search(ctx context.Context, tail *scan.Tail) (*Result, error) {
 func newSearch(q Query) *search {
 	s := &search{Query: q, byBytes: map[string]int{}, byContent: map[string]int{}, schemas: map[int]string{}}
 	s.found = make([]bool, len(q.Keys))
-	s.Result = Result{Ends: map[int32]int64{}, pending: map[storedKey][]kgo.RecordHeader{}}
+	s.Result = Result{Ends: map[int32]int64{}, pending: map[storedKey][]kgo.RecordHeader{},
+		seen: map[storedKey]bool{}, encodings: map[string][]kgo.RecordHeader{}}
 	for i, key := range q.Keys {
 		s.byBytes[string(key)] = i
 		var compact bytes.Buffer
@@ -127,6 +133,8 @@ func (s *search) add(r *kgo.Record) error {
 	} else {
 		s.pending[stored] = kept
 	}
+	s.seen[stored] = true
+	s.encodings[stored.key] = kept
 	return nil
 }
 
@@ -152,6 +160,7 @@ func (s *search) match(r *kgo.Record) (index int, matches bool, err error) {
 		return 0, false, fmt.Errorf("the key %s exists with the schemas %q and %q, so it must be given as bytes", text, other, schema)
 	}
 	s.schemas[index] = schema
+	s.Decoded = true
 	return index, true, nil
 }
 

@@ -3,8 +3,6 @@ package erasure
 import (
 	"context"
 	"fmt"
-	"maps"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -16,22 +14,55 @@ import (
 const tombstonesAtOnce = 4096
 
 // Tombstones returns how many records WriteTombstones writes. A repeated erasure needs none.
-func (r *Result) Tombstones() int { return len(r.pending) }
+func (r *Result) Tombstones() (n int) {
+	for range r.needed {
+		n++
+	}
+	return n
+}
+
+// Live reports whether the last record of a key in some partition is not a plain tombstone.
+func (r *Result) Live() bool { return len(r.pending) > 0 }
+
+// needed yields the tombstones to write. A trimmed partition needs one for each key, because compaction then also removes its values
+// below the log start offset. A key that was found nowhere gets none: consumers might be unable to decode it.
+func (r *Result) needed(yield func(storedKey, []kgo.RecordHeader) bool) {
+	for k, headers := range r.pending {
+		if !yield(k, headers) {
+			return
+		}
+	}
+	for _, partition := range r.Trimmed {
+		for key, headers := range r.encodings {
+			if k := (storedKey{partition, key}); !r.seen[k] && !yield(k, headers) {
+				return
+			}
+		}
+	}
+}
 
 // WriteTombstones writes a tombstone for each key to each partition that needs one, and raises Ends. The writer must leave a record in
 // the partition that it names, and use acks=all.
 func (r *Result) WriteTombstones(ctx context.Context, w *live.Writer, topic string) error {
-	for keys := range slices.Chunk(slices.Collect(maps.Keys(r.pending)), tombstonesAtOnce) {
-		records := make([]*kgo.Record, len(keys))
-		for i, k := range keys {
-			records[i] = &kgo.Record{Topic: topic, Partition: k.partition, Key: []byte(k.key), Headers: r.pending[k]}
+	var records []*kgo.Record
+	for k, headers := range r.needed {
+		records = append(records, &kgo.Record{Topic: topic, Partition: k.partition, Key: []byte(k.key), Headers: headers})
+		if len(records) == tombstonesAtOnce {
+			if err := r.write(ctx, w, records); err != nil {
+				return err
+			}
+			records = nil
 		}
-		if err := w.ProduceSync(ctx, records...).FirstErr(); err != nil {
-			return fmt.Errorf("a tombstone was not written to %s: %w", topic, faults.Explain(err))
-		}
-		for _, written := range records {
-			r.Ends[written.Partition] = max(r.Ends[written.Partition], written.Offset+1)
-		}
+	}
+	return r.write(ctx, w, records)
+}
+
+func (r *Result) write(ctx context.Context, w *live.Writer, records []*kgo.Record) error {
+	if err := w.ProduceSync(ctx, records...).FirstErr(); err != nil {
+		return fmt.Errorf("a tombstone was not written to %s: %w", records[0].Topic, faults.Explain(err))
+	}
+	for _, written := range records {
+		r.Ends[written.Partition] = max(r.Ends[written.Partition], written.Offset+1)
 	}
 	return nil
 }

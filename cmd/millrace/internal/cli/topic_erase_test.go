@@ -147,3 +147,18 @@ func TestEraseIsIncompleteForAKeyThatWasTrimmed(t *testing.T) {
 	s.tells(3, "topic erase t a b", "below the log start offset")
 	s.tells(0, "topic erase t b", "Erased")
 }
+
+func TestEraseRemovesValuesBelowTheLogStartOffset(t *testing.T) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	s := newRiggedShell(t, 1)
+	s.cluster.CreateTopic("t", 2, "cleanup.policy", "compact,delete")
+	s.run("a|secret\nb|kept\n", "produce", "t", "-K", "|", "-p", "0")
+	s.run("c|old\na|secret\n"+`{"schema":{"type":"int32"},"payload":7}|v`+"\n", "produce", "t", "-K", "|", "-p", "1")
+	s.tells(0, "topic trim t --before 1", "Deleted")
+	s.tells(0, "topic erase t a", "Wrote 2 tombstones")
+	s.is(s.filesWith("secret", 1), "")
+	s.tells(0, "topic erase t a", "Wrote 0 tombstones")
+	s.tells(3, "topic erase t 7 --registry off", "an older schema")
+	s.is(s.run("", "consume", "t", "-F", "%v"), "kept")
+}

@@ -170,9 +170,9 @@ func (e *eraser) find(typed []string) (*erasure.Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("nothing was erased from %s: %w", e.tail.Topic, err)
 	}
-	if found.Trimmed > 0 {
-		e.cmd.Printf("Not searched: the deleted records of %s. Those in the first segment stay on disk until it is deleted.\n",
-			command.Plural(int64(found.Trimmed), "partition"))
+	if len(found.Trimmed) > 0 {
+		e.cmd.Printf("Not searched: the deleted records of %s, which may still be on disk. Each key that is found gets a tombstone there.\n",
+			command.Plural(int64(len(found.Trimmed)), "partition"))
 	}
 	var missing []string
 	for _, i := range found.Missing {
@@ -223,7 +223,7 @@ func (e *eraser) erase(found *erasure.Result) error {
 	if behind := brokers.Behind(found.Ends); len(behind) > 0 {
 		problems = slices.Concat(problems, behind, e.compactionLag())
 	}
-	if left.Tombstones() > 0 {
+	if left.Live() {
 		problems = append(problems, "a producer has written one of the keys again")
 	}
 	if left.Values > 0 {
@@ -306,11 +306,18 @@ func undecoded(r *erasure.Result) []string {
 }
 
 // unsearched reports the keys that get no tombstone although a segment may have their values below the log start offset.
-func unsearched(r *erasure.Result) []string {
-	if r.Trimmed == 0 || len(r.Missing) == 0 {
+func unsearched(r *erasure.Result) (problems []string) {
+	if len(r.Trimmed) == 0 {
 		return nil
 	}
-	return []string{"a key that was not found may have values below the log start offset, until retention deletes the first segment"}
+	if len(r.Missing) > 0 {
+		problems = append(problems, "a key that was not found may have values below the log start offset; produce a tombstone for it")
+	}
+	if r.Decoded {
+		problems = append(problems, "a key may have values with an older schema below the log start offset; "+
+			"give its bytes for each version of the schema with --key-format hex")
+	}
+	return problems
 }
 
 // conclude names what the erasure does not reach, and returns what the command ends with.
