@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/verifyproto"
 	"github.com/millrace-io/millrace/kafka"
@@ -18,6 +19,14 @@ func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, ask veri
 	if topic == nil {
 		return nil, verifyproto.Refuse(kafka.UnknownTopicID, "node %d does not know the topic", m.nodeID)
 	}
+	for _, d := range m.dirs {
+		if ask.DryRun || d.Offline() {
+			continue
+		}
+		if _, err := d.SaveStarts(); err != nil { // a segment stays until a start above it is saved
+			return nil, err
+		}
+	}
 	result := &verifyproto.Purged{Compacted: map[int32]int64{}}
 	for i := range int32(len(topic.Partitions)) {
 		p, err := m.find("", id, i)
@@ -29,7 +38,9 @@ func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, ask veri
 		if ask.DryRun {
 			continue
 		}
-		if err := cmp.Or(p.log.Unlink(), p.log.Err()); err != nil {
+		// Compaction skips the segments that lie wholly below the log start offset. With this limit, no other segment is deleted.
+		_, err = p.log.Retain(time.Now(), p.log.StartOffset())
+		if err := cmp.Or(err, p.log.Unlink(), p.log.Err()); err != nil {
 			return nil, fmt.Errorf("delete the replaced segments of %s: %w", p.tp(), err)
 		}
 	}

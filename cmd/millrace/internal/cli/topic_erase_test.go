@@ -161,4 +161,13 @@ func TestEraseRemovesValuesBelowTheLogStartOffset(t *testing.T) {
 	s.tells(0, "topic erase t a", "Wrote 0 tombstones")
 	s.tells(3, "topic erase t 7 --registry off", "an older schema")
 	s.is(s.run("", "consume", "t", "-F", "%v"), "kept")
+
+	s.cluster.CreateTopic("u", 1, "cleanup.policy", "compact,delete")
+	s.run("a:secret\n", "produce", "u", "-K", ":")
+	s.tells(0, "topic trim u --before 1", "Deleted")
+	s.tells(0, "topic compact u", "Compacted") // it rolls the segment, which is then wholly below the start
+	s.run("a:secret\nb:kept\n", "produce", "u", "-K", ":")
+	s.tells(0, "topic erase u a", "Erased")
+	s.is(s.filesWith("secret", 1), "")
+	s.is(s.run("", "consume", "u", "-F", "%v"), "kept")
 }
