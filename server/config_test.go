@@ -102,7 +102,7 @@ func TestWhatIsWrongIsSaidInOneSentence(t *testing.T) {
 		{[]string{"broker.heartbeat.interval.ms", "soon"}, `"soon" is not a valid value of broker.heartbeat.interval.ms: want a whole number between -2147483648 and 2147483647`},
 		{[]string{"num.io.threads", "many"}, `"many" is not a valid value of num.io.threads: want a whole number between -2147483648 and 2147483647`},
 		{[]string{"process.roles", "king"}, `"king" is not a valid value of process.roles: want a list of any of broker, controller`},
-		{[]string{"authorizer.class.name", "a.B"}, `"a.B" is not a valid value of authorizer.class.name: want one of`},
+		{[]string{"authorizer.class.name", "a.B"}, `"a.B" is not a valid value of authorizer.class.name: want org.apache.kafka`},
 		{[]string{"authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users", "admin"}, `super.users: want principals as User:name with semicolons between them, not "admin"`},
 		{[]string{"broker.id", "2"}, "node.id is 1 and broker.id is 2"},
 		{[]string{"listeners", "9092"}, `listeners has the entry "9092": want NAME://host:port`},

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/millrace-io/millrace/internal/client/reporter"
 )
 
 func TestProfilesAreOnTheAdminListenerBehindTheLogin(t *testing.T) {
@@ -21,7 +23,7 @@ func TestProfilesAreOnTheAdminListenerBehindTheLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	w := &Worker{props: p, log: slog.New(slog.DiscardHandler), handler: http.NotFoundHandler()}
+	w := &Worker{props: p, log: slog.New(slog.DiscardHandler), handler: http.NotFoundHandler(), reporter: new(reporter.Reporter)}
 	if w.settings, err = settings.Parse(map[string]string{"bootstrap.servers": "127.0.0.1:1"}); err != nil {
 		t.Fatal(err)
 	}

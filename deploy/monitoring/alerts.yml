@@ -26,7 +26,7 @@ groups:
         annotations:
           summary: access.certificate_expires in {{ $labels.job }}
           description: >-
-            A certificate or CA of a node, link, service or connector has expired, or expires within 30 days and is in the last quarter of its validity period. It is a note for one of several trusted CAs, which may be unused. `millrace doctor` names the subject and the remedy.
+            A certificate or CA of a node, link, service or connector has expired, or expires within 30 days and is in the last quarter of its validity period. It is a warning only for the keystore of a node's listener. `millrace doctor` names the subject and the remedy.
       - alert: MillraceAccessUnprotected
         expr: max by (job, namespace) (millrace_findings{code="access.unprotected",muted="false",severity!="note"}) > 0
         for: 5m

@@ -116,11 +116,11 @@ func TestRateFollowsTheLastSeconds(t *testing.T) {
 func TestVersionsAndRefusals(t *testing.T) {
 	c := New(DefaultLimits, start)
 	client := c.Join(named("a"), start)
-	for _, version := range []int16{2, 9, 9, -1, 32, 32767} {
+	for _, version := range []int16{31, 9, 9, -1, 32, 32767} {
 		client.Asked(wire.KeyProduce, version, start)
 	}
 	client.Asked(20000, 0, start)
-	if got := fmt.Sprint(c.Report(start).Clients[0].Versions); got != "[{0 2 true} {0 9 false}]" {
+	if got := fmt.Sprint(c.Report(start).Clients[0].Versions); got != "[{0 9 false} {0 31 true}]" {
 		t.Errorf("the versions are %s", got)
 	}
 }

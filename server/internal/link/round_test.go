@@ -34,7 +34,7 @@ func TestWhatIsPendingForAGroupWithMembersHere(t *testing.T) {
 		r := runner{m: New(Options{Cluster: refusing{code: c.code}})}
 		c.sent.request = &wire.OffsetCommitRequest{Topics: make([]wire.OffsetCommitRequestTopics, 1)}
 		var result wire.DescribeConfigsResponseCopiedGroups
-		r.send(t.Context(), c.sent, &result)
+		r.send(t.Context(), &step{}, c.sent, &result)
 		if got := fmt.Sprintf("%d, %s", result.Pending, result.Note); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
