@@ -23,7 +23,7 @@ func TestProfilesAreOnTheAdminListenerBehindTheLogin(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	w := &Worker{props: p, log: slog.New(slog.DiscardHandler), handler: http.NotFoundHandler(), reporter: new(reporter.Reporter)}
+	w := &Worker{props: p, log: slog.New(slog.DiscardHandler), handler: http.NotFoundHandler(), reporter: reporter.New(reporter.Config{})}
 	if w.settings, err = settings.Parse(map[string]string{"bootstrap.servers": "127.0.0.1:1"}); err != nil {
 		t.Fatal(err)
 	}

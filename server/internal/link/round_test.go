@@ -7,6 +7,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // refusing answers a commit with one partition that has an error code.
@@ -34,7 +35,7 @@ func TestWhatIsPendingForAGroupWithMembersHere(t *testing.T) {
 		r := runner{m: New(Options{Cluster: refusing{code: c.code}})}
 		c.sent.request = &wire.OffsetCommitRequest{Topics: make([]wire.OffsetCommitRequestTopics, 1)}
 		var result wire.DescribeConfigsResponseCopiedGroups
-		r.send(t.Context(), &step{}, c.sent, &result)
+		r.send(t.Context(), &step{image: metadata.Empty()}, c.sent, &result)
 		if got := fmt.Sprintf("%d, %s", result.Pending, result.Note); got != c.want {
 			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
