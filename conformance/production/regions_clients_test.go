@@ -168,14 +168,14 @@ func (c *movingClients) addSchema(r *region) {
 func (c *movingClients) checkRegistries(r *region) {
 	for _, registry := range r.instances("registry") {
 		for id, want := range c.schemas {
-			var got string
-			r.await(registry.name+" has schema "+id, func() (err error) {
-				got, err = registry.request(shopUser, "/schemas/ids/"+id+"/schema", "", http.StatusOK)
+			// A registry reads its topic again only after it has noticed a truncation.
+			r.await(registry.name+" has schema "+id, func() error {
+				got, err := registry.request(shopUser, "/schemas/ids/"+id+"/schema", "", http.StatusOK)
+				if err == nil && strings.TrimSpace(got) != want {
+					return fmt.Errorf("got %s, want %s", got, want)
+				}
 				return err
 			})
-			if strings.TrimSpace(got) != want {
-				c.t.Errorf("%s has %s as schema %s; want %s", registry.name, got, id, want)
-			}
 		}
 	}
 }
