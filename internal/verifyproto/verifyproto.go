@@ -1,4 +1,4 @@
-// Package verifyproto holds what brokers and commands exchange to compare replicas, to copy one anew, and to purge them.
+// Package verifyproto holds what brokers and commands exchange to compare replicas, to re-replicate one, and to purge them.
 //
 // The messages are JSON in private tags. A broker of an earlier release, or Apache Kafka, answers without the tag.
 //

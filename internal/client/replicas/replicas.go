@@ -1,4 +1,4 @@
-// Package replicas has a cluster compare the replicas of its partitions, copy one anew, and purge them.
+// Package replicas has a cluster compare the replicas of its partitions, re-replicate one, and purge them.
 package replicas
 
 import (

@@ -24,7 +24,7 @@ func (s *source) chainNotes(ctx context.Context, local *step, ourCluster string)
 	}
 	// Two topics can copy each other only after `link back` on one side. That shows without a permission on the source's cluster.
 	cannotBeSwap := func(topic string) bool {
-		if image.LinkOf(topic) == "" { // the source may have copied it anew from here
+		if image.LinkOf(topic) == "" { // the source may have re-replicated it from here
 			return false
 		}
 		return v.topics[topic].settings[kafka.TopicLinkSince] == "" && image.Config(kafka.ResourceTopic, topic)[kafka.TopicLinkSince] == ""
