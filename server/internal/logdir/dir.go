@@ -144,7 +144,8 @@ func New(o Options) *Dir {
 	d.tasks.init()
 	d.sync.init(d)
 	d.journal.init(d)
-	d.stall.dir, d.room.dir, d.filer.dir = d, d, d
+	d.stall.init(d)
+	d.room.dir, d.filer.dir = d, d
 	if o.Budget != nil {
 		d.memory = o.Budget.Limit()
 		// Nothing is held until the reserve exists.
@@ -226,7 +227,7 @@ type Stats struct {
 	Damage int64
 	// Held is the memory, in bytes, for appends that are durable in the journal and not yet written to their segments.
 	Held int64
-	// Syncs is how long the syncs of a round took together, which is the most that an acknowledgement waits for.
+	// Syncs is how long the journal's fsyncs and the direct syncs took.
 	Syncs Latency
 	// Free and Total are the bytes of the file system, or -1 if they are unknown.
 	Free, Total int64

@@ -6,9 +6,8 @@
 //	owner                          Dir                                       disk
 //	Admit, BeforeWrite, append ──► segment, or its tail in memory under load
 //	QueueSync, StartSync ────────► round ─┬─ small appends of many logs ───► journal      one fdatasync
-//	                                      ├─ every other dirty log ────────► segments     in parallel
-//	                                      └─ how far each log is flushed ──► floor
-//	Notices.Flushed ◄───────────── end of the journal's sync, or of the round
+//	                                      └─ direct sync of the other logs ► segments in parallel, then floor
+//	Notices.Flushed ◄───────────── end of the journal's sync, or of the direct sync
 //	                               background writer ──────────────────────► segments, without a sync
 //	                               a half of the journal is full ──────────► segments, then floor (drain)
 //	                               timers ─────────────────────────────────► checkpoints
@@ -20,14 +19,15 @@
 // # What a crash can do
 //
 // The CRC says whether a batch is bad. What a bad batch means depends on whether it was acknowledged, and the durable floor records
-// that (floor.go). A round of group commit does the following, in order:
+// that (floor.go). A round of group commit writes the small appends to the journal (journal.go). For the other dirty logs it starts a
+// direct sync, which does the following, in order:
 //
-//  1. It syncs the journal with the small appends (journal.go), every other dirty log, and the floor entries of the previous round.
-//  2. It writes floor entries for the logs that it synced directly.
+//  1. It syncs these logs, and the floor entries of the previous direct sync.
+//  2. It writes floor entries for these logs.
 //  3. It notifies the owners, which move their watermarks and answer requests.
 //
 // The logs that the journal took get their floor entries from a timer (floor_journaled.go), so their owners are notified as soon as it is
-// synced. The next round begins when all syncs have ended.
+// synced. The next round does not wait for the direct sync, but until that ends, it only journals appends to other logs.
 //
 // So acknowledged data is always synced, in its log or in the journal. Its floor entry reaches the disk within 50 ms. Until then the
 // entry is in the page cache, or the journal is the floor. A start writes the journal into the logs and syncs them before it opens them.

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"os"
 	"path"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -60,7 +61,7 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// floor is that file. Only a sync round calls add and write; mu keeps rounds and rewrites apart.
+// floor is that file. mu keeps writes and rewrites apart.
 type floor struct {
 	fs   vfs.FS
 	path string
@@ -70,8 +71,7 @@ type floor struct {
 	mu    sync.Mutex
 	file  vfs.File
 	size  int64
-	round []*Log // the logs that the current round has flushed
-	batch []byte // their entries
+	batch []byte // the buffer of write
 	// late are entries that found no space on the disk. They are written before the next ones.
 	late []byte
 	// dirty is true when size is past what was synced.
@@ -207,24 +207,20 @@ func appendFloor(b []byte, id kafka.TopicID, partition int32, flushed int64) []b
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b[at:], castagnoli))
 }
 
-// add records that the current round has flushed a log.
-func (f *floor) add(l *Log) { f.round = append(f.round, l) }
-
-// write appends the floors of the round to the file. They reach the disk with the next sync.
-func (f *floor) write() error {
-	if len(f.round) == 0 {
+// write appends the floors of the logs that were synced directly. They reach the disk with the next sync.
+func (f *floor) write(items []syncItem) error {
+	if !slices.ContainsFunc(items, syncItem.syncedDirectly) {
 		return nil
 	}
-	err := f.append(func([]byte) []byte {
+	return f.append(func([]byte) []byte {
 		f.batch = f.batch[:0]
-		for _, l := range f.round {
-			f.batch = f.appendOf(f.batch, l, l.log.Flushed())
+		for i := range items {
+			if l := items[i].log; items[i].syncedDirectly() {
+				f.batch = f.appendOf(f.batch, l, l.log.Flushed())
+			}
 		}
 		return f.batch
 	})
-	clear(f.round)
-	f.round = f.round[:0]
-	return err
 }
 
 // appendOf appends the floor of a log that was flushed up to an offset. It allows for a truncation since then. The caller holds mu.
@@ -292,7 +288,7 @@ func (f *floor) release(l *Log) {
 	}
 }
 
-// forgetReleased is called before a round looks at any log.
+// forgetReleased is called before a full round looks at any log.
 func (f *floor) forgetReleased() {
 	if f.held.Load() == 0 {
 		return

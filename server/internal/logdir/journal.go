@@ -446,7 +446,7 @@ func (w *frameWriter) flush() error {
 	if _, err := w.half.file.WriteAt(frame, w.at); err != nil {
 		return err
 	}
-	w.j.dir.stall.progress()
+	w.j.dir.stall.round.progress()
 	w.at += int64(len(frame))
 	w.next++
 	w.entries = 0

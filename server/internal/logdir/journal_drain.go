@@ -52,7 +52,7 @@ type pace func(done int) (step int)
 
 // inRound is the pace of syncs that a round waits for.
 func (d *Dir) inRound(int) int {
-	d.stall.progress()
+	d.stall.round.progress()
 	return drainsAtOnce
 }
 

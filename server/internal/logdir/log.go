@@ -42,11 +42,13 @@ type Log struct {
 	unwritten int64
 	// journaled is the last run of the journal that has bytes of the log. Only rounds use it.
 	journaled uint32
-	damage    atomic.Int32
-	removed   atomic.Bool
+	// directSync is the number of the last direct sync that had the log. Only rounds use it.
+	directSync uint32
+	damage     atomic.Int32
+	removed    atomic.Bool
 	// ended is true once a round has handled the removal.
 	ended atomic.Bool
-	// dirty is true while the log is on the list for the next round.
+	// dirty is true while the log is on a list for a later round.
 	dirty atomic.Bool
 	// floorQueued is true while the log waits for a floor entry (floor_journaled.go).
 	floorQueued atomic.Bool

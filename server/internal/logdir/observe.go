@@ -27,7 +27,7 @@ func (d *Dir) Hang() Hang {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
-	case w.reported:
+	case w.round.state == watchHanging, w.direct.state == watchHanging:
 		return SyncHang
 	case w.writes.reported:
 		return WriteHang

@@ -34,7 +34,8 @@ type settling struct {
 
 var errClosing = fmt.Errorf("the log directory is closing: %w", kafka.KafkaStorageError)
 
-// betweenRounds runs do on the syncer, after it has ended the removed logs, and returns its error or errClosing.
+// betweenRounds runs do on the syncer, while no flush is in progress and after the removed logs have ended. It returns the error of do,
+// or errClosing.
 func (d *Dir) betweenRounds(do func() error) error {
 	s := settling{do, make(chan error, 1)}
 	if !d.sync.settle(s) {
@@ -46,7 +47,7 @@ func (d *Dir) betweenRounds(do func() error) error {
 	return <-s.done
 }
 
-// awaitRound waits until the next round begins. It returns false if the directory is closing.
+// awaitRound waits until the next full round begins. It returns false if the directory is closing.
 func (d *Dir) awaitRound() bool { return d.betweenRounds(func() error { return nil }) == nil }
 
 // hold is the limit on a settled log.
@@ -155,11 +156,11 @@ func (s *syncer) settleAll(logs []settling) {
 	if len(logs) == 0 {
 		return
 	}
-	s.dir.stall.start()
-	defer s.dir.stall.stop()
+	s.dir.stall.round.start()
+	defer s.dir.stall.round.stop()
 	for _, x := range logs {
 		x.done <- x.do()
-		s.dir.stall.progress()
+		s.dir.stall.round.progress()
 	}
 }
 

@@ -68,7 +68,7 @@ func (d *Dir) Simulate(s Simulation) {
 		d.sync.heavy.always = true
 	}
 	if planted.Enabled && s.SkipSyncs {
-		d.sync.syncs = func([]syncItem) error { return nil }
+		d.sync.skipSyncs = true
 	}
 }
 
@@ -84,8 +84,11 @@ func (d *Dir) AwaitJobs() {
 	}
 }
 
-// runNow runs the round that is due on the caller's goroutine. In the simulator no other goroutine would.
+// runNow runs a full round on the caller's goroutine. In the simulator no other goroutine would.
 func (s *syncer) runNow() {
+	for s.direct.state == directRunning {
+		s.direct.run()
+	}
 	s.mu.Lock()
 	if !s.running {
 		s.running = true
@@ -106,6 +109,19 @@ func (s *syncer) crankLater() {
 		s.mu.Unlock()
 		if due {
 			s.run()
+		}
+	})
+}
+
+// simulatedSyncMax bounds the simulated duration of a direct sync, so that the simulator's deadlines need not depend on the volume.
+const simulatedSyncMax = 20 * time.Millisecond
+
+// crankLater hands a direct sync to the simulator, which runs rounds, appends and crashes before it.
+func (x *directSync) crankLater() {
+	number := x.number
+	x.dir.tasks.crank(min(x.dir.syncTime(time.Time{}, loadOf(x.items)), simulatedSyncMax), func() {
+		if x.state == directRunning && x.number == number { // otherwise runNow has run it
+			x.run()
 		}
 	})
 }

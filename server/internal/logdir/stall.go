@@ -6,28 +6,67 @@ import (
 	"time"
 )
 
-// stallWatch detects a sync that hangs, and through writeWatch a write that hangs. A round hangs when none of its syncs returns for the
-// whole timeout, however long they take together.
+// stallWatch detects a sync or a write that hangs.
 type stallWatch struct {
-	dir   *Dir
-	begun time.Time
-	// moved is when the round last made progress, counted from Dir.begun.
-	moved atomic.Int64
+	dir *Dir
 
-	mu              sync.Mutex
-	timer           *time.Timer
-	under, reported bool
-	writes          writeWatch
+	mu sync.Mutex
+	// hanging counts the watches that have reported a hang that has not ended.
+	hanging       int
+	round, direct syncWatch
+	writes        writeWatch
 }
 
-// start begins to watch a round.
-func (w *stallWatch) start() {
+func (w *stallWatch) init(d *Dir) {
+	w.dir = d
+	w.round.stall = w
+	w.direct.stall = w
+}
+
+// hangBegan tells the host about the first of overlapping hangs. The caller holds mu.
+func (w *stallWatch) hangBegan() {
+	w.hanging++
+	if w.hanging == 1 {
+		w.dir.host.Stalled(w.dir.config.SyncStallTimeout)
+	}
+}
+
+// hangEnded tells the host when nothing hangs any more. The caller holds mu.
+func (w *stallWatch) hangEnded(took time.Duration) {
+	w.hanging--
+	if w.hanging == 0 {
+		w.dir.host.Resumed(took)
+	}
+}
+
+// syncWatch watches the rounds, or the direct syncs. One hangs when none of its fsyncs returns for the whole timeout, however long they
+// take together.
+type syncWatch struct {
+	stall *stallWatch
+	begun time.Time
+	// moved is the time of the last progress, counted from Dir.begun.
+	moved atomic.Int64
+
+	// Guarded by stallWatch.mu.
+	timer *time.Timer
+	state watchState
+}
+
+type watchState uint8
+
+const (
+	watchIdle watchState = iota
+	watchRunning
+	watchHanging
+)
+
+func (w *syncWatch) start() {
 	w.begun = time.Now()
 	w.progress()
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.under, w.reported = true, false
-	limit := w.dir.config.SyncStallTimeout
+	w.stall.mu.Lock()
+	defer w.stall.mu.Unlock()
+	w.state = watchRunning
+	limit := w.stall.dir.config.SyncStallTimeout
 	if w.timer == nil {
 		w.timer = time.AfterFunc(limit, w.report)
 	} else {
@@ -35,41 +74,36 @@ func (w *stallWatch) start() {
 	}
 }
 
-// progress records that the disk has finished a part of the round.
-func (w *stallWatch) progress() { w.moved.Store(int64(time.Since(w.dir.begun))) }
+// progress records that the disk has finished a part of the work.
+func (w *syncWatch) progress() { w.moved.Store(int64(time.Since(w.stall.dir.begun))) }
 
-func (w *stallWatch) report() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if !w.under || w.reported {
+func (w *syncWatch) report() {
+	w.stall.mu.Lock()
+	defer w.stall.mu.Unlock()
+	if w.state != watchRunning {
 		return // it returned just now
 	}
-	d, limit := w.dir, w.dir.config.SyncStallTimeout
+	d := w.stall.dir
+	limit := d.config.SyncStallTimeout
 	if still := time.Since(d.begun) - time.Duration(w.moved.Load()); still < limit {
 		w.timer.Reset(limit - still)
 		return
 	}
-	w.reported = true
-	d.log.Error("a sync of the disk hangs; nothing in this directory is acknowledged until it returns", "dir", d.Path, "limit", limit)
-	if !w.writes.reported {
-		d.host.Stalled(limit)
-	}
+	w.state = watchHanging
+	d.log.Error("a sync of the disk hangs; the writes that wait for it are not acknowledged", "dir", d.Path, "limit", limit)
+	w.stall.hangBegan()
 }
 
-// stop ends the watch of a round.
-func (w *stallWatch) stop() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (w *syncWatch) stop() {
+	w.stall.mu.Lock()
+	defer w.stall.mu.Unlock()
 	w.timer.Stop()
-	reported := w.reported
-	w.under, w.reported = false, false
-	if reported {
-		d, took := w.dir, time.Since(w.begun)
+	if w.state == watchHanging {
+		d, took := w.stall.dir, time.Since(w.begun)
 		d.log.Warn("the sync that hung has returned", "dir", d.Path, "took", took)
-		if !w.writes.reported {
-			d.host.Resumed(took)
-		}
+		w.stall.hangEnded(took)
 	}
+	w.state = watchIdle
 }
 
 // writeWatch detects a write to a log that hangs. A healthy page cache takes a write at once; a hung write blocks its partition without any
@@ -134,14 +168,10 @@ func (w *stallWatch) lookAtWrites() {
 	case stalled && !x.reported:
 		x.reported, x.since = true, seen[oldest].since
 		d.log.Error("a write to a log hangs; the partition takes nothing, and what it took is not acknowledged, until it returns", "partition", oldest.name, "dir", d.Path, "limit", limit)
-		if !w.reported {
-			d.host.Stalled(limit)
-		}
+		w.hangBegan()
 	case !stalled && x.reported:
 		x.reported = false
 		d.log.Warn("the write that hung has returned", "dir", d.Path, "took", now.Sub(x.since))
-		if !w.reported {
-			d.host.Resumed(now.Sub(x.since))
-		}
+		w.hangEnded(now.Sub(x.since))
 	}
 }

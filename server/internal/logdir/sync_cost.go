@@ -1,14 +1,22 @@
 package logdir
 
-import "time"
+import (
+	"sync"
+	"time"
+)
 
 // syncCost measures what a byte and an fsync cost on the directory's volume, to decide which appends are worth writing twice. It fits
 //
 //	duration = perByte·bytes + perSync·syncs
 //
 // to the recent rounds by least squares. A volume at its bandwidth limit makes bytes expensive, so that more logs are synced directly. One
-// at its IOPS limit makes fsyncs expensive, so that the journal takes more. Only the goroutine that runs a round uses it.
+// at its IOPS limit makes fsyncs expensive, so that the journal takes more.
 type syncCost struct {
+	mu sync.Mutex
+	costSums
+}
+
+type costSums struct {
 	// The sample that is being gathered.
 	bytes, syncs float64
 	busy         time.Duration
@@ -48,8 +56,10 @@ func loadOf(items []syncItem) (load roundLoad) {
 	return load
 }
 
-// observe records a round. Journaled bytes count twice, because the background writer competes with the rounds.
+// observe records a round or a direct sync. Journaled bytes count twice, because the background writer competes with the rounds.
 func (c *syncCost) observe(load roundLoad, took time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.bytes += float64(2*load.journaledBytes + load.directBytes)
 	c.syncs += float64(1+load.directSyncs) + float64(load.journaledBytes)/drainBytes
 	c.busy += took
@@ -57,7 +67,7 @@ func (c *syncCost) observe(load roundLoad, took time.Duration) {
 		return
 	}
 	bytes, syncs := c.bytes/c.busy.Seconds(), c.syncs/c.busy.Seconds()
-	*c = syncCost{
+	c.costSums = costSums{
 		samples:    c.samples + 1,
 		sumBytes:   costDecay*c.sumBytes + bytes,
 		sumSyncs:   costDecay*c.sumSyncs + syncs,
@@ -70,6 +80,8 @@ func (c *syncCost) observe(load roundLoad, took time.Duration) {
 // breakEven returns the size of an append that costs the same either way. A direct sync costs perSync. The journal costs the bytes once
 // more, and a later write for each drainBytes of them. The result is journalShare while the samples are too alike to tell the costs apart.
 func (c *syncCost) breakEven() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	determinant := c.bytesBytes*c.syncsSyncs - c.bytesSyncs*c.bytesSyncs
 	if c.samples < costSamples || determinant <= c.bytesBytes*c.syncsSyncs/1000 {
 		return journalShare

@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -147,5 +148,78 @@ func TestMoreThanARoundTakes(t *testing.T) {
 		defer after.close()
 		after.host("t", idT, logs)
 		after.wantAll(logs, "new files", value)
+	})
+}
+
+// TestDuringADirectSync: appends arrive while the fsync of a large one takes a second. What is acknowledged survives a power loss.
+func TestDuringADirectSync(t *testing.T) {
+	large := strings.Repeat("x", journalShare)
+	for name, c := range map[string]struct {
+		partition int
+		value     string
+		before    func(*Dir)
+		want      time.Duration
+	}{
+		"a small append":           {0, "c", func(*Dir) {}, 0},
+		"behind a waiting Settle":  {0, "c", func(d *Dir) { go d.awaitRound() }, 0},
+		"behind a removed replica": {0, "c", func(d *Dir) { d.sync.end(kafka.TopicIDPartition{TopicID: idT, Partition: 2}, nil) }, time.Second},
+		"a large append":           {0, large, func(*Dir) {}, time.Second},
+		"to the same log":          {1, "c", func(*Dir) {}, time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			mem := vfs.NewMem()
+			n := nodeInDirectSync(t, mem, time.Second)
+			defer n.close()
+			c.before(n.d)
+			synctest.Wait()
+			begun := time.Now()
+			for range 3 {
+				check(t, name, n.append("t", int32(c.partition), c.value), nil)
+			}
+			check(t, name+": the wait", time.Since(begun), c.want)
+
+			after := newNode(t, mem.CrashClone(vfs.CrashOptions{}), nil)
+			defer after.close()
+			after.host("t", idT, 2)
+			check(t, name+": the end", after.d.Logs()[c.partition].log.EndOffset(), n.d.Logs()[c.partition].log.EndOffset())
+		})
+	}
+}
+
+// nodeInDirectSync returns a node with two logs. A large append to the second has just begun an fsync of that duration.
+func nodeInDirectSync(t *testing.T, mem *vfs.Mem, duration time.Duration) *node {
+	fail := vfs.NewFail(mem)
+	n := newNode(t, fail, nil)
+	n.host("t", idT, 2)
+	n.appendAll(2, "a")
+	n.appendAll(2, "b")
+	time.Sleep(time.Second)
+	fail.Add(&vfs.Rule{Ops: vfs.OpSync, Path: "d1/t-1/*.log", Hook: delay(duration), Times: 1})
+	n.topics["t"][1].write(strings.Repeat("x", journalShare))
+	n.d.StartSync()
+	synctest.Wait()
+	return n
+}
+
+func TestSettleWaitsForADirectSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := nodeInDirectSync(t, vfs.NewMem(), time.Second)
+		defer n.close()
+		n.d.awaitRound()
+		check(t, "unflushed", n.d.Logs()[1].unflushed(), false)
+	})
+}
+
+func TestJournaledAppendsDoNotHideAHungDirectSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := nodeInDirectSync(t, vfs.NewMem(), time.Minute)
+		defer n.close()
+		for range 10 {
+			check(t, "a small append", n.append("t", 0, "c"), nil)
+			time.Sleep(time.Second)
+		}
+		check(t, "what hangs", n.d.Hang(), SyncHang)
+		time.Sleep(time.Minute)
+		check(t, "stalls and their ends", fmt.Sprint(n.stalls.Load(), n.resumes.Load()), "1 1")
 	})
 }

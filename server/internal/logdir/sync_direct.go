@@ -1,0 +1,143 @@
+package logdir
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// directSync syncs the logs of a round that the journal does not take, in parallel and together with the floor entries of the previous
+// direct sync. The following rounds continue with the journal meanwhile.
+type directSync struct {
+	dir *Dir
+	// state is guarded by syncer.mu.
+	state directState
+	// number counts the direct syncs, for Log.directSync. Only rounds use it.
+	number uint32
+
+	// A full round fills these, and then the goroutine of the direct sync owns them.
+	items    []syncItem
+	floorDue bool
+	floorErr error
+
+	// next is the next job of the helpers: the index of an item, or floorJob.
+	next    atomic.Int32
+	helpers sync.WaitGroup
+	// The functions are stored values, so that starting a goroutine allocates nothing.
+	runner, helper, progress func()
+}
+
+type directState uint8
+
+const (
+	directIdle directState = iota
+	directRunning
+)
+
+const (
+	// syncsAtOnce limits the concurrent syncs in one directory, since a short sync blocks a thread.
+	syncsAtOnce = 16
+	floorJob    = -1
+)
+
+func (x *directSync) init(d *Dir) {
+	x.dir = d
+	x.runner = x.run
+	x.progress = d.stall.direct.progress
+	x.helper = func() {
+		defer x.helpers.Done()
+		x.work()
+	}
+}
+
+// start begins to sync the items that the journal has not chosen. With floorDue it syncs the floor even if there are none. It returns false
+// if there is nothing to do. Only a full round calls it.
+func (x *directSync) start(items []syncItem, floorDue bool) bool {
+	d, s := x.dir, &x.dir.sync
+	x.number++
+	for _, it := range items {
+		if !it.chosen {
+			it.log.directSync = x.number
+			it.flush.Progress = x.progress
+			x.items = append(x.items, it)
+		}
+	}
+	x.floorDue = (floorDue || len(x.items) > 0) && d.floor.unsynced()
+	if len(x.items) == 0 && !x.floorDue {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	x.state = directRunning
+	s.active++
+	if d.tasks.crank != nil {
+		x.crankLater()
+	} else {
+		go x.runner()
+	}
+	return true
+}
+
+// run syncs the items, lets a full round start, and answers.
+func (x *directSync) run() {
+	d, s := x.dir, &x.dir.sync
+	notices := d.host.Notices()
+	d.stall.direct.start()
+	begun := time.Now()
+	err := x.syncAll()
+	load := loadOf(x.items)
+	took := d.syncTime(begun, load)
+	d.journal.cost.observe(load, took)
+	if len(x.items) > 0 {
+		s.took.observe(took)
+	}
+	err = s.endFlushes(x.items, err, notices)
+	d.stall.direct.stop()
+	s.notify(x.items, err, notices)
+	x.items = slices.Delete(x.items, 0, len(x.items))
+
+	s.mu.Lock()
+	x.state = directIdle
+	s.start()
+	s.mu.Unlock()
+	s.answerAndExit(notices)
+}
+
+// syncAll issues the fsyncs together. It returns the first failure of the disk.
+func (x *directSync) syncAll() error {
+	if len(x.items) > syncsAtOnce { // start the write-back of the logs that have to wait for their turn
+		for i := range x.items {
+			x.items[i].flush.WriteBack()
+		}
+	}
+	first := 0
+	if x.floorDue {
+		first = floorJob
+	}
+	x.floorErr = nil
+	x.next.Store(int32(first))
+	for range min(len(x.items)-first, x.dir.tasks.atOnce(syncsAtOnce)) - 1 {
+		x.helpers.Add(1)
+		go x.helper()
+	}
+	x.work()
+	x.helpers.Wait()
+	return cmp.Or(x.dir.classifyErrors(x.items), x.floorErr)
+}
+
+// work does jobs until there are none.
+func (x *directSync) work() {
+	for {
+		switch job := int(x.next.Add(1)) - 1; {
+		case job == floorJob:
+			x.floorErr = x.dir.floor.sync()
+		case job < len(x.items):
+			x.items[job].err = x.items[job].flush.Sync()
+		default:
+			return
+		}
+		x.progress()
+	}
+}
