@@ -29,6 +29,8 @@ type cleanOutput struct {
 	buf   []byte
 	next  int64 // behind the last batch
 	epoch int32
+
+	unsynced BulkBytes
 }
 
 // clean rewrites a group of segments as one, which replaces them. end is where the group ends. A single segment with nothing to remove
@@ -167,7 +169,14 @@ func (o *cleanOutput) write(batches []byte) error {
 		return err
 	}
 	o.pass.done.Written += int64(len(batches))
-	return o.seg.Append(batches, o.pass.config.IndexIntervalBytes, false, o.pass.Now)
+	if err := o.seg.Append(batches, o.pass.config.IndexIntervalBytes, false, o.pass.Now); err != nil {
+		return err
+	}
+	if o.unsynced.Add(len(batches)) {
+		return o.seg.Log.Sync()
+	}
+	o.seg.Log.WriteBack()
+	return nil
 }
 
 // finish makes the segment whole and durable.

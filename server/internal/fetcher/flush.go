@@ -9,21 +9,26 @@ import (
 // would hold that back for up to replica.fetch.wait.max.ms. So while a replica is Flushing, it stays due, requests ask for no wait, and the
 // fetcher waits here instead.
 
-// flushWait is how long the fetcher waits for a flush before it asks for more records. The limit lets the next flush take more, and keeps
-// a slow directory from stopping the partitions of another.
-const flushWait = 20 * time.Millisecond
+// The fetcher waits only briefly for a flush before it asks for more records, so that a large append or a slow directory does not hold up
+// the other partitions. When many replicas are flushing, the volume is the limit for all, and frequent requests would only cost CPU time.
+const (
+	flushWaitPerReplica = time.Millisecond
+	flushWaitMin        = 4 * time.Millisecond
+	flushWaitMax        = 20 * time.Millisecond
+)
 
-// awaitFlush waits until a flush under way has ended, but at most for flushWait.
+// awaitFlush waits until a flush under way has ended, or it is time to ask for more records.
 func (f *fetcher) awaitFlush(ctx context.Context) {
-	if !f.waitsForFlush() {
+	flushes := f.awaitedFlushes()
+	if flushes == 0 {
 		return
 	}
-	timer := time.NewTimer(flushWait)
+	timer := time.NewTimer(min(max(time.Duration(flushes)*flushWaitPerReplica, flushWaitMin), flushWaitMax))
 	defer timer.Stop()
 	for {
 		select {
 		case <-f.wake:
-			if !f.waitsForFlush() {
+			if f.awaitedFlushes() == 0 {
 				return
 			}
 		case <-timer.C:
@@ -34,9 +39,9 @@ func (f *fetcher) awaitFlush(ctx context.Context) {
 	}
 }
 
-// waitsForFlush reports whether a flush is under way, and the leader knows all that counts already: the flushes that have ended, and
-// the appends that need none.
-func (f *fetcher) waitsForFlush() (waits bool) {
+// awaitedFlushes counts the flushes under way. It returns 0 if the leader has yet to learn of a flush that has ended, or of an append that
+// needs none.
+func (f *fetcher) awaitedFlushes() (flushes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, x := range f.due {
@@ -45,9 +50,11 @@ func (f *fetcher) waitsForFlush() (waits bool) {
 		}
 		now := x.Replica.Position()
 		if now.Flushed > x.asked.Flushed || !now.Flushing && now.End > x.asked.End {
-			return false
+			return 0
 		}
-		waits = waits || now.Flushing
+		if now.Flushing {
+			flushes++
+		}
 	}
-	return waits
+	return flushes
 }

@@ -24,6 +24,7 @@ type Copy struct {
 	name       string
 	log        atomic.Pointer[commitlog.Log]
 	buf        []byte
+	unsynced   commitlog.BulkBytes
 	// firstDirty and clean say how far the original was compacted when the copy began. Its first part has what later passes remove.
 	firstDirty, clean int64
 }
@@ -137,7 +138,10 @@ func (c *Copy) Step() (int, error) {
 	if err := c.dir.Admit(n); err != nil {
 		return 0, err
 	}
-	return n, c.check(appendCopied(to, c.buf[:n]))
+	if err := c.check(appendCopied(to, c.buf[:n])); err != nil || !c.unsynced.Add(n) {
+		return n, err
+	}
+	return n, c.Flush()
 }
 
 // appendCopied appends batches to a copy. The first one begins before the start of the log if DeleteRecords put the start inside it.

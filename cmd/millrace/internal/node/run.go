@@ -14,6 +14,7 @@ import (
 // Run starts a node, says that it is up, and stops it when the context of the command ends (Ctrl-C) or when
 // the node fails. What ready returns is called before the node stops.
 func Run(cmd *cobra.Command, cfg *server.Config, log command.Logger, options []server.Option, ready func(*server.Server) (leave func())) error {
+	raiseTimerSlack()
 	defer LimitMemory(cfg.MemoryBudget)()
 	defer ReserveMemory(cfg.TierCacheBytes())()
 	s, err := server.New(cfg, append(options, server.WithLogger(log))...)
