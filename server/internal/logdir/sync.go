@@ -59,7 +59,7 @@ type syncer struct {
 	armed, restDue bool
 	// Counters, for metrics and tests.
 	roundsDone, logsSynced atomic.Int64
-	took                   latency // of the journal's fsyncs and the direct syncs
+	took                   latency // Stats.Syncs
 }
 
 // goneReplica is a replica that was deleted or moved away. log is nil if this process never used it.

@@ -87,12 +87,7 @@ func (x *directSync) run() {
 	d.stall.direct.start()
 	begun := time.Now()
 	err := x.syncAll()
-	load := loadOf(x.items)
-	took := d.syncTime(begun, load)
-	d.journal.cost.observe(load, took)
-	if len(x.items) > 0 {
-		s.took.observe(took)
-	}
+	s.observe(x.items, begun)
 	err = s.endFlushes(x.items, err, notices)
 	d.stall.direct.stop()
 	s.notify(x.items, err, notices)

@@ -168,14 +168,20 @@ func (s *syncer) writeJournal(items []syncItem, overlaps bool) error {
 			d.stall.round.progress()
 		}
 	}
-	load := loadOf(items)
-	took := d.syncTime(begun, load)
-	s.took.observe(took)
 	if overlaps {
-		took = 0
+		d.journal.cost.observe(loadOf(items), 0)
+	} else {
+		s.observe(items, begun)
 	}
-	d.journal.cost.observe(load, took)
 	return d.classifyErrors(items)
+}
+
+// observe records how long the volume was busy with the items. The cost model and the finding disk.saturated add these times up.
+func (s *syncer) observe(items []syncItem, begun time.Time) {
+	load := loadOf(items)
+	took := s.dir.syncTime(begun, load)
+	s.took.observe(took)
+	s.dir.journal.cost.observe(load, took)
 }
 
 // classifyErrors marks the items whose errors affect only their logs. It returns the first error that means that the disk has failed.

@@ -214,10 +214,12 @@ func TestJournaledAppendsDoNotHideAHungDirectSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := nodeInDirectSync(t, vfs.NewMem(), time.Minute)
 		defer n.close()
+		before := n.d.Syncs().Count
 		for range 10 {
 			check(t, "a small append", n.append("t", 0, "c"), nil)
 			time.Sleep(time.Second)
 		}
+		check(t, "overlapping fsyncs in the histogram", n.d.Syncs().Count-before, 0)
 		check(t, "what hangs", n.d.Hang(), SyncHang)
 		time.Sleep(time.Minute)
 		check(t, "stalls and their ends", fmt.Sprint(n.stalls.Load(), n.resumes.Load()), "1 1")
