@@ -142,6 +142,22 @@ func TestRetentionIsNoLoss(t *testing.T) {
 	}, kafkatest.Property("log.retention.check.interval.ms", "1000"))
 }
 
+func TestAnOutageThatPreventsTheSecondReadIsIncomplete(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		f.config.Retention, f.config.Duration, f.config.Rate = time.Minute, 0, 2
+		r := f.run(canary.Incomplete, func() {
+			f.KillNode(1)
+			time.Sleep(time.Minute)
+			f.StartNode(1)
+			time.Sleep(10 * time.Second)
+			f.stop()
+		})
+		if !strings.Contains(r.Reason, "could not be read twice within 45s") {
+			t.Errorf("the reason is %q", r.Reason)
+		}
+	})
+}
+
 func TestALossAfterTheFirstReadIsFound(t *testing.T) {
 	withCluster(t, func(t *testing.T, f *fixture) {
 		r := f.run(canary.WrongData, func() {

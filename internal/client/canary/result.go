@@ -89,7 +89,8 @@ func (t *Test) Progress() Progress {
 func (t *Test) Result(err error) Result {
 	r := Result{Verdict: Passed, Name: t.name, Progress: t.Progress(), Kept: []string{}}
 	if err == nil && r.Records.Unchecked > 0 {
-		err = fmt.Errorf("the consumer was too far behind to check %s", amount.Of(r.Records.Unchecked, "record"))
+		err = fmt.Errorf("%s could not be read twice within %v, which is three quarters of the retention",
+			amount.Of(r.Records.Unchecked, "record"), t.config.maxAge())
 	}
 	if err != nil {
 		r.Verdict, r.Reason = Incomplete, err.Error()

@@ -52,10 +52,16 @@ func (t *Test) createTopics(ctx context.Context) error {
 		spec := topics.Spec{Name: name, Partitions: t.config.Partitions, Replicas: t.config.Replicas}
 		spec.Set(t.config.topicConfigs())
 		results, err := topics.Create(ctx, t.admin, false, spec)
-		if err := topics.One(results, err); err != nil {
+		err = topics.One(results, err)
+		if errors.Is(err, kerr.TopicAlreadyExists) { // the name is random, so the client has retried after a lost response
+			err = nil
+		}
+		if mayHaveSucceeded(err) {
+			t.created = append(t.created, name)
+		}
+		if err != nil {
 			return fmt.Errorf("cannot create the topic %s: %w", name, err)
 		}
-		t.created = append(t.created, name)
 		replicas = results[0].Replicas
 	}
 	shape := amount.Of(int64(t.config.Partitions), "partition")
@@ -71,6 +77,12 @@ func (t *Test) createTopics(ctx context.Context) error {
 	}
 	t.locked(func(time.Time) { t.ledger = check.NewLedger(c) })
 	return nil
+}
+
+// mayHaveSucceeded is false only if the cluster has refused a request. One that has timed out can still take effect.
+func mayHaveSucceeded(err error) bool {
+	code, answered := errors.AsType[*kerr.Error](err)
+	return !answered || code.Retriable
 }
 
 // cleanUp deletes the group and the topics that this test has created, unless they are evidence. It returns the remaining topics.

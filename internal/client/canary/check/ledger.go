@@ -28,7 +28,7 @@ type Counts struct {
 	Bytes     int64 `json:"bytes"`     // of the verified values
 	Aborted   int64 `json:"aborted"`   // in an aborted transaction, and not read
 	Failed    int64 `json:"failed"`    // neither acknowledged nor read
-	Unchecked int64 `json:"unchecked"` // the consumer was too late to check them
+	Unchecked int64 `json:"unchecked"` // their first or second read came too late
 	Reread    int64 `json:"reread"`    // counts a record each time
 }
 

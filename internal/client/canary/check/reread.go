@@ -7,10 +7,11 @@ import (
 
 // block summarizes the records from one offset up to, but without, another.
 type block struct {
-	from, to int64
-	oldest   time.Time // when the first record was sent
-	count    int64
-	digest   uint64 // of offsets and sequences, which determine the bytes
+	from, to  int64
+	oldest    time.Time // when the first record was sent
+	count     int64
+	digest    uint64 // of offsets and sequences, which determine the bytes
+	confirmed bool   // by a Reread
 }
 
 func (b *block) add(offset, sequence int64, sent time.Time) {
@@ -22,7 +23,8 @@ func (b *block) add(offset, sequence int64, sent time.Time) {
 	b.digest += hash(uint64(offset), uint64(sequence))
 }
 
-// Seal closes the open block of each log, so that a Reread covers it, and drops the expired blocks.
+// Seal closes the open block of each log, so that a Reread covers it, and drops the expired blocks. Those that no Reread has
+// confirmed count as unchecked, because the outage that prevented the second read may also have lost them.
 func (l *Ledger) Seal(now time.Time) {
 	for log := range l.logs {
 		s := &l.logs[log]
@@ -30,7 +32,13 @@ func (l *Ledger) Seal(now time.Time) {
 			s.blocks = append(s.blocks, s.open)
 			s.open = block{from: s.open.to}
 		}
-		s.blocks = slices.DeleteFunc(s.blocks, func(b block) bool { return l.expired(now, b.oldest) })
+		expired := func(b block) bool { return l.expired(now, b.oldest) }
+		for _, b := range s.blocks {
+			if expired(b) && !b.confirmed {
+				l.Counts.Unchecked += b.count
+			}
+		}
+		s.blocks = slices.DeleteFunc(s.blocks, expired)
 	}
 }
 
@@ -72,11 +80,16 @@ func (r *Reread) Finish(now time.Time) {
 		switch got := r.got[i]; {
 		case got.count == want.count && got.digest == want.digest:
 			l.Counts.Reread += got.count
+			if at := slices.Index(s.blocks, want); at >= 0 {
+				s.blocks[at].confirmed = true
+			}
 			continue
 		case got.count >= want.count:
 			l.violate(now, Changed, r.log, "offsets %d to %d have other records than at their first read", want.from, want.to-1)
 		case !l.expired(now, want.oldest):
 			l.violate(now, Lost, r.log, "offsets %d to %d had %d records, and now have %d", want.from, want.to-1, want.count, got.count)
+		case !want.confirmed:
+			l.Counts.Unchecked += want.count
 		}
 		s.blocks = slices.DeleteFunc(s.blocks, func(b block) bool { return b == want })
 	}
