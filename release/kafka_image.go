@@ -70,7 +70,7 @@ func writeKafkaImage(ctx context.Context, r *release) error {
 		}
 		tags = append(tags, taggedImage{"-kafka", r.version + tag.suffix, index})
 	}
-	// Modules of Testcontainers take the tag for a version of Confluent's, and some read only numbers. So 1.4.0 is also 101.4.0.
+	// Modules of Testcontainers take the tag for a version of Confluent's, and some read only numbers. So 0.6.0 is also 100.6.0.
 	tags = append(tags, taggedImage{"-kafka", "10" + r.version, tags[0].index})
 	if err := r.writeImages(tags...); err != nil {
 		return err

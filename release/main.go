@@ -1,6 +1,6 @@
 // Command release builds the files of a release from one commit: tarballs, packages, two images, a chart and an SBOM.
 //
-//	go run -C release . --version 1.4.0
+//	go run -C release . --version 0.6.0
 //
 // The same commit, version, flags and Go toolchain give the same bytes on any Linux machine. So a product reads only the checkout
 // of the commit and pinned modules, takes every time from the commit, and sorts what it lists. Each product has one file here.
@@ -103,7 +103,7 @@ func parse(args []string, help io.Writer) (o options, err error) {
 	}
 	f := flag.NewFlagSet("go run -C release .", flag.ContinueOnError)
 	f.SetOutput(io.Discard)
-	f.StringVar(&o.version, "version", "", "the `version` of the release, such as 1.4.0 or 1.4.0-rc.1")
+	f.StringVar(&o.version, "version", "", "the `version` of the release, such as 0.6.0 or 0.6.0-rc.1")
 	f.StringVar(&o.source, "source", "..", "the `clone` of Millrace to build")
 	f.StringVar(&o.commit, "commit", "", "the `commit` to build (default: HEAD, if no tracked file is changed)")
 	f.StringVar(&o.out, "out", "../dist", "the `directory` for the files")
@@ -121,7 +121,7 @@ func parse(args []string, help io.Writer) (o options, err error) {
 		return o, fmt.Errorf("%q is not a flag; --help lists them", f.Arg(0))
 	}
 	if o.version = strings.TrimPrefix(o.version, "v"); !versionPattern.MatchString(o.version) {
-		return o, fmt.Errorf("--version is %q; it is a version below 2, such as 1.4.0 or 1.4.0-rc.1", o.version)
+		return o, fmt.Errorf("--version is %q; it is a version below 2, such as 0.6.0 or 0.6.0-rc.1", o.version)
 	}
 	if o.architectures, err = choose("--arch", *arch, []string{"amd64", "arm64"}); err != nil {
 		return o, err

@@ -1,4 +1,4 @@
-# A tag such as v1.4.0 publishes the files of docs/start/install.md#building-a-release, after CI has passed on its commit.
+# A tag such as v0.6.0 publishes the files of docs/start/install.md#building-a-release, after CI has passed on its commit.
 name: release
 
 on:
