@@ -20,7 +20,7 @@ const txnCommitKnowsGroups = 6
 // OffsetCommit commits offsets, or deletes nothing: a request with an error of its own has it in every partition. The
 // topics of the request must exist and have both name and id, as far as the gate knows them.
 func (c *Coordinator) OffsetCommit(request *wire.OffsetCommitRequest, version int16, done func(*wire.OffsetCommitResponse, error)) {
-	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		from := committer{request.MemberID, request.GroupInstanceID, request.GenerationIDOrMemberEpoch, false, version, committed(request.Topics)}
 		if err := s.mayCommit(request.GroupID, from, now); err != nil {
 			return coordinator.Result{}, func(error) { done(nil, err) }

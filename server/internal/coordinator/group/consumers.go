@@ -22,7 +22,7 @@ func (c *Coordinator) ConsumerGroupHeartbeat(request *wire.ConsumerGroupHeartbea
 		refuse(err)
 		return
 	}
-	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		g, records, from, err := s.heartbeatGroup(request)
 		if err != nil {
 			return coordinator.Result{}, func(error) { refuse(err) }
@@ -50,7 +50,7 @@ func (c *Coordinator) resolve(id string, regexes []string, describes func(topic 
 	c.runtime.Aside(func() (then func()) {
 		found := consumer.Resolve(regexes, c.image.Load(), describes, c.o.Now())
 		return func() {
-			c.run(id, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
+			run(c, id, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 				s.consumer.EndResolve(id)
 				g, ok := s.find(id).(*consumer.Group)
 				if !ok {

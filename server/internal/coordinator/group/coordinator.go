@@ -40,11 +40,16 @@ type Options struct {
 // whole request.
 type Coordinator struct {
 	o       Options
-	runtime *coordinator.Runtime[*Shard]
+	runtime coordinator.Handle
 	image   atomic.Pointer[metadata.Image]
 	// newTopics is the offset of the newest image that brought topics.
 	newTopics atomic.Int64
 	figures   figures
+}
+
+// runtimeOf returns the runtime with its type. [coordinator.Handle] explains why this is no field or method.
+func runtimeOf(c *Coordinator) *coordinator.Runtime[*Shard] {
+	return c.runtime.(*coordinator.Runtime[*Shard])
 }
 
 // New makes a coordinator that leads nothing yet.
@@ -95,7 +100,7 @@ func (c *Coordinator) Publish(image *metadata.Image, delta *metadata.Delta) {
 		ended = ended || metadata.EndsLife(before, after)
 	}
 	if ended {
-		c.runtime.All((*Shard).forgetSoon)
+		runtimeOf(c).All((*Shard).forgetSoon)
 	}
 }
 
@@ -141,13 +146,14 @@ func (c *Coordinator) partitionOf(group string) (int32, error) {
 }
 
 // run decides a request in the partition of a group. then is called when what was decided is committed.
-func (c *Coordinator) run(group string, decide func(s *Shard, now time.Time) (res coordinator.Result, then func(error)), refuse func(error)) {
+func run(c *Coordinator, group string, decide func(s *Shard, now time.Time) (res coordinator.Result, then func(error)),
+	refuse func(error)) {
 	partition, err := c.partitionOf(group)
 	if err != nil {
 		refuse(kafka.CodeOf(err)) // Kafka's responses have no message here
 		return
 	}
-	c.runtime.Do(partition, func(s *Shard, now time.Time) coordinator.Result {
+	runtimeOf(c).Do(partition, func(s *Shard, now time.Time) coordinator.Result {
 		res, then := decide(s, now)
 		if then != nil {
 			res.Then = append(res.Then, then)

@@ -11,7 +11,7 @@ import (
 
 // OffsetDelete deletes offsets that no member of the group reads on from (KIP-496).
 func (c *Coordinator) OffsetDelete(request *wire.OffsetDeleteRequest, done func(*wire.OffsetDeleteResponse, error)) {
-	c.run(request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
 		g := s.find(request.GroupID)
 		err := notFound(request.GroupID)
 		if g != nil {
@@ -42,7 +42,7 @@ func (c *Coordinator) OffsetDelete(request *wire.OffsetDeleteRequest, done func(
 
 // DeleteGroup deletes a group that has no members, with its offsets or, for a share group, with its state in the share coordinators.
 func (c *Coordinator) DeleteGroup(id string, done func(error)) {
-	c.run(id, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
+	run(c, id, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
 		g := s.find(id)
 		err := notFound(id)
 		if g != nil {
@@ -59,7 +59,7 @@ func (c *Coordinator) DeleteGroup(id string, done func(error)) {
 						done(err)
 						return
 					}
-					c.deleteShareGroup(request, asked, done)
+					deleteShareGroup(c, request, asked, done)
 				}
 			}
 		}

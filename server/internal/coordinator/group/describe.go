@@ -37,7 +37,7 @@ func describe[G Group, D any](c *Coordinator, id, kind string, of func(g G, now 
 		var none D
 		done(none, err)
 	}
-	c.run(id, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
+	run(c, id, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		g, err := existing[G](s, id, kind)
 		if err != nil {
 			return coordinator.Result{}, func(error) { refuse(err) }

@@ -27,7 +27,7 @@ func (c *Coordinator) Explain(ctx context.Context, id string) (*Explanation, err
 	}
 	var e *Explanation
 	answered := make(chan error, 1)
-	c.runtime.Ask(ctx, partition, func(s *Shard, now time.Time) coordinator.Result {
+	runtimeOf(c).Ask(ctx, partition, func(s *Shard, now time.Time) coordinator.Result {
 		g := s.find(id)
 		if g == nil {
 			return coordinator.Reply(func(error) { answered <- notFound(id) })

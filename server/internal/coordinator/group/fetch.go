@@ -12,7 +12,7 @@ import (
 // OffsetFetch returns the committed offsets of a group in the requested partitions or, without topics, in all of them. With stable, an
 // offset that an open transaction may still replace is reported as unstable (KIP-447).
 func (c *Coordinator) OffsetFetch(request *wire.OffsetFetchRequestGroups, stable bool, done func(*wire.OffsetFetchResponseGroups, error)) {
-	c.run(request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
 		response, err := s.fetchOffsets(request, stable)
 		return coordinator.Result{}, func(failed error) {
 			if failed != nil {

@@ -56,7 +56,7 @@ func (c *Coordinator) Stats() Stats {
 	}
 	// All would call back for loading partitions after their load, and so change the result while the caller reads it.
 	for _, p := range c.runtime.Partitions() {
-		c.runtime.Do(p, func(shard *Shard, now time.Time) coordinator.Result {
+		runtimeOf(c).Do(p, func(shard *Shard, now time.Time) coordinator.Result {
 			for _, g := range shard.groups.All() {
 				s.Groups[KindState{g.Kind(), g.State(now)}]++
 			}
@@ -83,7 +83,7 @@ func (c *Coordinator) EachCommitted(f func(Committed)) {
 	var list []Committed
 	for _, p := range c.runtime.Partitions() {
 		list = list[:0]
-		c.runtime.Do(p, func(s *Shard, _ time.Time) coordinator.Result {
+		runtimeOf(c).Do(p, func(s *Shard, _ time.Time) coordinator.Result {
 			for group, t := range s.offsets.groups.All() {
 				for topic, ps := range t.All() {
 					present := c.image.Load().Topic(topic)

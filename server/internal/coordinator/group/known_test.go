@@ -43,7 +43,7 @@ func TestTheListsOfGroupsReportAPartitionThatIsNotLoaded(t *testing.T) {
 				id := kafka.TopicID{15: 1}
 				groups.Publish(stage.Change(t, metadata.Empty(), &wire.TopicRecord{Name: Topic, TopicID: id}, stage.Led(id, 0, 0)))
 				if c.movesAway {
-					time.AfterFunc(time.Second, func() { groups.runtime.Resign(0, 1) })
+					time.AfterFunc(time.Second, func() { runtimeOf(groups).Resign(0, 1) })
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 				defer cancel()

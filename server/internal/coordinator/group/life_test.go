@@ -14,7 +14,7 @@ import (
 
 // storeAsEarlier stores offset 100 of t/0 without a stamp, as Kafka and earlier releases do.
 func (w *world) storeAsEarlier(id kafka.TopicID) {
-	w.c.runtime.Do(0, func(*Shard, time.Time) coordinator.Result {
+	runtimeOf(w.c).Do(0, func(*Shard, time.Time) coordinator.Result {
 		stored := Offset{Offset: 100, CommitMs: w.now.UnixMilli(), ExpireMs: -1, TopicID: id}
 		return coordinator.Result{Records: []coordinator.Record{place{"g", "t", 0}.record(stored)}}
 	}, func(err error) { w.t.Fatal(err) })

@@ -18,7 +18,7 @@ import (
 //
 // In a standby, the response ends with the link's other topics in which the group has offsets. They have no partitions.
 func (c *Coordinator) LinkCommit(request *wire.OffsetCommitRequest, done func(*wire.OffsetCommitResponse, error)) {
-	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		var refusal kafka.ErrorCode
 		switch g := s.find(request.GroupID); {
 		case g == nil:

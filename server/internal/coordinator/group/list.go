@@ -16,7 +16,7 @@ import (
 // 848); case does not matter.
 func (c *Coordinator) ListGroups(request *wire.ListGroupsRequest, done func([]wire.ListGroupsResponseGroups, error)) {
 	ofShard := func(s *Shard, now time.Time) []wire.ListGroupsResponseGroups { return s.list(request, now) }
-	coordinator.Gather(c.runtime, ofShard, func(list []wire.ListGroupsResponseGroups, err error) {
+	coordinator.Gather(runtimeOf(c), ofShard, func(list []wire.ListGroupsResponseGroups, err error) {
 		slices.SortFunc(list, byID)
 		done(list, err)
 	})
@@ -38,7 +38,7 @@ func (c *Coordinator) KnownGroups(ctx context.Context) (list []wire.ListGroupsRe
 	missing := c.runtime.Partitions()
 	answers := make(chan answer, len(missing))
 	ask := func(p int32) {
-		c.runtime.Ask(ctx, p, func(s *Shard, now time.Time) coordinator.Result {
+		runtimeOf(c).Ask(ctx, p, func(s *Shard, now time.Time) coordinator.Result {
 			groups := s.list(&wire.ListGroupsRequest{}, now)
 			return coordinator.Reply(func(err error) { answers <- answer{p, groups, err} })
 		}, func(err error) { answers <- answer{p, nil, err} })

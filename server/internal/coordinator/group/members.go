@@ -51,7 +51,7 @@ func (c *Coordinator) JoinGroup(request *wire.JoinGroupRequest, caller Caller, d
 		return
 	}
 	done, otherwise := waiting(done)
-	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		switch g := s.find(request.GroupID).(type) {
 		case *consumer.Group:
 			if !g.Empty() {
@@ -143,7 +143,7 @@ func noMember(id, memberID string) error {
 // SyncGroup answers a member with its assignment.
 func (c *Coordinator) SyncGroup(request *wire.SyncGroupRequest, done func(*wire.SyncGroupResponse, error)) {
 	done, otherwise := waiting(done)
-	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		switch g := s.find(request.GroupID).(type) {
 		case *classic.Group:
 			return g.Sync(request, now, done), nil
@@ -157,7 +157,7 @@ func (c *Coordinator) SyncGroup(request *wire.SyncGroupRequest, done func(*wire.
 // Heartbeat keeps a member of the classic protocol alive. While the group is being loaded every heartbeat succeeds: sessions begin
 // after the load.
 func (c *Coordinator) Heartbeat(request *wire.HeartbeatRequest, done func(error)) {
-	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		err := noMember(request.GroupID, request.MemberID)
 		switch g := s.find(request.GroupID).(type) {
 		case *classic.Group:
@@ -182,7 +182,7 @@ func (c *Coordinator) Heartbeat(request *wire.HeartbeatRequest, done func(error)
 // LeaveGroup removes members. The request lists them as in version 3; the single member of an older request is in that list too.
 func (c *Coordinator) LeaveGroup(request *wire.LeaveGroupRequest, done func(*wire.LeaveGroupResponse, error)) {
 	refuse := func(err error) { done(nil, err) }
-	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		switch g := s.find(request.GroupID).(type) {
 		case *classic.Group:
 			return g.Leave(request, now, done), nil

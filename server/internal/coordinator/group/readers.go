@@ -80,7 +80,7 @@ func (c *Coordinator) readersOf(ctx context.Context, partition int32, since time
 	ctx, cancel := context.WithTimeout(ctx, readerPatience)
 	defer cancel()
 	answer := make(chan Readers, 2) // a panic of the machine is a refusal after the answer
-	c.runtime.Ask(ctx, partition, func(s *Shard, now time.Time) coordinator.Result {
+	runtimeOf(c).Ask(ctx, partition, func(s *Shard, now time.Time) coordinator.Result {
 		answer <- s.readers(since, now, limit)
 		return coordinator.Result{}
 	}, func(error) { answer <- Readers{} }) // it has moved to another node

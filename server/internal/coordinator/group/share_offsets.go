@@ -40,7 +40,7 @@ func (c *Coordinator) describeShareOffsets(request *wire.DescribeShareGroupOffse
 		c.summarize(summary, answer, endOffsets, done)
 		return
 	}
-	c.run(request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
 		summary := &wire.ReadShareGroupStateSummaryRequest{GroupID: request.GroupID}
 		answered := done
 		if g, ok := s.find(request.GroupID).(*share.Group); ok {
@@ -174,7 +174,7 @@ func (c *Coordinator) AlterShareGroupOffsets(request *wire.AlterShareGroupOffset
 		refuse(err)
 		return
 	}
-	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		g, err := s.shareGroup(request.GroupID)
 		if g == nil && err == nil {
 			g = s.newShare(request.GroupID)
@@ -212,7 +212,7 @@ func (c *Coordinator) AlterShareGroupOffsets(request *wire.AlterShareGroupOffset
 				refuse(err)
 				return
 			}
-			c.initializeShare(initialize, func(altered *wire.InitializeShareGroupStateResponse, counts bool, err error) {
+			initializeShare(c, initialize, func(altered *wire.InitializeShareGroupStateResponse, counts bool, err error) {
 				if err == nil && !counts {
 					err = kafka.CoordinatorNotAvailable.Errorf("the group began anew before its offsets were set")
 				}
@@ -251,7 +251,7 @@ func (c *Coordinator) DeleteShareGroupOffsets(request *wire.DeleteShareGroupOffs
 		refuse(err)
 		return
 	}
-	c.run(request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
 		g, err := existing[*share.Group](s, request.GroupID, Share)
 		if err == nil {
 			err = g.CheckDelete()
@@ -280,14 +280,15 @@ func (c *Coordinator) DeleteShareGroupOffsets(request *wire.DeleteShareGroupOffs
 				refuse(err)
 				return
 			}
-			c.deleteShareOffsets(request.GroupID, deletion, asked, response, done)
+			deleteShareOffsets(c, request.GroupID, deletion, asked, response, done)
 		}
 	}, refuse)
 }
 
 // deleteShareOffsets has the share coordinators delete the states of topics, nil for none, and completes the response.
 // asked is from when the deletion began.
-func (c *Coordinator) deleteShareOffsets(id string, deletion *wire.DeleteShareGroupStateRequest, asked share.Asked, response *wire.DeleteShareGroupOffsetsResponse, done func(*wire.DeleteShareGroupOffsetsResponse, error)) {
+func deleteShareOffsets(c *Coordinator, id string, deletion *wire.DeleteShareGroupStateRequest, asked share.Asked,
+	response *wire.DeleteShareGroupOffsetsResponse, done func(*wire.DeleteShareGroupOffsetsResponse, error)) {
 	outcome := map[kafka.TopicID]error{}
 	answer := func(err error) {
 		for i := range response.Responses {
@@ -320,7 +321,7 @@ func (c *Coordinator) deleteShareOffsets(id string, deletion *wire.DeleteShareGr
 				gone = append(gone, t.TopicID)
 			}
 		}
-		c.run(id, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
+		run(c, id, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
 			g, ok := s.find(id).(*share.Group)
 			if !ok || g.Asked() != asked { // it was deleted meanwhile, or began to read again
 				return coordinator.Result{}, answer

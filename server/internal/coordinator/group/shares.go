@@ -33,7 +33,7 @@ func (c *Coordinator) ShareGroupHeartbeat(request *wire.ShareGroupHeartbeatReque
 		refuse(err)
 		return
 	}
-	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		g, err := s.shareGroup(request.GroupID)
 		if g == nil && err == nil {
 			if err = notFound(request.GroupID); request.MemberEpoch == 0 {
@@ -51,7 +51,7 @@ func (c *Coordinator) ShareGroupHeartbeat(request *wire.ShareGroupHeartbeatReque
 		return step.Result, func(err error) {
 			done(step.Response, err)
 			if err == nil && step.Initialize != nil {
-				c.initializeShare(step.Initialize, func(*wire.InitializeShareGroupStateResponse, bool, error) {})
+				initializeShare(c, step.Initialize, func(*wire.InitializeShareGroupStateResponse, bool, error) {})
 			}
 		}
 	}, refuse)
@@ -60,7 +60,8 @@ func (c *Coordinator) ShareGroupHeartbeat(request *wire.ShareGroupHeartbeatReque
 // initializeShare asks the share coordinators to initialize the states of partitions, passes the answer to the group, and then calls
 // done. counts is false if the states were deleted, or requested again, before the answer came. An error means that the group could
 // not store the answer.
-func (c *Coordinator) initializeShare(request *share.Initialization, done func(response *wire.InitializeShareGroupStateResponse, counts bool, err error)) {
+func initializeShare(c *Coordinator, request *share.Initialization,
+	done func(response *wire.InitializeShareGroupStateResponse, counts bool, err error)) {
 	c.o.ShareState.Initialize(request.InitializeShareGroupStateRequest, func(response *wire.InitializeShareGroupStateResponse) {
 		for _, t := range response.Results {
 			for _, p := range t.Partitions {
@@ -70,7 +71,7 @@ func (c *Coordinator) initializeShare(request *share.Initialization, done func(r
 				}
 			}
 		}
-		c.run(request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
+		run(c, request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
 			g, ok := s.find(request.GroupID).(*share.Group)
 			if !ok { // it was deleted meanwhile
 				return coordinator.Result{}, func(err error) { done(response, false, err) }
@@ -110,7 +111,7 @@ func (s *Shard) replayShare(id string, r coordinator.Record) {
 
 // deleteShareGroup deletes a share group without members: first its states, then itself. When a state cannot be deleted the group
 // stays, and can be deleted again. asked is from when the deletion began.
-func (c *Coordinator) deleteShareGroup(request *wire.DeleteShareGroupStateRequest, asked share.Asked, done func(error)) {
+func deleteShareGroup(c *Coordinator, request *wire.DeleteShareGroupStateRequest, asked share.Asked, done func(error)) {
 	if err := c.checkShares(); err != nil {
 		done(err)
 		return
@@ -124,7 +125,7 @@ func (c *Coordinator) deleteShareGroup(request *wire.DeleteShareGroupStateReques
 				}
 			}
 		}
-		c.run(request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
+		run(c, request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
 			g, err := existing[*share.Group](s, request.GroupID, Share)
 			if err == nil {
 				err = g.CheckDelete() // a member may have joined meanwhile

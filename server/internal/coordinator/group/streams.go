@@ -19,7 +19,7 @@ func (c *Coordinator) StreamsGroupHeartbeat(request *wire.StreamsGroupHeartbeatR
 		refuse(err)
 		return
 	}
-	c.run(request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, now time.Time) (coordinator.Result, func(error)) {
 		g, records, err := s.streamsGroup(request)
 		if err != nil {
 			return coordinator.Result{}, func(error) { refuse(err) }

@@ -48,7 +48,7 @@ func (c *Coordinator) TxnOffsetCommit(request *wire.TxnOffsetCommitRequest, vers
 		}
 	}
 	if c.o.Admit == nil {
-		c.commitInTxn(request, version, nil, done)
+		commitInTxn(c, request, version, nil, done)
 		return
 	}
 	refuse := func(err error) { done(nil, err) }
@@ -58,7 +58,7 @@ func (c *Coordinator) TxnOffsetCommit(request *wire.TxnOffsetCommitRequest, vers
 		refuse(err)
 		return
 	}
-	c.run(request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
+	run(c, request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
 		if s.offsets.openTo(by) {
 			return s.commitInTxn(request, version, nil, done)
 		}
@@ -73,7 +73,7 @@ func (c *Coordinator) TxnOffsetCommit(request *wire.TxnOffsetCommitRequest, vers
 					refuse(err)
 					return
 				}
-				c.commitInTxn(request, version, admitted, done)
+				commitInTxn(c, request, version, admitted, done)
 			})
 		}
 	}, refuse)
@@ -85,8 +85,9 @@ func (o *offsets) openTo(by coordinator.Producer) bool {
 	return p != nil && p.epoch == by.Epoch
 }
 
-func (c *Coordinator) commitInTxn(request *wire.TxnOffsetCommitRequest, version int16, admitted *admission, done func(*wire.TxnOffsetCommitResponse, error)) {
-	c.run(request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
+func commitInTxn(c *Coordinator, request *wire.TxnOffsetCommitRequest, version int16, admitted *admission,
+	done func(*wire.TxnOffsetCommitResponse, error)) {
+	run(c, request.GroupID, func(s *Shard, _ time.Time) (coordinator.Result, func(error)) {
 		return s.commitInTxn(request, version, admitted, done)
 	}, func(err error) { done(nil, err) })
 }
@@ -135,7 +136,7 @@ func (s *Shard) commitInTxn(request *wire.TxnOffsetCommitRequest, version int16,
 // With transactionVersion 2 a marker has a higher epoch than its transaction: one with the same is late, and belongs to the
 // transaction before (KIP-1228).
 func (c *Coordinator) WriteMarker(partition int32, marker coordinator.Marker, transactionVersion int8, done func(error)) {
-	c.runtime.Do(partition, func(s *Shard, _ time.Time) coordinator.Result {
+	runtimeOf(c).Do(partition, func(s *Shard, _ time.Time) coordinator.Result {
 		open, _ := s.offsets.open.Get(marker.ID)
 		if open != nil && (open.epoch > marker.Epoch || transactionVersion >= 2 && open.epoch == marker.Epoch) {
 			err := kafka.InvalidProducerEpoch.Errorf("a marker for producer %d has epoch %d, but epoch %d has committed offsets since", marker.ID, marker.Epoch, open.epoch)

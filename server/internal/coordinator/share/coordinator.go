@@ -35,9 +35,14 @@ type Options struct {
 // any time (Ask).
 type Coordinator struct {
 	o       Options
-	runtime *coordinator.Runtime[*Shard]
+	runtime coordinator.Handle
 	image   atomic.Pointer[metadata.Image]
 	figures figures
+}
+
+// runtimeOf returns the runtime with its type. [coordinator.Handle] explains why this is no field or method.
+func runtimeOf(c *Coordinator) *coordinator.Runtime[*Shard] {
+	return c.runtime.(*coordinator.Runtime[*Shard])
 }
 
 // New makes a coordinator that leads nothing yet.
@@ -85,7 +90,7 @@ func (c *Coordinator) Publish(image *metadata.Image, delta *metadata.Delta) {
 		ended = ended || metadata.EndsLife(before, after)
 	}
 	if ended {
-		c.runtime.All(func(s *Shard, now time.Time) { s.timers.Set(coordinator.Timer{Kind: timerTopics}, now) })
+		runtimeOf(c).All(func(s *Shard, now time.Time) { s.timers.Set(coordinator.Timer{Kind: timerTopics}, now) })
 	}
 }
 
@@ -136,7 +141,7 @@ func Ask[Q, A any](c *Coordinator, kind *Kind[Q, A], group string, parts []Part[
 			}
 			arrived()
 		}
-		c.runtime.Do(j.partition, func(s *Shard, now time.Time) coordinator.Result {
+		runtimeOf(c).Do(j.partition, func(s *Shard, now time.Time) coordinator.Result {
 			res := coordinator.Result{Split: true}
 			for _, i := range j.places {
 				q := &parts[i].Of

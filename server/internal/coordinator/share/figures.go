@@ -26,7 +26,7 @@ type Stats struct {
 func (c *Coordinator) Stats() Stats {
 	s := Stats{Writes: c.figures.writes.Load(), Prunes: c.figures.pruned.Load(), Partitions: c.runtime.States(), Loads: c.runtime.Loads()}
 	for _, p := range c.runtime.Partitions() {
-		c.runtime.Do(p, func(shard *Shard, _ time.Time) coordinator.Result {
+		runtimeOf(c).Do(p, func(shard *Shard, _ time.Time) coordinator.Result {
 			s.SharePartitions += shard.states.Len()
 			return coordinator.Result{}
 		}, func(error) {})

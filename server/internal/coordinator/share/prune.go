@@ -33,7 +33,7 @@ func (c *Coordinator) trim(partition, epoch int32, before int64) {
 			return
 		}
 		c.o.Log.Debug("the log of a coordinator was not pruned", "topic", Topic, "partition", partition, "before", before, "err", err)
-		c.runtime.Do(partition, func(s *Shard, _ time.Time) coordinator.Result {
+		runtimeOf(c).Do(partition, func(s *Shard, _ time.Time) coordinator.Result {
 			s.pruned = 0
 			return coordinator.Result{}
 		}, func(error) {}) // another leadership has counted anew

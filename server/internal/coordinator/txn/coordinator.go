@@ -52,10 +52,15 @@ type Options struct {
 // time, and are answered by done, from anywhere, outside of all locks.
 type Coordinator struct {
 	o       Options
-	runtime *coordinator.Runtime[*Shard]
+	runtime coordinator.Handle
 	image   atomic.Pointer[metadata.Image]
 	figures figures
 	hold    hold
+}
+
+// runtimeOf returns the runtime with its type. [coordinator.Handle] explains why this is no field or method.
+func runtimeOf(c *Coordinator) *coordinator.Runtime[*Shard] {
+	return c.runtime.(*coordinator.Runtime[*Shard])
 }
 
 // New makes a coordinator that leads nothing yet.
@@ -123,17 +128,19 @@ func (c *Coordinator) partitionOf(id string) (int32, error) {
 
 // change decides what becomes of a transactional id. done gets the transaction as it is then, when that is committed, and the
 // error that was decided; or the reason why nothing was.
-func (c *Coordinator) change(id string, decide func(s *Shard, t *transaction, k clock) (*transaction, error), done func(*transaction, error)) {
+func change(c *Coordinator, id string, decide func(s *Shard, t *transaction, k clock) (*transaction, error),
+	done func(*transaction, error)) {
 	partition, err := c.partitionOf(id)
 	if err != nil {
 		done(nil, err)
 		return
 	}
-	c.changeWith(partition, id, kafka.NoProducerID, decide, done)
+	changeWith(c, partition, id, kafka.NoProducerID, decide, done)
 }
 
-func (c *Coordinator) changeWith(partition int32, id string, newID int64, decide func(s *Shard, t *transaction, k clock) (*transaction, error), done func(*transaction, error)) {
-	c.runtime.Do(partition, func(s *Shard, now time.Time) coordinator.Result {
+func changeWith(c *Coordinator, partition int32, id string, newID int64,
+	decide func(s *Shard, t *transaction, k clock) (*transaction, error), done func(*transaction, error)) {
+	runtimeOf(c).Do(partition, func(s *Shard, now time.Time) coordinator.Result {
 		t := s.find(id)
 		next, decided := decide(s, t, clock{nowMs: now.UnixMilli(), version: c.version(), newID: newID, leastID: c.image.Load().LeastProducerID()})
 		if errors.Is(decided, errNeedsID) {
@@ -147,7 +154,7 @@ func (c *Coordinator) changeWith(partition int32, id string, newID int64, decide
 						done(nil, err)
 						return
 					}
-					c.changeWith(partition, id, newID, decide, done)
+					changeWith(c, partition, id, newID, decide, done)
 				})
 			})
 		}
@@ -191,7 +198,7 @@ func (c *Coordinator) InitProducerID(id string, timeoutMs int32, expected *Produ
 	if expected != nil {
 		own = *expected
 	}
-	c.change(id, func(s *Shard, t *transaction, k clock) (*transaction, error) {
+	change(c, id, func(s *Shard, t *transaction, k clock) (*transaction, error) {
 		next, err := initialize(t, s.lastEpoch(id, t), timeoutMs, own, k)
 		if err == nil {
 			s.renew(id, next)
@@ -209,7 +216,7 @@ func (c *Coordinator) InitProducerID(id string, timeoutMs int32, expected *Produ
 // AddPartitions puts partitions into the producer's transaction, and begins it with the first. version is the
 // transaction.version that the producer works by.
 func (c *Coordinator) AddPartitions(id string, p Producer, partitions []kafka.TopicPartition, version int16, done func(error)) {
-	c.change(id, func(_ *Shard, t *transaction, k clock) (*transaction, error) {
+	change(c, id, func(_ *Shard, t *transaction, k clock) (*transaction, error) {
 		return add(t, p, partitions, version, k)
 	},
 		func(_ *transaction, err error) { done(err) })
@@ -219,7 +226,7 @@ func (c *Coordinator) AddPartitions(id string, p Producer, partitions []kafka.To
 // the whole request.
 func (c *Coordinator) Verify(id string, p Producer, partitions []kafka.TopicPartition, done func([]error, error)) {
 	var found []error
-	c.change(id, func(_ *Shard, t *transaction, k clock) (_ *transaction, err error) {
+	change(c, id, func(_ *Shard, t *transaction, k clock) (_ *transaction, err error) {
 		found, err = verify(t, p, partitions)
 		return nil, err
 	}, func(_ *transaction, err error) { done(found, err) })
@@ -232,7 +239,7 @@ func (c *Coordinator) EndTxn(id string, p Producer, commit bool, version int16, 
 	if version >= 2 {
 		decide = end
 	}
-	c.change(id, func(_ *Shard, t *transaction, k clock) (*transaction, error) {
+	change(c, id, func(_ *Shard, t *transaction, k clock) (*transaction, error) {
 		next, err := decide(t, p, commit, k)
 		if commit && next != nil && c.hold.inForce() { // under the shard's lock, so that drain sees every commit that passes
 			return nil, errHeld
@@ -257,7 +264,7 @@ func (c *Coordinator) EndTxn(id string, p Producer, commit bool, version int16, 
 
 // abortLate aborts a transaction that has been open for too long, since a time, unless it has ended.
 func (c *Coordinator) abortLate(id string, p Producer, since time.Time) {
-	c.change(id, func(s *Shard, t *transaction, k clock) (*transaction, error) {
+	change(c, id, func(s *Shard, t *transaction, k clock) (*transaction, error) {
 		if t == nil || t.Producer != p || t.state != Ongoing || !s.open[id].Equal(since) {
 			return nil, nil
 		}

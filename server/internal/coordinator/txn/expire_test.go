@@ -14,7 +14,7 @@ func TestATimeoutIsNotOfTheWallClock(t *testing.T) {
 		w := newWorld(t, nil)
 		w.run("init a timeout=15000")
 		w.run("add a 1001/0 t/0 v=2")
-		w.c.runtime.Do(0, func(s *Shard, now time.Time) coordinator.Result {
+		runtimeOf(w.c).Do(0, func(s *Shard, now time.Time) coordinator.Result {
 			ahead := *s.find("a")
 			ahead.startMs += time.Hour.Milliseconds()
 			return s.become("a", &ahead, now, func(error) {})
@@ -38,7 +38,7 @@ func TestATransactionIsNotLateBecauseTheClockWasSet(t *testing.T) {
 	w := newWorld(t, nil)
 	w.run("init a timeout=60000")
 	w.run("add a 1001/0 t/0 v=2")
-	w.c.runtime.Do(0, func(s *Shard, now time.Time) coordinator.Result {
+	runtimeOf(w.c).Do(0, func(s *Shard, now time.Time) coordinator.Result {
 		behind := *s.find("a") // what the clock that was set makes of the time at which it began
 		behind.startMs -= time.Hour.Milliseconds()
 		return s.become("a", &behind, now, func(error) {})

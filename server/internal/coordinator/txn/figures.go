@@ -41,7 +41,7 @@ func (c *Coordinator) Stats() Stats {
 		Partitions: c.runtime.States(), Loads: c.runtime.Loads(),
 	}
 	for _, p := range c.runtime.Partitions() {
-		c.runtime.Do(p, func(shard *Shard, now time.Time) coordinator.Result {
+		runtimeOf(c).Do(p, func(shard *Shard, now time.Time) coordinator.Result {
 			for _, t := range shard.transactions.All() {
 				s.Transactions[t.state]++
 				if t.state == Ongoing {

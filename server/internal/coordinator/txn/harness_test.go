@@ -239,7 +239,7 @@ func (w *world) run(command string) string {
 	case "exhaust": // the epochs of a producer id, all but so many
 		t := *w.c.shardOf(w.t).find(arg(1))
 		t.Epoch = maxEpoch - int16(w.number(arg(2)))
-		w.c.runtime.Do(0, func(s *Shard, now time.Time) coordinator.Result {
+		runtimeOf(w.c).Do(0, func(s *Shard, now time.Time) coordinator.Result {
 			return s.become(arg(1), &t, now, func(error) {})
 		}, func(err error) { w.t.Fatal(err) })
 	case "refuse": // the next appends
@@ -264,7 +264,7 @@ func (w *world) run(command string) string {
 
 // shardOf returns the one shard.
 func (c *Coordinator) shardOf(t testing.TB) (found *Shard) {
-	c.runtime.Do(0, func(s *Shard, _ time.Time) coordinator.Result {
+	runtimeOf(c).Do(0, func(s *Shard, _ time.Time) coordinator.Result {
 		found = s
 		return coordinator.Result{}
 	}, func(err error) { t.Fatal(err) })

@@ -78,7 +78,7 @@ func (c *Coordinator) HoldCommits(done func(backupproto.Outcome)) {
 }
 
 func (c *Coordinator) drain(done func(backupproto.Outcome)) {
-	coordinator.Peek(c.runtime, (*Shard).committing, func(ids []string, err error) {
+	coordinator.Peek(runtimeOf(c), (*Shard).committing, func(ids []string, err error) {
 		switch {
 		case !c.hold.inForce():
 			done(backupproto.Expired)

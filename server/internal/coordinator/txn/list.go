@@ -60,7 +60,7 @@ func (c *Coordinator) ListTransactions(request *wire.ListTransactionsRequest, do
 	if c.hold.inForce() && len(wanted.states) == 1 && wanted.states[PrepareCommit] {
 		gather = coordinator.Peek
 	}
-	gather(c.runtime, ofShard, func(list []listed, err error) {
+	gather(runtimeOf(c), ofShard, func(list []listed, err error) {
 		match := func() (then func()) {
 			return func() { answer(c.matching(list, pattern)) } // so it takes no place of a load, or of a wait for a producer id
 		}
@@ -129,7 +129,7 @@ func (s *Shard) list(f *filter, nowMs int64) (list []wire.ListTransactionsRespon
 
 // DescribeTransaction describes the transaction of one transactional id.
 func (c *Coordinator) DescribeTransaction(id string, done func(wire.DescribeTransactionsResponseTransactionStates)) {
-	c.change(id, func(*Shard, *transaction, clock) (*transaction, error) { return nil, nil }, func(t *transaction, err error) {
+	change(c, id, func(*Shard, *transaction, clock) (*transaction, error) { return nil, nil }, func(t *transaction, err error) {
 		one := wire.DescribeTransactionsResponseTransactionStates{TransactionalID: id, ErrorCode: kafka.CodeOf(err)}
 		switch {
 		case err != nil:
@@ -153,7 +153,7 @@ func (c *Coordinator) DescribeTransaction(id string, done func(wire.DescribeTran
 // Holds reports whether a transaction of a producer that is coordinated here is open in a partition, or has yet to be ended there.
 func (c *Coordinator) Holds(producerID int64, tp kafka.TopicPartition) (held bool) {
 	for _, p := range c.runtime.Partitions() {
-		c.runtime.Do(p, func(s *Shard, _ time.Time) coordinator.Result {
+		runtimeOf(c).Do(p, func(s *Shard, _ time.Time) coordinator.Result {
 			for _, t := range s.transactions.All() {
 				held = held || t.ID == producerID && t.contains(tp)
 			}

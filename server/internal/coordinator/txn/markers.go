@@ -81,7 +81,7 @@ func (c *Coordinator) unmarked(id string, partitions []kafka.TopicPartition, err
 
 // delivered records the results of markers. When all are written the transaction is complete; otherwise they are retried.
 func (c *Coordinator) delivered(partition int32, id string, d *delivery, settle func(*delivery)) {
-	c.runtime.Do(partition, func(s *Shard, now time.Time) coordinator.Result {
+	runtimeOf(c).Do(partition, func(s *Shard, now time.Time) coordinator.Result {
 		if s.deliveries[id] != d {
 			return coordinator.Result{}
 		}

@@ -20,7 +20,7 @@ func TestMarkersAfterTwoDecisionsAreTakenBack(t *testing.T) {
 	w.run("refuse")
 	w.run("release") // the markers are written, but not that they are
 	var ended error
-	w.c.runtime.Do(0, func(s *Shard, now time.Time) coordinator.Result {
+	runtimeOf(w.c).Do(0, func(s *Shard, now time.Time) coordinator.Result {
 		first := complete(s.find("a"), clock{nowMs: now.UnixMilli()})
 		next, err := end(first, first.Producer, false, clock{nowMs: now.UnixMilli(), version: 2, newID: kafka.NoProducerID})
 		if err != nil {
