@@ -137,12 +137,24 @@ conformance_plan() { select_conformance | with_forms "$MAX_WHOLE_CONFORMANCE"; }
 
 race_plan() { concurrent_packages | select_packages | with_forms "$MAX_WHOLE_RACE"; }
 
-# fuzzed_packages lists at most FUZZ_PACKAGES packages, the changed ones first. The commit decides their order otherwise.
-fuzzed_packages() {
+# changed_without_goroutines lists the changed packages that the plan of the step race lacks.
+changed_without_goroutines() {
+  packages_of . <"$scratch/changed" | awk -v root="$root/" '
+    FILENAME != "-" { planned[root $1]; next }
+    !($0 in planned) { print substr($0, length(root) + 1) }' "$scratch/plan" -
+}
+
+# in_order_of_commit turns lines of PACKAGE REASON into packages, the changed ones first. Each commit shuffles them differently.
+in_order_of_commit() {
   local commit package reason
   commit=$(git rev-parse HEAD)
+  while read -r package reason; do
+    echo "$reason $(git hash-object --stdin <<<"$commit $package") $package"
+  done | sort | cut -d' ' -f3
+}
+
+# fuzzed_packages lists at most FUZZ_PACKAGES packages.
+fuzzed_packages() {
   { git grep --untracked -l '^func Fuzz' -- '*_test.go' ':!conformance' || true; } | sed 's|/[^/]*$||' | sort -u | select_packages |
-    while read -r package reason; do
-      echo "$reason $(git hash-object --stdin <<<"$commit $package") $package"
-    done | sort | cut -d' ' -f3 | sed -n "1,${FUZZ_PACKAGES}p"
+    in_order_of_commit | sed -n "1,${FUZZ_PACKAGES}p"
 }

@@ -39,7 +39,7 @@ jobs:
       - name: Trust the checkout, which another user owns
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Install micromamba, for Helm, SeaweedFS, MySQL and PostgreSQL
-        if: matrix.step == 'release' || matrix.step == 'conformance'
+        if: contains(fromJSON('["release", "conformance", "upgrade", "compatibility"]'), matrix.step)
         uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba

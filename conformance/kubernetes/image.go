@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -13,7 +14,7 @@ import (
 // Image returns the one file of the image: the binary, built to need no library of the machine. It lies beside the one that other tests use.
 func Image(t testing.TB) string {
 	t.Helper()
-	root, err := filepath.Abs("../..")
+	root, err := filepath.Abs(cmp.Or(os.Getenv("MILLRACE_SOURCE"), "../.."))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -40,6 +40,44 @@ func TestALargeChangeRunsTheShortForms(t *testing.T) {
 	wantMatch(t, out, `partial: conformance 1 of 1 packages \(1 short\), race `)
 }
 
+// largeChange changes the package a, which has goroutines and three tests, and c, which has neither. The shard selects b.
+const largeChange = `printf 'func Test%s(\n' 1 2 3 >a/a_test.go; echo 1 >c/c.go; export SHARD=2 CI=true MAX_WHOLE_RACE=0; `
+
+func TestTheRaceDetectorGetsTheRestOfTheTime(t *testing.T) {
+	c := newCheckout(t)
+	out, calls := c.run(largeChange+"GATE_MINUTES=16 bash .ci/run gate race", true)
+	wantMatch(t, calls, `(?s) \./b\n.*go test \./a -race [^\n]* -skip=\^\(Test1\|Test2\)\$ -timeout \d{3}s\n`)
+	wantMatch(t, out, `without goroutines\): c\n`)
+	wantMatch(t, out, `race out of time in 0 changed packages, .*\n$`)
+
+	out, calls = c.run(largeChange+"GATE_MINUTES=0 bash .ci/run gate race", true)
+	wantMatch(t, calls, ` \./a -run=`)
+	wantMatch(t, out, `lack of time, except for its short form: \./a\n`)
+	wantMatch(t, out, `race out of time in 1 changed packages, .*\n$`)
+	if strings.Contains(calls, "-skip=") {
+		t.Errorf("tests have started after the deadline:\n%s", calls)
+	}
+}
+
+func TestTheDeadlineHidesNoFailure(t *testing.T) {
+	c := newCheckout(t)
+	const deadline = `panic: test timed out after 11m0s\n\trunning tests:\n\t\t`
+	for output, passes := range map[string]bool{
+		deadline + `Test3 (1m12s)`:                       true,
+		deadline + `Test3 (10m12s)`:                      false,
+		`WARNING: DATA RACE\n` + deadline + `Test3 (1s)`: false,
+		`--- FAIL: Test4\n` + deadline + `Test3 (1s)`:    false,
+		`panic: index out of range`:                      false,
+	} {
+		out, _ := c.run(largeChange+"REST_FAILS_WITH='"+output+"' bash .ci/run gate race", passes)
+		if passes {
+			wantMatch(t, out, `short form: \./a \(interrupted after \d+s\)\n`)
+		} else {
+			wantMatch(t, out, `(?s)panic: .*FAILED in the step race`)
+		}
+	}
+}
+
 func TestTheGateRunsChangedPackagesWithTheRaceDetector(t *testing.T) {
 	c := newCheckout(t)
 	out, calls := c.run(cloneWithChange("a/testdata")+"CI=true BROKEN=a bash .ci/run gate race", false)

@@ -19,11 +19,12 @@ case $1 in
 env) [ "$2" != GOCACHE ] || echo "$HOME/cache" ;;
 list) for file in "$PWD"/[a-z]/*.go "$PWD"/internal/lint/*.go; do
 	[ ! -f "$file" ] || echo "${file%/*}"
-done ;;
+done | uniq ;;
 install) mkdir -p "$GOBIN" ;;
 build) mkdir -p "${5%/*}"; cp "$0" "$5" ;;
 mod) [ "$2" != tidy ] || [ "${PWD##*/}" != "$UNTIDY" ] ;;
 test) case $* in */"$BROKEN" | */"$BROKEN "*) exit 1 ;; esac
+	case $* in *-skip=*) [ -z "$REST_FAILS_WITH" ] || { printf %b "$REST_FAILS_WITH"; exit 1; } ;; esac
 	[ -z "$NEED" ] || "$BINARY" -test.run '^TestThatNeeds$' ;;
 esac`,
 	"apidiff": `if [ "$2" = -w ]; then touch "$3"; else echo "Ignoring internal package a" >&2; printf %s "$INCOMPATIBLE"; fi`,
@@ -34,7 +35,8 @@ esac`,
 }
 
 // utilities are the real programs on the PATH of a checkout. A compiler is not among them.
-const utilities = "awk basename bash cat cp cut dirname env git grep id mkdir mktemp mv od paste rm sed sort tar tee touch tr uniq wc xargs"
+const utilities = "awk basename bash cat cp cut date dirname env git grep id mkdir mktemp mv od paste rm sed sort tar tee touch tr uniq " +
+	"wc xargs"
 
 // A checkout is a repository with .ci, four modules, and the packages a, b and c. Its one commit is also the last release.
 type checkout struct {
@@ -185,9 +187,10 @@ func TestWorkflowsRunEveryStep(t *testing.T) {
 		}
 		return string(text)
 	}
+	partsOfOthers := []string{"quick", "plan", "prebuild", "rehearsal"}
 	workflows := read(".github/workflows/ci.yml") + read(".github/workflows/nightly.yml")
 	for _, match := range regexp.MustCompile(`(?m)^run_(\w+)\(\)`).FindAllStringSubmatch(read(".ci/run"), -1) {
-		if step := match[1]; !slices.Contains([]string{"quick", "plan", "prebuild"}, step) && !strings.Contains(workflows, `"`+step+`"`) {
+		if step := match[1]; !slices.Contains(partsOfOthers, step) && !strings.Contains(workflows, `"`+step+`"`) {
 			t.Errorf("no workflow runs the step %s", step)
 		}
 	}
