@@ -111,7 +111,7 @@ func compaction(b *testing.B, s compacting, mb, keys, buffer int) {
 	for !compacted {
 		time.Sleep(20 * time.Millisecond)
 		peak = max(peak, resident(b, s.Pid()))
-		last, compacted = compactedTo(s.dir)
+		last, compacted = compactedTo(s.dir, "t", 0)
 		if time.Since(began) > 10*time.Minute {
 			b.Fatalf("compacted to %d after ten minutes", last)
 		}
@@ -125,7 +125,7 @@ func compaction(b *testing.B, s compacting, mb, keys, buffer int) {
 
 // logBytes adds up the segments of the topic.
 func logBytes(dir string) (sum int64) {
-	for _, name := range segmentsIn(dir) {
+	for _, name := range segmentsIn(dir, "t", 0) {
 		if info, err := os.Stat(name); err == nil {
 			sum += info.Size()
 		}
@@ -133,14 +133,14 @@ func logBytes(dir string) (sum int64) {
 	return sum
 }
 
-func segmentsIn(dir string) []string {
-	names, _ := filepath.Glob(filepath.Join(dir, "t-0", "*.log"))
+func segmentsIn(dir, topic string, partition int) []string {
+	names, _ := filepath.Glob(filepath.Join(dir, fmt.Sprint(topic, "-", partition), "*.log"))
 	return names
 }
 
 // compactedTo reads how far the log is compacted, and whether that is all: up to the segment that is appended to.
-func compactedTo(dir string) (offset int64, all bool) {
-	segments := segmentsIn(dir)
+func compactedTo(dir, topic string, partition int) (offset int64, all bool) {
+	segments := segmentsIn(dir, topic, partition)
 	if len(segments) == 0 {
 		return 0, false
 	}
@@ -154,7 +154,7 @@ func compactedTo(dir string) (offset int64, all bool) {
 		return 0, false
 	}
 	for line := range strings.Lines(string(text)) {
-		if n, err := fmt.Sscanf(line, "t 0 %d", &offset); n == 1 && err == nil {
+		if n, err := fmt.Sscanf(line, fmt.Sprintf("%s %d %%d", topic, partition), &offset); n == 1 && err == nil {
 			return offset, offset >= active
 		}
 	}

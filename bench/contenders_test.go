@@ -2,118 +2,134 @@ package main
 
 import (
 	"fmt"
-	"net"
+	"maps"
+	"math/rand/v2"
 	"os"
-	"os/exec"
-	"os/signal"
-	"strconv"
 	"syscall"
 	"testing"
 	"time"
 
-	"github.com/millrace-io/millrace/conformance/kafka/oracle"
-	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/twmb/franz-go/pkg/kfake"
+	"golang.org/x/sys/unix"
 )
 
-// contender starts a server for one run of one row. Those that are slow to get going stay for all rounds.
+// The contenders, as WHO names them.
+const (
+	onDisk       = "disk"
+	inCache      = "cache"
+	kafkaDefault = "kafka"
+	kafkaFsync   = "kafka-fsync"
+	previous     = "previous"
+)
+
+var titles = map[string]string{
+	onDisk:       "Millrace, `disk` (default)",
+	inCache:      "Millrace, `cache`",
+	kafkaDefault: "Kafka, default",
+	kafkaFsync:   "Kafka, `flush.messages=1`",
+	previous:     "Millrace, previous release",
+}
+
+// contender is a cluster with one promise of durability. The topic of its load has its name.
 type contender struct {
-	name  string
-	stays bool
-	start func(t testing.TB) server
+	cluster
+	devices []string
 }
 
-// server is what is raced: an address to talk to and a process to measure.
-type server struct {
-	*process.Process
-	addr string
-}
+func (c *contender) isKafka() bool { return c.name == kafkaDefault || c.name == kafkaFsync }
 
-// roomy are the settings of both brokers in a race: no segment is deleted or rolled by time while it runs.
-func roomy(more map[string]string) map[string]string {
-	settings := map[string]string{"log.retention.ms": "-1", "log.segment.delete.delay.ms": "1000"}
-	for key, value := range more {
-		settings[key] = value
+// startContender starts the system that s.name stands for, and pauses it.
+func startContender(b *testing.B, s system, devices []string, checkpoints time.Duration) *contender {
+	s.program = millraceNode
+	s.settings = map[string]string{
+		"log.initial.task.delay.ms":               "0",
+		"log.retention.check.interval.ms":         "1000",
+		"log.flush.offset.checkpoint.interval.ms": fmt.Sprint(checkpoints.Milliseconds()),
+		"log.cleaner.backoff.ms":                  "500",
+		"offsets.topic.num.partitions":            "4",
+		"transaction.state.log.num.partitions":    "4",
 	}
-	return settings
-}
-
-func millrace(durability string) contender {
-	return contender{name: durability, start: func(t testing.TB) server {
-		n := node.Start(t, roomy(map[string]string{"log.durability": durability}))
-		return server{n.Process, n.Addr}
-	}}
-}
-
-var (
-	cache = millrace("cache")
-	disk  = millrace("disk")
-
-	// least is the server of package floor.
-	least = contender{name: "floor", start: func(t testing.TB) server {
-		addr := process.FreeAddr(t)
-		p := process.Start(t, "floor", self(t, "floor", "-listen", addr, "-dir", t.TempDir()))
-		p.AwaitPort(t, addr, 10*time.Second)
-		return server{p, addr}
-	}}
-
-	// fake is franz-go's broker in memory.
-	fake = contender{name: "kfake", start: func(t testing.TB) server {
-		addr := process.FreeAddr(t)
-		_, port, _ := net.SplitHostPort(addr)
-		p := process.Start(t, "kfake", self(t, "kfake", port))
-		p.AwaitPort(t, addr, 10*time.Second)
-		return server{p, addr}
-	}}
-
-	// kafka is Apache Kafka as its users run it: G1, the compilers unbridled, acknowledging from the page cache. It
-	// keeps running, since a young JVM is a slow one.
-	kafka = contender{name: "kafka", stays: true, start: func(t testing.TB) server {
-		k := oracle.StartOn(t, []string{"-Xms1g", "-Xmx1g", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20"}, roomy(nil))
-		return server{k.Process, k.Addr}
-	}}
-)
-
-// asProgram tells the test binary to be one of the programs of main.go, or one of those below, in a process of its own.
-const asProgram = "BENCH_PROGRAM"
-
-// self runs the test binary as a program.
-func self(t testing.TB, args ...string) *exec.Cmd {
-	path, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
+	switch s.name {
+	case inCache:
+		s.settings["log.durability"] = "cache"
+	case previous:
+		s.program = millraceAt(os.Getenv("MILLRACE_PREVIOUS"))
+	case kafkaDefault, kafkaFsync:
+		s.program = kafkaNode
+		maps.Copy(s.settings, kafkaSettings)
 	}
-	cmd := exec.Command(path, args...)
-	cmd.Env = append(os.Environ(), asProgram+"=yes")
-	return cmd
+	if len(s.dirs) == 1 {
+		s.settings["broker.session.timeout.ms"] = longerThanAPause
+	}
+	c := &contender{s.start(b), devices}
+	// The JIT compiler would need many minutes if it competed with the load for one core.
+	var anyCore unix.CPUSet
+	check(b, unix.SchedGetaffinity(0, &anyCore))
+	for id := range c.usage(b).compiler {
+		check(b, unix.SchedSetaffinity(id, &anyCore))
+	}
+	c.pause(b)
+	return c
 }
 
-func TestMain(m *testing.M) {
-	switch {
-	case os.Getenv(asProgram) == "":
-		os.Exit(m.Run())
-	case os.Args[1] == "kfake":
-		serveFake(os.Args[2])
-	case os.Args[1] == "crowd":
-		beIdle(os.Args[2])
-	case os.Args[1] == "streams":
-		runStreams(os.Args[2:])
-	default:
-		main()
+const longerThanAPause = "3600000"
+
+var kafkaSettings = map[string]string{
+	// The kernel sizes the socket buffers, because Kafka's defaults limit its throughput.
+	"socket.send.buffer.bytes":            "-1",
+	"socket.receive.buffer.bytes":         "-1",
+	"replica.socket.receive.buffer.bytes": "-1",
+	// This is Go's choice. Java's would be the slower AES-256.
+	"ssl.cipher.suites": "TLS_AES_128_GCM_SHA256",
+	// No topic of Kafka's is compacted, so its cleaner keeps the default.
+	"log.cleaner.backoff.ms": "15000",
+
+	"broker.session.timeout.ms":          longerThanAPause,
+	"controller.quorum.fetch.timeout.ms": longerThanAPause,
+	"replica.lag.time.max.ms":            longerThanAPause,
+	"replica.socket.timeout.ms":          longerThanAPause,
+}
+
+// pause writes the contender's dirty pages and stops its processes, so that the work that it has deferred falls into its own next round.
+// A Millrace cluster of several nodes would take the pause for a failure. It keeps running, on volumes of its own.
+func (c *contender) pause(b *testing.B) {
+	c.flush(b)
+	if c.isKafka() || len(c.nodes) == 1 {
+		c.signal(b, syscall.SIGSTOP)
+		c.flush(b)
 	}
 }
 
-func serveFake(port string) {
-	n, err := strconv.Atoi(port)
-	if err == nil {
-		_, err = kfake.NewCluster(kfake.NumBrokers(1), kfake.Ports(n))
+func (c *contender) resume(b *testing.B) { c.signal(b, syscall.SIGCONT) }
+
+func (c *contender) signal(b *testing.B, s syscall.Signal) {
+	for _, n := range c.nodes {
+		if err := n.Signal(s); err != nil {
+			b.Fatalf("%s: %v", n.Name, err)
+		}
 	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		os.Exit(1)
+}
+
+// createOwnTopic creates the topic of the contender's load, with some records in each partition.
+func (c *contender) createOwnTopic(b *testing.B, spec topicSpec, backlog int) {
+	c.resume(b)
+	c.createTopic(b, c.name, spec)
+	c.writeKeys(b, c.name, spec.partitions, rand.Perm(backlog))
+	if c.name == kafkaFsync {
+		c.setTopicConfig(b, c.name, "flush.messages", "1")
 	}
-	ended := make(chan os.Signal, 1)
-	signal.Notify(ended, syscall.SIGTERM)
-	<-ended
+	c.pause(b)
+}
+
+// deleteOwnTopics lets the contenders wait for their deletion delays together.
+func deleteOwnTopics(b *testing.B, who []*contender) {
+	for _, c := range who {
+		c.resume(b)
+		c.deleteTopic(b, c.name)
+	}
+	for _, c := range who {
+		c.awaitDeletion(b, c.name)
+	}
+	for _, c := range who {
+		c.pause(b)
+	}
 }

@@ -2,66 +2,66 @@ package main
 
 import (
 	"crypto/rand"
+	"errors"
 	"os"
-	"sync/atomic"
-	"syscall"
+	"slices"
 	"testing"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 )
 
-// plainLoad is writers that only append a block to one of their files after the other, and sync it.
-type plainLoad struct{ writers, files, block int }
-
-var (
-	// oneLog gives the limit: replicas on one disk cannot acknowledge more.
-	oneLog = plainLoad{writers: replicas, files: replicas, block: 1 << 20}
-	// thousandLogs is a reference for 1,000 partitions, without a journal. The client's buffer has 64 KiB for each, and a record waits for a
-	// running sync before its own, so a sync finds about half of that. A node syncs 16 files at a time.
-	thousandLogs = plainLoad{writers: 16 * replicas, files: 1000 * replicas, block: 32 << 10}
-)
-
-// rate returns the MB/s that the disk gives the load, for each replica.
-func (l plainLoad) rate(b *testing.B, duration time.Duration) float64 {
-	block, dir, files := make([]byte, l.block), b.TempDir(), make([]*os.File, l.files)
-	defer os.RemoveAll(dir)
+// diskLimit returns the MB/s at which a directory's disk takes large concurrent writes, including a final fsync. The writes bypass the
+// page cache, so that the CPU does not limit them.
+func diskLimit(b *testing.B, dir string, d time.Duration) float64 {
+	const writers, blockBytes = 4, 4 << 20
+	block, err := unix.Mmap(-1, 0, blockBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // aligned for O_DIRECT
+	check(b, err)
+	defer unix.Munmap(block)
 	rand.Read(block)
-	for i := range files {
-		own, err := os.MkdirTemp(dir, "") // as a partition has
-		if err == nil {
-			files[i], err = os.CreateTemp(own, "")
-		}
-		if err != nil {
-			b.Fatal(err)
-		}
-		defer files[i].Close()
-		if _, err := files[i].Write(block); err != nil {
-			b.Fatal(err)
-		}
-	}
-	syscall.Sync() // the first sync of a file costs more
-	var written atomic.Int64
+	written := make(series, writers)
 	var all errgroup.Group
-	begun := time.Now()
-	for writer := range l.writers {
-		own := files[writer*l.files/l.writers : (writer+1)*l.files/l.writers]
+	began := time.Now()
+	for i := range writers {
+		file, err := os.OpenFile(dir, os.O_WRONLY|unix.O_TMPFILE|unix.O_DIRECT, 0o600)
+		check(b, err)
+		defer file.Close()
 		all.Go(func() error {
-			for i := 0; time.Since(begun) < duration; i++ {
-				file := own[i%len(own)]
+			for time.Since(began) < d {
 				if _, err := file.Write(block); err != nil {
 					return err
 				}
-				if err := file.Sync(); err != nil {
-					return err
-				}
-				written.Add(int64(len(block)))
+				written[i] += blockBytes
 			}
-			return nil
+			return file.Sync()
 		})
 	}
-	if err := all.Wait(); err != nil {
-		b.Fatal(err)
+	check(b, all.Wait())
+	return written.sum() / 1e6 / time.Since(began).Seconds()
+}
+
+// flush writes all dirty pages of the cluster's file systems.
+func (c cluster) flush(b *testing.B) {
+	var all errgroup.Group
+	for _, path := range c.dirs {
+		dir, err := os.Open(path)
+		check(b, err)
+		all.Go(func() error { return errors.Join(unix.Syncfs(int(dir.Fd())), dir.Close()) })
 	}
-	return float64(written.Load()) / 1e6 / time.Since(begun).Seconds() / replicas
+	check(b, all.Wait())
+}
+
+// evict drops a topic from the page cache.
+func (c cluster) evict(b *testing.B, topic string) {
+	for _, path := range c.segments(b, topic) {
+		f, err := os.Open(path)
+		check(b, err)
+		check(b, errors.Join(f.Sync(), unix.Fadvise(int(f.Fd()), 0, 0, unix.FADV_DONTNEED), f.Close()))
+	}
+}
+
+// segments returns the paths of a topic's segments, sorted.
+func (c cluster) segments(b *testing.B, topic string) []string {
+	return slices.Sorted(slices.Values(c.files(b, topic+"-[0-9]*/*.log")))
 }

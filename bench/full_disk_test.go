@@ -62,7 +62,7 @@ func pauseByFullDisk(b *testing.B, name string, p program, victim int) time.Dura
 		b.Fatalf("mount a tmpfs, which needs `unshare --map-root-user --mount`: %v", err)
 	}
 	b.Cleanup(func() { syscall.Unmount(disk, syscall.MNT_DETACH) })
-	c := nodesIn(func(testing.TB) string { return base }, replicas, name, p, nil).start(b)
+	c := system{name: name, program: p, dirs: dataDirs(base, replicas)}.start(b)
 	const backoff = 100 * time.Millisecond // as in Kafka's Java client
 	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(c.addr, ",")...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MetadataMinAge(backoff), kgo.UnknownTopicRetries(-1),

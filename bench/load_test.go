@@ -3,28 +3,31 @@ package main
 import (
 	"bytes"
 	"encoding/json"
+	"math"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
 	"github.com/millrace-io/millrace/bench/load"
-	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
-// Every kind of load that the races use runs without an error, and reads what was written.
+// Every kind of load runs without an error, and reads what was written.
 func TestLoadsRun(t *testing.T) {
+	addr := startNodes(t, 1).addr
 	t.Chdir(t.TempDir())
-	addr := process.FreeAddr(t)
-	process.Start(t, "floor", self(t, "floor", "-listen", addr, "-dir", t.TempDir())).AwaitPort(t, addr, 30*time.Second)
 	for _, flags := range []string{
 		"-mode produce -raw -topic a -partitions 2 -clients 2 -batch-bytes 5000 -compression lz4",
 		"-mode produce -raw -topic a -rate 100 -batch-bytes 1",
-		"-mode produce -raw -topic a -acks 0",
+		"-mode produce -raw -topic a -acks 0 -rate 10000",
 		"-mode consume -raw -topic a -clients 2 -fetch-bytes 3000000",
 		"-mode produce -topic b -partitions 2 -rate 2000",
 		"-mode consume -topic b",
+		"-mode consume -raw -topic b -repeat",
+		"-mode consume -raw -topic b -rate 100000",
+		"-mode produce -topic b -rate 2000 -transaction 20ms",
 		"-mode e2e -topic c",
 		"-mode produce -topic b -synchronous",
 		"-mode produce -topic b -rate 2000 -linger 5ms -buffer-bytes 100000",
@@ -34,6 +37,26 @@ func TestLoadsRun(t *testing.T) {
 		t.Run(flags, func(t *testing.T) {
 			runLoad(t, flags, "-brokers", addr)
 		})
+	}
+}
+
+func startNodes(t *testing.T, n int) cluster {
+	return system{name: "millrace", program: millraceNode, dirs: dataDirs(t.TempDir(), n)}.start(t)
+}
+
+// The broker would acknowledge a repeated sequence number without storing the batch, and the load would count it all the same.
+func TestRawProducerCountsWhatIsStored(t *testing.T) {
+	c := startNodes(t, 1)
+	f := c.mustGenerate(t, "-raw -idempotent -topic a -partitions 5 -batches 3 -clients 2 -batch-bytes 3000 -rate 5000", time.Second)
+	client, err := c.client()
+	check(t, err)
+	defer client.Close()
+	ends, err := kadm.NewClient(client).ListEndOffsets(t.Context(), "a")
+	check(t, err)
+	var stored int64
+	ends.Each(func(end kadm.ListedOffset) { stored += end.Offset })
+	if counted := int64(math.Round(f.RecordsPS * f.Seconds)); counted != stored {
+		t.Errorf("the load counted %d records, and the broker stored %d", counted, stored)
 	}
 }
 
@@ -61,17 +84,16 @@ func runLoad(t *testing.T, flags string, more ...string) (f load.Figures) {
 	return f
 }
 
-// TestLoadsRunOverTLS also holds that no load falls back to plaintext: the node speaks none.
+// TestLoadsRunOverTLS also holds that no load falls back to plaintext: the listener speaks none.
 func TestLoadsRunOverTLS(t *testing.T) {
-	keys, ca := certificate(t)
-	n := node.Start(t, secured(keys, ca))
+	c := startNodes(t, 1).overTLS()
 	for _, flags := range []string{
 		"-mode produce -raw -topic a",
-		"-mode consume -raw -topic a",
+		"-mode consume -raw -topic a -repeat",
 		"-mode produce -topic b -rate 2000 -idempotent",
 		"-mode consume -topic b",
 	} {
-		f := runLoad(t, flags, cluster{n.Addr, []*process.Process{n.Process}, ca}.flags()...)
+		f := runLoad(t, flags, c.flags()...)
 		if f.RSS <= 0 || f.CPU <= 0 {
 			t.Errorf("%s: %+v", flags, f)
 		}
@@ -80,16 +102,16 @@ func TestLoadsRunOverTLS(t *testing.T) {
 
 // The usage of several brokers is added up.
 func TestSeveralBrokers(t *testing.T) {
-	one, other := least.start(t), least.start(t)
-	f := runLoad(t, "-mode produce -raw -topic a", cluster{addr: one.addr, nodes: []*process.Process{one.Process, other.Process}}.flags()...)
-	if both := float64(resident(t, one.Pid())+resident(t, other.Pid())) / 1e6; f.RSS < 0.7*both {
+	c := startNodes(t, 2)
+	f := runLoad(t, "-mode produce -raw -topic a -batch-bytes 1 -rate 100", c.flags()...)
+	if both := float64(resident(t, c.nodes[0].Pid())+resident(t, c.nodes[1].Pid())) / 1e6; f.RSS < 0.7*both {
 		t.Errorf("%.1f MB, and both have %.1f MB", f.RSS, both)
 	}
 }
 
 func TestWrongFlags(t *testing.T) {
 	for _, flags := range []string{"-mode both", "-acks 2", "-compression bz2", "-record-size 4", "-raw -mode e2e", "-transaction 1s -acks 1",
-		"-idempotent -raw", "-file-calls", "-mode append", "-dir .", "-raw -synchronous", "more"} {
+		"-idempotent -inflight 2", "-batches 2", "-repeat", "-file-calls", "-mode append", "-dir .", "-raw -synchronous", "more"} {
 		cmd := self(t, append([]string{"load"}, strings.Fields(flags)...)...)
 		cmd.Run()
 		if code := cmd.ProcessState.ExitCode(); code != 2 {

@@ -10,7 +10,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -68,7 +70,11 @@ func (v *volumes) sparseImage(name string, bytes int) string {
 func (v *volumes) writtenImage(name string, bytes int) string {
 	path := filepath.Join(v.dir, name+".img")
 	if _, err := os.Stat(path); err != nil {
-		mustRun(v.b, "dd", "if=/dev/zero", "of="+path, "bs=1M", fmt.Sprint("count=", bytes>>20), "conv=fsync")
+		_, errOut, err := process.Run(10*time.Minute, "dd", "if=/dev/zero", "of="+path, "bs=16M", fmt.Sprint("count=", bytes>>24),
+			"oflag=direct", "conv=fsync")
+		if err != nil {
+			v.b.Fatalf("dd: %v\n%s", err, errOut)
+		}
 	}
 	return path
 }
@@ -83,7 +89,7 @@ func (v *volumes) attach(backing string) string {
 // mount formats a device, and returns its empty directory. The inodes are few because all are initialized now, not during a measurement.
 func (v *volumes) mount(device, name string) string {
 	dir := filepath.Join(v.dir, name)
-	mustRun(v.b, "mkfs.ext4", "-q", "-b", "4096", "-N", "50000", "-J", "size=64", "-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0", "/dev/"+device)
+	mustRun(v.b, "mkfs.ext4", "-q", "-b", "4096", "-N", "100000", "-J", "size=64", "-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0", "/dev/"+device)
 	mustRun(v.b, "mount", "-o", "noatime,X-mount.mkdir", "/dev/"+device, dir)
 	v.atEnd(`umount --lazy "$DIR"/` + name)
 	mustRun(v.b, "rmdir", filepath.Join(dir, "lost+found")) // Apache Kafka refuses it in a log directory
@@ -96,6 +102,19 @@ func (v *volumes) set(file, value, afterwards string) {
 	if err := os.WriteFile(file, []byte(value), 0); err != nil {
 		v.b.Fatal(err)
 	}
+}
+
+// addUnlimited mounts a volume that passes all its I/O and cache flushes to the disk. Linux would let gigabytes of its pages become
+// dirty, so that a short round would measure memory. With dirtyBytes, writeback reaches its steady state within a second.
+func (v *volumes) addUnlimited(name, image string, dirtyBytes int) (device, dir string) {
+	device = v.attach(image)
+	dir = v.mount(device, name)
+	bdi := "/sys/block/" + device + "/bdi/"
+	v.atEnd(fmt.Sprintf("echo 100 >%smax_ratio", bdi))
+	check(v.b, os.WriteFile(bdi+"max_bytes", fmt.Append(nil, dirtyBytes), 0))
+	v.set(bdi+"min_bytes", fmt.Sprint(dirtyBytes*9/10), "0")
+	v.set(bdi+"strict_limit", "1", "0")
+	return device, dir
 }
 
 // volumeLimits are what a cloud provider sells.

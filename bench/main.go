@@ -1,25 +1,19 @@
-// Bench measures Millrace beside Apache Kafka and beside the least that a broker can cost: docs/reference/performance.md.
+// Bench measures Millrace beside Apache Kafka: docs/reference/performance.md. Begin with BenchmarkComparison.
 //
 //	go run . load -h       put a load on any broker that speaks Kafka's protocol
-//	go run . floor -h      a server that does only what every broker must do
 package main
 
 import (
 	"fmt"
 	"os"
 
-	"github.com/millrace-io/millrace/bench/floor"
 	"github.com/millrace-io/millrace/bench/load"
 )
 
 func main() {
-	programs := map[string]func() int{
-		"load":  func() int { return load.Main(os.Args[2:], os.Stdout, os.Stderr) },
-		"floor": func() int { return floor.Main(os.Args[2:], os.Stderr) },
+	if len(os.Args) < 2 || os.Args[1] != "load" {
+		fmt.Fprintln(os.Stderr, "usage: bench load [flags]")
+		os.Exit(2)
 	}
-	if len(os.Args) > 1 && programs[os.Args[1]] != nil {
-		os.Exit(programs[os.Args[1]]())
-	}
-	fmt.Fprintln(os.Stderr, "usage: bench load|floor [flags]")
-	os.Exit(2)
+	os.Exit(load.Main(os.Args[2:], os.Stdout, os.Stderr))
 }

@@ -106,7 +106,8 @@ const planTopic = "plan"
 func (l steadyLoad) measure(b *testing.B, device string) (used resources, rate, seconds float64) {
 	const stored = planRecord + 10 // with the record's header
 	window := time.Duration(number(b, "SECONDS", 10)) * time.Second
-	c := trio("disk", millraceNode, map[string]string{"min.insync.replicas": "1"}).start(b)
+	c := system{name: "disk", program: millraceNode, dirs: dataDirs(b.TempDir(), replicas),
+		settings: map[string]string{"min.insync.replicas": "1"}}.start(b)
 	if l.batch <= journaledBatchKB {
 		c.fillJournals(b)
 	}
@@ -156,10 +157,8 @@ const journaledBatchKB = 32
 func (c cluster) fillJournals(b *testing.B) {
 	const seconds = 16 // 80 MB for two halves of 32 MiB
 	const load = "-mode produce -raw -acks all -topic warmup -warmup 0s -record-size 1000 -batch-bytes 8000 -rate 5000"
-	c.createTopic(b, "warmup", 24, nil)
-	if _, err := generate(b, load, seconds, c.flags()...); err != nil {
-		b.Fatal(err)
-	}
+	c.createTopic(b, "warmup", topicSpec{partitions: 24})
+	c.mustGenerate(b, load, seconds*time.Second)
 }
 
 // follow reads the topic as it grows and counts its records, until the context ends.

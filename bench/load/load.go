@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"runtime"
 	"syscall"
 	"time"
 )
@@ -25,6 +26,9 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	case err != nil:
 		fmt.Fprintln(stderr, "load:", err)
 		return 2
+	}
+	if o.rate > 0 { // a paced client sleeps in a system call, which must not keep the responses from being read
+		runtime.GOMAXPROCS(max(runtime.GOMAXPROCS(0), o.clients+1))
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -59,6 +63,9 @@ func prepare(ctx context.Context, o options, m *meter) (func(context.Context) er
 	}[o.mode], err
 }
 
+// drainTimeout is how long the requests that are in flight at the end of a load may take.
+const drainTimeout = 30 * time.Second
+
 // run starts the clients and measures between the warm-up and the end.
 func run(ctx context.Context, o options) (Figures, error) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -71,7 +78,7 @@ func run(ctx context.Context, o options) (Figures, error) {
 	ended := make(chan error, 1)
 	start := func() { ended <- work(ctx) }
 
-	warms := o.mode != "consume" // what is read once is measured from its first byte
+	warms := o.warmup > 0 && o.mode != "consume" // what is read once is measured from its first byte
 	if warms {
 		go start()
 		select {
@@ -98,6 +105,11 @@ func run(ctx context.Context, o options) (Figures, error) {
 	select {
 	case <-over:
 	case err = <-ended:
+		ended <- err
+	}
+	if o.mode == "produce" { // the requests in flight count, or a stall at the end would be missing from the latencies
+		cancel()
+		err := <-ended
 		ended <- err
 	}
 	m.end()

@@ -27,7 +27,8 @@ type options struct {
 	raw, json, idempotent, fileCalls  bool
 	linger                            time.Duration
 	bufferBytes                       int
-	synchronous                       bool
+	batches                           int
+	synchronous, repeat               bool
 	dir                               string
 	devices                           []string
 }
@@ -49,9 +50,11 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	f.StringVar(&o.codec, "compression", "none", "none, gzip, snappy, lz4 or zstd")
 	f.IntVar(&o.recordSize, "record-size", 1024, "bytes of a value, at least 8")
 	f.IntVar(&o.batchBytes, "batch-bytes", 1_000_000, "largest batch; a batch has one record at least")
+	f.IntVar(&o.batches, "batches", 1, "batches in a produce request, each for another partition (raw)")
+	f.BoolVar(&o.repeat, "repeat", false, "read the topic again and again, and discard the responses after the first pass (raw)")
 	f.IntVar(&o.fetchMax, "fetch-bytes", 50<<20, "largest fetch response")
 	f.Float64Var(&o.rate, "rate", 0, "records per second of all clients together; 0 sends as fast as answers come. Latency counts from the time that a record was due")
-	f.BoolVar(&o.idempotent, "idempotent", false, "produce with sequence numbers, and five requests in flight (not raw)")
+	f.BoolVar(&o.idempotent, "idempotent", false, "produce with sequence numbers; without -raw, five requests are in flight")
 	f.DurationVar(&o.transaction, "transaction", 0, "commit a transaction this often (produce, not raw)")
 	f.DurationVar(&o.linger, "linger", 0, "how long a producer waits for more records of a batch (not raw)")
 	f.IntVar(&o.bufferBytes, "buffer-bytes", 64<<20, "unacknowledged bytes at which a producer blocks (not raw)")
@@ -105,16 +108,20 @@ func (o options) check(rest []string) error {
 		return fmt.Errorf("-acks %q: want 0, 1 or all", o.acks)
 	case o.recordSize < 8:
 		return errors.New("-record-size must be at least 8")
-	case o.clients < 1 || o.inflight < 1 || o.partitions < 1:
-		return errors.New("-clients, -inflight and -partitions must be at least 1")
+	case o.clients < 1 || o.inflight < 1 || o.partitions < 1 || o.batches < 1:
+		return errors.New("-clients, -inflight, -batches and -partitions must be at least 1")
 	case o.raw && (o.mode == "e2e" || o.bare()):
 		return errors.New("-raw works with produce and consume only")
 	case o.transaction > 0 && (o.raw || o.mode != "produce" || o.acks != "all"):
 		return errors.New("-transaction works with -mode produce and -acks all, without -raw")
 	case o.fileCalls && (o.raw || o.mode == "consume" || len(o.brokerPids) == 0):
 		return errors.New("-file-calls works with a producer and -broker-pid, without -raw")
-	case o.idempotent && (o.raw || o.mode == "consume" || o.acks != "all" || o.inflight != 5):
-		return errors.New("-idempotent works with a producer and -acks all, without -raw and -inflight")
+	case o.idempotent && (o.mode == "consume" || o.acks != "all" || !o.raw && o.inflight != 5):
+		return errors.New("-idempotent works with a producer and -acks all, and takes -inflight only with -raw")
+	case o.batches > 1 && (!o.raw || o.mode != "produce"):
+		return errors.New("-batches works with -mode produce and -raw")
+	case o.repeat && (!o.raw || o.mode != "consume" || o.rate > 0):
+		return errors.New("-repeat works with -mode consume and -raw, without -rate")
 	}
 	return nil
 }

@@ -55,10 +55,13 @@ func produceRecords(ctx context.Context, o options, m *meter) error {
 		}
 	}
 	committed := time.Now()
-	return pace(ctx, o.rate/float64(o.clients), func(due time.Time) error {
+	draining, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	context.AfterFunc(ctx, func() { time.AfterFunc(drainTimeout, cancel) })
+	err = pace(ctx, o.rate/float64(o.clients), func(due time.Time) error {
 		if o.transaction > 0 && time.Since(committed) >= o.transaction {
-			if err := commit(ctx, client); err != nil {
-				return ending(ctx, err)
+			if err := commit(draining, client); err != nil {
+				return err
 			}
 			committed = time.Now()
 		}
@@ -68,11 +71,11 @@ func produceRecords(ctx context.Context, o options, m *meter) error {
 			value = append([]byte(nil), value...)
 			binary.BigEndian.PutUint64(value, uint64(due.UnixNano()))
 		}
-		client.Produce(ctx, &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
+		client.Produce(draining, &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
 			switch {
 			case err == nil && o.mode != "e2e":
 				m.done(1, len(value), len(value), time.Since(due))
-			case err != nil && ctx.Err() == nil:
+			case err != nil:
 				m.failed(err)
 			}
 		})
@@ -81,6 +84,14 @@ func produceRecords(ctx context.Context, o options, m *meter) error {
 		}
 		return nil
 	})
+	switch {
+	case err != nil:
+		return err
+	case o.transaction > 0:
+		return commit(draining, client)
+	default:
+		return client.Flush(draining)
+	}
 }
 
 func commit(ctx context.Context, client *kgo.Client) error {

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"math/rand/v2"
 	"time"
 
@@ -56,6 +57,18 @@ func makeBatch(values [][]byte, size int, codec string) ([]byte, int, error) {
 		Length: int32(header - 12 + len(records)), PartitionLeaderEpoch: -1, Magic: 2, Attributes: c.attributes, LastOffsetDelta: int32(count - 1),
 		FirstTimestamp: now, MaxTimestamp: now, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1, NumRecords: int32(count), Records: records,
 	}).AppendTo(nil)
-	binary.BigEndian.PutUint32(batch[17:], crc32.Checksum(batch[21:], crc32.MakeTable(crc32.Castagnoli)))
+	setChecksum(batch)
 	return batch, count, nil
+}
+
+// setProducer makes a batch that of an idempotent producer in its first epoch.
+func setProducer(batch []byte, id int64, sequence int) {
+	binary.BigEndian.PutUint64(batch[43:], uint64(id))
+	binary.BigEndian.PutUint16(batch[51:], 0)
+	binary.BigEndian.PutUint32(batch[53:], uint32(sequence&math.MaxInt32))
+	setChecksum(batch)
+}
+
+func setChecksum(batch []byte) {
+	binary.BigEndian.PutUint32(batch[17:], crc32.Checksum(batch[21:], crc32.MakeTable(crc32.Castagnoli)))
 }

@@ -1,0 +1,158 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"golang.org/x/sync/errgroup"
+)
+
+// bulkTopic is the topic of the bulk work.
+const bulkTopic = "bulk"
+
+// bulkWork is work that takes half of the bandwidth of each volume. Each of its kinds is a method that prepares a topic.
+type bulkWork struct {
+	*contender
+	b              *testing.B
+	bytesPerSecond int
+	duration       time.Duration // longer than a round with its warm-up
+}
+
+// bulkRound starts the work for one round, and returns a function that waits for its end.
+type bulkRound func() (wait func())
+
+// bulkPart measures the latency of small writes, alone and beside bulk work.
+func (r *comparison) bulkPart() part {
+	return part{"bulk", []string{onDisk}, r.startForSmallWrites, []row{
+		r.bulkRow("a bulk producer", bulkWork.producer),
+		r.bulkRow("a replay from disk", bulkWork.replay),
+		r.bulkRow("a replica move", bulkWork.move),
+		r.bulkRow("compaction", bulkWork.compaction),
+	}}
+}
+
+// bulkRow alternates rounds with and without the work, because the latency of a disk drifts.
+func (r *comparison) bulkRow(name string, prepare func(bulkWork) bulkRound) row {
+	return row{name, func(b *testing.B, name string, who []*contender) {
+		c := who[0]
+		start := prepare(bulkWork{c, b, r.limits.bytesPerSecond / 2, r.duration + 1500*time.Millisecond})
+		var alone, beside samples
+		for range r.rounds {
+			c.flush(b)
+			alone = append(alone, r.take(b, "without "+name, c, generated(smallWrites), r.duration))
+			wait := start()
+			beside = append(beside, r.take(b, "beside "+name, c, generated(smallWrites), r.duration))
+			wait()
+		}
+		ratio := beside.median(p99) / alone.median(p99)
+		t := r.table("1 MB/s of small writes beside bulk work", "bulk work", "p99 ms alone", "p99 ms beside it", "ratio",
+			diskWrites, diskReads, "% of all CPUs busy")
+		t.add(name, alone.of(p99), beside.of(p99), ratio, beside.median(diskWrites), beside.median(diskReads), beside.median(brokerBusy))
+		r.goalAtMost("p99 against p99 alone", name, ratio, 2)
+		c.deleteTopic(b, bulkTopic)
+		c.awaitDeletion(b, bulkTopic)
+	}}
+}
+
+// records is the size of a backlog that lasts for the duration.
+func (w bulkWork) records() int {
+	return int(w.duration.Seconds()*float64(w.bytesPerSecond)) / recordBytes
+}
+
+// createBacklog gives each node one partition without followers.
+func (w bulkWork) createBacklog(configs map[string]string) {
+	w.createTopic(w.b, bulkTopic, topicSpec{partitions: replicas, replicas: 1, configs: configs})
+	w.reassign(0)()
+	w.writeKeys(w.b, bulkTopic, replicas, rand.Perm(w.records()))
+}
+
+// reassign moves each partition to the node whose index is higher than its own by shift.
+func (w bulkWork) reassign(shift int32) (wait func()) {
+	var request kadm.AlterPartitionAssignmentsReq
+	var partitions kadm.TopicsSet
+	for p := range int32(replicas) {
+		request.Assign(bulkTopic, p, []int32{1 + (p+shift)%replicas})
+		partitions.Add(bulkTopic, p)
+	}
+	w.administer(w.b, func(ctx context.Context, admin *kadm.Client) {
+		responses, err := admin.AlterPartitionAssignments(ctx, request)
+		check(w.b, cmp.Or(err, responses.Error()))
+	})
+	return func() {
+		w.administer(w.b, func(ctx context.Context, admin *kadm.Client) {
+			eventually(w.b, "the reassignment", func() bool {
+				moving, err := admin.ListPartitionReassignments(ctx, partitions)
+				check(w.b, err)
+				return len(moving.Sorted()) == 0
+			})
+		})
+	}
+}
+
+func (w bulkWork) startLoad(flags string, bytesPerSecond int) (wait func()) {
+	var background errgroup.Group
+	background.Go(func() error {
+		_, err := w.generate(w.b, fmt.Sprintf("%s -topic %s -rate %d", flags, bulkTopic, bytesPerSecond/recordBytes), w.duration)
+		return err
+	})
+	return func() { check(w.b, background.Wait()) }
+}
+
+func (w bulkWork) producer() bulkRound {
+	w.createTopic(w.b, bulkTopic, topicSpec{partitions: 6, segmentBytes: 32 << 20})
+	return func() func() {
+		return w.startLoad("-mode produce -raw -idempotent -batch-bytes 256000", w.bytesPerSecond)
+	}
+}
+
+func (w bulkWork) replay() bulkRound {
+	w.createBacklog(nil)
+	return func() func() {
+		w.evict(w.b, bulkTopic)
+		return w.startLoad("-mode consume -raw -fetch-bytes 1048576", replicas*w.bytesPerSecond)
+	}
+}
+
+func (w bulkWork) move() bulkRound {
+	w.createBacklog(map[string]string{"leader.replication.throttled.replicas": "*", "follower.replication.throttled.replicas": "*"})
+	w.setBrokerConfig(w.b, "leader.replication.throttled.rate", w.bytesPerSecond)
+	w.setBrokerConfig(w.b, "follower.replication.throttled.rate", w.bytesPerSecond)
+	var shift int32
+	return func() func() {
+		shift++
+		return w.reassign(shift)
+	}
+}
+
+// compaction overwrites some keys of every segment in each round, so that the cleaner rewrites the whole log.
+func (w bulkWork) compaction() bulkRound {
+	const segments = 12
+	w.createBacklog(map[string]string{
+		"segment.bytes":             fmt.Sprint(max(1<<20, w.records()*recordBytes/segments)),
+		"min.cleanable.dirty.ratio": "0",
+	})
+	compact := func() (wait func()) {
+		w.setTopicConfig(w.b, bulkTopic, "cleanup.policy", "compact")
+		return func() {
+			for p, dir := range w.dirs {
+				eventually(w.b, "compaction", func() bool {
+					_, all := compactedTo(dir, bulkTopic, p)
+					return all
+				})
+			}
+			w.setTopicConfig(w.b, bulkTopic, "cleanup.policy", "delete")
+		}
+	}
+	compact()() // the first pass spends much of its time reading keys
+	// The limit counts each byte twice: when it is read from the page cache, and when it is written.
+	w.setBrokerConfig(w.b, "log.cleaner.io.max.bytes.per.second", 2*w.bytesPerSecond)
+	return func() func() {
+		w.writeKeys(w.b, bulkTopic, replicas, rand.Perm(w.records())[:w.records()/segments+1])
+		return compact()
+	}
+}
