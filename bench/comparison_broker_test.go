@@ -37,7 +37,7 @@ func (r *comparison) brokerPart() part {
 		r.consumerRow("`kafka-consumer-perf-test`", tools.consume),
 		r.producerRow("TLS, batches of 256 KB", eightPartitions, generatedOverTLS(large)),
 		r.consumerRow("TLS, fetches of 1 MiB", generatedOverTLS(rawConsumers)),
-		r.producerRow("1,000 partitions", topicSpec{partitions: 1000, segmentBytes: 2 << 20}, generated(small+" -batches 32")),
+		r.producerRow("1,000 partitions", topicSpec{partitions: 1000, segmentBytes: 2 << 20}, generated(small+" -batches 16")),
 	}}
 }
 
@@ -55,6 +55,10 @@ func (r *comparison) startBrokers(b *testing.B, names []string) (who []*contende
 		s := system{name: name, dirs: []string{filepath.Join(dir, name)}, brokerCore: "0", clientCore: "1"}
 		who = append(who, startContender(b, s, []string{device}, checkpointInterval(b, r.duration)))
 	}
+	fsync := func(dir string) float64 {
+		return who[0].mustGenerate(b, "-mode append -dir "+dir, time.Second).P50 / 1000
+	}
+	r.table("Median ms of a small append with fsync", "on the volume of one broker", "in TMPDIR").add(fsync(dir), fsync(os.TempDir()))
 	return who
 }
 
@@ -62,6 +66,8 @@ func (r *comparison) producerRow(name string, spec topicSpec, w workload) row {
 	return row{name, func(b *testing.B, name string, who []*contender) {
 		for _, c := range who {
 			c.createOwnTopic(b, spec, 0)
+		}
+		for _, c := range who {
 			r.warm(b, name, c, w)
 		}
 		results := map[string]samples{}

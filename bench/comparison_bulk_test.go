@@ -26,34 +26,48 @@ type bulkWork struct {
 // bulkRound starts the work for one round, and returns a function that waits for its end.
 type bulkRound func() (wait func())
 
-// bulkPart measures the latency of small writes, alone and beside bulk work.
+// bulkPart measures the latency of small writes beside bulk work. Their latency alone is measured first, because work that a broker
+// has deferred would raise it later, and so flatter the ratios.
 func (r *comparison) bulkPart() part {
-	return part{"bulk", []string{onDisk}, r.startForSmallWrites, []row{
-		r.bulkRow("a bulk producer", bulkWork.producer),
-		r.bulkRow("a replay from disk", bulkWork.replay),
-		r.bulkRow("a replica move", bulkWork.move),
-		r.bulkRow("compaction", bulkWork.compaction),
+	var alone samples
+	start := func(b *testing.B, names []string) []*contender {
+		who := r.startForSmallWrites(b, names)
+		for len(alone) < r.rounds {
+			alone = append(alone, r.take(b, "small writes alone", who[0], generated(smallWrites), r.clusterDuration()))
+		}
+		r.addSmallWrites("none", alone, 1)
+		return who
+	}
+	return part{"bulk", []string{onDisk}, start, []row{
+		r.bulkRow("a bulk producer", bulkWork.producer, &alone),
+		r.bulkRow("a replay from disk", bulkWork.replay, &alone),
+		r.bulkRow("a replica move", bulkWork.move, &alone),
+		r.bulkRow("compaction", bulkWork.compaction, &alone),
 	}}
 }
 
-// bulkRow alternates rounds with and without the work, because the latency of a disk drifts.
-func (r *comparison) bulkRow(name string, prepare func(bulkWork) bulkRound) row {
+func (r *report) addSmallWrites(work string, s samples, ratio float64) {
+	t := r.table("1 MB/s of small writes beside bulk work", "bulk work", p50, p99, "ratio", diskWrites, diskReads, "% of all CPUs busy",
+		maintenanceColumn)
+	t.add(work, s.median(p50), s.of(p99), ratio, s.median(diskWrites), s.median(diskReads), s.median(brokerBusy), s.maintenance())
+}
+
+func (r *comparison) bulkRow(name string, prepare func(bulkWork) bulkRound, alone *samples) row {
 	return row{name, func(b *testing.B, name string, who []*contender) {
 		c := who[0]
-		start := prepare(bulkWork{c, b, r.limits.bytesPerSecond / 2, r.duration + 1500*time.Millisecond})
-		var alone, beside samples
+		start := prepare(bulkWork{c, b, r.limits.bytesPerSecond / 2, r.clusterDuration() + 1500*time.Millisecond})
+		var beside samples
 		for range r.rounds {
 			c.flush(b)
-			alone = append(alone, r.take(b, "without "+name, c, generated(smallWrites), r.duration))
 			wait := start()
-			beside = append(beside, r.take(b, "beside "+name, c, generated(smallWrites), r.duration))
+			beside = append(beside, r.take(b, "beside "+name, c, generated(smallWrites), r.clusterDuration()))
 			wait()
 		}
 		ratio := beside.median(p99) / alone.median(p99)
-		t := r.table("1 MB/s of small writes beside bulk work", "bulk work", "p99 ms alone", "p99 ms beside it", "ratio",
-			diskWrites, diskReads, "% of all CPUs busy")
-		t.add(name, alone.of(p99), beside.of(p99), ratio, beside.median(diskWrites), beside.median(diskReads), beside.median(brokerBusy))
-		r.goalAtMost("p99 against p99 alone", name, ratio, 2)
+		r.addSmallWrites(name, beside, ratio)
+		share := max(beside.median(diskWrites), beside.median(diskReads)) * 1e6 / float64(r.limits.bytesPerSecond)
+		measured := fmt.Sprintf("%.2f at %.2f of the volume", ratio, share)
+		r.goal("p99 against p99 alone", name, measured, "≤ 2 at half of the volume", ratio <= 2 && share >= 0.4)
 		c.deleteTopic(b, bulkTopic)
 		c.awaitDeletion(b, bulkTopic)
 	}}

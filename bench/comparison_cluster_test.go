@@ -49,7 +49,7 @@ func (r *comparison) startClusters(b *testing.B, names []string, checkpoints tim
 func (r *comparison) startForSmallWrites(b *testing.B, names []string) []*contender {
 	who := r.startClusters(b, names, defaultCheckpoints)
 	for _, c := range who {
-		c.createOwnTopic(b, topicSpec{partitions: 100, segmentBytes: 1 << 20}, 0)
+		c.createOwnTopic(b, topicSpec{partitions: 100, segmentBytes: 4 << 20}, 0)
 		c.measure(b, generated("-mode produce -raw -batch-bytes 4200 -batches 8 -rate 10000"), 8*time.Second)
 		c.measure(b, generated(smallWrites), 4*time.Second) // meanwhile those records reach their segments
 	}

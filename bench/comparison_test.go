@@ -32,7 +32,7 @@ import (
 //	WHO                one for the contenders: disk, cache, kafka, kafka-fsync and previous
 //	ROUNDS             5
 //	DURATION           the seconds of a round (4); twice that on three nodes, and half for a point of the chart
-//	WARMUP             the most seconds that Kafka gets to become level in a row (20); four times that in a new JVM
+//	WARMUP             the most seconds that Kafka gets to become level in a row (20); a new JVM gets two to four times that
 //	CHECKPOINT         the seconds between checkpoints in the parts broker and volume; by default a second less than a round
 //	IOPS, MIBPS        the limits of each of three volumes: 3000, and a sixth of the disk's limit but at most 40
 //	MILLRACE_BINARY    a binary to use instead of building this tree
@@ -143,16 +143,16 @@ func (r *comparison) warm(b *testing.B, row string, c *contender, w workload) {
 		c.measure(b, w, step)
 		return
 	}
-	allowed := r.warmup
+	least, most := time.Duration(0), r.warmup
 	if !r.warmed[c.nodes[0]] {
-		allowed *= 4
+		least, most = 2*r.warmup, 4*r.warmup
 	}
 	r.warmed[c.nodes[0]] = true
 	var steps samples
 	var speeds []string
 	began := time.Now()
-	for !steps.level() && time.Since(began) < allowed {
-		s := r.take(b, row+", warm-up", c, w, step)
+	for time.Since(began) < least || !steps.level() && time.Since(began) < most {
+		s := c.measure(b, w, step)
 		steps = append(steps, s)
 		speeds = append(speeds, formatNumber(s[throughput]))
 	}
@@ -167,6 +167,9 @@ func (r *comparison) take(b *testing.B, row string, c *contender, w workload, d 
 		w = profiled(w, filepath.Join(r.dir, name+".pprof"))
 	}
 	s := c.measure(b, w, d)
+	if s == nil {
+		b.Fatalf("%s completed no request", c.name)
+	}
 	check(b, json.NewEncoder(&r.roundLog).Encode(map[string]any{"row": row, "contender": c.name, "figures": s}))
 	fmt.Printf("%4.0f s  %s, %s: %.1f MB/s, p99 %.1f ms, %.2f CPU s/GB, JIT %.2f, limit: %s\n", time.Since(r.began).Seconds(), row, c.name,
 		s[throughput], s[p99], s[cpuPerGB], s[compilerCores], samples{s}.bottleneck())

@@ -66,6 +66,7 @@ func (j *javaTools) run(b *testing.B, c *contender, class string, records int, m
 func (j *javaTools) produce(b *testing.B, c *contender, d time.Duration) load.Figures {
 	j.start(b, c)
 	records := int(cmp.Or(j.rates[c.name], 150_000) * d.Seconds())
+	before := processCPU(b, j.jvm.Pid())
 	summary := j.run(b, c, "ProducerPerformance", records, "--throughput", "-1", "--payload-file", j.payload,
 		"--command-property", "batch.size=131072")
 	var sent int
@@ -74,14 +75,15 @@ func (j *javaTools) produce(b *testing.B, c *contender, d time.Duration) load.Fi
 		b.Fatalf("the producer of %d records printed %q", records, summary)
 	}
 	j.rates[c.name] = rate
-	return load.Figures{MBps: rate * recordBytes / 1e6, Seconds: float64(sent) / rate}
+	return j.figures(b, float64(sent), float64(sent)/rate, before)
 }
 
 // consume reads the backlog with one new group after another. The time to join a group does not count.
-func (j *javaTools) consume(b *testing.B, c *contender, d time.Duration) (f load.Figures) {
+func (j *javaTools) consume(b *testing.B, c *contender, d time.Duration) load.Figures {
 	const recordsColumn, fetchMillisColumn = 4, 7
 	j.start(b, c)
-	records, megabytes := backlogRecords*int(eightPartitions.partitions), 0.0
+	records, before := backlogRecords*int(eightPartitions.partitions), processCPU(b, j.jvm.Pid())
+	var total, seconds float64
 	for began := time.Now(); time.Since(began) < d; {
 		// When the consumer closes, it waits for its last fetch, which finds no records.
 		summary := j.run(b, c, "ConsumerPerformance", records, "--group", fmt.Sprint("group", j.runs),
@@ -94,9 +96,20 @@ func (j *javaTools) consume(b *testing.B, c *contender, d time.Duration) (f load
 		if _, err := fmt.Sscan(columns[recordsColumn]+" "+columns[fetchMillisColumn], &read, &millis); err != nil || int(read) < records {
 			b.Fatalf("the consumer of %d records printed %q", records, summary)
 		}
-		megabytes += read * recordBytes / 1e6
-		f.Seconds += millis / 1000
+		total += read
+		seconds += millis / 1000
 	}
-	f.MBps = megabytes / f.Seconds
-	return f
+	return j.figures(b, total, seconds, before)
+}
+
+func (j *javaTools) figures(b *testing.B, records, seconds float64, cpuBefore time.Duration) load.Figures {
+	megabytes, cpu := records*recordBytes/1e6, processCPU(b, j.jvm.Pid())-cpuBefore
+	return load.Figures{Seconds: seconds, MBps: megabytes / seconds, Client: cpu.Seconds() * 1000 / megabytes}
+}
+
+// processCPU includes the threads that have exited, as a producer's does at the end of each run.
+func processCPU(b *testing.B, pid int) time.Duration {
+	const user, system, tick = 13, 14, 10 * time.Millisecond
+	stat := fmt.Sprintf("/proc/%d/stat", pid)
+	return time.Duration(wordOf(b, stat, user)+wordOf(b, stat, system)) * tick
 }

@@ -92,6 +92,9 @@ func (v *volumes) mount(device, name string) string {
 	mustRun(v.b, "mkfs.ext4", "-q", "-b", "4096", "-N", "100000", "-J", "size=64", "-E", "nodiscard,lazy_itable_init=0,lazy_journal_init=0", "/dev/"+device)
 	mustRun(v.b, "mount", "-o", "noatime,X-mount.mkdir", "/dev/"+device, dir)
 	v.atEnd(`umount --lazy "$DIR"/` + name)
+	// This is the usual readahead. With megabytes of it, each page fault in one of Kafka's sparse index files takes milliseconds.
+	readahead := "/sys/block/" + device + "/queue/read_ahead_kb"
+	v.set(readahead, "128", mustRun(v.b, "cat", readahead))
 	mustRun(v.b, "rmdir", filepath.Join(dir, "lost+found")) // Apache Kafka refuses it in a log directory
 	return dir
 }

@@ -112,9 +112,10 @@ func (r *report) compare(row string, results map[string]samples, disk series, pa
 	for _, name := range slices.Sorted(maps.Keys(results)) {
 		s := results[name]
 		t := r.table("Details", "load", "", throughput, flushedThroughput, "disk limit MB/s", cpuPerGB, kernelPerGB,
-			"% busy: broker CPU; client CPU; disk", amplification, memory, compilerCores, maintenanceColumn)
+			"% busy: broker CPU; client CPU; disk", "cores: brokers; clients; JIT", amplification, memory, maintenanceColumn)
+		cores := fmt.Sprintf("%.2f; %.2f; %.2f", s.median(brokerCores), s.median(clientCores), s.median(compilerCores))
 		busy := fmt.Sprintf("%.0f; %.0f; %.0f", s.median(brokerBusy), s.median(clientBusy), s.median(diskBusy))
 		t.add(row, titles[name], s.of(throughput), s.median(flushedThroughput), disk, s.of(cpuPerGB), s.median(kernelPerGB),
-			busy, s.median(amplification), s.median(memory), s.median(compilerCores), s.maintenance())
+			busy, cores, s.median(amplification), s.median(memory), s.maintenance())
 	}
 }

@@ -39,6 +39,7 @@ const (
 	cpuPerGB          figure = "CPU s/GB" // of the brokers and the kernel's threads, until the end of the final flush
 	kernelPerGB       figure = "of which kernel threads"
 	brokerCores       figure = "cores of the brokers"
+	clientCores       figure = "cores of the clients"
 	kernelCores       figure = "cores of kernel threads"
 	compilerCores     figure = "cores of the JIT compiler"
 	brokerBusy        figure = "broker CPU" // this and the next two are percentages of the time
@@ -57,7 +58,8 @@ const (
 // sample is the result of one contender in one round.
 type sample map[figure]float64
 
-// measure resumes the contender for one run of a workload. The figures per byte are valid only for a load without -warmup.
+// measure resumes the contender for one run of a workload, and returns nil if no request completed.
+// The figures per byte are valid only for a load without -warmup.
 func (c *contender) measure(b *testing.B, w workload, d time.Duration) sample {
 	oldSegments := c.segments(b, c.name)
 	before := c.usage(b)
@@ -67,7 +69,7 @@ func (c *contender) measure(b *testing.B, w workload, d time.Duration) sample {
 	c.pause(b)
 	flushed := c.usage(b)
 	if f.MBps == 0 {
-		b.Fatalf("%s completed no request", c.name)
+		return nil
 	}
 	megabytes, seconds := f.MBps*f.Seconds, after.at.Sub(before.at).Seconds()
 	kernel := flushed.kernel.since(before.kernel)
@@ -80,7 +82,8 @@ func (c *contender) measure(b *testing.B, w workload, d time.Duration) sample {
 		p99:               f.P99 / 1000,
 		cpuPerGB:          (flushed.broker.since(before.broker) + kernel) * 1000 / megabytes,
 		kernelPerGB:       kernel * 1000 / megabytes,
-		brokerCores:       f.Cores,
+		brokerCores:       cmp.Or(f.Cores, after.broker.since(before.broker)/seconds), // the load generator leaves out its warm-up
+		clientCores:       f.Client * f.MBps / 1000,
 		kernelCores:       after.kernel.since(before.kernel) / seconds,
 		compilerCores:     after.compiler.since(before.compiler) / seconds,
 		brokerBusy:        busy(c.brokerCore),
@@ -94,7 +97,7 @@ func (c *contender) measure(b *testing.B, w workload, d time.Duration) sample {
 		deleted:           anyMissing(oldSegments, newSegments),
 	}
 	if c.clientCore == "" { // the clients have no core of their own whose idle time would tell
-		s[clientBusy] = 100 * f.Client * f.MBps / 1000
+		s[clientBusy] = 100 * s[clientCores]
 	}
 	for _, n := range c.nodes {
 		s[memory] += float64(resident(b, n.Pid())) / 1e6
@@ -129,10 +132,13 @@ func (all samples) of(f figure) (values series) {
 
 func (all samples) median(f figure) float64 { return middle(all.of(f)) }
 
-// level reports whether the last step of a warm-up was no longer faster than the earlier ones, with the JIT compiler nearly idle.
+// level reports whether the last two steps of a warm-up were no longer faster than the earlier ones, with the JIT compiler nearly idle.
 func (all samples) level() bool {
-	last := len(all) - 1
-	return last > 0 && all[last][throughput] <= 1.05*slices.Max(all[:last].of(throughput)) && all[last][compilerCores] < 0.15
+	if len(all) < 3 {
+		return false
+	}
+	earlier, last := all[:len(all)-2], all[len(all)-2:]
+	return last.median(throughput) < 1.05*slices.Max(earlier.of(throughput)) && last.median(compilerCores) < 0.1
 }
 
 // bottleneck names the resources that were saturated.

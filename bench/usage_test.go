@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -53,12 +54,8 @@ func idsIn(b *testing.B, dir string) (ids []int) {
 	return ids
 }
 
-func isKernelThread(id int) bool {
-	const kthreadd = "2"
-	stat := procFile(id, "stat")
-	fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
-	return len(fields) > 1 && fields[1] == kthreadd
-}
+// ioThread matches the kernel threads that do writeback, journaling, asynchronous fsyncs and deferred network work.
+var ioThread = regexp.MustCompile(`^(kworker|jbd2|ksoftirqd)/`)
 
 func (c *contender) usage(b *testing.B) usage {
 	u := usage{at: time.Now(), broker: threadTimes{}, compiler: threadTimes{}, kernel: threadTimes{}, idle: idleTimes(b)}
@@ -80,7 +77,7 @@ func (c *contender) usage(b *testing.B) usage {
 		}
 	}
 	for _, id := range idsIn(b, "/proc") {
-		if isKernelThread(id) {
+		if ioThread.MatchString(procFile(id, "comm")) {
 			u.kernel.add(id)
 		}
 	}

@@ -34,6 +34,8 @@ func producer(o options, m *meter) (*kgo.Client, error) {
 	}
 	if o.transaction > 0 {
 		all = append(all, kgo.TransactionalID(fmt.Sprintf("load-%d-%d", os.Getpid(), rand.Int64())))
+		// Kafka may refuse the first write after a commit. By default, franz-go would retry it only after five seconds.
+		all = append(all, kgo.MetadataMinAge(10*time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))
 	} else if !o.idempotent {
 		all = append(all, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(o.inflight))
 	}
