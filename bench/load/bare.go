@@ -41,7 +41,7 @@ func newBareLog(o options) (*bareLog, error) {
 // as in a broker's group commit. Without one, each record has its own.
 func (l *bareLog) run(ctx context.Context, m *meter) error {
 	defer l.file.Close()
-	value := makeValues(l.recordSize)[0]
+	value := l.values[0]
 	var group []byte
 	var waiting []time.Time
 	return pace(ctx, l.rate, func(due time.Time) error {

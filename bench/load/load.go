@@ -70,6 +70,7 @@ const drainTimeout = 30 * time.Second
 func run(ctx context.Context, o options) (Figures, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	o.values = makeValues(o.recordSize)
 	m := &meter{}
 	work, err := prepare(ctx, o, m)
 	if err != nil {

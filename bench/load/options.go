@@ -30,6 +30,7 @@ type options struct {
 	batches                           int
 	synchronous, repeat               bool
 	dir                               string
+	values                            [][]byte // of recordSize; run makes them before it measures
 	devices                           []string
 }
 

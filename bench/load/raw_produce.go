@@ -14,7 +14,7 @@ import (
 
 // produceRaw sends the same records again and again, to the partitions in turn.
 func produceRaw(ctx context.Context, o options, t topic, m *meter) error {
-	batch, records, err := makeBatch(makeValues(o.recordSize), o.batchBytes, o.codec)
+	batch, records, err := makeBatch(o.values, o.batchBytes, o.codec)
 	if err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func produceRecords(ctx context.Context, o options, m *meter) error {
 		return err
 	}
 	defer client.Close()
-	values, next := makeValues(o.recordSize), 0
+	values, next := o.values, 0
 	if o.transaction > 0 {
 		if err := client.BeginTransaction(); err != nil {
 			return err
