@@ -34,6 +34,8 @@ func producer(o options, m *meter) (*kgo.Client, error) {
 	}
 	if o.transaction > 0 {
 		all = append(all, kgo.TransactionalID(fmt.Sprintf("load-%d-%d", os.Getpid(), rand.Int64())))
+		// Kafka may refuse the first write after a commit. By default, franz-go would retry it only after five seconds.
+		all = append(all, kgo.MetadataMinAge(10*time.Millisecond), kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }))
 	} else if !o.idempotent {
 		all = append(all, kgo.DisableIdempotentWrite(), kgo.MaxProduceRequestsInflightPerBroker(o.inflight))
 	}
@@ -48,17 +50,20 @@ func produceRecords(ctx context.Context, o options, m *meter) error {
 		return err
 	}
 	defer client.Close()
-	values, next := makeValues(o.recordSize), 0
+	values, next := o.values, 0
 	if o.transaction > 0 {
 		if err := client.BeginTransaction(); err != nil {
 			return err
 		}
 	}
 	committed := time.Now()
-	return pace(ctx, o.rate/float64(o.clients), func(due time.Time) error {
+	draining, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	context.AfterFunc(ctx, func() { time.AfterFunc(drainTimeout, cancel) })
+	err = pace(ctx, o.rate/float64(o.clients), func(due time.Time) error {
 		if o.transaction > 0 && time.Since(committed) >= o.transaction {
-			if err := commit(ctx, client); err != nil {
-				return ending(ctx, err)
+			if err := commit(draining, client); err != nil {
+				return err
 			}
 			committed = time.Now()
 		}
@@ -68,11 +73,11 @@ func produceRecords(ctx context.Context, o options, m *meter) error {
 			value = append([]byte(nil), value...)
 			binary.BigEndian.PutUint64(value, uint64(due.UnixNano()))
 		}
-		client.Produce(ctx, &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
+		client.Produce(draining, &kgo.Record{Value: value}, func(_ *kgo.Record, err error) {
 			switch {
 			case err == nil && o.mode != "e2e":
 				m.done(1, len(value), len(value), time.Since(due))
-			case err != nil && ctx.Err() == nil:
+			case err != nil:
 				m.failed(err)
 			}
 		})
@@ -81,6 +86,14 @@ func produceRecords(ctx context.Context, o options, m *meter) error {
 		}
 		return nil
 	})
+	switch {
+	case err != nil:
+		return err
+	case o.transaction > 0:
+		return commit(draining, client)
+	default:
+		return client.Flush(draining)
+	}
 }
 
 func commit(ctx context.Context, client *kgo.Client) error {
