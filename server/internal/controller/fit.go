@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/tier"
 )
 
 // Much of how a partition is served comes from the file of its leader, and the files of brokers can differ. Brokers report the
@@ -90,6 +91,7 @@ var fitRules = []fitRule{
 
 func notInternal(t topicTraits) bool { return !kafka.IsInternalTopic(t.name) }
 func compacted(t topicTraits) bool   { return t.compacted }
+func mayBeTiered(t topicTraits) bool { return notInternal(t) && !t.compacted }
 
 func validatesSchemas(t topicTraits) bool {
 	return config.IsTrue(t.own["confluent.key.schema.validation"]) || config.IsTrue(t.own["confluent.value.schema.validation"])
@@ -169,6 +171,10 @@ func (broker setup) misfit(leader setup, leaderID int32, t topicTraits) string {
 	if store, known := broker[objectStorage]; known && store == "" && t.tiered {
 		return "the topic is tiered, and the broker lacks remote.log.storage.system.enable=true"
 	}
+	// Tiering can be enabled at any time, and each leader would then upload to its own location.
+	if has, want := broker[objectStorage], leader[objectStorage]; has != "" && want != "" && mayBeTiered(t) && !tier.SamePath(has, want) {
+		return difference(objectStorage, has, leaderID, want)
+	}
 	for _, rule := range fitRules {
 		want, wanted := leader[rule.key]
 		has, known := broker[rule.key]
@@ -178,7 +184,11 @@ func (broker setup) misfit(leader setup, leaderID int32, t topicTraits) string {
 		if _, own := t.own[rule.key]; own || rule.matters != nil && !rule.matters(t) || rule.fits != nil && rule.fits(want, has) {
 			continue
 		}
-		return fmt.Sprintf("its settings give %s %q, those of broker %d give %q", rule.key, has, leaderID, want)
+		return difference(rule.key, has, leaderID, want)
 	}
 	return ""
+}
+
+func difference(key, has string, leaderID int32, want string) string {
+	return fmt.Sprintf("its settings give %s %q, those of broker %d give %q", key, has, leaderID, want)
 }
