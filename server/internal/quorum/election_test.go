@@ -244,3 +244,33 @@ func TestALeaderCanHandOverWhileAnyHeartbeatIsUnanswered(t *testing.T) {
 		expect(t, "a handover after "+phase.String(), r.Transfer(), true)
 	}
 }
+
+func TestTheOnlyVoterIsElectedWhenItsDiskResumes(t *testing.T) {
+	for name, hangsBefore := range map[string]time.Duration{"during its campaign": 0, "before its campaign": 2 * hung} {
+		t.Run(name, func(t *testing.T) {
+			r := followerRig(t)
+			r.diskHangs = true
+			r.receive(appendAfter(1, 2, votersAt(4, 1)))
+			for range hangsBefore / beat {
+				r.receive(message(pb.MsgHeartbeat, 2, 2))
+				r.pass(beat)
+			}
+			r.pass(time.Minute)
+			r.diskHangs = false
+			r.pass(time.Second)
+			expect(t, "leader", r.leader, Leadership{1, 3})
+		})
+	}
+}
+
+func TestTheOnlyVoterIsElectedAgainAfterItHasSeenALaterEpoch(t *testing.T) {
+	r := followerRig(t)
+	r.receive(appendAfter(1, 2, votersAt(4, 1)))
+	r.Suspect(2)
+	r.diskHangs = true
+	r.pass(beat)
+	r.receive(message(pb.MsgVote, 2, 7)) // from a removed voter with a shorter log
+	r.diskHangs = false
+	r.pass(time.Second)
+	expect(t, "leader", r.leader, Leadership{1, 8})
+}

@@ -357,6 +357,8 @@ func (s *Step) Tick(now time.Duration, wallMs int64) {
 		if now-s.heardAt >= s.o.Timeouts.Fetch {
 			s.forget()
 		}
+	case s.alone() && state != raft.StateFollower && len(s.writes) > 0: // it wins as soon as its own vote is durable
+		s.campaignAt = now + beat
 	case now >= s.campaignAt:
 		s.campaigns++
 		s.relax()
@@ -403,7 +405,7 @@ func (s *Step) HandOverAsFull() {
 func (s *Step) relax() {
 	if s.alone() {
 		if s.campaignAt = s.now; s.campaigns > 0 {
-			s.campaignAt += time.Hour // it wins as soon as its own vote is durable
+			s.campaignAt += beat
 		}
 		return
 	}
