@@ -43,7 +43,7 @@ func newLogDir(o *Options, m *Manager, dir Dir, handles int) *logDir {
 	d.Dir = logdir.New(logdir.Options{
 		Path: dir.Path, Handles: segment.NewHandles(o.FS, handles), Host: d, Config: o.Broker.Config, Log: m.log, Budget: o.Budget, Locked: o.Locked,
 	})
-	d.janitor = retention.New(d.Dir, d)
+	d.janitor = retention.New(d.Dir, d, m.wall)
 	d.Trash = d.janitor
 	d.linkSteps.init(m, d.stepAll)
 	d.scrubber = scrub.New(d.Dir, func(l *logdir.Log) { m.damaged(partitionOf(l)) }, d.beginScrub)

@@ -1,6 +1,7 @@
 package retention
 
 import (
+	"cmp"
 	"container/heap"
 	"time"
 
@@ -17,6 +18,15 @@ type target struct {
 type doomed struct {
 	target
 	at time.Time
+}
+
+// compare orders by time. It breaks ties by name, so that a simulated run repeats itself.
+func (x doomed) compare(y doomed) int {
+	if order := cmp.Or(x.at.Compare(y.at), cmp.Compare(x.path, y.path)); order != 0 || x.log == nil || y.log == nil {
+		return order
+	}
+	a, b := x.log.Name(), y.log.Name()
+	return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 }
 
 // queue holds each target once, ordered by time. Every operation costs O(log n) for each target: deleting a topic adds all its
@@ -62,7 +72,7 @@ func (q *queue) takeDue(now time.Time) (due []doomed) {
 // The methods of heap.Interface.
 
 func (q *queue) Len() int           { return len(q.items) }
-func (q *queue) Less(i, j int) bool { return q.items[i].at.Before(q.items[j].at) }
+func (q *queue) Less(i, j int) bool { return q.items[i].compare(q.items[j]) < 0 }
 func (q *queue) Swap(i, j int)      { q.items[i], q.items[j] = q.items[j], q.items[i] }
 func (q *queue) Push(x any)         { q.items = append(q.items, x.(doomed)) }
 

@@ -26,6 +26,7 @@ type Replicas interface {
 type Janitor struct {
 	dir      *logdir.Dir
 	replicas Replicas
+	now      func() time.Time
 
 	visited atomic.Int64              // logs, in all passes
 	passAt  atomic.Pointer[time.Time] // when the next pass is due, or the running one was; nil before Start
@@ -39,8 +40,10 @@ type Janitor struct {
 // firstPass is the longest delay before the first pass: a full disk should not wait for log.retention.check.interval.ms.
 const firstPass = 30 * time.Second
 
-// New returns the janitor of a directory.
-func New(dir *logdir.Dir, replicas Replicas) *Janitor { return &Janitor{dir: dir, replicas: replicas} }
+// New returns the janitor of a directory. now is the clock of the directory's timers; the ages of segments follow the system clock.
+func New(dir *logdir.Dir, replicas Replicas, now func() time.Time) *Janitor {
+	return &Janitor{dir: dir, replicas: replicas, now: now}
+}
 
 // Start runs a Pass at an interval, until the directory stops or fails.
 func (j *Janitor) Start(interval time.Duration) {
@@ -108,16 +111,14 @@ func (j *Janitor) retain(l *logdir.Log, now time.Time) (moved bool) {
 // UnlinkLater implements logdir.Trash.
 func (j *Janitor) UnlinkLater(l *logdir.Log) {
 	if at, waits := l.Records().NextRetention(); waits {
-		if now := time.Now(); at.Before(now) { // the log sets the real time when it is checked next
-			at = now
-		}
-		j.add(doomed{target{log: l}, at})
+		delay := max(time.Until(at), 0) // a log that has no time yet sets it when it is checked next
+		j.add(doomed{target{log: l}, j.now().Add(delay)})
 	}
 }
 
 // Discard implements logdir.Trash.
 func (j *Janitor) Discard(path string, delay time.Duration) {
-	j.add(doomed{target{path: path}, time.Now().Add(delay)})
+	j.add(doomed{target{path: path}, j.now().Add(delay)})
 }
 
 // Hurry implements logdir.Trash. Responses that are still being sent keep their files open, so they are not affected.
@@ -125,7 +126,7 @@ func (j *Janitor) Hurry() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for i := range j.doomed.items {
-		j.doomed.items[i].hurry(time.Now())
+		j.doomed.items[i].hurry(j.now())
 	}
 	heap.Init(&j.doomed)
 	j.arm()
@@ -146,7 +147,7 @@ func (j *Janitor) add(x doomed) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.dir.Full() { // read under the lock: if the disk fills up right after, Hurry finds x
-		x.hurry(time.Now())
+		x.hurry(j.now())
 	}
 	j.doomed.add(x)
 	j.arm()
@@ -159,7 +160,7 @@ func (j *Janitor) arm() {
 		return
 	}
 	j.next = next
-	j.dir.After(time.Until(next), j.DeleteDue)
+	j.dir.After(next.Sub(j.now()), j.DeleteDue)
 }
 
 // DeleteDue deletes the directories and segment files whose delay is over.
@@ -167,7 +168,7 @@ func (j *Janitor) DeleteDue() {
 	d, now := j.dir, time.Now()
 	j.mu.Lock()
 	j.next = time.Time{}
-	due := j.doomed.takeDue(now)
+	due := j.doomed.takeDue(j.now())
 	j.mu.Unlock()
 	moved := false
 	for _, x := range due {
