@@ -82,7 +82,8 @@
 // three ways:
 //
 //   - The partition has no other replica.
-//   - The broker has a lease from the controller (metadata.Lease). That is the normal case, and costs nothing.
+//   - The broker has a lease from the controller (metadata.Lease). That is the normal case, and costs nothing. It does not count for a
+//     partition whose leader has asked to be replaced, by a handover or by reporting its log as lost.
 //   - The other replicas confirm it (confirm.go). That costs a round trip, and needs no controller.
 //
 // For a confirmation the leader sends a probe to each other replica, which answers with the leader epoch in its metadata. The

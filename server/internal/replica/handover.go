@@ -22,7 +22,7 @@ import (
 // removal of the leader, or when the leader's disk is full.
 // It belongs to one partition epoch: the controller refuses step 3 in any other.
 
-// handover is the state of these steps. The partition's mu guards the fields that change, except for holds.
+// handover is the state of these steps. The partition's mu guards the fields that change, except for the atomic ones.
 type handover struct {
 	partitionEpoch int32
 	successor      int32 // NoNode: any replica that stays
@@ -33,6 +33,8 @@ type handover struct {
 	// offered is true once step 3 has begun, and asking while its request is under way. The controller may accept a request whose
 	// response was lost, so only a response or a new partition epoch ends an offered handover.
 	offered, asking bool
+	// mayBeAccepted is true from each request of step 3 until a response shows that this replica still leads.
+	mayBeAccepted atomic.Bool
 	// stale is true once the controller has refused step 3 for its epochs. A leader on a full disk then asks to leave the ISR too, which
 	// holds in any epoch. Without it: 1. another program keeps the disk full, and takes the reserves, 2. the partition changes, 3. the
 	// broker cannot store that metadata, and repeats the old epoch for ever.
@@ -121,6 +123,8 @@ func (p *Partition) handOver(now time.Duration) (asking bool) {
 	case h.asking, h.offered && now < h.until:
 	case !p.lead.Proposing() && (h.offered || p.followersReached(h, r)):
 		h.offered, h.asking = true, true
+		h.mayBeAccepted.Store(true)
+		p.changed()
 		isr := r.members()
 		if h.stale && p.dir.Full() {
 			isr = slices.DeleteFunc(isr, func(x replication.Member) bool { return x.Node == m.nodeID })
@@ -157,7 +161,10 @@ func (p *Partition) handedOver(h *handover, err error) {
 	h.asking, h.until = false, now+handoverRetry
 	switch kafka.CodeOf(err) {
 	case kafka.None:
+		h.mayBeAccepted.Store(false)
 		p.giveUpHandover(h, now)
+	case kafka.IneligibleReplica:
+		h.mayBeAccepted.Store(false)
 	case kafka.InvalidUpdateVersion, kafka.FencedLeaderEpoch:
 		h.stale = true
 	}

@@ -113,12 +113,12 @@ func (m *Manager) reportDamaged(p *Partition, part *metadata.Partition, serves b
 	if !known || last == part.PartitionEpoch {
 		return do
 	}
-	dir := p.dir.ID
 	if do == cureReport {
-		dir = kafka.LostDirectory
 		m.log.Warn("a damaged replica leaves the ISR, to be rebuilt from its leader", "partition", p.tp(), "dir", p.dir.Path)
+		p.reportLost(part.PartitionEpoch)
+	} else {
+		m.cluster.AssignDirectory(p.key(), p.dir.ID)
 	}
-	m.cluster.AssignDirectory(p.key(), dir)
 	return do
 }
 
@@ -132,6 +132,7 @@ func (m *Manager) cureAll(image *metadata.Image, wake *wakes) {
 		all = append(all, p)
 	}
 	h.mu.Unlock()
+	slices.SortFunc(all, comparePartitions)
 	for _, p := range all {
 		now := image.TopicByID(p.topic.id)
 		part := now.Partition(p.index)

@@ -48,7 +48,7 @@ func (p *Partition) checkLeader(r *role, c Confirmed) error {
 	if !r.alone() && p.disputed() {
 		return ErrInDoubt
 	}
-	if !r.alone() && !c.leased && !p.dir.manager.hasLease() {
+	if !r.alone() && (p.hasResigned(r) || !c.leased && !p.dir.manager.hasLease()) {
 		switch v, asked := c.verdicts[p.key()]; {
 		case !asked || v.epoch != r.epoch:
 			return ErrInDoubt
@@ -61,6 +61,20 @@ func (p *Partition) checkLeader(r *role, c Confirmed) error {
 		return errMayBeBehind
 	}
 	return nil
+}
+
+// hasResigned reports whether this leader has asked the controller to replace it, and may not have the resulting metadata yet. The lease
+// does not cover that: it only says that the broker's session has not ended.
+func (p *Partition) hasResigned(r *role) bool {
+	h := p.handover.Load()
+	return h != nil && h.partitionEpoch >= r.partitionEpoch && h.mayBeAccepted.Load() || r.partitionEpoch < p.lostBefore.Load()
+}
+
+// reportLost asks the controller to take this replica out of the ISR, which also ends its leadership.
+func (p *Partition) reportLost(partitionEpoch int32) {
+	p.lostBefore.Store(partitionEpoch + 1)
+	p.changed()
+	p.dir.manager.cluster.AssignDirectory(p.key(), kafka.LostDirectory)
 }
 
 // CheckLeader returns nil if this broker leads a partition and no other broker can have taken over unnoticed. A coordinator may

@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -123,4 +125,52 @@ func TestAFollowerReportsNoOffsetAsBeyondTheEnd(t *testing.T) {
 	check(t, "beyond its end", kafka.CodeOf(n.fetch(fetchOf("t", 9)).Responses[0].Err), kafka.NotLeaderOrFollower)
 	check(t, "beyond its watermark", n.fetch(fetchOf("t", 3)).Responses[0].HighWatermark, int64(-1))
 	check(t, "at its watermark", n.fetch(fetchOf("t", 2)).Responses[0].HighWatermark, int64(2))
+}
+
+// The successor may acknowledge records before the former leader, whose lease is still valid, gets the metadata.
+func TestALeaderThatHasResignedReportsNothingAsMissing(t *testing.T) {
+	handOver := func(code kafka.ErrorCode) func(*node) {
+		return func(n *node) {
+			n.cluster.alter = func(context.Context, *wire.AlterPartitionRequest) (*wire.AlterPartitionResponse, error) {
+				partitions := []wire.AlterPartitionResponsePartitions{{ErrorCode: code}}
+				return &wire.AlterPartitionResponse{Topics: []wire.AlterPartitionResponseTopics{{TopicID: idT, Partitions: partitions}}}, nil
+			}
+			n.m.HandOver([]wire.BrokerHeartbeatResponseHandOvers{{TopicID: idT, LeaderEpoch: 1, Successor: 2}})
+		}
+	}
+	damage := func(n *node) {
+		p, _ := n.m.find("t", idT, 0)
+		n.m.damaged(p)
+		n.m.healed(p) // or the next image would repeat the report
+	}
+	for name, c := range map[string]struct {
+		resign  func(*node)
+		inDoubt bool
+	}{
+		"an accepted handover":        {handOver(kafka.NewLeaderElected), true},
+		"a handover that timed out":   {handOver(kafka.RequestTimedOut), true},
+		"a repeated handover":         {handOver(kafka.FencedLeaderEpoch), true},
+		"a refused handover":          {handOver(kafka.IneligibleReplica), false},
+		"a handover that was ignored": {handOver(kafka.None), false},
+		"a damaged log":               {damage, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n, lease := leasedLeader(t)
+				followTo(t, n, 3)
+				lease.expired.Store(c.inDoubt)
+				want := absences(n, "t", 1)
+				lease.expired.Store(false)
+				synctest.Wait()
+				c.resign(n)
+				synctest.Wait()
+				check(t, "before the metadata", absences(n, "t", 1), want)
+
+				stays := wire.NewPartitionChangeRecord()
+				stays.TopicID, stays.PartitionID, stays.Isr = idT, 0, []int32{1, 2}
+				n.apply(stays)
+				check(t, "as the leader of the next partition epoch", n.m.CheckLeader("t", 0), nil)
+			})
+		})
+	}
 }

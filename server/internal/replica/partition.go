@@ -93,6 +93,8 @@ type Partition struct {
 	recopying atomic.Bool
 	// leavesBefore is the partition epoch after the one in which it has last asked the controller for that, or 0.
 	leavesBefore atomic.Int32
+	// lostBefore is the partition epoch after that of the last reportLost, or 0 if the replica has withdrawn the report.
+	lostBefore atomic.Int32
 }
 
 // Durable implements logdir.Owner.

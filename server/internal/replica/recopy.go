@@ -70,6 +70,7 @@ func (p *Partition) recopy(ctx context.Context, ask verifyproto.RecopyAsk) (*ver
 	}
 	if !p.currentRole().gone {
 		m.cluster.AssignDirectory(p.key(), p.dir.ID)
+		p.lostBefore.Store(0)
 		if err == nil {
 			err = verifyproto.Refuse(kafka.FencedLeaderEpoch, "the leader has changed meanwhile; the replica keeps its log")
 		}
@@ -135,7 +136,7 @@ func (p *Partition) leaveISR(ctx context.Context) error {
 			if reported != part.PartitionEpoch && p.hasPassedOn(acknowledged) {
 				reported = part.PartitionEpoch
 				p.leavesBefore.Store(reported + 1)
-				m.cluster.AssignDirectory(p.key(), kafka.LostDirectory)
+				p.reportLost(reported)
 			}
 		default:
 			return verifyproto.Refuse(kafka.InvalidReplicaAssignment, "no other replica is in sync any more; this one keeps its log")
