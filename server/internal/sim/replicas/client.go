@@ -234,6 +234,7 @@ func fetchRequest(p int32, offset int64, who, epoch int32) *replica.FetchRequest
 
 // each yields the records of batches, and returns the offset behind them.
 func (w *world) each(b []byte, do func(offset int64, value string), next int64) int64 {
+	var d record.Decompressor
 	for len(b) > 0 {
 		batch, rest, err := record.Next(b)
 		if err == nil {
@@ -243,7 +244,7 @@ func (w *world) each(b []byte, do func(offset int64, value string), next int64) 
 			w.fail("a reader got a batch that is damaged: %v", err)
 			return next
 		}
-		for r, err := range batch.Records(nil) {
+		for r, err := range batch.Records(&d) {
 			if err != nil {
 				w.fail("a reader got a batch that is damaged: %v", err)
 				return next

@@ -51,6 +51,7 @@ func (n *node) noteReliance(response *wire.FetchResponse) {
 			if *relies > 0 && n.logEnd(a.PartitionIndex) >= *relies {
 				*relies = 0
 			}
+			n.fetchedAfterElection(a.PartitionIndex)
 		}
 	}
 }

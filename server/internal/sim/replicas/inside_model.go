@@ -1,9 +1,12 @@
 package replicas
 
 import (
+	"errors"
+	"io/fs"
 	"slices"
 	"time"
 
+	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
@@ -35,7 +38,7 @@ func (w *world) hasRunningPeers(n *node) bool {
 	return !slices.ContainsFunc(w.head.image.Topic(topic).Partitions, func(p *metadata.Partition) bool { return electable(p.ISR, p.ELR, n.id) })
 }
 
-// enableTiering asks until the controller accepts. It refuses while a broker has no object storage.
+// enableTiering asks until the controller accepts.
 func (w *world) enableTiering() {
 	if !w.rest && !w.set(topicResource, topic, "remote.storage.enable", "true") {
 		w.after(500*time.Millisecond, w.enableTiering)
@@ -70,4 +73,21 @@ func (n *node) limitDisk() {
 	if usage, err := n.disk.Usage(logDir); err == nil && n.full {
 		n.disk.SetCapacity(usage.Total - usage.Free + 512<<10)
 	}
+}
+
+// recoveryState says how far the last start of a broker has got with its logs.
+type recoveryState uint8
+
+const (
+	recovering recoveryState = iota
+	recovered
+	// outOfSpace means that the indexes and producer snapshots which a power failure has cost need more than the free space and
+	// log.reserve.bytes. The start fails, as in Kafka, and a later one must find every record.
+	outOfSpace
+)
+
+// hasExhaustedDisk reports whether an error is that of a full disk, on which the broker has already used its reserve.
+func (n *node) hasExhaustedDisk(cause error) bool {
+	_, err := n.disk.Stat(logDir + "/millrace-reserve")
+	return n.full && commitlog.IsFull(cause) && errors.Is(err, fs.ErrNotExist)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/server/internal/sim/events"
+	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
 // TestSeedsInsideTheModel runs SIM_SEEDS seeds from SIM_SEED on, or a few.
@@ -99,6 +100,36 @@ func TestALeaderOnAFullDiskGivesWayWithoutNewMetadata(t *testing.T) {
 		if now := w.head.partition(0); electable(now.ISR, now.ELR, n.id) || now.Leader < 1 {
 			w.fail("the disk of broker %d is full, and the partition is %+v", n.id, now)
 		}
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+func TestAStartThatRunsOutOfSpaceLosesNothing(t *testing.T) {
+	w := newWorld(new(timeline), 1, Options{Brokers: 1, RecordsOnly: true, DrawsSettings: true})
+	w.mix = &mix{factor: 1, minISR: 1, transactional: true, calm: 1}
+	clear(w.drawn)
+	w.drawn["log.flush.offset.checkpoint.interval.ms"] = "3600000" // no producer snapshot is synced
+	_, err := w.outcome(1, func() {
+		w.boot()
+		w.run(time.Second)
+		w.head.createTopic()
+		for range 20 {
+			w.produce(0)
+		}
+		w.run(12 * time.Second)
+		w.rest = true
+		n := w.nodes[0]
+		n.crash(n.disk.PowerOff(vfs.CrashOptions{}))
+		n.setFull(true)
+		n.start()
+		if n.recovery != outOfSpace {
+			w.fail("the start has had enough space, so the history shows nothing")
+		}
+		n.setFull(false)
+		w.await(w.settled)
+		w.checkDrawn(0)
 	})
 	if err != nil {
 		t.Error(err)

@@ -54,7 +54,8 @@ type node struct {
 	lackedBefore [partitions]int32
 
 	// full is true while another program fills its disk (inside_model.go).
-	full bool
+	full     bool
+	recovery recoveryState
 
 	// after is the disk as a power cut in the middle of an event left it.
 	after *vfs.Mem
@@ -114,7 +115,15 @@ func (n *node) start() {
 		UnderLoad: loaded, JournalBytes: journalBytes, Volume: n.drawVolume(), Delayed: func() { w.report.Delayed++ },
 	})
 	w.note("broker %d starts", n.id)
-	if err := n.m.Load(context.Background(), nil); err != nil {
+	n.recovery = recovering
+	err := n.m.Load(context.Background(), nil)
+	if n.recovery == outOfSpace {
+		w.note("broker %d lacks the space to recover its logs", n.id)
+		n.kill()
+		return
+	}
+	n.recovery = recovered
+	if err != nil {
 		w.fail("node %d does not start: %v", n.id, err)
 		return
 	}
@@ -459,7 +468,9 @@ func (n *node) AlterPartition(_ context.Context, r *wire.AlterPartitionRequest) 
 
 // DirFailed implements replica.Cluster.
 func (n *node) DirFailed(_ replica.Dir, _ int, cause error) {
-	if n.after == nil {
+	if n.recovery == recovering && n.hasExhaustedDisk(cause) {
+		n.recovery = outOfSpace
+	} else if n.after == nil {
 		n.w.fail("the disk of node %d is well, and it says: %v", n.id, cause)
 	}
 }

@@ -35,6 +35,15 @@ func (w *world) electedUncleanly(p, leader, epoch int32) {
 	}
 }
 
+// fetchedAfterElection follows each fetch. A replica that was elected uncleanly copies from its former leader until it gets the metadata,
+// so the log that it leads with may lack more keys than the one that it had at the election.
+func (n *node) fetchedAfterElection(p int32) {
+	l, now, known := &n.w.ledger, n.w.head.partition(p), n.image.Topic(topic).Partition(p)
+	if n.w.isVoid(p, known.LeaderEpoch) && electable(now.ISR, now.ELR, n.id) {
+		l.thinned[p] = max(l.thinned[p], l.relies[p][n.id-1])
+	}
+}
+
 // isVoid reports whether an unclean election has followed a leader epoch, so that its acknowledgements promise nothing.
 func (w *world) isVoid(p, epoch int32) bool { return epoch < w.ledger.since[p] }
 

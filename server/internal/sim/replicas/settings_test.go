@@ -30,7 +30,7 @@ func TestSeedsWithDrawnSettings(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v\nto see it again: SIM_SEED=%d SIM_SEEDS=1 go test -run %s ./server/internal/sim/replicas", r.Mix, err, seed, t.Name())
 		}
-		if seed < first+3 && seeds > 1 && r.FullDisks == 0 { // some runs with full disks differ in their events
+		if seed < first+3 && seeds > 1 {
 			if again, _ := run(seed, o); again != r {
 				t.Errorf("seed %d does not repeat itself: %+v, then %+v", seed, r, again)
 			}
