@@ -55,6 +55,7 @@ type fetcher struct {
 	backoff                 time.Duration
 	failures                streak.Streak
 	throttled               time.Duration // what the last response asked a Consumer to wait
+	roundTrip               time.Duration // of the fastest request in this session
 	// servedFirst is the first partition that got records in the last response outside a session, or nil.
 	servedFirst *kafka.TopicIDPartition
 }
@@ -159,6 +160,7 @@ type fetchResult struct {
 	response *wire.FetchResponse
 	release  func() // of the response's memory
 	err      error
+	took     time.Duration
 }
 
 // discard gives back the memory of an answer that is not stored.
@@ -376,6 +378,9 @@ func (f *fetcher) take(r fetchResult) {
 		}
 		f.pause()
 		return
+	}
+	if f.opening() || r.took < f.roundTrip {
+		f.roundTrip = r.took
 	}
 	f.sessionID = r.response.SessionID
 	f.sessionless = f.sessionID == 0 && f.opening()

@@ -11,7 +11,9 @@ import (
 
 // The fetcher waits only briefly for a flush before it asks for more records, so that a large append or a slow directory does not hold up
 // the other partitions. When many replicas are flushing, the volume is the limit for all, and frequent requests would only cost CPU time.
+// A flush that ends during a request is reported up to a round trip late, so the wait also grows with the distance to the leader.
 const (
+	flushWaitRoundTrips = 4
 	flushWaitPerReplica = time.Millisecond
 	flushWaitMin        = 4 * time.Millisecond
 	flushWaitMax        = 20 * time.Millisecond
@@ -23,7 +25,8 @@ func (f *fetcher) awaitFlush(ctx context.Context) {
 	if flushes == 0 {
 		return
 	}
-	timer := time.NewTimer(min(max(time.Duration(flushes)*flushWaitPerReplica, flushWaitMin), flushWaitMax))
+	wait := max(time.Duration(flushes)*flushWaitPerReplica, flushWaitRoundTrips*f.roundTrip, flushWaitMin)
+	timer := time.NewTimer(min(wait, flushWaitMax))
 	defer timer.Stop()
 	for {
 		select {

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
 // slowFlush is a replica whose flush does not end.
@@ -25,4 +27,18 @@ func TestASlowFlushDelaysTheNextFetchOnlyBriefly(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The stub's round trip takes 10 ms. A request after 4 ms would keep the leader from learning of a flush of 5 ms until it has returned.
+func TestAFollowerOfADistantLeaderWaitsLongerForItsFlush(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var s slowFlush
+		p := newPool(&s, new(quota.Throttle))
+		defer p.Close()
+		p.Follow(new(Slot), Partition{Replica: &s, Directory: &s}, 1, 0)
+		time.Sleep(time.Millisecond)
+		if n := s.requestsIn(300 * time.Millisecond); n != 10 {
+			t.Errorf("%d requests in 300 ms, want 10: one for each round trip and wait of 20 ms", n)
+		}
+	})
 }

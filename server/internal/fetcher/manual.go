@@ -36,7 +36,7 @@ func (p *Pool) Next(leader int32) *wire.FetchRequest { return p.first(leader).re
 
 // Take handles the response to that request, or its failure.
 func (p *Pool) Take(leader int32, response *wire.FetchResponse, release func(), err error) {
-	p.first(leader).take(fetchResult{response, release, err})
+	p.first(leader).take(fetchResult{response: response, release: release, err: err})
 }
 
 // Abandon gives up that response: the next request is sent before it has come.

@@ -38,6 +38,7 @@ func (f *fetcher) send(ctx context.Context, lane int, request *wire.FetchRequest
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(request.MaxWaitMs)*time.Millisecond+timeout)
 	defer cancel()
+	begun := time.Now()
 	response, release, err := o.Peers.Fetch(ctx, f.leader, f.number, lane, request)
-	return fetchResult{response, release, err}
+	return fetchResult{response, release, err, time.Since(begun)}
 }
