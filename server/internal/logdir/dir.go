@@ -227,7 +227,7 @@ type Stats struct {
 	Damage int64
 	// Held is the memory, in bytes, for appends that are durable in the journal and not yet written to their segments.
 	Held int64
-	// Syncs is how long the direct syncs took, and the journal's fsyncs that did not overlap one.
+	// Syncs is how long the direct syncs took, and the journal's fsyncs as far as they did not overlap one.
 	Syncs Latency
 	// Free and Total are the bytes of the file system, or -1 if they are unknown.
 	Free, Total int64

@@ -12,8 +12,9 @@ import (
 // direct sync. The following rounds continue with the journal meanwhile.
 type directSync struct {
 	dir *Dir
-	// state is guarded by syncer.mu.
+	// Guarded by syncer.mu.
 	state directState
+	ended time.Time
 	// number counts the direct syncs, for Log.directSync. Only rounds use it.
 	number uint32
 
@@ -52,9 +53,9 @@ func (x *directSync) init(d *Dir) {
 	}
 }
 
-// start begins to sync the items that the journal has not chosen. With floorDue it syncs the floor even if there are none. It returns false
-// if there is nothing to do. Only a full round calls it.
-func (x *directSync) start(items []syncItem, floorDue bool) bool {
+// start begins to sync the items that the journal has not chosen. With floorDue it syncs the floor even if there are none.
+// Only a full round calls it.
+func (x *directSync) start(items []syncItem, floorDue bool) {
 	d, s := x.dir, &x.dir.sync
 	x.number++
 	for _, it := range items {
@@ -66,7 +67,7 @@ func (x *directSync) start(items []syncItem, floorDue bool) bool {
 	}
 	x.floorDue = (floorDue || len(x.items) > 0) && d.floor.unsynced()
 	if len(x.items) == 0 && !x.floorDue {
-		return false
+		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -77,7 +78,6 @@ func (x *directSync) start(items []syncItem, floorDue bool) bool {
 	} else {
 		go x.runner()
 	}
-	return true
 }
 
 // run syncs the items, lets a full round start, and answers.
@@ -95,6 +95,7 @@ func (x *directSync) run() {
 
 	s.mu.Lock()
 	x.state = directIdle
+	x.ended = time.Now()
 	s.start()
 	s.mu.Unlock()
 	s.answerAndExit(notices)

@@ -63,9 +63,11 @@ func (s *syncer) flush(r round, notices Notices) {
 	}
 	err := s.syncNames()
 	if err == nil && !(planted.Enabled && s.skipSyncs) {
-		overlaps := r.kind == journalOnly || s.direct.start(items, r.floorDue)
+		if r.kind == fullRound {
+			s.direct.start(items, r.floorDue)
+		}
 		items = slices.DeleteFunc(items, func(it syncItem) bool { return !it.chosen })
-		err = s.writeJournal(items, overlaps)
+		err = s.writeJournal(items)
 	}
 	err = s.endFlushes(items, err, notices)
 	d.stall.round.stop()
@@ -152,9 +154,8 @@ func (s *syncer) syncNames() error {
 	return err
 }
 
-// writeJournal writes the items to the journal, and syncs those that it could not take. overlaps says that a direct sync is running,
-// which accounts for the volume's time.
-func (s *syncer) writeJournal(items []syncItem, overlaps bool) error {
+// writeJournal writes the items to the journal, and syncs those that it could not take.
+func (s *syncer) writeJournal(items []syncItem) error {
 	if len(items) == 0 {
 		return nil
 	}
@@ -168,12 +169,23 @@ func (s *syncer) writeJournal(items []syncItem, overlaps bool) error {
 			d.stall.round.progress()
 		}
 	}
-	if overlaps {
-		d.journal.cost.observe(loadOf(items), 0)
-	} else {
+	s.observeJournal(items, begun)
+	return d.classifyErrors(items)
+}
+
+// observeJournal is observe without the time that a direct sync accounts for.
+func (s *syncer) observeJournal(items []syncItem, begun time.Time) {
+	s.mu.Lock()
+	state, ended := s.direct.state, s.direct.ended
+	s.mu.Unlock()
+	switch {
+	case state == directRunning:
+		s.dir.journal.cost.observe(loadOf(items), 0)
+	case ended.After(begun):
+		s.observe(items, ended)
+	default:
 		s.observe(items, begun)
 	}
-	return d.classifyErrors(items)
 }
 
 // observe records how long the volume was busy with the items. The cost model and the finding disk.saturated add these times up.

@@ -187,8 +187,8 @@ func TestDuringADirectSync(t *testing.T) {
 }
 
 // nodeInDirectSync returns a node with two logs. A large append to the second has just begun an fsync of that duration.
-func nodeInDirectSync(t *testing.T, mem *vfs.Mem, duration time.Duration) *node {
-	fail := vfs.NewFail(mem)
+func nodeInDirectSync(t *testing.T, fsys vfs.FS, duration time.Duration) *node {
+	fail := vfs.NewFail(fsys)
 	n := newNode(t, fail, nil)
 	n.host("t", idT, 2)
 	n.appendAll(2, "a")
@@ -223,5 +223,17 @@ func TestJournaledAppendsDoNotHideAHungDirectSync(t *testing.T) {
 		check(t, "what hangs", n.d.Hang(), SyncHang)
 		time.Sleep(time.Minute)
 		check(t, "stalls and their ends", fmt.Sprint(n.stalls.Load(), n.resumes.Load()), "1 1")
+	})
+}
+
+// The cost model and the findings about slow volumes need the whole time for which the volume was busy.
+func TestAJournalSyncThatOutlastsADirectSyncIsMeasured(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		fail := vfs.NewFail(vfs.NewMem())
+		n := nodeInDirectSync(t, fail, time.Second)
+		defer n.close()
+		fail.Add(&vfs.Rule{Ops: vfs.OpSync, Path: "d1/millrace-journal.*", Hook: delay(3 * time.Second), Times: 1})
+		check(t, "a small append", n.append("t", 0, "c"), nil)
+		check(t, "seconds in the histogram", n.d.Syncs().Seconds, 3.0)
 	})
 }
