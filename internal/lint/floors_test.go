@@ -156,7 +156,7 @@ var libraries = map[string][]string{
 	"github.com/oschwald/maxminddb-golang/v2":  {"connect/pipeline"},
 	"go.yaml.in/yaml/v3":                       {"connect/pipeline", "connect/logstash", "cmd/millrace/internal/apply/manifest"},
 	"golang.org/x/text":                        {"connect/pipeline", "connect/internal/lines", "connect/internal/capture/mytypes"},
-	"golang.org/x/sys":                         {"server/internal/vfs", "server/internal/listener", "internal/smallfile"},
+	"golang.org/x/sys":                         {"server/internal/vfs", "server/internal/listener", "internal/smallfile", "cmd/millrace/internal/node"},
 	"github.com/twmb/franz-go":                 franzGo,
 	"github.com/twmb/franz-go/pkg/kadm":        franzGo,
 	"github.com/twmb/franz-go/pkg/kmsg":        franzGo,
