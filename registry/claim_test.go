@@ -31,6 +31,16 @@ func TestARepairThatTimesOutIsRepeated(t *testing.T) {
 	}
 }
 
+func TestARepairKeepsItsProgress(t *testing.T) {
+	r, err := registry.New(registry.Config{Kafka: kafkatest.Start(t).KafkaOpts(), URL: "http://127.0.0.1:0"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if unrepaired, err := r.RepairInShortAttempts(t.Context()); unrepaired > 0 || err != nil {
+		t.Errorf("%d keys are not repaired: %v", unrepaired, err)
+	}
+}
+
 func TestARepairThatIsTooLargeStopsNoOther(t *testing.T) {
 	c := kafkatest.Start(t)
 	c.CreateTopic("_schemas", 1, "cleanup.policy", "compact", "max.message.bytes", "1000")

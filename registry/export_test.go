@@ -3,6 +3,7 @@ package registry
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"slices"
@@ -82,6 +83,40 @@ func (r *Registry) RepairAfterATimeout(ctx context.Context, lengths ...int) (lat
 	}
 	_, err = r.fence(ctx, state.Leader{})
 	return string(record.Key), last, err
+}
+
+// RepairInShortAttempts has a leader repair late records in three attempts, each of which is cancelled during its second batch. It returns
+// the number of keys that were never written.
+func (r *Registry) RepairInShortAttempts(ctx context.Context) (unrepaired int, err error) {
+	const attempts = 3
+	late, written, cancel := map[string]bool{}, 0, func() {}
+	r.cfg.Kafka = append(r.cfg.Kafka, kgo.WithHooks(produced(func(now *kgo.Record) { // stands for what reads the topic
+		delete(late, string(now.Key))
+		if written++; written > restoreBatch {
+			cancel()
+		}
+		r.log.apply([]*kgo.Record{now})
+	})))
+	if r.log, err = openJournal(ctx, &r.cfg); err != nil {
+		return 0, err
+	}
+	defer r.log.close()
+	term, err := r.fence(ctx, state.Leader{})
+	if err != nil {
+		return 0, err
+	}
+	for n := range attempts * restoreBatch {
+		record := state.SetMode(fmt.Sprint(n), "READONLY")
+		late[string(record.Key)] = true
+		r.log.stale = append(r.log.stale, record)
+	}
+	for range attempts {
+		attempt, stop := context.WithCancel(ctx)
+		written, cancel = 0, stop
+		err = r.log.repair(attempt, term)
+		stop()
+	}
+	return len(late), err
 }
 
 // RegisterJudged registers a fixed type of Avro as a request does. It calls a function after each judgement, before the writer has it.

@@ -327,27 +327,36 @@ func (j *journal) term() state.Leader {
 	return j.machine.Leader()
 }
 
-// repair writes what is known now under the keys that former leaders wrote too late. After a failure, the next call writes them again.
-// Only the writer calls it.
+// repair writes what is known now under the keys that former leaders wrote too late. After a failure, the next call continues with
+// the batch that failed. Only the writer calls it.
 func (j *journal) repair(ctx context.Context, term state.Leader) error {
+	for {
+		if repaired, err := j.repairBatch(ctx, term); repaired < restoreBatch || err != nil {
+			return err
+		}
+	}
+}
+
+func (j *journal) repairBatch(ctx context.Context, term state.Leader) (repaired int, err error) {
 	j.mu.Lock()
 	clear(j.refused)
-	machine, records := j.machine, make([]state.Record, len(j.stale))
-	for i, late := range j.stale {
-		records[i] = machine.Current(late)
+	machine, records := j.machine, make([]state.Record, min(len(j.stale), restoreBatch))
+	for i := range records {
+		records[i] = machine.Current(j.stale[i])
 		records[i].Leader = term
 	}
 	j.mu.Unlock()
-	err := j.appendAll(ctx, records, restoreBatch)
+	err = j.appendAll(ctx, records, restoreBatch)
 	if errors.Is(err, kerr.MessageTooLarge) {
 		err = j.repairFitting(ctx, records)
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if j.machine == machine && err == nil {
-		j.stale = slices.Delete(j.stale, 0, len(records))
+	if j.machine != machine || err != nil {
+		return 0, err
 	}
-	return err
+	j.stale = slices.Delete(j.stale, 0, len(records))
+	return len(records), nil
 }
 
 // repairFitting leaves out the repairs that are larger than max.message.bytes, since they would block all changes.
