@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -18,7 +17,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/client"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -37,90 +35,71 @@ const (
 	readBytes      measure = "bytes read"      // since the start, from files and sockets
 )
 
-func deployForAging(t *testing.T) *rehearsal {
+func deployForAging(t *testing.T, nodeSettings ...string) *rehearsal {
 	testrun.NeedsLong(t)
 	binary := instrumentedBinary(t)
-	r := deployBuilds(t, binary, binary)
+	r := deployBuilds(t, binary, binary, nodeSettings...)
 	r.workAndCheck()
 	return r
 }
 
+// listingBytes is what the backup may allocate for each restore point, when it lists its store once an hour. --keep bounds their number.
+const listingBytes = 1 << 10
+
 // The history has several MiB in each topic, so a service that keeps it, or reads it again, exceeds the margins.
 func TestAgeAddsNoPeriodicWork(t *testing.T) {
-	r := deployForAging(t)
-	sample := func() map[string]usage {
-		r.awaitRecovery()
-		r.awaitRestorePoint()
-		before := r.usage()
-		r.clock.suspend(2 * time.Hour) // every periodic job runs once
-		r.awaitRecovery()
-		r.workAndCheck()
-		after := r.usage()
-		for service, u := range after {
-			u[allocatedBytes] -= before[service][allocatedBytes]
-			u[readBytes] -= before[service][readBytes]
-		}
-		t.Log(after)
-		return after
-	}
-	young := sample()
-	// The nodes store three copies of all history, over 100 MiB, and so get wider margins.
-	young["nodes"][heapBytes] += 32 << 20
-	young["nodes"][readBytes] += 16 << 20
-	for _, m := range r.nodes {
-		m.override("log.scrub.bytes.per.second=0") // reading all logs is the scrubber's purpose
-	}
+	r := deployForAging(t, "log.scrub.bytes.per.second=0") // reading all logs is the scrubber's purpose
+	standby := r.startMirror()
+	young, youngTime := r.measurePeriodicWork(standby)
+	young["backup"][allocatedBytes] += historyLength * listingBytes
 	restartAfter := func(change string, apply func()) {
 		for _, d := range r.services {
 			d.stop()
 		}
 		apply()
-		roll(r)
 		for _, d := range r.services {
 			d.start()
 		}
 		for _, d := range r.services {
 			d.await(d.probe)
 		}
-		old := sample()
-		kept := compareUsage(old, young, 1, usage{heapBytes: 8 << 20})
-		worked := compareUsage(old, young, 2, usage{allocatedBytes: 32 << 20, readBytes: 4 << 20})
+		// The services read the history once. The nodes pool the buffers of those large fetches, up to 64 MiB each, until a restart.
+		r.awaitRestorePoint()
+		roll(r)
+		old, oldTime := r.measurePeriodicWork(standby)
+		kept := compareUsage(old, young, 1, usage{heapBytes: 4 << 20})
+		worked := compareUsage(old, young, 2*max(1, oldTime.Seconds()/youngTime.Seconds()), usage{allocatedBytes: 32 << 20, readBytes: 4 << 20})
 		if err := errors.Join(kept, worked); err != nil {
 			t.Errorf("after %s:\n%v", change, err)
 		}
 	}
-	restartAfter("a month", r.writeHistory)
-	restartAfter("compaction", func() { r.run("admin", "topic compact", stateTopics...) })
+	restartAfter("a month", func() { r.writeHistory(standby) })
+	restartAfter("compaction", func() {
+		r.run("admin", "topic compact", stateTopics...)
+		standby.run("admin", "topic compact", mirrorTopics...)
+	})
 	r.canary.finish()
 }
 
-// writeHistory adds a month with a write every minute to the state of the workers, the registries and the group coordinators.
-// It repeats the latest records, so the state itself stays the same.
-func (r *rehearsal) writeHistory() {
-	const minutes = 30 * 24 * 60
-	for _, topic := range []string{"_schemas", "connect-configs", "connect-offsets", "connect-status"} {
-		keys := strings.Split(r.run("admin", "consume --registry off", topic, "--format", `%k\n`), "\n")
-		latest := map[string]string{}
-		for i, record := range slices.Collect(strings.Lines(r.run("admin", "export", topic))) {
-			if topic == "_schemas" {
-				clear(latest) // earlier records may be of a leader that is fenced now
-			}
-			if topic != "connect-configs" || keys[i] == "session-key" { // the order of its other records matters
-				latest[keys[i]] = record
-			}
-		}
-		if len(latest) == 0 {
-			r.t.Fatalf("%s has nothing to repeat", topic)
-		}
-		records := strings.Join(slices.Sorted(maps.Values(latest)), "")
-		r.pipe(strings.Repeat(records, minutes/len(latest)), "admin", "produce --input json --keep-partition --compression none", topic)
+// measurePeriodicWork has every periodic job run at least once. Frequent jobs run in proportion to the time that it returns.
+func (r *rehearsal) measurePeriodicWork(standby *site) (map[string]usage, time.Duration) {
+	r.awaitRecovery()
+	r.checkRecords()
+	r.awaitMirror(standby)
+	r.awaitRestorePoint()
+	start, before := time.Now(), r.usage()
+	r.clock.suspend(2 * time.Hour)
+	r.awaitRecovery()
+	r.workAndCheck()
+	r.awaitMirror(standby)
+	r.awaitRestorePoint()
+	after := r.usage()
+	for service, u := range after {
+		u[allocatedBytes] -= before[service][allocatedBytes]
+		u[readBytes] -= before[service][readBytes]
+		r.t.Log(service, u)
 	}
-	admin := kadm.NewClient(r.connect("admin"))
-	defer admin.Close()
-	ends := must(admin.ListEndOffsets(r.t.Context())).Offsets()
-	for range minutes / len(ends.Sorted()) {
-		require(r.t, admin.CommitAllOffsets(r.t.Context(), "history", ends))
-	}
+	return after, time.Since(start)
 }
 
 // The first wave fills caches and pools. Each margin for a count is below the number of names in the later waves. Files and series
@@ -185,16 +164,11 @@ func (r *rehearsal) useAndAbandon(ctx context.Context, name string) {
 	r.succeed(pick(r, r.instances("rest-proxy")).request("admin", "/consumers/"+name, `{"format":"json"}`, http.StatusOK))
 }
 
-func (s *site) connect(user string, more ...kgo.Opt) *kgo.Client {
-	options := append(must(client.Options(s.clientProperties(user))), kgo.SeedBrokers(s.brokers()...))
-	return must(kgo.NewClient(append(options, more...)...))
-}
-
 // compareUsage checks the measures that have a margin.
-func compareUsage(got, level map[string]usage, factor int, margins usage) (err error) {
+func compareUsage(got, level map[string]usage, factor float64, margins usage) (err error) {
 	for service := range level {
 		for m, margin := range margins {
-			if got[service][m] > factor*level[service][m]+margin {
+			if got[service][m] > int(factor*float64(level[service][m]))+margin {
 				err = errors.Join(err, fmt.Errorf("%s: %d %s, after %d", service, got[service][m], m, level[service][m]))
 			}
 		}

@@ -2,6 +2,7 @@ package production
 
 import (
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -18,9 +19,11 @@ const (
 	retention    = 30 * oneDay // the most that the teams' policies allow
 )
 
+var buildFlags = strings.Fields(os.Getenv("BUILD_FLAGS"))
+
 func TestUpgradeAndCalendar(t *testing.T) {
 	previous := testrun.NeedsVariable(t, "MILLRACE_PREVIOUS")
-	r := deployBuilds(t, previous, instrumentedBinary(t))
+	r := deployBuilds(t, previous, instrumentedBinary(t, buildFlags...))
 	r.lasting = append(r.lasting, "backup.missed_records") // the backup of 0.6.0 reports the records that a join purges
 	calendar := slices.Clone(steps)
 	r.random.Shuffle(len(calendar), func(i, j int) { calendar[i], calendar[j] = calendar[j], calendar[i] })
@@ -51,7 +54,7 @@ func TestChosenSteps(t *testing.T) {
 		}
 		calendar = append(calendar, steps[i])
 	}
-	binary := instrumentedBinary(t)
+	binary := instrumentedBinary(t, buildFlags...)
 	r := deployBuilds(t, binary, binary)
 	r.interval = stepInterval
 	r.follow(calendar)
@@ -79,7 +82,7 @@ type rehearsal struct {
 func deploy(t *testing.T, binary string) *rehearsal { return deployBuilds(t, binary, node.Binary(t)) }
 
 // deployBuilds starts with one binary, and has another for the canary and the upgrade.
-func deployBuilds(t *testing.T, binary, current string) *rehearsal {
+func deployBuilds(t *testing.T, binary, current string, nodeSettings ...string) *rehearsal {
 	start := time.Now()
 	r := &rehearsal{
 		site:    newSite(t, binary, newSecrets(t)),
@@ -89,9 +92,12 @@ func deployBuilds(t *testing.T, binary, current string) *rehearsal {
 		payUser: "pay-1",
 	}
 	r.first, r.current = binary, current
+	for _, m := range r.nodes {
+		m.override(nodeSettings...)
+	}
 	r.startNodes()
 	r.run("admin", "apply -f resources")
-	r.addUsers("registry", "connect", "rest-proxy", "console", "backup", "canary", shopUser, connectorUser, r.payUser)
+	r.addCheapUsers("registry", "connect", "rest-proxy", "console", "backup", "canary", shopUser, connectorUser, r.payUser)
 	for _, d := range r.services {
 		d.start()
 	}
@@ -108,11 +114,18 @@ func deployBuilds(t *testing.T, binary, current string) *rehearsal {
 func (r *rehearsal) follow(calendar []step) {
 	r.workAndCheck()
 	r.checkAuditLog()
+	// The checks repeat the commands above, each of which takes many times the CPU with the race detector.
+	installed, forChecks := r.binary, r.binary
+	if slices.Contains(buildFlags, "-race") {
+		forChecks = instrumentedBinary(r.t)
+	}
 	for _, s := range calendar {
 		r.take(s)
+		r.binary = forChecks
 		r.awaitRecovery()
 		r.clock.jump(r.interval)
 		r.workAndCheck()
+		r.binary = installed
 	}
 	r.canary.finish()
 	r.checkReplicas()
@@ -120,8 +133,8 @@ func (r *rehearsal) follow(calendar []step) {
 }
 
 func (r *rehearsal) take(s step) {
-	r.t.Logf("day %d: %s (%s)", r.clock.wall/oneDay, s.name, s.manual)
 	start := time.Now()
+	r.t.Logf("%s, day %d: %s (%s)", start.Format(time.TimeOnly), r.clock.wall/oneDay, s.name, s.manual)
 	s.run(r)
 	r.t.Logf("the step took %v", time.Since(start).Round(time.Second))
 }

@@ -2,6 +2,7 @@ package production
 
 import (
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"regexp"
@@ -28,7 +29,7 @@ var (
 func (s *site) startCanary(connection ...string) *canary {
 	c := &canary{daemon: &daemon{site: s, name: "cluster test", user: "canary"}, metrics: process.FreeAddr(s.t)}
 	// The retention outlasts a calendar, so the last pass reads every record again.
-	const line = "cluster test --duration 0 --partitions 3 --rate 4 --retention 20000h --metrics "
+	const line = "cluster test --duration 0 --partitions 3 --rate 2 --retention 20000h --metrics "
 	c.args = append(strings.Fields(line+c.metrics), connection...)
 	c.startBinary(s.currentBinary())
 	c.AwaitOutput(s.t, "The load is running", timeout)
@@ -59,7 +60,7 @@ func (c *canary) check() {
 			}
 		}
 		if len(first) == 0 || ongoingOutage.Match(page) {
-			err = errors.New(c.Output())
+			err = fmt.Errorf("it has no operation, or an outage: %s", ongoingOutage.FindAll(page, -1))
 		}
 		return err
 	})

@@ -158,11 +158,7 @@ func (s *site) compareChecklistWithConsole() {
 func (s *site) checkCAOfALink() {
 	target := node.Start(s.t, nil)
 	defer target.Kill()
-	var source strings.Builder
-	for key, value := range s.clientProperties("admin") {
-		fmt.Fprintf(&source, "%s=%s\n", key, value)
-	}
-	replaceFile(s.t, s.path("source.properties"), source.String())
+	replaceFile(s.t, s.path("source.properties"), s.connection("", "admin"))
 	s.succeed(s.execute("", nil, "link", "create", "site", "--config", "source.properties", "--topics", cardsTopic, "-b", target.Addr))
 	s.await("doctor reports the link's CA", func() error {
 		if out, _ := s.execute("", nil, "doctor", "-b", target.Addr); !strings.Contains(out, "in the truststore of the link site") {

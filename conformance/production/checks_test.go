@@ -10,8 +10,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/millrace-io/millrace/conformance/node"
 )
 
 func (r *rehearsal) workAndCheck() {
@@ -152,8 +150,11 @@ func (r *rehearsal) checkDoctor() {
 		}
 		var problems []error
 		for line := range strings.Lines(out) {
-			var c node.Check
+			var c struct{ Level, About, Code, Subject string }
 			require(r.t, json.Unmarshal([]byte(line), &c))
+			if c.Code == "group.behind" && c.Subject == "group/"+billingGroup { // checkRecords leaves it behind
+				continue
+			}
 			if !slices.Contains([]string{"ok", "note"}, c.Level) && c.About != "disks" && !slices.Contains(r.lasting, c.Code) {
 				problems = append(problems, errors.New(line))
 			}

@@ -5,8 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -16,16 +14,12 @@ import (
 
 const oneDay = 24 * time.Hour
 
-var buildInstrumented = sync.OnceValues(func() (string, error) {
-	flags := []string{"-overlay=conformance/production/testdata/overlay/overlay.json", "-ldflags=-w -checklinkname=0"}
-	return node.Build(append(flags, strings.Fields(os.Getenv("BUILD_FLAGS"))...)...)
-})
-
 // instrumentedBinary is this commit with the files of testdata/overlay in its package main, which make it follow a clock. No other package
 // is compiled again, and the product has no code for it.
-func instrumentedBinary(t *testing.T) string {
+func instrumentedBinary(t *testing.T, flags ...string) string {
 	testrun.Needs(t, "amd64", runtime.GOARCH == "amd64")
-	path, err := buildInstrumented()
+	overlay := []string{"-overlay=conformance/production/testdata/overlay/overlay.json", "-ldflags=-w -checklinkname=0"}
+	path, err := node.Build(append(overlay, flags...)...)
 	require(t, err)
 	return path
 }

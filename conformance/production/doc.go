@@ -12,6 +12,6 @@
 //	STEPS=roll,replace-ca go test -run TestChosenSteps   runs these steps on this commit
 //	LONG=1 go test -run TestAge                          measures the processes with a month of state, and after things have expired
 //
-// BUILD_FLAGS=-race or BUILD_FLAGS=-tags=invariants applies to the processes of this commit in these tests. Several runs can share a
+// BUILD_FLAGS=-race or BUILD_FLAGS=-tags=invariants applies to the processes of this commit in the calendars. Several runs can share a
 // machine.
 package production

@@ -35,6 +35,7 @@ type pipeline struct {
 	*site
 	db       *pgx.Conn
 	search   *elasticmock.Cluster
+	indexed  event
 	stateDir string
 	stopJoin func()
 }
@@ -47,13 +48,18 @@ type row struct {
 
 func startPipeline(s *site) *pipeline {
 	database := connect.StartPostgres(s.t)
-	p := &pipeline{site: s, search: elasticmock.New(s.t, 1), stateDir: s.t.TempDir()}
+	search := elasticmock.New(s.t, 1)
+	searchURL, indexed := serve(s.t, search.Serve)
+	p := &pipeline{site: s, search: search, indexed: indexed, stateDir: s.t.TempDir()}
 	p.db = must(pgx.Connect(s.t.Context(), database.String()))
 	s.t.Cleanup(func() { p.db.Close(context.Background()) })
 	must(p.db.Exec(s.t.Context(), `
 		CREATE TABLE makers (id int PRIMARY KEY, name text);
 		CREATE TABLE items (id int PRIMARY KEY, name text, maker int);
 		CREATE TABLE copied (LIKE items INCLUDING ALL);
+		CREATE FUNCTION announce() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NOTIFY copied; RETURN NULL; END';
+		CREATE TRIGGER announce AFTER INSERT OR UPDATE OR DELETE ON copied EXECUTE FUNCTION announce();
+		LISTEN copied;
 		ALTER TABLE makers REPLICA IDENTITY FULL;
 		ALTER TABLE items REPLICA IDENTITY FULL;
 		INSERT INTO makers SELECT n, 'first' FROM generate_series(0, 4) n;
@@ -64,7 +70,7 @@ func startPipeline(s *site) *pipeline {
 	replaceFile(s.t, s.path("secrets/shop.properties"), "jaas="+jaas(connectorUser))
 	replaceFile(s.t, s.path("secrets/systems.properties"), strings.Join([]string{
 		"host=" + database.Hostname(), "port=" + database.Port(), "database=postgres", "user=postgres", "password=not-checked",
-		"jdbc=jdbc:postgresql://" + database.Host + "/postgres", "search=" + p.search.URL,
+		"jdbc=jdbc:postgresql://" + database.Host + "/postgres", "search=" + searchURL,
 	}, "\n"))
 	s.run("admin", "apply -f connectors.yaml")
 	p.startJoin()
@@ -131,20 +137,27 @@ func (p *pipeline) changeRows(random *rand.Rand) {
 // check does not report a timeout as one, because it may be a loss.
 func (p *pipeline) check() {
 	items := p.query("SELECT id, maker, name FROM items")
+	joined := p.query("SELECT i.id, maker, concat(i.name, '/', m.name) FROM items i JOIN makers m ON m.id = maker")
 	for _, end := range []struct {
-		name string
-		want map[int]row
-		read func() map[int]row
+		name    string
+		want    map[int]row
+		read    func() map[int]row
+		changes event
 	}{
-		{"the JDBC sink", items, func() map[int]row { return p.query("SELECT id, maker, name FROM copied") }},
-		{"the Elasticsearch sink", items, p.documents},
-		{"the join", p.query("SELECT i.id, maker, concat(i.name, '/', m.name) FROM items i JOIN makers m ON m.id = maker"), p.joined},
+		{"the JDBC sink", items, func() map[int]row { return p.query("SELECT id, maker, name FROM copied") }, p.copied},
+		{"the Elasticsearch sink", items, p.documents, p.indexed},
+		{"the join", joined, p.joined, p.commits(joinedTopic)},
 	} {
-		for start := time.Now(); !maps.Equal(end.read(), end.want); time.Sleep(time.Second) {
-			if time.Since(start) > timeout {
-				p.t.Fatalf("%s has\n%v\nwant\n%v\n%s", end.name, end.read(), end.want, p.run("admin", "connect list"))
-			}
+		if !end.changes.until(p.t, func() bool { return maps.Equal(end.read(), end.want) }) {
+			p.t.Fatalf("%s has\n%v\nwant\n%v\n%s", end.name, end.read(), end.want, p.run("admin", "connect list"))
 		}
+	}
+}
+
+// copied is the event of the JDBC sink's commits.
+func (p *pipeline) copied(ctx context.Context) {
+	if _, err := p.db.WaitForNotification(ctx); ctx.Err() == nil {
+		require(p.t, err)
 	}
 }
 

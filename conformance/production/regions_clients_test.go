@@ -77,7 +77,7 @@ func (c *movingClients) startCounter(r *region) {
 
 // sell writes records one at a time, so that they span several transactions of the counter.
 func (c *movingClients) sell(r *region, count int) {
-	producer := must(kgo.NewClient(append(must(client.Options(r.clientProperties(shopUser))), kgo.SeedBrokers(r.brokers()...))...))
+	producer := r.connect(shopUser)
 	defer producer.Close()
 	ctx, cancel := context.WithTimeout(c.t.Context(), timeout)
 	defer cancel()
@@ -134,18 +134,17 @@ func requireSameItems(t *testing.T, what string, got, want []string) {
 
 // checkTotals does not report a timeout as one, because it may be a loss.
 func (c *movingClients) checkTotals(r *region) {
-	got := map[string]int{}
-	for start := time.Now(); !maps.Equal(got, c.totals); time.Sleep(time.Second) {
-		tooHigh := false
+	got, tooHigh := map[string]int{}, false
+	r.commits(totalsTopic).until(c.t, func() bool {
 		for _, record := range r.committed(totalsTopic, `%k=%v\n`) {
 			product, total, _ := strings.Cut(record, "=")
 			got[product] = must(strconv.Atoi(total))
 			tooHigh = tooHigh || got[product] > c.totals[product]
 		}
-		if tooHigh || time.Since(start) > timeout {
-			c.t.Errorf("the totals in %s are\n%v\nwant\n%v", r.name, got, c.totals)
-			return
-		}
+		return tooHigh || maps.Equal(got, c.totals)
+	})
+	if tooHigh || !maps.Equal(got, c.totals) {
+		c.t.Errorf("the totals in %s are\n%v\nwant\n%v", r.name, got, c.totals)
 	}
 }
 

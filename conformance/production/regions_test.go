@@ -84,10 +84,10 @@ func (r *region) restartNodes() {
 	r.awaitInSync()
 }
 
-// connection returns the lines of a properties file with which a user reaches the region.
-func (r *region) connection(prefix, user string) string {
+// connection returns the lines of a properties file with which a user reaches the site.
+func (s *site) connection(prefix, user string) string {
 	var text strings.Builder
-	for key, value := range r.clientProperties(user) {
+	for key, value := range s.clientProperties(user) {
 		fmt.Fprintf(&text, "%s%s=%s\n", prefix, key, value)
 	}
 	return text.String()

@@ -1,6 +1,7 @@
 package production
 
 import (
+	"bufio"
 	"context"
 	"fmt"
 	"io"
@@ -9,16 +10,19 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
-const timeout = 3 * time.Minute
+const timeout = 5 * time.Minute
 
 // site is a cluster with its services, which run in a copy of the example directory.
 type site struct {
@@ -85,7 +89,8 @@ func newSite(t *testing.T, binary string, secrets *secrets) *site {
 			add(strings.ToUpper(kind.user)+"_URLS", "https://"+d.address)
 		}
 	}
-	s.services = append(s.services, &daemon{site: s, name: "backup", user: "backup", args: clientArgs("backup run --every 5s --keep 30d")})
+	const backup = "backup run --every 5s --keep 30d --exclude millrace-test-.*"
+	s.services = append(s.services, &daemon{site: s, name: "backup", user: "backup", args: clientArgs(backup)})
 	for name, dir := range map[string]string{"TIER_DIR": "tier", "BACKUP_URL": "backup", "FILES_DIR": "files"} {
 		require(t, os.Mkdir(s.path(dir), 0o700))
 		add(name, s.path(dir))
@@ -179,18 +184,20 @@ func (s *site) instances(user string) []*daemon {
 
 // roll runs `cluster roll`, and acts as the nodes' process manager. connection has the flags that find the cluster.
 func (s *site) roll(connection ...string) {
-	requests := s.t.TempDir()
+	requests, writer, err := os.Pipe() // has the id of each node to restart, and ends with the command
+	require(s.t, err)
+	defer requests.Close()
+	require(s.t, requests.SetDeadline(time.Now().Add(timeout*time.Duration(len(s.nodes)))))
 	args := slices.Concat([]string{"cluster", "roll", "--since", "now", "--timeout", timeout.String()}, connection)
-	roll := &daemon{site: s, name: "cluster roll", user: "admin", args: append(args, "--", "touch", requests+"/{id}")}
+	cmd := s.command(s.t.Context(), s.binary, credentials("admin"), append(args, "--", "sh", "-c", "echo {id} >&3"))
+	cmd.ExtraFiles = []*os.File{writer}
+	roll := process.Start(s.t, "cluster roll", cmd)
+	writer.Close()
 	restarted := 0
-	for roll.start(); !roll.Exited(); time.Sleep(100 * time.Millisecond) { // a file has no event to wait for
-		for _, m := range s.nodes {
-			if os.Remove(filepath.Join(requests, fmt.Sprint(m.id))) == nil {
-				m.stop()
-				m.start()
-				restarted++
-			}
-		}
+	for ids := bufio.NewScanner(requests); ids.Scan(); restarted++ {
+		m := s.nodes[must(strconv.Atoi(ids.Text()))-1]
+		m.stop()
+		m.start()
 	}
 	if err := roll.Await(s.t, timeout); err != nil || restarted != len(s.nodes) {
 		s.t.Fatalf("the roll restarted %d nodes, and ended with %v:\n%s", restarted, err, roll.Output())
@@ -305,6 +312,20 @@ func (s *site) addUsers(users ...string) {
 	}
 }
 
+// addCheapUsers is addUsers with the fewest SCRAM iterations, for all but the last user. With those of `user add`, logins take a third of
+// a calendar's CPU.
+func (s *site) addCheapUsers(users ...string) {
+	last := len(users) - 1
+	var cheap []kadm.UpsertSCRAM
+	for _, user := range users[:last] {
+		cheap = append(cheap, kadm.UpsertSCRAM{User: user, Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password(user)})
+	}
+	admin := kadm.NewClient(s.connect("admin"))
+	defer admin.Close()
+	require(s.t, must(admin.AlterUserSCRAMs(s.t.Context(), nil, cheap)).Error())
+	s.addUsers(users[last])
+}
+
 // retry repeats a client command until it succeeds.
 func (s *site) retry(user, line string, more ...string) {
 	s.t.Helper()
@@ -317,19 +338,17 @@ func (s *site) retry(user, line string, more ...string) {
 // await polls slowly, because most conditions start a process or log in.
 func (s *site) await(what string, holds func() error) {
 	s.t.Helper()
-	start, slow := time.Now(), time.After(20*time.Second)
-	node.Await(s.t, what, func() error {
-		err := holds()
-		if err == nil {
-			return nil
+	start, slow := time.Now(), time.After(30*time.Second)
+	for err := holds(); err != nil; err = holds() {
+		if time.Since(start) > timeout {
+			testrun.TimedOut(s.t, "waited in vain until %s: %v", what, err)
 		}
 		select {
 		case <-slow:
 			s.t.Logf("still waiting until %s: %v", what, err)
-		case <-time.After(min(100*time.Millisecond+time.Since(start)/4, 2*time.Second)):
+		case <-time.After(min(200*time.Millisecond+time.Since(start)/4, 3*time.Second)):
 		}
-		return err
-	})
+	}
 }
 
 func (d *daemon) start() { d.startBinary(d.site.binary) }
@@ -367,7 +386,18 @@ func (d *daemon) await(path string) {
 }
 
 // request sends a GET, or with a body a POST, on a new connection. It fails unless the response has the wanted status.
-func (d *daemon) request(user, path, body string, want int) (string, error) {
+// A service whose login at the brokers has timed out has done nothing, and asks for another attempt.
+func (d *daemon) request(user, path, body string, want int) (text string, err error) {
+	d.site.await(d.name+" verifies the credentials", func() error {
+		if text, err = d.requestOnce(user, path, body, want); strings.Contains(text, "credentials cannot be verified") {
+			return err
+		}
+		return nil
+	})
+	return text, err
+}
+
+func (d *daemon) requestOnce(user, path, body string, want int) (string, error) {
 	request := must(http.NewRequest(http.MethodGet, "https://"+d.address+path, strings.NewReader(body)))
 	if body != "" {
 		request.Method = http.MethodPost

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/backup/store"
 )
 
 // whileDown waits until the cluster has noticed that a node is down, and works without it.
@@ -95,20 +98,23 @@ func recopy(r *rehearsal) {
 
 // awaitRestorePoint returns the time of an exact restore point that has everything written so far.
 func (r *rehearsal) awaitRestorePoint() string {
-	latest := func() string {
-		out, _ := r.try("admin", "backup show") // it fails before the first restore point
-		first, _, _ := strings.Cut(out, "\n")
-		return first
+	var latest format.Header
+	read := func() error {
+		backup, err := format.Open(r.t.Context(), must(store.Open(r.path("backup"))))
+		if err == nil && len(backup.Points) > 0 {
+			latest, err = backup.Header(r.t.Context(), backup.Points[len(backup.Points)-1].Number)
+		}
+		return err
 	}
-	for range 2 { // the first may have begun earlier
-		previous := latest()
-		r.await("the backup writes an exact restore point", func() error {
-			if now := latest(); now == previous || !strings.Contains(now, "exact") {
-				return fmt.Errorf("the latest is %q", now)
-			}
-			return nil
-		})
-	}
+	r.await("the backup exists", read)
+	begun := latest.Number + 1 // it may have begun before the last write
+	r.await("the backup writes an exact restore point", func() error {
+		if err := read(); err != nil || latest.LastExact > begun {
+			return err
+		}
+		return fmt.Errorf("the latest is %+v", latest)
+	})
+	r.run("admin", "backup show")
 	return r.clock.now().UTC().Format(time.RFC3339Nano)
 }
 
@@ -136,11 +142,16 @@ func undoRelease(r *rehearsal) {
 	r.finishRestore(cardsTopic)
 }
 
-// inSecondCluster runs a drill in an empty cluster. The teams stay in the first one.
-func (r *rehearsal) inSecondCluster(drill func(*site)) {
+func (r *rehearsal) startSecondCluster() *site {
 	second := newSite(r.t, r.binary, r.secrets)
 	second.clock = r.clock
 	second.startNodes()
+	return second
+}
+
+// inSecondCluster runs a drill in an empty cluster. The teams stay in the first one.
+func (r *rehearsal) inSecondCluster(drill func(*site)) {
+	second := r.startSecondCluster()
 	drill(second)
 	for _, m := range second.nodes {
 		m.Kill()
@@ -157,11 +168,7 @@ func restoreCluster(r *rehearsal) {
 
 func promoteLink(r *rehearsal) {
 	r.inSecondCluster(func(second *site) {
-		var source strings.Builder
-		for key, value := range r.clientProperties("backup") {
-			fmt.Fprintf(&source, "%s=%s\n", key, value)
-		}
-		replaceFile(r.t, second.path("source.properties"), source.String())
+		replaceFile(r.t, second.path("source.properties"), r.connection("", "backup"))
 		second.run("admin", "link create first --config source.properties", "--from", strings.Join(r.brokers(), ","),
 			"--topics", ordersTopic+"|"+cardsTopic, "--groups", billingGroup)
 		r.work()
