@@ -65,7 +65,7 @@ func (l *Link) Back(ctx context.Context, names []string, cut int64) ([]Return, e
 	var whole, shortened localTopics
 	for _, r := range all {
 		switch {
-		case len(r.Connectors) > 0 && !l.IgnoreWorkers:
+		case len(r.Connectors) > 0 && l.standby() && !l.IgnoreWorkers: // in a migration, the next step may stop the workers
 			return nil, refusef("%s; stop the workers first, or run `millrace link back` with --ignore-workers", r.Note)
 		case r.Cut > cut:
 			most := slices.MaxFunc(all, func(a, b Return) int { return cmp.Compare(a.Cut, b.Cut) })

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/testrun"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -64,7 +65,7 @@ func joinAsWorker(t *testing.T, client *kgo.Client, url string) {
 	noError(t, err)
 }
 
-func TestBackRefusesWhileAWorkerRunsConnectors(t *testing.T) {
+func TestOnlyAStandbyRefusesBackWhileAWorkerRunsConnectors(t *testing.T) {
 	t.Parallel()
 	source, here := kafkatest.Start(t), kafkatest.Start(t)
 	source.CreateTopic("pipes-status", 1, "cleanup.policy", "compact")
@@ -84,7 +85,13 @@ func TestBackRefusesWhileAWorkerRunsConnectors(t *testing.T) {
 		status.Topic = "pipes-status"
 		noError(t, client.ProduceSync(t.Context(), status).FirstErr())
 		l.IgnoreWorkers = c.ignore
-		_, err := l.Back(t.Context(), nil, 10)
+		l.Settings[linkproto.StandbyKey] = "false"
+		returns, err := l.Back(t.Context(), nil, 10)
+		if err != nil || c.refused && !strings.Contains(returns[0].Note, "are running sink") {
+			t.Errorf("%+v in a migration: got %+v, %v", c, returns, err)
+		}
+		l.Settings[linkproto.StandbyKey] = "true"
+		_, err = l.Back(t.Context(), nil, 10)
 		if (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), "are running sink") {
 			t.Errorf("%+v: got %v", c, err)
 		}

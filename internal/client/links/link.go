@@ -52,7 +52,7 @@ type Link struct {
 	Name      string
 	Settings  map[string]string // as they were when it was opened; a secret is ""
 	CheckOnly bool              // Pause, Resume, Restart, Back and Delete make their checks and change nothing
-	// IgnoreWorkers lets Back proceed while Connect workers run connectors.
+	// IgnoreWorkers lets Back proceed in standby mode while Connect workers run connectors.
 	IgnoreWorkers bool
 	client        *kgo.Client
 }

@@ -167,7 +167,7 @@ are any, and --cut deletes them.`,
 	cutFlag(cmd, &cut)
 	cmd.Flags().BoolVar(&all, "all", false, "reverse all topics that were replicated to the link's source")
 	cmd.Flags().BoolVar(&plan, "plan", false, "count the records that would be deleted, and change nothing")
-	cmd.Flags().BoolVar(&ignoreWorkers, "ignore-workers", false, "proceed although Connect workers with these topics are running connectors")
+	cmd.Flags().BoolVar(&ignoreWorkers, "ignore-workers", false, "in standby mode, proceed although Connect workers are running connectors")
 	command.Exclusive(cmd, "plan", "cut")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		topics := args[1:]
