@@ -259,8 +259,12 @@ func (c *comparison) run(ctx context.Context) (err error) {
 	}
 	c.uncopied = c.ranges[there].To - c.end()
 	if from, to := c.end(), c.ranges[there].To; c.parted && from < to {
-		what := amount.Of(to-from, "record") + " reached the source after the promotion, or a forced one did not wait"
-		c.differences, c.uncopied = append(c.differences, Difference{c.partition, from, to - 1, what}), 0
+		mirrored, unread := c.mirroredBack(ctx, from)
+		c.uncopied, err = 0, cmp.Or(err, unread)
+		if !mirrored {
+			what := amount.Of(to-from, "record") + " reached the source after the promotion, or a forced one did not wait"
+			c.differences = append(c.differences, Difference{c.partition, from, to - 1, what})
+		}
 	}
 	c.cursors = [2]*cursor{} // with their responses
 	return err

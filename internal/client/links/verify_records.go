@@ -13,11 +13,12 @@ import (
 
 // entry is a record as far as a comparison needs it.
 type entry struct {
-	side     side
-	offset   int64
-	epoch    int32
-	producer int64 // of a transaction; else record.NoProducerID
-	key, sum uint64
+	side        side
+	offset      int64
+	epoch       int32
+	producer    int64 // of a transaction; else record.NoProducerID
+	key, sum    uint64
+	timestampMs int64
 
 	tombstone, control, abort bool
 }
@@ -80,7 +81,7 @@ func (e *entries) decode(b record.Batch) error {
 			field(header.Value)
 		}
 		maphash.WriteComparable(&h, r.Timestamp)
-		of.sum = h.Sum64()
+		of.sum, of.timestampMs = h.Sum64(), r.Timestamp
 		e.all = append(e.all, of)
 	}
 	return nil

@@ -54,7 +54,7 @@ func (m *memoryLog) read(_ context.Context, _ int32, offset int64) (scan.Chunk, 
 //	a=1  a record      a=  a tombstone      a=1+  a record of a transaction      _  a hole
 //	commit, abort      markers              opened  the record of a promotion    old:a=1  a message of format 1
 //
-// @N sets the leader epoch of what follows.
+// @N sets the leader epoch of what follows, and ~N after a value its timestamp.
 func logOf(text string) *memoryLog {
 	m, epoch := new(memoryLog), int32(0)
 	for word := range strings.FieldsSeq(text) {
@@ -90,6 +90,9 @@ func batchOf(offset int64, epoch int32, word string) []byte {
 	}
 	key, value, _ := strings.Cut(word, "=")
 	r := record.Record{Key: []byte(key), Timestamp: 1000}
+	if _, timestamp, has := strings.Cut(value, "~"); has {
+		fmt.Sscan(timestamp, &r.Timestamp)
+	}
 	if value != "" {
 		r.Value = []byte(value)
 	}
@@ -204,6 +207,37 @@ func TestVerifyFindsLateRecordsWithoutTheOpenedRecord(t *testing.T) {
 			if got := compared(t, ours, theirs, kind); !strings.Contains(got, late) {
 				t.Errorf("%s, from %v: %s", kind, starts, got)
 			}
+		}
+	}
+}
+
+func TestVerifyTellsTheCopiesOfAFailbackFromLateWrites(t *testing.T) {
+	for _, c := range []struct {
+		name, policy, ours, theirs string
+		start                      int64
+		late                       bool
+	}{
+		{"copies", "delete", "b=2 c=3 d=4", "b=2+ commit c=3+ commit", 0, false},
+		{"repeated copies", "delete", "b=2 c=3", "b=2+ c=3+ abort b=2+ c=3+ commit", 0, false},
+		{"a write between copies", "delete", "b=2 c=3", "b=2 x=9 c=3", 0, true},
+		{"a repeated record from before the promotion", "delete", "b=2", "b=2 a=1", 0, true},
+		{"an expired original", "delete", "b=2~5 c=3~6", "b=2~5+ commit c=3~6+ commit", 3, false},
+		{"a write after an expired original", "delete", "b=2~5 c=3~6", "b=2~5 c=3~6 x=9~7 x=9~8", 3, true},
+		{"an old write without a mirror", "delete", "b=2~5 c=3~6", "x=1~1 x=2~1 x=3~1 x=4~1", 3, true},
+		{"a compacted original", "compact", "_ c=3 b=4~6", "b=2~5 c=3", 0, false},
+		{"a newer write of a key", "compact", "c=3 b=4~6", "c=3 b=4~6 b=9~7", 0, true},
+		{"an older write of a key without a mirror", "compact", "b=4~6", "b=9~5", 0, true},
+	} {
+		ours, theirs := logOf("a=1 @1048600 opened "+c.ours), logOf("a=1 "+c.theirs)
+		ours.start = c.start
+		topic := localTopic{settings: map[string]string{keyCleanup: c.policy}}
+		all, err := comparisons(t.Context(), topic, [2]log{ours, theirs})
+		if err != nil {
+			t.Fatal(err)
+		}
+		all[0].ranges[here].To, all[0].parted = 1, true // as endAtPromotion does
+		if err := all[0].run(t.Context()); err != nil || (len(all[0].differences) > 0) != c.late {
+			t.Errorf("%s: %v, %v", c.name, all[0].differences, err)
 		}
 	}
 }
