@@ -153,6 +153,7 @@ type judgement struct {
 	version *state.Version
 	known   bool // the version was there already; a new one has no id yet
 	id      int  // that the request wants, -1 for none
+	maxID   int  // of an import: the highest id that the registry of origin has assigned
 }
 
 // register has the leader decide on a new version of a subject. It returns the version, which may have been there already.
@@ -180,7 +181,7 @@ func (r *Registry) register(c *call, judge func(*state.Snapshot) (judgement, err
 			if j.version.ID, err = idFor(now, j.version, j.id); err != nil {
 				return nil, err
 			}
-			return recordsOf(now, j.version), nil
+			return append(now.ReserveIDs(state.Context(j.version.Subject), j.maxID), recordsOf(now, j.version)...), nil
 		})
 		if !errors.Is(err, errMoved) {
 			return j.version, err
@@ -265,7 +266,7 @@ func (r *Registry) judge(ctx context.Context, s *state.Snapshot, subject string,
 		return j, nil
 	}
 	if importing { // the registry of origin has accepted the version
-		return j, checkReplacement(s, v, j.id)
+		return j, r.checkReplacement(s, v, j.id, parsed)
 	}
 	return j, r.checkFloatingReferences(s, subject, parsed)
 }

@@ -88,6 +88,10 @@ func (r *Registry) registerSchema(c *call) (any, error) {
 	if request.Version == latest {
 		request.Version = 0
 	}
+	maxID, err := c.importedMaxID(&request)
+	if err != nil {
+		return nil, err
+	}
 	// What is there already needs no leader.
 	if v, err := r.lookUp(c.ctx, c.s, c.subject, request.Schema, c.flag("normalize"), false); err == nil && v != nil && request.ID == nil && request.Version == 0 && r.asLast(c.s, v, &request) {
 		return r.given(c, v, request.Text)
@@ -96,7 +100,9 @@ func (r *Registry) registerSchema(c *call) (any, error) {
 		return nil, err
 	}
 	v, err := r.register(c, func(s *state.Snapshot) (judgement, error) {
-		return r.judge(c.ctx, s, c.subject, request, c.flag("normalize"), c.flag("force"))
+		j, err := r.judge(c.ctx, s, c.subject, request, c.flag("normalize"), c.flag("force"))
+		j.maxID = maxID
+		return j, err
 	})
 	if err != nil {
 		return nil, err

@@ -34,3 +34,13 @@ func (s *Snapshot) Restore(now *Snapshot, keys map[string]bool) (records []Recor
 	})
 	return records, displaced
 }
+
+// ReserveIDs returns the record, if one is needed, after which a context assigns only higher ids.
+func (s *Snapshot) ReserveIDs(context string, upTo int) []Record {
+	if upTo <= s.MaxID(context) {
+		return nil
+	}
+	raised := &Snapshot{maxIDs: maps.Clone(s.maxIDs)}
+	raised.maxIDs[context] = upTo
+	return []Record{raised.Noop()}
+}

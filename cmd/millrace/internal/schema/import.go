@@ -49,7 +49,7 @@ func planImport(cmd *cobra.Command, client *sr.Client, all []exportedSchema) (*i
 	}
 	job.schemas, err = referencesFirst(slices.DeleteFunc(slices.Clone(all), func(s exportedSchema) bool {
 		old := versions[s.key()]
-		return s.Deleted && old.Deleted && old.Text == s.Text // registering it would reactivate it for a moment
+		return s.Deleted && old.Deleted && old.Text == s.Text && job.hasMaxID(cmd.Context(), s) // registering it reactivates it for a moment
 	}))
 	return job, err
 }
@@ -110,13 +110,37 @@ func (j *importJob) register(interrupt context.Context) (registered []exportedSc
 			err = j.beginSubject(ctx, s)
 		}
 		if err == nil {
-			err = ask(ctx, j.client, http.MethodPost, subjects.Path(s.Subject)+"/versions", s.storedSchema, nil)
+			err = j.registerVersion(ctx, s)
 		}
 		if err != nil {
 			return j.schemas[:i], fmt.Errorf("%s version %d: %w", s.Subject, s.Version, ExplainRegistry(err))
 		}
 	}
 	return j.schemas, nil
+}
+
+// registerVersion also reserves the ids up to MaxID. Other registries ignore that parameter.
+func (j *importJob) registerVersion(ctx context.Context, s exportedSchema) error {
+	path := subjects.Path(s.Subject) + "/versions"
+	if s.MaxID > 0 {
+		path += fmt.Sprint("?maxId=", s.MaxID)
+	}
+	if err := ask(ctx, j.client, http.MethodPost, path, s.storedSchema, nil); err != nil {
+		return err
+	}
+	if !j.hasMaxID(ctx, s) {
+		j.cmd.PrintErrf("Warning: this registry may assign the ids %d to %d again, which the exported one has used.\n", s.ID+1, s.MaxID)
+	}
+	return nil
+}
+
+// hasMaxID reports whether the registry is known to assign only ids above the MaxID of a schema.
+func (j *importJob) hasMaxID(ctx context.Context, s exportedSchema) bool {
+	if s.MaxID == 0 {
+		return true
+	}
+	id, err := maxIDBeside(ctx, j.client, s)
+	return err == nil && id >= s.MaxID
 }
 
 // beginSubject puts a subject into mode IMPORT, and gives a new one its compatibility level.

@@ -2,10 +2,13 @@ package schema
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/registry"
@@ -89,4 +92,39 @@ func TestAnInterruptedImportRestoresModes(t *testing.T) {
 		t.Fatal("the import was not interrupted")
 	}
 	importSample(t, url) // it would warn of a subject in mode IMPORT
+}
+
+func TestTheIDOfAPermanentlyDeletedSchemaIsNotAssignedAfterAnImport(t *testing.T) {
+	t.Parallel()
+	origin, target := startRegistry(t, func() {}), startRegistry(t, func() {})
+	importSample(t, origin)
+	importSample(t, target)
+	// useID registers a schema in each context, and deletes it permanently.
+	useID := func(url string, want int) {
+		client, err := sr.NewClient(sr.URLs(url))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, path := range []string{"/subjects/gone", "/subjects/:.x:gone"} {
+			var got struct{ ID int }
+			err := errors.Join(
+				ask(t.Context(), client, http.MethodPost, path+"/versions", map[string]string{"schema": `"bytes"`}, &got),
+				ask(t.Context(), client, http.MethodDelete, path, nil, nil),
+				ask(t.Context(), client, http.MethodDelete, path+"?permanent=true", nil, nil))
+			if err != nil || got.ID != want {
+				t.Fatalf("%s has the id %d, want %d: %v", path, got.ID, want, err)
+			}
+		}
+	}
+	useID(origin, 3)
+	exported, err := execute(t.Context(), origin, "export", "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, url := range []string{target, startRegistry(t, func() {})} {
+		if out, err := execute(t.Context(), url, "import", exported); err != nil || strings.Contains(out, "Warning") {
+			t.Fatal(out, err)
+		}
+		useID(url, 4)
+	}
 }

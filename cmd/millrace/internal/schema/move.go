@@ -21,6 +21,8 @@ type exportedSchema struct {
 	storedSchema
 	Deleted       bool   `json:"deleted,omitempty"`
 	Compatibility string `json:"compatibility,omitempty"` // the level that applies to the subject
+	// MaxID is the highest id that the context has assigned, if the export lacks its schema. Records may still carry that id.
+	MaxID int `json:"maxId,omitempty"`
 }
 
 type subjectVersion struct {
@@ -74,6 +76,34 @@ func addLevels(ctx context.Context, client *sr.Client, all []exportedSchema) err
 	return nil
 }
 
+// maxIDBeside returns the highest id that was assigned in the context of a schema, or 0 if the registry does not say.
+func maxIDBeside(ctx context.Context, client *sr.Client, s exportedSchema) (int, error) {
+	var answer struct{ MaxID int }
+	path := fmt.Sprintf("/schemas/ids/%d?fetchMaxId=true&subject=%s", s.ID, url.QueryEscape(s.Subject))
+	err := ask(ctx, client, http.MethodGet, path, nil, &answer)
+	return answer.MaxID, err
+}
+
+// addMaxIDs sets MaxID in the schema with the highest id of each context.
+func addMaxIDs(ctx context.Context, client *sr.Client, all []exportedSchema) error {
+	highest := make(map[string]*exportedSchema)
+	for i, s := range all {
+		if name := contextOf.FindString(s.Subject); highest[name] == nil || s.ID > highest[name].ID {
+			highest[name] = &all[i]
+		}
+	}
+	for _, s := range highest {
+		id, err := maxIDBeside(ctx, client, *s)
+		if err != nil {
+			return ExplainRegistry(err)
+		}
+		if id > s.ID {
+			s.MaxID = id
+		}
+	}
+	return nil
+}
+
 func exportCommand() *cobra.Command {
 	var r RegistryFlag
 	cmd := &cobra.Command{
@@ -93,6 +123,9 @@ the output into any other schema registry, with the same ids. It includes soft-d
 			}
 			if err := addLevels(cmd.Context(), client, all); err != nil {
 				cmd.PrintErrf("Warning: the export lacks compatibility levels, beginning with %v\n", err)
+			}
+			if err := addMaxIDs(cmd.Context(), client, all); err != nil {
+				cmd.PrintErrf("Warning: the export lacks the highest id that was assigned: %v\n", err)
 			}
 			out := bufio.NewWriter(cmd.OutOrStdout())
 			for _, s := range all {
