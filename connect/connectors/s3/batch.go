@@ -33,8 +33,10 @@ type file struct {
 	count        int
 	siblings     []*file // the views of the same records, with this one
 
-	checksums   checksums
-	headerBytes int // what writer has put before the first group
+	checksums     checksums
+	headerBytes   int // what writer has put before the first group
+	maxEntryBytes int
+	overhead      int64 // what countOverhead has added to the spool
 
 	layout *layout
 	group  group       // the entries that writer has not encoded yet
@@ -52,6 +54,8 @@ type file struct {
 func (f *file) write(offset int64, entry []byte, reserve columns.Reserve) error {
 	f.last = offset
 	f.count++
+	f.maxEntryBytes = max(f.maxEntryBytes, len(entry))
+	defer f.countOverhead()
 	f.checksums.update(offset, entry)
 	if f.upload.id == "" { // afterwards the file is never compared
 		if err := f.checksums.save(); err != nil {
@@ -104,6 +108,8 @@ func (f *file) close(reserve columns.Reserve) error {
 
 // release returns the file's buffers to the spool.
 func (f *file) release() {
+	f.body.spool.count(-f.overhead)
+	f.overhead = 0
 	f.group.reset()
 	f.checksums.discard(f.checksums.size)
 	f.body.discard(f.body.size)

@@ -66,3 +66,22 @@ func (s *sink) rotateIfCannotSpill(ctx context.Context) error {
 	s.spool.excess, s.spool.createErr = 0, nil
 	return nil
 }
+
+const (
+	// offsetBytes is what the worker keeps for each uncommitted record.
+	offsetBytes = 8
+	// avroBlockBytes is the buffer of an ocf.Writer. The last entry of a block can extend it.
+	avroBlockBytes = 72 << 10
+)
+
+// countOverhead counts the memory that an open file needs outside its buffers. It cannot spill, so the buffers spill sooner.
+func (f *file) countOverhead() {
+	bytes := int64(f.count) * offsetBytes / blockBytes * blockBytes // in whole blocks, since all tasks share the counter
+	if f.layout.avro && f.writer != nil {
+		bytes += avroBlockBytes + int64(f.maxEntryBytes)
+	}
+	if bytes != f.overhead {
+		f.body.spool.count(bytes - f.overhead)
+		f.overhead = bytes
+	}
+}

@@ -130,3 +130,27 @@ func TestFilesRotateEarlyWithoutATemporaryDirectory(t *testing.T) {
 		t.Errorf("the files are %q, and %d bytes are in memory", names, bufferedBytes.Load())
 	}
 }
+
+func TestOffsetsAndAvroBlocksCountInTheMemoryLimit(t *testing.T) {
+	const records = 8192
+	l, err := avroFiles{groupBytes: 1000}.layout(connect.StringSchema)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var s spool // without room, so all buffers are in its file
+	defer s.close()
+	f := &file{layout: l}
+	f.body.spool, f.group.spool, f.checksums.spool = &s, &s, &s
+	for offset := range int64(records) {
+		if err := f.write(offset, []byte("\x02a"), nil); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want := int64(8*records + 72<<10 + 2); s.bytes != want {
+		t.Errorf("%d bytes are counted, want %d", s.bytes, want)
+	}
+	f.release()
+	if s.bytes != 0 {
+		t.Errorf("%d bytes stay counted", s.bytes)
+	}
+}
