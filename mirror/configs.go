@@ -153,11 +153,33 @@ func (s *session) syncConfigs(ctx context.Context, l *ledger) (differences, erro
 		}}
 	}
 	found, err := s.reconcileSettings(ctx, l, kind, slices.Sorted(maps.Keys(byRemote)))
+	if err == nil && authority == reconcile.Owner && l.name != readOnly {
+		err = s.followCompaction(ctx, found, originals, copies)
+	}
 	if err == nil && l.name == s.String() { // only the periodic job keeps its ledger
 		s.logKeptRetention(found, l.kept, originals, copies)
 		l.kept = found
 	}
 	return found, err
+}
+
+// followCompaction compacts the copies whose retention would delete keys that the source keeps, as after the source's topic was recreated.
+// The retention becomes the minimum compaction lag, so no record is removed sooner than before.
+func (s *session) followCompaction(ctx context.Context, found differences, originals, copies map[string]topicConfigs) (err error) {
+	const policy, minLag = "cleanup.policy", "min.compaction.lag.ms"
+	for topic, all := range found {
+		at := slices.IndexFunc(all, func(d reconcile.Difference) bool { return d.Key == policy && d.Outcome == reconcile.Conflict })
+		own := copies[topic]
+		lag := max(own.limit("retention.ms"), originals[topic].limit(minLag))
+		if at < 0 || all[at].Source.Text != "compact" || own.text(policy) != "delete" || own.text("remote.storage.enable") == "true" ||
+			lag >= own.limit("max.compaction.lag.ms") { // a broker refuses the last two
+			continue
+		}
+		delay := reconcile.Difference{Key: minLag, Target: own.overrides(false)[minLag], Source: reconcile.Value{Set: true, Text: fmt.Sprint(lag)}}
+		err = errors.Join(err, s.alterConfigs(ctx, topic, []reconcile.Difference{all[at], delay}))
+		found[topic] = slices.Delete(all, at, at+1)
+	}
+	return err
 }
 
 // logKeptRetention logs the new differences that stay because the source's value would delete records in the target.

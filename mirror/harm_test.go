@@ -103,6 +103,25 @@ func TestTheOnlyCopyIsNotShortened(t *testing.T) {
 	inModes(t, scenarios, "connectors", "provenance")
 }
 
+func TestTheCopyOfARecreatedTopicKeepsItsKeys(t *testing.T) {
+	inModes(t, map[string]func(*pair){
+		"with a retention": func(p *pair) {
+			p.run()
+			p.recreate("cleanup.policy", "compact")
+			p.settle()
+			p.is("policy", p.b.config(p.copy, "cleanup.policy"), "compact")
+			p.is("lag", p.b.config(p.copy, "min.compaction.lag.ms"), "604800000")
+		},
+		"an archive": func(p *pair) {
+			p.run()
+			p.b.configure(p.copy, "retention.ms", "-1")
+			p.recreate("cleanup.policy", "compact")
+			p.settle()
+			p.is("policy", p.b.config(p.copy, "cleanup.policy"), "delete")
+		},
+	}, "connectors")
+}
+
 // staysDeleted deletes a topic in one region, creates it again, and follows the advice to delete it in the other region too.
 func staysDeleted(p *pair, topic string, here, there *site) {
 	here.delete(topic)
@@ -140,6 +159,22 @@ func TestADeletedTopicIsNotRefilled(t *testing.T) {
 			p.run()
 			p.recreate()
 			p.is("records", len(p.a.records("t")), "0")
+		},
+		"before its own region's mirror has noticed it": func(p *pair) {
+			p.run()
+			p.stop()
+			p.a.CreateTopic("tt", 1)
+			p.a.put("tt", "k=old")
+			p.run("B->A.enabled=false")
+			p.is("the copy", p.b.pairs("tt"), "[k=old]")
+			p.stop()
+			p.a.delete("tt")
+			p.run()
+			p.is("partitions", p.a.partitions("tt"), "0")
+			p.a.CreateTopic("tt", 1)
+			p.a.put("tt", "k=new")
+			p.settle()
+			p.is("the new topic", p.a.pairs("tt"), "[k=new]")
 		},
 		"unless it had only copies": func(p *pair) {
 			p.run()

@@ -372,6 +372,9 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *inflow) (err error) 
 			continue
 		}
 		u.logs[tp] = &provenance.Log{Source: u.key(tp.Topic), Topic: tp.Topic, Partition: tp.Partition}
+		if u.stateID != "" { // it is stored with the first copy at the latest
+			p.Seen[u.stateID] = u.key(tp.Topic).TopicID
+		}
 		at, known := p.next(u.key(tp.Topic))
 		waits := p.awaitsTurn(u.key(tp.Topic))
 		if !known {

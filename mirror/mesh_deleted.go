@@ -45,6 +45,22 @@ func (all states) history(topic, id string) topicHistory {
 	return h
 }
 
+// deletedEarly stands in for the state of a topic that the target has deleted before its own mirror noticed that topic. The receiver has
+// the source's states. They show that the source has copied from the topic, and that the target's stateTopic has outlived it.
+// Otherwise the result is nil.
+func (all states) deletedEarly(tp connect.TopicPartition, target *upstream) *part {
+	if all[tp] == nil {
+		return nil
+	}
+	seen := provenance.Source{Cluster: target.cluster, TopicID: all[tp].Seen[target.stateID]}
+	if seen.TopicID == "" || seen == target.key(tp.Topic) || !all.history(tp.Topic, all[tp].topicID).held[seen] {
+		return nil
+	}
+	p := newPart()
+	p.topicID = seen.TopicID
+	return p
+}
+
 // deletion is what the deletion of a topic in a flow's target means for the source's topic of that name.
 type deletion int
 
@@ -101,10 +117,12 @@ func (s *session) withholdDeleted(ctx context.Context, u *upstream) error {
 		return err
 	}
 	for _, topic := range missing {
-		old := ours[connect.TopicPartition{Topic: topic}]
-		if old != nil && errors.Is(described[topic].Err, kerr.UnknownTopicOrPartition) &&
-			s.judgeDeletion(u, theirs, ours, topic, provenance.Source{Cluster: target.cluster, TopicID: old.topicID}) == final {
-			u.withhold(topic, s.deletedInTarget())
+		tp := connect.TopicPartition{Topic: topic}
+		for _, old := range []*part{ours[tp], theirs.deletedEarly(tp, target)} {
+			if old != nil && errors.Is(described[topic].Err, kerr.UnknownTopicOrPartition) &&
+				s.judgeDeletion(u, theirs, ours, topic, provenance.Source{Cluster: target.cluster, TopicID: old.topicID}) == final {
+				u.withhold(topic, s.deletedInTarget())
+			}
 		}
 	}
 	return nil
@@ -118,16 +136,30 @@ func (f Flow) deletedInTarget() string {
 // everything is a position after all records. It leaves room for arithmetic.
 var everything = provenance.Position{Epoch: math.MaxInt32, Offset: math.MaxInt64 / 2}
 
-// successor returns the first state of a partition whose topic has replaced a deleted one.
-func (l *loader) successor(ctx context.Context, tp connect.TopicPartition, old *part) (_ *part, err error) {
-	p, deleted := newPart(), provenance.Source{Cluster: l.target.cluster, TopicID: old.topicID}
-	verdict := unrelated
+// afterDeletion returns the first state of a partition whose topic has replaced a deleted one, and nil if it has replaced none.
+func (l *loader) afterDeletion(ctx context.Context, tp connect.TopicPartition) (next *part, err error) {
+	predecessors := []*part{l.stored[tp]}
 	for _, in := range l.reached {
-		if l.theirs[in] == nil {
+		if _, read := l.theirs[in]; !read {
 			if l.theirs[in], err = in.flow.sourceStates(ctx); err != nil {
 				return nil, err
 			}
 		}
+		predecessors = append(predecessors, l.theirs[in].deletedEarly(tp, l.target))
+	}
+	for _, old := range predecessors {
+		if old != nil && (next == nil || len(next.Outdated) == 0) {
+			next = l.successor(tp, old)
+		}
+	}
+	return next, nil
+}
+
+// successor returns the state that follows that of a deleted topic.
+func (l *loader) successor(tp connect.TopicPartition, old *part) *part {
+	p, deleted := newPart(), provenance.Source{Cluster: l.target.cluster, TopicID: old.topicID}
+	verdict := unrelated
+	for _, in := range l.reached {
 		d := in.flow.judgeDeletion(in.upstream, l.theirs[in], l.stored, tp.Topic, deleted)
 		verdict = max(verdict, d)
 		if d != unrelated {
@@ -141,13 +173,13 @@ func (l *loader) successor(ctx context.Context, tp connect.TopicPartition, old *
 		}
 	}
 	if verdict == refill || verdict == followUp || len(p.Outdated) == 0 {
-		return newPart(), nil
+		return newPart()
 	}
 	l.mesh.warn(tp.Topic+" "+old.topicID, "a topic was deleted and created again; its old records are not restored, and remain in the "+
 		"other regions until you delete the topic there", "topic", tp.Topic)
 	maps.Copy(p.Held, old.Held)
 	p.Held[deleted] = everything
-	return p, nil
+	return p
 }
 
 // deletions names the topics that one region of a provenance flow has recreated, while the other still has the old records.

@@ -20,7 +20,7 @@ import (
 type loader struct {
 	*writer
 	reached []*inflow
-	theirs  map[*inflow]states // read when a topic was deleted
+	theirs  map[*inflow]states // read when a topic is new
 	stored  states
 	blocks  index
 	places  map[connect.TopicPartition]map[provenance.Source]place // of blocks
@@ -81,13 +81,13 @@ func (w *writer) load(ctx context.Context, reached []*inflow) (err error) {
 // state returns that of one partition.
 func (l *loader) state(ctx context.Context, tp connect.TopicPartition, log logBounds) (*part, error) {
 	p := l.stored[tp]
-	if p == nil {
-		return l.restore(ctx, tp, log)
-	}
-	if p.topicID != l.target.key(tp.Topic).TopicID {
-		next, err := l.successor(ctx, tp, p)
+	if p == nil || p.topicID != l.target.key(tp.Topic).TopicID {
+		next, err := l.afterDeletion(ctx, tp)
 		if err != nil {
 			return nil, err
+		}
+		if next == nil {
+			return l.restore(ctx, tp, log)
 		}
 		return l.rebuild(ctx, tp, next, log.start, log.stable)
 	}

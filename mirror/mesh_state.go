@@ -20,7 +20,7 @@ import (
 // stateTopic is the compacted topic of a region that has the state of its partitions.
 //
 //	key    {"topic":"orders","partition":0}
-//	value  {"topicID":…, "last":17, "origin":"1/…", "read":{…}, "held":{…}, "begun":{…}, "outdated":{…}}
+//	value  {"topicID":…, "last":17, "origin":"1/…", "read":{…}, "held":{…}, "begun":{…}, "outdated":{…}, "seen":{…}}
 //
 // One more record has the key selectionKey.
 const stateTopic = "mm2-provenance.internal"
@@ -50,6 +50,8 @@ type part struct {
 	Indexed bool   // the index has all copies; not so after the upgrade from a version that had none
 	// Outdated are the topics of other regions that have the records of this topic's deleted predecessor.
 	Outdated []provenance.Source
+	// Seen has the id of the last topic of this name in each upstream, by the id of that upstream's stateTopic. See deletedEarly.
+	Seen map[string]string
 
 	first provenance.Source // the only one that is read yet; zero: all are
 	until int64             // where the others begin, too
@@ -65,15 +67,16 @@ type later struct {
 
 // stored is a part as JSON. Its keys are sources, which are no strings.
 type stored struct {
-	TopicID  string         `json:"topicID"`
-	Last     int64          `json:"last"`
-	Origin   string         `json:"origin,omitempty"`
-	Read     []storedOffset `json:"read"`
-	Held     []storedOffset `json:"held"`
-	Begun    []storedOffset `json:"begun,omitempty"`
-	First    *storedOffset  `json:"first,omitempty"`
-	Indexed  bool           `json:"indexed,omitempty"`
-	Outdated []storedOffset `json:"outdated,omitempty"`
+	TopicID  string            `json:"topicID"`
+	Last     int64             `json:"last"`
+	Origin   string            `json:"origin,omitempty"`
+	Read     []storedOffset    `json:"read"`
+	Held     []storedOffset    `json:"held"`
+	Begun    []storedOffset    `json:"begun,omitempty"`
+	First    *storedOffset     `json:"first,omitempty"`
+	Indexed  bool              `json:"indexed,omitempty"`
+	Outdated []storedOffset    `json:"outdated,omitempty"`
+	Seen     map[string]string `json:"seen,omitempty"`
 }
 
 type storedOffset struct {
@@ -89,7 +92,7 @@ type storedKey struct {
 }
 
 func (p *part) encode(topicID string) []byte {
-	s := stored{TopicID: topicID, Last: p.Last, Origin: string(p.Origin), Indexed: p.Indexed}
+	s := stored{TopicID: topicID, Last: p.Last, Origin: string(p.Origin), Indexed: p.Indexed, Seen: p.Seen}
 	for source, next := range p.Read {
 		s.Read = append(s.Read, storedOffset{source.Cluster, source.TopicID, next.Epoch, next.Offset})
 	}
@@ -118,6 +121,7 @@ func decodePart(value []byte) (p *part, topicID string, err error) {
 	}
 	p = newPart()
 	p.topicID, p.Last, p.Origin, p.Indexed = s.TopicID, s.Last, []byte(s.Origin), s.Indexed
+	maps.Copy(p.Seen, s.Seen)
 	if s.First != nil {
 		p.first, p.until = provenance.Source{Cluster: s.First.Cluster, TopicID: s.First.TopicID}, s.First.Offset
 	}
@@ -137,7 +141,8 @@ func decodePart(value []byte) (p *part, topicID string, err error) {
 }
 
 func newPart() *part {
-	return &part{Read: map[provenance.Source]provenance.Position{}, Begun: map[provenance.Source]int64{}, Held: provenance.Held{}, Last: -1}
+	return &part{Read: map[provenance.Source]provenance.Position{}, Begun: map[provenance.Source]int64{}, Held: provenance.Held{},
+		Seen: map[string]string{}, Last: -1}
 }
 
 // next returns the offset at which a topic of an upstream is read next, if the mesh has seen it.

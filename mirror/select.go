@@ -19,6 +19,7 @@ type upstream struct {
 	cluster  string
 	topics   kadm.TopicDetails
 	withheld map[string]string // why each topic that the flow's patterns choose is not among topics
+	stateID  string            // the id of its stateTopic; "" without one
 
 	// Only a failback has these.
 	forks    map[connect.TopicPartition]fork // of the partitions that it has not begun
@@ -52,6 +53,7 @@ func (e *endpoint) list(ctx context.Context) (*upstream, error) {
 		}
 		u.topics[detail.Topic] = detail
 	}
+	u.stateID = idText(u.topics[stateTopic].ID)
 	return u, nil
 }
 
