@@ -78,7 +78,7 @@ func (a *api) compareRows(ctx context.Context, source string, step rowdiff.Reque
 	if from.Source == nil || to.Sink == nil {
 		return none, badRequest("%s must be a source connector, and %s a sink connector", source, step.Sink)
 	}
-	p := verify.Pipeline{SourceClass: from.Source.Class, SinkClass: to.Sink.Class, SinkName: step.Sink, Feeds: a.feeds}
+	p := verify.Pipeline{SourceClass: from.Source.Class, SinkClass: to.Sink.Class, SinkName: step.Sink, Feeds: a.feeds, Pool: &a.verifying}
 	p.Source, errSource = from.Config().Parse(sourceProps)
 	p.Sink, errSink = to.Config().Parse(sinkProps)
 	if err := cmp.Or(errSource, errSink); err != nil {

@@ -27,6 +27,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/connect/internal/task"
+	"github.com/millrace-io/millrace/connect/internal/verify"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
@@ -64,6 +65,7 @@ type Worker struct {
 	settings  connect.Config
 	plugins   *plugin.Set
 	log       *slog.Logger
+	verifying verify.Pool
 	levels    levels
 	clients   clients
 	memory    *task.Memory  // that tasks reserve
@@ -276,6 +278,7 @@ func (w *Worker) Close() error {
 	w.gate.Close()
 	w.stopAll()
 	w.crashes.close()
+	w.verifying.Close()
 	if w.group != nil {
 		w.group.Close()
 	}

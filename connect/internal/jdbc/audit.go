@@ -69,14 +69,16 @@ func (r *row) key() []field {
 	return r.fields
 }
 
-// Open connects, and looks up the table of a record for the methods below. A table that does not exist counts as empty.
+// Open connects once, and looks up the table of a record for the methods below. A table that does not exist counts as empty.
 func (a *Auditor) Open(ctx context.Context, sample connect.Record) (err error) {
 	if a.sample, err = a.rowOf(sample); err != nil {
 		return err
 	}
 	a.sample.fields = a.sample.key()
-	if err := a.sink.db.dial(ctx); err != nil {
-		return err
+	if a.table == nil {
+		if err := a.sink.db.dial(ctx); err != nil {
+			return err
+		}
 	}
 	if a.table, err = a.sink.load(ctx, a.sample.table); err != nil || a.table.kind == "" {
 		return err

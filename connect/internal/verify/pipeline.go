@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture"
@@ -24,6 +25,7 @@ type Pipeline struct {
 	Kafka                  Kafka
 	SinkName               string
 	Feeds                  jdbc.Feeds
+	Pool                   *Pool
 }
 
 // Kafka is what the worker knows about the way between the two connectors.
@@ -53,9 +55,8 @@ var readers = map[string]func(context.Context, connect.Config) (capture.TableRea
 type session struct {
 	*Pipeline
 	rowdiff.Request
-	ctx     context.Context
-	reader  capture.TableReader
-	auditor *jdbc.Auditor
+	ctx context.Context
+	*connections
 }
 
 // Do runs a step.
@@ -68,20 +69,36 @@ func (p *Pipeline) Do(ctx context.Context, request rowdiff.Request) (none rowdif
 	case request.Rows < 0 || max(request.Rows, len(request.Suspects)) > rowdiff.MaxRows:
 		return none, Refusal(fmt.Sprintf("a request has at most %d rows", rowdiff.MaxRows))
 	}
-	s := &session{Pipeline: p, Request: request, ctx: ctx}
-	s.Rows = max(s.Rows, 1)
-	if s.auditor, err = jdbc.NewAuditor(p.Sink); err != nil {
-		return none, err
+	request.Rows = max(request.Rows, 1)
+	key := fmt.Sprintf("%q %q %q %q", p.Source.Map(), p.Sink.Map(), request.Table, request.Step)
+	return p.Pool.run(ctx, key, request, p.connect, func(c *connections) (rowdiff.Response, error) {
+		s := &session{Pipeline: p, Request: request, ctx: ctx, connections: c}
+		if s.Step == rowdiff.Plan {
+			return s.plan()
+		}
+		return s.onTable()
+	})
+}
+
+// connect returns connections that outlast ctx.
+func (p *Pipeline) connect(ctx context.Context) (*connections, error) {
+	auditor, err := jdbc.NewAuditor(p.Sink)
+	if err != nil {
+		return nil, err
 	}
-	defer s.auditor.Close()
-	if s.reader, err = readers[p.SourceClass](ctx, p.Source); err != nil {
-		return none, err
+	life, interrupt := context.WithCancel(context.WithoutCancel(ctx))
+	defer context.AfterFunc(ctx, interrupt)()
+	reader, err := readers[p.SourceClass](life, p.Source)
+	if err != nil {
+		interrupt()
+		auditor.Close()
+		return nil, err
 	}
-	defer s.reader.Close()
-	if s.Step == rowdiff.Plan {
-		return s.plan()
-	}
-	return s.onTable()
+	return &connections{reader: reader, auditor: auditor, opened: time.Now(), interrupt: interrupt, close: func() {
+		reader.Close()
+		auditor.Close()
+		interrupt()
+	}}, nil
 }
 
 func (s *session) onTable() (none rowdiff.Response, _ error) {
