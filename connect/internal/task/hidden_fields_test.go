@@ -19,26 +19,62 @@ func (m schemasInMemory) Store(_ context.Context, name, digest string) error {
 	return nil
 }
 
-// A record is its timestamp and a letter for each column. The sink hides s and t, and must stop at a record that ends with "!".
+// rowOfLetters takes a timestamp, a letter for each column, and an option after a slash. The column n is a number.
+func rowOfLetters(text string) *connect.Record {
+	letters, options, _ := strings.Cut(text[1:], "/")
+	structOf := func(name string, d connect.Datum) connect.Datum {
+		return connect.Struct(connect.StructOf("", envelope.Field(name, d.Schema)), d.Value)
+	}
+	var fields []connect.Field
+	for _, letter := range letters {
+		schema := connect.StringSchema
+		if letter == 'n' {
+			schema = connect.ScalarSchema(connect.TypeInt32)
+		}
+		fields = append(fields, envelope.Field(string(letter), schema))
+	}
+	r := &connect.Record{Time: time.Unix(int64(text[0]), 0), Value: connect.Datum{Schema: connect.StructOf("t.Value", fields...)}}
+	switch option, value, _ := strings.Cut(options, "="); option {
+	case "omits":
+		r.Headers = []connect.Header{{Key: "unchanged", Value: connect.Datum{Value: connect.ArrayValue(connect.StringValue(value))}}}
+	case "table":
+		r.Key = structOf("__dbz__physicalTableIdentifier", connect.String(value))
+	case "pg":
+		source := structOf("connector", connect.String("postgresql"))
+		event := connect.StructOf("t.Envelope", envelope.Field("after", r.Value.Schema.Optional()), envelope.Field("source", source.Schema))
+		r.Value = connect.Struct(event, connect.Value{}, source.Value)
+	}
+	return r
+}
+
+// The sink hides s and t, and must stop at a record that ends with "!".
 func TestWhichRecordsLookLikeARenameOfAHiddenColumn(t *testing.T) {
 	for name, records := range map[string]string{
-		"a rename":                 "1as 2ab!",
-		"a rename at once":         "1as 1ab!",
-		"a hidden new name":        "1as 2at",
-		"a drop, then an addition": "1as 2a 3ab",
-		"a lagging partition":      "1as 2a 3ab 1as 3ab",
-		"a replay":                 "3as 1ab 2a 3as",
-		"a rename after a replay":  "3as 1ab 4ab!",
+		"a rename":                       "1as 2ab!",
+		"a rename at once":               "1as 1ab!",
+		"a rename with a new type":       "1sa 2na!",
+		"a rename with a move":           "1sa 2ab!",
+		"a rename in PostgreSQL":         "1sa/pg 2ba/pg!",
+		"a rename and a hidden addition": "1sa/pg 2bat/pg!",
+		"a hidden new name":              "1as 2at",
+		"a drop, then an addition":       "1as 2a 3ab",
+		"both at once in PostgreSQL":     "1sa/pg 2ab/pg",
+		"both at once, with two types":   "1sa 2an",
+		"a lagging partition":            "1as 2a 3ab 1as 3ab",
+		"a replay":                       "3as 1ab 2a 3as",
+		"a rename after a replay":        "3as 1ab 4ab!",
+		"omitted columns":                "1as/omits=b 2ab/omits=s 3as/omits=b 4ab/omits=s",
+		"a rename after an omission":     "1as 2a/omits=s 3ab!",
+		"two tables":                     "1as/table=x 2ab/table=y 3as/table=x",
+		"a rename in the second shard":   "1as/table=x 1as/table=y 2ab/table=y!",
+		"a filter":                       "1as 2ab/filtered 3ab/filtered 4ab!",
 	} {
-		r := &sink{Sink: &Sink{KeySchemas: schemasInMemory{}}, hidden: []hiddenFields{{names: []string{"s", "t"}}}}
+		g := renameGuard{sink: &sink{Sink: &Sink{KeySchemas: schemasInMemory{}}, hidden: []hiddenFields{{names: []string{"s", "t"}}}}}
 		for text := range strings.FieldsSeq(records) {
-			columns, stops := strings.CutSuffix(text[1:], "!")
-			var fields []connect.Field
-			for _, column := range columns {
-				fields = append(fields, envelope.Field(string(column), connect.StringSchema))
-			}
-			record := connect.Record{Time: time.Unix(int64(text[0]), 0), Value: connect.Datum{Schema: connect.StructOf("t.Value", fields...)}}
-			if err := r.checkHiddenFields(t.Context(), &record); (err != nil) != stops {
+			text, stops := strings.CutSuffix(text, "!")
+			record := rowOfLetters(text)
+			g.inspect(record)
+			if err := g.check(t.Context(), record.Mark, record, !strings.HasSuffix(text, "/filtered")); (err != nil) != stops {
 				t.Errorf("%s: record %s: %v", name, text, err)
 			}
 		}

@@ -242,7 +242,8 @@ func (r *sink) convert(ctx context.Context, control *Control, polled live.Consum
 	}
 	var b sinkRecord // it escapes to the heap, so all records share it
 	for _, f := range all {
-		var keySchema, valueSchema *connect.Schema
+		var keySchema *connect.Schema
+		guard := renameGuard{sink: r}
 		for _, rec := range f.records {
 			mark := connect.NewMark(&f.part.from, rec.Offset).WithTopic(f.topic)
 			if !r.claim(rec) {
@@ -256,17 +257,15 @@ func (r *sink) convert(ctx context.Context, control *Control, polled live.Consum
 				keySchema = b.Key.Schema
 				r.checkKeySchema(ctx, mark, keySchema)
 			}
-			if failed == nil && r.hidden != nil && b.Value.Schema != nil && b.Value.Schema != valueSchema {
-				valueSchema = b.Value.Schema
-				if err := r.checkHiddenFields(ctx, &b.Record); ctx.Err() != nil {
+			if failed == nil {
+				guard.inspect(&b.Record)
+				keep, failed = r.transform(ctx, &b.Record)
+				if err := guard.check(ctx, mark, &b.Record, keep); err != nil && ctx.Err() != nil {
 					return nil
 				} else if err != nil {
 					drain() // so that the earlier records are stored with the present settings
 					return err
 				}
-			}
-			if failed == nil {
-				keep, failed = r.transform(ctx, &b.Record)
 			}
 			if keep {
 				b.Mark = mark // whatever a transform did
