@@ -7,6 +7,8 @@ type Loss struct {
 	Subject, Cause string
 	// Text has full sentences that say what was lost, and how to correct it. It must have no keys, values or secrets.
 	Text string
+	// Expected says that the connector's settings ask for the loss, as with a dead-letter queue. The finding is then only a note.
+	Expected bool
 }
 
 // ReportLoss raises a lasting finding. The worker does so by itself for a record that a sink rejects or counts as skipped.

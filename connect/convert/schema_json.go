@@ -120,7 +120,7 @@ func (c *schemaConverter) read(topic string, idHeader, data []byte) (_ connect.D
 	lost := 0
 	v, err = m.fit("the value", s, m.shaped(s, v, &lost), c.json.replaceNull)
 	if err == nil && lost > 0 {
-		c.lose(topic, "undeclared", "have properties that their JSON Schema does not declare, which the converter has dropped. "+
+		c.lose(topic, undeclared, "have properties that their JSON Schema does not declare, which the converter has dropped. "+
 			"Add them to the schema.")
 	}
 	return connect.Datum{Schema: s, Value: v}, err

@@ -27,6 +27,7 @@ type problem struct {
 	sentence string       // for Explain; "" if another sentence has it
 	code     finding.Code // "" if it is no finding
 	text     string       // of the finding
+	note     bool         // the finding raises no alert
 }
 
 // unitState is what a worker knows of one unit.
@@ -55,12 +56,12 @@ func (w *Worker) diagnose(connector string) *diagnosis {
 			d.addReport(u)
 		}
 		if n < 0 && u.Worker == w.id() { // only one worker reports them
-			d.addFindings(u, w.ledgerOf(connector).sentences())
+			d.addLosses(u, w.ledgerOf(connector))
 		}
 	}
 	if w.crashes.reason(connector) != "" { // storedFindings has the sentence
-		d.problems = append(d.problems, problem{"", finding.ConnectorFailed,
-			"the connector " + connector + " was paused, because its worker has crashed several times after starting it"})
+		d.problems = append(d.problems, problem{code: finding.ConnectorFailed,
+			text: "the connector " + connector + " was paused, because its worker has crashed several times after starting it"})
 	}
 	return d
 }
@@ -193,5 +194,12 @@ func (d *diagnosis) addFindings(u unitState, sentences []string) {
 	}
 	if n := len(sentences); n > 0 {
 		d.add(u, finding.ConnectorNeedsAttention, "", "reports "+amount.Of(int64(n), "problem"))
+	}
+}
+
+func (d *diagnosis) addLosses(u unitState, l ledger) {
+	if sentences := l.sentences(); len(sentences) > 0 {
+		d.addFindings(u, sentences)
+		d.problems[len(d.problems)-1].note = l.onlyNotes()
 	}
 }

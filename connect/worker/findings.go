@@ -54,8 +54,13 @@ func (w *Worker) lookAtConnectors(_ context.Context, r *finding.Round) error {
 	for _, name := range names {
 		d, subject := w.diagnose(name), finding.Subject("connector", name)
 		for _, p := range d.problems {
-			if p.code != "" {
+			if p.code != "" && !p.note {
 				r.See(p.code, subject, p.text)
+			}
+		}
+		for _, p := range d.problems { // afterwards, because the first report of a code counts
+			if p.code != "" && p.note {
+				r.Note(p.code, subject, p.text)
 			}
 		}
 		var missed int64

@@ -19,7 +19,7 @@ import (
 //
 //	["__millrace.findings.SINK",{"cause":"truncated","table":"orders"}]    {"finding":"The table orders keeps…"}
 //
-// The field table has the subject of a loss, which may also be a topic.
+// The field table has the subject of a loss, which may also be a topic. The value of an expected loss has "severity":"note".
 type ledger struct {
 	connector string
 	offsets   store.ConnectorOffsets
@@ -37,14 +37,18 @@ func (l ledger) record(ctx context.Context, losses []connect.Loss) error {
 	changed, room := map[*connect.Partition]connect.Fields{}, maxFindings-len(l.offsets.Partitions())
 	for _, loss := range losses {
 		key := connect.Fields{"table": loss.Subject, "cause": loss.Cause}
+		value, overflow := connect.Fields{"finding": loss.Text}, "overflow"
+		if loss.Expected {
+			value["severity"], overflow = "note", "overflow of notes"
+		}
 		if l.offsets.Load(key) == nil {
 			room--
 			if room < 0 {
-				key = connect.Fields{"table": "others", "cause": "overflow"}
+				key = connect.Fields{"table": "others", "cause": overflow}
 			}
 		}
 		if l.offsets.Load(key).Text("finding") != loss.Text {
-			changed[connect.NewPartition(key, nil)] = connect.Fields{"finding": loss.Text}
+			changed[connect.NewPartition(key, nil)] = value
 		}
 	}
 	if len(changed) == 0 {
@@ -78,6 +82,16 @@ func (l ledger) digests() map[string]string {
 		all[table] = fmt.Sprint(capture.HashName(all[table], e.Offset.Text("finding")))
 	}
 	return all
+}
+
+// onlyNotes reports whether all losses were expected.
+func (l ledger) onlyNotes() bool {
+	for _, e := range l.offsets.All() {
+		if e.Offset.Text("severity") != "note" {
+			return false
+		}
+	}
+	return true
 }
 
 // sentences returns the first findings, and the names of the tables of the others.

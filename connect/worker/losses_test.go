@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -118,7 +119,12 @@ func TestALossOutlastsItsWorkerUntilItIsDismissed(t *testing.T) {
 		writeRecord(t, c, name, test.key, test.value)
 	}
 	session(2).Close()
+	t.Cleanup(finding.Hasten(finding.ConnectorNeedsAttention, 600))
 	n := session(2)
+	await(t, "a warning only for the loss that no setting asks for", func() bool {
+		_, text := n.call("GET", "/findings", "")
+		return strings.Count(text, `needs_attention","severity":"note"`) == 3 && strings.Count(text, `needs_attention","severity":"warning"`) == 1
+	})
 	for name, test := range cases {
 		_, text := n.call("GET", "/connectors/"+name+"/explain", "")
 		if !strings.Contains(text, cmp.Or(test.finding, `"findings":[]`)) {
@@ -151,8 +157,13 @@ func TestASinkStopsAtTheRenameOfAColumnThatItHides(t *testing.T) {
 		n.awaitText("/connectors/s/offsets", `"kafka_offset":2`)
 		n.Close()
 	}
-	restart("ssn,tax_id").awaitText("/connectors/s/offsets", `"kafka_offset":3`)
-	if got := read(file); strings.Contains(got, "secret") || !strings.Contains(got, "tax_id") {
+	n := restart("ssn,tax_id")
+	n.awaitText("/connectors/s/offsets", `"kafka_offset":3`)
+	n.put("listed", map[string]string{"connector.class": "FileStreamSink", "topics": "t", "file": file + ".listed",
+		"value.converter": "JsonConverter", "transforms": "m,i", "transforms.m.type": "MaskField$Value", "transforms.m.fields": "ssn",
+		"transforms.i.type": "ReplaceField$Value", "transforms.i.include": "note,ssn"})
+	n.awaitText("/connectors/listed/offsets", `"kafka_offset":3`)
+	if got := read(file) + read(file+".listed"); strings.Contains(got, "secret") || !strings.Contains(got, "tax_id") {
 		t.Errorf("the sink has %s", got)
 	}
 }

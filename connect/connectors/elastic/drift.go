@@ -140,7 +140,7 @@ func (s *sink) adaptMapping(ctx context.Context, index string, r *connect.SinkRe
 	}
 	err = s.client.extend(ctx, index, additions)
 	if isFinal(err) { // writing documents needs no permission to change the mapping
-		s.ReportLoss(connect.Loss{Subject: r.Mark.TopicPartition().Topic, Cause: "new fields", Text: fmt.Sprintf(
+		s.ReportLoss(connect.Loss{Subject: r.Mark.TopicPartition().Topic, Cause: "new fields", Expected: true, Text: fmt.Sprintf(
 			"The index %s may map new fields of type double as float, because the sink could not extend its mapping: %v.", index, err)})
 		return narrow, nil
 	}

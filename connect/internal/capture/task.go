@@ -191,7 +191,7 @@ func (t *Task) Tolerate(err error) error {
 		t.Warn("skipping a row", "error", err)
 	}
 	t.Host.ReportLoss(connect.Loss{Subject: t.Host.Connector, Cause: "skipped rows", Text: "The connector has skipped rows that it cannot " +
-		"convert, as event.processing.failure.handling.mode says. With warn, the worker's log names them."})
+		"convert, as event.processing.failure.handling.mode says. With warn, the worker's log names them.", Expected: true})
 	t.Host.Skipped(1, "as event.processing.failure.handling.mode says")
 	return nil
 }

@@ -77,6 +77,6 @@ func CheckAppended(task *connect.SinkContext, r *connect.SinkRecord) {
 		topic := r.Mark.TopicPartition().Topic
 		task.ReportLoss(connect.Loss{Subject: topic, Cause: "resent", Text: "The source has sent the rows of " + topic + " again after " +
 			"a schema change. This sink appends, so it may have them twice. Remove the duplicates; " +
-			"schema.change.handling.mode=warn on the source prevents further ones."})
+			"schema.change.handling.mode=warn on the source prevents further ones.", Expected: true})
 	}
 }

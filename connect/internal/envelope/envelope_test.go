@@ -330,6 +330,18 @@ func TestACautionKeepsItsValueAndIsLoggedOnce(t *testing.T) {
 	expect(t, "warnings", fmt.Sprint(strings.Count(log.String(), "it wraps")), "1")
 	expectPart(t, log, "id=0xff")
 	expect(t, "lost", fmt.Sprint(w.Lost()), "[id]")
+	expect(t, "a warning", fmt.Sprint(w.LacksValues()), "true")
+}
+
+func TestAZeroDateRaisesOneNote(t *testing.T) {
+	f, _ := newFrame("")
+	var expected []bool
+	f.ReportLoss = func(l connect.Loss) { expected = append(expected, l.Expected) }
+	table := orders()
+	table.Columns[1].Decode = func([]byte) (connect.Value, error) { return connect.Value{}, ErrZeroDate }
+	w := must(f.Table(table))
+	apply(w, apply(w, nil, "c 1,a,2"), "c 2,a,2")
+	expect(t, "the notes and the warning", fmt.Sprint(expected, w.LacksValues()), "[true] false")
 }
 
 func TestSchemaChange(t *testing.T) {

@@ -50,6 +50,8 @@ func Field(name string, s *connect.Schema) connect.Field { return connect.Field{
 type Frame struct {
 	// SharesTopic takes the schema and the name of a table, and reports whether another table is routed to its topic. It may be nil.
 	SharesTopic func(schema, table string) bool
+	// ReportLoss gets each column that has had an ErrZeroDate. It may be nil.
+	ReportLoss func(connect.Loss)
 
 	log                              *slog.Logger
 	dialect                          *Dialect

@@ -29,6 +29,9 @@ type Caution string
 
 func (c Caution) Error() string { return string(c) }
 
+// ErrZeroDate is the Caution for MySQL's usual way to store no date. It raises only a note.
+const ErrZeroDate = Caution("a zero date is captured as null, or in a NOT NULL column as the default or 1970-01-01")
+
 var errUnavailable = errors.New("an update lacks a large value that did not change, and its type has no placeholder")
 
 // Row decodes cells. A value that cannot be converted is returned as an error or logged, with its table, column and key.
@@ -36,7 +39,7 @@ func (w *Writer) Row(cells []Cell) (Row, error) {
 	if len(cells) != len(w.columns) {
 		return nil, fmt.Errorf("table %s has %d columns, and a row has %d", w.id, len(w.columns), len(cells))
 	}
-	w.lost = nil
+	w.lost, w.zeroDates = nil, 0
 	row := make(Row, len(cells))
 	for i, cell := range cells {
 		var err error
@@ -61,11 +64,21 @@ func (w *Writer) Row(cells []Cell) (Row, error) {
 // Lost returns the columns in which the last result of Row has a substitute for the value.
 func (w *Writer) Lost() []string { return w.lost }
 
+// LacksValues reports whether Lost has a column with anything but a zero date.
+func (w *Writer) LacksValues() bool { return len(w.lost) > w.zeroDates }
+
 // report returns the error of a cell, or logs it if the record may have the substitute.
 func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err error) error {
 	if caution, is := errors.AsType[Caution](err); is {
 		w.lost = append(w.lost, w.columns[at].Name)
+		if caution == ErrZeroDate {
+			w.zeroDates++
+		}
 		if !slices.Contains(w.cautioned, at) {
+			if name := w.columns[at].Name; caution == ErrZeroDate && w.frame.ReportLoss != nil {
+				w.frame.ReportLoss(connect.Loss{Subject: w.id, Cause: "zero date " + name, Expected: true,
+					Text: fmt.Sprintf("In the column %s of %s, %s.", name, w.id, caution)})
+			}
 			w.cautioned = append(w.cautioned, at)
 			w.frame.log.Warn(string(caution), "table", w.id, "column", w.columns[at].Name, "key", w.KeyText(cells))
 		}

@@ -54,6 +54,7 @@ type Writer struct {
 	warnedOfKey bool     // see oldKey
 	cautioned   []int    // the columns whose Caution is logged
 	lost        []string // see Lost
+	zeroDates   int      // among lost
 	// partialKeys are the schemas of oldKey, by the columns that a row lacks. A converter asks its registry about each new pointer.
 	partialKeys map[string]*connect.Schema
 }

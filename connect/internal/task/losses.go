@@ -68,7 +68,7 @@ func (h sinkHost) Ignored(records int, why string) { h.Stats.skipped(int64(recor
 // Skipped is behind connect.TaskContext.Skipped.
 func (h sinkHost) Skipped(records int, why string) {
 	h.Ignored(records, why)
-	h.Losses.Report(connect.Loss{Subject: h.Connector, Cause: why, Text: "The sink has skipped records, " + why + "."})
+	h.Losses.Report(connect.Loss{Subject: h.Connector, Cause: why, Text: "The sink has skipped records, " + why + ".", Expected: true})
 }
 
 // describedLoss is the error of a rejected record for which the sink has a more specific finding.
@@ -90,7 +90,7 @@ func (s *Spec) skipLoss(topic string, m connect.Mark, cause error) connect.Loss 
 		text += fmt.Sprintf(". They are in the dead-letter queue %s. Remove the cause, and run `millrace connect replay %s`",
 			queue.Topic, shellword.Quote(s.Connector))
 	}
-	return connect.Loss{Subject: topic, Cause: "skipped", Text: text + "."}
+	return connect.Loss{Subject: topic, Cause: "skipped", Text: text + ".", Expected: true}
 }
 
 // checkTruncation reports a truncate event that a step has dropped, or has turned into something else. It returns whether the record is
@@ -101,7 +101,9 @@ func (s *Spec) checkTruncation(step *Step, topic string, r *connect.Record, keep
 	}
 	// A filter drops what the user has named, and the rows of an outbox are no state that a consumer keeps.
 	if !strings.HasSuffix(step.Class, ".Filter") && !strings.HasSuffix(step.Class, ".EventRouter") {
-		s.Losses.Report(envelope.DroppedTruncation("The transform "+step.Name, topic))
+		loss := envelope.DroppedTruncation("The transform "+step.Name, topic)
+		loss.Expected = true // the sink may be an archive of changes
+		s.Losses.Report(loss)
 	}
 	return false
 }

@@ -31,6 +31,9 @@ func open(_ context.Context, c connect.Config, host *connect.SourceContext) (_ c
 	if t.format, err = newFormat(c, slog.New(t.Warnings)); err != nil {
 		return nil, err
 	}
+	if capture.MigrationMode.Get(c) != "ignore" {
+		t.format.frame.ReportLoss = host.ReportLoss
+	}
 	t.stored.Store(new(t.Handed))
 	host.Go("capturing changes", t.run)
 	return t, nil

@@ -75,8 +75,6 @@ const errNoSuchDay = envelope.Caution("a date that the calendar lacks, such as F
 const errZeroKey = envelope.Caution("a zero date in a key is captured as the column's default or 1970-01-01, so different rows " +
 	"may share a key; message.key.columns chooses other columns")
 
-const errZeroDate = envelope.Caution("a zero date is captured as null, or in a NOT NULL column as the default or 1970-01-01")
-
 // IsZeroDate reports whether a value of the column has a zero in place of its year, month or day.
 func (a Attribute) IsZeroDate(text []byte) bool {
 	n, ok := numbersOf(text, dateSeparators)
@@ -91,7 +89,7 @@ func warningOfZeroDates(decode func([]byte) (connect.Value, error), inKey bool) 
 			return v, errZeroKey
 		}
 		if v.IsNull() && err == nil {
-			return v, errZeroDate
+			return v, envelope.ErrZeroDate
 		}
 		return v, err
 	}
