@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -35,9 +36,10 @@ type Test struct {
 	admin   *kgo.Client
 	created []string
 
-	mu     sync.Mutex
-	ledger *check.Ledger // nil until the topics exist
-	stats  stats
+	mu       sync.Mutex
+	ledger   *check.Ledger // nil until the topics exist
+	stats    stats
+	watchdog watchdog
 }
 
 // New checks the client properties and the prefix. It does not connect.
@@ -51,6 +53,8 @@ func New(c Config) (*Test, error) {
 	if err := kafka.CheckTopicName(t.topics[0]); err != nil {
 		return nil, fmt.Errorf("the prefix %q cannot begin a topic name: %w", c.Prefix, err)
 	}
+	t.watchdog = watchdog{timeout: c.Timeout, maxDelay: c.maxAge()}
+	c.Options = append(slices.Clone(c.Options), kgo.WithHooks(throttleHook{t}))
 	var err error
 	t.options, err = c.clientOptions(t.name)
 	return t, err
@@ -78,9 +82,14 @@ func (t *Test) exercise(interrupt context.Context) error {
 	s := &session{Test: t}
 	defer s.running.Wait()
 	defer cancel(nil)
-	watchdog := time.AfterFunc(t.config.Timeout, func() { cancel(fmt.Errorf("timed out after %v", t.config.Timeout)) })
-	defer watchdog.Stop()
-	extend := func() { watchdog.Reset(t.config.Timeout) }
+	extend := func() { t.locked(func(now time.Time) { t.watchdog.since = now }) }
+	extend()
+	checkTimeout := func(now time.Time) {
+		if t.watchdog.expired(now) {
+			cancel(fmt.Errorf("timed out after %v", t.config.Timeout))
+		}
+	}
+	s.running.Go(func() { every(ctx, sweepInterval, func() { t.locked(checkTimeout) }) })
 
 	started := context.AfterFunc(interrupt, func() { cancel(errors.New("interrupted")) })
 	defer started()
@@ -91,7 +100,7 @@ func (t *Test) exercise(interrupt context.Context) error {
 		return fmt.Errorf("the test could not start: %w", err)
 	}
 	started()
-	watchdog.Stop()
+	t.locked(func(time.Time) { t.watchdog.since = time.Time{} })
 
 	s.load(ctx, interrupt, extend)
 

@@ -184,9 +184,55 @@ func TestAMissingACLIsNamed(t *testing.T) {
 		if !strings.Contains(r.Reason, "start: transaction") || strings.Contains(r.Reason, "timed out") {
 			t.Errorf("the reason is %q", r.Reason)
 		}
+		if !strings.Contains(r.Reason, "Write on transactional ids") {
+			t.Errorf("the reason is %q", r.Reason)
+		}
 		f.config.Transactions = false
 		f.run(canary.Passed, func() {})
 		f.requireTopics()
+
+		deny = kadm.NewACLs().Deny("User:*").Topics("*").Clusters().ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpCreate)
+		if _, err := f.admin.CreateACLs(t.Context(), deny); err != nil {
+			t.Fatal(err)
+		}
+		r = f.run(canary.Incomplete, func() {})
+		if !strings.Contains(r.Reason, `Create, Write, Read and Delete on topics with the prefix "test-"`) {
+			t.Errorf("the reason is %q", r.Reason)
+		}
 	}, kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
 		kafkatest.Property("allow.everyone.if.no.acl.found", "true"))
+}
+
+func TestADeletedGroupIsNamedAsAPossibleCause(t *testing.T) {
+	withCluster(t, func(t *testing.T, f *fixture) {
+		r := f.run(canary.WrongData, func() {
+			time.Sleep(250 * time.Millisecond) // between two commits
+			if _, err := f.admin.DeleteGroup(t.Context(), f.test.Result(nil).Name); err != nil {
+				t.Error(err)
+			}
+		})
+		if len(r.Examples) != 1 || !strings.Contains(r.Examples[0].Text, "deleted the group") {
+			t.Errorf("found %v", r.Examples)
+		}
+	})
+}
+
+func TestAQuotaOnlyDelaysTheTest(t *testing.T) {
+	for key, limit := range map[string]float64{"producer_byte_rate": 2000, "consumer_byte_rate": 2000, "controller_mutation_rate": 0.12} {
+		t.Run(key, func(t *testing.T) {
+			withCluster(t, func(t *testing.T, f *fixture) {
+				quota := kadm.AlterClientQuotaEntry{
+					Entity: kadm.ClientQuotaEntity{{Type: "user"}},
+					Ops:    []kadm.AlterClientQuotaOp{{Key: key, Value: limit}},
+				}
+				if _, err := f.admin.AlterClientQuotas(t.Context(), []kadm.AlterClientQuotaEntry{quota}); err != nil {
+					t.Fatal(err)
+				}
+				f.config.RecordSize = 1000
+				f.config.Timeout = 30 * time.Second
+				f.run(canary.Passed, func() {})
+				f.requireTopics()
+			})
+		})
+	}
 }

@@ -81,7 +81,7 @@ func (s *session) probe(ctx context.Context, final func(error) bool) error {
 		for err := w.probe(ctx); err != nil; err = w.probe(ctx) {
 			s.noteError(w.operation, err)
 			if final(err) {
-				return fmt.Errorf("%s: %w", w.operation, faults.Explain(err))
+				return fmt.Errorf("%s: %w", w.operation, s.withACL(faults.Explain(err)))
 			}
 			if retry.Sleep(ctx, retryInterval) != nil {
 				return s.stalled(ctx, w.operation)
@@ -107,4 +107,20 @@ func refused(err error) bool {
 		}
 	}
 	return faults.Unsupported(err)
+}
+
+// withACL adds the ACL that the test needs to an authorization error, and returns other errors unchanged.
+func (t *Test) withACL(err error) error {
+	var needed string
+	switch {
+	case errors.Is(err, kerr.TopicAuthorizationFailed):
+		needed = "Create, Write, Read and Delete on topics"
+	case errors.Is(err, kerr.GroupAuthorizationFailed):
+		needed = "Read and Delete on groups"
+	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
+		needed = "Write on transactional ids"
+	default:
+		return err
+	}
+	return fmt.Errorf("%w\nThe test needs an ACL that allows %s with the prefix %q", err, needed, t.config.Prefix)
 }

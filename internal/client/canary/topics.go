@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -51,8 +52,7 @@ func (t *Test) createTopics(ctx context.Context) error {
 	for _, name := range t.topics {
 		spec := topics.Spec{Name: name, Partitions: t.config.Partitions, Replicas: t.config.Replicas}
 		spec.Set(t.config.topicConfigs())
-		results, err := topics.Create(ctx, t.admin, false, spec)
-		err = topics.One(results, err)
+		results, err := withinQuota(ctx, func() ([]topics.Result, error) { return topics.Create(ctx, t.admin, false, spec) })
 		if errors.Is(err, kerr.TopicAlreadyExists) { // the name is random, so the client has retried after a lost response
 			err = nil
 		}
@@ -60,7 +60,7 @@ func (t *Test) createTopics(ctx context.Context) error {
 			t.created = append(t.created, name)
 		}
 		if err != nil {
-			return fmt.Errorf("cannot create the topic %s: %w", name, err)
+			return fmt.Errorf("cannot create the topic %s: %w", name, t.withACL(err))
 		}
 		replicas = results[0].Replicas
 	}
@@ -79,6 +79,17 @@ func (t *Test) createTopics(ctx context.Context) error {
 	return nil
 }
 
+// withinQuota repeats a request about one topic while controller_mutation_rate refuses it. It returns the error of that topic.
+func withinQuota(ctx context.Context, request func() ([]topics.Result, error)) ([]topics.Result, error) {
+	for {
+		results, err := request()
+		err = topics.One(results, err)
+		if !errors.Is(err, kerr.ThrottlingQuotaExceeded) || retry.Sleep(ctx, retryInterval) != nil {
+			return results, err
+		}
+	}
+}
+
 // mayHaveSucceeded is false only if the cluster has refused a request. One that has timed out can still take effect.
 func mayHaveSucceeded(err error) bool {
 	code, answered := errors.AsType[*kerr.Error](err)
@@ -94,14 +105,15 @@ func (t *Test) cleanUp(ctx context.Context, verdict Verdict) []string {
 	ctx, cancel := context.WithTimeout(ctx, min(t.config.Timeout, cleanupTimeout))
 	defer cancel()
 	for _, name := range t.created {
-		if err := topics.One(topics.Delete(ctx, t.admin, name)); err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
-			t.config.Notify(fmt.Sprintf("Cannot delete the topic %s: %v", name, err))
+		_, err := withinQuota(ctx, func() ([]topics.Result, error) { return topics.Delete(ctx, t.admin, name) })
+		if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			t.config.Notify(fmt.Sprintf("Cannot delete the topic %s: %v", name, t.withACL(err)))
 			kept = append(kept, name)
 		}
 	}
 	if len(t.created) == len(t.topics) {
 		if err := groups.Delete(ctx, t.admin, t.name)[t.name]; err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-			t.config.Notify(fmt.Sprintf("Cannot delete the group %s: %v", t.name, err))
+			t.config.Notify(fmt.Sprintf("Cannot delete the group %s: %v", t.name, t.withACL(err)))
 		}
 	}
 	return kept

@@ -33,6 +33,13 @@ func (g *Group) Fail(offsets []int64) {
 
 // Compare checks the offsets that the coordinator has returned.
 func (g *Group) Compare(now time.Time, offsets []int64) {
+	// A client cannot tell a deleted group from one that its coordinator has lost, so both are violations.
+	isOffset := func(offset int64) bool { return offset != NoOffset }
+	if slices.ContainsFunc(g.committed, isOffset) && !slices.ContainsFunc(offsets, isOffset) {
+		const text = "all offsets of the group are gone: someone has deleted the group or its topics, or the coordinator has lost them"
+		g.ledger.config.Report(Violation{now, GroupOffset, text})
+		return
+	}
 	for log, offset := range offsets {
 		if offset != g.committed[log] && !slices.ContainsFunc(g.doubtful, func(d []int64) bool { return d[log] == offset }) {
 			g.ledger.violate(now, GroupOffset, int32(log), "the group has committed offset %d, and now has %d", g.committed[log], offset)
