@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"os"
 	"testing"
 	"time"
 
@@ -33,7 +34,7 @@ func (r *comparison) bulkPart() part {
 	start := func(b *testing.B, names []string) []*contender {
 		who := r.startForSmallWrites(b, names)
 		for len(alone) < r.rounds {
-			alone = append(alone, r.take(b, "small writes alone", who[0], generated(smallWrites), r.clusterDuration()))
+			alone = append(alone, r.takeSmallWrites(b, "small writes alone", who[0]))
 		}
 		r.addSmallWrites("none", alone, 1)
 		return who
@@ -46,10 +47,21 @@ func (r *comparison) bulkPart() part {
 	}}
 }
 
+// takeSmallWrites also measures single writes to a volume and to the disk below it, to tell their delays from those of the brokers.
+func (r *comparison) takeSmallWrites(b *testing.B, name string, c *contender) sample {
+	const warmup = time.Second // as in smallWrites
+	volume := probeWrites(b, c.dirs[0], warmup, r.clusterDuration())
+	disk := probeWrites(b, os.TempDir(), warmup, r.clusterDuration())
+	s := r.take(b, name, c, generated(smallWrites), r.clusterDuration())
+	s[volumeP99], s[diskP99] = volume(), disk()
+	return s
+}
+
 func (r *report) addSmallWrites(work string, s samples, ratio float64) {
-	t := r.table("1 MB/s of small writes beside bulk work", "bulk work", p50, p99, "ratio", diskWrites, diskReads, "% of all CPUs busy",
-		maintenanceColumn)
-	t.add(work, s.median(p50), s.of(p99), ratio, s.median(diskWrites), s.median(diskReads), s.median(brokerBusy), s.maintenance())
+	t := r.table("1 MB/s of small writes beside bulk work", "bulk work", p50, p99, "ratio", volumeP99, diskP99,
+		diskWrites, diskReads, "% of all CPUs busy", maintenanceColumn)
+	t.add(work, s.median(p50), s.of(p99), ratio, s.of(volumeP99), s.of(diskP99),
+		s.median(diskWrites), s.median(diskReads), s.median(brokerBusy), s.maintenance())
 }
 
 func (r *comparison) bulkRow(name string, prepare func(bulkWork) bulkRound, alone *samples) row {
@@ -60,7 +72,7 @@ func (r *comparison) bulkRow(name string, prepare func(bulkWork) bulkRound, alon
 		for range r.rounds {
 			c.flush(b)
 			wait := start()
-			beside = append(beside, r.take(b, "beside "+name, c, generated(smallWrites), r.clusterDuration()))
+			beside = append(beside, r.takeSmallWrites(b, "beside "+name, c))
 			wait()
 		}
 		ratio := beside.median(p99) / alone.median(p99)

@@ -16,10 +16,7 @@ import (
 // page cache, so that the CPU does not limit them.
 func diskLimit(b *testing.B, dir string, d time.Duration) float64 {
 	const writers, blockBytes = 4, 4 << 20
-	block, err := unix.Mmap(-1, 0, blockBytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE) // aligned for O_DIRECT
-	check(b, err)
-	defer unix.Munmap(block)
-	rand.Read(block)
+	block := alignedBlock(b, blockBytes)
 	written := make(series, writers)
 	var all errgroup.Group
 	began := time.Now()
@@ -39,6 +36,44 @@ func diskLimit(b *testing.B, dir string, d time.Duration) float64 {
 	}
 	check(b, all.Wait())
 	return written.sum() / 1e6 / time.Since(began).Seconds()
+}
+
+// probeWrites overwrites a block in a directory 100 times a second, with direct I/O. It returns a function that waits for the p99 of these
+// writes in ms, which no broker on that volume can beat. Latency counts from the time when a write was due.
+func probeWrites(b *testing.B, dir string, delay, d time.Duration) (p99 func() float64) {
+	const interval = 10 * time.Millisecond
+	file, err := os.OpenFile(dir, os.O_WRONLY|unix.O_TMPFILE|unix.O_DIRECT, 0o600)
+	check(b, err)
+	block := alignedBlock(b, os.Getpagesize())
+	latencies := make(series, d/interval)
+	var background errgroup.Group
+	background.Go(func() error {
+		defer file.Close()
+		due := time.Now().Add(delay)
+		for i := range latencies {
+			time.Sleep(time.Until(due))
+			if _, err := file.WriteAt(block, 0); err != nil {
+				return err
+			}
+			latencies[i] = 1000 * time.Since(due).Seconds()
+			due = due.Add(interval)
+		}
+		return nil
+	})
+	return func() float64 {
+		check(b, background.Wait())
+		slices.Sort(latencies)
+		return latencies[len(latencies)*99/100]
+	}
+}
+
+// alignedBlock returns random bytes at an address that direct I/O accepts.
+func alignedBlock(b *testing.B, bytes int) []byte {
+	block, err := unix.Mmap(-1, 0, bytes, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_ANON|unix.MAP_PRIVATE)
+	check(b, err)
+	b.Cleanup(func() { unix.Munmap(block) })
+	rand.Read(block)
+	return block
 }
 
 // flush writes all dirty pages of the cluster's file systems.

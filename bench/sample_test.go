@@ -36,6 +36,8 @@ const (
 	flushedThroughput figure = "MB/s with the final flush"
 	p50               figure = "p50 ms"
 	p99               figure = "p99 ms"
+	volumeP99         figure = "p99 ms of a write to a volume"
+	diskP99           figure = "p99 ms of a write to the disk"
 	cpuPerGB          figure = "CPU s/GB" // of the brokers and the kernel's threads, until the end of the final flush
 	kernelPerGB       figure = "of which kernel threads"
 	brokerCores       figure = "cores of the brokers"
