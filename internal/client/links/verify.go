@@ -12,7 +12,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/record"
@@ -259,12 +258,8 @@ func (c *comparison) run(ctx context.Context) (err error) {
 	}
 	c.uncopied = c.ranges[there].To - c.end()
 	if from, to := c.end(), c.ranges[there].To; c.parted && from < to {
-		mirrored, unread := c.mirroredBack(ctx, from)
-		c.uncopied, err = 0, cmp.Or(err, unread)
-		if !mirrored {
-			what := amount.Of(to-from, "record") + " reached the source after the promotion, or a forced one did not wait"
-			c.differences = append(c.differences, Difference{c.partition, from, to - 1, what})
-		}
+		late, unread := c.lateWrites(ctx, from, to)
+		c.differences, c.uncopied, err = append(c.differences, late...), 0, cmp.Or(err, unread)
 	}
 	c.cursors = [2]*cursor{} // with their responses
 	return err

@@ -5,6 +5,7 @@ import (
 	"hash/maphash"
 	"maps"
 
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/record"
 )
 
@@ -26,35 +27,54 @@ type originalSearch struct {
 	found    int // originals
 }
 
-// mirroredBack reports whether everything that the source has received since the promotion was written here too.
-func (c *comparison) mirroredBack(ctx context.Context, promotedAt int64) (bool, error) {
+// lateWrites describes the source's offsets since the promotion, unless they have only a mirror's copies.
+func (c *comparison) lateWrites(ctx context.Context, from, to int64) ([]Difference, error) {
+	const reached = " reached the source after the promotion, or a forced one did not wait"
+	mirrored, late, err := c.mirroredBack(ctx, from)
+	if !mirrored {
+		return []Difference{{c.partition, from, to - 1, amount.Of(to-from, "record") + reached}}, err
+	}
+	if len(late) == 0 {
+		return nil, nil
+	}
+	first := to
+	for _, e := range late {
+		first = min(first, e.offset)
+	}
+	what := "at least " + amount.Of(int64(len(late)), "record") + reached + "; the range may also have copies of this cluster's records"
+	return []Difference{{c.partition, first, to - 1, what}}, nil
+}
+
+// mirroredBack reports whether the source has copies of records that were written here since the promotion. It also returns the first
+// records among them that were not written here.
+func (c *comparison) mirroredBack(ctx context.Context, promotedAt int64) (bool, map[uint64]entry, error) {
 	now, err := c.logs[here].ranges(ctx)
 	if err != nil || int(c.partition) >= len(now) {
-		return false, err
+		return false, nil, err
 	}
 	ours := now[c.partition]
 	first := max(promotedAt, ours.From)
 	s := &originalSearch{comparison: c, seed: maphash.MakeSeed(), resume: first, expired: ours.From > promotedAt+1}
 	oldest, err := s.read(here, first, ours.To).nextRecord(ctx)
 	if oldest == nil {
-		return false, err
+		return false, nil, err
 	}
 	s.oldestMs = oldest.timestampMs
 	for late := s.read(there, max(promotedAt, c.ranges[there].From), c.ranges[there].To); ; {
 		sought, err := s.collect(ctx, late)
 		if err != nil || len(sought) == 0 {
-			return err == nil && s.found > 0, err
+			return err == nil && s.found > 0, nil, err
 		}
 		resumed := s.resume
 		if err := s.strike(ctx, sought, resumed, ours.To); err != nil {
-			return false, err
+			return false, nil, err
 		}
 		if err := s.strike(ctx, sought, first, resumed); err != nil { // for repeated copies
-			return false, err
+			return false, nil, err
 		}
 		maps.DeleteFunc(sought, func(_ uint64, e entry) bool { return s.expired && e.timestampMs <= s.oldestMs })
 		if len(sought) > 0 {
-			return false, nil
+			return s.found > 0, sought, nil
 		}
 	}
 }
@@ -94,7 +114,9 @@ func (s *originalSearch) collect(ctx context.Context, late *entries) (map[uint64
 		if e == nil {
 			return sought, err
 		}
-		sought[s.identity(e)] = *e
+		if !s.expired || e.timestampMs >= s.oldestMs { // each search for expired originals would read the whole partition
+			sought[s.identity(e)] = *e
+		}
 	}
 	return sought, nil
 }

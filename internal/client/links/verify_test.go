@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"fmt"
+	"hash/maphash"
 	"hash/crc32"
 	"slices"
 	"strings"
@@ -239,6 +240,29 @@ func TestVerifyTellsTheCopiesOfAFailbackFromLateWrites(t *testing.T) {
 		if err := all[0].run(t.Context()); err != nil || (len(all[0].differences) > 0) != c.late {
 			t.Errorf("%s: %v, %v", c.name, all[0].differences, err)
 		}
+	}
+}
+
+func TestVerifyDoesNotCountTheCopiesOfAFailbackBesideALateWrite(t *testing.T) {
+	all, err := comparisons(t.Context(), localTopic{}, [2]log{logOf("a=1 @1048600 opened b=2 c=3"), logOf("a=1 b=2 x=9 c=3")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	all[0].ranges[here].To, all[0].parted = 1, true
+	err = all[0].run(t.Context())
+	if got := fmt.Sprint(all[0].differences); err != nil || !strings.Contains(got, "offsets 2 to 3: at least 1 record ") {
+		t.Errorf("%s, %v", got, err)
+	}
+}
+
+func TestVerifyDoesNotSearchForExpiredOriginals(t *testing.T) {
+	all, err := comparisons(t.Context(), localTopic{}, [2]log{logOf("_ c=3~6"), logOf("b=2~5 c=3~6")})
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &originalSearch{comparison: all[0], seed: maphash.MakeSeed(), expired: true, oldestMs: 6}
+	if sought, err := s.collect(t.Context(), s.read(there, 0, 2)); err != nil || len(sought) != 1 {
+		t.Errorf("%v, %v", sought, err)
 	}
 }
 
