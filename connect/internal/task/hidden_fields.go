@@ -19,20 +19,34 @@ type hiddenFields struct {
 	step  Step     // zero for field.exclude.list
 }
 
-// hiddenFields is nil if a list of included fields keeps new ones out.
-func (s *Spec) hiddenFields() (all []hiddenFields) {
-	setting := func(key string) string {
-		text, _ := s.Config.Lookup(key)
-		return strings.TrimSpace(text)
+// list returns the entries of a setting.
+func (s *Spec) list(key string) (entries []string) {
+	text, _ := s.Config.Lookup(key)
+	for entry := range strings.SplitSeq(text, ",") {
+		if entry = strings.TrimSpace(entry); entry != "" {
+			entries = append(entries, entry)
+		}
 	}
-	if included := setting("field.include.list") + setting("fields.whitelist"); included != "" && !strings.Contains(included, ":") {
+	return entries
+}
+
+// ownList returns no entries if the sink's class does not have the setting, which then has no effect.
+func (s *Sink) ownList(key string) []string {
+	for _, setting := range s.Class.Config {
+		if setting.Info().Name == key {
+			return s.list(key)
+		}
+	}
+	return nil
+}
+
+// hiddenFields is nil if a list of included fields keeps new ones out of all topics.
+func (s *Sink) hiddenFields() (all []hiddenFields) {
+	included := strings.Join(append(s.ownList("field.include.list"), s.ownList("fields.whitelist")...), ",")
+	if included != "" && !strings.Contains(included, ":") {
 		return nil
 	}
-	if list := setting("field.exclude.list"); list != "" {
-		names := strings.Split(list, ",")
-		for i := range names {
-			names[i] = strings.TrimSpace(names[i])
-		}
+	if names := s.ownList("field.exclude.list"); names != nil {
 		all = append(all, hiddenFields{names: names})
 	}
 	for _, step := range s.Steps {
@@ -43,9 +57,15 @@ func (s *Spec) hiddenFields() (all []hiddenFields) {
 	return all
 }
 
-func (h hiddenFields) has(r *connect.Record, field string) bool {
-	named := slices.Contains(h.names, field) || slices.Contains(h.names, r.Topic+":"+field)
-	return named && (h.step.If == nil || h.step.If(r) != h.step.Negate)
+// anyTopic stands for the topic of a record that has not passed all transforms.
+const anyTopic = ""
+
+// namesField reports whether a list of FIELD and TOPIC:FIELD has a field. The topic is the one that the task sees.
+func namesField(list []string, topic, field string) bool {
+	return slices.ContainsFunc(list, func(entry string) bool {
+		of, name, _ := strings.Cut(entry, ":")
+		return entry == field || name == field && (topic == of || topic == anyTopic)
+	})
 }
 
 // column is stored as its type, a space and its name.
@@ -71,13 +91,25 @@ func columnsOf(s *connect.Schema) (name string, all columns) {
 	return s.Name(), all
 }
 
-// tableOf also tells apart unwrapped rows, by the fields that ExtractNewRecordState and ByLogicalTableRouter add.
+// tableOf also tells apart unwrapped rows, by the fields and headers that ExtractNewRecordState and ByLogicalTableRouter add.
 func tableOf(r *connect.Record) envelope.Origin {
-	table := envelope.OriginOf(r.Value.Value)
-	added, _ := r.Value.Field("__table")
+	if table := envelope.OriginOf(r.Value.Value); table[2] != "" {
+		return table
+	}
+	added := func(names ...string) string {
+		for _, name := range names {
+			if field, has := r.Value.Field(name); has {
+				return field.Str()
+			}
+			if at := slices.IndexFunc(r.Headers, func(h connect.Header) bool { return h.Key == name }); at >= 0 {
+				return r.Headers[at].Value.Str()
+			}
+		}
+		return ""
+	}
 	routed, _ := r.Key.Field("__dbz__physicalTableIdentifier")
-	table[2] = cmp.Or(table[2], routed.Str(), added.Str())
-	return table
+	return envelope.Origin{added("__db", "__source_db"), added("__schema", "__source_schema"),
+		cmp.Or(routed.Str(), added("__table", "__source_table"))}
 }
 
 // renameGuard stops a sink before it publishes a hidden column under a new name. It takes the records of one fetch of one partition.
@@ -92,8 +124,11 @@ type tableLayout struct {
 	schema *connect.Schema
 	// untilMs is the timestamp from which the schema of a replayed record must be compared after all.
 	untilMs int64
-	// missing are the hidden columns that it lacks, and suspects the new columns that may have their values.
-	missing, suspects []string
+	// hidden are the entries of the settings whose predicates hold.
+	hidden          []string
+	former, present columns
+	fixedOrder      bool // the database cannot move a column
+	incomplete      bool // the record omits a column that is not stored
 	// update is to be stored under key, unless it is empty.
 	key, update string
 }
@@ -123,66 +158,86 @@ func (g *renameGuard) layoutOf(record *connect.Record, table envelope.Origin) *t
 	l.key = fmt.Sprint(record.Topic, " ", schema, " ", table)
 	lines := strings.Split(g.KeySchemas.Load(l.key), "\n") // the timestamp of a record, and its columns
 	since, _ := strconv.ParseInt(lines[0], 10, 64)
-	var former columns
 	for _, line := range lines[1:] {
 		kind, name, _ := strings.Cut(line, " ")
-		former = append(former, column{kind, name})
+		l.former = append(l.former, column{kind, name})
 	}
 	now := max(0, record.Time.UnixMilli())
 	if now < since { // a replay or a lagging partition would show the migrations in reverse
 		l.untilMs = since
 		return l
 	}
-	present = withOmitted(record, former, present)
-	if slices.Equal(former, present) {
+	for _, h := range g.hidden {
+		if h.step.If == nil || h.step.If(record) != h.step.Negate {
+			l.hidden = append(l.hidden, h.names...)
+		}
+	}
+	l.present = present
+	l.addOmitted(record.Headers)
+	if slices.Equal(l.former, l.present) {
 		return l
 	}
-	l.missing, l.suspects = g.possibleRenames(record, former, present)
+	source, _ := record.Value.Field("source")
+	database, _ := source.Field("connector")
+	l.fixedOrder = database.Str() == "postgresql"
 	lines = []string{strconv.FormatInt(now, 10)}
-	for _, c := range present {
+	for _, c := range l.present {
 		lines = append(lines, c.kind+" "+c.name)
 	}
 	l.update = strings.Join(lines, "\n")
 	return l
 }
 
-// withOmitted adds the former columns that only this record lacks. drop.fields.header.name removes those that a header lists.
-func withOmitted(record *connect.Record, former, present columns) columns {
-	for i, c := range former {
-		listed := slices.ContainsFunc(record.Headers, func(h connect.Header) bool {
-			return slices.ContainsFunc(h.Value.Items(), func(item connect.Value) bool { return item.Str() == c.name })
-		})
-		if listed && !present.has(c) {
-			present = slices.Insert(present, min(i, len(present)), c)
+// unknownKind is the type of a column that all records have omitted so far.
+const unknownKind = "unknown"
+
+// addOmitted adds the former and the hidden columns that only this record lacks. drop.fields.header.name removes those that a header lists.
+func (l *tableLayout) addOmitted(headers []connect.Header) {
+	var listed columns
+	for _, h := range headers {
+		for _, item := range h.Value.Items() {
+			listed = append(listed, column{unknownKind, item.Str()})
 		}
 	}
-	return present
+	for i, c := range l.former {
+		if listed.has(c) && !l.present.has(c) {
+			l.present = slices.Insert(l.present, min(i, len(l.present)), c)
+		}
+	}
+	for _, c := range listed {
+		switch {
+		case c.name == "" || l.present.has(c):
+		case namesField(l.hidden, anyTopic, c.name):
+			l.present = append(l.present, c)
+		default:
+			l.incomplete = true
+		}
+	}
 }
 
 // possibleRenames returns the hidden columns that have disappeared, and the new visible columns that can be one of them. Change events do
 // not name renames. But PostgreSQL cannot move a column, so one that is appended is not one from the middle of the table. MySQL can, so
 // elsewhere their types must differ too.
-func (g *renameGuard) possibleRenames(record *connect.Record, former, present columns) (missing, suspects []string) {
-	hides := func(c column) bool {
-		return slices.ContainsFunc(g.hidden, func(h hiddenFields) bool { return h.has(record, c.name) })
-	}
-	source, _ := record.Value.Field("source")
-	database, _ := source.Field("connector")
+func (l *tableLayout) possibleRenames(topic string) (missing, suspects []string) {
 	var gone []int
-	for i, c := range former {
-		if hides(c) && !present.has(c) {
+	for i, c := range l.former {
+		if namesField(l.hidden, topic, c.name) && !l.present.has(c) {
 			gone, missing = append(gone, i), append(missing, c.name)
 		}
 	}
+	stays := func(c column) bool { // ExtractNewRecordState puts fields such as __op after the table's columns
+		return l.former.has(c) && l.present.has(c) && !strings.HasPrefix(c.name, "__")
+	}
 	covered := 0
-	for i, c := range present {
+	for i, c := range l.present {
 		couldBe := func(old int) bool {
-			appended := !slices.ContainsFunc(present[i:], former.has) && slices.ContainsFunc(former[old:], present.has)
-			return !appended || database.Str() != "postgresql" && former[old].kind == c.kind
+			appended := !slices.ContainsFunc(l.present[i:], stays) && slices.ContainsFunc(l.former[old:], stays)
+			kind := l.former[old].kind
+			return !appended || kind == unknownKind || !l.fixedOrder && kind == c.kind
 		}
 		switch {
-		case former.has(c) || !slices.ContainsFunc(gone, couldBe):
-		case hides(c):
+		case l.former.has(c) || !slices.ContainsFunc(gone, couldBe):
+		case namesField(l.hidden, topic, c.name):
 			covered++
 		default:
 			suspects = append(suspects, c.name)
@@ -197,22 +252,53 @@ func (g *renameGuard) possibleRenames(record *connect.Record, former, present co
 // check takes the inspected record after its transforms, and whether the task is to get it.
 func (g *renameGuard) check(ctx context.Context, mark connect.Mark, record *connect.Record, keep bool) error {
 	l := g.current
-	if l == nil || l.update == "" || len(l.suspects) > 0 && !keep { // the next record may pass the filter
+	if l == nil || l.update == "" {
 		return nil
 	}
-	if slices.ContainsFunc(l.suspects, func(name string) bool { return !g.leavesOut(record, name) }) {
-		return fmt.Errorf("record %s lacks the masked or excluded columns %q, and has the new columns %q. If a column was renamed, "+
-			"add its new name to the setting that hides it. If it was dropped, remove it from that setting for this topic",
-			mark, l.missing, l.suspects)
+	topic := anyTopic
+	if keep {
+		topic = record.Topic
 	}
-	if len(l.suspects) > 0 && slices.ContainsFunc(g.Steps, func(s Step) bool { return s.If != nil && g.includesFields(s) }) {
+	missing, suspects := l.possibleRenames(topic)
+	if len(suspects) > 0 && !keep { // the next record may pass the filter
+		return nil
+	}
+	suspects = slices.DeleteFunc(suspects, func(name string) bool { return g.confirms(name) || g.ignores(record, name) })
+	if at := slices.IndexFunc(suspects, func(name string) bool { return !g.leavesOut(record, name) }); at >= 0 {
+		return fmt.Errorf("record %s lacks the masked or excluded columns %q, and has the new columns %q. If a column was renamed, "+
+			"add its new name to the setting that hides it. Otherwise confirm each new column with a ReplaceField$Value transform that "+
+			"renames it to itself (renames=%s:%[4]s, replace.null.with.default=false). "+
+			"Keep the former names hidden, because older records still have them",
+			mark, missing, suspects, suspects[at])
+	}
+	if len(suspects) > 0 && slices.ContainsFunc(g.Steps, func(s Step) bool { return s.If != nil && g.includesFields(s) }) {
 		return nil // its predicate may not hold for the next record
+	}
+	if len(missing) > 0 && l.incomplete { // the omitted column may be the renamed one
+		return nil
 	}
 	if err := g.KeySchemas.Store(ctx, l.key, l.update); err != nil {
 		return fmt.Errorf("storing the columns of record %s: %w", mark, err)
 	}
 	l.update = ""
 	return nil
+}
+
+// confirms reports whether a transform renames a column to itself, which is how a user says that it may be written.
+func (s *Spec) confirms(name string) bool {
+	return slices.ContainsFunc(s.Steps, func(step Step) bool {
+		return slices.Contains(s.list("transforms."+step.Name+".renames"), name+":"+name)
+	})
+}
+
+// ignores reports whether field.include.list keeps a column out of a record's topic. It does not apply to keys.
+func (s *Sink) ignores(transformed *connect.Record, name string) bool {
+	included := s.ownList("field.include.list")
+	applies := slices.ContainsFunc(included, func(entry string) bool {
+		of, _, qualified := strings.Cut(entry, ":")
+		return !qualified || of == transformed.Topic
+	})
+	return applies && !namesField(included, transformed.Topic, name) && !mentions(transformed.Key.Schema, name)
 }
 
 // leavesOut reports whether a list of included fields has removed a column. Other transforms may only have changed its name.
