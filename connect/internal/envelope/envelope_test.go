@@ -334,7 +334,7 @@ func TestACautionKeepsItsValueAndIsLoggedOnce(t *testing.T) {
 }
 
 func TestAZeroDateRaisesOneNote(t *testing.T) {
-	f, _ := newFrame("")
+	f, log := newFrame("")
 	var expected []bool
 	f.ReportLoss = func(l connect.Loss) { expected = append(expected, l.Expected) }
 	table := orders()
@@ -342,6 +342,7 @@ func TestAZeroDateRaisesOneNote(t *testing.T) {
 	w := must(f.Table(table))
 	apply(w, apply(w, nil, "c 1,a,2"), "c 2,a,2")
 	expect(t, "the notes and the warning", fmt.Sprint(expected, w.LacksValues()), "[true] false")
+	expect(t, "the log", log.String(), "")
 }
 
 func TestSchemaChange(t *testing.T) {

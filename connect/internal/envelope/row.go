@@ -67,18 +67,27 @@ func (w *Writer) Lost() []string { return w.lost }
 // LacksValues reports whether Lost has a column with anything but a zero date.
 func (w *Writer) LacksValues() bool { return len(w.lost) > w.zeroDates }
 
+// noteZeroDate reports the first zero date of a column. It logs no warning, because a task's warnings raise an alert.
+func (w *Writer) noteZeroDate(at int) {
+	w.zeroDates++
+	if slices.Contains(w.noted, at) {
+		return
+	}
+	w.noted = append(w.noted, at)
+	name := w.columns[at].Name
+	if w.frame.ReportLoss != nil {
+		w.frame.ReportLoss(connect.Loss{Subject: w.id, Cause: "zero date " + name, Expected: true,
+			Text: fmt.Sprintf("In the column %s of %s, %s.", name, w.id, ErrZeroDate)})
+	}
+}
+
 // report returns the error of a cell, or logs it if the record may have the substitute.
 func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err error) error {
 	if caution, is := errors.AsType[Caution](err); is {
 		w.lost = append(w.lost, w.columns[at].Name)
 		if caution == ErrZeroDate {
-			w.zeroDates++
-		}
-		if !slices.Contains(w.cautioned, at) {
-			if name := w.columns[at].Name; caution == ErrZeroDate && w.frame.ReportLoss != nil {
-				w.frame.ReportLoss(connect.Loss{Subject: w.id, Cause: "zero date " + name, Expected: true,
-					Text: fmt.Sprintf("In the column %s of %s, %s.", name, w.id, caution)})
-			}
+			w.noteZeroDate(at)
+		} else if !slices.Contains(w.cautioned, at) {
 			w.cautioned = append(w.cautioned, at)
 			w.frame.log.Warn(string(caution), "table", w.id, "column", w.columns[at].Name, "key", w.KeyText(cells))
 		}

@@ -53,6 +53,7 @@ type Writer struct {
 
 	warnedOfKey bool     // see oldKey
 	cautioned   []int    // the columns whose Caution is logged
+	noted       []int    // the columns whose zero date is reported
 	lost        []string // see Lost
 	zeroDates   int      // among lost
 	// partialKeys are the schemas of oldKey, by the columns that a row lacks. A converter asks its registry about each new pointer.
