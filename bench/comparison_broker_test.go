@@ -30,6 +30,7 @@ func (r *comparison) brokerPart() part {
 	return part{"broker", []string{onDisk, kafkaDefault, inCache, kafkaFsync}, r.startBrokers, []row{
 		r.producerRow("batches of 1 KB", topicSpec{partitions: 8, segmentBytes: 8 << 20}, generated(small)),
 		r.producerRow("batches of 256 KB", eightPartitions, generated(large)),
+		r.producerRow("one partition, large segments", topicSpec{partitions: 1, segmentBytes: 512 << 20}, generated(large)),
 		{"latency chart", r.latencyCurve},
 		r.producerRow("transactions", eightPartitions, generated(transactional)),
 		r.consumerRow("fetches of 1 MiB", generated(rawConsumers)),

@@ -77,7 +77,7 @@ func (r *comparison) bulkRow(name string, prepare func(bulkWork) bulkRound, alon
 		}
 		ratio := beside.median(p99) / alone.median(p99)
 		r.addSmallWrites(name, beside, ratio)
-		share := max(beside.median(diskWrites), beside.median(diskReads)) * 1e6 / float64(r.limits.bytesPerSecond)
+		share := max(beside.median(diskWrites)-alone.median(diskWrites), beside.median(diskReads)) * 1e6 / float64(r.limits.bytesPerSecond)
 		measured := fmt.Sprintf("%.2f at %.2f of the volume", ratio, share)
 		r.goal("p99 against p99 alone", name, measured, "≤ 2 at half of the volume", ratio <= 2 && share >= 0.4)
 		c.deleteTopic(b, bulkTopic)

@@ -76,7 +76,8 @@ func (r *comparison) lightLoad(b *testing.B, name string, who []*contender) {
 		t.add(titles[c.name], s.of(brokerCores), s.median(kernelCores), s.median(p50), s.of(p99), s.median(memory), s.maintenance())
 	}
 	if len(who) == 2 {
-		r.goalAtMost("CPU against the previous release", name, results[onDisk].median(brokerCores)/results[previous].median(brokerCores), 0.7)
+		cores := func(s samples) float64 { return s.median(brokerCores) + s.median(kernelCores) }
+		r.goalAtMost("CPU against the previous release", name, cores(results[onDisk])/cores(results[previous]), 0.7)
 	}
 }
 

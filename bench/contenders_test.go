@@ -56,6 +56,10 @@ func startContender(b *testing.B, s system, devices []string, checkpoints time.D
 	case kafkaDefault, kafkaFsync:
 		s.program = kafkaNode
 		maps.Copy(s.settings, kafkaSettings)
+		if len(s.dirs) > 1 { // each of these threads waits for one fsync at a time
+			s.settings["num.replica.fetchers"] = "8"
+			s.settings["num.io.threads"] = "16"
+		}
 	}
 	if len(s.dirs) == 1 {
 		s.settings["broker.session.timeout.ms"] = longerThanAPause

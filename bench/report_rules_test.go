@@ -17,7 +17,7 @@ func TestGoalsAgainstKafka(t *testing.T) {
 		{sample{throughput: 110, flushedThroughput: 55}, "| 1.1; 0.5 of the disk | ≥ 1.2, or 0.9 of the disk | **missed** |"},
 		{sample{cpuPerGB: 5}, "| 0.5 | ≤ 0.5 | met |"},
 		{sample{cpuPerGB: 6}, "| 0.6 | ≤ 0.5 | **missed** |"},
-		{sample{brokerBusy: 40, clientBusy: 99}, "| client CPU; disk |"},
+		{sample{brokerBusy: 40, clientBusy: 99}, "| client CPU; disk wait |"},
 	} {
 		var r report
 		kafka := sample{throughput: 100, cpuPerGB: 10, diskBusy: 95}

@@ -46,7 +46,7 @@ const (
 	compilerCores     figure = "cores of the JIT compiler"
 	brokerBusy        figure = "broker CPU" // this and the next two are percentages of the time
 	clientBusy        figure = "client CPU"
-	diskBusy          figure = "disk"
+	diskBusy          figure = "disk wait" // I/O was in flight, which a series of small fsyncs also causes
 	diskWrites        figure = "MB/s written to a volume"
 	diskReads         figure = "MB/s read from a volume"
 	diskIOPS          figure = "writes per second"
