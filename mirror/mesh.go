@@ -46,7 +46,8 @@ type inflow struct {
 	pipeline  *pipeline
 	reader    *live.Reader
 	logs      map[connect.TopicPartition]*provenance.Log
-	partial   bool // a refused topic is left out
+	partial   bool  // a refused topic is left out
+	statesErr error // why new topics are left out; see errSourceStates
 }
 
 // errAgain ends a round that was in order: something has changed.
@@ -151,7 +152,9 @@ func (m *mesh) reach(ctx context.Context, f Flow) (*inflow, error) {
 	ctx, cancel := context.WithTimeout(ctx, keyAdminTimeout.Get(s.config))
 	defer cancel()
 	u, err := s.selected(ctx)
-	if err != nil {
+	if errors.Is(err, errSourceStates) {
+		in.statesErr = err
+	} else if err != nil {
 		m.log.Warn("an upstream is away", "error", err)
 		return in, nil
 	}
@@ -236,6 +239,10 @@ func (m *mesh) round(ctx context.Context) (err error) {
 	arrivals := make(chan arrival)
 	for _, u := range reached {
 		watching.Go(func() { cancel(m.read(ctx, u, arrivals)) })
+		if u.statesErr != nil {
+			m.log.Warn("new topics wait; the other topics continue", "from", u.alias, "error", u.statesErr)
+			watching.Go(func() { cancel(u.awaitStates(ctx)) })
+		}
 	}
 	for _, in := range all {
 		watching.Go(func() { cancel(in.watch(ctx, all[0].flow, target)) })

@@ -7,11 +7,13 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -71,13 +73,45 @@ const (
 	followUp                  // the source has deleted the topic first, and the target gets all records of its successor
 )
 
+// errSourceStates says that a new topic cannot be told from a deleted one for now. The topics that have a state are still copied.
+var errSourceStates = errors.New("the state of the source cannot be read")
+
+// sourceStatesTimeout bounds how long a loader waits for one source, while it holds up the records of all.
+const sourceStatesTimeout = 10 * time.Second
+
 // sourceStates returns none if the flow may not read them. A flow without a way back needs no such permission.
 func (s *session) sourceStates(ctx context.Context) (states, error) {
 	stored, err := s.source.states(ctx)
 	if errors.Is(err, kerr.TopicAuthorizationFailed) {
 		return nil, nil
 	}
-	return stored, err
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", errSourceStates, err)
+	}
+	return stored, nil
+}
+
+// statesOf reads the states of a source once in a round.
+func (l *loader) statesOf(ctx context.Context, in *inflow) (states, error) {
+	if _, read := l.theirs[in]; !read && in.statesErr == nil {
+		ctx, cancel := context.WithTimeout(ctx, sourceStatesTimeout)
+		defer cancel()
+		l.theirs[in], in.statesErr = in.flow.sourceStates(ctx)
+	}
+	return l.theirs[in], in.statesErr
+}
+
+// awaitStates returns errAgain when the source's states can be read, or when the source is unavailable, which holds up no topic.
+func (in *inflow) awaitStates(ctx context.Context) error {
+	for retry.Sleep(ctx, time.Second) == nil {
+		attempt, cancel := context.WithTimeout(ctx, keyAdminTimeout.Get(in.flow.config))
+		_, unread := in.flow.sourceStates(attempt)
+		cancel()
+		if _, unavailable := in.list(ctx); unread == nil || unavailable != nil {
+			return errAgain
+		}
+	}
+	return nil
 }
 
 // judgeDeletion decides by the states of the source and the target.
@@ -101,6 +135,7 @@ func (f Flow) judgeDeletion(source *upstream, theirs, ours states, topic string,
 }
 
 // withholdDeleted takes the topics out of a survey of the source that a user has deleted in the target.
+// With errSourceStates it has taken out all that the target lacks.
 func (s *session) withholdDeleted(ctx context.Context, u *upstream) error {
 	target, err := s.target.list(ctx)
 	if err != nil {
@@ -112,8 +147,14 @@ func (s *session) withholdDeleted(ctx context.Context, u *upstream) error {
 	}
 	described, err1 := s.target.describe(ctx, missing) // a list also lacks the topics that the mirror may not see
 	ours, err2 := s.target.states(ctx)
-	theirs, err3 := s.sourceStates(ctx)
-	if err := errors.Join(err1, err2, err3); err != nil {
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	theirs, err := s.sourceStates(ctx)
+	if err != nil {
+		for _, topic := range missing {
+			u.withhold(topic, errSourceStates.Error())
+		}
 		return err
 	}
 	for _, topic := range missing {
@@ -140,12 +181,11 @@ var everything = provenance.Position{Epoch: math.MaxInt32, Offset: math.MaxInt64
 func (l *loader) afterDeletion(ctx context.Context, tp connect.TopicPartition) (next *part, err error) {
 	predecessors := []*part{l.stored[tp]}
 	for _, in := range l.reached {
-		if _, read := l.theirs[in]; !read {
-			if l.theirs[in], err = in.flow.sourceStates(ctx); err != nil {
-				return nil, err
-			}
+		theirs, err := l.statesOf(ctx, in)
+		if err != nil {
+			return nil, err
 		}
-		predecessors = append(predecessors, l.theirs[in].deletedEarly(tp, l.target))
+		predecessors = append(predecessors, theirs.deletedEarly(tp, l.target))
 	}
 	for _, old := range predecessors {
 		if old != nil && (next == nil || len(next.Outdated) == 0) {

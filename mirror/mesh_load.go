@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -60,6 +61,9 @@ func (w *writer) load(ctx context.Context, reached []*inflow) (err error) {
 		for n := range t.Partitions {
 			tp := connect.TopicPartition{Topic: name, Partition: n}
 			p, err := l.state(ctx, tp, logBounds{starts[name][n].Offset, stable[name][n].Offset, ends[name][n].Offset})
+			if errors.Is(err, errSourceStates) { // the round leaves the partition out
+				continue
+			}
 			if err != nil {
 				return err
 			}

@@ -27,7 +27,7 @@ func (m *mesh) prepare(ctx context.Context, first *session, reached []*inflow) (
 		aliases[in.cluster] = in.alias
 	}
 	for _, in := range reached {
-		done, err := in.flow.prepareTarget(ctx, in.upstream, in.flow.String()+" copier")
+		done, err := in.prepareTarget(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -41,6 +41,14 @@ func (m *mesh) prepare(ctx context.Context, first *session, reached []*inflow) (
 	}
 	m.warnOfCompacted(ctx, target)
 	return target, nil
+}
+
+// prepareTarget skips the settings if their synchronization would only wait for the source's states again.
+func (in *inflow) prepareTarget(ctx context.Context) (preparation, error) {
+	if in.statesErr != nil {
+		return in.flow.makeTopics(ctx, in.topics)
+	}
+	return in.flow.prepareTarget(ctx, in.upstream, in.flow.String()+" copier")
 }
 
 // topicError is a failure to read or write the records of one topic.

@@ -118,11 +118,12 @@ func TestARunnerOfALayoutAlone(t *testing.T) {
 			produce(t, a, &kgo.Record{Topic: "orders", Value: []byte("old"), Timestamp: time.Now().Add(-48 * time.Hour)})
 			produce(t, a, &kgo.Record{Topic: "orders", Value: []byte("new")})
 			r := &mirror.Runner{Layout: layout(t, a, b, more)}
-			begin(t, r)
 			topic, want := "A.orders", "new"
 			if name == "a mesh" { // which needs all records
 				topic, want = "orders", "old"
+				r.Log = slog.New(slog.NewTextHandler(testLog{t}, nil)) // after a timeout, it tells a late election from a stall
 			}
+			begin(t, r)
 			if got := string(read(t, b, topic, 1)[0][0].Value); got != want {
 				t.Errorf("the first copy is %q, want %q", got, want)
 			}
