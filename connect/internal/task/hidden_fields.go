@@ -237,7 +237,7 @@ func (l *tableLayout) possibleRenames(topic string) (missing, suspects []string)
 		}
 		switch {
 		case l.former.has(c) || !slices.ContainsFunc(gone, couldBe):
-		case namesField(l.hidden, topic, c.name):
+		case slices.Contains(l.hidden, c.name) || slices.Contains(l.hidden, topic+":"+c.name): // not another topic's entry
 			covered++
 		default:
 			suspects = append(suspects, c.name)
@@ -263,11 +263,11 @@ func (g *renameGuard) check(ctx context.Context, mark connect.Mark, record *conn
 	if len(suspects) > 0 && !keep { // the next record may pass the filter
 		return nil
 	}
-	suspects = slices.DeleteFunc(suspects, func(name string) bool { return g.confirms(name) || g.ignores(record, name) })
+	suspects = slices.DeleteFunc(suspects, func(name string) bool { return g.confirms(record, name) || g.ignores(record, name) })
 	if at := slices.IndexFunc(suspects, func(name string) bool { return !g.leavesOut(record, name) }); at >= 0 {
 		return fmt.Errorf("record %s lacks the masked or excluded columns %q, and has the new columns %q. If a column was renamed, "+
 			"add its new name to the setting that hides it. Otherwise confirm each new column with a ReplaceField$Value transform that "+
-			"renames it to itself (renames=%s:%[4]s, replace.null.with.default=false). "+
+			"renames it to itself (renames=%s:%[4]s, replace.null.with.default=false), and remove it once the column is written. "+
 			"Keep the former names hidden, because older records still have them",
 			mark, missing, suspects, suspects[at])
 	}
@@ -285,9 +285,11 @@ func (g *renameGuard) check(ctx context.Context, mark connect.Mark, record *conn
 }
 
 // confirms reports whether a transform renames a column to itself, which is how a user says that it may be written.
-func (s *Spec) confirms(name string) bool {
+// Its predicate limits the confirmation, because another table may rename a hidden column to the same name.
+func (s *Spec) confirms(transformed *connect.Record, name string) bool {
 	return slices.ContainsFunc(s.Steps, func(step Step) bool {
-		return slices.Contains(s.list("transforms."+step.Name+".renames"), name+":"+name)
+		return slices.Contains(s.list("transforms."+step.Name+".renames"), name+":"+name) &&
+			(step.If == nil || step.If(transformed) != step.Negate)
 	})
 }
 

@@ -126,3 +126,22 @@ func TestWhichSettingsLetASinkPassAPossibleRename(t *testing.T) {
 		}
 	}
 }
+
+func TestTheSettingsOfAnotherTopicDoNotPassARename(t *testing.T) {
+	confirm := Step{Name: "r", If: func(r *connect.Record) bool { return r.Topic == "confirmed" }}
+	spec := Spec{Config: connect.Config{}.With("transforms.r.renames", "b:b"), Steps: []Step{confirm}}
+	for topic, stops := range map[string]bool{"confirmed": false, "hidden": false, "other": true} {
+		s := &Sink{Spec: spec, KeySchemas: schemasInMemory{}}
+		g := renameGuard{sink: &sink{Sink: s, hidden: []hiddenFields{{names: []string{"s", "hidden:b"}}}}}
+		var err error
+		for text := range strings.FieldsSeq("1as 2ab/filtered 3ab") {
+			record := rowOfLetters(text)
+			record.Topic = topic
+			g.inspect(record)
+			err = g.check(t.Context(), record.Mark, record, !strings.HasSuffix(text, "/filtered"))
+		}
+		if (err != nil) != stops {
+			t.Errorf("%s: %v", topic, err)
+		}
+	}
+}
