@@ -155,9 +155,11 @@ func loseQuorum(r *rehearsal) {
 
 // loseObjects skips one hole, and fills another.
 func loseObjects(r *rehearsal) {
-	v := r.newVictim("holes", "--partitions 1"+tieredAtOnce)
+	v := r.newVictim("holes", "--partitions 1 -c remote.storage.enable=true")
 	v.write("a", "b", "c", "d")
+	// The backup must read the local segments. A read from the store would leave the objects in the leader's cache.
 	r.awaitRestorePoint()
+	r.run("admin", "config set topic", v.name, "local.retention.ms=1")
 	gone, misplaced := v.awaitObject(1, r.nodes...), v.awaitObject(2, r.nodes...)
 	require(r.t, os.Remove(gone))
 	require(r.t, os.Rename(misplaced, r.path("misplaced")))
