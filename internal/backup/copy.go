@@ -43,6 +43,10 @@ func (c *logCopy) ended() bool {
 	return errors.Is(c.err, errOutOfRange) || errors.Is(c.err, errTombstones)
 }
 
+// awaitsLink reports whether this run has seen the partition only as a link or a restore creates it: empty, at offset 0. The link
+// then moves it to the log start offset of its source, and the offsets below that never had records in this cluster.
+func (c *logCopy) awaitsLink() bool { return c.of.topic.linked && c.Next == 0 && !c.resumed }
+
 func (c *logCopy) behind() bool { return c.err == nil && c.Next < c.of.high }
 
 // trim gives up the offsets below start, so that their objects can expire.
@@ -131,7 +135,7 @@ func (w *writer) beginCopies(ctx context.Context) {
 		case old == nil:
 			p.current = c
 			w.noteStart(p)
-		case old.ended() && p.topic.purged():
+		case old.ended() && (p.topic.purged() || old.awaitsLink()):
 			p.current, p.renewal = c, nil
 		case old.ended():
 			missed := max(0, c.First-old.Next)

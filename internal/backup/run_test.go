@@ -382,6 +382,35 @@ func TestALinkedTopicIsFlaggedAndItsCopySurvivesThePromotion(t *testing.T) {
 	same(t, p.LastCopy, 3)
 }
 
+// A restore, like any link, creates an empty partition and then moves it to the log start offset of its source.
+func TestTheFirstStartOfALinkedPartitionIsNoLoss(t *testing.T) {
+	t.Parallel()
+	from, s := newSite(t), newSite(t)
+	must(s.admin.DeleteTopic(s.ctx, "orders"))
+	succeeds(t, configs.Editor{To: s.client, Kind: kmsg.ConfigResourceType(kafka.ResourceLink)}.Alter(s.ctx, "in",
+		configs.To(kafka.LinkServers, &from.Addrs()[0]), configs.To(kafka.LinkTopics, new("orders"))))
+	w := backup.NewStepper(t, s.options)
+	missedAt := func(start int64) int64 {
+		testrun.Await(t, time.Minute, "the log start offset of the source", func() bool {
+			starts, _ := s.admin.ListStartOffsets(s.ctx, "orders")
+			got, found := starts.Lookup("orders", 0)
+			return found && got.Err == nil && got.Offset == start
+		})
+		w.Fetch(s.ctx)
+		must(w.Point(s.ctx))
+		return s.last().Missed
+	}
+	purge := func(values ...string) {
+		from.produce("orders", 0, values...)
+		must(from.admin.DeleteRecords(s.ctx, kadm.Offsets{"orders": {0: {At: -1}}}))
+	}
+	same(t, missedAt(0), 0)
+	purge("a", "b")
+	same(t, missedAt(2), 0)
+	purge("c")
+	same(t, missedAt(3), 1)
+}
+
 func TestRenewNowReplacesADamagedCopy(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
