@@ -1,12 +1,17 @@
 package mirror_test
 
 import (
+	"crypto/rand"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/kafkatest"
+	"github.com/millrace-io/millrace/mirror"
 )
 
 const (
@@ -105,4 +110,34 @@ func TestTheIndexOfAnEarlierReleaseIsCompactedPromptly(t *testing.T) {
 		p.run()
 		p.is("segments", []string{p.b.config(index, "segment.ms"), p.b.config(index, "segment.bytes")}, "[3600000 2000000]")
 	}}, "connectors", "provenance")
+}
+
+// received counts the bytes that clients read.
+type received struct{ atomic.Int64 }
+
+func (r *received) OnBrokerRead(_ kgo.BrokerMetadata, _ int16, bytes int, _, _ time.Duration, _ error) {
+	r.Add(int64(bytes))
+}
+
+func TestAWatchdogThatReconnectsReadsOnlyNewSchemas(t *testing.T) {
+	t.Parallel()
+	const recordBytes = 100_000
+	a, b := kafkatest.Start(t), kafkatest.Start(t)
+	a.CreateTopic("_schemas", 1)
+	b.CreateTopic("_schemas", 1)
+	var total received
+	counting := func(props map[string]string) ([]kgo.Opt, error) {
+		opts, err := plain(props)
+		return append(opts, kgo.WithHooks(&total)), err
+	}
+	look := mirror.WatchSchemas(&mirror.Runner{Layout: layout(t, a, b, provenanceFlow), Client: counting})
+	for session := range 2 {
+		value := make([]byte, recordBytes)
+		rand.Read(value)
+		produce(t, a, &kgo.Record{Topic: "_schemas", Value: value})
+		err := look(t.Context())
+		if records := total.Swap(0) / recordBytes; err != nil || records != 1 {
+			t.Errorf("session %d has read %d records (%v); want only the new one", session, records, err)
+		}
+	}
 }

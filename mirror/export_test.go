@@ -50,3 +50,17 @@ func MoveGroup(ctx context.Context, client *kgo.Client, group string, offsets ka
 	}
 	return err
 }
+
+// WatchSchemas returns a function that has a watchdog of the first flow read the registries, each time in a new session.
+func WatchSchemas(r *Runner) func(context.Context) error {
+	flows, _ := r.Layout.Flows()
+	d := &watchdog{runner: r, flow: flows[0]}
+	return func(ctx context.Context) error {
+		if err := d.connect(); err != nil {
+			return err
+		}
+		defer d.disconnect()
+		_, err := d.session.registries(ctx, "_schemas")
+		return err
+	}
+}

@@ -44,6 +44,7 @@ func (t *schemaTail) read(ctx context.Context, e *endpoint, topic string) error 
 		t.tail.log.Isolation = scan.Uncommitted // as a registry reads it
 		t.tail.forget = func() { t.Log = schemalog.New() }
 	}
+	t.tail.client = e.client // a watchdog keeps the tail from session to session
 	if err := t.tail.read(ctx, func(r *kgo.Record) { t.Add(schemaRecord(r)) }); err != nil {
 		return fmt.Errorf("reading the topic %s of %s: %w", topic, e.alias, err)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
 	"strconv"
@@ -47,6 +48,8 @@ type watchdog struct {
 	turn    turn     // held by look
 	session *session // kept from look to look; nil after an error, so that the next look reads its credentials again
 	closed  bool
+	// registries outlive the sessions, so that an error does not make the next comparison read all schemas again.
+	registries map[string]*registries
 
 	// Only look uses these.
 	looks      int
@@ -152,7 +155,7 @@ func (d *watchdog) look(ctx context.Context, r *finding.Round) error {
 	}
 	s := Status{Flow: d.flow}
 	if d.session == nil {
-		d.session, s.Err = d.runner.open(d.flow)
+		s.Err = d.connect()
 	}
 	if s.Err == nil {
 		s.Err = d.session.status(ctx, &s)
@@ -170,8 +173,17 @@ func (d *watchdog) look(ctx context.Context, r *finding.Round) error {
 	return nil
 }
 
+func (d *watchdog) connect() (err error) {
+	d.session, err = d.runner.open(d.flow)
+	if err == nil {
+		maps.Copy(d.session.services.registries, d.registries)
+	}
+	return err
+}
+
 func (d *watchdog) disconnect() {
 	if d.session != nil {
+		d.registries = d.session.services.registries
 		d.session.Close()
 		d.session = nil
 	}
