@@ -48,7 +48,9 @@ const listingBytes = 1 << 10
 
 // The history has several MiB in each topic, so a service that keeps it, or reads it again, exceeds the margins.
 func TestAgeAddsNoPeriodicWork(t *testing.T) {
-	r := deployForAging(t, "log.scrub.bytes.per.second=0") // reading all logs is the scrubber's purpose
+	// Reading all logs is the scrubber's purpose. The retention check gets its default interval, because it closes the logs that were
+	// idle since the last check, and each write of the canary would open one again.
+	r := deployForAging(t, "log.scrub.bytes.per.second=0", "log.retention.check.interval.ms=300000")
 	standby := r.startMirror()
 	young, youngTime := r.measurePeriodicWork(standby)
 	young["backup"][allocatedBytes] += historyLength * listingBytes
@@ -148,7 +150,7 @@ func (r *rehearsal) churn(wave int) {
 		return nil
 	})
 	r.run("admin", "topic compact", stateTopics...)
-	r.clock.suspend(2 * time.Hour)
+	r.clock.suspend(8 * oneDay) // a user's metrics outlast its last connection by a week of the monotonic clock
 	r.awaitRecovery()
 }
 
