@@ -97,7 +97,7 @@ func deployBuilds(t *testing.T, binary, current string, nodeSettings ...string) 
 	}
 	r.startNodes()
 	r.run("admin", "apply -f resources")
-	r.addCheapUsers("registry", "connect", "rest-proxy", "console", "backup", "canary", shopUser, connectorUser, r.payUser)
+	r.addCheapUsers("registry", "connect", "rest-proxy", "backup", "canary", shopUser, connectorUser, r.payUser, "console")
 	for _, d := range r.services {
 		d.start()
 	}

@@ -103,7 +103,15 @@ func (r *rehearsal) checkAccess() {
 	defer requests.Wait()
 	refused := func(reason, user, line string, more ...string) {
 		requests.Go(func() {
-			if _, err := r.try(user, line, more...); err == nil || !strings.Contains(err.Error(), reason) {
+			var err error
+			r.await("a broker answers "+user, func() error { // so many logins at once can time out with the race detector
+				_, err = r.try(user, line, more...)
+				if err != nil && strings.Contains(err.Error(), "no broker answers") {
+					return err
+				}
+				return nil
+			})
+			if err == nil || !strings.Contains(err.Error(), reason) {
 				r.t.Errorf("%s must be refused to %s with %q: %v", line, user, reason, err)
 			}
 		})
