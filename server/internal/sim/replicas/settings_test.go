@@ -44,14 +44,3 @@ func TestSeedsWithDrawnSettings(t *testing.T) {
 		t.Error("the runs did not do enough")
 	}
 }
-
-// A replica with a flipped bit is elected from the ELR. It is alone in the ISR, and its followers cannot fetch past the damage.
-func TestADamagedLeaderYieldsToAnEligibleFollower(t *testing.T) {
-	r, err := Run(1470, Options{Brokers: 3, DrawsSettings: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r.Flips == 0 {
-		t.Error("the seed no longer flips a bit")
-	}
-}

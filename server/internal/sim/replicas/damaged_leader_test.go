@@ -1,0 +1,64 @@
+package replicas
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"testing"
+	"time"
+)
+
+// The leader is alone in the ISR, and its follower cannot fetch past the damage.
+func TestADamagedLeaderYieldsToAnEligibleFollower(t *testing.T) {
+	w := newWorld(new(timeline), 1, Options{Brokers: 3, RecordsOnly: true})
+	_, err := w.outcome(1, func() {
+		w.boot()
+		w.run(time.Second)
+		w.head.createTopic()
+		w.produce(0)
+		w.await(w.converged)
+		ids := w.head.partition(0).Replicas
+		leader, follower := w.nodes[ids[0]-1], ids[1]
+		for _, id := range []int32{ids[2], follower} { // the last to leave the ISR stays eligible
+			for other := range int32(w.Brokers + 1) {
+				w.cut[[2]int32{id, other}] = true
+			}
+			w.run(w.now + 10*time.Second)
+		}
+		w.rest = true
+		leader.kill() // to rejoin the ISR, the follower must now reach the start of a new leader epoch
+		w.run(w.now + 10*time.Second)
+		if p := w.head.partition(0); p.Leader != leader.id || !slices.Contains(p.ELR, follower) {
+			w.fail("broker %d is not an eligible follower of %+v", follower, p)
+		}
+		if err := leader.corruptNextBatch(w.nodes[follower-1]); err != nil {
+			w.fail("corrupt the leader's log: %v", err)
+		}
+		w.mend()
+		w.await(w.converged)
+		if w.head.partition(0).Leader != follower {
+			w.fail("broker %d has not taken over", follower)
+		}
+		w.run(w.now + restFor)
+		w.check()
+	})
+	if err != nil {
+		t.Error(err)
+	}
+}
+
+// corruptNextBatch changes a byte in the first batch of partition 0 that a follower lacks.
+func (n *node) corruptNextBatch(follower *node) error {
+	copied, err := follower.whole(0, everything)
+	if err != nil {
+		return err
+	}
+	f, err := n.disk.OpenFile(fmt.Sprintf("%s/%s-0/%020d.log", logDir, topic, 0), os.O_RDWR, 0)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	const insideValue = 70
+	_, err = f.WriteAt([]byte("@"), int64(len(copied))+insideValue)
+	return err
+}
