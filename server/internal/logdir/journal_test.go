@@ -134,7 +134,7 @@ func TestARoundOfSeveralFrames(t *testing.T) {
 		mem := vfs.NewMem()
 		fail := vfs.NewFail(mem)
 		n := newNode(t, fail, nil)
-		n.d.journal.cost = costOn(syncCost{}, 300, 500)
+		n.d.journal.cost.costSums = costOn(costSums{}, 300, 500)
 		n.host("t", idT, partitions)
 		n.appendAll(partitions, "small")
 		var syncs atomic.Int32

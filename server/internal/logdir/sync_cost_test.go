@@ -11,7 +11,8 @@ import (
 )
 
 // costOn returns what a directory learns from varying rounds on a volume with those limits.
-func costOn(c syncCost, iops, mibPerSecond float64) syncCost {
+func costOn(learned costSums, iops, mibPerSecond float64) costSums {
+	c := syncCost{costSums: learned}
 	random := rand.New(rand.NewPCG(1, 1))
 	for range 200 {
 		load := roundLoad{directSyncs: 500 + random.Int64N(500)}
@@ -19,27 +20,27 @@ func costOn(c syncCost, iops, mibPerSecond float64) syncCost {
 		seconds := max(float64(load.directSyncs)/iops, float64(load.directBytes)/mibPerSecond/(1<<20))
 		c.observe(load, time.Duration(seconds*float64(time.Second)))
 	}
-	return c
+	return c.costSums
 }
 
 func TestTheVolumeDecidesWhatIsWrittenTwice(t *testing.T) {
-	fewIOPS := costOn(syncCost{}, 300, 500)
+	fewIOPS := costOn(costSums{}, 300, 500)
 	for name, c := range map[string]struct {
-		cost          syncCost
+		cost          costSums
 		kib           int
 		wantJournaled bool
 	}{
-		"unknown volume, small appends": {syncCost{}, 24, true},
-		"unknown volume, large appends": {syncCost{}, 100, false},
+		"unknown volume, small appends": {costSums{}, 24, true},
+		"unknown volume, large appends": {costSums{}, 100, false},
 		"few IOPS":                      {fewIOPS, 100, true},
-		"low bandwidth":                 {costOn(syncCost{}, 16000, 125), 24, false},
-		"low bandwidth, tiny appends":   {costOn(syncCost{}, 16000, 125), 8, true},
+		"low bandwidth":                 {costOn(costSums{}, 16000, 125), 24, false},
+		"low bandwidth, tiny appends":   {costOn(costSums{}, 16000, 125), 8, true},
 		"the IOPS were raised":          {costOn(fewIOPS, 16000, 125), 24, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			n := newNode(t, vfs.NewMem(), nil)
 			defer n.close()
-			n.d.journal.cost = c.cost
+			n.d.journal.cost.costSums = c.cost
 			n.host("t", idT, journalMany)
 			n.appendAll(journalMany, "new files")
 			synctest.Wait()
