@@ -15,7 +15,7 @@ func (w *world) isolateLeader(next func()) bool {
 	if part == nil || part.Leader < 1 || w.nodes[part.Leader-1].m == nil {
 		return false
 	}
-	w.mend()
+	w.healNetwork()
 	n, away := w.nodes[part.Leader-1], w.sideBetween(2200*time.Millisecond, 3500*time.Millisecond)
 	for other := range int32(w.Brokers + 1) {
 		if other != n.id {
@@ -26,7 +26,7 @@ func (w *world) isolateLeader(next func()) bool {
 	w.note("broker %d is cut off from the other nodes, but not from clients", n.id)
 	late := w.sideBetween(0, time.Second)
 	n.deafUntil = w.now + away + late
-	w.after(away, w.mend)
+	w.after(away, w.healNetwork)
 	w.after(away+late, next)
 	return true
 }

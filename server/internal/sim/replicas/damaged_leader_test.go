@@ -34,7 +34,7 @@ func TestADamagedLeaderYieldsToAnEligibleFollower(t *testing.T) {
 		if err := leader.corruptNextBatch(w.nodes[follower-1]); err != nil {
 			w.fail("corrupt the leader's log: %v", err)
 		}
-		w.mend()
+		w.healNetwork()
 		w.await(w.converged)
 		if w.head.partition(0).Leader != follower {
 			w.fail("broker %d has not taken over", follower)

@@ -251,7 +251,7 @@ func (w *world) story() {
 
 func (w *world) endFaults() {
 	w.chaos = false
-	w.mend()
+	w.healNetwork()
 	w.note("the faults end")
 	for _, n := range w.nodes {
 		n.disk.SetSyncHook(nil)
@@ -332,8 +332,8 @@ func (w *world) note(format string, args ...any) {
 	}
 }
 
-// mend ends all cuts.
-func (w *world) mend() {
+// healNetwork ends all cuts.
+func (w *world) healNetwork() {
 	if len(w.cut) > 0 {
 		w.note("the network heals")
 	}
@@ -389,7 +389,7 @@ func (w *world) fault() time.Duration {
 	case 9:
 		w.flip(n)
 	default:
-		w.mend()
+		w.healNetwork()
 	}
 	pause := w.between(50*time.Millisecond, 700*time.Millisecond)
 	if len(w.worlds) > 1 { // records are copied only while both clusters work
