@@ -49,11 +49,11 @@ func (r *comparison) bulkPart() part {
 
 // takeSmallWrites also measures single writes to a volume and to the disk below it, to tell their delays from those of the brokers.
 func (r *comparison) takeSmallWrites(b *testing.B, name string, c *contender) sample {
-	const warmup = time.Second // as in smallWrites
-	volume := probeWrites(b, c.dirs[0], warmup, r.clusterDuration())
-	disk := probeWrites(b, os.TempDir(), warmup, r.clusterDuration())
+	volume := probeWrites(b, c.dirs[0])
+	disk := probeWrites(b, os.TempDir())
 	s := r.take(b, name, c, generated(smallWrites), r.clusterDuration())
 	s[volumeP99], s[diskP99] = volume(), disk()
+	fmt.Printf("        p99 of a write: %.1f ms to a volume, %.1f ms to the disk\n", s[volumeP99], s[diskP99])
 	return s
 }
 
@@ -79,7 +79,11 @@ func (r *comparison) bulkRow(name string, prepare func(bulkWork) bulkRound, alon
 		r.addSmallWrites(name, beside, ratio)
 		share := max(beside.median(diskWrites)-alone.median(diskWrites), beside.median(diskReads)) * 1e6 / float64(r.limits.bytesPerSecond)
 		measured := fmt.Sprintf("%.2f at %.2f of the volume", ratio, share)
-		r.goal("p99 against p99 alone", name, measured, "≤ 2 at half of the volume", ratio <= 2 && share >= 0.4)
+		stalled := alone.median(diskP99) > alone.median(p99)/2
+		if stalled {
+			measured += "; invalid, because the disk stalled without bulk work"
+		}
+		r.goal("p99 against p99 alone", name, measured, "≤ 2 at half of the volume", ratio <= 2 && share >= 0.4 && !stalled)
 		c.deleteTopic(b, bulkTopic)
 		c.awaitDeletion(b, bulkTopic)
 	}}

@@ -15,6 +15,10 @@ const defaultCheckpoints = time.Minute
 
 func (r *comparison) clusterDuration() time.Duration { return 2 * r.duration }
 
+// volumeDuration is long, because the producers' buffers hold about a second of a volume's bandwidth. The volumes are partly idle while
+// these buffers fill and empty.
+func (r *comparison) volumeDuration() time.Duration { return 7 * r.duration }
+
 // chooseLimits measures the disk, and gives three volumes at most half of it.
 func (r *comparison) chooseLimits(b *testing.B) {
 	var disk series
@@ -38,10 +42,11 @@ func (r *comparison) startClusters(b *testing.B, names []string, checkpoints tim
 		var devices []string
 		for _, dir := range s.dirs {
 			base := filepath.Base(dir)
-			devices = append(devices, v.addLimited(base, v.sparseImage(base, r.limits.bytes), r.limits))
+			devices = append(devices, v.addLimited(base, v.writtenImage(base, r.limits.bytes), r.limits))
 		}
 		who = append(who, startContender(b, s, devices, checkpoints))
 	}
+	keepFlushed(b, os.TempDir())
 	return who
 }
 
@@ -84,7 +89,7 @@ func (r *comparison) lightLoad(b *testing.B, name string, who []*contender) {
 // volumePart measures how much of a volume's bandwidth producers get. Without fsync, a round would only measure the page cache.
 func (r *comparison) volumePart() part {
 	start := func(b *testing.B, names []string) []*contender {
-		return r.startClusters(b, names, checkpointInterval(b, r.clusterDuration()))
+		return r.startClusters(b, names, checkpointInterval(b, r.volumeDuration()))
 	}
 	return part{"volume", []string{onDisk, kafkaFsync}, start, []row{{"three nodes, 100 partitions", r.fullVolumes}}}
 }
@@ -97,7 +102,7 @@ func (r *comparison) fullVolumes(b *testing.B, name string, who []*contender) {
 	}
 	results := map[string]samples{}
 	for round := range r.rounds {
-		r.takeRound(b, name, inTurn(who, round), w, r.clusterDuration(), results)
+		r.takeRound(b, name, inTurn(who, round), w, r.volumeDuration(), results)
 	}
 	bandwidth := float64(r.limits.bytesPerSecond) / 1e6
 	for _, rounds := range results {

@@ -31,8 +31,8 @@ import (
 //	ROWS               one for the rows of these parts
 //	WHO                one for the contenders: disk, cache, kafka, kafka-fsync and previous
 //	ROUNDS             5
-//	DURATION           the seconds of a round (4); twice that on three nodes, and half for a point of the chart
-//	WARMUP             the most seconds that Kafka gets to become level in a row (20); a new JVM gets two to four times that
+//	DURATION           the seconds of a round (3); twice that for small writes, 7 times in the part volume, and half in the chart
+//	WARMUP             the most seconds that Kafka gets to become level in a row (120); a new JVM gets 40 more
 //	CHECKPOINT         the seconds between checkpoints in the parts broker and volume; by default a second less than a round
 //	IOPS, MIBPS        the limits of each of three volumes: 3000, and a sixth of the disk's limit but at most 40
 //	MILLRACE_BINARY    a binary to use instead of building this tree
@@ -47,8 +47,8 @@ func BenchmarkComparison(b *testing.B) {
 		rows:     pattern(b, "ROWS", ""),
 		who:      pattern(b, "WHO", ""),
 		rounds:   number(b, "ROUNDS", 5),
-		duration: time.Duration(number(b, "DURATION", 4)) * time.Second,
-		warmup:   time.Duration(number(b, "WARMUP", 20)) * time.Second,
+		duration: time.Duration(number(b, "DURATION", 3)) * time.Second,
+		warmup:   time.Duration(number(b, "WARMUP", 120)) * time.Second,
 		warmed:   map[*process.Process]bool{},
 		began:    time.Now(),
 	}
@@ -58,8 +58,8 @@ func BenchmarkComparison(b *testing.B) {
 		b.Fatalf("%s is in memory; set TMPDIR to a directory on a disk", os.TempDir())
 	}
 	check(b, os.MkdirAll(r.dir, 0o755))
-	r.preamble = fmt.Sprintf("Medians of %d rounds of %v (%v on three nodes), with the range in parentheses.",
-		r.rounds, r.duration, r.clusterDuration())
+	r.preamble = fmt.Sprintf("Medians of %d rounds of %v (%v for small writes, %v for full volumes), with the range in parentheses.",
+		r.rounds, r.duration, r.clusterDuration(), r.volumeDuration())
 	wanted := pattern(b, "PARTS", "")
 	for _, p := range []part{r.brokerPart(), r.bulkPart(), r.lightPart(), r.volumePart()} {
 		if wanted.MatchString(p.name) {
@@ -145,7 +145,8 @@ func (r *comparison) warm(b *testing.B, row string, c *contender, w workload) {
 	}
 	least, most := time.Duration(0), r.warmup
 	if !r.warmed[c.nodes[0]] {
-		least, most = 2*r.warmup, 4*r.warmup
+		least = min(r.warmup, 40*time.Second)
+		most += least
 	}
 	r.warmed[c.nodes[0]] = true
 	var steps samples

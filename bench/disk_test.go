@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"crypto/rand"
 	"errors"
 	"os"
@@ -38,33 +39,54 @@ func diskLimit(b *testing.B, dir string, d time.Duration) float64 {
 	return written.sum() / 1e6 / time.Since(began).Seconds()
 }
 
-// probeWrites overwrites a block in a directory 100 times a second, with direct I/O. It returns a function that waits for the p99 of these
-// writes in ms, which no broker on that volume can beat. Latency counts from the time when a write was due.
-func probeWrites(b *testing.B, dir string, delay, d time.Duration) (p99 func() float64) {
+// probeWrites overwrites a block in a directory 100 times a second, with direct I/O. It returns a function that ends these writes, and
+// returns their p99 in ms, which no broker on that volume can beat. Latency counts from the time when a write was due.
+func probeWrites(b *testing.B, dir string) (p99 func() float64) {
 	const interval = 10 * time.Millisecond
 	file, err := os.OpenFile(dir, os.O_WRONLY|unix.O_TMPFILE|unix.O_DIRECT, 0o600)
 	check(b, err)
 	block := alignedBlock(b, os.Getpagesize())
-	latencies := make(series, d/interval)
+	ctx, stop := context.WithCancel(b.Context())
+	var latencies series
 	var background errgroup.Group
 	background.Go(func() error {
 		defer file.Close()
-		due := time.Now().Add(delay)
-		for i := range latencies {
+		due := time.Now()
+		for ctx.Err() == nil || time.Until(due) < 0 {
 			time.Sleep(time.Until(due))
 			if _, err := file.WriteAt(block, 0); err != nil {
 				return err
 			}
-			latencies[i] = 1000 * time.Since(due).Seconds()
+			latencies = append(latencies, 1000*time.Since(due).Seconds())
 			due = due.Add(interval)
 		}
 		return nil
 	})
 	return func() float64 {
+		stop()
 		check(b, background.Wait())
 		slices.Sort(latencies)
 		return latencies[len(latencies)*99/100]
 	}
+}
+
+// keepFlushed flushes the write cache of a directory's disk often, until the benchmark ends. Limited volumes send no flush. Without it:
+// 1. a gigabyte gathers in the cache of a virtual disk, 2. another program calls fsync, 3. all writes stall for half a second.
+func keepFlushed(b *testing.B, dir string) {
+	file, err := os.OpenFile(dir, os.O_WRONLY|unix.O_TMPFILE, 0o600)
+	check(b, err)
+	var background errgroup.Group
+	background.Go(func() error {
+		defer file.Close()
+		for b.Context().Err() == nil {
+			if err := unix.Fdatasync(int(file.Fd())); err != nil {
+				return err
+			}
+			time.Sleep(25 * time.Millisecond)
+		}
+		return nil
+	})
+	b.Cleanup(func() { check(b, background.Wait()) })
 }
 
 // alignedBlock returns random bytes at an address that direct I/O accepts.
