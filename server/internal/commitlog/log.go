@@ -119,6 +119,8 @@ type Log struct {
 	writer atomic.Int64
 	// damages are the findings of the last scrub, in order; nil without findings.
 	damages atomic.Pointer[[]Damage]
+	// suspect is one more than the offset of the last call of Suspect.
+	suspect atomic.Int64
 	// walks counts the scrubs and passes of compaction, which keep the log hot. Without it: 1. the log cools, 2. a reader wakes it, 3. that
 	// takes the files of a pass for those of a crash, and the walk has segments that follow no rename.
 	walks atomic.Int32

@@ -11,6 +11,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
+// Suspect makes reads from an offset check their batches, also those that this process has written. It replaces an earlier call.
+func (l *Log) Suspect(offset int64) { l.suspect.Store(offset + 1) }
+
 // prove checks the batches between two positions of a segment before they are first served: the disk may have changed them since an
 // earlier process wrote them. It returns where the good batches end, and the offset after them. If the first batch is bad, the error
 // is that of a damaged offset. Reads of bad batches are refused from then on, and Damaged reports it.

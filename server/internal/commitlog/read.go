@@ -71,7 +71,7 @@ func (m *marks) clear() { *m = marks{} }
 // where its segment does.
 //
 // Nothing is decoded. CRCs are checked when batches are written, by the scrubber, and here where a batch was written by an earlier
-// process and is read for the first time (prove.go).
+// process and is read for the first time, or where a follower is stuck (prove.go).
 //
 // An offset below the log's start or above its end is OFFSET_OUT_OF_RANGE.
 func (l *Log) Read(offset int64, maxBytes int, limit int64, minOne bool) (Slice, error) {
@@ -190,7 +190,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	if err != nil {
 		return s, err
 	}
-	if seg.Unchecked(position, stop) {
+	if seg.Unchecked(position, stop) || l.suspect.Load() == offset+1 {
 		good, goodNext, err := l.prove(h, seg, f, position, stop, offset, cuts, segs)
 		if err != nil {
 			f.Release()

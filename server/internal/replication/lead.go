@@ -213,6 +213,13 @@ func (l *Lead) Fetched(f Position, end int64, now time.Duration) error {
 	return nil
 }
 
+// Stuck reports whether a follower outside the ISR keeps fetching from the same offset, although records follow it.
+func (l *Lead) Stuck(node int32) bool {
+	const patience = 5 * time.Second
+	p := l.of(node)
+	return p != nil && p.reached < p.end && p.fetched-p.advanced > patience && !slices.Contains(l.isr, node)
+}
+
 // High is the high watermark.
 func (l *Lead) High() int64 { return l.high }
 

@@ -12,20 +12,8 @@ import (
 func TestADamagedLeaderYieldsToAnEligibleFollower(t *testing.T) {
 	w := newWorld(new(timeline), 1, Options{Brokers: 3, RecordsOnly: true})
 	_, err := w.outcome(1, func() {
-		w.boot()
-		w.run(time.Second)
-		w.head.createTopic()
-		w.produce(0)
-		w.await(w.converged)
-		ids := w.head.partition(0).Replicas
+		ids := w.isolateFollowers(2) // the last to leave the ISR stays eligible
 		leader, follower := w.nodes[ids[0]-1], ids[1]
-		for _, id := range []int32{ids[2], follower} { // the last to leave the ISR stays eligible
-			for other := range int32(w.Brokers + 1) {
-				w.cut[[2]int32{id, other}] = true
-			}
-			w.run(w.now + 10*time.Second)
-		}
-		w.rest = true
 		leader.kill() // to rejoin the ISR, the follower must now reach the start of a new leader epoch
 		w.run(w.now + 10*time.Second)
 		if p := w.head.partition(0); p.Leader != leader.id || !slices.Contains(p.ELR, follower) {
@@ -45,6 +33,44 @@ func TestADamagedLeaderYieldsToAnEligibleFollower(t *testing.T) {
 	if err != nil {
 		t.Error(err)
 	}
+}
+
+// The leader has written the batch itself, so it sends it without a check of its CRC, and only the follower sees the damage.
+func TestARunningLeaderFindsTheDamageThatStopsAFollower(t *testing.T) {
+	for away := 1; away <= 2; away++ {
+		w := newWorld(new(timeline), 1, Options{Brokers: 3, RecordsOnly: true})
+		_, err := w.outcome(1, func() {
+			ids := w.isolateFollowers(away)
+			if err := w.nodes[ids[0]-1].corruptNextBatch(w.nodes[ids[2]-1]); err != nil {
+				w.fail("corrupt the leader's log: %v", err)
+			}
+			w.healNetwork()
+			w.await(w.converged)
+			w.run(w.now + restFor)
+			w.check()
+		})
+		if err != nil {
+			t.Errorf("%d followers were away: %v", away, err)
+		}
+	}
+}
+
+// isolateFollowers starts a cluster, and cuts off the last replicas of partition 0 one by one while a producer writes. It returns the replicas.
+func (w *world) isolateFollowers(count int) []int32 {
+	w.boot()
+	w.run(time.Second)
+	w.head.createTopic()
+	w.produce(0)
+	w.await(w.converged)
+	ids := w.head.partition(0).Replicas
+	for _, id := range slices.Backward(ids[len(ids)-count:]) {
+		for other := range int32(w.Brokers + 1) {
+			w.cut[[2]int32{id, other}] = true
+		}
+		w.run(w.now + 10*time.Second)
+	}
+	w.rest = true
+	return ids
 }
 
 // corruptNextBatch changes a byte in the first batch of partition 0 that a follower lacks.
