@@ -47,6 +47,8 @@ type node struct {
 	// stopping is true from the start of a controlled shutdown, and leaving once the heartbeats ask for it. abrupt says that the
 	// followers may lack records then.
 	stopping, leaving, abrupt bool
+	// objections are those of the last heartbeat.
+	objections []wire.BrokerHeartbeatRequestObjections
 
 	// had is how far each log was committed when the broker emptied it, until it is in sync again (copies.go).
 	had [partitions]int64
@@ -237,6 +239,7 @@ func (n *node) beat() {
 	if n.image != nil {
 		r.CurrentMetadataOffset = n.image.Offset()
 	}
+	n.objections = r.Objections
 	response, offset, err := w.head.decide(nil, r)
 	if err != nil {
 		return

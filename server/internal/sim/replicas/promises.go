@@ -61,6 +61,13 @@ func numberOf(value string) (number int, ok bool) {
 // losesNothing reports whether the topic keeps every acknowledged record, whatever happens.
 func (m *mix) losesNothing() bool { return m.factor == 1 && !m.cache }
 
+// objectsTo reports whether the broker has asked the controller to replace a leader that lacks its records after a crash.
+func (n *node) objectsTo(p, leaderEpoch int32) bool {
+	return slices.ContainsFunc(n.objections, func(o wire.BrokerHeartbeatRequestObjections) bool {
+		return o.PartitionIndex == p && o.LeaderEpoch == leaderEpoch
+	})
+}
+
 // elected takes note of a change of a partition. failure says that the controller has fenced or registered a broker with it.
 func (w *world) elected(before *metadata.Partition, r *wire.PartitionChangeRecord, failure bool) {
 	p, l := r.PartitionID, &w.ledger
@@ -68,7 +75,7 @@ func (w *world) elected(before *metadata.Partition, r *wire.PartitionChangeRecor
 		t := &term{first: before.LeaderEpoch + 1, began: -1}
 		if before.Leader > 0 && r.Leader > 0 && !failure && !w.operator.reassigns && slices.Contains(before.ISR, r.Leader) {
 			old := w.nodes[before.Leader-1]
-			t.planned = old.id != w.mix.old && !old.abrupt && old.m != nil
+			t.planned = old.id != w.mix.old && !old.abrupt && old.m != nil && !w.nodes[r.Leader-1].objectsTo(p, before.LeaderEpoch)
 		}
 		l.terms[p] = append(l.terms[p], t)
 	}
