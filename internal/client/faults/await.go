@@ -26,7 +26,7 @@ func Starting(err error) bool {
 	if network, is := errors.AsType[*net.OpError](err); is {
 		return network.Op != "remote error" // an alert of TLS
 	}
-	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, io.EOF)
+	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, io.EOF) || BrokerGone(err)
 }
 
 // awaitPause is the longest time between two attempts of Await.

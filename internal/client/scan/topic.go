@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -131,6 +130,5 @@ func passing(err error) bool {
 	}
 	_, network := errors.AsType[net.Error](err)
 	_, early := errors.AsType[*kgo.ErrFirstReadEOF](err)
-	unlisted := strings.HasSuffix(err.Error(), "unknown broker") // kgo does not export the error for a leader that has just left
-	return network || early || unlisted || errors.Is(err, io.EOF) || kgo.IsRetryableBrokerErr(err)
+	return network || early || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || faults.BrokerGone(err)
 }

@@ -256,7 +256,7 @@ func outdated(err error) bool {
 func unanswered(err error) bool {
 	_, ofSocket := errors.AsType[*net.OpError](err)
 	_, ofHTTP := errors.AsType[*url.Error](err)
-	return ofSocket || ofHTTP || errors.Is(err, io.EOF) || errors.Is(err, context.DeadlineExceeded)
+	return ofSocket || ofHTTP || faults.BrokerGone(err) || errors.Is(err, io.EOF) || errors.Is(err, context.DeadlineExceeded)
 }
 
 func explain(j job, err error) error {
