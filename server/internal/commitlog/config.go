@@ -42,8 +42,6 @@ type Config struct {
 	TombstoneRetention int64 // delete.retention.ms
 	// CompactionRequested is any number but 0; each new one has the log compacted at once.
 	CompactionRequested int64
-	// Linked says that the log copies a partition of another cluster, whose cleanup.policy may differ from this one.
-	Linked bool
 	// Tiered says that object storage has the records below the log's start, so the log keeps their leader epochs.
 	Tiered bool
 }

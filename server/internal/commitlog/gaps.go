@@ -39,7 +39,7 @@ func offsetInName(name, suffix string) (offset int64, ok bool) {
 // allowGaps prepares for batches with gaps that end at an offset. mu is held.
 func (l *Log) allowGaps(h *hot, c *Config, below int64) error {
 	was := l.sparse.Load()
-	if below <= was || c.Compact && !c.Linked {
+	if below <= was {
 		return nil
 	}
 	if c.Compact && below < math.MaxInt64/2 { // more will come, and the policy allows them anyway: save the syncs

@@ -43,7 +43,6 @@ func (l *Log) Open(epoch int32, source string, from int64, now time.Time) (abort
 	}
 	batches = record.AppendOpened(batches, next, epoch, source, h.epochs.latest(), now.UnixMilli())
 	if first > l.end.Load() {
-		c.Linked = true
 		if err := l.allowGaps(h, &c, first); err != nil {
 			return 0, 0, err
 		}

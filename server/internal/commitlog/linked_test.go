@@ -124,7 +124,7 @@ func TestCopiedGaps(t *testing.T) {
 	}
 	t.Run("outlast cleanup.policy=compact", func(t *testing.T) {
 		fsys := vfs.NewMem()
-		l := newTestLog(t, fsys, testConfig(func(c *Config) { c.Compact, c.Linked = true, true }))
+		l := newTestLog(t, fsys, testConfig(func(c *Config) { c.Compact = true }))
 		mustCopy(t, l, batch(3))
 		mustCopy(t, l, batch(4), batch(90))
 		mustFlush(t, l)
@@ -134,6 +134,17 @@ func TestCopiedGaps(t *testing.T) {
 		}
 		if all := readAll(t, l, 0); len(all) != 3 {
 			t.Errorf("read %v", all)
+		}
+	})
+	t.Run("are no damage in a follower whose topic is no longer compacted", func(t *testing.T) {
+		l := newTestLog(t, vfs.NewMem(), testConfig(func(c *Config) { c.Compact = true }))
+		if _, err := l.AppendFollower(slices.Concat(batch(0), batch(7)), t0); err != nil {
+			t.Fatal(err)
+		}
+		l.SetConfig(testConfig())
+		l.Suspect(0)
+		if all := readAll(t, l, 0); len(all) != 2 || l.Damaged() {
+			t.Errorf("read %v; damaged: %t", all, l.Damaged())
 		}
 	})
 	t.Run("do not excuse a lost segment", func(t *testing.T) {
@@ -153,7 +164,7 @@ func TestCopiedGaps(t *testing.T) {
 	})
 	t.Run("leave no file in a log without them", func(t *testing.T) {
 		fsys := vfs.NewMem()
-		l := newTestLog(t, fsys, testConfig(func(c *Config) { c.Linked = true }))
+		l := newTestLog(t, fsys, testConfig())
 		mustCopy(t, l, batch(0), batch(1))
 		if _, err := fsys.Stat(l.path(segment.FileName(2, gapsSuffix))); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("stat: %v", err)

@@ -174,6 +174,11 @@ func TestATornTailAfterGaps(t *testing.T) {
 			if err := errors.Join(err, vfs.WriteFile(disk, name, data)); err != nil {
 				t.Fatal(err)
 			}
+			if !c.compact { // nothing may explain the gaps
+				if err := disk.Remove(l.path(segment.FileName(l.sparse.Load(), gapsSuffix))); err != nil {
+					t.Fatal(err)
+				}
+			}
 			l, err = reopen(disk, c.floor, testConfig(func(config *Config) { config.Compact = c.compact }))
 			if c.end >= 0 {
 				if err != nil || l.EndOffset() != c.end {

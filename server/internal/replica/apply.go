@@ -131,7 +131,7 @@ func (m *Manager) settingsOf(image *metadata.Image, name string) *settings {
 		s.Tier = tiering.Config{}
 	}
 	if s.link = parseLinkSettings(image.Config(kafka.ResourceTopic, name)); s.link.name != "" { // the log start follows the source's
-		s.log.Linked, s.log.RetentionMs, s.log.RetentionBytes, s.Tier = true, -1, -1, s.Tier.OfCopy()
+		s.log.RetentionMs, s.log.RetentionBytes, s.Tier = -1, -1, s.Tier.OfCopy()
 	}
 	if m.tiers == nil && s.Tier.Enabled {
 		m.log.Error("this broker has no object storage, so the clients of a tiered topic that it leads get an error for the "+
