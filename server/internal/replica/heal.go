@@ -34,12 +34,31 @@ func (h *healer) pending() bool {
 	return len(h.damaged) > 0
 }
 
+// add records a damaged replica, and reports whether it was unknown.
+func (h *healer) add(p *Partition) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if _, known := h.damaged[p]; known {
+		return false
+	}
+	if h.damaged == nil {
+		h.damaged = map[*Partition]int32{}
+	}
+	h.damaged[p] = -1
+	return true
+}
+
 // healIfFlawed begins the repair of a replica whose log is known to be damaged. A log can find a hole whenever it opens its files, and the
 // call that opened them may succeed all the same.
 func (p *Partition) healIfFlawed() {
-	if p.flawed() && !p.dir.Offline() && !p.currentRole().gone {
-		p.dir.manager.damaged(p)
+	if !p.flawed() || p.dir.Offline() || p.currentRole().gone {
+		return
 	}
+	m := p.dir.manager
+	if m.heal.add(p) && p.disk.Usable() { // ReportDamage has counted a log that is not usable
+		p.dir.CountDamage()
+	}
+	m.damaged(p)
 }
 
 // cure is what is to be done about a damaged replica.
@@ -74,15 +93,7 @@ func cureOf(part *metadata.Partition, self int32, serves bool) cure {
 
 // damaged records that a replica has lost records, and reports that to the controller if it helps.
 func (m *Manager) damaged(p *Partition) {
-	h := &m.heal
-	h.mu.Lock()
-	if _, known := h.damaged[p]; !known {
-		if h.damaged == nil {
-			h.damaged = map[*Partition]int32{}
-		}
-		h.damaged[p] = -1
-	}
-	h.mu.Unlock()
+	m.heal.add(p)
 	if part := m.image.Load().TopicByID(p.topic.id).Partition(p.index); part != nil && part.HasReplica(m.nodeID) {
 		m.reportDamaged(p, part, p.disk.Usable())
 	}

@@ -89,6 +89,28 @@ func TestAFlippedBitInAnEpoch(t *testing.T) {
 	})
 }
 
+// The count raises disk.damage_found, which outlasts the repair.
+func TestDamageThatAReadFindsIsCountedOnce(t *testing.T) {
+	c, disk := cliqueOf(t, 1, nil), vfs.NewMem()
+	defer c.close()
+	n := c.start(2, disk, nil)
+	c.apply(topicRecords("t", idT, 0)...)
+	c.apply(partitionRecord(idT, 0, 0, 2))
+	check(t, "append", n.append("t", 0, -1, "a").Err, nil)
+	c.stop(2)
+	name := "d1/t-0/00000000000000000000.log"
+	data, err := vfs.ReadFile(disk, name)
+	check(t, "read the segment", err, nil)
+	data[64] ^= 1
+	check(t, "write the segment", vfs.WriteFile(disk, name, data), nil)
+	p := c.start(2, disk, nil).m.topics.byID(idT).partition(0)
+	for range 2 {
+		_, err := p.log.Read(0, 1<<20, 1, true)
+		check(t, "the error", kafka.CodeOf(p.readFailed(err)), kafka.CorruptMessage)
+		check(t, "the count", p.dir.Damage(), int64(1))
+	}
+}
+
 // stop stops one node. Its disk stays.
 func (c *clique) stop(id int32) {
 	c.mu.Lock()
