@@ -157,6 +157,9 @@ func (r *comparison) warm(b *testing.B, row string, c *contender, w workload) {
 		steps = append(steps, s)
 		speeds = append(speeds, formatNumber(s[throughput]))
 	}
+	if !steps.level() {
+		r.cold = append(r.cold, warmUp{row, c.name})
+	}
 	t := r.table("Kafka's warm-up", "load", "", "seconds", "MB/s in each step", compilerCores+" at the end", "level")
 	t.add(row, titles[c.name], time.Since(began).Seconds(), strings.Join(speeds, ", "), steps[len(steps)-1][compilerCores], steps.level())
 }

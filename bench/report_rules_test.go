@@ -28,6 +28,15 @@ func TestGoalsAgainstKafka(t *testing.T) {
 	}
 }
 
+func TestRowsAndGoalsNameAColdKafka(t *testing.T) {
+	r := report{cold: []warmUp{{"load", kafkaFsync}}}
+	one := samples{{throughput: 1, cpuPerGB: 1}}
+	r.compare("load", map[string]samples{onDisk: one, kafkaDefault: one, kafkaFsync: one}, nil, bothFsync, bothDefaults)
+	if text := r.String(); strings.Count(text, "not warm") != 3 {
+		t.Errorf("want a mark on the row with fsync and on its two goals in\n%s", text)
+	}
+}
+
 func TestWarmUpEndsWhenLevel(t *testing.T) {
 	for _, c := range []struct {
 		speeds   series

@@ -13,7 +13,11 @@ import (
 type report struct {
 	preamble string
 	tables   []*table
+	cold     []warmUp // those that ended before Kafka was level
 }
+
+// warmUp names the warm-up of a contender for a row.
+type warmUp struct{ row, contender string }
 
 type table struct {
 	title string
@@ -92,16 +96,20 @@ func (r *report) compare(row string, results map[string]samples, disk series, pa
 		if len(ours) == 0 || len(theirs) == 0 {
 			continue
 		}
+		label := row
+		if slices.Contains(r.cold, warmUp{row, p.theirs}) {
+			label += " (Kafka was not warm)"
+		}
 		speed := ours.median(throughput) / theirs.median(throughput)
 		cost := ours.median(cpuPerGB) / theirs.median(cpuPerGB)
 		t := r.table(p.title, "load", "Millrace MB/s", "Kafka MB/s", "ratio", "Millrace CPU s/GB", "Kafka CPU s/GB", "ratio",
 			"limit of Millrace; of Kafka")
-		t.add(row, ours.of(throughput), theirs.of(throughput), speed, ours.median(cpuPerGB), theirs.median(cpuPerGB), cost,
+		t.add(label, ours.of(throughput), theirs.of(throughput), speed, ours.median(cpuPerGB), theirs.median(cpuPerGB), cost,
 			ours.bottleneck()+"; "+theirs.bottleneck())
 		if p == bothDefaults { // the goals are for equal promises
 			continue
 		}
-		name, measured, share := fmt.Sprintf("%s, `%s`", row, p.ours), formatNumber(speed), 0.0
+		name, measured, share := fmt.Sprintf("%s, `%s`", label, p.ours), formatNumber(speed), 0.0
 		if len(disk) > 0 {
 			share = ours.median(flushedThroughput) / middle(disk)
 			measured += "; " + formatNumber(share) + " of the disk"
