@@ -177,7 +177,9 @@ func (p follower) perform(answer *fetcher.Answer, do replication.Action, wake *w
 	case replication.StepWait:
 		answer.Later = true
 	case replication.StepObject:
-		p.object(epoch, do.To)
+		if do.To < p.high.Load() || !p.damagedFrom(do.To) {
+			p.object(epoch, do.To)
+		}
 		answer.Later = true
 	case replication.StepTruncate, replication.StepRestart:
 		p.withdrawObjection()

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"math"
 	"slices"
 	"sync/atomic"
 
@@ -46,6 +47,20 @@ func (p follower) followInDoubt(epoch int32, agrees bool, high int64) {
 	if p.role.Load().epoch == epoch {
 		p.unproven.Store(!proven)
 		p.doubt.Store(nil)
+	}
+}
+
+// damagedFrom checks the records from an offset on, before this follower asks to lead for their sake. Without it: 1. it objects, 2. the
+// intact leader leaves the ISR and the ELR, 3. no replica can fetch past the damage, so the ISR never grows again.
+func (p follower) damagedFrom(offset int64) bool {
+	for {
+		s, err := p.log.Read(offset, math.MaxInt32, math.MaxInt64, true)
+		next := s.NextOffset
+		s.Release()
+		if err != nil || next <= offset {
+			return kafka.CodeOf(err) == kafka.CorruptMessage && p.log.Damaged()
+		}
+		offset = next
 	}
 }
 

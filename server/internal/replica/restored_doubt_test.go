@@ -11,7 +11,10 @@ import (
 )
 
 // doubted is a partition whose leader, node 1, has started again with "a". Node 2 is in sync, has "b" above its watermark, and is cut off.
-type doubted struct{ *clique }
+type doubted struct {
+	*clique
+	longer *vfs.Mem // the disk of node 2
+}
 
 func inDoubt(t *testing.T, name string, run func(*testing.T, doubted)) {
 	inDoubtWith(t, name, nil, run)
@@ -22,10 +25,10 @@ func inDoubtWith(t *testing.T, name string, change func(*Options), run func(*tes
 	t.Run(name, func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			disk := vfs.NewMem()
-			c := doubted{cliqueOf(t, 0, nil)}
+			c := doubted{cliqueOf(t, 0, nil), vfs.NewMem()}
 			defer c.close()
 			c.start(1, disk, nil)
-			c.start(2, vfs.NewMem(), nil)
+			c.start(2, c.longer, nil)
 			c.apply(topicRecords("t", idT, 0, "min.insync.replicas", "2")...)
 			c.apply(partitionRecord(idT, 0, 0, 2, 1))
 			check(t, "append", c.nodes[2].append("t", 0, -1, "a").Err, nil)
@@ -77,6 +80,20 @@ func TestALeaderThatHasJustStarted(t *testing.T) {
 		c.elect(2, 2)
 		until(t, "a full ISR", func() bool { return len(c.isr("t", 0)) == 2 })
 		c.expect(1, 0, 0, "a", "b")
+	})
+	inDoubt(t, "stays if the longer log is damaged", func(t *testing.T, c doubted) {
+		const name = "d1/t-0/00000000000000000000.log"
+		c.stop(2)
+		data, err := vfs.ReadFile(c.longer, name)
+		check(t, "read the segment", err, nil)
+		data[len(data)-2] ^= 1
+		check(t, "write the segment", vfs.WriteFile(c.longer, name, data), nil)
+		m := c.start(2, c.longer, nil).m
+		c.reach(true)
+		var heartbeat wire.BrokerHeartbeatRequest
+		m.FillHeartbeat(&heartbeat)
+		check(t, "objections", len(heartbeat.Objections), 0)
+		check(t, "the repair has begun", m.heal.pending(), true)
 	})
 	inDoubt(t, "reports nothing as missing while a follower objects", func(t *testing.T, c doubted) {
 		c.reach(true)

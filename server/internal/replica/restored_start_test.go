@@ -25,7 +25,7 @@ func TestALeaderlessReplicaTakesAMissedStart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := doubted{cliqueOf(t, 0, nil)}
+				c := doubted{clique: cliqueOf(t, 0, nil)}
 				defer c.close()
 				c.start(1, vfs.NewMem(), nil)
 				c.apply(topicRecords("t", idT, 0, "min.insync.replicas", "2")...)
