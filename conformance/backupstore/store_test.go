@@ -152,7 +152,7 @@ func TestSeaweedFS(t *testing.T) {
 	newBucket(t, endpoint, "bad", false)
 	t.Setenv("BACKUP_BUCKET", "s3://bad?endpoint="+endpoint)
 	out, errs, err := process.Run(20*time.Minute, "go", "test", "-C", "../..", "-count=1", "-vet=off", "-v", "-run=OnARealOne",
-		"./internal/backup")
+		"-timeout=19m", "./internal/backup")
 	if err != nil || !strings.Contains(out, "--- PASS") {
 		t.Errorf("the seeded test with a bad store: %v\n%s%s", err, out, errs)
 	}

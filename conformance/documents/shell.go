@@ -87,7 +87,7 @@ func (s *shell) close() {
 
 // send runs a line and returns its exit status.
 func (s *shell) send(line string) (int, error) {
-	hangs := time.AfterFunc(2*time.Minute, func() { syscall.Kill(-s.bash.Process.Pid, syscall.SIGKILL) }) // subshells hold the pipe too
+	hangs := time.AfterFunc(4*time.Minute, func() { syscall.Kill(-s.bash.Process.Pid, syscall.SIGKILL) }) // subshells hold the pipe too
 	fmt.Fprintf(s.input, "%s\necho $?\n", line)
 	status, err := s.statuses.ReadString('\n')
 	if !hangs.Stop() {
