@@ -57,7 +57,7 @@ write_and_kill() {
 
 # await_copies waits until the three copies equal the table. Its argument is the query for the Parquet files.
 await_copies() {
-	local deadline=$((SECONDS + 90))
+	local deadline=$((SECONDS + 150)) # the killed consumers keep their partitions for 45 s
 	psql shop -At -F $'\t' -P null=NULL -c 'TABLE orders' | sort > table.rows
 	[ "$(wc -l < table.rows)" -gt 100 ] || return 1
 	until
