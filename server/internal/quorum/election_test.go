@@ -245,6 +245,19 @@ func TestALeaderCanHandOverWhileAnyHeartbeatIsUnanswered(t *testing.T) {
 	}
 }
 
+func TestASuccessorWaitsForItsVotes(t *testing.T) {
+	r := followerRig(t)
+	for range time.Minute / beat {
+		r.receive(message(pb.MsgHeartbeat, 2, 2))
+		r.pass(beat)
+	}
+	preVotes := len(r.sent[pb.MsgPreVote])
+	r.receive(message(pb.MsgTimeoutNow, 2, 2))
+	r.pass(beat)
+	expect(t, "requests for votes", len(r.sent[pb.MsgVote]), 2)
+	expect(t, "requests of a new campaign", len(r.sent[pb.MsgPreVote]), preVotes)
+}
+
 func TestTheOnlyVoterIsElectedWhenItsDiskResumes(t *testing.T) {
 	for name, hangsBefore := range map[string]time.Duration{"during its campaign": 0, "before its campaign": 2 * hung} {
 		t.Run(name, func(t *testing.T) {

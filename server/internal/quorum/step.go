@@ -469,6 +469,8 @@ func (s *Step) Receive(sender Sender, m Message) {
 		if s.hangs() || !s.mayCampaign() {
 			return
 		}
+		// An overdue campaign would end this election at the next tick. The last tick may be a beat ago.
+		s.campaignAt = s.now + beat + firstCampaign
 	case pb.MsgAppResp:
 		s.lookWiped(m)
 	case pb.MsgVoteResp:
