@@ -1,4 +1,4 @@
-// Package faults reads the errors that brokers answer: what each means in words, and which of them pass by themselves.
+// Package faults reads the errors of requests to brokers: what each means in words, and which of them pass by themselves.
 package faults
 
 import (
