@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
 var (
@@ -97,7 +98,7 @@ func newCast(c connect.Config) (change, error) {
 		s, err := schemas.get(d.Schema, func() (*connect.Schema, error) {
 			if casts[0].whole {
 				to, err := castSchema(d.Schema, casts[0].to)
-				return like(d.Schema, to), err
+				return envelope.Like(d.Schema, to), err
 			}
 			if err := isStruct(d, "cast types"); err != nil {
 				return nil, err
@@ -114,7 +115,7 @@ func newCast(c connect.Config) (change, error) {
 			if err != nil {
 				return nil, err
 			}
-			to = like(d.Schema, to)
+			to = envelope.Like(d.Schema, to)
 			if d.Schema.IsOptional() {
 				to = to.Optional()
 			}

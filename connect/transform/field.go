@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
 var (
@@ -132,7 +133,7 @@ func newFlatten(c connect.Config) (change, error) {
 			if err != nil {
 				return nil, err
 			}
-			return like(d.Schema, s), nil
+			return envelope.Like(d.Schema, s), nil
 		})
 		if err != nil {
 			return err
@@ -176,7 +177,7 @@ func flatSchema(out []connect.Field, prefix string, join func(prefix, name strin
 		if f.Schema.Type() == connect.TypeArray {
 			flat = connect.ArrayOf(f.Schema.Values())
 		}
-		flat = like(f.Schema, flat)
+		flat = envelope.Like(f.Schema, flat)
 		if mayBeNull {
 			flat = flat.Optional()
 		}
@@ -289,7 +290,7 @@ func pick(s *connect.Schema, name func(old string) (string, bool)) (picked, erro
 	if err != nil {
 		return p, err
 	}
-	p.schema = like(s, plain)
+	p.schema = envelope.Like(s, plain)
 	return p, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 	"github.com/millrace-io/millrace/connect/internal/javadate"
 )
 
@@ -126,7 +127,7 @@ func newTimestamp(c connect.Config) (change, error) {
 					fields[i].Schema = target(f.Schema)
 				}
 			}
-			s := like(old, connect.StructOf("", fields...))
+			s := envelope.Like(old, connect.StructOf("", fields...))
 			if old.IsOptional() {
 				s = s.Optional()
 			}

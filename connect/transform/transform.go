@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 	"github.com/millrace-io/millrace/connect/internal/weight"
 )
 
@@ -86,20 +87,6 @@ func isStruct(d *connect.Datum, purpose string) error {
 	return nil
 }
 
-// like gives a schema the name, version, documentation and parameters of another one.
-func like(from, to *connect.Schema) *connect.Schema {
-	if from.Name() != "" {
-		to = to.Named(from.Name())
-	}
-	if v, has := from.Version(); has {
-		to = to.WithVersion(v)
-	}
-	if from.Doc() != "" {
-		to = to.WithDoc(from.Doc())
-	}
-	return to.WithParams(from.Params()...)
-}
-
 // structOf is connect.StructOf for fields whose names come from users and records.
 func structOf(fields []connect.Field) (*connect.Schema, error) {
 	seen := make(map[string]bool, len(fields))
@@ -121,7 +108,7 @@ func withFields(old *connect.Schema, fields []connect.Field) (*connect.Schema, e
 	if old.IsOptional() {
 		s = s.Optional()
 	}
-	return like(old, s), nil
+	return envelope.Like(old, s), nil
 }
 
 // put sets an entry of a map, in its place or at the end.

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
 var (
@@ -96,7 +97,7 @@ func nullable(s *connect.Schema) *connect.Schema {
 	type key struct{}
 	return s.Cached(key{}, func() any {
 		if plain := connect.ScalarSchema(s.Type()); plain != nil {
-			return like(s, plain).Optional()
+			return envelope.Like(s, plain).Optional()
 		}
 		return s.Optional()
 	}).(*connect.Schema)

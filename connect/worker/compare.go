@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/expression"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
+	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/connect/internal/verify"
 	"github.com/millrace-io/millrace/internal/client/rowdiff"
 )
@@ -90,6 +91,11 @@ func (a *api) compareRows(ctx context.Context, source string, step rowdiff.Reque
 	if err := cmp.Or(errSource, errSink); err != nil {
 		return none, err
 	}
+	sink := task.Sink{Spec: task.Spec{Config: p.Sink}, Class: *to.Sink, KeySchemas: a.keySchemas(step.Sink)}
+	for _, s := range p.SinkChain {
+		sink.Steps = append(sink.Steps, task.Step(s))
+	}
+	p.CheckWithheld = sink.CheckWithheld
 	admin, err := a.clients.admin(under(sinkProps, "admin.override."))
 	if err != nil {
 		return none, err

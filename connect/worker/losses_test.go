@@ -12,6 +12,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/kafkatest"
 )
@@ -135,36 +136,53 @@ func TestALossOutlastsItsWorkerUntilItIsDismissed(t *testing.T) {
 	}
 }
 
-func TestASinkStopsAtTheRenameOfAColumnThatItHides(t *testing.T) {
+func TestASinkLeavesOutAColumnThatMayBeAHiddenOne(t *testing.T) {
 	c, file := kafkatest.Start(t), filepath.Join(t.TempDir(), "out")
 	c.CreateTopic("t", 1)
+	records := 0
+	// write sends a change event whose two rows have an id and one more column.
 	write := func(column, value string) {
-		writeRecord(t, c, "t", "", fmt.Sprintf(`{"schema":{"type":"struct","name":"t.Value","fields":[{"field":%q,"type":"string"}]},
-			"payload":{%[1]q:%q}}`, column, value))
+		records++
+		row := fmt.Sprintf(`"type":"struct","name":"t.Value","optional":true,"fields":[{"field":"id","type":"int32"},{"field":%q,"type":"string"}]`, column)
+		writeRecord(t, c, "t", "", fmt.Sprintf(`{"schema":{"type":"struct","fields":[{"field":"before",%[1]s},{"field":"after",%[1]s}]},
+			"payload":{"before":%[2]s,"after":%[2]s}}`, row, fmt.Sprintf(`{"id":%d,%q:%q}`, records, column, value)))
 	}
-	restart := func(fields string) *node {
+	// run restarts the worker, and returns the findings of the sink once it has all records.
+	run := func(name string, settings ...string) string {
 		n := start(t, c, map[string]string{"offset.storage.file.filename": file + ".offsets"})
-		n.put("s", map[string]string{"connector.class": "FileStreamSink", "topics": "t", "file": file, "value.converter": "JsonConverter",
-			"errors.tolerance": "all", "transforms": "m", "transforms.m.type": "MaskField$Value", "transforms.m.fields": fields})
-		return n
+		defer n.Close()
+		n.put(name, connect.Config{}.With("connector.class", "FileStreamSink", "topics", "t", "file", file, "value.converter", "JsonConverter",
+			"transforms", "row,m", "transforms.row.type", "ExtractField$Value", "transforms.row.field", "after",
+			"transforms.m.type", "MaskField$Value", "transforms.m.fields", "ssn").With(settings...).Map())
+		n.awaitText("/connectors/"+name+"/offsets", fmt.Sprintf(`"kafka_offset":%d`, records))
+		_, text := n.call("GET", "/connectors/"+name+"/explain", "")
+		n.call("POST", "/connectors/"+name+"/verify", `{"step":"dismiss","sink":"`+name+`"}`)
+		return text
 	}
-	write("note", "open")
+	const finding = `has left out the column \"tax_id\" of t`
 	write("ssn", "secret")
-	write("tax_id", "secret")
-	for range 2 {
-		n := restart("ssn")
-		n.awaitText("/connectors/s/status", "lacks the masked or excluded columns")
-		n.awaitText("/connectors/s/offsets", `"kafka_offset":2`)
-		n.Close()
+	for _, step := range []struct {
+		value    string
+		settings []string
+		reported bool
+		written  string
+	}{
+		{"secret", nil, true, "{id=2}"},
+		{"secret", []string{"transforms.row.field", "before"}, true, "{id=3}"},
+		{"secret", []string{"transforms.m.fields", "ssn,tax_id"}, false, "{id=4,tax_id=}"},
+		{"confirmed", []string{"transforms", "row,m,c", "transforms.c.type", "ReplaceField$Value", "transforms.c.renames", "tax_id:tax_id"},
+			false, "{id=5,tax_id=confirmed}"},
+		{"open", nil, false, "{id=6,tax_id=open}"},
+	} {
+		write("tax_id", step.value)
+		text, got := run("s", step.settings...), read(file)
+		if strings.Contains(text, finding) != step.reported || strings.Contains(got, "secret") || !strings.Contains(got, step.written) {
+			t.Fatalf("with %q the sink has\n%s\nand explains %s", step.settings, got, text)
+		}
 	}
-	n := restart("ssn,tax_id")
-	n.awaitText("/connectors/s/offsets", `"kafka_offset":3`)
-	n.put("listed", map[string]string{"connector.class": "FileStreamSink", "topics": "t", "file": file + ".listed",
-		"value.converter": "JsonConverter", "transforms": "m,i", "transforms.m.type": "MaskField$Value", "transforms.m.fields": "ssn",
-		"transforms.i.type": "ReplaceField$Value", "transforms.i.include": "note,ssn"})
-	n.awaitText("/connectors/listed/offsets", `"kafka_offset":3`)
-	if got := read(file) + read(file+".listed"); strings.Contains(got, "secret") || !strings.Contains(got, "tax_id") {
-		t.Errorf("the sink has %s", got)
+	text := run("listed", "transforms", "row,m,i", "transforms.i.type", "ReplaceField$Value", "transforms.i.include", "id,ssn")
+	if got := read(file); strings.Contains(text, finding) || strings.Contains(got, "secret") {
+		t.Errorf("with an include list the sink has\n%s\nand explains %s", got, text)
 	}
 }
 

@@ -136,7 +136,7 @@ func (r *run) sink(class *connect.Sink, spec task.Spec, common connect.Config, p
 		Group: groupOf(r.unit.Connector, props), RebalanceTimeout: 30 * time.Second,
 		FirstIDs: r.w.firstIDs(props), Starts: r.w.starts(), ByID: plugin.TopicsIdentity.Get(common) == "id"}
 	s.Errors.Approved = r.approvedSkips()
-	s.KeySchemas = keySchemas{r.w.offsets.Of("__millrace.keys." + r.unit.Connector)}
+	s.KeySchemas = r.w.keySchemas(r.unit.Connector)
 	return s.Run(jdbc.WithWorker(r.life, jdbc.Worker{Feeds: (&api{r.w}).feeds, History: r.topicHistory(props)}), r.control)
 }
 

@@ -56,6 +56,10 @@ func (w *Worker) firstIDs(props map[string]string) task.FirstIDs {
 //	["__millrace.keys.SINK",{"name":"TOPIC SCHEMA"}]    {"digest":"0b5e71c2"}
 type keySchemas struct{ offsets store.ConnectorOffsets }
 
+func (w *Worker) keySchemas(sink string) keySchemas {
+	return keySchemas{w.offsets.Of("__millrace.keys." + sink)}
+}
+
 func (k keySchemas) Load(name string) string {
 	return k.offsets.Load(connect.Fields{"name": name}).Text("digest")
 }

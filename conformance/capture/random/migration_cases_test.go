@@ -20,7 +20,7 @@ func TestMigrationsThatNeedAnOperator(t *testing.T) {
 	for _, k := range kinds {
 		for name, test := range map[string]func(*pipeline){
 			"LargeTable": (*pipeline).largeTable, "OtherKey": (*pipeline).otherKey, "OwnTable": (*pipeline).ownTable,
-			"Verify": (*pipeline).verifyUnderWrites, "SinkFindings": (*pipeline).sinkFindings,
+			"Verify": (*pipeline).verifyUnderWrites, "SinkFindings": (*pipeline).sinkFindings, "HiddenColumns": (*pipeline).hiddenColumns,
 		} {
 			site.run(t, fmt.Sprint(k.from, "/", name), k, seed, test)
 		}

@@ -98,6 +98,32 @@ func (p *pipeline) sinkFindings() {
 	p.sinkStopsSaying("more digits")
 }
 
+// The sink continues without a column that may be an excluded one, and a repair writes that column only once it is confirmed.
+func (p *pipeline) hiddenColumns() {
+	sink := p.name + "-sink"
+	p.exec("CREATE TABLE a (id int PRIMARY KEY, ssn int)")
+	p.start("a")
+	p.configureSink("field.exclude.list", "ssn")
+	p.exec("INSERT INTO a VALUES (1, 1)")
+	ids := plain("a")
+	ids.columns = ids.columns[:1]
+	p.awaitEqual(ids)
+	p.exec("ALTER TABLE a DROP COLUMN ssn, ADD COLUMN v int; INSERT INTO a VALUES (2, 2)")
+	p.says(sink, `has left out the column "v"`)
+	p.awaitEqual(ids)
+	got := p.command("capture", "verify", "--repair", "--name", p.name)
+	if !strings.Contains(got, "the sink leaves out the columns") || p.difference(plain("a")) == "" {
+		fail(reported, "the repair has not refused the table:\n%s", got)
+	}
+	p.configureSink("transforms.confirm.type", "ReplaceField$Value")
+	p.configureSink("transforms.confirm.renames", "v:v")
+	p.configureSink("transforms.confirm.replace.null.with.default", "false")
+	p.configureSink("transforms", "confirm")
+	p.must("capture", "verify", "--repair", "--name", p.name)
+	p.awaitEqual(plain("a"))
+	p.sinkStopsSaying("has left out")
+}
+
 func (p *pipeline) keyBecomesUUID() {
 	p.exec("CREATE TABLE a (id char(32) PRIMARY KEY, v int); INSERT INTO a VALUES ('123e4567e89b42d3a456426614174000', 1)")
 	t := plain("a")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
@@ -79,4 +80,58 @@ func CheckAppended(task *connect.SinkContext, r *connect.SinkRecord) {
 			"a schema change. This sink appends, so it may have them twice. Remove the duplicates; " +
 			"schema.change.handling.mode=warn on the source prevents further ones.", Expected: true})
 	}
+}
+
+// Like gives a schema the name, version, documentation and parameters of another.
+func Like(from, to *connect.Schema) *connect.Schema {
+	if from.Name() != "" {
+		to = to.Named(from.Name())
+	}
+	if v, has := from.Version(); has {
+		to = to.WithVersion(v)
+	}
+	if from.Doc() != "" {
+		to = to.WithDoc(from.Doc())
+	}
+	return to.WithParams(from.Params()...)
+}
+
+// WithoutColumns removes columns from both rows of a change event, or from a row that has been taken out of one.
+func WithoutColumns(d connect.Datum, names []string) connect.Datum {
+	type key struct{ names string }
+	schema := d.Schema.Cached(key{strings.Join(names, "\x00")}, func() any { return schemaWithout(d.Schema, names) }).(*connect.Schema)
+	return connect.Datum{Schema: schema, Value: project(d.Value, schema)}
+}
+
+func schemaWithout(s *connect.Schema, names []string) *connect.Schema {
+	after := s.FieldIndex("after")
+	isEvent := after >= 0 && s.Fields()[after].Schema.Type() == connect.TypeStruct
+	var fields []connect.Field
+	for _, f := range s.Fields() {
+		switch {
+		case !isEvent && slices.Contains(names, f.Name):
+			continue
+		case isEvent && (f.Name == "before" || f.Name == "after") && f.Schema.Type() == connect.TypeStruct:
+			f.Schema = schemaWithout(f.Schema, names)
+		}
+		fields = append(fields, f)
+	}
+	reduced := Like(s, connect.StructOf("", fields...))
+	if s.IsOptional() {
+		return reduced.Optional()
+	}
+	return reduced
+}
+
+// project keeps the fields of a struct that a schema of schemaWithout has.
+func project(v connect.Value, to *connect.Schema) connect.Value {
+	if v.Type() != connect.TypeStruct || v.StructSchema() == to {
+		return v
+	}
+	values := make([]connect.Value, len(to.Fields()))
+	for i, f := range to.Fields() {
+		value, _ := v.Field(f.Name)
+		values[i] = project(value, f.Schema)
+	}
+	return connect.StructValue(to, values...)
 }

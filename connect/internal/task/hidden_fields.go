@@ -112,11 +112,12 @@ func tableOf(r *connect.Record) envelope.Origin {
 		cmp.Or(routed.Str(), added("__table", "__source_table"))}
 }
 
-// renameGuard stops a sink before it publishes a hidden column under a new name. It takes the records of one fetch of one partition.
+// renameGuard keeps a sink from publishing a hidden column under a new name. It takes the records of one fetch of one partition.
 type renameGuard struct {
 	*sink
-	tables  map[envelope.Origin]*tableLayout
-	current *tableLayout // of the last record; nil if that is not checked
+	tables   map[envelope.Origin]*tableLayout
+	current  *tableLayout // of the last record; nil if that is not checked
+	reported []string     // the withheld columns that have a finding
 }
 
 // tableLayout is how a schema differs from the stored columns of its table.
@@ -125,7 +126,9 @@ type tableLayout struct {
 	// untilMs is the timestamp from which the schema of a replayed record must be compared after all.
 	untilMs int64
 	// hidden are the entries of the settings whose predicates hold.
-	hidden          []string
+	hidden []string
+	// withheld are the stored names of the columns that may be renamed hidden ones (withheld.go).
+	withheld        []string
 	former, present columns
 	fixedOrder      bool // the database cannot move a column
 	incomplete      bool // the record omits a column that is not stored
@@ -162,17 +165,17 @@ func (g *renameGuard) layoutOf(record *connect.Record, table envelope.Origin) *t
 		kind, name, _ := strings.Cut(line, " ")
 		l.former = append(l.former, column{kind, name})
 	}
-	now := max(0, record.Time.UnixMilli())
-	if now < since { // a replay or a lagging partition would show the migrations in reverse
-		l.untilMs = since
-		return l
-	}
 	for _, h := range g.hidden {
 		if h.step.If == nil || h.step.If(record) != h.step.Negate {
 			l.hidden = append(l.hidden, h.names...)
 		}
 	}
-	l.present = present
+	l.present, l.withheld = present, g.loadWithheld(l.key)
+	now := max(0, record.Time.UnixMilli())
+	if now < since { // a replay or a lagging partition would show the migrations in reverse
+		l.untilMs = since
+		return l
+	}
 	l.addOmitted(record.Headers)
 	if slices.Equal(l.former, l.present) {
 		return l
@@ -207,7 +210,7 @@ func (l *tableLayout) addOmitted(headers []connect.Header) {
 	for _, c := range listed {
 		switch {
 		case c.name == "" || l.present.has(c):
-		case namesField(l.hidden, anyTopic, c.name):
+		case namesField(l.hidden, anyTopic, c.name) || slices.Contains(l.withheld, c.name):
 			l.present = append(l.present, c)
 		default:
 			l.incomplete = true
@@ -219,9 +222,12 @@ func (l *tableLayout) addOmitted(headers []connect.Header) {
 // not name renames. But PostgreSQL cannot move a column, so one that is appended is not one from the middle of the table. MySQL can, so
 // elsewhere their types must differ too.
 func (l *tableLayout) possibleRenames(topic string) (missing, suspects []string) {
+	if l.update == "" {
+		return nil, nil
+	}
 	var gone []int
 	for i, c := range l.former {
-		if namesField(l.hidden, topic, c.name) && !l.present.has(c) {
+		if (namesField(l.hidden, topic, c.name) || slices.Contains(l.withheld, c.name)) && !l.present.has(c) {
 			gone, missing = append(gone, i), append(missing, c.name)
 		}
 	}
@@ -237,7 +243,7 @@ func (l *tableLayout) possibleRenames(topic string) (missing, suspects []string)
 		}
 		switch {
 		case l.former.has(c) || !slices.ContainsFunc(gone, couldBe):
-		case slices.Contains(l.hidden, c.name) || slices.Contains(l.hidden, topic+":"+c.name): // not another topic's entry
+		case l.hides(topic, c.name) || slices.Contains(l.withheld, c.name):
 			covered++
 		default:
 			suspects = append(suspects, c.name)
@@ -249,11 +255,16 @@ func (l *tableLayout) possibleRenames(topic string) (missing, suspects []string)
 	return missing, suspects
 }
 
-// check takes the inspected record after its transforms, and whether the task is to get it.
-func (g *renameGuard) check(ctx context.Context, mark connect.Mark, record *connect.Record, keep bool) error {
+// hides reports whether a setting names a column. Unlike namesField, it never counts the entry of another topic.
+func (l *tableLayout) hides(topic, name string) bool {
+	return slices.Contains(l.hidden, name) || slices.Contains(l.hidden, topic+":"+name)
+}
+
+// check takes the inspected record after its transforms, and whether the task is to get it. It returns the columns to leave out.
+func (g *renameGuard) check(ctx context.Context, record *connect.Record, keep bool) (omit []string, err error) {
 	l := g.current
-	if l == nil || l.update == "" {
-		return nil
+	if l == nil || l.update == "" && len(l.withheld) == 0 {
+		return nil, nil
 	}
 	topic := anyTopic
 	if keep {
@@ -261,27 +272,26 @@ func (g *renameGuard) check(ctx context.Context, mark connect.Mark, record *conn
 	}
 	missing, suspects := l.possibleRenames(topic)
 	if len(suspects) > 0 && !keep { // the next record may pass the filter
-		return nil
+		return nil, nil
 	}
-	suspects = slices.DeleteFunc(suspects, func(name string) bool { return g.confirms(record, name) || g.ignores(record, name) })
-	if at := slices.IndexFunc(suspects, func(name string) bool { return !g.leavesOut(record, name) }); at >= 0 {
-		return fmt.Errorf("record %s lacks the masked or excluded columns %q, and has the new columns %q. If a column was renamed, "+
-			"add its new name to the setting that hides it. Otherwise confirm each new column with a ReplaceField$Value transform that "+
-			"renames it to itself (renames=%s:%[4]s, replace.null.with.default=false), and remove it once the column is written. "+
-			"Keep the former names hidden, because older records still have them",
-			mark, missing, suspects, suspects[at])
+	if keep {
+		suspects = slices.DeleteFunc(suspects, func(name string) bool { return g.confirms(record, name) || g.ignores(record, name) })
+		if omit, err = g.withhold(ctx, record, suspects); err != nil {
+			return nil, err
+		}
 	}
-	if len(suspects) > 0 && slices.ContainsFunc(g.Steps, func(s Step) bool { return s.If != nil && g.includesFields(s) }) {
-		return nil // its predicate may not hold for the next record
+	switch {
+	case l.update == "":
+	case len(suspects) > 0 && slices.ContainsFunc(g.Steps, func(s Step) bool { return s.If != nil && g.includesFields(s) }):
+		// Its predicate may not hold for the next record.
+	case len(missing) > 0 && l.incomplete: // the omitted column may be the renamed one
+	default:
+		if err := g.KeySchemas.Store(ctx, l.key, l.update); err != nil {
+			return nil, err
+		}
+		l.update = ""
 	}
-	if len(missing) > 0 && l.incomplete { // the omitted column may be the renamed one
-		return nil
-	}
-	if err := g.KeySchemas.Store(ctx, l.key, l.update); err != nil {
-		return fmt.Errorf("storing the columns of record %s: %w", mark, err)
-	}
-	l.update = ""
-	return nil
+	return omit, nil
 }
 
 // confirms reports whether a transform renames a column to itself, which is how a user says that it may be written.
@@ -305,7 +315,8 @@ func (s *Sink) ignores(transformed *connect.Record, name string) bool {
 
 // leavesOut reports whether a list of included fields has removed a column. Other transforms may only have changed its name.
 func (s *Spec) leavesOut(transformed *connect.Record, name string) bool {
-	return transformed.Value.Schema != nil && !mentions(transformed.Value.Schema, name) && !mentions(transformed.Key.Schema, name) &&
+	described := transformed.Value.Schema != nil || transformed.Value.IsNull()
+	return described && !mentions(transformed.Value.Schema, name) && !mentions(transformed.Key.Schema, name) &&
 		slices.ContainsFunc(s.Steps, s.includesFields)
 }
 

@@ -52,41 +52,48 @@ func rowOfLetters(text string) *connect.Record {
 	return r
 }
 
-// The sink hides s and t, and must stop at a record that ends with "!".
+// The sink hides s and t, and must leave out the columns after a "!".
 func TestWhichRecordsLookLikeARenameOfAHiddenColumn(t *testing.T) {
 	for name, records := range map[string]string{
-		"a rename":                        "1as 2ab!",
-		"a rename at once":                "1as 1ab!",
-		"a rename with a new type":        "1sa 2na!",
-		"a rename with a move":            "1sa 2ab!",
-		"a rename in PostgreSQL":          "1sa/pg 2ba/pg!",
-		"a rename and a hidden addition":  "1sa/pg 2bat/pg!",
+		"a rename":                        "1as 2ab!b",
+		"a rename at once":                "1as 1ab!b",
+		"a rename with a new type":        "1sa 2na!n",
+		"a rename with a move":            "1sa 2ab!b",
+		"a rename in PostgreSQL":          "1sa/pg 2ba/pg!b",
+		"a rename and a hidden addition":  "1sa/pg 2bat/pg!b",
 		"a hidden new name":               "1as 2at",
 		"a drop, then an addition":        "1as 2a 3ab",
 		"both at once in PostgreSQL":      "1sa/pg 2ab/pg",
 		"both at once, with two types":    "1sa 2an",
 		"a lagging partition":             "1as 2a 3ab 1as 3ab",
 		"a replay":                        "3as 1ab 2a 3as",
-		"a rename after a replay":         "3as 1ab 4ab!",
+		"a rename after a replay":         "3as 1ab 4ab!b",
 		"omitted columns":                 "1as/omits=b 2ab/omits=s 3as/omits=b 4ab/omits=s",
-		"a rename after an omission":      "1as 2a/omits=s 3ab!",
+		"a rename after an omission":      "1as 2a/omits=s 3ab!b",
 		"two tables":                      "1as/table=x 2ab/table=y 3as/table=x",
-		"a rename in the second shard":    "1as/table=x 1as/table=y 2ab/table=y!",
-		"a rename of an omitted column":   "1as 2a/omits=b 3ab!",
-		"a rename before its first value": "1a/omits=s 2ab!",
-		"two tables in a header":          "1as/__table=x 2ab/__table=y 3ab/__table=x!",
+		"a rename in the second shard":    "1as/table=x 1as/table=y 2ab/table=y!b",
+		"a rename of an omitted column":   "1as 2a/omits=b 3ab!b",
+		"a rename before its first value": "1a/omits=s 2ab!b",
+		"two tables in a header":          "1as/__table=x 2ab/__table=y 3ab/__table=x!b",
 		"two databases in a header":       "1as/__source_db=x 2ab/__source_db=y",
 		"both at once, with added fields": "1sa/op 2an/op",
-		"a rename before added fields":    "1as/op 2an/op!",
-		"a filter":                        "1as 2ab/filtered 3ab/filtered 4ab!",
+		"a rename before added fields":    "1as/op 2an/op!n",
+		"a filter":                        "1as 2ab/filtered 3ab/filtered 4ab!b",
+		"later records":                   "1as 2ab!b 3ab!b",
+		"a later addition":                "1as 2ab!b 3abc!b",
+		"a second rename":                 "1as 2ab!b 3ac!c 2ab!b",
+		"a rollback":                      "1as 2ab!b 3as 4ab!b",
+		"a replay of a dropped column":    "1as 2ab!b 3a 1as 2ab!b",
+		"two renames":                     "1ast 2abc!bc",
 	} {
 		g := renameGuard{sink: &sink{Sink: &Sink{KeySchemas: schemasInMemory{}}, hidden: []hiddenFields{{names: []string{"s", "t"}}}}}
 		for text := range strings.FieldsSeq(records) {
-			text, stops := strings.CutSuffix(text, "!")
+			text, want, _ := strings.Cut(text, "!")
 			record := rowOfLetters(text)
 			g.inspect(record)
-			if err := g.check(t.Context(), record.Mark, record, !strings.HasSuffix(text, "/filtered")); (err != nil) != stops {
-				t.Errorf("%s: record %s: %v", name, text, err)
+			omit, err := g.check(t.Context(), record, !strings.HasSuffix(text, "/filtered"))
+			if err != nil || strings.Join(omit, "") != want {
+				t.Errorf("%s: record %s: the sink leaves out %q, %v", name, text, omit, err)
 			}
 		}
 	}
@@ -98,7 +105,7 @@ func TestWhichSettingsLetASinkPassAPossibleRename(t *testing.T) {
 	class := connect.Sink{Config: connect.ConfigDef{
 		connect.Optional("field.include.list", "", ""), connect.Optional("field.exclude.list", "", ""),
 	}}
-	for settings, stops := range map[string]bool{
+	for settings, withholds := range map[string]bool{
 		"field.exclude.list out:s":              true,
 		"field.exclude.list other:s":            false,
 		"field.exclude.list out:s,out:b":        false,
@@ -114,15 +121,15 @@ func TestWhichSettingsLetASinkPassAPossibleRename(t *testing.T) {
 		spec := Spec{Config: connect.Config{}.With(strings.Fields(settings)...), Steps: []Step{{Name: "m"}, {Name: "r"}}}
 		s := &Sink{Spec: spec, Class: class, KeySchemas: schemasInMemory{}}
 		g := renameGuard{sink: &sink{Sink: s, hidden: s.hiddenFields()}}
-		var err error
+		var omit []string
 		for _, record := range []*connect.Record{rowOfLetters("1as"), rowOfLetters("2ab")} {
 			record.Topic = "in"
 			g.inspect(record)
 			record.Topic = "out"
-			err = g.check(t.Context(), record.Mark, record, true)
+			omit, _ = g.check(t.Context(), record, true)
 		}
-		if (err != nil) != stops {
-			t.Errorf("%s: %v", settings, err)
+		if (len(omit) > 0) != withholds {
+			t.Errorf("%s: %v", settings, omit)
 		}
 	}
 }
@@ -130,18 +137,75 @@ func TestWhichSettingsLetASinkPassAPossibleRename(t *testing.T) {
 func TestTheSettingsOfAnotherTopicDoNotPassARename(t *testing.T) {
 	confirm := Step{Name: "r", If: func(r *connect.Record) bool { return r.Topic == "confirmed" }}
 	spec := Spec{Config: connect.Config{}.With("transforms.r.renames", "b:b"), Steps: []Step{confirm}}
-	for topic, stops := range map[string]bool{"confirmed": false, "hidden": false, "other": true} {
+	for topic, withholds := range map[string]bool{"confirmed": false, "hidden": false, "other": true} {
 		s := &Sink{Spec: spec, KeySchemas: schemasInMemory{}}
 		g := renameGuard{sink: &sink{Sink: s, hidden: []hiddenFields{{names: []string{"s", "hidden:b"}}}}}
-		var err error
+		var omit []string
 		for text := range strings.FieldsSeq("1as 2ab/filtered 3ab") {
 			record := rowOfLetters(text)
 			record.Topic = topic
 			g.inspect(record)
-			err = g.check(t.Context(), record.Mark, record, !strings.HasSuffix(text, "/filtered"))
+			omit, _ = g.check(t.Context(), record, !strings.HasSuffix(text, "/filtered"))
 		}
-		if (err != nil) != stops {
-			t.Errorf("%s: %v", topic, err)
+		if (len(omit) > 0) != withholds {
+			t.Errorf("%s: %v", topic, omit)
+		}
+	}
+}
+
+type transformFunc func(*connect.Record) (bool, error)
+
+func (f transformFunc) Apply(r *connect.Record) (bool, error) { return f(r) }
+
+// The hidden column s becomes b. A sink stops only if it would otherwise skip records, or give different rows the same key.
+func TestWhenASinkCannotLeaveAColumnOut(t *testing.T) {
+	anyRow := func(*connect.Record) (bool, error) { return true, nil }
+	needsRow := func(r *connect.Record) (bool, error) { return len(r.Value.Schema.Fields()) == 2, nil }
+	for name, c := range map[string]struct {
+		class, key string
+		transform  transformFunc
+		stops      bool
+	}{
+		"a value":                  {"MaskField$Value", "0a", anyRow, false},
+		"a key that is not masked": {"MaskField$Value", "0b", anyRow, false},
+		"a masked key":             {"MaskField$Key", "0b", anyRow, true},
+		"another column of a key":  {"MaskField$Key", "0a", anyRow, false},
+		"a transform needs it":     {"MaskField$Value", "0a", needsRow, true},
+	} {
+		step := Step{Name: "m", Class: c.class, Apply: c.transform}
+		s := &Sink{Spec: Spec{Steps: []Step{step}}, KeySchemas: schemasInMemory{}}
+		g := renameGuard{sink: &sink{Sink: s, hidden: []hiddenFields{{[]string{"s"}, step}}}}
+		var err error
+		var record *connect.Record
+		for _, text := range []string{"1as", "2ab"} {
+			record = rowOfLetters(text)
+			record.Key = rowOfLetters(c.key).Value
+			_, _, err = g.apply(t.Context(), record.Mark, record)
+		}
+		if (err != nil) != c.stops || mentions(record.Value.Schema, "b") {
+			t.Errorf("%s: %v, with the value %v", name, err, record.Value.Schema)
+		}
+	}
+}
+
+// A repair reads the column b before the sink has seen it, and with the source's name of the schema.
+func TestARepairKnowsWhatASinkWouldWithhold(t *testing.T) {
+	for _, name := range []string{"t.Value", "Value"} {
+		stored := schemasInMemory{}
+		config := connect.Config{}.With("transforms.m.type", "MaskField$Value", "transforms.m.fields", "s")
+		s := &Sink{Spec: Spec{Config: config, Steps: []Step{{Name: "m"}}}, KeySchemas: stored}
+		g := renameGuard{sink: &sink{Sink: s, hidden: s.hiddenFields()}}
+		seen := rowOfLetters("2as")
+		seen.Value.Schema = seen.Value.Schema.Named(name)
+		g.inspect(seen)
+		if _, err := g.check(t.Context(), seen, true); err != nil {
+			t.Fatal(err)
+		}
+		for text, refused := range map[string]bool{"1as": false, "1asb": false, "1ab": true} {
+			row := *rowOfLetters(text)
+			if err := s.CheckWithheld(t.Context(), row, row); (err != nil) != refused || len(stored) != 1 {
+				t.Errorf("%s, row %s: %v; stored: %q", name, text, err, stored)
+			}
 		}
 	}
 }

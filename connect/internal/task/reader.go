@@ -258,9 +258,8 @@ func (r *sink) convert(ctx context.Context, control *Control, polled live.Consum
 				r.checkKeySchema(ctx, mark, keySchema)
 			}
 			if failed == nil {
-				guard.inspect(&b.Record)
-				keep, failed = r.transform(ctx, &b.Record)
-				if err := guard.check(ctx, mark, &b.Record, keep); err != nil && ctx.Err() != nil {
+				keep, failed, err = guard.apply(ctx, mark, &b.Record)
+				if err != nil && ctx.Err() != nil {
 					return nil
 				} else if err != nil {
 					drain() // so that the earlier records are stored with the present settings

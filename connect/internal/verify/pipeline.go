@@ -26,6 +26,8 @@ type Pipeline struct {
 	SinkName               string
 	Feeds                  jdbc.Feeds
 	Pool                   *Pool
+	// CheckWithheld is the method of task.Sink. Without it a repair would write a hidden column that has been renamed.
+	CheckWithheld func(ctx context.Context, original, transformed connect.Record) error
 }
 
 // Kafka is what the worker knows about the way between the two connectors.

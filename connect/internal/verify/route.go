@@ -45,9 +45,10 @@ func (s *session) routeOf(table string) (r route, err error) {
 		return r, err
 	}
 	r.Name, r.Topic = table, r.sample.Topic
+	original := r.sample
 	refusal := transform(s.SinkChain, &r.sample)
 	r.Target, err = s.auditor.Target(r.sample)
-	if refusal = cmp.Or(refusal, err, s.checkSettings(table)); refusal != nil {
+	if refusal = cmp.Or(refusal, err, s.checkSettings(table), s.CheckWithheld(s.ctx, original, r.sample)); refusal != nil {
 		r.Refusal = refusal.Error()
 	}
 	return r, nil
