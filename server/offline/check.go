@@ -289,6 +289,9 @@ func (c *checking) options(dir string, tp kafka.TopicPartition) commitlog.CheckO
 	if compacted, err := logdir.ReadCompacted(c.o.FS, path.Dir(dir)); err == nil {
 		o.CompactedTo = compacted[tp]
 	}
+	if id, err := commitlog.ReadPartitionMetadata(c.o.FS, dir); err == nil {
+		o.CopiedGaps = logdir.ReadBasis(c.o.FS, path.Dir(dir), kafka.TopicIDPartition{TopicID: id, Partition: tp.Partition}).Offset
+	}
 	return o
 }
 

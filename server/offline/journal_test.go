@@ -154,6 +154,24 @@ func TestCheckOfALogWithoutSegments(t *testing.T) {
 	}
 }
 
+// Release 0.6.0 has copied compacted logs without a gaps file, so only their basis explains the gaps.
+func TestCheckOfCopiedGaps(t *testing.T) {
+	const dir = "/k/a/copy-0"
+	id := kafka.TopicID{7}
+	batch := record.Emptied(nil, &record.Header{BaseOffset: 7, ProducerID: record.NoProducerID})
+	for basis, damaged := range map[string]bool{"0 0 8 0 0": false, "1 0 8 0 0": true} {
+		disk := crashedNode(t)
+		write(t, disk, dir+"/00000000000000000000.log", string(batch))
+		write(t, disk, dir+"/partition.metadata", fmt.Sprintf("version: 0\ntopic_id: %s", id))
+		write(t, disk, "/k/a/millrace-compaction-basis", fmt.Sprintln(id, basis))
+		var found []Finding
+		err := Check(t.Context(), []string{dir}, CheckOptions{FS: disk}, func(l Checked) { found = append(found, l.Findings...) })
+		if err != nil || strings.Contains(fmt.Sprint(found), "offsets are missing") != damaged {
+			t.Errorf("basis %s: %v, %v", basis, found, err)
+		}
+	}
+}
+
 // TestCheckAfterAMove: until its next checkpoint, a directory has the recovery point of a log that has left it.
 func TestCheckAfterAMove(t *testing.T) {
 	disk := crashedNode(t)

@@ -80,6 +80,7 @@ type CheckOptions struct {
 	Compacted bool // gaps between offsets are what compaction leaves
 	// CompactedTo is the offset below which they are in any case: the log was a compacted one once.
 	CompactedTo int64
+	CopiedGaps  int64         // as in Options
 	Deep        bool          // decompress and parse every record, too
 	TopicID     kafka.TopicID // that partition.metadata must have; zero: any
 	// Floor is the offset below which everything was once on the disk, so bad or missing batches there are damage. 0 means unknown.
@@ -134,6 +135,7 @@ func (c *checker) run() error {
 	c.handles = segment.NewHandles(c.fs, 8)
 	var logs, snapshots []int64
 	beside := map[string]bool{}
+	c.chain.sparse = c.o.CopiedGaps
 	for _, e := range entries {
 		offset, kind, state, ok := segment.ParseFileName(e.Name())
 		switch {

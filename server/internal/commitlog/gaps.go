@@ -19,6 +19,8 @@ import (
 //
 // This is not the offset up to which the log is compacted: records before a gap may have been copied before the source compacted them,
 // and the cleaner has yet to go through those. Apache Kafka ignores the file.
+//
+// Release 0.6.0 writes no such file for a compacted topic. The owner passes what it knows of those gaps in Options.CopiedGaps.
 const gapsSuffix = ".gaps"
 
 // gapsFileOffset returns the offset in the name of such a file, and 0 for any other name.

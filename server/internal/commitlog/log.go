@@ -32,8 +32,10 @@ type Options struct {
 	PolicyUnknown bool
 	// Compacted is the offset below which the log has been compacted, whatever its policy is now; 0 when it never was.
 	Compacted int64
-	Handles   *segment.Handles
-	Log       *slog.Logger // nil: nothing is logged
+	// CopiedGaps is the offset below which batches may have been copied with gaps, although no gaps file says so (gaps.go).
+	CopiedGaps int64
+	Handles    *segment.Handles
+	Log        *slog.Logger // nil: nothing is logged
 
 	// RecoveryPoint is the offset below which everything was durable with its indexes when the checkpoint was written; 0 without a
 	// checkpoint.
@@ -231,6 +233,7 @@ func newLog(o *Options) *Log {
 	l.lastEpoch.Store(-1)
 	l.writer.Store(int64(anyWriter))
 	l.compacted.Store(o.Compacted)
+	l.sparse.Store(o.CopiedGaps)
 	l.saved.Store(math.MaxInt64)
 	if o.SavesStart {
 		l.saved.Store(max(o.StartOffset, 0))

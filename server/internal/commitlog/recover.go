@@ -308,8 +308,8 @@ func (l *Log) openSegments(h *hot, dir *contents, s scope, progress func(scanned
 	c := l.Config()
 	sc := &scan{log: l, h: h, scope: s, config: &c, indexes: dir.indexes, retired: dir.retired, progress: progress}
 	sc.unknown = s.unknown && !c.Compact
-	sc.chain = chain{epoch: record.NoLeaderEpoch, epochs: h.epochs.entries, below: s.believed(), vote: sc.vote, sparse: dir.sparse}
-	l.sparse.Store(dir.sparse)
+	l.sparse.Store(max(l.sparse.Load(), dir.sparse))
+	sc.chain = chain{epoch: record.NoLeaderEpoch, epochs: h.epochs.entries, below: s.believed(), vote: sc.vote, sparse: l.sparse.Load()}
 	h.unflushed = dir.unflushed
 	err := sc.open(dir.logs, now)
 	if err == nil {

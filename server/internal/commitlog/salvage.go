@@ -56,6 +56,7 @@ func PlanSalvage(fsys vfs.FS, dir string, start int64, o CheckOptions) (*Salvage
 	}
 	c := &checker{fs: fsys, dir: dir, o: o, txns: txns{}, handles: segment.NewHandles(fsys, 8)}
 	c.chain = chain{next: max(start, 0), epoch: record.NoLeaderEpoch, gaps: o.Compacted, compacted: o.CompactedTo, below: math.MaxInt64}
+	c.chain.sparse = o.CopiedGaps
 	var logs []int64
 	for _, e := range entries {
 		switch offset, kind, state, ok := segment.ParseFileName(e.Name()); {
@@ -251,7 +252,7 @@ func (s *Salvage) Rewrite(aside string) error {
 	if err := WritePartitionMetadata(fsys, dir, s.c.o.TopicID); err != nil {
 		return err
 	}
-	if s.sparse > s.c.chain.sparse {
+	if s.sparse > 0 {
 		if err := vfs.WriteFileAtomic(fsys, path.Join(dir, segment.FileName(s.sparse, gapsSuffix)), nil); err != nil {
 			return err
 		}

@@ -1,9 +1,13 @@
 package logdir
 
 import (
+	"errors"
 	"fmt"
 	"testing"
+	"time"
 
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -49,5 +53,58 @@ func TestAPassOfAnEarlierReleaseMayHavePurgedAnything(t *testing.T) {
 			l.claimBasis()
 			check(t, "the basis", l.Basis(), c.want)
 		})
+	}
+}
+
+// copyOf060 leaves a log with the offsets 0, 1 and 7 as release 0.6.0 has copied it: with a basis, and without a gaps file.
+func copyOf060(t *testing.T, basis Basis, firstDirty int64) *vfs.Mem {
+	disk := vfs.NewMem()
+	n := newNode(t, disk, nil)
+	n.host("t", idT, 1)
+	l := n.log(0)
+	l.log.SetWriter(0, false)
+	for _, offset := range []int64{0, 1, 7} {
+		_, err := l.log.Follow(0).Append(batchAt(offset, fmt.Sprint(offset)), time.Now())
+		check(t, "copy", err, nil)
+	}
+	_, err := l.log.PrepareCheckpoint()
+	l.ChangeBasis(func(Basis) Basis { return basis })
+	check(t, "save", errors.Join(err, l.SaveFirstDirty(firstDirty, l.log.Generation())), nil)
+	n.close()
+	check(t, "remove", disk.Remove("d1/t-0/00000000000000000008.gaps"), nil)
+	return disk
+}
+
+// The topic has cleanup.policy=delete at the next start.
+func TestGapsBelowTheBasisAreNoDamage(t *testing.T) {
+	for name, c := range map[string]struct {
+		basis      Basis
+		firstDirty int64
+		damaged    bool
+	}{
+		"a whole copy":               {basis: Basis{Offset: 8, Clean: 8}},
+		"a follower that caught up":  {basis: Basis{Offset: 8}},
+		"after a pass of its own":    {basis: Basis{Offset: 8, Clean: 1}, firstDirty: 1},
+		"a gap that is not below it": {basis: Basis{Offset: 2, Clean: 2}, damaged: true},
+	} {
+		for _, start := range []string{"from the manifest", "without a manifest"} {
+			t.Run(name+", "+start, func(t *testing.T) {
+				disk := copyOf060(t, c.basis, c.firstDirty)
+				copied := ReadBasis(disk, "d1", kafka.TopicIDPartition{TopicID: idT}).Offset
+				report := commitlog.Check(disk, "d1/t-0", commitlog.CheckOptions{CopiedGaps: copied})
+				check(t, "the offline check finds damage", !report.OK(), c.damaged)
+				if start == "without a manifest" {
+					check(t, "remove", disk.Remove("d1/"+manifestFile), nil)
+				}
+				n := newNode(t, disk, nil)
+				defer n.close()
+				n.host("t", idT, 1)
+				_, err := readValues(n.log(0))
+				check(t, "a read finds damage", err != nil, c.damaged)
+				if err == nil {
+					check(t, "the scrub", n.log(0).log.Scrub(t.Context(), unlimited{}), nil)
+				}
+			})
+		}
 	}
 }

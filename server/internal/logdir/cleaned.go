@@ -72,9 +72,15 @@ func (d *Dir) forgetCompacted(made []*Log) error {
 }
 
 // inferCompacted takes how far a log is compacted from its basis if the checkpoint lacks it: operators delete that file to have all logs
-// compacted again. The log was durable below an offset, and a gap above that may be the work of a crash.
+// compacted again. The basis also bounds the gaps that the log has copied from its leaders. The log was durable below an offset, and a gap
+// above that may be the work of a crash.
 func (d *Dir) inferCompacted(o *commitlog.Options, durable int64) {
-	if basis := d.bases.of(kafka.TopicIDPartition{TopicID: o.TopicID, Partition: o.Partition.Partition}); basis != nil && o.Compacted == 0 {
+	basis := d.bases.of(kafka.TopicIDPartition{TopicID: o.TopicID, Partition: o.Partition.Partition})
+	if basis == nil {
+		return
+	}
+	o.CopiedGaps = min(basis.Offset, durable)
+	if o.Compacted == 0 {
 		o.Compacted = min(basis.Clean, durable)
 	}
 }

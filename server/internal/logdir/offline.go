@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path"
+	"strings"
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
@@ -47,6 +48,17 @@ func hasOutdatedManifest(fsys vfs.FS, dir string) bool {
 // ReadCompacted returns how far each log was compacted, whatever the topic's policy is now. Below that offset, gaps are normal.
 func ReadCompacted(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64, error) {
 	return readOffsets(fsys, path.Join(dir, compactedFile))
+}
+
+// ReadBasis returns the basis of a log, which is zero if it has none or the file cannot be read.
+func ReadBasis(fsys vfs.FS, dir string, log kafka.TopicIDPartition) Basis {
+	text, _ := vfs.ReadFile(fsys, path.Join(dir, basisFile))
+	for line := range strings.Lines(string(text)) {
+		if of, basis, ok := parseBasis(line); ok && of == log {
+			return basis
+		}
+	}
+	return Basis{}
 }
 
 // FromKafka reports whether a log directory was used by Apache Kafka and never by this program: it has Kafka's checkpoints and no
