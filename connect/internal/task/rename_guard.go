@@ -16,33 +16,109 @@ import (
 // Change events do not tell a renamed column from a dropped and an added one. A sink therefore leaves out a new column that may be a hidden
 // one, as a source does, until its settings hide or confirm it. An omitted column can be sent again, but a published one cannot be recalled.
 
-// withheldSuffix follows the key of a table's columns. The names are stored apart from these, and outlast their columns. Without that:
-// 1. a hidden column is renamed, 2. it is dropped, 3. a replay has it, and is older than the stored columns.
-const withheldSuffix = " withheld"
-
-func (g *renameGuard) loadWithheld(key string) []string {
-	return strings.FieldsFunc(g.KeySchemas.Load(key+withheldSuffix), func(c rune) bool { return c == '\n' })
+// renameGuard keeps a sink from publishing a hidden column under a new name. It takes the records of one fetch of one partition.
+type renameGuard struct {
+	*sink
+	tables   map[envelope.Origin]*tableLayout
+	current  *tableLayout // of the last record; nil if that is not checked
+	reported []string     // the withheld columns that have a finding
 }
 
-// withhold adds the suspects to the stored names, and removes the confirmed ones. It returns those that the task would get.
-func (g *renameGuard) withhold(ctx context.Context, transformed *connect.Record, suspects []string) (omit []string, _ error) {
+// inspect takes a record before its transforms.
+func (g *renameGuard) inspect(record *connect.Record) {
+	g.current = nil
+	if g.hidden == nil || g.KeySchemas == nil || record.Value.Schema == nil {
+		return
+	}
+	if g.tables == nil {
+		g.tables = map[envelope.Origin]*tableLayout{}
+	}
+	table := tableOf(record)
+	if known := g.tables[table]; known == nil || !known.describes(record) {
+		g.tables[table] = g.layoutOf(record, table)
+	}
+	g.current = g.tables[table]
+}
+
+func (g *renameGuard) layoutOf(record *connect.Record, table envelope.Origin) *tableLayout {
+	l := &tableLayout{schema: record.Value.Schema, timestampMs: max(0, record.Time.UnixMilli())}
+	schema, present := columnsOf(l.schema)
+	if present == nil {
+		return l
+	}
+	l.key = fmt.Sprint(record.Topic, " ", schema, " ", table)
+	l.stored, l.present, l.hidden = parseStoredTable(g.KeySchemas.Load(l.key)), present, hiddenIn(g.hidden, record)
+	l.addOmitted(record.Headers)
+	source, _ := record.Value.Field("source")
+	database, _ := source.Field("connector")
+	l.fixedOrder = database.Str() == "postgresql"
+	return l
+}
+
+// check takes the inspected record after its transforms, and whether the task is to get it. It returns the columns to leave out.
+func (g *renameGuard) check(ctx context.Context, record *connect.Record, keep bool) (omit []string, _ error) {
 	l := g.current
-	names := slices.DeleteFunc(slices.Clone(l.withheld), func(name string) bool { return g.confirms(transformed, name) })
+	if l == nil || !l.migrated() && len(l.stored.withheld) == 0 {
+		return nil, nil
+	}
+	if !keep {
+		return nil, g.checkFiltered(ctx)
+	}
+	hidden := slices.Concat(l.hidden, hiddenIn(g.hidden, record)) // a predicate may name the topic before a router, or after it
+	harmless := func(name string) bool {
+		return slices.Contains(hidden, name) || slices.Contains(hidden, record.Topic+":"+name) || // not another topic's entry
+			g.ignores(record, name) || g.leavesOut(record, name)
+	}
+	missing, suspects := l.possibleRenames(hidden, record.Topic)
+	next := l.stored
+	next.withheld = slices.Clone(next.withheld)
 	for _, name := range suspects {
-		if !g.leavesOut(transformed, name) {
-			names = append(names, name)
+		if !harmless(name) && !slices.Contains(next.withheld, name) {
+			next.withheld = append(next.withheld, name)
 		}
 	}
-	if !slices.Equal(names, l.withheld) {
-		if err := g.KeySchemas.Store(ctx, l.key+withheldSuffix, strings.Join(names, "\n")); err != nil {
-			return nil, err
-		}
-		l.withheld = slices.Clone(names)
+	next.withheld = slices.DeleteFunc(next.withheld, func(name string) bool { return g.confirms(record, name) })
+	switch {
+	case !l.migrated():
+	case len(missing) > 0 && l.incomplete: // the omitted column may be the renamed one
+	case slices.ContainsFunc(suspects, func(name string) bool { return g.leavesOut(record, name) }) &&
+		slices.ContainsFunc(g.Steps, func(s Step) bool { return s.If != nil && g.includesFields(s) }):
+		// Its predicate may not hold for the next record.
+	default:
+		next.sinceMs, next.columns = l.timestampMs, l.present
 	}
-	return slices.DeleteFunc(names, func(name string) bool {
-		return !l.present.has(column{name: name}) || l.hides(transformed.Topic, name) ||
-			g.ignores(transformed, name) || g.leavesOut(transformed, name)
-	}), nil
+	for _, name := range next.withheld {
+		if l.present.has(column{name: name}) && !harmless(name) {
+			omit = append(omit, name)
+		}
+	}
+	return omit, g.store(ctx, next)
+}
+
+// checkFiltered leaves a possible rename to the next record that passes the filter, since no predicate can be judged without one.
+func (g *renameGuard) checkFiltered(ctx context.Context) error {
+	l := g.current
+	var hidden []string
+	for _, h := range g.hidden {
+		hidden = append(hidden, h.names...)
+	}
+	missing, suspects := l.possibleRenames(hidden, anyTopic)
+	if !l.migrated() || len(suspects) > 0 || len(missing) > 0 && l.incomplete {
+		return nil
+	}
+	return g.store(ctx, storedTable{l.timestampMs, l.present, l.stored.withheld})
+}
+
+func (g *renameGuard) store(ctx context.Context, next storedTable) error {
+	l := g.current
+	if slices.Equal(next.columns, l.stored.columns) && slices.Equal(next.withheld, l.stored.withheld) {
+		return nil
+	}
+	if err := g.KeySchemas.Store(ctx, l.key, next.String()); err != nil {
+		return err
+	}
+	l.stored = next
+	return nil
 }
 
 // apply is Spec.transform without the withheld columns. The tolerance for errors applies to failed, and not to err.
@@ -82,7 +158,7 @@ func (g *renameGuard) report(topic string, omit []string) {
 		}
 		g.reported = append(g.reported, name)
 		g.Losses.Report(connect.Loss{Subject: topic, Cause: "withheld " + name, Text: fmt.Sprintf("The sink has left out the column %q of %s, "+
-			"because it appeared when a masked or excluded column disappeared. %s To add the missing values afterwards, run "+
+			"because it appeared when a masked or excluded column disappeared. %s. To add the missing values afterwards, run "+
 			"`millrace capture verify --repair` for a JDBC sink, and otherwise `millrace capture copy`, or reset the sink's offsets.",
 			name, topic, withheldAdvice(name))})
 	}
@@ -91,7 +167,7 @@ func (g *renameGuard) report(topic string, omit []string) {
 func withheldAdvice(name string) string {
 	return fmt.Sprintf("If that column was renamed, add %q to the setting that hides it. Otherwise confirm the new column with a "+
 		"ReplaceField$Value transform that renames it to itself (renames=%[1]s:%[1]s, replace.null.with.default=false). "+
-		"Keep the former name hidden, because older records still have it.", name)
+		"Keep the former name hidden, because older records still have it", name)
 }
 
 // CheckWithheld returns an error if the sink would leave out a column of a row that is read from its table now. It takes the row's record

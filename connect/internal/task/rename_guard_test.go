@@ -2,6 +2,7 @@ package task
 
 import (
 	"context"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -55,36 +56,41 @@ func rowOfLetters(text string) *connect.Record {
 // The sink hides s and t, and must leave out the columns after a "!".
 func TestWhichRecordsLookLikeARenameOfAHiddenColumn(t *testing.T) {
 	for name, records := range map[string]string{
-		"a rename":                        "1as 2ab!b",
-		"a rename at once":                "1as 1ab!b",
-		"a rename with a new type":        "1sa 2na!n",
-		"a rename with a move":            "1sa 2ab!b",
-		"a rename in PostgreSQL":          "1sa/pg 2ba/pg!b",
-		"a rename and a hidden addition":  "1sa/pg 2bat/pg!b",
-		"a hidden new name":               "1as 2at",
-		"a drop, then an addition":        "1as 2a 3ab",
-		"both at once in PostgreSQL":      "1sa/pg 2ab/pg",
-		"both at once, with two types":    "1sa 2an",
-		"a lagging partition":             "1as 2a 3ab 1as 3ab",
-		"a replay":                        "3as 1ab 2a 3as",
-		"a rename after a replay":         "3as 1ab 4ab!b",
-		"omitted columns":                 "1as/omits=b 2ab/omits=s 3as/omits=b 4ab/omits=s",
-		"a rename after an omission":      "1as 2a/omits=s 3ab!b",
-		"two tables":                      "1as/table=x 2ab/table=y 3as/table=x",
-		"a rename in the second shard":    "1as/table=x 1as/table=y 2ab/table=y!b",
-		"a rename of an omitted column":   "1as 2a/omits=b 3ab!b",
-		"a rename before its first value": "1a/omits=s 2ab!b",
-		"two tables in a header":          "1as/__table=x 2ab/__table=y 3ab/__table=x!b",
-		"two databases in a header":       "1as/__source_db=x 2ab/__source_db=y",
-		"both at once, with added fields": "1sa/op 2an/op",
-		"a rename before added fields":    "1as/op 2an/op!n",
-		"a filter":                        "1as 2ab/filtered 3ab/filtered 4ab!b",
-		"later records":                   "1as 2ab!b 3ab!b",
-		"a later addition":                "1as 2ab!b 3abc!b",
-		"a second rename":                 "1as 2ab!b 3ac!c 2ab!b",
-		"a rollback":                      "1as 2ab!b 3as 4ab!b",
-		"a replay of a dropped column":    "1as 2ab!b 3a 1as 2ab!b",
-		"two renames":                     "1ast 2abc!bc",
+		"a rename":                                        "1as 2ab!b",
+		"a rename at once":                                "1as 1ab!b",
+		"a rename with a new type":                        "1sa 2na!n",
+		"a rename with a move":                            "1sa 2ab!b",
+		"a rename in PostgreSQL":                          "1sa/pg 2ba/pg!b",
+		"a rename and a hidden addition":                  "1sa/pg 2bat/pg!b",
+		"a hidden addition at the end":                    "1as 2abt!b",
+		"a hidden addition before it":                     "1as 2atb!b",
+		"a rename and an addition in PostgreSQL":          "1as/pg 2abc/pg!b",
+		"a hidden new name and an addition in PostgreSQL": "1as/pg 2atc/pg",
+		"two renames in PostgreSQL":                       "1axs/pg 2abcd/pg!bc",
+		"a hidden new name":                               "1as 2at",
+		"a drop, then an addition":                        "1as 2a 3ab",
+		"both at once in PostgreSQL":                      "1sa/pg 2ab/pg",
+		"both at once, with two types":                    "1sa 2an",
+		"a lagging partition":                             "1as 2a 3ab 1as 3ab",
+		"a replay":                                        "3as 1ab 2a 3as",
+		"a rename after a replay":                         "3as 1ab 4ab!b",
+		"omitted columns":                                 "1as/omits=b 2ab/omits=s 3as/omits=b 4ab/omits=s",
+		"a rename after an omission":                      "1as 2a/omits=s 3ab!b",
+		"two tables":                                      "1as/table=x 2ab/table=y 3as/table=x",
+		"a rename in the second shard":                    "1as/table=x 1as/table=y 2ab/table=y!b",
+		"a rename of an omitted column":                   "1as 2a/omits=b 3ab!b",
+		"a rename before its first value":                 "1a/omits=s 2ab!b",
+		"two tables in a header":                          "1as/__table=x 2ab/__table=y 3ab/__table=x!b",
+		"two databases in a header":                       "1as/__source_db=x 2ab/__source_db=y",
+		"both at once, with added fields":                 "1sa/op 2an/op",
+		"a rename before added fields":                    "1as/op 2an/op!n",
+		"a filter":                                        "1as 2ab/filtered 3ab/filtered 4ab!b",
+		"later records":                                   "1as 2ab!b 3ab!b",
+		"a later addition":                                "1as 2ab!b 3abc!b",
+		"a second rename":                                 "1as 2ab!b 3ac!c 2ab!b",
+		"a rollback":                                      "1as 2ab!b 3as 4ab!b",
+		"a replay of a dropped column":                    "1as 2ab!b 3a 1as 2ab!b",
+		"two renames":                                     "1ast 2abc!bc",
 	} {
 		g := renameGuard{sink: &sink{Sink: &Sink{KeySchemas: schemasInMemory{}}, hidden: []hiddenFields{{names: []string{"s", "t"}}}}}
 		for text := range strings.FieldsSeq(records) {
@@ -206,6 +212,48 @@ func TestARepairKnowsWhatASinkWouldWithhold(t *testing.T) {
 			if err := s.CheckWithheld(t.Context(), row, row); (err != nil) != refused || len(stored) != 1 {
 				t.Errorf("%s, row %s: %v; stored: %q", name, text, err, stored)
 			}
+		}
+	}
+}
+
+// The mask's predicate names the topic that a router gives the records.
+func TestAMaskAfterARouterIsFollowed(t *testing.T) {
+	mask := Step{If: func(r *connect.Record) bool { return r.Topic == "out" }}
+	for _, records := range []string{"1as 2ab", "1as 2ab/filtered 3ab"} {
+		g := renameGuard{sink: &sink{Sink: &Sink{KeySchemas: schemasInMemory{}}, hidden: []hiddenFields{{[]string{"s"}, mask}}}}
+		var omit []string
+		for text := range strings.FieldsSeq(records) {
+			record, keep := rowOfLetters(text), !strings.HasSuffix(text, "/filtered")
+			g.inspect(record)
+			if keep {
+				record.Topic = "out"
+			}
+			omit, _ = g.check(t.Context(), record, keep)
+		}
+		if len(omit) != 1 {
+			t.Errorf("%s: the sink leaves out %q", records, omit)
+		}
+	}
+}
+
+// Keys of the offsets topic are in different partitions, so another worker may see any one of them alone.
+func TestAnotherTaskWithholdsAColumnWhateverItHasSeen(t *testing.T) {
+	omitted := func(stored schemasInMemory, text string) []string {
+		g := renameGuard{sink: &sink{Sink: &Sink{KeySchemas: stored}, hidden: []hiddenFields{{names: []string{"s"}}}}}
+		record := rowOfLetters(text)
+		g.inspect(record)
+		omit, _ := g.check(t.Context(), record, true)
+		return omit
+	}
+	before := schemasInMemory{}
+	omitted(before, "1as")
+	after := maps.Clone(before)
+	omitted(after, "2ab")
+	for key, value := range after {
+		seen := maps.Clone(before)
+		seen[key] = value
+		if omit := omitted(seen, "3ab"); len(omit) != 1 {
+			t.Errorf("after %q the task leaves out %q", key, omit)
 		}
 	}
 }
