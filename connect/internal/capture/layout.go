@@ -7,7 +7,7 @@ import (
 // Layout has the columns that a table with masked or excluded columns had when it was last seen. Its JSON is part of stored offsets.
 // Without it: 1. a migration builds a copy in which such a column has another name, 2. the copy replaces the table, 3. no rule matches.
 type Layout struct {
-	Table     string   `json:"table"` // SCHEMA.TABLE
+	Table     string   `json:"name"` // SCHEMA.TABLE; in an offset, the key "table" marks an unfinished snapshot
 	OID       uint32   `json:"oid,omitempty"`
 	Protected []string `json:"protected"`
 	Others    NameSet  `json:"others,omitempty"`

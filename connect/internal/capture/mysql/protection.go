@@ -24,7 +24,7 @@ type protections struct {
 type rename struct {
 	From  string `json:"from"` // DATABASE.TABLE or DATABASE.TABLE.COLUMN
 	To    string `json:"to"`
-	Table bool   `json:"table,omitempty"`
+	Table bool   `json:"of_table,omitempty"`
 	// Unprotected marks a column that no rule names. It counts only if its table replaces one in which the column is protected.
 	Unprotected bool `json:"unprotected,omitempty"`
 }

@@ -1,8 +1,11 @@
 package mysql
 
 import (
+	"encoding/json"
 	"strings"
 	"testing"
+
+	"github.com/millrace-io/millrace/connect/internal/capture"
 )
 
 func TestARenamedTableKeepsANumberThatNoMaskAppliedTo(t *testing.T) {
@@ -83,5 +86,13 @@ func TestAProtectionFollowsItsColumn(t *testing.T) {
 				t.Errorf("%s with %s: the records of %s have the column: %t", c.script, rule, c.table, used)
 			}
 		}
+	}
+}
+
+// A script that waits for the end of a snapshot looks for the key "table" in the offset.
+func TestProtectionsDoNotLookLikeASnapshot(t *testing.T) {
+	text, err := json.Marshal(protections{Renames: renames{{From: "d.a", To: "d.b", Table: true}}, Layouts: capture.Layouts{{Table: "d.b"}}})
+	if err != nil || strings.Contains(string(text), `"table":`) {
+		t.Errorf("the offset has %s, %v", text, err)
 	}
 }
