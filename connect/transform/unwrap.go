@@ -116,6 +116,19 @@ type unwrap struct {
 
 	ofBefore, ofAfter memo[*connect.Schema] // by the schema of the event
 	hasSchema         tally
+	report            func(connect.Loss) // nil outside of a task
+}
+
+// OnLoss implements connect.Lossy.
+func (u *unwrap) OnLoss(report func(connect.Loss)) { u.report = report }
+
+// checkSkipped reports a change event that is passed on because of its schema's name, as Debezium's transform does.
+func (u *unwrap) checkSkipped(r *connect.Record) {
+	if u.report != nil && r.Value.Schema != nil && r.Value.Schema.Name() == "Envelope" && envelope.Operation(r.Value.Value) != "" {
+		u.report(connect.Loss{Subject: r.Topic, Cause: "not unwrapped", Text: "ExtractNewRecordState has passed change events on " +
+			"unchanged, because the name of their schema has no package. Later transforms, such as MaskField, have not applied to " +
+			"their columns. With ProtobufConverter, set value.converter.enhanced.protobuf.schema.support=true."})
+	}
 }
 
 func newUnwrap(c connect.Config) (connect.Transform, error) {
@@ -146,6 +159,7 @@ func (u *unwrap) Apply(r *connect.Record) (keep bool, err error) {
 		return u.keepTombstones, nil
 	}
 	if !u.hasSchema.count(event.Schema != nil) || !isChangeEvent(event) {
+		u.checkSkipped(r)
 		return true, nil
 	}
 	row := member(event, "after")

@@ -82,6 +82,8 @@ func TestALossOutlastsItsWorkerUntilItIsDismissed(t *testing.T) {
 	}{
 		"unwrapped": {1, "transforms=x transforms.x.type=ExtractNewRecordState", "", truncation, "x has dropped a truncate event"},
 		"extracted": {1, "transforms=x transforms.x.type=ExtractField$Value transforms.x.field=after", "", truncation, "x has dropped"},
+		"wrapped": {1, "transforms=x transforms.x.type=ExtractNewRecordState", "", strings.Replace(truncation, "t.Envelope", "Envelope", 1),
+			"has passed change events on unchanged"},
 		"filtered":  {1, "transforms=x transforms.x.type=Filter", "", truncation, ""},
 		"stored":    {1, "transforms=x transforms.x.type=DropHeaders transforms.x.headers=h", "", truncation, ""},
 		"tolerated": {1, "errors.tolerance=all", "", "oops", "Invalid records of the topic tolerated were skipped"},
@@ -122,9 +124,9 @@ func TestALossOutlastsItsWorkerUntilItIsDismissed(t *testing.T) {
 	session(2).Close()
 	t.Cleanup(finding.Hasten(finding.ConnectorNeedsAttention, 600))
 	n := session(2)
-	await(t, "a warning only for the loss that no setting asks for", func() bool {
+	await(t, "a warning only for the losses that no setting asks for", func() bool {
 		_, text := n.call("GET", "/findings", "")
-		return strings.Count(text, `needs_attention","severity":"note"`) == 3 && strings.Count(text, `needs_attention","severity":"warning"`) == 1
+		return strings.Count(text, `needs_attention","severity":"note"`) == 3 && strings.Count(text, `needs_attention","severity":"warning"`) == 2
 	})
 	for name, test := range cases {
 		_, text := n.call("GET", "/connectors/"+name+"/explain", "")

@@ -53,11 +53,38 @@ func (s *Sink) hiddenFields() (all []hiddenFields) {
 	return all
 }
 
-// hiddenIn returns the entries of the settings whose predicates hold for a record.
-func hiddenIn(all []hiddenFields, r *connect.Record) (names []string) {
+// hiddenNames returns the entries of all settings, whatever their predicates say.
+func hiddenNames(all []hiddenFields) (names []string) {
 	for _, h := range all {
-		if h.step.If == nil || h.step.If(r) != h.step.Negate {
+		names = append(names, h.names...)
+	}
+	return names
+}
+
+// hiddenIn returns the entries of the settings that apply to a record. A predicate sees the result of the transforms before it, so these
+// run again, on a copy. The record has passed them once.
+func (r *sink) hiddenIn(record connect.Record) (names []string) {
+	conditional := 0
+	for _, h := range r.hidden {
+		if h.step.If == nil {
 			names = append(names, h.names...)
+		} else {
+			conditional++
+		}
+	}
+	for _, step := range r.Steps {
+		applies := step.If == nil || step.If(&record) != step.Negate
+		if at := slices.IndexFunc(r.hidden, func(h hiddenFields) bool { return h.step.Name == step.Name }); at >= 0 && step.If != nil {
+			conditional--
+			if applies {
+				names = append(names, r.hidden[at].names...)
+			}
+		}
+		if conditional == 0 {
+			break
+		}
+		if applies {
+			_, _ = step.Apply.Apply(&record)
 		}
 	}
 	return names

@@ -20,8 +20,9 @@ import (
 type renameGuard struct {
 	*sink
 	tables   map[envelope.Origin]*tableLayout
-	current  *tableLayout // of the last record; nil if that is not checked
-	reported []string     // the withheld columns that have a finding
+	current  *tableLayout   // of the last record; nil if that is not checked
+	original connect.Record // the last record, before its transforms
+	reported []string       // the withheld columns that have a finding
 }
 
 // inspect takes a record before its transforms.
@@ -37,18 +38,18 @@ func (g *renameGuard) inspect(record *connect.Record) {
 	if known := g.tables[table]; known == nil || !known.describes(record) {
 		g.tables[table] = g.layoutOf(record, table)
 	}
-	g.current = g.tables[table]
+	g.current, g.original = g.tables[table], *record
 }
 
 func (g *renameGuard) layoutOf(record *connect.Record, table envelope.Origin) *tableLayout {
 	l := &tableLayout{schema: record.Value.Schema, timestampMs: max(0, record.Time.UnixMilli())}
 	schema, present := columnsOf(l.schema)
-	if present == nil {
+	l.key = layoutKey(record, schema, table)
+	if present == nil || l.key == "" {
 		return l
 	}
-	l.key = fmt.Sprint(record.Topic, " ", schema, " ", table)
-	l.stored, l.present, l.hidden = parseStoredTable(g.KeySchemas.Load(l.key)), present, hiddenIn(g.hidden, record)
-	l.addOmitted(record.Headers)
+	l.stored, l.present = parseStoredTable(g.KeySchemas.Load(l.key)), present
+	l.addOmitted(record.Headers, hiddenNames(g.hidden))
 	source, _ := record.Value.Field("source")
 	database, _ := source.Field("connector")
 	l.fixedOrder = database.Str() == "postgresql"
@@ -64,7 +65,7 @@ func (g *renameGuard) check(ctx context.Context, record *connect.Record, keep bo
 	if !keep {
 		return nil, g.checkFiltered(ctx)
 	}
-	hidden := slices.Concat(l.hidden, hiddenIn(g.hidden, record)) // a predicate may name the topic before a router, or after it
+	hidden := g.hiddenIn(g.original)
 	harmless := func(name string) bool {
 		return slices.Contains(hidden, name) || slices.Contains(hidden, record.Topic+":"+name) || // not another topic's entry
 			g.ignores(record, name) || g.leavesOut(record, name)
@@ -98,11 +99,7 @@ func (g *renameGuard) check(ctx context.Context, record *connect.Record, keep bo
 // checkFiltered leaves a possible rename to the next record that passes the filter, since no predicate can be judged without one.
 func (g *renameGuard) checkFiltered(ctx context.Context) error {
 	l := g.current
-	var hidden []string
-	for _, h := range g.hidden {
-		hidden = append(hidden, h.names...)
-	}
-	missing, suspects := l.possibleRenames(hidden, anyTopic)
+	missing, suspects := l.possibleRenames(hiddenNames(g.hidden), anyTopic)
 	if !l.migrated() || len(suspects) > 0 || len(missing) > 0 && l.incomplete {
 		return nil
 	}
@@ -124,7 +121,6 @@ func (g *renameGuard) store(ctx context.Context, next storedTable) error {
 // apply is Spec.transform without the withheld columns. The tolerance for errors applies to failed, and not to err.
 func (g *renameGuard) apply(ctx context.Context, mark connect.Mark, record *connect.Record) (keep bool, failed, err error) {
 	g.inspect(record)
-	original := *record
 	keep, failed = g.transform(ctx, record)
 	omit, err := g.check(ctx, record, keep)
 	if err != nil {
@@ -133,13 +129,13 @@ func (g *renameGuard) apply(ctx context.Context, mark connect.Mark, record *conn
 	if len(omit) == 0 {
 		return keep, failed, nil
 	}
-	*record = original
-	record.Value = envelope.WithoutColumns(original.Value, omit)
-	if keep, _ = g.transform(ctx, record); !keep || g.exposesKey(original.Key.Schema, omit) {
+	*record = g.original
+	record.Value = envelope.WithoutColumns(record.Value, omit)
+	if keep, _ = g.transform(ctx, record); !keep || g.exposesKey(g.original.Key.Schema, omit) {
 		return false, nil, fmt.Errorf("record %s cannot be written without the columns %q, because its key or a transform needs them. "+
 			"They are new, and a masked or excluded column has disappeared. %s", mark, omit, withheldAdvice(omit[0]))
 	}
-	g.report(original.Topic, omit)
+	g.report(g.original.Topic, omit)
 	return true, nil, nil
 }
 
@@ -178,7 +174,7 @@ func (s *Sink) CheckWithheld(ctx context.Context, original, transformed connect.
 	}
 	schema, _ := columnsOf(original.Value.Schema)
 	dry := *s
-	dry.KeySchemas = readOnlySchemas{s.KeySchemas, schema}
+	dry.KeySchemas = readOnlySchemas{s.KeySchemas, plainName(schema)}
 	g := renameGuard{sink: &sink{Sink: &dry, hidden: s.hiddenFields()}}
 	original.Time = time.UnixMilli(math.MaxInt64) // it is no replay, whatever the clocks say
 	g.inspect(&original)

@@ -39,6 +39,8 @@ func rowOfLetters(text string) *connect.Record {
 	}
 	r := &connect.Record{Time: time.Unix(int64(text[0]), 0), Value: connect.Datum{Schema: connect.StructOf("t.Value", fields...)}}
 	switch option, value, _ := strings.Cut(options, "="); option {
+	case "Value":
+		r.Value.Schema = r.Value.Schema.Named("Value")
 	case "omits":
 		r.Headers = []connect.Header{{Key: "unchanged", Value: connect.Datum{Value: connect.ArrayValue(connect.StringValue(value))}}}
 	case "table":
@@ -67,6 +69,8 @@ func TestWhichRecordsLookLikeARenameOfAHiddenColumn(t *testing.T) {
 		"a rename and an addition in PostgreSQL":          "1as/pg 2abc/pg!b",
 		"a hidden new name and an addition in PostgreSQL": "1as/pg 2atc/pg",
 		"two renames in PostgreSQL":                       "1axs/pg 2abcd/pg!bc",
+		"a name that is used again in PostgreSQL":         "1xsa/pg 2ybax/pg!yb",
+		"two tables with Protobuf's name":                 "1as/Value 2ab/Value 3as/Value",
 		"a hidden new name":                               "1as 2at",
 		"a drop, then an addition":                        "1as 2a 3ab",
 		"both at once in PostgreSQL":                      "1sa/pg 2ab/pg",
@@ -194,44 +198,71 @@ func TestWhenASinkCannotLeaveAColumnOut(t *testing.T) {
 	}
 }
 
-// A repair reads the column b before the sink has seen it, and with the source's name of the schema.
+// A repair reads the column b before the sink has seen it. Its record has the source's name of the schema, and the sink's that of a converter.
 func TestARepairKnowsWhatASinkWouldWithhold(t *testing.T) {
-	for _, name := range []string{"t.Value", "Value"} {
+	for _, c := range []struct{ source, sink, header, event string }{
+		{"my-db.t.Value", "my-db.t.Value", "", ""},
+		{"my-db.t.Value", "my_db.t.Value", "", ""},
+		{"my-db.t.Value", "Value", "t", ""},
+		{"my-db.t.Value", "my_db.t.Envelope.Value", "", "t"},
+	} {
+		row := func(text, schema string) *connect.Record {
+			r := rowOfLetters(text)
+			r.Value.Schema = r.Value.Schema.Named(schema)
+			r.Headers = []connect.Header{{Key: "__table", Value: connect.String(c.header)}}
+			if c.event != "" {
+				source := connect.Struct(connect.StructOf("", envelope.Field("table", connect.StringSchema)), connect.StringValue(c.event))
+				event := connect.StructOf("", envelope.Field("after", r.Value.Schema.Optional()), envelope.Field("source", source.Schema))
+				r.Value = connect.Struct(event, connect.Value{}, source.Value)
+			}
+			return r
+		}
 		stored := schemasInMemory{}
 		config := connect.Config{}.With("transforms.m.type", "MaskField$Value", "transforms.m.fields", "s")
 		s := &Sink{Spec: Spec{Config: config, Steps: []Step{{Name: "m"}}}, KeySchemas: stored}
 		g := renameGuard{sink: &sink{Sink: s, hidden: s.hiddenFields()}}
-		seen := rowOfLetters("2as")
-		seen.Value.Schema = seen.Value.Schema.Named(name)
+		seen := row("2as", c.sink)
 		g.inspect(seen)
 		if _, err := g.check(t.Context(), seen, true); err != nil {
 			t.Fatal(err)
 		}
 		for text, refused := range map[string]bool{"1as": false, "1asb": false, "1ab": true} {
-			row := *rowOfLetters(text)
-			if err := s.CheckWithheld(t.Context(), row, row); (err != nil) != refused || len(stored) != 1 {
-				t.Errorf("%s, row %s: %v; stored: %q", name, text, err, stored)
+			read := *row(text, c.source)
+			if err := s.CheckWithheld(t.Context(), read, read); (err != nil) != refused || len(stored) != 1 {
+				t.Errorf("%v, row %s: %v; stored: %q", c, text, err, stored)
 			}
 		}
 	}
 }
 
-// The mask's predicate names the topic that a router gives the records.
-func TestAMaskAfterARouterIsFollowed(t *testing.T) {
-	mask := Step{If: func(r *connect.Record) bool { return r.Topic == "out" }}
-	for _, records := range []string{"1as 2ab", "1as 2ab/filtered 3ab"} {
-		g := renameGuard{sink: &sink{Sink: &Sink{KeySchemas: schemasInMemory{}}, hidden: []hiddenFields{{[]string{"s"}, mask}}}}
-		var omit []string
-		for text := range strings.FieldsSeq(records) {
-			record, keep := rowOfLetters(text), !strings.HasSuffix(text, "/filtered")
-			g.inspect(record)
-			if keep {
-				record.Topic = "out"
-			}
-			omit, _ = g.check(t.Context(), record, keep)
+// The mask's predicate names the topic that the records have between two routers.
+func TestAMaskBetweenRoutersIsFollowed(t *testing.T) {
+	router := func(topic string) transformFunc {
+		return func(r *connect.Record) (bool, error) {
+			r.Topic = topic
+			return len(r.Headers) == 0, nil
 		}
-		if len(omit) != 1 {
-			t.Errorf("%s: the sink leaves out %q", records, omit)
+	}
+	mask := Step{Name: "m", Apply: router("masked"), If: func(r *connect.Record) bool { return r.Topic == "between" }}
+	for _, c := range []struct {
+		between, records string
+		withholds        bool
+	}{
+		{"between", "1as 2ab", true},
+		{"between", "1as 2ab/__table= 3ab", true}, // the header filters the record
+		{"other", "1as 2ab", false},
+	} {
+		spec := Spec{Steps: []Step{{Name: "a", Apply: router(c.between)}, mask, {Name: "b", Apply: router("out")}}}
+		g := renameGuard{sink: &sink{Sink: &Sink{Spec: spec, KeySchemas: schemasInMemory{}}, hidden: []hiddenFields{{[]string{"s"}, mask}}}}
+		var record *connect.Record
+		for text := range strings.FieldsSeq(c.records) {
+			record = rowOfLetters(text)
+			if _, _, err := g.apply(t.Context(), record.Mark, record); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if mentions(record.Value.Schema, "b") == c.withholds {
+			t.Errorf("%v: the sink writes %v", c, record.Value.Schema)
 		}
 	}
 }

@@ -2,10 +2,12 @@ package task
 
 import (
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
@@ -55,6 +57,28 @@ func tableOf(r *connect.Record) envelope.Origin {
 		cmp.Or(routed.Str(), added("__table", "__source_table"))}
 }
 
+// layoutKey names the stored columns of a record's table. It is empty if nothing tells that table from others in the topic, as with the
+// default schema names of Protobuf. The key of a whole change event does not depend on the converter.
+func layoutKey(r *connect.Record, schema string, table envelope.Origin) string {
+	switch {
+	case envelope.OriginOf(r.Value.Value)[2] != "":
+		schema = ""
+	case schema == "Value" && table[2] == "":
+		return ""
+	}
+	return fmt.Sprint(r.Topic, " ", plainName(schema), " ", table)
+}
+
+// plainName replaces the characters that a converter may replace.
+func plainName(schema string) string {
+	return strings.Map(func(c rune) rune {
+		if c == '.' || unicode.IsLetter(c) || unicode.IsDigit(c) {
+			return c
+		}
+		return '_'
+	}, schema)
+}
+
 // storedTable is what the tasks of a sink share about a table. It is stored as a line with the timestamp, and a line for each column and
 // each withheld name. It is one value, because a task that saw the new columns before the withheld names would write those columns.
 type storedTable struct {
@@ -100,10 +124,8 @@ type tableLayout struct {
 	// present and timestampMs are those of the first record with the schema.
 	present     columns
 	timestampMs int64
-	// hidden are the entries of the settings whose predicates hold before the transforms.
-	hidden     []string
-	fixedOrder bool // the database cannot move a column
-	incomplete bool // the record omits a column that is not stored
+	fixedOrder  bool // the database cannot move a column
+	incomplete  bool // the record omits a column that is not stored
 }
 
 // replayed reports whether the record is older than the stored columns. A replay or a lagging partition shows the migrations in reverse.
@@ -123,7 +145,7 @@ func (l *tableLayout) describes(r *connect.Record) bool {
 const unknownKind = "unknown"
 
 // addOmitted adds the former and the hidden columns that only this record lacks. drop.fields.header.name removes those that a header lists.
-func (l *tableLayout) addOmitted(headers []connect.Header) {
+func (l *tableLayout) addOmitted(headers []connect.Header, hidden []string) {
 	var listed columns
 	for _, h := range headers {
 		for _, item := range h.Value.Items() {
@@ -138,7 +160,7 @@ func (l *tableLayout) addOmitted(headers []connect.Header) {
 	for _, c := range listed {
 		switch {
 		case c.name == "" || l.present.has(c):
-		case namesField(l.hidden, anyTopic, c.name) || slices.Contains(l.stored.withheld, c.name):
+		case namesField(hidden, anyTopic, c.name) || slices.Contains(l.stored.withheld, c.name):
 			l.present = append(l.present, c)
 		default:
 			l.incomplete = true
@@ -172,12 +194,15 @@ func (l *tableLayout) possibleRenames(hidden []string, topic string) (missing, s
 		return former.has(c) && l.present.has(c) && !strings.HasPrefix(c.name, "__")
 	}
 	for i, c := range l.present {
-		if former.has(c) || renames == 0 {
+		last := !slices.ContainsFunc(l.present[i:], stays)
+		if former.has(c) || last && renames == 0 {
 			continue
 		}
-		renames--
+		if last { // an earlier one may have left its name to an added column, which hides that rename from the count
+			renames--
+		}
 		couldBe := func(old int) bool {
-			appended := !slices.ContainsFunc(l.present[i:], stays) && slices.ContainsFunc(former[old:], stays)
+			appended := last && slices.ContainsFunc(former[old:], stays)
 			kind := former[old].kind
 			return !appended || kind == unknownKind || !l.fixedOrder && kind == c.kind
 		}
