@@ -89,7 +89,8 @@ func testPackage(t *testing.T, c chroot, m packageManager) {
 	wantText(t, "the data", data, "orders-5/00000000000000000000.log")
 
 	c.run(m.downgrade + "; : >/systemctl.log; " + m.remove)
-	c.want("head -1 /systemctl.log; find /usr /etc/systemd -name '*millrace*'", "stop millrace.service\n")
+	// The node stops after the services.
+	c.want("grep '^stop' /systemctl.log | tail -1; find /usr /etc/systemd -name '*millrace*'", "stop millrace.service\n")
 	c.want(settingsSum, settings)
 	c.want(dataSums, data)
 
