@@ -173,7 +173,7 @@ func copyAfterAGapThatIsStopped(r *mysqlRig) {
 	r.w.says(r.name, "waits, and is tried again")
 	r.start("snapshot.mode=no_data")
 	r.stopped(func() {})
-	r.w.says(r.name, "journal was stopped")
+	r.w.says(r.name, `\.a was stopped`) // the other tables have been copied meanwhile
 	r.put("snapshot.mode=no_data", `signal.list=[{"id": 1, "type": "execute-snapshot", "data": {"data-collections": [".*"]}}]`)
 	r.w.await(r.name, "the end of the doubts", func() bool { return !strings.Contains(r.call("GET", "/offsets"), "doubts") })
 	r.stop()
