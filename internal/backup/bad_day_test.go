@@ -507,6 +507,11 @@ func TestABadStore(t *testing.T) {
 	}
 }
 
+// With this seed the service collides with a second writer, and the store once answers that the other's point does not exist.
+func TestTheServiceOutlastsAWrongAnswerAboutARival(t *testing.T) {
+	playBadDay(t, 4123749866, newMemory())
+}
+
 func TestABadStoreThatLacksAFeatureOfS3(t *testing.T) {
 	testrun.NeedsWhole(t)
 	first := testrun.Seed(t)

@@ -174,6 +174,7 @@ func (w *writer) errRival(key string) error {
 
 // put stores an object. If the key exists with this content, an earlier request succeeded and its answer was lost.
 func (w *writer) put(ctx context.Context, key string, content []byte) (ref store.Ref, err error) {
+	misses := 0
 	err = w.insist(ctx, func() (err error) {
 		if ref, err = w.Store.Put(ctx, key, content); !errors.Is(err, store.ErrExists) {
 			return err
@@ -191,6 +192,10 @@ func (w *writer) put(ctx context.Context, key string, content []byte) (ref store
 		})
 		if errors.Is(err, format.ErrDamaged) {
 			return w.errRival(key)
+		}
+		if errors.Is(err, store.ErrMissing) && misses == 0 { // it has just been listed, so one such answer proves nothing
+			misses++
+			return errors.New(err.Error())
 		}
 		if format.StateOf(err) == format.Unreadable && store.Temporary(err) { // only its bytes can say who wrote it, so the writer waits
 			return errors.New(err.Error())
