@@ -23,6 +23,7 @@ import (
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
 	"github.com/millrace-io/millrace/internal/backup/store/storetest"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/s3client"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
@@ -162,7 +163,7 @@ func TestSeaweedFS(t *testing.T) {
 		keys = append(keys, fmt.Sprintf("many/%04d", i))
 	}
 	put := func(ctx context.Context, key string) (store.Ref, error) { return s.Put(ctx, key, nil) }
-	succeeds(t, format.Ahead(t.Context(), keys, 8, put, func(_ string, _ store.Ref, err error) error { return err }))
+	succeeds(t, parallel.Ahead(t.Context(), keys, 8, put, func(_ string, _ store.Ref, err error) error { return err }))
 	if n := len(must(s.List(t.Context(), "many/"))); n != len(keys) {
 		t.Errorf("listed %d objects of %d", n, len(keys))
 	}

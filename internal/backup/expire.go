@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // ExpireOptions configure Expire.
@@ -111,7 +112,7 @@ func (inv *inventory) expire(ctx context.Context, o ExpireOptions) (*Expired, er
 		}
 		return struct{}{}, err
 	}
-	return result, format.Ahead(ctx, obsolete, requestsAtOnce, remove, func(object store.Object, _ struct{}, err error) error {
+	return result, parallel.Ahead(ctx, obsolete, requestsAtOnce, remove, func(object store.Object, _ struct{}, err error) error {
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // requestsAtOnce is how many small requests go to the store concurrently.
@@ -111,7 +112,7 @@ func (inv *inventory) lastArchived(ctx context.Context, h format.Header) (point 
 		return struct{}{}, format.Probe(ctx, inv.Store, o.Ref)
 	}
 	for _, archived := range [][]store.Object{points, packs} {
-		err := format.Ahead(ctx, archived, requestsAtOnce, probe, func(_ store.Object, _ struct{}, err error) error { return err })
+		err := parallel.Ahead(ctx, archived, requestsAtOnce, probe, func(_ store.Object, _ struct{}, err error) error { return err })
 		if format.Unavailable(err) {
 			point, loss = max(point, format.NumberOf(archived[len(archived)-1].Key)), cmp.Or(loss, err)
 		} else if err != nil {
@@ -155,7 +156,7 @@ func (n needs) runs(newest int64) (all [][2]int64) {
 
 // headers reads those of some points. An unavailable point has no time, and needs only itself.
 func (inv *inventory) headers(ctx context.Context, numbers []int64) (all []format.Header, _ error) {
-	err := format.Ahead(ctx, numbers, requestsAtOnce, inv.Header, func(number int64, h format.Header, err error) error {
+	err := parallel.Ahead(ctx, numbers, requestsAtOnce, inv.Header, func(number int64, h format.Header, err error) error {
 		if format.Unavailable(err) {
 			h, err = format.Header{Number: number, Needs: number}, nil
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // Expiry first chooses the points that stay, and passes over those that it cannot read. This file then makes the choice safe:
@@ -145,7 +146,7 @@ func (inv *inventory) sparePeriod(ctx context.Context, n needs, p period, o Expi
 // without it does not count it in LastExact and LastLoose.
 func (inv *inventory) doubtKinds(ctx context.Context, first, last int64) (doubt, _ error) {
 	read := func(ctx context.Context, l format.Listed) (format.Header, error) { return inv.Header(ctx, l.Number) }
-	err := format.Ahead(ctx, inv.Between(first, last), requestsAtOnce, read, func(_ format.Listed, _ format.Header, err error) error {
+	err := parallel.Ahead(ctx, inv.Between(first, last), requestsAtOnce, read, func(_ format.Listed, _ format.Header, err error) error {
 		if format.StateOf(err) == format.Lost {
 			return nil
 		}
@@ -216,7 +217,7 @@ func (inv *inventory) spareTwins(ctx context.Context, n needs, obsolete []store.
 		return inv.Twin(ctx, p)
 	}
 	kept, twins := append(slices.Clone(n.single), n.oldest), map[string]bool{}
-	err := format.Ahead(ctx, kept, uploadsMax, twinOf, func(_ format.Header, key string, err error) error {
+	err := parallel.Ahead(ctx, kept, uploadsMax, twinOf, func(_ format.Header, key string, err error) error {
 		twins[key] = true
 		return err
 	})

@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 const (
@@ -79,7 +80,7 @@ func (inv *inventory) periods(ctx context.Context, t format.Thin, oldest format.
 		}
 		return p, err
 	}
-	err = format.Ahead(ctx, ends, requestsAtOnce, choose, func(_ time.Time, p period, err error) error {
+	err = parallel.Ahead(ctx, ends, requestsAtOnce, choose, func(_ time.Time, p period, err error) error {
 		p.before, before = before, p.last
 		all = append(all, p)
 		return err

@@ -11,7 +11,7 @@ import (
 // unmapped are the packages that no conformance package tests in particular: small libraries and aids for tests.
 var unmapped = []string{
 	"examples", "kafkatest", "internal/amount", "internal/bundleproto", "internal/cgroup", "internal/javaregex", "internal/lint",
-	"internal/ordered", "internal/planted", "internal/profile", "internal/redact", "internal/retry", "internal/rig",
+	"internal/ordered", "internal/parallel", "internal/planted", "internal/profile", "internal/redact", "internal/retry", "internal/rig",
 	"internal/smallfile", "internal/tenancytest", "internal/testrun", "internal/yield",
 }
 

@@ -44,7 +44,7 @@ var levels = map[level][]string{
 	0: {
 		"kafka", "config", "internal/amount", "internal/cgroup", "internal/jaas", "internal/javaregex", "internal/jsoncount",
 		"internal/metrics", "internal/ordered", "internal/planted", "internal/profile", "internal/redact", "internal/retry", "internal/rig",
-		"internal/smallfile", "internal/work", "internal/yield", "internal/acl", "internal/hangup",
+		"internal/smallfile", "internal/work", "internal/yield", "internal/acl", "internal/hangup", "internal/parallel",
 		"server/internal/invariants",
 	},
 	1: {

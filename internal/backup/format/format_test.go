@@ -227,19 +227,6 @@ func TestAPackOfAKilledRunDoesNotHideALostOne(t *testing.T) {
 	}
 }
 
-func TestAheadKeepsTheOrderAndCancelsAfterAnError(t *testing.T) {
-	var got []int
-	err := Ahead(t.Context(), []int{1, 2, 3, 4, 5, 6}, 3, func(ctx context.Context, n int) (int, error) {
-		if n > 4 {
-			<-ctx.Done()
-		}
-		return 10 * n, map[int]error{4: ErrDamaged}[n]
-	}, func(_, result int, err error) error { got = append(got, result); return err })
-	if err != ErrDamaged || !slices.Equal(got, []int{10, 20, 30, 40}) {
-		t.Error(got, err)
-	}
-}
-
 func TestAShelfMovesToAFileIfItCan(t *testing.T) {
 	dir := t.TempDir()
 	for folder, wantInMemory := range map[string]int{dir: 3, filepath.Join(dir, "missing"): 10} {

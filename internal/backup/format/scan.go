@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/backup/store"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 const (
@@ -66,7 +67,7 @@ func (s *Scan) Run(ctx context.Context, first, last int64) error {
 		return s.enter(Scanned{Losses: []*Loss{s.Backup.MissingPoints(expected, number-1)}})
 	}
 	read := func(ctx context.Context, l Listed) (Scanned, error) { return s.read(ctx, l, readers) }
-	err := Ahead(ctx, s.Backup.Between(first, last), width, read, func(l Listed, found Scanned, err error) error {
+	err := parallel.Ahead(ctx, s.Backup.Between(first, last), width, read, func(l Listed, found Scanned, err error) error {
 		if err := cmp.Or(err, missingBefore(l.Number)); err != nil {
 			return err
 		}
@@ -120,7 +121,7 @@ func (s *Scan) read(ctx context.Context, l Listed, readers chan struct{}) (found
 		p.Packs[i].Pieces = slices.DeleteFunc(p.Packs[i].Pieces, s.Skips)
 	}
 	check := func(ctx context.Context, pack Pack) (scannedPack, error) { return s.checkPack(ctx, p, pack, readers) }
-	err = Ahead(ctx, p.Packs, packReadsAtOnce, check, func(_ Pack, checked scannedPack, err error) error {
+	err = parallel.Ahead(ctx, p.Packs, packReadsAtOnce, check, func(_ Pack, checked scannedPack, err error) error {
 		found.packs = append(found.packs, checked)
 		if checked.loss != nil {
 			found.Losses = append(found.Losses, checked.loss)

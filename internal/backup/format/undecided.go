@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/record"
 )
 
@@ -49,7 +50,7 @@ func (x *Index) undecided(ctx context.Context, holes []Hole) (lasts []int64, _ e
 		clear(open)
 	}
 	read := func(ctx context.Context, l Located) ([][]byte, error) { return x.Read(ctx, l) }
-	err := Ahead(ctx, pieces, packReadsAtOnce, read, func(l Located, data [][]byte, err error) error {
+	err := parallel.Ahead(ctx, pieces, packReadsAtOnce, read, func(l Located, data [][]byte, err error) error {
 		if err != nil {
 			return err
 		}

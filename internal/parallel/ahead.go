@@ -1,4 +1,4 @@
-package format
+package parallel
 
 import (
 	"context"
@@ -6,7 +6,7 @@ import (
 )
 
 // Ahead calls request for up to width items at once, and passes the results to use in the order of the items.
-// It stops at the first error that use returns.
+// It stops at the first error that use returns. It holds at most width results, and use runs on the caller's goroutine.
 func Ahead[T, R any](ctx context.Context, items []T, width int,
 	request func(context.Context, T) (R, error), use func(T, R, error) error) error {
 	type slot struct {
