@@ -1,5 +1,5 @@
 // Package apart runs a test in namespaces of its own for networks, mounts and processes. Nothing of it is to be seen from outside, and all of it ends
-// with the test.
+// with the test. Inside, a [Network] provides hosts whose links have delay, limited bandwidth, loss and faults.
 package apart
 
 import (
@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -45,7 +46,8 @@ func Run(t *testing.T) bool {
 		t.Cleanup(func() { endProcesses(t) })
 		return true
 	}
-	cmd := exec.Command(os.Args[0], append(os.Args[1:], "-test.run=^"+t.Name()+"$", "-test.v")...)
+	only := "^" + strings.ReplaceAll(regexp.QuoteMeta(t.Name()), "/", "$/^") + "$"
+	cmd := exec.Command(os.Args[0], append(os.Args[1:], "-test.run="+only, "-test.v")...)
 	cmd.Env = append(os.Environ(), variable+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS | syscall.CLONE_NEWPID, Pdeathsig: syscall.SIGKILL}
 	var output strings.Builder
@@ -53,7 +55,9 @@ func Run(t *testing.T) bool {
 	err := cmd.Run()
 	testrun.Needs(t, "root", !errors.Is(err, fs.ErrPermission))
 	if err != nil {
-		t.Fatalf("in namespaces: %v\n%s", err, strings.Join(message.FindAllString(output.String(), -1), "\n"))
+		lines := message.FindAllString(output.String(), -1)
+		lines = slices.DeleteFunc(lines, func(line string) bool { return strings.Contains(line, "last output of") })
+		t.Fatalf("in namespaces: %v\n%s", err, strings.Join(lines, "\n"))
 	}
 	return false
 }

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/millrace-io/millrace/conformance/apart"
 )
 
 // TestNoConsumerIsSentBack stops each of three nodes for 5 s in turn, ABSENCE_ROUNDS times, while producers write and three groups read and
@@ -20,7 +22,7 @@ import (
 // resumes reports nothing as missing that was acknowledged meanwhile.
 func TestNoConsumerIsSentBack(t *testing.T) {
 	p := millrace(t) // before there is no way to the modules
-	if !inNetwork(t) {
+	if !apart.Run(t) {
 		return
 	}
 	c := p.start(t, "offsets.topic.num.partitions=3", "group.initial.rebalance.delay.ms=0")

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/conformance/faults"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
@@ -86,10 +87,10 @@ func (c *cluster) properties(id int) string {
 }
 
 func (c *cluster) start(id int) {
-	command := slices.Concat(c.net.enter(id), c.server, []string{c.properties(id)})
+	command := slices.Concat(c.server, []string{c.properties(id)})
 	cmd := exec.Command(command[0], command[1:]...)
 	c.disk[id] = faults.Under(c.t, cmd)
-	c.proc[id] = process.Start(c.t, fmt.Sprint(c.name, " ", id), cmd)
+	c.net.host[id].Do(func() { c.proc[id] = process.Start(c.t, fmt.Sprint(c.name, " ", id), cmd) })
 }
 
 // await waits until every node serves clients.
@@ -180,7 +181,7 @@ func number(key string, otherwise int) int {
 // FAULT_DIR is an empty directory where the nodes' data stays.
 func TestRandomFaults(t *testing.T) {
 	p := millrace(t) // before there is no way to the modules
-	if !inNetwork(t) {
+	if !apart.Run(t) {
 		return
 	}
 	dir := os.Getenv("FAULT_DIR")

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/internal/testrun"
@@ -306,7 +307,7 @@ func (c *trio) failover(rounds int, kinds []failure, judged bool) {
 // kinds alone, as in "hung,cut off".
 func TestFailover(t *testing.T) {
 	p := millrace(t) // before there is no way to the modules
-	if !inNetwork(t) {
+	if !apart.Run(t) {
 		return
 	}
 	if rounds := number("FAILOVER_ROUNDS", 0); rounds > 0 {
@@ -323,7 +324,7 @@ func TestFailoverOfApacheKafka(t *testing.T) {
 	rounds := number("FAILOVER_ROUNDS", 0)
 	testrun.Needs(t, "FAILOVER_ROUNDS", rounds != 0)
 	p := apacheKafka(t)
-	if inNetwork(t) {
+	if apart.Run(t) {
 		p.start(t).failover(rounds, chosen(), false)
 	}
 }
@@ -338,7 +339,7 @@ func TestNoFalseFencing(t *testing.T) {
 	seconds := number("FENCING_SECONDS", 0)
 	testrun.Needs(t, "FENCING_SECONDS", seconds != 0)
 	p := millrace(t)
-	if !inNetwork(t) {
+	if !apart.Run(t) {
 		return
 	}
 	c := p.start(t, "log.retention.check.interval.ms=10000", "balance.mode=off") // every change of a leader counts as a fencing
@@ -415,7 +416,7 @@ func TestReassignmentUnderLoad(t *testing.T) {
 	seconds := number("REASSIGNMENT_SECONDS", 0)
 	testrun.Needs(t, "REASSIGNMENT_SECONDS", seconds != 0)
 	p := millrace(t)
-	if !inNetwork(t) {
+	if !apart.Run(t) {
 		return
 	}
 	const throttle = 20_000_000

@@ -13,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/conformance/apart"
 )
 
 // TestNoLateRequestHarmsANewTopic cuts each of three nodes off from its peers, but not from clients, ABSENCE_ROUNDS times. Clients ask it to
@@ -20,7 +22,7 @@ import (
 // is as it was acknowledged.
 func TestNoLateRequestHarmsANewTopic(t *testing.T) {
 	p := millrace(t) // before there is no way to the modules
-	if !inNetwork(t) {
+	if !apart.Run(t) {
 		return
 	}
 	c := p.start(t)

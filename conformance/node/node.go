@@ -36,6 +36,10 @@ func Build(flags ...string) (string, error) {
 	if err != nil {
 		return "", err
 	}
+	built := "CONFORMANCE_BUILT_" + filepath.Base(filepath.Dir(path)) // a test that apart.Run starts again inherits this variable
+	if os.Getenv(built) != "" {
+		return path, nil
+	}
 	partial := fmt.Sprintf("%s.%d", path, os.Getpid())
 	_ = os.Link(path, partial) // if an earlier package has left the same binary, go build does not link it again
 	defer os.Remove(partial)   // renaming a file to another of its names keeps both
@@ -44,7 +48,10 @@ func Build(flags ...string) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("build millrace: %v\n%s%s", err, out, errOut)
 	}
-	return path, os.Rename(partial, path)
+	if err := os.Rename(partial, path); err != nil {
+		return "", err
+	}
+	return path, os.Setenv(built, "1")
 }
 
 // Binary returns the path of the built binary.
