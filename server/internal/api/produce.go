@@ -1,6 +1,7 @@
 package api
 
 import (
+	"errors"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
@@ -31,6 +32,9 @@ import (
 
 // adminClient is the client id that may write to internal topics.
 const adminClient = "__admin_client"
+
+// errTooManyRefusals closes a connection after its earlier requests are answered. The producer then resends its batches in order.
+var errTooManyRefusals = errors.New("the connection has too many refused batches to keep the later ones in order")
 
 // produceCall is the memory of one request on its way.
 type produceCall struct {
@@ -76,6 +80,10 @@ func (t *Table) newProduceCall() *produceCall {
 }
 
 func (t *Table) produce(r *listener.Request) {
+	if r.Conn.Refused.Overflowed() {
+		r.Fail(errTooManyRefusals)
+		return
+	}
 	c := t.newProduceCall()
 	c.t, c.r = t, r
 	// A few bytes that name a partition must not cost hundreds.
@@ -93,7 +101,7 @@ func (t *Table) produce(r *listener.Request) {
 	a.Acks, a.Version, a.Timeout = c.in.Acks, r.Header.Version, time.Duration(c.in.TimeoutMs)*time.Millisecond
 	a.Internal = r.Header.ClientID == adminClient
 	a.Verified = false
-	a.Client = r.Conn.Client()
+	a.Client, a.Refused = r.Conn.Client(), &r.Conn.Refused
 	a.Entries, c.topics = a.Entries[:0], c.topics[:0]
 	image := t.o.Image()
 	c.whole, c.told, c.transaction, c.mixed = nil, false, producer{id: record.NoProducerID}, false
@@ -383,7 +391,7 @@ func (c *produceCall) endpoints(leaders []int32) []wire.ProduceResponseNodeEndpo
 // recycle forgets the request. Memory that a large one needed is not kept.
 func (c *produceCall) recycle() {
 	t := c.t
-	c.r, c.t, c.whole = nil, nil, nil
+	c.r, c.t, c.whole, c.append.Refused = nil, nil, nil, nil
 	if cap(c.append.Entries) > 4096 || cap(c.frame) > 256<<10 {
 		return
 	}

@@ -33,6 +33,8 @@ type AppendOptions struct {
 	// the Guard of BeginVerification.
 	Verified bool
 	Guard    Guard
+	// RefuseGap makes a batch that skips sequences fail with ErrOvertakes, also if the log does not know its producer.
+	RefuseGap bool
 	// TransactionVersion is, for a marker, the transaction.version that its producer works by.
 	TransactionVersion int8
 }
@@ -58,6 +60,9 @@ type AppendInfo struct {
 	// last record.
 	Position int64
 }
+
+// ErrOvertakes says that an earlier batch of the producer must come first. All producers retry after this code, at the same leader.
+var ErrOvertakes = kafka.NotEnoughReplicas.Errorf("an earlier batch of this producer has not been stored yet")
 
 // ErrUnexpectedOffset says that batches from a leader do not continue the log.
 var ErrUnexpectedOffset = errors.New("unexpected offset")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog/refused"
 )
 
 // keptBatches is how many of a producer's last batches are remembered: as many as an idempotent producer may have in flight, so that
@@ -212,6 +213,9 @@ func (ps *producers) check(h *record.Header, m endMarker, a *AppendOptions, tp k
 	if err != nil {
 		return nil, ioError(err)
 	}
+	if a.RefuseGap && leavesGap(h, p) {
+		return nil, ErrOvertakes
+	}
 	verify := a.Verified && origin == Client && h.Transactional() && !h.Control()
 	if p == nil && verify {
 		return nil, ps.checkVerified(h, p, a.Guard, tp)
@@ -262,6 +266,17 @@ func (ps *producers) check(h *record.Header, m endMarker, a *AppendOptions, tp k
 		return nil, kafka.InvalidTxnState.Errorf("producer %d has a transaction under way in %s and sent a batch outside of it", h.ProducerID, tp)
 	}
 	return nil, nil
+}
+
+// leavesGap reports whether a batch is later than the next one of its producer. p is nil for an unknown producer.
+func leavesGap(h *record.Header, p *producer) bool {
+	switch {
+	case p != nil && h.ProducerEpoch < p.epoch:
+		return false
+	case p == nil || h.ProducerEpoch > p.epoch || p.n == 0:
+		return h.BaseSequence > 0
+	}
+	return refused.IsLater(h.BaseSequence-1, p.last().lastSequence)
 }
 
 func staleEpoch(h *record.Header, p *producer, tp kafka.TopicPartition) error {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/server/internal/commitlog/refused"
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
@@ -32,6 +33,8 @@ type Conn struct {
 	SoftwareName, SoftwareVersion string
 	// Login is for the handler: how far the client is with its login.
 	Login any
+	// Refused has the batches that the handler has refused with a retriable error. Only the connection's own handler touches it.
+	Refused refused.Batches
 	// Bare is set by the handler while the client's messages come without a request around them, as after version 0 of SaslHandshake.
 	Bare bool
 	// Worked is for the handler: the client did more than ask where to go.

@@ -67,6 +67,8 @@ const (
 	MissesRecords                           // an append or a new watermark does not activate an idle partition
 	IdlesWithoutLease                       // the partitions of a consumer stay idle when the lease ends
 	SkipsLagCheck                           // a partition that stops being idle is not checked for lag
+	LetsBatchesOvertake                     // a batch is appended although an earlier one of its producer was refused
+	AcceptsAnyGap                           // a new leader does not refuse a sequence gap
 )
 
 // Turn hands the manager to the simulator. Call it before Load.

@@ -87,7 +87,7 @@ func TestAnAppendOfAnOldEpochIsRefused(t *testing.T) {
 	req := &AppendRequest{Acks: 1, Version: 12, Entries: []AppendEntry{{Topic: "t", Records: batchOf("c")}}}
 	second := make(chan error)
 	go func() {
-		_, err := p.appendAs(old, req, &req.Entries[0], time.Now()) // as if it had looked at the role before
+		_, err := p.appendAs(old, req, &req.Entries[0], new(batchOrder), time.Now()) // as if it had looked at the role before
 		second <- err
 	}()
 	close(goOn)

@@ -20,11 +20,13 @@ func (m *Manager) Append(req *AppendRequest) {
 	for i := range req.Entries {
 		e := &req.Entries[i]
 		e.waiter = ackWaiter{}
-		if e.Err == nil {
+		order, refusal := m.orderOf(req, e), e.Err
+		if refusal == nil {
 			e.RecordErrors, e.Leader = nil, LeaderHint{}
 			e.BaseOffset, e.LogAppendTime, e.LogStartOffset = -1, -1, -1
-			m.appendEntry(req, e, now, wake)
+			refusal = m.appendEntry(req, e, &order, now, wake)
 		}
+		order.record(refusal)
 		bytes += len(e.Records)
 		e.Records = nil // an entry that waits must not keep the buffer that its request came in
 	}
@@ -69,31 +71,32 @@ func (req *AppendRequest) finish() {
 	req.Done(req)
 }
 
-// appendEntry appends the records for one partition, and parks the entry when it has to wait.
-func (m *Manager) appendEntry(req *AppendRequest, e *AppendEntry, now time.Time, wake *wakes) {
+// appendEntry appends the records for one partition, and parks the entry when it has to wait. It returns the entry's error if the
+// records were not appended.
+func (m *Manager) appendEntry(req *AppendRequest, e *AppendEntry, order *batchOrder, now time.Time, wake *wakes) error {
 	if !req.Internal && kafka.IsInternalTopic(e.Topic) {
 		m.refuse(req, e, kafka.InvalidTopicException.Errorf("Cannot append to internal topic %s", e.Topic))
-		return
+		return e.Err
 	}
 	p, err := m.find(e.Topic, e.TopicID, e.Partition)
 	if err != nil {
 		m.refuse(req, e, err)
-		return
+		return e.Err
 	}
 	t := p.topic
 	t.produceRequests.Add(1)
-	info, err := p.append(req, e, now)
+	info, err := p.append(req, e, order, now)
 	for err == errMoved {
 		if p, err = m.find(e.Topic, e.TopicID, e.Partition); err != nil {
 			m.refuse(req, e, err)
-			return
+			return e.Err
 		}
-		info, err = p.append(req, e, now)
+		info, err = p.append(req, e, order, now)
 	}
 	if err != nil {
 		t.failedProduce.Add(1)
 		m.refuse(req, e, p.appendFailed(e, info, err))
-		return
+		return e.Err
 	}
 	e.BaseOffset, e.LogAppendTime, e.LogStartOffset = info.FirstOffset, info.LogAppendTime, info.StartOffset
 	if t := p.tiering.Load(); t != nil {
@@ -109,6 +112,7 @@ func (m *Manager) appendEntry(req *AppendRequest, e *AppendEntry, now time.Time,
 	}
 	p.await(req, e, info.Position)
 	p.collect(wake)
+	return nil
 }
 
 // refuse answers an entry with an error. An error in the records themselves takes precedence: Kafka checks them before it looks at the
@@ -130,10 +134,10 @@ func (m *Manager) refuse(req *AppendRequest, e *AppendEntry, err error) {
 
 // append checks that this replica may take the records, and appends them. Depending on the class, it then queues the log for the next sync
 // or moves the high watermark.
-func (p *Partition) append(req *AppendRequest, e *AppendEntry, now time.Time) (commitlog.AppendInfo, error) {
+func (p *Partition) append(req *AppendRequest, e *AppendEntry, order *batchOrder, now time.Time) (commitlog.AppendInfo, error) {
 	for {
 		r := p.role.Load()
-		info, err := p.appendAs(r, req, e, now)
+		info, err := p.appendAs(r, req, e, order, now)
 		if err != commitlog.ErrWriter {
 			return info, err
 		}
@@ -150,7 +154,7 @@ func (p *Partition) append(req *AppendRequest, e *AppendEntry, now time.Time) (c
 	}
 }
 
-func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, now time.Time) (commitlog.AppendInfo, error) {
+func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order *batchOrder, now time.Time) (commitlog.AppendInfo, error) {
 	s := p.topic.settings.Load()
 	switch {
 	case r.moved:
@@ -184,10 +188,14 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, now ti
 	if req.Acks != -1 && !p.mayActAlone() && req.Acks != 0 { // a client with acks=0 would not send the records again
 		return commitlog.AppendInfo{}, kafka.NotLeaderOrFollower
 	}
+	refuseGap, err := order.check(p.dir.manager, r)
+	if err != nil {
+		return commitlog.AppendInfo{}, err
+	}
 	e.waiter.epoch = r.epoch
 	info, err := p.log.Append(e.Records, commitlog.AppendOptions{
 		LeaderEpoch: r.epoch, Origin: req.Origin, ProduceVersion: req.Version, Hold: s.Durability == DurabilityDisk && p.dir.UnderLoad(),
-		Verified: req.Verified, Guard: e.Guard, TransactionVersion: req.TransactionVersion,
+		Verified: req.Verified, Guard: e.Guard, TransactionVersion: req.TransactionVersion, RefuseGap: refuseGap,
 	}, now)
 	if err != nil {
 		return info, err

@@ -360,7 +360,7 @@ func TestTheRoleChangesBeforeTheWait(t *testing.T) {
 				p, _ := n.m.find("t", kafka.TopicID{}, 0)
 				req := &AppendRequest{Acks: -1, Version: 12, Entries: []AppendEntry{{Topic: "t", Records: batchOf("b")}}}
 				req.pending.Store(1)
-				info, err := p.append(req, &req.Entries[0], time.Now())
+				info, err := p.append(req, &req.Entries[0], new(batchOrder), time.Now())
 				check(t, "append", err, nil)
 				c.change(n, p)
 				p.await(req, &req.Entries[0], info.Position)

@@ -192,7 +192,7 @@ func (p *Partition) setRole(r role, w *wakes) {
 	}
 	p.mu.Lock()
 	old := p.role.Load()
-	r.since, r.ledAt = r.epoch, time.Now()
+	r.since, r.ledAt = r.epoch, p.dir.manager.wall()
 	if old.leading && (r.leading || r.gone) {
 		r.since, r.ledAt = old.since, old.ledAt
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/census"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/commitlog/refused"
 	"github.com/millrace-io/millrace/server/internal/fetchsession"
 )
 
@@ -36,6 +37,8 @@ type AppendRequest struct {
 	Origin commitlog.Origin
 	// Client is who writes; nil for the broker itself.
 	Client *census.Client
+	// Refused has the refused batches of the client's connection; nil for the broker itself. It is not used after Append returns.
+	Refused *refused.Batches
 	// Verified says that batches which open a transaction must have been verified: entries have their guards.
 	Verified bool
 	// TransactionVersion is, for markers, the transaction.version that their producer works by.

@@ -5,6 +5,7 @@
 //	node.go        a broker: its life with the controller, its fetches
 //	controller.go  the controller, whose own log never fails: package sim/cluster is about that
 //	client.go      producers, and what must be true of what they were told
+//	pipeline.go    producers that pipeline batches and infer acknowledgements lose and duplicate nothing
 //	absent.go      no broker reports an acknowledged offset as missing
 //	sessions.go    a fetch session answers as if it read all its partitions
 //	admin.go       a topic stays until a client deletes it, also when requests arrive late

@@ -23,6 +23,8 @@ type Options struct {
 	Balances bool
 	// RecordsOnly leaves out the clients and faults of absent.go and admin.go, and unless the run is drawn those of sessions.go.
 	RecordsOnly bool
+	// Pipelines adds idempotent producers that have several batches in flight (pipeline.go).
+	Pipelines bool
 	// DrawsSettings has the seed draw the numeric settings, and runs the adaptive parts of the write path. Without it the settings are
 	// fixed and those parts idle, so that the known seeds of rare bugs stay valid when a setting is added.
 	DrawsSettings bool
@@ -71,6 +73,7 @@ const (
 // Skipped counts the idle partitions that fetches have left out (sessions.go).
 // FullDisks counts how often a disk has filled up (inside_model.go).
 // Delayed counts the groups of the commit delay, and Paused the pauses of drains and checkpoints (write_path.go).
+// Pipelined counts the batches that pipelining producers have delivered (pipeline.go).
 // Hash is that of the transcript.
 type Report struct {
 	Events, Crashes, PowerCuts, Cuts, Flips, Leaders, Acked, Refused, Late, Moves int
@@ -80,7 +83,7 @@ type Report struct {
 	Slow                                                                          [maxSlowEvents]int
 	Compacted, Tiered, Restores, Compared, Emptied, Recalled                      int
 	Witnessed, Excused, FullDisks                                                 int
-	Differing, Skipped, LostTails, Delayed, Paused                                int
+	Differing, Skipped, LostTails, Delayed, Paused, Pipelined                     int
 	Hash                                                                          uint64
 }
 
@@ -131,6 +134,9 @@ type world struct {
 	// drawn are the settings of all nodes, and bursts the records that each producer has left of its burst. See DrawsSettings.
 	drawn  draw.Values
 	bursts [partitions]int
+	// pipelineError is the first permanent error of the pipelines. It is reported last, so that it does not hide a loss.
+	pipelines     []*pipeline
+	pipelineError error
 
 	report Report
 }
@@ -232,10 +238,16 @@ func (w *world) story() {
 		w.head.spread()
 		w.drainAnother()
 	}
+	if w.Pipelines {
+		w.startPipelines()
+	}
 	w.harm()
 	w.run(chaosFor)
 	w.endFaults()
 	w.awaitWrites()
+	if w.Pipelines {
+		w.await(w.pipelinesDone)
+	}
 	w.await(w.converged)
 	if w.failure == nil {
 		w.rest = true
@@ -246,6 +258,9 @@ func (w *world) story() {
 	}
 	if w.failure == nil {
 		w.check()
+	}
+	if w.failure == nil && w.Pipelines {
+		w.checkPipelines()
 	}
 }
 
