@@ -43,3 +43,29 @@ func TestAnImportedIDKeepsItsMeaning(t *testing.T) {
 		}
 	}
 }
+
+func TestAProtobufSchemaThatIsStoredWithItsMapsFirst(t *testing.T) {
+	t.Parallel()
+	i := start(t, kafkatest.Start(t), nil)
+	order := func(body, fields string) string {
+		return fmt.Sprintf(`{"schemaType":"PROTOBUF","schema":%q%s}`, `syntax = "proto3"; message Order {`+body+`}`, fields)
+	}
+	const paid, tags = `message Paid {}`, `map<string, string> tags = 1;`
+	for _, step := range []struct{ method, path, body, want string }{
+		{"POST", "/subjects/s/versions", order(tags+paid, ""), `"id":1`},
+		{"POST", "/subjects/s", order(paid+tags, ""), `"id":1`},
+		{"POST", "/subjects/s?normalize=true", order(paid+tags, ""), `"id":1`},
+		{"PUT", "/mode?force=true", `{"mode":"IMPORT"}`, "IMPORT"},
+		{"POST", "/subjects/s/versions", order(paid+tags, `,"id":1,"version":1`), `"id":1`},
+		{"PUT", "/mode", `{"mode":"READONLY"}`, "READONLY"},
+		{"POST", "/subjects/s/versions", order(paid+tags, ""), `"id":1`},
+		{"PUT", "/mode", `{"mode":"READWRITE"}`, "READWRITE"},
+		{"POST", "/subjects/s/versions", order(paid+tags, ""), `"id":2`},
+		{"POST", "/subjects/s", order(paid+tags, ""), `"id":2`},
+		{"POST", "/subjects/s", order(tags+paid, ""), `"id":1`},
+	} {
+		if status, answer := i.do(t, step.method, step.path, step.body); status != http.StatusOK || !strings.Contains(answer, step.want) {
+			t.Fatalf("%+v: %d %s", step, status, answer)
+		}
+	}
+}

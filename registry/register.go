@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/registry/format"
+	"github.com/millrace-io/millrace/registry/format/protobuf"
 	"github.com/millrace-io/millrace/registry/internal/state"
 )
 
@@ -102,6 +103,30 @@ func (r *Registry) match(ctx context.Context, s *state.Snapshot, versions []*sta
 	return nil
 }
 
+// matchVariant is match for requests that cannot add a version. It also accepts a Protobuf schema whose maps and nested messages are
+// stored in another order. A registration gets a new version instead, in which the message indexes are those of its producer.
+func (r *Registry) matchVariant(ctx context.Context, s *state.Snapshot, versions []*state.Version, schema *format.Schema, parsed format.Parsed) *state.Version {
+	file, isProtobuf := parsed.(*protobuf.Schema)
+	if v := r.match(ctx, s, versions, schema, parsed); v != nil || !isProtobuf {
+		return v
+	}
+	texts := file.Variants(false)
+	if schema.Text == file.Normal() {
+		texts = append(texts, file.Variants(true)...)
+	}
+	for _, text := range slices.Compact(texts) {
+		variant := *schema
+		variant.Text = text
+		if v := r.match(ctx, s, versions, &variant, parsed); v != nil {
+			return v
+		}
+	}
+	return nil
+}
+
+// A matcher is match or matchVariant.
+type matcher func(context.Context, *state.Snapshot, []*state.Version, *format.Schema, format.Parsed) *state.Version
+
 // sameBeside compares what a schema has beside its text.
 func sameBeside(s *state.Snapshot, v *state.Version, schema *format.Schema) bool {
 	return v.Type == schema.Type &&
@@ -139,13 +164,13 @@ func pinned(s *state.Snapshot, subject string, references []format.Reference) []
 }
 
 // lookUp finds a version of a subject that has the schema, the last one first; nil for none.
-func (r *Registry) lookUp(ctx context.Context, s *state.Snapshot, subject string, schema format.Schema, normalize, deleted bool) (*state.Version, error) {
+func (r *Registry) lookUp(ctx context.Context, s *state.Snapshot, subject string, schema format.Schema, normalize, deleted bool, match matcher) (*state.Version, error) {
 	parsed, err := r.prepare(s, subject, &schema, normalize, false)
 	if err != nil {
 		return nil, err
 	}
 	versions := slices.DeleteFunc(slices.Collect(s.Versions(subject)), func(v *state.Version) bool { return v.Deleted && !deleted })
-	return r.match(ctx, s, versions, &schema, parsed), ended(ctx)
+	return match(ctx, s, versions, &schema, parsed), ended(ctx)
 }
 
 // judgement is what becomes of a new schema of a subject.
@@ -233,6 +258,11 @@ func (r *Registry) judge(ctx context.Context, s *state.Snapshot, subject string,
 	parsed, err := r.prepare(s, subject, &schema, normalize && !importing, j.id < 0)
 	if err != nil {
 		return j, err
+	}
+	if stored := s.ByID(state.Context(subject), j.id); importing && stored != nil && stored.Type == format.Protobuf {
+		if r.matchVariant(ctx, s, []*state.Version{stored}, &schema, parsed) != nil { // a repeated import keeps the stored text
+			schema.Text = stored.Text
+		}
 	}
 	if request.Version == 0 {
 		alike := slices.DeleteFunc(slices.Clone(earlier), func(v *state.Version) bool {

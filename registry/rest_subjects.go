@@ -51,7 +51,7 @@ func (r *Registry) lookUpSchema(c *call) (any, error) {
 		return nil, err
 	}
 	v := anywhere(c, func(subject string) *state.Version {
-		v, failure := r.lookUp(c.ctx, c.s, subject, request.Schema, c.flag("normalize"), c.flag("deleted"))
+		v, failure := r.lookUp(c.ctx, c.s, subject, request.Schema, c.flag("normalize"), c.flag("deleted"), r.matchVariant)
 		if subject == c.subject {
 			err = failure
 		}
@@ -92,8 +92,12 @@ func (r *Registry) registerSchema(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+	match := r.match
+	if c.s.ModeInScope(c.subject) != state.ReadWrite {
+		match = r.matchVariant
+	}
 	// What is there already needs no leader.
-	if v, err := r.lookUp(c.ctx, c.s, c.subject, request.Schema, c.flag("normalize"), false); err == nil && v != nil && request.ID == nil && request.Version == 0 && r.asLast(c.s, v, &request) {
+	if v, err := r.lookUp(c.ctx, c.s, c.subject, request.Schema, c.flag("normalize"), false, match); err == nil && v != nil && request.ID == nil && request.Version == 0 && r.asLast(c.s, v, &request) {
 		return r.given(c, v, request.Text)
 	}
 	if err := r.authorizeVersion(c, &request); err != nil {

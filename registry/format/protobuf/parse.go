@@ -30,6 +30,7 @@ type Schema struct {
 	described *descriptorpb.FileDescriptorProto
 	resolver  linker.Resolver
 	expansion int64
+	layout    layout
 }
 
 // path is what a schema is called while it is compiled.
@@ -38,16 +39,9 @@ const path = "schema.proto"
 // Parse reads a schema. Python's client sends descriptors in base64 in place of source.
 func Parse(text string, references []format.Source) (*Schema, error) {
 	files := known(references)
-	given := protocompile.SearchResult{}
 	text = strings.TrimPrefix(text, "\ufeff")
-	if d := descriptor(text); d != nil {
-		d.Name = proto.String(path)
-		given.Proto = d
-	} else {
-		if err := checkDepth(text); err != nil {
-			return nil, err
-		}
-		given.Source = strings.NewReader(text)
+	if err := checkDepth(text); err != nil {
+		return nil, err
 	}
 	var all names
 	all.file(text)
@@ -58,6 +52,20 @@ func Parse(text string, references []format.Source) (*Schema, error) {
 	defer account.Reset()
 	if !account.Take(int(min(all.expansion(), format.MaxExpansion+1))) {
 		return nil, format.ErrExpansion
+	}
+	given := protocompile.SearchResult{}
+	written := declaredOrder
+	if d := descriptor(text); d != nil {
+		d.Name = proto.String(path)
+		given.Proto = d
+	} else {
+		var err error
+		if given, err = sourceInput(path, text); err != nil {
+			return nil, err
+		}
+		if given.Proto != nil {
+			written = explicitEntries
+		}
 	}
 	var first error
 	compiler := protocompile.Compiler{
@@ -74,7 +82,7 @@ func Parse(text string, references []format.Source) (*Schema, error) {
 				d.Name = proto.String(name)
 				return protocompile.SearchResult{Proto: d}, nil
 			}
-			return protocompile.SearchResult{Source: strings.NewReader(source)}, checkDepth(source)
+			return sourceInput(name, source)
 		})),
 		Reporter: reporter.NewReporter(func(err reporter.ErrorWithPos) error {
 			if first == nil {
@@ -90,7 +98,7 @@ func Parse(text string, references []format.Source) (*Schema, error) {
 		}
 		return nil, fmt.Errorf("%s", strings.TrimPrefix(err.Error(), path+": "))
 	}
-	s := &Schema{file: compiled[0], resolver: linker.ResolverFromFile(compiled[0]), expansion: all.expansion()}
+	s := &Schema{file: compiled[0], resolver: linker.ResolverFromFile(compiled[0]), expansion: all.expansion(), layout: written}
 	return s, s.describe()
 }
 

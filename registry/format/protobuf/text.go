@@ -15,14 +15,30 @@ import (
 
 // Canonical writes the file from its descriptor, so that source and descriptor of a schema have the same text: types
 // by their full names, first messages, then enums, extensions and services.
-func (s *Schema) Canonical() string { return s.write(false) }
+func (s *Schema) Canonical() string { return s.write(false, s.layout) }
 
 // Normal is Canonical with imports, fields and enum values in their order.
-func (s *Schema) Normal() string { return s.write(true) }
+func (s *Schema) Normal() string { return s.write(true, s.layout) }
 
-func (s *Schema) write(normal bool) string {
+// A layout says how maps and nested messages are written. A record names its message by its index among the nested types, and the
+// entry type of a map takes an index too.
+type layout uint8
+
+const (
+	declaredOrder   layout = iota // each nested message keeps its index
+	explicitEntries               // likewise, with a message for each entry type; Confluent's Java deserializer counts only those
+	fieldsFirst                   // renumbers the messages that precede a map; stored schemas may have it
+)
+
+// Variants returns the canonical or normal texts under which a registry may have stored the schema. They describe the same messages, but
+// a nested message can have another index in them.
+func (s *Schema) Variants(normal bool) []string {
+	return slices.Compact([]string{s.write(normal, explicitEntries), s.write(normal, declaredOrder), s.write(normal, fieldsFirst)})
+}
+
+func (s *Schema) write(normal bool, layout layout) string {
 	d := s.described
-	w := &writer{normal: normal, labels: d.GetSyntax() == "" || d.GetSyntax() == "proto2"}
+	w := &writer{normal: normal, layout: layout, labels: d.GetSyntax() == "" || d.GetSyntax() == "proto2"}
 	if syntax := d.GetSyntax(); syntax == "editions" {
 		w.line("edition = %q;", strings.TrimPrefix(d.GetEdition().String(), "EDITION_"))
 	} else {
@@ -56,6 +72,7 @@ type writer struct {
 	b      strings.Builder
 	depth  int
 	normal bool
+	layout layout
 	labels bool // proto2 says "optional"
 }
 
@@ -91,52 +108,87 @@ func (w *writer) body(m *descriptorpb.DescriptorProto) {
 	for _, o := range w.options(m.Options) {
 		w.line("option %s;", o)
 	}
-	fields := slices.Clone(m.Field)
-	if w.normal {
-		slices.SortStableFunc(fields, func(a, b *descriptorpb.FieldDescriptorProto) int { return int(a.GetNumber() - b.GetNumber()) })
-	}
-	nested := make(map[string]*descriptorpb.DescriptorProto, len(m.NestedType))
-	for _, n := range m.NestedType {
-		nested[n.GetName()] = n
-	}
-	of := make(map[int32][]*descriptorpb.FieldDescriptorProto)
-	for _, f := range fields {
-		if f.OneofIndex != nil && !f.GetProto3Optional() {
-			of[f.GetOneofIndex()] = append(of[f.GetOneofIndex()], f)
-		} else {
-			w.field(nested, f)
-		}
-	}
-	for i, o := range m.OneofDecl {
-		if len(of[int32(i)]) > 0 {
-			w.within("oneof "+o.GetName(), func() {
-				for _, option := range w.options(o.Options) {
-					w.line("option %s;", option)
-				}
-				for _, f := range of[int32(i)] {
-					w.field(nested, f)
-				}
-			})
-		}
-	}
+	remaining := w.fields(m)
 	for _, r := range m.ExtensionRange {
 		w.line("extensions %s;", span(r.GetStart(), r.GetEnd()-1, maxField))
 	}
-	groups := make(map[string]bool) // written where their fields are
-	for _, f := range m.Field {
-		if f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_GROUP {
-			groups[last(f.GetTypeName())] = true
-		}
-	}
-	for _, n := range m.NestedType {
-		if !n.GetOptions().GetMapEntry() && !groups[n.GetName()] {
-			w.message(n)
-		}
+	for _, n := range remaining {
+		w.message(n)
 	}
 	for _, e := range m.EnumType {
 		w.enum(e)
 	}
 	w.extensions(m.Extension)
+}
+
+// fields writes the fields and oneofs of a message, with the nested messages that must precede them. It returns the other ones.
+func (w *writer) fields(m *descriptorpb.DescriptorProto) (remaining []*descriptorpb.DescriptorProto) {
+	nested := make(map[string]*descriptorpb.DescriptorProto, len(m.NestedType))
+	for _, n := range m.NestedType {
+		nested[n.GetName()] = n
+	}
+	implicit := make(map[*descriptorpb.DescriptorProto]bool)
+	for _, f := range m.Field {
+		implicit[w.declaredBy(nested, f)] = true
+	}
+	remaining = slices.Clone(m.NestedType)
+	for _, statement := range w.statements(m) {
+		for _, f := range statement {
+			for w.layout != fieldsFirst && w.declaredBy(nested, f) != nil && len(remaining) > 0 {
+				next := remaining[0]
+				remaining = remaining[1:]
+				if implicit[next] { // f takes this index
+					break
+				}
+				w.message(next)
+			}
+		}
+		if index := int(statement[0].GetOneofIndex()); !inOneof(statement[0]) || index < 0 || index >= len(m.OneofDecl) {
+			w.field(nested, statement[0])
+			continue
+		}
+		o := m.OneofDecl[statement[0].GetOneofIndex()]
+		w.within("oneof "+o.GetName(), func() {
+			for _, option := range w.options(o.Options) {
+				w.line("option %s;", option)
+			}
+			for _, f := range statement {
+				w.field(nested, f)
+			}
+		})
+	}
+	return slices.DeleteFunc(remaining, func(n *descriptorpb.DescriptorProto) bool { return implicit[n] })
+}
+
+func inOneof(f *descriptorpb.FieldDescriptorProto) bool {
+	return f.OneofIndex != nil && !f.GetProto3Optional()
+}
+
+// statements returns each plain field by itself, and then the fields of each oneof. A message with a group keeps its declared order,
+// because a record can name a group by its index.
+func (w *writer) statements(m *descriptorpb.DescriptorProto) (all [][]*descriptorpb.FieldDescriptorProto) {
+	oneofOf := func(f *descriptorpb.FieldDescriptorProto) int32 {
+		if inOneof(f) {
+			return f.GetOneofIndex()
+		}
+		return -1
+	}
+	fields := slices.Clone(m.Field)
+	if w.layout == fieldsFirst || !slices.ContainsFunc(fields, isGroup) {
+		slices.SortStableFunc(fields, func(a, b *descriptorpb.FieldDescriptorProto) int {
+			if w.normal && oneofOf(a) == oneofOf(b) {
+				return cmp.Compare(a.GetNumber(), b.GetNumber())
+			}
+			return cmp.Compare(oneofOf(a), oneofOf(b))
+		})
+	}
+	for i, f := range fields {
+		if i == 0 || !inOneof(f) || oneofOf(f) != oneofOf(fields[i-1]) {
+			all = append(all, nil)
+		}
+		all[len(all)-1] = append(all[len(all)-1], f)
+	}
+	return all
 }
 
 const maxField = 1<<29 - 1
@@ -174,10 +226,24 @@ func typeOf(f *descriptorpb.FieldDescriptorProto) string {
 	return strings.ToLower(strings.TrimPrefix(f.GetType().String(), "TYPE_"))
 }
 
+// declaredBy returns the nested type that the text of a field declares: a group, or the entry of a map. It is nil for other fields.
+func (w *writer) declaredBy(nested map[string]*descriptorpb.DescriptorProto, f *descriptorpb.FieldDescriptorProto) *descriptorpb.DescriptorProto {
+	n := nested[last(f.GetTypeName())]
+	isMap := n.GetOptions().GetMapEntry() && strings.EqualFold(n.GetName(), jsonName(f.GetName())+"Entry")
+	if isGroup(f) || (isMap && w.layout != explicitEntries) {
+		return n
+	}
+	return nil
+}
+
+func isGroup(f *descriptorpb.FieldDescriptorProto) bool {
+	return f.GetType() == descriptorpb.FieldDescriptorProto_TYPE_GROUP
+}
+
 // field writes a field. Nested are the messages within that of the field, nil for extensions.
 func (w *writer) field(nested map[string]*descriptorpb.DescriptorProto, f *descriptorpb.FieldDescriptorProto) {
 	label, kind := "", typeOf(f)
-	entry := nested[last(f.GetTypeName())]
+	entry := w.declaredBy(nested, f)
 	switch {
 	case entry.GetOptions().GetMapEntry():
 		kind = fmt.Sprintf("map<%s, %s>", typeOf(entry.Field[0]), typeOf(entry.Field[1]))
@@ -290,7 +356,7 @@ func (w *writer) service(s *descriptorpb.ServiceDescriptorProto) {
 func (w *writer) options(m proto.Message) []string {
 	var all []string
 	for _, f := range set(m.ProtoReflect()) {
-		if f.Name() == "map_entry" || f.Name() == "uninterpreted_option" {
+		if (f.Name() == "map_entry" && !m.ProtoReflect().Get(f).Bool()) || f.Name() == "uninterpreted_option" {
 			continue
 		}
 		name := string(f.Name())
