@@ -160,7 +160,7 @@ func (r *registered[T]) written(header, data []byte) (made T, rest []byte, err e
 	var wire sr.ConfluentHeader
 	var id schemaID
 	if header == nil {
-		if id.number, rest, err = wire.DecodeID(data); err != nil {
+		if id.number, id.guid, rest, err = wire.DecodeIDOrGUID(data); err != nil {
 			return made, nil, fmt.Errorf("unknown magic byte, so the record has no schema id; %s", remedy(r.use, data))
 		}
 	} else {
@@ -179,8 +179,11 @@ func (r *registered[T]) written(header, data []byte) (made T, rest []byte, err e
 		}
 		weigh := func(s *connect.Schema) { r.known.Weigh(id, int64(weight.OfSchema(s)), r.cacheShare()) }
 		switch made := any(made).(type) {
-		case *connect.Schema:
-			weigh(made)
+		case jsonSchema:
+			weigh(made.schema)
+			if made.guide != made.schema {
+				weigh(made.guide)
+			}
 		case *avroNode:
 			weigh(made.schema)
 		case *protoFile:

@@ -27,7 +27,7 @@ var JSONSchema = connect.ConverterClass{
 		}
 		made := &schemaConverter{json: &jsonConverter{numeric: schemaDecimals.Get(c) == "NUMERIC", replaceNull: !keepNull.Get(c)}}
 		var err error
-		made.schemas, err = newRegistered(c, use, func(p format.Parsed) (*connect.Schema, error) {
+		made.schemas, err = newRegistered(c, use, func(p format.Parsed) (jsonSchema, error) {
 			return parseJSONSchema(p, optional, made.noMaps)
 		})
 		return made, err
@@ -66,7 +66,7 @@ const (
 
 type schemaConverter struct {
 	lossReporter
-	schemas *registered[*connect.Schema]
+	schemas *registered[jsonSchema]
 	json    *jsonConverter
 	noMaps  bool
 }
@@ -117,13 +117,13 @@ func (c *schemaConverter) read(topic string, idHeader, data []byte) (_ connect.D
 	if err != nil {
 		return connect.Datum{}, err
 	}
-	lost := 0
-	v, err = m.fit("the value", s, m.shaped(s, v, &lost), c.json.replaceNull)
-	if err == nil && lost > 0 {
+	var found misfit
+	v, err = m.fit("the value", s.schema, m.shaped(s.guide, v, &found), c.json.replaceNull)
+	if err == nil && found.dropped > 0 {
 		c.lose(topic, undeclared, "have properties that their JSON Schema does not declare, which the converter has dropped. "+
 			"Add them to the schema.")
 	}
-	return connect.Datum{Schema: s, Value: v}, err
+	return connect.Datum{Schema: s.schema, Value: v}, err
 }
 
 // append writes a value as JsonConverter does, except for unions and for maps whose keys are not strings.
@@ -191,21 +191,24 @@ func (c *schemaConverter) append(dst []byte, where string, s *connect.Schema, v 
 }
 
 // shaped turns JSON into the form that JsonConverter reads: a map with other keys than texts is an array of pairs there, a union an
-// object with the branch. It adds to lost the members for which the schema has no field.
-func (m *meter) shaped(s *connect.Schema, v connect.Value, lost *int) connect.Value {
+// object with the branch. It adds to found what does not fit the schema.
+func (m *meter) shaped(s *connect.Schema, v connect.Value, found *misfit) connect.Value {
+	if m.violates(s, v) {
+		found.violations++
+	}
 	switch {
 	case !m.Step(valueSteps) || !m.Take((len(v.Items())+2*len(v.Entries()))*weight.Slot):
 		return v // and fit fails
 	case s.Type() == connect.TypeArray && v.Type() == connect.TypeArray:
 		items := make([]connect.Value, len(v.Items()))
 		for i, item := range v.Items() {
-			items[i] = m.shaped(s.Values(), item, lost)
+			items[i] = m.shaped(s.Values(), item, found)
 		}
 		return connect.ArrayValue(items...)
 	case s.Type() == connect.TypeMap && v.Type() == connect.TypeMap:
 		entries := slices.Clone(v.Entries())
 		for i := range entries {
-			entries[i].Value = m.shaped(s.Values(), entries[i].Value, lost)
+			entries[i].Value = m.shaped(s.Values(), entries[i].Value, found)
 		}
 		if s.Keys().Type() != connect.TypeString {
 			return v
@@ -217,7 +220,7 @@ func (m *meter) shaped(s *connect.Schema, v connect.Value, lost *int) connect.Va
 		for i, item := range v.Items() {
 			key, _ := item.Field("key")
 			value, _ := item.Field("value")
-			key, value = m.shaped(s.Keys(), key, lost), m.shaped(s.Values(), value, lost)
+			key, value = m.shaped(s.Keys(), key, found), m.shaped(s.Values(), value, found)
 			pairs[i], entries[i] = connect.ArrayValue(key, value), connect.Entry{Key: key, Value: value}
 		}
 		if s.Keys().Type() == connect.TypeString { // they may be null
@@ -227,39 +230,19 @@ func (m *meter) shaped(s *connect.Schema, v connect.Value, lost *int) connect.Va
 	case s.Type() != connect.TypeStruct || v.IsNull():
 		return v
 	case s.Name() == oneOf:
-		return m.branch(s, v, lost)
+		return m.branch(s, v, found)
 	case v.Type() == connect.TypeMap:
 		entries := slices.Clone(v.Entries())
 		for i, e := range entries {
 			if at := s.FieldIndex(e.Key.Str()); at >= 0 {
-				entries[i].Value = m.shaped(s.Fields()[at].Schema, e.Value, lost)
+				entries[i].Value = m.shaped(s.Fields()[at].Schema, e.Value, found)
 			} else {
-				*lost += valueCount(e.Value)
+				found.dropped += valueCount(e.Value)
 			}
 		}
 		return connect.MapValue(entries...)
 	}
 	return v
-}
-
-// branch is shaped for a union. An object also fits a branch that lacks some of its members, so the branch that loses least wins.
-func (m *meter) branch(s *connect.Schema, v connect.Value, lost *int) connect.Value {
-	best, least := connect.StringValue("no type of the union"), -1 // which fit refuses
-	for _, f := range s.Fields() {
-		before, loses := m.Used(), 0
-		branch := m.shaped(f.Schema, v, &loses)
-		m.Step(loses)
-		_, err := m.fit("", f.Schema, branch, true)
-		m.Give(int(m.Used() - before)) // fit charges the chosen branch again
-		if err == nil && (least < 0 || loses < least) {
-			best, least = connect.MapValue(connect.Entry{Key: connect.StringValue(f.Name), Value: branch}), loses
-		}
-		if least == 0 {
-			break
-		}
-	}
-	*lost += max(0, least)
-	return best
 }
 
 // valueCount counts a value and those within it.
@@ -383,20 +366,38 @@ func appendJSONSchema(dst []byte, s *connect.Schema, index int, numeric bool) []
 	return append(dst, '}')
 }
 
-// parseJSONSchema makes the schema that a JSON Schema has here.
-func parseJSONSchema(p format.Parsed, optional optionality, noMaps bool) (_ *connect.Schema, err error) {
+func parseJSONSchema(text format.Parsed, optional optionality, noMaps bool) (jsonSchema, error) {
+	plain := &jsonSchemaParser{optional: optional, noMaps: noMaps}
+	schema, err := plain.parse(text)
+	if err != nil || plain.unions == 0 {
+		return jsonSchema{schema, schema}, err
+	}
+	guide, err := (&jsonSchemaParser{optional: optional, noMaps: noMaps, goal: guideOutsideUnion}).parse(text)
+	return jsonSchema{schema, guide}, err
+}
+
+func (p *jsonSchemaParser) parse(text format.Parsed) (_ *connect.Schema, err error) {
 	m := newMeter(0)
 	defer m.close(&err)
-	tree, err := format.ParseJSON(p.Canonical())
-	if err != nil {
+	p.meter = &m
+	p.open = map[*format.Node]bool{}
+	if p.root, err = format.ParseJSON(text.Canonical()); err != nil {
 		return nil, err
 	}
-	parser := &jsonSchemaParser{meter: &m, root: tree, optional: optional, noMaps: noMaps, open: map[*format.Node]bool{}}
-	if err := parser.readReferences(p); err != nil {
+	if err := p.readReferences(text); err != nil {
 		return nil, err
 	}
-	return parser.schema(tree)
+	return p.schema(p.root)
 }
+
+// A parserGoal says which part of a jsonSchema is being made.
+type parserGoal uint8
+
+const (
+	recordSchema parserGoal = iota
+	guideOutsideUnion
+	guideInUnion
+)
 
 type jsonSchemaParser struct {
 	*meter
@@ -407,6 +408,8 @@ type jsonSchemaParser struct {
 	noMaps    bool
 	open      map[*format.Node]bool // references that are being read
 	merges    int                   // merged schemas that are being read
+	goal      parserGoal
+	unions    int // with several branches, so far
 }
 
 func (p *jsonSchemaParser) schema(n *format.Node) (*connect.Schema, error) {
@@ -415,6 +418,9 @@ func (p *jsonSchemaParser) schema(n *format.Node) (*connect.Schema, error) {
 
 func (p *jsonSchemaParser) described(n *format.Node) (*connect.Schema, error) {
 	if n.Get("allOf") != nil || n.Get("$ref") != nil && n.Get("properties") != nil {
+		return p.merged(n)
+	}
+	if p.goal == guideInUnion && n.Get("$ref") != nil && (n.Get("const") != nil || n.Get("enum") != nil) {
 		return p.merged(n)
 	}
 	if ref := n.Get("$ref"); ref != nil {
@@ -462,10 +468,13 @@ func (p *jsonSchemaParser) described(n *format.Node) (*connect.Schema, error) {
 		s = s.WithDoc(d.Text)
 	}
 	s = s.WithParams(ownParams(n)...)
+	if p.goal == guideInUnion {
+		s = s.WithParams(constraints(n)...)
+	}
 	if def := n.Get("default"); def != nil && def.Kind != format.Null {
 		v, err := connect.ParseJSONExact([]byte(def.String()))
 		if err == nil {
-			v, err = p.fit("the default", s, p.shaped(s, v, new(int)), true)
+			v, err = p.fit("the default", s, p.shaped(s, v, new(misfit)), true)
 		}
 		if err != nil {
 			return nil, def.Errorf("%w", err)
@@ -545,6 +554,8 @@ func (p *jsonSchemaParser) bare(n *format.Node) (*connect.Schema, error) {
 			}
 		}
 		return p.object(n)
+	case "":
+		return nil, n.Errorf(`%.80s allows values of any type, which Kafka Connect cannot describe: add "type" to it`, n.String())
 	}
 	return nil, n.Errorf("a value of type %q has no schema in Kafka Connect", kind)
 }
@@ -613,6 +624,10 @@ func (p *jsonSchemaParser) object(n *format.Node) (*connect.Schema, error) {
 }
 
 func (p *jsonSchemaParser) union(branches *format.Node) (*connect.Schema, error) {
+	if p.goal == guideOutsideUnion {
+		p.goal = guideInUnion
+		defer func() { p.goal = guideOutsideUnion }()
+	}
 	var fields []connect.Field
 	null := false
 	for _, branch := range branches.Items {
@@ -637,6 +652,7 @@ func (p *jsonSchemaParser) union(branches *format.Node) (*connect.Schema, error)
 		}
 		return s, nil
 	default:
+		p.unions++
 		s = connect.StructOf(oneOf, fields...)
 	}
 	if null {

@@ -39,6 +39,10 @@ func (p *jsonSchemaParser) merged(n *format.Node) (*connect.Schema, error) {
 			case "required":
 				required.Items = append(required.Items, value.Items...)
 				value = required
+			case "enum": // a branch usually narrows the enum of the schema that it extends
+				if at := slices.Index(whole.Keys, key); p.goal == guideInUnion && at >= 0 && len(value.Items) < len(whole.Items[at].Items) {
+					whole.Items[at] = value
+				}
 			case "properties":
 				addProperties(properties, value, places)
 				value = properties

@@ -12,7 +12,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 )
 
-// Records as Confluent's serializers write them, with the schema id in front, in a header, and in front despite a copied header.
+// Records as Confluent's serializers write them, with the id or GUID in front, in a header, and in front despite a copied header.
 func TestRecordsOfOtherSerializers(t *testing.T) {
 	object := func(v string) sr.Schema {
 		return sr.Schema{Type: sr.TypeJSON, Schema: `{"type":"object","properties":{"v":` + v + `}}`,
@@ -65,7 +65,7 @@ func TestRecordsOfOtherSerializers(t *testing.T) {
 		for _, form := range []struct {
 			headers *[]connect.RawHeader
 			prefix  string
-		}{{nil, prefix}, {header, ""}, {header, prefix}} {
+		}{{nil, prefix}, {header, ""}, {header, prefix}, {nil, string((*header)[0].Value)}} {
 			d, err := converter.Decode("t", form.headers, []byte(form.prefix+c.data))
 			if got := d.Text(); err != nil || got != c.want || loss != c.loss {
 				t.Errorf("%s, prefix %q: got %s, the loss %q and %v", c.schema.Schema, form.prefix, got, loss, err)
