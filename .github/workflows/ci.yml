@@ -15,6 +15,6 @@ concurrency:
 
 jobs:
   run:
-    uses: ./.github/workflows/steps.yml
+    uses: ./.github/workflows/jobs.yml
     with:
-      steps: '["format", "lint", "test", "invariants", "conformance", "race", "fuzz", "sim", "platforms", "release", "upgrade", "compatibility"]'
+      tier: gate

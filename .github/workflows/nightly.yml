@@ -9,12 +9,11 @@ permissions:
   contents: read
 
 jobs:
-  long:
-    uses: ./.github/workflows/steps.yml
+  qualification:
+    uses: ./.github/workflows/jobs.yml
     with:
-      steps: '["test", "invariants", "conformance", "race", "fuzz", "sim", "upgrade", "compatibility"]'
-      long: true
-  govulncheck:
-    uses: ./.github/workflows/steps.yml
+      tier: qualification
+  soak:
+    uses: ./.github/workflows/jobs.yml
     with:
-      steps: '["vuln"]'
+      tier: soak

@@ -114,7 +114,7 @@ func (c *manualCheck) page(file string) {
 			c.report(file, "the sentence with %q belongs in CHANGELOG.md", words)
 		}
 	}
-	if file == "ARCHITECTURE.md" || file == "CONTRIBUTING.md" { // these explain the source code's words
+	if file == "ARCHITECTURE.md" || file == "CONTRIBUTING.md" || file == "VERIFICATION.md" { // these explain the source code's words
 		return
 	}
 	for _, word := range privateWord.FindAllString(linkTarget.ReplaceAllString(codeSpan.ReplaceAllString(prose, ""), ""), -1) {

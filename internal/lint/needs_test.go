@@ -22,7 +22,7 @@ var skippers = []string{"internal/testrun/needs.go", "internal/testrun/testrun.g
 // No test of any module is skipped unseen: it names its need, and .ci/needs says whether CI may lack that.
 func TestEverySkipNamesAListedNeed(t *testing.T) {
 	listed := listedNeeds(t)
-	installer := regexp.MustCompile(`(?s)\nneed_test_programs\(\).*?\n}`).FindString(ciFile(t, "run"))
+	installer := regexp.MustCompile(`\nneed_test_programs\(\).*`).FindString(ciFile(t, "commands.sh"))
 	files := token.NewFileSet()
 	for _, path := range goFilesWith(t, "Skip", "Needs", "needs") {
 		file, err := parser.ParseFile(files, path, nil, parser.SkipObjectResolution)
@@ -44,12 +44,12 @@ func TestEverySkipNamesAListedNeed(t *testing.T) {
 				continue
 			}
 			need, err := strconv.Unquote(argument)
-			debian, isListed := listed[need]
+			row, isListed := listed[need]
 			if err != nil || !isListed {
 				t.Errorf("%s: the need %s must be a literal that has a row in .ci/needs", at, argument)
 			}
-			if debian != "" && !strings.HasPrefix(path, "conformance/") && !strings.Contains(installer, " "+debian+"\n") {
-				t.Errorf("%s: need_test_programs of .ci/run must install %s, since the step test runs before conformance", at, debian)
+			if !strings.HasPrefix(path, "conformance/") && !strings.Contains(installer, row.debian) {
+				t.Errorf("%s: need_test_programs of .ci/commands.sh must install %s", at, row.debian)
 			}
 		}
 	}
@@ -65,10 +65,14 @@ func ciFile(t *testing.T, name string) string {
 
 var debianPackage = regexp.MustCompile(`^ *Debian's ([\w.+-]+)`)
 
-// listedNeeds returns the needs of .ci/needs. One that all steps must have comes with its package of Debian, if it has one.
-func listedNeeds(t *testing.T) map[string]string {
-	script := ciFile(t, "run")
-	listed := map[string]string{}
+// A needRow is a line of .ci/needs.
+type needRow struct {
+	provider string // machine, job or none
+	debian   string // the package that gives the machine this need, if there is one
+}
+
+func listedNeeds(t *testing.T) map[string]needRow {
+	listed := map[string]needRow{}
 	for line := range strings.Lines(ciFile(t, "needs")) {
 		if line == "\n" || strings.HasPrefix(line, "#") {
 			continue
@@ -77,14 +81,14 @@ func listedNeeds(t *testing.T) map[string]string {
 		if len(columns) != 3 {
 			t.Fatalf(".ci/needs: %q does not have three columns", line)
 		}
-		need, step := strings.TrimSpace(columns[0]), strings.TrimSpace(columns[1])
-		if step != "all" && step != "none" && !strings.Contains(script, "\nrun_"+step+"()") {
-			t.Errorf(".ci/needs: %s names the step %q, which .ci/run does not have", need, step)
+		row := needRow{provider: strings.TrimSpace(columns[1])}
+		if !slices.Contains([]string{"machine", "job", "none"}, row.provider) {
+			t.Errorf(".ci/needs: the second column of %q must be machine, job or none", line)
 		}
-		listed[need] = ""
-		if match := debianPackage.FindStringSubmatch(columns[2]); match != nil && step == "all" {
-			listed[need] = match[1]
+		if match := debianPackage.FindStringSubmatch(columns[2]); match != nil && row.provider == "machine" {
+			row.debian = match[1]
 		}
+		listed[strings.TrimSpace(columns[0])] = row
 	}
 	return listed
 }

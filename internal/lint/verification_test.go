@@ -107,3 +107,27 @@ func testsOf(t *testing.T, dir string, below bool) (names []string) {
 	}
 	return names
 }
+
+func TestGuaranteesNameJobsThatExist(t *testing.T) {
+	page, err := os.ReadFile("VERIFICATION.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := regexp.MustCompile("(?m)\\| `([^|]*)` \\| `([^|]*)` \\|$").FindAllStringSubmatch(string(page), -1)
+	if len(rows) == 0 {
+		t.Fatal("the page has no guarantee")
+	}
+	jobs := ciFile(t, "jobs")
+	for _, row := range rows {
+		for dir := range strings.SplitSeq(row[1], "`, `") {
+			if _, err := os.Stat(strings.Replace(dir, "…", "server/internal", 1)); err != nil {
+				t.Error(err)
+			}
+		}
+		for job := range strings.SplitSeq(row[2], "`, `") {
+			if !strings.Contains(jobs, "\n"+job+" ") {
+				t.Errorf(".ci/jobs has no job %s", job)
+			}
+		}
+	}
+}

@@ -5,9 +5,7 @@ package testrun
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -67,36 +65,18 @@ func TestThatFails(t *testing.T) {
 }
 
 func TestCIRepeatsOnlyATimeout(t *testing.T) {
-	// This stands in for the go command. It runs this binary, so nothing is compiled.
-	const goCommand = `#!/bin/sh
-[ "$1" != test ] || { cd "$PACKAGE" && "$BINARY" -test.run '^TestThatFails$'; }
-`
-	bin := t.TempDir()
-	if err := os.WriteFile(filepath.Join(bin, "go"), []byte(goCommand), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	binary, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := newCheckout(t)
 	for name, failure := range failures {
-		t.Run(name, func(t *testing.T) {
-			ci := exec.Command("bash", "../../.ci/run", "test")
-			ci.Env = []string{
-				"PATH=" + bin + ":" + os.Getenv("PATH"), "BINARY=" + binary, "PACKAGE=" + packageDir,
-				"FAILURE=" + name, "STATE=" + t.TempDir(),
-			}
-			out, err := ci.CombinedOutput()
-			if passed := err == nil; passed != failure.passes {
-				t.Fatalf("passed: %t, want %t\n%s", passed, failure.passes, out)
-			}
-			want := "repeated after a time-out: none\n"
-			if failure.passes || failure.always {
-				want = "repeated after a time-out: internal/testrun TestThatFails\n"
-			}
-			if !strings.HasSuffix(string(out), want) {
-				t.Errorf("the last line does not end with %q:\n%s", want, out)
-			}
-		})
+		out, _ := c.run("STATE=$(mktemp -d) FAILURE='"+name+"' bash .ci/run test", failure.passes)
+		want := `repeated after a time-out: none\n$`
+		if failure.passes || failure.always {
+			want = `repeated after a time-out: .*TestThatFails\n$`
+		}
+		wantMatch(t, out, want)
 	}
+}
+
+func TestTheQualificationRepeatsNothing(t *testing.T) {
+	out, _ := newCheckout(t).run("STATE=$(mktemp -d) FAILURE='a time-out' bash .ci/run qualification test", false)
+	wantMatch(t, out, `TestThatFails timed out`)
 }

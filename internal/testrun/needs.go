@@ -7,7 +7,7 @@ import (
 
 // Needs skips the test unless its need is met. It is the only way to skip a test.
 //
-// need is a literal that names a row of .ci/needs. The row says in which steps of CI the need must be met. .ci/run counts
+// need is a literal that names a row of .ci/needs. The row says whether CI must meet the need. .ci/run counts
 // the skips and applies that table, for which it has set $SKIPPED to a file. The file gets a line for each skip:
 //
 //	DIRECTORY <tab> TEST <tab> NEED

@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 )
@@ -21,11 +20,11 @@ list) for file in "$PWD"/[a-z]/*.go "$PWD"/internal/lint/*.go; do
 	[ ! -f "$file" ] || echo "${file%/*}"
 done | uniq ;;
 install) mkdir -p "$GOBIN" ;;
-build) mkdir -p "${5%/*}"; cp "$0" "$5" ;;
+build) mkdir -p "${4%/*}"; cp "$0" "$4" ;;
 mod) [ "$2" != tidy ] || [ "${PWD##*/}" != "$UNTIDY" ] ;;
 test) case $* in */"$BROKEN" | */"$BROKEN "*) exit 1 ;; esac
-	case $* in *-skip=*) [ -z "$REST_FAILS_WITH" ] || { printf %b "$REST_FAILS_WITH"; exit 1; } ;; esac
-	[ -z "$NEED" ] || "$BINARY" -test.run '^TestThatNeeds$' ;;
+	[ -z "$FAILURE" ] || exec "$BINARY" -test.run '^TestThatFails$'
+	[ -z "$NEED" ] || exec "$BINARY" -test.run '^TestThatNeeds$' ;;
 esac`,
 	"apidiff": `if [ "$2" = -w ]; then touch "$3"; else echo "Ignoring internal package a" >&2; printf %s "$INCOMPATIBLE"; fi`,
 	"apt-get": `case $* in *build-essential) cp "$0" "${0%/*}/gcc" ;; *prometheus) cp "$0" "${0%/*}/promtool" ;; esac`,
@@ -35,7 +34,7 @@ esac`,
 }
 
 // utilities are the real programs on the PATH of a checkout. A compiler is not among them.
-const utilities = "awk basename bash cat cp cut date dirname env git grep id mkdir mktemp mv od paste rm sed sort tar tee touch tr uniq " +
+const utilities = "awk basename bash cat cksum cp cut dirname env git grep id mkdir mktemp mv paste rm sed sort tar tee touch tr uniq " +
 	"wc xargs"
 
 // A checkout is a repository with .ci, four modules, and the packages a, b and c. Its one commit is also the last release.
@@ -57,7 +56,7 @@ func newCheckout(t *testing.T) checkout {
 		cp -R "$0" repository; cd repository; : >.ci/differences.patch
 		mkdir -p internal/lint a b c c/testdata bench conformance conformance/d release
 		touch go.mod bench/go.mod conformance/go.mod release/go.mod internal/lint/lint.go c/c.go c/testdata/old conformance/d/d.go
-		echo sync.Mutex | tee a/a.go b/b.go; git config --global user.name a; git config --global user.email a@example.com
+		touch a/a.go b/b.go; git config --global user.name a; git config --global user.email a@example.com
 		git init -q -b main; git add .; git commit -qm first
 		git tag "$(sed -n 's/^LAST_RELEASE=\([^ ]*\).*/\1/p' .ci/run)"`
 	for name, script := range fakes {
@@ -80,7 +79,7 @@ func (c checkout) run(command string, wantPass bool) (out, calls string) {
 	}
 	log := filepath.Join(c.t.TempDir(), "calls")
 	cmd := exec.Command("sh", "-ec", command)
-	cmd.Dir, cmd.Env = c.dir, []string{"HOME=" + c.home, "PATH=" + filepath.Join(c.home, "bin"), "BINARY=" + binary, "CALLS=" + log}
+	cmd.Dir, cmd.Env = c.dir, []string{"HOME=" + c.home, "TMPDIR=" + c.home, "PATH=" + c.home + "/bin", "BINARY=" + binary, "CALLS=" + log}
 	printed, err := cmd.CombinedOutput()
 	if passed := err == nil; passed != wantPass {
 		c.t.Errorf("%s: passed: %t, want %t\n%s", command, passed, wantPass, printed)
@@ -115,16 +114,15 @@ func TestThatNeeds(t *testing.T) {
 func TestCIFailsForAMissingNeed(t *testing.T) {
 	c := newCheckout(t)
 	for command, passes := range map[string]bool{
-		"CI=true NEED=helm bash .ci/run test":                 false,
-		"CI=true NEED=unlisted bash .ci/run test":             false,
-		"CI=true NEED='planted bugs' bash .ci/run sim":        false,
-		"CI=true NEED=MILLRACE_PREVIOUS bash .ci/run upgrade": false,
-		"CI=true NEED='planted bugs' bash .ci/run test":       true,
-		"CI=true NEED=S3_URL bash .ci/run test sim":           true,
-		"NEED=helm bash .ci/run test":                         true,
+		"CI=true NEED=helm bash .ci/run test":           false,
+		"CI=true NEED=unlisted bash .ci/run test":       false,
+		"NEED=helm bash .ci/run qualification test":     false,
+		"CI=true NEED='planted bugs' bash .ci/run test": true,
+		"CI=true NEED=S3_URL bash .ci/run test sim":     true,
+		"NEED=helm bash .ci/run test":                   true,
 	} {
 		out, _ := c.run(command, passes)
-		wantMatch(t, out, `; skipped tests: 2; .*\n$`)
+		wantMatch(t, out, `-- 2 skipped without`)
 		if !passes {
 			wantMatch(t, out, `TestThatNeeds/first was skipped without .*, which CI must have`)
 		}
@@ -142,11 +140,11 @@ func TestOnlyCIInstallsUnasked(t *testing.T) {
 	wantMatch(t, calls, `apt-get install .* build-essential\n`)
 }
 
-// A step may be the first one on a fresh machine, as in the workflows.
-func TestEachStepInstallsWhatItsTestsNeed(t *testing.T) {
+// A job may be the first one on a fresh machine, as in the workflows.
+func TestEachJobInstallsWhatItsTestsNeed(t *testing.T) {
 	c := newCheckout(t)
-	for _, step := range []string{"test", "race", "quick"} {
-		_, calls := c.run("rm -f ../bin/promtool; CI=true bash .ci/run "+step, true)
+	for _, job := range []string{"test", "race-others", "quick"} {
+		_, calls := c.run("rm -f ../bin/promtool; CI=true bash .ci/run "+job, true)
 		wantMatch(t, calls, `(?s)apt-get install [^\n]* prometheus\n.*go test `)
 	}
 }
@@ -154,13 +152,11 @@ func TestEachStepInstallsWhatItsTestsNeed(t *testing.T) {
 func TestQuickChecksWhatDiffersFromMain(t *testing.T) {
 	c := newCheckout(t)
 	_, calls := c.run("bash .ci/run quick", true)
-	wantMatch(t, calls, `\ngo test -short -vet=off \./internal/lint\n`)
+	wantMatch(t, calls, `\ngo test -short \./internal/lint\n`)
 
 	_, calls = c.run(`git checkout -qb work; echo 1 >a/a.go; git commit -qam second
 		rm c/testdata/old; touch conformance/d/new.go README.md; bash .ci/run quick`, true)
-	wantMatch(t, calls, `\ngofmt -l a/a.go conformance/d/new.go\n`)
-	wantMatch(t, calls, `\ngo test -short -vet=off \./a \./c \./internal/lint\n`)
-	wantMatch(t, calls, `\ngo -C conformance vet \./conformance/d\n`)
+	wantMatch(t, calls, `\ngo test -short \./internal/lint \./a \./c\n`)
 
 	c.run("BASE=nowhere bash .ci/run quick", false)
 	out, _ := c.run("UNTIDY=bench bash .ci/run quick", false)
@@ -169,29 +165,12 @@ func TestQuickChecksWhatDiffersFromMain(t *testing.T) {
 
 func TestUpgradeBuildsTheReleaseOnceAndComparesItsAPI(t *testing.T) {
 	c := newCheckout(t)
-	_, calls := c.run("bash .ci/run upgrade", true)
+	_, calls := c.run("CI=true bash .ci/run upgrade", true)
 	wantMatch(t, calls, `(?s) build .*\napidiff -m -incompatible .*\ngo test .*TestUpgrade`)
 
-	out, calls := c.run("INCOMPATIBLE='- Start: removed' bash .ci/run upgrade", false)
+	out, calls := c.run("INCOMPATIBLE='- Start: removed' CI=true bash .ci/run upgrade", false)
 	wantMatch(t, out, "\n- Start: removed\n")
 	if strings.Contains(calls, " build ") {
 		t.Errorf("the second run has built the release again:\n%s", calls)
-	}
-}
-
-func TestWorkflowsRunEveryStep(t *testing.T) {
-	read := func(name string) string {
-		text, err := os.ReadFile(filepath.Join(packageDir, "../..", name))
-		if err != nil {
-			t.Fatal(err)
-		}
-		return string(text)
-	}
-	partsOfOthers := []string{"quick", "plan", "prebuild", "rehearsal"}
-	workflows := read(".github/workflows/ci.yml") + read(".github/workflows/nightly.yml")
-	for _, match := range regexp.MustCompile(`(?m)^run_(\w+)\(\)`).FindAllStringSubmatch(read(".ci/run"), -1) {
-		if step := match[1]; !slices.Contains(partsOfOthers, step) && !strings.Contains(workflows, `"`+step+`"`) {
-			t.Errorf("no workflow runs the step %s", step)
-		}
 	}
 }

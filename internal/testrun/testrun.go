@@ -14,7 +14,7 @@ import (
 )
 
 // Seed returns the seed of a random test and logs it. It is $SEED, or 1 if that is not set. .ci/run sets
-// it once for the whole run, so a test that is repeated makes the same choices.
+// it once for each job, so a test that is repeated makes the same choices.
 func Seed(t testing.TB) uint64 {
 	t.Helper()
 	seed := uint64(1)
@@ -28,7 +28,7 @@ func Seed(t testing.TB) uint64 {
 	return seed
 }
 
-// Long reports whether tests run at their full size: $LONG is set, as by `.ci/run long`.
+// Long reports whether tests run at their full size: $LONG is set, as by jobs of the qualification.
 func Long() bool { return os.Getenv("LONG") != "" }
 
 // Sequential marks a costly test whose work is done by one goroutine at a time. The race detector has nothing to find
@@ -38,7 +38,7 @@ func Sequential(t testing.TB) {
 	Needs(t, "a run without -race", !Race || Long())
 }
 
-// TimedOut ends a test whose wait has passed its limit. A paused or busy machine can cause that, so .ci/run repeats
+// TimedOut ends a test whose wait has passed its limit. A paused or busy machine can cause that, so the gate repeats
 // the test once. A wrong result, such as a lost or doubled record, is never reported through TimedOut.
 //
 // The test fails, unless .ci/run has set $TIMED_OUT for a first run. Then it is noted in that file and skipped, so go

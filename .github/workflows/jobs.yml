@@ -1,30 +1,42 @@
-# One job for each named step of .ci/run. The other workflows call this one.
-name: steps
+# Runs the jobs that .ci/jobs has for a tier, each on a machine of its own. The other workflows call this one.
+name: jobs
 
 on:
   workflow_call:
     inputs:
-      steps:
-        description: The names of the steps, as a JSON array
+      tier:
+        description: gate, qualification or soak
         type: string
         required: true
-      long:
-        description: Run whole tables and long random runs
-        type: boolean
-        default: false
 
 permissions:
   contents: read
 
+env:
+  TIER: ${{ inputs.tier }}
+
 jobs:
-  step:
-    name: ${{ matrix.step }}
+  list:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ inputs.long && 360 || 180 }} # unlike the gate, a job runs no short forms
+    outputs:
+      jobs: ${{ steps.list.outputs.jobs }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: list
+        shell: bash
+        run: bash .ci/run list "$TIER" | jq -Rnr '"jobs=\([inputs])"' >>"$GITHUB_OUTPUT"
+
+  job:
+    name: ${{ matrix.job }}
+    needs: list
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60 # with the installations, and an empty build cache
     strategy:
       fail-fast: false
       matrix:
-        step: ${{ fromJSON(inputs.steps) }}
+        job: ${{ fromJSON(needs.list.outputs.jobs) }}
     # .ci/run installs packages of Debian 12. Tests create namespaces, mounts and loop devices.
     container:
       image: golang:1.26-bookworm
@@ -34,17 +46,16 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # the step upgrade builds earlier releases
+          fetch-depth: 0 # some jobs build earlier releases
           persist-credentials: false
       - name: Trust the checkout, which another user owns
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - name: Install micromamba, for Helm, SeaweedFS, MySQL and PostgreSQL
-        if: contains(fromJSON('["release", "conformance", "upgrade", "compatibility"]'), matrix.step)
         uses: mamba-org/setup-micromamba@v2
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
           generate-run-shell: false
-      - run: bash .ci/run ${{ inputs.long && 'long' || '' }} "$STEP"
+      - run: bash .ci/run "$TIER" "$JOB"
         env:
-          STEP: ${{ matrix.step }}
+          JOB: ${{ matrix.job }}

@@ -1,0 +1,186 @@
+# shellcheck shell=bash
+# The commands that the jobs of .ci/jobs share. .ci/run sources this file, and sets $root, $scratch and $run.
+
+STATICCHECK=honnef.co/go/tools/cmd/staticcheck@v0.8.2
+APIDIFF=golang.org/x/exp/cmd/apidiff@v0.0.0-20261211212107-2c960c75c82f
+GOVULNCHECK=golang.org/x/vuln/cmd/govulncheck@v1.11.0
+UNPREPARED=75 # the exit code of a job that lacks a prerequisite, and may therefore run again on the same tree
+
+# tested is go test. In the gate, a test that ran out of real time names itself in $TIMED_OUT (internal/testrun), and runs once
+# more with the same seed, because a machine that pauses breaks the leases of nodes. The other tiers repeat nothing.
+tested() {
+  local argument flags=() dir name timed_out=$scratch/timed-out
+  [ "$run" = gate ] || { TIMED_OUT='' go test "$@"; return; }
+  for argument; do
+    case $argument in -race | -short | -tags=*) flags+=("$argument") ;; esac
+  done
+  : >"$timed_out"
+  TIMED_OUT=$timed_out go test "$@" || { cat "$timed_out"; return 1; }
+  cat "$timed_out"
+  while IFS=$'\t' read -r dir name; do
+    echo "${dir#"$root"/} $name" | tee -a "$scratch/repeats" | sed 's/^/-- once more, after a time-out: /'
+    TIMED_OUT='' go test -C "$dir" "${flags[@]}" -run "^$name\$" . </dev/null
+  done < <(grep '^/' "$timed_out" | sort -u)
+}
+
+any_of() { tr ' ' '|' <<<"$*"; }
+
+# last_release_tested runs conformance tests of the last release on today's binary, so editing today's tests cannot hide a break.
+last_release_tested() {
+  local old
+  old=$(mktemp -d -p "$scratch")
+  check_out "$LAST_RELEASE" "$old"
+  git -C "$old" apply --allow-empty "$root/.ci/differences.patch"
+  download go -C "$old/conformance" mod download
+  MILLRACE_SOURCE=$root tested -C "$old/conformance" "$@"
+}
+
+# check_needs counts the skipped tests. Except in a contributor's gate, it fails for a need that .ci/needs requires or does not list.
+check_needs() {
+  sort -u "$SKIPPED" | cut -f3 | sort | uniq -c | sed -E 's/^ *([0-9]+) /-- \1 skipped without /'
+  [ -n "${CI:-}" ] || [ "$run" != gate ] || return 0
+  awk -F ' *[|] *' '
+    NR == FNR { provider[$1] = $2; next }
+    !($3 in provider) || provider[$3] == "machine" { print $1 " " $2 " was skipped without " $3 ", which CI must have"; failed = 1 }
+    END { exit failed }' "$root/.ci/needs" FS='\t' "$SKIPPED" || exit "$UNPREPARED"
+}
+
+check_format() {
+  local unformatted module
+  unformatted=$(gofmt -l .)
+  [ -z "$unformatted" ] || { printf 'not gofmt-ed:\n%s\n' "$unformatted"; exit 1; }
+  for module in . bench conformance release; do
+    thrice go -C "$module" mod tidy -diff || { echo "$module/go.mod or its go.sum is not tidy; run: go -C $module mod tidy"; exit 1; }
+  done
+}
+
+# changed_packages lists the packages of the main module that hold a file which differs from the branch main, or from $BASE.
+changed_packages() {
+  local base=${BASE:-$(git rev-parse --quiet --verify main || echo origin/main)} git='git -c core.quotePath=false'
+  go list -e -find -f '{{.Dir}}' ./... >"$scratch/packages"
+  { $git diff --name-only --no-renames --merge-base "$base" -- && $git ls-files --others --exclude-standard; } | awk -v root="$root" '
+    NR == FNR { known["." substr($0, length(root) + 1)]; next }
+    { for (dir = "./" $0; dir != "." && !(dir in known); ) sub("/[^/]*$", "", dir) }
+    dir in known { print dir }' "$scratch/packages" - | sort -u
+}
+
+# check_api fails if a program that compiles with the last release would not compile with this commit.
+check_api() {
+  local changes released module=github.com/millrace-io/millrace
+  need_tool "$APIDIFF"
+  released=$(cached "api-$LAST_RELEASE-${APIDIFF#*@}")
+  if [ ! -f "$released" ]; then
+    check_out "$LAST_RELEASE" "$scratch/released"
+    (cd "$scratch/released" && quiet_apidiff -m -w "$released.$$" "$module")
+    mv "$released.$$" "$released"
+  fi
+  quiet_apidiff -m -w "$scratch/api" "$module"
+  changes=$(quiet_apidiff -m -incompatible "$released" "$scratch/api")
+  [ -z "$changes" ] || { printf 'These changes break programs that compile with %s:\n%s\n' "$LAST_RELEASE" "$changes"; exit 1; }
+}
+
+quiet_apidiff() { { apidiff "$@" 2>&1 >&3 | sed '/^Ignoring internal package/d' >&2; } 3>&1; }
+
+# fuzz SECONDS PATHSPEC… runs each fuzz target in those files for so long, and prints a failing input.
+fuzz() {
+  local file target command
+  git grep --untracked -o '^func Fuzz[A-Za-z0-9_]*' -- "${@:2}" ':!conformance' | while IFS=': ' read -r file _ target; do
+    command=(go test -run '^$' -fuzz "^$target\$" -fuzztime "$1s" -fuzzminimizetime 5s -parallel 2 "./${file%/*}")
+    echo "-- ${command[*]}"
+    "${command[@]}" </dev/null 2>&1 | tee "$scratch/output" && continue
+    # Go's fuzzer sometimes reports the end of its own time as a failure, without an input (go.dev/issue/75804).
+    grep -qE '^ +context deadline exceeded$' "$scratch/output" && "${command[@]}" </dev/null && continue
+    git ls-files --others -- "${file%/*}/testdata/fuzz/$target" | xargs -r tail -v -n +1
+    exit 1
+  done
+}
+
+# confirm ACTION ends the job unless it may change this machine: CI is set, or the user agrees on the terminal.
+confirm() {
+  local answer=
+  [ -n "${CI:-}" ] || [ ! -t 0 ] || read -r -p "$1? [y/N] " answer || true
+  [ -n "${CI:-}" ] || [ "$answer" = y ] || { echo "Not done: $1. Do it yourself, or set CI=true."; exit "$UNPREPARED"; }
+}
+
+as_root() { if [ "$(id -u)" -eq 0 ]; then env "$@"; else sudo env "$@"; fi; }
+
+# thrice and download repeat a command that fetches from a package registry. They are never used for a test.
+thrice() { "$@" || "$@" || "$@"; }
+
+download() { thrice "$@" || exit "$UNPREPARED"; }
+
+install_package() {
+  confirm "Install Debian's package $1 with apt-get"
+  [ -e "$scratch/apt-updated" ] || download as_root apt-get update -qq
+  touch "$scratch/apt-updated"
+  download as_root DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$1" >/dev/null
+}
+
+# need COMMAND[:PACKAGE]… installs the Debian package of each command that is missing.
+need() {
+  local entry
+  for entry; do command -v "${entry%:*}" >/dev/null || install_package "${entry#*:}"; done
+}
+
+# need_test_programs installs the programs without which tests of the main module are skipped. Only CI must have them.
+need_test_programs() { [ -z "${CI:-}" ] || need git promtool:prometheus; }
+
+# need_peers installs the clients, servers and tools of conformance/. The clients write Debian's package index as their data.
+need_peers() {
+  need gcc:build-essential javac:default-jdk-headless mvn:maven kcat curl jq openssl chromium node:nodejs npm python3 mkfs.xfs:xfsprogs
+  need ip:iproute2 nft:nftables rsyslogd:rsyslog logrotate promtool:prometheus
+  need mariadbd:mariadb-server-core my_print_defaults:mariadb-client-core
+  compgen -G '/usr/lib/postgresql/*/bin/initdb' >/dev/null || install_package postgresql
+  compgen -G '/var/lib/apt/lists/*_Packages*' >/dev/null || install_package apt
+  python3 -c 'import ensurepip, venv' 2>/dev/null || install_package python3-venv
+}
+
+# cached NAME prints a path beside Go's build cache, for what takes long to build and never changes.
+cached() { echo "$(go env GOCACHE)-$1-$(go env GOVERSION)"; }
+
+# need_tool PACKAGE@VERSION builds a Go program once, and puts it first on the PATH.
+need_tool() {
+  local name dir
+  name=$(basename "${1%@*}")
+  dir=$(cached "$name-${1#*@}")
+  [ -x "$dir/$name" ] || GOBIN=$dir download go install "$1"
+  PATH=$dir:$PATH
+}
+
+# need_helm needs micromamba. Without Helm the tests of the chart are skipped, which fails in CI.
+need_helm() {
+  PATH=$PATH:$(cached helm)/bin
+  if ! command -v helm >/dev/null && command -v micromamba >/dev/null; then
+    confirm "Install Helm from conda-forge into $(cached helm)"
+    download micromamba create -q -y -p "$(cached helm)" -c conda-forge kubernetes-helm
+  fi
+}
+
+# check_out COMMIT DIRECTORY writes the files of a commit, and downloads its modules.
+check_out() {
+  if ! git cat-file -e "$1^{commit}" 2>/dev/null; then
+    confirm "Fetch the whole history of this clone, for the commit $1"
+    download git fetch --quiet --unshallow
+  fi
+  mkdir -p "$2"
+  git archive "$1" | tar -x -C "$2"
+  download go -C "$2" mod download
+}
+
+# need_release [COMMIT] builds a release once, by default the last one, and sets $released to its binary.
+need_release() {
+  local commit=${1:-$LAST_RELEASE}
+  released=$(cached "release-$commit")/millrace
+  [ ! -x "$released" ] || return 0
+  check_out "$commit" "$scratch/$commit"
+  go -C "$scratch/$commit" build -buildvcs=false -o "$released.$$" ./cmd/millrace
+  mv "$released.$$" "$released" # an interrupted build stays out of the cache
+}
+
+# need_debian [PACKAGE…] sets $debian to a new root file system with these packages.
+need_debian() {
+  need debootstrap containerd runc
+  debian=$(mktemp -d -p "$scratch")/debian
+  download debootstrap --variant=minbase --include=rpm,systemd bookworm "$debian" >/dev/null
+  download chroot "$debian" env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null
+}
