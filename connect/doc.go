@@ -5,6 +5,9 @@
 // task are small interfaces beside it ([Deliverer], [Committer], [Flusher], [Assignee], [io.Closer]), which the worker looks for.
 // Package connect/connecttest runs one task in memory, with crashes, rewinds and retries.
 //
+// The key and the value of a [Record] are each a [Datum]: a [Value] with its [Schema], which may be nil. [Required] and [Optional] declare
+// typed settings, and a [ConfigDef] validates them before a task opens.
+//
 // Errors have a class. [Retry]: the same call again after a back-off. [Poison]: this record cannot be handled, and
 // errors.tolerance decides. Any other error fails the task.
 package connect

@@ -2,6 +2,7 @@ package mirror_test
 
 import (
 	"context"
+	"fmt"
 	"log"
 	"log/slog"
 
@@ -22,4 +23,25 @@ func ExampleRunner() {
 	// Without Log the mirror is silent, and without Report `millrace doctor` does not see its findings.
 	runner := &mirror.Runner{Layout: layout, Log: slog.Default(), Report: true}
 	log.Fatal(runner.Run(context.Background()))
+}
+
+func ExampleParse() {
+	layout, err := mirror.Parse(map[string]string{
+		"clusters":               "east, west",
+		"east.bootstrap.servers": "east.example.com:9092",
+		"west.bootstrap.servers": "west.example.com:9092",
+		"east->west.enabled":     "true",
+		"east->west.topics":      "orders",
+	})
+	if err != nil {
+		log.Fatal(err)
+	}
+	flows, err := layout.Flows()
+	if err != nil {
+		log.Fatal(err)
+	}
+	for _, flow := range flows {
+		fmt.Println("from", flow.Source, "to", flow.Target)
+	}
+	// Output: from east to west
 }

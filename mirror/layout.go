@@ -1,4 +1,3 @@
-// Package mirror copies topics between clusters, as MirrorMaker 2 does and with its files, topics and formats.
 package mirror
 
 import (

@@ -1,5 +1,3 @@
-// Package streams computes with the records of a Kafka cluster: typed streams and tables, windows and joins, with
-// state that survives in the cluster.
 package streams
 
 import (
