@@ -78,6 +78,7 @@ type store struct {
 	retention  int64 // of windows, sessions and versions, in ms
 	size       int64 // of windows, in ms
 	slack      int64 // how far one input may be ahead of another before records are late, in ms
+	lateness   int64 // how far behind stream time a record can still have a result, in ms; 0 if that is the retention
 	duplicates bool  // every change goes to the changelog: no cache holds one back
 	text       text  // reads keys and shows values for queries
 	nodes      []*node

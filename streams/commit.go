@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -157,6 +158,10 @@ func (w *worker) join() (err error) {
 						w.assigned[id] = append(w.assigned[id], topic)
 					}
 				}
+			}
+			if mark || len(partitions) > 0 {
+				w.config.log().Info("streams: the task assignment has changed", "application", w.config.ApplicationID, "thread", w.number,
+					"tasks", slices.SortedFunc(maps.Keys(w.assigned), taskID.compare))
 			}
 		}
 	}

@@ -257,3 +257,44 @@ func TestEventTimeProgressWithoutWindows(t *testing.T) {
 		})
 	}
 }
+
+// TestEventTimeDoesNotWaitForLateRecords: a quiet partition begins to get records whose windows have closed. Live records keep their
+// latency, also after a restart.
+func TestEventTimeDoesNotWaitForLateRecords(t *testing.T) {
+	t.Parallel()
+	drawn := testrun.Sample(t, 3)
+	all := maps.Clone(routes)
+	all["stream join"] = func(b *streams.Builder) textStream {
+		return streams.Join(text(b, "in").Repartition(), text(b, "more").Repartition(), streams.Within(time.Second),
+			func(value, _ string) string { return value })
+	}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		if !drawn() {
+			continue
+		}
+		eachSeed(t, name, func(s *shop) {
+			define := func(b *streams.Builder) { perMinute(all[name](b)).To("out") }
+			stop := s.start(define)
+			defer func() { stop() }()
+			behind, speed := time.Duration(5+s.dice.IntN(600))*time.Minute, time.Duration(s.dice.IntN(3))
+			before := ""
+			for step := range time.Duration(24) {
+				if step == 16 {
+					stop()
+					stop = s.start(define)
+				}
+				s.write(s.record("in", 0, s.users[0], time.Now()), s.record("more", 0, s.users[0], time.Now()))
+				if step >= 8 {
+					s.write(s.record("in", 3, s.users[0], time.Now().Add(speed*step*time.Second-behind)))
+				}
+				s.collect(time.Second)
+				if step%4 == 3 {
+					if step > 4 && fmt.Sprint(s.latest) == before {
+						s.Fatalf("there was no result in the four steps up to %d", step)
+					}
+					before = fmt.Sprint(s.latest)
+				}
+			}
+		})
+	}
+}

@@ -62,7 +62,32 @@ func (n *node) needsPromptChanges() bool {
 
 // dropsLateRecords reports whether a node has a store whose entries expire by stream time.
 func (n *node) dropsLateRecords() bool {
-	return slices.ContainsFunc(n.stores, func(s *store) bool { return s.kind != keyValues && s.kind != suppressed })
+	return slices.ContainsFunc(n.stores, (*store).expires)
+}
+
+func (s *store) expires() bool { return s.kind != keyValues && s.kind != suppressed }
+
+// latenessOf returns how many ms a record of a source must be behind stream time for every expiring store downstream to drop it. It is
+// 0 without such a store.
+func (t *Topology) latenessOf(source *node) (lateness int64) {
+	for _, n := range t.downstreamOf(source) {
+		for _, s := range n.stores {
+			if s.expires() {
+				lateness = max(lateness, cmp.Or(s.lateness, s.retention), 1)
+			}
+		}
+	}
+	return lateness
+}
+
+// peersOf returns the other sources whose records meet those of a source in an expiring store, and therefore wait for its watermark.
+func (t *Topology) peersOf(source *node) (peers []*node) {
+	for _, s := range t.storesOf(source) {
+		if s.expires() {
+			peers = append(peers, s.sources...)
+		}
+	}
+	return slices.DeleteFunc(peers, func(n *node) bool { return n == source })
 }
 
 // writesFromState reports whether some sinks get the results of an operator that changes a store. A later result may then replace an

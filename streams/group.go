@@ -229,6 +229,7 @@ func grouped[K, V, T, A any](g Group[K, V, T], n *node, name string, opts option
 	} else {
 		k.s = b.store(name, windows, g.windows.retention(), n)
 		k.s.size, k.s.slack = g.windows.size, g.windows.grace
+		k.s.lateness = g.windows.size + g.windows.grace
 		k.s.joinRetention = cmp.Or(g.windows.kept, joinLifetimes*k.s.retention)
 		t.grace = &g.windows.grace
 	}
@@ -611,6 +612,7 @@ func aggregateSessions[K, V, A any](g SessionGroup[K, V], what string, o []Optio
 	grace := w.gap + w.grace
 	t := Table[Windowed[K], A]{b: b, node: n, out: &edge[Windowed[K], change[A]]{}, key: windowCodec[K]{key, 0, true}, value: value, grace: &grace}
 	kept := b.store(name, sessions, max(grace, w.kept), n)
+	kept.lateness = grace + w.gap // it can extend a session that is about to close
 	kept.slack, kept.joinRetention = w.grace, cmp.Or(w.kept, joinLifetimes*grace)
 	kept.codecs, kept.text = [2]any{key, value}, texts(key, value)
 	t.view = &view[Windowed[K], A]{needOld: func() {}, needStores: func() []*store { return []*store{kept} }, get: func(task *Task) func(Windowed[K]) (Null[A], int64, error) {

@@ -112,6 +112,7 @@ func joinStreams[K, L, R, O any](l Stream[K, L], r Stream[K, R], w JoinWindow, l
 	retention := w.before + w.after + w.grace
 	left, right := b.store(names[0], windows, retention, windowedL, other), b.store(names[1], windows, retention, windowedR, this)
 	left.duplicates, right.duplicates = true, true
+	left.lateness = retention + max(w.before, w.after) // it can meet the oldest stored record
 	left.slack = min(w.before, w.after) + w.grace
 	var waiting *store
 	if leftToo {

@@ -138,7 +138,7 @@ func (o *reorder) detach(r *kgo.Record) *kgo.Record {
 	return held
 }
 
-// apply lets the pending grant take effect. The watermark goes back when a backfill follows newer records.
+// apply lets the pending grant take effect. The watermark goes back to order a backfill that follows newer records; see markLate.
 func (o *reorder) apply(tp kafka.TopicPartition) {
 	o.applied, o.pending = o.pending, nil
 	o.watermark, o.settledTo, o.overdue = o.applied.watermark, o.applied.settled.partitions[tp].end, 0

@@ -110,6 +110,7 @@ func (a *App) once(ctx context.Context) (opened bool, err error) {
 	} else if err != nil {
 		return false, err
 	}
+	c.log().Info("streams: started", "application", c.ApplicationID, "process", i.process, "threads", c.Threads, "state", cmp.Or(c.StateDir, "in memory"))
 	a.running.Store(i)
 	defer a.running.Store(nil)
 	work := []func(context.Context) error{i.copies, i.watch, i.watchPatterns, i.followWatermarks}

@@ -20,7 +20,7 @@ func (i *instance) planWatermarks() {
 		upstream, writers := i.top.upstreamOf(source), i.top.writersOf(source)
 		w := &watermark{topic: i.name(source.topic, true), upstream: i.topicsOf(upstream...), inputs: i.topicsOf(i.top.sourcesOf(writers...)...),
 			stateful: writesFromState(writers), idle: i.config.UpstreamIdle, maxWait: i.maxWait(), skewWait: i.skewWait(source),
-			feeders: map[kafka.TopicPartition]*feeder{}}
+			lateness: i.top.latenessOf(source), peers: i.topicsOf(i.top.peersOf(source)...), feeders: map[kafka.TopicPartition]*feeder{}}
 		w.throttled = !i.top.isCyclic(writers[0].group) || !slices.ContainsFunc(upstream, func(n *node) bool { return n.internal })
 		if i.config.Idle >= 0 && i.top.isCyclic(source.group) {
 			w.slack = i.top.slackOf(source)

@@ -53,6 +53,10 @@ func (i *instance) logWaits(w *watermark, g *grant, stalled time.Duration) {
 			"check the clock of its producer, or raise Config.MaxUpstreamWait",
 			"repartition", w.topic, "topic", tp.Topic, "partition", tp.Partition, "limit", w.skewWait)
 	}
+	for _, tp := range g.late {
+		i.app.warn(w.topic, "streams: a partition receives records whose windows have closed, so results do not wait for it; "+
+			"check the clock of its producer, or raise the grace period", "repartition", w.topic, "topic", tp.Topic, "partition", tp.Partition)
+	}
 	switch {
 	case g.waited > waitWarning:
 		i.app.warn(w.topic, "streams: repartitioned records wait for an upstream partition whose timestamps are behind",
@@ -124,12 +128,12 @@ func (i *instance) writeWatermarks(out http.ResponseWriter) {
 	for _, topic := range slices.Sorted(maps.Keys(i.watermarks)) {
 		w, labels := i.watermarks[topic], []string{"application", i.config.ApplicationID, "repartition", topic}
 		held.Add(float64(w.held.Load()), labels...)
-		switch g := w.latest.Load(); {
-		case g == nil:
-		case g.watermark < 0:
-			watermark.Add(float64(g.newest)/1000, labels...)
-		default:
-			watermark.Add(float64(g.watermark)/1000, labels...)
+		g := w.latest.Load()
+		if g == nil {
+			continue
+		}
+		watermark.Add(float64(g.reached)/1000, labels...)
+		if g.watermark >= 0 {
 			labels = append(labels, "topic", g.slowest.Topic, "partition", strconv.Itoa(int(g.slowest.Partition)))
 			behind.Add(float64(g.newest-g.watermark)/1000, labels...)
 		}

@@ -38,6 +38,7 @@ func TestAWaitIsVisibleAndBounded(t *testing.T) {
 			l.Errorf("the count is %q before the limit, and %q after it", early, s.latest[window])
 		}
 		stop()
+		wantIn(l.T, log.String(), "streams: started", `tasks="[0_0 0_1 0_2 0_3 1_0`)
 		wantIn(l.T, log.String(), "topic=in partition=2 behind=59m", "topic=in partition=2 limit=15s")
 	})
 }

@@ -41,6 +41,7 @@ type grant struct {
 	sample    *sample
 	watermark int64                // -1 if no partition holds it back
 	slowest   kafka.TopicPartition // the partition that determines the watermark
+	reached   int64                // the highest watermark so far, or the highest clock when no partition held it back
 	newest    int64                // the highest upstream clock
 	processed time.Time            // the upstream tasks have processed all input that existed then
 	// settled is an earlier sample, all of whose input the upstream tasks have processed. The records that existed then need not wait
@@ -50,6 +51,7 @@ type grant struct {
 
 	waited    time.Duration          // how long records have waited for the producer of slowest
 	abandoned []kafka.TopicPartition // the partitions whose producers have just exceeded the longest wait
+	late      []kafka.TopicPartition // those that have just become late
 }
 
 // unordered is the grant while the members of the group do not order records.
@@ -69,10 +71,14 @@ type feeder struct {
 	readTo  time.Time
 	nextEnd dated // readTo advances when the position reaches this offset
 
+	firstSeen             time.Time // the clock seems to move in the first sample, although it may be from long ago
 	clockMoved, timeMoved time.Time
 	gotOld                time.Time // when an old record last moved the clock
 	gained                dated     // the clock when it last gained on the wall clock, or kept no record waiting
 	abandoned             bool      // records no longer wait for its producer
+	// late says that its producer writes records whose windows have closed. Without it: 1. live records are processed, 2. a device
+	// reconnects and writes records that are an hour old, 3. all results wait for that device, although its records are dropped.
+	late bool
 }
 
 // readPast reports whether the records that arrived until d after a time are processed.
@@ -107,6 +113,8 @@ type watermark struct {
 	// throttled is false if a writer that pauses could keep the slowest one from advancing, which takes a cycle of subtopologies.
 	throttled     bool
 	slack         int64         // see slackOf
+	lateness      int64         // see latenessOf
+	peers         []string      // see peersOf
 	idle, maxWait time.Duration // Config.UpstreamIdle and Config.MaxUpstreamWait
 	skewWait      time.Duration // see instance.skewWait
 
@@ -128,11 +136,12 @@ type watermark struct {
 func (w *watermark) advance(s *sample) *grant {
 	g := &grant{sample: s, watermark: -1, settled: unordered.settled, newest: w.observe(s)}
 	if last := w.latest.Load(); last != nil {
-		g.settled, g.processed = last.settled, last.processed
+		g.settled, g.processed, g.reached = last.settled, last.processed, last.reached
 	}
 	if w.backfill.IsZero() {
 		w.awaited = dated{g.newest, s.at}
 	}
+	g.late = w.markLate(s, g.newest)
 	g.abandoned = w.limitWait(g.newest, s.at)
 	w.detectBackfill(s.at)
 	for reached := (*sample)(nil); reached != s && w.reachesAnchor(s); {
@@ -150,6 +159,10 @@ func (w *watermark) advance(s *sample) *grant {
 	if g.watermark >= w.awaited.value {
 		w.awaited, g.waited = dated{g.newest, s.at}, 0
 	}
+	if g.watermark < 0 {
+		g.reached = max(g.reached, g.newest)
+	}
+	g.reached = max(g.reached, g.watermark)
 	w.latest.Store(g)
 	return g
 }
@@ -159,7 +172,7 @@ func (w *watermark) observe(s *sample) (newest int64) {
 	current := false // a clock has moved to the present
 	for tp, p := range s.of(w.upstream...) {
 		if w.feeders[tp] == nil {
-			w.feeders[tp] = &feeder{readTo: s.at, nextEnd: dated{p.end, s.at}, gained: dated{p.clock, s.at}}
+			w.feeders[tp] = &feeder{firstSeen: s.at, readTo: s.at, nextEnd: dated{p.end, s.at}, gained: dated{p.clock, s.at}}
 		}
 		current = current || p.clock != w.feeders[tp].clock && p.clock >= s.at.Add(-w.idle).UnixMilli()
 		newest = max(newest, p.clock)
@@ -172,6 +185,53 @@ func (w *watermark) observe(s *sample) (newest int64) {
 		f.update(p, s.at, arrival.Add(-w.idle))
 	}
 	return newest
+}
+
+// markLate decides which source partitions are late, and returns the new ones. It judges by the stream time that the readers have
+// committed, which never goes back, is the same for all instances, and survives a restart.
+//
+// A partition becomes late only once it keeps a timely record waiting. Until then, ordering the old records delays nothing, and saves
+// those whose downstream partition has a lower stream time.
+func (w *watermark) markLate(s *sample, newest int64) (late []kafka.TopicPartition) {
+	if w.lateness == 0 {
+		return nil
+	}
+	var streamTime int64
+	for _, p := range s.of(w.topic) {
+		if p.time <= newest { // otherwise a wrong timestamp in one partition would end the ordering for all
+			streamTime = max(streamTime, p.time)
+		}
+	}
+	closed := streamTime - w.lateness
+	delays := newest > streamTime || w.delaysRecordsFrom(closed, s)
+	for tp, f := range w.feeders {
+		switch {
+		case f.internal || f.clock >= closed || f.readPast(f.clockMoved, w.idle):
+			f.late = false
+		case delays && !f.late && f.clockMoved.After(f.firstSeen):
+			f.late = true
+			late = append(late, tp)
+		}
+	}
+	return late
+}
+
+// delaysRecordsFrom reports whether the backfill delays a record of a source whose clock has reached a time, or one of a peer.
+func (w *watermark) delaysRecordsFrom(clock int64, s *sample) bool {
+	if w.backfill.IsZero() {
+		return false
+	}
+	for _, f := range w.feeders {
+		if !f.internal && f.clock >= clock && f.clockMoved.After(w.backfill) {
+			return true
+		}
+	}
+	for _, p := range s.of(w.peers...) {
+		if p.position < p.end && p.time >= clock {
+			return true
+		}
+	}
+	return false
 }
 
 // abandonedFor is how long an abandoned partition must be quiet before it is awaited again, unless it catches up.
@@ -199,7 +259,7 @@ func (w *watermark) limitWait(newest int64, now time.Time) (abandoned []kafka.To
 // detectBackfill notes whether a source partition has had an old record within the idle timeout.
 func (w *watermark) detectBackfill(now time.Time) {
 	for _, f := range w.feeders {
-		if !f.abandoned && !f.readPast(f.gotOld, w.idle) {
+		if !f.abandoned && !f.late && !f.readPast(f.gotOld, w.idle) {
 			if w.backfill.IsZero() {
 				w.backfill = now
 			}
@@ -212,7 +272,7 @@ func (w *watermark) detectBackfill(now time.Time) {
 // expectedAt returns the time from which the producer of a partition is expected to continue a backfill.
 func (w *watermark) expectedAt(f *feeder) (at int64, expected bool) {
 	switch {
-	case w.backfill.IsZero() || f.internal || f.abandoned:
+	case w.backfill.IsZero() || f.internal || f.abandoned || f.late:
 		return 0, false
 	case !f.readPast(w.backfill, w.idle) || !f.readPast(f.clockMoved, w.idle):
 		return f.clock, true
