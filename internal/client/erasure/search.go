@@ -24,6 +24,8 @@ type Decoder func(*kgo.Record) (text []byte, schema string, err error)
 // Query names the keys to erase.
 type Query struct {
 	Keys [][]byte
+	// Text says that the keys were typed as text, so they can have near matches.
+	Text bool
 	// Decode may be nil. With it, a key also matches by its decoded content, since its bytes change with each version of its schema.
 	Decode Decoder
 	// SchemaHeader names the header that consumers need to decode a key. Tombstones keep it.
@@ -36,6 +38,8 @@ type Result struct {
 	Values int64
 	// Missing are the indexes of the keys that have no record.
 	Missing []int
+	// Near has at most MaxNear keys.
+	Near []Near
 	// Ends has, for each partition with one of the keys, the offset after the last such record.
 	Ends map[int32]int64
 	// Trimmed are the partitions whose first records were deleted. These may still be in a segment, but cannot be read.
@@ -62,9 +66,10 @@ type storedKey struct {
 type search struct {
 	Query
 	Result
-	// byBytes and byContent give the index of a key.
-	byBytes, byContent map[string]int
-	found              []bool
+	// byBytes, byContent and byFolded give the index of a key.
+	byBytes, byContent, byFolded map[string]int
+	folded                       []byte // the buffer of noteNear
+	found                        []bool
 	// schemas has the name of the schema with which each key has matched.
 	schemas map[int]string
 }
@@ -98,12 +103,15 @@ func (q Query) Search(ctx context.Context, tail *scan.Tail) (*Result, error) {
 }
 
 func newSearch(q Query) *search {
-	s := &search{Query: q, byBytes: map[string]int{}, byContent: map[string]int{}, schemas: map[int]string{}}
+	s := &search{Query: q, byBytes: map[string]int{}, byContent: map[string]int{}, byFolded: map[string]int{}, schemas: map[int]string{}}
 	s.found = make([]bool, len(q.Keys))
 	s.Result = Result{Ends: map[int32]int64{}, pending: map[storedKey][]kgo.RecordHeader{},
 		seen: map[storedKey]bool{}, encodings: map[string][]kgo.RecordHeader{}}
 	for i, key := range q.Keys {
 		s.byBytes[string(key)] = i
+		if folded := appendFolded(nil, key); q.Text && len(folded) > 0 {
+			s.byFolded[string(folded)] = i
+		}
 		var compact bytes.Buffer
 		if json.Compact(&compact, key) == nil {
 			s.byContent[compact.String()] = i
@@ -144,16 +152,26 @@ func (s *search) match(r *kgo.Record) (index int, matches bool, err error) {
 		return 0, false, nil
 	}
 	index, matches = s.byBytes[string(r.Key)]
-	if matches || s.Decode == nil {
-		return index, matches, nil
+	if matches {
+		return index, true, nil
 	}
-	text, schema, err := s.Decode(r)
-	s.Undecoded = cmp.Or(s.Undecoded, err)
+	var text []byte
+	var schema string
+	if s.Decode != nil {
+		text, schema, err = s.Decode(r)
+		s.Undecoded = cmp.Or(s.Undecoded, err)
+	}
 	index, matches = s.byContent[string(text)]
 	if !matches && len(text) >= 2 && text[0] == '"' {
 		index, matches = s.byBytes[string(unquote(text))]
 	}
 	if !matches {
+		if text == nil {
+			text = r.Key
+		}
+		if r.Value != nil {
+			s.noteNear(text)
+		}
 		return 0, false, nil
 	}
 	if other, seen := s.schemas[index]; seen && other != schema { // tables that share a topic have rows with the same key

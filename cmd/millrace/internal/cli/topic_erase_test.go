@@ -114,7 +114,7 @@ func TestEraseReportsWhatHoldsItBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.tells(3, "topic erase t bob", stray)
-	s.tells(1, "topic erase t eve", "nothing was erased")
+	s.tells(1, "topic erase t eve", "nothing was erased", stray)
 	s.tells(1, "topic erase tt ada", "there is no topic")
 	s.tells(1, "topic erase __transaction_state x", "only the brokers write")
 	s.tells(2, "topic erase t --keys-file -", "no key to erase")
@@ -170,4 +170,29 @@ func TestEraseRemovesValuesBelowTheLogStartOffset(t *testing.T) {
 	s.tells(0, "topic erase u a", "Erased")
 	s.is(s.filesWith("secret", 1), "")
 	s.is(s.run("", "consume", "u", "-F", "%v"), "kept")
+}
+
+func TestEraseNamesNearMatchesAndKeepsThem(t *testing.T) {
+	t.Parallel()
+	s := newShell(t)
+	s.cluster.CreateTopic("t", 1, "cleanup.policy", "compact")
+	s.run("{\"id\":42}|1\n{\"id\": 42}|2\neve|3\n", "produce", "t", "-K", "|")
+	s.tells(3, `topic erase t "eve" --registry off`, "nothing was erased", "the key `eve` resembles")
+	s.tells(3, `topic erase t {"id":42} --registry off --dry-run`, `{"id": 42}`)
+	s.tells(3, `topic erase t {"id":42} --registry off`, "Wrote 1 tombstone", `{"id": 42}`)
+	s.is(s.run("", "consume", "t", "-F", "%v"), "23")
+}
+
+func TestEraseWithoutAMatchPurgesTheJournalAndCompactsNothing(t *testing.T) {
+	t.Parallel()
+	s := newRiggedShell(t, 1)
+	s.cluster.CreateTopic("t", 1, "cleanup.policy", "compact")
+	s.run("ada:old-value\nada:new-value\n", "produce", "t", "-K", ":")
+	for _, flags := range []string{" --dry-run", ""} {
+		s.tells(1, "topic erase t eve"+flags, "nothing was erased")
+		if files := s.filesWith("old-value", 1); strings.Contains(files, "journal") != (flags != "") {
+			t.Errorf("after erase%s, the value is in %s", flags, files)
+		}
+	}
+	s.is(s.run("", "consume", "t", "-F", "%v "), "old-value new-value ")
 }

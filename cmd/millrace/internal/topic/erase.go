@@ -49,8 +49,9 @@ then delete the replaced segments and empty their journals. Finally it reads the
 A key with a schema is given as JSON, as "consume --payload" prints it.
 
 It exits with 0 once no file of the topic on any broker has the values, and with 1 if it finds none of the keys. If values may remain,
-as on an offline broker, it says where and exits with 3; run it again later. It does not reach backups, other topics or clusters, or
-consumers. It asks for confirmation on a terminal, but not in a script.`,
+as on an offline broker, it says where and exits with 3. It also exits with 3 if it finds keys that are equal as JSON, or apart from quotes
+and spaces; it names those, and does not erase them. It does not reach backups, other topics or clusters, or consumers.
+It asks for confirmation on a terminal, but not in a script.`,
 		Example: `  millrace topic erase customers ada
   millrace topic erase customers --keys-file keys.txt --dry-run
   millrace topic erase shop.public.customers '{"id":42}'`,
@@ -79,6 +80,7 @@ type eraser struct {
 	tail    *scan.Tail
 	policy  topics.Policy
 	query   erasure.Query
+	typed   []string // the keys of the query, as the user gave them
 }
 
 func (o *eraseOptions) run(cmd *cobra.Command, topic string, args []string) error {
@@ -89,8 +91,9 @@ func (o *eraseOptions) run(cmd *cobra.Command, topic string, args []string) erro
 	if err != nil {
 		return err
 	}
-	e := &eraser{eraseOptions: o, cmd: cmd, query: erasure.Query{Keys: keys, SchemaHeader: decode.KeyPart.Header()}}
+	e := &eraser{eraseOptions: o, cmd: cmd, typed: typed, query: erasure.Query{Keys: keys, SchemaHeader: decode.KeyPart.Header()}}
 	if o.keyFormat == "text" {
+		e.query.Text = true
 		if e.query.Decode, err = o.schemas.Decoder(cmd.Context()); err != nil {
 			return err
 		}
@@ -104,9 +107,12 @@ func (o *eraseOptions) run(cmd *cobra.Command, topic string, args []string) erro
 	if err != nil {
 		return err
 	}
-	found, err := e.find(typed)
+	found, err := e.find()
 	if err != nil {
 		return err
+	}
+	if len(found.Missing) == len(typed) {
+		return e.purgeOnly(found, brokers)
 	}
 	if !command.DryRun(cmd) {
 		return e.erase(found)
@@ -115,7 +121,7 @@ func (o *eraseOptions) run(cmd *cobra.Command, topic string, args []string) erro
 	if err := compactTopic(cmd, e.cluster, topic); err != nil {
 		return err
 	}
-	problems := slices.Concat(brokers.Unreached(), undecoded(found), unsearched(found))
+	problems := slices.Concat(brokers.Unreached(), undecoded(found), unsearched(found), e.nearMatches(found))
 	if found.Tombstones() > 0 {
 		problems = append(problems, e.compactionLag()...)
 	}
@@ -164,8 +170,8 @@ func (e *eraser) check(topic string) (erasure.Brokers, error) {
 	return brokers, nil
 }
 
-// find searches the topic, and prints the result. It fails if the topic has none of the keys.
-func (e *eraser) find(typed []string) (*erasure.Result, error) {
+// find searches the topic, and prints the result.
+func (e *eraser) find() (*erasure.Result, error) {
 	found, err := e.query.Search(e.cmd.Context(), e.tail)
 	if err != nil {
 		return nil, fmt.Errorf("nothing was erased from %s: %w", e.tail.Topic, err)
@@ -174,20 +180,55 @@ func (e *eraser) find(typed []string) (*erasure.Result, error) {
 		e.cmd.Printf("Not searched: the deleted records of %s, which may still be on disk. Each key that is found gets a tombstone there.\n",
 			command.Plural(int64(len(found.Trimmed)), "partition"))
 	}
-	var missing []string
-	for _, i := range found.Missing {
-		missing = append(missing, strconv.Quote(typed[i]))
-	}
-	if len(missing) == len(typed) {
-		return nil, errors.Join(fmt.Errorf("nothing was erased: %s has no record with the key %s; --key-format takes binary keys",
-			e.tail.Topic, kafka.SomeOf(missing)), found.Undecoded)
+	if len(found.Missing) == len(e.typed) {
+		return found, nil
 	}
 	e.cmd.Printf("Found %s of %s in %s of %s.\n", command.Plural(found.Values, "value"),
-		command.Plural(int64(len(typed)-len(missing)), "key"), command.Plural(int64(len(found.Ends)), "partition"), e.tail.Topic)
-	for _, key := range missing {
-		e.cmd.PrintErrf("millrace: there is no record with the key %s\n", key)
+		command.Plural(int64(len(e.typed)-len(found.Missing)), "key"), command.Plural(int64(len(found.Ends)), "partition"), e.tail.Topic)
+	for _, i := range found.Missing {
+		e.cmd.PrintErrf("millrace: there is no record with the key %q\n", e.typed[i])
 	}
 	return found, nil
+}
+
+// purgeOnly ends a run that has found none of the keys. Values that compaction removed earlier may still be in a journal.
+func (e *eraser) purgeOnly(found *erasure.Result, brokers erasure.Brokers) (err error) {
+	if !command.DryRun(e.cmd) {
+		if brokers, err = erasure.Purge(e.cmd.Context(), e.tail, verifyproto.PurgeAsk{}); err != nil {
+			return fmt.Errorf("the journals were not purged; run the command again: %w", err)
+		}
+		if len(brokers.Unreached()) == 0 {
+			e.cmd.Println("Purged the journals and the replaced segments, which can hold the values of keys that were deleted earlier.")
+		}
+	}
+	var keys []string
+	for _, key := range e.typed {
+		keys = append(keys, strconv.Quote(key))
+	}
+	e.cmd.PrintErrf("millrace: nothing was erased: %s has no record with the key %s; --key-format takes binary keys\n",
+		e.tail.Topic, kafka.SomeOf(keys))
+	e.printProblems(slices.Concat(brokers.Unreached(), undecoded(found), unsearched(found), e.nearMatches(found)))
+	if len(found.Near) > 0 {
+		return command.ExitCode(records.ExitIncomplete)
+	}
+	return command.ExitCode(1)
+}
+
+func (e *eraser) nearMatches(r *erasure.Result) (problems []string) {
+	for _, near := range r.Near {
+		problems = append(problems, fmt.Sprintf("the key %#q resembles %#q, and keeps its values; name it exactly to erase it",
+			near.Key, e.typed[near.Index]))
+	}
+	if len(r.Near) == erasure.MaxNear {
+		problems = append(problems, fmt.Sprintf("only the first %d similar keys are named", erasure.MaxNear))
+	}
+	return problems
+}
+
+func (e *eraser) printProblems(problems []string) {
+	for _, text := range problems {
+		e.cmd.PrintErrln("millrace: incomplete:", text)
+	}
 }
 
 func (e *eraser) erase(found *erasure.Result) error {
@@ -229,7 +270,7 @@ func (e *eraser) erase(found *erasure.Result) error {
 	if left.Values > 0 {
 		problems = append(problems, command.Plural(left.Values, "value")+" can still be read")
 	}
-	problems = slices.Concat(problems, brokers.Unreached(), undecoded(left), unsearched(found))
+	problems = slices.Concat(problems, brokers.Unreached(), undecoded(left), unsearched(found), e.nearMatches(left))
 	if len(problems) == 0 {
 		e.cmd.Printf("Erased in %.1f s: the values are gone from the segments and journals of %s.\n",
 			time.Since(began).Seconds(), command.Plural(int64(len(brokers)), "broker"))
@@ -327,9 +368,7 @@ func (e *eraser) conclude(problems []string) error {
 	if len(problems) == 0 {
 		return nil
 	}
-	for _, text := range problems {
-		e.cmd.PrintErrln("millrace: incomplete:", text)
-	}
+	e.printProblems(problems)
 	e.cmd.PrintErrln("millrace: run the command again when that is resolved")
 	return command.ExitCode(records.ExitIncomplete)
 }
