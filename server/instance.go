@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/front"
+	"github.com/millrace-io/millrace/server/internal/api"
 	"github.com/millrace-io/millrace/server/internal/observe"
 	"github.com/millrace-io/millrace/server/internal/observe/endpoint"
 	"github.com/millrace-io/millrace/server/internal/observe/watch"
@@ -37,6 +39,7 @@ type instance struct {
 	parts     atomic.Pointer[observe.Parts] // see publishParts
 	endpoint  *endpoint.Server              // nil without an HTTP port
 	node      *node
+	logLevel  *api.LogLevel
 	// closers undo what Start has done so far, in reverse.
 	closers []closer
 }
@@ -59,7 +62,8 @@ type closer struct {
 
 func newInstance(cfg *Config, o options) *instance {
 	s := &instance{options: o, cfg: cfg, failed: make(chan struct{}), board: finding.NewBoard()}
-	s.log = watch.Logger(s.log, s.board, cfg.NodeID, o.fs)
+	s.logLevel = api.NewLogLevel(s.log, cfg.NodeID)
+	s.log = watch.Logger(slog.New(s.logLevel), s.board, cfg.NodeID, o.fs)
 	if o.managed {
 		s.contract = &contract{s: s}
 	}

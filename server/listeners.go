@@ -107,6 +107,7 @@ func (s *instance) serve(n *node, controllers bool) {
 		ControllerEndpoints: s.endpoints(true), TopicConfigs: n.topicKeys, BrokerConfigs: n.brokerKeys, LinkConfigs: n.linkKeys,
 		GroupConfigs: config.NewTable(controller.GroupKeys()...), ClientMetricsConfigs: config.NewTable(controller.ClientMetricsKeys()...), Static: s.cfg.Static(), Log: s.log,
 		AutoAdvertised: func(name string) bool { return s.autoAdvertised(name) }, Version: s.version, Started: n.started, Findings: n.findings}
+	options.LogLevel = s.logLevel
 	options.Metrics = n.metrics.WritePage
 	if n.authorizer != nil {
 		options.Authorizer = n.authorizer
@@ -114,7 +115,7 @@ func (s *instance) serve(n *node, controllers bool) {
 	ofController := options
 	decider := deciding{n.controller, n.quorum, n.findings}
 	ofController.Founder = func(r *wire.FoundQuorumRequest) *wire.FoundQuorumResponse { return n.others.answerFounder(n, r) }
-	ofController.Forwarder = n.authorizer.Recording(s.cfg.NodeID, direct{decider})
+	ofController.Forwarder = n.authorizer.Recording(s.cfg.NodeID, s.logLevel.Before(direct{decider}))
 	ofController.Decider, ofController.OpenEnvelope = decider, broker.OpenEnvelope
 	v := s.cfg.values
 	n.lookUp(context.Background())
@@ -128,7 +129,7 @@ func (s *instance) serve(n *node, controllers bool) {
 		if k.cfg.Controller {
 			gate = api.NewController(ofController)
 		} else {
-			options.Forwarder = n.authorizer.Recording(s.cfg.NodeID, n.broker)
+			options.Forwarder = n.authorizer.Recording(s.cfg.NodeID, s.logLevel.Before(n.broker))
 			options.Image, options.Replicas, options.ProducerID, options.Groups = n.broker.Image, n.replicas, n.broker.ProducerID, n.groups
 			options.Txns, options.Transactions, options.ShareStates, options.Shares = n.txns, n.between, n.shareStates, n.shares
 			options.Schemas, options.Links, options.Census = schemas, n.links, n.census

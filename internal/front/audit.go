@@ -52,13 +52,16 @@ type auditKey struct{}
 // Auditing marks the context of a log call whose line belongs to the audit trail.
 func Auditing(ctx context.Context) context.Context { return context.WithValue(ctx, auditKey{}, true) }
 
+// IsAuditing reports whether a context comes from Auditing.
+func IsAuditing(ctx context.Context) bool { return ctx.Value(auditKey{}) != nil }
+
 // KeepAudit returns a logger that writes the audit trail whatever its level.
 func KeepAudit(log *slog.Logger) *slog.Logger { return slog.New(auditHandler{log.Handler()}) }
 
 type auditHandler struct{ slog.Handler }
 
 func (h auditHandler) Enabled(ctx context.Context, level slog.Level) bool {
-	return h.Handler.Enabled(ctx, level) || ctx.Value(auditKey{}) != nil
+	return h.Handler.Enabled(ctx, level) || IsAuditing(ctx)
 }
 
 func (h auditHandler) WithAttrs(attrs []slog.Attr) slog.Handler {

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -103,10 +102,9 @@ func (c *call) configsOf(kind kafka.ResourceType, name string) (resolve func() [
 		}
 		return func() []config.Entry { return c.ofLink(name) }, nil
 	case kafka.ResourceBrokerLogger:
-		if id, err := strconv.ParseInt(name, 10, 32); err != nil || int32(id) != o.NodeID {
-			return nil, kafka.InvalidRequest.Errorf("the log levels of broker %q are asked of broker %d", name, o.NodeID)
-		}
-		return func() []config.Entry { return []config.Entry{c.logLevel()} }, nil
+		return func() []config.Entry {
+			return []config.Entry{{Key: &config.Key{Name: rootLogger}, Value: new(o.LogLevel.name(c)), Source: config.SourceBrokerLogger}}
+		}, o.LogLevel.checkNode(name)
 	}
 	return nil, kafka.InvalidRequest.Errorf("unsupported resource type: %s", kind)
 }
@@ -171,17 +169,6 @@ func onlySet(entries []config.Entry) []config.Entry {
 	return entries
 }
 
-// logLevel is the one logger that there is. Its level is set where the node is started.
-func (c *call) logLevel() config.Entry {
-	level := "OFF"
-	for _, l := range []slog.Level{slog.LevelError, slog.LevelWarn, slog.LevelInfo, slog.LevelDebug} {
-		if c.t.o.Log.Enabled(c, l) {
-			level = l.String()
-		}
-	}
-	return config.Entry{Key: &config.Key{Name: "root"}, Value: &level, Source: config.SourceBrokerLogger, ReadOnly: true}
-}
-
 // brokerLayers are where a broker's settings come from, most specific first.
 func (c *call) brokerLayers() []config.Layer {
 	return []config.Layer{
@@ -195,7 +182,7 @@ func shownConfig(e config.Entry, kind kafka.ResourceType, request *wire.Describe
 	one := wire.NewDescribeConfigsResponseConfigs()
 	one.Name, one.Value, one.ConfigSource = e.Key.Name, e.Value, int8(e.Source)
 	one.IsSensitive, one.ConfigType = e.Sensitive, int8(e.Key.Type)
-	one.ReadOnly = e.ReadOnly && (kind == kafka.ResourceBroker || kind == kafka.ResourceBrokerLogger) // the others can always be changed
+	one.ReadOnly = e.ReadOnly && kind == kafka.ResourceBroker // the others can always be changed
 	// Version 0 has no source. Its clients take a value that is not a default for the resource's own.
 	one.IsDefault = e.Source == config.SourceDefault || kind == kafka.ResourceTopic && e.Source != config.SourceTopic
 	if request.IncludeSynonyms {

@@ -93,7 +93,7 @@ BROKER "": NONE
 		{kafka.ResourceBroker, "7", nil, "\nBROKER \"7\": INVALID_REQUEST, because\n"},
 		{kafka.ResourceBroker, "one", nil, "\nBROKER \"one\": INVALID_REQUEST, because\n"},
 		{kafka.ResourceBroker, "4294967297", nil, "\nBROKER \"4294967297\": INVALID_REQUEST, because\n"},
-		{kafka.ResourceBrokerLogger, "1", nil, "\nBROKER_LOGGER \"1\": NONE\n  root=\"INFO\" source 6 read-only\n"},
+		{kafka.ResourceBrokerLogger, "1", nil, "\nBROKER_LOGGER \"1\": NONE\n  root=\"INFO\" source 6\n"},
 		{kafka.ResourceBrokerLogger, "9", nil, "\nBROKER_LOGGER \"9\": INVALID_REQUEST, because\n"},
 		{kafka.ResourceBrokerLogger, "", nil, "\nBROKER_LOGGER \"\": INVALID_REQUEST, because\n"},
 		{kafka.ResourceGroup, "g", nil, `

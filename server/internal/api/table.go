@@ -103,6 +103,8 @@ type Options struct {
 	// Schemas is a broker's.
 	Schemas SchemaCheck
 	Log     *slog.Logger
+	// LogLevel is what DescribeConfigs shows. By default it is the level of Log.
+	LogLevel *LogLevel
 }
 
 // Table routes the requests of a listener; it is a listener.Handler.
@@ -291,6 +293,9 @@ func (t *Table) ready() *Table {
 	t.converting = make(chan struct{}, max(2, codecs.Limit()/2))
 	if t.o.Log == nil {
 		t.o.Log = slog.New(slog.DiscardHandler)
+	}
+	if t.o.LogLevel == nil {
+		t.o.LogLevel = NewLogLevel(t.o.Log, t.o.NodeID)
 	}
 	for _, info := range wire.APIs() {
 		if t.handlers[info.Key] == nil {

@@ -61,7 +61,8 @@ func (a *Authorizer) Allowed(caller controller.Caller, operation api.ACLOperatio
 	}
 	allowed := a.rules.Load().Allowed(caller.Principal, caller.Host, int8(operation), int8(resource), name)
 	if !allowed && a.log.Enabled(context.Background(), slog.LevelDebug) {
-		a.log.Debug("not allowed", "principal", caller.Principal, "host", caller.Host, "operation", int8(operation), "resource type", int8(resource), "resource", name)
+		a.log.Debug("authorization denied", "principal", caller.Principal, "host", caller.Host,
+			"operation", operationNames[operation], "resource type", resourceNames[resource], "resource", name)
 	}
 	if a.notes != nil {
 		a.notes.add(decision{principal: caller.Principal, host: caller.Host, operation: operation, resource: resource, name: name, allowed: allowed, super: a.settings.Super(caller.Principal)})
