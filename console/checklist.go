@@ -7,7 +7,8 @@ import (
 
 // checklistView is the answer of GET /api/checklist.
 type checklistView struct {
-	Items []checklist.Result `json:"items"`
+	Summary string             `json:"summary"`
+	Items   []checklist.Result `json:"items"`
 	// Detailed is false for a user who may not see all topics and connectors, since the details name them.
 	Detailed bool `json:"detailed"`
 }
@@ -18,6 +19,7 @@ func (c *Console) showChecklist(r *call) (any, error) {
 		return nil, err
 	}
 	view := checklistView{Items: checklist.Evaluate(r.ctx, c.client, report, nil)}
+	view.Summary = checklist.Summary(view.Items)
 	view.Detailed = r.overseesTopics() && permitOf(r.Request).access.OnAll(rights.Connectors) >= rights.View
 	if !view.Detailed {
 		for i := range view.Items {

@@ -19,9 +19,10 @@ func (s *instance) Checks() finding.Checks {
 	}
 	checks := finding.Checks{
 		finding.CheckTLS: nil, finding.CheckAuthentication: nil, finding.CheckAuthorizer: auth.Weaknesses(s.cfg.Static()),
-		finding.CheckReplication: nil, finding.CheckSnapshots: nil, finding.CheckCertificates: nil,
+		finding.CheckReplication: nil, finding.CheckDurability: nil, finding.CheckSnapshots: nil, finding.CheckCertificates: nil,
 	}
 	s.checkListeners(checks)
+	s.checkReplication(checks)
 	s.checkDurability(checks)
 	return checks
 }
@@ -48,28 +49,72 @@ func (s *instance) checkListeners(checks finding.Checks) {
 			checks.Fail(finding.CheckAuthentication, "the listener %s accepts unsigned OAUTHBEARER tokens", k.cfg.Name)
 		}
 	}
+	s.checkHostNames(checks)
 	host, _, _ := net.SplitHostPort(s.cfg.HTTP)
 	if s.cfg.HTTP != "" && !s.cfg.httpTLS && !ownMachine(host) && slices.ContainsFunc(s.cfg.Listeners, Listener.logsIn) {
 		checks.Fail(finding.CheckTLS, "http.listeners accepts the passwords of Kafka users without TLS")
 	}
 }
 
-func (s *instance) checkDurability(checks finding.Checks) {
-	get := s.setting(s.node)
-	atLeast := func(key string, least int64) {
-		value, _ := get(key)
-		if n, _ := config.ParseInt64(value); n < least {
-			checks.Fail(finding.CheckReplication, "%s is %d", key, n)
+// checkHostNames fails if this node accepts any certificate of its CA, such as a client's, from the nodes that it connects to.
+func (s *instance) checkHostNames(checks finding.Checks) {
+	const key = "ssl.endpoint.identification.algorithm"
+	for _, l := range s.cfg.Listeners {
+		algorithm, _ := login.For(l.Name, s.setting(s.node))(key)
+		if l.encrypts() && (l.Controller || l.Name == s.cfg.InterBroker) && strings.TrimSpace(algorithm) == "" {
+			checks.Fail(finding.CheckTLS, "host names are not verified on the listener %s, because %s is empty", l.Name, key)
 		}
 	}
-	const factor, trust = "default.replication.factor", "unclean.shutdown.trust.enable"
-	if s.cfg.Controller || s.cfg.Static()[factor] != "" { // a broker without the setting leaves the choice to the controller
-		atLeast(factor, 3)
+}
+
+// checkReplication checks that the topics which will be created tolerate the loss of a broker, including the internal ones.
+func (s *instance) checkReplication(checks finding.Checks) {
+	const defaultFactor, defaultMinISR = "default.replication.factor", "min.insync.replicas"
+	number := func(key string) int64 {
+		value, _ := s.setting(s.node)(key)
+		n, _ := config.ParseInt64(value)
+		return n
+	}
+	checkFactor := func(factorKey, minISRKey string) {
+		switch factor, minISR := number(factorKey), number(minISRKey); {
+		case factor < 3:
+			checks.Fail(finding.CheckReplication, "%s is %d", factorKey, factor)
+		case minISR >= factor:
+			checks.Fail(finding.CheckReplication, "%s is %d and %s is %d, so writes fail while one broker is down",
+				minISRKey, minISR, factorKey, factor)
+		}
+	}
+	if s.cfg.Controller || s.cfg.Static()[defaultFactor] != "" { // a broker without the setting leaves the choice to the controller
+		checkFactor(defaultFactor, defaultMinISR)
 	}
 	if !s.cfg.Broker {
 		return
 	}
-	atLeast("min.insync.replicas", 2)
+	for _, keys := range []struct{ factor, minISR string }{
+		{"offsets.topic.replication.factor", defaultMinISR},
+		{"transaction.state.log.replication.factor", "transaction.state.log.min.isr"},
+		{"share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr"},
+	} {
+		checkFactor(keys.factor, keys.minISR)
+		if n := number(keys.minISR); n < 2 {
+			checks.Fail(finding.CheckReplication, "%s is %d", keys.minISR, n)
+		}
+	}
+}
+
+// checkDurability checks the defaults, which no topic may show yet. A controller elects by its own, which no topic ever shows.
+func (s *instance) checkDurability(checks finding.Checks) {
+	const unclean, durability, trust = "unclean.leader.election.enable", "log.durability", "unclean.shutdown.trust.enable"
+	get := s.setting(s.node)
+	if value, _ := get(unclean); config.IsTrue(value) {
+		checks.Fail(finding.CheckDurability, "%s is true", unclean)
+	}
+	if !s.cfg.Broker {
+		return
+	}
+	if value, _ := get(durability); strings.TrimSpace(value) == "cache" {
+		checks.Fail(finding.CheckDurability, "%s is cache", durability)
+	}
 	if value, _ := get(trust); config.IsTrue(value) {
 		checks.Fail(finding.CheckSnapshots, "%s is true", trust)
 	}

@@ -1,8 +1,8 @@
 package console
 
 import (
-	"encoding/json"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -21,14 +21,12 @@ func TestChecklistPageAgreesWithDoctor(t *testing.T) {
 	p.pictures("checklist")
 	got := until[[]string](p, "the items", `[...document.querySelectorAll('.attention .code')].map(item => item.textContent)`)
 
-	out, _, _ := node.Run(t, "", "doctor", "--production", "--output", "json", "-b", kafka) // it exits with 1
+	out, _, _ := node.Run(t, "", "doctor", "--production", "-b", kafka) // it exits with 1
+	verdict, _, _ := strings.Cut(out, "\n")
+	p.see("Not ready for production", verdict)
 	var want []string
-	for line := range strings.Lines(out) {
-		var item struct{ ID, Status string }
-		if err := json.Unmarshal([]byte(line), &item); err != nil {
-			t.Fatal(err)
-		}
-		want = append(want, item.Status+item.ID)
+	for _, item := range regexp.MustCompile(`(?m)^(\w.*?)  .* \[([a-z-]+)\]$`).FindAllStringSubmatch(out, -1) {
+		want = append(want, item[1]+item[2])
 	}
 	if !slices.Equal(got, want) {
 		t.Errorf("the page has %q, and doctor %q", got, want)

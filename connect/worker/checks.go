@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect/connectors/file"
+	"github.com/millrace-io/millrace/connect/internal/confine"
 	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/expiry"
 	"github.com/millrace-io/millrace/internal/finding"
@@ -18,6 +19,10 @@ func (w *Worker) startChecks() {
 	checks := finding.Checks{finding.CheckFileAccess: nil, finding.CheckCredentials: nil}
 	if dirs := file.Directories.Get(w.settings); len(dirs) == 0 || slices.Contains(dirs, "/") {
 		checks.Fail(finding.CheckFileAccess, "connectors can read and write every file that the worker %s can", w.id())
+	} else {
+		for _, path := range reachableSecrets(dirs, w.props) {
+			checks.Fail(finding.CheckFileAccess, "connectors of the worker %s can read %s", w.id(), path)
+		}
 	}
 	if hasCredentials(w.inherited()) {
 		checks.Fail(finding.CheckCredentials, "connectors inherit the credentials of the worker %s", w.id())
@@ -26,6 +31,18 @@ func (w *Worker) startChecks() {
 	w.reporter.WatchCertificates(w.props)
 	w.reporter.Board.Add(finding.Source{Name: "the connectors' passwords", Look: w.lookAtPasswords})
 	w.reporter.Board.Add(finding.Source{Name: "the connectors' certificates", Every: reporter.CertificateInterval, Look: w.lookAtCertificates})
+}
+
+// reachableSecrets returns the files with secrets of a worker that lie in the directories which its connectors may read.
+func reachableSecrets(dirs confine.Directories, settings map[string]string) []string {
+	paths := []string{"/proc/self/environ"}
+	for key, path := range settings {
+		if strings.HasSuffix(key, "keystore.location") && path != "" {
+			paths = append(paths, path)
+		}
+	}
+	slices.Sort(paths)
+	return slices.DeleteFunc(slices.Compact(paths), func(path string) bool { return dirs.Check(path) != nil })
 }
 
 // connectorConfigs returns the configurations as they were written, by connector.

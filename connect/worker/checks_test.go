@@ -26,3 +26,13 @@ func TestLiteralPasswords(t *testing.T) {
 		}
 	}
 }
+
+func TestConnectorsMustNotReachTheKeystore(t *testing.T) {
+	secrets, exports := t.TempDir(), t.TempDir()
+	settings := map[string]string{"listeners.https.ssl.keystore.location": secrets + "/service.pem"}
+	for dir, want := range map[string]int{secrets: 1, exports: 0, "none": 0, "/.": 2} {
+		if got := reachableSecrets([]string{dir}, settings); len(got) != want {
+			t.Errorf("%s exposes %q, want %d files", dir, got, want)
+		}
+	}
+}

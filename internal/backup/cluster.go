@@ -119,7 +119,9 @@ func (c *cluster) viewOf(response *kmsg.MetadataResponse) (*view, error) {
 			v.txnCoordinators = topicViewOf(t).leaders
 		case name == kafka.ConsumerOffsetsTopic:
 			v.groupCoordinators = topicViewOf(t).leaders
-		case t.IsInternal || kafka.IsInternalTopic(name) || name == remoteLogTopic || !c.selects(name):
+		case t.IsInternal || kafka.IsInternalTopic(name) || name == remoteLogTopic:
+		case !c.selects(name):
+			v.unselected = append(v.unselected, name)
 		case t.ErrorCode != 0:
 			return nil, fmt.Errorf("the metadata of %s: %w", name, faults.Code(t.ErrorCode, nil))
 		case kafka.TopicID(t.TopicID).IsZero():

@@ -72,6 +72,7 @@ type Progress struct {
 	Lag               int64 // offsets that are not copied yet
 	Reasons, Warnings []string
 	LeftOut           string   // says which topics the options leave out
+	Unselected        []string // the topics that they leave out at present
 	Positions         []string // the topics that are treated as positions of connectors
 }
 

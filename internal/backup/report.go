@@ -50,7 +50,7 @@ func (m *Metrics) Families() []*metrics.Family {
 // report publishes a point that is durable. It logs only changes.
 func (w *writer) report(p *format.Point) {
 	now := Progress{Header: p.Header, Topics: len(p.Topics), Groups: len(p.Groups), Bytes: w.copied,
-		Reasons: p.Reasons, Warnings: p.Warnings, LeftOut: w.settings.Writer.LeftOut()}
+		Reasons: p.Reasons, Warnings: p.Warnings, LeftOut: w.settings.Writer.LeftOut(), Unselected: w.view.unselected}
 	for _, part := range w.partitions {
 		if part.index == 0 && part.topic.role == positions {
 			now.Positions = append(now.Positions, part.topic.name)

@@ -61,9 +61,10 @@ const (
 
 // view is the metadata that one broker has.
 type view struct {
-	clusterID string
-	brokers   []int32              // sorted
-	topics    map[string]topicView // those that the options select
+	clusterID  string
+	brokers    []int32              // sorted
+	topics     map[string]topicView // those that the options select
+	unselected []string
 	// The partitions of __transaction_state and __consumer_offsets.
 	txnCoordinators, groupCoordinators []leader
 }

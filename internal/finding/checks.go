@@ -15,6 +15,7 @@ const (
 	CheckAuthentication Check = "authentication"
 	CheckAuthorizer     Check = "authorizer"
 	CheckReplication    Check = "replication"
+	CheckDurability     Check = "durability"
 	CheckSnapshots      Check = "snapshots"
 )
 
@@ -24,6 +25,9 @@ const (
 	CheckPasswords   Check = "passwords"
 	CheckCredentials Check = "credentials"
 )
+
+// CheckCoverage is the check of a backup. Its violations name the topics that it leaves out.
+const CheckCoverage Check = "coverage"
 
 // CheckCertificates says that a process raises AccessCertificateExpires for all its stores. Its violations are the unreadable ones.
 const CheckCertificates Check = "certificates"

@@ -2,7 +2,7 @@
 
 import { get } from '../api.js'
 import { h } from '../dom.js'
-import { heading, icon, nothing, notice, numbers, section, worded } from '../parts.js'
+import { heading, icon, nothing, notice, section, worded } from '../parts.js'
 
 export default {
   title: 'Production checklist',
@@ -11,23 +11,29 @@ export default {
   draw: page => [heading('Production checklist'), page.part('checklist', list)],
 }
 
-const looks = { passed: ['good', 'tick'], failed: ['bad', 'alarm'], 'not checkable': ['idle', 'unknown'] }
+// The outcomes, in the order in which they are shown.
+const looks = {
+  failed: { title: 'Failed', grade: 'bad', mark: 'alarm' },
+  'not checked': { title: 'Checks that could not run', grade: 'warn', mark: 'unknown' },
+  manual: { title: 'For you to review', grade: 'idle', mark: 'unknown' },
+  passed: { title: 'Passed', grade: 'good', mark: 'tick' },
+}
 
-function list({ items, detailed }) {
-  const count = status => items.filter(item => item.status === status).length
+function list({ summary, items, detailed }) {
+  const groups = Map.groupBy(items, item => item.outcome)
+  const outcomes = Object.keys(looks).filter(outcome => groups.has(outcome))
+  const worst = outcomes.find(outcome => outcome !== 'manual')
   return [
-    numbers(['Passed', `${count('passed')}`], ['Failed', `${count('failed')}`, null, count('failed') > 0 && 'bad'],
-      ['Not checkable', `${count('not checkable')}`]),
-    items.some(item => item.incomplete) && notice('warn', 'The result is incomplete, because some automatic checks could not run.'),
+    notice(looks[worst].grade, summary),
     !detailed && nothing('The details need permission to see all topics and connectors.'),
-    [...Map.groupBy(items, item => item.section)].map(([title, some]) => section(title, h('ul', { class: 'attention' }, some.map(box)))),
+    outcomes.map(outcome => section(looks[outcome].title, h('ul', { class: 'attention' }, groups.get(outcome).map(box)))),
   ]
 }
 
-function box({ id, status, text, details = [], fix }) {
-  const [grade, mark] = looks[status]
+function box({ id, outcome, text, details = [], fix }) {
+  const { grade, mark } = looks[outcome]
   return h('li', { key: id, class: `is-${grade}` }, icon(mark), h('div',
-    h('p', { class: 'code' }, h('strong', status), h('code', id)),
+    h('p', { class: 'code' }, h('strong', outcome), h('code', id)),
     h('p', worded(text)),
     details.map(detail => h('p', { class: 'small' }, detail)),
     fix && h('p', { class: 'remedy' }, worded(fix))))

@@ -16,7 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/finding"
 )
 
-// Status is the outcome of an item.
+// Status is what scripts read of an item. People are shown its Outcome.
 type Status string
 
 const (
@@ -27,10 +27,11 @@ const (
 
 // Result is an evaluated item.
 type Result struct {
-	ID      string `json:"id"`
-	Section string `json:"section"`
-	Text    string `json:"text"`
-	Status  Status `json:"status"`
+	ID      string  `json:"id"`
+	Section string  `json:"section"`
+	Text    string  `json:"text"`
+	Status  Status  `json:"status"`
+	Outcome Outcome `json:"outcome"`
 	// Incomplete says that evidence was missing, as for lack of a permission. Other items are NotCheckable because they need a person.
 	Incomplete bool     `json:"incomplete,omitempty"`
 	Details    []string `json:"details,omitempty"`
@@ -63,6 +64,10 @@ func (v *verdict) miss(format string, args ...any) {
 	v.missing = append(v.missing, fmt.Sprintf(format, args...))
 }
 
+func (v *verdict) ask(format string, args ...any) {
+	v.undecided = append(v.undecided, fmt.Sprintf(format, args...))
+}
+
 // IDs returns the ids of all items.
 func IDs() (ids []string) {
 	for _, s := range sections {
@@ -93,7 +98,8 @@ const maxDetails = 10
 var markdownLink = regexp.MustCompile(`\[([^\]]+)\]\([^)]+\)`)
 
 func (it item) evaluate(section string, e *evidence) Result {
-	r := Result{ID: it.id, Section: section, Text: markdownLink.ReplaceAllString(it.text, "$1"), Status: NotCheckable, Fix: it.fix}
+	r := Result{ID: it.id, Section: section, Text: markdownLink.ReplaceAllString(it.text, "$1"), Fix: it.fix}
+	r.Status, r.Outcome = NotCheckable, OutcomeManual
 	if it.check == nil {
 		return r
 	}
@@ -106,9 +112,11 @@ func (it item) evaluate(section string, e *evidence) Result {
 	r.Incomplete = len(v.missing) > 0
 	switch {
 	case len(v.violations) > 0 && !it.conditional:
-		r.Status = Failed
+		r.Status, r.Outcome = Failed, OutcomeFailed
+	case r.Incomplete:
+		r.Outcome = OutcomeNotChecked
 	case len(r.Details) == 0:
-		r.Status, r.Fix = Passed, ""
+		r.Status, r.Outcome, r.Fix = Passed, OutcomePassed, ""
 		if v.scope != "" {
 			r.Details = []string{v.scope}
 		}

@@ -1,6 +1,7 @@
 package checklist
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -22,14 +23,14 @@ func ready() *evidence {
 		return finding.Checks{
 			finding.CheckTLS: nil, finding.CheckAuthentication: nil, finding.CheckAuthorizer: nil, finding.CheckReplication: nil,
 			finding.CheckSnapshots: nil, finding.CheckFileAccess: nil, finding.CheckPasswords: nil, finding.CheckCredentials: nil,
-			finding.CheckCertificates: nil,
+			finding.CheckCertificates: nil, finding.CheckDurability: nil, finding.CheckCoverage: nil,
 		}
 	}
 	r := &health.Report{Status: new(health.Status), Judged: true, Nodes: map[int32]finding.NodeReport{}}
 	r.Services = []finding.Service{{Name: "connect/a", State: finding.Reporting}, {Name: "backup/b", State: finding.Reporting}}
 	for id := range int32(3) {
 		r.Status.Nodes = append(r.Status.Nodes, health.Node{ID: id, Roles: []string{"broker"}, Voter: true})
-		r.Metadata.Brokers = append(r.Metadata.Brokers, kadm.BrokerDetail{NodeID: id, Rack: new("zone")})
+		r.Metadata.Brokers = append(r.Metadata.Brokers, kadm.BrokerDetail{NodeID: id, Host: fmt.Sprint("host", id), Rack: new(fmt.Sprint("zone", id))})
 		r.Nodes[id] = finding.NodeReport{Checks: passing()}
 	}
 	r.Nodes[0] = finding.NodeReport{Active: true, Checks: passing(), Services: r.Services, ServiceChecks: []finding.ServiceChecks{
@@ -42,11 +43,11 @@ func ready() *evidence {
 func deviations(e *evidence) (all []string) {
 	for _, r := range e.results() {
 		switch {
-		case r.Status == Failed:
+		case r.Outcome == OutcomeFailed:
 			all = append(all, r.ID)
-		case r.Incomplete:
+		case r.Outcome == OutcomeNotChecked:
 			all = append(all, r.ID+"?")
-		case r.Status == NotCheckable && len(r.Details) > 0:
+		case r.Outcome == OutcomeManual && len(r.Details) > 0:
 			all = append(all, r.ID+"~")
 		}
 	}
@@ -73,6 +74,31 @@ func TestEachCheckNoticesItsMistake(t *testing.T) {
 	found := func(code finding.Code, muted time.Time) change {
 		return func(e *evidence) {
 			e.Findings = []finding.Finding{{Code: code, Severity: code.Kind().Severity, Muted: muted}}
+		}
+	}
+	placed := func(minISR string, replicas ...int32) change {
+		return func(e *evidence) {
+			topic(minInSyncKey, minISR)(e)
+			e.Metadata.Brokers = append(e.Metadata.Brokers, kadm.BrokerDetail{NodeID: 3, Rack: new("zone0")})
+			e.Metadata.Topics = kadm.TopicDetails{"t": {Partitions: kadm.PartitionDetails{0: {Replicas: replicas}}}}
+		}
+	}
+	inRacks := func(names ...string) change {
+		return func(e *evidence) {
+			for i := range names {
+				e.Metadata.Brokers[i].Rack = &names[i]
+			}
+		}
+	}
+	backups := func(gaps ...[]string) change {
+		return func(e *evidence) {
+			controller := e.Nodes[0]
+			controller.ServiceChecks = controller.ServiceChecks[:2]
+			for i, gap := range gaps {
+				controller.ServiceChecks = append(controller.ServiceChecks, finding.ServiceChecks{
+					Service: fmt.Sprintf("backup/%c", 'b'+i), Checks: finding.Checks{finding.CheckCertificates: nil, finding.CheckCoverage: gap}})
+			}
+			e.Nodes[0] = controller
 		}
 	}
 	var noticed []string
@@ -105,16 +131,36 @@ func TestEachCheckNoticesItsMistake(t *testing.T) {
 		{"wildcard-acls", allow("User:*", kmsg.ACLOperationAll, kmsg.ACLResourceTypeTopic, "*")},
 		{"wildcard-acls", allow("User:ANONYMOUS", kmsg.ACLOperationAlter, kmsg.ACLResourceTypeCluster, access.ClusterName)},
 		{"", allow("User:*", kmsg.ACLOperationDescribe, kmsg.ACLResourceTypeTopic, "*")},
-		{"", allow("User:*", kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "news")},
+		{"wildcard-acls~", allow("User:*", kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "news")},
 		{"", allow("User:backup", kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "*")},
 		{"certificates", found(finding.AccessCertificateExpires, time.Now())},
 		{"health", found(finding.DiskFull, time.Time{})},
 		{"health backup", found(finding.BackupStalled, time.Time{})},
 		{"backup", func(e *evidence) { e.Services = nil }},
 
+		// These clusters obey the letter of an item, but not its purpose.
+		{"nodes~", func(e *evidence) { e.Metadata.Brokers[1].Host = "host0" }},
+		{"nodes", found(finding.QuorumNoMargin, time.Now())},
+		{"", placed("2", 0, 1, 2)},
+		{"topic-replicas", placed("3", 0, 1, 2)},
+		{"durability", node(finding.CheckDurability)},
+		{"racks", placed("2", 0, 1, 3)},
+		{"racks", inRacks("a", "a", "b")},
+		{"racks~", inRacks("a", "a", "a")},
+		{"wildcard-acls", allow("User:*", kmsg.ACLOperationAll, kmsg.ACLResourceTypeTopic, "payments")},
+		{"wildcard-acls", func(e *evidence) {
+			allow("User:*", kmsg.ACLOperationRead, kmsg.ACLResourceTypeTopic, "pay.")(e)
+			e.acls[0].Pattern = kmsg.ACLResourcePatternTypePrefixed
+		}},
+		{"health~", found(finding.DiskFull, time.Now())},
+		{"backup", backups([]string{"t"})},
+		{"backup~", backups([]string{"t"}, []string{"u"})},
+		{"", backups([]string{"t"}, nil)},
+
+		{"", func(e *evidence) { e.Services[0] = finding.Service{Name: "backup/moved", State: finding.Stopped} }},
 		{"wildcard-acls?", func(e *evidence) { e.aclsErr = kerr.ClusterAuthorizationFailed }},
-		{"topic-replicas? durability?", func(e *evidence) { e.topics = map[string]configs.Described{"t": {Err: kerr.TopicAuthorizationFailed}} }},
-		{"replication-defaults? snapshots? tls? authentication? authorizer? certificates?", func(e *evidence) { delete(e.Nodes, 1) }},
+		{"topic-replicas? durability? racks?", func(e *evidence) { e.topics = map[string]configs.Described{"t": {Err: kerr.TopicAuthorizationFailed}} }},
+		{"replication-defaults? durability? snapshots? tls? authentication? authorizer? certificates?", func(e *evidence) { delete(e.Nodes, 1) }},
 		{"certificates? service-tls? service-authentication?", func(e *evidence) { e.Services[0].Name = "registry/silent" }},
 		{"certificates? service-tls? service-authentication? connect-files? connect-passwords? connect-credentials?",
 			func(e *evidence) { e.Nodes[0].ServiceChecks[1].Checks = nil }},

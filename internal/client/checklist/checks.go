@@ -2,8 +2,11 @@ package checklist
 
 import (
 	"errors"
+	"math"
 	"slices"
+	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -38,6 +41,17 @@ func checkNodeCount(e *evidence, v *verdict) {
 	} else if voters < minReplicas {
 		v.fail("the metadata quorum has %s", amount.Of(voters, "voter"))
 	}
+	e.failOn(v, finding.QuorumVoterLost, finding.Warning)
+	e.failOn(v, finding.QuorumNoMargin, finding.Warning)
+	onHost := make(map[string][]int32)
+	for _, b := range e.Metadata.Brokers {
+		onHost[b.Host] = append(onHost[b.Host], b.NodeID)
+	}
+	for host, ids := range onHost {
+		if len(ids) > 1 { // a load balancer looks the same
+			v.ask("%s advertise the same host, %s; check that they run on different machines", nodesNamed(ids), host)
+		}
+	}
 }
 
 // eachTopic passes on a setting of each topic that has it.
@@ -57,24 +71,34 @@ func (e *evidence) eachTopic(v *verdict, key string, visit func(topic, value str
 	}
 }
 
+// replicationFactor returns the fewest replicas that a partition of a topic has.
+func replicationFactor(t kadm.TopicDetail) int64 {
+	fewest := int64(math.MaxInt64)
+	for _, p := range t.Partitions {
+		fewest = min(fewest, int64(len(p.Replicas)))
+	}
+	return fewest
+}
+
 func checkTopicReplicas(e *evidence, v *verdict) {
 	for name, t := range e.Metadata.Topics {
-		fewest := minReplicas
-		for _, p := range t.Partitions {
-			fewest = min(fewest, len(p.Replicas))
-		}
-		if fewest < minReplicas {
-			v.fail("the topic %s has %s", name, amount.Of(int64(fewest), "replica"))
+		if factor := replicationFactor(t); factor < minReplicas {
+			v.fail("the topic %s has %s", name, amount.Of(factor, "replica"))
 		}
 	}
 	e.eachTopic(v, minInSyncKey, func(topic, value string) {
-		if n, _ := config.ParseInt64(value); n < minInSync {
+		n, _ := config.ParseInt64(value)
+		switch factor := replicationFactor(e.Metadata.Topics[topic]); {
+		case n < minInSync:
 			v.fail("the topic %s has %s=%d", topic, minInSyncKey, n)
+		case n >= factor && factor >= minReplicas:
+			v.fail("the topic %s has %d replicas and %s=%d, so writes fail while one broker is down", topic, factor, minInSyncKey, n)
 		}
 	})
 }
 
 func checkDurability(e *evidence, v *verdict) {
+	onNodes(finding.CheckDurability)(e, v)
 	e.eachTopic(v, durabilityKey, func(topic, value string) {
 		if value != "disk" {
 			v.fail("the topic %s has %s=%s", topic, durabilityKey, value)
@@ -87,20 +111,6 @@ func checkDurability(e *evidence, v *verdict) {
 	})
 }
 
-func checkRacks(e *evidence, v *verdict) {
-	var without []int32
-	for _, b := range e.Metadata.Brokers {
-		if b.Rack == nil || *b.Rack == "" {
-			without = append(without, b.NodeID)
-		}
-	}
-	if len(without) == len(e.Metadata.Brokers) {
-		v.undecided = append(v.undecided, "no broker has a rack")
-	} else if len(without) > 0 {
-		v.fail("%s: broker.rack is not set, although other brokers have it", nodesNamed(without))
-	}
-}
-
 // harmless are the operations that neither reveal records nor change anything.
 var harmless = []kmsg.ACLOperation{kmsg.ACLOperationDescribe, kmsg.ACLOperationDescribeConfigs, kmsg.ACLOperationIdempotentWrite}
 
@@ -110,8 +120,12 @@ func checkWildcards(e *evidence, v *verdict) {
 	}
 	for _, r := range e.acls {
 		everyone := r.Principal == acl.AnyUser || r.Principal == "User:ANONYMOUS"
-		everything := r.Kind == kmsg.ACLResourceTypeCluster || r.Name == acl.Wildcard && r.Pattern == kmsg.ACLResourcePatternTypeLiteral
-		if everyone && everything && r.Permission == kmsg.ACLPermissionTypeAllow && !slices.Contains(harmless, r.Operation) {
+		oneName := r.Kind != kmsg.ACLResourceTypeCluster && r.Name != acl.Wildcard && r.Pattern == kmsg.ACLResourcePatternTypeLiteral
+		switch {
+		case !everyone || r.Permission != kmsg.ACLPermissionTypeAllow || slices.Contains(harmless, r.Operation):
+		case oneName && (r.Operation == kmsg.ACLOperationRead || r.Operation == kmsg.ACLOperationWrite):
+			v.ask("check that the ACL %q is intended", r)
+		default:
 			v.fail("there is the ACL %q", r)
 		}
 	}
@@ -137,6 +151,8 @@ func checkServiceAuthentication(e *evidence, v *verdict) {
 func checkHealth(e *evidence, v *verdict) {
 	for _, f := range e.Findings {
 		switch {
+		case !f.Muted.IsZero() && f.Severity == finding.Error:
+			v.ask("the error %s is muted", f.Code)
 		case !f.Muted.IsZero():
 		case f.Severity == finding.Unknown:
 			v.miss("the cluster has the finding %s", f.Code)
@@ -154,10 +170,30 @@ func checkBackup(e *evidence, v *verdict) {
 	}
 	switch {
 	case has(finding.Reporting):
+		checkCoverage(e, v)
 	case !e.Judged || has(finding.Awaited):
 		v.miss("no active controller has reported whether a backup runs")
 	default:
 		v.fail("no backup reports to the cluster")
 	}
 	e.failOn(v, finding.BackupKind+".", finding.Warning)
+}
+
+// checkCoverage passes if one backup has all topics. Reports name only some of the missing topics, so they cannot show that several
+// partial backups complement each other.
+func checkCoverage(e *evidence, v *verdict) {
+	gaps := make(map[string][]string)
+	backups := e.readServices(v, []string{finding.BackupKind}, finding.CheckCoverage, func(backup, text string) {
+		gaps[backup] = append(gaps[backup], text)
+	})
+	if len(gaps) < len(backups) {
+		return
+	}
+	for backup, texts := range gaps {
+		if len(backups) == 1 {
+			v.fail("%s: %s", backup, strings.Join(texts, "; "))
+		} else {
+			v.ask("check that another backup complements %s: %s", backup, strings.Join(texts, "; "))
+		}
+	}
 }

@@ -31,26 +31,26 @@ var sections = []struct {
 	}}},
 	{"Durability and high availability", []item{{
 		id: "replication-defaults", check: onNodes(finding.CheckReplication),
-		text: "New topics get three replicas, and need two in sync. After the first start, [the file no longer sets the " +
-			"latter](operations.md#dynamic-configs-override-the-file).",
-		fix: "Set `default.replication.factor=3` and `min.insync.replicas=2` on all nodes, and run `millrace config set cluster " +
-			"min.insync.replicas=2`.",
+		text: "New topics, including the internal ones, get three replicas and need two in sync. The dynamic `min.insync.replicas` " +
+			"[overrides `server.properties`](operations.md#dynamic-configs-override-the-file).",
+		fix: "On all nodes, set each `replication.factor` to 3, and `min.insync.replicas` and each `min.isr` to 2. Run `millrace config " +
+			"set cluster min.insync.replicas=2`.",
 	}, {
 		id: "topic-replicas", check: checkTopicReplicas,
 		text: "Existing topics [have three replicas](cluster.md#reassign-partitions), and need two in sync.",
-		fix:  "Raise their replication factor, and then their `min.insync.replicas`.",
+		fix:  "Raise their replication factor, and keep `min.insync.replicas` below it.",
 	}, {
 		id:   "producers",
 		text: "Producers wait for all in-sync replicas, and clients list several bootstrap servers.",
 		fix:  "Set `acks=all` and `enable.idempotence=true`.",
 	}, {
 		id: "durability", check: checkDurability,
-		text: "No topic [risks acknowledged records](operations.md#durability-and-fsync).",
+		text: "No topic or default [risks acknowledged records](operations.md#durability-and-fsync).",
 		fix:  "Keep the defaults `durability=disk` and `unclean.leader.election.enable=false`.",
 	}, {
 		id: "racks", check: checkRacks,
-		text: "Every broker has a rack if the cluster [spans availability zones](deployment.md#choosing-settings).",
-		fix:  "Set `broker.rack`.",
+		text: "A cluster that [spans availability zones](deployment.md#choosing-settings) tolerates the loss of one.",
+		fix:  "Set `broker.rack`, and spread voters and replicas over three racks.",
 	}, {
 		id:   "retention",
 		text: "Retention fits the disks, and outlasts the longest consumer outage that you expect.",
@@ -82,7 +82,7 @@ var sections = []struct {
 			"`authorizer.learning`, and remove `User:ANONYMOUS` from `super.users`.",
 	}, {
 		id: "wildcard-acls", check: checkWildcards,
-		text: "No ACL lets everyone read or change all resources of a type, the cluster, or a service.",
+		text: "No ACL lets everyone use a prefix or all resources of a type, or administer anything.",
 		fix:  "Grant ACLs to single users, and then run `millrace acl remove`.",
 	}, {
 		id: "tenants",
@@ -104,7 +104,7 @@ var sections = []struct {
 	}, {
 		id: "connect-files", check: onServices(workers, finding.CheckFileAccess),
 		text: "Connect's [file access is restricted](../connect/connect.md#rest-api-security).",
-		fix:  "Set `file.connectors.directories`.",
+		fix:  "Set `file.connectors.directories` to directories without secrets.",
 	}, {
 		id: "connect-passwords", check: onServices(workers, finding.CheckPasswords),
 		text: "The passwords of connectors come from [config providers](../connect/connect.md#config-providers).",
@@ -139,7 +139,7 @@ var sections = []struct {
 	}}},
 	{"Recovery and upgrades", []item{{
 		id: "backup", check: checkBackup,
-		text: "A [backup runs continuously](backup-service.md).",
+		text: "A [backup](backup-service.md) of all topics runs continuously.",
 		fix:  "Run `millrace backup run` as a user in `backup.principals`.",
 	}, {
 		id:   "restore",
@@ -151,9 +151,9 @@ var sections = []struct {
 		fix:  "Review the rules of the buckets.",
 	}, {
 		id: "disaster-recovery",
-		text: "You have a [disaster recovery](disaster-recovery.md) plan, and any mirror is [ready to fail " +
-			"over](../move/failover.md#check-that-you-can-fail-over).",
-		fix: "Rehearse the plan, and run `millrace mirror status`.",
+		text: "You have a [disaster recovery](disaster-recovery.md) plan, and any [standby](../move/standby.md) or " +
+			"[mirror](../move/failover.md#check-that-you-can-fail-over) is ready to fail over.",
+		fix: "Rehearse the plan, and run `millrace link status` or `millrace mirror status`.",
 	}, {
 		id:   "rolling-restart",
 		text: "Your applications tolerate a [rolling restart](../start/install.md#upgrades).",

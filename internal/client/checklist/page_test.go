@@ -19,8 +19,8 @@ The defaults suit a single development node: one replica, and no authentication.
 that matters. Read the [limits](../start/limits.md) and the [known issues](../reference/known-issues.md) first.
 The [production example](production-example.md) has files that apply its settings.
 
-'millrace doctor --production' and the console show each item as passed, failed or not checkable. Only you can check those marked
-*manual*. The others need Describe and DescribeConfigs on the cluster and all topics, and cover only the services that
+'millrace doctor --production' and the console check all items except the *manual* ones.
+They need Describe and DescribeConfigs on the cluster and all topics, and cover only the services that
 [report to the cluster](health.md#detecting-a-stopped-service).
 
 The command exits with 1 if an item fails, and otherwise with 3 if an automatic check could not run. '--skip ITEM,…' leaves out items

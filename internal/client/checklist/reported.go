@@ -29,7 +29,7 @@ func onNodes(check finding.Check) func(*evidence, *verdict) {
 			v.fail("%s: %s", nodesNamed(ids), text)
 		}
 		if len(silent) > 0 {
-			v.miss("%s: no result; this needs a running Millrace newer than 0.6.0, and %s", nodesNamed(silent), permissions)
+			v.miss("%s: no result; this needs a running node of this Millrace release, and %s", nodesNamed(silent), permissions)
 		}
 	}
 }
@@ -64,7 +64,7 @@ func onServices(kinds []string, check finding.Check) func(*evidence, *verdict) {
 		names := e.readServices(v, kinds, check, func(service, text string) { v.fail("%s: %s", service, text) })
 		v.scope = "checked the services that report to the cluster: " + strings.Join(names, ", ")
 		if len(names) == 0 && len(v.missing) == 0 {
-			v.undecided = append(v.undecided, "no such service reports to the cluster")
+			v.ask("no such service reports to the cluster")
 		}
 	}
 }
@@ -89,15 +89,15 @@ func (e *evidence) readServices(v *verdict, kinds []string, check finding.Check,
 		names = append(names, process.Service)
 		violations, evaluated := process.Checks[check]
 		if !evaluated {
-			v.miss("%s: no result from a process that is starting, is embedded in another, or runs 0.6.0 or earlier", process.Service)
+			v.miss("%s: no result from a process that is starting, is embedded in another, or runs an earlier release", process.Service)
 		}
 		for _, text := range violations {
 			violated(process.Service, text)
 		}
 	}
 	for _, s := range controller.Services {
-		if concerns(s.Name) && !slices.Contains(names, s.Name) {
-			v.miss("%s: no result, because it is not reporting", s.Name)
+		if concerns(s.Name) && s.State != finding.Stopped && !slices.Contains(names, s.Name) {
+			v.miss("%s: no result, because it is not reporting; if it was decommissioned, run `millrace cluster forget %[1]s`", s.Name)
 		}
 	}
 	slices.Sort(names)

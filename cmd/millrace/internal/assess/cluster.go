@@ -55,7 +55,7 @@ func (r *report) assessCluster(ctx context.Context, cl *command.Cluster) error {
 		r.unseen(check.area, check.run(bounded))
 		cancel()
 	}
-	r.add(unknown, "clients", "", "Kafka does not report its clients' versions, or the tools that depend on ZooKeeper or JMX.")
+	r.add(manual, "clients", "", "Kafka does not report its clients' versions, or the tools that depend on ZooKeeper or JMX.")
 	return nil
 }
 
@@ -100,7 +100,7 @@ func (s *survey) acls(ctx context.Context) error {
 		s.add(note, "acls", "", "The cluster has no authorizer.")
 		return nil
 	}
-	s.add(unknown, "acls", "", "Kafka hides the topics, groups and transactional ids that this user may not describe.")
+	s.add(manual, "acls", "", "Kafka hides the topics, groups and transactional ids that this user may not describe.")
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func (r *report) judgeBroker(table *config.Table, entries configs.Entries) {
 		explicit := dynamic || e.Source == kmsg.ConfigSourceStaticBrokerConfig
 		if e.Value == nil {
 			if explicit && e.IsSensitive {
-				r.add(unknown, "settings", e.Name, "Kafka hides the value.")
+				r.add(manual, "settings", e.Name, "Kafka hides the value.")
 			}
 			continue
 		}

@@ -20,7 +20,7 @@ func Command() *cobra.Command {
 	)
 	cmd := &cobra.Command{
 		Use:     "assess [server.properties]",
-		GroupID: command.NodeGroup,
+		GroupID: command.ClientGroup,
 		Short:   "Report what a migration from Apache Kafka would change",
 		Long: `Assess reads an Apache Kafka cluster, and changes nothing. It needs no Millrace cluster. It checks health, broker
 settings, plugins, topics, ACLs, users, groups and transactional applications, and estimates the size of the new cluster. With --connect it
@@ -28,7 +28,8 @@ also checks the connectors of a Connect cluster. Each result has a level:
 
   blocker   resolve this before the migration
   change    this behaves differently, or needs a step of its own
-  unknown   this could not be checked
+  unknown   a check could not run
+  manual    only you can check this
   note      this needs no action
 
 The user needs Describe and DescribeConfigs on the cluster and on all topics, and Describe on all groups and transactional ids.

@@ -50,12 +50,22 @@ func (r *report) convert(original config.Properties, voters string) error {
 		r.add(change, "settings", key, "As in Kafka 4, records with timestamps over an hour ahead are refused by default.")
 	}
 	r.add(change, "settings", "", "For a new cluster, change the addresses, and give log.dirs empty directories.")
-	r.add(unknown, "settings", "", "The file lacks the dynamic settings. Its key stores and JAAS files were not read.")
+	r.add(manual, "settings", "", "The file lacks the dynamic settings. Its key stores and JAAS files were not read.")
+	r.checkReplication(s)
 	r.checkWhole(s)
 	var text strings.Builder
 	_, err := s.properties().WriteTo(&text)
 	r.Properties = text.String()
 	return err
+}
+
+// checkReplication names the replication factors of Kafka's sample file, which many clusters have kept.
+func (r *report) checkReplication(s settings) {
+	for _, prefix := range []string{"default", "offsets.topic", "transaction.state.log", "share.coordinator.state.topic"} {
+		if key := prefix + ".replication.factor"; s.get(key) == "1" || s.get(key) == "2" {
+			r.add(change, "settings", key, "Kept below 3, so these topics do not tolerate the loss of a broker. Use 3 in production.")
+		}
+	}
 }
 
 // checkWhole makes the checks of a node's start that concern several settings.
@@ -146,6 +156,8 @@ func (r *report) addQuorum(s settings, voters string) error {
 		}
 		s["process.roles"] = "broker,controller"
 		s["listeners"] = fmt.Sprintf("%s,%s://%s", s.get("listeners"), name, net.JoinHostPort(s.host("listeners", model), port))
+	} else {
+		r.add(change, "quorum", "process.roles", "Node %s becomes a broker without the controller role, because --voters lacks its id.", id)
 	}
 	r.secureLike(s, name, model)
 	return nil

@@ -4,6 +4,7 @@ package assess
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -119,6 +120,21 @@ func TestTheSettingsOfAnOldCluster(t *testing.T) {
 		r.judgeTopic(topics, "orders", entries)
 		if got := r.at(c.level); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %s, want %s", c.setting, got, c.want)
+		}
+	}
+}
+
+func TestTheVerdictComesFirst(t *testing.T) {
+	for file, want := range map[string]string{
+		"broker.id=0": `^# Ready to migrate: 0 blockers.* 0 checks that could not run, and 1 manual check(?s).*Node 0 becomes a broker`,
+		"broker.id=1 offsets.topic.replication.factor=1": `offsets.topic.replication.factor: Kept below 3`,
+		"broker.id=1 config.providers=env":               `^# Ready to migrate, as far as it was checked`,
+		"broker.id=1 authorizer.class.name=example.Own":  `^# Not ready to migrate: 1 blocker`,
+	} {
+		var r report
+		original, _ := config.ParseProperties(strings.NewReader(fileOf(file)))
+		if err := r.convert(original, "1@a:1,2@b:2,3@c:3"); err != nil || !regexp.MustCompile(want).MatchString(r.text()) {
+			t.Errorf("%s: %v:\n%s", file, err, r.text())
 		}
 	}
 }

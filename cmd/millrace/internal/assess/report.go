@@ -25,16 +25,26 @@ const (
 	blocker level = "blocker"
 	change  level = "change"
 	unknown level = "unknown"
+	manual  level = "manual" // in JSON, it is unknown with the field manual
 	note    level = "note"
 )
 
-var levels = []level{blocker, change, unknown, note}
+var levels = []level{blocker, change, unknown, manual, note}
 
 // statement is what holds for all subjects of a result.
 type statement struct {
 	Level level  `json:"level"`
 	Area  string `json:"area"`
 	Text  string `json:"text"`
+	// Manual says that no permission or flag would let the command check this.
+	Manual bool `json:"manual,omitempty"`
+}
+
+func (s statement) shownLevel() level {
+	if s.Manual {
+		return manual
+	}
+	return s.Level
 }
 
 type result struct {
@@ -44,6 +54,7 @@ type result struct {
 
 // report is what `assess --output json` prints.
 type report struct {
+	Verdict    string       `json:"verdict"`
 	Results    []result     `json:"results"`
 	Plan       *sizing.Plan `json:"plan,omitempty"`
 	Properties string       `json:"properties,omitempty"` // the converted file
@@ -53,7 +64,10 @@ type report struct {
 
 // add notes a result. Subjects with the same text share one, so that a thousand topics with one setting make one line.
 func (r *report) add(l level, area, subject, format string, args ...any) {
-	s := statement{l, area, fmt.Sprintf(format, args...)}
+	s := statement{Level: l, Area: area, Text: fmt.Sprintf(format, args...), Manual: l == manual}
+	if s.Manual {
+		s.Level = unknown
+	}
 	if r.places == nil {
 		r.places = map[statement]int{}
 	}
@@ -86,7 +100,7 @@ func (r *report) finish(cmd *cobra.Command, out command.OutputFlag) error {
 		return err
 	}
 	slices.SortStableFunc(r.Results, func(a, b result) int {
-		return cmp.Compare(slices.Index(levels, a.Level), slices.Index(levels, b.Level))
+		return cmp.Compare(slices.Index(levels, a.shownLevel()), slices.Index(levels, b.shownLevel()))
 	})
 	var blockers int64
 	for i, found := range r.Results {
@@ -95,14 +109,33 @@ func (r *report) finish(cmd *cobra.Command, out command.OutputFlag) error {
 			blockers++
 		}
 	}
+	r.Verdict = r.verdict()
 	if err := out.Print(cmd, r, r.text()); err != nil || blockers == 0 {
 		return err
 	}
 	return fmt.Errorf("the report has %s; the first is: %s", command.Plural(blockers, "blocker"), r.Results[0].Text)
 }
 
+// verdict says whether the migration can begin, and counts the results.
+func (r *report) verdict() string {
+	n := map[level]int64{}
+	for _, found := range r.Results {
+		n[found.shownLevel()]++
+	}
+	head := "Ready to migrate"
+	switch {
+	case n[blocker] > 0:
+		head = "Not ready to migrate"
+	case n[unknown] > 0:
+		head = "Ready to migrate, as far as it was checked"
+	}
+	return fmt.Sprintf("%s: %s, %s to plan, %s that could not run, and %s.", head, command.Plural(n[blocker], "blocker"),
+		command.Plural(n[change], "change"), command.Plural(n[unknown], "check"), command.Plural(n[manual], "manual check"))
+}
+
 func (r *report) text() string {
 	var b strings.Builder
+	b.WriteString(r.verdict() + "\n\n")
 	for _, found := range r.Results {
 		text := found.Text
 		if len(found.Subjects) > 0 && found.Area == "settings" {
@@ -110,7 +143,7 @@ func (r *report) text() string {
 		} else if len(found.Subjects) > 0 {
 			text = kafka.SomeOf(found.Subjects) + ": " + text
 		}
-		head := fmt.Sprintf("%-8s %-13s ", found.Level, found.Area)
+		head := fmt.Sprintf("%-8s %-13s ", found.shownLevel(), found.Area)
 		command.Fill(&b, head, len(head), strings.Join(strings.Fields(text), " "))
 	}
 	if r.Plan != nil {

@@ -63,7 +63,7 @@ func (s *survey) size(ctx context.Context) error {
 	load.Keep = time.Duration(hours) * time.Hour
 	s.add(note, "size", "", "The topics have %s in %s, without their further replicas.",
 		amount.Bytes(int64(stored)), command.Plural(int64(len(partitions)), "partition"))
-	s.add(unknown, "size", "", "The load is estimated from the last hour's records on the disks, without peaks. Add yours, and your "+
+	s.add(manual, "size", "", "The load is estimated from the last hour's records on the disks, without peaks. Add yours, and your "+
 		"machines, to `millrace plan --write %.0fKB/s --keep %.0fh --readers %d --replicas %d --partitions %d`.",
 		kilobytes, hours, load.Readers, load.Replicas, load.Partitions)
 	s.Plan, err = sizing.Make(load, sizing.Machine{}, nil)

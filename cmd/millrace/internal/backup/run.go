@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/backup/store"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/metrics"
 )
@@ -116,6 +117,7 @@ func run(cmd *cobra.Command, c *command.Connection, o backup.Options, reports *r
 	quiet, leftOut := false, ""
 	var positions []string
 	o.OnPoint = func(p backup.Progress) {
+		reports.SetChecks(checkCoverage(p.Unselected))
 		reports.Enrol()
 		if p.Number == 1 {
 			fmt.Fprintln(cmd.OutOrStdout(), "This is a new backup: the location had no points.")
@@ -141,6 +143,17 @@ func run(cmd *cobra.Command, c *command.Connection, o backup.Options, reports *r
 	err = backup.Run(cmd.Context(), o)
 	reports.Stop(err)
 	return faults.Explain(err)
+}
+
+// checkCoverage evaluates the production checklist for the topics that a backup leaves out.
+func checkCoverage(unselected []string) finding.Checks {
+	checks := finding.Checks{finding.CheckCoverage: nil}
+	for _, topic := range slices.Sorted(slices.Values(unselected)) {
+		if !copyrules.OfCanary(topic) {
+			checks.Fail(finding.CheckCoverage, "the topic %s is left out", topic)
+		}
+	}
+	return checks
 }
 
 // warnOfUnmatched names the values of --exclude that match no topic. They are no error, because the topic may be created later.

@@ -20,7 +20,7 @@ func TestPlanPrintsAndExits(t *testing.T) {
 		code int
 		text string
 	}{
-		"": {0, "7 brokers with 8 TB each, and 3 small dedicated controllers. The disks decide:\n"},
+		"": {0, "7 brokers with 8 TB each, and 3 small dedicated controllers. Limited by disk space:\n"},
 		"--price disk=0.08,broker=0.20,zone=0.02": {0, "disk 53,760 (54 %), broker 12,264 (12 %), zone 33,638 (34 %)"},
 		"--local 1d --price bucket=0.02":          {0, "bucket 2,903 (100 %)"},
 		"--iops 3000":                             {0, "(half of 3,000 IOPS"},

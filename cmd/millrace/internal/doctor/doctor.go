@@ -52,7 +52,7 @@ That takes 15 s at most, writes up to 66 MiB to each disk, leaves no file behind
 
 The exit code is 1 if there is an error that is not muted, and otherwise 0. A check that could not be made is shown as skipped.
 
-With --production it evaluates each item of the production checklist as passed, failed or not checkable, and prints the fix. The exit
+With --production it evaluates the production checklist, and prints the verdict and then each item, the failures first. The exit
 code is then 1 if an item has failed, and otherwise 3 if an automatic check could not run, as for lack of a permission.`,
 		Example: `  millrace doctor
   millrace doctor -b kafka-1:9092 --output json

@@ -94,27 +94,25 @@ func (p *productionFlags) print(w io.Writer, results []checklist.Result, out com
 
 func (p *productionFlags) text(results []checklist.Result) string {
 	var b strings.Builder
-	counts := make(map[checklist.Status]int)
-	for i, r := range results {
-		if i == 0 || results[i-1].Section != r.Section {
-			fmt.Fprintf(&b, "\n%s\n", r.Section)
-		}
-		counts[r.Status]++
-		fmt.Fprintf(&b, "%-14s %s [%s]\n", r.Status, r.Text, r.ID)
-		for _, detail := range r.Details {
-			fmt.Fprintf(&b, "%-14s - %s\n", "", detail)
-		}
-		if r.Fix != "" {
-			fmt.Fprintf(&b, "%-14s → %s\n", "", r.Fix)
-		}
-	}
-	fmt.Fprintf(&b, "\n%d passed, %d failed, %d not checkable.\n",
-		counts[checklist.Passed], counts[checklist.Failed], counts[checklist.NotCheckable])
+	fmt.Fprintln(&b, checklist.Summary(results))
 	if len(p.skip) > 0 {
 		fmt.Fprintf(&b, "Skipped: %s.\n", strings.Join(p.skip, ", "))
 	}
-	if slices.ContainsFunc(results, isIncomplete) {
-		b.WriteString("The result is incomplete, because some automatic checks could not run.\n")
+	for _, outcome := range checklist.Outcomes {
+		separator := "\n"
+		for _, r := range results {
+			if r.Outcome != outcome {
+				continue
+			}
+			fmt.Fprintf(&b, "%s%-14s %s [%s]\n", separator, outcome, r.Text, r.ID)
+			separator = ""
+			for _, detail := range r.Details {
+				fmt.Fprintf(&b, "%-14s - %s\n", "", detail)
+			}
+			if r.Fix != "" {
+				fmt.Fprintf(&b, "%-14s → %s\n", "", r.Fix)
+			}
+		}
 	}
-	return strings.TrimPrefix(b.String(), "\n")
+	return b.String()
 }

@@ -94,21 +94,21 @@ func (m model) limits() (all []limit) {
 			busier = m.received()
 		}
 		all = []limit{
-			{"disk", "The disks decide", term{space.value / m.Disk, space.text + " = " + sizeText(space.value)}, false},
-			{"syncs", "The speed of the disks decides", m.diskWrites().over(rate(m.DiskSpeed).half()), true},
-			{"network", "The network decides", busier.over(rate(m.Network).half()), true},
-			{"cpu", "The processors decide", m.work().over(count(m.Cores, "core").half()), true},
+			{"disk", "Limited by disk space", term{space.value / m.Disk, space.text + " = " + sizeText(space.value)}, false},
+			{"syncs", "Limited by disk throughput", m.diskWrites().over(rate(m.DiskSpeed).half()), true},
+			{"network", "Limited by the network", busier.over(rate(m.Network).half()), true},
+			{"cpu", "Limited by CPU", m.work().over(count(m.Cores, "core").half()), true},
 		}
 	}
 	if m.Write > 0 && m.IOPS > 0 {
-		all = append(all, limit{"iops", "The IOPS of the disks decide", m.iopsLimit(), true})
+		all = append(all, limit{"iops", "Limited by disk IOPS", m.iopsLimit(), true})
 	}
 	if m.Partitions > 0 {
 		replicas := count(m.Partitions, "partition").times(count(m.Replicas, "replica"))
-		all = append(all, limit{"partitions", "The partitions decide", replicas.over(term{brokerReplicas, digits(brokerReplicas) + " a broker"}), false})
+		all = append(all, limit{"partitions", "Limited by the number of partitions", replicas.over(term{brokerReplicas, digits(brokerReplicas) + " a broker"}), false})
 	}
 	apart := term{float64(m.Replicas), counted(m.Replicas, "replica") + ", each on its own broker"}
-	return append(all, limit{"replicas", "The replicas decide", apart, false})
+	return append(all, limit{"replicas", "Limited by the replication factor", apart, false})
 }
 
 // usage predicts what so many brokers use at the peak.

@@ -28,14 +28,14 @@ func TestTheExample(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := fmt.Sprintf(`7 brokers with 8 TB each, and 3 small dedicated controllers. The disks decide:
+	want := fmt.Sprintf(`7 brokers with 8 TB each, and 3 small dedicated controllers. Limited by disk space:
   disk      3 replicas × 20 MB/s × 7 days / 0.7 full = 51.8 TB           7 brokers
   syncs     %-59s  %d
   network   60 MB/s × (2 followers + 4 readers) / half of 1.25 GB/s, +1  2
   cpu       60 MB/s × 10.1 CPU s/GB / half of 4 cores, +1                2
   replicas  3 replicas, each on its own broker                           3
 With tiered storage and one day on disk (--local 1d) the load needs 3 brokers.
-A single topic for this load: 7 partitions. --properties prints the settings.
+A single topic for this load: 7 partitions. millrace plan --properties prints the settings.
 At the peak a broker writes %s to its disk, receives 25.7 MB/s, sends 51.4 MB/s and uses 0.22 cores.
 Provision its volume with at least %s IOPS and %s, which includes headroom: it uses about %s IOPS.
 Give it 2 GB of memory or more: it takes 60 MB, and the rest is for waiting requests and to cache 30 seconds of writes.

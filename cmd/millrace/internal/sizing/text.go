@@ -32,7 +32,7 @@ func (p *Plan) String() string {
 	if p.load.Partitions == 0 {
 		fmt.Fprintf(&b, "A single topic for this load: %s. ", counted(p.Partitions, "partition"))
 	}
-	b.WriteString("--properties prints the settings.\n")
+	b.WriteString("millrace plan --properties prints the settings.\n")
 	p.writeUsage(&b)
 	p.writeYear(&b)
 	if len(p.Assumed) > 0 {
