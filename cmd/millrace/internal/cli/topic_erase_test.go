@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -186,13 +187,18 @@ func TestEraseNamesNearMatchesAndKeepsThem(t *testing.T) {
 func TestEraseWithoutAMatchPurgesTheJournalAndCompactsNothing(t *testing.T) {
 	t.Parallel()
 	s := newRiggedShell(t, 1)
-	s.cluster.CreateTopic("t", 1, "cleanup.policy", "compact")
-	s.run("ada:old-value\nada:new-value\n", "produce", "t", "-K", ":")
+	s.cluster.CreateTopic("t", 8, "cleanup.policy", "compact")
+	written := 0
+	testrun.Await(t, time.Minute, "a write through the journal, which takes several partitions in one fsync", func() bool {
+		s.run(strings.Repeat("a:old-value\nb:old-value\nc:old-value\nd:old-value\ne:old-value\n", 2), "produce", "t", "-K", ":")
+		written += 10
+		return strings.Contains(s.filesWith("old-value", 1), "journal")
+	})
 	for _, flags := range []string{" --dry-run", ""} {
 		s.tells(1, "topic erase t eve"+flags, "nothing was erased")
 		if files := s.filesWith("old-value", 1); strings.Contains(files, "journal") != (flags != "") {
 			t.Errorf("after erase%s, the value is in %s", flags, files)
 		}
 	}
-	s.is(s.run("", "consume", "t", "-F", "%v "), "old-value new-value ")
+	s.is(s.run("", "consume", "t", "-F", "%v"), strings.Repeat("old-value", written))
 }
