@@ -41,18 +41,23 @@ var JSON = connect.ConverterClass{
 }
 
 var (
-	schemasEnable    = connect.Optional("schemas.enable", true, "Include schemas within each of the serialized values and keys.", connect.Importance("HIGH"), connect.InGroup("Schemas", 0, "MEDIUM", "Enable Schemas"))
-	schemasCacheSize = connect.Optional("schemas.cache.size", 1000, "The maximum number of schemas that can be cached in this converter instance.", connect.Importance("HIGH"), connect.InGroup("Schemas", 1, "MEDIUM", "Schema Cache Size"))
-	decimalFormat    = connect.Optional("decimal.format", "BASE64", "Controls which format this converter will serialize decimals in. This value is case insensitive and can be either 'BASE64' (default) or 'NUMERIC'",
+	schemasEnable = connect.Optional("schemas.enable", true, "Whether each key or value is an envelope with the fields schema and "+
+		"payload.", connect.Importance("HIGH"), connect.InGroup("Schemas", 0, "MEDIUM", "Enable Schemas"))
+	schemasCacheSize = connect.Optional("schemas.cache.size", 1000, "How many converted schemas are cached.",
+		connect.Importance("HIGH"), connect.InGroup("Schemas", 1, "MEDIUM", "Schema Cache Size"))
+	decimalFormat = connect.Optional("decimal.format", "BASE64", "How decimals are written: BASE64 gives a string of their bytes, "+
+		"and NUMERIC a JSON number. Case is ignored.",
 		connect.Importance("LOW"), connect.InGroup("Serialization", 0, "MEDIUM", "Decimal Format"), connect.Check(func(s string) error {
 			if !strings.EqualFold(s, "BASE64") && !strings.EqualFold(s, "NUMERIC") {
 				return errors.New("it is BASE64 or NUMERIC")
 			}
 			return nil
 		}))
-	replaceNull = connect.Optional("replace.null.with.default", true, "Whether to replace fields that have a default value and that are null to the default value. When set to true, the default value is used, otherwise null is used.",
+	replaceNull = connect.Optional("replace.null.with.default", true, "Whether a null field takes the default of its schema, if it has "+
+		"one.",
 		connect.Importance("LOW"), connect.InGroup("Serialization", 1, "MEDIUM", "Replace null with default"))
-	schemaContent = connect.Optional("schema.content", "", "When set, this is used as the schema for all messages, which then have no envelope. It applies to what is read, not to what is written.",
+	schemaContent = connect.Optional("schema.content", "", "A fixed schema for reading records that have no envelope. It does not "+
+		"affect writing.",
 		connect.NullDefault(), connect.Importance("HIGH"), connect.InGroup("Schemas", 2, "MEDIUM", "Schema Content"))
 )
 

@@ -15,8 +15,8 @@ import (
 )
 
 var (
-	castSpec = connect.Required[[]string]("spec", "List of fields and the type to cast them to of the form field1:type,field2:type to cast fields of Maps or Structs. "+
-		"A single type to cast the entire value. Valid types are int8, int16, int32, int64, float32, float64, boolean, and string. Note that binary fields can only be cast to string.",
+	castSpec = connect.Required[[]string]("spec", "The casts, as FIELD:TYPE pairs, or one TYPE for the whole key or value. A type is "+
+		"string, boolean, float64, float32, int64, int32, int16 or int8. Bytes can only become a string.",
 		connect.Check(func(all []string) error { _, err := parseCasts(all); return err }))
 	cast = sided("Cast", "Casts fields, or the whole key or value, to another type.", connect.ConfigDef{castSpec, replaceNull}, newCast)
 )

@@ -11,7 +11,7 @@ import (
 )
 
 var (
-	extractName  = connect.Required[string]("field", "Field name to extract.", connect.Importance("MEDIUM"))
+	extractName  = connect.Required[string]("field", "The field that replaces the whole key or value.", connect.Importance("MEDIUM"))
 	extractField = sided("ExtractField",
 		"Replaces the key or value with one of its fields.", connect.ConfigDef{extractName, replaceNull, pathSyntax}, newExtract)
 )
@@ -62,7 +62,7 @@ func newExtract(c connect.Config) (change, error) {
 }
 
 var (
-	hoistName  = connect.Required[string]("field", "Field name for the single field that will be created in the resulting Struct or Map.", connect.Importance("MEDIUM"))
+	hoistName  = connect.Required[string]("field", "The field that wraps the original key or value.", connect.Importance("MEDIUM"))
 	hoistField = sided("HoistField",
 		"Wraps the key or value in a struct or map with a single field.", connect.ConfigDef{hoistName}, func(c connect.Config) (change, error) {
 			name := hoistName.Get(c)
@@ -82,7 +82,7 @@ var (
 )
 
 var (
-	flattenDelimiter = connect.Optional("delimiter", ".", "Delimiter to insert between field names from the input record when generating field names for the output record")
+	flattenDelimiter = connect.Optional("delimiter", ".", "The separator between the parts of a flattened field's name.")
 	flatten          = sided("Flatten", "Flattens nested fields, and joins their names with a delimiter.", connect.ConfigDef{flattenDelimiter}, newFlatten)
 )
 
@@ -206,9 +206,10 @@ func flatValues(out []connect.Value, s *connect.Schema, v connect.Value) []conne
 }
 
 var (
-	replaceExclude = connect.Optional("exclude", []string(nil), "Fields to exclude. This takes precedence over the fields to include.", connect.Formerly("blacklist"))
-	replaceInclude = connect.Optional("include", []string(nil), "Fields to include. If specified, only these fields will be used.", connect.Formerly("whitelist"))
-	replaceRenames = connect.Optional("renames", []string(nil), "Field rename mappings.", connect.Check(func(all []string) error { _, err := parseRenames(all); return err }))
+	replaceExclude = connect.Optional("exclude", []string(nil), "The fields to drop, even if include names them.",
+		connect.Formerly("blacklist"))
+	replaceInclude = connect.Optional("include", []string(nil), "The fields to keep. The default is all.", connect.Formerly("whitelist"))
+	replaceRenames = connect.Optional("renames", []string(nil), "The fields to rename, as OLD:NEW pairs.", connect.Check(func(all []string) error { _, err := parseRenames(all); return err }))
 	replaceField   = sided("ReplaceField",
 		"Drops or renames fields.", connect.ConfigDef{replaceExclude, replaceInclude, replaceRenames, replaceNull}, newReplace)
 )
@@ -303,7 +304,7 @@ func (p picked) of(d *connect.Datum, replace bool) connect.Datum {
 }
 
 var (
-	keyFields  = connect.Required[[]string]("fields", "Field names on the record value to extract as the record key.", connect.Check(notEmptyList))
+	keyFields  = connect.Required[[]string]("fields", "The fields of the value that form the new key.", connect.Check(notEmptyList))
 	valueToKey = connect.TransformClass{
 		Class: javaPackage + "ValueToKey", Version: version, Doc: "Fields of the value become the key.",
 		Config: connect.ConfigDef{keyFields, replaceNull},

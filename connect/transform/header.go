@@ -10,10 +10,11 @@ import (
 )
 
 var (
-	headerFields    = connect.Required[[]string]("fields", "Field names in the record whose values are to be copied or moved to headers.", connect.Check(notEmptyList))
-	headerNames     = connect.Required[[]string]("headers", "Header names, in the same order as the field names listed in the fields configuration property.", connect.Check(notEmptyList))
-	headerOperation = connect.Required[string]("operation", "Either move if the fields are to be moved to the headers (removed from the key/value), or copy if the fields are to be copied to the headers (retained in the key/value).", connect.OneOf("move", "copy"))
-	headerFrom      = sided("HeaderFrom", "Fields are moved or copied to headers.", connect.ConfigDef{headerFields, headerNames, headerOperation, replaceNull}, newHeaderFrom)
+	headerFields    = connect.Required[[]string]("fields", "The fields that become headers.", connect.Check(notEmptyList))
+	headerNames     = connect.Required[[]string]("headers", "One header name for each entry of fields.", connect.Check(notEmptyList))
+	headerOperation = connect.Required[string]("operation", "move takes the fields out of the record, and copy leaves them there.",
+		connect.OneOf("move", "copy"))
+	headerFrom = sided("HeaderFrom", "Fields are moved or copied to headers.", connect.ConfigDef{headerFields, headerNames, headerOperation, replaceNull}, newHeaderFrom)
 )
 
 func newHeaderFrom(c connect.Config) (change, error) {
@@ -67,7 +68,7 @@ func newHeaderFrom(c connect.Config) (change, error) {
 }
 
 var (
-	dropNames   = connect.Required[[]string]("headers", "The name of the headers to be removed.", connect.Check(notEmptyList))
+	dropNames   = connect.Required[[]string]("headers", "The headers to drop.", connect.Check(notEmptyList))
 	dropHeaders = connect.TransformClass{
 		Class: javaPackage + "DropHeaders", Version: version, Doc: "Headers with these names are removed.", Config: connect.ConfigDef{dropNames},
 		New: func(c connect.Config) (connect.Transform, error) {
@@ -82,7 +83,7 @@ var (
 
 var (
 	insertName    = connect.Required[string]("header", "The name of the header.")
-	insertLiteral = connect.Required[string]("value.literal", "The literal value that is to be set as the header value on all records.")
+	insertLiteral = connect.Required[string]("value.literal", "The constant value of the new header.")
 	insertHeader  = connect.TransformClass{
 		Class: javaPackage + "InsertHeader", Version: version, Doc: "Each record gets a header with this value.", Config: connect.ConfigDef{insertName, insertLiteral},
 		New: func(c connect.Config) (connect.Transform, error) {

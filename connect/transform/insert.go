@@ -9,16 +9,17 @@ import (
 )
 
 func insertKey(name, doc string) *connect.Key[string] {
-	return connect.Optional(name, "", doc+" Suffix with ! to make this a required field, or ? to keep it optional (the default).", connect.NullDefault())
+	return connect.Optional(name, "", doc+" The field is optional, unless its name ends with !. A final ? is ignored.",
+		connect.NullDefault())
 }
 
 var (
-	insertTopic     = insertKey("topic.field", "Field name for Kafka topic.")
-	insertPartition = insertKey("partition.field", "Field name for Kafka partition.")
-	insertOffset    = insertKey("offset.field", "Field name for Kafka offset - only applicable to sink connectors.")
-	insertTime      = insertKey("timestamp.field", "Field name for record timestamp.")
-	insertStatic    = insertKey("static.field", "Field name for static data field.")
-	insertValue     = connect.Optional("static.value", "", "Static field value, if field name configured.", connect.NullDefault())
+	insertTopic     = insertKey("topic.field", "The field that gets the record's topic.")
+	insertPartition = insertKey("partition.field", "The field that gets the record's partition.")
+	insertOffset    = insertKey("offset.field", "The field that gets the record's offset, in a sink.")
+	insertTime      = insertKey("timestamp.field", "The field that gets the record's timestamp.")
+	insertStatic    = insertKey("static.field", "The field that gets static.value.")
+	insertValue     = connect.Optional("static.value", "", "The constant for static.field.", connect.NullDefault())
 	insertField     = sided("InsertField", "Fields with the topic, partition, offset, time or a fixed text are added.",
 		connect.ConfigDef{insertTopic, insertPartition, insertOffset, insertTime, insertStatic, insertValue, replaceNull}, newInsert)
 )

@@ -10,8 +10,8 @@ import (
 )
 
 var (
-	maskFields  = connect.Required[[]string]("fields", "Names of fields to mask.", connect.Check(notEmptyList))
-	maskReplace = connect.Optional("replacement", "", "Custom value replacement, that will be applied to all 'fields' values (numeric or non-empty string values only).",
+	maskFields  = connect.Required[[]string]("fields", "The fields whose values are hidden.", connect.Check(notEmptyList))
+	maskReplace = connect.Optional("replacement", "", "The number or non-empty string that masked fields get.",
 		connect.NullDefault(), connect.NotEmpty(), connect.Importance("LOW"))
 	maskField = sided("MaskField",
 		"Masks fields with 0, false, an empty string, or the replacement.", connect.ConfigDef{maskFields, maskReplace, replaceNull}, newMask)

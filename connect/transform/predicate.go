@@ -9,7 +9,8 @@ import (
 
 var (
 	headerKey    = connect.Required[string]("name", "The header name.", connect.NotEmpty(), connect.Importance("MEDIUM"))
-	topicPattern = connect.Required[string]("pattern", "A Java regular expression for matching against the name of a record's topic.", connect.NotEmpty(), connect.Check(checkRegex), connect.Importance("MEDIUM"))
+	topicPattern = connect.Required[string]("pattern", "The Java regular expression that the whole topic name must match.",
+		connect.NotEmpty(), connect.Check(checkRegex), connect.Importance("MEDIUM"))
 )
 
 // Predicates lists the predicates.

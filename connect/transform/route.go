@@ -11,8 +11,8 @@ import (
 )
 
 var (
-	routeRegex = connect.Required[string]("regex", "Regular expression to use for matching.", connect.Check(checkRegex))
-	routeTo    = connect.Required[string]("replacement", "Replacement string.")
+	routeRegex = connect.Required[string]("regex", "The pattern that the whole topic name must match.", connect.Check(checkRegex))
+	routeTo    = connect.Required[string]("replacement", "The new topic name, in which $1 is the first group of regex.")
 
 	regexRouter = connect.TransformClass{
 		Class: javaPackage + "RegexRouter", Version: version, Doc: "Renames a topic whose whole name matches a regular expression.",
@@ -31,8 +31,10 @@ var (
 )
 
 var (
-	routeTopic = connect.Optional("topic.format", "${topic}-${timestamp}", "Format string which can contain ${topic} and ${timestamp} as placeholders for the topic and timestamp, respectively.", connect.Importance("HIGH"))
-	routeTime  = connect.Optional("timestamp.format", "yyyyMMdd", "Format string for the timestamp that is compatible with java.text.SimpleDateFormat.", connect.Importance("HIGH"),
+	routeTopic = connect.Optional("topic.format", "${topic}-${timestamp}", "The new topic name. ${topic} stands for the old one, and "+
+		"${timestamp} for the record's time.", connect.Importance("HIGH"))
+	routeTime = connect.Optional("timestamp.format", "yyyyMMdd", "The SimpleDateFormat pattern of ${timestamp}.",
+		connect.Importance("HIGH"),
 		connect.Check(func(text string) error { _, err := javadate.NewSimple(text); return err }))
 
 	timestampRouter = connect.TransformClass{

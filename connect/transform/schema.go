@@ -7,8 +7,8 @@ import (
 )
 
 var (
-	schemaName        = connect.Optional("schema.name", "", "Schema name to set.", connect.NullDefault(), connect.Importance("HIGH"))
-	schemaVersion     = connect.Optional("schema.version", 0, "Schema version to set.", connect.NullDefault(), connect.Importance("HIGH"))
+	schemaName        = connect.Optional("schema.name", "", "The schema's new name.", connect.NullDefault(), connect.Importance("HIGH"))
+	schemaVersion     = connect.Optional("schema.version", 0, "The schema's new version.", connect.NullDefault(), connect.Importance("HIGH"))
 	setSchemaMetadata = sided("SetSchemaMetadata",
 		"Sets the name or version of the schema.", connect.ConfigDef{schemaName, schemaVersion, replaceNull}, newSetSchema)
 )

@@ -40,11 +40,13 @@ func timeText(ms int64) string {
 }
 
 var (
-	timeField     = connect.Optional("field", "", "The field containing the timestamp, or empty if the entire value is a timestamp", connect.Importance("HIGH"))
-	timeTarget    = connect.Required[string]("target.type", "The desired timestamp representation: string, unix, Date, Time, or Timestamp", connect.OneOf("string", "unix", "Date", "Time", "Timestamp"))
-	timeFormat    = connect.Optional("format", "", "A SimpleDateFormat-compatible format for the timestamp. Used to generate the output when type=string or used to parse the input if the input is a string.")
-	timePrecision = connect.Optional("unix.precision", "milliseconds", "The desired Unix precision for the timestamp: seconds, milliseconds, microseconds, or nanoseconds. "+
-		"Used to generate the output when type=unix or used to parse the input if the input is a Long. Note: This SMT will cause precision loss during conversions from, and to, values with sub-millisecond components.",
+	timeField = connect.Optional("field", "", "The field to convert. The default is the whole key or value.",
+		connect.Importance("HIGH"))
+	timeTarget = connect.Required[string]("target.type", "The type to convert to: Timestamp, Date, Time, unix or string.",
+		connect.OneOf("string", "unix", "Date", "Time", "Timestamp"))
+	timeFormat    = connect.Optional("format", "", "The SimpleDateFormat pattern with which strings are parsed and written.")
+	timePrecision = connect.Optional("unix.precision", "milliseconds", "The unit of Unix times: nanoseconds, microseconds, "+
+		"milliseconds or seconds. Fractions of a millisecond are lost.",
 		connect.OneOf("nanoseconds", "microseconds", "milliseconds", "seconds"), connect.Importance("LOW"))
 	timestampConverter = sided("TimestampConverter", "Converts a timestamp to a string, a Unix time, a date, a time of day or a timestamp.",
 		connect.ConfigDef{timeField, timeTarget, timeFormat, timePrecision, replaceNull}, newTimestamp)

@@ -233,12 +233,15 @@ func (c call) compare(theirs, ours result) (differences []string) {
 		if a != b {
 			add("stdout differs")
 		}
-		if a, b := firstLine(theirs.stderr), plain(firstLine(ours.stderr)); theirs.code != 0 && a != b {
+		if a, b := firstLine(theirs.stderr), plain(firstLine(ours.stderr)); theirs.code != 0 && a != b && !description.MatchString(a) {
 			add("the first line of stderr differs")
 		}
 	}
 	return differences
 }
+
+// description matches the first line of a help text, which has other words in Millrace.
+var description = regexp.MustCompile(`^(This tool|An interactive shell) `)
 
 func unmeasured(text string) string {
 	return padding.ReplaceAllString(number.ReplaceAllString(text, "#"), "\t")

@@ -19,7 +19,8 @@ var Sink = connect.Sink{
 	CheckOffsets: func(connect.Config, map[connect.TopicPartition]int64) error { return nil }, // any will do
 }
 
-var sinkFile = connect.Optional("file", "", "Destination filename. If not specified, the standard output will be used", connect.NullDefault(), connect.Importance("HIGH"))
+var sinkFile = connect.Optional("file", "", "The file to append to. The default is stdout.",
+	connect.NullDefault(), connect.Importance("HIGH"))
 
 type sink struct {
 	within confine.Directories

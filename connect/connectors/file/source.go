@@ -33,10 +33,10 @@ var Source = connect.Source{
 }
 
 var (
-	sourceFile = connect.Optional("file", "", "Source filename. If not specified, the standard input will be used", connect.NullDefault(), connect.Importance("HIGH"))
+	sourceFile = connect.Optional("file", "", "The file to read. The default is stdin.", connect.NullDefault(), connect.Importance("HIGH"))
 
-	sourceTopic = connect.Required[string]("topic", "The topic to publish data to", connect.NotEmpty())
-	batchSize   = connect.Optional("batch.size", 2000, "The maximum number of records the source task can read from the file each time it is polled",
+	sourceTopic = connect.Required[string]("topic", "The topic that gets the lines.", connect.NotEmpty())
+	batchSize   = connect.Optional("batch.size", 2000, "The most lines that one poll returns.",
 		connect.Importance("LOW"), connect.AtLeast(1))
 )
 

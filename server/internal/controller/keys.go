@@ -83,7 +83,7 @@ func GroupKeys() []config.Key {
 		{Name: "share.auto.offset.reset", Type: config.String, Default: config.Value("latest"), Valid: reset, Importance: config.Medium,
 			Doc: "Where a share group starts in a partition that it has never read: at the latest offset, at the earliest, or a given duration " +
 				"in the past."},
-		number("share.delivery.count.limit", "5", 2, "", "The maximum number of delivery attempts for a record."),
+		number("share.delivery.count.limit", "5", 2, "", "How often a record is delivered before it is archived."),
 		number("share.heartbeat.interval.ms", "5000", 1, "", "How often in milliseconds members of a share group send heartbeats."),
 		{Name: "share.isolation.level", Type: config.String, Default: config.Value("read_uncommitted"), Valid: config.In("read_committed", "read_uncommitted"), Importance: config.Medium,
 			Doc: "Whether a share group sees records of transactions that are not committed."},

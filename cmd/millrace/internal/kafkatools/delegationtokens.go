@@ -18,7 +18,7 @@ import (
 )
 
 func runDelegationTokens(c *tool.Call) error {
-	o := tool.NewOptions("This tool helps to create, renew, expire, or describe delegation tokens.",
+	o := tool.NewOptions("Manages delegation tokens.",
 		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Help: "REQUIRED: The brokers to ask first."},
 		tool.Option{Name: "command-config", Kind: tool.Text, Help: "REQUIRED: A file of properties for the client, which must log in: brokers give no tokens to clients that they do not know."},
 		tool.Option{Name: "create", Help: "Create a token."},

@@ -46,7 +46,7 @@ func dumpLogOptions() *tool.Options {
 	for _, d := range decoders {
 		all = append(all, tool.Option{Name: d.option, Help: d.help})
 	}
-	return tool.NewOptions("This tool helps to parse a log file and dump its contents to the console, useful for debugging a seemingly corrupt log segment.", all...)
+	return tool.NewOptions("Prints and verifies log segments, indexes and snapshots.", all...)
 }
 
 func runDumpLog(c *tool.Call) error {

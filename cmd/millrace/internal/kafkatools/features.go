@@ -99,7 +99,7 @@ var featureCommands = func() []argumentCommand {
 }()
 
 func runFeatures(c *tool.Call) error {
-	if commandHelp(c, "kafka-features", "This tool manages feature flags in Kafka.", connectionArguments, featureCommands) {
+	if commandHelp(c, "kafka-features", "Describes, upgrades and downgrades feature levels.", connectionArguments, featureCommands) {
 		return nil
 	}
 	s, command, a, err := parseCommand(c, connectionArguments, featureCommands)

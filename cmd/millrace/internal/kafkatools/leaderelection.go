@@ -21,7 +21,7 @@ import (
 var electionTypes = []string{"preferred", "unclean"}
 
 func runLeaderElection(c *tool.Call) error {
-	o := tool.NewOptions("This tool attempts to elect a new leader for a set of topic partitions. The type of elections supported are preferred replicas and unclean replicas.",
+	o := tool.NewOptions("Triggers preferred or unclean leader elections.",
 		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "host:port", Help: "REQUIRED. The brokers to ask first."},
 		tool.Option{Name: "admin.config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) As --command-config."},
 		tool.Option{Name: "command-config", Kind: tool.Text, Label: "Config file", Help: "A file of properties for the client."},

@@ -41,7 +41,7 @@ type (
 )
 
 func runLogDirs(c *tool.Call) error {
-	o := tool.NewOptions("This tool helps to query log directory usage on the specified brokers.",
+	o := tool.NewOptions("Prints the log directories of brokers, with the size of each replica.",
 		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "The server(s) to use for bootstrapping", Help: "REQUIRED: the brokers to ask first"},
 		tool.Option{Name: "command-config", Kind: tool.Text, Label: "Admin client property file", Help: "A file of properties for the client."},
 		tool.Option{Name: "describe", Help: "Describe the log directories."},

@@ -34,7 +34,7 @@ var quorumCommands = []argumentCommand{
 
 func runMetadataQuorum(c *tool.Call) error {
 	const script = "kafka-metadata-quorum"
-	if commandHelp(c, script, "This tool describes kraft metadata quorum status.", connectionArguments, quorumCommands) {
+	if commandHelp(c, script, "Shows the metadata quorum, and adds or removes its voters.", connectionArguments, quorumCommands) {
 		return nil
 	}
 	s, command, a, err := parseCommand(c, connectionArguments, quorumCommands)

@@ -43,7 +43,7 @@ var reassignActions = map[string]struct {
 }
 
 func runReassignPartitions(c *tool.Call) error {
-	o := tool.NewOptions("This tool helps to move topic partitions between replicas.",
+	o := tool.NewOptions("Reassigns replicas to other brokers or log directories.",
 		tool.Option{Name: "verify", Help: "Say how far the reassignment of --reassignment-json-file is. When it is done, its throttles are removed."},
 		tool.Option{Name: "generate", Help: "Propose an assignment, and do nothing."},
 		tool.Option{Name: "execute", Help: "Begin the reassignment of --reassignment-json-file."},

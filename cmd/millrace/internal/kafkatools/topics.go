@@ -30,7 +30,7 @@ const alterTopicConfigs = " (To alter topic configurations, the kafka-configs to
 var topicsActions = []string{"create", "list", "alter", "describe", "delete"}
 
 func topicsOptions() *tool.Options {
-	return tool.NewOptions("This tool helps to create, delete, describe, or change a topic.",
+	return tool.NewOptions("Lists, describes, creates, alters and deletes topics.",
 		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first, as HOST:PORT with commas between."},
 		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A file of properties for the client, such as its security."},
 		tool.Option{Name: "list", Help: "List the topics."},

@@ -19,7 +19,7 @@ const groupsTimeout = 30 * time.Second
 var groupTypes = map[string]string{"classic": "Classic", "consumer": "Consumer", "share": "Share", "streams": "Streams"}
 
 func Groups(c *tool.Call) error {
-	o := tool.NewOptions("This tool helps to list groups of all types.",
+	o := tool.NewOptions("Lists classic, consumer, share and streams groups.",
 		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first."},
 		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A file of properties for the client."},
 		tool.Option{Name: "list", Help: "List the groups."},

@@ -19,7 +19,7 @@ import (
 )
 
 func shareGroupsOptions() *tool.Options {
-	return groupOptions("This tool helps to list, describe, reset and delete share groups.",
+	return groupOptions("Lists, describes and deletes share groups, and resets their offsets.",
 		tool.Option{Name: "timeout", Kind: tool.Long, Label: "timeout (ms)", Fallback: "30000", Help: "How long each request may take, in milliseconds."},
 		tool.Option{Name: "group", Kind: tool.Text, Label: "share group", Many: true, Help: "The share group; may be repeated for --describe and --delete."},
 		tool.Option{Name: "all-groups", Help: "All share groups."},

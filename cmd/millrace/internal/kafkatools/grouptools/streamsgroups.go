@@ -16,7 +16,7 @@ import (
 )
 
 func streamsGroupsOptions() *tool.Options {
-	return groupOptions("This tool helps to list, or describe streams groups.",
+	return groupOptions("Lists, describes and deletes streams groups, and resets their offsets.",
 		tool.Option{Name: "timeout", Kind: tool.Long, Label: "timeout (ms)", Fallback: "30000", Help: "How long each request may take, in milliseconds."},
 		tool.Option{Name: "group", Kind: tool.Text, Label: "streams group", Many: true, Help: "The streams group, which is the application.id of an application; may be repeated."},
 		tool.Option{Name: "all-groups", Help: "All streams groups."},

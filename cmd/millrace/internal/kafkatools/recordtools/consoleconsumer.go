@@ -49,7 +49,7 @@ func consoleOptions(about string, own ...tool.Option) *tool.Options {
 }
 
 func consoleConsumerOptions() *tool.Options {
-	return consoleOptions("This tool helps to read data from Kafka topics and outputs it to standard output.",
+	return consoleOptions("Prints the records of topics.",
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "The topic to consume from."},
 		tool.Option{Name: "include", Kind: tool.Text, Label: "Java regex (String)", Help: "A regular expression of the topics to consume from."},
 		tool.Option{Name: "partition", Kind: tool.Integer, Label: "partition", Help: "The partition to consume from, from its end where --offset does not say otherwise."},

@@ -28,7 +28,7 @@ const lineReaderClass = "org.apache.kafka.tools.LineMessageReader"
 const consoleReaderHelp = "How a line is read, as key=value; may be repeated: parse.key=false, parse.headers=false, ignore.error=false, key.separator=\\t, headers.delimiter=\\t, headers.separator=, headers.key.separator=: null.marker. A whole line is: h1:v1,h2:v2 TAB key TAB value."
 
 func consoleProducerOptions() *tool.Options {
-	return tool.NewOptions("This tool helps to read data from standard input and publish it to Kafka.",
+	return tool.NewOptions("Produces each line of stdin as a record.",
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "REQUIRED: The topic to send to."},
 		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first, as HOST1:PORT1,HOST2:PORT2."},
 		tool.Option{Name: "sync", Help: "Wait for each record before the next is sent."},

@@ -12,7 +12,7 @@ import (
 )
 
 func consoleShareConsumerOptions() *tool.Options {
-	return consoleOptions("This tool helps to read data from Kafka topics using share groups and outputs it to standard output.",
+	return consoleOptions("Prints the records of a topic as a member of a share group.",
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "REQUIRED: The topic to consume from."},
 		tool.Option{Name: "consumer-config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) As --command-config."},
 		tool.Option{Name: "formatter", Kind: tool.Text, Label: "class", Fallback: defaultFormatterClass, Help: "The class that prints records: DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter."},

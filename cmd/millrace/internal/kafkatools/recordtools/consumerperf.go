@@ -36,7 +36,7 @@ func readingPerfOptions(about string, own ...tool.Option) *tool.Options {
 }
 
 func consumerPerfOptions() *tool.Options {
-	return readingPerfOptions("This tool is used to verify the consumer performance.",
+	return readingPerfOptions("Measures the throughput of a consumer.",
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "The topic to consume from."},
 		tool.Option{Name: "include", Kind: tool.Text, Label: "Java regex (String)", Help: "A regular expression of the topics to consume from."},
 		tool.Option{Name: "group", Kind: tool.Text, Label: "gid", Help: "The consumer group; one of its own where it is left out."},

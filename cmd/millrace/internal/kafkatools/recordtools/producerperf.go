@@ -62,7 +62,7 @@ func ProducerPerf(c *tool.Call) error {
 	const name = "kafka-producer-perf-test"
 	synopsis := strings.Replace(tool.ArgumentUsage(name, producerPerfArguments, ""), " [-h]", "\n       [-h]", 1) // as long names have it
 	if len(c.Args) == 0 || slices.Contains(c.Args, "-h") || slices.Contains(c.Args, "--help") {
-		c.PrintHelp(synopsis, "This tool is used to verify the producer performance.", producerPerfArguments)
+		c.PrintHelp(synopsis, "Measures the throughput and latency of a producer.", producerPerfArguments)
 		return nil
 	}
 	p := &producerPerf{Call: c}

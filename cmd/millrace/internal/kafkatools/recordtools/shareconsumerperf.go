@@ -15,7 +15,7 @@ import (
 )
 
 func shareConsumerPerfOptions() *tool.Options {
-	return readingPerfOptions("This tool is used to verify the share consumer performance.",
+	return readingPerfOptions("Measures the throughput of a share group.",
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "REQUIRED: The topic to consume from."},
 		tool.Option{Name: "group", Kind: tool.Text, Label: "gid", Fallback: "perf-share-consumer", Help: "The share group."},
 		tool.Option{Name: "fetch-size", Kind: tool.Integer, Label: "size", Fallback: "1048576", Help: "How much to fetch in a request at most."},
