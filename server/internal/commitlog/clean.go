@@ -120,7 +120,11 @@ func (l *Log) Cleanable(firstDirty, limit int64, now time.Time) (Cleanable, erro
 			c.Rest += size
 		}
 		if c.Since < 0 && size > 0 {
-			if c.Since, err = seg.FirstTimestamp(); err != nil {
+			c.Since, err = seg.FirstTimestamp()
+			if err == nil && c.Since < 0 { // the records of magic 0 have no timestamp
+				c.Since, err = seg.LargestTimestamp()
+			}
+			if err != nil {
 				return c, ioError(err)
 			}
 		}

@@ -612,3 +612,15 @@ func TestACompactedSegmentMayBeDeletedBeforeItHasItsName(t *testing.T) {
 	}})
 	h.must(errors.Join(h.compactAll(nil), h.log.Err()))
 }
+
+func TestRecordsWithoutTimestampsAgeFromTheirLastWrite(t *testing.T) {
+	h := newHistory(t, 1)
+	b := record.NewBuilder(record.NewBuilderOptions())
+	b.Append(record.Record{Timestamp: -1, Key: []byte("k")})
+	if _, err := h.log.Append(b.Build(nil), AppendOptions{ProduceVersion: 12}, h.now); err != nil {
+		t.Fatal(err)
+	}
+	if c, err := h.log.Cleanable(0, 1, h.now); err != nil || c.Since != h.now.UnixMilli() {
+		t.Errorf("the records are dirty since %d, want %d: %v", c.Since, h.now.UnixMilli(), err)
+	}
+}

@@ -54,3 +54,15 @@ func TestKafkaStreamsApplicationReset(t *testing.T) {
 		{tool + "--input-topics in", "", "", "ERROR: java.lang.IllegalStateException: Consumer group 'app' is still active and has following members: "},
 	})
 }
+
+func TestKafkaStreamsApplicationResetRefusesAProtectedChangelog(t *testing.T) {
+	s := newShell(t)
+	s.cluster.CreateTopic("in", 1)
+	s.cluster.CreateTopic("app-counts-changelog", 1, "deletion.protection.enable", "true")
+	s.run("1\n2\n3\n", "produce", "in")
+	s.commit("app", "in", 2)
+	for _, flags := range []string{"--dry-run", ""} {
+		s.tells(1, "kafka-streams-application-reset --application-id app --input-topics in "+flags, "deletion.protection.enable")
+	}
+	s.tells(0, "group describe app", " 1 record")
+}

@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -83,9 +84,9 @@ func Serve(l net.Listener, o Options) *Server {
 		say(w, http.StatusOK, "in sync")
 	}))
 	mux.HandleFunc("GET /{$}", func(w http.ResponseWriter, _ *http.Request) {
-		say(w, http.StatusOK, "Millrace", "", "/metrics  figures for Prometheus", "/healthz  is the process well", "/readyz   should clients be sent here, and if not, why",
-			"/insync   has this node all that it is to have, so that another one may be stopped",
-			"/findings what this node sees that is wrong, as JSON",
+		say(w, http.StatusOK, "Millrace", "", "/metrics  Prometheus metrics", "/healthz  liveness", "/readyz   readiness for clients, with the reason",
+			"/insync   whether this node's replicas are in sync, so that another node may be stopped",
+			"/findings the problems that this node has detected, as JSON",
 			"/groups   the consumer groups that this node coordinates; /groups/NAME/explain why one has rebalanced")
 	})
 	mux.Handle(front.ProfilesPath, s.profiles(users))
@@ -156,17 +157,31 @@ func (s *Server) metrics(all prometheus.Gatherer, users *front.Login) http.Handl
 func (s *Server) scrapes(gather func(*http.Request) ([]*dto.MetricFamily, error)) http.Handler {
 	places := make(chan struct{}, scrapesMost)
 	options := promhttp.HandlerOpts{
-		ErrorLog:      slog.NewLogLogger(s.Log.Handler(), slog.LevelWarn),
 		ErrorHandling: promhttp.ContinueOnError, // one figure that is wrong takes no other away
 	}
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		select {
 		case places <- struct{}{}:
 			defer func() { <-places }()
+			options := options
+			options.ErrorLog = &scrapeLog{log: slog.NewLogLogger(s.Log.Handler(), slog.LevelWarn)}
 			promhttp.HandlerFor(prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return gather(r) }), options).ServeHTTP(w, r)
 		default:
 			say(w, http.StatusServiceUnavailable, fmt.Sprintf("%d scrapes are under way; try again later", scrapesMost))
 		}
+	})
+}
+
+// scrapeLog logs the first error of a scrape. Once the client has disconnected, every remaining metric fails alike.
+type scrapeLog struct {
+	log  promhttp.Logger
+	once sync.Once
+}
+
+// Println implements promhttp.Logger.
+func (l *scrapeLog) Println(parts ...any) {
+	l.once.Do(func() {
+		l.log.Println(parts...)
 	})
 }
 

@@ -2,6 +2,7 @@ package grouptools
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,7 +18,9 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/topics"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -87,6 +90,9 @@ func resetApplication(c *tool.Call, v *tool.Values) error {
 		return err
 	}
 	r.topics = all.Names()
+	if err := r.checkDeletable(ctx); err != nil {
+		return err
+	}
 	if v.Has("dry-run") {
 		c.Printf("----Dry run displays the actions which will be performed when running Streams Reset Tool----\n")
 	}
@@ -289,12 +295,29 @@ func (r *streamsReset) planOfFile(partitions []kafka.TopicPartition) (offsets.Ma
 	return p, nil
 }
 
-// deleteInternalTopics deletes the internal topics of the application, or some of them.
-func (r *streamsReset) deleteInternalTopics() error {
+// internalTopics returns the topics that are named like internal topics of the application.
+func (r *streamsReset) internalTopics() []string {
 	users := slices.Concat(r.Of["input-topics"], r.Of["intermediate-topics"]) // whose names may be like those of internal ones
-	topics := slices.DeleteFunc(slices.Clone(r.topics), func(topic string) bool {
+	return slices.DeleteFunc(slices.Clone(r.topics), func(topic string) bool {
 		return slices.Contains(users, topic) || !copyrules.InternalTo(topic, r.application)
 	})
+}
+
+// checkDeletable refuses a reset that would rewind the offsets and keep the state, after which the application counts its input twice.
+func (r *streamsReset) checkDeletable(ctx context.Context) error {
+	chosen := r.Of["internal-topics"]
+	return parallel.Each(ctx, r.internalTopics(), parallel.Requests, func(ctx context.Context, topic string) error {
+		if len(chosen) > 0 && !slices.Contains(chosen, topic) {
+			return nil
+		}
+		policy, _ := topics.PolicyOf(ctx, r.admin.Raw, topic) // the tool needs no permission to read the settings
+		return policy.CheckDelete()
+	})
+}
+
+// deleteInternalTopics deletes the internal topics of the application, or some of them.
+func (r *streamsReset) deleteInternalTopics() error {
+	topics := r.internalTopics()
 	which := "inferred"
 	if some := r.Of["internal-topics"]; len(some) > 0 {
 		if slices.ContainsFunc(some, func(topic string) bool { return !slices.Contains(topics, topic) }) {
@@ -309,7 +332,7 @@ func (r *streamsReset) deleteInternalTopics() error {
 			r.warn("ERROR: deleting topic %s", topic)
 		}
 		if err != nil {
-			return errors.New("java.lang.RuntimeException: Encountered an error deleting one or more topics")
+			return fmt.Errorf("java.lang.RuntimeException: Encountered an error deleting one or more topics: %v", err)
 		}
 	}
 	r.Printf("Done.\n")
