@@ -15,7 +15,7 @@ import (
 func ACLCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "acl",
-		Short: "Grant and deny permissions, and explain why a request is allowed or not",
+		Short: "Grant and deny permissions, and explain authorization decisions",
 		Long: `Acl lists and changes the access control lists of a cluster. An ACL allows or denies a principal an operation on a resource:
 
   PRINCIPAL   a user such as alice, or User:alice; '*' is all of them

@@ -139,7 +139,7 @@ func TestProduceByASubjectOrWithReferences(t *testing.T) {
 	s.fails(1, "it has shop.Refund, shop.Payment", payment, append(produce, "pay-value#Pay")...)
 	s.fails(1, "there is no file pay.avsc, and there is no subject", payment, append(produce, "pay.avsc")...)
 	s.fails(2, "--reference is for a file", payment, append(produce, "pay-value", "--reference", "a=b:1")...)
-	s.fails(0, "--value-schema pay-value writes by it", payment, "produce", "pay", "--registry", s.url)
+	s.fails(0, "--value-schema pay-value serializes them", payment, "produce", "pay", "--registry", s.url)
 }
 
 func TestASchemaDecidesTheTypesOfCSV(t *testing.T) {

@@ -70,8 +70,11 @@ func TestHelpUsesTheUsualWords(t *testing.T) {
 
 func TestHelpKeepsDescriptionsOutOfTheColumnOfCommands(t *testing.T) {
 	_, out, _ := millrace(t, "--help")
+	if lines := strings.Count(out, "\n"); lines > 70 || !strings.Contains(out, "kafka-topics") {
+		t.Errorf("the help has %d lines:\n%s", lines, out)
+	}
 	_, list, _ := strings.Cut(out, "Run a node:")
-	list, _, _ = strings.Cut(list, "Additional Commands:")
+	list, _, _ = strings.Cut(list, "Kafka's own tools")
 	root := Root()
 	for _, row := range regexp.MustCompile(`(?m)^  (\S+)(.?.?)`).FindAllStringSubmatch(list, -1) {
 		if !slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == row[1] }) || row[2] != "  " {

@@ -30,7 +30,7 @@ func kafkaCommand(s kafkatools.Script) *cobra.Command {
 
 // addKafka adds Kafka's own tools to the root.
 func addKafka(root *cobra.Command) {
-	root.AddGroup(&cobra.Group{ID: command.KafkaGroup, Title: "Kafka's own tools, also when the binary is called by these names, with or without .sh:"})
+	root.AddGroup(&cobra.Group{ID: command.KafkaGroup, Title: "Kafka's own tools, also as names of the binary, with or without .sh:"})
 	for _, s := range kafkatools.All() {
 		root.AddCommand(kafkaCommand(s))
 	}

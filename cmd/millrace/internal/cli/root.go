@@ -137,7 +137,7 @@ func Root() *cobra.Command {
 		Short: "A replicated commit log that speaks Kafka's protocol",
 		Long: `Millrace is an event-streaming platform in one binary that speaks Apache Kafka's protocol.
 
-  millrace up                        start a node on this machine, with nothing to configure
+  millrace up                        start a local node without configuration
   millrace topic create greetings    create a topic
   millrace produce greetings         write lines to it
   millrace consume greetings -f      read them, and follow new ones

@@ -14,7 +14,7 @@ import (
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Show and change the configs of topics, groups, brokers and the cluster",
+		Short: "Show and change topic, group, broker and cluster configs",
 		Long: `Config shows and changes configs on a running cluster. They belong to
 
   topic NAME     one topic

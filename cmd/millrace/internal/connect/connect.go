@@ -291,9 +291,7 @@ With --secrets it prints a file for "connect create".`,
 				return err
 			}
 			if !secrets {
-				var declared []connectors.Setting // none from a worker before Kafka 3.2
-				_ = c.read(cmd, "/connector-plugins/"+url.PathEscape(config["connector.class"])+"/config", &declared)
-				shown := connectors.WithoutSecrets(config, declared)
+				shown := c.withoutSecrets(cmd, config)
 				if !maps.Equal(shown, config) {
 					cmd.PrintErrln("Values that may have a secret are hidden; --secrets prints them.")
 				}

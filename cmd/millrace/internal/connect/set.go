@@ -58,11 +58,31 @@ func (c workerClient) set() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		keys := strings.Join(command.SortedKeys(patch), ", ") // any value may be a secret
+		keys := strings.Join(command.SortedKeys(patch), ", ")
 		fmt.Fprintf(cmd.OutOrStdout(), "%s %s of connector %s.\n", command.Did(cmd, "Changed", "Would change"), keys, name)
+		if command.DryRun(cmd) {
+			c.printChanges(cmd, command.SortedKeys(patch), stored, wanted)
+		}
 		return nil
 	}
 	return cmd
+}
+
+// withoutSecrets returns a configuration that can be printed.
+func (c workerClient) withoutSecrets(cmd *cobra.Command, config map[string]string) map[string]string {
+	var declared []connectors.Setting // none from a worker before Kafka 3.2
+	_ = c.read(cmd, "/connector-plugins/"+url.PathEscape(config["connector.class"])+"/config", &declared)
+	return connectors.WithoutSecrets(config, declared)
+}
+
+func (c workerClient) printChanges(cmd *cobra.Command, keys []string, stored, wanted map[string]string) {
+	before, after := c.withoutSecrets(cmd, stored), c.withoutSecrets(cmd, wanted)
+	for _, key := range keys {
+		fmt.Fprintf(cmd.OutOrStdout(), "  %s: from %s to %s\n", key, cmp.Or(before[key], "(none)"), cmp.Or(after[key], "(none)"))
+	}
+	if stored["topics"] != wanted["topics"] {
+		command.Unchecked(cmd, "whether the topics exist, which a worker does not report; compare them with `millrace topic list`")
+	}
 }
 
 // parsePatch returns the new values by key, with nil for a key to remove.

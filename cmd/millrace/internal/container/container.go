@@ -29,7 +29,7 @@ func commandIn(here func() variables.Container) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "container",
 		GroupID: command.NodeGroup,
-		Short:   "Start a node from the environment variables of Kafka's container images",
+		Short:   "Start a node from the environment variables of Kafka's images",
 		Long: `The image millrace-kafka runs these two commands in place of the scripts of apache/kafka, confluentinc/cp-kafka and
 bitnami/kafka. They read KAFKA_* and KAFKA_CFG_*. Without a broker's variables, SCHEMA_REGISTRY_*, KAFKA_REST_* or CONNECT_* select
 that service. docs/reference/container.md has the rules.`,

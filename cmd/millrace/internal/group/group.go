@@ -21,7 +21,7 @@ import (
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "group",
-		Short:   "List, describe, explain, reset and delete consumer groups, share groups and streams groups",
+		Short:   "Inspect, reset and delete consumer, share and streams groups",
 		GroupID: command.ClientGroup,
 		Args:    cobra.ArbitraryArgs,
 		RunE:    command.Parent,

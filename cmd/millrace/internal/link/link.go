@@ -21,7 +21,7 @@ import (
 func Command() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "link",
-		Short: "Replicate topics from another Kafka with the same offsets, and migrate clients",
+		Short: "Replicate another Kafka with the same offsets, and migrate clients",
 		Long: `A cluster link replicates topics from a running source cluster, byte for byte, with the same offsets and consumer group
 offsets. A linked topic, also called a copy, is readable immediately. It accepts writes after it is promoted.
 

@@ -17,7 +17,7 @@ func SimulateCommand() *cobra.Command {
 	var o simulate.Options
 	cmd := &cobra.Command{
 		Use:   "simulate",
-		Short: "Simulate crashes and network partitions in a cluster, and check that it loses no data",
+		Short: "Simulate crashes and network partitions, and check for data loss",
 		Long: `Runs controllers and brokers through crashes, power failures, network partitions, flipped bits and delayed requests, in
 memory and on a simulated clock. It opens no file and no port. The seed decides all that happens.
 

@@ -282,7 +282,7 @@ func produce(cmd *cobra.Command, o produceOptions, topic string, files []string)
 		w.policy, _ = topics.PolicyOf(cmd.Context(), w.Client, topic) // a producer needs no permission to read the settings
 	}
 	if o.input != "json" && o.input != "files" && !o.quiet { // these two have the bytes that the user wants
-		o.schemas.warnOfSubject(cmd, topic)
+		o.schemas.warnOfSubject(cmd, o.Address, topic)
 	}
 	if command.DryRun(cmd) {
 		if w.check, err = w.checker(cmd, compressed); err != nil {

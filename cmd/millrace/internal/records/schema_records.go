@@ -171,9 +171,10 @@ func (o *recordSchemas) encode(ctx context.Context, s *serde.Serde, topic string
 // subjectTimeout bounds the question whether a topic has a schema.
 const subjectTimeout = time.Second
 
-// adviser returns the registry that is asked whether a topic has a schema; nil unless the user has named one.
-func (o *recordSchemas) adviser(cmd *cobra.Command) *serde.Registry {
-	if o.value != "" || o.URL == "off" || !command.BesideRegistry.Named(cmd) {
+// adviser returns the registry that is asked whether a topic has a schema, or nil. The default registry is asked only about the
+// default cluster, because `millrace up` starts both.
+func (o *recordSchemas) adviser(cmd *cobra.Command, bootstrap string) *serde.Registry {
+	if o.value != "" || o.URL == "off" || (!command.BesideRegistry.Named(cmd) && bootstrap != command.DefaultListen) {
 		return nil
 	}
 	registry, err := o.Dial()
@@ -184,8 +185,8 @@ func (o *recordSchemas) adviser(cmd *cobra.Command) *serde.Registry {
 }
 
 // warnOfSubject says so if the values of a topic have a schema that the command was not given.
-func (o *recordSchemas) warnOfSubject(cmd *cobra.Command, topic string) {
-	registry := o.adviser(cmd)
+func (o *recordSchemas) warnOfSubject(cmd *cobra.Command, bootstrap, topic string) {
+	registry := o.adviser(cmd, bootstrap)
 	if registry == nil {
 		return
 	}
@@ -193,7 +194,7 @@ func (o *recordSchemas) warnOfSubject(cmd *cobra.Command, topic string) {
 	defer cancel()
 	subject := serde.TopicName(topic, "", false)
 	if _, _, err := registry.Version(ctx, subject); err == nil {
-		cmd.PrintErrf("millrace: the topic has a schema, and its consumers may not read these values; --value-schema %s writes by it\n",
+		cmd.PrintErrf("millrace: the topic has a schema, so its consumers may fail on these values; --value-schema %s serializes them\n",
 			subject)
 	}
 }

@@ -1,6 +1,7 @@
 package records
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 
@@ -13,7 +14,7 @@ import (
 func TestProduceWithoutASchemaAsksOnlyARegistryThatIsNamed(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	for line, asks := range map[string]bool{
-		"":                                  false,
+		"":                                  true,
 		"--bootstrap-server 127.0.0.1:1":    false,
 		"--bootstrap-server kafka.invalid":  false,
 		"--registry off":                    false,
@@ -26,7 +27,8 @@ func TestProduceWithoutASchemaAsksOnlyARegistryThatIsNamed(t *testing.T) {
 		if err := cmd.ParseFlags(strings.Fields(line)); err != nil {
 			t.Fatal(err)
 		}
-		if got := o.adviser(cmd) != nil; got != asks {
+		bootstrap := cmp.Or(cmd.Flag("bootstrap-server").Value.String(), command.DefaultListen)
+		if got := o.adviser(cmd, bootstrap) != nil; got != asks {
 			t.Errorf("with %q a registry is asked: %v", line, got)
 		}
 	}

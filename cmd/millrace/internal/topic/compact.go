@@ -112,7 +112,7 @@ func compactTopic(cmd *cobra.Command, c *command.Cluster, name string) error {
 		if done == len(partitions) {
 			bar.End()
 			after := total(replicas)
-			fmt.Fprintf(cmd.OutOrStdout(), "Compacted topic %s: %s, there were %s.\n", name, command.Size(after.Size), command.Size(before.Size))
+			fmt.Fprintf(cmd.OutOrStdout(), "Compacted topic %s: from %s to %s.\n", name, command.Size(before.Size), command.Size(after.Size))
 			if after.Uncompacted > 0 {
 				fmt.Fprintf(cmd.OutOrStdout(), "%s are not compacted: they are younger than min.compaction.lag.ms, lie behind an open transaction, or were written since.\n", command.Size(after.Uncompacted))
 			}
