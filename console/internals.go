@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"strings"
 
-	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -47,5 +47,5 @@ func (c *content) fields(m wire.Message) {
 
 // isInternal reports whether a topic belongs to the brokers, or by its usual name to the schema registry, Connect or a mirror.
 func isInternal(topic string) bool {
-	return kafka.IsInternalTopic(topic) || client.IsServiceTopic(topic)
+	return kafka.IsInternalTopic(topic) || copyrules.IsServiceTopic(topic)
 }

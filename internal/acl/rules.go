@@ -144,23 +144,28 @@ func (e *entry) concerns(principal, host string) bool {
 	return (e.principal == principal || e.principal == AnyUser) && (e.host == Wildcard || e.host == host)
 }
 
-// covers reports whether an entry is about an operation. What allows to read, write, delete or alter allows to describe, and what
-// allows to alter settings allows to see them; what denies the one does not deny the other.
-func (e *entry) covers(operation int8) bool {
-	if e.operation == operation || e.operation == All {
-		return true
-	}
-	if e.permission != Allow {
-		return false
-	}
+func (e *entry) covers(operation int8) bool { return Includes(e.permission, e.operation, operation) }
+
+// Includes reports whether an ACL with a permission for the operation named applies to the operation asked.
+func Includes(permission, named, asked int8) bool {
+	return named == asked || named == All || (permission == Allow && slices.Contains(ImpliedBy(asked), named))
+}
+
+// ImpliedBy returns the other operations whose allow also allows an operation. A deny implies nothing. The slice is shared.
+func ImpliedBy(operation int8) []int8 {
 	switch operation {
 	case Describe:
-		return e.operation == Read || e.operation == Write || e.operation == Delete || e.operation == Alter
+		return implyDescribe
 	case DescribeConfigs:
-		return e.operation == AlterConfigs
+		return implyDescribeConfigs
 	}
-	return false
+	return nil
 }
+
+var (
+	implyDescribe        = []int8{Read, Write, Delete, Alter}
+	implyDescribeConfigs = []int8{AlterConfigs}
+)
 
 // AllowedAny reports whether a principal may do an operation on any resource of a type (KIP-679). An entry that allows counts
 // unless one that denies covers all that it allows. Implied operations do not count, as in Apache Kafka.

@@ -66,17 +66,8 @@ func includesHosts(a, b acl.Entry) bool {
 	return errA == nil && errB == nil && x.Unmap().WithZone("") == y.Unmap().WithZone("")
 }
 
-// includesOperation follows the authorizer, in which an allow also gives the permission to describe.
 func includesOperation(e acl.Entry, operation int8) bool {
-	switch {
-	case e.Operation == operation, e.Operation == acl.All:
-		return true
-	case e.Permission != acl.Allow:
-		return false
-	case operation == acl.Describe:
-		return slices.Contains([]int8{acl.Read, acl.Write, acl.Delete, acl.Alter}, e.Operation)
-	}
-	return operation == acl.DescribeConfigs && e.Operation == acl.AlterConfigs
+	return acl.Includes(e.Permission, e.Operation, operation)
 }
 
 // shared returns a narrowed to the requests to which b applies too, as one ACL for each operation.

@@ -50,6 +50,12 @@ func (c SchemaComparison) Misreads(topic string, sample schemalog.IDs) (_ schema
 	return c.source.ClashOf(topic, sample, c.clashes)
 }
 
+// UsesRegistry reports whether a sample of records has ids of the source's registry. If the registries clash, a copier refuses such a
+// topic unless it has read all records.
+func (c SchemaComparison) UsesRegistry(sample schemalog.IDs) bool {
+	return len(c.source.SubjectsOf(sample)) > 0
+}
+
 // SchemaScanBytes is how much a copier reads of whole topics in search of clashing ids. It samples the topics that do not fit.
 const SchemaScanBytes = 256 << 20
 

@@ -1,10 +1,12 @@
 package copyrules
 
 import (
+	"math"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -59,6 +61,24 @@ func IsLinkKey(key string) bool {
 
 // SourceKeys returns the Decisive and the Layout settings, sorted. A read-only copy takes them from its source. The slice is shared.
 func SourceKeys() []string { return sourceKeys }
+
+// OldTimestampKey was both bounds of a record's timestamp before Kafka 3.6. Until 4.0 it still gave its value to a bound without a limit.
+const OldTimestampKey = "message.timestamp.difference.max.ms"
+
+// TimestampSuccessors returns the settings to which a copy gives the value of OldTimestampKey. value returns an effective setting of
+// the original, or "".
+func TimestampSuccessors(value func(key string) string) (keys []string) {
+	if value(OldTimestampKey) == "" {
+		return nil
+	}
+	for _, key := range []string{"message.timestamp.after.max.ms", "message.timestamp.before.max.ms"} {
+		ms, err := config.ParseInt64(value(key))
+		if err != nil || ms == math.MaxInt64 {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
 
 // minSegmentBytes is the lowest segment.bytes of Millrace and Apache Kafka 4. Earlier releases of Kafka accept less.
 const minSegmentBytes = 1 << 20

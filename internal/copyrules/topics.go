@@ -10,6 +10,10 @@ import (
 // SchemasTopic is the default topic of a schema registry.
 const SchemasTopic = "_schemas"
 
+// ProvenanceTopic is where a mirror in provenance mode stores the state of a region's partitions. Each key is a JSON object with the
+// field "topic".
+const ProvenanceTopic = "mm2-provenance.internal"
+
 // Role is what a topic is used for.
 type Role string
 
@@ -20,7 +24,7 @@ const (
 	// Changelog backs a state store of a streams application.
 	Changelog Role = "changelog"
 	// Repartition carries records between the tasks of a streams application, as the subscription topics of a foreign-key join do too.
-	// The application deletes the records that it has processed, so a copier that misses those has lost nothing.
+	// The application deletes the records that it has processed: see Purged.
 	Repartition Role = "repartition"
 	// Schemas is the topic of a schema registry.
 	Schemas Role = "schemas"
@@ -62,6 +66,29 @@ func RoleOf(topic string) Role {
 // InternalTo reports whether a topic is named like an internal topic of a streams application.
 func InternalTo(topic, application string) bool {
 	return strings.HasPrefix(topic, application+"-") && RoleOf(topic).OfStreams()
+}
+
+// PurgedBy reports whether a topic is named like a repartition topic of a group's streams application.
+func PurgedBy(topic, group string) bool {
+	return RoleOf(topic) == Repartition && InternalTo(topic, group)
+}
+
+// Purged reports whether the offset that a group has committed shows that its streams application has processed the records below
+// gapEnd. A copier that has missed those has lost nothing. The topic's name alone does not show that.
+func Purged(topic, group string, committed, gapEnd int64) bool {
+	return PurgedBy(topic, group) && committed >= gapEnd
+}
+
+// MayBeChangelog also accepts the names of other libraries than Kafka Streams, such as Quix Streams.
+func MayBeChangelog(topic string) bool { return strings.Contains(topic, "changelog") }
+
+// IsServiceTopic reports whether a topic has one of the default names under which the schema registry, Connect or a mirror keeps its
+// state. Lists hide these topics, so it accepts fewer names of Connect than RoleOf does.
+func IsServiceTopic(topic string) bool {
+	if strings.HasPrefix(topic, "connect-") {
+		return RoleOf(topic) == Connect && slices.Contains([]string{"-configs", "-offsets", "-status"}, topic[strings.LastIndex(topic, "-"):])
+	}
+	return topic == SchemasTopic || strings.HasPrefix(topic, "mm2-") || strings.HasSuffix(topic, ".checkpoints.internal")
 }
 
 // OfCanary reports whether a topic is named like one of `millrace cluster test`. Each run creates and deletes its own topics, and

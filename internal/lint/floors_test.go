@@ -49,7 +49,7 @@ var levels = map[level][]string{
 	},
 	1: {
 		"internal/aws", "internal/backupproto", "internal/balance", "internal/bundleproto", "internal/finding", "internal/gssapi/...",
-		"internal/keystore", "internal/linkproto", "internal/pace", "internal/record", "internal/verifyproto", "internal/wire/...",
+		"internal/keystore", "internal/linkproto", "internal/record", "internal/verifyproto", "internal/wire/...",
 		"server/internal/memnet", "server/internal/streak", "internal/certname", "internal/topicpolicy",
 	},
 	2: {
@@ -58,7 +58,7 @@ var levels = map[level][]string{
 		"server/internal/codecs",
 		"internal/copyrules/...", "internal/expiry",
 	},
-	3: {"server/internal/commitlog/...", "server/internal/fetchsession", "server/internal/oldformat", "server/internal/tier/..."},
+	3: {"internal/pace", "server/internal/commitlog/...", "server/internal/fetchsession", "server/internal/oldformat", "server/internal/tier/..."},
 	4: {
 		"server/internal/digest", "server/internal/fetcher", "server/internal/logdir/...", "server/internal/metadata",
 		"server/internal/quorum", "server/internal/replication", "server/internal/tiering",

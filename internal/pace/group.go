@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -91,7 +92,7 @@ func MeasureUncommitted(lags []Lag) {
 		if l.At != nil || l.Start == nil || l.End == nil {
 			continue
 		}
-		auxiliary := len(l.Members) == 0 || committing[l.Members[0].ID] && !l.Uncompacted || strings.Contains(l.Topic, "changelog")
+		auxiliary := len(l.Members) == 0 || committing[l.Members[0].ID] && !l.Uncompacted || copyrules.MayBeChangelog(l.Topic)
 		if len(committed) > 0 && !committed[l.Topic] && auxiliary {
 			continue
 		}

@@ -1,7 +1,6 @@
 package topics
 
 import (
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -26,7 +25,7 @@ func DeletionWarning(topic string) string {
 		return topic + " is an internal topic. If it is deleted, " + harm + "."
 	}
 	harm := serviceTopics[copyrules.RoleOf(topic)]
-	if harm == "" && client.IsServiceTopic(topic) {
+	if harm == "" && copyrules.IsServiceTopic(topic) {
 		harm = "a mirror loses its state, and may replicate records again or fail to translate offsets"
 	}
 	if harm == "" {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
+	"github.com/millrace-io/millrace/internal/acl"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/effects"
 )
@@ -125,10 +126,12 @@ func authorizer(ctx context.Context, c *command.Cluster) (s authorizerSettings, 
 	return s, nil
 }
 
-// implied are the operations that allow another one as well.
-var implied = map[kmsg.ACLOperation][]kmsg.ACLOperation{
-	kmsg.ACLOperationDescribe:        {kmsg.ACLOperationRead, kmsg.ACLOperationWrite, kmsg.ACLOperationDelete, kmsg.ACLOperationAlter},
-	kmsg.ACLOperationDescribeConfigs: {kmsg.ACLOperationAlterConfigs},
+// implying returns the operations that allow another one as well.
+func implying(operation kmsg.ACLOperation) (all []kmsg.ACLOperation) {
+	for _, code := range acl.ImpliedBy(int8(operation)) {
+		all = append(all, kmsg.ACLOperation(code))
+	}
+	return all
 }
 
 // decide says whether something is allowed, and by what, in the order in which a broker decides: super users, entries that deny, entries that
@@ -149,7 +152,7 @@ func (s authorizerSettings) decide(asked access.Rule, rules []access.Rule) (allo
 		switch covers := r.Operation == asked.Operation || r.Operation == kmsg.ACLOperationAll; {
 		case r.Permission == kmsg.ACLPermissionTypeDeny && covers:
 			return false, "the entry `" + r.String() + "` denies it"
-		case r.Permission == kmsg.ACLPermissionTypeAllow && (covers || slices.Contains(implied[asked.Operation], r.Operation)) && allows == nil:
+		case r.Permission == kmsg.ACLPermissionTypeAllow && (covers || slices.Contains(implying(asked.Operation), r.Operation)) && allows == nil:
 			allows = r
 		}
 	}

@@ -126,11 +126,11 @@ func leastRules(seen []access.Rule) (rules []access.Rule) {
 	for r := range all {
 		if r.Pattern == kmsg.ACLResourcePatternTypePrefixed && slices.ContainsFunc(seen, func(other access.Rule) bool {
 			return other.Pattern == kmsg.ACLResourcePatternTypeLiteral && other.Principal == r.Principal && other.Kind == r.Kind &&
-				(other.Operation == r.Operation || slices.Contains(implied[r.Operation], other.Operation))
+				(other.Operation == r.Operation || slices.Contains(implying(r.Operation), other.Operation))
 		}) {
 			continue
 		}
-		if !slices.ContainsFunc(implied[r.Operation], func(stronger kmsg.ACLOperation) bool {
+		if !slices.ContainsFunc(implying(r.Operation), func(stronger kmsg.ACLOperation) bool {
 			other := r
 			other.Operation = stronger
 			return all[other]

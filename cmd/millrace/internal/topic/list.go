@@ -7,11 +7,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
-	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/usage"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -58,7 +58,7 @@ registry, Connect and mirrors keep their state, as the console does. A pipe, --o
 		hideServices, hidden := !internal && !out.JSON && len(args) == 0 && command.Terminal(cmd.OutOrStdout()), int64(0)
 		var topics []kadm.TopicDetail
 		for _, d := range all.Sorted() {
-			if hideServices && client.IsServiceTopic(d.Topic) {
+			if hideServices && copyrules.IsServiceTopic(d.Topic) {
 				hidden++
 				continue
 			}
