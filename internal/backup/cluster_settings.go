@@ -18,13 +18,16 @@ import (
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// decisiveKeys decide which records a topic accepts and keeps. They are stored even at their defaults, which a target may not share.
-var decisiveKeys = []string{"cleanup.policy", "retention.ms", "retention.bytes", "delete.retention.ms", "min.compaction.lag.ms",
-	"max.message.bytes", "message.timestamp.type",
-	"segment.ms", "segment.jitter.ms"} // brokers call these defaults even if they follow from log.roll.hours
+// storedAtDefault reports whether a setting is stored even at its default, which a target may not share. Brokers call the times of
+// segments defaults even if they follow from log.roll.hours.
+func storedAtDefault(key string) bool {
+	return copyrules.PortabilityOf(key) == copyrules.Decisive || key == copyrules.OldTimestampKey ||
+		key == "segment.ms" || key == "segment.jitter.ms"
+}
 
 // topicsAtOnce bounds the memory for responses with all keys of topics.
 const topicsAtOnce = 1000
@@ -54,7 +57,7 @@ func describedOf(entries configs.Entries) (d described) {
 		case strings.HasPrefix(e.Name, kafka.TopicLink+"."): // links are not restored
 		case e.Source == kmsg.ConfigSourceDynamicTopicConfig:
 			d.Configs[e.Name] = *e.Value
-		case e.Source != kmsg.ConfigSourceDefaultConfig || slices.Contains(decisiveKeys, e.Name):
+		case e.Source != kmsg.ConfigSourceDefaultConfig || storedAtDefault(e.Name):
 			d.Inherited[e.Name] = *e.Value
 		}
 	}

@@ -6,9 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/record"
 )
 
@@ -124,6 +126,10 @@ func (w *writer) beginCopies(ctx context.Context) {
 	now := w.now()
 	needy := slices.DeleteFunc(slices.Clone(w.partitions), func(p *partition) bool { return p.leader.node < 0 || !w.needsCopy(p, now) })
 	starts, err := w.source.offsets(ctx, needy, logStart)
+	groups := sync.OnceValue(func() []format.Group {
+		read, _ := w.source.groups(ctx, w.view, w.groups, false) // without its group, a gap counts as missed
+		return read
+	})
 	for i, p := range needy {
 		if starts[i] < 0 {
 			p.startErr = err
@@ -134,8 +140,10 @@ func (w *writer) beginCopies(ctx context.Context) {
 		switch old := p.current; {
 		case old == nil:
 			p.current = c
-			w.noteStart(p)
-		case old.ended() && (p.topic.purged() || old.awaitsLink()):
+			if !p.purgedBelow(c.First, groups) {
+				w.noteStart(p)
+			}
+		case old.ended() && (old.awaitsLink() || p.purgedBelow(c.First, groups)):
 			p.current, p.renewal = c, nil
 		case old.ended():
 			missed := max(0, c.First-old.Next)
@@ -149,14 +157,30 @@ func (w *writer) beginCopies(ctx context.Context) {
 	}
 }
 
+// purgedBelow reports whether a streams application has processed the records of its repartition topic below an offset.
+func (p *partition) purgedBelow(start int64, groups func() []format.Group) bool {
+	tp := p.name()
+	if start == 0 || copyrules.RoleOf(tp.Topic) != copyrules.Repartition {
+		return false
+	}
+	for _, g := range groups() {
+		for _, o := range g.Offsets {
+			if o.Topic == tp.Topic && o.Partition == tp.Partition && copyrules.Purged(tp.Topic, g.Name, o.Offset, start) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // noteStart reports the records that were deleted before a partition without a copy got one.
 func (w *writer) noteStart(p *partition) {
 	start := p.current.First
-	if p.origin == afterDamage && start > p.copiedTo && !p.topic.purged() {
+	if p.origin == afterDamage && start > p.copiedTo {
 		w.Log.Warn("the source has deleted records that are not in the backup", "partition", p.name().String(), "missed", start-p.copiedTo)
 		w.miss(p, start-p.copiedTo)
 	}
-	if start == 0 || p.origin == fromStart || p.origin == afterDamage || p.topic.linked || p.topic.purged() {
+	if start == 0 || p.origin == fromStart || p.origin == afterDamage || p.topic.linked {
 		return
 	}
 	w.Log.Warn("the first records of a new partition are not in the backup", "partition", p.name().String(), "start", start)

@@ -15,7 +15,6 @@ import (
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/backup/format"
-	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -40,9 +39,6 @@ func (t *topic) setting(key string) string {
 }
 
 func (t *topic) compacted() bool { return strings.Contains(t.setting("cleanup.policy"), "compact") }
-
-// purged reports whether Kafka Streams deletes the records that it has processed. That is no loss.
-func (t *topic) purged() bool { return copyrules.RoleOf(t.name) == copyrules.Repartition }
 
 // deleteRetention is how long the source keeps a tombstone.
 func (t *topic) deleteRetention() time.Duration {

@@ -141,6 +141,7 @@ func (r *Restore) openView(ctx context.Context) (err error) {
 			return err
 		}
 		t.ID, t.Configs, t.promoted = r.idOf(t.Name, t.ID), portable(t.Configs), r.hasLeft(t.Name)
+		t.renameOldKeys()
 		for _, p := range t.Partitions {
 			t.bytes += r.view.Index.Bytes(p.Copy)
 		}

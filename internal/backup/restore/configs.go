@@ -49,6 +49,14 @@ func portable(settings map[string]string) map[string]string {
 	return kept
 }
 
+// renameOldKeys replaces the settings of an old source by those that have their effect here.
+func (t *topic) renameOldKeys() {
+	for _, key := range copyrules.TimestampSuccessors(t.Value) {
+		t.Configs[key] = t.Value(copyrules.OldTimestampKey)
+	}
+	delete(t.Configs, copyrules.OldTimestampKey)
+}
+
 // has reports whether cleanup.policy has a policy. An empty list keeps all records.
 func (t *topic) has(policy string) bool {
 	_, own := t.Configs[keyCleanup]

@@ -141,3 +141,24 @@ func TestALinkNamesASuspectIDWithoutTheSchemasOfItsSource(t *testing.T) {
 	target.register(1, "people-value", "Person", "")
 	says(t, must(target.linkTo(source).Behind(t.Context())), "the schema id 1, which is people-value")
 }
+
+func TestAPromotionFindsAClashInTheMiddleOfALongTopic(t *testing.T) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	source, target := sourceOfCases(t), start(t, secured...)
+	for s, schema := range map[*site]string{source: "Refund", target: "another Refund"} {
+		s.CreateTopic(copyrules.SchemasTopic, 1)
+		s.register(1, "shop.Refund", schema, "")
+	}
+	for _, last := range []string{"\x00\x00\x00\x00\x01", "text"} {
+		var plain []*kgo.Record
+		for range 11_000 {
+			plain = append(plain, &kgo.Record{Topic: copycases.Topic, Key: []byte("k"), Value: []byte("text")})
+		}
+		check(source.client.ProduceSync(source.ctx, plain...).FirstErr())
+		source.write(source.client, copycases.Topic, last)
+	}
+	link := target.linkTo(source)
+	says(t, must(link.Behind(t.Context())), "Only a sample")
+	says(t, must(link.Plan(t.Context(), links.Choice{})).Findings, "the id 1 is")
+}

@@ -136,7 +136,7 @@ func (r *Restore) check(ctx context.Context) error {
 	}
 	checks := []func(context.Context, *cluster) error{r.countBrokers, r.checkNames, r.checkDropped, r.checkGroups, r.checkRewinds,
 		r.checkDeleted, r.checkTopicSettings, r.checkDisk, r.checkDefaults, r.checkInherited, r.checkGroupSettings, r.checkQuotas,
-		r.checkPolicies, r.checkUsers, r.checkACLs, r.checkTopicRights, r.checkSchemas, r.noteOtherRegistries}
+		r.checkPolicies, r.checkUsers, r.checkACLs, r.checkTopicRights, r.checkSchemas, r.noteOtherRegistries, r.checkMirrored}
 	if r.o.offsetsAlone() {
 		checks = []func(context.Context, *cluster) error{r.checkGroups, r.checkRewinds}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -34,5 +35,14 @@ func TestRetentionGrowsByTheAgeOfThePoint(t *testing.T) {
 		if got := *one.final(r.growth())[0].Value; got != want {
 			t.Errorf("retention.ms of %s becomes %s, want %s", was, got, want)
 		}
+	}
+}
+
+func TestARestoredTopicKeepsTheTimestampLimitOfAnOldKafka(t *testing.T) {
+	var old topic
+	old.Configs, old.Inherited = map[string]string{}, map[string]string{copyrules.OldTimestampKey: "9223372036854775807"}
+	old.renameOldKeys()
+	if old.Value("message.timestamp.after.max.ms") != "9223372036854775807" {
+		t.Errorf("got %v", old.Configs)
 	}
 }

@@ -58,6 +58,7 @@ type Request struct {
 
 	SkipDamaged       bool // offsets that cannot be read are left out
 	IgnoreSchemas     bool // schema ids may mean other schemas in the target's registry
+	IgnoreMirror      bool // no other region has the records of the mirrored topics
 	Without           []Part
 	OriginalRetention bool // retention.ms and min.compaction.lag.ms do not grow by the age of the point
 }

@@ -60,16 +60,15 @@ func (t *topic) mayUseSchemas() bool {
 }
 
 func (r *Restore) compareSchemas(ctx context.Context, schemas format.Topic) error {
-	saved, err := r.savedSchemas(ctx, schemas)
-	if err != nil {
+	saved, present := schemalog.New(), schemalog.New()
+	if err := r.readSaved(ctx, schemas, saved.AddStored); err != nil {
 		return err
 	}
-	present, err := r.presentSchemas(ctx)
-	if err != nil {
+	if err := r.readPresent(ctx, copyrules.SchemasTopic, present.AddStored); err != nil {
 		return fmt.Errorf("reading %s: %w", copyrules.SchemasTopic, err)
 	}
 	compared := copyrules.CompareSchemas(saved, present)
-	var misread, sampled []string
+	var misread, unproven, sampled []string
 	budget := int64(copyrules.SchemaScanBytes)
 	var example schemalog.Clash
 	for _, t := range r.topics {
@@ -87,9 +86,14 @@ func (r *Restore) compareSchemas(ctx context.Context, schemas format.Topic) erro
 		}
 		if clash, found := compared.Misreads(t.original, ids); found {
 			misread, example = append(misread, t.Name), clash
+		} else if !whole && compared.UsesRegistry(ids) {
+			unproven = append(unproven, t.Name)
 		} else if !whole {
 			sampled = append(sampled, t.Name)
 		}
+	}
+	if len(unproven) > 0 {
+		r.Plan.refuse("%s; --ignore-schemas accepts that", compared.SampleWarning(unproven))
 	}
 	if len(sampled) > 0 {
 		r.Plan.note("%s", compared.SampleWarning(sampled))
@@ -105,14 +109,13 @@ func (r *Restore) compareSchemas(ctx context.Context, schemas format.Topic) erro
 	return nil
 }
 
-// savedSchemas reads the registry's topic from the backup.
-func (r *Restore) savedSchemas(ctx context.Context, t format.Topic) (*schemalog.Log, error) {
+// readSaved reads a topic from the backup, whether it is restored or not.
+func (r *Restore) readSaved(ctx context.Context, t format.Topic, each func(record.Record)) error {
 	index, err := r.o.Backup.Index(ctx, r.point, []format.Topic{t}, nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	log := schemalog.New()
-	return log, readPartitions(ctx, index, t.Partitions, log.AddStored)
+	return readPartitions(ctx, index, t.Partitions, each)
 }
 
 func readPartitions(ctx context.Context, index *format.Index, partitions []format.Partition, each func(record.Record)) error {
@@ -126,26 +129,26 @@ func readPartitions(ctx context.Context, index *format.Index, partitions []forma
 	return nil
 }
 
-// presentSchemas reads the registry's topic from the target.
-func (r *Restore) presentSchemas(ctx context.Context) (*schemalog.Log, error) {
-	detail, err := scan.Describe(ctx, r.o.Client, copyrules.SchemasTopic)
+// readPresent reads a topic of the target.
+func (r *Restore) readPresent(ctx context.Context, name string, each func(record.Record)) error {
+	detail, err := scan.Describe(ctx, r.o.Client, name)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	t := scan.Topic{Client: r.o.Client, Detail: detail}
-	ranges, err := t.Ranges(ctx, []int32{0})
+	ranges, err := t.Ranges(ctx, detail.Partitions.Numbers())
 	if err != nil {
-		return nil, err
+		return err
 	}
-	log, reading := schemalog.New(), t.Scan(ranges, new(scan.Meter))
+	reading := t.Scan(ranges, new(scan.Meter))
 	err = reading.Run(ctx, func(read *scan.Record) error {
-		log.AddStored(read.Record)
+		each(read.Record)
 		return nil
 	})
 	if err == nil && len(reading.Problems) > 0 {
 		err = errors.New(reading.Problems[0])
 	}
-	return log, err
+	return err
 }
 
 func (r *Restore) allIDs(ctx context.Context, t *topic) (schemalog.IDs, error) {
