@@ -14,6 +14,12 @@ const StandbyKey = "link.standby"
 // copies in the standby, 2. the clusters share no topic, 3. the active cluster takes itself for a new standby, and follows the other.
 const ActiveKey = "link.standby.active"
 
+// LocalKey is the setting of a standby link with patterns for the principals that each cluster manages itself.
+const LocalKey = "link.local.principals"
+
+// ConnectorsAheadKey is the setting in which a forced promotion names the source connectors whose offsets are ahead of their records.
+const ConnectorsAheadKey = "link.connectors.ahead"
+
 // IsStandby reports whether a link with these settings is in standby mode.
 func IsStandby(settings map[string]string) bool { return config.IsTrue(settings[StandbyKey]) }
 
@@ -26,6 +32,14 @@ const (
 	Writable = "it accepts writes here"
 	// NotFollowing begins the note that names the topics of this cluster whose copies in the source do not replicate.
 	NotFollowing = "the other cluster is not replicating"
+	// SwapBlocked begins the note about the link of the other cluster, if that could not promote all its copies.
+	SwapBlocked = "the standby is not ready"
+	// Unready and Doubt begin the notes of a round: what makes a failover wrong, and what the link cannot verify.
+	Unready, Doubt = "not ready: ", "unknown: "
+	// Unreported begins the notes about what a view lacks.
+	Unreported = "the source did not report"
+	// NameTaken ends the note of a topic that is not copied because this cluster has another of that name.
+	NameTaken = "a topic of this name exists here"
 	// LeftAlone begins the note of a group for which the link commits nothing, because it is in use here.
 	LeftAlone = "left alone"
 )

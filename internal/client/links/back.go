@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -28,9 +27,12 @@ type Return struct {
 	Partitions int    `json:"partitions"`
 	// Swap says that the other side is not promoted yet. It copies the rest, so nothing is cut.
 	Swap bool `json:"swap"`
-	// Lost counts the offsets here that the other side never copied or has deleted. Cut is the most that one partition has of them.
+	// Lost counts the offsets here that need a cut. Cut is the most that one partition has of them.
 	Lost int64 `json:"lost"`
 	Cut  int64 `json:"cut"`
+	// Expired counts the offsets below the other side's log starts. They are part of Lost, except in standby mode, where both clusters
+	// have one retention, and in the repartition topics of a streams application.
+	Expired int64 `json:"expired"`
 	// Connectors are those that workers with this status topic are running. Note says that, or why it is unknown.
 	Connectors []string `json:"connectors,omitempty"`
 	Note       string   `json:"note,omitempty"`
@@ -85,6 +87,9 @@ func (l *Link) Back(ctx context.Context, names []string, cut int64) ([]Return, e
 	}
 	if l.CheckOnly {
 		return all, nil
+	}
+	if len(names) == 0 && l.Settings[linkproto.ConnectorsAheadKey] != "" && !all[0].Swap { // a drill has ended
+		_ = l.apply(ctx, change(resourceLink, l.Name, nil, linkproto.ConnectorsAheadKey)) // otherwise its finding says how to unset it
 	}
 	if err := l.awaitClosed(ctx, slices.Concat(whole, shortened)); err != nil {
 		return nil, fmt.Errorf("the topics are linked, but writes may be under way while `millrace link status %s` says closing: %w", l.Name, err)
@@ -164,62 +169,14 @@ func (l *Link) returns(ctx context.Context, topics localTopics, named bool) (all
 			return nil, refusef("the source's copy of %s lacks the first %s, which a swap would delete here too; "+
 				"run `millrace link restart` for it there", t.name, amount.Of(lost, "record"))
 		}
-		if !r.Swap {
-			if err := l.countLost(ctx, &r, theirs); err != nil {
-				return nil, err
-			}
-		}
 		all = append(all, r)
 	}
-	return all, nil
-}
-
-// followersTimeout is how long the other side of a planned swap may take to notice a new topic or leader.
-const followersTimeout = 15 * time.Second
-
-// awaitFollowers returns a view of the source in which a planned swap of some topics can be completed.
-func (l *Link) awaitFollowers(ctx context.Context, topics localTopics, named bool) (*sourceView, error) {
-	for deadline := time.Now().Add(followersTimeout); ; {
-		source, err := l.lookAtSource(ctx, topics.names())
-		if err != nil {
-			return nil, err
+	return parallel.Map(ctx, all, parallel.Requests, func(ctx context.Context, r Return) (_ Return, err error) {
+		if !r.Swap {
+			err = l.countLost(ctx, &r, source.topics[r.Topic], source)
 		}
-		err = checkFollowers(source)
-		if err == nil && !named && l.standby() {
-			err = l.checkAllCopied(topics, source)
-		}
-		if err == nil || time.Now().After(deadline) || retry.Sleep(ctx, 5*pollEvery) != nil {
-			return source, err
-		}
-	}
-}
-
-func checkFollowers(source *sourceView) error {
-	for _, note := range source.Notes {
-		if strings.HasPrefix(note, linkproto.NotFollowing) {
-			return refusef("%s, so neither cluster would accept writes; `millrace link status` there shows why", note)
-		}
-	}
-	return nil
-}
-
-// checkAllCopied refuses a planned swap of a whole cluster that would leave topics of the link behind.
-func (l *Link) checkAllCopied(topics localTopics, source *sourceView) error {
-	wanted, swap := linkproto.PatternsOf(l.Settings, kafka.LinkTopics), false
-	var uncopied []string
-	for _, t := range topics {
-		excluded := l.Settings[kafka.LinkLeft+t.name] != "" && !l.promoted(t)
-		if theirs := source.topics[t.name]; !source.lacks(t.name) && l.related(t, theirs) {
-			swap = swap || theirs.Link != ""
-		} else if wanted.Match(t.name) && !excluded && !copyrules.OfCanary(t.name) {
-			uncopied = append(uncopied, t.name)
-		}
-	}
-	if !swap || len(uncopied) == 0 {
-		return nil
-	}
-	return refusef("the other cluster has no copy of %s; `millrace link status` there shows why, and "+
-		"`millrace link alter %s --set %sTOPIC=true` leaves a topic here", kafka.SomeOf(uncopied), l.Name, kafka.LinkLeft)
+		return r, err
+	})
 }
 
 // related reports whether one of two topics was copied from the other. Without an id, only a promotion by this link shows that.
@@ -230,7 +187,7 @@ func (l *Link) related(t localTopic, theirs *sourceTopic) bool {
 		theirs.TopicID.IsZero() && l.promoted(t) && !slices.ContainsFunc(theirs.SourcePartitions, unknown)
 }
 
-func (l *Link) countLost(ctx context.Context, r *Return, theirs *sourceTopic) error {
+func (l *Link) countLost(ctx context.Context, r *Return, theirs *sourceTopic, source *sourceView) error {
 	detail, err := scan.Describe(ctx, l.client, r.Topic)
 	if err != nil {
 		return err
@@ -244,12 +201,16 @@ func (l *Link) countLost(ctx context.Context, r *Return, theirs *sourceTopic) er
 	for _, p := range theirs.SourcePartitions {
 		starts[p.PartitionIndex] = p.StartOffset
 	}
+	purged := slices.ContainsFunc(source.SourceGroups, func(g wire.DescribeConfigsResponseSourceGroups) bool {
+		return copyrules.PurgedBy(r.Topic, g.GroupID) && slices.Contains(g.Topics, r.Topic)
+	})
 	markers := l.pendingMarkers(ctx, r.local)
 	ranges, err := (&scan.Topic{Client: l.client, Detail: detail}).Ranges(ctx, numbers)
 	for _, has := range ranges {
 		last := max(0, has.To-max(has.From, common[has.Partition]))
 		first := max(0, min(starts[has.Partition], has.To-last)-has.From)
-		if copyrules.RoleOf(r.Topic) == copyrules.Repartition { // the application there keeps deleting what it has processed
+		r.Expired += first
+		if purged || l.standby() {
 			first = 0
 		}
 		lost := first + last + markers[has.Partition]

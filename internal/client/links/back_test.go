@@ -2,6 +2,7 @@ package links_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/testrun"
@@ -37,11 +39,14 @@ func promoteAll(t *testing.T, source, here *kafkatest.Cluster) *links.Link {
 
 func TestBackCountsNoRecordsThatAnApplicationHasPurged(t *testing.T) {
 	t.Parallel()
-	for topic, want := range map[string]int64{"orders": 1, "app-by-key-repartition": 0} {
+	for topic, want := range map[string]int64{"orders": 1, "orders-repartition": 1, "app-by-key-repartition": 0} {
 		source := startWith(t, topic)
 		l := promoteAll(t, source, kafkatest.Start(t))
 		_, err := kadm.NewClient(source.Client()).DeleteRecords(t.Context(), kadm.Offsets{topic: {0: {Topic: topic, At: 1}}})
 		noError(t, err)
+		read := kadm.Offsets{topic: {0: {Topic: topic, At: 1, LeaderEpoch: -1}}}
+		admin := kadm.NewClient(source.Client())
+		noError(t, faults.Settled(t.Context(), func() error { return admin.CommitAllOffsets(t.Context(), "app", read) }))
 		if plan, err := l.PlanBack(t.Context(), nil); err != nil || plan[0].Cut != want {
 			t.Errorf("got %+v, %v; want a cut of %d", plan, err, want)
 		}
@@ -95,5 +100,34 @@ func TestOnlyAStandbyRefusesBackWhileAWorkerRunsConnectors(t *testing.T) {
 		if (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), "are running sink") {
 			t.Errorf("%+v: got %v", c, err)
 		}
+	}
+}
+
+func TestVerifyAcceptsATopicThatAFailbackHasCreated(t *testing.T) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	source, here := startWith(t, "orders"), kafkatest.Start(t)
+	promoteAll(t, source, here)
+	l, err := links.Open(t.Context(), here.Client(), "far")
+	noError(t, err)
+	now := time.Now()
+	write := func(c *kafkatest.Cluster, value string) {
+		noError(t, c.Client().ProduceSync(t.Context(), &kgo.Record{Topic: "refunds", Value: []byte(value), Timestamp: now}).FirstErr())
+	}
+	fails := func() bool {
+		found, err := l.Verify(t.Context(), nil, func(links.Verified) {}, nil)
+		noError(t, err)
+		return slices.ContainsFunc(found, func(f links.Finding) bool { return f.Blocks })
+	}
+	for _, c := range []*kafkatest.Cluster{here, source} {
+		c.CreateTopic("refunds", 1)
+		write(c, "mirrored")
+	}
+	if fails() {
+		t.Error("a mirrored record counts as lost")
+	}
+	write(source, "only there")
+	if !fails() {
+		t.Error("a record that only the source has is accepted")
 	}
 }

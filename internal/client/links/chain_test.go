@@ -39,7 +39,11 @@ func linkOrders(t *testing.T, source, here *kafkatest.Cluster, ready bool, text 
 
 func TestAPlanNamesAProducerIDThatBothClustersHaveGiven(t *testing.T) {
 	t.Parallel()
-	linkOrders(t, startWith(t, "orders"), startWith(t, "own"), true, "is in use at the source, and here in own")
+	const text = "is in use at the source, and here in own"
+	status, err := linkOrders(t, startWith(t, "orders"), startWith(t, "own"), true, text).Assess(t.Context())
+	if err != nil || !strings.Contains(fmt.Sprint(status.Doubts), text) {
+		t.Errorf("got %+v, %v", status, err)
+	}
 }
 
 func TestAForcedPromotionNamesASharedProducerIDOfALostSource(t *testing.T) {

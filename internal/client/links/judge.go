@@ -22,6 +22,8 @@ type Finding struct {
 	Text   string `json:"text"`
 	Blocks bool   `json:"blocks"`
 	Lasts  bool   `json:"lasts"` // it blocks, and waiting does not help
+	// Unknown marks a note about something that could not be compared.
+	Unknown bool `json:"unknown,omitempty"`
 
 	// passing marks what only concerns the moment of a promotion, such as lag and running clients.
 	passing bool
@@ -29,6 +31,8 @@ type Finding struct {
 	members bool
 	// unready marks a note that makes a standby not ready. It does not stop a promotion, during which neither cluster accepts writes.
 	unready bool
+	// nameTaken marks a topic that is not copied because this cluster has another of that name.
+	nameTaken bool
 }
 
 func (f Finding) String() string {
@@ -54,6 +58,11 @@ func (all *findings) refuse(topic, format string, args ...any) {
 // note adds something that stays behind or changes, and loses no record or offset.
 func (all *findings) note(topic, format string, args ...any) {
 	*all = append(*all, Finding{Topic: topic, Text: fmt.Sprintf(format, args...)})
+}
+
+// doubt adds a note about something that could not be compared. It blocks nothing, but a standby is not known to be ready.
+func (all *findings) doubt(topic, format string, args ...any) {
+	*all = append(*all, Finding{Topic: topic, Text: fmt.Sprintf(format, args...), Unknown: true})
 }
 
 // fail adds the error of a request, which passes if a retry may help.
@@ -135,6 +144,8 @@ func (l *Link) judge(e *evidence) []Finding {
 		case strings.HasPrefix(note, linkproto.Chained):
 			text := note + "; `millrace link promote` there comes first, or --force leaves behind what has not arrived"
 			all = append(all, Finding{Text: text, Blocks: true, Lasts: true, passing: true})
+		case strings.HasPrefix(note, linkproto.Unreported), strings.HasSuffix(note, linkproto.MaybeChained):
+			all.doubt("", "%s", note)
 		default:
 			all.note("", "%s", note)
 		}
@@ -164,7 +175,7 @@ func (l *Link) judgeCopy(all *findings, t localTopic, ours Topic, e *evidence) {
 		all.refuse(t.name, "%s", l.lostNote(ours))
 	}
 	if ours.Missed > 0 {
-		all.note(t.name, "the source deleted %s before they were copied", amount.Of(ours.Missed, "record"))
+		all.note(t.name, "%s", missedNote(ours))
 	}
 }
 
@@ -270,6 +281,9 @@ func (l *Link) judgeRound(all *findings, e *evidence) {
 	if e.round == nil {
 		return
 	}
+	for _, text := range notesOf(e.round, linkproto.Unready) {
+		*all = append(*all, Finding{Text: text, unready: true})
+	}
 	names := e.chosen.names()
 	chosen := func(topic string) bool {
 		_, is := slices.BinarySearch(names, topic)
@@ -285,9 +299,11 @@ func (l *Link) judgeRound(all *findings, e *evidence) {
 		case strings.HasPrefix(why, linkproto.Writable): // it is promoted already
 			all.note(t.Name, "%s", why)
 		case why == "":
-			all.refuse(t.Name, "it is new at the source, and its copy has only begun; run the command again")
+			const text = "it is new at the source, and its copy has only begun; run the command again"
+			*all = append(*all, Finding{Topic: t.Name, Text: text, Blocks: true, Lasts: true, passing: true})
 		default:
 			all.refuse(t.Name, "it is not copied: %s; `millrace link alter %s --set %s%s=true` leaves it behind", why, l.Name, kafka.LinkLeft, t.Name)
+			(*all)[len(*all)-1].nameTaken = why == linkproto.NameTaken
 		}
 	}
 	for _, g := range e.round.CopiedGroups {
@@ -342,7 +358,13 @@ func (l *Link) judgeLeftovers(all *findings, e *evidence) {
 	if slices.ContainsFunc(e.now.source.Notes, func(note string) bool { return strings.HasPrefix(note, linkproto.GroupsUnknown) }) {
 		return
 	}
-	copied, theirs, copies := linkproto.PatternsOf(l.Settings, kafka.LinkGroups), e.now.source.groupTopics(), e.copies.names()
+	copied, theirs := linkproto.PatternsOf(l.Settings, kafka.LinkGroups), e.now.source.groupTopics()
+	var copies []string
+	for i, t := range e.copies { // a source that hides a topic, or has lost its records, says nothing about its offsets
+		if _, err := e.now.source.topic(t.name); err == nil && e.now.copies[i].State != Stopped {
+			copies = append(copies, t.name)
+		}
+	}
 	for _, id := range slices.Sorted(maps.Keys(e.offsets)) {
 		topics := slices.DeleteFunc(slices.Sorted(maps.Keys(e.offsets[id].Fetched)), func(topic string) bool {
 			_, isCopy := slices.BinarySearch(copies, topic)
@@ -356,6 +378,7 @@ func (l *Link) judgeLeftovers(all *findings, e *evidence) {
 		if l.standby() && !e.acting {
 			f.Text += ", and may skip records; delete the group here, and the link copies the source's offsets again"
 			f.unready = len(theirs[id]) > 0 // a group that the source lacks may be this cluster's own, or out of use
+			f.Unknown = !f.unready
 		}
 		*all = append(*all, f)
 	}

@@ -1,9 +1,11 @@
 package links
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 func TestEqualEndsAreEnoughOnlyIfTheLogsWereCompared(t *testing.T) {
@@ -22,6 +24,26 @@ func TestEqualEndsAreEnoughOnlyIfTheLogsWereCompared(t *testing.T) {
 		judgeEnds(&all, localTopic{name: "t"}, Topic{Partitions: []Partition{c.here}}, source, source)
 		if blocks := len(all) == 1 && all[0].Blocks; blocks != c.blocks {
 			t.Errorf("%s: found %+v", name, all)
+		}
+	}
+}
+
+func TestAStandbyWithAnOldSynchronizationIsNotReady(t *testing.T) {
+	for ageMs, ready := range map[int64]bool{4_000: true, 90_000: false} {
+		var all findings
+		status := &Status{SyncedMs: &ageMs}
+		new(Link).judgeSyncAge(&all, status)
+		if r := status.readiness(Passive, all); r.Ready != ready {
+			t.Errorf("after %d ms: %+v", ageMs, r)
+		}
+	}
+}
+
+func TestNoNameHidesMissedRecords(t *testing.T) {
+	for _, topic := range []string{"orders", "orders-repartition"} {
+		reports := map[kafka.TopicPartition]*leaderReport{{Topic: topic}: {&wire.DescribeLogDirsResponseLink{Missed: 90}, 0}}
+		if got := new(Link).summarize(localTopic{name: topic, partitions: 1}, reports); !strings.Contains(got.Note, "deleted 90 records") {
+			t.Errorf("got %+v", got)
 		}
 	}
 }

@@ -54,7 +54,9 @@ type Link struct {
 	CheckOnly bool              // Pause, Resume, Restart, Back and Delete make their checks and change nothing
 	// IgnoreWorkers lets Back proceed in standby mode while Connect workers run connectors.
 	IgnoreWorkers bool
-	client        *kgo.Client
+	// IgnoreGroups lets Back proceed in standby mode although the standby lacks the offsets of groups.
+	IgnoreGroups bool
+	client       *kgo.Client
 }
 
 func (l *Link) paused() bool { return config.IsTrue(l.Settings[kafka.LinkPaused]) }

@@ -38,6 +38,9 @@ type Choice struct {
 	IgnoreSchemas bool     // schema ids may mean other schemas in this cluster's registry
 	FromBackup    bool     // the source has no groups but those that the link copies, and no members
 	Force         bool     // nothing is waited for
+
+	// surveying says that Topics has all copies, and that no promotion is planned yet.
+	surveying bool
 }
 
 // standStill is how long the ends at the source must stay the same.
@@ -79,7 +82,7 @@ func (l *Link) compareCopies(ctx context.Context, c Choice) (findings, error) {
 	if all = all.where(l.copies); err != nil || len(all) == 0 {
 		return nil, err
 	}
-	c.Topics = all.names()
+	c.Topics, c.surveying = all.names(), true
 	lasting, err := l.lasting(ctx, all, c)
 	if err != nil {
 		return nil, err
@@ -102,6 +105,9 @@ func (l *Link) lasting(ctx context.Context, topics localTopics, c Choice) ([]Fin
 	for _, note := range e.now.source.Notes {
 		if strings.HasPrefix(note, linkproto.Chained) {
 			all.note("", "%s; that cluster may have further records, so run `millrace link verify` at the source too", note)
+		}
+		if strings.HasPrefix(note, linkproto.GroupsUnknown) && !c.IgnoreGroups { // judge only waits for them
+			all.doubt("", "%s", note)
 		}
 	}
 	return all, nil
@@ -177,7 +183,11 @@ func (l *Link) gather(ctx context.Context, topics localTopics, c Choice) (e *evi
 		e.round, e.noRound = l.lastRound(ctx)
 		return e, nil
 	}
-	if e.round, e.noRound = l.round(ctx, c.Topics); errors.Is(e.noRound, kerr.ClusterAuthorizationFailed) { // a user who may only look
+	only := c.Topics
+	if c.surveying { // the brokers then report this round in the status
+		only = nil
+	}
+	if e.round, e.noRound = l.round(ctx, only); errors.Is(e.noRound, kerr.ClusterAuthorizationFailed) { // a user who may only look
 		e.round, e.noRound = l.lastRound(ctx)
 	}
 	e.offsets = l.localOffsets(ctx, e.now.source)

@@ -55,7 +55,7 @@ func (all localTopics) partitionSet() kadm.TopicsSet {
 
 func judgeProducerIDs(all *findings, shared map[int64]string) {
 	for _, id := range slices.Sorted(maps.Keys(shared)) {
-		all.note("", "the producer id %d is in use at the source, and here in %s; restart one of the two producers "+
+		all.doubt("", "the producer id %d is in use at the source, and here in %s; restart one of the two producers "+
 			"before both write to a promoted topic, or a batch may be dropped as a duplicate", id, shared[id])
 	}
 }

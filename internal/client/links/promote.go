@@ -85,6 +85,7 @@ func (l *Link) Promote(ctx context.Context, c Choice, patience time.Duration, wa
 		return nil, fmt.Errorf("the topics are promoted, but not all partitions take writes yet; `millrace link status %s` shows them: %w", l.Name, err)
 	}
 	p.done.TookMs = time.Since(began).Milliseconds()
+	p.rememberConnectors(ctx)
 	if !c.Force {
 		p.done.Findings = append(p.done.Findings, p.lateWrites(ctx, min(max(patience, sourcePatience), readPatience))...)
 	}
@@ -98,6 +99,7 @@ type promoting struct {
 	last           *sourceView // at the time of the decision; nil if it was forced
 	done           *Promotion
 	schemas        func() findings // compares them once
+	ahead          []string        // the source connectors whose offsets are ahead of their records
 }
 
 func (p *promoting) await(ctx context.Context, until time.Time, waiting func([]Finding)) error {
@@ -177,8 +179,9 @@ func (p *promoting) takeStock(ctx context.Context) (err error) {
 	defer cancel()
 	for _, f := range append(p.judge(e), p.checkSchemas(comparing, p.copies, p.Choice)...) {
 		text, _, _ := strings.Cut(f.Text, "; `") // the advice comes too late
-		p.done.Findings = append(p.done.Findings, Finding{Topic: f.Topic, Text: text})
+		p.done.Findings = append(p.done.Findings, Finding{Topic: f.Topic, Text: text, Unknown: f.Unknown})
 	}
+	p.done.Findings = append(p.done.Findings, p.checkConnectors(ctx, e)...)
 	p.done.Findings = append(p.done.Findings, p.openTransactions(ctx)...)
 	return nil
 }

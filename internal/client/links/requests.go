@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -258,6 +259,16 @@ func (l *Link) view(ctx context.Context, question wire.DescribeConfigsRequestLin
 		v.topics[t.Name] = t
 	}
 	return v, nil
+}
+
+// note returns the first note with a prefix, or "".
+func (v *sourceView) note(prefix string) string {
+	for _, note := range v.Notes {
+		if strings.HasPrefix(note, prefix) {
+			return note
+		}
+	}
+	return ""
 }
 
 // lacks reports whether the source has no topic of this name.

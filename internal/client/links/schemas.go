@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/internal/schemalog"
 	"github.com/millrace-io/millrace/kafka"
@@ -24,10 +26,10 @@ func (l *Link) checkSchemas(ctx context.Context, copies localTopics, c Choice) f
 		return nil
 	}
 	const risk = "this cluster's registry may decode copied records with the wrong schema"
-	all, err := l.compareSchemas(ctx, copies)
+	all, err := l.compareSchemas(ctx, copies, c)
 	switch {
 	case isDenied(err) && !l.standby(): // the source may have no registry at all
-		all.note("", "%s; a permission to compare the schemas is missing: %v", risk, err)
+		all.doubt("", "%s; a permission to compare the schemas is missing: %v", risk, err)
 	case err != nil:
 		all.refuse("", "%s, and the schemas cannot be compared: %v; `millrace link promote --ignore-schemas` accepts that", risk, err)
 	}
@@ -38,7 +40,7 @@ func isDenied(err error) bool {
 	return errors.Is(err, kerr.TopicAuthorizationFailed) || errors.Is(err, kerr.ClusterAuthorizationFailed)
 }
 
-func (l *Link) compareSchemas(ctx context.Context, copies localTopics) (all findings, _ error) {
+func (l *Link) compareSchemas(ctx context.Context, copies localTopics, c Choice) (all findings, _ error) {
 	topics, err := l.topics(ctx)
 	if err != nil {
 		return nil, err
@@ -46,12 +48,12 @@ func (l *Link) compareSchemas(ctx context.Context, copies localTopics) (all find
 	own := slices.DeleteFunc(slices.Clone(topics), func(t localTopic) bool { return l.copies(t) == nil || l.promoted(t) })
 	for _, t := range own {
 		if copyrules.MayBeOtherRegistry(t.name, t.partitions, t.settings[keyCleanup]) {
-			all.note("", "%s", copyrules.OtherRegistryWarning(t.name))
+			all.doubt("", "%s", copyrules.OtherRegistryWarning(t.name))
 		}
 	}
 	switch i := slices.Index(topics.names(), copyrules.SchemasTopic); {
 	case i < 0 && l.hidesSchemas(ctx):
-		all.note("", "schema ids are not compared, which needs DESCRIBE_CONFIGS and READ on %s here", copyrules.SchemasTopic)
+		all.doubt("", "schema ids are not compared, which needs DESCRIBE_CONFIGS and READ on %s here", copyrules.SchemasTopic)
 		return all, nil
 	case i < 0, l.copies(topics[i]) == nil:
 		return all, nil
@@ -67,7 +69,7 @@ func (l *Link) compareSchemas(ctx context.Context, copies localTopics) (all find
 	case err != nil:
 		return all, err
 	}
-	clashes, err := l.judgeSchemas(ctx, copies, theirs, ours)
+	clashes, err := l.judgeSchemas(ctx, copies, theirs, ours, c)
 	return append(all, clashes...), err
 }
 
@@ -99,12 +101,15 @@ func (l *Link) judgeUnknownSchemas(ctx context.Context, copies, own localTopics,
 	for _, t := range own {
 		ownSubjects[t.name+"-key"], ownSubjects[t.name+"-value"] = true, true
 	}
-	for _, t := range copies {
-		ids, _, _ := l.findIDs(ctx, t.name, new(int)) // a sample that fails has no ids
-		for _, id := range slices.Sorted(maps.Keys(ids)) {
+	samples := make([]schemalog.IDs, len(copies))
+	parallel.Do(len(copies), verifiedAtOnce, func(i int) {
+		samples[i], _, _ = l.findIDs(ctx, copies[i].name, 0, new(int)) // a sample that fails has no ids
+	})
+	for i, t := range copies {
+		for _, id := range slices.Sorted(maps.Keys(samples[i])) {
 			subjects := ours.SubjectsOf(schemalog.IDs{id: true})
 			if len(subjects) > 0 && !slices.ContainsFunc(subjects, func(subject string) bool { return !ownSubjects[subject] }) {
-				all.note(t.name, "its records have the schema id %d, which is %s in this cluster's registry, and so probably the wrong "+
+				all.doubt(t.name, "its records have the schema id %d, which is %s in this cluster's registry, and so probably the wrong "+
 					"schema; keep its consumers and producers on the source's registry", id, kafka.SomeOf(subjects))
 				break
 			}
@@ -113,37 +118,61 @@ func (l *Link) judgeUnknownSchemas(ctx context.Context, copies, own localTopics,
 	return all
 }
 
-func (l *Link) judgeSchemas(ctx context.Context, copies localTopics, theirs, ours *schemalog.Log) (all findings, _ error) {
+func (l *Link) judgeSchemas(ctx context.Context, copies localTopics, theirs, ours *schemalog.Log, c Choice) (all findings, _ error) {
 	compared := copyrules.CompareSchemas(theirs, ours)
 	if compared.Verdict != copyrules.SchemasClash {
 		if compared.Verdict == copyrules.SchemasMissing {
-			all.note("", "this cluster's registry lacks schemas of the source, such as %s", compared.Missing[0])
+			all.doubt("", "this cluster's registry lacks schemas of the source, such as %s", compared.Missing[0])
 		}
 		return all, nil
 	}
-	var unread error
-	var sampled []string
-	budget := copyrules.SchemaScanBytes
-	for _, t := range copies {
-		ids, whole, err := l.findIDs(ctx, t.name, &budget)
-		if err != nil {
-			unread = fmt.Errorf("reading %s: %w", t.name, err)
+	const shortTopicOffsets = 20_000
+	s := clashSearch{link: l, compared: compared, budget: copyrules.SchemaScanBytes, usesRegistry: map[string]bool{}}
+	sampled := s.search(ctx, copies.names(), shortTopicOffsets)
+	if s.unread == nil && !c.surveying && !c.Force {
+		sampled = s.search(ctx, sampled, math.MaxInt64)
+		unproven := slices.DeleteFunc(slices.Clone(sampled), func(topic string) bool { return !s.usesRegistry[topic] })
+		if len(unproven) > 0 {
+			s.found.refuse("", "%s; `millrace link promote --ignore-schemas` accepts that", compared.SampleWarning(unproven))
 		}
-		if clash, found := compared.Misreads(t.name, ids); found {
-			all.refuse(t.name, "this cluster's registry would decode its records with the wrong schema: the id %d is %s at the source, and another "+
-				"schema here, %s. Keep its consumers and producers on the source's registry; "+
+		sampled = slices.DeleteFunc(sampled, func(topic string) bool { return s.usesRegistry[topic] })
+	}
+	if len(sampled) > 0 {
+		s.found.doubt("", "%s", compared.SampleWarning(sampled))
+	}
+	return s.found, s.unread
+}
+
+// clashSearch looks for records with the ids in which two registries clash.
+type clashSearch struct {
+	link         *Link
+	compared     copyrules.SchemaComparison
+	budget       int // bytes of whole topics
+	usesRegistry map[string]bool
+	found        findings
+	unread       error
+}
+
+// search returns the topics of which it has read only a sample, without a clash.
+func (s *clashSearch) search(ctx context.Context, topics []string, maxOffsets int64) (sampled []string) {
+	for _, topic := range topics {
+		ids, whole, err := s.link.findIDs(ctx, topic, maxOffsets, &s.budget)
+		if err != nil {
+			s.unread = fmt.Errorf("reading %s: %w", topic, err)
+		}
+		s.usesRegistry[topic] = s.compared.UsesRegistry(ids)
+		if clash, found := s.compared.Misreads(topic, ids); found {
+			s.found.refuse(topic, "this cluster's registry would decode its records with the wrong schema: the id %d is %s at the source, "+
+				"and another schema here, %s. Keep its consumers and producers on the source's registry; "+
 				"`millrace link promote --ignore-schemas` then proceeds", clash.ID, clash.Source, clash.Target)
 		} else if !whole {
-			sampled = append(sampled, t.name)
+			sampled = append(sampled, topic)
 		}
 		if err != nil && !errors.Is(err, kerr.TopicAuthorizationFailed) {
 			break
 		}
 	}
-	if len(sampled) > 0 {
-		all.note("", "%s", compared.SampleWarning(sampled))
-	}
-	return all, unread
+	return sampled
 }
 
 func (l *Link) readSchemas(ctx context.Context, s side) (*schemalog.Log, error) {
@@ -154,16 +183,15 @@ func (l *Link) readSchemas(ctx context.Context, s side) (*schemalog.Log, error) 
 	return schemas, nil
 }
 
-// findIDs returns the schema ids in a topic. It reads a short topic whole while the budget of bytes lasts, and samples any other.
+// findIDs returns the schema ids in a topic. It reads up to maxOffsets whole while the budget of bytes lasts, and samples any other.
 // It reads the source, because the copy may still be empty.
-func (l *Link) findIDs(ctx context.Context, topic string, budget *int) (ids schemalog.IDs, whole bool, err error) {
-	const shortTopicOffsets = 20_000
+func (l *Link) findIDs(ctx context.Context, topic string, maxOffsets int64, budget *int) (ids schemalog.IDs, whole bool, err error) {
 	choose := func(ranges []scan.Range) []scan.Range {
 		var offsets int64
 		for _, r := range ranges {
 			offsets += r.To - r.From
 		}
-		if whole = offsets <= shortTopicOffsets && *budget > 0; whole {
+		if whole = offsets <= maxOffsets && *budget > 0; whole {
 			return ranges
 		}
 		return sampleRanges(ranges)

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/linkproto"
 )
@@ -28,8 +29,10 @@ const (
 // Readiness says whether the clients could fail over to this cluster now, and what they would lose.
 type Readiness struct {
 	Role Role `json:"role"`
-	// Ready says that no finding blocks. In the active cluster, it only says that the link could begin to replicate.
+	// Ready says that no finding blocks. In the active cluster, it says that the other one has all topics.
 	Ready bool `json:"ready"`
+	// Unknown says that something could not be compared, so a failover may lose more although no finding blocks.
+	Unknown bool `json:"unknown"`
 	// Behind counts the offsets that are known not to be copied, and BehindMs is the longest lag of a partition.
 	Behind   int64     `json:"behind"`
 	BehindMs int64     `json:"behindMs"`
@@ -67,16 +70,19 @@ func (l *Link) RulesReplaced(ctx context.Context, set map[string]string, unset [
 }
 
 // Assess is Status, and adds the readiness of a link in standby mode. That has the checks of a promotion, except those that fail merely
-// because clients are running. What cannot be compared counts as not ready.
+// because clients are running. A source that cannot be reached counts as not ready.
 func (l *Link) Assess(ctx context.Context) (*Status, error) {
 	if !l.standby() {
-		return l.Status(ctx)
+		return l.statusWithDoubts(ctx)
 	}
 	brief, cancel := context.WithTimeout(ctx, comparisonTimeout)
 	defer cancel()
 	all, err := l.compareCopies(brief, Choice{})
 	if err != nil {
 		all.waitFor("", "the clusters cannot be compared: %v", err)
+	}
+	if config.IsTrue(l.Settings[linkproto.ActiveKey]) && !l.paused() {
+		_, _ = l.round(brief, nil) // a user who may only look gets the last one
 	}
 	s, err := l.Status(ctx)
 	if err != nil {
@@ -94,14 +100,48 @@ func (l *Link) Assess(ctx context.Context) (*Status, error) {
 	default:
 		all.waitFor("", "the link has no copies; a topic that its user may not describe at the source is hidden from it")
 	}
+	l.judgeSyncAge(&all, s)
 	s.Standby = s.readiness(role, all)
 	return s, nil
+}
+
+// statusWithDoubts is Status with the one doubt that the link's coordinator does not report.
+func (l *Link) statusWithDoubts(ctx context.Context) (*Status, error) {
+	s, err := l.Status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	topics, err := l.topics(ctx)
+	var shared findings
+	judgeProducerIDs(&shared, l.sharedProducerIDs(ctx, topics.where(l.copies)))
+	for _, f := range shared {
+		s.Doubts = append(s.Doubts, f.Text)
+	}
+	return s, err
+}
+
+func (l *Link) judgeSyncAge(all *findings, s *Status) {
+	refreshMs, _ := config.ParseInt64(l.Settings["link.refresh.ms"]) // the brokers have checked it
+	switch {
+	case s.SyncedMs == nil && s.Trouble == "":
+		all.doubt("", "the link has yet to synchronize offsets, ACLs and quotas")
+	case s.SyncedMs != nil && *s.SyncedMs > refreshMs+linkproto.MaxStandbyLag.Milliseconds():
+		all.waitFor("", "offsets, ACLs and quotas were last synchronized %s ago", amount.Millis(*s.SyncedMs).Round(time.Second))
+	}
 }
 
 // readiness adds the state of the link to the findings of a comparison with its source.
 func (s *Status) readiness(role Role, all findings) *Readiness {
 	r := &Readiness{Role: role}
+	all = slices.DeleteFunc(all, func(f Finding) bool { return slices.Contains(s.unready, f.Text) || slices.Contains(s.Doubts, f.Text) })
+	for _, text := range s.unready {
+		all.refuse("", "%s", text)
+	}
+	for _, text := range s.Doubts {
+		all.doubt("", "%s", text)
+	}
 	for i, f := range all {
+		r.Unknown = r.Unknown || f.Unknown
 		if f.unready {
 			all[i].Blocks, all[i].Lasts = true, true
 		}

@@ -53,8 +53,14 @@ type Status struct {
 	Groups        []Group  `json:"groups"`
 	Writers       []Writer `json:"refusedWriters"`
 	Left          []string `json:"left"` // topics that were promoted or deleted here
+	// SyncedMs is the age of the last complete synchronization of topics, offsets, ACLs and quotas; nil if there was none.
+	SyncedMs *int64 `json:"syncedMs"`
+	// Doubts are what the checks of a promotion cannot decide.
+	Doubts []string `json:"doubts,omitempty"`
 	// Standby is set by Assess, for a link in standby mode.
 	Standby *Readiness `json:"standby,omitempty"`
+
+	unready []string // see linkproto.Unready
 }
 
 // Topic is a copy, or a topic of the source that matches the patterns and is not copied.
@@ -173,6 +179,11 @@ func (s *Status) add(reports []*report) {
 	}
 	for _, r := range reports {
 		s.Trouble = cmp.Or(s.Trouble, r.Trouble)
+		s.unready = append(s.unready, notesOf(r, linkproto.Unready)...)
+		s.Doubts = append(s.Doubts, notesOf(r, linkproto.Doubt)...)
+		if r.RoundMs >= 0 {
+			s.SyncedMs = &r.RoundMs
+		}
 		for _, t := range r.LinkedTopics {
 			if i, copied := places[t.Name]; copied {
 				s.Topics[i].note(t.Note)
@@ -200,6 +211,19 @@ func (s *Status) add(reports []*report) {
 	slices.SortFunc(s.Writers, func(a, b Writer) int {
 		return cmp.Or(strings.Compare(a.Topic, b.Topic), strings.Compare(a.Client, b.Client), strings.Compare(a.Host, b.Host))
 	})
+}
+
+// notesOf returns the notes of a round that have a prefix, without it.
+func notesOf(r *report, prefix string) (texts []string) {
+	if r.Source == nil {
+		return nil
+	}
+	for _, note := range r.Source.Notes {
+		if text, has := strings.CutPrefix(note, prefix); has {
+			texts = append(texts, text)
+		}
+	}
+	return texts
 }
 
 // note takes in what the coordinator says about a topic. It knows more than a partition that waits.
@@ -299,9 +323,6 @@ func (l *Link) summarize(local localTopic, reports map[kafka.TopicPartition]*lea
 			t.Missed, t.Cut, restart = t.Missed+r.Missed, max(t.Cut, r.Cut), restart || r.Stop == stopRecreated || r.Stop == stopStale
 		}
 	}
-	if copyrules.RoleOf(t.Topic) == copyrules.Repartition { // its application has deleted what it had processed
-		t.Missed = 0
-	}
 	switch {
 	case restart, t.State == Stopped && t.Cut > 0 && local.tiered():
 		t.Note += fmt.Sprintf("; `millrace link restart %s %s` deletes the records here and copies it anew, "+
@@ -311,9 +332,17 @@ func (l *Link) summarize(local localTopic, reports map[kafka.TopicPartition]*lea
 	case t.Note == "" && t.Lost > 0:
 		t.Note = l.lostNote(t)
 	case t.Note == "" && t.Missed > 0:
-		t.Note = fmt.Sprintf("the source deleted %s before they were copied", amount.Of(t.Missed, "record"))
+		t.Note = missedNote(t)
 	}
 	return t
+}
+
+func missedNote(t Topic) string {
+	text := fmt.Sprintf("the source deleted %s before they were copied", amount.Of(t.Missed, "record"))
+	if copyrules.RoleOf(t.Topic) == copyrules.Repartition {
+		text += ", which is harmless if a streams application had processed them"
+	}
+	return text
 }
 
 func (l *Link) lostNote(t Topic) string {

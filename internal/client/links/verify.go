@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -46,7 +47,7 @@ func (d Difference) String() string {
 
 const (
 	differencesMost = 10
-	// verifiedAtOnce is how many partitions are read at a time.
+	// verifiedAtOnce is how many partitions are read at a time, of all topics together.
 	verifiedAtOnce = 8
 )
 
@@ -68,20 +69,26 @@ func (l *Link) Verify(ctx context.Context, names []string, each func(Verified),
 	}
 	defer stored.Close()
 	var failures []error
-	for _, t := range topics {
-		v, err := l.verify(ctx, stored, t, progress)
-		switch {
-		case ctx.Err() != nil:
-			return nil, ctx.Err()
-		case err != nil:
+	run := &verification{Link: l, stored: stored, progress: progress, readers: make(chan struct{}, verifiedAtOnce)}
+	err = parallel.Ahead(ctx, topics, parallel.Requests, run.topic, func(t localTopic, v Verified, err error) error {
+		run.mu.Lock()
+		defer run.mu.Unlock()
+		if err != nil {
 			failures = append(failures, fmt.Errorf("%s was not verified: %w", t.name, err))
-		default:
+		} else {
 			each(v)
 		}
+		return ctx.Err()
+	})
+	if err != nil {
+		return nil, err
 	}
 	findings, err := l.lasting(ctx, topics, Choice{Topics: names, IgnoreGroups: true})
 	if err != nil && len(failures) == 0 {
 		failures = append(failures, fmt.Errorf("the topics, groups and settings were not compared: %w", err))
+	}
+	if slices.ContainsFunc(topics, l.promoted) {
+		findings = slices.DeleteFunc(findings, func(f Finding) bool { return f.nameTaken && run.createdByFailback(ctx, f.Topic) })
 	}
 	return findings, errors.Join(failures...)
 }
@@ -114,48 +121,51 @@ func (l *Link) verifiable(ctx context.Context, names []string) (localTopics, err
 	return topics, nil
 }
 
-// verify reads the topic here with a client that sees the opened records, as the link does at the source.
-func (l *Link) verify(ctx context.Context, stored *kgo.Client, t localTopic, progress func(topic string, done, all int)) (Verified, error) {
+// verification is what the topics of one call of Verify share.
+type verification struct {
+	*Link
+	stored  *kgo.Client   // sees the opened records, as the link does at the source
+	readers chan struct{} // has a token for each partition that is being read
+
+	mu       sync.Mutex // guards the results, and serializes the caller's functions
+	progress func(topic string, done, all int)
+}
+
+func (run *verification) comparisons(ctx context.Context, t localTopic) ([]*comparison, error) {
+	detail, err := scan.Describe(ctx, run.stored, t.name)
+	if err != nil {
+		return nil, err
+	}
+	ours := localLog{scan.Topic{Client: run.stored, Detail: detail, Patience: readPatience}}
+	return comparisons(ctx, t, [2]log{ours, sourceLog{run.Link, t.name}})
+}
+
+func (run *verification) topic(ctx context.Context, t localTopic) (Verified, error) {
 	v := Verified{Topic: t.name, Differences: []Difference{}}
-	detail, err := scan.Describe(ctx, stored, t.name)
-	if err != nil {
-		return v, err
-	}
-	all, err := comparisons(ctx, t, [2]log{localLog{scan.Topic{Client: stored, Detail: detail, Patience: readPatience}}, sourceLog{l, t.name}})
+	all, err := run.comparisons(ctx, t)
 	if err == nil && t.settings[kafka.TopicLink] == "" {
-		err = patiently(ctx, func() error { return l.endAtPromotion(ctx, t, all) })
+		err = patiently(ctx, func() error { return run.endAtPromotion(ctx, t, all) })
 	}
 	if err != nil {
 		return v, err
 	}
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var (
-		mu      sync.Mutex
-		working sync.WaitGroup
-		places  = make(chan struct{}, verifiedAtOnce)
-	)
-	for _, c := range all {
-		places <- struct{}{}
-		working.Go(func() {
-			defer func() { <-places }()
-			if err := c.run(ctx); err != nil {
-				cancel(err)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			v.Partitions, v.Batches, v.Records, v.Uncopied = v.Partitions+1, v.Batches+c.batches, v.Records+c.records, v.Uncopied+c.uncopied
-			v.Differences = append(v.Differences, c.differences...)
-			if progress != nil {
-				progress(t.name, v.Partitions, len(all))
-			}
-		})
-	}
-	working.Wait()
+	err = parallel.Each(ctx, all, verifiedAtOnce, func(ctx context.Context, c *comparison) error {
+		run.readers <- struct{}{}
+		err := c.run(ctx)
+		<-run.readers
+		run.mu.Lock()
+		defer run.mu.Unlock()
+		v.Partitions, v.Batches, v.Records, v.Uncopied = v.Partitions+1, v.Batches+c.batches, v.Records+c.records, v.Uncopied+c.uncopied
+		v.Differences = append(v.Differences, c.differences...)
+		if run.progress != nil {
+			run.progress(t.name, v.Partitions, len(all))
+		}
+		return err
+	})
 	slices.SortFunc(v.Differences, func(a, b Difference) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.First, b.First))
 	})
-	return v, context.Cause(ctx)
+	return v, err
 }
 
 // endAtPromotion ends the comparisons of a promoted topic where its copy has ended. Either side may have deleted that offset. Where an

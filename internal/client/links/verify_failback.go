@@ -4,8 +4,12 @@ import (
 	"context"
 	"hash/maphash"
 	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/record"
 )
 
@@ -138,4 +142,25 @@ func (s *originalSearch) strike(ctx context.Context, sought map[uint64]entry, fr
 		}
 	}
 	return nil
+}
+
+// createdByFailback reports whether the source's topic has only copies of the records that this cluster's topic of that name has.
+// A failback mirror creates such a topic if an application has created it here since the promotion.
+func (run *verification) createdByFailback(ctx context.Context, name string) bool {
+	settings, err := describe(ctx, run.client, kmsg.ConfigResourceTypeTopic, []string{name}, keyCleanup)
+	if err != nil {
+		return false
+	}
+	all, err := run.comparisons(ctx, localTopic{name: name, settings: settings[name]})
+	if err != nil {
+		return false
+	}
+	copied, err := parallel.Map(ctx, all, verifiedAtOnce, func(ctx context.Context, c *comparison) (bool, error) {
+		if c.ranges[there].To == 0 {
+			return true, nil
+		}
+		mirrored, others, err := c.mirroredBack(ctx, 0)
+		return mirrored && len(others) == 0, err
+	})
+	return err == nil && !slices.Contains(copied, false)
 }

@@ -178,9 +178,11 @@ func (c *comparison) compareRecord(ours, theirs *entry) {
 }
 
 // explain reads on to the present ends of both logs, where the reason for a missing record may be. What is left then is a difference.
+// It does so several times, because a cleaner may remove that reason meanwhile, for a record that is newer still.
 func (c *comparison) explain(ctx context.Context, sides [2]*entries, u *unexplained) error {
 	end := c.end()
-	for _, s := range sides {
+	const passes = 4
+	for _, s := range slices.Repeat(sides[:], passes) {
 		if len(u.byKey) == 0 {
 			break
 		}

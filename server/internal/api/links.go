@@ -239,6 +239,9 @@ func (c *call) describeLink(name string, asked *wire.DescribeConfigsRequestLink,
 	}
 	if report != nil {
 		state.Trouble, state.LinkedTopics, state.CopiedGroups = report.Trouble, report.Topics, report.Groups
+		if notes := report.Notes(); len(notes) > 0 && c.shows(OpDescribe, ResCluster, clusterName) { // they name ACLs and users
+			state.Source = &wire.DescribeConfigsResponseSource{Notes: notes}
+		}
 		if !report.Ended.IsZero() {
 			state.RoundMs = time.Since(report.Ended).Milliseconds()
 		}

@@ -36,6 +36,10 @@ func LinkKeys() []config.Key {
 			Doc: "Whether this cluster is a standby of the source, whose ACLs, quotas and group offsets then replace those that were set here."},
 		{Name: linkproto.ActiveKey, Type: config.Bool, Default: config.Value("false"), Importance: config.Low,
 			Doc: "Whether this is the active cluster of a standby pair, in which the link creates no topics. The link maintains this setting."},
+		{Name: linkproto.LocalKey, Type: config.List, Default: config.Value(""), Importance: config.Low, Valid: linkproto.ValidPatterns(),
+			Doc: "Patterns for the principals, such as User:reports, that may have ACLs only in the standby, or credentials only at the source."},
+		{Name: linkproto.ConnectorsAheadKey, Type: config.String, Importance: config.Low,
+			Doc: "Set by a forced promotion: the source connectors whose offsets are ahead of their records."},
 		{Name: linkFactor, Type: config.Short, Valid: config.Between(1, math.MaxInt16), Importance: config.Medium,
 			Doc: "The replication factor of new linked topics. By default it is that of the source, but at least default.replication.factor."},
 		{Name: LinkTiered, Type: config.Bool, Default: config.Value("false"), Importance: config.Medium,
@@ -154,6 +158,8 @@ func (v *view) checkMode(old, wanted map[string]string) error {
 	case linkproto.IsStandby(wanted) && hold != "":
 		return kafka.InvalidConfig.Errorf("%s cannot be set with %s, because the source decides the ACLs of a standby",
 			linkproto.HoldKey, linkproto.StandbyKey)
+	case !linkproto.IsStandby(wanted) && wanted[linkproto.LocalKey] != "":
+		return kafka.InvalidConfig.Errorf("%s needs %s=true", linkproto.LocalKey, linkproto.StandbyKey)
 	case linkproto.IsStandby(wanted) && !linkproto.IsStandby(old):
 		return v.checkBrokersKnow(linkproto.StandbyKey, metadata.StandbyLevel)
 	case !linkproto.IsStandby(wanted) && config.IsTrue(wanted[linkproto.ActiveKey]) && !config.IsTrue(old[linkproto.ActiveKey]):

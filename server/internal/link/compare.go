@@ -128,13 +128,9 @@ func (c *comparison) onlyInStandby() (names []string) {
 	if c.all == nil || !linkproto.IsStandby(settings) || !c.hasCopies() {
 		return nil
 	}
-	wanted := linkproto.PatternsOf(settings, kafka.LinkTopics)
+	covered := c.coverage()
 	for t := range c.image.TopicsFrom("") {
-		excluded := settings[kafka.LinkLeft+t.Name] != "" && !c.image.Promoted(c.link, t.Name)
-		if excluded || copyrules.OfCanary(t.Name) {
-			continue
-		}
-		if c.all.topics[t.Name] == nil && c.image.LinkOf(t.Name) == "" && !kafka.IsInternalTopic(t.Name) && wanted.Match(t.Name) {
+		if c.all.topics[t.Name] == nil && c.image.LinkOf(t.Name) == "" && covered(t.Name) {
 			names = append(names, t.Name)
 		}
 	}

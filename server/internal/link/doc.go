@@ -10,7 +10,8 @@
 // A link has no state beside the metadata and the logs, so any broker can run the next round. The controller and the coordinators of
 // groups check each request against their own image: one that arrives after a promotion changes nothing.
 //
-// In standby mode (standby.go), a round first finds out which of the two clusters is active.
+// In standby mode (standby.go), a round first finds out which of the two clusters is active. It does not follow a source that
+// has lost its state (continuity.go), and reports what a failover would get wrong (readiness.go).
 //
 // A user who may create links chooses where a broker connects to, and what it sends there. So a link reads only the files that the
 // broker's own properties allow (confine.go), and never uses the broker's certificates or logins.

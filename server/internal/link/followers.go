@@ -3,7 +3,9 @@ package link
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
+	"strings"
 
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
@@ -65,4 +67,59 @@ func stalledCopies(response *wire.DescribeLogDirsResponse, standby bool) (topics
 		}
 	}
 	return topics
+}
+
+// swapNotes asks the standby of this cluster what would keep it from promoting all its copies.
+func (s *source) swapNotes(ctx context.Context, local *step) (notes []string, _ error) {
+	v := local.source
+	names := v.names()
+	copied := slices.IndexFunc(names, func(name string) bool {
+		return v.topics[name].settings[kafka.TopicLink] != "" && local.writableHere(v.topics[name])
+	})
+	if copied < 0 || !linkproto.IsStandby(local.image.Link(local.link)) {
+		return nil, nil
+	}
+	theirLink := v.topics[names[copied]].settings[kafka.TopicLink]
+	// The last round of that link may not have seen a deletion yet.
+	absent, err := s.survey(ctx, viewLane, nil, func(name string) bool { return local.image.Topic(name) == nil })
+	if err != nil {
+		return nil, err
+	}
+	orphans := slices.DeleteFunc(absent.names(), func(name string) bool { return absent.topics[name].settings[kafka.TopicLink] != theirLink })
+	if len(orphans) > 0 {
+		return []string{linkproto.SwapBlocked + ": it has copies of topics that were deleted here: " + kafka.SomeOf(orphans)}, nil
+	}
+	obstacles, errs := make([]string, len(v.brokers)), make([]error, len(v.brokers))
+	each(len(v.brokers), func(i int) { obstacles[i], errs[i] = s.obstacleOfLink(ctx, v.brokers[i], theirLink) })
+	if obstacle := cmp.Or(obstacles...); obstacle != "" {
+		notes = append(notes, linkproto.SwapBlocked+": "+obstacle)
+	}
+	return notes, cmp.Or(errs...)
+}
+
+// obstacleOfLink returns the first obstacle that a broker of the source reports about one of its own links, or "".
+func (s *source) obstacleOfLink(ctx context.Context, node int32, link string) (string, error) {
+	request := wire.NewDescribeConfigsRequest()
+	request.Resources = []wire.DescribeConfigsRequestResources{{ResourceType: int8(kafka.ResourceLink), ResourceName: link,
+		ConfigurationKeys: []string{kafka.LinkPaused}, Link: &wire.DescribeConfigsRequestLink{}}}
+	response, err := ask[*wire.DescribeConfigsResponse](ctx, s, node, viewLane, request)
+	if err != nil {
+		return "", err
+	}
+	if len(response.Results) != 1 || response.Results[0].Link == nil {
+		return "", errors.New("that needs DESCRIBE_CONFIGS on its cluster")
+	}
+	state := response.Results[0].Link
+	moved := func(t wire.DescribeConfigsResponseLinkedTopics) bool {
+		return strings.HasPrefix(t.Note, linkproto.Writable)
+	}
+	report := Report{Topics: slices.DeleteFunc(state.LinkedTopics, moved), Groups: state.CopiedGroups}
+	if state.Source != nil {
+		for _, note := range state.Source.Notes {
+			if text, unready := strings.CutPrefix(note, linkproto.Unready); unready {
+				report.Unready = append(report.Unready, text)
+			}
+		}
+	}
+	return cmp.Or(state.Trouble, report.Obstacle()), nil
 }

@@ -237,5 +237,8 @@ func (m *Manager) Commit(ctx context.Context, link string, topics []string) (*Re
 		topics = nil
 	}
 	report, _ := r.round(ctx, topics, true)
+	if topics == nil && report.Trouble == "" { // the caller's next status must not show an older round
+		r.publish(report)
+	}
 	return report, nil
 }

@@ -23,7 +23,7 @@ func (m *Manager) RulesReplaced(ctx context.Context, name string, settings map[s
 		return nil, err
 	}
 	s := step{link: name, image: m.o.Image(), source: v}
-	if s.standbyRole(config.IsTrue(settings[linkproto.ActiveKey])) != passive {
+	if s.standbyRole(config.IsTrue(settings[linkproto.ActiveKey])) != passive || s.replaced() {
 		return nil, nil
 	}
 	rules, err := src.syncedRules(ctx, v.node, viewLane, settings)

@@ -2,7 +2,10 @@ package link
 
 import (
 	"context"
+	"maps"
 	"slices"
+	"sync"
+	"time"
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -18,6 +21,12 @@ func (m *Manager) Read(ctx context.Context, link string,
 	if err != nil {
 		return nil, err
 	}
+	if len(reads) == 1 && reads[0].Epoch < 0 { // the next piece of a log needs no round trip for metadata
+		result := emptyReadResult()
+		if s.read(ctx, s.recent.get(reads[0].Topic), reads[0], &result) == nil {
+			return []wire.DescribeConfigsResponseReadResults{result}, nil
+		}
+	}
 	var names []string
 	for _, r := range reads {
 		names = append(names, r.Topic)
@@ -27,12 +36,43 @@ func (m *Manager) Read(ctx context.Context, link string,
 	if err != nil {
 		return nil, err
 	}
+	s.recent.add(v)
 	results := make([]wire.DescribeConfigsResponseReadResults, len(reads))
 	each(len(reads), func(i int) {
-		results[i] = wire.DescribeConfigsResponseReadResults{EndOffset: kafka.NoOffset, Epoch: kafka.NoEpoch, EpochEnd: kafka.NoOffset}
+		results[i] = emptyReadResult()
 		results[i].ErrorCode = kafka.CodeOf(s.read(ctx, v.topics[reads[i].Topic], reads[i], &results[i]))
 	})
 	return results, nil
+}
+
+func emptyReadResult() wire.DescribeConfigsResponseReadResults {
+	return wire.DescribeConfigsResponseReadResults{EndOffset: kafka.NoOffset, Epoch: kafka.NoEpoch, EpochEnd: kafka.NoOffset}
+}
+
+// recentTopics remembers for some seconds who leads the topics that a client reads.
+type recentTopics struct {
+	mu      sync.Mutex
+	topics  map[string]*sourceTopic
+	expires time.Time
+}
+
+func (r *recentTopics) add(v *survey) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now := time.Now(); now.After(r.expires) {
+		r.topics, r.expires = map[string]*sourceTopic{}, now.Add(10*time.Second)
+	}
+	maps.Copy(r.topics, v.topics)
+}
+
+// get returns nil for a topic that is not remembered.
+func (r *recentTopics) get(name string) *sourceTopic {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if time.Now().After(r.expires) {
+		return nil
+	}
+	return r.topics[name]
 }
 
 func (s *source) read(ctx context.Context, t *sourceTopic, r wire.DescribeConfigsRequestReads,

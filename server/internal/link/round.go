@@ -38,6 +38,8 @@ type Report struct {
 	Trouble string
 	Topics  []wire.DescribeConfigsResponseLinkedTopics
 	Groups  []wire.DescribeConfigsResponseCopiedGroups
+	// Unready says what else would make a failover wrong, and Doubts what the link cannot verify.
+	Unready, Doubts []string
 }
 
 // runner runs the rounds of a link that this broker coordinates.
@@ -54,6 +56,10 @@ type runner struct {
 	// settled are the offsets that the coordinators of groups have taken since settledAt. The holder of the turn uses them.
 	settled   map[string]map[kafka.TopicPartition]offset
 	settledAt time.Time
+	// doubts are kept as long as the settled offsets, because the source logs each request that it denies. They are nil when due.
+	doubts []string
+	// uncomparedSince is since when copies have been waiting although the source answers: see comparisonTimeout.
+	uncomparedSince time.Time
 }
 
 func (r *runner) run(ctx context.Context) {
@@ -87,6 +93,7 @@ func (r *runner) publish(report *Report) {
 		report.Ended = before.Ended
 		if report.Topics == nil {
 			report.Topics, report.Groups = before.Topics, before.Groups
+			report.Unready, report.Doubts = before.Unready, before.Doubts
 		}
 		if before.Trouble == "" {
 			r.log.Warn("a link cannot follow its source", "err", report.Trouble)
@@ -118,6 +125,7 @@ func (r *runner) round(ctx context.Context, only []string, anew bool) (report *R
 	}
 	if anew || time.Since(r.settledAt) > settledFor {
 		r.settled, r.settledAt = make(map[string]map[kafka.TopicPartition]offset), time.Now()
+		r.doubts = nil
 	}
 	report = &Report{}
 	changed, err := r.follow(ctx, only, anew, report)
@@ -141,15 +149,27 @@ func (r *runner) follow(ctx context.Context, only []string, anew bool, report *R
 		return false, err
 	}
 	wanted := linkproto.PatternsOf(settings, kafka.LinkTopics)
-	whole := only == nil || linkproto.IsStandby(settings) // the role of a standby depends on all its topics
+	standby := linkproto.IsStandby(settings)
+	whole := only == nil || standby // the role of a standby depends on all its topics
 	v, err := src.survey(ctx, roundLane, nil, func(name string) bool {
 		return (image.LinkOf(name) == r.name || wanted.Match(name)) && (whole || slices.Contains(only, name))
 	})
 	if err != nil {
+		r.uncomparedSince = time.Time{}
 		return false, err
 	}
 	s := &step{link: r.name, image: image, source: v, keys: r.m.o.TopicKeys, defaults: r.m.o.Defaults(image)}
 	plan := s.topics()
+	var discontinuity error
+	if standby {
+		r.checkInventory(ctx, src, s, plan.notes, report)
+		discontinuity = r.checkContinuity(ctx, src, s)
+	} else if whole && settings[linkproto.SyncKey] != "" && s.replaced() {
+		discontinuity = errReplaced
+	}
+	if discontinuity != nil {
+		s.withhold(&plan, discontinuity)
+	}
 	// A pause that began during the survey acts, too: the survey may hold what the source changed after it.
 	if config.IsTrue(settings[kafka.LinkPaused]) || config.IsTrue(r.m.o.Image().Link(r.name)[kafka.LinkPaused]) {
 		plan.changes = nil
@@ -170,8 +190,16 @@ func (r *runner) follow(ctx context.Context, only []string, anew bool, report *R
 			unlisted = fmt.Errorf("%s: %w", linkproto.GroupsUnknown, unlisted)
 		}
 	}
-	report.Groups = r.copyOffsets(ctx, src, s, groups)
-	return changed, errors.Join(err, unlisted, r.endCuts(ctx, s), r.copyRules(ctx, src, s))
+	if discontinuity != nil {
+		report.Groups = s.withheldOffsets(groups, discontinuity)
+	} else {
+		report.Groups = r.copyOffsets(ctx, src, s, groups)
+	}
+	if whole && (r.doubts == nil || changed || !s.hasCopies()) {
+		r.doubts = append([]string{}, src.doubts(ctx, s)...)
+	}
+	report.Doubts = append(report.Doubts, r.doubts...)
+	return changed, errors.Join(err, unlisted, r.endCuts(ctx, s), r.copyRules(ctx, src, s, image, report))
 }
 
 // changeTopics sends the changes of a plan to the controller, and adds its refusals to the notes.

@@ -5,11 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"time"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/peer"
 )
 
@@ -92,8 +95,8 @@ func (s *source) syncedRules(ctx context.Context, node int32, lane peer.Lane,
 }
 
 // copyRules sends the rules of the source to the controller if they change something here. The controller compares them again with its
-// own image, in which a topic may have been promoted since.
-func (r *runner) copyRules(ctx context.Context, src *source, s *step) error {
+// own image, in which a topic may have been promoted since. began is the image without the copies that this round has created.
+func (r *runner) copyRules(ctx context.Context, src *source, s *step, began *metadata.Image, report *Report) error {
 	settings := s.image.Link(r.name)
 	role := s.role()
 	if config.IsTrue(settings[kafka.LinkPaused]) || role == active || role == divided || s.anyTopic(s.isAhead) {
@@ -101,7 +104,15 @@ func (r *runner) copyRules(ctx context.Context, src *source, s *step) error {
 	}
 	rules, unread := src.syncedRules(ctx, s.source.node, roundLane, settings)
 	rules.Name = r.name
-	for due := len(rules.Kinds) > 0 && len(s.image.RuleChanges(rules)) > 0; due; {
+	due := len(rules.Kinds) > 0 && len(s.image.RuleChanges(rules)) > 0
+	if due {
+		if err := r.recheckContinuity(ctx, src, began); err != nil {
+			return fmt.Errorf("this cluster keeps its ACLs and quotas, which differ from the source's: %w", err)
+		}
+	} else if role == migrating { // no other check would notice that the copies run again
+		r.uncomparedSince = time.Time{}
+	}
+	for due {
 		response, err := r.m.o.Cluster.Decide(ctx, &wire.CreateAclsRequest{Link: rules})
 		if err != nil {
 			return fmt.Errorf("the controller did not take the ACLs and quotas of the source: %w", err)
@@ -118,6 +129,9 @@ func (r *runner) copyRules(ctx context.Context, src *source, s *step) error {
 		}
 		// A standby is offered the refused rules again, so they alone are no progress.
 		due = outcome.Remaining > 0 && (len(outcome.Changed) > 0 || len(outcome.Refused) == 0)
+	}
+	if role == passive && s.hasCopies() && slices.Contains(rules.Kinds, linkproto.SyncACLs) {
+		r.checkAccess(ctx, src, s.source.node, rules, report)
 	}
 	if role == passive {
 		return errors.Join(unread, unappliedRules(r.m.o.Image(), rules))

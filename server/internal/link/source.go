@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/login"
@@ -41,6 +42,7 @@ type source struct {
 	// withoutIDs is set once the source has described a topic without an id.
 	withoutIDs atomic.Bool
 	aliases    aliases
+	recent     recentTopics
 
 	mu      sync.Mutex
 	brokers map[int32]peer.Endpoint
@@ -245,14 +247,4 @@ func ask[R wire.Message](ctx context.Context, s *source, node int32, lane peer.L
 const atOnce = 16
 
 // each calls f for the numbers below n, atOnce at a time, and waits.
-func each(n int, f func(i int)) {
-	var wg sync.WaitGroup
-	for worker := range min(n, atOnce) {
-		wg.Go(func() {
-			for i := worker; i < n; i += atOnce {
-				f(i)
-			}
-		})
-	}
-	wg.Wait()
-}
+func each(n int, f func(i int)) { parallel.Do(n, atOnce, f) }

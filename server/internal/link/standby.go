@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/copyrules"
@@ -45,7 +46,18 @@ func (s *step) standbyRole(wasActive bool) role {
 	return passive
 }
 
-func (s *step) wasActive() bool { return config.IsTrue(s.image.Link(s.link)[linkproto.ActiveKey]) }
+// wasActive also counts promoted topics. Without that: 1. the source is lost, so no round stores linkproto.ActiveKey after the promotion,
+// 2. the source returns empty, 3. the clusters share no topic, and this one follows the empty one.
+func (s *step) wasActive() bool {
+	for key := range s.image.Link(s.link) {
+		if topic, left := strings.CutPrefix(key, kafka.LinkLeft); left && s.image.Topic(topic) != nil && s.image.Promoted(s.link, topic) {
+			return true
+		}
+	}
+	return s.markedActive()
+}
+
+func (s *step) markedActive() bool { return config.IsTrue(s.image.Link(s.link)[linkproto.ActiveKey]) }
 
 func (s *step) hasCopies() bool {
 	for range s.image.LinkedTopics(s.link) {
@@ -57,7 +69,7 @@ func (s *step) hasCopies() bool {
 // roleSettings returns the change of linkproto.ActiveKey, if one is due. "" deletes the setting.
 func (s *step) roleSettings() map[string]string {
 	switch isActive := s.role() == active; {
-	case isActive == s.wasActive():
+	case isActive == s.markedActive():
 		return nil
 	case isActive:
 		return map[string]string{linkproto.ActiveKey: "true"}
@@ -97,6 +109,8 @@ func (s *step) skips(theirs *sourceTopic, r role) (skipped bool, note string) {
 		return true, linkproto.Writable + " while other topics are copies, so ACLs and quotas are not synchronized; fail over all topics together"
 	case left && !s.image.Promoted(s.link, theirs.name): // a user has excluded it
 		return true, ""
+	case copiedThere && s.image.Topic(theirs.name) == nil && s.anyTopic(s.isAhead): // it must not stop the cancellation of a swap
+		return true, ""
 	case copiedThere && s.image.Topic(theirs.name) == nil: // it may be the copy of a topic that was deleted here
 		return true, "not copied: it is itself a copy in the other cluster; promote or delete it there"
 	}
@@ -125,7 +139,10 @@ func (r *Report) Obstacle() string {
 			return fmt.Sprintf("topic %s: %s", t.Name, t.Note)
 		}
 	}
-	for _, g := range r.Groups {
+	if len(r.Unready) > 0 {
+		return r.Unready[0]
+	}
+	for _, g := range r.Groups { // last, because a user can accept them
 		if g.Pending > 0 && !linkproto.OffsetsAdvance(g.Note) {
 			return fmt.Sprintf("group %s: %s", g.GroupID, g.Note)
 		}

@@ -40,7 +40,7 @@ func (s *step) topics() topicsPlan {
 	for t := range s.image.LinkedTopics(s.link) {
 		plan.notes[t.Name] = "the source lacks it, or denies the link DESCRIBE on it; the copy stays"
 		if linkproto.IsStandby(s.image.Link(s.link)) {
-			plan.notes[t.Name] += " until you delete it with `millrace topic delete`"
+			plan.notes[t.Name] += ". If the source has lost it, fail over; if it was deleted on purpose, run `millrace topic delete`"
 		}
 	}
 	role := s.role()
@@ -67,7 +67,7 @@ func (s *step) topic(theirs *sourceTopic) (change *wire.CreateTopicsRequestTopic
 	case other != "" && other != s.link:
 		return nil, "not copied: the link " + other + " copies a topic of this name"
 	case ours != nil && other == "":
-		return nil, "not copied: a topic of this name exists here"
+		return nil, "not copied: " + linkproto.NameTaken
 	case theirs.code != kafka.None || len(theirs.partitions) == 0:
 		return nil, fmt.Sprintf("the source does not describe it: %s", theirs.code)
 	case theirs.settingsCode == kafka.TopicAuthorizationFailed:

@@ -3,7 +3,6 @@ package link
 import (
 	"context"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/millrace-io/millrace/config"
@@ -75,30 +74,19 @@ func (s *source) listTopics(ctx context.Context, lane peer.Lane, names []string,
 	return v, nil
 }
 
-const (
-	minInSyncKey       = "min.insync.replicas"
-	timestampAfterKey  = "message.timestamp.after.max.ms"
-	timestampBeforeKey = "message.timestamp.before.max.ms"
-	// timestampOldKey was both bounds before Kafka 3.6. Until 4.0 it still gave its value to a bound that has no limit.
-	timestampOldKey = "message.timestamp.difference.max.ms"
-)
+const minInSyncKey = "min.insync.replicas"
 
 // copiedKeys are the settings that a round needs.
-var copiedKeys = slices.Concat(copyrules.SourceKeys(), []string{kafka.TopicLink, kafka.TopicLinkSince, minInSyncKey, timestampOldKey})
+var copiedKeys = slices.Concat(copyrules.SourceKeys(), []string{kafka.TopicLink, kafka.TopicLinkSince, minInSyncKey, copyrules.OldTimestampKey})
 
 // renameOldKeys replaces the settings of old sources by those that have their effect here.
 func (t *sourceTopic) renameOldKeys() {
-	old, set := t.settings[timestampOldKey]
-	if !set {
-		return
+	const old = copyrules.OldTimestampKey
+	for _, key := range copyrules.TimestampSuccessors(func(key string) string { return t.settings[key] }) {
+		t.settings[key], t.own[key] = t.settings[old], t.own[key] || t.own[old]
 	}
-	for _, key := range []string{timestampAfterKey, timestampBeforeKey} {
-		if ms, err := config.ParseInt64(t.settings[key]); err != nil || ms == math.MaxInt64 {
-			t.settings[key], t.own[key] = old, t.own[key] || t.own[timestampOldKey]
-		}
-	}
-	delete(t.settings, timestampOldKey)
-	delete(t.own, timestampOldKey)
+	delete(t.settings, old)
+	delete(t.own, old)
 }
 
 // topicsAtOnce is how many topics one DescribeConfigs request names.

@@ -3,9 +3,13 @@ package link
 import (
 	"maps"
 	"testing"
+
+	"github.com/millrace-io/millrace/internal/copyrules"
 )
 
 func TestTheOldTimestampKeyGivesBothBounds(t *testing.T) {
+	const timestampAfterKey, timestampBeforeKey = "message.timestamp.after.max.ms", "message.timestamp.before.max.ms"
+	const timestampOldKey = copyrules.OldTimestampKey
 	const none = "9223372036854775807"
 	for release, c := range map[string]struct{ has, want map[string]string }{
 		"3.5": {map[string]string{timestampOldKey: "5"}, map[string]string{timestampAfterKey: "5", timestampBeforeKey: "5"}},

@@ -14,6 +14,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
+const twoRegistries = "both clusters have their own " + copyrules.SchemasTopic + ". Copied records keep the source's schema ids, " +
+	"so consumers that use this cluster's registry can decode them with the wrong schema"
+
 // NoteUncopied adds notes to a view about state that the consumers of its topics depend on, and that stays at the source: the offsets
 // of share groups, and the schemas.
 func (m *Manager) NoteUncopied(ctx context.Context, link string, view *wire.DescribeConfigsResponseSource) error {
@@ -26,8 +29,7 @@ func (m *Manager) NoteUncopied(ctx context.Context, link string, view *wire.Desc
 		return err
 	}
 	if hasOwnSchemas(m.o.Image(), link, v.topics[copyrules.SchemasTopic]) {
-		view.Notes = append(view.Notes, "both clusters have their own "+copyrules.SchemasTopic+". Copied records keep the source's schema ids, "+
-			"so consumers that use this cluster's registry can decode them with the wrong schema")
+		view.Notes = append(view.Notes, twoRegistries)
 	}
 	viewed := make(map[string]bool, len(view.SourceTopics))
 	for _, t := range view.SourceTopics {

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/peer"
 )
 
 // viewed are the partitions of a view that one broker of the source leads. Only that broker's answers change them.
@@ -76,7 +77,7 @@ func (m *Manager) View(ctx context.Context, link string, topics []string, offset
 	var shares []string
 	view.SourceGroups, shares, err = s.viewGroups(ctx, v)
 	note(linkproto.GroupsUnknown, err)
-	view.MissingUsers, err = s.missingUsers(ctx, v.node, image)
+	view.MissingUsers, err = s.missingUsers(ctx, v.node, viewLane, image)
 	note("the source did not report its SCRAM users", err)
 	writers := slices.DeleteFunc(slices.Concat(transactional...), func(w transactionalWriter) bool { return image.LinkOf(w.topic) != link })
 	ids, err := s.transactionalIDs(ctx, v.brokers, writers)
@@ -96,7 +97,9 @@ func (m *Manager) View(ctx context.Context, link string, topics []string, offset
 	note("the source did not report its other topics", err)
 	followers, err := s.followerNotes(ctx, &c.step)
 	note("the source did not report the state of its copies", err)
-	view.Notes = slices.Concat(view.Notes, c.differences(), followers, tombstoneRisks(v), s.chainNotes(ctx, &c.step, m.o.ClusterID))
+	swap, err := s.swapNotes(ctx, &c.step)
+	note("the source did not report the state of its link", err)
+	view.Notes = slices.Concat(view.Notes, c.differences(), followers, swap, tombstoneRisks(v), s.chainNotes(ctx, &c.step, m.o.ClusterID))
 	return view, nil
 }
 
@@ -277,10 +280,10 @@ func (s *source) viewGroups(ctx context.Context, v *survey) (list []wire.Describ
 }
 
 // missingUsers returns the SCRAM users of the source that cannot log in here with one of their mechanisms.
-func (s *source) missingUsers(ctx context.Context, node int32, image *metadata.Image) (users []string, err error) {
+func (s *source) missingUsers(ctx context.Context, node int32, lane peer.Lane, image *metadata.Image) (users []string, err error) {
 	// An empty list means all users, as null does. Apache Kafka 4.4 never answers a request with null that it denies.
 	request := &wire.DescribeUserScramCredentialsRequest{Users: []wire.DescribeUserScramCredentialsRequestUsers{}}
-	response, err := ask[*wire.DescribeUserScramCredentialsResponse](ctx, s, node, viewLane, request)
+	response, err := ask[*wire.DescribeUserScramCredentialsResponse](ctx, s, node, lane, request)
 	switch {
 	case err != nil:
 		return nil, err

@@ -224,6 +224,9 @@ func (i *Image) ruleDifferences(source *wire.CreateAclsRequestLink, settings map
 		if exists && mark == "" && !scope.takes(c.Rule) {
 			continue
 		}
+		if mark == "" && c.Value == 0 && scope.isLocal(c.Rule) {
+			continue
+		}
 		unchangedHere := mark == "" && here.Value == 0 || mark == ruleMark(true, here.Value)
 		shared := c.Value == here.Value || mark != "" && here.Value == 0
 		c.follows = unchangedHere || standby && (shared || scope.servesOnlyCopies(c.Rule))
@@ -237,6 +240,23 @@ func (i *Image) ruleDifferences(source *wire.CreateAclsRequestLink, settings map
 	}
 	return changes
 }
+
+// SurplusAllows returns the ACLs that a standby keeps, and that give access to its copies, or to groups or transactional ids, which the
+// source does not give. The link cannot tell whether they serve this cluster's own clients, or were revoked while it was unavailable.
+func (i *Image) SurplusAllows(source *wire.CreateAclsRequestLink) (surplus []Rule) {
+	scope, theirs := i.ruleScope(source.Name, i.Link(source.Name)), SourceRules(source)
+	entries := theirs.entries()
+	for key, r := range i.Rules() {
+		switch a := r.ACL; {
+		case theirs[key].Value != 0, a.Permission != acl.Allow, !scope.takes(r), scope.isLocal(r), i.markedByAnother(source.Name, key):
+		case !slices.ContainsFunc(entries, func(e acl.Entry) bool { return copyrules.Implies(e, a.Entry()) }):
+			surplus = append(surplus, r)
+		}
+	}
+	return surplus
+}
+
+func (s ruleScope) isLocal(r Rule) bool { return r.Entity == nil && s.local.Match(r.ACL.Principal) }
 
 // markedByAnother reports whether the source of another link has a rule too. That link did not make the rule, and would not restore it.
 func (i *Image) markedByAnother(link, markKey string) bool {
@@ -264,6 +284,7 @@ func (i *Image) MarksWithout(deleted, other string) map[string]string {
 type ruleScope struct {
 	standby  bool
 	patterns linkproto.Patterns
+	local    linkproto.Patterns // of principals
 	copies   []string
 	promoted []string // with the copies that link.sync.hold matches
 	others   []string // all topics of users that the link does not copy
@@ -275,6 +296,7 @@ type ruleScope struct {
 func (i *Image) ruleScope(link string, settings map[string]string) (s ruleScope) {
 	s.standby = linkproto.IsStandby(settings)
 	s.patterns = linkproto.PatternsOf(settings, kafka.LinkTopics)
+	s.local = linkproto.PatternsOf(settings, linkproto.LocalKey)
 	held := linkproto.PatternsOf(settings, linkproto.HoldKey)
 	for t := range i.TopicsFrom("") {
 		switch owner := i.LinkOf(t.Name); {

@@ -145,6 +145,7 @@ func call[Response wire.Message](ctx context.Context, k *link, node int32, reque
 
 // Fetch implements fetcher.Peers. If the broker fails, its partitions look for their leaders again.
 func (k *link) Fetch(ctx context.Context, node int32, number, lane int, request *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
+	k.widen(request)
 	m, release, err := k.manager.links.sources.Borrow(ctx, k.name, node, askLane+1+2*number+lane, request)
 	if err != nil {
 		if !errors.Is(ctx.Err(), context.Canceled) {
@@ -166,6 +167,17 @@ func (k *link) Fetch(ctx context.Context, node int32, number, lane int, request 
 		}
 	}
 	return response, release, nil
+}
+
+// widen lets one partition fill a response, because it gets only one response in each round trip to a distant source. The partitions
+// take turns at being first. With a rate limit, a partition's share grows only to what the limit allows in a quarter of a second.
+func (k *link) widen(request *wire.FetchRequest) {
+	share := int32(min(int64(request.MaxBytes), k.throttle.Rate()/4))
+	for _, t := range request.Topics {
+		for i := range t.Partitions {
+			t.Partitions[i].PartitionMaxBytes = max(t.Partitions[i].PartitionMaxBytes, share)
+		}
+	}
 }
 
 // lose detaches the partitions that fetch from a broker of the source.

@@ -67,6 +67,32 @@ func init() {
 			s.follow("link resume eu")
 		},
 	}, scenario{
+		code: finding.LinkUnverified,
+		play: func(s *scene) {
+			s.shortenDelay()
+			s.cluster.CreateTopic("old-schemas", 1, "cleanup.policy", "compact")
+			s.linkOrders()
+			s.seeSaying("link/eu", "may belong to a schema registry")
+			s.byHand("delete the topic of the unused registry", func() {
+				s.millrace("topic", "delete", "old-schemas", "--yes")
+				s.millrace("link", "verify", "eu")
+			})
+		},
+	}, scenario{
+		code: finding.ConnectorPositionAhead,
+		play: func(s *scene) {
+			source := s.linkOrders("--set", "link.refresh.ms=100")
+			s.cluster.CreateTopic("orders.items", 1) // so the link cannot copy that of the source
+			source.CreateTopic("orders.items", 1)
+			source.CreateTopic("orders.positions", 1, "cleanup.policy", "compact")
+			position := &kgo.Record{Topic: "orders.positions", Key: []byte(`["shop",{"server":"db"}]`), Value: []byte(`{"lsn":7}`)}
+			s.must(source.Client().ProduceSync(s.Context(), position).FirstErr())
+			s.await("the copy", func() bool { return s.endOf("orders.positions") == 1 })
+			s.millrace("link", "promote", "eu", "--all", "--force", "--yes")
+			s.seeSaying("link/eu", "left behind: shop")
+			s.follow("link alter eu")
+		},
+	}, scenario{
 		code: finding.LinkMissedRecords,
 		play: func(s *scene) {
 			source := s.linkOrders()

@@ -161,6 +161,10 @@ that the source lacks, and overwrites offsets that were committed here.`,
 			return err
 		}
 		defer cl.Close()
+		var replaced []string
+		if linkproto.IsStandby(settings) && !shape.plan {
+			replaced, _ = links.RulesReplaced(cmd.Context(), cl.Client, args[0], settings, nil) // Create makes the same checks
+		}
 		l, err := links.Create(cmd.Context(), cl.Client, args[0], settings, shape.plan)
 		switch {
 		case err != nil:
@@ -172,6 +176,7 @@ that the source lacks, and overwrites offsets that were committed here.`,
 			}
 			return printChecked(cmd, out, args[0], replaced)
 		}
+		printReplaced(cmd, replaced)
 		return printLinked(cmd, &c, out, l)
 	}
 	return cmd
@@ -181,6 +186,12 @@ func withStandbyDefaults(given map[string]string) map[string]string {
 	settings := map[string]string{kafka.LinkTopics: ".*", kafka.LinkGroups: ".*", linkproto.SyncKey: "acls,quotas"}
 	maps.Copy(settings, given)
 	return settings
+}
+
+func printReplaced(cmd *cobra.Command, replaced []string) {
+	if len(replaced) > 0 {
+		cmd.PrintErrf("The link deletes or overwrites these ACLs and quotas:\n  %s\n", strings.Join(replaced, "\n  "))
+	}
 }
 
 func printChecked(cmd *cobra.Command, out command.OutputFlag, link string, replaced []string) error {
@@ -283,6 +294,10 @@ secrets again. A linked topic that no longer matches --topics keeps replicating 
 					unset = append(unset, key)
 				}
 			}
+			var replaced []string
+			if (linkproto.IsStandby(settings) || linkproto.IsStandby(l.Settings)) && !shape.plan {
+				replaced, _ = l.RulesReplaced(cmd.Context(), settings, unset) // Alter makes the same checks
+			}
 			switch l, err := l.Alter(cmd.Context(), settings, unset, shape.plan); {
 			case err != nil:
 				return fmt.Errorf("the link %s was not altered: %w", args[0], err)
@@ -293,6 +308,7 @@ secrets again. A linked topic that no longer matches --topics keeps replicating 
 				}
 				return printChecked(cmd, out, args[0], replaced)
 			default:
+				printReplaced(cmd, replaced)
 				return printLinked(cmd, &c, out, l)
 			}
 		})

@@ -144,6 +144,7 @@ func backCommand() *cobra.Command {
 		all, plan     bool
 		cut           uint32
 		ignoreWorkers bool
+		ignoreGroups  bool
 	)
 	cmd := &cobra.Command{
 		Use:   "back LINK TOPIC...",
@@ -153,7 +154,7 @@ cluster's topics become linked topics: they reject writes, keep their records, a
 
 If the topics are not yet promoted on the new cluster, this is a planned switchover: that cluster catches up, and nothing is lost. After the
 promotion, the old cluster may have records that the new one never replicated, or has deleted. --plan counts them and exits with 1 if there
-are any, and --cut deletes them.`,
+are any, and --cut deletes them. In standby mode, records that have expired in the other cluster need no --cut.`,
 		Example: `  millrace link back us orders --plan
   millrace link back us orders --cut 7
   millrace link back us --all`,
@@ -168,6 +169,7 @@ are any, and --cut deletes them.`,
 	cmd.Flags().BoolVar(&all, "all", false, "reverse all topics that were replicated to the link's source")
 	cmd.Flags().BoolVar(&plan, "plan", false, "count the records that would be deleted, and change nothing")
 	cmd.Flags().BoolVar(&ignoreWorkers, "ignore-workers", false, "in standby mode, proceed although Connect workers are running connectors")
+	cmd.Flags().BoolVar(&ignoreGroups, "ignore-groups", false, "in standby mode, proceed although the standby lacks the offsets of groups")
 	command.Exclusive(cmd, "plan", "cut")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		topics := args[1:]
@@ -175,7 +177,7 @@ are any, and --cut deletes them.`,
 			return err
 		}
 		return withLink(cmd, &c, args[0], func(l *links.Link) (err error) {
-			l.IgnoreWorkers = ignoreWorkers
+			l.IgnoreWorkers, l.IgnoreGroups = ignoreWorkers, ignoreGroups
 			var returns []links.Return
 			if plan {
 				returns, err = l.PlanBack(cmd.Context(), topics)
@@ -205,6 +207,10 @@ func printReturns(w io.Writer, out command.OutputFlag, link string, returns []li
 			}
 		} else if r.Note != "" {
 			fmt.Fprintln(w, "note:", r.Note)
+		}
+		if r.Expired > 0 && !out.JSON {
+			fmt.Fprintf(w, "note: %s: the other cluster has deleted the oldest %s, so the link deletes them here too\n",
+				r.Topic, command.Plural(r.Expired, "record"))
 		}
 		t.Add(r.Topic, r.Partitions, map[bool]string{true: "a copy", false: "promoted"}[r.Swap], command.Grouped(r.Lost), r.Cut)
 		names = append(names, r.Topic)

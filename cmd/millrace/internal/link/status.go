@@ -29,7 +29,7 @@ func statusCommand() *cobra.Command {
 BEHIND is how many offsets the source has beyond those that consumers can read here, and how long ago that lag was zero.
 
 For a link in standby mode, status without topics also compares the clusters. It says whether a failover is possible and what it would
-lose, and exits with 1 if the standby is not ready.`,
+lose, and exits with 1 if the standby is not ready. What cannot be compared is "unknown", and does not change the exit code.`,
 		Example: `  millrace link status
   millrace link status eu orders`,
 		ValidArgsFunction: completeLink(&c, itsCopies),
@@ -94,12 +94,20 @@ func statusOf(ctx context.Context, l *links.Link, topics []string) (*links.Statu
 
 func printReadiness(w io.Writer, r *links.Readiness) {
 	fmt.Fprintln(w)
-	printLinkFindings(w, r.Findings)
+	for _, f := range r.Findings {
+		if f.Unknown {
+			fmt.Fprintln(w, "unknown:", f)
+		} else {
+			printLinkFindings(w, []links.Finding{f})
+		}
+	}
 	switch lag := behindText(&r.Behind, r.BehindMs); {
 	case r.Role == links.Active && r.Ready:
 		fmt.Fprintln(w, "This cluster is active. Check the readiness for a failover in the standby.")
 	case r.Role == links.Active:
 		fmt.Fprintln(w, "This cluster is active, and not ready for a failover.")
+	case r.Ready && r.Unknown:
+		fmt.Fprintf(w, "The readiness for a failover is unknown. A forced one would lose at least %s.\n", lag)
 	case r.Ready:
 		fmt.Fprintf(w, "Ready for a failover. A forced one would lose %s.\n", lag)
 	default:
@@ -152,6 +160,10 @@ func printLinkStatus(w io.Writer, s *links.Status, detailed bool) {
 	}
 	if s.Standby != nil {
 		printReadiness(w, s.Standby)
+		return
+	}
+	for _, text := range s.Doubts {
+		fmt.Fprintln(w, "unknown:", text)
 	}
 }
 

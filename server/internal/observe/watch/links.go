@@ -32,8 +32,12 @@ func (w *partitionWatch) lookAtCopies(r *finding.Round, copies []replica.Copy) {
 		if c.Missed > 0 {
 			w.missed[c.Partition] = c.Missed
 		}
-		if c.Missed > before[c.Partition] && copyrules.RoleOf(c.Partition.Topic) != copyrules.Repartition {
-			w.board.Event(finding.LinkMissedRecords, subject(),
+		if c.Missed > before[c.Partition] {
+			report := w.board.Event
+			if copyrules.RoleOf(c.Partition.Topic) == copyrules.Repartition { // its application has probably processed them
+				report = w.board.ExpectedEvent
+			}
+			report(finding.LinkMissedRecords, subject(),
 				fmt.Sprintf("the source of the link %s has deleted %s of %s that the copy lacks", c.Link, amount.Of(c.Missed, "offset"), c.Partition))
 		}
 	}
@@ -44,6 +48,10 @@ func lookAtLinks(n *observe.Parts, r *finding.Round) {
 	image, now := n.Loader.Image(), time.Now()
 	for name, report := range n.Links.Reports() {
 		settings := image.Link(name)
+		if ahead := settings[linkproto.ConnectorsAheadKey]; ahead != "" {
+			r.See(finding.ConnectorPositionAhead, finding.Subject("link", name),
+				fmt.Sprintf("these source connectors can skip records that the forced promotion of the link %s has left behind: %s", name, ahead))
+		}
 		if settings == nil || config.IsTrue(settings[kafka.LinkPaused]) {
 			continue
 		}
@@ -54,6 +62,9 @@ func lookAtLinks(n *observe.Parts, r *finding.Round) {
 			}
 			r.Due(finding.LinkStalled, finding.Subject("link", name), report.Ended.Unix(),
 				fmt.Sprintf("the link %s does not follow the topics and groups of its source: %s", name, why))
+		}
+		if len(report.Doubts) > 0 {
+			r.See(finding.LinkUnverified, finding.Subject("link", name), fmt.Sprintf("the link %s: %s", name, redact.Text(report.Doubts[0])))
 		}
 		for _, t := range report.Topics {
 			if t.Note != "" {

@@ -1,0 +1,179 @@
+package link
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/acl"
+	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/jaas"
+	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+// The checks of this file look beyond what a link copies, and only report.
+
+// storedTopics returns the topics of which the source's brokers have replicas. Unlike Metadata, DescribeLogDirs also lists those that
+// the link may not describe. With an error, it returns the topics of the brokers that have answered.
+func (s *source) storedTopics(ctx context.Context, brokers []int32) (map[string]bool, error) {
+	responses, errs := make([]*wire.DescribeLogDirsResponse, len(brokers)), make([]error, len(brokers))
+	each(len(brokers), func(i int) {
+		responses[i], errs[i] = ask[*wire.DescribeLogDirsResponse](ctx, s, brokers[i], roundLane, &wire.DescribeLogDirsRequest{})
+	})
+	stored := make(map[string]bool)
+	for i, response := range responses {
+		if errs[i] != nil {
+			continue
+		}
+		if len(response.Results) == 0 { // older versions have no error code
+			errs[i] = cmp.Or(response.ErrorCode, kafka.ClusterAuthorizationFailed)
+		}
+		for _, dir := range response.Results {
+			for _, t := range dir.Topics {
+				stored[t.Name] = true
+			}
+		}
+	}
+	return stored, cmp.Or(errs...)
+}
+
+// hiddenTopics returns the topics that a failover needs, and that the source hides from the link. An error may come with some.
+func (s *source) hiddenTopics(ctx context.Context, local *step) ([]string, error) {
+	stored, unlisted := s.storedTopics(ctx, local.source.brokers)
+	covered := local.coverage()
+	maps.DeleteFunc(stored, func(name string, _ bool) bool { return local.source.topics[name] != nil || !covered(name) })
+	if len(stored) == 0 {
+		return nil, unlisted
+	}
+	named, err := s.listTopics(ctx, roundLane, slices.Sorted(maps.Keys(stored)), nil) // they may also be new, or deleted
+	if err != nil {
+		return nil, err
+	}
+	visible := func(name string) bool { return named.topics[name].code != kafka.TopicAuthorizationFailed }
+	return slices.DeleteFunc(named.names(), visible), unlisted
+}
+
+// coverage returns a function that reports whether both clusters of a standby pair should have a topic.
+func (s *step) coverage() func(topic string) bool {
+	settings := s.image.Link(s.link)
+	wanted := linkproto.PatternsOf(settings, kafka.LinkTopics)
+	return func(topic string) bool {
+		excluded := settings[kafka.LinkLeft+topic] != "" && !s.image.Promoted(s.link, topic)
+		return wanted.Match(topic) && !excluded && !kafka.IsInternalTopic(topic) && !copyrules.OfCanary(topic)
+	}
+}
+
+// checkInventory compares the topics of a standby pair, whatever the link's user may see. It adds to the notes of the topics.
+func (r *runner) checkInventory(ctx context.Context, src *source, s *step, notes map[string]string, report *Report) {
+	hidden, err := src.hiddenTopics(ctx, s)
+	for _, name := range hidden {
+		notes[name] = "the source hides it from the link, which needs READ and DESCRIBE_CONFIGS on it"
+	}
+	if err != nil {
+		report.Doubts = append(report.Doubts, fmt.Sprintf("the source may hide topics and groups from the link; "+
+			"the list of all needs DESCRIBE on its cluster: %v", err))
+		return
+	}
+	if s.role() != active {
+		return
+	}
+	var uncopied []string
+	covered := s.coverage()
+	for t := range s.image.TopicsFrom("") {
+		if covered(t.Name) && !s.hasOriginal(t) && !slices.Contains(hidden, t.Name) {
+			uncopied = append(uncopied, t.Name)
+		}
+	}
+	if len(uncopied) > 0 {
+		report.Unready = append(report.Unready, "the other cluster has no copy of "+kafka.SomeOf(uncopied)+
+			"; `millrace link status` there shows why")
+	}
+}
+
+// checkAccess compares who has access in a standby with who has it at the source.
+func (r *runner) checkAccess(ctx context.Context, src *source, node int32, rules *wire.CreateAclsRequestLink, report *Report) {
+	image := r.m.o.Image()
+	unready := func(text string, names []string, remedy string) {
+		if len(names) > 0 {
+			slices.Sort(names)
+			report.Unready = append(report.Unready, fmt.Sprintf("%s: %s; %s, or declare their principals with "+
+				"`millrace link alter %s --set %s=PATTERNS`", text, kafka.SomeOf(names), remedy, r.name, linkproto.LocalKey))
+		}
+	}
+	var surplus []string
+	for _, rule := range image.SurplusAllows(rules) {
+		surplus = append(surplus, rule.String())
+	}
+	unready("these ACLs give access that the active cluster does not", surplus, "remove them")
+
+	missing, err := src.missingUsers(ctx, node, roundLane, image)
+	if err != nil {
+		report.Doubts = append(report.Doubts, fmt.Sprintf("%s its SCRAM users: %v", linkproto.Unreported, err))
+	}
+	allowed := make(map[string]bool)
+	for _, rule := range metadata.SourceRules(rules) {
+		if rule.ACL.Permission == acl.Allow && rule.ACL.OfClients() {
+			allowed[rule.ACL.Principal] = true
+		}
+	}
+	local, own := linkproto.PatternsOf(image.Link(r.name), linkproto.LocalKey), src.user()
+	missing = slices.DeleteFunc(missing, func(user string) bool { return user == own || !allowed["User:"+user] || local.Match("User:"+user) })
+	unready("these SCRAM users have ACLs, and cannot authenticate in the standby", missing, "add them with `millrace user add`")
+}
+
+// user returns the name with which the link authenticates, or "". Only the source needs that user.
+func (s *source) user() string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	module, _ := jaas.Parse(s.resolved[jaasKey]) // it is not set without SASL
+	return module.Options["username"]
+}
+
+// doubts names what the checks of a promotion cannot decide, or what can still change after them.
+func (s *source) doubts(ctx context.Context, local *step) []string {
+	if !local.hasCopies() {
+		return nil
+	}
+	doubts := s.chainNotes(ctx, local, s.o.ClusterID)
+	image := local.image
+	if image.LinkOf(copyrules.SchemasTopic) == local.link {
+		return doubts
+	}
+	for t := range image.TopicsFrom("") {
+		policy := image.Config(kafka.ResourceTopic, t.Name)["cleanup.policy"]
+		if copyrules.MayBeOtherRegistry(t.Name, len(t.Partitions), policy) && image.LinkOf(t.Name) == "" && !image.Promoted(local.link, t.Name) {
+			doubts = append(doubts, copyrules.OtherRegistryWarning(t.Name))
+		}
+	}
+	if image.Topic(copyrules.SchemasTopic) == nil {
+		return doubts
+	}
+	v, err := s.listTopics(ctx, roundLane, []string{copyrules.SchemasTopic}, nil)
+	if err != nil {
+		return append(doubts, fmt.Sprintf("%s whether it has a schema registry: %v", linkproto.Unreported, err))
+	}
+	switch theirs := v.topics[copyrules.SchemasTopic]; {
+	case theirs != nil && theirs.code == kafka.TopicAuthorizationFailed:
+		doubts = append(doubts, "this cluster's registry may decode copied records with the wrong schema; "+
+			"to compare the schema ids, the link needs READ on "+copyrules.SchemasTopic+" at the source")
+	case hasOwnSchemas(image, local.link, theirs):
+		doubts = append(doubts, twoRegistries)
+	}
+	return doubts
+}
+
+// Notes returns Unready and Doubts as a client gets them.
+func (r *Report) Notes() (notes []string) {
+	for _, text := range r.Unready {
+		notes = append(notes, linkproto.Unready+text)
+	}
+	for _, text := range r.Doubts {
+		notes = append(notes, linkproto.Doubt+text)
+	}
+	return notes
+}
