@@ -175,6 +175,14 @@ groups:
           summary: connector.needs_attention in {{ $labels.job }}
           description: >-
             A connector reports a problem in the external system, such as a table whose changes are not captured. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceConnectorPositionAhead
+        expr: max by (job, namespace) (millrace_findings{code="connector.position_ahead",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: connector.position_ahead}
+        annotations:
+          summary: connector.position_ahead in {{ $labels.job }}
+          description: >-
+            A forced promotion has kept the offsets of source connectors without all their records. The connectors skip those records. `millrace doctor` names the subject and the remedy.
       - alert: MillraceConnectorStalled
         expr: max by (job, namespace) (millrace_findings{code="connector.stalled",muted="false",severity!="note"}) > 0
         labels: {severity: critical, code: connector.stalled}
