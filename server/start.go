@@ -162,6 +162,7 @@ func (s *instance) bringUp(ctx context.Context) (err error) {
 	s.awaitVote(ctx, n)
 	s.auditAtClose(n, "the last decisions", n.audit.OthersCanLead) // after the connections of clients
 	s.serve(n, false)
+	s.background("the check whether the broker was replaced", n.watchStanding)
 	s.contract.serves(n)
 	s.leaveFirst(n)
 	return nil
@@ -195,7 +196,7 @@ func (s *instance) openQuorum(ctx context.Context, n *node) (err error) {
 	if n.authorizer, err = audit.NewAuthorizer(s.cfg.Static(), s.log); err != nil {
 		return err
 	}
-	publishers := []metadata.Publisher{n.limitConnections, n.findings.Publish}
+	publishers := []metadata.Publisher{n.limitConnections, n.dropStaleConnections(), n.findings.Publish}
 	if s.cfg.Controller {
 		publishers = append(publishers, s.watchBrokers(n), func(image *metadata.Image, delta *metadata.Delta) { n.controller.Observe(image, delta) })
 	}

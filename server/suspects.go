@@ -33,6 +33,31 @@ func (s *instance) watchBrokers(n *node) metadata.Publisher {
 	}
 }
 
+// dropStaleConnections ends the connections to a node with its registration. A host that vanishes closes none of them, and they would
+// swallow the first requests to its successor, which may have another address.
+func (n *node) dropStaleConnections() metadata.Publisher {
+	previous := metadata.Empty()
+	return func(image *metadata.Image, delta *metadata.Delta) {
+		for before, after := range delta.ChangedBrokers() {
+			if before == nil || before.ID == n.nodeID {
+				continue
+			}
+			if after == nil || after.Epoch != before.Epoch || (after.Fenced && !before.Fenced) {
+				n.brokers.Forget(before.ID)
+			}
+			if after != nil && after.Epoch != before.Epoch {
+				n.controllers.Renew(before.ID) // the node may be a controller too
+			}
+		}
+		for after := range image.Controllers() {
+			if before := previous.Controller(after.ID); before != nil && before.Incarnation != after.Incarnation {
+				n.controllers.Renew(after.ID)
+			}
+		}
+		previous = image
+	}
+}
+
 // openEndpoint returns a listener of a broker that takes connections without a login, for a controller that has no credentials for the
 // brokers' own. A broker that has none is watched by its heartbeats alone.
 func openEndpoint(b *metadata.Broker) (metadata.Endpoint, bool) {

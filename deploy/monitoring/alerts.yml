@@ -412,6 +412,14 @@ groups:
           summary: node.error_logged on {{ $labels.instance }}
           description: >-
             Within the last hour, a node has logged an error that has no finding code of its own. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceNodeFlapping
+        expr: max by (job, namespace, instance) (millrace_findings{code="node.flapping",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: node.flapping}
+        annotations:
+          summary: node.flapping on {{ $labels.instance }}
+          description: >-
+            A running broker was fenced at least 3 times in 5 minutes. Each time, writes to its partitions pause. `millrace doctor` names the subject and the remedy.
       - alert: MillraceMemoryUsedUp
         expr: millrace_memory_used_bytes / millrace_memory_budget_bytes > 0.9 unless on (job, namespace, instance) (millrace_findings{code="node.memory_used_up",muted="true"} > 0 unless on (job, namespace, instance) millrace_findings{code="node.memory_used_up",muted="false",severity!="note"} > 0) or on (job, namespace, instance) max by (job, namespace, instance) (millrace_findings{code="node.memory_used_up",muted="false",severity!="note"}) > 0
         for: 5m
@@ -443,6 +451,14 @@ groups:
           summary: node.peer_unreachable on {{ $labels.instance }}
           description: >-
             A node cannot connect to another node that is running, or cannot authenticate with it. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceNodeResigned
+        expr: max by (job, namespace, instance) (millrace_findings{code="node.resigned",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: node.resigned}
+        annotations:
+          summary: node.resigned on {{ $labels.instance }}
+          description: >-
+            A broker has resigned as a leader because its followers could not reach it. Until they do, it is elected only as a last resort. `millrace doctor` names the subject and the remedy.
       - alert: MillraceNodeSettingOverridden
         expr: max by (job, namespace, instance) (millrace_findings{code="node.setting_overridden",muted="false",severity!="note"}) > 0
         for: 5m
@@ -451,6 +467,14 @@ groups:
           summary: node.setting_overridden on {{ $labels.instance }}
           description: >-
             A dynamic config overrides a different value in a node's properties file. It is a note, unless the cluster's min.insync.replicas is lower than that of the file. `millrace doctor` names the subject and the remedy.
+      - alert: MillraceNodeSlow
+        expr: max by (job, namespace, instance) (millrace_findings{code="node.slow",muted="false",severity!="note"}) > 0
+        for: 5m
+        labels: {severity: warning, code: node.slow}
+        annotations:
+          summary: node.slow on {{ $labels.instance }}
+          description: >-
+            A follower confirms records much later than the other replicas, and its distance does not explain that. Writes with acks=all wait for it. `millrace doctor` names the subject and the remedy.
       - alert: MillraceNodeStartStalled
         expr: max by (job, namespace, instance) (millrace_findings{code="node.start_stalled",muted="false",severity!="note"}) > 0
         labels: {severity: critical, code: node.start_stalled}

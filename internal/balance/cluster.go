@@ -43,13 +43,14 @@ func ParseMode(s string) (Mode, bool) {
 type State uint8
 
 const (
-	Open  State = iota // not set
-	Fill               // gets its share
-	Drain              // is emptied and takes nothing
-	Hold               // neither gives nor takes
+	Open   State = iota // not set
+	Fill                // gets its share
+	Drain               // is emptied and takes nothing
+	Hold                // neither gives nor takes
+	Demote              // takes nothing, and leads only as a last resort
 )
 
-var stateNames = [...]string{"", "fill", "drain", "hold"}
+var stateNames = [...]string{"", "fill", "drain", "hold", "demote"}
 
 func (s State) String() string { return stateNames[s] }
 

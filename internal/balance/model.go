@@ -185,7 +185,8 @@ func (m *model) expectLeader(p *partition) {
 	if len(p.places) == 0 || p.fixed == NoLeader {
 		return
 	}
-	if first := p.places[0]; p.leader < 0 || !m.KeepLeaders && !first.behind && m.brokers[first.broker].Presence == Up {
+	first := p.places[0]
+	if b := &m.brokers[first.broker]; p.leader < 0 || (!m.KeepLeaders && !first.behind && b.Presence == Up && b.State != Demote) {
 		p.leader = first.broker
 	}
 }

@@ -41,6 +41,8 @@ type NodeView struct {
 	Version          string
 	ClockOffset      *time.Duration // from the clock of the observer
 	ConnectionLimit  string         // see Notice
+	Fencings         int            // that it has returned from within FlapWindow, since its last restart
+	Demoted          bool
 }
 
 // Resting reports whether the node has stopped cleanly within Grace. It may run again by now.
@@ -192,6 +194,13 @@ func (j *judgement) node(n NodeView) {
 	}
 	if n.ConnectionLimit != "" && !n.Down {
 		j.add(NodeConnectionLimit, NodeSubject(n.ID), n.ConnectionLimit, false)
+	}
+	if n.Fencings >= FlapCount {
+		j.add(NodeFlapping, NodeSubject(n.ID), fmt.Sprintf("broker %d was fenced %d times in %.0f minutes without a restart; each time, "+
+			"writes to its partitions paused", n.ID, n.Fencings, FlapWindow.Minutes()), false)
+	}
+	if n.Demoted {
+		j.add(NodeDemoted, NodeSubject(n.ID), fmt.Sprintf("broker %d is demoted, and leads only as a last resort", n.ID), false)
 	}
 	var text string
 	switch {

@@ -5185,6 +5185,7 @@ type AlterPartitionRequestPartitions struct {
 	LinkCompleteMs      int64
 	LinkCompleteEnd     int64
 	LinkStale           bool
+	Unreachable         bool
 }
 
 func (m *AlterPartitionRequestPartitions) decode(r *Reader, version int16) {
@@ -5217,6 +5218,8 @@ func (m *AlterPartitionRequestPartitions) decode(r *Reader, version int16) {
 			m.LinkCompleteEnd = r.Int64()
 		case tag == 20007:
 			m.LinkStale = r.Bool()
+		case tag == 20008:
+			m.Unreachable = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -5271,6 +5274,10 @@ func (m *AlterPartitionRequestPartitions) appendTo(dst []byte, version int16) []
 	if hasLinkStale {
 		tags++
 	}
+	hasUnreachable := m.Unreachable
+	if hasUnreachable {
+		tags++
+	}
 	dst = appendUvarint(dst, tags)
 	if hasLinkRaise {
 		dst = openTag(dst, 20000)
@@ -5318,6 +5325,12 @@ func (m *AlterPartitionRequestPartitions) appendTo(dst []byte, version int16) []
 		dst = openTag(dst, 20007)
 		at := len(dst)
 		dst = appendBool(dst, m.LinkStale)
+		dst = closeTag(dst, at)
+	}
+	if hasUnreachable {
+		dst = openTag(dst, 20008)
+		at := len(dst)
+		dst = appendBool(dst, m.Unreachable)
 		dst = closeTag(dst, at)
 	}
 	return dst
@@ -6157,6 +6170,7 @@ type BrokerHeartbeatRequest struct {
 	Stamps                []BrokerHeartbeatRequestStamps
 	LogEnds               []BrokerHeartbeatRequestLogEnds
 	Objections            []BrokerHeartbeatRequestObjections
+	Unreachable           bool
 }
 
 func NewBrokerHeartbeatRequest() *BrokerHeartbeatRequest {
@@ -6195,6 +6209,8 @@ func (m *BrokerHeartbeatRequest) Decode(r *Reader, version int16) {
 			m.LogEnds = decodeArray[BrokerHeartbeatRequestLogEnds](r, version, true, never, 45)
 		case tag == 20013:
 			m.Objections = decodeArray[BrokerHeartbeatRequestObjections](r, version, true, never, 29)
+		case tag == 20015:
+			m.Unreachable = r.Bool()
 		default:
 			r.skipTag()
 		}
@@ -6235,6 +6251,10 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 	}
 	hasObjections := len(m.Objections) > 0
 	if hasObjections {
+		tags++
+	}
+	hasUnreachable := m.Unreachable
+	if hasUnreachable {
 		tags++
 	}
 	dst = appendUvarint(dst, tags)
@@ -6287,6 +6307,12 @@ func (m *BrokerHeartbeatRequest) AppendTo(dst []byte, version int16) []byte {
 		for i := range m.Objections {
 			dst = m.Objections[i].appendTo(dst, version)
 		}
+		dst = closeTag(dst, at)
+	}
+	if hasUnreachable {
+		dst = openTag(dst, 20015)
+		at := len(dst)
+		dst = appendBool(dst, m.Unreachable)
 		dst = closeTag(dst, at)
 	}
 	return dst

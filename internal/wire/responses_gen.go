@@ -7904,6 +7904,7 @@ type BrokerHeartbeatResponse struct {
 	WantsLoad      bool
 	HandOvers      []BrokerHeartbeatResponseHandOvers
 	LogStarts      []BrokerHeartbeatResponseLogStarts
+	Probe          []int32
 }
 
 func NewBrokerHeartbeatResponse() *BrokerHeartbeatResponse {
@@ -7938,6 +7939,8 @@ func (m *BrokerHeartbeatResponse) Decode(r *Reader, version int16) {
 			m.HandOvers = decodeArray[BrokerHeartbeatResponseHandOvers](r, version, true, never, 29)
 		case tag == 20014:
 			m.LogStarts = decodeArray[BrokerHeartbeatResponseLogStarts](r, version, true, never, 37)
+		case tag == 20015:
+			m.Probe = r.int32s(true, never)
 		default:
 			r.skipTag()
 		}
@@ -7970,6 +7973,10 @@ func (m *BrokerHeartbeatResponse) AppendTo(dst []byte, version int16) []byte {
 	}
 	hasLogStarts := len(m.LogStarts) > 0
 	if hasLogStarts {
+		tags++
+	}
+	hasProbe := len(m.Probe) > 0
+	if hasProbe {
 		tags++
 	}
 	dst = appendUvarint(dst, tags)
@@ -8007,6 +8014,12 @@ func (m *BrokerHeartbeatResponse) AppendTo(dst []byte, version int16) []byte {
 		for i := range m.LogStarts {
 			dst = m.LogStarts[i].appendTo(dst, version)
 		}
+		dst = closeTag(dst, at)
+	}
+	if hasProbe {
+		dst = openTag(dst, 20015)
+		at := len(dst)
+		dst = appendInt32s(dst, m.Probe, true, false)
 		dst = closeTag(dst, at)
 	}
 	return dst

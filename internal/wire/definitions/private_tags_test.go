@@ -35,8 +35,8 @@ var privateTags = map[string][]string{
 		"AlterUserScramCredentials: keys",
 	},
 	"the receiver acts as its release always has, and the sender takes no risk on the tag": {
-		"AlterPartition: hands_over handed_over successor",
-		"BrokerHeartbeat: object_storage hands_over stamps log_ends takes_start objections",
+		"AlterPartition: hands_over handed_over successor unreachable",
+		"BrokerHeartbeat: object_storage hands_over stamps log_ends takes_start objections unreachable",
 		"BrokerRegistration: tailless stamps",
 		"Envelope: broker_id listener_name ticket_epoch ticket_issued_ms ticket_topics ticket_since_offset ticket_waited_ms",
 		"Fetch: flushed_offset must_flush history_id last_timestamp",
@@ -70,7 +70,7 @@ var privateResponseTags = map[string][]string{
 		"DescribeShareGroupOffsets: waiting",
 	},
 	"only nodes send the request, or that form of it": {
-		"BrokerHeartbeat: leases lease_ms wants_load hand_overs log_starts",
+		"BrokerHeartbeat: leases lease_ms wants_load hand_overs log_starts probe",
 		"Envelope: metadata_offset",
 		"Fetch: flush_awaited basis doubt history_id",
 		"FetchSnapshot: raft_index",

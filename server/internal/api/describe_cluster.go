@@ -55,16 +55,16 @@ func describeCluster(c *call, request *wire.DescribeClusterRequest) wire.Message
 		return response
 	}
 	for b := range c.image.Brokers() {
-		if b.Fenced && !request.IncludeFencedBrokers {
+		if c.isFenced(b) && !request.IncludeFencedBrokers {
 			continue
 		}
 		if host, port, ok := c.endpoint(b); ok {
-			one := wire.DescribeClusterResponseBrokers{BrokerID: b.ID, Host: host, Port: port, Rack: b.Rack, IsFenced: b.Fenced, BrokerEpoch: -1}
+			one := wire.DescribeClusterResponseBrokers{BrokerID: b.ID, Host: host, Port: port, Rack: b.Rack, IsFenced: c.isFenced(b), BrokerEpoch: -1}
 			if processes {
 				one.BrokerEpoch = b.Epoch
 			}
 			response.Brokers = append(response.Brokers, one)
-			if !b.Fenced && (b.ID == c.t.o.NodeID || response.ControllerID != c.t.o.NodeID) {
+			if !c.isFenced(b) && (b.ID == c.t.o.NodeID || response.ControllerID != c.t.o.NodeID) {
 				response.ControllerID = b.ID // any broker takes what is for the controller, and this one lives
 			}
 		}

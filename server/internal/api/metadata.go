@@ -43,7 +43,7 @@ func describeMetadata(c *call, request *wire.MetadataRequest) wire.Message {
 		}
 	}
 	for b := range c.image.Brokers() {
-		if b.Fenced {
+		if c.isFenced(b) {
 			continue
 		}
 		if host, port, ok := c.endpoint(b); ok {
@@ -200,7 +200,7 @@ func (c *call) topicMetadata(t *metadata.Topic, request *wire.MetadataRequest) w
 func (c *call) partitionError(p *metadata.Partition, shown *wire.MetadataResponsePartitions) kafka.ErrorCode {
 	leader := c.image.Broker(p.Leader)
 	switch {
-	case p.Leader == kafka.NoNode || leader == nil || leader.Fenced:
+	case p.Leader == kafka.NoNode || leader == nil || c.isFenced(leader):
 		return kafka.LeaderNotAvailable
 	case !c.isReachable(p.Leader):
 		if c.version() >= 6 {
@@ -215,7 +215,7 @@ func (c *call) partitionError(p *metadata.Partition, shown *wire.MetadataRespons
 
 func (c *call) isReachable(id int32) bool {
 	b := c.image.Broker(id)
-	if b == nil || b.Fenced {
+	if b == nil || c.isFenced(b) {
 		return false
 	}
 	_, _, ok := c.endpoint(b)
@@ -237,7 +237,7 @@ func (c *call) offline(p *metadata.Partition) []int32 {
 	var out []int32
 	for i, id := range p.Replicas {
 		b := c.image.Broker(id)
-		if b == nil || b.Fenced || i < len(p.Directories) && !hasDirectory(b, p.Directories[i]) {
+		if b == nil || c.isFenced(b) || i < len(p.Directories) && !hasDirectory(b, p.Directories[i]) {
 			out = append(out, id)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"maps"
+	"net"
 	"runtime"
 	"slices"
 	"strconv"
@@ -454,6 +455,10 @@ func (t *Table) Handle(r *listener.Request) {
 			r.Conn.Client().Refused(err.Error(), r.Received)
 		}
 		r.Fail(err)
+		return
+	}
+	if t.turnsAway(r) {
+		r.Fail(net.ErrClosed)
 		return
 	}
 	if !r.Conn.Worked && !asksTheWay(key) {

@@ -14,6 +14,8 @@ type Leaders interface {
 	HandOver(asked []wire.BrokerHeartbeatResponseHandOvers)
 	// HandOverAll prepares a stop, and returns a function that reports whether the followers have all that was acknowledged.
 	HandOverAll() (reached func() bool)
+	// Probe shows brokers that have resigned whether this one reaches them. It does not wait.
+	Probe(nodes []int32)
 }
 
 var _ Leaders = (*replica.Manager)(nil)
@@ -29,6 +31,7 @@ func (b *Broker) obey(r *wire.BrokerHeartbeatResponse) {
 	b.reportIfDue(r.WantsLoad)
 	if leaders, ok := b.replicas.(Leaders); ok && b.Image() != nil {
 		leaders.HandOver(r.HandOvers)
+		leaders.Probe(r.Probe)
 	}
 	if logs, ok := b.replicas.(Logs); ok && b.Image() != nil {
 		logs.TakeStarts(r.LogStarts)

@@ -40,12 +40,12 @@ func (c *Client) report(connections int, nowMs int64) wire.DescribeClusterRespon
 		})
 	}
 	// Any client can use the names of a node, but it cannot hide its writes and reads in this way.
-	r.Node = c.id.namesANode() && len(r.ClientTopics) == 0 && !r.MoreTopics
+	r.Node = c.id.NamesANode() && len(r.ClientTopics) == 0 && !r.MoreTopics
 	return r
 }
 
-// namesANode reports whether the identity is what package peer sends.
-func (id Identity) namesANode() bool {
+// NamesANode reports whether the identity is what package peer sends.
+func (id Identity) NamesANode() bool {
 	return id.SoftwareName == "millrace" && id.SoftwareVersion == "1" && strings.HasPrefix(id.ClientID, "node-")
 }
 

@@ -27,7 +27,7 @@ func (c *Controller) balance(l *leadership, now time.Time) {
 	if len(records) == 0 {
 		return
 	}
-	if err := c.propose(records, nil); err != nil {
+	if err := c.propose("automatic preferred election", records, nil); err != nil {
 		c.log.Warn("leaders could not be moved to the first replicas of their partitions; retrying later", "err", err)
 		return
 	}
@@ -52,8 +52,8 @@ func (v *view) preferredLeaders(most int) (records []record, asked int) {
 				continue
 			}
 			c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: v.rules(t.Name).minISR, elr: elr, version: version,
-				recovery: -1, election: electPreferred, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode)}
-			if !c.mayLead(first) {
+				recovery: -1, election: electPreferred, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResort}
+			if !c.mayLead(first) || v.lastResort(first) {
 				continue
 			}
 			if why := fit.misfit(t.ID, p.Leader, first); why != "" {

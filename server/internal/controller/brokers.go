@@ -256,6 +256,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (change, error) {
 			s := v.sessions.touch(b.ID, v.now)
 			s.offset = r.CurrentMetadataOffset
 			s.own = b.ID == v.nodeID
+			s.unreachable = r.Unreachable
 			if entered {
 				s.leavesAt = v.nextOffset + int64(len(records)) - 1
 			}
@@ -323,7 +324,7 @@ func (v *view) partitionsOf(broker int32, want func(c *partitionChange, rules to
 			rules = v.rules(topic.Name)
 		}
 		c := partitionChange{Partition: topic.Partition(tp.Partition), topic: tp.TopicID, partition: tp.Partition,
-			minISR: rules.minISR, elr: elr, version: version, recovery: -1}
+			minISR: rules.minISR, elr: elr, version: version, recovery: -1, lastResort: v.lastResort}
 		if rules.unclean {
 			c.election, c.arriving = electUnclean, planted.Enabled && v.electsArriving
 		}
@@ -412,6 +413,8 @@ type session struct {
 	leavesAt int64         // offset of the records that began its controlled shutdown, 0 for none
 	// inherited is when this controller took the session over from the previous one; zero if the session began here.
 	inherited time.Time
+	// unreachable is that of the last heartbeat (demote.go).
+	unreachable bool
 	// stamps and logEnds are those of the last heartbeat (restored.go).
 	stamps  []metadata.Stamp
 	logEnds map[kafka.TopicIDPartition]logEnd

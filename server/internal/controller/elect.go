@@ -72,8 +72,13 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 	if kind == electionPreferred && p.Leader == preferred(p) || kind == electionUnclean && p.Leader != kafka.NoNode {
 		return nil, kafka.ElectionNotNeeded.Errorf("%s-%d has its leader", name, partition)
 	}
+	if kind == electionPreferred && p.Leader != kafka.NoNode && v.lastResort(preferred(p)) {
+		return nil, kafka.PreferredLeaderNotAvailable.Errorf("the preferred leader of %s-%d is demoted, or other brokers cannot reach it",
+			name, partition)
+	}
 	c := partitionChange{Partition: p, topic: topic.ID, partition: partition, minISR: v.rules(name).minISR, elr: v.elr(),
-		version: v.partitionVersion(), recovery: -1, election: electPreferred, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode)}
+		version: v.partitionVersion(), recovery: -1, election: electPreferred, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode),
+		lastResort: v.lastResort}
 	if kind == electionUnclean {
 		c.election, c.arriving = electUnclean, true // the operator has given up on the replicas that are down
 		logs, silent := v.reportedLogs(kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}, p)

@@ -56,6 +56,7 @@ func (v *view) heartbeatWithHandovers(r *wire.BrokerHeartbeatRequest) (change, e
 		decided.records = append(decided.records, v.noteObjectStorage(r.ObjectStorage)...)
 		v.spread.handovers.unable[r.BrokerID] = !r.HandsOver
 		answer.HandOvers = v.openHandovers(r.BrokerID)
+		answer.Probe = v.sessions.toProbe()
 	}
 	return decided, err
 }
@@ -91,8 +92,8 @@ func (c *partitionChange) awaitsLeader(to *assignment, isr []int32) bool {
 	return leaves && (c.handsOver || to.isComplete(c.ISR))
 }
 
-// resign decides a handover whose leader has left itself out of the ISR. Its disk is full, so it may be unable to store the metadata that
-// has the partition's current epochs, and they are not compared. That is as safe as a failover: the successor comes from the current ISR.
+// resign decides a handover whose leader has left itself out of the ISR. That is as safe as a failover: the successor comes from the current
+// ISR. A leader on a full disk may be unable to store the metadata that has the partition's current epochs, so they are not compared.
 func (v *view) resign(at kafka.TopicIDPartition, p *metadata.Partition, successor int32) ([]record, error) {
 	c := v.changeOf(at, p)
 	c.isr, c.election, c.successor = without(slices.Clone(p.ISR), p.Leader), electSuccessor, successor

@@ -63,6 +63,9 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 	case r.LeaderEpoch > p.LeaderEpoch || r.PartitionEpoch > p.PartitionEpoch:
 		// The broker is ahead: it follows a newer controller.
 		return nil, kafka.NotController
+	case r.Unreachable && r.PartitionEpoch < p.PartitionEpoch:
+		// The request was delayed, and the leader may have acknowledged records alone since.
+		return nil, kafka.InvalidUpdateVersion
 	case r.HandedOver && from.BrokerID == p.Leader && !slices.Contains(isr, p.Leader):
 		return v.resign(kafka.TopicIDPartition{TopicID: topic.ID, Partition: r.PartitionIndex}, p, r.Successor)
 	case r.LeaderEpoch < p.LeaderEpoch:
@@ -96,7 +99,7 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 	}
 	c := partitionChange{Partition: p, topic: topic.ID, partition: r.PartitionIndex, minISR: rules.minISR, elr: v.elr(),
 		version: v.partitionVersion(), isr: isr, recovery: r.LeaderRecoveryState, mayLead: mayLead, place: v.directory,
-		handsOver: from.HandsOver}
+		handsOver: from.HandsOver, lastResort: v.lastResort}
 	if r.HandedOver {
 		c.election, c.successor = electSuccessor, r.Successor
 	}

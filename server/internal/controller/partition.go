@@ -60,9 +60,11 @@ type partitionChange struct {
 	handsOver bool
 	// mayLead judges a replica: its broker is active, and its directory is online.
 	mayLead func(broker int32) bool
-	minISR  int
-	elr     bool
-	version int16
+	// lastResort is view.lastResort.
+	lastResort func(broker int32) bool
+	minISR     int
+	elr        bool
+	version    int16
 	// lost are the brokers whose replicas have had the loss.
 	lost []int32
 	loss loss
@@ -211,10 +213,8 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 	if c.Leader != kafka.NoNode && good(c.Leader) {
 		return c.Leader, true, false
 	}
-	for _, r := range replicas {
-		if good(r) {
-			return r, true, false
-		}
+	if r := firstChoice(replicas, good, c.lastResort); r != kafka.NoNode {
+		return r, true, false
 	}
 	if c.elr {
 		for _, r := range replicas {

@@ -66,7 +66,8 @@ func (v *view) reassign(name string, r *wire.AlterPartitionReassignmentsRequestP
 	}
 	now, rules := assignmentOf(p), v.rules(name)
 	c := partitionChange{Partition: p, topic: topic.ID, partition: r.PartitionIndex, minISR: rules.minISR, elr: v.elr(),
-		version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode), place: v.directory}
+		version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode), place: v.directory,
+		lastResort: v.lastResort}
 	if r.Replicas == nil {
 		if err := v.cancelReassignment(&c, now, rules); err != nil {
 			return nil, err

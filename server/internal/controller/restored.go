@@ -112,7 +112,7 @@ func (c *Controller) saveStamps(l *leadership, now time.Time) {
 	if len(records) == 0 || v.room() != nil {
 		return
 	}
-	if err := c.propose(records, nil); err != nil {
+	if err := c.propose("saving the stamps of log directories", records, nil); err != nil {
 		c.log.Debug("the stamps of log directories were not saved; retrying", "err", err)
 		return
 	}
@@ -260,5 +260,6 @@ func (v *view) changeOf(at kafka.TopicIDPartition, p *metadata.Partition) partit
 	return partitionChange{
 		Partition: p, topic: at.TopicID, partition: at.Partition, minISR: v.rules(v.image.TopicByID(at.TopicID).Name).minISR,
 		elr: v.elr(), version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode),
+		lastResort: v.lastResort,
 	}
 }

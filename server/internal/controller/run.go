@@ -4,6 +4,7 @@ import (
 	"context"
 	crand "crypto/rand"
 	"encoding/binary"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"sync"
@@ -81,6 +82,7 @@ type leadership struct {
 	// reconfigured are the topics with new settings that electUnclean has not looked at, "" for all of them.
 	reconfigured map[string]bool
 	spread       spreading
+	demotions    demotions
 }
 
 // pending is an answer that waits for a proposal.
@@ -216,7 +218,7 @@ func (c *Controller) Tick(now time.Time) time.Time {
 			break
 		}
 		c.logFencing(stale, l.sessions[stale], now)
-		if err := c.propose(v.fence(stale).records, nil); err != nil {
+		if err := c.propose(fmt.Sprintf("the heartbeats of broker %d have stopped", stale), v.fence(stale).records, nil); err != nil {
 			if c.lead != l || l.broken {
 				return c.idle(now)
 			}
@@ -234,6 +236,10 @@ func (c *Controller) Tick(now time.Time) time.Time {
 	}
 	c.electUnclean(l, now)
 	c.saveStamps(l, now)
+	if c.lead != l || l.broken {
+		return c.idle(now)
+	}
+	c.demote(l, now)
 	if c.lead != l || l.broken {
 		return c.idle(now)
 	}
@@ -264,6 +270,7 @@ func (c *Controller) view(now time.Time) *view {
 func (c *Controller) Publish(image *metadata.Image, _ *metadata.Delta) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	c.forgetRefusals(image)
 	c.committed = image
 }
 
@@ -341,7 +348,7 @@ func (c *Controller) begin() {
 		records = append([]record{{message: &wire.AbortTransactionRecord{}}}, records...)
 	}
 	if len(records) > 0 {
-		if err := c.propose(records, nil); err != nil {
+		if err := c.propose("the leader is fenced", records, nil); err != nil {
 			c.log.Warn("the controller could not write its first records; it tries again", "err", err)
 			if c.lead != nil && !c.lead.broken { // else settle or abandon has it begin anew
 				c.lead, c.due = nil, true
@@ -441,7 +448,7 @@ func (c *Controller) submit(caller Caller, request wire.Message, version int16) 
 	switch {
 	case len(decided.records) > 0:
 		wait = make(chan error, 1)
-		if err := c.propose(decided.records, wait); err != nil {
+		if err := c.propose(reasonOf(request), decided.records, wait); err != nil {
 			return nil, -1, nil, err
 		}
 	case l.inFlight > 0 && !c.isCommitted(request, decided.response):
@@ -476,8 +483,8 @@ func (c *Controller) isCommitted(request, response wire.Message) bool {
 }
 
 // propose replays records into the speculative image and hands them to the quorum, cut into batches. wait, if
-// any, yields when the last batch is committed, or the first error. The lock is held.
-func (c *Controller) propose(records []record, wait chan error) error {
+// any, yields when the last batch is committed, or the first error. reason is logged with the changes of leaders. The lock is held.
+func (c *Controller) propose(reason string, records []record, wait chan error) error {
 	l := c.lead
 	for begun := false; len(records) > 0; begun = true {
 		n := min(len(records), c.maxBatch)
@@ -504,6 +511,7 @@ func (c *Controller) propose(records []record, wait chan error) error {
 		offset, err := c.quorum.ProposeAsync(l.epoch, values, func(_ int64, err error) {
 			if err == nil {
 				c.electedUncleanly(before, unclean)
+				c.logChanges(reason, before, batch)
 			}
 			if last && wait != nil || err != nil {
 				c.settle(l, number, err, wait)

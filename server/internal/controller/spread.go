@@ -118,6 +118,11 @@ func (c *Controller) beginRound(now time.Time) (*round, time.Time) {
 		return nil, s.rest
 	}
 	r := &round{snapshot: v.snapshot(), lead: l, begun: now, changes: s.changes, cancelled: s.cancelled, byHand: s.byHand, before: s.last}
+	for i := range r.brokers {
+		if b := &r.brokers[i]; b.State <= balance.Fill && l.sessions.unreachable(b.ID) {
+			b.State = balance.Demote
+		}
+	}
 	if len(missing) > 0 {
 		r.mode = balance.Off // which only drains
 	}

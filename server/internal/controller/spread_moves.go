@@ -29,7 +29,7 @@ func (c *Controller) carryOut(r *round, now time.Time) *balance.Decision {
 	if len(records) == 0 {
 		return made
 	}
-	if err := c.propose(records, nil); err != nil {
+	if err := c.propose("a move of the balancer", records, nil); err != nil {
 		c.log.Warn("the balancer could not begin its moves; retrying later", "err", err)
 		return nil
 	}
@@ -56,7 +56,7 @@ func (v *view) beginMove(r *round, move *balance.Move, arriving map[kafka.Direct
 	}
 	now, mayLead := assignmentOf(p), v.mayLeadBut(p, kafka.NoNode, kafka.NoNode)
 	c := partitionChange{Partition: p, topic: t.ID, partition: move.At.Partition, minISR: v.rules(t.Name).minISR, elr: v.elr(),
-		version: v.partitionVersion(), recovery: -1, mayLead: mayLead}
+		version: v.partitionVersion(), recovery: -1, mayLead: mayLead, lastResort: v.lastResort}
 	asked := false
 	switch move.Kind {
 	case balance.Reassign:

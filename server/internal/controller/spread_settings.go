@@ -26,10 +26,11 @@ func balanceKeys() []config.Key {
 				"new brokers, from full disks and for internal topics, and leaders from overloaded brokers. even: also between brokers that are " +
 				"merely uneven. A new cluster stores needed, or the value in the controller's file, as the default of all brokers. This setting " +
 				"is specific to Millrace."},
-		{Name: BalanceBrokerKey, Type: config.String, Valid: config.In("fill", "drain", "hold"), Update: config.PerBroker, Importance: config.Medium,
+		{Name: BalanceBrokerKey, Type: config.String, Valid: config.In("fill", "drain", "hold", "demote"),
+			Update: config.PerBroker, Importance: config.Medium,
 			Doc: "What the balancer does with one broker. fill: it gets its share of replicas; the controller sets this for a new broker and " +
-				"deletes it when done. drain: it is emptied and takes no new replicas. hold: nothing is moved to or from it. It cannot be set in " +
-				"a file. This setting is specific to Millrace."},
+				"deletes it when done. drain: it is emptied and takes no new replicas. hold: nothing is moved to or from it. demote: it leads " +
+				"only as a last resort, and nothing is moved to it. It cannot be set in a file. This setting is specific to Millrace."},
 		{Name: balanceRateKey, Type: config.Long, Default: config.Value("67108864"), Valid: config.AtLeast(1),
 			Update: config.ClusterWide, Importance: config.Medium,
 			Doc: "How many bytes per second a broker sends to replicas that a reassignment adds, and receives for them, until they are in sync. " +
@@ -91,6 +92,9 @@ func anyBroker(image *metadata.Image, state balance.State) bool {
 
 // Drains reports whether a broker is being emptied. It takes no new replicas then.
 func Drains(image *metadata.Image, id int32) bool { return stateOf(image, id) == balance.Drain }
+
+// Demoted reports whether an operator has demoted a broker.
+func Demoted(image *metadata.Image, id int32) bool { return stateOf(image, id) == balance.Demote }
 
 // stateRecord sets balance.broker; Open deletes it.
 func stateRecord(id int32, state balance.State) record {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
 // Disconnected says that the connection to a broker was closed. That makes it a suspect: it is fenced after half a second of
@@ -22,7 +23,7 @@ func (c *Controller) Disconnected(broker int32) {
 }
 
 // Refused says that the host of a broker refuses connections: its process is gone, and it is fenced at once. A controller that
-// takes over later does so, too, unless Connected has been called since.
+// takes over later does so, too, unless Connected has been called since, or the broker has returned.
 func (c *Controller) Refused(broker int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -35,6 +36,17 @@ func (c *Controller) Connected(broker int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.refused, broker)
+}
+
+// forgetRefusals drops the refusals of the brokers that register or are unfenced in a new image. Without it: 1. a broker restarts, 2. this
+// node has not reached its new address yet, 3. it becomes the active controller, and fences the running broker. The lock is held.
+func (c *Controller) forgetRefusals(image *metadata.Image) {
+	for id := range c.refused {
+		before, after := c.committed.Broker(id), image.Broker(id)
+		if before == nil || after == nil || after.Epoch != before.Epoch || (before.Fenced && !after.Fenced) {
+			delete(c.refused, id)
+		}
+	}
 }
 
 // suspect ends a broker's session after a while, unless it is heard of again. The lock is held.
@@ -60,11 +72,11 @@ func (c *Controller) suspect(broker int32, after time.Duration) {
 func (c *Controller) logFencing(broker int32, s *session, now time.Time) {
 	switch silent := now.Sub(s.last); {
 	case s.replaced || !s.heard && c.former == kafka.NoNode: // as after a stop of the whole cluster: nothing to warn of
-		c.log.Info("fencing a broker whose process before has ended", "broker", broker)
+		c.log.Info("fencing a broker whose previous process has ended", "broker", broker)
 	case c.refused[broker]:
 		c.log.Warn("fencing a broker whose port refuses connections", "broker", broker)
 	case silent >= c.sessionTimeout:
-		c.log.Warn("fencing a broker that was silent for too long", "broker", broker, "timeout", c.sessionTimeout)
+		c.log.Warn("fencing a broker that was silent for too long: no heartbeat reached this controller", "broker", broker, "timeout", c.sessionTimeout)
 	case !s.heard && broker == c.former:
 		c.log.Warn("fencing a broker that fell silent together with the controller of its node", "broker", broker)
 	default:

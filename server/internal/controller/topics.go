@@ -231,7 +231,7 @@ func (v *view) newPartition(topic kafka.TopicID, partition int32, replicas []int
 		return record{}, kafka.InvalidReplicationFactor.Errorf("a partition cannot have %d replicas: all brokers are fenced or shutting down", len(replicas))
 	}
 	r.RemovingReplicas, r.AddingReplicas = []int32{}, []int32{}
-	r.Leader, r.LeaderEpoch, r.PartitionEpoch, r.LeaderRecoveryState = r.Isr[0], 0, 0, recovered
+	r.Leader, r.LeaderEpoch, r.PartitionEpoch, r.LeaderRecoveryState = firstChoice(replicas, v.active, v.lastResort), 0, 0, recovered
 	return record{r, v.partitionVersion()}, nil
 }
 

@@ -46,7 +46,7 @@ func (c *Controller) electUnclean(l *leadership, now time.Time) {
 		}
 	}
 	if len(records) > 0 {
-		if err := c.propose(records, nil); err != nil {
+		if err := c.propose("unclean election", records, nil); err != nil {
 			c.log.Warn("leaders could not be elected uncleanly; retrying", "err", err)
 			return
 		}
@@ -70,7 +70,7 @@ func (v *view) uncleanLeaders(t *metadata.Topic) []record {
 			continue
 		}
 		c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: rules.minISR, elr: v.elr(), version: v.partitionVersion(),
-			recovery: -1, election: electUnclean, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode)}
+			recovery: -1, election: electUnclean, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResort}
 		if r, changed := c.record(); changed {
 			records = append(records, r)
 		}

@@ -10,6 +10,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -56,6 +57,8 @@ type Conn struct {
 	// clientID is the client id of the last request. Only the reader uses it.
 	clientID   string
 	attendance attendance
+	// application is set by MarkApplication.
+	application atomic.Bool
 	// begun counts the requests that the handler was given. Only the reader touches it.
 	begun uint64
 	// maxFrame is the largest frame that is taken now. Only the reader touches it.

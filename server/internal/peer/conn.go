@@ -306,16 +306,25 @@ func (c *conn) reset(err error) {
 	if tcp, ok := c.socket.(interface{ SetLinger(seconds int) error }); ok {
 		tcp.SetLinger(0) // fails only when the socket is closed already
 	}
-	c.close(err)
+	c.fail(err)
+	if c.socket != nil {
+		c.socket.Close() // first, because TLS would wait to send its closing alert
+	}
+	c.nc.Close()
 }
 
-// close ends the connection. The first reason counts.
+// close ends the connection.
 func (c *conn) close(err error) {
+	c.fail(err)
+	c.nc.Close()
+}
+
+// fail records why the connection ends. The first reason counts.
+func (c *conn) fail(err error) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	if c.failure == nil {
 		c.failure = kafka.NetworkException.Errorf("the connection to %s has ended: %v", c.nc.RemoteAddr(), err)
 		close(c.ended)
 	}
-	c.mu.Unlock()
-	c.nc.Close()
 }

@@ -43,6 +43,7 @@ type keeper struct {
 
 	mu       sync.Mutex
 	up       bool // the last sign was Connected
+	met      bool // there was a connection since the last Forget
 	watchers []func(Sign)
 }
 
@@ -91,9 +92,19 @@ func (k *keeper) sign(s Sign) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.up = s == Connected
+	k.met = k.met || k.up
+	if !k.met {
+		return
+	}
 	for _, f := range k.watchers {
 		f(s)
 	}
+}
+
+func (k *keeper) forget() {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.met = false
 }
 
 // gone signs that the connection is closed, if that was not signed before.
@@ -107,7 +118,7 @@ func (k *keeper) gone() {
 }
 
 func (k *keeper) run() {
-	met, refused, pause := false, 0, redialSoon
+	refused, pause := 0, redialSoon
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -116,7 +127,7 @@ func (k *keeper) run() {
 		case k.p.ctx.Err() != nil:
 			return
 		case err == nil:
-			met, refused, pause = true, 0, redialSoon
+			refused, pause = 0, redialSoon
 			k.sign(Connected)
 			k.serve(c)
 			if k.p.ctx.Err() != nil {
@@ -128,7 +139,8 @@ func (k *keeper) run() {
 			continue
 		case errors.Is(err, syscall.ECONNREFUSED):
 			k.gone()
-			if refused++; refused == 2 && met {
+			refused++
+			if refused == 2 {
 				k.sign(Refused)
 			}
 		default:

@@ -19,6 +19,8 @@ type isrChange struct {
 	link linklead.Request
 	// handover is set if the leader gives the partition away.
 	handover *handover
+	// moves are the followers that join and leave, for the log.
+	moves []isrMove
 }
 
 // alterWait is the timeout of one request. After it, the outcome is unknown.
@@ -29,20 +31,25 @@ func (p *Partition) propose(now time.Duration) {
 	m := p.dir.manager
 	p.queueLagCheck()
 	p.lead.SetFull(p.dir.Full())
-	if m.cluster == nil || p.handOver(now) {
+	if m.cluster == nil {
+		return
+	}
+	holdISR := p.resignIfUnreachable(now)
+	if p.handOver(now) || holdISR {
 		return
 	}
 	isr, ok := p.lead.Propose(now, m.lags(), p.mayJoin)
 	if !ok {
 		return
 	}
-	m.alter.add(isrChange{partition: p, role: p.role.Load(), isr: isr})
+	m.alter.add(isrChange{partition: p, role: p.role.Load(), isr: isr, moves: p.isrMoves(isr, now)})
 }
 
 // changeISRs asks the controller for changes of ISRs, and hands each partition its answer.
 func (m *Manager) changeISRs(changes []isrChange) {
 	wake := newWakes()
-	for i, err := range m.alterPartitions(changes) {
+	errs := m.alterPartitions(changes)
+	for i, err := range errs {
 		c := changes[i]
 		if c.handover != nil {
 			c.partition.handedOver(c.handover, err)
@@ -54,6 +61,7 @@ func (m *Manager) changeISRs(changes []isrChange) {
 		c.partition.altered(c.role, err, wake)
 	}
 	wake.run()
+	m.logISRChanges(changes, errs)
 }
 
 // alterPartitions sends one request, and returns the outcome of each change.
@@ -112,6 +120,8 @@ func (m *Manager) alterRequest(changes []isrChange) *wire.AlterPartitionRequest 
 		asked.LinkCompleteMs, asked.LinkCompleteEnd, asked.LinkStale = c.link.CompleteMs, c.link.CompleteEnd, c.link.Stale
 		if c.handover != nil {
 			asked.HandedOver, asked.Successor = true, c.handover.successor
+			// A leader on a full disk may be unable to learn the current epochs.
+			asked.Unreachable = c.handover.unreachable && !c.partition.dir.Full()
 		}
 		for _, member := range c.isr {
 			epoch := member.BrokerEpoch

@@ -398,7 +398,11 @@ func (w *witness) send(p *probe) error {
 		asked.Partition, asked.CurrentLeaderEpoch, asked.FetchOffset = key.Partition, p.epochs[key], probeOffset
 		topic.Partitions = append(topic.Partitions, asked)
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, probeTimeout)
+	timeout := probeTimeout
+	if len(p.epochs) == 0 { // no request waits for it, and a distant broker needs time for a new connection
+		timeout = HoldMax
+	}
+	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	defer cancel()
 	// The fetchers have the numbers below this one. Their connections are blocked by parked fetches.
 	response, release, err := m.peers.Fetch(ctx, w.node, max(1, m.broker.Fetcher.Fetchers), 0, request)

@@ -51,6 +51,7 @@ func (req *FetchRequest) leaderOnly() bool {
 // otherwise when enough has arrived or MaxWait is over. A waiting fetch costs one timer and a place on the list of each of its partitions.
 func (m *Manager) Fetch(req *FetchRequest) {
 	now := time.Now()
+	m.noteFetch(req.ReplicaID)
 	req.Responses, req.ResponseSessionID = req.Responses[:0], 0
 	req.confirmed = Confirmed{leased: req.ReplicaID == consumerReplica && m.hasLease()}
 	req.items, req.Err = m.sessions.Begin(&req.session, fetchsession.Request{

@@ -19,7 +19,7 @@ import (
 //  3. The leader tells the controller so (AlterPartition with handed_over), and the controller elects the successor.
 //
 // A handover begins when the controller asks for it in the response to a heartbeat, when a reassignment waits only for the
-// removal of the leader, or when the leader's disk is full.
+// removal of the leader, when the leader's disk is full, or when no follower reaches the leader (resign.go).
 // It belongs to one partition epoch: the controller refuses step 3 in any other.
 
 // handover is the state of these steps. The partition's mu guards the fields that change, except for the atomic ones.
@@ -39,6 +39,8 @@ type handover struct {
 	// holds in any epoch. Without it: 1. another program keeps the disk full, and takes the reserves, 2. the partition changes, 3. the
 	// broker cannot store that metadata, and repeats the old epoch for ever.
 	stale bool
+	// unreachable is true for a resignation.
+	unreachable bool
 	// until is when the leader stops waiting in step 2, repeats step 3, or may begin again after it has given up.
 	until time.Duration
 }
@@ -121,12 +123,12 @@ func (p *Partition) handOver(now time.Duration) (asking bool) {
 	case h == nil || !h.holds.Load():
 		return false
 	case h.asking, h.offered && now < h.until:
-	case !p.lead.Proposing() && (h.offered || p.followersReached(h, r)):
+	case !p.lead.Proposing() && (h.offered || h.unreachable || p.followersReached(h, r)):
 		h.offered, h.asking = true, true
 		h.mayBeAccepted.Store(true)
 		p.changed()
 		isr := r.members()
-		if h.stale && p.dir.Full() {
+		if h.unreachable || (h.stale && p.dir.Full()) {
 			isr = slices.DeleteFunc(isr, func(x replication.Member) bool { return x.Node == m.nodeID })
 		}
 		m.alter.add(isrChange{partition: p, role: r, isr: isr, handover: h})
@@ -165,6 +167,9 @@ func (p *Partition) handedOver(h *handover, err error) {
 		p.giveUpHandover(h, now)
 	case kafka.IneligibleReplica:
 		h.mayBeAccepted.Store(false)
+		if h.unreachable { // the ISR shrinks instead
+			p.giveUpHandover(h, now)
+		}
 	case kafka.InvalidUpdateVersion, kafka.FencedLeaderEpoch:
 		h.stale = true
 	}

@@ -96,8 +96,14 @@ func (m *Manager) lookAtLags() bool {
 	slices.SortFunc(queued, comparePartitions)
 	for _, p := range queued {
 		moved := false
+		var starved []int32
 		p.mu.Lock()
 		if p.lead != nil {
+			if p.flawed() {
+				p.lead.WaiveBacklog()
+			}
+			starved = p.lead.Starved()
+			p.lead.SampleDelays(now, m.noteDelay)
 			p.lead.AwaitJoins(now, p.mayJoin)
 			moved = p.takeHigh()
 			p.propose(now)
@@ -107,6 +113,7 @@ func (m *Manager) lookAtLags() bool {
 			p.queueLagCheck()
 		}
 		p.mu.Unlock()
+		p.warnStarved(starved, now)
 		if moved {
 			p.collect(wake)
 		}

@@ -57,6 +57,7 @@ func (p *Partition) resetLead(old, r *role) {
 	if !r.leading || r.alone() || p.log == nil {
 		if p.lead != nil {
 			p.lead = nil
+			p.ackedAlone.Store(0)
 			m.leads(p, false)
 		}
 		if m.broken(CutsAtHighWatermark) && !r.leading && old.epoch != r.epoch && p.log != nil {

@@ -86,6 +86,9 @@ type Manager struct {
 	crank *Crank // drives the manager in the simulator, else nil
 	moves moves
 
+	followers followers
+	standing  atomic.Int32 // a replication.BrokerStanding
+
 	verifier verifier
 	delay    commitDelay
 
@@ -125,6 +128,7 @@ func New(o Options) *Manager {
 		BrokerEpoch: m.brokerEpoch.Load, TopicName: m.TopicNameByID, Now: m.now, After: m.after, Log: o.Log,
 	})
 	m.onCut = o.OnCut
+	m.followers.byNode = map[int32]*followerBroker{}
 	m.delay.init(o.Broker.MaxCommitDelay, m.startSyncs)
 	m.verifier.init(o.AskBroker, o.Budget)
 	m.alter.init(m, m.changeISRs)

@@ -71,6 +71,9 @@ func (m *Manager) Observe() (o Observation) {
 			}
 			switch w, busy := p.logWait(); {
 			case r.leader == m.nodeID:
+				if high := p.high.Load(); busy && high < p.log.EndOffset() {
+					w.Position = high // appends are no progress while none is committed
+				}
 				if busy || p.leaderWait(r, &w) {
 					o.Leaders = append(o.Leaders, w)
 				}
@@ -137,16 +140,19 @@ func (p *Partition) logWait() (w Wait, busy bool) {
 	return Wait{Partition: p.tp(), Position: position, For: fmt.Sprintf(activities[activity], p.dir.Path)}, true
 }
 
-// leaderWait reports whether the leader has records that it should commit, and fills in w. With too few replicas in sync it must not.
+// leaderWait reports whether the leader has records above the high watermark, and fills in w.
 func (p *Partition) leaderWait(r *role, w *Wait) bool {
 	high, end := p.high.Load(), p.log.EndOffset()
-	if r.outgrownBy == 0 && (high >= end || r.short(p.topic.settings.Load())) {
+	if r.outgrownBy == 0 && high >= end {
 		return false
 	}
 	*w = Wait{Partition: p.tp(), Position: high}
 	switch awaited := p.awaited(end); {
 	case r.outgrownBy > 0:
 		w.For = "the controller to raise its leader epoch: the log has a later one, so the metadata is from an earlier moment"
+	case r.short(p.topic.settings.Load()):
+		missing := slices.DeleteFunc(slices.Clone(r.replicas), func(node int32) bool { return slices.Contains(r.isr, node) })
+		w.For = fmt.Sprintf("its followers on the nodes %s to fetch offset %d and rejoin the ISR", joinNodes(missing), high)
 	case p.position() <= high:
 		w.For = "an fsync of its log in " + p.dir.Path
 	case len(awaited) > 0:

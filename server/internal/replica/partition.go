@@ -38,6 +38,10 @@ type Partition struct {
 	following fetcher.Slot
 	// handover is set while this replica prepares to give its leadership away (handover.go). It changes under mu.
 	handover atomic.Pointer[handover]
+	// ackedAlone is the end of the last records that this leader has taken with acks=0, or acknowledged above the high watermark.
+	// nextResignation is guarded by mu (resign.go).
+	ackedAlone      atomic.Int64
+	nextResignation time.Duration
 	// deletions wait for followers to save a log start (delete.go). It changes under mu, and is nil while there are none.
 	deletions atomic.Pointer[[]*deletion]
 	// linked is set while this replica leads a linked partition (link_lead.go).

@@ -98,6 +98,7 @@ func (m *Manager) Stamps() (stamps []metadata.Stamp) {
 // FillHeartbeat adds the stamps, the log ends and the objections to a heartbeat. It reads memory only.
 func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 	r.Stamps = metadata.ConvertStamps[wire.BrokerHeartbeatRequestStamps](m.Stamps())
+	r.Unreachable = len(m.UnreachableFrom()) > 0
 	s := &m.reports
 	s.mu.Lock()
 	for _, key := range sortedKeys(s.objections) {

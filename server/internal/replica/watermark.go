@@ -100,6 +100,9 @@ func (p *Partition) collect(w *wakes) {
 		next := e.waiter.next
 		if high >= e.waiter.position || !e.waiter.committed && early && p.kept(e.waiter.position, flushed) {
 			p.waiting.acks.remove(e)
+			if high < e.waiter.position {
+				p.noteAckedAlone(e.waiter.position)
+			}
 			if e.waiter.committed && short {
 				e.Err = kafka.NotEnoughReplicasAfterAppend
 				p.topic.failedProduce.Add(1)

@@ -28,6 +28,11 @@ type Lead struct {
 	left int64
 	// minStart is the log start that a replica needs to join the ISR (start.go).
 	minStart int64
+	// backlog is where the leader's log ended when the ISR fell below minISR, and 0 while it is not below. A replica needs it to join.
+	// Without it: 1. the watermark stops, 2. a follower that receives no records joins there, 3. it leaves again, and so on.
+	backlog int64
+	// silenceSeen is when the leader noticed that all followers are falling silent, or 0 (resign.go).
+	silenceSeen time.Duration
 
 	isr            []int32 // as committed by the controller
 	partitionEpoch int32
@@ -61,6 +66,9 @@ type followerState struct {
 	// reached is the last end that it has reported, or -1, and advanced when that changed. Unlike position, they outlast images.
 	reached  int64
 	advanced time.Duration
+	// repeats counts the fetches since then that had records to get.
+	repeats int
+	delay   delaySample
 	// session is set while fetched and caughtUp follow the requests of a fetch session (idle.go).
 	session Session
 }
@@ -143,6 +151,11 @@ func (l *Lead) Image(r *State, now time.Duration) {
 			p.fetched, p.caughtUp = max(p.fetched, now), max(p.caughtUp, now)
 		}
 	}
+	if len(r.ISR) >= r.MinISR {
+		l.backlog = 0
+	} else if len(l.isr) >= l.minISR {
+		l.backlog = l.own
+	}
 	l.isr, l.partitionEpoch, l.recovering = r.ISR, r.PartitionEpoch, r.Recovering
 	l.minISR, l.disk = r.MinISR, r.Durable
 	l.raise()
@@ -166,6 +179,7 @@ func (l *Lead) Begun() bool { return l.start >= 0 }
 func (l *Lead) Cut(end int64) {
 	l.start, l.high, l.own = min(l.start, end), min(l.high, end), min(l.own, end)
 	l.left, l.minStart = min(l.left, end), 0
+	l.backlog = min(l.backlog, end)
 	for i := range l.others {
 		l.others[i].position.Appended, l.others[i].position.Flushed = -1, -1
 	}
@@ -207,8 +221,12 @@ func (l *Lead) Fetched(f Position, end int64, now time.Duration) error {
 	}
 	if f.Appended != p.reached {
 		p.reached, p.advanced = f.Appended, now
+		p.repeats = 0
+	} else if f.Appended < end {
+		p.repeats++
 	}
 	p.brokerEpoch, p.position, p.fetched, p.end = f.BrokerEpoch, f, now, end
+	p.delay.confirm(l.position(p), now)
 	l.raise()
 	return nil
 }
@@ -219,6 +237,20 @@ func (l *Lead) Stuck(node int32) bool {
 	p := l.of(node)
 	return p != nil && p.reached < p.end && p.fetched-p.advanced > patience && !slices.Contains(l.isr, node)
 }
+
+// Starved returns the followers that the ISR needs to reach its minimum, and that have asked for the same records several times.
+func (l *Lead) Starved() (nodes []int32) {
+	const minRepeats = 3
+	for i := range l.others {
+		if p := &l.others[i]; len(l.isr) < l.minISR && p.repeats >= minRepeats && !p.position.Full && l.Stuck(p.node) {
+			nodes = append(nodes, p.node)
+		}
+	}
+	return nodes
+}
+
+// WaiveBacklog lets replicas join at the high watermark. A damaged leader may be unable to send its later records, and needs a successor.
+func (l *Lead) WaiveBacklog() { l.backlog = 0 }
 
 // High is the high watermark.
 func (l *Lead) High() int64 { return l.high }
@@ -302,13 +334,13 @@ func (l *Lead) Propose(now time.Duration, lags Lags, current func(Member) bool) 
 		p := &l.others[i]
 		p.inherit()
 		in := slices.Contains(l.isr, p.node)
-		stays := in && now-p.fetched <= lags.Silent && now-p.caughtUp <= lags.Behind && !l.leavesAsFull(p)
+		stays := in && l.departure(p, now, lags) == Stays
 		m := Member{p.node, p.brokerEpoch}
 		// A replica that may have joined is proposed again even if it is silent. Only a new partition epoch guarantees that an older
 		// request, delayed in the network, is refused.
 		heard := now-p.fetched <= lags.Silent || slices.Contains(l.doubted, p.node)
-		joins := !in && !l.recovering && heard && l.position(p) >= max(l.high, l.start, l.left) && p.position.Start >= l.minStart &&
-			!l.staysOutAsFull(p) && current(m)
+		joins := !in && !l.recovering && heard && l.position(p) >= max(l.high, l.start, l.left, l.backlog) &&
+			p.position.Start >= l.minStart && !l.staysOutAsFull(p) && current(m)
 		if stays || joins {
 			isr = append(isr, m)
 		}
@@ -322,6 +354,37 @@ func (l *Lead) Propose(now time.Duration, lags Lags, current func(Member) bool) 
 	}
 	l.asked = isr
 	return isr, true
+}
+
+// Departure is the reason why a member leaves the ISR.
+type Departure uint8
+
+// The reasons, by precedence.
+const (
+	Stays Departure = iota
+	LeavesSilent
+	LeavesFull
+	LeavesBehind
+)
+
+// Departure returns why Propose leaves a member of the ISR out.
+func (l *Lead) Departure(node int32, now time.Duration, lags Lags) Departure {
+	if p := l.of(node); p != nil {
+		return l.departure(p, now, lags)
+	}
+	return Stays
+}
+
+func (l *Lead) departure(p *followerState, now time.Duration, lags Lags) Departure {
+	switch {
+	case now-p.fetched > lags.Silent:
+		return LeavesSilent
+	case l.leavesAsFull(p):
+		return LeavesFull
+	case now-p.caughtUp > lags.Behind:
+		return LeavesBehind
+	}
+	return Stays
 }
 
 func (l *Lead) mayPropose(now time.Duration) bool {

@@ -1,4 +1,5 @@
-// Package streak logs an operation that keeps failing: once when it has failed for a while, and once when it works again.
+// Package streak keeps repetitions out of the log. An operation that keeps failing is logged once when it has failed for a while, and once
+// when it works again. An event of many partitions is logged once for all of them.
 package streak
 
 import (

@@ -33,6 +33,28 @@ type life struct {
 	noticed          time.Time      // when the version was told
 	clockOffset      *time.Duration // nil if the node tells no time
 	connectionLimit  string
+	// fenced is when the current process was last fenced, and returns are the times at which it came back from that.
+	fenced  time.Time
+	returns []time.Time
+}
+
+// noteFencing follows the fencings of one registration.
+func (l *life) noteFencing(before, after *metadata.Broker, now time.Time) {
+	switch {
+	case before == nil || before.Epoch != after.Epoch:
+		l.fenced, l.returns = time.Time{}, nil
+	case after.Fenced && !before.Fenced:
+		l.fenced = now
+	case before.Fenced && !after.Fenced && !l.fenced.IsZero():
+		l.returns = append(l.recentReturns(now), now)
+	}
+}
+
+// recentReturns leaves out the returns before finding.FlapWindow, and before a clean stop.
+func (l *life) recentReturns(now time.Time) []time.Time {
+	return slices.DeleteFunc(slices.Clone(l.returns), func(at time.Time) bool {
+		return now.Sub(at) > finding.FlapWindow || !at.After(l.stopped)
+	})
 }
 
 // NewWatch returns the watch of an empty cluster.
@@ -62,6 +84,9 @@ func (w *Watch) Publish(image *metadata.Image, delta *metadata.Delta, now time.T
 			continue
 		}
 		l := w.lives[after.ID]
+		if recent(image) {
+			l.noteFencing(before, after, now)
+		}
 		switch {
 		case after.InControlledShutdown && (before == nil || !before.InControlledShutdown): // an earlier release sends no notice
 			// A controller that starts reads old stops too. One that is over lies anywhere between the two images.
@@ -137,6 +162,7 @@ func (w *Watch) View(status quorum.Status, minInSync func(*metadata.Image, strin
 		n, l := nodes[id], lives[id]
 		n.Started = l.started
 		n.Stopped = l.stopped
+		n.Fencings = len(l.recentReturns(now))
 		n.Version = finding.EarlierRelease
 		if now.Sub(l.noticed) < finding.ReportSilence {
 			n.Version = l.version

@@ -7,6 +7,7 @@ var warningRows = map[warningKind][]string{
 		"a connection cannot be accepted",
 		"a connection was refused",
 		"a broker could not be fenced",
+		"the leaderships of a demoted broker could not be moved",
 		"a broker was not registered",
 		"the controller could not write its first records",
 		"the share coordinator did not initialize",

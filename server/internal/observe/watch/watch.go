@@ -4,6 +4,7 @@
 //	disks.go       log directories, and the disk of the metadata
 //	volumes.go     whether the volume of a log directory is the bottleneck
 //	partitions.go  leaders, followers, compaction, object storage, transactions, coordinators
+//	followers.go   brokers that follow this one slowly, or cannot reach it
 //	links.go       links
 //	groups.go      groups and their dead letters
 //	lags.go        the lags of those groups
@@ -54,6 +55,7 @@ func (f *Watcher) WatchWork(onClose func(what string, end func(context.Context) 
 		sources = append(sources,
 			finding.Source{Name: "the share groups without members", Every: shareLossesEvery, Look: losses},
 			finding.Source{Name: "the partitions", Look: (&partitionWatch{n: n, board: f.Board}).look},
+			finding.Source{Name: "the followers", Look: newFollowerWatch(n).look},
 			finding.Source{Name: "the groups", Every: groupsEvery, Look: groups})
 	}
 	for _, source := range sources {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/controller"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/observe"
 	"github.com/millrace-io/millrace/server/internal/verdict"
@@ -81,6 +82,9 @@ func (f *Watcher) LookAtCluster(_ context.Context, r *finding.Round) error {
 	}
 	view := f.watch.View(n.Quorum.Describe(), n.Controller.MinInSync, now)
 	view.Balancer = new(finding.BalancerView(standing.Balancer))
+	for i := range view.Nodes {
+		view.Nodes[i].Demoted = controller.Demoted(n.Loader.Image(), view.Nodes[i].ID)
+	}
 	r.Show(view.Judge())
 	return nil
 }

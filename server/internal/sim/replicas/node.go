@@ -257,6 +257,7 @@ func (n *node) beat() {
 	}
 	if n.image != nil && !w.cut[[2]int32{0, n.id}] {
 		n.m.HandOver(answer.HandOvers)
+		n.probe(answer.Probe)
 		n.m.TakeStarts(answer.LogStarts)
 	}
 	if w.Bug == LeasesWithoutMetadata {
@@ -271,6 +272,17 @@ func (n *node) beat() {
 		n.lease.Grant(now, term, offset)
 		next = metadata.RenewAfter(w.heartbeatInterval(), term)
 		n.renewsAt = w.now + next
+	}
+}
+
+// probe is replica.Manager.Probe.
+func (n *node) probe(ids []int32) {
+	for _, id := range ids {
+		if to := n.w.nodes[id-1]; to != n && to.m != nil && to.image != nil && !n.w.lost(n.id, id) {
+			r := wire.NewFetchRequest()
+			r.ReplicaID, r.ReplicaState.ReplicaID, r.SessionEpoch = n.id, n.id, -1
+			to.serve(r)
+		}
 	}
 }
 

@@ -1,0 +1,83 @@
+package controller
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/streak"
+)
+
+// reasonOf says why a request changes leaders, ISRs or the state of a broker.
+func reasonOf(request wire.Message) string {
+	switch r := request.(type) {
+	case *wire.BrokerHeartbeatRequest:
+		return fmt.Sprintf("broker %d %s", r.BrokerID, heartbeatNews(r))
+	case *wire.BrokerRegistrationRequest:
+		return fmt.Sprintf("broker %d has registered", r.BrokerID)
+	case *wire.AssignReplicasToDirsRequest:
+		return fmt.Sprintf("broker %d reports lost or recovered replicas", r.BrokerID)
+	case *wire.AlterPartitionRequest:
+		for _, t := range r.Topics {
+			if slices.ContainsFunc(t.Partitions, func(p wire.AlterPartitionRequestPartitions) bool { return p.Unreachable }) {
+				return fmt.Sprintf("broker %d has resigned, because its followers do not reach it", r.BrokerID)
+			}
+		}
+		return fmt.Sprintf("requested by the leader, broker %d", r.BrokerID)
+	}
+	return "requested by a client: " + request.Info().Name
+}
+
+func heartbeatNews(r *wire.BrokerHeartbeatRequest) string {
+	switch {
+	case r.WantShutDown:
+		return "is shutting down"
+	case r.WantFence:
+		return "reports a hung disk"
+	case len(r.OfflineLogDirs) > 0:
+		return "reports a failed or hung log directory"
+	case len(r.Objections) > 0:
+		return "has newer records than the leader or the metadata"
+	}
+	return "is available"
+}
+
+// logChanges logs what a committed batch does to brokers, leaders and ISRs, with one line for all partitions that change alike.
+func (c *Controller) logChanges(reason string, before *metadata.Image, batch []record) {
+	type leaderChange struct{ from, to int32 }
+	var leaders streak.Summary[leaderChange]
+	var removals streak.Summary[int32]
+	for _, one := range batch {
+		switch r := one.message.(type) {
+		case *wire.RegisterBrokerRecord:
+			c.log.Info("registered a broker", "broker", r.BrokerID, "epoch", r.BrokerEpoch)
+		case *wire.FenceBrokerRecord:
+			c.log.Info("fenced a broker", "broker", r.ID, "reason", reason)
+		case *wire.UnfenceBrokerRecord:
+			c.log.Info("unfenced a broker", "broker", r.ID, "epoch", r.Epoch)
+		case *wire.PartitionChangeRecord:
+			t := before.TopicByID(r.TopicID)
+			p := t.Partition(r.PartitionID)
+			if p == nil {
+				continue
+			}
+			name := kafka.TopicPartition{Topic: t.Name, Partition: r.PartitionID}
+			if r.Leader != noChange && r.Leader != p.Leader {
+				leaders.Add(leaderChange{p.Leader, r.Leader}, name)
+			}
+			for _, id := range p.ISR {
+				if r.Isr != nil && !slices.Contains(r.Isr, id) {
+					removals.Add(id, name)
+				}
+			}
+		}
+	}
+	for change, partitions := range leaders.All() {
+		c.log.Info("changed the leader", "from", change.from, "to", change.to, "reason", reason, partitions)
+	}
+	for id, partitions := range removals.All() {
+		c.log.Info("removed a broker from the ISR", "broker", id, "reason", reason, partitions)
+	}
+}

@@ -1,0 +1,117 @@
+package controller
+
+import (
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// A broker leads only as a last resort if an operator has demoted it, or if it has resigned and its followers still cannot reach it
+// (replica/resign.go). It stays in the ISRs, and the assignments keep their order, so a preferred election undoes everything.
+
+// lastResort reports whether a broker is elected only if no other in-sync replica can lead.
+func (v *view) lastResort(id int32) bool {
+	return v.sessions.unreachable(id) || Demoted(v.image, id)
+}
+
+func (s sessions) unreachable(id int32) bool { return s[id] != nil && s[id].unreachable }
+
+// toProbe returns the unreachable brokers.
+func (s sessions) toProbe() (ids []int32) {
+	for id, e := range s {
+		if e.unreachable {
+			ids = append(ids, id)
+		}
+	}
+	slices.Sort(ids)
+	return ids
+}
+
+// demoteInterval is the time between two looks at the demoted brokers.
+const demoteInterval = time.Second
+
+// demotions is the state of the last look.
+type demotions struct {
+	next    time.Time
+	brokers []int32
+	// settled is the offset of the last image in which they had nothing to hand over.
+	settled int64
+}
+
+// demote takes the leaderships from demoted brokers, and makes a preferred election due when a demotion ends. The lock is held.
+func (c *Controller) demote(l *leadership, now time.Time) {
+	d := &l.demotions
+	if now.Before(d.next) || d.settled == l.image.Offset() {
+		return
+	}
+	d.next = now.Add(demoteInterval)
+	v, before := c.view(now), d.brokers
+	d.brokers = nil
+	var records []record
+	moving := 0
+	for b := range v.image.Brokers() {
+		switch is, was := Demoted(v.image, b.ID), slices.Contains(before, b.ID); {
+		case is:
+			if !was {
+				c.log.Info("a broker is demoted, and hands its leaderships over", "broker", b.ID)
+			}
+			d.brokers = append(d.brokers, b.ID)
+			elected, asked := v.takeLeaderships(b.ID)
+			records = append(records, elected...)
+			moving += len(elected) + asked
+		case was && c.balances:
+			l.balanceAt = now
+		}
+	}
+	if moving == 0 {
+		d.settled = v.image.Offset()
+	}
+	if err := c.propose("the leader is demoted", records, nil); err != nil {
+		c.log.Warn("the leaderships of a demoted broker could not be moved; retrying", "err", err)
+	}
+}
+
+// takeLeaderships asks a broker to hand over the partitions that another can lead, or makes the records if it cannot be asked.
+func (v *view) takeLeaderships(leader int32) (records []record, asked int) {
+	fit := v.fitting()
+	for at := range v.index.partitions(leader) {
+		p := v.image.Partition(at.TopicID, at.Partition)
+		if p.Leader != leader {
+			continue
+		}
+		c := v.changeOf(at, p)
+		i := slices.IndexFunc(p.Replicas, func(id int32) bool {
+			suits := !v.lastResort(id) && !Drains(v.image, id) && fit.misfit(at.TopicID, leader, id) == ""
+			return suits && slices.Contains(p.ISR, id) && c.mayLead(id)
+		})
+		if i < 0 {
+			continue
+		}
+		c.election, c.successor = electSuccessor, p.Replicas[i]
+		if v.askLeaderFor(2*demoteInterval, at, p, c.successor) {
+			asked++
+		} else if r, changed := c.record(); changed {
+			records = append(records, r)
+		}
+		if len(records)+asked == electionsAtOnce {
+			break
+		}
+	}
+	return records, asked
+}
+
+// firstChoice returns the first candidate, and passes over those that lead only as a last resort if it can. It returns NoNode for none.
+func firstChoice(replicas []int32, candidate, lastResort func(int32) bool) int32 {
+	choice := kafka.NoNode
+	for _, id := range replicas {
+		switch {
+		case !candidate(id):
+		case !lastResort(id):
+			return id
+		case choice == kafka.NoNode:
+			choice = id
+		}
+	}
+	return choice
+}

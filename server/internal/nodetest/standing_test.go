@@ -1,0 +1,66 @@
+package nodetest_test
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/rig"
+	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafkatest"
+)
+
+// A broker whose disk hangs is fenced, and cannot store the metadata that says so.
+func TestAReplacedBrokerSendsItsClientsAway(t *testing.T) {
+	t.Parallel()
+	rigs := rig.OfKafkatest.(rig.Kafkatest[kafkatest.Option, *kafkatest.Cluster])
+	setup := rig.Setup{Addresses: []string{testrun.Address(t), testrun.Address(t), testrun.Address(t)}}
+	setup.Release = func() string { return "" }
+	setup.Store = rigs.NewDisk()
+	c := kafkatest.Start(t, kafkatest.Brokers(2), kafkatest.Controllers(1), kafkatest.InMemory(), rigs.With(setup),
+		kafkatest.Property("default.replication.factor", "2"), kafkatest.Property("log.sync.stall.timeout.ms", "1000"))
+	c.CreateTopic("t", 1, "min.insync.replicas", "1")
+	producer := c.Client()
+	produceOne(t, producer, "t")
+	topic := partsOf(c.Node(3)).Loader.Image().Topic("t")
+	sick := topic.Partitions[0].Leader
+	client := c.Client(kgo.SeedBrokers(c.Addrs()[sick-1]), kgo.ClientID("node-application")).SeedBrokers()[0]
+
+	fetch := kmsg.NewPtrFetchRequest()
+	fetch.MaxWaitMillis, fetch.MinBytes = 600_000, 1<<20
+	partition := kmsg.NewFetchRequestTopicPartition()
+	partition.PartitionMaxBytes = 1 << 20
+	fetch.Topics = []kmsg.FetchRequestTopic{{Topic: "t", TopicID: topic.ID, Partitions: []kmsg.FetchRequestTopicPartition{partition}}}
+	parked := make(chan error, 1)
+	go func() {
+		_, err := fetch.RequestWith(t.Context(), client)
+		parked <- err
+	}()
+	disk := rigs.Control(c).Disk(int(sick))
+	defer disk.Repair()
+	disk.Stall(rig.DiskWrites|rig.DiskSyncs, "")
+	producer.Produce(t.Context(), &kgo.Record{Topic: "t"}, nil)
+	await(t, "the end of a parked fetch", func() bool { return len(parked) > 0 })
+	if <-parked == nil {
+		t.Error("the consumer was not disconnected")
+	}
+	if _, err := kmsg.NewPtrFetchRequest().RequestWith(t.Context(), client); err == nil {
+		t.Error("the broker serves a new fetch")
+	}
+	namesItself := func() bool {
+		r, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}}).RequestWith(t.Context(), client)
+		if err != nil {
+			t.Fatal(err)
+		}
+		listed := slices.ContainsFunc(r.Brokers, func(b kmsg.MetadataResponseBroker) bool { return b.NodeID == sick })
+		return listed || r.Topics[0].Partitions[0].Leader == sick
+	}
+	if namesItself() {
+		t.Error("the broker names itself in its metadata")
+	}
+	produceOne(t, producer, "t")
+	disk.Repair()
+	await(t, "the return of the broker", namesItself)
+}

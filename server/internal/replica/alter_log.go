@@ -1,0 +1,71 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/replication"
+	"github.com/millrace-io/millrace/server/internal/streak"
+)
+
+// isrMove is a follower that leaves an ISR or, without a departure, joins it.
+type isrMove struct {
+	follower  int32
+	departure replication.Departure
+	// belowMin says that the new ISR is smaller than min.insync.replicas.
+	belowMin bool
+}
+
+var departureReasons = [...]string{
+	replication.LeavesSilent: "the follower has stopped fetching",
+	replication.LeavesFull:   "the follower's disk is full",
+	replication.LeavesBehind: "the follower has not caught up within replica.lag.time.max.ms",
+}
+
+// isrMoves compares a proposed ISR with the committed one. The caller holds mu.
+func (p *Partition) isrMoves(isr []replication.Member, now time.Duration) (moves []isrMove) {
+	r := p.role.Load()
+	for _, member := range isr {
+		if !slices.Contains(r.isr, member.Node) {
+			moves = append(moves, isrMove{follower: member.Node})
+		}
+	}
+	for _, node := range r.isr {
+		if departure := p.lead.Departure(node, now, p.dir.manager.lags()); departure != replication.Stays {
+			moves = append(moves, isrMove{node, departure, len(isr) < r.minISR(p.topic.settings.Load())})
+		}
+	}
+	return moves
+}
+
+// logISRChanges logs what the controller has accepted of one request, with a line for each follower and reason.
+func (m *Manager) logISRChanges(changes []isrChange, errs []error) {
+	var moves streak.Summary[isrMove]
+	var resignations streak.Summary[int32]
+	for i, c := range changes {
+		switch h := c.handover; {
+		case errs[i] == nil:
+			for _, move := range c.moves {
+				moves.Add(move, c.partition.tp())
+			}
+		case h != nil && h.unreachable && kafka.CodeOf(errs[i]) == kafka.NewLeaderElected:
+			resignations.Add(h.successor, c.partition.tp())
+		}
+	}
+	for move, partitions := range moves.All() {
+		log, reason := m.log.With("leader", m.nodeID, "follower", move.follower), departureReasons[move.departure]
+		switch {
+		case move.departure == replication.Stays:
+			log.Info("expanded the ISR", "reason", "the follower has caught up", partitions)
+		case move.belowMin:
+			log.Warn("shrank the ISR below min.insync.replicas, so writes with acks=all are refused", "reason", reason, partitions)
+		default:
+			log.Info("shrank the ISR", "reason", reason, partitions)
+		}
+	}
+	for successor, partitions := range resignations.All() {
+		m.log.Warn("resigned as the leader, because no follower reaches this broker although they are running; check its inter-broker "+
+			"listener and firewall", "broker", m.nodeID, "successor", successor, partitions)
+	}
+}

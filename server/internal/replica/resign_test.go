@@ -1,0 +1,130 @@
+package replica
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+)
+
+// cutLeader is a clique whose node 1 leads t-0, and keeps its link to the controller when the followers lose theirs to it.
+type cutLeader struct {
+	*clique
+	lease leasedCluster
+	log   strings.Builder
+}
+
+func newCutLeader(t *testing.T, minISR string) *cutLeader {
+	c := new(cutLeader)
+	c.clique = cliqueOf(t, 3, func(o *Options) {
+		o.Broker.SyncStallTimeout = 5 * time.Second
+		if o.NodeID == 1 {
+			c.lease.Cluster, o.Cluster = o.Cluster, &c.lease
+			o.Log = slog.New(slog.NewTextHandler(&c.log, nil))
+		}
+	})
+	c.apply(append(topicRecords("t", idT, 0, "min.insync.replicas", minISR), partitionRecord(idT, 0, 0, 1, 2, 3))...)
+	check(t, "append", c.nodes[1].append("t", 0, 1, "replicated in time").Err, nil)
+	time.Sleep(2 * time.Second)
+	return c
+}
+
+func (c *cutLeader) setCut(cut bool, nodes ...int32) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, node := range nodes {
+		c.cut[node] = cut
+	}
+}
+
+func (c *cutLeader) leader() int32 { return c.nodes[1].m.image.Load().Partition(idT, 0).Leader }
+
+func TestALeaderThatNoFollowerReaches(t *testing.T) {
+	const resigns, shrinks = "resigned as the leader", "the follower has stopped fetching"
+	write := func(acks int16) func(*cutLeader) {
+		return func(c *cutLeader) { c.nodes[1].appendAsync("t", 0, acks, batchOf("only here")) }
+	}
+	for _, row := range []struct {
+		name, minISR string
+		meanwhile    func(*cutLeader)
+		want         string
+	}{
+		{"idle", "2", func(*cutLeader) {}, resigns},
+		{"acks=all", "2", write(-1), resigns},
+		{"cut a second apart", "2", func(c *cutLeader) {
+			c.setCut(false, 3)
+			time.Sleep(time.Second)
+			c.setCut(true, 3)
+		}, resigns},
+		{"acks=1", "2", write(1), shrinks},
+		{"it may write alone", "1", write(-1), shrinks},
+		{"the followers are too few", "3", write(-1), shrinks},
+		{"no lease", "2", func(c *cutLeader) { c.lease.expired.Store(true) }, shrinks},
+		{"a follower is fenced for a hung disk", "2", func(c *cutLeader) {
+			time.Sleep(8 * time.Second)
+			c.apply(&wire.FenceBrokerRecord{ID: 3, Epoch: 30})
+		}, shrinks},
+		{"a follower fetches other partitions", "2", func(c *cutLeader) {
+			for range 12 {
+				c.nodes[1].m.noteFetch(2)
+				time.Sleep(time.Second)
+			}
+		}, shrinks},
+		{"the controller refuses", "2", func(c *cutLeader) {
+			c.nodes[1].cluster.alter = func(ctx context.Context, r *wire.AlterPartitionRequest) (*wire.AlterPartitionResponse, error) {
+				if r.Topics[0].Partitions[0].Unreachable {
+					return nil, kafka.IneligibleReplica
+				}
+				return c.alter(ctx, r)
+			}
+			write(-1)(c)
+		}, shrinks},
+	} {
+		t.Run(row.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCutLeader(t, row.minISR)
+				c.setCut(true, 2, 3)
+				row.meanwhile(c)
+				time.Sleep(11 * time.Second)
+				isr := c.isr("t", 0)
+				c.close()
+				check(t, "the ISR", isr, map[string][]int32{resigns: {2, 3}, shrinks: {1}}[row.want])
+				if !strings.Contains(c.log.String(), row.want) {
+					t.Errorf("the log lacks %q:\n%s", row.want, &c.log)
+				}
+			})
+		})
+	}
+}
+
+func TestAfterAResignation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCutLeader(t, "2")
+		defer c.close()
+		c.setCut(true, 2, 3)
+		time.Sleep(11 * time.Second)
+		c.setCut(false, 2, 3)
+		for _, follower := range []int32{2, 3} {
+			var heartbeat wire.BrokerHeartbeatRequest
+			c.nodes[1].m.FillHeartbeat(&heartbeat)
+			check(t, "unreachable before a probe", heartbeat.Unreachable, true)
+			c.nodes[follower].m.Probe([]int32{1})
+			time.Sleep(2 * time.Second)
+		}
+		check(t, "brokers that have not reached it", len(c.nodes[1].m.UnreachableFrom()), 0)
+
+		c.setCut(true, 2, 3)
+		change := wire.NewPartitionChangeRecord()
+		change.TopicID, change.PartitionID, change.Leader, change.Isr = idT, 0, 1, []int32{1, 2, 3}
+		c.apply(change)
+		time.Sleep(resignInterval / 2)
+		check(t, "the leader within the interval", c.leader(), int32(1))
+		time.Sleep(resignInterval / 2)
+		check(t, "the leader after it", c.leader(), int32(2))
+	})
+}

@@ -1,0 +1,36 @@
+package replication
+
+import (
+	"slices"
+	"time"
+)
+
+// delaySample measures how long after the leader a follower has the records before an offset. The zero value measures nothing.
+type delaySample struct {
+	offset int64
+	// ended is 0 until the follower has confirmed the offset.
+	begun, ended time.Duration
+}
+
+func (s *delaySample) confirm(position int64, now time.Duration) {
+	if s.offset > 0 && s.ended == 0 && position >= s.offset {
+		s.ended = now
+	}
+}
+
+// SampleDelays reports the samples that have ended, and begins new ones if the high watermark waits for a follower. Call it periodically.
+func (l *Lead) SampleDelays(now time.Duration, report func(node int32, delay time.Duration)) {
+	for i := range l.others {
+		p := &l.others[i]
+		if p.delay.ended > 0 {
+			report(p.node, p.delay.ended-p.delay.begun)
+			p.delay = delaySample{}
+		}
+		if !slices.Contains(l.isr, p.node) {
+			p.delay = delaySample{}
+		} else if p.delay.offset == 0 && l.high < l.own && len(l.isr) >= l.minISR && l.position(p) >= 0 {
+			p.delay = delaySample{offset: l.own, begun: now}
+			p.delay.confirm(l.position(p), now)
+		}
+	}
+}
