@@ -2,6 +2,9 @@ package console
 
 import (
 	"context"
+	"errors"
+	"net/http"
+	"strconv"
 
 	"github.com/millrace-io/millrace/internal/client/moves"
 )
@@ -60,4 +63,19 @@ func replicaMoves(all []moves.Move) []replicaMove {
 		list[i] = replicaMove{m.Topic, m.Partition, known(int64(m.From)), known(int64(m.To)), m.Bytes, m.Done, m.Why, m.Blocked}
 	}
 	return list
+}
+
+// demote has a broker lead only as a last resort. DELETE ends that.
+func (c *Console) demote(r *call) (any, error) {
+	id, err := strconv.ParseInt(r.PathValue("id"), 10, 32)
+	if err != nil {
+		return nil, errInvalid.with("%q is not the id of a broker.", r.PathValue("id"))
+	}
+	cancel := r.Method == http.MethodDelete
+	_, err = moves.Demotion{Broker: int32(id), Cancel: cancel}.Apply(r.ctx, c.client)
+	c.changed()
+	if errors.Is(err, moves.ErrUnsupported) {
+		return nil, errInvalid.with("No broker can be demoted, because %v.", err)
+	}
+	return map[string]bool{"demoted": !cancel}, err
 }

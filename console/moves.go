@@ -18,6 +18,8 @@ import (
 func (c *Console) moveRoutes() []route {
 	return []route{
 		answers("POST /api/elections", manageCluster, c.electLeaders),
+		answers("POST /api/brokers/{id}/demotion", manageCluster, c.demote),
+		answers("DELETE /api/brokers/{id}/demotion", manageCluster, c.demote),
 		answers("GET /api/reassignments", viewCluster, c.listMoves),
 		answers("POST /api/reassignments", manageCluster, c.move),
 		answers("DELETE /api/reassignments", manageCluster, c.stopMoves),

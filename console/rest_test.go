@@ -35,6 +35,8 @@ var viewers = map[string]bool{
 
 	"GET /api/clients": true,
 
+	"POST /api/brokers/{id}/demotion": false, "DELETE /api/brokers/{id}/demotion": false,
+
 	"POST /api/elections":    false,
 	"GET /api/reassignments": true, "POST /api/reassignments": false, "DELETE /api/reassignments": false,
 

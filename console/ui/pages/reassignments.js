@@ -57,6 +57,7 @@ const balancing = (page, b) => [
       { title: 'Replicas', number: true, by: one => one.replicas, cell: one => count(one.replicas) },
       { title: 'Leaders', number: true, minor: true, by: one => one.leaders, cell: one => count(one.leaders) },
       { title: 'Size', number: true, by: one => sizeOf(page, one), cell: one => bytes(sizeOf(page, one)) },
+      { title: '', number: true, cell: one => demotion(page, one) },
     ],
   })),
 ]
@@ -74,7 +75,7 @@ const moveTable = (page, name, rows, empty, ...more) => table(page, {
 const progress = m => m.bytes === 0 ? '–' : [h('span', { class: 'minor' }, bar(m.done, m.bytes, `${bytes(m.done)} of ${bytes(m.bytes)}`, false)), ` ${percent(Math.min(m.done, m.bytes), m.bytes)}`]
 
 function role({ setting, online, replicas }) {
-  const doing = { drain: replicas === 0 ? 'drained' : 'draining', fill: 'filling', hold: 'held' }[setting]
+  const doing = { drain: replicas === 0 ? 'drained' : 'draining', fill: 'filling', hold: 'held', demote: 'demoted' }[setting]
   return !online ? state(doing ? `offline, ${doing}` : 'offline', 'bad') : state(doing ?? 'online', doing ? 'busy' : 'good')
 }
 
@@ -97,6 +98,19 @@ async function elect(page) {
     },
   })
   page.load()
+}
+
+// demotion is the button that demotes a broker of the balancer's list, or ends that.
+function demotion(page, { id, setting }) {
+  const address = path('brokers', id, 'demotion')
+  const [button, title, text, act] = setting === 'demote'
+    ? ['End demotion', `End the demotion of broker ${id}`, 'Its leaderships return, unless auto.leader.rebalance.enable is false.', () => remove(address)]
+    : ['Demote', `Demote broker ${id}`, 'It will lead only the partitions that no other in-sync replica can lead. It stays a follower, so writes with acks=all still wait for it.', () => post(address)]
+  const replaces = ['fill', 'hold'].includes(setting) && h('p', `This replaces balance.broker=${setting}.`)
+  return setting !== 'drain' && change(button, async () => {
+    await dialog({ title, fields: () => [h('p', text), replaces], button, act })
+    page.load()
+  }, { class: 'quiet', 'aria-label': title })
 }
 
 async function cancel(page, moves) {

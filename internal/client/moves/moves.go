@@ -56,7 +56,7 @@ type Move struct {
 // Broker is what one broker has now. A broker that drains is empty when Replicas is 0.
 type Broker struct {
 	ID int32
-	// Setting is balance.broker: fill, drain, hold, or empty.
+	// Setting is balance.broker: fill, drain, hold, demote, or empty.
 	Setting            string
 	Fenced, Registered bool
 	Replicas, Leaders  int

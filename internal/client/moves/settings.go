@@ -3,6 +3,7 @@ package moves
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -42,7 +43,9 @@ func set(ctx context.Context, client *kgo.Client, resource, key, value string, c
 		change = configs.To(key, &value)
 	}
 	err = errors.New("no broker is up")
-	for _, b := range status.Brokers {
+	// The broker in question may be sick, so it is asked last.
+	next := 1 + slices.IndexFunc(status.Brokers, func(b Broker) bool { return strconv.Itoa(int(b.ID)) == resource })
+	for _, b := range slices.Concat(status.Brokers[next:], status.Brokers[:next]) {
 		if !b.Registered || b.Fenced {
 			continue
 		}

@@ -202,6 +202,8 @@ var operations = []operation{
 	{"cluster unmute node.down", "", `POST findings/unmute {"code":"node.down"}`, "", success(""), ""},
 	{"cluster unmute node.down", "", `POST findings/unmute {"code":"node.down"}`, "", refusal("no mute has the code"), ""},
 	{"cluster forget x", "", "", "", refusal("knows no service"), ""},
+	{"cluster demote 9", "", "POST brokers/9/demotion {}", "", refusal("no broker 9"), ""},
+	{"cluster demote 1 --cancel", "", "DELETE brokers/1/demotion", "", refusal("is not demoted"), ""},
 	{"cluster drain 1", "", "", "", refusal(""), ""},
 	{"cluster recopy log 0 --node 1", "", "", "", refusal("cannot copy"), ""},
 	{"cluster balance --execute --without 1", "", "", "", refusal(""), ""},

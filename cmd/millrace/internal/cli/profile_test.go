@@ -74,7 +74,7 @@ var withProfile = map[string]string{
 	"connect reset": "none-such", "connect show": "none-such", "schema compatibility": "none-such", "topic trim": "none-such --before end",
 	"cluster verify": "", "cluster recopy": "t 0 --node 1 --yes",
 	"cluster mute": "node.down --for 1m", "cluster unmute": "node.down none-such", "cluster forget": "none-such",
-	"cluster balance": "", "cluster drain": "99", "cluster roll": "--dry-run true {id}",
+	"cluster balance": "", "cluster drain": "99", "cluster demote": "99", "cluster roll": "--dry-run true {id}",
 	"export": "none-such", "resend": "none-such none-such", "group dead-letters": "none-such", "group resend": "none-such",
 	"client list":     "",
 	"produce":         "none-such",

@@ -25,7 +25,7 @@ func Command() *cobra.Command {
 		RunE:    command.Parent,
 	}
 	cmd.AddCommand(infoCommand(), statusCommand(), muteCommand(), unmuteCommand(), forgetCommand(), balanceCommand(), drainCommand(), rollCommand())
-	cmd.AddCommand(verifyCommand(), recopyCommand(), testCommand())
+	cmd.AddCommand(demoteCommand(), verifyCommand(), recopyCommand(), testCommand())
 	return cmd
 }
 

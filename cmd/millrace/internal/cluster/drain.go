@@ -55,7 +55,7 @@ Drain refuses if the other brokers are too few for the replicas, or have too lit
 			return faults.Explain(err)
 		case !status.Supported:
 			return fmt.Errorf("%w\n`%s cluster balance --execute --without %d` empties a broker of any Kafka", moves.ErrUnsupported, c.Called, id)
-		case d.of(status) == nil:
+		case status.Broker(d.id) == nil:
 			return fmt.Errorf("the cluster has no broker %d; `%s cluster status` lists them", id, c.Called)
 		case cancel:
 			return d.cancel(cmd.Context(), status)
@@ -71,13 +71,6 @@ type drainer struct {
 	id  int32
 }
 
-func (d drainer) of(status *moves.Status) *moves.Broker {
-	if i := slices.IndexFunc(status.Brokers, func(b moves.Broker) bool { return b.ID == d.id }); i >= 0 {
-		return &status.Brokers[i]
-	}
-	return nil
-}
-
 func (d drainer) set(ctx context.Context, value string) error {
 	if command.DryRun(d.cmd) {
 		return moves.CheckBroker(ctx, d.Client, d.id, value)
@@ -86,7 +79,7 @@ func (d drainer) set(ctx context.Context, value string) error {
 }
 
 func (d drainer) cancel(ctx context.Context, status *moves.Status) error {
-	if d.of(status).Setting != balance.Drain.String() {
+	if status.Broker(d.id).Setting != balance.Drain.String() {
 		return fmt.Errorf("broker %d does not drain", d.id)
 	}
 	next, then := balance.Fill, "It gets its share again."
@@ -101,7 +94,7 @@ func (d drainer) cancel(ctx context.Context, status *moves.Status) error {
 }
 
 func (d drainer) drain(ctx context.Context, status *moves.Status) error {
-	b, out := d.of(status), d.cmd.OutOrStdout()
+	b, out := status.Broker(d.id), d.cmd.OutOrStdout()
 	if b.Setting != balance.Drain.String() {
 		if err := d.set(ctx, balance.Drain.String()); err != nil {
 			return faults.Explain(err)
@@ -175,7 +168,7 @@ func (d drainer) follow(ctx context.Context) error {
 			return errors.Join(faults.Explain(err), errors.New("the drain belongs to the cluster and goes on; the same command follows it again"))
 		}
 		if err == nil {
-			b := d.of(status)
+			b := status.Broker(d.id)
 			if b == nil || b.Replicas == 0 {
 				return nil
 			}
