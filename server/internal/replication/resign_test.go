@@ -34,7 +34,7 @@ func TestBelowTheMinimumAFollowerNeedsTheBacklog(t *testing.T) {
 	l.Own(20) // writes with acks=1 must not keep the follower out
 	var now time.Duration
 	joins := func(offset int64) bool {
-		now += 5 * time.Second
+		now += 2 * time.Second
 		if err := l.Fetched(Position{Node: 2, Appended: offset}, 20, now); err != nil {
 			t.Fatal(err)
 		}
@@ -48,6 +48,10 @@ func TestBelowTheMinimumAFollowerNeedsTheBacklog(t *testing.T) {
 	}
 	if got := l.Starved(); !slices.Equal(got, []int32{2}) {
 		t.Errorf("starved are %v", got)
+	}
+	now += defaultLags.Silent
+	if joins(12) {
+		t.Fatal("a follower joins with a single fetch after a timeout")
 	}
 	if !joins(12) {
 		t.Error("a follower with the backlog stays out")

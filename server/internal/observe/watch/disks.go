@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/logdir"
 	"github.com/millrace-io/millrace/server/internal/observe"
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/streak"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -43,8 +44,9 @@ type diskWatch struct {
 // watchedDir is a log directory with what the last looks have seen. Only look uses it.
 type watchedDir struct {
 	replica.DirWatch
-	damage int64
-	syncs  []syncCount // within slowWindow, the oldest first
+	damage    int64
+	syncs     []syncCount // within slowWindow, the oldest first
+	saturated streak.Streak
 }
 
 type syncCount struct {
@@ -131,7 +133,7 @@ func (w *diskWatch) look(_ context.Context, r *finding.Round) error {
 		}
 		w.lookAtSpace(r, d.Path, d.Full())
 		w.lookAtSyncs(r, d)
-		w.lookAtVolume(r, d.Path)
+		w.lookAtVolume(r, d)
 		if hang := d.Hang(); hang != logdir.NoHang {
 			r.See(finding.DiskStalled, w.subject(d.Path), fmt.Sprintf("a %s hangs in %s", hang, w.name(d.Path)))
 			continue
@@ -174,11 +176,15 @@ func (w *diskWatch) lookAtSpace(r *finding.Round, path string, refuses bool) {
 	}
 }
 
-func (w *diskWatch) lookAtVolume(r *finding.Round, path string) {
+func (w *diskWatch) lookAtVolume(r *finding.Round, d *watchedDir) {
+	path := d.Path
 	w.mu.Lock()
 	load := w.volumes[path].saturation(time.Now())
 	w.mu.Unlock()
-	if load != "" {
+	if load == "" {
+		d.saturated.End(w.n.Log, "the volume of a log directory keeps up again", "dir", path)
+	} else {
+		d.saturated.Fail(w.n.Log, spaceEvery, "slow fsyncs in a log directory delay writes; check its volume", "dir", path, "load", load)
 		r.See(finding.DiskSaturated, w.subject(path), fmt.Sprintf("the volume of %s is the bottleneck: %s", w.name(path), load))
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/coordinator/txn"
 	"github.com/millrace-io/millrace/server/internal/observe"
 	"github.com/millrace-io/millrace/server/internal/replica"
+	"github.com/millrace-io/millrace/server/internal/replication"
 	"github.com/millrace-io/millrace/server/internal/tiering"
 )
 
@@ -30,6 +31,9 @@ type partitionWatch struct {
 func (w *partitionWatch) look(_ context.Context, r *finding.Round) error {
 	n, id := w.n, w.n.NodeID
 	o := n.Replicas.Observe()
+	if n.Replicas.Standing() == replication.Replaced {
+		o.Leaders = nil // other brokers lead them by now
+	}
 	for _, x := range o.Leaders {
 		r.Due(finding.PartitionStalled, partitionSubject(x.Partition), x.Position,
 			fmt.Sprintf("%s is stalled on its leader, node %d; it waits for %s", x.Partition, id, x.For))
