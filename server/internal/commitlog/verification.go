@@ -3,6 +3,7 @@ package commitlog
 import (
 	"fmt"
 	"math"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/record"
@@ -18,6 +19,10 @@ type Guard uint64
 // NoGuard is the guard of a producer whose transaction is under way in the partition already.
 const NoGuard Guard = 0
 
+// lastGuard is shared by all logs. Without that: 1. a marker removes a guard, 2. the log is reopened or moved, 3. it gives the same guard
+// to the producer's next transaction, and accepts the late batch.
+var lastGuard atomic.Uint64
+
 // verification is a producer that is being verified, or was and has not written yet.
 type verification struct {
 	guard Guard
@@ -31,7 +36,6 @@ type verification struct {
 
 // verifications are those of one log, by producer id. They are used under Log.mu, and no restart remembers them.
 type verifications struct {
-	last Guard
 	open map[int64]*verification
 }
 
@@ -68,8 +72,7 @@ func (l *Log) BeginVerification(h *record.Header, implicit bool, now time.Time) 
 		if v.open == nil {
 			v.open = make(map[int64]*verification)
 		}
-		v.last++
-		one = &verification{guard: v.last, epoch: h.ProducerEpoch, lowest: h.BaseSequence, implicit: implicit}
+		one = &verification{guard: Guard(lastGuard.Add(1)), epoch: h.ProducerEpoch, lowest: h.BaseSequence, implicit: implicit}
 		v.open[h.ProducerID] = one
 	}
 	one.began = now.UnixMilli()
@@ -80,6 +83,24 @@ func (l *Log) BeginVerification(h *record.Header, implicit bool, now time.Time) 
 		one.lowest = min(one.lowest, h.BaseSequence)
 	}
 	return one.guard, nil
+}
+
+// InheritVerifications takes over the open verifications of a log that has the same batches, and that this unused one replaces.
+func (l *Log) InheritVerifications(original *Log) {
+	var inherited verifications
+	original.mu.Lock()
+	if h := original.hot; h != nil {
+		inherited, h.producers.verifying = h.producers.verifying, verifications{}
+	}
+	original.mu.Unlock()
+	if !inherited.wait() {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if h, err := l.wakeLocked(); err == nil { // otherwise the appends fail, and their transactions abort
+		h.producers.verifying = inherited
+	}
 }
 
 // checkVerified refuses a client's batch that would open a transaction which was not verified. p is nil for a producer that

@@ -87,6 +87,7 @@ func (m *Manager) appendEntry(req *AppendRequest, e *AppendEntry, order *batchOr
 	t.produceRequests.Add(1)
 	info, err := p.append(req, e, order, now)
 	for err == errMoved {
+		m.moves.awaitSwap(p)
 		if p, err = m.find(e.Topic, e.TopicID, e.Partition); err != nil {
 			m.refuse(req, e, err)
 			return e.Err

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/logdir"
+	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
 // A replica moves to another log directory of its broker (KIP-113) as a copy that takes the original's place:
@@ -71,7 +71,7 @@ func (m *Manager) MoveReplica(topic string, partition int32, dir string) error {
 	}
 	var to *logDir
 	for _, d := range m.dirs {
-		if d.Path == path.Clean(dir) {
+		if vfs.SamePath(d.Path, dir) {
 			to = d
 		}
 	}
@@ -153,6 +153,13 @@ func (m *moves) swapping(p *Partition) chan struct{} {
 		return x.swapped
 	}
 	return nil
+}
+
+// awaitSwap waits until the copy of a partition that has moved can be looked up.
+func (m *moves) awaitSwap(p *Partition) {
+	if over := m.swapping(p); over != nil {
+		<-over
+	}
 }
 
 // placeOf returns the directory that MoveReplica chose for a replica before it existed, or nil.
@@ -397,6 +404,7 @@ func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wak
 	next := newPartition(p.topic, p.index)
 	next.putIn(to, copied)
 	next.attach()
+	next.log.InheritVerifications(p.log)
 	next.markGeneration(p.generation)
 	next.mu.Lock()
 	next.role.Store(r)

@@ -415,3 +415,18 @@ func TestAMoveToASlowDiskGivesUp(t *testing.T) {
 		check(t, "logged", strings.Count(n.logs.String(), "the target disk is too slow"), 1)
 	})
 }
+
+func TestAVerificationSurvivesAMove(t *testing.T) {
+	n := newNode(t, vfs.NewMem(), nil, dir1, dir2).load()
+	defer n.close()
+	n.apply(topicRecords("t", idT, 1)...)
+	e := sequencedEntry(0, 0, true)
+	e.Guard, e.Err = n.m.BeginVerification(&e, &record.Header{ProducerID: 7}, false)
+	for _, to := range []string{"d1", "d2"} {
+		if err := n.m.MoveReplica("t", 0, to); err != nil {
+			t.Fatal(err)
+		}
+		n.awaitDir("t", 0, to)
+	}
+	check(t, "the first batch of the transaction", n.produce(nil, e), kafka.None)
+}

@@ -10,12 +10,17 @@ import (
 
 // BeginVerification is commitlog.Log.BeginVerification for the first batch of an entry, in a partition that this node leads.
 func (m *Manager) BeginVerification(e *AppendEntry, first *record.Header, implicit bool) (commitlog.Guard, error) {
-	p, err := m.find(e.Topic, e.TopicID, e.Partition)
-	if err != nil {
-		return commitlog.NoGuard, err
+	for {
+		p, err := m.find(e.Topic, e.TopicID, e.Partition)
+		if err != nil {
+			return commitlog.NoGuard, err
+		}
+		guard, err := p.beginVerification(first, implicit)
+		if !p.currentRole().moved { // otherwise the copy may have inherited the verifications before this one began
+			return guard, p.readError(err)
+		}
+		m.moves.awaitSwap(p)
 	}
-	guard, err := p.beginVerification(first, implicit)
-	return guard, p.readError(err)
 }
 
 func (p *Partition) beginVerification(first *record.Header, implicit bool) (commitlog.Guard, error) {
