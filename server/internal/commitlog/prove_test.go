@@ -2,6 +2,7 @@ package commitlog
 
 import (
 	"math"
+	"os"
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/testrun"
@@ -52,5 +53,25 @@ func TestNoReaderGetsAFlippedBit(t *testing.T) {
 	})
 	if refused < flips*testrun.Size(7, 9)/10 || partly < flips*testrun.Size(6, 8)/10 { // the shares of a sample vary
 		t.Errorf("of %d flips %d were found, and %d left something to serve", flips, refused, partly)
+	}
+}
+
+func TestADamagedLengthInAClosedSegmentIsNotServed(t *testing.T) {
+	disk := vfs.NewMem()
+	l := newTestLog(t, disk, testConfig(func(c *Config) { c.SegmentBytes = 200 }))
+	for l.NumSegments() == 1 {
+		mustAppend(t, l, plain(t0.UnixMilli(), "v"), 0, t0)
+	}
+	f, err := disk.OpenFile(l.path("00000000000000000000.log"), os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer f.Close()
+	const lengthPosition = 8
+	if _, err := f.WriteAt(make([]byte, 4), lengthPosition); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := l.Read(0, 1<<20, math.MaxInt64, true); kafka.CodeOf(err) != kafka.CorruptMessage || !l.Damaged() {
+		t.Errorf("the read returned %v; the log is damaged: %t", err, l.Damaged())
 	}
 }

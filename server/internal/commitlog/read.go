@@ -164,7 +164,8 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	case limitKnown && upTo.seg == seg:
 		stop = upTo.position
 	}
-	if stop < 0 || stop-position > int64(maxBytes) {
+	unread := stop >= 0 && stop-position <= int64(maxBytes) // the end is known without reading a header
+	if !unread {
 		stopAt := int64(math.MaxInt64)
 		if int64(maxBytes) < stopAt-position {
 			stopAt = position + int64(maxBytes)
@@ -190,7 +191,7 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	if err != nil {
 		return s, err
 	}
-	if seg.Unchecked(position, stop) || l.suspect.Load() == offset+1 {
+	if seg.Unchecked(position, stop) || l.suspect.Load() == offset+1 || (unread && i+1 < len(segs) && hasBadHeader(f, position, stop)) {
 		good, goodNext, err := l.prove(h, seg, f, position, stop, offset, cuts, segs)
 		if err != nil {
 			f.Release()
@@ -208,6 +209,15 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	s.Range = &fileRange{log: l, seg: seg, cuts: cuts, file: f, position: position, length: int(stop - position)}
 	s.NextOffset = next
 	return s, nil
+}
+
+// hasBadHeader reports whether the first batch between two positions has a malformed header. Consumers cannot name the offset of such a
+// batch. Only reads of closed segments check this, so that reading the end of a log needs no system call besides sending it.
+func hasBadHeader(f segment.View, position, stop int64) bool {
+	sc := segment.NewScanner(f, position, stop, segment.HeaderWindow)
+	defer sc.Close()
+	_, err := sc.Next()
+	return segment.IsBad(err)
 }
 
 // errCut says that a log was truncated under a reader.
