@@ -103,7 +103,7 @@ func (l *Log) Append(records []byte, a AppendOptions, now time.Time) (AppendInfo
 			return info, err
 		}
 		m := markerOf(v.batches, &header)
-		duplicate, err := h.producers.check(&header, m, &a, l.tp)
+		duplicate, err := l.checkProducer(h, &header, m, &a)
 		if err != nil {
 			return info, err
 		}
@@ -235,6 +235,7 @@ func (l *Log) appendFollower(records []byte, w writer, hold bool, now time.Time)
 
 // write appends batches that have their offsets to the active segment, or to a new one, and takes them in. mu is held.
 func (l *Log) write(h *hot, c *Config, batches []byte, last, maxTimestamp int64, producer, hold bool, now time.Time) error {
+	l.assertEpochs(h, batches)
 	l.writes.Add(1)
 	defer l.writes.Add(1)
 	seg := h.active()

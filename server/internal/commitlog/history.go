@@ -2,72 +2,94 @@ package commitlog
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/commitlog/refused"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// historyBytes is how far before a snapshot the log is searched for the batches that the snapshot leaves out. The batches that
-// producers may resend are close to the end of the log: five for each producer that was writing.
-const historyBytes = 4 << 20
-
-// history adds the earlier batches to producers that were loaded from a snapshot. A snapshot in Kafka's format has only the last batch
-// of a producer. But a producer that got no answer, because the node was killed or stopped, resends all its batches in flight, and the
-// first of them must be recognized as a duplicate. Kafka refuses it as out of order. The producer can then only give up, or restart
-// with a new epoch and write the records a second time.
+// A snapshot in Kafka's format has only the last batch of a producer. But a producer that got no answer, because the node was killed or
+// stopped, resends all its batches in flight, and the first of them must be recognized as a duplicate. Kafka refuses it as out of order.
+// The producer can then only give up, or restart with a new epoch and write the records a second time.
 //
-// Only headers are read. Unreadable batches are skipped: a read of the log reports them.
-func (l *Log) history(h *hot, before int64) error {
-	if len(h.producers.resident) == 0 || before <= h.segs[0].Base {
+// So the log is searched for the earlier batches of a producer when it resends one. They are close to its oldest known batch, so the
+// search begins with minHistoryBytes before that, and widens up to maxHistoryBytes.
+const (
+	minHistoryBytes = 64 << 10
+	maxHistoryBytes = 4 << 20
+)
+
+// checkProducer is producers.check, and also recognizes the duplicates that a snapshot has left out. mu is held.
+func (l *Log) checkProducer(h *hot, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMark, err error) {
+	duplicate, err = h.producers.check(b, m, a, l.tp)
+	if err == nil || a.Origin != Client {
+		return duplicate, err
+	}
+	p := h.producers.resident[b.ProducerID] // check has brought it into memory
+	if p == nil || p.searched || !p.mayHaveForgotten(b) {
+		return nil, err
+	}
+	for window := int64(minHistoryBytes); window <= maxHistoryBytes && p.mayHaveForgotten(b); window *= 4 {
+		err := l.recallBatches(h, p, window)
+		if segment.IsBad(err) { // a read of the log reports the damage
+			l.logger.Warn("the batches before a producer snapshot cannot be read; what producers send again of them is refused as out of order",
+				"partition", l.tp, "producer", p.id, "err", err)
+			break
+		}
+		if err != nil {
+			return nil, ioError(fmt.Errorf("%s: look for the last batches of producer %d: %w", l.tp, p.id, err))
+		}
+	}
+	p.searched = p.mayHaveForgotten(b)
+	return h.producers.check(b, m, a, l.tp)
+}
+
+// mayHaveForgotten reports whether a batch precedes the known ones, and could still be among the last keptBatches.
+func (p *producer) mayHaveForgotten(b *record.Header) bool {
+	return p.n > 0 && p.n < keptBatches && b.ProducerEpoch == p.epoch && refused.IsLater(p.batches[0].firstSequence(), b.LastSequence())
+}
+
+// recallBatches adds the batches of a producer that lie within window bytes before its oldest known one. It reads only headers.
+func (l *Log) recallBatches(h *hot, p *producer, window int64) error {
+	before := p.batches[0].lastOffset - int64(p.batches[0].offsetDelta)
+	if before <= h.segs[0].Base {
 		return nil
 	}
-	seen := map[int64][]batchMark{}
+	var found producer
 	note := func(b *segment.Batch, bytes func() ([]byte, error)) error {
 		if b.ProducerID < 0 && b.Control() {
 			raw, err := bytes()
-			if err == nil && record.Batch(raw).IsOpened() { // the batches so far are of other producers with the same ids
-				clear(seen)
+			if err == nil && record.Batch(raw).IsOpened() { // the batches so far are of another producer with the same id
+				found.n = 0
 			}
 			return err
 		}
-		if p := h.producers.resident[b.ProducerID]; p == nil || b.Control() || b.ProducerEpoch != p.epoch {
-			return nil
+		if b.ProducerID == p.id && b.ProducerEpoch == p.epoch && !b.Control() {
+			found.add(markOf(&b.Header))
 		}
-		marks := seen[b.ProducerID]
-		if len(marks) == keptBatches {
-			marks = append(marks[:0], marks[1:]...)
-		}
-		seen[b.ProducerID] = append(marks, markOf(&b.Header))
 		return nil
 	}
-	first, from, err := l.historyFrom(h, before)
+	first, from, err := historyFrom(h, before, window)
 	for i := first; err == nil && i < len(h.segs) && h.segs[i].Base < before; i++ {
 		err = eachHeaderIn(h.segs[i], max(from, h.segs[i].Base), before, note)
 	}
-	if segment.IsBad(err) {
-		l.logger.Warn("the batches before a producer snapshot cannot be read; what producers send again of them is refused as out of order", "partition", l.tp, "before", before, "err", err)
-		return nil
-	}
 	if err != nil {
-		return ioError(fmt.Errorf("%s: look for the last batches of producers: %w", l.tp, err))
+		return err
 	}
-	for id, marks := range seen {
-		p := h.producers.resident[id]
-		if last := p.last(); last != nil && last.lastOffset == marks[len(marks)-1].lastOffset {
-			p.n = int8(copy(p.batches[:], marks))
-		}
-	}
+	all := slices.Concat(found.batches[:found.n], p.batches[:p.n])
+	p.n = int8(copy(p.batches[:], all[max(len(all)-keptBatches, 0):]))
 	return nil
 }
 
-// historyFrom returns the segment and the offset where the last historyBytes before an offset begin.
-func (l *Log) historyFrom(h *hot, before int64) (first int, from int64, err error) {
+// historyFrom returns the segment and the offset where the last window bytes before an offset begin.
+func historyFrom(h *hot, before, window int64) (first int, from int64, err error) {
 	first = find(h.segs, before-1)
 	at, err := h.segs[first].Offsets.Lookup(before)
 	if err != nil {
 		return 0, 0, err
 	}
-	position := at.Position - historyBytes
+	position := at.Position - window
 	for position < 0 && first > 0 {
 		first--
 		position += h.segs[first].Size()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -104,4 +105,51 @@ func reopened(t *testing.T, o Options) *Log {
 		t.Fatal(err)
 	}
 	return l
+}
+
+func TestEarlierBatchesAreReadOnlyWhenOneIsResent(t *testing.T) {
+	disk, c := vfs.NewFail(vfs.NewMem()), testConfig(func(c *Config) { c.SegmentBytes = 1 << 30 })
+	l := newTestLog(t, disk, c)
+	const between = 30
+	for sequence := range int32(4) {
+		mustAppend(t, l, idem(7, 0, 1+sequence, "v"), 0, t0)
+		for range between {
+			mustAppend(t, l, plain(t0.UnixMilli(), strings.Repeat("x", 8<<10)), 0, t0)
+		}
+	}
+	l = OpenCold(testOptions(disk, c), mustClose(t, l))
+	reads := &vfs.Rule{Ops: vfs.OpRead, Path: "*.log"}
+	disk.Add(reads)
+	end := mustAppend(t, l, idem(8, 0, 0, "new"), 0, t0).Position
+	if n := disk.Hits(reads); n == 0 || n > 6 {
+		t.Errorf("the first append made %d reads of the segment", n)
+	}
+
+	mustAppend(t, l, idem(7, 0, 5, "truncated"), 0, t0)
+	if err := l.TruncateTo(end); err != nil {
+		t.Fatal(err)
+	}
+	mustAppend(t, l, idem(8, 0, 1, "new"), 0, t0)
+	for sequence := range int32(4) {
+		info := mustAppend(t, l, idem(7, 0, 1+sequence, "v"), 0, t0)
+		if want := int64(sequence) * (between + 1); !info.Duplicate || info.FirstOffset != want {
+			t.Errorf("batch %d again: duplicate %t of offset %d, want of %d", sequence, info.Duplicate, info.FirstOffset, want)
+		}
+	}
+}
+
+func TestAFailedSearchForEarlierBatchesIsNotRepeated(t *testing.T) {
+	disk := vfs.NewFail(vfs.NewMem())
+	l := newTestLog(t, disk, testConfig())
+	mustAppend(t, l, idem(8, 0, 0, "v"), 0, t0)
+	mustAppend(t, l, idem(7, 0, 1, "v"), 0, t0)
+	reads := &vfs.Rule{Ops: vfs.OpRead, Path: "*.log"}
+	disk.Add(reads)
+	for attempt := range 2 {
+		before := disk.Hits(reads)
+		_, err := l.Append(idem(7, 0, 0, "v").batch(), AppendOptions{ProduceVersion: 12}, t0)
+		if searched := disk.Hits(reads) > before; !errors.Is(err, kafka.OutOfOrderSequenceNumber) || searched != (attempt == 0) {
+			t.Errorf("attempt %d: searched %t, %v", attempt, searched, err)
+		}
+	}
 }

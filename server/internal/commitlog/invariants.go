@@ -3,6 +3,7 @@ package commitlog
 import (
 	"fmt"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
@@ -56,4 +57,34 @@ func (l *Log) assertStartSaved(below int64) {
 	if invariants.Enabled && below > l.SavedStart() {
 		invariants.Check(fmt.Errorf("the segments of %s below %d are deleted while its saved start is %d", l.tp, below, l.SavedStart()))
 	}
+}
+
+// assertEpochs runs before batches are written. A follower finds its divergence by the epoch entries, so they must agree with the
+// batches. mu is held.
+func (l *Log) assertEpochs(h *hot, batches []byte) {
+	if !invariants.Enabled {
+		return
+	}
+	if err := checkEpochs(h.epochs.entries, batches); err != nil {
+		invariants.Check(fmt.Errorf("%s: %w", l.tp, err))
+	}
+}
+
+func checkEpochs(entries []EpochEntry, batches []byte) error {
+	for i := 1; i < len(entries); i++ {
+		if entries[i].Epoch <= entries[i-1].Epoch || entries[i].Start <= entries[i-1].Start {
+			return fmt.Errorf("the leader epochs %v do not ascend", entries)
+		}
+	}
+	for len(batches) > 0 {
+		b, rest, err := record.Split(batches)
+		if err != nil {
+			return err
+		}
+		if b.Magic == 2 && b.LeaderEpoch >= 0 && epochAt(entries, b.LastOffset()) != b.LeaderEpoch {
+			return fmt.Errorf("the batch at offset %d has the leader epoch %d, but the epochs are %v", b.BaseOffset, b.LeaderEpoch, entries)
+		}
+		batches = rest
+	}
+	return nil
 }

@@ -39,6 +39,7 @@ type producer struct {
 	id               int64
 	epoch            int16
 	n                int8 // batches in use
+	searched         bool // a search for its earlier batches has failed, and is not repeated (history.go)
 	coordinatorEpoch int32
 	timestamp        int64                  // of the last batch or marker, ms
 	txnFirst         int64                  // first offset of the transaction under way; -1 none

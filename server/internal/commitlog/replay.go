@@ -174,9 +174,6 @@ func (l *Log) loadProducers(h *hot, snapshots []int64, s scope, now time.Time) e
 	if err != nil {
 		return err
 	}
-	if err := l.history(h, from); err != nil {
-		return err
-	}
 	if n := len(h.snapshots); n > 0 && h.snapshots[n-1] != h.segs[find(h.segs, h.snapshots[n-1])].Base {
 		h.between = h.snapshots[n-1]
 	}
