@@ -82,13 +82,13 @@ func configsDenied(kind kafka.ResourceType) kafka.ErrorCode {
 	return kafka.ClusterAuthorizationFailed
 }
 
-// describes returns a function that reports whether the caller may describe a topic, for use after the call has ended; nil when every caller
-// may.
+// describes returns a function that reports whether the caller may describe a topic, for use after the call has ended.
 func (c *call) describes() func(topic string) bool {
-	authorizer, who := c.t.o.Authorizer, c.caller()
+	authorizer := c.t.o.Authorizer
 	if authorizer == nil {
-		return nil
+		return func(string) bool { return true }
 	}
+	who := c.caller()
 	return func(topic string) bool { return authorizer.Shows(who, OpDescribe, ResTopic, topic) }
 }
 

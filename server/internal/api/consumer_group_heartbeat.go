@@ -34,11 +34,7 @@ func consumerGroupHeartbeat(c *call, request *wire.ConsumerGroupHeartbeatRequest
 			return
 		}
 	}
-	caller := c.groupCaller()
-	if request.SubscribedTopicRegex != nil {
-		caller.Describes = c.describes()
-	}
-	c.t.o.Groups.ConsumerGroupHeartbeat(request, caller, answer)
+	c.t.o.Groups.ConsumerGroupHeartbeat(request, c.groupCaller(), c.describes(), answer)
 }
 
 // consumerProtocol reports whether groups may speak the consumer protocol: the brokers' setting and the level of the feature

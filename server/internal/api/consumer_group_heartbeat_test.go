@@ -4,8 +4,8 @@ import "testing"
 
 func TestWhichTopicsARegularExpressionSees(t *testing.T) {
 	g := newGate(t)
-	if g.call(1).describes() != nil {
-		t.Error("without an authorizer somebody is asked")
+	if !g.call(1).describes()("u") {
+		t.Error("without an authorizer a topic is hidden")
 	}
 	g.o.Authorizer = acls{"t": true}
 	if sees := g.call(1).describes(); !sees("t") || sees("u") {

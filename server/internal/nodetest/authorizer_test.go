@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -229,5 +230,50 @@ func TestTheDecisionsDuringAHandoverAreWritten(t *testing.T) {
 				}
 			})
 		}
+	})
+}
+
+func TestARefreshedPatternMatchesOnlyPermittedTopics(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _ := inBubble(t, "authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+			"allow.everyone.if.no.acl.found", "true", "offsets.topic.replication.factor", "1", "offsets.topic.num.partitions", "1")
+		client := speak(t, s, "consumer")
+		create := func(name string) {
+			topics := []wire.CreateTopicsRequestTopics{{Name: name, NumPartitions: 1, ReplicationFactor: 1}}
+			client.ask(&wire.CreateTopicsRequest{Topics: topics, TimeoutMs: 30000}, new(wire.CreateTopicsResponse), 7)
+		}
+		create("t-mine")
+		create("t-foreign")
+		deny := wire.CreateAclsRequestCreations{
+			ResourceType: int8(kmsg.ACLResourceTypeTopic), ResourceName: "t-foreign", ResourcePatternType: int8(kmsg.ACLResourcePatternTypeLiteral),
+			Principal: "User:ANONYMOUS", Host: "*", Operation: int8(kmsg.ACLOperationAll), PermissionType: int8(kmsg.ACLPermissionTypeDeny),
+		}
+		client.ask(&wire.CreateAclsRequest{Creations: []wire.CreateAclsRequestCreations{deny}}, new(wire.CreateAclsResponse), 3)
+		client.ask(&wire.FindCoordinatorRequest{Key: "g"}, new(wire.FindCoordinatorResponse), 3)
+
+		beat := &wire.ConsumerGroupHeartbeatRequest{GroupID: "g", MemberID: "m", RebalanceTimeoutMs: 60000, SubscribedTopicRegex: new("t-.*"),
+			TopicPartitions: []wire.ConsumerGroupHeartbeatRequestTopicPartitions{}}
+		expectTopics := func(want int) {
+			t.Helper()
+			assigned := 0
+			for range 10 {
+				time.Sleep(3 * time.Second)
+				var response wire.ConsumerGroupHeartbeatResponse
+				client.ask(beat, &response, 1)
+				if response.ErrorCode != 0 {
+					t.Fatal(response.ErrorCode)
+				}
+				if response.Assignment != nil {
+					assigned = len(response.Assignment.TopicPartitions)
+				}
+				beat = &wire.ConsumerGroupHeartbeatRequest{GroupID: "g", MemberID: "m", MemberEpoch: response.MemberEpoch, RebalanceTimeoutMs: -1}
+			}
+			if assigned != want {
+				t.Fatalf("%d topics are assigned, want %d", assigned, want)
+			}
+		}
+		expectTopics(1)
+		create("t-new")
+		expectTopics(2)
 	})
 }

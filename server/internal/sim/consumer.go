@@ -114,7 +114,7 @@ func (m *consumerMember) heartbeat() {
 	m.whole, m.repeated = false, false
 	m.ask(fmt.Sprintf("heartbeat in epoch %d with %v", m.epoch, m.owns()), 0, sessionTimeout, func(answer answer) {
 		again := *request
-		m.w.c.ConsumerGroupHeartbeat(&again, m.w.caller(m.name, 1), func(r *wire.ConsumerGroupHeartbeatResponse, err error) {
+		m.w.c.ConsumerGroupHeartbeat(&again, m.w.caller(m.name, 1), m.w.describes, func(r *wire.ConsumerGroupHeartbeatResponse, err error) {
 			if err == nil {
 				m.w.reached(m.in, *r.MemberID, r.MemberEpoch)
 			}
@@ -195,7 +195,7 @@ func (m *consumerMember) leave() {
 	m.owned = nil
 	m.ask("leave", 0, writeTimeout, func(answer answer) {
 		again := *request
-		m.w.c.ConsumerGroupHeartbeat(&again, m.w.caller(m.name, 1), func(_ *wire.ConsumerGroupHeartbeatResponse, err error) {
+		m.w.c.ConsumerGroupHeartbeat(&again, m.w.caller(m.name, 1), m.w.describes, func(_ *wire.ConsumerGroupHeartbeatResponse, err error) {
 			answer(func() {})
 		})
 	}, func() {})

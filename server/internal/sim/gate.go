@@ -30,14 +30,12 @@ func (w *world) join(request wire.JoinGroupRequest, client string, done func(*wi
 	w.c.JoinGroup(&request, w.caller(client, 9), done)
 }
 
-// caller is a client that may know of every topic.
 func (w *world) caller(client string, version int16) group.Caller {
-	c := group.Caller{ClientID: client, Host: "/h", Version: version}
-	if w.bug == HidesTopics {
-		c.Describes = func(topic string) bool { return topic != "t0" }
-	}
-	return c
+	return group.Caller{ClientID: client, Host: "/h", Version: version}
 }
+
+// describes lets clients describe every topic, unless a bug is planted.
+func (w *world) describes(topic string) bool { return w.bug != HidesTopics || topic != "t0" }
 
 // commit sends a commit of one partition, with an offset that no other commit has. Its text says in which epoch it was
 // made, so that the ledger can judge it.

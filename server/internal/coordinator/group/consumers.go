@@ -13,7 +13,10 @@ import (
 
 // ConsumerGroupHeartbeat is the only request of the consumer protocol (KIP-848): with it a member joins, stays, moves towards its
 // assignment, and leaves. In version 0 the coordinator gives new members their id.
-func (c *Coordinator) ConsumerGroupHeartbeat(request *wire.ConsumerGroupHeartbeatRequest, caller Caller, done func(*wire.ConsumerGroupHeartbeatResponse, error)) {
+//
+// describes reports whether the caller may describe a topic. Every heartbeat needs it, because each may refresh the regular expressions.
+func (c *Coordinator) ConsumerGroupHeartbeat(request *wire.ConsumerGroupHeartbeatRequest, caller Caller, describes func(topic string) bool,
+	done func(*wire.ConsumerGroupHeartbeatResponse, error)) {
 	refuse := func(err error) { done(nil, err) }
 	if request.MemberID == "" && request.MemberEpoch == 0 && caller.Version == 0 {
 		request.MemberID = kafka.NewUUID().String()
@@ -38,7 +41,7 @@ func (c *Coordinator) ConsumerGroupHeartbeat(request *wire.ConsumerGroupHeartbea
 		return step.Result, func(err error) {
 			done(step.Response, err)
 			if len(step.Resolve) > 0 {
-				c.resolve(request.GroupID, step.Resolve, caller.Describes)
+				c.resolve(request.GroupID, step.Resolve, describes)
 			}
 		}
 	}, refuse)

@@ -249,7 +249,7 @@ func (c *crowd) act(one *client) {
 			request := wire.NewConsumerGroupHeartbeatRequest()
 			request.GroupID, request.MemberID, request.MemberEpoch, request.InstanceID = "g", one.id, leave, one.instance
 			c.note("%s leaves by %d", one.name, leave)
-			c.c.ConsumerGroupHeartbeat(request, Caller{Version: 1}, func(*wire.ConsumerGroupHeartbeatResponse, error) {})
+			c.c.ConsumerGroupHeartbeat(request, Caller{Version: 1}, describesAll, func(*wire.ConsumerGroupHeartbeatResponse, error) {})
 		}
 	case n == 1:
 		c.subscribe(one)
@@ -305,7 +305,7 @@ func (c *crowd) send(one *client, full bool) {
 	c.note("%s beats as %s in epoch %d, reads %v %q, owns %v of %v, full %v", one.name, one.id, one.epoch, one.topics, one.regex, c.say(one.owned), c.say(one.assigned), full)
 	one.waits = true
 	life, sent := one.life, c.now
-	c.c.ConsumerGroupHeartbeat(request, Caller{Version: 1}, func(r *wire.ConsumerGroupHeartbeatResponse, err error) {
+	c.c.ConsumerGroupHeartbeat(request, Caller{Version: 1}, describesAll, func(r *wire.ConsumerGroupHeartbeatResponse, err error) {
 		if one.life != life || !one.joined {
 			if one.classic == nil {
 				one.waits = false

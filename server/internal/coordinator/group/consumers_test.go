@@ -107,9 +107,7 @@ func (w *world) beat(args []string, o options) {
 		request.SubscribedTopicRegex = &regex
 	}
 	caller := Caller{ClientID: args[0], Host: "/h", Version: int16(o.number("v", 1))}
-	if hidden, ok := o["hidden"]; ok {
-		caller.Describes = func(topic string) bool { return !slices.Contains(strings.Split(hidden, "+"), topic) }
-	}
+	describes := func(topic string) bool { return !slices.Contains(strings.Split(o["hidden"], "+"), topic) }
 	if owns, ok := o["owns"]; ok {
 		request.TopicPartitions = w.owned(owns)
 	}
@@ -123,7 +121,7 @@ func (w *world) beat(args []string, o options) {
 	if assignor, ok := o["assignor"]; ok {
 		request.ServerAssignor = &assignor
 	}
-	w.c.ConsumerGroupHeartbeat(request, caller, func(r *wire.ConsumerGroupHeartbeatResponse, err error) {
+	w.c.ConsumerGroupHeartbeat(request, caller, describes, func(r *wire.ConsumerGroupHeartbeatResponse, err error) {
 		if err != nil {
 			if kafka.CodeOf(err) == kafka.GroupIDNotFound && request.MemberEpoch == 0 {
 				w.say("%s: %v", args[0], err) // why it may not be upgraded
@@ -215,3 +213,5 @@ func TestTimingBounds(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func describesAll(string) bool { return true }

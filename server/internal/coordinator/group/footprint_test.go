@@ -93,7 +93,7 @@ func (h *herd) beat() {
 		r := wire.NewConsumerGroupHeartbeatRequest()
 		r.GroupID, r.MemberID, r.RebalanceTimeoutMs, r.SubscribedTopicNames = g.id, g.member, 300_000, []string{herdTopic}
 		r.TopicPartitions = []wire.ConsumerGroupHeartbeatRequestTopicPartitions{}
-		h.w.c.ConsumerGroupHeartbeat(r, h.caller(g), func(r *wire.ConsumerGroupHeartbeatResponse, err error) {
+		h.w.c.ConsumerGroupHeartbeat(r, h.caller(g), describesAll, func(r *wire.ConsumerGroupHeartbeatResponse, err error) {
 			if err != nil {
 				h.w.t.Error(err)
 				return

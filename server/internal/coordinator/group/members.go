@@ -17,8 +17,6 @@ import (
 type Caller struct {
 	ClientID, Host string
 	Version        int16
-	// Describes reports whether the caller may know of a topic; nil knows of all.
-	Describes func(topic string) bool
 }
 
 // waiting wraps done for a request that may wait in a group. answer gives the response; otherwise gives one only if none was given

@@ -96,7 +96,7 @@ func refusals(c *Coordinator) map[string]string {
 	c.SyncGroup(&wire.SyncGroupRequest{GroupID: "g", MemberID: "m"}, func(_ *wire.SyncGroupResponse, err error) { sync(err) })
 	c.Heartbeat(&wire.HeartbeatRequest{GroupID: "g", MemberID: "m"}, heartbeat)
 	c.LeaveGroup(&wire.LeaveGroupRequest{GroupID: "g"}, func(_ *wire.LeaveGroupResponse, err error) { leave(err) })
-	c.ConsumerGroupHeartbeat(beat, Caller{Version: 1}, func(_ *wire.ConsumerGroupHeartbeatResponse, err error) { heard(err) })
+	c.ConsumerGroupHeartbeat(beat, Caller{Version: 1}, describesAll, func(_ *wire.ConsumerGroupHeartbeatResponse, err error) { heard(err) })
 	c.OffsetCommit(commit, 9, func(_ *wire.OffsetCommitResponse, err error) { committed(err) })
 	c.OffsetFetch(&wire.OffsetFetchRequestGroups{GroupID: "g", MemberEpoch: -1}, true, func(_ *wire.OffsetFetchResponseGroups, err error) { fetched(err) })
 	c.OffsetDelete(&wire.OffsetDeleteRequest{GroupID: "g"}, func(_ *wire.OffsetDeleteResponse, err error) { forgot(err) })

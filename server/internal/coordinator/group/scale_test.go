@@ -44,7 +44,7 @@ func (c *throng) beat(m *throngMember) {
 		r.TopicPartitions = m.owns
 	}
 	m.says = false
-	c.w.c.ConsumerGroupHeartbeat(r, Caller{ClientID: "c", Host: "/h", Version: 1}, func(r *wire.ConsumerGroupHeartbeatResponse, err error) {
+	c.w.c.ConsumerGroupHeartbeat(r, Caller{ClientID: "c", Host: "/h", Version: 1}, describesAll, func(r *wire.ConsumerGroupHeartbeatResponse, err error) {
 		if err != nil {
 			c.w.t.Fatal(err)
 		}

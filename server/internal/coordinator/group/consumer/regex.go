@@ -32,7 +32,7 @@ type Resolution struct {
 	resolved
 }
 
-// Resolve matches regular expressions against the whole names of the topics that may allows, including internal ones; nil allows all.
+// Resolve matches regular expressions against the whole names of the topics that may allows, including internal ones.
 // It touches no group, and is meant to run on a separate goroutine.
 func Resolve(regexes []string, image *metadata.Image, may func(topic string) bool, now time.Time) *Resolution {
 	r := &Resolution{topics: map[string][]string{}, resolved: resolved{version: image.Offset(), ms: now.UnixMilli()}}
@@ -51,7 +51,7 @@ func Resolve(regexes []string, image *metadata.Image, may func(topic string) boo
 				continue
 			}
 			if _, asked := allowed[t.Name]; !asked {
-				allowed[t.Name] = may == nil || may(t.Name)
+				allowed[t.Name] = may(t.Name)
 			}
 			if allowed[t.Name] {
 				r.topics[regex] = append(r.topics[regex], t.Name)
