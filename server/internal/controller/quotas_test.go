@@ -162,6 +162,13 @@ func TestTokens(t *testing.T) {
 	if code := expire(-1); code != kafka.None || v.image.DelegationToken(next.TokenID) != nil {
 		t.Errorf("expired at once: %v", code)
 	}
+
+	v.static[login.TokenLifetimeKey], v.static[login.TokenExpiryKey] = "9223372036854775807", "9223372036854775807"
+	endless := create(-1)
+	_, renewed := renew(bob, endless.Hmac)
+	if min(endless.MaxTimestampMs, endless.ExpiryTimestampMs, renewed) != math.MaxInt64 {
+		t.Errorf("with the longest lifetime: %+v, renewed until %d", endless, renewed)
+	}
 }
 
 func TestTheRefusalOfAnAddressWithAUserNamesBoth(t *testing.T) {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"math"
 	"strings"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -47,8 +48,8 @@ func (v *view) createToken(caller Caller, r *wire.CreateDelegationTokenRequest) 
 	if r.MaxLifetimeMs > 0 {
 		lifetime = min(lifetime, r.MaxLifetimeMs)
 	}
-	token.MaxTimestamp = token.IssueTimestamp + lifetime
-	token.ExpirationTimestamp = min(token.MaxTimestamp, token.IssueTimestamp+v.staticInt(login.TokenExpiryKey, 86400000))
+	token.MaxTimestamp = v.timestampAfter(lifetime)
+	token.ExpirationTimestamp = min(token.MaxTimestamp, v.timestampAfter(v.staticInt(login.TokenExpiryKey, 86400000)))
 	response.IssueTimestampMs, response.MaxTimestampMs, response.ExpiryTimestampMs = token.IssueTimestamp, token.MaxTimestamp, token.ExpirationTimestamp
 	response.TokenID, response.Hmac = token.TokenID, login.TokenSecret(secret, token.TokenID)
 	records := []record{{token, 0}}
@@ -58,6 +59,12 @@ func (v *view) createToken(caller Caller, r *wire.CreateDelegationTokenRequest) 
 		}
 	}
 	return change{records: records, response: response}, nil
+}
+
+// timestampAfter returns the time after a period in milliseconds, or the largest timestamp if that would overflow.
+func (v *view) timestampAfter(period int64) int64 {
+	now := v.now.UnixMilli()
+	return now + min(period, math.MaxInt64-max(now, 0))
 }
 
 // token finds the token of a secret that the caller may renew or let expire.
@@ -96,7 +103,7 @@ func (v *view) renewToken(caller Caller, r *wire.RenewDelegationTokenRequest) (c
 	if r.RenewPeriodMs > 0 {
 		period = min(period, r.RenewPeriodMs)
 	}
-	response.ExpiryTimestampMs = min(t.MaxTimestamp, v.now.UnixMilli()+period)
+	response.ExpiryTimestampMs = min(t.MaxTimestamp, v.timestampAfter(period))
 	return change{records: []record{until(t, response.ExpiryTimestampMs)}, response: response}, nil
 }
 
@@ -109,6 +116,6 @@ func (v *view) expireToken(caller Caller, r *wire.ExpireDelegationTokenRequest) 
 	if response.ExpiryTimestampMs = r.ExpiryTimePeriodMs; r.ExpiryTimePeriodMs < 0 { // at once
 		return change{records: []record{{&wire.RemoveDelegationTokenRecord{TokenID: t.ID}, 0}}, response: response}, nil
 	}
-	response.ExpiryTimestampMs = min(t.MaxTimestamp, v.now.UnixMilli()+min(r.ExpiryTimePeriodMs, t.MaxTimestamp))
+	response.ExpiryTimestampMs = min(t.MaxTimestamp, v.timestampAfter(r.ExpiryTimePeriodMs))
 	return change{records: []record{until(t, response.ExpiryTimestampMs)}, response: response}, nil
 }
