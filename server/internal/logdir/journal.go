@@ -104,8 +104,8 @@ const (
 	drainBytes         = 128 << 10
 	journalHalfMax     = 128 << 20
 	journalMemoryShare = 8
-	// journalRound is how many bytes of a round the journal takes, in frames of up to journalFrame. The most for one log depends on the
-	// volume (sync_cost.go). It is at most journalShare, or journalBigShare with journalMany logs or more, whose syncs would queue up.
+	// journalRound is how many bytes of a round the journal takes, in frames of up to journalFrame. The most for one log is
+	// journalShare. With journalMany logs or more, whose syncs would queue up, it depends on the volume (sync_cost.go), up to journalBigShare.
 	journalRound    = 8 << 20
 	journalFrame    = 1 << 20
 	journalShare    = 32 << 10
@@ -139,9 +139,8 @@ func (j *journal) choose(items []syncItem) {
 		}
 	}
 	if small >= invariants.Threshold(journalMany, 1) {
-		share = journalBigShare
+		share = min(journalBigShare, j.cost.breakEven())
 	}
-	share = min(share, j.cost.breakEven())
 	total, turn := int64(0), false
 	for i := range items {
 		it := &items[i]

@@ -11,6 +11,9 @@ import (
 //
 // to the recent rounds by least squares. A volume at its bandwidth limit makes bytes expensive, so that more logs are synced directly. One
 // at its IOPS limit makes fsyncs expensive, so that the journal takes more.
+//
+// The fit does not apply to rounds of few logs. Otherwise: 1. noise lowers the estimate, 2. one log is synced directly, 3. pipelining
+// producers all wait for it, and then write to the same log at once, 4. that log exceeds the estimate too, and the pattern repeats.
 type syncCost struct {
 	mu sync.Mutex
 	costSums

@@ -49,3 +49,17 @@ func TestTheVolumeDecidesWhatIsWrittenTwice(t *testing.T) {
 		})
 	}
 }
+
+func TestSmallAppendsToFewLogsAreJournaledOnAnyVolume(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const logs = 8
+		n := newNode(t, vfs.NewMem(), nil)
+		defer n.close()
+		n.d.journal.cost.costSums = costOn(costSums{}, 16000, 125)
+		n.host("t", idT, logs)
+		n.appendAll(logs, "new files")
+		synctest.Wait()
+		n.appendAll(logs, strings.Repeat("x", 24<<10))
+		check(t, "journaled", n.d.journal.frames.Load() > 0, true)
+	})
+}
