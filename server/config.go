@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/controller"
 	"github.com/millrace-io/millrace/server/internal/listener"
 	"github.com/millrace-io/millrace/server/internal/peer"
+	"github.com/millrace-io/millrace/server/internal/vfs"
 	"github.com/millrace-io/millrace/server/offline"
 )
 
@@ -375,7 +376,7 @@ func (c *Config) readDirectories() error {
 	}
 	for _, dir := range list {
 		dir = filepath.Clean(dir)
-		if slices.Contains(c.LogDirs, dir) {
+		if c.logDirIndex(dir) >= 0 {
 			return fmt.Errorf("%s names the directory %s twice", key, dir)
 		}
 		c.LogDirs = append(c.LogDirs, dir)
@@ -387,8 +388,27 @@ func (c *Config) readDirectories() error {
 	if dir := strings.TrimSpace(c.values.text("metadata.log.dir")); dir != "" {
 		c.MetadataLogDir = filepath.Clean(dir)
 	}
+	if i := c.logDirIndex(c.MetadataLogDir); i >= 0 {
+		c.MetadataLogDir = c.LogDirs[i]
+	}
 	_, err := api.CordonedDirs(c.values.text(api.CordonedKey), c.LogDirs)
 	return err
+}
+
+// logDirIndex returns the index of a directory in LogDirs, however its path is written, or -1.
+func (c *Config) logDirIndex(dir string) int {
+	return slices.IndexFunc(c.LogDirs, func(known string) bool { return vfs.SamePath(known, dir) })
+}
+
+// withAbsoluteDirs returns a copy with absolute directories. A node reports those, because its clients do not know its working directory.
+func (c *Config) withAbsoluteDirs() *Config {
+	absolute := *c
+	absolute.MetadataLogDir = vfs.Absolute(c.MetadataLogDir)
+	absolute.LogDirs = make([]string, len(c.LogDirs))
+	for i, dir := range c.LogDirs {
+		absolute.LogDirs[i] = vfs.Absolute(dir)
+	}
+	return &absolute
 }
 
 // readOwn reads the keys that Kafka does not have.

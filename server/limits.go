@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/listener"
+	"github.com/millrace-io/millrace/server/internal/login"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
@@ -20,6 +21,8 @@ import (
 type limits struct {
 	clustered bool       // see Config.clustered
 	limiting  sync.Mutex // held while limits are read and set, so that the newest stay
+	// encrypted are the TLS settings of the listeners. They are complete before the metadata is loaded.
+	encrypted []*login.TLS
 	addresses struct {
 		*refresher
 		known map[string][]netip.Addr // under limiting
@@ -29,13 +32,17 @@ type limits struct {
 // lookupTimeout is how long the looking up of names may take in all.
 const lookupTimeout = 2 * time.Second
 
-// limitConnections is a metadata.Publisher: the limits of connections (KIP-226) and the quotas of clients may change while the node runs.
+// limitConnections is a metadata.Publisher: the limits and TLS settings of connections (KIP-226) and the quotas of clients may change
+// while the node runs.
 func (n *node) limitConnections(image *metadata.Image, delta *metadata.Delta) {
 	if delta.QuotasChanged() || delta.Base().Offset() < 0 {
 		n.ofBroker.Rates.Set(quotasOf(image))
 	}
 	for r := range delta.ChangedConfigs() {
 		if r.Type == kafka.ResourceBroker && (r.Name == "" || r.Name == strconv.Itoa(int(n.nodeID))) {
+			for _, tls := range n.encrypted {
+				tls.SettingsChanged()
+			}
 			if n.setLimits() {
 				n.addresses.changed()
 			}

@@ -53,6 +53,7 @@ func (s *instance) secure(n *node) error {
 			if k.tls, err = login.NewTLS(login.For(k.cfg.Name, s.setting(n), alone...), s.log.With("listener", k.cfg.Name)); err != nil {
 				return fmt.Errorf("the listener %s speaks TLS: %w", k.cfg.Name, err)
 			}
+			n.encrypted = append(n.encrypted, k.tls)
 			k.tls.SetHost(s.cfg.dialedHost(k.cfg))
 			if k.cfg.Controller || k.cfg.Name == s.cfg.InterBroker {
 				k.tls.BetweenNodes()

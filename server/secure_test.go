@@ -240,3 +240,30 @@ func TestSASL(t *testing.T) {
 		})
 	}
 }
+
+func TestADynamicTruststoreAppliesToTheNextConnection(t *testing.T) {
+	t.Parallel()
+	own, other := newAuthority(t), newAuthority(t)
+	s, _ := own.secured("SSL", "ssl.client.auth", "required", "super.users", "User:ANONYMOUS")
+	admin := kadm.NewClient(clientAt(t, s, kgo.SeedBrokers(s.Addr("PLAINTEXT").String())))
+	client := other.Client("app")
+	client.RootCAs = own.Client("").RootCAs
+	for _, trusted := range []*authority{other, own} {
+		file := filepath.Join(t.TempDir(), "trust.pem")
+		if err := os.WriteFile(file, []byte(certs.PEM(own.Cert, nil)+certs.PEM(trusted.Cert, nil)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		change := []kadm.AlterConfig{{Name: "listener.name.clients.ssl.truststore.location", Value: &file}}
+		if responses, err := admin.AlterBrokerConfigs(t.Context(), change, 1); err != nil || responses[0].Err != nil {
+			t.Fatal(responses, err)
+		}
+		conn, err := tls.Dial("tcp", s.Addr("CLIENTS").String(), client)
+		if err == nil {
+			err = versionsOver(conn)
+			conn.Close()
+		}
+		if (err == nil) != (trusted == other) {
+			t.Errorf("the client's CA is trusted: %t; its request returned %v", trusted == other, err)
+		}
+	}
+}

@@ -50,6 +50,9 @@ func New(cfg *Config, options ...Option) (*Server, error) {
 	for _, o := range options {
 		o(s)
 	}
+	if s.fs == vfs.OS {
+		cfg = cfg.withAbsoluteDirs()
+	}
 	s.impl = newInstance(cfg, s.options)
 	return s, nil
 }

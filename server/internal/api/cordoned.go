@@ -3,12 +3,12 @@ package api
 import (
 	"cmp"
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
 // CordonedKey names the log directories of a broker that take no new replicas (KIP-1066).
@@ -25,11 +25,12 @@ func CordonedDirs(value string, all []string) ([]string, error) {
 		return all, nil
 	}
 	for i, word := range words {
-		words[i] = filepath.Clean(word)
-		if !slices.Contains(all, words[i]) {
+		at := slices.IndexFunc(all, func(dir string) bool { return vfs.SamePath(dir, word) })
+		if at < 0 {
 			//lint:ignore ST1005 Kafka says it so, and tools compare it
 			return nil, fmt.Errorf("Invalid entry in %s: %s. All cordoned log dirs must be entries of log.dirs or log.dir.", CordonedKey, word)
 		}
+		words[i] = all[at]
 	}
 	return words, nil
 }
@@ -44,11 +45,7 @@ func (c *call) checkCordoned(kind int8, key string, value *string) error {
 	if !set {
 		dirs, _ = c.t.o.BrokerConfigs.Effective("log.dir", static)
 	}
-	all := config.ParseList(dirs)
-	for i := range all {
-		all[i] = filepath.Clean(all[i])
-	}
-	if _, err := CordonedDirs(*value, all); err != nil {
+	if _, err := CordonedDirs(*value, config.ParseList(dirs)); err != nil {
 		return kafka.InvalidRequest.Errorf("%v", err)
 	}
 	return nil

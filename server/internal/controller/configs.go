@@ -13,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/internal/work"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/login"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
@@ -523,7 +524,7 @@ func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[st
 	}
 	for _, key := range named {
 		value, set := wanted[key]
-		k, known := v.broker.Lookup(key)
+		k, known := v.brokerKey(key)
 		if name == "" && set && caller.ViaBroker && ofOneListener(key) {
 			return kafka.InvalidRequest.Errorf("Cannot update these configs at default cluster level: Set(%s)", key)
 		}
@@ -566,6 +567,18 @@ func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[st
 		}
 	}
 	return v.checkBalance(node, old, wanted)
+}
+
+// brokerKey returns the declaration of a broker setting. It does not depend on this node's listeners, since a broker may have others.
+func (v *view) brokerKey(name string) (*config.Key, bool) {
+	switch base, is := ofListener(name); {
+	case !is:
+		return v.broker.Lookup(name)
+	case base == "max.connections" || base == "max.connection.creation.rate":
+		return v.broker.Lookup(base)
+	default:
+		return login.ListenerKey(base)
+	}
 }
 
 // ofOneListener reports whether a key is one of those of a listener that only a broker by itself may have.

@@ -3,6 +3,7 @@ package login
 import (
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/certname"
@@ -91,8 +92,8 @@ func loginKeys() []config.Key {
 	}
 }
 
-// KeysOf returns the settings that one listener may have for itself. Where they are not set, those of the broker apply.
-func KeysOf(listener string) []config.Key {
+// listenerKeys has the settings that one listener may have for itself, without the listener's prefix.
+var listenerKeys = sync.OnceValue(func() []config.Key {
 	keys := BrokerKeys()
 	for _, m := range mechanisms {
 		for _, k := range loginKeys() {
@@ -100,6 +101,27 @@ func KeysOf(listener string) []config.Key {
 			keys = append(keys, k)
 		}
 	}
+	for i, k := range keys {
+		// A listener reads the last two for each new connection too.
+		if k.Update == config.PerListener || k.Name == "ssl.principal.mapping.rules" || strings.HasSuffix(k.Name, lifetimeKey) {
+			keys[i].Update = config.PerBroker
+		}
+	}
+	return keys
+})
+
+// ListenerKey returns the setting listener.name.NAME.name, which is the same for all listeners.
+func ListenerKey(name string) (*config.Key, bool) {
+	keys := listenerKeys()
+	if i := slices.IndexFunc(keys, func(k config.Key) bool { return k.Name == name }); i >= 0 {
+		return &keys[i], true
+	}
+	return nil, false
+}
+
+// KeysOf returns the settings that one listener may have for itself. Where they are not set, those of the broker apply.
+func KeysOf(listener string) []config.Key {
+	keys := slices.Clone(listenerKeys())
 	for i := range keys {
 		k := &keys[i]
 		k.Synonyms = []config.Synonym{{Name: prefix(listener) + k.Name}, {Name: k.Name}}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/internal/certname"
@@ -22,6 +23,9 @@ type TLS struct {
 	log  *slog.Logger
 	// use is what the certificate must be fit for. Guarded by mu.
 	use keystore.Use
+
+	// changed is set by SettingsChanged, which must not wait for mu while files are read.
+	changed atomic.Bool
 
 	mu      sync.Mutex
 	looked  time.Time
@@ -88,10 +92,13 @@ func (t *TLS) Refresh() {
 	t.refresh()
 }
 
+// SettingsChanged makes the next connection compare settings and files, however recent the last comparison is.
+func (t *TLS) SettingsChanged() { t.changed.Store(true) }
+
 func (t *TLS) now() state {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if now := time.Now(); now.Sub(t.looked) >= lookEvery {
+	if now := time.Now(); t.changed.Swap(false) || now.Sub(t.looked) >= lookEvery {
 		t.looked = now
 		t.refresh()
 	}
