@@ -27,7 +27,7 @@ func TestADroppedBootstrapUserIsReported(t *testing.T) {
 	var logged strings.Builder
 	m := &machine{Loader: format("admin", "guest"), node: new(node)}
 	m.node.log = slog.New(slog.NewTextHandler(&logged, nil))
-	if err := m.Apply(0, 1, 0, metadata.BootstrapBatches(format("admin").Image(), 1)[0]); err != nil {
+	if err := m.Apply(0, 1, 0, metadata.BootstrapBatch(format("admin").Image())); err != nil {
 		t.Fatal(err)
 	}
 	if got := logged.String(); !strings.Contains(got, "user=guest") || strings.Contains(got, "user=admin") {

@@ -42,13 +42,9 @@ func (m *machine) drawHistory(epoch int32) {
 	if _, open := m.InTransaction(); open { // the controller will abort it, and the records with it
 		return
 	}
-	for _, batch := range metadata.BootstrapBatches(m.Image(), m.node.nodeID) {
+	if batch := metadata.BootstrapBatch(m.Image()); batch != nil {
 		if _, err := m.node.quorum.ProposeAsync(epoch, batch, func(int64, error) {}); err != nil {
 			m.node.log.Info("cannot append the bootstrap metadata to the metadata log; the next leader retries", "err", err)
-			break
-		}
-		if m.Image().Offset() >= 0 {
-			m.node.log.Info("appending this controller's SCRAM users to the metadata log", "records", len(batch))
 		}
 	}
 	if !historyOf(m.Image()).IsZero() {

@@ -18,6 +18,14 @@ var (
 		Remedy:      "Give each broker its own address in advertised.listeners, unless a proxy there routes the requests.",
 		OnlyClients: true,
 	})
+	AccessUsersDiffer = define(Kind{
+		Code:     "access.users_differ",
+		Severity: Warning,
+		Meaning:  "Only some nodes have a SCRAM user, because the controllers were formatted with different --add-scram options.",
+		Remedy: "`millrace user add {user}` sets a new password on all nodes; add --password-stdin to keep the current one. " +
+			"If the user is unwanted, then run `millrace user remove {user}`.",
+		OnlyClients: true,
+	})
 	AccessNoLogin = define(Kind{
 		Code:     "access.no_login",
 		Severity: Warning,

@@ -58,10 +58,17 @@ type NodeReport struct {
 	Findings []Finding `json:"findings"`
 	Services []Service `json:"services,omitempty"` // the roster, from the active controller
 	Resting  []int32   `json:"resting,omitempty"`  // the nodes that have stopped cleanly within Grace, from any controller
+	Users    *Users    `json:"users,omitempty"`    // only if the metadata log lacks the users of `storage format`
 
 	// These are only for callers with DescribeConfigs on the cluster.
 	Checks        Checks          `json:"checks,omitempty"`
 	ServiceChecks []ServiceChecks `json:"service_checks,omitempty"` // from the active controller
+}
+
+// Users lists the SCRAM users of a node.
+type Users struct {
+	Offset     int64             `json:"offset"`     // of the node's metadata
+	Mechanisms map[string][]int8 `json:"mechanisms"` // by user name
 }
 
 // Service is an entry of the roster.

@@ -36,6 +36,7 @@ func (l *look) judge() *verdict {
 	l.judgeMetadata(v)
 	l.judgeDisks(v)
 	l.judgeAccess(v)
+	l.judgeUsers(v)
 	l.judgeSettings(v)
 	return v
 }

@@ -2,8 +2,6 @@ package metadata
 
 import (
 	"bytes"
-	"fmt"
-	"slices"
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -13,45 +11,33 @@ import (
 // snapshots differ: each has its own salts, and a replaced disk may be formatted with other options or by another release. So the first
 // leader appends its bootstrap metadata as the first batch of the log, and that batch replaces the snapshot on every node.
 //
-// A log that began without that batch does not say which voter has the original snapshot. There each voter appends its users when
-// it first leads, and a node takes only those that it lacks, so a mistyped password on one disk replaces no correct one. The voter
-// leaves out the feature levels: those of a replaced disk must not change the cluster's.
+// A log that began without that batch does not say which voter has the original snapshot, so no node copies its users to the others.
+// `millrace doctor` reports those that differ. Such a log may contain recovery batches, in which a voter of 0.7.0 appended its users.
+// A node takes only those that it lacks from them.
 //
-// The last record is a setting of NotesBroker in both cases, so earlier releases replay the batches like any other.
+// The notes are settings of NotesBroker, so earlier releases replay the batches like any other.
 const (
-	// bootstrapNote ends the first batch. With a node id as its suffix, it ends the records of that voter.
+	// bootstrapNote ends the first batch.
 	bootstrapNote = "millrace.bootstrap.appended"
-	// recoveryNote begins each batch of a voter's users.
+	// recoveryNote begins each recovery batch.
 	recoveryNote = "millrace.bootstrap.recovered"
-	// maxBootstrapRecords keeps the batches of a cluster with many users below the size limit.
-	maxBootstrapRecords = 1000
 )
 
-// BootstrapBatches returns the batches that a new leader must append before any other, if there are any. They change nothing in its
-// own image but notes.
-func BootstrapBatches(image *Image, leader int32) [][][]byte {
-	var records [][]byte
-	if image.Offset() < 0 {
-		for r := range SnapshotRecords(image) {
-			records = append(records, wire.AppendMetadataRecord(nil, r.Message, r.Version))
-		}
-		return [][][]byte{append(records, noteRecord(bootstrapNote))}
-	}
-	notes, ownNote := image.Config(kafka.ResourceBroker, NotesBroker), fmt.Sprintf("%s.%d", bootstrapNote, leader)
-	if notes[bootstrapNote] != "" || notes[ownNote] != "" {
+// BootstrapBatch returns the batch that a new leader must append before any other, or nil if the log has begun. It changes nothing in the
+// leader's own image but a note.
+func BootstrapBatch(image *Image) (records [][]byte) {
+	if image.Offset() >= 0 {
 		return nil
 	}
-	for c := range image.ScramCredentials() {
-		records = append(records, wire.AppendMetadataRecord(nil, c.record(), 0))
+	for r := range SnapshotRecords(image) {
+		records = append(records, wire.AppendMetadataRecord(nil, r.Message, r.Version))
 	}
-	if len(records) == 0 {
-		return nil
-	}
-	var batches [][][]byte
-	for chunk := range slices.Chunk(append(records, noteRecord(ownNote)), maxBootstrapRecords) {
-		batches = append(batches, append([][]byte{recoveryRecord}, chunk...))
-	}
-	return batches
+	return append(records, noteRecord(bootstrapNote))
+}
+
+// BootstrapIsReplicated reports whether the log began with the bootstrap metadata.
+func (i *Image) BootstrapIsReplicated() bool {
+	return i.Config(kafka.ResourceBroker, NotesBroker)[bootstrapNote] != ""
 }
 
 var recoveryRecord = noteRecord(recoveryNote)

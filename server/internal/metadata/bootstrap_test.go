@@ -1,7 +1,10 @@
 package metadata
 
 import (
+	"encoding/hex"
 	"fmt"
+	"os"
+	"strings"
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/wire"
@@ -41,7 +44,7 @@ func (voters formattedVoters) commit(t *testing.T, records ...[]byte) {
 func (voters formattedVoters) elect(t *testing.T, leaders ...int32) {
 	t.Helper()
 	for _, id := range leaders {
-		for _, batch := range BootstrapBatches(voters[id].Image(), id) {
+		if batch := BootstrapBatch(voters[id].Image()); batch != nil {
 			voters.commit(t, batch...)
 		}
 	}
@@ -59,7 +62,7 @@ func (voters formattedVoters) expectOriginal(t *testing.T) {
 		if want := "25 0 admin:original"; got != want {
 			t.Errorf("voter %d has %q, want %q", id, got, want)
 		}
-		if BootstrapBatches(image, int32(id)) != nil {
+		if BootstrapBatch(image) != nil {
 			t.Errorf("voter %d would append its bootstrap metadata again", id)
 		}
 	}
@@ -83,20 +86,39 @@ func TestTheFirstBatchReplacesTheBootstrapMetadata(t *testing.T) {
 	voters.expectOriginal(t)
 }
 
-func TestALogWithoutBootstrapMetadataRecoversItsUsers(t *testing.T) {
-	for _, leaders := range [][]int32{{0, 1}, {1, 0, 1}} {
-		voters := formatVoters(t, originalBootstrap(saltedUser("removed", "original")), originalLevels)
-		voters.commit(t, wire.AppendMetadataRecord(nil, &wire.RemoveUserScramCredentialRecord{Name: "removed", Mechanism: 2}, 0))
-		voters.elect(t, leaders...)
-		voters.expectOriginal(t)
-	}
-}
-
-func TestRecoveredUsersReplaceNoPassword(t *testing.T) {
-	voters := formatVoters(t, originalBootstrap(), []wire.Message{saltedUser("admin", "mistyped")})
+func TestNoVoterCopiesItsUsersIntoALogThatHasBegun(t *testing.T) {
+	voters := formatVoters(t, originalBootstrap(), []wire.Message{saltedUser("admin", "other"), saltedUser("guest", "other")})
 	voters.commit(t, noteRecord("an earlier record"))
 	voters.elect(t, 1, 0)
 	voters[:1].expectOriginal(t)
+}
+
+// The fixture has one record a line. It is the batch of a voter with the users admin and guest, both with the salt "other".
+func TestAStoredRecoveryBatchAddsUsersAndReplacesNoPassword(t *testing.T) {
+	text, err := os.ReadFile("testdata/recovery-batch-0.7.0.hex")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var batch [][]byte
+	for line := range strings.FieldsSeq(string(text)) {
+		value, err := hex.DecodeString(line)
+		if err != nil {
+			t.Fatal(err)
+		}
+		batch = append(batch, value)
+	}
+	voters := formatVoters(t, originalBootstrap(), nil)
+	voters.commit(t, noteRecord("an earlier record"))
+	voters.commit(t, batch...)
+	for id, want := range []string{" admin:original guest:other", " admin:other guest:other"} {
+		got := ""
+		for c := range voters[id].Image().ScramCredentials() {
+			got += fmt.Sprintf(" %s:%s", c.User, c.Salt)
+		}
+		if got != want {
+			t.Errorf("voter %d has %q, want %q", id, got, want)
+		}
+	}
 
 	voters.commit(t, wire.AppendMetadataRecord(nil, saltedUser("admin", "changed"), 0))
 	for id, l := range voters {

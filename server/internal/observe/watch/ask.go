@@ -53,10 +53,11 @@ func (f *Watcher) Answer(ctx context.Context, caller controller.Caller, question
 	return finding.Answer{Nodes: reports, Mutes: f.Mutes()}.Bytes()
 }
 
-// askWithChecks is Ask with the results for the production checklist.
+// askWithChecks is Ask with the results for the production checklist, and the users that a client compares.
 func (f *Watcher) askWithChecks(ctx context.Context) finding.NodeReport {
 	report := f.Ask(ctx)
 	report.Checks = f.node.Checks()
+	report.Users = usersToCompare(f.node.Parts().Loader.Image())
 	if report.Active {
 		report.ServiceChecks = f.roster.Checks(time.Now())
 	}

@@ -110,8 +110,8 @@ func (w *world) begin(n *node) {
 	}
 	n.begun = n.epoch
 	var batches [][][]byte
-	if w.broken&quorum.OmitsBootstrap == 0 {
-		batches = metadata.BootstrapBatches(n.loader.Image(), n.id)
+	if batch := metadata.BootstrapBatch(n.loader.Image()); batch != nil && w.broken&quorum.OmitsBootstrap == 0 {
+		batches = append(batches, batch)
 	}
 	if w.slow && n.tip.history.IsZero() {
 		id := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64([]byte{historyRecord}, w.dice.Uint64()), w.dice.Uint64())
