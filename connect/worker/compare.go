@@ -15,6 +15,8 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/expression"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
+	"github.com/millrace-io/millrace/connect/internal/routing"
+	"github.com/millrace-io/millrace/connect/internal/store"
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/connect/internal/verify"
 	"github.com/millrace-io/millrace/internal/client/rowdiff"
@@ -96,6 +98,13 @@ func (a *api) compareRows(ctx context.Context, source string, step rowdiff.Reque
 		sink.Steps = append(sink.Steps, task.Step(s))
 	}
 	p.CheckWithheld = sink.CheckWithheld
+	p.Hiding = func(topic string) capture.Sink {
+		return a.sinkAt(chainOf(sourceProps).Follow(routing.Path{Topic: topic}), step.Sink, sinkProps)
+	}
+	p.SinkFailed = slices.ContainsFunc(a.statuses.Tasks(step.Sink), func(n int) bool {
+		status, _ := a.statuses.Get(store.Unit{Connector: step.Sink, Task: n})
+		return status.State == store.Failed
+	})
 	admin, err := a.clients.admin(under(sinkProps, "admin.override."))
 	if err != nil {
 		return none, err

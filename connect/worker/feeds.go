@@ -8,17 +8,23 @@ import (
 
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/internal/jdbc"
-	"github.com/millrace-io/millrace/connect/internal/plugin"
+	"github.com/millrace-io/millrace/connect/internal/routing"
 )
 
-// feeds implements jdbc.Feeds. Paused and stopped connectors count, because their rows are still in the table.
-func (a *api) feeds(ctx context.Context) (all []jdbc.Feed) {
+// storedProps returns the configuration of each connector, with its variables unresolved.
+func (a *api) storedProps() map[string]map[string]string {
 	stored := map[string]map[string]string{}
 	a.View(func(c *herder.Configs) {
 		for _, name := range c.Names() {
 			stored[name] = c.Get(name).Props
 		}
 	})
+	return stored
+}
+
+// feeds implements jdbc.Feeds. Paused and stopped connectors count, because their rows are still in the table.
+func (a *api) feeds(ctx context.Context) (all []jdbc.Feed) {
+	stored := a.storedProps()
 	for _, name := range slices.Sorted(maps.Keys(stored)) {
 		class, err := a.plugins.Connector(stored[name]["connector.class"])
 		if err != nil || class.Class() != jdbc.Sink.Class && class.Class() != jdbc.DebeziumSink.Class {
@@ -46,17 +52,16 @@ func (a *api) describeFeed(ctx context.Context, feed *jdbc.Feed) error {
 	if err != nil {
 		return err
 	}
-	chain, err := a.plugins.MakeChain(props)
-	defer plugin.CloseChain(chain)
+	chain := chainOf(props)
 	feed.Routes = map[string]string{}
 	for _, topic := range topics {
-		name, certain := routed(chain, props, topic)
-		if !certain {
-			name = jdbc.AnyName
+		path := chain.Follow(routing.Path{Topic: topic})
+		if path.ByContent {
+			path.Topic = jdbc.AnyName
 		}
-		feed.Routes[topic] = name
+		feed.Routes[topic] = path.Topic
 	}
-	return err
+	return nil
 }
 
 func (a *api) subscribedTopics(ctx context.Context, props map[string]string) ([]string, error) {

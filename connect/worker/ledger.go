@@ -47,7 +47,7 @@ func (l ledger) record(ctx context.Context, losses []connect.Loss) error {
 				key = connect.Fields{"table": "others", "cause": overflow}
 			}
 		}
-		if l.offsets.Load(key).Text("finding") != loss.Text {
+		if stored := l.offsets.Load(key); stored.Text("finding") != loss.Text || stored.Text("severity") != value.Text("severity") {
 			changed[connect.NewPartition(key, nil)] = value
 		}
 	}

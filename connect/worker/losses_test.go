@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -138,9 +139,13 @@ func TestALossOutlastsItsWorkerUntilItIsDismissed(t *testing.T) {
 	}
 }
 
-func TestASinkLeavesOutAColumnThatMayBeAHiddenOne(t *testing.T) {
+// The offsets are those of a worker of 0.7.0 whose sink has seen the first two records.
+func TestAColumnStaysWithheldAfterAnUpgrade(t *testing.T) {
 	c, file := kafkatest.Start(t), filepath.Join(t.TempDir(), "out")
 	c.CreateTopic("t", 1)
+	if err := os.WriteFile(file+".offsets", []byte(read("testdata/withheld-0.7.0.offsets")), 0o600); err != nil {
+		t.Fatal(err)
+	}
 	records := 0
 	// write sends a change event whose two rows have an id and one more column.
 	write := func(column, value string) {
@@ -181,10 +186,6 @@ func TestASinkLeavesOutAColumnThatMayBeAHiddenOne(t *testing.T) {
 		if strings.Contains(text, finding) != step.reported || strings.Contains(got, "secret") || !strings.Contains(got, step.written) {
 			t.Fatalf("with %q the sink has\n%s\nand explains %s", step.settings, got, text)
 		}
-	}
-	text := run("listed", "transforms", "row,m,i", "transforms.i.type", "ReplaceField$Value", "transforms.i.include", "id,ssn")
-	if got := read(file); strings.Contains(text, finding) || strings.Contains(got, "secret") {
-		t.Errorf("with an include list the sink has\n%s\nand explains %s", got, text)
 	}
 }
 

@@ -2,53 +2,76 @@ package worker
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/herder"
-	"github.com/millrace-io/millrace/connect/internal/plugin"
+	"github.com/millrace-io/millrace/connect/internal/routing"
 )
 
-// topicKeepers are the transforms that do not change the topic of a record.
-var topicKeepers = strings.Fields(`Cast DropHeaders ExtractField ExtractNewRecordState Filter Flatten HeaderFrom HoistField InsertField
-	InsertHeader MaskField ReadToInsertEvent ReplaceField SetSchemaMetadata TimestampConverter ValueToKey`)
-
-// routed returns the topic that the records of a topic have after a chain. It is not certain if a step may route by their content.
-func routed(chain []plugin.Step, props map[string]string, topic string) (_ string, certain bool) {
-	certain = true
-	r := connect.Record{Topic: topic}
-	for _, step := range chain {
-		class, _, _ := strings.Cut(step.Class[strings.LastIndexByte(step.Class, '.')+1:], "$")
-		own := under(props, "transforms."+step.Name+".")
-		byTopic := strings.HasSuffix(props["predicates."+own["predicate"]+".type"], "TopicNameMatches")
-		switch {
-		case slices.Contains(topicKeepers, class) && own["route.by.field"] == "":
-		case byTopic && step.If != nil && step.If(&r) == step.Negate:
-		case class != "RegexRouter" && class != "ByLogicalTableRouter" || step.If != nil && !byTopic:
-			certain = false
-		default:
-			if _, err := step.Apply.Apply(&r); err != nil {
-				certain = false
-			}
-		}
-	}
-	return r.Topic, certain
+func chainOf(props map[string]string) routing.Chain {
+	c, _ := connect.ConfigDef{}.Parse(props) // it has no setting that could be invalid
+	return routing.ChainOf(c)
 }
 
-// withRouting returns the context of a source task. A transform whose result depends on the content of records counts as keeping topics
-// apart, so only the sink can notice that it does not.
+// sourceRouting implements capture.Routing.
+type sourceRouting struct {
+	run   *run
+	chain routing.Chain
+}
+
+// withRouting returns the context of a source task.
 func (r *run) withRouting(props map[string]string) context.Context {
-	return capture.WithRouting(r.life, func(topic string, others []string) bool {
-		chain, err := r.w.plugins.MakeChain(props) // the task's own chain belongs to another goroutine
-		defer plugin.CloseChain(chain)
-		own, _ := routed(chain, props, topic)
-		return err != nil || r.hasOtherSource(own) || slices.ContainsFunc(others, func(other string) bool {
-			name, _ := routed(chain, props, other)
-			return name == own
-		})
-	})
+	return capture.WithRouting(r.life, sourceRouting{r, chainOf(props)})
+}
+
+func (s sourceRouting) pathOf(topic string) routing.Path {
+	return s.chain.Follow(routing.Path{Topic: topic})
+}
+
+// SharesTopic counts a transform whose result depends on the content of records as keeping topics apart, so only the sink can notice
+// that it does not.
+func (s sourceRouting) SharesTopic(topic string, others []string) bool {
+	own := s.pathOf(topic).Topic
+	return s.run.hasOtherSource(own) || slices.ContainsFunc(others, func(other string) bool { return s.pathOf(other).Topic == own })
+}
+
+// Sinks includes paused and stopped connectors, because they read the records later.
+func (s sourceRouting) Sinks(topic string) (all []capture.Sink) {
+	a, path := &api{s.run.w}, s.pathOf(topic)
+	stored := a.storedProps()
+	for _, name := range slices.Sorted(maps.Keys(stored)) {
+		if stored[name]["topics"]+stored[name]["topics.regex"] == "" {
+			continue
+		}
+		props, err := a.expand(stored[name])
+		if err != nil { // another worker may have its secrets
+			props = stored[name]
+		}
+		if path.ByContent || (passage{sinkProps: props}).Consumes(path.Topic) {
+			all = append(all, a.sinkAt(path, name, props))
+		}
+	}
+	return all
+}
+
+// sinkAt returns what a sink hides of the table whose records reach it on a path.
+func (a *api) sinkAt(path routing.Path, name string, props map[string]string) capture.Sink {
+	withheld := path.Columns(a.keySchemas(name).withheld(path.Topic))
+	path.Hidden = nil // the source's own transforms follow renames
+	path = chainOf(props).Follow(path)
+	var excluded []string
+	for _, entry := range routing.List(props["field.exclude.list"]) {
+		if topic, field, qualified := strings.Cut(entry, ":"); !qualified {
+			excluded = append(excluded, entry)
+		} else if topic == path.Topic || path.ByContent {
+			excluded = append(excluded, field)
+		}
+	}
+	return capture.Sink{Connector: name, Hidden: slices.Concat(withheld, path.Hidden, path.Columns(excluded))}
 }
 
 // hasOtherSource reports whether a connector with another topic.prefix has written to a topic (KIP-558).

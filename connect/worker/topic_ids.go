@@ -2,6 +2,7 @@ package worker
 
 import (
 	"context"
+	"strings"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/store"
@@ -67,4 +68,14 @@ func (k keySchemas) Load(name string) string {
 func (k keySchemas) Store(ctx context.Context, name, digest string) error {
 	key := connect.NewPartition(connect.Fields{"name": name}, nil)
 	return k.offsets.Store(ctx, map[*connect.Partition]connect.Fields{key: {"digest": digest}})
+}
+
+// withheld returns the columns that the sink withholds from the tables of a topic.
+func (k keySchemas) withheld(topic string) (names []string) {
+	for _, e := range k.offsets.All() {
+		if strings.HasPrefix(e.Partition.Text("name"), topic+" ") {
+			names = append(names, task.WithheldIn(e.Offset.Text("digest"))...)
+		}
+	}
+	return names
 }

@@ -66,7 +66,10 @@ var (
 		"Whether the index infers the types of fields, instead of getting a mapping from the schema of the records.")
 	topicKeyIgnore = connect.Optional("topic.key.ignore", []string(nil), "Topics for which key.ignore is true.")
 	topicSchema    = connect.Optional("topic.schema.ignore", []string(nil), "Topics for which schema.ignore is true.")
-	compactMaps    = connect.Optional("compact.map.entries", true,
+	logicalMode    = connect.Optional("logical.type.handling.mode", "typed",
+		"How a new index maps Debezium's ZonedTimestamp: typed as a date, and plain as text with a keyword field. Only Millrace has this key.",
+		connect.AnyCase("typed", "plain"))
+	compactMaps = connect.Optional("compact.map.entries", true,
 		"Whether a map with string keys becomes an object, instead of an array of objects with key and value.")
 	replaceNull = connect.Optional("replace.null.with.default", true, "Whether a null in an optional field becomes the field's default.", connect.Lenient())
 	dropInvalid = connect.Optional("drop.invalid.message", false,
@@ -119,6 +122,7 @@ var (
 		ssl.Keys(sslPrefix, connect.RefuseIf(storesWithoutSSL)),
 		connect.ConfigDef{batchSize, bulkBytes, linger, inFlight, buffered, retries, backoff, pauseMost,
 			keyIgnore, schemaIgnore, topicKeyIgnore, topicSchema, compactMaps, replaceNull, dropInvalid, writeMethod, ownIDs, versionHeader, onNull,
+			logicalMode,
 			onMalformed,
 			onUnordered, refusedCodes, refusedTypes, unavailable.WatchKey,
 			indexCreate, writeHeaders, streamType, streamDataset, streamNamespace, streamTime, targetUse, targetList,

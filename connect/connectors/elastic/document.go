@@ -22,7 +22,7 @@ const (
 const dayMs = 24 * 60 * 60 * 1000
 
 // writer turns values into JSON as an index expects it: decimals are numbers, times are milliseconds since 1970.
-type writer struct{ compactMaps, replaceNull bool }
+type writer struct{ compactMaps, replaceNull, plainTypes bool }
 
 // document returns the JSON object of a record. A string with a JSON object is taken unchanged; any other value that is not an object, such
 // as a line of a log, becomes the field "message", beside "@timestamp".

@@ -21,3 +21,12 @@ func TestANullInAFieldWithADefault(t *testing.T) {
 		same(t, f.Texts("orders"), map[string]string{"1": want})
 	}
 }
+
+func TestTheMappingOfAZonedTimestamp(t *testing.T) {
+	for mode, want := range map[string]string{"typed": "date", "plain": "text"} {
+		b := newBuilder(connect.Config{}.With("logical.type.handling.mode", mode))
+		if got := b.typeOf(connect.StringSchema.Named("io.debezium.time.ZonedTimestamp")); got["type"] != want {
+			t.Errorf("%s: %v", mode, got)
+		}
+	}
+}

@@ -16,7 +16,9 @@ func (w writer) typeOf(s *connect.Schema) map[string]any {
 	case dateName, timeName, timestampName:
 		return simple("date")
 	case "io.debezium.time.ZonedTimestamp": // PostgreSQL's infinity is no date, and stays only in _source
-		return map[string]any{"type": "date", "ignore_malformed": true}
+		if !w.plainTypes {
+			return map[string]any{"type": "date", "ignore_malformed": true}
+		}
 	}
 	if s.IsDecimal() {
 		return simple("double")

@@ -82,7 +82,8 @@ func newBuilder(c connect.Config) *builder {
 		return m
 	}
 	return &builder{
-		writer: writer{compactMaps: compactMaps.Get(c), replaceNull: replaceNull.Get(c)}, names: newNamer(c),
+		writer: writer{compactMaps: compactMaps.Get(c), replaceNull: replaceNull.Get(c), plainTypes: logicalMode.Get(c) == "plain"},
+		names:  newNamer(c),
 		stream: isStream(c), upsert: writeMethod.Get(c) == upsert, ownIDs: ownIDs.Get(c),
 		keyIgnore: set(topicKeyIgnore.Get(c)), schemaIgnore: set(topicSchema.Get(c)), allKeys: keyIgnore.Get(c), allSchemas: schemaIgnore.Get(c),
 		byHeaders: writeHeaders.Get(c), onNull: onNull.Get(c), versionHeader: versionHeader.Get(c), times: streamTime.Get(c), conflicts: min(inFlight.Get(c), 5),

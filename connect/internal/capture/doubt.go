@@ -14,6 +14,8 @@ type Doubt[ID comparable] struct {
 	Cause Cause  `json:"cause,omitempty"`
 	At    string `json:"at,omitempty"` // the position in the log
 
+	Exposure Exposure `json:"exposure,omitzero"` // of an ExposedColumn
+
 	// Copying says that a snapshot has begun after the doubt, and will clear it. An earlier snapshot continues, and the doubt outlasts
 	// it. If it restarted instead, the snapshot of a large table whose oldest partition is dropped each hour would never end.
 	Copying bool `json:"copying,omitempty"`
@@ -32,6 +34,7 @@ const (
 	LostValues     Cause = "values"   // records lack values that could not be converted
 	RemovedRows    Cause = "removed"  // no snapshot clears it, because a snapshot deletes nothing
 	ReplacedTable  Cause = "replaced" // like RemovedRows, but the next snapshot begins with a truncate event
+	ExposedColumn  Cause = "exposed"  // see exposure.go
 )
 
 func (c Cause) leavesRows() bool { return c == RemovedRows || c == ReplacedTable }
@@ -55,6 +58,11 @@ func (d Doubt[ID]) Finding(connector, table string) string {
 		return fmt.Sprintf("The primary key of %s has changed near %s. Drop or rename the table in each sink and run %s only if the key has "+
 			"other columns now, because new records then do not replace the former ones. Otherwise run %s.",
 			table, d.At, snapshot, command("dismiss"))
+	case ExposedColumn:
+		return fmt.Sprintf("The topic of %s has the column %q in place of %q, which the sink %s hides by name. That sink writes the new "+
+			"column of each changed row in clear text, so the table is not sent again. If the column is a secret, add its new name to the "+
+			"sink's setting, keep the former name, and remove the values that were written. Then run %s.",
+			table, d.Exposure.To, d.Exposure.From, d.Exposure.Sink, snapshot)
 	case LostValues:
 		return fmt.Sprintf("The topic of %s lacks values that the connector could not convert or read. The worker's log has the columns and remedies. "+
 			"Apply that, and run %s, or accept the loss with %s.", table, snapshot, command("dismiss"))
@@ -66,9 +74,11 @@ func (d Doubt[ID]) Finding(connector, table string) string {
 		"For a JDBC sink, run %s. For other consumers, %s writes the current rows, but deletes none.", table, d.At, repair, snapshot)
 }
 
-// AddDoubt replaces an earlier doubt with the same table and cause.
+// AddDoubt replaces an earlier doubt with the same table, cause and exposure.
 func (c *Copies[ID]) AddDoubt(d Doubt[ID]) {
-	c.Doubts = slices.DeleteFunc(c.Doubts, func(old Doubt[ID]) bool { return old.Table == d.Table && old.Cause == d.Cause })
+	c.Doubts = slices.DeleteFunc(c.Doubts, func(old Doubt[ID]) bool {
+		return old.Table == d.Table && old.Cause == d.Cause && old.Exposure == d.Exposure
+	})
 	c.Doubts = append(c.Doubts, d)
 }
 
@@ -77,7 +87,12 @@ func (c *Copies[ID]) HasDoubt(table ID, cause Cause) bool {
 	return slices.ContainsFunc(c.Doubts, func(d Doubt[ID]) bool { return d.Table == table && d.Cause == cause })
 }
 
-// ClearDoubts removes all doubts about a table, as after a truncate event.
+// Emptied removes the doubts about the rows of a table, as after a truncate event.
+func (c *Copies[ID]) Emptied(table ID) {
+	c.Doubts = slices.DeleteFunc(c.Doubts, func(d Doubt[ID]) bool { return d.Table == table && d.Cause != ExposedColumn })
+}
+
+// ClearDoubts removes all doubts about a table.
 func (c *Copies[ID]) ClearDoubts(table ID) {
 	c.Doubts = slices.DeleteFunc(c.Doubts, func(d Doubt[ID]) bool { return d.Table == table })
 }
@@ -108,8 +123,9 @@ func (c *Copies[ID]) DoubtFindings(connector string, name func(ID) string) (all 
 	}
 	var others []string
 	for _, d := range c.Doubts {
-		switch {
-		case planned[d.Table] && !c.Paused && (d.Cause == AlteredRows || d.Cause == ReplacedTable):
+		switch migrated := d.Cause == AlteredRows || d.Cause == ReplacedTable; {
+		case migrated && planned[d.Table] && !c.Paused:
+		case migrated && c.HasDoubt(d.Table, ExposedColumn): // that finding says what must precede the snapshot
 		case len(all) < maxDescribed:
 			all = append(all, d.Finding(connector, name(d.Table)))
 		default:

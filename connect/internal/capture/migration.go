@@ -54,10 +54,10 @@ func (c *Copies[ID]) NoteLoss(config connect.Config, table ID, w *envelope.Write
 	}
 }
 
-// Resnapshot plans an automatic snapshot, unless a snapshot of the whole table has yet to begin.
+// Resnapshot plans an automatic snapshot, unless a snapshot of the whole table has yet to begin, or a sink would expose a column.
 func (c *Copies[ID]) Resnapshot(table ID) {
 	serves := func(j Job[ID]) bool { return j.Table == table && !j.Narrowed() && j.AtStart() }
-	if !slices.ContainsFunc(c.Snapshot, serves) && !slices.ContainsFunc(c.Incremental, serves) {
+	if !slices.ContainsFunc(c.Snapshot, serves) && !slices.ContainsFunc(c.Incremental, serves) && !c.HasDoubt(table, ExposedColumn) {
 		c.Incremental = append(c.Incremental, Job[ID]{Table: table, Automatic: true})
 	}
 }

@@ -23,8 +23,12 @@ type TableReader interface {
 	Read(table string, keys []rowdiff.Key, after rowdiff.Key, limit int) (Page, error)
 	// Keys returns up to limit keys after a key, which may be nil. It may return fewer although more follow.
 	Keys(table string, after rowdiff.Key, limit int) ([]rowdiff.Key, error)
-	// Omitted returns the columns that no record has, although no setting excludes them.
-	Omitted(table string) ([]string, error)
+	// Omitted returns the columns that the connector cannot capture, and those of envelope.Writer.Withheld.
+	Omitted(table string) (uncaptured, withheld []string, _ error)
+	// Exposures returns those of an offset.
+	Exposures(offset connect.Fields, table string) ([]Exposure, error)
+	// Frame returns the settings that shape records.
+	Frame() *envelope.Frame
 	// LogEnd returns the end of the database's log.
 	LogEnd() (string, error)
 	// Covers reports whether an offset is at or after such a position, and has no snapshot of a table left.

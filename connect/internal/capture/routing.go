@@ -2,12 +2,30 @@ package capture
 
 import (
 	"context"
+	"log/slog"
 	"slices"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/envelope"
+	"github.com/millrace-io/millrace/connect/internal/routing"
 )
 
-// Routing reports whether the records of a topic end up with those of one of the other topics, or of another source connector.
-// It takes the names that the topics have before the connector's transforms.
-type Routing func(topic string, others []string) bool
+// NewFrame is envelope.New with the columns that the connector's transforms hide.
+func NewFrame(c connect.Config, d *envelope.Dialect, source *connect.Schema, log *slog.Logger) (*envelope.Frame, error) {
+	f, err := envelope.New(c, d, source, log)
+	if chain := routing.ChainOf(c); err == nil && chain.HidesFields() {
+		f.HiddenColumns = func(topic string) []string { return chain.Follow(routing.Path{Topic: topic}).Hidden }
+	}
+	return f, err
+}
+
+// Routing is what a worker knows about the topics of a source. It takes the names that they have before the connector's transforms.
+type Routing interface {
+	// SharesTopic reports whether the records of a topic end up with those of one of the other topics, or of another source connector.
+	SharesTopic(topic string, others []string) bool
+	// Sinks returns the sinks of the Connect cluster that may consume a topic.
+	Sinks(topic string) []Sink
+}
 
 type routingKey struct{}
 
@@ -18,8 +36,16 @@ func WithRouting(ctx context.Context, r Routing) context.Context {
 
 // SharesTopic asks the Routing of a task. Outside a worker there are no transforms.
 func SharesTopic(ctx context.Context, topic string, others []string) bool {
-	if shares, ok := ctx.Value(routingKey{}).(Routing); ok {
-		return shares(topic, others)
+	if r, ok := ctx.Value(routingKey{}).(Routing); ok {
+		return r.SharesTopic(topic, others)
 	}
 	return slices.Contains(others, topic)
+}
+
+// SinksOf asks the Routing of a task. Outside a worker there are no sinks.
+func SinksOf(ctx context.Context, topic string) []Sink {
+	if r, ok := ctx.Value(routingKey{}).(Routing); ok {
+		return r.Sinks(topic)
+	}
+	return nil
 }

@@ -89,3 +89,24 @@ func (f *Frame) SkipsTruncations() bool { return slices.Contains(f.skipped, opTr
 func (f *Frame) EmptiesReplaced() bool {
 	return !f.SkipsTruncations() && !slices.Contains(f.skipped, opDelete)
 }
+
+// SkipsInsertions reports whether an insertion gives no record.
+func (f *Frame) SkipsInsertions() bool { return slices.Contains(f.skipped, opCreate) }
+
+// DeletionOf returns the records that a connector writes when the row of a snapshot's record is deleted.
+func DeletionOf(c connect.Config, read connect.Record) []connect.Record {
+	if slices.Contains(skippedOps.Get(c), opDelete) {
+		return nil
+	}
+	schema, values := read.Value.Schema, slices.Clone(read.Value.StructFields())
+	values[schema.FieldIndex("before")] = values[schema.FieldIndex("after")]
+	values[schema.FieldIndex("after")] = connect.Value{}
+	values[schema.FieldIndex("op")] = connect.StringValue(opDelete)
+	event, tombstone := read, read
+	event.Value = connect.Struct(schema, values...)
+	tombstone.Value = connect.Datum{}
+	if !tombstones.Get(c) {
+		return []connect.Record{event}
+	}
+	return []connect.Record{event, tombstone}
+}

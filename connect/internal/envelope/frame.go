@@ -50,6 +50,8 @@ func Field(name string, s *connect.Schema) connect.Field { return connect.Field{
 type Frame struct {
 	// SharesTopic takes the schema and the name of a table, and reports whether another table is routed to its topic. It may be nil.
 	SharesTopic func(schema, table string) bool
+	// HiddenColumns returns the columns that the connector's transforms mask or remove in the records of a topic. It may be nil.
+	HiddenColumns func(topic string) []string
 	// ReportLoss gets each column that has had an ErrZeroDate. It may be nil.
 	ReportLoss func(connect.Loss)
 
@@ -63,7 +65,6 @@ type Frame struct {
 	schemas, tables, columns, messages filter
 	typedColumns, typedTypes           Patterns
 	keyRules                           []keyRule
-	hidden                             []string // see hiddenFields
 	masks                              []mask
 	schemaNames, fieldNames            adjustment
 
@@ -91,7 +92,6 @@ func New(c connect.Config, d *Dialect, source *connect.Schema, log *slog.Logger)
 	if f.prefix == "" {
 		return nil, connect.KeyError{Key: prefixKey, Err: fmt.Errorf("the configuration %q is required, and has no default value", prefixKey)}
 	}
-	f.hidden = hiddenFields(c)
 	f.heartbeatTopic = cmp.Or(heartbeatName.Get(c), f.topic(heartbeatPrefix.Get(c), f.prefix))
 	f.transactionTopic = f.topic(f.prefix, transactionTopic.Get(c))
 	if contextHeaders.Get(c) {
@@ -175,4 +175,9 @@ func (f *Frame) Heartbeat(dst []connect.SourceRecord, now time.Time) []connect.S
 	r := record(f.heartbeatTopic, key, connect.Struct(heartbeatValue, connect.Int64Value(now.UnixMilli())), nil)
 	r.Partition = new(int32)
 	return append(dst, r)
+}
+
+// NoticeTopics returns the topics of a connector that have no rows: those of schema changes, heartbeats, transactions and messages.
+func (f *Frame) NoticeTopics() []string {
+	return []string{f.prefix, f.heartbeatTopic, f.transactionTopic, f.topic(f.prefix, "message")}
 }

@@ -3,7 +3,6 @@ package envelope
 import (
 	"slices"
 	"strings"
-	"unicode"
 
 	"github.com/millrace-io/millrace/connect"
 )
@@ -11,28 +10,6 @@ import (
 // Masks and exclusions name columns, so DDL can take a column out of their reach. Each database's package therefore remembers the names
 // under which a column was protected, as SCHEMA.TABLE.COLUMN, and this file applies the present rules to those names too.
 // A protection ends when no rule matches the former name any more.
-
-func splitNames(list string) []string {
-	return strings.FieldsFunc(list, func(c rune) bool { return c == ',' || unicode.IsSpace(c) })
-}
-
-// HiddenBy returns the fields that a transform of a connector masks or removes.
-func HiddenBy(c connect.Config, step string) []string {
-	own := c.Under("transforms." + step + ".")
-	if !strings.Contains(own["type"], "MaskField") && !strings.Contains(own["type"], "ReplaceField") {
-		return nil
-	}
-	return splitNames(own["fields"] + "," + own["exclude"] + "," + own["blacklist"])
-}
-
-// hiddenFields is HiddenBy for all transforms.
-func hiddenFields(c connect.Config) (names []string) {
-	chain, _ := c.Lookup("transforms")
-	for _, step := range splitNames(chain) {
-		names = append(names, HiddenBy(c, step)...)
-	}
-	return names
-}
 
 // matchesAny counts an expression that is too costly to decide as a match.
 func (p Patterns) matchesAny(names ...string) bool {
@@ -42,12 +19,24 @@ func (p Patterns) matchesAny(names ...string) bool {
 	})
 }
 
+// hiddenByTransform tries each dot as the start of the column's name, because the names of tables and columns may have dots.
 func (f *Frame) hiddenByTransform(name string) bool {
-	return slices.ContainsFunc(f.hidden, func(field string) bool { return strings.HasSuffix(name, "."+field) })
+	if f.HiddenColumns == nil {
+		return false
+	}
+	schema, rest, _ := strings.Cut(name, ".")
+	for at, c := range rest {
+		if c == '.' && slices.Contains(f.HiddenColumns(f.TopicOf(schema, rest[:at])), rest[at+1:]) {
+			return true
+		}
+	}
+	return false
 }
 
 // HasProtections reports whether any setting masks or excludes columns.
-func (f *Frame) HasProtections() bool { return len(f.masks)+len(f.columns.exclude)+len(f.hidden) > 0 }
+func (f *Frame) HasProtections() bool {
+	return len(f.masks)+len(f.columns.exclude) > 0 || f.HiddenColumns != nil
+}
 
 // Protects reports whether a setting masks or excludes a column. Masks count only for a column whose values may be strings.
 func (f *Frame) Protects(name string, text bool) bool {
@@ -71,6 +60,7 @@ func (w *Writer) withholds(c *Column) bool {
 	case w.frame.Withholds(w.id+"."+c.Name, c.Former):
 		w.warnOfFormerName(c)
 	case c.Schema.Type() != connect.TypeString && w.frame.Hides(c.Former...):
+		w.withheld = append(w.withheld, c.Name)
 		w.frame.log.Warn("a masked column is left out, because no mask applies to its new type; add it to column.exclude.list",
 			"table", w.id, "column", c.Name, "type", c.TypeName)
 	default:
@@ -81,8 +71,14 @@ func (w *Writer) withholds(c *Column) bool {
 
 // FormerNameWarning is the message about a column that only a former name protects.
 const FormerNameWarning = "a renamed column stays masked or excluded by the setting for its former name; " +
-	"put the new name into that setting, because a reset of the offsets forgets the rename"
+	"put the new name into that setting, because a reset of the offsets forgets the rename. If the column is no secret, sinks lack its " +
+	"values: change the setting so that it no longer matches the former name, and then run `millrace capture verify --repair` for " +
+	"JDBC sinks, or `millrace capture copy`"
+
+// Withheld returns the columns that are left out or masked, although no setting asks for that under their present names and types.
+func (w *Writer) Withheld() []string { return w.withheld }
 
 func (w *Writer) warnOfFormerName(c *Column) {
+	w.withheld = append(w.withheld, c.Name)
 	w.frame.log.Warn(FormerNameWarning, "table", w.id, "column", c.Name, "former", strings.Join(c.Former, ", "))
 }

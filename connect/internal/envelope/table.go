@@ -50,6 +50,7 @@ type Writer struct {
 	used         []bool // by column: the key or the value has it
 	key, value   projection
 	envelope     *connect.Schema
+	withheld     []string // see Withheld
 
 	warnedOfKey bool     // see oldKey
 	cautioned   []int    // the columns whose Caution is logged
@@ -165,7 +166,7 @@ func (w *Writer) addMask(f *field) error {
 		if !named && !m.columns.matchesAny(f.Former...) || m.cuts && f.Length != Undeclared && f.Length <= m.length {
 			continue
 		}
-		if !named {
+		if !named && !w.frame.Protects(w.id+"."+f.Name, true) {
 			w.warnOfFormerName(f.Column)
 		}
 		f.schema = f.schema.WithParams(m.param)

@@ -14,15 +14,18 @@ import (
 type encoder struct {
 	zone, dateZone *time.Location
 	julian         bool
-	debezium       bool  // Debezium's logical types apply
-	epochUnits     int64 // per second, of the fields of timestamp.fields.list
+	debezium       bool   // Debezium's logical types apply
+	plain          bool   // logical.type.handling.mode=plain
+	binaryStrings  string // binary.string.encoding
+	epochUnits     int64  // per second, of the fields of timestamp.fields.list
 }
 
 // columnType is what the sink needs to know about a column.
 type columnType struct {
-	array bool
-	json  bool // of an array: its elements
-	time  bool // a date or a timestamp
+	array  bool
+	json   bool   // of an array: its elements
+	time   bool   // a date or a timestamp
+	family family // of an array: that of its elements
 
 	declared string // the type, as the catalog names it
 	rounds   bool   // the column keeps only scale digits of a number's or a second's fraction

@@ -43,6 +43,12 @@ func (a *Auditor) Close() { _ = a.sink.Close() }
 // Deletes reports whether the sink applies deletions.
 func (a *Auditor) Deletes() bool { return a.sink.mapper.remove }
 
+// IsDeletion reports whether a record makes the sink delete a row.
+func (a *Auditor) IsDeletion(record connect.Record) bool {
+	r, err := a.rowOf(record)
+	return err == nil && r.action == remove
+}
+
 // Target returns the table of a record, and an error if its rows cannot be compared.
 func (a *Auditor) Target(record connect.Record) (string, error) {
 	r, err := a.rowOf(record)
@@ -89,6 +95,12 @@ func (a *Auditor) Open(ctx context.Context, sample connect.Record) (err error) {
 		}
 	}
 	return nil
+}
+
+// Stores reports whether the table has a column for a field, and does not generate its values.
+func (a *Auditor) Stores(field string) bool {
+	column, exists := a.sink.db.column(a.table, field)
+	return exists && !a.table.columns[column].generated
 }
 
 // deletion returns the row for a key of the sink's table.

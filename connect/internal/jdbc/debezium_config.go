@@ -21,6 +21,7 @@ var DebeziumSink = connect.Sink{
 	Config: connect.ConfigDef{
 		address, username, password, insertMode, primaryMode, primaryFields, applyDeletes, applyTruncates, unwritableMode, collection, evolution,
 		includeFields, excludeFields, quoteNames, useZone, flushSize, flushRetries, flushDelay, placeholderKey, trimErrors,
+		exclusiveTables, logicalMode, binaryStrings,
 		connect.Refused("collection.naming.strategy, table.naming.strategy",
 			"Set collection.name.format, or use the RegexRouter transform.",
 			"io.debezium.sink.naming.DefaultCollectionNamingStrategy", "io.debezium.connector.jdbc.naming.DefaultTableNamingStrategy"),
@@ -49,6 +50,9 @@ var (
 		"Whether deletions and tombstones delete rows. Needs primary.key.mode=record_key. Otherwise they are counted as skipped.")
 	applyTruncates = connect.Optional("truncate.enabled", false,
 		"Whether a truncation deletes all rows. Needs a topic with one partition, and a table of its own. With false it is skipped.")
+	exclusiveTables = connect.Optional("tables.exclusive", false,
+		"Declares that only this sink writes to its tables. With truncate.enabled and delete.enabled, it then empties a table whose "+
+			"source table is replaced. Debezium lacks this key.")
 	unwritableMode = connect.Optional("unwritable.record.handling.mode", "fail",
 		"For a record without a key, or with a value that the database cannot store: fail leaves it to errors.tolerance; "+
 			"skip raises a lasting finding about its table, and continues.", connect.AnyCase("fail", "skip"))
@@ -84,7 +88,8 @@ func inConfluentsKeys(c connect.Config) connect.Config {
 		"auto.create", evolves, "auto.evolve", evolves, "db.timezone", useZone.Get(c), "replace.null.with.default", "false",
 		"batch.size", strconv.Itoa(flushSize.Get(c)), "max.retries", strconv.Itoa(flushRetries.Get(c)),
 		"retry.backoff.ms", fmt.Sprint(flushDelay.Get(c).Milliseconds()), "unavailable.value.placeholder", placeholderKey.Get(c))
-	const same = "connection.url connection.password insert.mode delete.enabled trim.sensitive.log topics transforms"
+	const same = "connection.url connection.password insert.mode delete.enabled trim.sensitive.log topics transforms " +
+		"logical.type.handling.mode binary.string.encoding"
 	for key := range strings.FieldsSeq(same) {
 		if text, set := c.Lookup(key); set {
 			out = out.With(key, text)
@@ -114,6 +119,7 @@ func openDebezium(ctx context.Context, c connect.Config, t *connect.SinkContext)
 	}
 	s.worker, _ = ctx.Value(workerKey{}).(Worker)
 	s.skipsUnwritable = unwritableMode.Get(c) == "skip"
+	s.exclusive = exclusiveTables.Get(c)
 	return s, nil
 }
 

@@ -92,8 +92,8 @@ type writer interface {
 	onConflict(t *target, keys, others []string) (string, error)
 	// transact commits what f sends, unless f fails.
 	transact(ctx context.Context, f func() error) error
-	// send runs statements in order, in few round trips. matched counts the rows that the last one found.
-	send(ctx context.Context, all []*statement) (matched int64, err error)
+	// send runs statements in order, in few round trips. It sets their field matched.
+	send(ctx context.Context, all []*statement) error
 }
 
 // auditing is what an Auditor needs of a writer.

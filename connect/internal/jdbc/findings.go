@@ -67,7 +67,18 @@ func (s *sink) reportLoss(r *row, column, text string) {
 		if s.mapper.events != nil {
 			finding += ", and " + repairAdvice
 		}
-		s.t.ReportLoss(connect.Loss{Subject: r.table, Cause: "rounded " + column, Text: finding + cmp.Or(s.remedy(r), ".")})
+		s.t.ReportLoss(connect.Loss{Subject: r.table, Cause: "rounded " + column, Text: finding + cmp.Or(s.remedy(r), "."),
+			Expected: s.tables[r.table] != nil && !s.mayHaveCreated(s.tables[r.table].columns[column])})
 	}
 	s.warnOnce(r, column, text)
+}
+
+// mayHaveCreated reports whether the sink, and not the user, may have chosen the precision of a column. Confluent's class does not mark
+// its columns, but it gives each time six fractional digits.
+func (s *sink) mayHaveCreated(c columnType) bool {
+	if s.mapper.events != nil {
+		return c.managed
+	}
+	coarse := c.time && c.declared != "date" && c.scale < 6
+	return (s.evolves || autoCreate.Get(s.c)) && !coarse
 }

@@ -7,10 +7,6 @@ import (
 	"strings"
 )
 
-func (c columnType) holdsBytes() bool {
-	return strings.HasSuffix(c.declared, "binary") || strings.HasSuffix(c.declared, "blob")
-}
-
 func (s *mysqlWriter) printed(t *target, column string) string {
 	if t.columns[column].holdsBytes() {
 		return "CONCAT(CHAR(92, 120 USING ascii), LOWER(HEX(" + s.quote(column) + ")))"

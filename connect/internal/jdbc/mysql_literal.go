@@ -49,7 +49,11 @@ func (s *mysqlWriter) newColumn(f field, keys int) (name, kind string) {
 // term returns a literal of the column's kind. MySQL compares a text and a number as floats, so that any other literal in a WHERE
 // could match rows of other keys.
 func (s *mysqlWriter) term(st *statement, f field, column string) (_ string, err error) {
-	c, kind := st.table.columns[column], sqlType(f)
+	c := st.table.columns[column]
+	if err := s.encoder.admit(&f, &c); err != nil {
+		return "", err
+	}
+	kind := sqlType(f)
 	numeric := slices.Contains(mysqlNumbers, c.declared)
 	switch {
 	case f.value.IsNull() && f.key && s.mode != "insert":
@@ -58,7 +62,7 @@ func (s *mysqlWriter) term(st *statement, f field, column string) (_ string, err
 		return "NULL", nil
 	case kind == "BYTEA" && (!numeric || c.declared == "bit"):
 		return "X'" + hex.EncodeToString(f.value.Bytes()) + "'", nil
-	case kind == "VARBIT" && c.declared == "bit":
+	case c.declared == "bit" && f.schema != nil && logicalTypes[f.schema.Name()].sqlType == "VARBIT":
 		return "b" + mywire.String(f.value.Str()), nil
 	case kind == "BOOLEAN" && numeric:
 		return f.value.String(), nil
@@ -110,9 +114,6 @@ func (s *mysqlWriter) text(f field, c columnType) string {
 
 // timeFor rewrites a time without its offset, which MariaDB does not read. The server judges a text in any other form.
 func (s *mysqlWriter) timeFor(c columnType, f field, text string) (string, error) {
-	if isBareNumber(f, text) {
-		return "", errBareNumber
-	}
 	zone := s.local
 	local := !strings.ContainsAny(text[min(len(text), len(time.DateOnly)):], "Z+-")
 	if local && c.declared != "timestamp" {

@@ -155,6 +155,7 @@ func (m *mysqlSession) showColumns(ctx context.Context, table string) (all []mys
 		default:
 			c.rounds = slices.Contains(mysqlNumbers, c.declared)
 		}
+		c.family = mysqlFamily(c.columnType)
 		all = append(all, c)
 	}
 	return all, err

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/go-sql-driver/mysql"
+
 	"github.com/millrace-io/millrace/connect/internal/mywire"
 )
 
@@ -165,38 +167,48 @@ func (s *mysqlWriter) transact(ctx context.Context, f func() error) error {
 	return s.conn.Exec(ctx, "COMMIT")
 }
 
-func (s *mysqlWriter) send(ctx context.Context, all []*statement) (matched int64, err error) {
+func (s *mysqlWriter) send(ctx context.Context, all []*statement) error {
 	const outOfRange, framing = 1690, 16
 	for len(all) > 0 {
-		all = s.pack(all, min(1<<20, s.maxPacket-framing))
+		leaders, rest := s.pack(all, min(1<<20, s.maxPacket-framing))
 		if len(s.packet) > s.maxPacket-framing {
-			return 0, errorf(badRecord, "the row takes %d bytes; raise the server's max_allowed_packet of %d", len(s.packet), s.maxPacket)
+			return errorf(badRecord, "the row takes %d bytes; raise the server's max_allowed_packet of %d", len(s.packet), s.maxPacket)
 		}
 		result, err := s.conn.ExecContext(ctx, string(s.packet), nil)
 		if mysqlCode(err) == outOfRange && strings.Contains(err.Error(), largestInteger) {
-			return 0, errorf(badRecord, "a row with another key has the same value in a unique index")
+			return errorf(badRecord, "a row with another key has the same value in a unique index")
 		}
 		if err != nil {
-			return 0, err
+			return err
 		}
-		matched, _ = result.RowsAffected()
+		counts := result.(mysql.Result).AllRowsAffected()
+		if len(counts) != len(leaders) {
+			return errorf(fatal, "the server has answered %d of %d statements", len(counts), len(leaders))
+		}
+		for i, st := range leaders {
+			st.matched = counts[i]
+		}
+		all = rest
 	}
-	return matched, nil
+	return nil
 }
 
 // pack fills the packet with at least one statement, and returns those that do not fit. It joins neighbouring INSERTs of one shape.
-func (s *mysqlWriter) pack(all []*statement, limit int) []*statement {
+// leaders are the statements that it has not joined to an earlier one.
+func (s *mysqlWriter) pack(all []*statement, limit int) (leaders, rest []*statement) {
+	leaders = append(leaders, all[0])
 	s.packet = append(s.packet[:0], all[0].sql()...)
 	for i, st := range all[1:] {
 		switch before := all[i]; {
 		case len(s.packet)+len(st.head)+len(st.tuple)+len(st.tail) >= limit:
-			return all[i+1:]
+			return leaders, all[i+1:]
 		case st.tuple != "" && st.head == before.head && st.tail == before.tail:
 			s.packet = append(s.packet[:len(s.packet)-len(st.tail)], ',')
 		default:
 			s.packet = append(append(s.packet, ';'), st.head...)
+			leaders = append(leaders, st)
 		}
 		s.packet = append(append(s.packet, st.tuple...), st.tail...)
 	}
-	return nil
+	return leaders, nil
 }

@@ -9,7 +9,7 @@ import (
 // appendJSON writes a struct, an array or a map. At any depth, a decimal is a number with all its digits, and a date or a time has the
 // text that it would have in a column of its own. A point, such as the center of a circle, stays an object.
 func (e *encoder) appendJSON(dst []byte, s *connect.Schema, v connect.Value) []byte {
-	if s == nil || v.Type() != s.Type() || !hasLogicalType(s) { // a value of another type is null, or in text form already
+	if s == nil || e.plain || v.Type() != s.Type() || !hasLogicalType(s) { // a value of another type is null, or in text form already
 		return v.AppendJSON(dst)
 	}
 	f := field{schema: s, value: v}

@@ -17,3 +17,19 @@ func TestANestedPointStaysAnObject(t *testing.T) {
 		t.Errorf("got %s, want %s", got, want)
 	}
 }
+
+func TestPlainLogicalTypes(t *testing.T) {
+	c := connect.Config{}.With("connection.url", "jdbc:postgresql://127.0.0.1/d", "logical.type.handling.mode", "plain")
+	for _, open := range []func(connect.Config, *connect.SinkContext) (*sink, error){newSink, newDebeziumSink} {
+		s, err := open(c, detachedContext())
+		if err != nil {
+			t.Fatal(err)
+		}
+		for name, example := range typeExamples() {
+			d := everywhere(example)
+			if got, want := s.encoder.text(d.Schema, d.Value), string(d.Value.AppendJSON(nil)); got != want {
+				t.Errorf("%s: got %s, want %s", name, got, want)
+			}
+		}
+	}
+}

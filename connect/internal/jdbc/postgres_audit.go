@@ -38,7 +38,7 @@ func (s *postgresWriter) beyond(names, terms []string) string {
 }
 
 func (s *postgresWriter) selectAll(ctx context.Context, all []*statement) (rows [][]string, err error) {
-	_, err = runPipeline(s.queue(ctx, all), func(values [][]byte) {
+	err = s.run(ctx, all, func(values [][]byte) {
 		row := make([]string, len(values))
 		for i, value := range values {
 			row[i] = string(value)

@@ -86,7 +86,11 @@ func (s *postgresWriter) find(ctx context.Context, name string) (*target, error)
 			var oid uint32
 			var kind, column string
 			var c columnType
-			add := func() error { t.columns[column] = c.withPostgresScale(); return nil }
+			add := func() error {
+				c.family = postgresFamily(c.declared)
+				t.columns[column] = c.withPostgresScale()
+				return nil
+			}
 			into := []any{&oid, &kind, &column, &c.array, &c.json, &c.time, &c.declared, &c.notNull, &c.hasDefault, &c.primary, &c.managed,
 				&c.identity, &c.generated}
 			if _, err := pgx.ForEachRow(rows, into, add); err != nil {
@@ -170,17 +174,18 @@ func (s *postgresWriter) term(st *statement, f field, column string) (string, er
 		t.fields[column] = s.normal(f.name)
 	}
 	var arg []byte
-	text, notNull := s.encoder.argument(f, t.columns[column]).(string)
-	if t.columns[column].time && len(text) != len("YYYYMMDD") && isBareNumber(f, text) {
-		return "", errBareNumber
+	c := t.columns[column]
+	if err := s.encoder.admit(&f, &c); err != nil {
+		return "", err
 	}
-	if c := t.columns[column]; f.value.Type() == connect.TypeBoolean && c.managed && c.declared != "text" { // it may be a number by now
+	text, notNull := s.encoder.argument(f, c).(string)
+	if f.value.Type() == connect.TypeBoolean && (c.family == bitString || (c.managed && c.declared != "text")) { // it may be a number by now
 		text = "0"
 		if f.value.Bool() {
 			text = "1"
 		}
 	}
-	if s.mapper.events != nil && t.columns[column].refusesNUL(text) {
+	if s.mapper.events != nil && c.refusesNUL(text) {
 		return "", errNUL
 	}
 	if notNull {
@@ -210,14 +215,14 @@ func (s *postgresWriter) transact(ctx context.Context, f func() error) error {
 	return pgx.BeginFunc(ctx, s.conn, func(pgx.Tx) error { return f() })
 }
 
-func (s *postgresWriter) send(ctx context.Context, all []*statement) (matched int64, err error) {
-	matched, err = runPipeline(s.queue(ctx, all), nil)
+func (s *postgresWriter) send(ctx context.Context, all []*statement) error {
+	err := s.run(ctx, all, nil)
 	if answer, ok := errors.AsType[*pgconn.PgError](err); ok && len(all) == 1 {
 		if columns := refusedColumns(all[0], answer); len(columns) > 0 {
 			err = fmt.Errorf("the column %s: %w", strings.Join(columns, " or "), err)
 		}
 	}
-	return matched, err
+	return err
 }
 
 // queue puts statements into a pipeline, and prepares them anew. One that is kept would keep the types of its parameters: after a
@@ -246,26 +251,28 @@ func (s *postgresWriter) queue(ctx context.Context, all []*statement) *pgconn.Pi
 	return pipeline
 }
 
-// runPipeline sends and closes a pipeline. matched counts the rows that its last statement found.
-func runPipeline(pipeline *pgconn.Pipeline, onRow func([][]byte)) (matched int64, _ error) {
+// run sends statements in one pipeline, and sets their field matched.
+func (s *postgresWriter) run(ctx context.Context, all []*statement, onRow func([][]byte)) error {
+	pipeline := s.queue(ctx, all)
 	defer pipeline.Close()
 	if err := pipeline.Sync(); err != nil {
-		return 0, err
+		return err
 	}
 	for {
 		result, err := pipeline.GetResults()
 		switch result := result.(type) {
 		case nil: // an error, or the end
-			return matched, err
+			return err
 		case *pgconn.ResultReader:
 			for onRow != nil && result.NextRow() {
 				onRow(result.Values())
 			}
 			tag, err := result.Close()
 			if err != nil {
-				return 0, err
+				return err
 			}
-			matched = tag.RowsAffected()
+			all[0].matched = tag.RowsAffected()
+			all = all[1:]
 		}
 	}
 }

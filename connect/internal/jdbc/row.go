@@ -48,6 +48,7 @@ type rowMapper struct {
 	stringColumn         string
 	keys, fields, epochs []string // pk.fields, fields.whitelist, timestamp.fields.list
 	remove, defaults     bool     // delete.enabled, replace.null.with.default
+	plain                bool     // logical.type.handling.mode=plain
 	unavailable          unavailable.Placeholder
 	events               *eventRules // nil: the records are not read as change events
 }
@@ -199,7 +200,7 @@ func (w *rowMapper) fieldsOf(d connect.Datum) (out []field, err error) {
 				return nil, errors.New("it is a map whose keys are not strings")
 			}
 			f := field{name: e.Key.Str(), value: e.Value}
-			if d.Schema != nil && hasLogicalType(d.Schema.Values()) {
+			if d.Schema != nil && !w.plain && hasLogicalType(d.Schema.Values()) {
 				f.schema = d.Schema.Values().Optional()
 			}
 			out = append(out, f)

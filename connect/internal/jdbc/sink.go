@@ -43,6 +43,7 @@ type sink struct {
 	origins map[string][]envelope.Origin
 
 	skipsUnwritable bool // unwritable.record.handling.mode=skip
+	exclusive       bool // tables.exclusive
 
 	failures int                         // transient ones, since a record was last written or refused
 	changes  map[place]*incompleteChange // of a poll; they last through its retries, which lack the records that are done
@@ -78,6 +79,9 @@ func newSink(c connect.Config, t *connect.SinkContext) (*sink, error) {
 		epochs: epochFields.Get(c), remove: deleteEnabled.Get(c), defaults: nullDefaults.Get(c)}
 	s.mapper.unavailable = unavailable.New(placeholderKey.Get(c))
 	s.encoder = encoder{zone: z.Location, dateZone: time.UTC, julian: calendar.Get(c) == "LEGACY", epochUnits: 1e6}
+	s.encoder.binaryStrings = binaryStrings.Get(c)
+	s.encoder.plain = logicalMode.Get(c) == "plain"
+	s.mapper.plain = s.encoder.plain
 	if dateZone.Get(c) == "DB_TIMEZONE" {
 		s.encoder.dateZone = z.Location
 	}
@@ -253,12 +257,17 @@ func (s *sink) commit(ctx context.Context, all []*statement) error {
 	if err := s.t.Confirm(ctx); err != nil { // a table may have no rollback
 		return err
 	}
-	return s.db.transact(ctx, func() error {
+	send := func() error {
 		if err := s.sendAll(ctx, all); err != nil || len(all) == 1 && all[0].table.noRollback { // a retry would double that row
 			return err
 		}
 		return s.t.Confirm(ctx) // the rows are locked now, so a later owner of their partition writes after this commit
-	})
+	}
+	for {
+		if err := s.db.transact(ctx, send); !errors.Is(err, errRowsMissing) {
+			return err
+		}
+	}
 }
 
 // plan returns the statement of a row. It reads the table again before it refuses a row, since a column may have been widened.
@@ -277,27 +286,43 @@ func (s *sink) plan(ctx context.Context, r *row) (*statement, error) {
 	return s.plan(ctx, r)
 }
 
-// sendAll sends the statements together, but waits for the result of an upsert that was sent as an update,
-// and for that of a deletion that must find no row.
+// errRowsMissing rolls a transaction back, so that it is repeated with more statements that are awaited.
+var errRowsMissing = errors.New("an update has found no row")
+
+// sendAll sends the statements together, but waits for the result of a change of a key. An upsert that is sent as an update almost always
+// finds its row, so it is awaited only after an attempt in which it has not.
 func (s *sink) sendAll(ctx context.Context, all []*statement) error {
+	lacksRow := func(i int) bool {
+		return all[i].matched == 0 && s.modeOf(all[i].row) != s.mode && !removedBy(all[i+1:], all[i].row)
+	}
 	first := 0
 	for i, st := range all {
 		r := st.row
 		if r.change != nil && r.change.oldExists {
 			return r.change.refusal
 		}
-		replaced := s.modeOf(r) != s.mode
-		if !replaced && r.change == nil && i < len(all)-1 {
+		inherits := r.rekeyed && s.modeOf(r) != s.mode
+		if !st.awaited && !inherits && r.change == nil && i < len(all)-1 {
 			continue
 		}
-		matched, err := s.db.send(ctx, all[first:i+1])
+		err := s.db.send(ctx, all[first:i+1])
+		if err != nil {
+			return err
+		}
+		for earlier := first; earlier < i; earlier++ {
+			if lacksRow(earlier) {
+				all[earlier].awaited = true
+				err = errRowsMissing
+			}
+		}
 		switch {
 		case err != nil:
-		case r.action == remove && r.change != nil && matched > 0:
-			r.change.oldExists, err = true, r.change.refusal
-		case replaced && matched > 0 && r.rekeyed:
+		case r.action == remove && r.change != nil && st.matched > 0:
+			r.change.oldExists = true
+			err = r.change.refusal
+		case inherits && st.matched > 0:
 			s.warnUnavailable(r, inherited)
-		case replaced && matched == 0 && !removedBy(all[i+1:], r):
+		case lacksRow(i):
 			err = s.insertIncomplete(ctx, st.table, r)
 		}
 		if err != nil {

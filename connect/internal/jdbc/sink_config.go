@@ -15,7 +15,7 @@ var Sink = connect.Sink{
 	Doc: "The fields of records become the columns of tables in PostgreSQL, MySQL or MariaDB.", Validate: validateSink, Open: openSink,
 	Config: slices.Concat(sharedKeys, connect.ConfigDef{
 		insertMode, batchSize, deleteEnabled, tableName, sinkTypes, keyMode, keyFields, valueFields, stringColumn, nullDefaults,
-		dateZone, epochFields, epochUnit, autoCreate, autoEvolve, retries, backoff, trimErrors, placeholderKey,
+		dateZone, epochFields, epochUnit, autoCreate, autoEvolve, retries, backoff, trimErrors, placeholderKey, logicalMode, binaryStrings,
 		connect.Ignored("mssql.use.merge.holdlock", "It applies to SQL Server only."),
 		connect.Refused("table.name.normalize", "Rename topics with the RegexRouter transform.", "false"),
 		connect.Refused("topics.to.tables.mapping", "Use table.name.format, or rename topics with the RegexRouter transform."),
@@ -57,6 +57,12 @@ var (
 		"Fields with a time since 1970, as an int64 or a string of digits. They are written as timestamps, unless their column has another type.")
 	epochUnit = connect.Optional("timestamp.precision.mode", "microseconds", "The unit of the fields of timestamp.fields.list.",
 		connect.AnyCase("microseconds", "nanoseconds"), connect.Lenient())
+	logicalMode = connect.Optional("logical.type.handling.mode", "typed",
+		"For decimals, dates and times within structs, arrays and maps that become JSON: typed writes numbers and text; plain writes "+
+			"Base64 and numbers since 1970. Only Millrace has this key.", connect.AnyCase("typed", "plain"))
+	binaryStrings = connect.Optional("binary.string.encoding", "unknown",
+		"How a string for a binary column is read: as base64, as hex, or as text. With unknown it is text, but a string without a schema "+
+			"that is valid Base64 is refused. Only Millrace has this key.", connect.AnyCase("unknown", "base64", "hex", "text"))
 	trimErrors = connect.Optional("trim.sensitive.log", false, "Whether errors leave out the message of the database, which may quote values.",
 		connect.Lenient())
 )

@@ -18,6 +18,9 @@ type statement struct {
 	head, tuple, tail string
 	args              [][]byte // in text form; nil is null
 	columns           []string // of the arguments
+
+	matched int64 // the rows that an UPDATE or a DELETE has found
+	awaited bool  // see sendAll
 }
 
 func (st *statement) sql() string { return st.head + st.tuple + st.tail }
@@ -125,14 +128,6 @@ func (s *sink) bind(st *statement) (names, terms []string, keys int, err error) 
 
 func nullKey(f field) error {
 	return errorf(badRecord, "the field %q of the primary key is null", f.name)
-}
-
-var errBareNumber = errors.New("the value is a number without a logical type; " +
-	"use a converter with schemas, or the TimestampConverter transform")
-
-// isBareNumber reports whether the text of a field is a number. A column of times would read its digits as YYMMDD or HHMMSS.
-func isBareNumber(f field, text string) bool {
-	return f.value.Type() != connect.TypeString && plainNumber.MatchString(text)
 }
 
 // checkRounding reports a value that has more digits than its column, which both databases round without an error. Times and floats

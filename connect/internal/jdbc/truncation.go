@@ -13,8 +13,8 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
 
-// checkTruncation decides about a truncate event. Only a TRUNCATE statement empties a table, and only one that is not known to be shared.
-// No user has asked for a synthetic event, so it deletes only the rows that its topic has delivered. Rows that stay get a finding.
+// checkTruncation decides about a truncate event. It never empties a table that is known to be shared. No user has asked for a synthetic
+// event, so without tables.exclusive it deletes only the rows that its topic has delivered. Rows that stay get a finding.
 func (s *sink) checkTruncation(ctx context.Context, r *row, record *connect.SinkRecord) error {
 	topic, synthetic := record.Mark.TopicPartition().Topic, envelope.IsSynthetic(record.Value.Value)
 	partitions, err := s.t.PartitionCount(ctx, topic)
@@ -40,9 +40,14 @@ func (s *sink) checkTruncation(ctx context.Context, r *row, record *connect.Sink
 		objection = "delete.enabled is false"
 	case partitions > 1:
 		objection = "the topic has several partitions"
+	case s.exclusive && s.mode == "update":
+		objection = "insert.mode=update would not insert the new rows"
 	default:
 		if objection, err = s.retract(ctx, r.table, record); err != nil {
 			return err
+		}
+		if !s.exclusive {
+			advice += " If only this sink writes to its tables, set tables.exclusive=true for future replacements."
 		}
 	}
 	r.action = ignore
@@ -70,6 +75,15 @@ func (s *sink) sharing(ctx context.Context, table string, event *connect.SinkRec
 		}
 	}
 	return ""
+}
+
+// ownsAllRows reports whether the user has declared a table as the sink's own, and none of the sink's other topics may lead to it.
+func (s *sink) ownsAllRows(ctx context.Context, table string, event *connect.SinkRecord) bool {
+	if !s.exclusive || s.worker.Feeds == nil {
+		return s.exclusive
+	}
+	own := slices.DeleteFunc(s.worker.Feeds(ctx), func(f Feed) bool { return f.Connector != s.t.Connector })
+	return FindOtherWriter(ctx, own, s.t.Connector, event.Mark.TopicPartition().Topic, table).Reason == ""
 }
 
 func (s *sink) noteOrigin(r *row, event connect.Value) {

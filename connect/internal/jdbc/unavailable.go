@@ -44,7 +44,7 @@ func (s *sink) insertIncomplete(ctx context.Context, t *target, r *row) error {
 	s.warnUnavailable(r, incomplete)
 	st, err := s.statement(t, r, "upsert")
 	if err == nil {
-		_, err = s.db.send(ctx, []*statement{st})
+		err = s.db.send(ctx, []*statement{st})
 	}
 	return err
 }

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/connect/internal/envelope"
+	"github.com/millrace-io/millrace/connect/internal/routing"
 )
 
 // hiddenFields has the fields that a sink's settings mask or exclude by name.
@@ -16,14 +16,9 @@ type hiddenFields struct {
 }
 
 // list returns the entries of a setting.
-func (s *Spec) list(key string) (entries []string) {
+func (s *Spec) list(key string) []string {
 	text, _ := s.Config.Lookup(key)
-	for entry := range strings.SplitSeq(text, ",") {
-		if entry = strings.TrimSpace(entry); entry != "" {
-			entries = append(entries, entry)
-		}
-	}
-	return entries
+	return routing.List(text)
 }
 
 // ownList returns no entries if the sink's class does not have the setting, which then has no effect.
@@ -46,19 +41,20 @@ func (s *Sink) hiddenFields() (all []hiddenFields) {
 		all = append(all, hiddenFields{names: names})
 	}
 	for _, step := range s.Steps {
-		if names := envelope.HiddenBy(s.Config, step.Name); len(names) > 0 {
+		if names := s.hiddenBy(step); len(names) > 0 {
 			all = append(all, hiddenFields{names, step})
 		}
 	}
 	return all
 }
 
-// hiddenNames returns the entries of all settings, whatever their predicates say.
-func hiddenNames(all []hiddenFields) (names []string) {
-	for _, h := range all {
-		names = append(names, h.names...)
+// hiddenBy returns the fields that a transform masks or removes.
+func (s *Spec) hiddenBy(step Step) []string {
+	if !strings.Contains(step.Class, "MaskField") && !strings.Contains(step.Class, "ReplaceField") {
+		return nil
 	}
-	return names
+	prefix := "transforms." + step.Name + "."
+	return slices.Concat(s.list(prefix+"fields"), s.list(prefix+"exclude"), s.list(prefix+"blacklist"))
 }
 
 // hiddenIn returns the entries of the settings that apply to a record. A predicate sees the result of the transforms before it, so these
@@ -90,14 +86,11 @@ func (r *sink) hiddenIn(record connect.Record) (names []string) {
 	return names
 }
 
-// anyTopic stands for the topic of a record that has not passed all transforms.
-const anyTopic = ""
-
 // namesField reports whether a list of FIELD and TOPIC:FIELD has a field. The topic is the one that the task sees.
 func namesField(list []string, topic, field string) bool {
 	return slices.ContainsFunc(list, func(entry string) bool {
 		of, name, _ := strings.Cut(entry, ":")
-		return entry == field || name == field && (topic == of || topic == anyTopic)
+		return entry == field || (name == field && topic == of)
 	})
 }
 

@@ -243,7 +243,7 @@ func (r *sink) convert(ctx context.Context, control *Control, polled live.Consum
 	var b sinkRecord // it escapes to the heap, so all records share it
 	for _, f := range all {
 		var keySchema *connect.Schema
-		guard := renameGuard{sink: r}
+		guard := withholder{sink: r}
 		for _, rec := range f.records {
 			mark := connect.NewMark(&f.part.from, rec.Offset).WithTopic(f.topic)
 			if !r.claim(rec) {

@@ -148,14 +148,15 @@ func (s *session) extraAmong(keys []rowdiff.Key) (extra []rowdiff.Difference, _ 
 }
 
 // check compares the suspects. A repair also corrects those that have not changed since the client confirmed them.
-func (s *session) check() (out rowdiff.Response, err error) {
+func (s *session) check(r route) (out rowdiff.Response, err error) {
 	var ofSink, ofSource []rowdiff.Key
+	deletes := s.keepsDeleted(r) == ""
 	states := map[string]string{}
 	for _, d := range s.Suspects {
 		states[d.ID()] = d.State
 		if d.Kind != rowdiff.Extra {
 			ofSource = append(ofSource, d.Key)
-		} else if s.keepsDeleted() == "" {
+		} else if deletes {
 			ofSink = append(ofSink, d.Key)
 		}
 	}

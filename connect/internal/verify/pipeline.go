@@ -28,6 +28,11 @@ type Pipeline struct {
 	Pool                   *Pool
 	// CheckWithheld is the method of task.Sink. Without it a repair would write a hidden column that has been renamed.
 	CheckWithheld func(ctx context.Context, original, transformed connect.Record) error
+	// Hiding returns what the sink hides of a topic, which it takes as it is before the source's transforms.
+	Hiding func(topic string) capture.Sink
+	// SinkFailed says that a task has failed. Without it: 1. a stale row violates a constraint and fails the task, 2. the repair that
+	// would remove the row waits for that task.
+	SinkFailed bool
 }
 
 // Kafka is what the worker knows about the way between the two connectors.
@@ -131,7 +136,7 @@ func (s *session) onTable() (none rowdiff.Response, _ error) {
 	case rowdiff.ScanSource:
 		return s.scanSource()
 	case rowdiff.Check, rowdiff.Repair:
-		return s.check()
+		return s.check(r)
 	}
 	return none, Refusal(fmt.Sprintf("there is no step %q", s.Step))
 }
@@ -146,7 +151,7 @@ func (s *session) await(topic string) (out rowdiff.Response, err error) {
 		}
 	}
 	if b.Ends == nil {
-		offset := s.Kafka.SourceOffset(connect.Fields{"server": envelope.TopicPrefix.Get(s.Source)})
+		offset := s.sourceOffset()
 		if offset == nil {
 			return out, nil
 		}
@@ -158,5 +163,10 @@ func (s *session) await(topic string) (out rowdiff.Response, err error) {
 		}
 	}
 	b.Passed, err = s.Kafka.Consumed(s.ctx, topic, b.Ends)
+	b.SinkFailed = !b.Passed && (b.SinkFailed || s.SinkFailed)
 	return out, err
+}
+
+func (s *session) sourceOffset() connect.Fields {
+	return s.Kafka.SourceOffset(connect.Fields{"server": envelope.TopicPrefix.Get(s.Source)})
 }

@@ -3,6 +3,7 @@ package verify
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -17,6 +18,7 @@ import (
 // route is the way of a table's rows.
 type route struct {
 	rowdiff.Table
+	read   connect.Record // a sample, as the source reads it
 	sample connect.Record // as the sink gets it
 }
 
@@ -41,6 +43,7 @@ func (s *session) routeOf(table string) (r route, err error) {
 	if r.sample, err = s.reader.Sample(table); err != nil {
 		return r, err
 	}
+	r.read = r.sample
 	if err := transform(s.SourceChain, &r.sample); err != nil {
 		return r, err
 	}
@@ -48,10 +51,26 @@ func (s *session) routeOf(table string) (r route, err error) {
 	original := r.sample
 	refusal := transform(s.SinkChain, &r.sample)
 	r.Target, err = s.auditor.Target(r.sample)
-	if refusal = cmp.Or(refusal, err, s.checkSettings(table), s.CheckWithheld(s.ctx, original, r.sample)); refusal != nil {
+	if refusal = cmp.Or(refusal, err, s.checkSettings(table), s.checkExposures(r), s.CheckWithheld(s.ctx, original, r.sample)); refusal != nil {
 		r.Refusal = refusal.Error()
 	}
 	return r, nil
+}
+
+// checkExposures keeps a repair from writing a column that the sink hides only by its former name.
+func (s *session) checkExposures(r route) error {
+	offset := s.sourceOffset()
+	if offset == nil {
+		return nil
+	}
+	all, err := s.reader.Exposures(offset, r.Name)
+	for _, e := range all {
+		if s.Hiding(r.read.Topic).Exposes(e.From, e.To) {
+			return Refusal(fmt.Sprintf("the sink hides the column %q, but not %q, which has taken its place. Add the new name to the "+
+				"sink's setting, or run `millrace capture copy` if the column is no secret", e.From, e.To))
+		}
+	}
+	return err
 }
 
 // checkSettings refuses the settings with which the sink is not meant to equal the table.
@@ -92,61 +111,79 @@ func (s *session) plan() (out rowdiff.Response, _ error) {
 			foreign = slices.DeleteFunc(foreign, func(topic string) bool { return topic == r.Topic })
 		}
 	}
-	feeds := s.otherFeeds()
+	feeds := s.otherFeeds(foreign)
 	for _, r := range routes {
 		if named, _ := wanted.Match(r.Name); !named && len(wanted) > 0 {
 			continue
 		}
 		if _, err := s.reader.Read(r.Name, nil, nil, 1); err != nil {
 			r.Refusal = err.Error()
-		} else if r.Omitted, err = s.reader.Omitted(r.Name); err != nil {
-			return out, err
+		} else if r.Refusal == "" {
+			if err := s.findUncompared(&r); err != nil {
+				r.Refusal = err.Error()
+			}
 		}
-		if writers[strings.ToLower(r.Target)] > 1 || slices.ContainsFunc(foreign, func(topic string) bool { return s.reaches(topic, r) }) {
+		r.KeepsExtra = s.keepsDeleted(r)
+		if r.KeepsExtra == "" && writers[strings.ToLower(r.Target)] > 1 {
 			r.KeepsExtra = "other tables or topics may write to the same table"
 		}
-		r.KeepsExtra = cmp.Or(s.keepsDeleted(), r.KeepsExtra)
 		if r.KeepsExtra == "" {
-			r.KeepsExtra = jdbc.FindOtherWriter(s.ctx, feeds, s.SinkName, r.Topic, r.Target).Reason
+			other := jdbc.FindOtherWriter(s.ctx, feeds, s.SinkName, r.Topic, r.Target)
+			r.KeepsExtra = other.Reason
+			r.MayBeShared = other.Reason != "" && !other.Certain
 		}
 		out.Tables = append(out.Tables, r.Table)
 	}
 	return out, nil
 }
 
-// otherFeeds returns the JDBC sinks without the topics of this one, which plan follows with real records.
-func (s *session) otherFeeds() []jdbc.Feed {
-	feeds := s.Feeds(s.ctx)
+// findUncompared notes the columns whose values the records lack. A comparison of records cannot see that they differ.
+func (s *session) findUncompared(r *route) (err error) {
+	if r.Omitted, r.Withheld, err = s.reader.Omitted(r.Name); err != nil || len(r.Omitted) == 0 {
+		return err
+	}
+	if err := s.auditor.Open(s.ctx, r.sample); err != nil {
+		return err
+	}
+	r.Unfed = slices.DeleteFunc(slices.Clone(r.Omitted), func(column string) bool { return !s.auditor.Stores(column) })
+	return nil
+}
+
+// otherFeeds returns the JDBC sinks. Of this one it keeps only the foreign topics that can have rows, because plan follows the topics of
+// the captured tables with real records.
+func (s *session) otherFeeds(foreign []string) []jdbc.Feed {
+	feeds, notices := s.Feeds(s.ctx), s.reader.Frame().NoticeTopics()
 	for _, f := range feeds {
-		if f.Connector == s.SinkName {
-			clear(f.Routes)
-		}
+		maps.DeleteFunc(f.Routes, func(topic, _ string) bool {
+			return slices.Contains(notices, topic) || (f.Connector == s.SinkName && !slices.Contains(foreign, topic))
+		})
 	}
 	return feeds
 }
 
-// reaches reports whether the records of another topic can go to the target of a route.
-func (s *session) reaches(topic string, r route) bool {
-	r.sample.Topic = topic
-	err := transform(s.SinkChain, &r.sample)
-	target, _ := s.auditor.Target(r.sample)
-	return err != nil || strings.EqualFold(target, r.Target)
-}
-
-// keepsDeleted returns the setting with which the sink keeps deleted rows on purpose, or "".
-func (s *session) keepsDeleted() string {
-	if !s.auditor.Deletes() {
+// keepsDeleted says why the sink keeps the deleted rows of a table on purpose, or returns "". It passes a deletion through the transforms,
+// because their settings count only in combination, and only where their predicates hold.
+func (s *session) keepsDeleted(r route) string {
+	deletion := envelope.DeletionOf(s.Source, r.read)
+	switch {
+	case !s.auditor.Deletes():
 		return "the sink has delete.enabled=false"
-	}
-	if skipped, _ := s.Source.Lookup("skipped.operations"); strings.Contains(skipped, "d") {
+	case deletion == nil:
 		return "skipped.operations of the source has d"
-	}
-	for _, c := range []connect.Config{s.Source, s.Pipeline.Sink} {
-		for key, value := range c.Under("transforms.") {
-			if strings.HasSuffix(key, ".handling.mode") && (strings.EqualFold(value, "rewrite") || strings.EqualFold(value, "drop")) {
-				return "transforms." + key + " is " + value
-			}
-		}
+	case !slices.ContainsFunc(deletion, s.deletesRow):
+		return "the transforms drop or rewrite deletions"
 	}
 	return ""
+}
+
+func (s *session) deletesRow(r connect.Record) bool {
+	for _, step := range slices.Concat(s.SourceChain, s.SinkChain) {
+		if step.If != nil && step.If(&r) == step.Negate {
+			continue
+		}
+		if keep, err := step.Apply.Apply(&r); !keep || err != nil {
+			return false
+		}
+	}
+	return s.auditor.IsDeletion(r)
 }

@@ -39,6 +39,9 @@ type Result struct {
 	Repaired    int          `json:"repaired"`   // differences that are gone
 	Undecided   int          `json:"undecided"`  // rows that were never seen equal, and kept changing
 	Incomplete  bool         `json:"incomplete"` // a scan has ended early, because too many rows differ
+
+	UndecidedKeys []Key `json:"undecided_keys,omitempty"`
+	SinkFailed    bool  `json:"sink_failed,omitempty"` // the differences include the changes that a failed task has not applied
 }
 
 // Equal reports whether no difference is left.
@@ -50,25 +53,39 @@ func (c *Comparison) Run(ctx context.Context) (r Result, err error) {
 	if err != nil {
 		return r, err
 	}
-	if r.Differences, r.Undecided, err = c.confirm(ctx, suspects); err != nil || !c.Repair {
+	if r.Differences, err = c.confirm(ctx, &r, suspects); err != nil || !c.Repair {
 		return r, err
 	}
 	// A repair can overwrite what the connector has written a moment before, so the rows are confirmed again afterwards.
-	left := r.Differences
+	left := c.repairable(r.Differences)
+	attempted := len(left)
 	for round := 0; round < maxRounds && len(left) > 0; round++ {
 		c.Progress(fmt.Sprintf("Repairing %d rows of %s", len(left), c.Table.Target))
-		if _, err = c.visit(ctx, Repair, left); err != nil {
+		if _, err = c.visit(ctx, Repair, c.repairable(left)); err != nil {
 			return r, err
 		}
 		if left, err = c.visit(ctx, Check, bothWays(left)); err != nil {
 			return r, err
 		}
-		if left, _, err = c.confirm(ctx, left); err != nil {
+		if left, err = c.confirm(ctx, &r, left); err != nil {
 			return r, err
 		}
 	}
-	r.Repaired = max(0, len(r.Differences)-len(left))
+	r.Repaired = max(0, attempted-len(left))
 	return r, nil
+}
+
+// repairable returns the differences that a repair may correct. Deletions come first and insertions last, because a stale row may hold a
+// value that another row needs in a unique index.
+func (c *Comparison) repairable(all []Difference) (ordered []Difference) {
+	for _, kind := range []Kind{Extra, Different, Lossy, Missing} {
+		for _, d := range all {
+			if d.Kind == kind && (kind != Extra || c.Table.KeepsExtra == "") {
+				ordered = append(ordered, d)
+			}
+		}
+	}
+	return ordered
 }
 
 // bothWays also looks for a deleted row in the source, and for a written one in the sink.
@@ -95,7 +112,7 @@ func (c *Comparison) send(ctx context.Context, request Request) (Response, error
 // whose key the pipeline converts, such as a zero date.
 func (c *Comparison) scan(ctx context.Context, r *Result) (suspects []Difference, err error) {
 	extra := map[string]Difference{}
-	if c.Table.KeepsExtra == "" {
+	if c.Table.KeepsExtra == "" || c.Table.MayBeShared {
 		err = c.pages(ctx, ScanSink, c.Table.Target, func(page Response) bool {
 			for _, d := range page.Differences {
 				extra[d.Key.String()] = d
@@ -107,18 +124,22 @@ func (c *Comparison) scan(ctx context.Context, r *Result) (suspects []Difference
 	if err != nil {
 		return nil, err
 	}
+	onlyDeletes := r.Incomplete && c.Repair && c.Table.KeepsExtra == "" // see repairable; the next pass finds the other rows
 	err = c.pages(ctx, ScanSource, c.Table.Name, func(page Response) bool {
 		r.Rows += page.Rows
-		suspects = append(suspects, page.Differences...)
+		if len(suspects) < maxSuspects {
+			suspects = append(suspects, page.Differences...)
+		}
 		for _, key := range page.Matched {
 			delete(extra, key.String())
 		}
 		full := len(suspects) >= maxSuspects && page.After != nil
-		if full {
-			r.Incomplete, extra = true, nil
-		}
-		return !full
+		r.Incomplete = r.Incomplete || full
+		return !full || len(extra) > 0
 	})
+	if onlyDeletes && len(extra) > 0 {
+		suspects = nil
+	}
 	for _, id := range slices.Sorted(maps.Keys(extra)) {
 		suspects = append(suspects, extra[id])
 	}
@@ -149,30 +170,35 @@ func (c *Comparison) visit(ctx context.Context, step Step, suspects []Difference
 	return found, nil
 }
 
-// confirm returns the suspects that lag does not explain.
-func (c *Comparison) confirm(ctx context.Context, suspects []Difference) (confirmed []Difference, undecided int, err error) {
+// confirm returns the suspects that lag does not explain, and adds those that keep changing to r.
+func (c *Comparison) confirm(ctx context.Context, r *Result, suspects []Difference) (confirmed []Difference, err error) {
 	for round := 0; round < maxRounds && len(suspects) > 0 && err == nil; round++ {
 		var stable []Difference
-		stable, suspects, err = c.watch(ctx, suspects)
+		stable, suspects, err = c.watch(ctx, r, suspects)
 		confirmed = append(confirmed, stable...)
 	}
-	return confirmed, len(suspects), err
+	for _, d := range suspects {
+		r.UndecidedKeys = append(r.UndecidedKeys, d.Key)
+	}
+	r.Undecided = len(r.UndecidedKeys)
+	return confirmed, err
 }
 
 // watch follows suspects until a barrier has passed. It drops those that it sees equal.
-func (c *Comparison) watch(ctx context.Context, suspects []Difference) (stable, changing []Difference, err error) {
+func (c *Comparison) watch(ctx context.Context, r *Result, suspects []Difference) (stable, changing []Difference, err error) {
 	states := map[string]string{}
 	for _, d := range suspects {
 		states[d.ID()] = d.State
 	}
 	var awaited Response
 	pauses, deadline := retry.Between(100*time.Millisecond, 5*time.Second), time.Now().Add(c.Wait)
-	for checks := 0; len(suspects) > 0 && (checks < minChecks || !awaited.Barrier.Passed); checks++ {
+	for checks := 0; len(suspects) > 0 && (checks < minChecks || awaited.Barrier.pending()); checks++ {
 		c.Progress(fmt.Sprintf("Waiting for the pipeline to catch up, to check %d rows of %s again", len(suspects), c.Table.Name))
 		if awaited, err = c.send(ctx, Request{Step: Await, Barrier: awaited.Barrier}); err != nil {
 			return nil, nil, err
 		}
-		if !awaited.Barrier.Passed && time.Now().After(deadline) {
+		r.SinkFailed = r.SinkFailed || awaited.Barrier.SinkFailed
+		if awaited.Barrier.pending() && time.Now().After(deadline) {
 			return nil, nil, c.lagError(awaited.Barrier, len(suspects))
 		}
 		pauses.Wait(ctx)

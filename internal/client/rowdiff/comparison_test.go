@@ -20,6 +20,8 @@ type model struct {
 	log          [][2]int
 	applied      int
 	stalled      bool
+	failed       bool // the sink's task
+	repairs      []Kind
 }
 
 const busyKeys = 20
@@ -53,6 +55,7 @@ func (m *model) send(_ context.Context, r Request) (out Response, _ error) {
 		out.Barrier.Position = cmp.Or(r.Barrier.Position, fmt.Sprint(len(m.log)))
 		end, _ := strconv.Atoi(out.Barrier.Position)
 		out.Barrier.Passed = m.applied >= end
+		out.Barrier.SinkFailed = m.failed
 	case ScanSink, ScanSource:
 		from, _ := strconv.Atoi(strings.Join(r.After, ""))
 		for key := from; key < from+r.Rows; key++ {
@@ -68,6 +71,9 @@ func (m *model) send(_ context.Context, r Request) (out Response, _ error) {
 		out.Differences = append(out.Differences, m.compare(key, d.Kind == Extra)...)
 		if r.Step == Repair {
 			m.sink[key] = m.source[key]
+			if key >= busyKeys {
+				m.repairs = append(m.repairs, d.Kind)
+			}
 		}
 	}
 	return out, nil
@@ -105,6 +111,28 @@ func TestAStalledPipelineIsAnErrorAndNoDifference(t *testing.T) {
 		m.stalled, m.sink[59], c.Repair = true, 1, true
 		if r, err := c.Run(t.Context()); !strings.Contains(fmt.Sprint(err), "has not caught up") || r.Differences != nil || m.sink[59] != 1 {
 			t.Errorf("%+v, %v", r, err)
+		}
+	})
+}
+
+func TestARepairDeletesFirstAndDoesNotWaitForAFailedSink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, c := newModel(1)
+		m.stalled, m.failed, c.Repair = true, true, true
+		m.source[25], m.sink[59] = 1, 1
+		if r, err := c.Run(t.Context()); err != nil || !r.SinkFailed || !slices.Equal(m.repairs, []Kind{Extra, Different}) {
+			t.Errorf("%+v, %v after the repairs %v", r, err, m.repairs)
+		}
+	})
+}
+
+func TestExtraRowsOfATableThatMayBeSharedAreReportedAndStay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m, c := newModel(1)
+		c.Table, c.Repair = Table{KeepsExtra: "another sink is unknown", MayBeShared: true}, true
+		m.source[25], m.sink[59] = 1, 1
+		if r, err := c.Run(t.Context()); err != nil || r.Equal() || !slices.Equal(m.repairs, []Kind{Different}) {
+			t.Errorf("%+v, %v after the repairs %v", r, err, m.repairs)
 		}
 	})
 }

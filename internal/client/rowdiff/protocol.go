@@ -61,8 +61,14 @@ type Table struct {
 	Topic   string   `json:"topic,omitempty"`
 	Refusal string   `json:"refusal,omitempty"` // why it cannot be compared
 	Omitted []string `json:"omitted,omitempty"` // the columns that the connector cannot capture
+	// Unfed are the omitted columns that the sink's table has, and does not generate.
+	Unfed []string `json:"unfed,omitempty"`
+	// Withheld are the columns that the source masks or leaves out only because of their former names or types.
+	Withheld []string `json:"withheld,omitempty"`
 	// KeepsExtra says why rows that only the sink has are no differences, or is "".
 	KeepsExtra string `json:"keeps_extra,omitempty"`
+	// MayBeShared says that KeepsExtra is only a possibility. Such rows are then reported, but not deleted.
+	MayBeShared bool `json:"may_be_shared,omitempty"`
 	// Findings is a hash of the sink's findings about the target and the topic, or "" if it has none.
 	Findings string `json:"findings,omitempty"`
 }
@@ -99,4 +105,8 @@ type Barrier struct {
 	Position string          `json:"position,omitempty"` // the end of the database's log at that moment
 	Ends     map[int32]int64 `json:"ends,omitempty"`     // of the topic, once the source connector has committed that position
 	Passed   bool            `json:"passed,omitempty"`   // the sink has committed these offsets
+	// SinkFailed says that the sink has failed before these offsets, so waiting for it is pointless.
+	SinkFailed bool `json:"sink_failed,omitempty"`
 }
+
+func (b Barrier) pending() bool { return !b.Passed && !b.SinkFailed }

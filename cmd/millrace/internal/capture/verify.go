@@ -33,13 +33,23 @@ type verdict struct {
 	rowdiff.Result
 }
 
+// passed reports whether everything that the settings ask for was compared, and is equal.
+func (t *verdict) passed() bool {
+	return t.Refusal == "" && t.Equal() && t.Undecided+len(t.Withheld)+len(t.Unfed) == 0
+}
+
+// settled reports whether the sink has no stale rows. A row that keeps changing does not count, because each change overwrites it.
+func (t *verdict) settled() bool {
+	return t.Refusal == "" && t.Equal() && len(t.Withheld) == 0 && (t.KeepsExtra == "" || t.MayBeShared)
+}
+
 func verifyCommand() *cobra.Command {
 	var v verifier
 	cmd := &cobra.Command{
 		Use: "verify [TABLE…]", Short: "Compare captured tables with their copies in JDBC sinks",
 		Long: `Verify compares every row and column of these tables, or of all, with the tables that Debezium's JDBC sink writes.
 Applications and connectors keep running. A row is reported only if it still differs after both connectors have caught up.
-The exit code is 1 if differences remain, or if a table cannot be compared.
+The exit code is 1 if differences remain, or if a table, a column or a row could not be compared.
 
 With --repair the worker writes the source's rows to the sink's database, and deletes the rows that the source lacks.
 Topics are not changed. If the connector has findings about a table that is then equal in all sinks, its task restarts to clear them.`,
@@ -76,13 +86,12 @@ func (v *verifier) run(cmd *cobra.Command, tables []string) error {
 		if err := v.compare(cmd, &t); err != nil {
 			return fmt.Errorf("comparing %s with the sink %s: %w", t.Name, t.Sink, err)
 		}
-		equal := t.Refusal == "" && t.Equal()
-		if !equal {
+		if !t.passed() {
 			failed++
 		}
 		others, seen := settled[t.Name]
-		settled[t.Name] = (others || !seen) && equal && t.KeepsExtra == ""
-		if v.settings.Repair && equal && t.KeepsExtra == "" && t.Findings != "" {
+		settled[t.Name] = (others || !seen) && t.settled()
+		if v.settings.Repair && t.settled() && t.Findings != "" {
 			step := rowdiff.Request{Step: rowdiff.Dismiss, Sink: t.Sink, Table: t.Target, Topic: t.Topic, Findings: t.Findings}
 			if _, err := v.CompareRows(cmd, v.name, step); err != nil {
 				return fmt.Errorf("clearing the findings of %s: %w", t.Sink, err)
@@ -94,10 +103,26 @@ func (v *verifier) run(cmd *cobra.Command, tables []string) error {
 			return fmt.Errorf("clearing the findings of %s: %w", v.name, err)
 		}
 	}
+	if v.sink == "" {
+		if err := v.nameOtherSinks(cmd, all); err != nil {
+			return err
+		}
+	}
 	if failed > 0 {
 		return fmt.Errorf("%d of %d tables differ or were not compared", failed, len(all))
 	}
 	return nil
+}
+
+// nameOtherSinks names the consumers of the tables that the command cannot compare.
+func (v *verifier) nameOtherSinks(cmd *cobra.Command, all []verdict) error {
+	others, err := v.NamesOf(cmd, func(props map[string]string) bool {
+		return !isJDBCSink(props) && slices.ContainsFunc(all, func(t verdict) bool { return mayConsume(props, t.Topic) })
+	})
+	if len(others) > 0 {
+		cmd.PrintErrf("These sinks were not compared, because they do not have Debezium's JDBC class: %s.\n", strings.Join(others, ", "))
+	}
+	return err
 }
 
 func isJDBCSink(props map[string]string) bool {
@@ -198,16 +223,31 @@ func (t *verdict) text() string {
 	if slices.ContainsFunc(t.Differences, func(d rowdiff.Difference) bool { return d.Kind == rowdiff.Lossy }) {
 		lines = append(lines, "A lossy row has a value that the source connector cannot convert exactly, so --repair does not correct it.")
 	}
-	if t.Omitted != nil {
+	if len(t.Omitted) > 0 {
 		lines = append(lines, "The source connector does not capture these columns: "+strings.Join(t.Omitted, ", ")+".")
 	}
+	if len(t.Unfed) > 0 {
+		lines = append(lines, "The sink's table has these of them, which were not compared: "+strings.Join(t.Unfed, ", ")+
+			". Capture them, or add them to column.exclude.list.")
+	}
+	if len(t.Withheld) > 0 {
+		lines = append(lines, "These columns were not compared, because the source connector hides them by a former name or type: "+
+			strings.Join(t.Withheld, ", ")+". `millrace connect explain` says how to hide or publish them.")
+	}
 	if t.Undecided > 0 {
-		lines = append(lines, fmt.Sprintf("%s changed too often to be compared.", amount.Of(int64(t.Undecided), "row")))
+		lines = append(lines, fmt.Sprintf("%s changed too often to be compared: %s.",
+			amount.Of(int64(t.Undecided), "row"), t.UndecidedKeys[:min(len(t.UndecidedKeys), maxListed)]))
+	}
+	if t.SinkFailed {
+		lines = append(lines, "A task of the sink had failed, so its backlog counts as differences. After a repair, run `millrace connect restart`.")
 	}
 	if t.Incomplete {
 		lines = append(lines, "The comparison has ended early, because too many rows were not equal.")
 	}
-	if t.KeepsExtra != "" {
+	if t.MayBeShared && !t.Equal() {
+		lines = append(lines, "--repair does not delete extra rows: "+t.KeepsExtra+".")
+	}
+	if t.KeepsExtra != "" && !t.MayBeShared {
 		lines = append(lines, "Rows that only the sink has were not looked for: "+t.KeepsExtra+".")
 		if t.Findings != "" {
 			lines = append(lines, "So the sink's findings about the table stay until `millrace connect dismiss` clears them.")

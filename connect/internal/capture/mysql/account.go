@@ -61,13 +61,15 @@ func (s *stream) join(tables []relation) error {
 	if !s.mode.Copies {
 		jobs = nil
 	}
-	s.Snapshot = capture.Enqueue(s.Snapshot, jobs...)
 	if rest := withoutJobs(tables, jobs); len(rest) > 0 {
 		s.outside.Warn("tables have joined, and snapshot.mode or snapshot.include.collection.list does not copy them: "+
 			"their topics may lack earlier changes", "tables", capture.Names(rest))
 	}
+	jobs = slices.DeleteFunc(jobs, func(j job) bool { return s.HasDoubt(j.Table, capture.ExposedColumn) })
+	s.Snapshot = capture.Enqueue(s.Snapshot, jobs...)
 	for _, r := range tables {
-		err = cmp.Or(err, s.succeed(r, capture.Resnapshots(s.config, s.mode, r.String())))
+		resent := capture.Resnapshots(s.config, s.mode, r.String()) && !s.HasDoubt(r, capture.ExposedColumn)
+		err = cmp.Or(err, s.succeed(r, resent))
 	}
 	s.account(tables...)
 	return err
@@ -98,11 +100,11 @@ var conditional = regexp.MustCompile(`(?is)IF\b.*NOT\b.*EXISTS\b`)
 // created takes the CREATE TABLE of a captured table.
 func (s *stream) created(e *binlog.Event, r relation, unlogged bool) error {
 	if !s.server.mariaDB && conditional.Match(e.SQL) {
-		return s.succeed(r, true)
+		return s.succeed(r, !s.frame.SkipsInsertions())
 	}
 	return s.ifItFits(func() error {
 		s.account(r)
-		return s.succeed(r, !unlogged)
+		return s.succeed(r, !unlogged && !s.frame.SkipsInsertions())
 	})
 }
 

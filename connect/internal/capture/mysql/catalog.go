@@ -81,6 +81,27 @@ func queryAbout(ctx context.Context, k *mywire.Conn, tables []relation, query st
 	return all, nil
 }
 
+// outlines returns the columns and keys of many tables with one query. They lack defaults and the order of a key, and DDL may have
+// come between their rows, so no record is made from them.
+func outlines(ctx context.Context, k *mywire.Conn, tables []relation) (map[relation]*definition, error) {
+	rows, err := queryAbout(ctx, k, tables, `SELECT table_schema, table_name, column_name, column_type, character_set_name, collation_name,
+		column_key FROM information_schema.columns WHERE true`)
+	all := map[relation]*definition{}
+	for _, r := range tables {
+		all[r] = &definition{relation: r, mariaDB: k.MariaDB()}
+	}
+	for _, row := range rows {
+		d := all[relation{row[0], row[1]}]
+		if row[6] == "PRI" {
+			d.key = append(d.key, len(d.columns))
+			d.descending = append(d.descending, false)
+		}
+		declared := mytypes.Declaration{Name: row[2], Type: row[3], Charset: row[4], Collation: row[5], MariaDB: d.mariaDB}
+		d.columns = append(d.columns, declared.Attribute())
+	}
+	return all, err
+}
+
 const (
 	noDatabase       = 1049 // an error of the server
 	describeAttempts = 8
@@ -111,8 +132,10 @@ func (r relation) tryColumns(ctx context.Context, k *mywire.Conn) (struct{}, err
 // readDefinition holds no lock between its queries, so it repeats them until no DDL has come between. SHOW INDEX also reports why
 // information_schema lacks a table: it is gone, locked or forbidden.
 func readDefinition(ctx context.Context, k *mywire.Conn, r relation) (*definition, error) {
-	if err := k.Exec(ctx, "/*!80030 SET show_gipk_in_create_table_and_information_schema = ON */"); err != nil {
-		return nil, err
+	if !k.MariaDB() {
+		if err := k.Exec(ctx, "/*!80030 SET show_gipk_in_create_table_and_information_schema = ON */"); err != nil {
+			return nil, err
+		}
 	}
 	kinds, err := k.All(ctx, "SELECT table_type FROM information_schema.tables WHERE "+r.condition())
 	if err != nil || slices.ContainsFunc(kinds, func(row []string) bool { return row[0] == "VIEW" || row[0] == "SEQUENCE" }) {

@@ -20,8 +20,9 @@ type copier struct {
 	format *format // writes no warnings
 	merges bool    // the log is read, so chunks need a fence and a mark
 
-	paced relation
-	pace  capture.Pace // of that table
+	passed *fence // the last that was awaited, or nil. Tables without recent changes share it
+	paced  relation
+	pace   capture.Pace // of that table
 
 	// These are of the current call of copy.
 	ctx        context.Context
@@ -48,10 +49,11 @@ func newCopier(host *connect.SourceContext, sibling *link) (c *copier, err error
 func (c *copier) copy(ctx context.Context, j job, f fence, deliver func(*chunk) error) (err error) {
 	c.ctx, c.job, c.deliver = ctx, j, deliver
 	defer func() { c.memory.Release() }()
-	if c.merges {
+	if c.merges && (c.passed == nil || !f.equals(*c.passed, c.link.server)) {
 		if err := f.await(ctx, c.link); err != nil {
 			return err
 		}
+		c.passed = &f
 	}
 	if c.definition, err = c.link.describe(ctx, j.Table, answerLimit); err != nil {
 		return err

@@ -31,6 +31,7 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 		}
 	}
 	s.noteRenames(st)
+	s.noteExposures(st)
 	s.publish(e, st, tables)
 	if st.Kind == statement.AlterTable && len(tables) > 0 {
 		if err := s.checkKeyTypes(st, tables[0]); err != nil {
@@ -173,7 +174,7 @@ func (s *stream) truncate(r relation, from provenance) error {
 		}
 	}
 	s.records = t.writer.Truncate(s.records, s.source(r, "", from), s.now)
-	s.ClearDoubts(r)
+	s.Emptied(r)
 	return nil
 }
 

@@ -3,6 +3,7 @@ package mysql
 import (
 	"context"
 	"fmt"
+	"reflect"
 	"strings"
 	"time"
 
@@ -69,6 +70,14 @@ func (f fence) await(ctx context.Context, l *link) error {
 		}
 	}
 	return nil
+}
+
+// equals reports whether two points make await wait for the same transactions. A point that has become a fence stays one.
+func (f fence) equals(other fence, s server) bool {
+	if s.mariaDB { // it is not asked for GTIDs
+		f.gtids, other.gtids = nil, nil
+	}
+	return reflect.DeepEqual(f, other)
 }
 
 func (f fence) holds(ctx context.Context, k *mywire.Conn, s server) (bool, error) {

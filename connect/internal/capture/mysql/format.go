@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/capture/mytypes"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
@@ -35,7 +36,7 @@ func newFormat(c connect.Config, log *slog.Logger) (f *format, err error) {
 	if f.types, err = mytypes.New(c); err != nil {
 		return nil, err
 	}
-	f.frame, err = envelope.New(c, f.dialect, f.schema, log)
+	f.frame, err = capture.NewFrame(c, f.dialect, f.schema, log)
 	return f, err
 }
 

@@ -72,25 +72,19 @@ func (f *format) alterLayout(table relation, c statement.Column) {
 // surveyProtections reads the columns of the captured tables, because DDL may precede the first record of a table. The catalog may be
 // newer than the position, so a stored layout only gains the columns that a new setting protects.
 func (s *session) surveyProtections(tables []relation) error {
+	s.format.forgetUnprotected()
 	if !s.format.frame.HasProtections() {
 		return nil
 	}
-	rows, err := ask(s.ctx, s.link, queryTimeout.Get(s.Config), func(ctx context.Context, k *mywire.Conn) ([][]string, error) {
-		return queryAbout(ctx, k, tables, `SELECT table_schema, table_name, column_name, column_type, character_set_name, collation_name
-			FROM information_schema.columns WHERE true`)
+	all, err := ask(s.ctx, s.link, queryTimeout.Get(s.Config), func(ctx context.Context, k *mywire.Conn) (map[relation]*definition, error) {
+		return outlines(ctx, k, tables)
 	})
 	if err != nil {
 		return err
 	}
-	columns := map[relation][]mytypes.Attribute{}
-	for _, row := range rows {
-		r := relation{row[0], row[1]}
-		declared := mytypes.Declaration{Name: row[2], Type: row[3], Charset: row[4], Collation: row[5], MariaDB: s.link.server.mariaDB}
-		columns[r] = append(columns[r], declared.Attribute())
-	}
 	var seen []capture.Layout
 	for _, r := range tables {
-		l, now := s.stream.Layouts.Of(r.String()), s.format.layoutOf(&definition{relation: r, columns: columns[r]})
+		l, now := s.stream.Layouts.Of(r.String()), s.format.layoutOf(all[r])
 		if l.Table == "" {
 			l = now
 		}

@@ -37,6 +37,16 @@ func TestWhatFollowsDDL(t *testing.T) {
 		{alter + "ALTER v SET DEFAULT 1, RENAME COLUMN secret TO w", "", ""},
 		{alter + "ADD w bool DEFAULT 0 NOT NULL | " + alter + "ADD z int DEFAULT 1", "altered", "copy altered"},
 		{alter + "ADD (w int, z int AS (v))", "altered", "copy altered"},
+		{alter + "ADD w timestamp(6)", "altered", "copy altered"},
+		{alter + "ADD w timestamp(6) NULL, ADD z TIMESTAMP DEFAULT NULL, ADD timestamp int", "", ""},
+		{alter + "RENAME COLUMN v TO pin", "altered", "copy altered"},
+		{alter + "RENAME COLUMN ssn TO pin", "altered", "copy altered"},
+		{alter + "DROP ssn, RENAME COLUMN v TO w", "altered", "copy altered"},
+		{alter + "CHANGE SSN w int | " + alter + "ADD z int NOT NULL", "exposed altered", "exposed altered"},
+		{alter + "ADD z int NOT NULL | " + alter + "RENAME COLUMN ssn TO w", "exposed altered", "exposed altered"},
+		{alter + "RENAME COLUMN ssn TO w | TRUNCATE t", "exposed altered removed", "t exposed"},
+		{alter + "RENAME TO fresh, CHANGE ssn w int", "exposed", "exposed"},
+		{"ALTER TABLE _t_gho CHANGE ssn w int | RENAME TABLE t TO _t_del, _t_gho TO t", "exposed altered", "exposed altered"},
 		{alter + "NOWAIT ADD period int NOT NULL", "altered", "copy altered"},
 		{alter + "DROP `V` | " + alter + "ADD v int", "altered", "copy altered"},
 		{alter + "RENAME COLUMN v TO w", "altered", "copy altered"},
@@ -63,6 +73,9 @@ func TestWhatFollowsDDL(t *testing.T) {
 				t.Errorf("%s, with %s: got %q, want %q", c.script, setting, got, want)
 			}
 		}
+	}
+	if got := migrationOutcome("DROP TABLE t | "+create, "schema.change.handling.mode=snapshot", "skipped.operations=c"); got != "removed" {
+		t.Errorf("without insertions: %q", got)
 	}
 	if got := migrationOutcome(alter+"MODIFY v text | DROP TABLE t | "+create, "schema.change.handling.mode=ignore"); got != "" {
 		t.Errorf("with ignore: %q", got)

@@ -99,12 +99,18 @@ func (s *survey) checkTables(ctx context.Context, c connect.Config, r rights) (a
 	var grants strings.Builder
 	copied, _ := envelope.ParsePatterns(capture.SnapshotTables.Get(c)) // checked with the key
 	deadline := time.Now().Add(10 * time.Second)
+	const maxOutlined = 1000                                                         // MariaDB opens each table
+	outlined, _ := outlines(ctx, s.conn, s.tables[:min(len(s.tables), maxOutlined)]) // after an error each table is described
 	for _, t := range s.tables {
 		if time.Now().After(deadline) || !s.conn.IsValid() {
 			break
 		}
 		named, _ := copied.Match(t.String())
 		reads := modeOf(c).Copies && (named || len(copied) == 0) && capture.OverrideOf(c, t.String()) == ""
+		granted := r.has("*.*", "SELECT") || r.has(mywire.Quote(t.Database)+".*", "SELECT") || r.has(t.quoted(), "SELECT")
+		if granted && !r.hasPartialRevokes() && s.canCapture(outlined[t]) {
+			continue
+		}
 		switch err := s.checkTable(ctx, t, reads); errorNumber(err) {
 		case tableDenied, columnDenied:
 			closed = append(closed, t)
@@ -118,6 +124,15 @@ func (s *survey) checkTables(ctx context.Context, c connect.Config, r rights) (a
 		all = append(all, keyError(user, "the user %s may not read all columns of %s. Run:%s", user.Get(c), capture.Names(closed), &grants))
 	}
 	return all
+}
+
+// canCapture reports whether the outline of a table, which may be nil, shows no reason for further queries.
+func (s *survey) canCapture(outline *definition) bool {
+	if outline == nil || outline.columns == nil {
+		return false
+	}
+	_, err := s.format.table(outline)
+	return err == nil
 }
 
 func (s *survey) checkTable(ctx context.Context, t relation, tryReading bool) error {

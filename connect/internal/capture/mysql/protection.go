@@ -112,6 +112,15 @@ func (f *format) protects(table relation, column string, text bool) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return f.frame.Protects(name, text) })
 }
 
+// forgetUnprotected drops the renames of columns that no setting protects any more. Without it: 1. the user removes a former name from a
+// setting to publish its column, 2. the next migration needs the same pattern, 3. the first column is withheld again.
+func (f *format) forgetUnprotected() {
+	f.protected.Renames = slices.DeleteFunc(slices.Clone(f.protected.Renames), func(r rename) bool {
+		parts := strings.SplitN(r.From, ".", 3)
+		return !r.Table && !r.Unprotected && len(parts) == 3 && !f.protects(relation{parts[0], parts[1]}, parts[2], true)
+	})
+}
+
 // protectRebuilt applies the renames of a copy's columns to the table whose name the copy takes.
 func (s *stream) protectRebuilt(rebuilt, table relation) {
 	prefix := rebuilt.String() + "."

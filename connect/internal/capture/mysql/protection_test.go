@@ -74,7 +74,7 @@ func TestAProtectionFollowsItsColumn(t *testing.T) {
 		{"ALTER TABLE t DROP ssn, ADD v int", "t", false},
 	} {
 		for _, rule := range []string{"column.exclude.list=shop.t.ssn", "column.mask.with.3.chars=shop.t.ssn",
-			"transforms=m transforms.m.type=MaskField$Value transforms.m.fields=ssn"} {
+			"transforms=r,m transforms.r.type=ExtractNewRecordState transforms.m.type=MaskField$Value transforms.m.fields=ssn"} {
 			b := benchOf("BEGIN; COMMIT", strings.Fields(rule)...)
 			b.Strings = b.Strings.With(hashOfColumn("shop.t.ssn"))
 			for i, sql := range strings.Split(c.script, " | ") {
@@ -85,6 +85,17 @@ func TestAProtectionFollowsItsColumn(t *testing.T) {
 			if used := sure(b.logged(mapOf(c.table), nil)).writer.Uses(1); used == c.hidden {
 				t.Errorf("%s with %s: the records of %s have the column: %t", c.script, rule, c.table, used)
 			}
+		}
+	}
+}
+
+func TestAProtectionEndsWithItsRule(t *testing.T) {
+	for rule, want := range map[string]int{"shop.t.ssn": 2, "shop.t.other": 0} {
+		b := benchOf("BEGIN; COMMIT", "column.exclude.list="+rule)
+		b.Renames = renames{{From: "shop.t.ssn", To: "shop.t.w"}, {From: "shop.t.w", To: "shop.t.v"}}
+		b.forgetUnprotected()
+		if len(b.Renames) != want {
+			t.Errorf("with %s the renames are %v", rule, b.Renames)
 		}
 	}
 }

@@ -154,5 +154,18 @@ func (r *tableReader) Covers(offset connect.Fields, position, name string) (bool
 	return p.Log.isOf(r.link.server) && distance(p.at) >= end && !p.Plans(r.tables[name]), cmp.Or(errOffset, errEnd)
 }
 
-// Omitted returns nothing: the binlog has generated columns too.
-func (r *tableReader) Omitted(string) ([]string, error) { return nil, nil }
+// Omitted finds no uncaptured column: the binlog has generated columns too.
+func (r *tableReader) Omitted(name string) (uncaptured, withheld []string, _ error) {
+	t, err := r.table(name)
+	if err != nil {
+		return nil, nil, err
+	}
+	return nil, t.writer.Withheld(), nil
+}
+
+func (r *tableReader) Exposures(offset connect.Fields, name string) ([]capture.Exposure, error) {
+	p, err := parsePosition(offset)
+	return p.Exposures(r.tables[name]), err
+}
+
+func (r *tableReader) Frame() *envelope.Frame { return r.format.frame }

@@ -42,6 +42,11 @@ func (r rights) has(object string, privileges ...string) bool {
 	return false
 }
 
+// hasPartialRevokes reports whether a global privilege may not hold in each database.
+func (r rights) hasPartialRevokes() bool {
+	return slices.ContainsFunc(r.grants, func(row []string) bool { return strings.HasPrefix(row[0], "REVOKE ") })
+}
+
 // grant returns a line of SQL.
 func (r rights) grant(privileges, object string) string {
 	return "\nGRANT " + privileges + " ON " + object + " TO " + r.account + ";"

@@ -158,6 +158,10 @@ func newBench(c connect.Config, l *paperLog, offset connect.Fields) *bench {
 	return b
 }
 
+func (b *bench) sinks(relation) []capture.Sink {
+	return []capture.Sink{{Connector: "copy", Hidden: []string{"ssn", "pin"}}}
+}
+
 func (b *bench) definition(r relation, _ *definition) (*definition, error) {
 	if !slices.Contains(sure(b.captured()), r) {
 		return nil, nil

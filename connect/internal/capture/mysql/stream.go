@@ -26,6 +26,8 @@ type surroundings interface {
 	reread(from binlog.Position, withRows bool) iter.Seq2[*binlog.Event, error]
 	// files returns the files of the log, the oldest first.
 	files() ([]binlog.Position, error)
+	// sinks returns the sinks that may consume a table.
+	sinks(relation) []capture.Sink
 	// obey carries out a signal.
 	obey(capture.Signal) error
 	// flush may hand the output over. The stream calls it whenever the position fits the records.

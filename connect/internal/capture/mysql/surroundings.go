@@ -73,6 +73,10 @@ func (s *session) sharesTopic(database, name string) bool {
 	return capture.SharesTopic(s.ctx, s.format.frame.TopicOf(database, name), others)
 }
 
+func (s *session) sinks(r relation) []capture.Sink {
+	return capture.SinksOf(s.ctx, s.format.frame.TopicOf(r.Database, r.Name))
+}
+
 func (s *session) obey(sig capture.Signal) error {
 	tables, err := s.captured()
 	if err == nil {

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/capture/pgtypes"
 	"github.com/millrace-io/millrace/connect/internal/envelope"
 )
@@ -35,13 +36,13 @@ type format struct {
 func newFormat(c connect.Config, log *slog.Logger) (f *format, err error) {
 	f = &format{types: pgtypes.New(c), schema: sourceSchema(), prefix: envelope.TopicPrefix.Get(c), database: database.Get(c), ownKeys: hasOwnKeys(c)}
 	f.config, f.log = c, log
-	f.frame, err = envelope.New(c, envelope.PostgreSQL, f.schema, log)
+	f.frame, err = capture.NewFrame(c, envelope.PostgreSQL, f.schema, log)
 	return f, err
 }
 
 // quietFrame is for code that needs only the filters.
 func quietFrame(c connect.Config) (*envelope.Frame, error) {
-	return envelope.New(c, envelope.PostgreSQL, sourceSchema(), slog.New(slog.DiscardHandler))
+	return capture.NewFrame(c, envelope.PostgreSQL, sourceSchema(), slog.New(slog.DiscardHandler))
 }
 
 func sourceSchema() *connect.Schema {

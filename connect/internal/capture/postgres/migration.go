@@ -16,6 +16,7 @@ import (
 // migration is what has happened to a table between two listings.
 type migration struct {
 	table  *listed
+	former shape // zero if no table had its name
 	causes []capture.Cause
 }
 
@@ -43,6 +44,7 @@ func (p *position) migrate(tables listing) (found []migration, unwatched listing
 	for _, t := range watched {
 		now, m := t.outline, migration{table: t}
 		former, known := byName[now.Name]
+		m.former = former
 		switch {
 		case known && former.OID == now.OID && !slices.Contains(p.RenamedTables, now.OID):
 			m.causes = p.compare(former, now)

@@ -93,3 +93,38 @@ func TestWhichValuesAModeRounds(t *testing.T) {
 		}
 	}
 }
+
+// The table had the columns a, ssn and b, and a sink hides ssn and pin. A dash is a dropped column.
+func TestWhichMigrationsExposeAColumnInASink(t *testing.T) {
+	outlineOf := func(oid uint32, names string) *outline {
+		o := &outline{shape: shape{shapeHead: shapeHead{OID: oid}}, names: strings.Fields(names)}
+		o.columns = make([]shapeColumn, len(o.names))
+		for i, name := range o.names {
+			if name != "-" {
+				o.columns[i].Name = capture.HashName("s", "t", name)
+			}
+		}
+		return o
+	}
+	for _, c := range []struct {
+		oid              uint32
+		columns, exposed string
+	}{
+		{1, "a x b", "x"}, {1, "a x b ssn", "x"}, {1, "a b ssn", "b"}, {1, "a pin b", ""}, {1, "a - x y", ""},
+		{2, "b a x", "x"}, {2, "ssn a x", ""}, {2, "a b", ""},
+	} {
+		var p position
+		p.Resnapshot(c.oid)
+		m := migration{table: &listed{relation: relation{c.oid, "s", "t"}, outline: outlineOf(c.oid, c.columns)}}
+		m.former = outlineOf(1, "a ssn b").shape
+		p.noteRenames(configOf(), m, []capture.Sink{{Connector: "copy", Hidden: []string{"pin", "ssn"}}})
+		p.Resnapshot(c.oid)
+		exposed := ""
+		for _, e := range p.Exposures(c.oid) {
+			exposed += e.To
+		}
+		if exposed != c.exposed || p.Plans(c.oid) != (exposed == "") {
+			t.Errorf("%+v: exposed are %q, and the jobs are %v", c, exposed, p.Incremental)
+		}
+	}
+}

@@ -71,19 +71,27 @@ func (r *tableReader) Sample(name string) (connect.Record, error) {
 }
 
 // Omitted returns the columns of unknown types, and those that the publication lacks, such as generated ones.
-func (r *tableReader) Omitted(name string) (all []string, _ error) {
+func (r *tableReader) Omitted(name string) (all, withheld []string, _ error) {
 	defer func() { _, _ = r.db.Exec(r.ctx, "ROLLBACK") }() // a lost connection fails the next query
 	t, err := r.begin(name)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
+	withheld = t.writer.Withheld()
 	err = r.db.QueryRow(r.ctx, `SELECT array_agg(attname::text ORDER BY attnum) FROM pg_attribute
 		WHERE attrelid = $1 AND attnum > 0 AND NOT attisdropped`, t.oid).Scan(&all)
 	return slices.DeleteFunc(all, func(column string) bool {
 		at := t.index(column)
-		return at >= 0 && t.writer.Uses(at) || !r.format.frame.CapturesColumn(t.schema, t.name, column)
-	}), err
+		return (at >= 0 && t.writer.Uses(at)) || slices.Contains(withheld, column) || !r.format.frame.CapturesColumn(t.schema, t.name, column)
+	}), withheld, err
 }
+
+func (r *tableReader) Exposures(offset connect.Fields, name string) ([]capture.Exposure, error) {
+	p, err := parsePosition(offset)
+	return p.Exposures(r.tables[name].oid), err
+}
+
+func (r *tableReader) Frame() *envelope.Frame { return r.format.frame }
 
 // begin starts a transaction, and returns the table as it is published.
 func (r *tableReader) begin(name string) (*table, error) {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/jackc/pglogrepl"
 
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/connect/internal/capture"
 )
 
@@ -67,4 +68,22 @@ func (p *position) hadOtherColumn(now shape) bool {
 
 func (s shape) hasColumn(name uint32) bool {
 	return slices.ContainsFunc(s.columns, func(c shapeColumn) bool { return c.Name == name })
+}
+
+// noteRenames reports the renamed columns that sinks expose. If a table has replaced another, attnums prove nothing, so each new column
+// may be any that is missing.
+func (p *position) noteRenames(config connect.Config, m migration, sinks []capture.Sink) {
+	t, now := m.table, m.table.outline
+	for i, c := range now.columns {
+		wasNamed := func(name string) bool {
+			hash := capture.HashName(t.schema, t.name, name)
+			if m.former.OID == now.OID {
+				return i < len(m.former.columns) && m.former.columns[i].Name == hash
+			}
+			return m.former.hasColumn(hash) && !now.hasColumn(hash) && !m.former.hasColumn(c.Name)
+		}
+		if c.Name != 0 {
+			p.NoteRename(config, t.oid, sinks, wasNamed, now.names[i])
+		}
+	}
 }

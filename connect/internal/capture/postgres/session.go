@@ -183,6 +183,9 @@ func (s *session) adopt(tables listing) (changed listing, err error) {
 	}
 	var migrations []migration
 	migrations, s.unwatched = s.at.migrate(tables)
+	for _, m := range migrations {
+		s.at.noteRenames(s.c, m, capture.SinksOf(s.ctx, s.format.frame.TopicOf(m.table.schema, m.table.name)))
+	}
 	changed, err = s.admitJoined()
 	for _, m := range migrations {
 		s.followMigration(m)
@@ -221,7 +224,7 @@ func (s *session) planCopies(joined listing) error {
 	for _, t := range joined {
 		line := append([]uint32{t.oid}, t.ancestors...)
 		at := slices.IndexFunc(line, func(oid uint32) bool { return wanted[oid] != nil })
-		if at < 0 || t.below(all) {
+		if at < 0 || t.below(all) || s.at.HasDoubt(line[at], capture.ExposedColumn) {
 			continue
 		}
 		j := job{Table: line[at], Bounds: at > 0}

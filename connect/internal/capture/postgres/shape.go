@@ -76,7 +76,8 @@ func parseShapes(text string) (all []shape, err error) {
 // outline is the present shape of a table, with the details that are not stored.
 type outline struct {
 	shape
-	filled             []bool // by column: rows that are older than the column may have a value in it
+	names              []string // by column
+	filled             []bool   // by column: rows that are older than the column may have a value in it
 	labels, partitions []string
 	key                []int16 // the attnums of the primary key
 }
@@ -140,6 +141,7 @@ func (k *catalog) readOutlines(tables listing, frame *envelope.Frame) error {
 		o.keyNames = []byte(strings.Join(keyNames, "\x00"))
 		o.KeyBytes = uint16(len(o.keyNames))
 		o.KeyWriters = uint16(capture.HashName(keyWriters...))
+		o.names = names
 		t.outline = &o
 	}
 	return rows.Err()

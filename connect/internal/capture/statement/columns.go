@@ -70,7 +70,10 @@ func (s *scanner) atOtherObject() bool {
 
 func (st *Statement) readAddition(s *scanner) {
 	c := Column{To: s.columnName(), Null: true}
+	// With explicit_defaults_for_timestamp=OFF, a TIMESTAMP is NOT NULL unless it is declared otherwise.
+	nullable := !s.is("TIMESTAMP")
 	for s.class != end && !s.is(",", ")") {
+		nullable = nullable || s.is("NULL")
 		if s.take("DEFAULT") {
 			c.Null = c.Null && s.is("NULL")
 			continue
@@ -79,6 +82,7 @@ func (st *Statement) readAddition(s *scanner) {
 		c.Null = c.Null && !s.is("NOT", "AS", "AUTO_INCREMENT", "SERIAL", "PRIMARY")
 		s.skip()
 	}
+	c.Null = c.Null && nullable
 	st.Columns = append(st.Columns, c)
 }
 

@@ -1,0 +1,54 @@
+package jdbc
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// countingWriter has all rows except the missing ones. It notes the ids of the statements of its last transaction.
+type countingWriter struct {
+	writer
+	missing, sent []int64
+	roundTrips    int
+}
+
+func (w *countingWriter) transact(_ context.Context, f func() error) error {
+	w.sent = nil
+	return f()
+}
+
+func (w *countingWriter) send(_ context.Context, all []*statement) error {
+	w.roundTrips++
+	for _, st := range all {
+		id := st.row.fields[0].value.Int()
+		w.sent = append(w.sent, id)
+		if !slices.Contains(w.missing, id) {
+			st.matched = 1
+		}
+	}
+	return nil
+}
+
+func TestUpdatesWithUnchangedValuesShareARoundTrip(t *testing.T) {
+	for roundTrips, missing := range map[int][]int64{1: nil, 2: {99}, 6: {10, 50}} {
+		s, err := newSink(connect.Config{}.With("connection.url", "jdbc:postgresql://127.0.0.1/d", "insert.mode", "upsert"), detachedContext())
+		if err != nil {
+			t.Fatal(err)
+		}
+		db := &countingWriter{writer: s.db, missing: missing}
+		s.db = db
+		table := &target{kind: "TABLE", columns: map[string]columnType{"id": {}, "body": {}}}
+		var all []*statement
+		for id := range int64(100) {
+			fields := []field{{name: "id", key: true, value: connect.Int64Value(id)}, {name: "body", unavailable: true}}
+			all = append(all, &statement{table: table, row: &row{fields: fields}})
+		}
+		err = s.commit(t.Context(), all)
+		if err != nil || db.roundTrips != roundTrips || len(db.sent) != len(all)+len(missing) || !slices.IsSorted(db.sent) {
+			t.Errorf("without the rows %v: %d round trips for the statements %v: %v", missing, db.roundTrips, db.sent, err)
+		}
+	}
+}
