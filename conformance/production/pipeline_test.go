@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"strconv"
 	"strings"
 	"sync"
@@ -40,7 +41,11 @@ type pipeline struct {
 	stopJoin func()
 }
 
-// row has the columns of both tables.
+// typedValues are the further columns of an item.
+const typedValues = `gen_random_uuid(), true, 9007199254740993, 0.1, 3.50, 0.1900, '2026-03-04', '00:02:00.000001',
+	'2026-03-04 01:02:03.000004', now(), '1 month 2 days 2 hours', '\xdeadbeef', '{tea,"a,b",NULL}', '{"a": [1.10, null]}'`
+
+// row has the columns that the join and the search index are checked for.
 type row struct {
 	ID, Maker int
 	Name      string
@@ -53,17 +58,12 @@ func startPipeline(s *site) *pipeline {
 	p := &pipeline{site: s, search: search, indexed: indexed, stateDir: s.t.TempDir()}
 	p.db = must(pgx.Connect(s.t.Context(), database.String()))
 	s.t.Cleanup(func() { p.db.Close(context.Background()) })
-	must(p.db.Exec(s.t.Context(), `
-		CREATE TABLE makers (id int PRIMARY KEY, name text);
-		CREATE TABLE items (id int PRIMARY KEY, name text, maker int);
-		CREATE TABLE copied (LIKE items INCLUDING ALL);
+	must(p.db.Exec(s.t.Context(), string(must(os.ReadFile(s.path("tables.sql"))))+`
 		CREATE FUNCTION announce() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NOTIFY copied; RETURN NULL; END';
 		CREATE TRIGGER announce AFTER INSERT OR UPDATE OR DELETE ON copied EXECUTE FUNCTION announce();
 		LISTEN copied;
-		ALTER TABLE makers REPLICA IDENTITY FULL;
-		ALTER TABLE items REPLICA IDENTITY FULL;
 		INSERT INTO makers SELECT n, 'first' FROM generate_series(0, 4) n;
-		INSERT INTO items SELECT n, 'first', n % 5 FROM generate_series(0, 29) n`))
+		INSERT INTO items SELECT n, 'first', n % 5, `+typedValues+` FROM generate_series(0, 29) n`))
 	for _, topic := range []string{itemsTopic, makersTopic, joinedTopic} {
 		s.run(shopUser, "topic create --partitions 2 --config cleanup.policy=compact", topic)
 	}
@@ -77,17 +77,42 @@ func startPipeline(s *site) *pipeline {
 	return p
 }
 
-type primaryKey struct {
+type itemKey struct {
 	ID int `json:"id"`
+}
+
+type makerKey itemKey
+
+// withSchema is a key or a value of JsonConverter.
+type withSchema[T any] struct {
+	Schema  json.RawMessage `json:"schema"`
+	Payload T               `json:"payload"`
+}
+
+func connectCodec[T any](schema string) codec.Codec[T] {
+	whole := codec.JSON[withSchema[T]]()
+	encode := func(dst []byte, payload T) ([]byte, error) {
+		return whole.Append(dst, withSchema[T]{json.RawMessage(schema), payload})
+	}
+	return codec.New(encode, func(src []byte) (T, error) {
+		decoded, err := whole.Decode(src)
+		return decoded.Payload, err
+	})
+}
+
+// keySchema has the bytes that the source writes, because they decide the partition in which a join looks for a key.
+func keySchema(topic string) string {
+	return `{"type":"struct","fields":[{"type":"int32","optional":false,"field":"id"}],"optional":false,"name":"` + topic + `.Key"}`
 }
 
 // catalog joins each item with its maker.
 func catalog(b *streams.Builder) {
-	streams.Use(b, codec.JSON[primaryKey]())
-	streams.Use(b, codec.JSON[row]())
-	items := streams.TableFrom[primaryKey, row](b, itemsTopic)
-	makers := streams.TableFrom[primaryKey, row](b, makersTopic)
-	makerOf := func(_ primaryKey, item row) primaryKey { return primaryKey{item.Maker} }
+	streams.Use(b, connectCodec[itemKey](keySchema(itemsTopic)))
+	streams.Use(b, connectCodec[makerKey](keySchema(makersTopic)))
+	streams.Use(b, connectCodec[row]("null"))
+	items := streams.TableFrom[itemKey, row](b, itemsTopic)
+	makers := streams.TableFrom[makerKey, row](b, makersTopic)
+	makerOf := func(_ itemKey, item row) makerKey { return makerKey{item.Maker} }
 	join := func(item row, maker row) row {
 		return row{item.ID, item.Maker, item.Name + "/" + maker.Name}
 	}
@@ -127,7 +152,7 @@ func (p *pipeline) changeRows(random *rand.Rand) {
 		case 3, 4, 5:
 			_, err = p.db.Exec(ctx, "INSERT INTO makers VALUES ($1, $2) ON CONFLICT (id) DO UPDATE SET name = $2", maker, name)
 		default:
-			_, err = p.db.Exec(ctx, "INSERT INTO items VALUES ($1, $2, $3) ON CONFLICT (id) DO UPDATE SET name = $2, maker = $3",
+			_, err = p.db.Exec(ctx, "INSERT INTO items VALUES ($1, $2, $3, "+typedValues+") ON CONFLICT (id) DO UPDATE SET name = $2, maker = $3",
 				item, name, maker)
 		}
 		require(p.t, err)
@@ -136,6 +161,7 @@ func (p *pipeline) changeRows(random *rand.Rand) {
 
 // check does not report a timeout as one, because it may be a loss.
 func (p *pipeline) check() {
+	const wholeRows = "SELECT id, maker, t::text FROM "
 	items := p.query("SELECT id, maker, name FROM items")
 	joined := p.query("SELECT i.id, maker, concat(i.name, '/', m.name) FROM items i JOIN makers m ON m.id = maker")
 	for _, end := range []struct {
@@ -144,7 +170,7 @@ func (p *pipeline) check() {
 		read    func() map[int]row
 		changes event
 	}{
-		{"the JDBC sink", items, func() map[int]row { return p.query("SELECT id, maker, name FROM copied") }, p.copied},
+		{"the JDBC sink", p.query(wholeRows + "items t"), func() map[int]row { return p.query(wholeRows + "copied t") }, p.copied},
 		{"the Elasticsearch sink", items, p.documents, p.indexed},
 		{"the join", joined, p.joined, p.commits(joinedTopic)},
 	} {
@@ -185,13 +211,13 @@ func (p *pipeline) joined() map[int]row {
 		"--format", `{"key":%k,"value":%v}\n`)
 	for line := range strings.Lines(out) {
 		var record struct {
-			Key   primaryKey
-			Value *row
+			Key   withSchema[itemKey]
+			Value *withSchema[row]
 		}
 		require(p.t, json.Unmarshal([]byte(line), &record))
-		delete(rows, record.Key.ID)
+		delete(rows, record.Key.Payload.ID)
 		if record.Value != nil {
-			rows[record.Key.ID] = *record.Value
+			rows[record.Key.Payload.ID] = record.Value.Payload
 		}
 	}
 	return rows

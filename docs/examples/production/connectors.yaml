@@ -1,4 +1,4 @@
-# The team shop captures two PostgreSQL tables, and copies one to a table and a search index.
+# The team shop captures two PostgreSQL tables of tables.sql, and copies one to a table and a search index.
 # secrets/shop.properties has the JAAS line of the user shop-connect, and secrets/systems.properties the other systems' addresses.
 apiVersion: kafka.strimzi.io/v1
 kind: KafkaConnector
@@ -16,6 +16,9 @@ spec:
     publication.autocreate.mode: filtered
     table.include.list: public.items,public.makers
     topic.prefix: shop.db
+    # As strings, an interval keeps its months and days, and a decimal is readable in the search index.
+    interval.handling.mode: string
+    decimal.handling.mode: string
     transforms: row
     transforms.row.type: io.debezium.transforms.ExtractNewRecordState
     # With "tombstone", the JSON converter would write a deletion as the text null, which is not a tombstone.
@@ -28,17 +31,16 @@ apiVersion: kafka.strimzi.io/v1
 kind: KafkaConnector
 metadata: {name: shop.copy}
 spec:
-  class: io.confluent.connect.jdbc.JdbcSinkConnector
+  class: io.debezium.connector.jdbc.JdbcSinkConnector
   tasksMax: 2
   config:
     topics: shop.db.public.items
     connection.url: ${file:secrets/systems.properties:jdbc}
-    connection.user: ${file:secrets/systems.properties:user}
+    connection.username: ${file:secrets/systems.properties:user}
     connection.password: ${file:secrets/systems.properties:password}
-    table.name.format: copied
+    collection.name.format: copied
     insert.mode: upsert
-    pk.mode: record_key
-    pk.fields: id
+    primary.key.mode: record_key
     delete.enabled: true
     consumer.override.sasl.jaas.config: ${file:secrets/shop.properties:jaas}
 ---
@@ -51,6 +53,7 @@ spec:
     topics: shop.db.public.items
     connection.url: ${file:secrets/systems.properties:search}
     schema.ignore: true
+    replace.null.with.default: false
     behavior.on.null.values: delete
     transforms: id
     transforms.id.type: org.apache.kafka.connect.transforms.ExtractField$Key
