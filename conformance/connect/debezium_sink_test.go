@@ -26,7 +26,7 @@ var commonCases = map[string]func(*testing.T, anyDatabase){
 	"ChangeEvents": testChangeEvents, "Unavailable": testUnavailableValues, "KeysInHeaders": testKeysInHeaders,
 	"FirstRecord": testFirstRecord, "ReplayedEvents": testReplayedEvents, "Truncation": testTruncation,
 	"SplitKeyChange": testSplitKeyChange, "ConcurrentTasks": testConcurrentTasks, "DroppedTask": testDroppedTask,
-	"Defaults": testDefaults,
+	"Defaults": testDefaults, "ExistingColumns": testExistingColumns, "IntendedText": testIntendedText, "MissingRows": testMissingRows,
 }
 
 func debeziumSink(t *testing.T, db anyDatabase, more string) sinkTask {

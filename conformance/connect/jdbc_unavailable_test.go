@@ -58,6 +58,18 @@ func testUnavailableValues(t *testing.T, db anyDatabase) {
 	mentions(t, k.log.String(), "may be that of another row", "column=c0")
 }
 
+// In one batch, some updates without their large values find no row. MySQL joins the two insertions into one statement.
+func testMissingRows(t *testing.T, db anyDatabase) {
+	db.exec("CREATE TABLE shop_t (id INT PRIMARY KEY, c0 TEXT, c1 INT); INSERT INTO shop_t VALUES (1, 'large', 0)")
+	update := func(id, n int32) []sdk.SinkRecord {
+		return changeEvent("u", id, sdk.String("__debezium_unavailable_value"), sdk.Int32(n))
+	}
+	insert := func(id int32) []sdk.SinkRecord { return changeEvent("c", id, sdk.String("new"), sdk.Int32(0)) }
+	debeziumSink(t, db, "delete.enabled=true").Put(slices.Concat(insert(2), insert(3), update(4, 1), update(1, 2), update(5, 3),
+		update(4, 4), update(6, 5), insert(5), changeEvent("d", 6), update(3, 6))...)
+	db.expect("SELECT * FROM shop_t ORDER BY id", "(1,large,2) (2,new,0) (3,new,6) (4,,4) (5,new,0)")
+}
+
 // The default converter of headers changes these keys.
 func testKeysInHeaders(t *testing.T, db anyDatabase) {
 	converter, _ := convert.Simple.New(sdk.Config{}, sdk.ForHeader)

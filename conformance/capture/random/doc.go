@@ -21,7 +21,8 @@
 // With LONG=1, TestDjangoMigrations does the same for a Django project, and TestRareMigrations follows the advice for rare losses.
 //
 // TestRandomPipelines (pipeline_*.go) draws masks, partitions and several consumers of one source: JDBC sinks that upsert, append, archive
-// or share a table, Elasticsearch and S3 on mocks, and SQL's table(). A long run has 70 seeds for each of its three servers.
+// or share a table, Elasticsearch and S3 on mocks, and SQL's table(). Topics expire between its migrations.
+// A long run has 70 seeds for each of its three servers.
 //
 // Without LONG, SEEDS and EVENT, each server gets one seed of its own, which has no row of 250 MB and no upgrade of MySQL.
 // A trial mostly waits, so all servers run at once.

@@ -21,6 +21,7 @@ func TestMigrationsThatNeedAnOperator(t *testing.T) {
 		for name, test := range map[string]func(*pipeline){
 			"LargeTable": (*pipeline).largeTable, "OtherKey": (*pipeline).otherKey, "OwnTable": (*pipeline).ownTable,
 			"Verify": (*pipeline).verifyUnderWrites, "SinkFindings": (*pipeline).sinkFindings, "HiddenColumns": (*pipeline).hiddenColumns,
+			"SwappedColumn": (*pipeline).swappedColumn, "FailedSink": (*pipeline).failedSink, "KeptDeletions": (*pipeline).keptDeletions,
 		} {
 			site.run(t, fmt.Sprint(k.from, "/", name), k, seed, test)
 		}
@@ -129,7 +130,10 @@ func (p *pipeline) verifyUnderWrites() {
 			fail(equal, "verify does not print %s:\n%s", want, got)
 		}
 	}
-	p.must("capture", "verify", "--name", p.name, "--repair")
+	got = p.command("capture", "verify", "--name", p.name, "--repair")
+	if got != "" && (!strings.Contains(got, " 5 repaired") || !strings.Contains(got, `too often to be compared: [["a0"`)) {
+		fail(equal, "the repair has failed:\n%s", got)
+	}
 	stop()
 	p.awaitEqual(&migrated{name: "a", columns: []*migratedColumn{{name: "k"}, {name: "day"}, {name: "v"}, {name: "note"}}})
 }

@@ -98,30 +98,75 @@ func (p *pipeline) sinkFindings() {
 	p.sinkStopsSaying("more digits")
 }
 
-// The sink continues without a column that may be an excluded one, and a repair writes that column only once it is confirmed.
+// The source reports the rename of a column that the sink excludes. Neither a later migration nor a repair sends its values.
 func (p *pipeline) hiddenColumns() {
-	sink := p.name + "-sink"
 	p.exec("CREATE TABLE a (id int PRIMARY KEY, ssn int)")
 	p.start("a")
 	p.configureSink("field.exclude.list", "ssn")
 	p.exec("INSERT INTO a VALUES (1, 1)")
-	ids := plain("a")
-	ids.columns = ids.columns[:1]
-	p.awaitEqual(ids)
-	p.exec("ALTER TABLE a DROP COLUMN ssn, ADD COLUMN v int; INSERT INTO a VALUES (2, 2)")
-	p.says(sink, `has left out the column "v"`)
-	p.awaitEqual(ids)
-	got := p.command("capture", "verify", "--repair", "--name", p.name)
-	if !strings.Contains(got, "the sink leaves out the columns") || p.difference(plain("a")) == "" {
+	p.awaitCopy("a", allIDs, "1")
+	p.exec("ALTER TABLE a RENAME COLUMN ssn TO tax")
+	p.says(p.name, `the column "tax" in place of "ssn", which the sink .*-sink hides`)
+	p.exec("ALTER TABLE a ADD v int NOT NULL DEFAULT 5")
+	p.must("connect", "restart", p.name)
+	p.exec("INSERT INTO a (id) VALUES (2)")
+	p.awaitCopy("a", allIDs, "1 2")
+	if got := p.command("capture", "verify", "--repair", "--name", p.name); !strings.Contains(got, `but not "tax"`) {
 		fail(reported, "the repair has not refused the table:\n%s", got)
 	}
-	p.configureSink("transforms.confirm.type", "ReplaceField$Value")
-	p.configureSink("transforms.confirm.renames", "v:v")
-	p.configureSink("transforms.confirm.replace.null.with.default", "false")
-	p.configureSink("transforms", "confirm")
+	p.configureSink("field.exclude.list", "ssn,tax")
+	p.await("the finding has survived", func() bool { return p.followAdvice("a") })
+	p.awaitNoFinding()
+	p.must("capture", "verify", "--name", p.name)
+	p.awaitCopy("a", "SELECT count(tax) FROM %s", "0")
+}
+
+// An excluded work column takes the place of a published one.
+func (p *pipeline) swappedColumn() {
+	p.exec("CREATE TABLE a (id int PRIMARY KEY, v int, v_work bigint); INSERT INTO a VALUES (1, 1, 1), (2, 2, 2)")
+	p.start("a", "column.exclude.list=.*_work")
+	p.awaitEqual(plain("a"))
+	p.exec("ALTER TABLE a DROP v; ALTER TABLE a RENAME COLUMN v_work TO v; UPDATE a SET v = 9 WHERE id = 1")
+	p.says(p.name, "no longer matches the former name")
+	p.await("verify names the column", func() bool {
+		return strings.Contains(p.command("capture", "verify", "--name", p.name), "former name or type: v.")
+	})
+	p.configure(p.name, "column.exclude.list", "")
 	p.must("capture", "verify", "--repair", "--name", p.name)
 	p.awaitEqual(plain("a"))
-	p.sinkStopsSaying("has left out")
+}
+
+// A stale row fails the task. The sink also has the topic of a dropped table, and the settings of a transform that it does not use.
+// Neither keeps a repair from deleting that row.
+func (p *pipeline) failedSink() {
+	const table = "CREATE TABLE %s (id int PRIMARY KEY, v int UNIQUE); INSERT INTO %[1]s VALUES (%d, 1)"
+	p.exec(table, "a", 1)
+	p.exec(table, "b", 1)
+	p.execOn(p.sink, table, p.copyOf("a"), 2)
+	p.start("a,b")
+	p.await("the snapshot has ended", func() bool { return p.worker.explain(p.name).copied() })
+	p.exec("DROP TABLE b")
+	p.configureSink("collection.name.format", p.copyOf("${source.table}"))
+	p.configureSink("transforms.unused.delete.handling.mode", "drop")
+	p.verifyFailsWith(`extra      ["2"]`, "A task of the sink had failed")
+	p.must("capture", "verify", "--repair", "--name", p.name)
+	p.restartSink()
+	p.exec("INSERT INTO a VALUES (3, 3)")
+	p.awaitEqual(plain("a"))
+}
+
+// Whether a row that only the sink has is a difference depends on what the transforms do to a deletion.
+func (p *pipeline) keptDeletions() {
+	p.exec("CREATE TABLE a (id int PRIMARY KEY, v int); INSERT INTO a VALUES (1, 1)")
+	p.start("a")
+	p.awaitEqual(plain("a"))
+	p.execOn(p.sink, "INSERT INTO %s VALUES (2, 2)", p.copyOf("a"))
+	p.configureSink("transforms.row.type", "ExtractNewRecordState")
+	p.configureSink("transforms", "row")
+	p.verifyFailsWith(`extra      ["2"]`)
+	p.configureSink("transforms.row.delete.tombstone.handling.mode", "drop")
+	p.must("capture", "verify", "--repair", "--name", p.name)
+	p.awaitCopy("a", allIDs, "1 2")
 }
 
 func (p *pipeline) keyBecomesUUID() {
@@ -156,6 +201,8 @@ func (p *pipeline) lossyValues() {
 		return strings.Contains(p.worker.explain(p.name).text, "Records lack the generated columns "+p.name+".a.g,")
 	})
 	p.verifyFailsWith(`lossy      ["1"]  v, grid, at, bits`, "does not capture these columns: g.")
+	p.execOn(p.sink, "ALTER TABLE %s ADD g int", p.copyOf("a"))
+	p.verifyFailsWith("which were not compared: g.")
 	p.must("connect", "restart", p.name)
 	p.exec("UPDATE a SET v = 1, grid = NULL, at = NULL, bits = NULL")
 	p.awaitEqual(plain("a"))

@@ -24,6 +24,8 @@ type consumer struct {
 	table        string // of a JDBC sink
 	sources      []string
 	keepsHistory bool     // deleted rows stay
+	exclusive    bool     // no finding excuses a difference in any column
+	readsTopic   bool     // it has only what the topic retains
 	foreign      []string // the rows that another writer has added since the last TRUNCATE
 	// read returns the rows as ID=N. warned: the result itself says that it may be wrong.
 	read func() (rows []string, warned bool)
@@ -72,6 +74,17 @@ func (f *fanOut) jdbcSink(name, table, settings string, sources ...string) consu
 }
 
 func (f *fanOut) mirror() consumer { return f.jdbcSink("mirror", "mirror", mirroring, "a") }
+
+// exclusive is the mirror of the manual, with the source's unique constraint. It hides a column that a migration may drop.
+func (f *fanOut) exclusive() consumer {
+	f.execOn(f.sink, "CREATE TABLE exclusive (id bigint PRIMARY KEY, n bigint UNIQUE)")
+	f.createJDBCSink("exclusive", "exclusive", mirroring+"tables.exclusive=true field.exclude.list=host", "a")
+	return consumer{name: "exclusive", sources: []string{"a"}, exclusive: true, read: func() ([]string, bool) {
+		rows, err := rowsIn(f.sink, "exclusive")
+		check(err)
+		return rows, false
+	}}
+}
 
 // shared writes both tables into one, through one connector or two.
 func (f *fanOut) shared() consumer {
@@ -163,7 +176,7 @@ func readLake(ctx context.Context, bucket *s3client.Client) (rows []string) {
 
 // latest is table() of SQL.
 func (f *fanOut) latest() consumer {
-	return consumer{name: "table", sources: []string{"a"}, read: func() (rows []string, warned bool) {
+	return consumer{name: "table", sources: []string{"a"}, readsTopic: true, read: func() (rows []string, warned bool) {
 		out, notes := f.client("sql", "select after.id as id, after.n as n from table("+f.topicOf("a")+")", "-o", "json")
 		for line := range strings.Lines(out) {
 			rows = append(rows, rowOfJSON(line))

@@ -1,12 +1,16 @@
 package random
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/conformance/mysqlserver"
 	"github.com/millrace-io/millrace/conformance/process"
@@ -19,6 +23,7 @@ import (
 //  1. No masked or excluded value is in a topic.
 //  2. No copy lacks a row that it is meant to keep, whatever the findings say.
 //  3. Each copy is right, or a lasting finding says that it may not be. No finding is an excuse while DDL has changed no row.
+//  4. An exclusive mirror equals the source in every column that no setting hides, also after its topic has expired.
 func TestRandomPipelines(t *testing.T) {
 	products := []mysqlserver.Product{postgreSQL, mysqlserver.MariaDB, mysqlserver.MySQL8}
 	first, seeds := testrun.Seed(t), setting(t, "SEEDS", 70)
@@ -34,11 +39,12 @@ func TestRandomPipelines(t *testing.T) {
 	}
 }
 
-// fanOut is a source with several consumers. Its tables have the columns id, n and a secret. Migrations change the table a; the rows
-// of b share some sinks with it. No id and no value of n is used twice.
+// fanOut is a source with several consumers. Its tables have the columns id, n, host, label and a secret. Migrations change the table a;
+// the rows of b share some sinks with it. No id is used twice.
 type fanOut struct {
 	*pipeline
-	secret    string // the present name of that column in a
+	secret    string   // the present name of that column in a
+	public    []string // the further columns of a that no setting hides
 	protected bool
 	counter   int
 	rewritten bool     // DDL has changed or removed rows
@@ -52,19 +58,27 @@ const secretValue = "top-secret"
 func (f *fanOut) run() {
 	defer f.deleteSinks()
 	f.secret = "secret"
+	f.public = []string{"label"}
+	if !f.source.isPostgres() {
+		f.exec("SET explicit_defaults_for_timestamp = %s, sql_mode = ''", pick(f.random, "ON", "OFF"))
+	}
 	for _, table := range []string{"a", "b"} {
-		f.exec("CREATE TABLE %s (id int PRIMARY KEY, n int, secret varchar(99))", table)
+		f.exec("CREATE TABLE %s (id int PRIMARY KEY, n int UNIQUE, host int DEFAULT 1, label int DEFAULT 2, secret varchar(99))", table)
 		for range 12 {
 			f.insertRow(table)
 		}
 	}
-	settings := []string{"topic.creation.default.partitions=" + pick(f.random, "1", "1", "3")}
+	partitions := pick(f.random, "1", "1", "3")
+	settings := []string{"topic.creation.default.partitions=" + partitions}
 	if rule := pick(f.random, "", "column.exclude.list", "column.mask.with.4.chars", "column.mask.hash.v2.MD5.with.salt.x"); rule != "" {
 		settings, f.protected = append(settings, rule+`=.*\.secret`), true
 	}
 	f.startSource("a,b", settings...)
 	for _, i := range f.random.Perm(len(consumerKinds))[:4] {
 		f.consumers = append(f.consumers, consumerKinds[i](f))
+	}
+	if partitions == "1" {
+		f.consumers = append(f.consumers, f.exclusive())
 	}
 	f.settle()
 	for _, c := range f.consumers {
@@ -77,7 +91,10 @@ func (f *fanOut) run() {
 			f.consumers[i].foreign = f.writeForeignRows(c)
 		}
 	}
-	for _, i := range f.random.Perm(len(fanOutSteps))[:3] {
+	for _, i := range f.random.Perm(len(fanOutSteps))[:4] {
+		if f.random.IntN(3) == 0 {
+			f.expireTopic()
+		}
 		step, stopped := fanOutSteps[i], f.random.IntN(5) == 0
 		if stopped {
 			f.must("connect", "stop", f.name)
@@ -118,6 +135,9 @@ var fanOutSteps = []struct {
 	{true, func(f *fanOut) { f.widen("id") }},
 	{true, func(f *fanOut) { f.widen("n") }},
 	{true, (*fanOut).renameSecret},
+	{true, (*fanOut).swapColumn},
+	{true, (*fanOut).dropHostAndRenameLabel},
+	{true, (*fanOut).addTimestamp},
 	{true, (*fanOut).rebuild},
 	{true, (*fanOut).rebuild},
 	{true, func(f *fanOut) {
@@ -127,6 +147,49 @@ var fanOutSteps = []struct {
 			f.consumers[i].foreign = nil
 		}
 	}},
+}
+
+// expireTopic does what retention does to the topic of a, once the sinks have read it.
+func (f *fanOut) expireTopic() {
+	admin, err := kadm.NewOptClient(kgo.SeedBrokers(f.broker))
+	check(err)
+	defer admin.Close()
+	ends, err := admin.ListEndOffsets(f.t.Context(), f.topicOf("a"))
+	check(err)
+	read := ends.Offsets()
+	for _, c := range f.consumers {
+		if c.readsTopic {
+			continue
+		}
+		committed, err := admin.FetchOffsets(f.t.Context(), "connect-"+f.name+"-"+c.name)
+		check(err)
+		for partition, end := range read[f.topicOf("a")] {
+			end.At = min(end.At, max(0, committed[end.Topic][partition].At))
+			read[end.Topic][partition] = end
+		}
+	}
+	f.steps = append(f.steps, fmt.Sprint("records expire up to ", read))
+	deleted, err := admin.DeleteRecords(f.t.Context(), read)
+	check(cmp.Or(err, deleted.Error()))
+	f.consumers = slices.DeleteFunc(f.consumers, func(c consumer) bool { return c.readsTopic })
+}
+
+// swapColumn changes the type of a column online, through a work column.
+func (f *fanOut) swapColumn() {
+	f.exec("ALTER TABLE a ADD work bigint; UPDATE a SET work = id")
+	f.exec("ALTER TABLE a DROP %s; ALTER TABLE a RENAME COLUMN work TO %[1]s", f.public[0])
+}
+
+// dropHostAndRenameLabel looks to a sink like a rename of the column that it hides.
+func (f *fanOut) dropHostAndRenameLabel() {
+	f.exec("ALTER TABLE a RENAME COLUMN label TO region; ALTER TABLE a DROP host")
+	f.public[0] = "region"
+}
+
+// addTimestamp fills all rows if MySQL has explicit_defaults_for_timestamp=OFF.
+func (f *fanOut) addTimestamp() {
+	f.exec("ALTER TABLE a ADD touched TIMESTAMP")
+	f.public = append(f.public, "CASE WHEN touched IS NOT NULL THEN 1 END")
 }
 
 func (f *fanOut) widen(column string) {
@@ -146,7 +209,7 @@ func (f *fanOut) renameSecret() {
 	}
 }
 
-// rebuild swaps in a copy that lacks some rows, and in which the secret may have another name.
+// rebuild swaps in a copy that lacks some rows, and in which the secret may have another name. One row gets a new id.
 func (f *fanOut) rebuild() {
 	if f.source.isPostgres() {
 		f.exec("CREATE TABLE staged (LIKE a INCLUDING ALL)")
@@ -162,7 +225,11 @@ func (f *fanOut) rebuild() {
 		f.exec(rename, f.secret, name)
 		f.secret = name
 	}
-	f.exec("INSERT INTO staged SELECT * FROM a WHERE MOD(id, 4) > 0; DROP TABLE a; ALTER TABLE staged RENAME TO a")
+	f.exec("INSERT INTO staged SELECT * FROM a WHERE MOD(id, 4) > 0")
+	if ids := idsOf(f.sourceRows("staged")); ids != nil {
+		f.exec("UPDATE staged SET id = %d WHERE id = %s", f.next(), ids[0])
+	}
+	f.exec("DROP TABLE a; ALTER TABLE staged RENAME TO a")
 }
 
 func (f *fanOut) next() int {
@@ -252,10 +319,25 @@ func (f *fanOut) judge(c consumer) string {
 	if lost := lacks(idsOf(got), kept); len(lost) > 0 {
 		return fmt.Sprintf("lacks the rows %v", lost)
 	}
-	if right || f.rewritten && (warned || f.hasFinding(f.name+"-"+c.name) || f.hasFinding(f.name)) {
+	if right && c.exclusive {
+		return f.withheldColumn(c)
+	}
+	if right || (f.rewritten && !c.exclusive && (warned || f.hasFinding(f.name+"-"+c.name) || f.hasFinding(f.name))) {
 		return ""
 	}
 	return fmt.Sprintf("has %v without a finding, and the source %v", got, want)
+}
+
+// withheldColumn describes a public column whose values a copy lacks, or returns "".
+func (f *fanOut) withheldColumn(c consumer) string {
+	for _, column := range f.public {
+		want, err := f.source.cells("a", "id", column, numberForm)
+		check(err)
+		if got, err := f.sink.cells(c.name, "id", column, numberForm); !slices.Equal(got, want) {
+			return fmt.Sprintf("has %v for %s, and the source %v (%v)", got, column, want, err)
+		}
+	}
+	return ""
 }
 
 // aboutRows matches the lasting findings that say that rows are stale or doubled.

@@ -65,7 +65,7 @@ func (p *pipeline) routedTruncations() {
 }
 
 // An application has added a row to the copy of a, has overwritten one, and has reused the key of a deleted one.
-// The topic takes several steps to read.
+// These stay, until the sink declares the table its own. The topic takes several steps to read.
 func (p *pipeline) replacedTable() {
 	rows := make([]string, 4500)
 	for i := range rows {
@@ -83,4 +83,7 @@ func (p *pipeline) replacedTable() {
 	}
 	p.says(p.name+"-sink", "_a may keep rows")
 	p.sinkStopsSaying("_b may keep rows")
+	p.configureSink("tables.exclusive", "true")
+	p.exec("DROP TABLE a; CREATE TABLE a (id int PRIMARY KEY); INSERT INTO a VALUES (10)")
+	p.awaitCopy("a", allIDs, "10")
 }
