@@ -81,11 +81,19 @@ func queryAbout(ctx context.Context, k *mywire.Conn, tables []relation, query st
 	return all, nil
 }
 
-// outlines returns the columns and keys of many tables with one query. They lack defaults and the order of a key, and DDL may have
+// outlines returns the columns and keys of many tables with two queries. They lack defaults and the order of a key, and DDL may have
 // come between their rows, so no record is made from them.
 func outlines(ctx context.Context, k *mywire.Conn, tables []relation) (map[relation]*definition, error) {
 	rows, err := queryAbout(ctx, k, tables, `SELECT table_schema, table_name, column_name, column_type, character_set_name, collation_name,
 		column_key FROM information_schema.columns WHERE true`)
+	if err != nil {
+		return nil, err
+	}
+	versioned, err := queryAbout(ctx, k, tables,
+		"SELECT table_schema, table_name FROM information_schema.tables WHERE table_type LIKE '%VERSIONED'")
+	if err != nil {
+		return nil, err
+	}
 	all := map[relation]*definition{}
 	for _, r := range tables {
 		all[r] = &definition{relation: r, mariaDB: k.MariaDB()}
@@ -99,7 +107,10 @@ func outlines(ctx context.Context, k *mywire.Conn, tables []relation) (map[relat
 		declared := mytypes.Declaration{Name: row[2], Type: row[3], Charset: row[4], Collation: row[5], MariaDB: d.mariaDB}
 		d.columns = append(d.columns, declared.Attribute())
 	}
-	return all, err
+	for _, row := range versioned {
+		all[relation{row[0], row[1]}].versioned = true
+	}
+	return all, nil
 }
 
 const (
