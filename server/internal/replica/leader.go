@@ -219,8 +219,12 @@ func (p *Partition) appendAs(r *role, req *AppendRequest, e *AppendEntry, order 
 
 // await parks the entry when its acknowledgement has to wait. e.waiter.epoch is the leader epoch of the append.
 func (p *Partition) await(req *AppendRequest, e *AppendEntry, position int64) {
+	if req.Acks == 0 {
+		p.noteAckedAlone(position)
+		return
+	}
 	// The role is loaded after the watermark: while this replica has led without a break, the watermark is that of its records.
-	if req.Acks == 0 || p.high.Load() >= position && p.currentRole().since <= e.waiter.epoch {
+	if p.high.Load() >= position && p.currentRole().since <= e.waiter.epoch {
 		return
 	}
 	e.waiter = ackWaiter{partition: p, owner: req, epoch: e.waiter.epoch, position: position, committed: req.Acks == -1}

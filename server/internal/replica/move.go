@@ -409,6 +409,7 @@ func (p *Partition) replaceBy(to *logDir, copied *logdir.Log, r *role, wake *wak
 	next.mu.Lock()
 	next.role.Store(r)
 	next.lead = lead
+	next.ackedAlone.Store(next.log.EndOffset()) // an acknowledgement may still be under way
 	next.unproven.Store(p.unproven.Load())
 	next.uncompared.Store(p.uncompared.Load())
 	next.doubt.Store(p.doubt.Load())
