@@ -107,8 +107,7 @@ func (p *Partition) takeHigh() (moved bool) {
 	if high <= p.high.Load() {
 		return false
 	}
-	p.high.Store(high)
-	p.dir.HighWatermarkMoved()
+	p.commit(high)
 	return true
 }
 

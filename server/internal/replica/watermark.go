@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
 // view is how far a reader sees.
@@ -63,10 +64,18 @@ func (p *Partition) raise() {
 		}
 	case len(r.isr) > 0 && !r.short(p.topic.settings.Load()):
 		if reached := p.position(); reached > p.high.Load() {
-			p.high.Store(reached)
-			p.dir.HighWatermarkMoved()
+			p.commit(reached)
 		}
 	}
+}
+
+// commit raises the high watermark of a leader. The caller holds mu.
+func (p *Partition) commit(high int64) {
+	if invariants.Enabled {
+		invariants.Check(p.checkCommit(high))
+	}
+	p.high.Store(high)
+	p.dir.HighWatermarkMoved()
 }
 
 // advance moves the high watermark after a position has moved, and collects the requests that this releases.

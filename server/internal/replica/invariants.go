@@ -1,0 +1,26 @@
+package replica
+
+import "fmt"
+
+// checkCommit returns an error unless this replica may raise its high watermark to an offset. It is for builds with the tag
+// "invariants". The caller holds mu.
+func (p *Partition) checkCommit(high int64) error {
+	r, problem := p.role.Load(), ""
+	switch {
+	case !r.leading:
+		problem = "it is not the leader"
+	case high <= p.high.Load():
+		problem = "that is no increase"
+	case r.linked(): // the log has the epochs of its source, and is truncated under its leader
+	case high > p.log.EndOffset():
+		problem = fmt.Sprintf("its log ends at %d", p.log.EndOffset())
+	case p.log.LastEpoch() > r.epoch:
+		problem = fmt.Sprintf("its log has the leader epoch %d", p.log.LastEpoch())
+	case p.lead != nil && high > p.log.StartOffset() && !p.lead.Reached(high):
+		problem = "a follower that may be in the ISR lacks records below that"
+	}
+	if problem == "" {
+		return nil
+	}
+	return fmt.Errorf("%s moves its high watermark from %d to %d in leader epoch %d, but %s", p.tp(), p.high.Load(), high, r.epoch, problem)
+}
