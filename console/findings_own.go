@@ -64,7 +64,11 @@ func groupFindings(all []*group, err error, report *health.Report) (list []findi
 			state = "leaves records unread"
 		}
 		text := fmt.Sprintf("group %s %s. %s", g.Name, state, strings.TrimSuffix(g.Finding.Reason, "."))
-		list = append(list, finding.New(groupCodes[g.Finding.Condition], finding.Subject("group", g.Name), text))
+		f := finding.New(groupCodes[g.Finding.Condition], finding.Subject("group", g.Name), text)
+		if strings.HasPrefix(g.Name, "connect-") && f.Code == finding.GroupNotRead {
+			f.Remedy = "The group is named like that of a sink connector. Resume or restart the connector; `millrace connect list` shows its state."
+		}
+		list = append(list, f)
 	}
 	if report.Reporting {
 		for i := range list {

@@ -89,6 +89,8 @@ func (c *Console) listGroups(r *call) (any, error) {
 		Total   int         `json:"total"`
 		Lag     int64       `json:"lag"`
 		Workers bool        `json:"workers"` // a group of Connect workers has members
+		// Uncommitted is the part of Lag in partitions without a committed offset, which the findings of the brokers may leave out.
+		Uncommitted int64 `json:"uncommitted"`
 	}
 	v.Groups = []groupLine{}
 	attention := r.URL.Query().Get("attention") == "true"
@@ -97,6 +99,11 @@ func (c *Console) listGroups(r *call) (any, error) {
 			continue
 		}
 		v.Total, v.Lag = v.Total+1, v.Lag+*cmp.Or(g.Lag, new(int64))
+		for _, o := range g.Offsets {
+			if o.Committed == nil && o.Lag != nil {
+				v.Uncommitted += *o.Lag
+			}
+		}
 		if f := g.Finding; !attention || f != nil && !f.Healthy() {
 			v.Groups = append(v.Groups, g.groupLine)
 		}

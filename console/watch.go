@@ -2,6 +2,7 @@ package console
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -177,6 +178,9 @@ func (w *watch) sawGroups(all []backlog, now time.Time) {
 		if len(g.Members) == 0 && pace.LastCommit.IsZero() && waited > 0 && waited == now.Sub(pace.Since) {
 			delay[g.Name] = math.NaN() // the backlog is older than the first sample, by an unknown time
 		}
+		if len(g.Members) == 0 && waited == 0 && slices.ContainsFunc(g.lags, mayHaveLag) {
+			delay[g.Name] = math.NaN() // a lag of one offset has no measured delay, because it may be the marker of a transaction
+		}
 		allRead, allLag = allRead+read[g.Name], allLag+lag[g.Name]
 		if len(g.lags) == 0 { // its topics are unknown, as when its only member has failed before a commit
 			lag[g.Name], delay[g.Name] = math.NaN(), math.NaN()
@@ -272,3 +276,5 @@ func (w *watch) recent(m measure, name string) *float64 {
 	}
 	return nil
 }
+
+func mayHaveLag(l groups.Lag) bool { return l.Behind == nil || *l.Behind > 0 }

@@ -97,7 +97,7 @@ func TestAnOrderIsFoundAndAStuckGroupExplained(t *testing.T) {
 	p.click("orders")
 	p.see("100 records")
 	p.keys("orderId = 4711\r") // without a click into the field
-	p.see("1 record of 200,000 searched", `"orderId": 4711`)
+	p.see("1 match in 200,000 records", `"orderId": 4711`)
 	if marks := until[[]string](p, "the marks", `[...document.querySelectorAll('.record mark')].map(m => m.textContent)`); len(marks) != 1 || !strings.Contains(marks[0], "4711") {
 		t.Errorf("the list marks %q", marks)
 	}

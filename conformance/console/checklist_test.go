@@ -68,3 +68,24 @@ func TestOverviewDoesNotCountHiddenFindings(t *testing.T) {
 		}
 	}
 }
+
+func TestTheGroupOfAStoppedSink(t *testing.T) {
+	t.Parallel()
+	kafka, web, _ := up(t)
+	run := func(input, line string) {
+		if _, errOut, err := node.Run(t, input, append(strings.Fields(line), "--bootstrap-server", kafka)...); err != nil {
+			t.Fatal(err, errOut)
+		}
+	}
+	run("", "topic create orders -p 1")
+	run("1\n2\n3\n4\n", "produce orders")
+	run("", "consume orders --group connect-archive --count 1")
+	run("", "topic alter orders -p 2")
+	run("1\n2\n3\n", "produce orders -p 1")
+	p := open(t, web)
+	p.visit("/")
+	p.see("3 in partitions without a commit", "Resume or restart the connector")
+	p.gone("group delete")
+	p.visit("/groups")
+	p.see("no consumers")
+}

@@ -114,7 +114,7 @@ func TestTopicFromCreationToDeletion(t *testing.T) {
 
 	p.fill("Search", "BREAD\r")
 	p.gone("ada")
-	p.see("1 record of 2 searched")
+	p.see("1 match in 2 records")
 	until[bool](p, "open the record", `(act([...document.querySelectorAll('button')].map(say).find(n => n.startsWith('Record '))).click(), true)`)
 	p.see(`"id": 12345678901234567890`) // all digits are kept
 	if title := until[string](p, "the title", "document.title"); title != "orders, records · Millrace" {

@@ -43,6 +43,7 @@ const states = { stable: 'good', empty: 'idle', dead: 'bad' } // all others are 
 // A lag of one offset may be a record or the marker of a transaction; only the group's page finds out.
 export const condition = ({ finding, state: word, lag, members }) => finding?.condition === 'up to date' && lag > 0 ? state('near the end', 'idle')
   : finding?.condition === 'reading' && members === 0 ? state('committed recently', 'idle') // by a checkpoint, or by an offset reset
+  : finding?.condition === 'not read' ? state(members > 0 ? 'unassigned partitions' : 'no consumers', 'idle')
   : finding ? state(finding.condition, conditions[finding.condition]) : state(word.toLowerCase(), states[word.toLowerCase()] ?? 'busy')
 
 // lag shows a lag; 0 recedes.

@@ -34,7 +34,8 @@ function totals({ cluster, groups, history }) {
   const brokers = cluster?.brokers ?? [], online = brokers.filter(b => b.online), fullest = Math.max(...brokers.map(b => used(b) ?? -1))
   return numbers(
     ...may('cluster', 'view') ? [['Records in', rate(history?.recent.records), 'a second'], ['Records out', rate(history?.recent.read), 'a second']] : [],
-    ['Lag', count(groups?.lag), groups && link('/groups?sort=-lag', 'of all groups')],
+    ['Lag', count(groups?.lag), groups && link('/groups?sort=-lag',
+      groups.uncommitted > 0 ? `of all groups, ${count(groups.uncommitted)} in partitions without a commit` : 'of all groups')],
     ['Brokers', cluster ? `${online.length} of ${brokers.length}` : '–', 'online', online.length < brokers.length && 'bad'],
     ['Disk', fullest >= 0 ? percent(fullest, 1) : '–', fullest >= 0 && (brokers.length > 1 ? 'of the fullest' : 'used'), fullest > 0.9 && 'bad'])
 }

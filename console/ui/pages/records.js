@@ -106,7 +106,8 @@ function live(page) {
 function results(page, found) {
   const { records, scanned, total, more: rest, problems, notes } = found, searching = page.memory.search !== undefined
   const counted = searching ? h('span', { class: 'state busy', role: 'status' }, `Searching: ${count(scanned)} of ${plural(total, 'record')}`)
-    : records.length > 0 && h('span', { class: 'muted', role: 'status' }, plural(records.length, 'record'), scanned > records.length && ` of ${count(scanned)} searched`)
+    : records.length > 0 && h('span', { class: 'muted', role: 'status' }, scanned > records.length
+      ? `${count(records.length)} ${records.length === 1 ? 'match' : 'matches'} in ${plural(scanned, 'record')}` : plural(records.length, 'record'))
   const where = page.query.get('where'), draft = `select * from ${quoted(page.params.topic)}${where ? ` where ${where}` : ''} limit 100`
   return [
     problems.length > 0 && problem({ message: problems.join('\n') }),
