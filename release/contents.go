@@ -26,6 +26,9 @@ const (
 // packaging/functions.sh lists them too.
 var services = []string{"console", "registry", "connect", "rest-proxy", "backup"}
 
+// hidingUnit keeps the settings of the node hidden from the services.
+const hidingUnit = "millrace-hide"
+
 // contents returns what a tarball and a package have in common.
 func (r *release) contents(ctx context.Context, b *binary) ([]entry, error) {
 	licenses, err := r.licenses(ctx, b)
@@ -55,6 +58,8 @@ func (r *release) copiedFiles() (entries []entry, err error) {
 	files := []copied{
 		example("millrace.service", false),
 		example("server.properties", false),
+		example(hidingUnit+".path", true),
+		example(hidingUnit+".service", true),
 		{"CHANGELOG.md", documents + "/CHANGELOG.md", true},
 	}
 	for _, name := range services {

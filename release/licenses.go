@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,7 +13,7 @@ import (
 
 var licenseName = regexp.MustCompile(`(?i)^(licen[sc]e|copying|notice|patents|unlicense)([-_.](md|txt|mit|apache|bsd)[-.0-9]*)?$`)
 
-// licenses returns Millrace's license, and those of the modules in the binary: most of them require that a copy goes with it.
+// licenses returns Millrace's license and NOTICE, and the licenses of the modules in the binary. Most require that a copy goes with it.
 func (r *release) licenses(ctx context.Context, b *binary) ([]entry, error) {
 	own, err := r.read("LICENSE")
 	if err != nil {
@@ -23,7 +24,14 @@ func (r *release) licenses(ctx context.Context, b *binary) ([]entry, error) {
 			return nil, err
 		}
 	}
-	return under(documents, []entry{{name: "LICENSE", data: own}, {name: "THIRD-PARTY-LICENSES", data: b.notices}}), nil
+	entries := []entry{{name: "LICENSE", data: own}, {name: "THIRD-PARTY-LICENSES", data: b.notices}}
+	switch notice, err := r.read("NOTICE"); {
+	case err == nil:
+		entries = append(entries, entry{name: "NOTICE", data: notice})
+	case !errors.Is(err, os.ErrNotExist): // older commits lack it
+		return nil, err
+	}
+	return under(documents, entries), nil
 }
 
 func (r *release) notices(ctx context.Context, b *binary) ([]byte, error) {

@@ -90,11 +90,11 @@ func (f packageFormat) files(contents []entry) ([]entry, error) {
 		if other, ok := f.renamed[e.name]; ok {
 			entries[i].name = other
 		}
-		if path.Ext(e.name) != ".service" {
+		if ext := path.Ext(e.name); ext != ".service" && ext != ".path" {
 			continue
 		}
 		const local, packaged = "\nExecStart=/usr/local/bin/millrace ", "\nExecStart=/usr/bin/millrace "
-		if !bytes.Contains(e.data, []byte(local)) {
+		if !bytes.Contains(e.data, []byte(local)) && !strings.HasPrefix(path.Base(e.name), hidingUnit) {
 			return nil, fmt.Errorf("%s has no line that begins with %s", e.name, strings.TrimSpace(local))
 		}
 		unit := bytes.Replace(e.data, []byte(local), []byte(packaged), 1)

@@ -84,10 +84,11 @@ func wantProgram(t *testing.T, file unpacked, arch string) {
 
 func checkTarballs(t *testing.T, dist string) {
 	want := strings.Fields(`bin/millrace share/bash-completion/completions/millrace share/doc/millrace/CHANGELOG.md share/doc/millrace/LICENSE
-		share/doc/millrace/THIRD-PARTY-LICENSES share/fish/vendor_completions.d/millrace.fish share/man/man1/millrace.1.gz
+		share/doc/millrace/NOTICE share/doc/millrace/THIRD-PARTY-LICENSES share/fish/vendor_completions.d/millrace.fish share/man/man1/millrace.1.gz
 		share/millrace/backup.properties share/millrace/connect.properties share/millrace/console.properties
 		share/millrace/millrace-backup.service share/millrace/millrace-connect.service
-		share/millrace/millrace-console.service share/millrace/millrace-registry.service share/millrace/millrace-rest-proxy.service
+		share/millrace/millrace-console.service share/millrace/millrace-hide.path share/millrace/millrace-hide.service
+		share/millrace/millrace-registry.service share/millrace/millrace-rest-proxy.service
 		share/millrace/millrace.service share/millrace/registry.properties share/millrace/rest-proxy.properties
 		share/millrace/server.properties share/zsh/site-functions/_millrace`)
 	for i := range want {
@@ -100,7 +101,8 @@ func checkTarballs(t *testing.T, dist string) {
 		}
 		wantProgram(t, files[want[0]], arch)
 		wantText(t, "the completions", files[want[1]].data, "for bash")
-		wantText(t, "the licenses", files[want[4]].data, "github.com/AlekSi/pointer v", "MIT License")
+		wantText(t, "the notice", files[want[4]].data, "Apache Kafka", "uap-core", "trademarks")
+		wantText(t, "the licenses", files[want[5]].data, "github.com/AlekSi/pointer v", "MIT License")
 	}
 }
 
@@ -120,9 +122,11 @@ func checkDeb(t *testing.T, dist string) {
 	wantText(t, "control", control["control"].data, "Package: millrace\n", "Version: 1.4.0\n", "Architecture: arm64\n")
 	wantProgram(t, files["usr/bin/millrace"], "arm64")
 	wantText(t, "the unit", files["usr/lib/systemd/system/millrace.service"].data, "\nExecStart=/usr/bin/millrace server ")
+	wantText(t, "the watch", files["usr/lib/systemd/system/millrace-hide.path"].data, "\nPathChanged=/etc/millrace/server.properties\n")
 	for _, name := range services {
 		unit := files["usr/lib/systemd/system/millrace-"+name+".service"].data
 		wantText(t, "the unit of "+name, unit, "\nExecStart=/usr/bin/millrace "+name, " /etc/millrace/"+name+".properties\n")
+		wantText(t, "the unit of "+name, unit, " millrace-hide.path\n")
 		settings := files["usr/share/millrace/"+name+".properties"].data
 		if name == "backup" { // its only port is that of its metrics
 			wantText(t, "the unit and settings of backup", unit+settings, " --metrics=127.0.0.1:", "\nbackup.url=/var/lib/")

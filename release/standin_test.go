@@ -42,6 +42,9 @@ func standInClone(t *testing.T) string {
 		first = append(first, entry{name: strings.TrimPrefix(name, "../"), data: data})
 	}
 	second := []entry{{name: "cmd/millrace/main.go", data: source}, {name: "CHANGELOG.md", data: []byte("# Changelog\n")}}
+	for _, name := range []string{"NOTICE", "docs/examples/millrace-hide.path", "docs/examples/millrace-hide.service"} {
+		second = append(second, entry{name: name, data: must(os.ReadFile("../" + name))})
+	}
 	for _, service := range services {
 		for _, name := range []string{"millrace-" + service + ".service", service + ".properties"} {
 			name = "docs/examples/" + name
