@@ -2,7 +2,7 @@
 // print with what the page shows. Each page gets a shell, an empty home directory, and a network in which the usual ports are free. It needs root.
 //
 // A block with lines that begin with "$ " is a session: the lines below a command are its output. In other blocks that begin with a command, every
-// line is one. Blocks that name a language are files; conformance/clients runs those of its page. A command without shown output has to succeed. A server, and a command that follows a topic, keep running until the page ends.
+// line or loop is one. Blocks that name a language are files; conformance/clients runs those of its page. A command without shown output has to succeed. A server, and a command that follows a topic, keep running until the page ends.
 //
 // In shown output, "…" matches any text, and ids, times and the widths of columns may differ. A command is repeated for some seconds until its
 // output matches, as a reader repeats one that reports progress.

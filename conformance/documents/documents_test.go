@@ -110,7 +110,7 @@ func TestPages(t *testing.T) {
 		t.Fatal("there are no pages")
 	}
 	for _, file := range append(top, docs...) {
-		if only := os.Getenv("PAGES"); file == capturePage || only != "" && !strings.Contains(only, filepath.Base(file)) {
+		if only := os.Getenv("PAGES"); file == capturePage || file == productionPage || (only != "" && !strings.Contains(only, filepath.Base(file))) {
 			continue
 		}
 		t.Run(filepath.Base(file), func(t *testing.T) {

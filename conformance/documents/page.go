@@ -17,7 +17,7 @@ type step struct {
 
 var (
 	comment  = regexp.MustCompile(`(?s)^<!-- (test|untested):\s(.*?)\s*-->`)
-	commands = regexp.MustCompile(`^(\w+=\S+ )*(millrace|go|cd|curl|echo|printf|install|sudo|kcat|kubectl|docker|python3?|pip|node|npm|java) `)
+	commands = regexp.MustCompile(`^(\w+=\S+ )*(millrace|go|cd|curl|echo|printf|install|sudo|kcat|kubectl|docker|python3?|pip|node|npm|java|export|\w+\(\)) `)
 	heredoc  = regexp.MustCompile(`<<-?\s*'?(\w+)'?`)
 )
 
@@ -73,6 +73,9 @@ func session(lines []string, at int) (steps []step) {
 		}
 		s := step{line: at + i, command: command}
 		end := heredoc.FindStringSubmatch(command)
+		if strings.HasSuffix(command, "; do") {
+			end = []string{command, "done"}
+		}
 		for i+1 < len(lines) && (strings.HasSuffix(lines[i], `\`) || end != nil && lines[i] != end[1]) {
 			i++
 			s.command += "\n" + lines[i]

@@ -36,7 +36,7 @@ stop() { # $LAST is a subshell, which ends after its command
 var lasting = regexp.MustCompile(`millrace (up|server|console|registry|rest-proxy|mirror run|backup run|backup serve)( |$)|--follow|/tail\b|go run |&\s*$`)
 
 // ending matches those of them that end by themselves.
-var ending = regexp.MustCompile(`millrace up (stop|start)-node |backup run .*--once`)
+var ending = regexp.MustCompile(`millrace up (stop|start)-node |backup run .*--once|&\ndone$`)
 
 // startsUp matches the lasting commands that report when they are ready.
 var startsUp = regexp.MustCompile(`millrace up( |$)`)
