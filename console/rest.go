@@ -140,7 +140,7 @@ func (c *Console) fail(w http.ResponseWriter, r *http.Request, err error) {
 func (c *Console) answer(w http.ResponseWriter, r *http.Request, status int, answer any) {
 	text, err := front.Encode(answer)
 	if err != nil {
-		c.cfg.Log.Error("an answer of the console cannot be written", "path", r.URL.Path, "err", err)
+		c.cfg.Log.Error("cannot encode an HTTP response of the console", "path", r.URL.Path, "err", err)
 		http.Error(w, "the answer cannot be written", http.StatusInternalServerError)
 		return
 	}

@@ -23,7 +23,7 @@ func originText(s provenance.Source) string {
 func parseOrigin(text string) (s provenance.Source, err error) {
 	cluster, id, is := strings.Cut(text, "/")
 	if !is {
-		return s, fmt.Errorf("%q is no origin", text)
+		return s, fmt.Errorf("%q is not a valid origin", text)
 	}
 	if s.Cluster, err = url.PathUnescape(cluster); err == nil {
 		s.TopicID, err = url.PathUnescape(id)

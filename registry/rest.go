@@ -271,7 +271,7 @@ func (r *Registry) answer(w http.ResponseWriter, request *http.Request, answer a
 		return
 	}
 	if err := front.WriteJSON(w, status, answer); err != nil {
-		r.cfg.Log.Error("an answer cannot be written", "err", err)
+		r.cfg.Log.Error("cannot encode an HTTP response", "err", err)
 	}
 }
 

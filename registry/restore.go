@@ -93,9 +93,9 @@ func (r *Registry) restore(ctx context.Context) error {
 		j.snapshot.Store(machine.Snapshot())
 	}
 	j.mu.Unlock()
-	j.log.Warn("the registry uses its new topic", "topic", j.topic, "records written back", len(records))
+	j.log.Warn("the registry has switched to the recreated schemas topic", "topic", j.topic, "records written back", len(records))
 	if _, err := prepare(ctx, &r.cfg); err != nil {
-		j.log.Error("the registry will refuse its new topic at the next start", "topic", j.topic, "err", err)
+		j.log.Error("the registry will reject the recreated schemas topic at its next start", "topic", j.topic, "err", err)
 	}
 	return nil
 }

@@ -296,7 +296,7 @@ func (p *Proxy) answer(w http.ResponseWriter, r *http.Request, answer any, err e
 	}
 	text, err := front.Encode(answer)
 	if err != nil {
-		p.cfg.Log.Error("an answer cannot be written", "path", r.URL.Path, "err", err)
+		p.cfg.Log.Error("cannot encode an HTTP response", "path", r.URL.Path, "err", err)
 		http.Error(w, "the answer cannot be written", http.StatusInternalServerError)
 		return
 	}

@@ -157,7 +157,8 @@ func (c *contract) lookForAbsent(image *metadata.Image, now time.Time) {
 			continue
 		}
 		if replicas := replicasOn(image, b.ID); replicas > 0 {
-			c.broken("5,6", "a broker with replicas stays away: start it again, or run `millrace cluster drain` if it has left for good",
+			c.broken("5,6", "a broker with replicas stays away from the cluster: start it again, or run `millrace cluster drain` to "+
+				"decommission it",
 				"broker", b.ID, "replicas", replicas, "for", limit)
 		}
 	}

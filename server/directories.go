@@ -56,7 +56,8 @@ func (s *instance) claimDirectories() (*claimed, error) {
 			unformatted = append(unformatted, dir)
 			continue
 		case err != nil:
-			s.log.Error("a log directory is offline, and the partitions in it with it", "dir", dir, "err", err)
+			s.log.Error("a log directory is offline, so its replicas are unavailable; repair the disk, and restart the node",
+				"dir", dir, "err", err)
 			c.unusable[dir] = err
 			c.lost = append(c.lost, fmt.Sprintf("the log directory %s is offline: %v", dir, err))
 			continue

@@ -126,7 +126,7 @@ func (s *instance) giveUpVote(ctx context.Context) error {
 		}
 		err := s.removeVote(ctx)
 		if err == nil {
-			s.log.Info("this controller has given up its vote in the metadata quorum")
+			s.log.Info("this controller has left the voters of the metadata quorum")
 			return nil
 		}
 		if kafka.CodeOf(err) == kafka.PolicyViolation {
@@ -189,7 +189,7 @@ func (s *instance) unregister(ctx context.Context, n *node) error {
 	ctx, cancel := context.WithTimeout(ctx, retireTimeout)
 	defer cancel()
 	if err := n.broker.Unregister(ctx); err != nil {
-		s.log.Warn("this broker could not unregister; `millrace kafka-cluster unregister` does it", "err", err)
+		s.log.Warn("this broker could not unregister; run `millrace kafka-cluster unregister`", "err", err)
 		return nil
 	}
 	s.log.Info("this broker has unregistered")

@@ -69,7 +69,7 @@ func (c *controllers) found(ctx context.Context, n *node, o quorum.Options) erro
 			s.log.Info("beginning a new cluster with the other controllers", "cluster", s.clusterID)
 			return quorum.TakeSnapshot(s.fs, s.cfg.MetadataLogDir, snapshot)
 		case quorum.Joins:
-			s.log.Info("the cluster has metadata already, and this controller none: it gets it from the others, and has no vote until `add-controller` or "+autoJoinKey+" gives it one", "cluster", s.clusterID)
+			s.log.Info("this empty controller joins an existing cluster as an observer, and has no vote until `add-controller` or "+autoJoinKey+" gives it one", "cluster", s.clusterID)
 			s.at("the metadata is fetched from a controller")
 			return quorum.Join(ctx, o)
 		}
@@ -133,12 +133,13 @@ func (c *controllers) answerFounder(n *node, request *wire.FoundQuorumRequest) *
 	begun, snapshot, err := quorum.FirstSnapshot(c.s.fs, c.s.cfg.MetadataLogDir)
 	switch {
 	case err != nil:
-		c.s.log.Error("cannot tell another controller whether this one has metadata", "err", err)
+		c.s.log.Error("cannot answer another controller's request to bootstrap the metadata quorum", "err", err)
 		r.ErrorCode = kafka.KafkaStorageError
 	case begun:
 		r.Begun, r.Snapshot = true, append(r.Snapshot, snapshot...)
 	case !slices.Equal(request.Controllers, slices.Sorted(slices.Values(c.s.cfg.controllerServers()))):
-		c.s.log.Error("another controller has other controller.quorum.bootstrap.servers; a new cluster begins when all controllers have the same",
+		c.s.log.Error("controller.quorum.bootstrap.servers differs on another controller; a new cluster cannot form until all have the "+
+			"same value",
 			"its", strings.Join(request.Controllers, ","), "these", strings.Join(c.s.cfg.controllerServers(), ","))
 		r.ErrorCode = kafka.InconsistentVoterSet
 	}

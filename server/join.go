@@ -88,13 +88,13 @@ func (c *controllers) join(ctx context.Context, n *node) {
 	if err != nil {
 		if now := err.Error(); now != c.refused {
 			c.refused = now
-			c.s.log.Info("this controller has no vote in the metadata quorum yet, and asks for it again", "err", err)
+			c.s.log.Info("this controller could not join the voters of the metadata quorum; will retry", "err", err)
 		}
 		return
 	}
 	if _, added := request.(*wire.AddRaftVoterRequest); added {
-		c.s.log.Info("this controller has given itself a vote in the metadata quorum")
+		c.s.log.Info("this controller has joined the voters of the metadata quorum")
 	} else {
-		c.s.log.Info("the vote of the disk that this controller had before is removed from the metadata quorum")
+		c.s.log.Info("removed the vote of the disk that was replaced: the previous directory id of this controller is no longer a voter")
 	}
 }

@@ -182,7 +182,7 @@ func (s *instance) listen(n *node, k *socket, handler listener.Handler) *listene
 	for _, accept := range []net.Listener{k.tcp, k.memory} {
 		go func() {
 			if err := l.Serve(accept); err != nil {
-				s.fail(fmt.Errorf("the listener %s has ended: %w", k.cfg.Name, err))
+				s.fail(fmt.Errorf("the listener %s has stopped: %w", k.cfg.Name, err))
 			}
 		}()
 	}

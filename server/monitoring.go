@@ -98,7 +98,7 @@ func (c *Config) certificate() (*tls.Config, error) {
 		return text, set && key != "ssl.client.auth"
 	})
 	if err != nil {
-		return nil, fmt.Errorf("http.listeners speaks TLS: %w", err)
+		return nil, fmt.Errorf("the TLS settings of http.listeners: %w", err)
 	}
 	return own, nil
 }

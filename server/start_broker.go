@@ -118,7 +118,7 @@ func (s *instance) startBroker(ctx context.Context, n *node) error {
 	case <-s.failed:
 		return s.Err()
 	case <-ctx.Done():
-		return fmt.Errorf("the broker was not let in by the controller in time: %w", ctx.Err())
+		return fmt.Errorf("the controller did not register and unfence the broker in time: %w", ctx.Err())
 	}
 }
 

@@ -61,7 +61,7 @@ func (l *tierLocation) check(t *tier.Tier, image *metadata.Image) error {
 		switch named := strings.TrimSpace(string(text)); {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
-			l.log.Warn("cannot read where this broker had its object storage", "err", err)
+			l.log.Warn("cannot read the recorded location of this broker's tiered storage", "err", err)
 		case named == l.location:
 			same++
 		default:
@@ -103,7 +103,7 @@ func (l *tierLocation) probe(t *tier.Tier) string {
 func (l *tierLocation) forget(files []string) {
 	for _, file := range files {
 		if err := l.fs.Remove(file); err != nil {
-			l.log.Warn("cannot remove the name of this broker's previous object storage", "err", err)
+			l.log.Warn("cannot remove the recorded location of this broker's previous tiered storage", "err", err)
 		}
 	}
 }
@@ -116,7 +116,7 @@ func (l *tierLocation) note() {
 	written := false
 	for _, file := range l.files {
 		if err := vfs.WriteFileAtomic(l.fs, file, []byte(l.location+"\n")); err != nil {
-			l.log.Warn("cannot write down where this broker has its object storage", "err", err)
+			l.log.Warn("cannot record the location of this broker's tiered storage", "err", err)
 			continue
 		}
 		written = true

@@ -138,7 +138,8 @@ func (i *instance) follow(polled live.Polled, held map[taskID]*standby) error {
 	}
 	for _, n := range polled.Notices {
 		if n.Kind == live.Failing {
-			i.config.log().Warn("streams: a standby has an error in its changelog", "topic", n.Topic, "partition", n.Partition, "err", n.Err)
+			i.config.log().Warn("streams: a standby task cannot read its changelog",
+				"topic", n.Topic, "partition", n.Partition, "err", n.Err)
 		}
 	}
 	fetches, logs := polled.Fetches, map[string]map[int32]*standby{}

@@ -50,7 +50,7 @@ func appendHash(dst []byte, version byte, h hashed, middle ...byte) []byte {
 	return append(append(append(dst, version), middle...), h.V[:]...)
 }
 
-var errShortHop = errors.New("a record between the tasks of a join by foreign key is cut short")
+var errShortHop = errors.New("a subscription record of a foreign-key join is truncated")
 
 // subscription is what the left side sends:
 //

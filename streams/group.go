@@ -142,7 +142,7 @@ func (c windowCodec[K]) Append(dst []byte, w Windowed[K]) ([]byte, error) {
 func (c windowCodec[K]) Decode(src []byte) (w Windowed[K], err error) {
 	at := len(src) - c.windowBytes()
 	if at < 0 {
-		return w, errors.New("a key with a window is cut short")
+		return w, errors.New("a windowed key is truncated")
 	}
 	w.Start = int64(binary.BigEndian.Uint64(src[len(src)-8:]))
 	w.End = w.Start + c.size

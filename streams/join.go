@@ -248,7 +248,7 @@ func wait(s *state.KeyValues, key []byte, left bool, value []byte, time int64) e
 
 // waited reads such a list.
 func waited(list []byte, each func(value []byte) error) error {
-	broken := errors.New("a list of records that wait for a partner is cut short")
+	broken := errors.New("the stored list of unmatched join records is truncated")
 	if len(list) < 5 || list[0] != 1 {
 		return broken
 	}

@@ -130,7 +130,7 @@ func (i *instance) lookUp(ctx context.Context, inputs []*input) *lookup {
 			}
 			if ctx.Err() == nil && time.Since(warned) > time.Minute {
 				warned = time.Now()
-				i.config.log().Warn("streams: a task waits, because the end of an input is unknown", "cause", err)
+				i.config.log().Warn("streams: a task waits, because it cannot fetch the end offset of an input partition", "cause", err)
 			}
 		}
 	}()

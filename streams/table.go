@@ -350,7 +350,7 @@ func changes[V any](b *Builder, value codec.Codec[V], topic string) codec.Codec[
 		case 2:
 			size, n := binary.Varint(body)
 			if n <= 0 || size < 0 || size > int64(len(body)-n) {
-				return c, errors.New("a change of a table is cut short")
+				return c, errors.New("a serialized table update is truncated")
 			}
 			var err2 error
 			c.New, err = decode(body[n : n+int(size)])

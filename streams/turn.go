@@ -129,7 +129,8 @@ func (w *worker) take(ctx context.Context, t *running, late *atomic.Bool) (taken
 		if in.holds() {
 			in.advanceClock(in.headTime())
 			if in.order.full() {
-				w.app.warn(in.topic, "streams: too many repartitioned records wait, so some are processed early", "topic", in.topic, "partition", in.partition)
+				w.app.warn(in.topic, "streams: the reorder buffer of a repartition topic is full, so some records are processed ahead "+
+					"of the watermark", "topic", in.topic, "partition", in.partition)
 			}
 		}
 		if err := t.step(in.message()); err != nil {

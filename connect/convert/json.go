@@ -341,7 +341,7 @@ func (m *meter) decimalOf(where string, scale int, v connect.Value) (connect.Val
 	}
 	unscaled, ok := new(big.Int).SetString(whole+fraction, 10)
 	if !ok {
-		return v, fmt.Errorf("%s is %.40s, which is no number", where, text)
+		return v, fmt.Errorf("%s is %.40s, which is not a number", where, text)
 	}
 	power := scale - len(fraction) + shift
 	if max(power, -power) > 20_000 { // the scale comes with the record

@@ -307,7 +307,7 @@ func (o *protoValues) message(s *connect.Schema, m protoreflect.Message) (connec
 			year, month, day := int(number(1)), time.Month(number(2)), int(number(3))
 			t := time.Date(year, month, day, 0, 0, 0, 0, time.UTC)
 			if year < 1 || year > 9999 || t.Month() != month || t.Day() != day {
-				return connect.Value{}, fmt.Errorf("%d-%d-%d is no date", year, month, day)
+				return connect.Value{}, fmt.Errorf("%d-%d-%d is not a valid date", year, month, day)
 			}
 			return connect.Int32Value(int32(t.Unix() / 86400)), nil
 		case protoTime:

@@ -111,7 +111,7 @@ func (s *Settings) watch(path string, seconds float64, load func(*openFile) erro
 			return
 		}
 		if err := look(); err != nil {
-			slog.Warn("a pipeline cannot read a file again, and keeps what it read before", "error", err)
+			slog.Warn("a pipeline cannot reload a file, and keeps its previous content", "error", err)
 		}
 		last = time.Now()
 	}, look()

@@ -143,7 +143,7 @@ func TestEventRouter(t *testing.T) {
 		{"d", "", "x", "-"}, {"", "", "x", "-"}, {"u", "", "x", "-"},
 		{"u", "debezium.op.invalid.behavior=fatal", "x", `the outbox row {"id":7} was updated`},
 		{"c", "table.field.event.timestamp=at; table.field.event.payload.id=id", "x", `7 "x" id=7 at 5`},
-		{"c", "table.field.event.timestamp=id", "x", "no timestamp"},
+		{"c", "table.field.event.timestamp=id", "x", "not a timestamp"},
 		{"c", "table.field.event.id=uuid", "x", "table.field.event.id is uuid, but shop.t1.Value has no such column"},
 		{"c", "route.topic.regex=o(.*); route.topic.replacement=a$1", "x", "arder "},
 		{"c", "route.topic.replacement=", "x", "names no topic"},

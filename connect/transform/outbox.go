@@ -195,7 +195,7 @@ func (o *outbox) timeOf(row, event connect.Datum) (at time.Time, err error) {
 	case "io.debezium.time.ZonedTimestamp", "io.debezium.time.IsoTimestamp":
 		return time.Parse(time.RFC3339Nano, d.Str())
 	}
-	return at, fmt.Errorf("%s is %s, which is no timestamp", o.time.setting, o.time.name)
+	return at, fmt.Errorf("%s is %s, which is not a timestamp", o.time.setting, o.time.name)
 }
 
 // place puts the additional columns into the headers and the partition, and returns those for the envelope.

@@ -49,7 +49,7 @@ func openCrashes(file string, log *slog.Logger) *crashes {
 		err = json.Unmarshal(text, &c.counts)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		log.Warn("ignoring the counts of crashes", "file", file, "err", err)
+		log.Warn("ignoring the unreadable file that counts worker crashes by connector", "file", file, "err", err)
 	}
 	if err != nil || c.counts == nil {
 		c.counts = map[string]int{}
@@ -133,7 +133,7 @@ func (c *crashes) save() {
 		}
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		c.log.Warn("cannot write the counts of crashes", "file", c.file, "err", err)
+		c.log.Warn("cannot write the file that counts worker crashes by connector", "file", c.file, "err", err)
 	}
 }
 

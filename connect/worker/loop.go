@@ -104,7 +104,7 @@ func (w *Worker) carryOut(effect herder.Effect) {
 		})
 	case herder.Level:
 		if _, err := w.levels.Set(e.Logger, e.Level); err != nil {
-			w.log.Warn("the level of a logger stays", "logger", e.Logger, "err", err)
+			w.log.Warn("cannot change the level of a logger", "logger", e.Logger, "err", err)
 		}
 	case herder.Skipped:
 		w.log.Warn("ignoring a record of the config topic", "err", e.Err)

@@ -109,7 +109,7 @@ func (w *Worker) stop(e herder.Stop) {
 		case <-r.done:
 		case <-timeout.C:
 			r.events.Add("it did not stop in time, and was left to itself", "timeout", w.stopTimeout())
-			w.log.Error("a task does not stop", "unit", e.Unit.String())
+			w.log.Error("a task did not stop within task.shutdown.graceful.timeout.ms", "unit", e.Unit.String())
 		}
 		r.put(store.Unassigned, "")
 		w.flushStatuses() // or it comes behind that of the next owner
@@ -188,7 +188,7 @@ func (w *Worker) stopAll() {
 				r.put(store.Unassigned, "")
 			}
 		case <-timeout.C:
-			w.log.Error("a task does not stop", "unit", r.unit.String())
+			w.log.Error("a task did not stop within task.shutdown.graceful.timeout.ms", "unit", r.unit.String())
 			return
 		}
 	}
@@ -390,7 +390,8 @@ func (r *run) once(attempt context.Context, end context.CancelCauseFunc) error {
 	}
 	r.secrets.learn(r.w.providers, r.props, props)
 	if names := r.w.unknownProviders(r.props); len(names) > 0 {
-		const what = "the connector names config providers of its own, which do not act; references to them stay as they are written: only the worker's file names providers"
+		const what = "ignoring config.providers of a connector, so references to them are not resolved; declare providers in the " +
+			"worker's properties"
 		r.events.Add(what, "providers", strings.Join(names, ", "))
 		r.w.log.Warn(what, "connector", r.unit.Connector, "providers", names)
 	}

@@ -160,7 +160,7 @@ func TestAConnectorHasTheWorkersConfigProviders(t *testing.T) {
 	await(t, "the old connector", func() bool {
 		_, status := n.call("GET", "/connectors/old/status", "")
 		_, explained := n.call("GET", "/connectors/old/explain", "")
-		return strings.Count(status, "RUNNING") == 2 && strings.Contains(explained, "names config providers of its own, which do not act") && strings.Contains(explained, "providers: mine")
+		return strings.Count(status, "RUNNING") == 2 && strings.Contains(explained, "ignoring config.providers of a connector") && strings.Contains(explained, "providers: mine")
 	})
 }
 

@@ -93,7 +93,7 @@ func (w *Worker) startShared(ctx context.Context) error {
 	w.statuses.Write = func(key string, value []byte) {
 		topics.Client.Produce(context.Background(), &kgo.Record{Topic: statusTopic, Key: []byte(key), Value: value}, func(_ *kgo.Record, err error) {
 			if err != nil && w.ctx.Err() == nil {
-				w.log.Warn("a status was not written", "key", key, "err", err)
+				w.log.Warn("cannot write to the status topic", "key", key, "err", err)
 			}
 		})
 	}
@@ -162,7 +162,7 @@ func (w *Worker) rotateKeys() {
 			rand.Read(secret)
 			next := herder.SessionKey{Key: base64.StdEncoding.EncodeToString(secret), Algorithm: "HmacSHA256", Created: time.Now().UnixMilli()}
 			if _, err := w.do(w.ctx, herder.Request{Op: herder.Session, Key: next}); err != nil && w.ctx.Err() == nil {
-				w.log.Warn("the session key was not replaced", "err", err)
+				w.log.Warn("cannot rotate the session key that signs requests between workers", "err", err)
 			}
 		}
 		select {

@@ -107,7 +107,7 @@ func TestATaskSaysThatItRetriesOrHasSkippedRecords(t *testing.T) {
 		"busy":      {index("/busy"), retrying + "answered 503"},
 		"full":      {index("/full"), retrying + "answers 429"},
 		"http":      {post("/broken", "retry.backoff.ms", "100"), retrying + "answered with 500"},
-		"tolerated": {index("/refusing", "errors.tolerance", "all"), skipped + "as errors.tolerance=all says"},
+		"tolerated": {index("/refusing", "errors.tolerance", "all"), skipped + "because errors.tolerance=all"},
 		"malformed": {index("/refusing", "behavior.on.malformed.documents", "ignore"), skipped + "as behavior.on.malformed.documents says"},
 		"invalid":   {index("/refusing", "key.ignore", "false", "drop.invalid.message", "true"), skipped + "as drop.invalid.message says"},
 		"known":     {index("/known", "data.stream.type", "LOGS", "data.stream.dataset", "d"), skipped + "whose ids the data stream has"},

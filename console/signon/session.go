@@ -64,7 +64,7 @@ func (g *Gate) renew(s *session) {
 		return
 	}
 	if err != nil {
-		g.site.Log.Warn("the identity provider cannot confirm a session; it continues", "user", s.name, "err", err)
+		g.site.Log.Warn("the identity provider cannot confirm a session; the user stays signed in", "user", s.name, "err", err)
 	}
 	s.confirm(proof, groups)
 }

@@ -144,7 +144,7 @@ func (g *Gate) finish(w http.ResponseWriter, r *http.Request) {
 	name, groups, err := g.userOf(proof.Claims)
 	why := g.whyMissing(proof)
 	if why != "" {
-		g.site.Log.Warn("a sign-on lacks claims", "user", name, "reason", why)
+		g.site.Log.Warn("the token of a sign-on lacks required claims", "user", name, "reason", why)
 	}
 	if err != nil {
 		g.fail(w, r, err)

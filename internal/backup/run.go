@@ -121,7 +121,7 @@ func runSenior(ctx context.Context, o Options, run func(*writer) error) error {
 		} else if !senior {
 			return fmt.Errorf("%w; that one started first, and continues", err)
 		}
-		w.Log.Warn("a second backup has written to this location; this one continues, and the other one ends", "error", err)
+		w.Log.Warn("a second backup process has written to this location; this one continues, and the other one exits", "error", err)
 		o = w.Options
 		o.Existing, o.Narrow, o.RenewNow = true, true, nil
 		if len(o.Topics)+len(o.Exclude) == 0 { // it must not inherit the other's

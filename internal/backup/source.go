@@ -44,7 +44,7 @@ type source interface {
 }
 
 var (
-	errDenied     = errors.New("the backup's user lacks a right")
+	errDenied     = errors.New("the backup's user lacks a permission")
 	errUnstable   = errors.New("a group has offsets in an open transaction")
 	errCommitting = errors.New("a transaction was committing during the cut")
 	errNoLists    = errors.New("the source cannot list its transactions as Apache Kafka 3.0 does")

@@ -79,7 +79,8 @@ func (w *writer) upkeep(ctx context.Context) (_ []format.Check, faults []string)
 	var obstacles []string
 	switch {
 	case errors.Is(err, store.ErrDenied):
-		w.Log.Info("old points stay, because this key may not delete; run `millrace backup expire` with another key", "error", err)
+		w.Log.Info("expired restore points are kept, because these credentials may not delete; run `millrace backup expire` with others",
+			"error", err)
 	case err != nil:
 		w.failed(ctx, "old points could not be expired", err)
 		obstacles = []string{err.Error()}

@@ -12,7 +12,7 @@ import (
 )
 
 // ErrUndecided is the class of errors of a match that reached its bound on time or memory. It is neither a match nor a miss.
-var ErrUndecided = errors.New("the match was given up")
+var ErrUndecided = errors.New("the regular expression exceeded its limit of time or memory")
 
 // Expression is a regular expression with Java's meaning. It is safe for concurrent use.
 type Expression struct {

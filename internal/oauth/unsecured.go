@@ -27,7 +27,7 @@ func unsecured(options map[string]string) (func(context.Context) (string, error)
 		case "Number":
 			n, err := strconv.ParseFloat(value, 64)
 			if err != nil {
-				return nil, fmt.Errorf("the login module has %s=%q, which is no number", option, value)
+				return nil, fmt.Errorf("the login module has %s=%q, which is not a number", option, value)
 			}
 			claims[name] = n
 		case "List": // its first character is the separator

@@ -100,7 +100,7 @@ func (r *Response) AppendTo(dst []byte) ([]byte, error) {
 		at, n := len(dst), p.Range.Len()
 		dst = append(dst, make([]byte, n)...)
 		if got, err := p.Range.ReadAt(dst[at:], 0); got < n {
-			return dst[:at], fmt.Errorf("read %d bytes of a range, %d came: %w", n, got, noEOF(err))
+			return dst[:at], fmt.Errorf("expected %d bytes of a file range, but read %d: %w", n, got, noEOF(err))
 		}
 	}
 	return dst, nil

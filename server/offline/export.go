@@ -37,7 +37,7 @@ func Export(ctx context.Context, o ExportOptions) (*Moved, error) {
 	for i := range o.To {
 		o.To[i] = filepath.Clean(o.To[i])
 		if slices.Contains(sources, o.To[i]) || slices.Contains(o.To[:i], o.To[i]) {
-			return nil, fmt.Errorf("%s is to be exported to, and is named twice or is one of the node's own directories", o.To[i])
+			return nil, fmt.Errorf("the export directory %s is named twice, or is one of the node's own directories", o.To[i])
 		}
 	}
 	locks, err := lockStopped(o.FS, sources)

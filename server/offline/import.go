@@ -82,7 +82,7 @@ func Import(ctx context.Context, o ImportOptions) (*Moved, error) {
 	targets := o.Node.Directories()
 	for _, dir := range targets {
 		if slices.Contains(o.From, dir) {
-			return nil, fmt.Errorf("%s is both to be imported from and to: give the node directories of its own", dir)
+			return nil, fmt.Errorf("%s is both a source and a destination of the import: give the node directories of its own", dir)
 		}
 	}
 	sources, err := lockStopped(o.FS, o.From)

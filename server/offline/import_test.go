@@ -180,7 +180,7 @@ func TestImportRefuses(t *testing.T) {
 		"/m/a is not empty: it holds orders-0": func(disk *vfs.Mem, _ *ImportOptions) {
 			write(t, disk, "/m/a/orders-0/x", "")
 		},
-		"both to be imported from and to":       func(_ *vfs.Mem, o *ImportOptions) { o.Node.LogDirs, o.Node.MetadataLogDir = []string{"/k/a"}, "/k/a" },
+		"both a source and a destination":       func(_ *vfs.Mem, o *ImportOptions) { o.Node.LogDirs, o.Node.MetadataLogDir = []string{"/k/a"}, "/k/a" },
 		"name the metadata.log.dir of the node": func(_ *vfs.Mem, o *ImportOptions) { o.From = []string{"/k/b"} },
 		"but /k/b to node 1 of other": func(disk *vfs.Mem, _ *ImportOptions) {
 			write(t, disk, "/k/b/meta.properties", "version=1\ncluster.id=other\nnode.id=1\n")
@@ -217,7 +217,7 @@ func TestImportWithoutRoom(t *testing.T) {
 	disk := vfs.NewMem()
 	stoppedNode(t, disk, true)
 	if err := enough(disk, map[string]int64{"/k/a": 1 << 62}); err == nil ||
-		!strings.Contains(err.Error(), "there is not enough space in /k/a: 4611686018427387904 bytes are to go there") {
+		!strings.Contains(err.Error(), "there is not enough space in /k/a: 4611686018427387904 bytes are needed") {
 		t.Errorf("said %v", err)
 	}
 	if err := enough(disk, map[string]int64{"/k/a": 1}); err != nil {

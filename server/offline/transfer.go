@@ -300,7 +300,8 @@ func enough(fsys vfs.FS, needs map[string]int64) error {
 	}
 	for u, need := range total {
 		if need > u.Free {
-			return fmt.Errorf("there is not enough space in %s: %d bytes are to go there, %d are free", strings.Join(names[u], ", "), need, u.Free)
+			return fmt.Errorf("there is not enough space in %s: %d bytes are needed, and %d are free",
+				strings.Join(names[u], ", "), need, u.Free)
 		}
 	}
 	return nil

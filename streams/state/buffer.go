@@ -91,7 +91,7 @@ func (s *Buffer) Restore(key, value []byte, _ int64) error {
 		return s.db.Delete(at)
 	}
 	if len(value) < 48 {
-		return errors.New("a value in the changelog of a buffer is cut short")
+		return errors.New("a value in the changelog of a suppression buffer is truncated")
 	}
 	s.Count, s.Size = s.Count+1, s.Size+size(key, value)
 	if err := s.Observe(int64(binary.BigEndian.Uint64(value))); err != nil {

@@ -120,7 +120,7 @@ func (s *sink) invalid(m connect.Mark, cause error) error {
 		return fmt.Errorf("record %s: %w", m, err)
 	}
 	if s.dropInvalid {
-		s.Log.Warn("skipping a record that cannot become a document", "record", m, "err", cause)
+		s.Log.Warn("skipping a record that cannot be converted to a document", "record", m, "err", cause)
 	}
 	if err != nil {
 		s.Skipped(1, "as drop.invalid.message says")

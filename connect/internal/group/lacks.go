@@ -65,7 +65,8 @@ func (m *Member) sayLacks() (all, partly []string) {
 		switch {
 		case slices.Contains(m.lacks, l.Connector):
 		case l.Setting:
-			m.Log.Warn("this worker takes a stored connector only while no worker of its group supports all its settings; see docs/connect/java.md",
+			m.Log.Warn("this worker does not support all settings of a stored connector, and runs it only if no other worker does; see "+
+				"docs/connect/java.md",
 				"connector", l.Connector, "class", l.Class)
 		default:
 			m.Log.Warn("this worker lacks a class of a stored connector, and leaves it to any worker that has it; see docs/connect/java.md",

@@ -29,7 +29,8 @@ func (s *sink) defaultClause(t *target, r *row, f field, sqlType string) string 
 	}
 	if existing := t.kind != ""; err != nil || existing && f.logical != "" && computed.MatchString(f.value.String()) {
 		if existing {
-			s.warnOnce(r, f.name, "the new column has a default that the sink cannot write, so older rows have null; copy the table again")
+			s.warnOnce(r, f.name, "the sink cannot apply the default of a new column, so existing rows have null; snapshot the source "+
+				"table again")
 		}
 		return ""
 	}

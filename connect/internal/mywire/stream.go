@@ -100,7 +100,7 @@ func (s *Stream) advance() error {
 		return err
 	}
 	if s.scratch[3] != s.sequence {
-		return fmt.Errorf("packet %d came instead of packet %d: %w", s.scratch[3], s.sequence, io.ErrUnexpectedEOF)
+		return fmt.Errorf("received packet %d instead of packet %d: %w", s.scratch[3], s.sequence, io.ErrUnexpectedEOF)
 	}
 	s.sequence++
 	s.left = packetSize(s.scratch[:])

@@ -97,12 +97,12 @@ func (s *Spec) tolerated(err error, topic string, m connect.Mark, describe func(
 		if s.Errors.LogRecords {
 			args = append(args, describe()...)
 		}
-		s.Log.Error("a record cannot be handled", args...)
+		s.Log.Error("a task failed to process a record", args...)
 	}
 	// An outage is no fault of the record: it would skip all records while it lasts. What a task rejects is its own decision.
 	e, staged := errors.AsType[*stageError](err)
 	outage := staged && e.stage != stagePut && errors.Is(err, connect.ErrRetriable)
-	why := "as errors.tolerance=all says"
+	why := "because errors.tolerance=all"
 	switch {
 	case s.Errors.Tolerate && outage:
 		return fmt.Errorf("no record is skipped for an outage; errors.retry.timeout says how long a task retries: %w", err)

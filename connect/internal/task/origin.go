@@ -80,6 +80,6 @@ func (r *sink) rememberIDs(ctx context.Context, assigned []string) {
 		_, err = r.FirstIDs(ctx, ids)
 	}
 	if err != nil && ctx.Err() == nil { // the first record tries again, and fails the task
-		r.Log.Warn("the ids of the assigned topics were not stored", "err", err)
+		r.Log.Warn("cannot store the ids of the assigned topics, so a recreated topic may go unnoticed", "err", err)
 	}
 }

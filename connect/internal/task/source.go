@@ -151,7 +151,7 @@ func (r *source) end(ctx context.Context, err error) error {
 	if r.task != nil {
 		r.settle()
 		if commitErr := r.commit(last); commitErr != nil {
-			r.Log.Warn("positions were not stored; records after them are read again", "err", commitErr)
+			r.Log.Warn("cannot commit source offsets; records since the last commit may be duplicated", "err", commitErr)
 		}
 		if err == nil {
 			err = r.tell(last)
@@ -443,7 +443,7 @@ func (r *source) tell(ctx context.Context) error {
 		r.mu.Unlock()
 		if len(done) > 0 {
 			if err := r.inform(ctx, "Delivered", func() error { return r.deliverer.Delivered(ctx, done) }); err != nil && ctx.Err() == nil {
-				return fmt.Errorf("the task was told what is delivered: %w", err)
+				return fmt.Errorf("notifying the task of delivered records: %w", err)
 			}
 		}
 	}
@@ -454,7 +454,7 @@ func (r *source) tell(ctx context.Context) error {
 		r.mu.Unlock()
 		if len(at) > 0 {
 			if err := r.inform(ctx, "Committed", func() error { return r.committer.Committed(ctx, at) }); err != nil && ctx.Err() == nil {
-				return fmt.Errorf("the task was told what is committed: %w", err)
+				return fmt.Errorf("notifying the task of committed offsets: %w", err)
 			}
 		}
 	}

@@ -46,7 +46,8 @@ func (r *sink) prepare(ctx context.Context, partitions []cursor.Partition) live.
 
 func (r *sink) startNotStored(ctx context.Context, err error) {
 	if err != nil && !errors.Is(ctx.Err(), context.Canceled) {
-		const what = "the start of some partitions was not stored; auto.offset.reset may act again until a record of them is committed"
+		const what = "cannot commit the initial offsets of some partitions; auto.offset.reset may apply again until a record of them " +
+			"is committed"
 		r.Events.Add(what, "error", err)
 		r.Log.Warn(what, "err", err)
 	}

@@ -22,7 +22,7 @@ func AwaitTopic(ctx context.Context, log *slog.Logger, topic string, open func()
 		}
 		if time.Since(logged) > time.Minute {
 			logged = time.Now()
-			log.Warn("waiting for rights: the user of this service needs Create, DescribeConfigs, Read and Write on the topic " + topic)
+			log.Warn("waiting for ACLs: the user of this service needs Create, DescribeConfigs, Read and Write on the topic " + topic)
 		}
 		if backoff.Wait(ctx) != nil {
 			return ctx.Err()

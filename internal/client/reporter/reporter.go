@@ -159,7 +159,7 @@ func (r *Reporter) current() finding.ServiceReport {
 }
 
 func (r *Reporter) warn(reason error) {
-	message := "the cluster does not take the reports of this service, so it cannot tell whether the service is well"
+	message := "the cluster does not accept the health reports of this service, so `millrace doctor` cannot monitor it"
 	if r.config.Otherwise != "" {
 		message += "; " + r.config.Otherwise
 	}

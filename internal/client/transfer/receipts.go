@@ -57,7 +57,7 @@ func (q *Queue) readExistingReceipts(ctx context.Context) (map[receipt]bool, err
 		})
 	}
 	if err != nil {
-		return nil, fmt.Errorf("cannot read %s, which says what was sent back before: %w", q.Receipts(), err)
+		return nil, fmt.Errorf("cannot read %s, which tracks the records that were already resent: %w", q.Receipts(), err)
 	}
 	return all, nil
 }

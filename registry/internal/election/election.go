@@ -116,7 +116,7 @@ func (m *Member) Run(ctx context.Context) {
 		case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.IllegalGeneration):
 			m.id = ""
 		default:
-			m.Log.Warn("the election of a leader is interrupted", "group", m.Group, "err", err)
+			m.Log.Warn("the registry's leader election was interrupted", "group", m.Group, "err", err)
 		}
 		m.Self.Leader = false
 		m.Changed("", false)
@@ -240,6 +240,6 @@ func (m *Member) leave(ctx context.Context) {
 	member.MemberID = m.id
 	request.Members = append(request.Members, member)
 	if _, err := request.RequestWith(ctx, m.Client); err != nil {
-		m.Log.Info("the group of the registry was not left", "group", m.Group, "err", err)
+		m.Log.Info("the registry could not leave its election group", "group", m.Group, "err", err)
 	}
 }

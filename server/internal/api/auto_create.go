@@ -112,7 +112,7 @@ func (c *call) askForTopics(topics []wire.CreateTopicsRequestTopics, refused fun
 		defer cancel()
 		response, err := t.o.Forwarder.Forward(ctx, caller, request, 7)
 		if err != nil {
-			t.noise.Log(t.o.Log, slog.LevelWarn, "topics could not be created for a client that asked for them", "err", err)
+			t.noise.Log(t.o.Log, slog.LevelWarn, "topics could not be created automatically for a client", "err", err)
 			for _, name := range names {
 				refused(name, err.Error())
 			}
@@ -124,7 +124,8 @@ func (c *call) askForTopics(topics []wire.CreateTopicsRequestTopics, refused fun
 				t.o.Log.Info("a topic was created because a client asked for it", "topic", one.Name, "client", caller.Host, "client id", caller.ClientID)
 			case kafka.TopicAlreadyExists:
 			default:
-				t.noise.Log(t.o.Log, slog.LevelWarn, "a topic that a client asked for could not be created", "topic", one.Name, "err", one.ErrorCode)
+				t.noise.Log(t.o.Log, slog.LevelWarn, "a topic could not be created automatically for a client",
+					"topic", one.Name, "err", one.ErrorCode)
 				why := one.ErrorCode.String()
 				if one.ErrorMessage != nil && *one.ErrorMessage != "" {
 					why = *one.ErrorMessage

@@ -60,7 +60,7 @@ func checkQuotaFilter(request *wire.DescribeClientQuotasRequest) error {
 		case component.MatchType < matchExact || component.MatchType > matchSpecified:
 			return kafka.InvalidRequest.Errorf("%d is no way to match", component.MatchType)
 		case (component.MatchType == matchExact) != (component.Match != nil):
-			return kafka.InvalidRequest.Errorf("a name belongs to an exact match, and to no other")
+			return kafka.InvalidRequest.Errorf("a filter component must have a name if its match type is exact, and none otherwise")
 		}
 		types[component.EntityType] = true
 	}

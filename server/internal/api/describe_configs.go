@@ -81,7 +81,7 @@ func (c *call) configsOf(kind kafka.ResourceType, name string) (resolve func() [
 			return nil, kafka.InvalidRequest.Errorf("broker id must be an integer, but it is: %s", name)
 		}
 		if int32(id) != o.NodeID {
-			return nil, kafka.InvalidRequest.Errorf("the settings of broker %d are asked of broker %d", id, o.NodeID)
+			return nil, kafka.InvalidRequest.Errorf("a request for the configs of broker %d was sent to broker %d", id, o.NodeID)
 		}
 		return func() []config.Entry { return c.ofBroker(c.brokerLayers()...) }, nil
 	case kafka.ResourceGroup:

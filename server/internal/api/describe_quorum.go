@@ -33,7 +33,8 @@ func describeQuorum(c *call, request *wire.DescribeQuorumRequest) wire.Message {
 		for _, p := range t.Partitions {
 			one := wire.DescribeQuorumResponsePartitions{PartitionIndex: p.PartitionIndex}
 			if !alone || c.t.o.Quorum == nil {
-				err := kafka.UnknownTopicOrPartition.Errorf("%s-%d has no quorum, or was not asked for alone", t.TopicName, p.PartitionIndex)
+				err := kafka.UnknownTopicOrPartition.Errorf("%s-%d is not the metadata partition, or is not the only partition in the "+
+					"request", t.TopicName, p.PartitionIndex)
 				one.ErrorCode, one.ErrorMessage = kafka.CodeOf(err), kafka.MessageOf(err)
 			} else {
 				one.ErrorMessage = new(string)

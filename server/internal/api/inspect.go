@@ -69,7 +69,8 @@ func (c *call) mayInspect(kind string) error {
 	}
 	peer, _ := c.Conn.Remote.(*net.TCPAddr)
 	if op == OpAlter && c.Conn.Principal == "User:ANONYMOUS" && (peer == nil || !peer.IP.IsLoopback()) {
-		return kafka.ClusterAuthorizationFailed.Errorf("without a login, node %d gives profiles only to callers on its own machine", c.t.o.NodeID)
+		return kafka.ClusterAuthorizationFailed.Errorf("without authentication, node %d serves profiles only to local clients",
+			c.t.o.NodeID)
 	}
 	return nil
 }

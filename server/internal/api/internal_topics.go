@@ -136,7 +136,8 @@ func (t *Table) createInternal(image *metadata.Image, caller controller.Caller, 
 			case kafka.None:
 				t.o.Log.Info("created the "+topic.what, "topic", topic.name, "partitions", one.NumPartitions, "replicas", one.ReplicationFactor)
 				if int64(replicas) < wanted {
-					t.o.Log.Warn("an internal topic has fewer replicas than the setting asks for, since there are no more brokers; when more join, the balancer adds replicas unless balance.mode is off",
+					t.o.Log.Warn("an internal topic has fewer replicas than its configured replication factor, because there are too "+
+						"few brokers; when more join, the balancer adds replicas unless balance.mode is off",
 						"topic", topic.name, "setting", topic.prefix+"replication.factor", "wanted", wanted, "replicas", replicas)
 				}
 			case kafka.TopicAlreadyExists:

@@ -52,23 +52,23 @@ func (d *Door) Handle(r *listener.Request) {
 	case v.exchange != nil && key == wire.KeyApiVersions:
 		response := wire.NewApiVersionsResponse()
 		response.ErrorCode = kafka.IllegalSaslState
-		d.turnAway(r, response, fmt.Errorf("%s came in the middle of a login", key))
+		d.turnAway(r, response, fmt.Errorf("unexpected %s request during SASL authentication", key))
 	case v.exchange != nil && key == wire.KeySaslHandshake:
 		response := wire.NewSaslHandshakeResponse()
 		response.ErrorCode = kafka.IllegalSaslState
-		d.turnAway(r, response, fmt.Errorf("%s came in the middle of a login", key))
+		d.turnAway(r, response, fmt.Errorf("unexpected %s request during SASL authentication", key))
 	case v.exchange != nil && key != wire.KeySaslAuthenticate:
-		r.Fail(r.Conn.Reject(fmt.Errorf("%s came in the middle of a login", key)))
+		r.Fail(r.Conn.Reject(fmt.Errorf("unexpected %s request during SASL authentication", key)))
 	case key == wire.KeySaslHandshake && (!v.inside || v.renewed.IsZero() || r.Received.Sub(v.renewed) >= againAfter):
 		d.handshake(r, v)
 	case key == wire.KeySaslAuthenticate && v.exchange != nil:
 		d.authenticate(r, v)
 	case v.inside && !v.until.IsZero() && r.Received.After(v.until):
-		r.Fail(errors.New("the login ran out (connections.max.reauth.ms), and the client did not log in again"))
+		r.Fail(errors.New("the SASL session has expired (connections.max.reauth.ms), and the client did not reauthenticate"))
 	case v.inside || key == wire.KeyApiVersions:
 		d.t.Handle(r)
 	default:
-		r.Fail(r.Conn.Reject(fmt.Errorf("%s came before a login", key)))
+		r.Fail(r.Conn.Reject(fmt.Errorf("%s came before a login: this listener requires SASL authentication", key)))
 	}
 }
 
@@ -89,7 +89,8 @@ func (d *Door) handshake(r *listener.Request, v *entrance) {
 		return
 	case v.inside && v.mechanism != request.Mechanism:
 		response.ErrorCode = kafka.IllegalSaslState
-		d.turnAway(r, response, fmt.Errorf("a client that logged in by %s wants to do it again by %.40q", v.mechanism, request.Mechanism))
+		d.turnAway(r, response, fmt.Errorf("a client that authenticated with %s cannot reauthenticate with %.40q",
+			v.mechanism, request.Mechanism))
 		return
 	}
 	v.mechanism, v.exchange = request.Mechanism, exchange
@@ -145,7 +146,7 @@ func (d *Door) next(r *listener.Request, v *entrance, said []byte) ([]byte, erro
 	}
 	principal := "User:" + user
 	if v.inside && principal != r.Conn.Principal {
-		return nil, fmt.Errorf("a client that is %s cannot become another user", r.Conn.Principal)
+		return nil, fmt.Errorf("the principal %s cannot change during reauthentication", r.Conn.Principal)
 	}
 	if !v.inside {
 		r.Conn.Admit(principal)

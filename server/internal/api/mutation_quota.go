@@ -21,7 +21,7 @@ func (c *call) mutate(strictFrom int16, partitions int) error {
 		return nil
 	}
 	if wait := c.Take(quota.Mutations, float64(partitions)); wait > 0 {
-		return kafka.ThrottlingQuotaExceeded.Errorf("the quota of changes to topics is used up for the next %s", wait.Round(time.Millisecond))
+		return kafka.ThrottlingQuotaExceeded.Errorf("the controller mutation quota is exceeded; retry in %s", wait.Round(time.Millisecond))
 	}
 	return nil
 }

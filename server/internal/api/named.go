@@ -15,7 +15,7 @@ func (n *named[K]) check(thing K) error {
 		*n = make(named[K])
 	}
 	if (*n)[thing]++; (*n)[thing] > namedMost {
-		return kafka.InvalidRequest.Errorf("the request asks for the same more than %d times", namedMost)
+		return kafka.InvalidRequest.Errorf("the request names the same resource more than %d times", namedMost)
 	}
 	return nil
 }

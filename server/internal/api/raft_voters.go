@@ -22,7 +22,7 @@ func addRaftVoter(c *call, request *wire.AddRaftVoterRequest) wire.Message {
 			v.Endpoints = append(v.Endpoints, quorum.VoterEndpoint{Name: l.Name, Host: l.Host, Port: l.Port})
 		}
 		if v.ID < 0 || v.DirectoryID.IsZero() || len(v.Endpoints) == 0 {
-			return kafka.InvalidRequest.Errorf("a voter has a number, the id of its metadata directory, and a listener")
+			return kafka.InvalidRequest.Errorf("a voter needs a node id, a directory id and a listener")
 		}
 		return c.t.o.Quorum.AddVoter(ctx, v, request.AckWhenCommitted)
 	})
@@ -79,7 +79,7 @@ func (c *call) changeVoters(clusterID *string, within time.Duration, request wir
 		return nil, kafka.ClusterAuthorizationFailed
 	}
 	if clusterID != nil && *clusterID != c.t.o.ClusterID {
-		return nil, kafka.InconsistentClusterID.Errorf("this is the cluster %s", c.t.o.ClusterID)
+		return nil, kafka.InconsistentClusterID.Errorf("the request has the wrong cluster id; this is the cluster %s", c.t.o.ClusterID)
 	}
 	if within <= 0 {
 		within = votersWithin

@@ -38,10 +38,11 @@ func NewAuthorizer(static map[string]string, log *slog.Logger) (*Authorizer, err
 		}
 		a.notes = newNotes(topic)
 	case a.learning:
-		return nil, fmt.Errorf("%s is true, which needs a topic for what is learned: set %s", auth.LearningKey, auth.AuditKey)
+		return nil, fmt.Errorf("%s is true, which needs an audit topic: set %s", auth.LearningKey, auth.AuditKey)
 	}
 	if a.learning {
-		log.Warn("everything is allowed, to learn what clients do", "setting", auth.LearningKey)
+		log.Warn("everything is allowed, to learn what clients do: ACLs are not enforced until you unset authorizer.learning",
+			"setting", auth.LearningKey)
 	}
 	a.rules.Store(auth.Unloaded(settings))
 	return a, nil

@@ -117,7 +117,7 @@ func (n *notes) logUnwritten(log *slog.Logger) {
 		}
 	}
 	if missing > 0 {
-		log.Warn("decisions are missing in the audit log: this node made them while it stopped", "topic", n.topic, "missing", missing)
+		log.Warn("the audit log lacks authorization decisions made during shutdown", "topic", n.topic, "missing", missing)
 	}
 }
 

@@ -68,7 +68,7 @@ func (w *Writer) drain(now time.Time, all bool, write func(batch []byte) error) 
 	settle := func(batch []byte, records int) bool {
 		err := write(batch)
 		if code, is := errors.AsType[kafka.ErrorCode](err); is && !code.Retriable() {
-			w.Log.Error("decisions cannot be written to their log", "topic", notes.topic, "decisions", records, "err", err)
+			w.Log.Error("cannot write authorization decisions to the audit log", "topic", notes.topic, "decisions", records, "err", err)
 		} else if err != nil {
 			w.Log.Warn("the audit topic is unavailable; will retry", "topic", notes.topic, "err", err)
 			return false
@@ -78,7 +78,7 @@ func (w *Writer) drain(now time.Time, all bool, write func(batch []byte) error) 
 	due, dropped := notes.due(now, all)
 	defer notes.putBack(due)
 	if dropped > 0 {
-		w.Log.Warn("decisions are missing in the log of them: there were too many different ones", "missing", dropped)
+		w.Log.Warn("authorization decisions were dropped from the audit log, because its buffer is full", "missing", dropped)
 	}
 	for changes := notes.takeChanges(); len(changes) > 0; {
 		batch, taken := batchOfChanges(changes)

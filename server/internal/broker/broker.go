@@ -243,7 +243,7 @@ func (b *Broker) answered(response wire.Message, err error) {
 	case failure != nil:
 		b.o.Failed(failure)
 	case before == Running && (state == Recovering || state == Starting):
-		b.log.Warn("fenced by the controller: clients are not sent here until the session is restored", "epoch", epoch)
+		b.log.Warn("fenced by the controller: this broker leads no partitions until its heartbeats succeed again", "epoch", epoch)
 	}
 }
 

@@ -49,7 +49,8 @@ func (d *DeadLetters) topic(image *metadata.Image, group string) (string, error)
 	case image.Topic(name) == nil && d.Setting("errors.deadletterqueue.auto.create.topics.enable") != "true":
 		return "", kafka.InvalidConfig.Errorf("the topic %s does not exist, and errors.deadletterqueue.auto.create.topics.enable is false", name)
 	case image.Topic(name) != nil && image.Config(kafka.ResourceTopic, name)["errors.deadletterqueue.group.enable"] != "true":
-		return "", kafka.InvalidConfig.Errorf("the topic %s is no dead-letter queue: its errors.deadletterqueue.group.enable is false", name)
+		return "", kafka.InvalidConfig.Errorf("the topic %s is not a dead-letter queue: its errors.deadletterqueue.group.enable is false",
+			name)
 	}
 	return name, nil
 }

@@ -116,7 +116,8 @@ func assignmentRequest(pending map[kafka.TopicIDPartition]kafka.DirectoryID) (*w
 // DirFailed implements replica.Cluster: the next heartbeat, sent at once, tells the controller. A broker without a
 // directory left cannot serve, nor can one whose metadata log lies in the directory that failed, and the node stops.
 func (b *Broker) DirFailed(dir replica.Dir, remaining int, cause error) {
-	b.log.Error("a log directory is offline, and the partitions in it with it", "dir", dir.Path, "remaining", remaining, "err", cause)
+	b.log.Error("a log directory is offline, so its replicas are unavailable; repair the disk, and restart the node",
+		"dir", dir.Path, "remaining", remaining, "err", cause)
 	b.mu.Lock()
 	b.life.dirFailed(dir.ID, time.Now())
 	b.mu.Unlock()
@@ -135,11 +136,13 @@ func (b *Broker) DirFailed(dir replica.Dir, remaining int, cause error) {
 func (b *Broker) SyncStalled(dir replica.Dir, stalled time.Duration) {
 	switch {
 	case !b.othersServe():
-		b.log.Error("no other broker can take over: this one keeps serving reads and waits for the disk", "dir", dir.Path, "hanging", stalled)
+		b.log.Error("no other broker can take over the partitions of a stalled disk; this broker keeps serving reads, and writes wait",
+			"dir", dir.Path, "hanging", stalled)
 	case dir.ID == b.o.MetadataDir:
-		b.log.Error("giving up all leaderships until the disk syncs again, so that other brokers take over", "dir", dir.Path, "hanging", stalled)
+		b.log.Error("resigning all partition leaderships, because fsync is stalled; check the disk", "dir", dir.Path, "hanging", stalled)
 	default:
-		b.log.Error("giving up the leaderships in the directory until its disk syncs again, so that other brokers take over", "dir", dir.Path, "hanging", stalled)
+		b.log.Error("resigning the partition leaderships of a log directory, because fsync is stalled; check the disk",
+			"dir", dir.Path, "hanging", stalled)
 	}
 	b.mu.Lock()
 	b.stalls[dir.ID] = dir.Path
@@ -162,7 +165,7 @@ func (b *Broker) tellStalls() {
 
 // SyncResumed implements replica.Cluster.
 func (b *Broker) SyncResumed(dir replica.Dir, stalled time.Duration) {
-	b.log.Warn("the disk of a log directory answers again", "dir", dir.Path, "after", stalled)
+	b.log.Warn("the stalled disk of a log directory has recovered", "dir", dir.Path, "after", stalled)
 	b.mu.Lock()
 	delete(b.stalls, dir.ID)
 	b.life.dirResumed(dir.ID, time.Now())

@@ -132,7 +132,7 @@ func (l *Links) commit(ctx context.Context, request *wire.OffsetCommitRequest) (
 		}
 		response := answer.(*wire.OffsetCommitResponse)
 		if len(response.Topics) == 0 || len(response.Topics[0].Partitions) == 0 {
-			return nil, kafka.UnknownServerError.Errorf("broker %d says nothing of the offsets", node)
+			return nil, kafka.UnknownServerError.Errorf("the response of broker %d lacks the offsets", node)
 		}
 		if code := response.Topics[0].Partitions[0].ErrorCode; code.Retriable() && code != kafka.UnknownTopicID { // of the whole request
 			return nil, code

@@ -63,7 +63,7 @@ func (r remote) ask(lane peer.Lane, request wire.Message, leads func(*metadata.I
 		for i, tp := range partitions {
 			err, answered := found[tp]
 			if errs[i] = err; !answered {
-				errs[i] = kafka.UnknownServerError.Errorf("node %d says nothing of %s", r.node, tp)
+				errs[i] = kafka.UnknownServerError.Errorf("the response of node %d lacks %s", r.node, tp)
 			}
 		}
 		done(errs)

@@ -57,11 +57,11 @@ func ParseCheckpoint(name string, text []byte) ([]CheckpointEntry, error) {
 		}
 		partition, err := strconv.ParseInt(fields[1], 10, 32)
 		if err != nil || partition < 0 {
-			return fmt.Errorf("%q is no partition", fields[1])
+			return fmt.Errorf("%q is not a partition number", fields[1])
 		}
 		offset, err := strconv.ParseInt(fields[2], 10, 64)
 		if err != nil {
-			return fmt.Errorf("%q is no offset", fields[2])
+			return fmt.Errorf("%q is not an offset", fields[2])
 		}
 		entries = append(entries, CheckpointEntry{kafka.TopicPartition{Topic: fields[0], Partition: int32(partition)}, offset})
 		return nil
@@ -162,11 +162,11 @@ func ParseEpochs(name string, text []byte) ([]EpochEntry, error) {
 		}
 		epoch, err := strconv.ParseInt(fields[0], 10, 32)
 		if err != nil || epoch < 0 {
-			return fmt.Errorf("%q is no epoch", fields[0])
+			return fmt.Errorf("%q is not a leader epoch", fields[0])
 		}
 		start, err := strconv.ParseInt(fields[1], 10, 64)
 		if err != nil || start < 0 {
-			return fmt.Errorf("%q is no offset", fields[1])
+			return fmt.Errorf("%q is not an offset", fields[1])
 		}
 		if n := len(entries); n > 0 && (entries[n-1].Epoch >= int32(epoch) || entries[n-1].Start >= start) {
 			return fmt.Errorf("it does not follow epoch %d at offset %d", entries[n-1].Epoch, entries[n-1].Start)

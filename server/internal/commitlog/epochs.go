@@ -219,7 +219,7 @@ func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (r
 	return found.entries, against > 1
 }
 
-var errEpochGoesBack = errors.New("the epoch of a batch lies behind that of the one before it")
+var errEpochGoesBack = errors.New("the leader epoch of a batch is lower than that of the previous batch")
 
 // epochVote returns the vote of a chain that reads this log: epochsByVote, which also corrects the log's epochs where they are wrong.
 func (l *Log) epochVote(h *hot, generation uint32, segs []*segment.Segment, known []EpochEntry, start, flushed int64) func() ([]EpochEntry, bool) {
@@ -252,5 +252,5 @@ func (l *Log) correctEpochs(h *hot, generation uint32, right []EpochEntry, below
 	all.forgetPast()
 	all.changed = true
 	h.epochs = all
-	l.logger.Warn("the epoch file contradicts the batches and is made anew from them", "partition", l.tp, "dir", l.dir)
+	l.logger.Warn("the leader epoch checkpoint does not match the log; rebuilding it", "partition", l.tp, "dir", l.dir)
 }

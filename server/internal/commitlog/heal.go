@@ -47,7 +47,7 @@ func (l *Log) healLocked(h *hot, err error) (healed bool, passing error) {
 		}
 		c := l.Config()
 		sealed := i < len(h.segs)-1
-		l.logger.Warn("an index contradicts its segment and is rebuilt", "partition", l.tp, "segment", seg.Base, "err", err)
+		l.logger.Warn("an index does not match its segment; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", err)
 		err := seg.Pinned(func() error {
 			err := seg.Reindex(c.IndexIntervalBytes, checkBatch(seg))
 			if err == nil && sealed {
@@ -60,7 +60,7 @@ func (l *Log) healLocked(h *hot, err error) (healed bool, passing error) {
 		}
 		h.noteUnindexed(seg)
 		if err != nil {
-			l.logger.Error("an index cannot be rebuilt", "partition", l.tp, "segment", seg.Base, "err", err)
+			l.logger.Error("cannot rebuild the index of a segment; check the disk", "partition", l.tp, "segment", seg.Base, "err", err)
 		}
 		return err == nil, nil
 	}

@@ -120,7 +120,8 @@ func (l *Log) refuseAlso(d *Damage, segs []*segment.Segment) {
 		}
 	}
 	l.refuse(all, segs)
-	l.logger.Error("a part of a log is not what was written: reads of it are refused with CORRUPT_MESSAGE, all else of the partition is served", "partition", l.tp, "err", d)
+	l.logger.Error("a log segment is corrupt: fetches of the affected offsets fail with CORRUPT_MESSAGE, and the rest of the partition "+
+		"is served. Check the disk, and run `millrace doctor`", "partition", l.tp, "err", d)
 }
 
 // Damaged reports whether reads of a part of the log are refused.

@@ -60,7 +60,8 @@ func (l *Log) open(o *Options, now time.Time) error {
 		if s.floor > end {
 			return &Damage{Partition: l.tp, From: end, To: s.floor, File: h.active().Log.Path(), Position: h.active().Size(), Cause: errors.New("the log ends below its start offset")}
 		}
-		l.logger.Warn("the log ends below its start offset and begins anew there", "partition", l.tp, "start", start, "end", end)
+		l.logger.Warn("the log end offset is below the log start offset; truncating the log fully to its start offset",
+			"partition", l.tp, "start", start, "end", end)
 		h.snapshots = dir.snapshots // they go too: the marker of a transaction in one may lie between the end and the start
 		l.hot = h
 		return l.TruncateFullyAndStartAt(start)
@@ -260,7 +261,8 @@ func (l *Log) RefuseHoles() bool {
 func (l *Log) refuseHoles(h *hot, found []error) {
 	if len(found) > 0 {
 		l.refuse(found, h.segs)
-		l.logger.Error("a part of a log is missing: reads of it are refused with CORRUPT_MESSAGE, and the rest of the partition is served. "+DamageAdvice,
+		l.logger.Error("log segments are missing: fetches of their offsets fail with CORRUPT_MESSAGE, and the rest of the partition is "+
+			"served. "+DamageAdvice,
 			"partition", l.tp, "dir", l.Dir(), "err", errors.Join(found...))
 	}
 }
@@ -554,7 +556,7 @@ func (sc *scan) vote() ([]EpochEntry, bool) {
 	right, outvoted := epochsByVote(sc.segs, sc.h.epochs.entries, sc.start, sc.believed())
 	if outvoted {
 		sc.h.epochs = epochs{entries: right, changed: true, saved: -1}
-		sc.log.logger.Warn("the epoch file contradicts the batches and is made anew from them", "partition", sc.log.tp, "dir", sc.log.Dir())
+		sc.log.logger.Warn("the leader epoch checkpoint does not match the log; rebuilding it", "partition", sc.log.tp, "dir", sc.log.Dir())
 	}
 	return right, outvoted
 }
@@ -601,7 +603,7 @@ func (sc *scan) cut(i int, r segment.Recovery) error {
 			return err
 		}
 	}
-	l.logger.Warn("the log ended with writes that were not complete; they were cut", "partition", l.tp, "offset", r.Next,
+	l.logger.Warn("log recovery truncated incomplete writes at the end of a log", "partition", l.tp, "offset", r.Next,
 		"file", seg.Log.Path(), "position", r.Size, "bytes", r.FileSize-r.Size, "segments_behind", len(sc.segs)-1-i, "why", r.Bad)
 	for j := len(sc.segs) - 1; j > i; j-- {
 		if err := sc.segs[j].Remove(); err != nil {
@@ -756,7 +758,7 @@ func (l *Log) Judge() error {
 	if compacted {
 		return nil
 	}
-	l.logger.Warn("the log ended with writes that were not complete; they were cut", "partition", l.tp, "offset", d.from,
+	l.logger.Warn("log recovery truncated incomplete writes at the end of a log", "partition", l.tp, "offset", d.from,
 		"file", d.seg.Log.Path(), "position", d.position, "why", d.cause)
 	return l.TruncateTo(d.from)
 }

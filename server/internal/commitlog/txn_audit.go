@@ -96,7 +96,7 @@ func (a *txnAudit) refute(e AbortedTxn, fault string) {
 
 // cannotTell notes a transaction of which the index and the batches disagree across a gap.
 func (a *txnAudit) cannotTell(t AbortedTxn) {
-	a.doubt = fmt.Errorf("%w: offsets %d to %d of producer %d: %w; copy the replica anew, or restore its directory",
+	a.doubt = fmt.Errorf("%w: offsets %d to %d of producer %d: %w; re-replicate the replica, or restore its directory",
 		ErrDamaged, t.FirstOffset, t.LastOffset, t.ProducerID, errUndecidable)
 }
 

@@ -112,10 +112,10 @@ func (v *verdict) rebuild(valid *record.Valid, c *Config) error {
 	}
 	// Kafka's answer to both is UNKNOWN_SERVER_ERROR.
 	if b.ProducerID() >= 0 && b.ProducerEpoch() < 0 {
-		return fmt.Errorf("a batch of producer %d without an epoch cannot be built anew", b.ProducerID())
+		return fmt.Errorf("cannot rewrite a batch of producer %d that has no producer epoch", b.ProducerID())
 	}
 	if valid.BeforeTime {
-		return fmt.Errorf("a batch with a negative timestamp cannot be built anew")
+		return fmt.Errorf("cannot rewrite a batch with a negative timestamp")
 	}
 	v.handles.BeginRebuild()
 	v.rebuilt = rebuilds.Get().(*[]byte)

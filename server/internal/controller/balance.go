@@ -22,16 +22,16 @@ func (c *Controller) balance(l *leadership, now time.Time) {
 		l.balanceAt = now.Add(time.Second)
 	}
 	if asked > 0 {
-		c.log.Info("asked leaders to hand their partitions over to the first replicas", "partitions", asked)
+		c.log.Info("preferred leader election: asked leaders to hand their partitions over", "partitions", asked)
 	}
 	if len(records) == 0 {
 		return
 	}
 	if err := c.propose("automatic preferred election", records, nil); err != nil {
-		c.log.Warn("leaders could not be moved to the first replicas of their partitions; retrying later", "err", err)
+		c.log.Warn("the preferred leader election failed; will retry", "err", err)
 		return
 	}
-	c.log.Info("moved leaders to the first replicas of their partitions", "partitions", len(records))
+	c.log.Info("moved leaders to the preferred replicas of their partitions", "partitions", len(records))
 }
 
 // preferredLeaders finds partitions whose first replica does not lead them and could. It asks their leaders to hand over, and

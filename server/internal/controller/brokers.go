@@ -34,7 +34,7 @@ const (
 // of the class; otherwise not. A directory from an earlier moment keeps no seat (restored.go).
 func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) (change, error) {
 	fail := func(err error) (change, error) {
-		v.log.Warn("a broker was not registered", "broker", r.BrokerID, "reason", err)
+		v.log.Warn("the controller rejected a broker registration", "broker", r.BrokerID, "reason", err)
 		return respond(&wire.BrokerRegistrationResponse{ErrorCode: kafka.CodeOf(err), BrokerEpoch: -1})
 	}
 	if r.ClusterID != v.clusterID {
@@ -48,7 +48,7 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 		// One that is alive makes itself heard to a new controller soon. After a power cut of all, none of the old ones does.
 		(v.sessions[r.BrokerID].heard || v.now.Sub(v.sessions[r.BrokerID].last) < v.suspectTimeout) {
 		if s := v.sessions[r.BrokerID]; !s.heard { // as after a stop of the whole cluster: nothing to warn of
-			v.log.Info("a broker waits to be registered: its process before may still run", "broker", r.BrokerID)
+			v.log.Info("delaying a broker's registration, because its previous process may still be running", "broker", r.BrokerID)
 			return change{
 				response: &wire.BrokerRegistrationResponse{ErrorCode: kafka.DuplicateBrokerRegistration, BrokerEpoch: -1},
 				touch:    func() { s.replaced = true },

@@ -31,7 +31,7 @@ func (v *view) raiseEpochs(r *wire.BrokerHeartbeatRequest) (records []record) {
 		}
 	}
 	if len(records) > 0 {
-		v.log.Warn("logs have later leader epochs than the metadata, which is from an earlier moment; the epochs are raised",
+		v.log.Warn("logs have later leader epochs than the metadata, which was rolled back; raising the leader epochs",
 			"broker", r.BrokerID, "partitions", len(records))
 	}
 	return records

@@ -88,7 +88,7 @@ func checkQuota(e *wire.AlterClientQuotasRequestEntries) error {
 		case part.EntityName != nil && *part.EntityName == "":
 			return kafka.InvalidRequest.Errorf("the name of the %s is empty; the default has none", part.EntityType)
 		case part.EntityType == "ip" && part.EntityName != nil && !isHost(*part.EntityName):
-			return kafka.InvalidRequest.Errorf("%q is no address", *part.EntityName)
+			return kafka.InvalidRequest.Errorf("%q is not an IP address", *part.EntityName)
 		}
 		parts[part.EntityType] = true
 	}

@@ -125,9 +125,9 @@ func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequ
 		return nil
 	}
 	if r.PreviousBrokerEpoch == replication.UnvouchedEpoch {
-		v.log.Warn("a broker does not vouch for its logs: it has started without its metadata, or after an unclean stop with "+
-			"unclean.shutdown.trust.enable=false. Its replicas leave the ISR and the ELR. "+
-			"A partition without another such replica waits for all its brokers, and elects the longest log", "broker", r.BrokerID)
+		v.log.Warn("a broker may have lost records: it has started without its metadata, or after an unclean shutdown with "+
+			"unclean.shutdown.trust.enable=false. Its replicas leave the ISR and the ELR. A partition without another such replica "+
+			"waits for all its brokers, and elects the longest log", "broker", r.BrokerID)
 		return r.LogDirs
 	}
 	warn := func(evidence ...any) {
@@ -227,7 +227,8 @@ func (v *view) electLongest(r *wire.BrokerHeartbeatRequest, response *wire.Broke
 		}
 	}
 	if len(records) > 0 {
-		v.log.Warn("elected the longest logs, since no replica was known to be complete; records that only a replaced disk had are lost",
+		v.log.Warn("elected the longest logs in an unclean recovery, because the ISR and the ELR were empty; records that only a "+
+			"replaced disk had are lost",
 			"partitions", len(records))
 	}
 	return records
@@ -250,7 +251,8 @@ func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) 
 		records = append(records, changed)
 	}
 	if len(records) > 0 {
-		v.log.Warn("leaders lack records that an electable follower has, and are replaced", "follower", r.BrokerID, "partitions", len(records))
+		v.log.Warn("replacing partition leaders that lack records which an eligible follower has",
+			"follower", r.BrokerID, "partitions", len(records))
 	}
 	return records
 }

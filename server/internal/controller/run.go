@@ -344,12 +344,12 @@ func (c *Controller) begin() {
 	}
 	records := c.view(now).activation()
 	if c.unfinished {
-		c.log.Warn("the controller before left a metadata transaction open, as one of Apache Kafka does that dies in it; it is taken back")
+		c.log.Warn("aborting a metadata transaction that the previous controller left open")
 		records = append([]record{{message: &wire.AbortTransactionRecord{}}}, records...)
 	}
 	if len(records) > 0 {
 		if err := c.propose("the leader is fenced", records, nil); err != nil {
-			c.log.Warn("the controller could not write its first records; it tries again", "err", err)
+			c.log.Warn("the new active controller could not write its activation records; will retry", "err", err)
 			if c.lead != nil && !c.lead.broken { // else settle or abandon has it begin anew
 				c.lead, c.due = nil, true
 			}
@@ -529,7 +529,7 @@ func (c *Controller) propose(reason string, records []record, wait chan error) e
 			return c.proposalError(err)
 		}
 		if want := l.next + int64(n) - 1; offset != want {
-			c.log.Error("the quorum gave the controller's records other offsets than it counted on", "offset", offset, "expected", want)
+			c.log.Error("the controller's metadata records were appended at unexpected offsets", "offset", offset, "expected", want)
 		}
 		l.next = offset + 1
 		l.image = delta.Apply(offset, l.epoch, c.clock().UnixMilli())
@@ -588,7 +588,7 @@ func (c *Controller) abandon(l *leadership, err error) {
 		return
 	}
 	l.broken = true
-	c.log.Warn("a proposal failed; the controller falls back to what is committed", "err", err)
+	c.log.Warn("a write to the metadata log failed; the controller reverts to the last committed state", "err", err)
 	for _, p := range l.parked {
 		p.done <- c.proposalError(err)
 	}

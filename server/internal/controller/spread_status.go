@@ -237,7 +237,8 @@ func (c *Controller) tellOutcome(r *round) {
 		c.log.Info("moved a replica", "partition", r.partitionOf(move.At), "from", move.Removing, "to", move.Adding, "bytes", move.Bytes)
 	}
 	if o.blocked > 0 && (r.before == nil || r.before.blockedFor.Reason != o.blockedFor.Reason) {
-		c.log.Info("the balancer cannot move all that it should; `millrace cluster balance` lists it", "blocked", o.blocked, "first", o.blockedFor.String())
+		c.log.Info("some reassignments of the balancer are blocked; `millrace cluster balance` lists them",
+			"blocked", o.blocked, "first", o.blockedFor.String())
 	}
 }
 
@@ -250,7 +251,7 @@ func (c *Controller) tellMoves(r *round, made *balance.Decision) {
 			c.log.Info("moving a replica", "partition", r.partitionOf(move.At), "from", move.Removing, "to", move.Adding, "bytes", move.Bytes,
 				"why", move.Why.String())
 		case balance.Cancel:
-			c.log.Warn("taking back the move of a replica", "partition", r.partitionOf(move.At), "why", move.Why.String())
+			c.log.Warn("the balancer is cancelling a replica reassignment", "partition", r.partitionOf(move.At), "why", move.Why.String())
 		case balance.Lead:
 			leaders = append(leaders, move)
 		}

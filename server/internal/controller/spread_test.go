@@ -390,7 +390,7 @@ func TestMovesToADiskThatFillsUpAreTakenBack(t *testing.T) {
 	f.pass(3 * time.Second)
 	f.foreign[directory(4, 1)] = farmDisk * 91 / 100
 	f.pass(5 * time.Second)
-	if !strings.HasPrefix(f.shares(), "1:16 2:16 3:16 4:0") || !strings.Contains(f.warned.String(), "taking back") {
+	if !strings.HasPrefix(f.shares(), "1:16 2:16 3:16 4:0") || !strings.Contains(f.warned.String(), "cancelling") {
 		t.Errorf("the brokers have %s; the log: %s", f.shares(), f.warned.String())
 	}
 }

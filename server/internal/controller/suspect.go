@@ -78,8 +78,9 @@ func (c *Controller) logFencing(broker int32, s *session, now time.Time) {
 	case silent >= c.sessionTimeout:
 		c.log.Warn("fencing a broker that was silent for too long: no heartbeat reached this controller", "broker", broker, "timeout", c.sessionTimeout)
 	case !s.heard && broker == c.former:
-		c.log.Warn("fencing a broker that fell silent together with the controller of its node", "broker", broker)
+		c.log.Warn("fencing a broker that stopped responding together with the controller on its node", "broker", broker)
 	default:
-		c.log.Warn("fencing a broker that is silent since its connection closed", "broker", broker, "silent", silent.Round(time.Millisecond))
+		c.log.Warn("fencing a broker that has sent no heartbeat since its connection closed",
+			"broker", broker, "silent", silent.Round(time.Millisecond))
 	}
 }

@@ -47,10 +47,11 @@ func (c *Controller) electUnclean(l *leadership, now time.Time) {
 	}
 	if len(records) > 0 {
 		if err := c.propose("unclean election", records, nil); err != nil {
-			c.log.Warn("leaders could not be elected uncleanly; retrying", "err", err)
+			c.log.Warn("an unclean leader election failed; will retry", "err", err)
 			return
 		}
-		c.log.Warn("elected leaders uncleanly, since their topics allow it now; records may be lost", "partitions", len(records))
+		c.log.Warn("elected leaders uncleanly, because unclean.leader.election.enable is now true; records may be lost",
+			"partitions", len(records))
 	}
 	l.reconfigured = nil
 }

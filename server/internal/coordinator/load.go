@@ -48,7 +48,9 @@ func (s *shard[M]) load() {
 		return
 	case vfs.IsOutOfFiles(err):
 		if s.openPause == 0 {
-			s.runtime.o.Log.Warn("a coordinator has no file descriptor to read its partition with, and tries again; its groups or transactions are not served until then", "coordinator", s.runtime.o.Records, "partition", s.partition, "epoch", s.epoch, "err", err)
+			s.runtime.o.Log.Warn("a coordinator has no file descriptor to load its partition, so its groups or transactions are "+
+				"unavailable; will retry. Raise ulimit -n",
+				"coordinator", s.runtime.o.Records, "partition", s.partition, "epoch", s.epoch, "err", err)
 		}
 		s.loadLater()
 		return
@@ -188,7 +190,7 @@ func (s *shard[M]) replayBatch(b record.Batch, d *record.Decompressor, reader *w
 // a newer version wrote them, and a newer version will read them.
 func (s *shard[M]) replayStored(r record.Record, producer Producer, reader *wire.CoordinatorReader) error {
 	if r.Key == nil {
-		s.runtime.o.Log.Warn("a record without a key in a coordinator's partition is passed over", "partition", s.partition, "offset", r.Offset)
+		s.runtime.o.Log.Warn("skipping a record without a key in a coordinator's partition", "partition", s.partition, "offset", r.Offset)
 		return nil
 	}
 	decoded := Record{Headers: r.Headers}
@@ -198,7 +200,8 @@ func (s *shard[M]) replayStored(r record.Record, producer Producer, reader *wire
 		if !errors.As(err, &unknown) {
 			return err
 		}
-		s.runtime.o.Log.Warn("a record of an unknown type in a coordinator's partition is passed over; was it written by a newer version?", "partition", s.partition, "offset", r.Offset, "type", unknown.Type)
+		s.runtime.o.Log.Warn("skipping a record of an unknown type in a coordinator's partition; a newer version may have written it",
+			"partition", s.partition, "offset", r.Offset, "type", unknown.Type)
 		return nil
 	}
 	if r.Value != nil {

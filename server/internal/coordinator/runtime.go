@@ -251,7 +251,7 @@ func (r *Runtime[M]) Do(partition int32, decide func(m M, now time.Time) Result,
 		s.applyNotes(now)
 		s.run(decide(s.machine, now), now)
 	}) {
-		refuse(kafka.UnknownServerError.Errorf("the coordinator of partition %d met an error of its own; it is in the log of the broker", partition))
+		refuse(kafka.UnknownServerError.Errorf("the coordinator of partition %d had an internal error; see the broker's log", partition))
 	}
 }
 

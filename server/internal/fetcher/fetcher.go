@@ -439,7 +439,7 @@ func (f *fetcher) noteRefusal(x *following, code kafka.ErrorCode) {
 		f.refused = nil
 		return
 	}
-	f.refusals.Fail(log, streak.Patience, "a leader keeps refusing a partition, and perhaps others; retrying",
+	f.refusals.Fail(log, streak.Patience, "a leader keeps returning errors to this follower's fetches; retrying",
 		"leader", f.leader, "partition", partition, "err", code)
 }
 

@@ -96,7 +96,7 @@ func (r *runner) publish(report *Report) {
 			report.Unready, report.Doubts = before.Unready, before.Doubts
 		}
 		if before.Trouble == "" {
-			r.log.Warn("a link cannot follow its source", "err", report.Trouble)
+			r.log.Warn("a cluster link cannot synchronize with its source cluster; see `millrace link status`", "err", report.Trouble)
 		}
 	case before.Trouble != "":
 		r.log.Info("a link follows its source again")
@@ -107,7 +107,7 @@ func (r *runner) publish(report *Report) {
 	}
 	for _, t := range report.Topics {
 		if t.Note != "" && t.Note != noted[t.Name] {
-			r.log.Warn("a link cannot follow a topic", "topic", t.Name, "reason", t.Note)
+			r.log.Warn("a cluster link cannot synchronize a topic; see `millrace link status`", "topic", t.Name, "reason", t.Note)
 		}
 	}
 	r.report.Store(report)

@@ -153,7 +153,7 @@ func (c *Conn) serve() {
 	c.mu.Unlock()
 	c.depart()
 	if reason != nil && !quiet(reason) {
-		c.l.warn("a connection was closed", "client", c.Remote, "principal", c.Principal, "reason", reason)
+		c.l.warn("a connection was closed because of an error", "client", c.Remote, "principal", c.Principal, "reason", reason)
 	}
 }
 

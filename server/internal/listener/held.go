@@ -58,7 +58,7 @@ const (
 )
 
 // errShed is why a connection ends that holds what others need.
-var errShed = errors.New("it held memory that others wait for, and neither sent nor took anything")
+var errShed = errors.New("the client was idle while it held request memory that other connections need")
 
 // began notes that the reader waits for the rest of a request and holds a buffer for it, or, with 0, that it does not.
 func (h *held) began(bytes int) {

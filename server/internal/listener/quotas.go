@@ -130,7 +130,7 @@ func (q *Quotas) take(ctx context.Context, l *Listener, ip netip.Addr) error {
 		changed := q.changed
 		q.mu.Unlock()
 		if !told {
-			l.warn("connections have to wait", "limit", why)
+			l.warn("connections have to wait, because a connection limit is reached", "limit", why)
 			told = true
 		}
 		var late <-chan time.Time
@@ -200,7 +200,7 @@ func (l *Listener) Saturation() (s Saturation, saturated bool) {
 // count counts a connection of an address, if it may have one more; mu is held.
 func (q *Quotas) count(ip netip.Addr, limited bool) error {
 	if n := q.perIP[ip]; limited && n >= q.limits.ofIP(ip) {
-		return fmt.Errorf("there are %d connections from there already (max.connections.per.ip)", n)
+		return fmt.Errorf("this address already has %d connections (max.connections.per.ip)", n)
 	}
 	q.perIP[ip]++
 	return nil

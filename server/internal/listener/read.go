@@ -159,7 +159,7 @@ func (in *input) late(c *Conn, now time.Time) error {
 		return nil // the deadline was set for what has changed since
 	}
 	if in.buf != nil && in.end > in.at {
-		return fmt.Errorf("%d bytes of a request came, and nothing more for %s", in.end-in.at, patience)
+		return fmt.Errorf("received %d bytes of a request, and nothing more for %s", in.end-in.at, patience)
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

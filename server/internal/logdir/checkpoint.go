@@ -221,7 +221,7 @@ func (d *Dir) saveStartsForWaiters() {
 		err, begun := error(kafka.NotLeaderOrFollower), d.tasks.begin()
 		if begun {
 			if _, err = d.SaveStarts(); err != nil || d.Offline() { // an offline directory skips the save without an error
-				err = kafka.KafkaStorageError.Errorf("the new log start could not be saved in %s", d.Path)
+				err = kafka.KafkaStorageError.Errorf("the new log start offset could not be saved in %s", d.Path)
 			}
 		}
 		for _, done := range waiters {
@@ -419,7 +419,7 @@ func (d *Dir) notSaved(c *checkpoint, err error) {
 func (d *Dir) readCheckpoint(name, without string) (map[kafka.TopicPartition]int64, error) {
 	offsets, err := readOffsets(d.fs, d.File(name))
 	if err != nil && !errors.Is(err, commitlog.ErrIO) {
-		d.log.Warn("a checkpoint cannot be read and is left out; "+without, "dir", d.Path, "err", err)
+		d.log.Warn("ignoring an unreadable checkpoint file; "+without, "dir", d.Path, "err", err)
 		return map[kafka.TopicPartition]int64{}, nil
 	}
 	return offsets, err

@@ -137,7 +137,8 @@ type Dir struct {
 func New(o Options) *Dir {
 	d := &Dir{Path: o.Path, host: o.Host, config: o.Config, fs: o.Handles.FS(), log: o.Log, handles: o.Handles, locked: o.Locked, begun: time.Now()}
 	d.handles.OnShortage(func(err error) {
-		d.log.Error("no file descriptor is left: what needs one is refused, or waits, until others are closed; nothing is lost. Raise the limit of the process (ulimit -n), or that of the machine (fs.file-max) if the error speaks of the system", "dir", d.Path, "err", err)
+		d.log.Error("no file descriptor is left: operations that need one fail or wait, and no data is lost. Raise ulimit -n, or "+
+			"fs.file-max if the error is \"too many open files in system\"", "dir", d.Path, "err", err)
 	})
 	d.producerExpiration = o.Host.ProducerExpiration
 	d.stamp.now = time.Now

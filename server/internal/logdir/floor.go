@@ -352,7 +352,7 @@ func (f *floor) put(entries []byte, sync bool) error {
 	})
 	if err != nil {
 		f.late = append([]byte(nil), entries...)
-		return fmt.Errorf("write the durable floor: %w", err)
+		return fmt.Errorf("write the flushed-offset checkpoint: %w", err)
 	}
 	f.late = nil
 	f.size += int64(len(entries))
@@ -426,7 +426,7 @@ func (f *floor) sync() error {
 		return nil
 	}
 	if err := f.file.Sync(); err != nil {
-		return fmt.Errorf("sync the durable floor: %w", err)
+		return fmt.Errorf("fsync the flushed-offset checkpoint: %w", err)
 	}
 	f.synced()
 	return nil
@@ -464,7 +464,7 @@ func (f *floor) syncName() error {
 		return nil
 	}
 	if err := f.fs.SyncDir(path.Dir(f.path)); err != nil {
-		return fmt.Errorf("sync the name of the durable floor: %w", err)
+		return fmt.Errorf("fsync the directory of the flushed-offset checkpoint: %w", err)
 	}
 	f.renamed = false
 	return nil
@@ -494,7 +494,7 @@ func (f *floor) replace(live func(b []byte) []byte) error {
 	}
 	if err != nil {
 		file.Close()
-		return fmt.Errorf("rewrite the durable floor: %w", err)
+		return fmt.Errorf("rewrite the flushed-offset checkpoint: %w", err)
 	}
 	if f.file != nil {
 		f.file.Close()
@@ -508,7 +508,7 @@ func (f *floor) replace(live func(b []byte) []byte) error {
 		return nil
 	}
 	if err != nil {
-		return fmt.Errorf("rewrite the durable floor: %w", err)
+		return fmt.Errorf("rewrite the flushed-offset checkpoint: %w", err)
 	}
 	f.synced()
 	return nil

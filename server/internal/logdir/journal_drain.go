@@ -43,7 +43,7 @@ func (j *journal) drained(h *half) {
 		}
 		d.After(FullProbe, func() { j.drained(h) })
 	default:
-		d.Fail(fmt.Errorf("sync what the journal holds: %w", err))
+		d.Fail(fmt.Errorf("fsync the segments of the journaled records: %w", err))
 	}
 }
 

@@ -50,7 +50,8 @@ func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (r *replay, 
 		return nil, bad, err
 	}
 	if bad > 0 {
-		log.Warn("frames of the journal do not check and are ignored; a log that lacks their bytes is reported as damaged if the durable floor or a later frame reveals the gap", "dir", dir, "frames", bad)
+		log.Warn("ignoring corrupt frames of the write-ahead journal; a log that is found to lack flushed records is reported as corrupt",
+			"dir", dir, "frames", bad)
 	}
 	r.log = log
 	written, err := r.apply()
@@ -59,7 +60,8 @@ func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (r *replay, 
 		return nil, bad, fmt.Errorf("write the journal of %s into the logs: %w", dir, err)
 	}
 	if written > 0 {
-		log.Info("wrote into the logs what the journal alone had of them", "dir", dir, "bytes", written, "segments", len(r.files))
+		log.Info("replayed the write-ahead journal: what the journal alone had is now in the segments",
+			"dir", dir, "bytes", written, "segments", len(r.files))
 	}
 	return r, bad, nil
 }

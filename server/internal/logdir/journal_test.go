@@ -222,7 +222,7 @@ func TestDamagedJournal(t *testing.T) {
 	}
 	check(t, "the other", n.values(1), []string{"0", "1", "2", "3"})
 	check(t, "damage", n.d.Stats().Damage, 2)
-	if log := n.logs.String(); !strings.Contains(log, "frames of the journal do not check") {
+	if log := n.logs.String(); !strings.Contains(log, "corrupt frames of the write-ahead journal") {
 		t.Errorf("the log does not say so:\n%s", log)
 	}
 }
@@ -246,7 +246,7 @@ func TestDamagedFirstFrame(t *testing.T) {
 	n = newNode(t, disk, nil)
 	defer n.close()
 	check(t, "damage", n.d.Stats().Damage, 1)
-	check(t, "told", strings.Count(n.logs.String(), "frames of the journal do not check"), 1)
+	check(t, "told", strings.Count(n.logs.String(), "corrupt frames of the write-ahead journal"), 1)
 }
 
 // TestJournalOfALogWithoutItsID: a log whose partition.metadata is gone, or cannot be read, gets what the journal alone has of it.

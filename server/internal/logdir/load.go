@@ -61,14 +61,16 @@ func (d *Dir) survey() (*noted, error) {
 	}
 	floor, floors, bad, err := openFloor(d.fs, d.Path)
 	if err != nil {
-		return nil, fmt.Errorf("read the durable floor of %s: %w", d.Path, err)
+		return nil, fmt.Errorf("read the flushed-offset checkpoint of %s: %w", d.Path, err)
 	}
 	if bad > 0 {
 		d.damage.Add(int64(bad))
-		d.log.Warn("entries of the durable floor do not check and are left out; the floor of their logs may be lower than it was", "dir", d.Path, "entries", bad)
+		d.log.Warn("ignoring corrupt entries of the flushed-offset checkpoint; recovery may treat corruption in those logs as an "+
+			"incomplete write", "dir", d.Path, "entries", bad)
 	}
 	if floor.torn > 0 {
-		d.log.Info("the last entries of the durable floor do not check, as a power loss leaves them; the floor of their logs may be lower than it was", "dir", d.Path, "entries", floor.torn)
+		d.log.Info("ignoring incomplete entries at the end of the flushed-offset checkpoint, which are expected after a power loss",
+			"dir", d.Path, "entries", floor.torn)
 	}
 	floor.patiently = d.Patiently
 	d.startsSaved = floor.savesStarts
@@ -369,7 +371,7 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n *noted) (*Log, error) {
 	}
 	if l.id = id; err != nil && !errors.Is(err, fs.ErrNotExist) && !d.tornMetadata(tp) {
 		l.unreadableID = true
-		d.log.Error("the topic id of a log cannot be read; its directory will be set aside", "partition", tp, "err", err)
+		d.log.Error("the topic id of a log cannot be read; its directory will be renamed as a stray log", "partition", tp, "err", err)
 	}
 	o := d.options(tp, id)
 	o.RecoveryPoint, o.PolicyUnknown = n.points[tp], true

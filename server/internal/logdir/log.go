@@ -130,7 +130,8 @@ func (l *Log) Usable() bool { return l.Online() && l.damage.Load() == damageNone
 // OfflineError is the KAFKA_STORAGE_ERROR for a log that is not online.
 func (l *Log) OfflineError() error {
 	if !l.dir.Offline() && (l.log == nil || l.Lost()) {
-		return kafka.KafkaStorageError.Errorf("partition %s is offline: its log in the directory %s is damaged or could not be made, see the log of the broker", l.name, l.dir.Path)
+		return kafka.KafkaStorageError.Errorf("partition %s is offline: its log in the directory %s is corrupt or could not be "+
+			"created; see the broker's log", l.name, l.dir.Path)
 	}
 	return kafka.KafkaStorageError.Errorf("partition %s is offline: the log directory %s failed, see the log of the broker", l.name, l.dir.Path)
 }
@@ -227,9 +228,9 @@ func (l *Log) loseNow(err error) {
 }
 
 // damageAdvice is logged for a log that cannot be opened.
-const damageAdvice = "a log is damaged below what was acknowledged; the partition is offline and nothing was cut. " +
+const damageAdvice = "a log is damaged below what was acknowledged; the corrupt replica is offline, and was not truncated. " +
 	commitlog.DamageAdvice
 
 // lostAdvice is logged for a log whose files were removed.
-const lostAdvice = "files of a log were taken away and the partition is offline; the other partitions are served. " +
+const lostAdvice = "files of a log were deleted from outside the broker, so the replica is offline; the other partitions are served. " +
 	commitlog.DamageAdvice

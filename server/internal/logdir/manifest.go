@@ -91,7 +91,7 @@ func readManifest(fsys vfs.FS, dir string, brokerEpoch int64) ([]manifestEntry, 
 	return parseManifest(data, brokerEpoch)
 }
 
-var errManifest = errors.New("the manifest does not check")
+var errManifest = errors.New("the manifest is corrupt")
 
 func parseManifest(data []byte, brokerEpoch int64) ([]manifestEntry, error) {
 	if len(data) < manifestHeaderSize || string(data[:8]) != manifestMagic ||

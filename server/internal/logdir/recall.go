@@ -72,7 +72,7 @@ func (l *Log) awaitEnd() error {
 		return errStopping
 	}
 	if d.Offline() || d.floor.isEnding(l.key()) {
-		return fmt.Errorf("the durable floor of %s cannot be written: %w", d.Path, kafka.KafkaStorageError)
+		return fmt.Errorf("the flushed-offset checkpoint of %s cannot be written: %w", d.Path, kafka.KafkaStorageError)
 	}
 	return nil
 }
@@ -105,7 +105,7 @@ func (l *Log) adopt(log *commitlog.Log, s Shelved, config commitlog.Config, rena
 	}
 	if err != nil {
 		d.starts.forget(l.name)
-		return fmt.Errorf("give the log of %s its name: %w", l.name, err)
+		return fmt.Errorf("rename the log of %s: %w", l.name, err)
 	}
 	o := d.options(l.name, l.id)
 	o.Config, o.Clean = config, true

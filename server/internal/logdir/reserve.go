@@ -209,7 +209,7 @@ func (r *room) prepare() error {
 	}
 	r.grant(usage, usage.Free-r.margin())
 	if err := r.take(); err != nil && !isFull(err) {
-		return fmt.Errorf("make the reserve of log directory %s: %w", d.Path, err)
+		return fmt.Errorf("reserve disk space in the log directory %s: %w", d.Path, err)
 	}
 	return nil
 }
@@ -249,7 +249,7 @@ func (d *Dir) WithReserve(f func() error) error {
 	r.declareFull(0, err)
 	if !r.given {
 		if giveErr := r.give(); giveErr == nil {
-			r.dir.log.Warn("the reserve of the log directory is in use", "dir", r.dir.Path)
+			r.dir.log.Warn("a full log directory is using its reserved space; free some space", "dir", r.dir.Path)
 		}
 		r.probeLater()
 	}

@@ -114,7 +114,8 @@ func (s Set) settleCopies() {
 			}
 			to := d.File(commitlog.StrayDirName(c.partition))
 			if err := d.fs.Rename(d.File(c.name), to); err != nil {
-				d.log.Warn("a partial copy of a log could not be set aside; the next start tries again", "dir", d.File(c.name), "err", err)
+				d.log.Warn("the incomplete future log of a replica could not be renamed; the next start tries again",
+					"dir", d.File(c.name), "err", err)
 				continue
 			}
 			d.log.Warn(keptCopyWarning, "partition", c.partition, "dir", to)
@@ -219,7 +220,7 @@ func (l *Log) takeID(id kafka.TopicID) {
 	}
 	write := func() error { return commitlog.WritePartitionMetadata(d.fs, l.log.Dir(), id) }
 	if err := d.Patiently(func() error { return d.WithReserve(write) }); err != nil {
-		d.log.Error("the topic id could not be written", "partition", l.name, "err", err)
+		d.log.Error("cannot write the topic id to partition.metadata", "partition", l.name, "err", err)
 		return
 	}
 	l.id = id
@@ -378,7 +379,8 @@ func (l *Log) setAside() {
 		l.forgetBasis(true)
 	}
 	d.sync.dirChanged()
-	d.log.Warn("a log that the cluster does not place on this node was set aside; delete the directory when nothing in it is needed", "partition", l.name, "topic_id", l.id, "dir", to)
+	d.log.Warn("renamed a stray log, whose partition is not assigned to this broker; delete the directory when nothing in it is needed",
+		"partition", l.name, "topic_id", l.id, "dir", to)
 }
 
 // sortedKeys returns the keys of a map in a fixed order, for files and messages.

@@ -90,7 +90,8 @@ func (w *syncWatch) report() {
 		return
 	}
 	w.state = watchHanging
-	d.log.Error("a sync of the disk hangs; the writes that wait for it are not acknowledged", "dir", d.Path, "limit", limit)
+	d.log.Error("a sync of the disk hangs: produce requests are not acknowledged until fsync returns; check the disk",
+		"dir", d.Path, "limit", limit)
 	w.stall.hangBegan()
 }
 
@@ -100,7 +101,7 @@ func (w *syncWatch) stop() {
 	w.timer.Stop()
 	if w.state == watchHanging {
 		d, took := w.stall.dir, time.Since(w.begun)
-		d.log.Warn("the sync that hung has returned", "dir", d.Path, "took", took)
+		d.log.Warn("the sync that hung has returned: fsync works again", "dir", d.Path, "took", took)
 		w.stall.hangEnded(took)
 	}
 	w.state = watchIdle
@@ -167,7 +168,8 @@ func (w *stallWatch) lookAtWrites() {
 	switch {
 	case stalled && !x.reported:
 		x.reported, x.since = true, seen[oldest].since
-		d.log.Error("a write to a log hangs; the partition takes nothing, and what it took is not acknowledged, until it returns", "partition", oldest.name, "dir", d.Path, "limit", limit)
+		d.log.Error("a write to a log hangs: the partition accepts and acknowledges no records until it returns; check the disk",
+			"partition", oldest.name, "dir", d.Path, "limit", limit)
 		w.hangBegan()
 	case !stalled && x.reported:
 		x.reported = false

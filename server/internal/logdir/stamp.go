@@ -39,7 +39,8 @@ func (d *Dir) loadStamp() error {
 	}
 	ms, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
 	if err != nil || ms < 0 {
-		d.log.Warn("the stamp of a log directory cannot be read; the directory counts as an older copy", "file", d.File(stampFile))
+		d.log.Warn("cannot read the stamp file that detects disk rollbacks; the log directory is treated as restored from a snapshot",
+			"file", d.File(stampFile))
 		return nil
 	}
 	d.stamp.saved.Store(ms)

@@ -23,7 +23,7 @@ func (f *floor) mark(log kafka.TopicIDPartition) error {
 	}
 	if err := f.put(appendFloor(nil, log.TopicID, -1-log.Partition, 0), true); err != nil {
 		f.late = f.late[:len(f.late)-floorEntrySize] // the next write overwrites a single entry, so this one can be taken back
-		return fmt.Errorf("mark a log of class cache: %w", err)
+		return fmt.Errorf("mark a log as durability=cache: %w", err)
 	}
 	if f.cached == nil {
 		f.cached = map[kafka.TopicIDPartition]struct{}{}

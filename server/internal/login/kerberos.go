@@ -72,7 +72,7 @@ func keytabOf(jaas string) (keys *keytab.Keytab, principal, realm string, err er
 		return nil, "", "", fmt.Errorf("the principal %s has no realm; want kafka/host@REALM", principal)
 	}
 	if keys, err = keytab.Load(strings.TrimPrefix(options["keyTab"], "file:")); err != nil {
-		return nil, "", "", fmt.Errorf("the key table %s cannot be read: %w", options["keyTab"], err)
+		return nil, "", "", fmt.Errorf("the keytab %s cannot be read: %w", options["keyTab"], err)
 	}
 	return keys, principal, realm, nil
 }
@@ -136,7 +136,7 @@ func (e *gssExchange) ticket(said []byte) (proof []byte, err error) {
 	}
 	ok, _, err := service.VerifyAPREQ(&request, service.NewSettings(e.by.keys, settings...))
 	if err != nil || !ok {
-		return nil, fmt.Errorf("the ticket is not good: %w", err)
+		return nil, fmt.Errorf("the Kerberos ticket is invalid: %w", err)
 	}
 	client := request.Authenticator
 	if e.user, err = e.by.names.of(client.CName.NameString, client.CRealm); err != nil {

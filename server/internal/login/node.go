@@ -205,7 +205,7 @@ func ask(nc net.Conn, id int32, version int16, request, response wire.Message) e
 		return err
 	}
 	if got != id {
-		return errors.New("the response to another request came in the middle of the login")
+		return errors.New("received the response to another request during SASL authentication")
 	}
 	return wire.Decode(response, version, body)
 }

@@ -107,5 +107,5 @@ func (c *bearerClient) next(answer []byte) ([]byte, bool, error) {
 	case c.step == 2:
 		return provider.Hear, false, nil
 	}
-	return nil, true, errors.New("the other node does not take the token")
+	return nil, true, errors.New("the other node rejected the token")
 }

@@ -47,7 +47,8 @@ func NewSASL(get Get, credential func(user string, mechanism int8) *metadata.Scr
 	enabled, _ := get(enabledKey)
 	for _, m := range config.ParseList(enabled) {
 		if !slices.Contains(mechanisms, m) {
-			return nil, fmt.Errorf("%s has %s, which this version does not speak; %s it does", enabledKey, m, strings.Join(mechanisms, ", "))
+			return nil, fmt.Errorf("%s has %s, which is not supported; the supported ones are %s",
+				enabledKey, m, strings.Join(mechanisms, ", "))
 		}
 	}
 	if len(s.Mechanisms()) == 0 {

@@ -182,7 +182,7 @@ func (c *conn) response(size int) error {
 	c.mu.Lock()
 	if len(c.waiting) == 0 {
 		c.mu.Unlock()
-		return errors.New("a response came without a request")
+		return errors.New("received a response without a request")
 	}
 	r := c.waiting[0]
 	c.mu.Unlock()
@@ -253,7 +253,7 @@ func (r *request) parse(frame []byte) (wire.Message, error) {
 		return nil, err
 	}
 	if id != r.id {
-		return nil, fmt.Errorf("the response to request %d came where that to %d was due", id, r.id)
+		return nil, fmt.Errorf("received the correlation id %d, but expected %d", id, r.id)
 	}
 	if r.key == wire.KeyApiVersions && len(body) >= 2 && kafka.ErrorCode(binary.BigEndian.Uint16(body)) == kafka.UnsupportedVersion {
 		return &wire.ApiVersionsResponse{ErrorCode: kafka.UnsupportedVersion}, nil // the rest is in version 0 (KIP-511)
@@ -324,7 +324,7 @@ func (c *conn) fail(err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.failure == nil {
-		c.failure = kafka.NetworkException.Errorf("the connection to %s has ended: %v", c.nc.RemoteAddr(), err)
+		c.failure = kafka.NetworkException.Errorf("the connection to %s was closed: %v", c.nc.RemoteAddr(), err)
 		close(c.ended)
 	}
 }

@@ -118,7 +118,8 @@ func (p *Pool) call(ctx context.Context, to int32, lane Lane, request wire.Messa
 	c, err := p.connection(ctx, address{to, lane})
 	for ; err == nil; c, err = p.connection(ctx, address{to, lane}) {
 		if ctx.Err() != nil {
-			return result{err: kafka.NetworkException.Errorf("%s was given up before it was sent to node %d: %v", request.Info().Name, to, context.Cause(ctx))}
+			return result{err: kafka.NetworkException.Errorf("%s was cancelled before it was sent to node %d: %v",
+				request.Info().Name, to, context.Cause(ctx))}
 		}
 		if err = c.send(request, lend, func(r result) { answered <- r }); err != errRetired { // between the two lines above
 			break

@@ -122,7 +122,7 @@ func (n *Node) changeVoters(ctx context.Context, what string, kraft int16, wait 
 	select {
 	case err := <-done:
 		if err != nil {
-			return kafka.RequestTimedOut.Errorf("the change of the voters may come true or not: %v", err)
+			return kafka.RequestTimedOut.Errorf("the outcome of the voter change is unknown: %v", err)
 		}
 		return nil
 	case <-ctx.Done():

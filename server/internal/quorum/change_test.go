@@ -55,7 +55,7 @@ func TestAVoterChangeHasAnUnknownOutcomeWhenTheLeadershipIsLost(t *testing.T) {
 		n := startLeader(t)
 		n.script(agreeing())
 		remove := func() error { return n.RemoveVoter(timeout(t, time.Minute), 3, kafka.DirectoryID{3}, 1) }
-		expectErrorText(t, remove(), "may come true or not")
+		expectErrorText(t, remove(), "voter change is unknown")
 		expectError(t, "the retry", remove(), kafka.NotLeaderOrFollower)
 	})
 }

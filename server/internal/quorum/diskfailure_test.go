@@ -159,10 +159,10 @@ func TestRetentionKeepsTheSnapshotsThatItCannotJudge(t *testing.T) {
 		rule   *vfs.Rule
 		logged string
 	}{
-		{&vfs.Rule{Ops: vfs.OpReadDir}, "cannot be looked through"},
-		{&vfs.Rule{Ops: vfs.OpStat}, "cannot be looked through"},
-		{&vfs.Rule{Ops: vfs.OpRead, Path: first}, "is not known"},
-		{&vfs.Rule{Ops: vfs.OpRead, Path: second.ID.String()}, "is damaged"},
+		{&vfs.Rule{Ops: vfs.OpReadDir}, "cannot scan"},
+		{&vfs.Rule{Ops: vfs.OpStat}, "cannot scan"},
+		{&vfs.Rule{Ops: vfs.OpRead, Path: first}, "cannot determine the age"},
+		{&vfs.Rule{Ops: vfs.OpRead, Path: second.ID.String()}, "is corrupt"},
 		{&vfs.Rule{Ops: vfs.OpRemove, Path: first}, "removing an old snapshot"},
 	} {
 		disk, log := vfs.NewFail(vfs.NewMem()), &logbook{}

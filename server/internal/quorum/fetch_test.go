@@ -90,7 +90,7 @@ func TestAnObserverRefusesAnUnusableResponse(t *testing.T) {
 		"knows of no leader":                fetchResponse(Fetched{Leader: Leadership{Node: kafka.NoNode}}, kafka.NotLeaderOrFollower),
 		"bootstrap.servers belongs to":      fetchResponse(Fetched{History: kafka.UUID{2}}, nil),
 		record.ErrCorrupt.Error():           fetchResponse(Fetched{Records: withBadChecksum(dataAt(0, 1)).Batch}, nil),
-		"offset 5 came where 0 was due":     fetchResponse(Fetched{Records: dataAt(5, 1).Batch}, nil),
+		"offset 5, but expected 0":          fetchResponse(Fetched{Records: dataAt(5, 1).Batch}, nil),
 	} {
 		const bootstrapServer = -2
 		_, err := fetchMetadata(t.Context(), &Options{Ask: responding(response, nil)}, bootstrapServer, Fetch{History: kafka.UUID{1}})

@@ -56,7 +56,7 @@ func ParseFrames(r *wire.QuorumFramesRequest) ([]Message, error) {
 			return nil, fmt.Errorf("a message of node %d: %w", r.FromNode, err)
 		}
 		if m.GetFrom() != raftID(r.FromNode) || m.GetTo() != raftID(r.ToNode) {
-			return nil, fmt.Errorf("a message of node %d is from or for another", r.FromNode)
+			return nil, fmt.Errorf("a Raft message of node %d has the wrong sender or recipient", r.FromNode)
 		}
 		for _, e := range m.GetEntries() {
 			if err := checkEntry(e); err != nil {

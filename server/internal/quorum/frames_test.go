@@ -10,8 +10,8 @@ import (
 
 func TestParseFramesRefusesWhatAVoterCannotStore(t *testing.T) {
 	for text, m := range map[string]Message{
-		"from or for another":     message(pb.MsgHeartbeat, 3, 1),
-		record.ErrCorrupt.Error(): appendAfter(0, 1, withBadChecksum(dataAt(0, 1))),
+		"wrong sender or recipient": message(pb.MsgHeartbeat, 3, 1),
+		record.ErrCorrupt.Error():   appendAfter(0, 1, withBadChecksum(dataAt(0, 1))),
 	} {
 		frames, err := Frames("cluster", Sender{Node: 2}, 1, []Message{m})
 		check(t, err)

@@ -93,7 +93,7 @@ func fetchMetadata(ctx context.Context, o *Options, from int32, next Fetch) (*fe
 			err = b.CheckCRC()
 		}
 		if err == nil && b.BaseOffset() != at {
-			err = fmt.Errorf("a batch of offset %d came where %d was due", b.BaseOffset(), at)
+			err = fmt.Errorf("received a batch at offset %d, but expected %d", b.BaseOffset(), at)
 		}
 		if err != nil {
 			return nil, err
@@ -183,7 +183,8 @@ func Join(ctx context.Context, o Options) error {
 				return nil
 			}
 			if kafka.CodeOf(err) == kafka.InconsistentClusterID { // waiting does not help
-				failures.Fail(o.Log, 0, "the controllers belong to another cluster", "err", err)
+				failures.Fail(o.Log, 0, "the controllers belong to another cluster; check the cluster id and the controller addresses",
+					"err", err)
 			}
 			if g.failed(to, err) {
 				continue
@@ -240,7 +241,8 @@ func (n *Node) observe() {
 			return
 		}
 		if kafka.CodeOf(err) == kafka.InconsistentClusterID { // waiting does not help
-			failures.Fail(n.log, 0, "the controllers belong to another cluster", "from", to, "err", err)
+			failures.Fail(n.log, 0, "the controllers belong to another cluster; check the cluster id and the controller addresses",
+				"from", to, "err", err)
 		}
 		if other := (*notLeading)(nil); errors.As(err, &other) {
 			n.mu.Lock()
@@ -261,7 +263,8 @@ func (n *Node) observe() {
 				continue
 			}
 		}
-		failures.Fail(n.log, streak.Patience, "no new metadata for now", "from", to, "err", err)
+		failures.Fail(n.log, streak.Patience, "cannot fetch the metadata log from the active controller; will retry",
+			"from", to, "err", err)
 		select {
 		case <-time.After(pause):
 		case <-n.ctx.Done():

@@ -41,7 +41,7 @@ func checkEntry(e *pb.Entry) error {
 	case len(b) == 0:
 		return errors.New("it is empty")
 	case len(rest) > 0:
-		return errors.New("there is more than a batch")
+		return errors.New("a Raft entry has more than one batch")
 	case e.GetType() != pb.EntryNormal || int32(e.GetTerm()) != b.LeaderEpoch():
 		return fmt.Errorf("it is of type %s and epoch %d, and its batch of epoch %d", e.GetType(), e.GetTerm(), b.LeaderEpoch())
 	}

@@ -94,7 +94,7 @@ func TestAStartLogsWhatItDiscards(t *testing.T) {
 	damage(t, disk, SnapshotOf(9, 1).String())
 	found, log := reopen(t, disk)
 	expect(t, "snapshot", found.Snapshot, snapshotAt(5, 1))
-	log.expect(t, "a newer snapshot of the metadata cannot be read", 1)
+	log.expect(t, "the newest metadata snapshot is unreadable", 1)
 	log.expect(t, "ends before its newest snapshot", 1)
 }
 

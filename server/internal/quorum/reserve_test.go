@@ -53,7 +53,7 @@ func TestAWriteThatMayNotWaitFailsOnAFullDisk(t *testing.T) {
 		return syscall.ENOSPC
 	})
 	expectError(t, "the write", err, syscall.ENOSPC)
-	log.expect(t, "cannot be given up", 1)
+	log.expect(t, "cannot release", 1)
 	log.expect(t, "disk full", 1)
 }
 

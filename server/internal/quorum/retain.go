@@ -25,13 +25,14 @@ const retainInterval = time.Minute
 func (s *Store) Retain(now time.Time) error {
 	snapshots, err := s.storedSnapshots()
 	if err != nil {
-		s.log.Warn("the snapshots of the metadata cannot be looked through; old ones stay for now", "dir", s.dir, "err", err)
+		s.log.Warn("cannot scan the metadata snapshots; old snapshots are not deleted yet", "dir", s.dir, "err", err)
 		return nil
 	}
 	for len(snapshots) >= 2 && s.expired(snapshots, now) {
 		old, next := snapshots[0], snapshots[1]
 		if _, err := readSnapshot(s.fs, s.dir, next.id.String()); err != nil {
-			s.log.Error("a snapshot of the metadata is damaged; what came before it stays", "file", next.id.String(), "err", err)
+			s.log.Error("a metadata snapshot is corrupt; the earlier snapshot and segments are retained",
+				"file", next.id.String(), "err", err)
 			return nil
 		}
 		if err := s.deleteBefore(next.id, now); err != nil {
@@ -85,7 +86,7 @@ func (s *Store) expired(snapshots []storedSnapshot, now time.Time) bool {
 	}
 	stamp, err := snapshotTime(s.fs, path.Join(s.dir, snapshots[0].id.String()))
 	if err != nil {
-		s.log.Warn("the age of a snapshot of the metadata is not known; it is kept", "file", snapshots[0].id.String(), "err", err)
+		s.log.Warn("cannot determine the age of a metadata snapshot; it is retained", "file", snapshots[0].id.String(), "err", err)
 		return false
 	}
 	return now.Sub(stamp) > s.o.Config.RetentionTime

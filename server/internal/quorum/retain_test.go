@@ -190,7 +190,7 @@ func TestADamagedSnapshotIsPassedOver(t *testing.T) {
 	n, m := start(t, disk, func(o *Options) { o.Log = slog.New(slog.NewTextHandler(&said, nil)) })
 	holds(t, m, 60)
 	stop(t, n)
-	if !strings.Contains(said.String(), "a newer snapshot of the metadata cannot be read") || !strings.Contains(said.String(), snapshots[len(snapshots)-1]) {
+	if !strings.Contains(said.String(), "the newest metadata snapshot is unreadable") || !strings.Contains(said.String(), snapshots[len(snapshots)-1]) {
 		t.Errorf("said %s", said.String())
 	}
 }

@@ -51,7 +51,8 @@ func (r *room) prepare() error {
 		if err := r.fs.Remove(r.reserve()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		r.log.Warn("the disk of the metadata log is full; its reserve is given up so that the node can start", "dir", r.dir, "free", usage.Free)
+		r.log.Warn("the disk of the metadata log is full; releasing its reserved space so that the node can start",
+			"dir", r.dir, "free", usage.Free)
 		return nil
 	}
 	if err := r.take(); err != nil && !commitlog.IsFull(err) {
@@ -76,10 +77,10 @@ func (r *room) give() bool {
 	}
 	r.given = true
 	if err := r.fs.Remove(r.reserve()); err != nil {
-		r.log.Error("the reserve of the metadata log cannot be given up", "dir", r.dir, "err", err)
+		r.log.Error("cannot release the reserved disk space of the metadata log", "dir", r.dir, "err", err)
 		return false
 	}
-	r.log.Warn("the disk of the metadata log is full; its reserve is in use", "dir", r.dir)
+	r.log.Warn("the disk of the metadata log is full, and its reserved space is in use; free some space", "dir", r.dir)
 	return true
 }
 

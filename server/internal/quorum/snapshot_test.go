@@ -88,8 +88,8 @@ func TestAFailedSnapshotFetchNamesItsCause(t *testing.T) {
 		kafka.InconsistentClusterID.Error(): responding(&wire.FetchSnapshotResponse{ErrorCode: kafka.InconsistentClusterID}, nil),
 		kafka.SnapshotNotFound.Error():      responding(pieceResponse(wire.FetchSnapshotResponsePartitions{ErrorCode: kafka.SnapshotNotFound}), nil),
 		"not about the metadata":            responding(&wire.FetchSnapshotResponse{}, nil),
-		"nothing came at position 0":        responding(pieceResponse(wire.FetchSnapshotResponsePartitions{Size: 9}), nil),
-		"cannot be asked":                   nil,
+		"no snapshot data at position 0":    responding(pieceResponse(wire.FetchSnapshotResponsePartitions{Size: 9}), nil),
+		"cannot fetch the snapshot":         nil,
 	} {
 		n := openNode(t, formatted(t, 1), func(o *Options) { o.Ask = ask })
 		expectErrorText(t, errorOf(n.fetchSnapshot(Install{2, SnapshotOf(9, 1)})), text)

@@ -385,7 +385,8 @@ func (s *Step) handOver() {
 	}
 	if !s.handsOver {
 		s.handsOver = true
-		s.o.Log.Error("the disk of the metadata log hangs: another controller is asked to lead", "for", s.now-s.wroteAt)
+		s.o.Log.Error("the disk of the metadata log hangs; transferring the quorum leadership to another controller",
+			"for", s.now-s.wroteAt)
 	}
 	s.Transfer()
 }
@@ -397,7 +398,7 @@ const fullHandOverPause = 30 * time.Second
 func (s *Step) HandOverAsFull() {
 	if s.now >= s.staysUntil && s.Transfer() {
 		s.staysUntil = s.now + fullHandOverPause
-		s.o.Log.Warn("the disk of the metadata log is full: another controller is asked to lead")
+		s.o.Log.Warn("the disk of the metadata log is full; transferring the quorum leadership to another controller")
 	}
 }
 
@@ -530,8 +531,8 @@ func (s *Step) lookWiped(m Message) {
 	}
 	s.raw.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
 		if id == m.GetFrom() && m.GetRejectHint() < p.Match && m.GetIndex() >= p.Match && !slices.Contains(s.wiped, id) {
-			s.o.Log.Warn("a voter lacks metadata that it had acknowledged: its disk was replaced, or lost what was synced. "+
-				"It gets all from the next leader", "node", nodeOf(id))
+			s.o.Log.Warn("a voter lacks metadata that it had acknowledged: its disk was replaced, or lost fsynced data. It catches up "+
+				"from the next quorum leader", "node", nodeOf(id))
 			s.wiped = append(s.wiped, id)
 		}
 	})

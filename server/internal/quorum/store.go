@@ -85,7 +85,8 @@ func (s *Store) open() (*snapshotContent, error) {
 		return nil, errors.New("there is no snapshot to begin with: the directory is not formatted; run `millrace storage format`")
 	}
 	if content.passedOver != nil {
-		s.log.Error("a newer snapshot of the metadata cannot be read; an older one and the log behind it are used", "snapshot", content.id.String(), "err", content.passedOver)
+		s.log.Error("the newest metadata snapshot is unreadable; loading an older snapshot and replaying the log",
+			"snapshot", content.id.String(), "err", content.passedOver)
 	}
 	if err := s.room.prepare(); err != nil {
 		return nil, err
@@ -128,7 +129,8 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 	case s.stored.EndOffset() < end:
 		// The log ends before the snapshot, as after an import, so it restarts after the snapshot.
 		if s.stored.EndOffset() > start {
-			s.log.Warn("the metadata log ends before its newest snapshot, and begins anew behind it", "log end", s.stored.EndOffset(), "snapshot", content.id.String())
+			s.log.Warn("the metadata log ends before its newest snapshot; truncating it fully to the snapshot's end offset",
+				"log end", s.stored.EndOffset(), "snapshot", content.id.String())
 		}
 		known = true
 		if err := s.beginAnew(behind); err != nil {
@@ -137,7 +139,8 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 	case end > start && s.stored.EpochAt(end-1) >= 0 && s.stored.EpochAt(end-1) != content.id.epoch:
 		// A crash came after a snapshot of the leader was put in place and before the log was emptied for it. What the log has
 		// there was never committed.
-		s.log.Warn("the metadata log is not the one that its newest snapshot continues, and begins anew behind it", "snapshot", content.id.String(), "epoch in the log", s.stored.EpochAt(end-1))
+		s.log.Warn("the metadata log diverges from its newest snapshot; truncating it fully to the snapshot's end offset",
+			"snapshot", content.id.String(), "epoch in the log", s.stored.EpochAt(end-1))
 		known = true
 		if err := s.beginAnew(behind); err != nil {
 			return err
@@ -303,7 +306,7 @@ func (s *Store) vote(v Vote) error {
 // damage.
 func (s *Store) truncate(to int64) error {
 	if to < s.state.committed {
-		return fmt.Errorf("the log was to be cut at offset %d, and is committed up to %d", to, s.state.committed)
+		return fmt.Errorf("cannot truncate the metadata log to offset %d, because it is committed up to %d", to, s.state.committed)
 	}
 	if !s.o.Broken.has(KeepsFloors) {
 		s.state.floor = min(s.state.floor, to)
@@ -385,7 +388,7 @@ func (s *Store) Close() error {
 	if s.stored != nil {
 		if _, err := s.stored.Close(s.o.Now()); commitlog.IsFull(err) {
 			// Only index entries are missing, which the next start rebuilds.
-			s.log.Warn("the disk of the metadata log is full; its indexes are made anew at the next start", "dir", s.dir, "err", err)
+			s.log.Warn("the disk of the metadata log is full; its indexes are rebuilt at the next start", "dir", s.dir, "err", err)
 		} else {
 			errs = append(errs, err)
 		}

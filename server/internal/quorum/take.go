@@ -183,7 +183,7 @@ func (n *Node) install(i Install) {
 
 func (n *Node) fetchSnapshot(i Install) (Head, error) {
 	if n.o.Ask == nil {
-		return Head{}, fmt.Errorf("node %d cannot be asked for it", i.From)
+		return Head{}, fmt.Errorf("cannot fetch the snapshot from node %d", i.From)
 	}
 	ctx, cancel := context.WithTimeout(n.ctx, installWithin)
 	defer cancel()
@@ -265,7 +265,7 @@ func copySnapshot(ctx context.Context, ask Ask, me int32, i Install, to vfs.File
 			return 0, piece.ErrorCode
 		}
 		if len(piece.UnalignedRecords) == 0 && position < piece.Size {
-			return 0, fmt.Errorf("nothing came at position %d of %d", position, piece.Size)
+			return 0, fmt.Errorf("received no snapshot data at position %d of %d", position, piece.Size)
 		}
 		if _, err := to.WriteAt(piece.UnalignedRecords, position); err != nil {
 			return 0, err

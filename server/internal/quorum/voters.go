@@ -89,8 +89,8 @@ type votersFrom struct {
 
 // What a change of the voters may meet.
 var (
-	errVotersPending = errors.New("the change before is not committed yet, or nothing of this epoch")
-	errManyVoters    = errors.New("only one voter may come or go at a time")
+	errVotersPending = errors.New("the previous voter change, or the leader's first record of this epoch, is not committed yet")
+	errManyVoters    = errors.New("only one voter can be added or removed at a time")
 )
 
 // Raft ids that belong to no node.

@@ -104,7 +104,7 @@ func (d *logDir) loadAside() {
 		err = json.Unmarshal(text, &found)
 	}
 	if err != nil || found.Version != 0 {
-		d.log.Warn("the list of logs that were set aside cannot be read; delete their directories, which end with "+
+		d.log.Warn("the list of quarantined logs cannot be read; delete their directories, which end with "+
 			commitlog.StrayDirSuffix+", when nothing in them is needed", "file", d.File(asideFile), "err", err)
 		return
 	}
@@ -142,7 +142,7 @@ func (d *logDir) forgetAside(directory string) {
 		return slices.DeleteFunc(logs, func(a asideLog) bool { return a.Directory == directory })
 	})
 	if err != nil {
-		d.log.Warn("the list of logs that were set aside could not be written", "file", d.File(asideFile), "err", err)
+		d.log.Warn("the list of quarantined logs could not be written", "file", d.File(asideFile), "err", err)
 	}
 }
 
@@ -159,7 +159,7 @@ func (d *logDir) updateAside(directory string, change func(*asideLog)) {
 		return logs
 	})
 	if err != nil {
-		d.log.Warn("the list of logs that were set aside could not be written", "file", d.File(asideFile), "err", err)
+		d.log.Warn("the list of quarantined logs could not be written", "file", d.File(asideFile), "err", err)
 	}
 }
 
@@ -173,8 +173,8 @@ func (p *Partition) asideEntry() asideLog {
 // renameAside lists a removed log, and renames its directory. It returns false if there is none.
 func (d *logDir) renameAside(p *Partition, a asideLog) bool {
 	if err := d.addAside(a); err != nil {
-		d.log.Warn("a log is set aside, and a restart will not remember that: delete its directory when the partition has all its "+
-			"replicas in sync", "partition", p.tp(), "dir", d.File(a.Directory), "err", err)
+		d.log.Warn("a quarantined log could not be recorded for cleanup; delete its directory when all replicas of the partition are "+
+			"in sync", "partition", p.tp(), "dir", d.File(a.Directory), "err", err)
 	}
 	_, ok := p.disk.Rename(a.Directory)
 	if !ok {
@@ -186,8 +186,8 @@ func (d *logDir) renameAside(p *Partition, a asideLog) bool {
 // setDamagedAside renames the directory of a damaged log, which stays until the new one is in sync.
 func (d *logDir) setDamagedAside(p *Partition) {
 	if a := p.asideEntry(); d.renameAside(p, a) {
-		d.log.Warn("a damaged log was set aside, and the replica is rebuilt from its leader; the directory is deleted once the replica is "+
-			"in sync", "partition", p.tp(), "dir", d.File(a.Directory))
+		d.log.Warn("a corrupt log was quarantined, and the replica is re-replicated from its leader; the directory is deleted once the "+
+			"replica is in sync", "partition", p.tp(), "dir", d.File(a.Directory))
 	}
 }
 

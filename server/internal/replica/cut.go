@@ -64,8 +64,8 @@ func (p *Partition) keepDoubted(from int64) {
 		kept = p.setTailAside(from)
 	}
 	p.dir.aside.cuts.Add(1)
-	p.dir.log.Warn("cut records for a leader that was elected right after its start; they were acknowledged with acks=all only if it "+
-		"has started on an older copy of its disk", "partition", p.tp(), "leader", p.currentRole().leader, "from", from,
+	p.dir.log.Warn("truncated the log to follow a leader that had just restarted; the removed records were acknowledged with acks=all "+
+		"only if that leader's disk was rolled back", "partition", p.tp(), "leader", p.currentRole().leader, "from", from,
 		"to", p.log.EndOffset(), "set_aside", kept)
 }
 
@@ -77,12 +77,13 @@ func (p *Partition) bytesFrom(from int64) int64 {
 
 func (p *Partition) warnOfCut(do replication.Action, from, high int64, kept string) {
 	if do.Cause == replication.Requested {
-		p.dir.log.Info("a replica is copied anew", "partition", p.tp(), "why", do.Cause.String(), "committed", high, "set_aside", kept)
+		p.dir.log.Info("re-replicating a replica from its leader",
+			"partition", p.tp(), "why", do.Cause.String(), "committed", high, "set_aside", kept)
 		return
 	}
-	what := "cut committed records from a replica"
+	what := "cut committed records from a replica: its log was truncated below the high watermark to follow the leader"
 	if do.Step == replication.StepRestart {
-		what = "emptied a replica that had committed records; it is copied anew"
+		what = "emptied a replica that had committed records; it is re-replicated"
 	}
 	p.dir.aside.cuts.Add(1)
 	if do.Cause.IsPrecaution() {
@@ -160,7 +161,7 @@ func (m *Manager) reshape(change func(*wakes)) {
 func (p *Partition) shelve(a asideLog, start, firstDirty int64) {
 	s, err := p.disk.Shelve(firstDirty)
 	if err != nil {
-		p.dir.log.Warn("a log that is set aside did not close cleanly, and cannot be taken back", "partition", p.tp(), "err", err)
+		p.dir.log.Warn("a quarantined log did not close cleanly, and cannot be reinstated", "partition", p.tp(), "err", err)
 		a.release(p.dir.manager.wall())
 		s.End = p.log.EndOffset()
 	}
@@ -252,13 +253,13 @@ func (d *logDir) recall(p *Partition, directory string, saved logdir.Shelved) {
 	switch {
 	case err == nil:
 		d.forgetAside(directory)
-		d.log.Warn("a replica was elected before it had copied its log anew, and takes the old log back",
+		d.log.Warn("a replica became leader before its re-replication finished; reinstating its previous log",
 			"partition", p.tp(), "end", saved.End)
 	case !d.Active(): // the next start takes it back
 	case p.disk.Records() != nil || logdir.IsDiskFailure(err):
 		d.Fail(err)
 	default:
-		d.log.Error("a replica was elected before it had copied its log anew, and its old log cannot be opened; it begins empty",
+		d.log.Error("a replica became leader before its re-replication finished, and its previous log cannot be opened; it starts empty",
 			"partition", p.tp(), "dir", d.File(directory), "err", err)
 		d.forgetAside(directory) // it may be the last copy, so it is left to the operator
 		p.disk.ChangeBasis(func(logdir.Basis) logdir.Basis { return logdir.Basis{} })
@@ -309,7 +310,7 @@ func (d *logDir) overdue(a *asideLog) string {
 // trimAside deletes the segments of a log that was set aside that lie below a start.
 func (d *logDir) trimAside(a *asideLog, start int64) {
 	if err := commitlog.Trim(d.FS(), d.File(a.Directory), start); err != nil {
-		d.log.Warn("deleted records could not be removed from a log that was set aside; will retry",
+		d.log.Warn("deleted records could not be removed from a quarantined log; will retry",
 			"partition", kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}, "dir", d.File(a.Directory), "err", err)
 	}
 }

@@ -80,7 +80,7 @@ func (d *logDir) loadDifferences() {
 		list, err = parseDifferences(text)
 	}
 	if err != nil {
-		d.log.Warn("the list of replicas that differ cannot be read; `millrace cluster verify` finds them again",
+		d.log.Warn("the list of divergent replicas cannot be read; `millrace cluster verify` finds them again",
 			"file", d.File(differsFile), "err", err)
 	}
 	d.differing.list.Store(&list)
@@ -118,7 +118,7 @@ func (d *logDir) changeDifferences(gone func(kafka.TopicIDPartition) bool, add .
 func (d *logDir) pruneDifferences() {
 	image := d.manager.image.Load()
 	if err := d.changeDifferences(func(key kafka.TopicIDPartition) bool { return !d.manager.hosts(image, key) }); err != nil {
-		d.log.Warn("the list of replicas that differ could not be written", "file", d.File(differsFile), "err", err)
+		d.log.Warn("the list of divergent replicas could not be written", "file", d.File(differsFile), "err", err)
 	}
 }
 
@@ -146,7 +146,8 @@ func (p *Partition) mark(ask *verifyproto.MarkAsk) error {
 		d.omitted.set(p.key(), "")
 		switch {
 		case d == p.dir && ask.Differs != "":
-			m.log.Warn("a replica differs from the others; `millrace cluster verify` says what to do", "partition", p.tp(), "it", ask.Differs)
+			m.log.Warn("a replica differs from the others in its records; run `millrace cluster verify` for the remedy",
+				"partition", p.tp(), "it", ask.Differs)
 			found := Difference{TopicID: p.topic.id, Partition: p.index, Text: ask.Differs, Tie: ask.Tie, FoundMs: time.Now().UnixMilli()}
 			errs = append(errs, d.changeDifferences(own, found))
 		case !d.Offline():

@@ -85,7 +85,7 @@ func (d *logDir) expireProducers() {
 			return
 		}
 		if err := l.Records().ExpireProducers(now); err != nil && !l.Removed() {
-			d.log.Warn("idle producers could not be forgotten; will retry", "partition", l.Name(), "err", err)
+			d.log.Warn("cannot expire idle producer ids; will retry", "partition", l.Name(), "err", err)
 		}
 	}
 	d.After(m.broker.ProducerExpirationCheck, d.expireProducers)

@@ -128,7 +128,7 @@ func (p follower) storeFailed(a *fetcher.Answer, err error) {
 	case errors.Is(err, commitlog.ErrDamaged):
 		p.disk.ReportDamage(err)
 	case !p.dir.Full(): // the directory has logged that once
-		p.dir.log.Warn("a replica could not take what its leader sent; it asks again",
+		p.dir.log.Warn("a follower cannot append the records fetched from its leader; will retry",
 			"partition", p.tp(), "leader", p.currentRole().leader, "err", err)
 	}
 }
@@ -278,7 +278,7 @@ func (p *Partition) takeStart(start int64) bool {
 		return false
 	}
 	if err := p.log.AdvanceStart(start); err != nil {
-		p.dir.log.Warn("a replica could not delete what its leader has deleted; it tries again", "partition", p.tp(), "err", err)
+		p.dir.log.Warn("a follower cannot advance its log start offset to the leader's; will retry", "partition", p.tp(), "err", err)
 		return false
 	}
 	p.changed()

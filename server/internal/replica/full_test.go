@@ -60,7 +60,7 @@ func TestReplicasOnFullDisksGiveWayIfEnoughOthersCanWrite(t *testing.T) {
 				check(t, "the ISR is stable", leader.m.image.Load().Topic("t").Partition(1).PartitionEpoch, epoch)
 				for id, n := range c.nodes {
 					check(t, "log start", n.m.topics.byID(idT).partition(0).log.StartOffset(), 1)
-					check(t, "warnings", strings.Count(n.logs.String(), "could not take"), 0)
+					check(t, "warnings", strings.Count(n.logs.String(), "cannot append"), 0)
 					disks[id].SetCapacity(1 << 30)
 				}
 				time.Sleep(3 * time.Second)

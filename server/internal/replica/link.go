@@ -205,7 +205,7 @@ func (k *link) noteAway(err error) {
 	switch m := k.manager; {
 	case m.ctx.Err() != nil:
 	case err != nil && !was:
-		m.log.Warn("the source of a link cannot be reached; its copies wait", "link", k.name, "err", err)
+		m.log.Warn("the source cluster of a link is unreachable, so replication of its topics is stalled", "link", k.name, "err", err)
 	case err == nil && was:
 		m.log.Info("the source of a link answers again", "link", k.name)
 	}

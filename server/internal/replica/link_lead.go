@@ -87,7 +87,8 @@ func (c *linkLead) decide(event func(now time.Time) linklead.Action) linklead.Ac
 	switch link := p.topic.settings.Load().link.name; {
 	case stop.Why == was.Why:
 	case stop.Why > linklead.Waiting:
-		p.dir.log.Warn("a linked partition has stopped copying", "partition", p.tp(), "link", link, "why", stop.Reason)
+		p.dir.log.Warn("a linked partition has stopped replicating; see `millrace link status`",
+			"partition", p.tp(), "link", link, "why", stop.Reason)
 	case stop.Why == linklead.Runs && was.Why > linklead.Waiting && link != "":
 		p.dir.log.Info("a linked partition copies again", "partition", p.tp(), "link", link)
 	}
@@ -259,7 +260,7 @@ func (c *linkLead) perform(a linklead.Action, found *finding, wake *wakes) {
 		err = c.cut(&a, wake)
 	case linklead.StepEmpty:
 		if err = c.restartAt(&a, wake); err == nil {
-			c.p.dir.log.Info("emptied a linked partition, which is copied anew", "partition", c.p.tp())
+			c.p.dir.log.Info("emptied a linked partition to re-replicate it", "partition", c.p.tp())
 		}
 	case linklead.StepOpen:
 		err = c.open(&a, wake)
@@ -328,7 +329,7 @@ func (c *linkLead) cut(a *linklead.Action, wake *wakes) (err error) {
 	p, was, saved := c.p, c.p.log.EndOffset(), ""
 	if p.log.StartOffset() < was {
 		if saved, err = p.disk.SaveTail(a.From); err != nil {
-			return fmt.Errorf("save the records before they are cut: %w", err)
+			return fmt.Errorf("saving the records before truncation: %w", err)
 		}
 	}
 	switch {
@@ -339,7 +340,7 @@ func (c *linkLead) cut(a *linklead.Action, wake *wakes) (err error) {
 		err = p.truncateLog(p.log.Link(a.Role.Epoch), a.Offset, func() { p.shortened(wake) })
 	}
 	if err == nil {
-		p.dir.log.Warn("cut the records of a linked partition that its source lacks; delete the saved ones when they are not needed",
+		p.dir.log.Warn("truncated records of a linked partition that its source lacks; delete the saved copy when it is not needed",
 			"partition", p.tp(), "from", was, "to", min(a.Offset, p.log.EndOffset()), "saved", saved)
 	}
 	return err

@@ -164,7 +164,7 @@ func TestStrays(t *testing.T) {
 		}
 	}
 	check(t, "strays", strays, 2)
-	if !strings.Contains(n.logs.String(), "was set aside") {
+	if !strings.Contains(n.logs.String(), "renamed a stray log") {
 		t.Errorf("the log does not say so:\n%s", n.logs)
 	}
 	n.close()

@@ -314,7 +314,7 @@ func TestBadCheckpoints(t *testing.T) {
 				res := n.fetch(fetchOf("t", 1)).Responses[0]
 				check(t, "records", values(t, &res), []string{"b"})
 				check(t, "offsets", fmt.Sprint(res.LogStartOffset, res.HighWatermark), "1 2")
-				told := strings.Count(n.logs.String(), "a checkpoint cannot be read")
+				told := strings.Count(n.logs.String(), "an unreadable checkpoint")
 				if want := name == highWatermarkFile || name == recoveryPointFile && !clean; (told == 1) != want {
 					t.Errorf("told %d times:\n%s", told, n.logs)
 				}
@@ -345,7 +345,7 @@ func TestSegmentMissingAtTheStart(t *testing.T) {
 		}
 		n = newNode(t, mem, nil).load()
 		n.apply(topicRecords("t", idT, 1, "internal.segment.bytes", "100", "cleanup.policy", policy)...)
-		damage, told := n.m.Dirs()[0].Damage, strings.Count(n.logs.String(), "a part of a log is missing")
+		damage, told := n.m.Dirs()[0].Damage, strings.Count(n.logs.String(), "log segments are missing")
 		if policy == "compact" {
 			check(t, "damage of a compacted log", fmt.Sprint(damage, told), "0 0")
 			n.close()

@@ -74,7 +74,7 @@ func (o Offsets) listOffset(p *Partition, q OffsetQuery, none OffsetResult) (Off
 	limit, unknown := p.log.EndOffset(), error(nil)
 	if q.ReplicaID == consumerReplica {
 		if !p.knowsHigh() { // before the watermark is read, which may only rise
-			unknown = kafka.OffsetNotAvailable.Errorf("the leader of %s does not know yet what was committed before it", p.tp())
+			unknown = kafka.OffsetNotAvailable.Errorf("the high watermark of the new leader of %s has not caught up yet", p.tp())
 		}
 		limit = p.high.Load()
 		if q.Isolation == kafka.ReadCommitted {

@@ -118,7 +118,7 @@ func (x *reading) check() (err error) {
 		if it.CurrentLeaderEpoch >= 0 { // it may be one already in an image that this leader does not have yet
 			code = kafka.UnknownLeaderEpoch
 		}
-		return code.Errorf("node %d is no replica of %s", reader, x.tp())
+		return code.Errorf("node %d is not a replica of %s", reader, x.tp())
 	}
 	if x.remote, err = x.tieringFor(x.as, reader); err != nil {
 		return err
@@ -147,7 +147,7 @@ func (x *reading) compare() error {
 	case err != nil:
 		return err
 	case end.Epoch < 0 || end.Offset < 0:
-		return kafka.OffsetOutOfRange.Errorf("no end is known of the epoch %d that was fetched last from %s", q.LastEpoch, x.tp())
+		return kafka.OffsetOutOfRange.Errorf("no end offset is known for the last fetched epoch %d of %s", q.LastEpoch, x.tp())
 	case q.End < start: // whatever the epochs say, there is nothing left to agree on
 		return kafka.OffsetOutOfRange.Errorf("offset %d of %s is out of range: the log begins at %d", q.End, x.tp(), start)
 	}

@@ -54,7 +54,7 @@ func NoteMissingMetadata(fsys vfs.FS, dirs []Dir) (made []string, err error) {
 		file := path.Join(d.Path, unregisteredFile)
 		_, before := fsys.Stat(file)
 		if err := vfs.WriteFileAtomic(fsys, file, nil); err != nil {
-			return made, fmt.Errorf("note that the logs in %s have lost their metadata: %w", d.Path, err)
+			return made, fmt.Errorf("record that the logs in %s have lost their metadata: %w", d.Path, err)
 		}
 		if errors.Is(before, fs.ErrNotExist) {
 			made = append(made, file)
@@ -107,7 +107,8 @@ func (d *logDir) watchHistory() {
 		}
 	}
 	if err != nil {
-		d.log.Warn("the note that logs are to be compared was not changed; the next start compares them again", "dir", d.Path, "err", err)
+		d.log.Warn("cannot update the marker file of unverified logs; the next start compares them with their leaders again",
+			"dir", d.Path, "err", err)
 	}
 }
 

@@ -29,18 +29,21 @@ func (p *Partition) takeMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 	if !shared {
 		p.dir.manager.reports.refuseStart(p)
 		p.mu.Unlock()
-		p.dir.log.Warn("the longest log keeps its start offset, because the replica with a higher one has diverged from it",
+		p.dir.log.Warn("the replica chosen by unclean recovery keeps its log start offset, because the replica with a higher one has "+
+			"diverged; deleted records may reappear",
 			"partition", p.tp(), "start", p.log.StartOffset(), "other_start", a.StartOffset)
 		return
 	}
 	p.high.Store(max(p.high.Load(), a.StartOffset)) // only committed records are ever deleted
 	p.mu.Unlock()
 	if p.takeStart(a.StartOffset) {
-		p.dir.log.Info("the longest log has applied a deletion that it had missed", "partition", p.tp(), "start", a.StartOffset)
+		p.dir.log.Info("the replica chosen by unclean recovery has applied a DeleteRecords that it had missed",
+			"partition", p.tp(), "start", a.StartOffset)
 	}
 	p.dir.SaveStartsThen(func(err error) {
 		if err != nil {
-			p.dir.log.Warn("the longest log cannot lead until its start offset is saved; retrying", "partition", p.tp(), "err", err)
+			p.dir.log.Warn("the replica chosen by unclean recovery cannot save its log start offset, so it cannot lead yet; retrying",
+				"partition", p.tp(), "err", err)
 		}
 	})
 }

@@ -101,7 +101,7 @@ func TestFirstSegmentMissing(t *testing.T) {
 				damage = 1
 			}
 			check(t, "damage", n.m.Dirs()[0].Damage, damage)
-			check(t, "told", strings.Count(n.logs.String(), "a part of a log is missing"), damage)
+			check(t, "told", strings.Count(n.logs.String(), "log segments are missing"), damage)
 			again := killed(disk)
 			n = restart(t, n, disk, nil)
 			n.apply(small()...)

@@ -109,7 +109,8 @@ func (m *Manager) jobOf(ask verifyproto.Ask) (*verifyJob, error) {
 		var err error
 		switch job.answer, err = m.examine(ctx, ask, &job.read); {
 		case ctx.Err() != nil:
-			job.answer = verifyproto.Failed(verifyproto.Refuse(kafka.NotLeaderOrFollower, "node %d has given the comparison up", m.nodeID))
+			job.answer = verifyproto.Failed(verifyproto.Refuse(kafka.NotLeaderOrFollower, "node %d has abandoned the comparison of "+
+				"replicas", m.nodeID))
 		case err != nil:
 			job.answer = verifyproto.Failed(err)
 		}

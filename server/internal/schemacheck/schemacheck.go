@@ -160,7 +160,7 @@ func (s *Check) get(path string, into any) (found bool, err error) {
 	for _, base := range s.urls {
 		request, err := http.NewRequest(http.MethodGet, base+path, nil)
 		if err != nil {
-			return false, fmt.Errorf("%s has an entry that is no URL", registryKey) // which may hold a password
+			return false, fmt.Errorf("%s has an entry that is not a URL", registryKey) // which may hold a password
 		}
 		if name, password, given := strings.Cut(s.login, ":"); given {
 			request.SetBasicAuth(name, password)

@@ -109,7 +109,8 @@ func (l *loader) witness(ctx context.Context, at int64, known []Epoch) (*segment
 		}
 	}
 	if len(fitting) > 1 && l.before == nil {
-		l.t.options.Log.Warn("after unclean elections, several branches in object storage fit this replica; it serves that of the latest leader",
+		l.t.options.Log.Warn("object storage has divergent histories of a partition after unclean elections; serving that of the "+
+			"latest leader epoch",
 			"partition", l.tp, "below", at, "epoch", epochAt(likelyEpochs, at-1), "branches", len(fitting))
 	}
 	return likely, likelyEpochs, nil

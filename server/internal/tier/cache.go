@@ -128,7 +128,7 @@ func (c *cache) setMost(most int) {
 }
 
 // errClosed is for readers that come after close.
-var errClosed = errors.New("object storage is not used any more")
+var errClosed = errors.New("tiered storage is shutting down")
 
 // get returns an item, which is to be released. With ErrComing it is on its way, and ready is called when it is here or has failed.
 func (c *cache) get(w want, ready func()) (*item, error) {

@@ -42,7 +42,7 @@ func (d *Directory) present() error {
 	case errors.Is(err, fs.ErrNotExist):
 		return fmt.Errorf("the directory for tiered segments %s does not exist: is its file system mounted?", d.root)
 	case err == nil && !info.IsDir():
-		return fmt.Errorf("%s is to hold tiered segments and is no directory", d.root)
+		return fmt.Errorf("the tiered storage location %s is not a directory", d.root)
 	}
 	return err
 }

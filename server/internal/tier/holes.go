@@ -50,7 +50,7 @@ func (p *Partition) noteDamage(offset, next int64, err error) {
 		f.damaged = slices.DeleteFunc(f.damaged, func(damaged int64) bool { return offset <= damaged && damaged < next })
 	case !known && len(f.damaged) < maxDamaged:
 		f.damaged = slices.Insert(f.damaged, at, offset)
-		p.t.options.Log.Error("a tiered segment is damaged; consumers get an error at this offset until the object is put back",
+		p.t.options.Log.Error("a tiered segment is corrupt; consumers get an error at this offset until you restore the object",
 			"partition", p.tp, "offset", offset, "directory", p.dir, "err", err)
 	}
 	f.hasDamage.Store(len(f.damaged) > 0)
@@ -148,19 +148,19 @@ func (p *Partition) publish(v *view) {
 	}
 	for _, h := range holes {
 		if !slices.Contains(before, h) {
-			p.t.options.Log.Error("object storage lacks records that nothing has deleted; consumers get an error for them "+
-				"until their objects are back", "partition", p.tp, "from", h.From, "to", h.To, "directory", p.dir)
+			p.t.options.Log.Error("object storage lacks records above the log start offset; consumers get an error for them until you "+
+				"restore their objects", "partition", p.tp, "from", h.From, "to", h.To, "directory", p.dir)
 		}
 	}
 	if len(holes) == 0 && len(before) > 0 {
-		p.t.options.Log.Info("object storage lacks no records any more", "partition", p.tp)
+		p.t.options.Log.Info("the missing records are back in object storage", "partition", p.tp)
 	}
 }
 
 // errHole is the error for an offset in a hole. It passes while an index is being made, so that consumers wait for that.
 func (p *Partition) errHole(v *view, offset int64) error {
 	if slices.ContainsFunc(v.mendable, func(s *segment) bool { return s.base <= offset && offset < s.end }) {
-		return fmt.Errorf("the index of offset %d of %s is being made anew", offset, p.tp)
+		return fmt.Errorf("the index of offset %d of %s is being rebuilt", offset, p.tp)
 	}
 	next := v.end
 	if i := find(v.row, offset); i < len(v.row) {

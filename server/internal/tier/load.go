@@ -135,14 +135,16 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 	}
 	// The gap need not show yet: the first leader's start may still be on its way.
 	if v.floor.offset < l.local.Start && l.trimmedHere() {
-		l.t.options.Log.Warn("this replica's retention had deleted records that were never copied; the partition begins behind them",
+		l.t.options.Log.Warn("local retention deleted records before they were uploaded to object storage; advancing the log start "+
+			"offset past them",
 			"partition", l.tp, "start", l.local.Start)
 		// The deleted records precede the log's first epoch. Segments of later epochs are of a dropped branch, and stay.
 		v = v.raised(floor{l.local.Start, l.local.EpochAt(l.local.Start - 1), max(0, l.local.EpochAt(l.local.Start))})
 	}
 	if end := l.trimmedGapEnd(v); end > 0 {
 		if l.before == nil {
-			l.t.options.Log.Warn("a replica's retention had deleted records before the topic was tiered; the partition begins behind them",
+			l.t.options.Log.Warn("a replica's retention had deleted records before the topic was tiered; advancing the log start "+
+				"offset past them",
 				"partition", l.tp, "start", end)
 		}
 		v.start = end
@@ -165,8 +167,8 @@ func (l *loader) warnOfGuessedStart(v *view, local Local) {
 	if start < 0 || neverMoved || confirmed {
 		return
 	}
-	l.t.options.Log.Warn("object storage has no .start of a partition, which therefore begins at its oldest record. That is expected "+
-		"after an upgrade, or when a topic is tiered again; otherwise objects were deleted, and earlier records may be lost",
+	l.t.options.Log.Warn("object storage has no .start object with a partition's log start offset, so its oldest record is used. That "+
+		"is expected after an upgrade, or when a topic is tiered again; otherwise objects were deleted, and earlier records may be lost",
 		"partition", l.tp, "start", start, "directory", l.dir)
 	if report := l.t.options.StartGuessed; report != nil {
 		// In a later era, the log's epochs may be left from an earlier one. A floor at the start explains them too.

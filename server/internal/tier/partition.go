@@ -59,7 +59,7 @@ type Segment struct {
 }
 
 // errNotLoaded says that a caller is too early.
-var errNotLoaded = errors.New("what object storage has of the partition is not known yet")
+var errNotLoaded = errors.New("the partition's tiered segments are not listed yet")
 
 // begin waits for the turn to write to the store.
 func (p *Partition) begin(ctx context.Context) error {

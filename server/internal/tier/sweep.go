@@ -77,7 +77,7 @@ func (t *Tier) Sweep(ctx context.Context, now time.Time, known func(kafka.TopicI
 			err = errors.Join(err, failed)
 			continue
 		}
-		t.options.Log.Info("deleted what object storage had of a deleted topic", "topic", dirs[id])
+		t.options.Log.Info("deleted the tiered segments of a deleted topic", "topic", dirs[id])
 		delete(t.unknown, id)
 		deleted++
 	}

@@ -72,7 +72,7 @@ func MayCome(err error) bool {
 
 // errUnknown is the error for questions that only object storage can answer, until it has.
 func (t *Partition) errUnknown() error {
-	return kafka.OffsetNotAvailable.Errorf("it is not known yet what object storage has of %s", t.name)
+	return kafka.OffsetNotAvailable.Errorf("the tiered segments of %s are not listed yet", t.name)
 }
 
 // ListOffset answers ListOffsets if object storage has a part in the answer. It returns known=false if the local log has to answer. With a

@@ -159,7 +159,7 @@ func (d *Decoder) byPrefix(b []byte) (Opened, error) {
 	case s.language == format.Protobuf:
 		index, payload, err = wireFormat.DecodeIndex(payload, format.MaxDepth)
 	case s.language == format.JSON && len(payload) == 3 && !json.Valid(payload): // a number of 8 bytes can begin like the id of a schema
-		err = errors.New("it is no JSON")
+		err = errors.New("it is not valid JSON")
 	}
 	if err != nil {
 		return Opened{}, fmt.Errorf("it does not fit its schema %d: %w", id, err)

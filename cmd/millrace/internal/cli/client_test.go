@@ -293,7 +293,7 @@ func TestProduceLosesNothingInSilence(t *testing.T) {
 	}{
 		{"--rate is -1", []string{"--rate", "-1"}},
 		{`--input is "lins"`, []string{"-i", "lins"}},
-		{"take one of them", []string{"-k", "a", "-K", ":"}},
+		{"cannot be combined", []string{"-k", "a", "-K", ":"}},
 		{"--key-separator is empty", []string{"-K", ""}},
 		{`--delimiter is "ab"; it is one character`, []string{"-d", "ab"}},
 		{`\q is not an escape sequence`, []string{"-d", `\q`}},

@@ -96,7 +96,7 @@ func startInBackground(cmd *cobra.Command, args []string) error {
 	go func() { ended <- node.Wait() }()
 	select {
 	case <-ended:
-		return fmt.Errorf("the node has ended; %s says:\n%s", name, tail(name, before.Size()))
+		return fmt.Errorf("the node has exited; %s says:\n%s", name, tail(name, before.Size()))
 	case <-time.After(settling):
 		cmd.PrintErrf("Process %d is the node; it logs to %s.\n", node.Process.Pid, name)
 		return nil

@@ -79,7 +79,7 @@ func (p *planFlags) carryOut(cmd *cobra.Command, cl *command.Cluster, plan plann
 		fmt.Fprintf(cmd.OutOrStdout(), "Reassigned %s.\n", command.Plural(int64(len(plan.Moves)-skipped), "partition"))
 	}
 	if skipped > 0 {
-		return fmt.Errorf("%s changed meanwhile, and did not move; the same command plans anew",
+		return fmt.Errorf("%s changed meanwhile, and was not reassigned; run the command again",
 			command.Plural(int64(skipped), "partition"))
 	}
 	return p.leftBehind(plan)

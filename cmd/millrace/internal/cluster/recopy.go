@@ -82,7 +82,7 @@ func checkRecopy(cmd *cobra.Command, cl *command.Cluster, p replicas.Partition, 
 		err = errors.New("no other replica is in sync")
 	}
 	if err != nil {
-		return fmt.Errorf("cannot copy %s anew on node %d: %w", p, node, faults.Explain(err))
+		return fmt.Errorf("cannot re-replicate %s on node %d: %w", p, node, faults.Explain(err))
 	}
 	command.Unchecked(cmd, "min.insync.replicas, free space, and damage in the replicas")
 	return command.Would(cmd, "set the replica of %s on node %d aside, and copy it anew", p, node)
@@ -95,7 +95,7 @@ func (v verifier) recopy(p replicas.Partition, node int32, ask verifyproto.Recop
 		err = fmt.Errorf("%w; --below-min-isr accepts that", err)
 	}
 	if err != nil {
-		return fmt.Errorf("cannot copy %s anew on node %d: %w", p, node, faults.Explain(err))
+		return fmt.Errorf("cannot re-replicate %s on node %d: %w", p, node, faults.Explain(err))
 	}
 	fmt.Fprintf(out, "Node %d copies %s anew. Ctrl-C leaves it to the cluster.\n", node, p)
 	if begun.Aside != "" {

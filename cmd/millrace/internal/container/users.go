@@ -113,7 +113,7 @@ func (u *scramUsers) save() error {
 func (u *scramUsers) update(ctx context.Context, cluster node.Passwords, log command.Logger) (result error) {
 	if len(u.listed) == 0 { // a full disk must not stop a node that has no users
 		if err := u.save(); err != nil {
-			log.Warn("the next start cannot tell which users are new in the variables", "error", err)
+			log.Warn("cannot record the users of the environment variables, so the next start cannot detect changes to them", "error", err)
 		}
 		return nil
 	}
@@ -128,13 +128,13 @@ func (u *scramUsers) update(ctx context.Context, cluster node.Passwords, log com
 			return fmt.Errorf("cannot update the user %s of %s: %w", e.User, e.Mechanism, err)
 		case !changed:
 		case u.passwords[e.login] == "":
-			log.Warn("removed a user that the variables no longer have", "user", e.User, "mechanism", e.Mechanism)
+			log.Warn("removed a SCRAM user that is no longer in the environment variables", "user", e.User, "mechanism", e.Mechanism)
 			result = errRevoked
 		case slices.Contains(before, e.User):
-			log.Warn("replaced a password by that of the variables", "user", e.User, "mechanism", e.Mechanism)
+			log.Warn("replaced a user's password with the one in the environment variables", "user", e.User, "mechanism", e.Mechanism)
 			result = errRevoked
 		default:
-			log.Info("created a user of the variables", "user", e.User, "mechanism", e.Mechanism)
+			log.Info("created a SCRAM user from the environment variables", "user", e.User, "mechanism", e.Mechanism)
 		}
 		for _, user := range before {
 			if !u.lists(login{e.Mechanism, user}) && !slices.Contains(others, user) {
@@ -143,7 +143,7 @@ func (u *scramUsers) update(ctx context.Context, cluster node.Passwords, log com
 		}
 	}
 	if len(others) > 0 {
-		log.Warn("no variable has these users of SCRAM, which can log in until kafka-configs removes them: " + strings.Join(others, ", "))
+		log.Warn("these SCRAM users are in no environment variable, and can authenticate until kafka-configs removes them: " + strings.Join(others, ", "))
 	}
 	u.listed = slices.DeleteFunc(u.listed, func(e entry) bool { return u.passwords[e.login] == "" })
 	if err := u.save(); err != nil {
@@ -162,7 +162,8 @@ func (e *entry) follow(ctx context.Context, cluster node.Passwords, password str
 		return false, err
 	}
 	if bytes.Equal(last, e.Hash) {
-		log.Warn("the cluster has another password than the variables, or none, and keeps that; a new password in the variables replaces it",
+		log.Warn("a user's stored password differs from the environment variables or was deleted, and is left unchanged; change the "+
+			"variable to replace it",
 			"user", e.User, "mechanism", e.Mechanism)
 		return false, nil
 	}

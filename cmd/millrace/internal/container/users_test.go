@@ -94,7 +94,7 @@ func TestAStartBringsNoRevokedLoginBack(t *testing.T) {
 	acceptsOnly := func(event, accepted string) {
 		await, stop := b.start()
 		defer stop()
-		wantText(t, await(lastLine), "another password than the variables")
+		wantText(t, await(lastLine), "password differs from the environment variables")
 		for _, login := range []string{"ada:leaked", "ada:good", "ada:new", "bob:two"} {
 			if _, err := logIn(t, address, mechanism, login); (err == nil) != (login == accepted) {
 				t.Errorf("after %s, %s: %v", event, login, err)
@@ -120,7 +120,7 @@ func TestAControllerWithoutABrokerGetsAndLosesItsOnlyUser(t *testing.T) {
 	await(lastLine)
 	stop()
 	await, _ = b.start()
-	wantText(t, await(lastLine), "removed a user")
+	wantText(t, await(lastLine), "removed a SCRAM user")
 }
 
 func TestADirectoryThatAScriptFormattedGetsTheUsers(t *testing.T) {

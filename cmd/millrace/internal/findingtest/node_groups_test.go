@@ -160,7 +160,7 @@ func init() {
 		play: func(s *scene) {
 			s.cluster.CreateTopic("dlq.jobs", 1)
 			s.queueJobs("errors.deadletterqueue.topic.name=dlq.jobs")
-			s.seeSaying("group/workers", "the topic dlq.jobs is no dead-letter queue")
+			s.seeSaying("group/workers", "the topic dlq.jobs is not a dead-letter queue")
 			s.follow("config set topic", "TOPIC", "dlq.jobs")
 			s.background(func(ctx context.Context) error { return s.work(ctx, 0, reject) })
 			s.await("the dead letters", func() bool { return s.endOf("dlq.jobs") == 3 })

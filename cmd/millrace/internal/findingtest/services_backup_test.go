@@ -133,7 +133,7 @@ func init() {
 				s.millrace("acl", "deny", "*", "describe", "txn:*")
 				time.Sleep(finding.BackupNotExact.Kind().Delay) // it is cheaper than to ask all the time
 				s.see(finding.Subject("backup", dir))
-				s.says("lacks a right")
+				s.says("lacks a permission")
 				s.byHand("Fix the reported cause", func() { s.millrace("acl", "remove", "*", "describe", "txn:*") })
 				s.follow("backup status")
 			}},

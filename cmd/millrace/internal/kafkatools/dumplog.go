@@ -32,11 +32,11 @@ var decoders = []struct {
 
 func dumpLogOptions() *tool.Options {
 	all := []tool.Option{
-		{Name: "files", Kind: tool.Text, Label: "file1, file2, ...", Help: "REQUIRED: The files to dump, with commas between them."},
-		{Name: "print-data-log", Help: "Print what the records hold. Every option of a decoder sets it."},
+		{Name: "files", Kind: tool.Text, Label: "file1, file2, ...", Help: "REQUIRED: The files to dump, comma-separated."},
+		{Name: "print-data-log", Help: "Print keys and values. Every decoder option implies this."},
 		{Name: "deep-iteration", Help: "Print the records of each batch, too. print-data-log sets it."},
 		{Name: "verify-index-only", Help: "Verify the indexes without printing them."},
-		{Name: "index-sanity-check", Help: "Check the indexes as a start does to see whether they must be rebuilt."},
+		{Name: "index-sanity-check", Help: "Check whether a broker would rebuild the indexes at startup."},
 		{Name: "max-message-size", Kind: tool.Integer, Label: "size", Fallback: "5242880", Help: "The largest batch that an index may point at."},
 		{Name: "max-bytes", Kind: tool.Integer, Label: "size", Fallback: "2147483647", Help: "How many bytes of each log are read at most."},
 		{Name: "key-decoder-class", Kind: tool.Text, Optional: true, Fallback: stringDecoder, Help: "The class that reads the keys."},

@@ -17,9 +17,9 @@ import (
 
 // connectionArguments name the cluster for the tools that use argparse4j. They come before the command.
 var connectionArguments = []tool.Argument{
-	{Long: "command-config", Value: "COMMAND_CONFIG", Help: "A file of properties for the client."},
-	{Long: "bootstrap-server", Value: "BOOTSTRAP_SERVER", Help: "The brokers to ask first."},
-	{Long: "bootstrap-controller", Value: "BOOTSTRAP_CONTROLLER", Help: "The controllers to ask in place of brokers."},
+	{Long: "command-config", Value: "COMMAND_CONFIG", Help: "A client properties file."},
+	{Long: "bootstrap-server", Value: "BOOTSTRAP_SERVER", Help: "The bootstrap brokers."},
+	{Long: "bootstrap-controller", Value: "BOOTSTRAP_CONTROLLER", Help: "The bootstrap controllers, instead of brokers."},
 }
 
 // argumentCommand is a command of such a tool.
@@ -81,15 +81,16 @@ func commandHelp(c *tool.Call, script, about string, connection []tool.Argument,
 
 var featureCommands = func() []argumentCommand {
 	feature := tool.Argument{Long: "feature", Value: "FEATURE", Help: "A feature and its level, feature=level. May be repeated."}
-	release := tool.Argument{Long: "release-version", Value: "RELEASE_VERSION", Help: "The release whose features the cluster is to have."}
-	metadata := tool.Argument{Long: "metadata", Value: "METADATA", Help: "(DEPRECATED) The release whose metadata.version the cluster is to have."}
-	dryRun := tool.Argument{Long: "dry-run", Help: "Have it checked, and change nothing."}
-	unsafe := tool.Argument{Long: "unsafe", Help: "Do it even if metadata is lost by it."}
+	release := tool.Argument{Long: "release-version", Value: "RELEASE_VERSION", Help: "The release whose feature levels are set."}
+	metadata := tool.Argument{Long: "metadata", Value: "METADATA", Help: "(DEPRECATED) The release whose metadata.version is set."}
+	dryRun := tool.Argument{Long: "dry-run", Help: "Validate the change without applying it."}
+	unsafe := tool.Argument{Long: "unsafe", Help: "Allow a downgrade that loses metadata."}
 	change := func(op string) func(*cluster, tool.Arguments) error {
 		return func(s *cluster, a tool.Arguments) error { return s.changeFeatures(op, a) }
 	}
 	return []argumentCommand{
-		{"describe", "Show the features of the cluster and their levels.", []tool.Argument{{Long: "node-id", Value: "NODE_ID", Help: "The node to ask; any where it is left out."}}, (*cluster).describeFeatures},
+		{"describe", "Show the features of the cluster and their levels.", []tool.Argument{{Long: "node-id", Value: "NODE_ID", Help: "The node to ask; " +
+			"any by default."}}, (*cluster).describeFeatures},
 		{"upgrade", "Raise the levels of features.", []tool.Argument{metadata, release, feature, dryRun}, change("upgrade")},
 		{"downgrade", "Lower the levels of features.", []tool.Argument{metadata, release, feature, unsafe, dryRun}, change("downgrade")},
 		{"disable", "Put features back to level 0.", []tool.Argument{{Long: "feature", Value: "FEATURE", Help: "The name of a feature. May be repeated."}, unsafe, dryRun}, change("disable")},

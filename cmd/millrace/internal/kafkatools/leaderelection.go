@@ -22,13 +22,13 @@ var electionTypes = []string{"preferred", "unclean"}
 
 func runLeaderElection(c *tool.Call) error {
 	o := tool.NewOptions("Triggers preferred or unclean leader elections.",
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "host:port", Help: "REQUIRED. The brokers to ask first."},
-		tool.Option{Name: "admin.config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) As --command-config."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "Config file", Help: "A file of properties for the client."},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "host:port", Help: "REQUIRED. The bootstrap brokers."},
+		tool.Option{Name: "admin.config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) Use --command-config."},
+		tool.Option{Name: "command-config", Kind: tool.Text, Label: "Config file", Help: "A client properties file."},
 		tool.Option{Name: "path-to-json-file", Kind: tool.Text, Label: "Path to JSON file", Help: `A JSON file of partitions: {"partitions": [{"topic": "foo", "partition": 1}]}`},
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic name", Help: "The topic of one partition, which --partition names."},
 		tool.Option{Name: "partition", Kind: tool.Integer, Label: "partition id", Help: "The partition of --topic."},
-		tool.Option{Name: "all-topic-partitions", Help: "All partitions for which there is something to elect."},
+		tool.Option{Name: "all-topic-partitions", Help: "All partitions that need an election."},
 		tool.Option{Name: "election-type", Kind: tool.Text, Label: "election type", Help: "REQUIRED. preferred: back to the first replica; unclean: a replica that is out of sync, where there is no leader, which may lose records."},
 	)
 	v, err := o.Read(c.Args)

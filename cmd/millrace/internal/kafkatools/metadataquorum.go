@@ -19,8 +19,8 @@ import (
 var quorumCommands = []argumentCommand{
 	{"describe", "Show the metadata quorum.", []tool.Argument{
 		{Long: "status", Help: "A summary of the quorum."},
-		{Long: "replication", Help: "How far each node is."},
-		{Long: "human-readable", Help: "With --replication: times as people read them."},
+		{Long: "replication", Help: "Show the replication lag of each voter and observer."},
+		{Long: "human-readable", Help: "With --replication: print human-readable times."},
 	}, (*cluster).describeQuorum},
 	{"add-controller", "Give a controller a vote. --command-config is the properties file of that controller.", []tool.Argument{
 		{Long: "dry-run", Help: "Say what would be done, and do nothing."},

@@ -31,8 +31,10 @@ var topicsActions = []string{"create", "list", "alter", "describe", "delete"}
 
 func topicsOptions() *tool.Options {
 	return tool.NewOptions("Lists, describes, creates, alters and deletes topics.",
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first, as HOST:PORT with commas between."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A file of properties for the client, such as its security."},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The bootstrap brokers, " +
+			"as HOST:PORT, comma-separated."},
+		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A client properties file, " +
+			"such as for TLS and SASL."},
 		tool.Option{Name: "list", Help: "List the topics."},
 		tool.Option{Name: "create", Help: "Create a topic."},
 		tool.Option{Name: "delete", Help: "Delete topics."},
@@ -42,14 +44,17 @@ func topicsOptions() *tool.Options {
 		tool.Option{Name: "topic-id", Kind: tool.Text, Label: "topic-id", Help: "The id of the topic to describe."},
 		tool.Option{Name: "config", Kind: tool.Text, Label: "name=value", Many: true, Help: "A config of the topic that is created; may be repeated." + alterTopicConfigs},
 		tool.Option{Name: "delete-config", Kind: tool.Text, Label: "name", Many: true, Help: "No longer supported since Kafka 4.0."},
-		tool.Option{Name: "partitions", Kind: tool.Integer, Label: "# of partitions", Help: "The number of partitions to create a topic with, or to have after --alter. More partitions send the keys of a topic elsewhere than before."},
-		tool.Option{Name: "replication-factor", Kind: tool.Integer, Label: "replication factor", Help: "The number of replicas of each partition; the cluster's default where it is left out."},
-		tool.Option{Name: "replica-assignment", Kind: tool.Text, Label: "broker_id_for_part1_replica1 : broker_id_for_part1_replica2 , ...", Help: "The brokers of every partition, by hand."},
+		tool.Option{Name: "partitions", Kind: tool.Integer, Label: "# of partitions", Help: "The number of partitions for --create or " +
+			"--alter. Adding partitions changes the partition of existing keys."},
+		tool.Option{Name: "replication-factor", Kind: tool.Integer, Label: "replication factor", Help: "The number of replicas of each " +
+			"partition; the default is the cluster's."},
+		tool.Option{Name: "replica-assignment", Kind: tool.Text, Label: "broker_id_for_part1_replica1 : broker_id_for_part1_replica2 , ...", Help: "A manual replica " +
+			"assignment, such as 1:2,2:3 for two partitions."},
 		tool.Option{Name: "under-replicated-partitions", Help: "With --describe: only partitions with replicas out of sync."},
 		tool.Option{Name: "unavailable-partitions", Help: "With --describe: only partitions whose leader is not available."},
 		tool.Option{Name: "under-min-isr-partitions", Help: "With --describe: only partitions with fewer replicas in sync than min.insync.replicas."},
 		tool.Option{Name: "at-min-isr-partitions", Help: "With --describe: only partitions with exactly as many replicas in sync as min.insync.replicas."},
-		tool.Option{Name: "topics-with-overrides", Help: "With --describe: only topics with configs of their own."},
+		tool.Option{Name: "topics-with-overrides", Help: "With --describe: only topics with config overrides."},
 		tool.Option{Name: "if-exists", Help: "With --alter, --delete and --describe: a topic that is missing is not an error."},
 		tool.Option{Name: "if-not-exists", Help: "With --create: a topic that exists is not an error."},
 		tool.Option{Name: "exclude-internal", Help: "With --list and --describe: leave out internal topics."},

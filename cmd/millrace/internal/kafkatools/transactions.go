@@ -18,13 +18,14 @@ import (
 
 // transactionConnection is how kafka-transactions reaches the cluster.
 var transactionConnection = []tool.Argument{
-	{Long: "command-config", Value: "FILE", Help: "A file of properties for the client."},
-	{Long: "bootstrap-server", Value: "host:port", Required: true, Help: "The brokers to ask first."},
+	{Long: "command-config", Value: "FILE", Help: "A client properties file."},
+	{Long: "bootstrap-server", Value: "host:port", Required: true, Help: "The bootstrap brokers."},
 }
 
 var transactionCommands = []argumentCommand{
 	{"list", "list transactions", []tool.Argument{
-		{Long: "duration-filter", Value: "DURATION_FILTER", Help: "List transactions that began more milliseconds ago; all, where it is negative."},
+		{Long: "duration-filter", Value: "DURATION_FILTER", Help: "List only transactions that are older than this many milliseconds; " +
+			"a negative value lists all."},
 		{Long: "transactional-id-pattern", Value: "TRANSACTIONAL_ID_PATTERN", Help: "List transactional ids that match a regular expression (RE2) as a whole."},
 	}, connected(listTransactions, "duration-filter")},
 	{"describe", "describe the state of an active transactional-id", []tool.Argument{
@@ -38,16 +39,17 @@ var transactionCommands = []argumentCommand{
 	{"abort", "abort a hanging transaction (requires administrative privileges)", []tool.Argument{
 		{Long: "topic", Value: "TOPIC", Required: true, Help: "The topic."},
 		{Long: "partition", Value: "PARTITION", Required: true, Help: "The partition."},
-		{Long: "start-offset", Value: "START_OFFSET", Help: "Where the transaction begins; brokers before 3.0 need the other three."},
+		{Long: "start-offset", Value: "START_OFFSET", Help: "The start offset of the transaction. Brokers before 3.0 need the producer " +
+			"id and both epochs instead."},
 		{Long: "producer-id", Value: "PRODUCER_ID", Help: "The producer's id."},
 		{Long: "producer-epoch", Value: "PRODUCER_EPOCH", Help: "The producer's epoch."},
 		{Long: "coordinator-epoch", Value: "COORDINATOR_EPOCH", Help: "The coordinator's epoch."},
 	}, connected(abortTransaction, "partition", "start-offset", "producer-id", "producer-epoch", "coordinator-epoch")},
 	{"find-hanging", "find hanging transactions", []tool.Argument{
-		{Long: "broker-id", Value: "BROKER_ID", Help: "Look at the partitions of this broker."},
+		{Long: "broker-id", Value: "BROKER_ID", Help: "Search the partitions of this broker."},
 		{Long: "max-transaction-timeout", Value: "MAX_TRANSACTION_TIMEOUT", Help: "How many minutes a transaction may take; 15 by default."},
-		{Long: "topic", Value: "TOPIC", Help: "Look at this topic."},
-		{Long: "partition", Value: "PARTITION", Help: "Look at this partition of the topic."},
+		{Long: "topic", Value: "TOPIC", Help: "Search this topic."},
+		{Long: "partition", Value: "PARTITION", Help: "Search this partition of the topic."},
 	}, connected(findHanging, "broker-id", "max-transaction-timeout", "partition")},
 }
 

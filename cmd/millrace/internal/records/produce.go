@@ -188,7 +188,7 @@ func (o *produceOptions) source(stdin io.Reader, files []string) (*Input, error)
 	case o.hasSeparator && len(f.separator) == 0:
 		return nil, command.Usagef("--key-separator is empty; leave it out where lines have no key")
 	case o.hasKey && o.hasSeparator:
-		return nil, command.Usagef("--key gives every record the same key, --key-separator each its own: take one of them")
+		return nil, command.Usagef("--key and --key-separator cannot be combined")
 	}
 	if in.opener, err = o.opener(); err != nil {
 		return nil, err

@@ -113,7 +113,7 @@ func (p *Pod) awaitOthers(ctx context.Context, set state) (state, error) {
 		case err == nil:
 			known = time.Now()
 		case time.Since(known) >= lostAfter: // the update may be what repairs the cluster
-			p.Log.Warn("this node stops for the update although it cannot see the other nodes", "why", err)
+			p.Log.Warn("this node stops for its rolling update although it cannot check that the other nodes are in sync", "why", err)
 			return set, nil
 		default:
 			why = err.Error()

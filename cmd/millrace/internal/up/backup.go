@@ -166,7 +166,7 @@ func (b *localBackup) run(ctx context.Context) {
 	o, hadPoints, complete := b.options, !b.isNew, false
 	o.OnPoint = func(p backup.Progress) {
 		if p.Number == 1 && hadPoints {
-			o.Log.Warn("this is a new backup: the location had no points; if it is on a disk, check that the disk is mounted",
+			o.Log.Warn("this is a new backup: the location had no restore points; if it is on a disk, check that the disk is mounted",
 				"location", o.Store.String())
 		}
 		o.Existing = true // for a start after a failure

@@ -147,7 +147,7 @@ func (j *javaWorker) start(brokers []string, out io.Writer, log command.Logger) 
 		runtime.LockOSThread() // Linux kills the child when the thread that started it ends
 		defer runtime.UnlockOSThread()
 		if err := j.supervise(ctx, brokers, out, log); err != nil {
-			log.Error("Java's worker does not start, so its connectors do not run", "err", err, "log", j.output)
+			log.Error("the Java Connect worker failed to start, so its connectors are not running", "err", err, "log", j.output)
 		}
 	}()
 }
@@ -176,7 +176,7 @@ func (j *javaWorker) supervise(ctx context.Context, brokers []string, out io.Wri
 		if !answered {
 			return err
 		}
-		log.Error("Java's worker has ended, and starts again", "err", err, "log", j.output)
+		log.Error("the Java Connect worker has exited; restarting it", "err", err, "log", j.output)
 		if backoff.Wait(ctx) != nil {
 			return nil
 		}

@@ -136,7 +136,7 @@ func TestUpNamesAJavaThatDoesNotStart(t *testing.T) {
 	home, dir := kafkaHome(t, "echo too old; exit 3"), t.TempDir()
 	_, out, ended := startUp(t, upFlags(dir, "--plugins", home, "--kafka-home", home, "--connect-java", testrun.Address(t), "--nodes", "3"))
 	out.Await(t, "exit status 3", ended)
-	if text := out.String(); !strings.Contains(text, "Java's worker does not start") || textOf(dir, "connect-java.log") != "too old\n" ||
+	if text := out.String(); !strings.Contains(text, "Java Connect worker failed to start") || textOf(dir, "connect-java.log") != "too old\n" ||
 		!strings.Contains(textOf(dir, "connect-java.properties"), "offset.storage.replication.factor=3") {
 		t.Errorf("up printed:\n%s", text)
 	}

@@ -154,11 +154,13 @@ func (s *session) copyFailed(err error) error {
 	case errors.Is(err, errOtherServer):
 		return err
 	case errors.Is(err, capture.ErrNotAutomatic):
-		s.Warn("no snapshot follows a schema change", "table", j.Table.String(), "reason", err)
+		s.Warn("no automatic snapshot follows a schema change, so existing rows keep their old form in the topic",
+			"table", j.Table.String(), "reason", err)
 		s.stream.endJob()
 		return s.hand()
 	case !ofQuery && s.stream.givesUp(j, err):
-		s.Warn("a table is not copied, since it is gone or hidden; it is copied if it appears", "table", j.Table.String())
+		s.Warn("skipping the snapshot of a table that was dropped or is not visible to the database user; it is taken if the table "+
+			"reappears", "table", j.Table.String())
 		s.stream.endJob()
 		return s.hand()
 	case errors.Is(err, errChanged) && c.obstacle == "":

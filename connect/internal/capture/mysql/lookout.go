@@ -129,7 +129,7 @@ func (s *sight) Holdup(ctx context.Context) string {
 		return k.One(ctx, fmt.Sprintf("SELECT STATE FROM information_schema.PROCESSLIST WHERE ID = %d", s.sender))
 	})
 	if errors.Is(err, mywire.ErrNoRow) {
-		s.leave.Store(new(connect.Retry(errors.New("the server has given up the connection for its log"))))
+		s.leave.Store(new(connect.Retry(errors.New("the server has closed the binlog connection"))))
 	}
 	if err != nil { // the next question about the end of the log reports it
 		return ""

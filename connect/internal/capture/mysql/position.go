@@ -91,8 +91,8 @@ func (s *state) queue() *[]job {
 
 func (p *position) fits() bool { return len(p.fields().JSON()) <= capture.OffsetBytes }
 
-var errOffsetFull = errors.New("the offset has no room for so many tables; go on with fewer in table.include.list, " +
-	"and add the others when those are copied, or give them to another connector")
+var errOffsetFull = errors.New("the connector's offset cannot track this many snapshots; list fewer tables in table.include.list and " +
+	"add the others later, or use another connector")
 
 // ifItFits makes a change of tables, jobs and doubts. It takes that back if it fails, or if the offset could not be stored any more.
 func (p *position) ifItFits(change func() error) error {
@@ -100,7 +100,7 @@ func (p *position) ifItFits(change func() error) error {
 	before.Snapshot, before.Incremental, before.Doubts = slices.Clone(p.Snapshot), slices.Clone(p.Incremental), slices.Clone(p.Doubts)
 	err := change()
 	if err == nil && !p.fits() {
-		err = fmt.Errorf("%d of %d tables are to be copied: %w", len(p.Snapshot), len(p.accounted.hashes), errOffsetFull)
+		err = fmt.Errorf("%d of %d tables need a snapshot: %w", len(p.Snapshot), len(p.accounted.hashes), errOffsetFull)
 	}
 	if err != nil {
 		*p = before

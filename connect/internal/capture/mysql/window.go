@@ -118,7 +118,7 @@ func (s *stream) remember(t *table, before, after []envelope.Cell) {
 	if w.bytes > windowBytes {
 		s.interrupt()
 		if w.table != nil && w.job.After == nil {
-			s.log.Warn("a copy in one query begins again, because too many rows have changed during it", "table", t.String())
+			s.log.Warn("restarting the single-query snapshot of a table, because too many rows changed during it", "table", t.String())
 		}
 	}
 }

@@ -265,7 +265,8 @@ func (f *follower) takeChunk(e chunkErrand) error {
 	case errors.Is(e.err, errStale):
 		return f.look()
 	case errors.Is(e.err, capture.ErrNotAutomatic):
-		f.Warn("no snapshot follows a schema change", "table", e.from.String(), "reason", e.err)
+		f.Warn("no automatic snapshot follows a schema change, so existing rows keep their old form in the topic",
+			"table", e.from.String(), "reason", e.err)
 		f.at.Incremental = f.at.Incremental[1:]
 		f.closeWindow()
 		return f.hand()

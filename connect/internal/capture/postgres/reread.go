@@ -75,7 +75,8 @@ func (f *follower) reread(t *table, row []envelope.Cell) error {
 }
 
 func (f *follower) warnUnread(t *table, why string) {
-	f.format.log.Warn("an unchanged large value cannot be read again, and its record lacks it", "table", t.String(), "error", why)
+	f.format.log.Warn("an unchanged TOAST value cannot be read again from its table, so its change event lacks it",
+		"table", t.String(), "error", why)
 }
 
 // equality returns the operator that the index of a key's column serves.

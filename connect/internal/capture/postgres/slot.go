@@ -15,7 +15,7 @@ import (
 
 var (
 	errSlotInUse = errors.New("each connector needs a slot.name of its own")
-	errOtherLog  = errors.New("the server has another log now; the task goes on when it is restarted")
+	errOtherLog  = errors.New("the server's WAL history has changed; restart the task")
 )
 
 // slot is a row of pg_replication_slots.
@@ -92,7 +92,8 @@ func (s *session) attach(first bool) (exported string, missed bool, err error) {
 		return exported, missed, err
 	}
 	if s.at.commit != 0 && found.confirmed > s.at.commit {
-		s.Warn("the slot is ahead of the stored offset; reading on from the slot", "offset", s.at.commit, "slot", found.confirmed)
+		s.Warn("the replication slot is ahead of the stored offset; continuing from the slot's position",
+			"offset", s.at.commit, "slot", found.confirmed)
 	}
 	s.at.skipTo(found.confirmed)
 	return "", missed, nil
@@ -103,7 +104,7 @@ func (s *session) moveOver(found *slot, h history) error {
 	if s.started && found.confirmed < s.at.commit {
 		return errOtherLog
 	}
-	s.Warn("the server is of another database cluster, as after pg_upgrade; reading on from its slot",
+	s.Warn("the server's system identifier has changed, as after pg_upgrade; continuing from its replication slot",
 		"from_version", s.at.Major, "to_version", h.major, "offset", s.at.commit, "slot", found.confirmed)
 	s.at.move(h.upgraded(&s.at, found))
 	return nil
@@ -175,6 +176,7 @@ func (t *task) dropSlot(ctx context.Context) {
 		err = pglogrepl.DropReplicationSlot(ctx, conn, quote(slotName.Get(t.Config)), pglogrepl.DropReplicationSlotOptions{Wait: true})
 	}
 	if err != nil {
-		t.Warn("the slot was not dropped, and keeps the log", "slot", slotName.Get(t.Config), "error", err)
+		t.Warn("the replication slot could not be dropped, and retains WAL; drop it with pg_drop_replication_slot",
+			"slot", slotName.Get(t.Config), "error", err)
 	}
 }

@@ -172,7 +172,7 @@ func (r *run) prepare(from *listed, j *job) (t *table, query string, err error) 
 		r.at.beginBlocking(j.Table)
 	}
 	if j.Rows < before {
-		r.Warn("the copy of a table begins again, because it has no key to go on from", "table", from.String(), "repeated", before)
+		r.Warn("restarting the snapshot of a table, because it has no key to resume from", "table", from.String(), "repeated", before)
 	}
 	if query != "" || j.Narrowed() { // it may omit rows, so all changes are needed
 		r.entered = t

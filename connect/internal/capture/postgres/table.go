@@ -93,7 +93,8 @@ type table struct {
 func (f *format) table(d definition) (*table, error) {
 	t := &table{definition: d, format: f}
 	if d.keyUnknown {
-		f.log.Warn("changes have no key unless message.key.columns gives one: the log lacks a column of the key, or the table is dropped",
+		f.log.Warn("captured changes have no key unless message.key.columns gives one: the WAL lacks a key column, or the table was "+
+			"dropped",
 			"table", d.String())
 	}
 	if !d.unordered && !slices.ContainsFunc(d.identity, func(name string) bool { return d.index(name) < 0 }) {

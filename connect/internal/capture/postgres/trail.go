@@ -62,7 +62,7 @@ func (s *session) rewritten(found *slot) (bool, error) {
 	last, err := s.lastCommit(options)
 	switch {
 	case sqlState(err) == noObject && found.confirmed < t.From: // that part was read with an earlier publication.name
-		s.Warn("the log of the restarted server is not compared, because the slot is older than the publication")
+		s.Warn("cannot check the restarted server's WAL for divergence, because the replication slot is older than the publication")
 		return false, nil
 	case sqlState(err) == noObject:
 		return false, s.lostPublication()

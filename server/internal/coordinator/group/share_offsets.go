@@ -214,7 +214,7 @@ func (c *Coordinator) AlterShareGroupOffsets(request *wire.AlterShareGroupOffset
 			}
 			initializeShare(c, initialize, func(altered *wire.InitializeShareGroupStateResponse, counts bool, err error) {
 				if err == nil && !counts {
-					err = kafka.CoordinatorNotAvailable.Errorf("the group began anew before its offsets were set")
+					err = kafka.CoordinatorNotAvailable.Errorf("the group was recreated before its offsets were set")
 				}
 				if err != nil {
 					refuse(err)

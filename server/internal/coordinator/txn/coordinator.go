@@ -275,7 +275,8 @@ func (c *Coordinator) abortLate(id string, p Producer, since time.Time) {
 			c.o.Log.Warn("aborting a transaction that timed out failed; the coordinator retries", "transactional id", id, "producer", p.ID, "err", err)
 		case t != nil && t.state == PrepareAbort:
 			c.figures.timedOut.Add(1)
-			c.o.Log.Info("aborted a transaction that took too long", "transactional id", id, "producer", p.ID, "epoch", p.Epoch, "timeout_ms", t.timeoutMs)
+			c.o.Log.Info("aborted a transaction that exceeded its timeout",
+				"transactional id", id, "producer", p.ID, "epoch", p.Epoch, "timeout_ms", t.timeoutMs)
 		}
 	})
 }

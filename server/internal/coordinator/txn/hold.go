@@ -21,7 +21,7 @@ type hold struct {
 }
 
 // errHeld is the decision about a commit that must wait. No client gets it.
-var errHeld = errors.New("a backup holds the commits")
+var errHeld = errors.New("a backup has briefly paused transaction commits")
 
 // drainPoll is the time between two looks for commits that are under way.
 const drainPoll = time.Millisecond

@@ -113,7 +113,7 @@ func (s *Scrubber) Pass() {
 			_ = s.Check(d.Context(), l, s, func(*record.Header) {}) // it has acted on the error
 		}
 		if s.unread.Load()-unreadBefore >= unreadableMost {
-			log.Error("the scrubber has given up until its next round, since it cannot read the disk", "dir", d.Path)
+			log.Error("the scrubber has aborted its checksum scan, because it cannot read the disk; check the disk", "dir", d.Path)
 			break
 		}
 	}
@@ -139,12 +139,13 @@ func (s *Scrubber) Check(ctx context.Context, l *logdir.Log, limiter commitlog.L
 	case logdir.IsDiskFailure(err):
 		s.unread.Add(1)
 		d.CountDamage()
-		log.Error("the scrubber cannot read a log", "partition", l.Name(), "dir", d.Path, "err", err)
+		log.Error("the scrubber cannot read a log to verify its checksums; check the disk",
+			"partition", l.Name(), "dir", d.Path, "err", err)
 	default:
 		s.damages.Add(1)
 		d.CountDamage()
-		log.Error("the scrubber found damage: reads of what it names are refused with CORRUPT_MESSAGE, all else of the partition is "+
-			"served. "+commitlog.DamageAdvice,
+		log.Error("the scrubber found damage: fetches of the corrupt offsets fail with CORRUPT_MESSAGE, and the rest of the partition "+
+			"is served. "+commitlog.DamageAdvice,
 			"partition", l.Name(), "dir", d.Path, "err", err)
 		s.damaged(l)
 	}

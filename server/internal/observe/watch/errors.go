@@ -15,13 +15,13 @@ import (
 var errorsWithCodes = []string{
 	// disk.failed, disk.full, disk.stalled
 	"a log directory is offline", "log directory failed and is offline", "disk full: ", "a sync of the disk hangs", "a write to a log hangs",
-	"no other broker can take over", "giving up all leaderships", "giving up the leaderships",
+	"no other broker can take over", "resigning all partition leaderships", "resigning the partition leaderships of a log directory",
 	// replica.damaged, disk.damage_found
-	"a log is damaged below", "files of a log were taken away", "a replica could not be created", "a part of a log is missing",
-	"a part of a log is not what was written", "the scrubber found damage", "the scrubber cannot read a log", "the scrubber has given up",
+	"a log is damaged below", "files of a log were deleted from outside the broker", "a replica could not be created", "log segments are missing",
+	"a log segment is corrupt", "the scrubber found damage", "the scrubber cannot read a log", "the scrubber has aborted its checksum scan",
 	// tier.*
-	"object storage fails", "a segment is damaged and cannot be copied", "a tiered segment is damaged", "object storage lacks records",
-	"the index of a tiered segment cannot be made anew", "this broker has no object storage",
+	"object storage fails", "a corrupt segment cannot be uploaded to object storage", "a tiered segment is corrupt", "object storage lacks records",
+	"cannot rebuild the index of a tiered segment", "this broker has no object storage",
 	// partition.compaction_stalled, coordinator.stalled, group.dead_letters_lost, node.tls_unusable
 	"a log cannot be compacted", "a coordinator could not load its partition", "writing records to the dead-letter queue",
 	"the new TLS settings cannot be used",

@@ -78,7 +78,7 @@ func (f *Watcher) admitReport(caller controller.Caller, r *finding.ServiceReport
 	case !writes(r.Topic):
 		return kafka.TopicAuthorizationFailed.Errorf("the reports of %s need Write on the topic %s", r.Service, r.Topic)
 	case !f.isTopicOf(caller, r) && !writes(finding.ServicesTopic):
-		return kafka.TopicAuthorizationFailed.Errorf("Write on %s is no right to report as %s; grant Write on the name %s",
+		return kafka.TopicAuthorizationFailed.Errorf("Write on %s does not authorize reports as %s; grant Write on the name %s",
 			r.Topic, r.Service, finding.ServicesTopic)
 	case enrolled && !writes(entry.Topic):
 		return kafka.TopicAuthorizationFailed.Errorf("%s is the name of a service with another topic; `millrace cluster forget` frees it", r.Service)

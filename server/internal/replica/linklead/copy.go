@@ -162,7 +162,7 @@ func (l *Lead) Fetched(turn Turn, got Answer, log Log, now time.Time) Action {
 		case err != nil:
 			return l.stopBy(true, Damaged(err))
 		case got.First.NextOffset() <= f.offset:
-			return l.stopBy(true, Damaged(fmt.Errorf("a batch at offset %d came for offset %d", got.First.BaseOffset, f.offset)))
+			return l.stopBy(true, Damaged(fmt.Errorf("received a batch at offset %d, but expected %d", got.First.BaseOffset, f.offset)))
 		case f.seam != nil:
 			rest, agrees := replication.Seam(f.seam, &got.Vetted)
 			if !agrees {

@@ -147,7 +147,7 @@ func (s *Store) Get(ctx context.Context, key string, from, n int64) ([]byte, err
 	}
 	defer body.Close()
 	if from > 0 && header.Get("Content-Range") == "" { // as a proxy may answer
-		return nil, s.fail("get", key, errors.New("the answer is the whole object, and a part was asked for"))
+		return nil, s.fail("get", key, errors.New("the object store ignored a range request"))
 	}
 	if info.Size < 0 { // it is not said, also by a proxy
 		b, err := io.ReadAll(io.LimitReader(body, n))

@@ -13,7 +13,7 @@ func (t *translation) readCertificates() error {
 	encrypted := t.listenersWith("SSL")
 	if len(encrypted) == 0 {
 		if name := t.first(certificateVariables); name != "" {
-			return fmt.Errorf("%s is set, but no listener speaks TLS: map one to SSL or SASL_SSL, or remove the variable", name)
+			return fmt.Errorf("%s is set, but no listener uses TLS: map one to SSL or SASL_SSL, or remove the variable", name)
 		}
 		return nil
 	}
@@ -35,7 +35,8 @@ func (t *translation) readCertificates() error {
 			return err
 		}
 		if asked && slices.Contains(t.listenersWith("SASL"), name) && t.get(ofListener(name, "ssl.client.auth")) == "" {
-			t.warn("as in Kafka, %s does not act on %s, which has a login; to ask for certificates there, set KAFKA_TLS_%[2]s_CLIENT_AUTH",
+			t.warn("as in Kafka, %s does not apply to the SASL listener %s; to request client certificates there, set "+
+				"KAFKA_TLS_%[2]s_CLIENT_AUTH",
 				t.Name("ssl.client.auth"), name)
 		}
 	}
@@ -43,7 +44,7 @@ func (t *translation) readCertificates() error {
 		return err
 	}
 	if name := t.first([]string{"KAFKA_TLS_"}); name != "" {
-		return fmt.Errorf("%s is not supported, or names no listener that speaks TLS; remove it", name)
+		return fmt.Errorf("%s is not supported, or names no TLS listener; remove it", name)
 	}
 	return nil
 }
@@ -78,7 +79,7 @@ func (t *translation) readStores(listener string) error {
 	trustStore := cmp.Or(t.take(trustVariable), t.mounted("certs/kafka.truststore."+strings.ToLower(kind)))
 	if t.get("ssl.keystore.location")+t.get("ssl.keystore.key")+t.get(ofListener(listener, "ssl.keystore.location")) == "" {
 		if t.mounted(keyStore) == "" {
-			return fmt.Errorf("the listener %s speaks TLS, but %s is missing", listener, path.Join(path.Dir(bitnamiFile), keyStore))
+			return fmt.Errorf("the listener %s uses TLS, but %s is missing", listener, path.Join(path.Dir(bitnamiFile), keyStore))
 		}
 		if err := t.setKeyStore(kind, t.mounted(keyStore)); err != nil {
 			return err

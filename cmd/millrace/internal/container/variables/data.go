@@ -38,7 +38,8 @@ func (t *translation) chooseData() error {
 	case len(used) == 1:
 		dir, why = used[0], "has data"
 		if len(mounted) > 0 && !slices.Contains(mounted, dir) { // a start script has formatted it from another file
-			t.warn("the data is in %s, outside the volume of %s, and ends with the container; KAFKA_LOG_DIRS chooses the directory", dir, mounted[0])
+			t.warn("the data is in %s, outside the volume of %s, and is lost with the container; KAFKA_LOG_DIRS chooses the directory",
+				dir, mounted[0])
 		}
 	case slices.ContainsFunc(mounted, t.Writable):
 		dir, why = mounted[slices.IndexFunc(mounted, t.Writable)], "is on a volume"

@@ -256,7 +256,7 @@ func TestRefusals(t *testing.T) {
 		{sasl + ada + "KAFKA_CFG_INTER_BROKER_LISTENER_NAME=SASL_PLAINTEXT", nil, "KAFKA_INTER_BROKER_PASSWORD is not set"},
 		{three + ada + "KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=IN:SASL_PLAINTEXT KAFKA_CFG_SASL_ENABLED_MECHANISMS=SCRAM-SHA-256",
 			nil, "only a single controller"},
-		{"KAFKA_TLS_TYPE=JKS", nil, "no listener speaks TLS"},
+		{"KAFKA_TLS_TYPE=JKS", nil, "no listener uses TLS"},
 		{tls, nil, "/bitnami/kafka/config/certs/kafka.keystore.jks is missing"},
 		{tls + "KAFKA_TLS_CLIENT_AUTH=required KAFKA_CFG_SSL_CLIENT_AUTH=none", nil, "KAFKA_CFG_SSL_CLIENT_AUTH differ"},
 		{tls + "KAFKA_TLS_WEB_CLIENT_AUTH=required KAFKA_CFG_LISTENER_NAME_WEB_SSL_CLIENT_AUTH=none", nil, "WEB_SSL_CLIENT_AUTH differ"},

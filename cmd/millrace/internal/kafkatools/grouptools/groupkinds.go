@@ -18,13 +18,13 @@ import (
 // groupOptions adds the options that all three group tools have to a tool's own.
 func groupOptions(about string, own ...tool.Option) *tool.Options {
 	return tool.NewOptions(about, append(own,
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A file of properties for the client."},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The bootstrap brokers."},
+		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A client properties file."},
 		tool.Option{Name: "state", Kind: tool.Text, Optional: true, Help: "With --list, show the states of groups, and with a value only groups in these states, such as stable,empty. With --describe, show the state of the group."},
 		tool.Option{Name: "describe", Help: "Describe groups: their offsets and lag, unless --members or --state is given."},
 		tool.Option{Name: "delete", Help: "Delete whole groups, which must be empty."},
 		tool.Option{Name: "dry-run", Help: "Only show what --reset-offsets would do."},
-		tool.Option{Name: "execute", Help: "Do what --reset-offsets plans."},
+		tool.Option{Name: "execute", Help: "Apply the offsets of --reset-offsets."},
 		tool.Option{Name: "to-earliest", Help: "Reset to the first offset."},
 		tool.Option{Name: "to-latest", Help: "Reset to the end."},
 	)...)

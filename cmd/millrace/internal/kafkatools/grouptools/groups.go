@@ -20,8 +20,8 @@ var groupTypes = map[string]string{"classic": "Classic", "consumer": "Consumer",
 
 func Groups(c *tool.Call) error {
 	o := tool.NewOptions("Lists classic, consumer, share and streams groups.",
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A file of properties for the client."},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The bootstrap brokers."},
+		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A client properties file."},
 		tool.Option{Name: "list", Help: "List the groups."},
 		tool.Option{Name: "group-type", Kind: tool.Text, Label: "type", Help: "Only groups of a type: classic, consumer, share or streams."},
 		tool.Option{Name: "protocol", Kind: tool.Text, Label: "protocol", Help: "Only groups of a protocol type, such as consumer or connect."},

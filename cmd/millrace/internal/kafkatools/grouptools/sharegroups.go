@@ -29,7 +29,7 @@ func shareGroupsOptions() *tool.Options {
 		tool.Option{Name: "offsets", Help: "With --describe, show every partition of the group with its start offset and lag; this is the default."},
 		tool.Option{Name: "members", Help: "With --describe, show the members of the group."},
 		tool.Option{Name: "verbose", Help: "With --describe, show more: leader epochs, member epochs, group epochs."},
-		tool.Option{Name: "delete-offsets", Help: "Delete the offsets that a group has of topics."},
+		tool.Option{Name: "delete-offsets", Help: "Delete a group's offsets for some topics."},
 		tool.Option{Name: "reset-offsets", Help: "Reset the offsets of a group that is empty: to plan it (--dry-run) or to do it (--execute). It takes one of --to-datetime, --to-earliest, --to-latest, and one of --all-topics, --topic."},
 		tool.Option{Name: "to-datetime", Kind: tool.Text, Label: "datetime", Many: true, Help: "Reset to the first record of a time or later, as YYYY-MM-DDThh:mm:ss.sss."},
 	)

@@ -26,7 +26,7 @@ func streamsGroupsOptions() *tool.Options {
 		tool.Option{Name: "offsets", Help: "With --describe, show every partition that the group reads with its lag; this is the default."},
 		tool.Option{Name: "members", Help: "With --describe, show the members of the group and their tasks."},
 		tool.Option{Name: "verbose", Help: "With --describe, show more: offsets and leader epochs, member epochs and target assignments, group epochs."},
-		tool.Option{Name: "delete-offsets", Help: "Delete the offsets that a group has committed of input topics."},
+		tool.Option{Name: "delete-offsets", Help: "Delete a group's committed offsets for input topics."},
 		tool.Option{Name: "delete-internal-topic", Kind: tool.Text, Many: true, Help: "With --reset-offsets --execute, delete an internal topic of the application as well; may be repeated."},
 		tool.Option{Name: "delete-all-internal-topics", Help: "With --delete, or with --reset-offsets --execute, delete the repartition and changelog topics of the application as well."},
 		tool.Option{Name: "reset-offsets", Help: "Reset the offsets of groups that are empty: to plan it (--dry-run) or to do it (--execute). It takes one of --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current, --to-offset, and one of --all-input-topics, --input-topic unless it is --from-file."},
@@ -34,9 +34,11 @@ func streamsGroupsOptions() *tool.Options {
 		tool.Option{Name: "to-offset", Kind: tool.Long, Label: "offset", Many: true, Help: "Reset to an offset."},
 		tool.Option{Name: "from-file", Kind: tool.Text, Label: "path to CSV file", Many: true, Help: "Reset to the offsets in a CSV file."},
 		tool.Option{Name: "to-datetime", Kind: tool.Text, Label: "datetime", Many: true, Help: "Reset to the first record of a time or later, as YYYY-MM-DDThh:mm:ss.sss."},
-		tool.Option{Name: "by-duration", Kind: tool.Text, Label: "duration", Help: "Reset to the first record of so long ago, as PnDTnHnMnS."},
+		tool.Option{Name: "by-duration", Kind: tool.Text, Label: "duration", Help: "Reset to the first record within this duration " +
+			"before now, as PnDTnHnMnS."},
 		tool.Option{Name: "to-current", Help: "Reset to the committed offset, or to the end if nothing is committed."},
-		tool.Option{Name: "shift-by", Kind: tool.Long, Label: "number-of-offsets", Help: "Reset to so many offsets after the committed one, or before it when negative."},
+		tool.Option{Name: "shift-by", Kind: tool.Long, Label: "number-of-offsets", Help: "Shift the committed offset by this number, " +
+			"which may be negative."},
 	)
 }
 

@@ -23,15 +23,16 @@ import (
 // readingPerfOptions adds the options that both performance tests of consumers have to a tool's own.
 func readingPerfOptions(about string, own ...tool.Option) *tool.Options {
 	return tool.NewOptions(about, append(own,
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The brokers to ask first."},
-		tool.Option{Name: "consumer.config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) As --command-config."},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The bootstrap brokers."},
+		tool.Option{Name: "consumer.config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) Use --command-config."},
 		tool.Option{Name: "print-metrics", Help: "Accepted and ignored: this client has no metrics to print."},
-		tool.Option{Name: "timeout", Kind: tool.Long, Label: "milliseconds", Fallback: "10000", Optional: true, Help: "End when no record came for so long."},
-		tool.Option{Name: "messages", Kind: tool.Long, Label: "count", Help: "(DEPRECATED) As --num-records."},
+		tool.Option{Name: "timeout", Kind: tool.Long, Label: "milliseconds", Fallback: "10000", Optional: true, Help: "Exit when no record " +
+			"has arrived for this many milliseconds."},
+		tool.Option{Name: "messages", Kind: tool.Long, Label: "count", Help: "(DEPRECATED) Use --num-records."},
 		tool.Option{Name: "num-records", Kind: tool.Long, Label: "count", Help: "REQUIRED: How many records to consume."},
 		tool.Option{Name: "reporting-interval", Kind: tool.Long, Label: "interval_ms", Fallback: "5000", Help: "How often --show-detailed-stats prints."},
 		tool.Option{Name: "date-format", Kind: tool.Text, Label: "date format", Fallback: "yyyy-MM-dd HH:mm:ss:SSS", Help: "How times are printed: y, M, d, H, m, s and S of Java's SimpleDateFormat."},
-		tool.Option{Name: "hide-header", Help: "Leave out the first line."},
+		tool.Option{Name: "hide-header", Help: "Omit the header line."},
 	)...)
 }
 
@@ -39,13 +40,15 @@ func consumerPerfOptions() *tool.Options {
 	return readingPerfOptions("Measures the throughput of a consumer.",
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "The topic to consume from."},
 		tool.Option{Name: "include", Kind: tool.Text, Label: "Java regex (String)", Help: "A regular expression of the topics to consume from."},
-		tool.Option{Name: "group", Kind: tool.Text, Label: "gid", Help: "The consumer group; one of its own where it is left out."},
+		tool.Option{Name: "group", Kind: tool.Text, Label: "gid", Help: "The consumer group; the default is a generated name."},
 		tool.Option{Name: "fetch-size", Kind: tool.Integer, Label: "size", Fallback: "1048576", Help: "How much to fetch of a partition in a request at most."},
 		tool.Option{Name: "command-property", Kind: tool.Text, Label: "prop1=val1", Many: true, Help: "A property of the consumer, as key=value; may be repeated."},
 		tool.Option{Name: "from-latest", Help: "Begin at the end rather than at the earliest record, where the group has no offset yet."},
-		tool.Option{Name: "socket-buffer-size", Kind: tool.Integer, Label: "size", Fallback: "2097152", Help: "receive.buffer.bytes of the consumer; the system's choice is kept."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file", Help: "A file of properties of the consumer; --command-property goes before it."},
-		tool.Option{Name: "show-detailed-stats", Help: "Print figures every --reporting-interval rather than at the end."},
+		tool.Option{Name: "socket-buffer-size", Kind: tool.Integer, Label: "size", Fallback: "2097152", Help: "receive.buffer.bytes of " +
+			"the consumer; accepted and ignored."},
+		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file", Help: "A file of properties of the consumer; " +
+			"--command-property overrides it."},
+		tool.Option{Name: "show-detailed-stats", Help: "Print statistics every --reporting-interval rather than at the end."},
 	)
 }
 

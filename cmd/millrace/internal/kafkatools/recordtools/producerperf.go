@@ -28,23 +28,26 @@ import (
 )
 
 var producerPerfArguments = []tool.Argument{
-	{Long: "bootstrap-server", Value: "BOOTSTRAP-SERVER", Help: "The brokers to ask first; goes before bootstrap.servers of the properties."},
+	{Long: "bootstrap-server", Value: "BOOTSTRAP-SERVER", Help: "The bootstrap brokers; overrides bootstrap.servers of the properties."},
 	{Long: "topic", Value: "TOPIC", Required: true, Help: "The topic to send to."},
 	{Long: "num-records", Value: "NUM-RECORDS", Required: true, Help: "How many records to send."},
 	{Long: "payload-delimiter", Value: "PAYLOAD-DELIMITER", Help: "The separator of the payloads in --payload-file; a new line by default."},
-	{Long: "throughput", Value: "THROUGHPUT", Required: true, Help: "About how many records to send in a second at most; -1 for no limit."},
-	{Long: "producer-props", Value: "PROP-NAME=PROP-VALUE", Several: true, Help: "(DEPRECATED) As --command-property."},
+	{Long: "throughput", Value: "THROUGHPUT", Required: true, Help: "The maximum number of records per second; -1 for no limit."},
+	{Long: "producer-props", Value: "PROP-NAME=PROP-VALUE", Several: true, Help: "(DEPRECATED) Use --command-property."},
 	{Long: "command-property", Value: "PROP-NAME=PROP-VALUE", Several: true, Help: "Properties of the producer, such as linger.ms=10 batch.size=32768."},
-	{Long: "producer.config", Value: "CONFIG-FILE", Help: "(DEPRECATED) As --command-config."},
-	{Long: "command-config", Value: "CONFIG-FILE", Help: "A file of properties of the producer; --command-property goes before it."},
+	{Long: "producer.config", Value: "CONFIG-FILE", Help: "(DEPRECATED) Use --command-config."},
+	{Long: "command-config", Value: "CONFIG-FILE", Help: "A file of properties of the producer; --command-property overrides it."},
 	{Long: "print-metrics", Help: "Accepted and ignored: this client has no metrics to print."},
-	{Long: "transactional-id", Value: "TRANSACTIONAL-ID", Help: "Send in transactions, by this id; one is made where only --transaction-duration-ms is given."},
-	{Long: "transaction-duration-ms", Value: "TRANSACTION-DURATION", Help: "Send in transactions, and commit one when it is so old; 3000 where it is left out."},
+	{Long: "transactional-id", Value: "TRANSACTIONAL-ID", Help: "Produce in transactions with this transactional id. With only " +
+		"--transaction-duration-ms, an id is generated."},
+	{Long: "transaction-duration-ms", Value: "TRANSACTION-DURATION", Help: "Produce in transactions, and commit each after this many " +
+		"milliseconds; 3000 by default."},
 	{Long: "warmup-records", Value: "WARMUP-RECORDS", Help: "How many of the first records to leave out of a second summary, that of the steady state."},
-	{Long: "reporting-interval", Value: "INTERVAL-MS", Help: "How often to print how it goes; 5000 where it is left out."},
-	{Long: "record-size", Value: "RECORD-SIZE", Help: "The size of each record: one of this, --payload-file and --payload-monotonic."},
-	{Long: "payload-file", Value: "PAYLOAD-FILE", Help: "A file of payloads, of which each record gets one by chance."},
-	{Long: "payload-monotonic", Help: "Send the numbers from 0 on."},
+	{Long: "reporting-interval", Value: "INTERVAL-MS", Help: "The interval between progress reports, in milliseconds; 5000 by default."},
+	{Long: "record-size", Value: "RECORD-SIZE", Help: "The size of each record in bytes. Give either this, --payload-file or " +
+		"--payload-monotonic."},
+	{Long: "payload-file", Value: "PAYLOAD-FILE", Help: "A file of payloads, from which one is chosen at random for each record."},
+	{Long: "payload-monotonic", Help: "Use increasing integers from 0 as payloads."},
 }
 
 // producerPerf is one run of kafka-producer-perf-test.

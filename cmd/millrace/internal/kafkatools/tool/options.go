@@ -68,7 +68,7 @@ type Values struct {
 func NewOptions(about string, all ...Option) *Options {
 	all = append(all,
 		Option{Name: "help", Help: "Show this."},
-		Option{Name: "version", Help: "Show the version of Kafka whose tool this is."})
+		Option{Name: "version", Help: "Show the Kafka version that this tool is compatible with."})
 	slices.SortFunc(all, func(a, b Option) int { return strings.Compare(a.Name, b.Name) })
 	return &Options{About: about, all: all}
 }

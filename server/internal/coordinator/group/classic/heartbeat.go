@@ -16,7 +16,7 @@ func (g *Group) Heartbeat(request *wire.HeartbeatRequest, now time.Time) error {
 	case request.GenerationID != g.generation:
 		return kafka.IllegalGeneration.Errorf("the group %q is in generation %d, not %d", g.id, g.generation, request.GenerationID)
 	case g.state == Empty:
-		return kafka.UnknownMemberID.Errorf("the group %q has begun anew", g.id)
+		return kafka.UnknownMemberID.Errorf("the group %q was recreated", g.id)
 	}
 	d := &decision{g: g, now: now}
 	d.heard(g.find(request.MemberID))

@@ -50,7 +50,8 @@ func (g *Group) Join(j *Join, now time.Time) coordinator.Result {
 		}
 		d.refuse(j, "", kafka.GroupMaxSizeReached.Errorf("the group %q has its %d members (group.max.size)", g.id, g.env.Config.MaxSize))
 	case !g.supports(j.ProtocolType, j.protocols):
-		d.refuse(j, j.MemberID, kafka.InconsistentGroupProtocol.Errorf("the group %q speaks %q; the member speaks %q, and no protocol that all members know", g.id, g.protocolType, j.ProtocolType))
+		d.refuse(j, j.MemberID, kafka.InconsistentGroupProtocol.Errorf("the group %q has the protocol type %q; the member has %q, and "+
+			"supports no protocol that all members do", g.id, g.protocolType, j.ProtocolType))
 	case j.MemberID == "":
 		d.joinNew(j)
 	default:
