@@ -28,6 +28,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/client/usage"
 	"github.com/millrace-io/millrace/registry/serde"
 )
@@ -223,7 +224,7 @@ func (c *Console) open() (err error) {
 		kgo.WithHooks(c.reach),
 		kgo.MetadataMinAge(100 * time.Millisecond), // what was created a moment ago is there
 	})
-	if c.client, err = kgo.NewClient(common...); err != nil {
+	if c.client, err = transport.NewClient(common...); err != nil {
 		return err
 	}
 	c.writer, err = live.NewWriter(live.WriterConfig{Options: append(common,

@@ -10,9 +10,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -105,7 +104,7 @@ func (c *Console) timestampsAt(ctx context.Context, offsets map[kafka.TopicParti
 	if len(offsets) == 0 {
 		return nil
 	}
-	reader, err := kgo.NewClient(slices.Concat(c.cfg.Kafka, groups.TimestampReader())...)
+	reader, err := transport.NewClient(slices.Concat(c.cfg.Kafka, groups.TimestampReader())...)
 	if err != nil { // New has made a client of the same options
 		return nil
 	}

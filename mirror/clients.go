@@ -22,6 +22,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	kafka "github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/client/unpack"
 )
 
@@ -137,7 +138,7 @@ func (e *endpoint) open(role string, more ...kgo.Opt) (*kgo.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return kgo.NewClient(slices.Concat(opts, more)...)
+	return transport.NewClient(slices.Concat(opts, more)...)
 }
 
 // writer returns a producer for the mirror's own topics, which the caller closes.

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/mirror/handler"
 )
 
@@ -101,9 +102,9 @@ func (r *making) fail(err error) {
 // consumer returns a client of the source that reads the matching topics.
 func (r *making) consumer(topics pattern, more ...kgo.Opt) (*kgo.Client, error) {
 	if topics.java == nil {
-		return kgo.NewClient(slices.Concat(r.Source, more, []kgo.Opt{kgo.ConsumeTopics(topics.goOnly.String()), kgo.ConsumeRegex()})...)
+		return transport.NewClient(slices.Concat(r.Source, more, []kgo.Opt{kgo.ConsumeTopics(topics.goOnly.String()), kgo.ConsumeRegex()})...)
 	}
-	made, err := kgo.NewClient(slices.Concat(r.Source, more, client.ByPattern(topics.java))...)
+	made, err := transport.NewClient(slices.Concat(r.Source, more, client.ByPattern(topics.java))...)
 	if err == nil { // Follow ends when the client is closed
 		client.Follow(made, topics.java, func(err error) { r.log.Warn("cannot match the included topics", "error", err) })
 	}

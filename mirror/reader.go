@@ -18,6 +18,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
@@ -114,7 +115,7 @@ func (r *Reader) Move(ctx context.Context, region ...kgo.Opt) error {
 	}
 	consumer := live.NewConsumer(live.ConsumerConfig{Inherit: r.inherit, Metadata: r.metadata})
 	err = consumer.Join(live.Membership{Callbacks: callbacks, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(slices.Concat(options, more)...)
+		return transport.NewClient(slices.Concat(options, more)...)
 	}})
 	if err != nil {
 		return err

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
@@ -246,7 +247,7 @@ func (k *Connectors) openSource(ctx context.Context, c connect.Config, t *connec
 	// The position passes the markers of transactions, too. Otherwise their deletion would look like a gap.
 	// The task itself begins a new topic, since the id of a stored position may be older than the reader.
 	task.consumer, err = live.NewReader(live.ReaderConfig{Mode: live.Staying, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(slices.Concat(opts, more, []kgo.Opt{kgo.WithHooks(task.trouble)})...)
+		return transport.NewClient(slices.Concat(opts, more, []kgo.Opt{kgo.WithHooks(task.trouble)})...)
 	}})
 	if err != nil {
 		return nil, err

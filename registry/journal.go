@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/registry/internal/state"
 )
@@ -65,13 +66,13 @@ func openJournal(ctx context.Context, cfg *Config) (*journal, error) {
 		kgo.RecordDeliveryTimeout(cfg.Timeout), kgo.ProduceRequestTimeout(cfg.Timeout), kgo.MetadataMinAge(100 * time.Millisecond),
 		kgo.AllowIdempotentProduceCancellation(), // a write ends in time while brokers are away; the next term fences its records
 	}, cfg.Kafka...)
-	tails, err := kgo.NewClient(options...)
+	tails, err := transport.NewClient(options...)
 	if err != nil {
 		return nil, err
 	}
 	// A promoted topic ends with a marker. With it, catchUp need not ask whether a record is left.
 	reader, err := live.NewReader(live.ReaderConfig{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(slices.Concat(options, more)...)
+		return transport.NewClient(slices.Concat(options, more)...)
 	}})
 	if err != nil {
 		tails.Close()
@@ -92,7 +93,7 @@ func fromStart(topic string) map[string]map[int32]kgo.Offset {
 // prepare makes the topic when it is missing, and refuses one that would lose schemas. It has a client of its own: the one
 // that reads should meet a topic that is there.
 func prepare(ctx context.Context, cfg *Config) (clusterID string, err error) {
-	client, err := kgo.NewClient(cfg.Kafka...)
+	client, err := transport.NewClient(cfg.Kafka...)
 	if err != nil {
 		return "", err
 	}
@@ -285,7 +286,7 @@ func (j *journal) produce(ctx context.Context, batch []*kgo.Record) (err error) 
 	j.mu.Unlock()
 	if j.produces != machine {
 		j.closeProducer()
-		if j.producer, err = kgo.NewClient(j.options...); err != nil {
+		if j.producer, err = transport.NewClient(j.options...); err != nil {
 			return err
 		}
 		j.produces = machine

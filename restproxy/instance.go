@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/client/unpack"
 	"github.com/millrace-io/millrace/internal/front"
 )
@@ -93,7 +94,7 @@ func (i *instance) options() []kgo.Opt {
 }
 
 func newClient(options, more []kgo.Opt) (*kgo.Client, error) {
-	client, err := kgo.NewClient(slices.Concat(options, more)...)
+	client, err := transport.NewClient(slices.Concat(options, more)...)
 	if err != nil {
 		return nil, errConsumerConfig.with("Invalid consumer configuration: %v", err)
 	}

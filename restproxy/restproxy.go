@@ -23,6 +23,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/front"
 )
 
@@ -134,7 +135,7 @@ func (p *Proxy) open() error {
 	p.consumers = make(map[member]*instance)
 	common := append([]kgo.Opt{kgo.MetadataMinAge(100 * time.Millisecond)}, cfg.Kafka...) // what was created a moment ago is there
 	var err error
-	if p.client, err = kgo.NewClient(common...); err != nil {
+	if p.client, err = transport.NewClient(common...); err != nil {
 		return err
 	}
 	p.admin = kadm.NewClient(p.client)

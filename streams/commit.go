@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // committer commits the work of a worker. end reports whether it has committed. If it has not, and returns no error, the worker
@@ -188,12 +189,12 @@ func (w *worker) join() (err error) {
 	w.reader, err = live.NewReader(live.ReaderConfig{Mode: live.Staying, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
 		options := append(options, more...)
 		if w.config.Guarantee == AtLeastOnce {
-			client, err := serially(kgo.NewClient, append(options, kgo.DisableAutoCommit())...)
+			client, err := serially(transport.NewClient, append(options, kgo.DisableAutoCommit())...)
 			w.client, w.commits = client, plainly{client}
 			return client, err
 		}
 		options = append(options, kgo.TransactionalID(w.writer()))
-		session, err := serially(kgo.NewGroupTransactSession, options...)
+		session, err := serially(transport.NewGroupTransactSession, options...)
 		if err != nil {
 			return nil, err
 		}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/streams/state"
 )
 
@@ -104,8 +105,8 @@ func (i *instance) name(topic string, internal bool) string {
 
 // open connects to the cluster and prepares what all threads need.
 func (i *instance) open(ctx context.Context) (err error) {
-	i.options = slices.Clip(append([]kgo.Opt{kgo.SeedBrokers(i.config.Brokers...)}, i.config.Client...)) // each client appends its own
-	if i.client, err = serially(kgo.NewClient, i.options...); err != nil {
+	i.options = transport.LogTimeouts(append([]kgo.Opt{kgo.SeedBrokers(i.config.Brokers...)}, i.config.Client...), i.config.log())
+	if i.client, err = serially(transport.NewClient, i.options...); err != nil {
 		return err
 	}
 	i.admin, i.process = kadm.NewClient(i.client), rand.Text()

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/streams/state"
 )
@@ -204,7 +205,7 @@ func (w *worker) catchUp(ctx context.Context, id taskID, t *Task, db state.DB) e
 		}
 	}
 	if len(behind) > 0 {
-		client, err := serially(kgo.NewClient, w.options...) // the fetches of one client queue behind each other
+		client, err := serially(transport.NewClient, w.options...) // the fetches of one client queue behind each other
 		if err != nil {
 			return err
 		}

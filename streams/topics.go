@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // errTopicChanged asks for a restart, whose new clients see the topics as they are now.
@@ -28,7 +29,7 @@ func (i *instance) watch(ctx context.Context) error {
 // newReader returns a reader of committed records that fill stores.
 func (i *instance) newReader(own ...kgo.Opt) (*live.Reader, error) {
 	return live.NewReader(live.ReaderConfig{Mode: live.Staying, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
-		return serially(kgo.NewClient, append(slices.Concat(i.options, own, more), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
+		return serially(transport.NewClient, append(slices.Concat(i.options, own, more), kgo.FetchIsolationLevel(kgo.ReadCommitted()))...)
 	}})
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/rest"
 	"github.com/millrace-io/millrace/connect/internal/store"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/redact"
 )
 
@@ -55,10 +56,11 @@ func (a *api) ClusterID(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	admin, err := kadm.NewOptClient(append(options, a.config.Kafka...)...)
+	cluster, err := transport.NewClient(append(options, a.config.Kafka...)...)
 	if err != nil {
 		return "", err
 	}
+	admin := kadm.NewClient(cluster)
 	defer admin.Close()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // kind says what a client is for: the prefix of its properties.
@@ -143,7 +144,7 @@ func (c *clients) limit(props map[string]string) func(context.Context, string) i
 		if err != nil {
 			return 0
 		}
-		cluster, err := kgo.NewClient(opts...)
+		cluster, err := transport.NewClient(opts...)
 		if err != nil {
 			return 0
 		}
@@ -199,7 +200,7 @@ func (c *clients) consumer(connector string, n int, props map[string]string) fun
 			return c.byPattern(connector, regex, append(opts, more...))
 		}
 		opts = append(opts, kgo.ConsumeTopics(topicsOf(props)...))
-		return kgo.NewClient(append(opts, more...)...)
+		return transport.NewClient(append(opts, more...)...)
 	}
 }
 
@@ -213,7 +214,7 @@ func (c *clients) byPattern(connector, regex string, opts []kgo.Opt) (*kgo.Clien
 	if err != nil {
 		return nil, permanent{err}
 	}
-	made, err := kgo.NewClient(slices.Concat([]kgo.Opt{kgo.MetadataMaxAge(patternInterval)}, opts, client.ByPattern(pattern))...)
+	made, err := transport.NewClient(slices.Concat([]kgo.Opt{kgo.MetadataMaxAge(patternInterval)}, opts, client.ByPattern(pattern))...)
 	if err == nil { // Follow ends when the client is closed
 		client.Follow(made, pattern, func(err error) { c.w.log.Warn("cannot match topics.regex", "connector", connector, "err", err) })
 	}
@@ -267,7 +268,7 @@ func (c *clients) admin(override map[string]string) (*kadm.Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	made, err := kgo.NewClient(opts...)
+	made, err := transport.NewClient(opts...)
 	if err != nil {
 		return nil, err
 	}

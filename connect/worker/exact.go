@@ -21,6 +21,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -75,7 +76,7 @@ func (r *run) exactWith(batches *live.Batches, s task.Source, common connect.Con
 	s.Health.Producer.Store(&task.Stall{})
 	creator := live.NewCreator()
 	opts = append(opts, kgo.WithHooks(s.Health.Producer.Load(), creator))
-	client, err := kgo.NewClient(append(opts, kgo.UnknownTopicRetries(-1), kgo.RequiredAcks(kgo.AllISRAcks()),
+	client, err := transport.NewClient(append(opts, kgo.UnknownTopicRetries(-1), kgo.RequiredAcks(kgo.AllISRAcks()),
 		kgo.TransactionalID(w.transactionalID(r.unit.Connector, r.unit.Task)))...)
 	if err != nil {
 		return permanent{err}

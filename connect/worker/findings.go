@@ -21,6 +21,7 @@ func (w *Worker) newReporter() *reporter.Reporter {
 	}
 	r := reporter.New(c)
 	r.Board.Add(finding.Source{Name: "the connectors", Look: w.lookAtConnectors})
+	r.WatchTimeouts(w.config.Kafka)
 	return r
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect/internal/herder"
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // leaderLog is the config topic as the leader of a group writes it where sources may write exactly once (KIP-618): in transactions, so that
@@ -34,7 +35,7 @@ func (l *leaderLog) claim(ctx context.Context) error {
 	if l.client != nil {
 		return nil
 	}
-	client, err := kgo.NewClient(l.options...)
+	client, err := transport.NewClient(l.options...)
 	if err != nil {
 		return err
 	}

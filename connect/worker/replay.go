@@ -18,6 +18,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // A request replays for a while, and says where the next one ends: a long queue must not hold a request for long.
@@ -99,7 +100,7 @@ func (a *api) scanClient(props map[string]string, id string) (*kgo.Client, error
 	if err != nil {
 		return nil, err
 	}
-	return kgo.NewClient(opts...)
+	return transport.NewClient(opts...)
 }
 
 func (r *replay) group() string { return "millrace-replay-" + r.connector }

@@ -31,6 +31,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/redact"
 )
 
@@ -171,6 +172,7 @@ func New(c Config) (*Worker, error) {
 	w.own.learn(elsewhere, passwords, props)
 	w.log = slog.New(leveled{redact.Log{Handler: c.Log.Handler(), Hide: w.own.hide}, &w.levels.level})
 	w.clients.w, w.crashes = w, openCrashes(cmp.Or(c.CrashFile, keyCrashFile.Get(parsed)), w.log)
+	w.config.Kafka = transport.LogTimeouts(c.Kafka, w.log)
 	w.reporter = w.newReporter()
 	w.queue.posted = make(chan struct{}, 1)
 	w.herder = herder.New(keyMaxDelay.Get(parsed))

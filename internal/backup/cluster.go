@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -26,7 +27,7 @@ type cluster struct {
 
 func connect(options []kgo.Opt, selects func(string) bool) (*cluster, error) {
 	// The writer repeats whole attempts, so single requests give up early. A batch may be as large as the source allows.
-	client, err := kgo.NewClient(append(slices.Clip(options), kgo.RetryTimeout(2*time.Second), kgo.BrokerMaxReadBytes(1<<30))...)
+	client, err := transport.NewClient(append(slices.Clip(options), kgo.RetryTimeout(2*time.Second), kgo.BrokerMaxReadBytes(1<<30))...)
 	return &cluster{client: client, selects: selects}, err
 }
 

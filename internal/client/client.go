@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/client/unpack"
 )
 
@@ -99,7 +100,7 @@ func (p Properties) Options() ([]kgo.Opt, error) {
 		least, most time.Duration // what kgo takes; the nearest of them acts for a value beyond
 		option      func(time.Duration) kgo.Opt
 	}{
-		{"request.timeout.ms", 100 * time.Millisecond, 15 * time.Minute, kgo.RequestTimeoutOverhead},
+		{"request.timeout.ms", 100 * time.Millisecond, 15 * time.Minute, transport.RequestTimeout},
 		{"metadata.max.age.ms", 100 * time.Millisecond, time.Hour, kgo.MetadataMaxAge},
 		{"connections.max.idle.ms", 100 * time.Millisecond, 15 * time.Minute, kgo.ConnIdleTimeout},
 		{"default.api.timeout.ms", 0, forever, kgo.RetryTimeout},

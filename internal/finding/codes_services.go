@@ -12,6 +12,13 @@ var (
 		Remedy: "Bring back what the service waits for; `millrace cluster status` shows missing brokers and leaders. The service's log has the " +
 			"cause. If its startup has failed, start it again.",
 	})
+	ServiceRequestsTimeOut = define(Kind{
+		Code:     "service.requests_time_out",
+		Severity: Warning,
+		Meaning:  "The requests of a service to a broker keep timing out, so its work is delayed or stalled.",
+		Remedy: "Check the broker and the network between them. On a slow network, raise or remove the service's request.timeout.ms. " +
+			"The finding clears about a minute after the last timeout.",
+	})
 )
 
 // The findings of a backup.

@@ -22,6 +22,7 @@ import (
 var harmlessClients = map[string]int{
 	"cmd/millrace/internal/kafkatools/recordtools/consumerperf.go": 1,
 	"connect/internal/store/topics.go":                             1,
+	"connect/worker/api.go":                                        1,
 	"connect/worker/clients.go":                                    4,
 	"connect/worker/replay.go":                                     1,
 	"console/console.go":                                           1,
@@ -89,7 +90,7 @@ func plainClients(file *ast.File, opens bool) (n int) {
 			return node.Type == nil || !slices.Contains([]string{"live.ReaderConfig", "live.Membership"}, types.ExprString(node.Type))
 		case *ast.SelectorExpr:
 			name := types.ExprString(node)
-			if opens && (name == "kgo.NewClient" || name == "kgo.NewGroupTransactSession") ||
+			if opens && (name == "transport.NewClient" || name == "transport.NewGroupTransactSession") ||
 				node.Sel.Name == "PollFetches" || node.Sel.Name == "PollRecords" {
 				n++
 			}
@@ -97,6 +98,31 @@ func plainClients(file *ast.File, opens bool) (n int) {
 		return true
 	})
 	return n
+}
+
+// withoutTransport has the number of clients in each file that never connect, or that serve tests.
+var withoutTransport = map[string]int{
+	"cmd/millrace/internal/serve/reports.go": 1,
+	"internal/client/live/callbacks.go":      1,
+	"internal/client/live/writer.go":         1,
+	"internal/client/transport/client.go":    3,
+	"internal/tenancytest/cluster.go":        1,
+}
+
+// A client that kgo creates directly never finishes a large fetch on a slow network, and waits 40 s for a silent broker.
+func TestEveryClientHandlesSlowAndSilentBrokers(t *testing.T) {
+	constructors := []string{"kgo.NewClient", "kgo.NewGroupTransactSession", "kadm.NewOptClient"}
+	eachFile(t, append(slices.Clone(services), "internal"), func(path string, file *ast.File) {
+		found := 0
+		for node := range ast.Preorder(file) {
+			if name, is := node.(*ast.SelectorExpr); is && slices.Contains(constructors, types.ExprString(name)) {
+				found++
+			}
+		}
+		if found != withoutTransport[path] {
+			t.Errorf("%s creates %d clients with kgo, and %d are listed: use internal/client/transport", path, found, withoutTransport[path])
+		}
+	})
 }
 
 // A loop that polls until a record's offset reaches an end waits for ever if the last offsets have no record. Such a loop has one of

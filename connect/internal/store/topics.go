@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -54,12 +55,12 @@ type Try func(ctx context.Context, topic string, step func() error) error
 
 // OpenTopics creates what is missing of the topics, and returns when all that is in them was applied.
 func OpenTopics(ctx context.Context, options []kgo.Opt, create bool, log *slog.Logger, try Try, topics ...*Topic) (*Topics, error) {
-	tails, err := kgo.NewClient(options...)
+	tails, err := transport.NewClient(options...)
 	if err != nil {
 		return nil, err
 	}
 	reader, err := live.NewReader(live.ReaderConfig{Mode: live.Staying, Open: func(more ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(slices.Concat(options, more)...)
+		return transport.NewClient(slices.Concat(options, more)...)
 	}})
 	if err != nil {
 		tails.Close()

@@ -627,6 +627,14 @@ spec:
             summary: replica.stalled on {{ $labels.instance }}
             description: >-
               A follower, or a move to another log directory, has records to replicate but is making no progress. `millrace doctor` names the subject and the remedy.
+        - alert: MillraceServiceRequestsTimeOut
+          expr: max by (job, namespace) (millrace_findings{code="service.requests_time_out",muted="false",severity!="note"}) > 0
+          for: 5m
+          labels: {severity: warning, code: service.requests_time_out}
+          annotations:
+            summary: service.requests_time_out in {{ $labels.job }}
+            description: >-
+              The requests of a service to a broker keep timing out, so its work is delayed or stalled. `millrace doctor` names the subject and the remedy.
         - alert: MillraceServiceSilent
           expr: max by (job, namespace) (millrace_findings{code="service.silent",muted="false",severity!="note"}) > 0
           labels: {severity: critical, code: service.silent}

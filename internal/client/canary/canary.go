@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/canary/check"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -63,7 +64,7 @@ func New(c Config) (*Test, error) {
 // Run runs the test once. The end of ctx ends the load, after which the final check and the cleanup still run.
 func (t *Test) Run(ctx context.Context) Result {
 	var err error
-	t.admin, err = kgo.NewClient(t.options.consumer...)
+	t.admin, err = transport.NewClient(t.options.consumer...)
 	if err != nil {
 		return t.Result(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -31,7 +32,7 @@ type session struct {
 
 // open returns a client that is closed when ctx ends. Nothing else interrupts a write that is in flight.
 func (s *session) open(ctx context.Context, options []kgo.Opt) (*kgo.Client, error) {
-	client, err := kgo.NewClient(options...)
+	client, err := transport.NewClient(options...)
 	if err == nil {
 		s.running.Go(func() {
 			<-ctx.Done()

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -50,7 +51,7 @@ func TimestampsAt(ctx context.Context, client *kgo.Client, from map[kafka.TopicP
 	if len(above) == 0 {
 		return found
 	}
-	if uncommitted, err := kgo.NewClient(append(slices.Clone(client.Opts()), kgo.FetchIsolationLevel(kgo.ReadUncommitted()))...); err == nil {
+	if uncommitted, err := transport.NewClient(append(slices.Clone(client.Opts()), kgo.FetchIsolationLevel(kgo.ReadUncommitted()))...); err == nil {
 		defer uncommitted.Close()
 		readStamps(ctx, uncommitted, above, found)
 	}

@@ -2,7 +2,6 @@ package health
 
 import (
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -16,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/finding"
 )
 
@@ -29,14 +29,14 @@ type probe struct {
 // newProbe returns a probe with the dialer and the login of a client.
 func newProbe(like *kgo.Client, address string) (*probe, error) {
 	p := new(probe)
-	client, err := kgo.NewClient(slices.Concat(like.Opts(), []kgo.Opt{kgo.SeedBrokers(address), kgo.DisableClientMetrics(), kgo.WithHooks(p)})...)
+	client, err := transport.NewClient(slices.Concat(like.Opts(), []kgo.Opt{kgo.SeedBrokers(address), kgo.DisableClientMetrics(), kgo.WithHooks(p)})...)
 	p.client = client
 	return p, err
 }
 
 // OnBrokerConnect implements kgo.HookBrokerConnect.
 func (p *probe) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, conn net.Conn, err error) {
-	if secure, is := conn.(*tls.Conn); is && err == nil {
+	if secure := transport.TLS(conn); secure != nil && err == nil {
 		p.chain.Store(new(secure.ConnectionState().PeerCertificates))
 	}
 }

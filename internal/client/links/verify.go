@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/record"
@@ -63,7 +64,7 @@ func (l *Link) Verify(ctx context.Context, names []string, each func(Verified),
 	if err != nil {
 		return nil, err
 	}
-	stored, err := kgo.NewClient(append(slices.Clone(l.client.Opts()), kgo.ClientID(linkproto.ClientID(l.Name)))...)
+	stored, err := transport.NewClient(append(slices.Clone(l.client.Opts()), kgo.ClientID(linkproto.ClientID(l.Name)))...)
 	if err != nil {
 		return nil, err
 	}

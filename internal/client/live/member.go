@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/cursor"
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // Membership says how a consumer joins a group.
@@ -32,7 +33,7 @@ func (c *Consumer) Join(m Membership) error {
 	err := c.openMember()
 	if err == nil && c.fetcher.Load() == nil {
 		var client *kgo.Client
-		client, err = kgo.NewClient(append(ForFetching(c.Client().Opts()), fetcherOptions()...)...)
+		client, err = transport.NewClient(append(ForFetching(c.Client().Opts()), fetcherOptions()...)...)
 		if err == nil {
 			c.fetcher.Store(newFetcher(client))
 		}

@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // WriterConfig configures a writer.
@@ -348,7 +350,7 @@ func (w *writer) renew() (err error) {
 		return w.batchMost
 	}
 	// Only reserve bounds the buffer. kgo must never wait for space in send: its promises, which free the space, need the mutex.
-	p.Client, err = kgo.NewClient(append(slices.Clone(w.config.Options), kgo.MaxBufferedRecords(math.MaxInt32), kgo.MaxBufferedBytes(0),
+	p.Client, err = transport.NewClient(append(slices.Clone(w.config.Options), kgo.MaxBufferedRecords(math.MaxInt32), kgo.MaxBufferedBytes(0),
 		kgo.ProducerBatchMaxBytesFn(batchBytes), kgo.UnknownTopicRetries(unknownRetries), kgo.WithLogger(refusals{w}),
 		kgo.WithHooks(onRefusedLogin(w.loginRefused)))...)
 	if err != nil {

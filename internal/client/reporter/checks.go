@@ -5,6 +5,9 @@ import (
 	"maps"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/expiry"
 	"github.com/millrace-io/millrace/internal/finding"
 )
@@ -45,4 +48,15 @@ func (r *Reporter) WatchCertificates(settings map[string]string) {
 		return nil
 	}
 	r.Board.Add(finding.Source{Name: "the certificates", Every: CertificateInterval, Look: look})
+}
+
+// WatchTimeouts reports the repeated timeouts of the clients that have these options, which are those of transport.LogTimeouts.
+func (r *Reporter) WatchTimeouts(options []kgo.Opt) {
+	look := func(_ context.Context, round *finding.Round) error {
+		if repeated := transport.RepeatedTimeouts(options); len(repeated) > 0 {
+			round.See(finding.ServiceRequestsTimeOut, r.Subject(), r.config.Service+": "+repeated[0])
+		}
+		return nil
+	}
+	r.Board.Add(finding.Source{Name: "the timeouts", Look: look})
 }

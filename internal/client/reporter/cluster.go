@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/finding"
 )
 
@@ -31,7 +32,7 @@ type cluster struct {
 }
 
 func newCluster(options []kgo.Opt) (*cluster, error) {
-	client, err := kgo.NewClient(append(slices.Clone(options), kgo.RequestRetries(0))...)
+	client, err := transport.NewClient(append(slices.Clone(options), kgo.RequestRetries(0))...)
 	return &cluster{client: client}, err
 }
 

@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/internal/certname"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/internal/retry"
 )
@@ -138,7 +139,7 @@ func (g *Gate) client() (_ *kgo.Client, err error) {
 		return nil, kgo.ErrClientClosed
 	}
 	if g.own == nil {
-		g.own, err = kgo.NewClient(g.cfg.Own...)
+		g.own, err = transport.NewClient(g.cfg.Own...)
 	}
 	return g.own, err
 }

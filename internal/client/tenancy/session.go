@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/front"
 )
 
@@ -115,7 +116,7 @@ func (s *session) verify(ctx context.Context) (string, error) {
 // connect opens and closes one authenticated connection.
 func (g *Gate) connect(ctx context.Context, by sasl.Mechanism) error {
 	options := []kgo.Opt{kgo.SASL(by), kgo.ClientID("millrace-authentication"), kgo.DisableClientMetrics(), kgo.WithContext(ctx)}
-	client, err := kgo.NewClient(slices.Concat(g.cfg.Listener, options)...)
+	client, err := transport.NewClient(slices.Concat(g.cfg.Listener, options)...)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/apply/manifest"
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // password adds the step for the password of a user that logs in by SCRAM. No broker tells a password, so it is compared by a login.
@@ -63,18 +64,18 @@ func (r *run) password(ctx context.Context, v *view, u *manifest.User, have []ka
 // logIn logs in as a user on the listener that the run uses: at one broker, or at any for an empty address.
 func (r *run) logIn(ctx context.Context, address, user, password string) error {
 	p := maps.Clone(r.Properties)
-	transport, sasl := strings.CutPrefix(strings.ToUpper(p["security.protocol"]), "SASL_")
+	protocol, sasl := strings.CutPrefix(strings.ToUpper(p["security.protocol"]), "SASL_")
 	if !sasl {
 		return kerr.UnsupportedSaslMechanism
 	}
-	if p["security.protocol"] = transport; address != "" { // the options then have TLS alone
+	if p["security.protocol"] = protocol; address != "" { // the options then have TLS alone
 		p["bootstrap.servers"] = address
 	}
 	options, err := p.Options()
 	if err != nil {
 		return err
 	}
-	c, err := kgo.NewClient(append(options, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))...)
+	c, err := transport.NewClient(append(options, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))...)
 	if err != nil {
 		return err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/backup/store"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/reporter"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/metrics"
@@ -111,6 +112,8 @@ func run(cmd *cobra.Command, c *command.Connection, o backup.Options, reports *r
 	if err != nil {
 		return err
 	}
+	o.Client = transport.LogTimeouts(o.Client, o.Log)
+	reports.WatchTimeouts(o.Client)
 	warnOfUnmatched(cmd, cl, o.Exclude)
 	cl.Close()
 	fmt.Fprintf(cmd.OutOrStdout(), "Backing up %s to %s.\n", c.Address, o.Store)

@@ -22,6 +22,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/metrics"
 	"github.com/millrace-io/millrace/internal/profile"
 	"github.com/millrace-io/millrace/internal/wire"
@@ -143,7 +144,7 @@ func findLocal(ctx context.Context, client *kgo.Client, nodes []*node) {
 
 // clientAt returns a client like another, whose only seed is an address.
 func clientAt(like *kgo.Client, address string) (*kgo.Client, error) {
-	return kgo.NewClient(append(slices.Clone(like.Opts()), kgo.SeedBrokers(address), kgo.RequestTimeoutOverhead(2*patience+cpuTime))...)
+	return transport.NewClient(append(slices.Clone(like.Opts()), kgo.SeedBrokers(address), kgo.RequestTimeoutOverhead(2*patience+cpuTime))...)
 }
 
 func eachAtOnce(nodes []*node, do func(int, *node)) {

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // PropertyFlags are the flags for the properties of a command's client.
@@ -198,7 +199,8 @@ func (c *Connection) Open(cmd *cobra.Command, options func(dial.Properties) ([]k
 			return nil, err
 		}
 	}
-	client, err := dial.Open(cmd.Context(), p, more...)
+	timeouts := transport.WarnOfTimeouts(func(text string) { Warn(cmd, text) })
+	client, err := dial.Open(cmd.Context(), p, append(more, timeouts)...)
 	if err != nil {
 		if _, away := errors.AsType[*dial.Unreachable](err); away && c.Source != "" {
 			err = fmt.Errorf("%w; the address is from %s", err, c.Source)

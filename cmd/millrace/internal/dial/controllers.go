@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // Controllers reach a cluster by its controllers (KIP-919). They answer no Metadata, so they are only known by
@@ -27,7 +29,7 @@ func OpenControllers(ctx context.Context, p Properties) (*Controllers, error) {
 	if err != nil {
 		return nil, err
 	}
-	client, err := kgo.NewClient(options...)
+	client, err := transport.NewClient(options...)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +76,7 @@ func (c *Controllers) requestActive(ctx context.Context, request kmsg.Request) (
 		if b.NodeID != cluster.ControllerID {
 			continue
 		}
-		active, err := kgo.NewClient(append(slices.Clone(c.options), kgo.SeedBrokers(net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))))...)
+		active, err := transport.NewClient(append(slices.Clone(c.options), kgo.SeedBrokers(net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))))...)
 		if err != nil {
 			return nil, err
 		}

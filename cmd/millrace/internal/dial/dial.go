@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/textfile"
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -66,7 +67,7 @@ func Open(ctx context.Context, p Properties, more ...kgo.Opt) (*kgo.Client, erro
 	if err != nil {
 		return nil, err
 	}
-	client, err := kgo.NewClient(append(options, more...)...)
+	client, err := transport.NewClient(append(options, more...)...)
 	if err != nil {
 		return nil, err
 	}

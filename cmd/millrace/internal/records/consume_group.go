@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // groupReader reads as a member of a group: the partitions that the group gives it, from the offsets that the
@@ -77,7 +78,7 @@ func (g *groupReader) run(cmd *cobra.Command, o *consumeOptions) error {
 	}
 	options := slices.Concat(g.Client.Opts(), membership, []kgo.Opt{kgo.ConsumeTopics(g.topics...)})
 	err = g.source.Join(live.Membership{Open: func(more ...kgo.Opt) (*kgo.Client, error) {
-		return kgo.NewClient(slices.Concat(options, more)...)
+		return transport.NewClient(slices.Concat(options, more)...)
 	}})
 	if err != nil {
 		return err

@@ -118,6 +118,10 @@ func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) (err e
 		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
 	f.Log, f.UI, f.Profiles = log, ui.Files, true
+	enrolled := f.logTimeouts()
+	if !f.enrols {
+		enrolled = nil
+	}
 	c, err := console.New(f.Config)
 	if err != nil {
 		return err
@@ -134,7 +138,7 @@ func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) (err e
 	defer gate.Close()
 	web := front.New(front.Config{Name: "console", Login: f.login, Guarded: true, Probes: []string{"/icon.svg"}, Refuse: RefuseGuest, Log: log}, c.Handler())
 	web.OnClose(c.EndStreams)
-	for _, cluster := range f.enrols {
+	for _, cluster := range enrolled {
 		reports := enrol("console", cluster, f.settings, front.Checks(f.listeners, f.required() || f.SignOn != nil), log)
 		defer func() { reports.Stop(err) }()
 	}

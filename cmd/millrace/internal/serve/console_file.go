@@ -22,6 +22,7 @@ import (
 	"github.com/millrace-io/millrace/console/signon"
 	"github.com/millrace-io/millrace/internal/client/service"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/front"
 )
 
@@ -31,7 +32,7 @@ type consoleFile struct {
 	listeners []*front.Address
 	authentication
 	inert  []string
-	enrols [][]kgo.Opt // the clusters that should miss this console; none for one from flags, which is a one-off run
+	enrols bool // the clusters should miss this console; one from flags is a one-off run
 }
 
 func loadConsoleFile(file string) (*consoleFile, error) {
@@ -43,12 +44,7 @@ func loadConsoleFile(file string) (*consoleFile, error) {
 	if err := f.read(p); err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	if len(f.Clusters) == 0 {
-		f.enrols = append(f.enrols, f.Kafka)
-	}
-	for _, k := range f.Clusters {
-		f.enrols = append(f.enrols, k.Kafka)
-	}
+	f.enrols = true
 	return f, nil
 }
 
@@ -305,4 +301,17 @@ func (f *consoleFile) listen(p dial.Properties) (err error) {
 		f.Hosts = append(f.Hosts, a.Hostname())
 	}
 	return err
+}
+
+// logTimeouts has the clients of each cluster log repeated timeouts, and returns the options of each.
+func (f *consoleFile) logTimeouts() (clusters [][]kgo.Opt) {
+	if len(f.Clusters) == 0 {
+		f.Kafka = transport.LogTimeouts(f.Kafka, f.Log)
+		clusters = append(clusters, f.Kafka)
+	}
+	for i := range f.Clusters {
+		f.Clusters[i].Kafka = transport.LogTimeouts(f.Clusters[i].Kafka, f.Log)
+		clusters = append(clusters, f.Clusters[i].Kafka)
+	}
+	return clusters
 }

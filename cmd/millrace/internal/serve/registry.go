@@ -23,6 +23,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/finding"
 	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/registry"
@@ -176,6 +177,7 @@ func serveRegistry(cmd *cobra.Command, file string, log command.Logger) (err err
 		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
 	f.Log, f.Version = log, server.Version()
+	f.Kafka = transport.LogTimeouts(f.Kafka, log)
 	r, err := registry.New(f.Config)
 	if err != nil {
 		return err
@@ -187,6 +189,7 @@ func serveRegistry(cmd *cobra.Command, file string, log command.Logger) (err err
 	reports := RegistryReporter(r, log)
 	reports.SetChecks(front.Checks(f.listeners, f.required()))
 	reports.WatchCertificates(f.settings)
+	reports.WatchTimeouts(f.Kafka)
 	reports.Start(f.Kafka)
 	defer func() { reports.Stop(err) }()
 	started := reports.Board.Begin(finding.ServiceStartStalled, reports.Subject(),

@@ -43,6 +43,7 @@ func enrol(kind string, cluster []kgo.Opt, settings map[string]string, checks fi
 	r := reporter.New(reporter.Config{Service: kind + "/" + clientID(cluster), Log: log})
 	r.SetChecks(checks)
 	r.WatchCertificates(settings)
+	r.WatchTimeouts(cluster)
 	r.Enrol()
 	r.Start(cluster)
 	return r

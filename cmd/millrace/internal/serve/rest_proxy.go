@@ -20,6 +20,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client/tenancy"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/front"
 	"github.com/millrace-io/millrace/registry/serde"
 	"github.com/millrace-io/millrace/restproxy"
@@ -278,6 +279,7 @@ func serveRESTProxy(cmd *cobra.Command, file string, log command.Logger) (err er
 	}
 	defer gate.Close()
 	f.Log = log
+	f.Kafka = transport.LogTimeouts(f.Kafka, log)
 	p, err := restproxy.New(f.Config)
 	if err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/node"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/server"
 )
 
@@ -152,7 +153,7 @@ func (c *localCluster) obey(ctx context.Context, r nodeRequest) (string, error) 
 // offlineWithout returns a line that names the topics with a partition on one node alone, or "" if it finds none.
 // Connect's topics are among them in a data directory that a release up to cd9b3c0c has created.
 func offlineWithout(ctx context.Context, kafka []kgo.Opt, node int) string {
-	client, err := kgo.NewClient(kafka...)
+	client, err := transport.NewClient(kafka...)
 	if err != nil {
 		return ""
 	}

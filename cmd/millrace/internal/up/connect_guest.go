@@ -24,6 +24,7 @@ import (
 	"github.com/millrace-io/millrace/connect/connectors/file"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/mirror"
 )
@@ -147,7 +148,7 @@ func openConnect(at net.Addr, by *safe, w *worker.Worker) string {
 
 // wakeConnect lets the worker in without a request if there are connectors to run.
 func (d *door) wakeConnect(options []kgo.Opt, log command.Logger) {
-	client, err := kgo.NewClient(options...)
+	client, err := transport.NewClient(options...)
 	if err != nil {
 		return
 	}

@@ -8,11 +8,11 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/acl"
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -48,7 +48,7 @@ func (all *doors) protected(service string, open func(context.Context) (guest, e
 }
 
 func (all *doors) protectStore(service string) error {
-	client, err := kgo.NewClient(all.clientOf(service)...)
+	client, err := transport.NewClient(all.clientOf(service)...)
 	if err != nil {
 		return err
 	}

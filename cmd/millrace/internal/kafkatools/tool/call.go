@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // KafkaVersion is the version of Apache Kafka whose tools these are; --version prints it.
@@ -64,6 +66,7 @@ func (c *Call) Client(bootstrap, file string, more ...kgo.Opt) (*kgo.Client, err
 
 // Open makes a client, and waits for a cluster that is about to start as Kafka's tools do: scripts call them to wait for it.
 func (c *Call) Open(p dial.Properties, patience time.Duration, more ...kgo.Opt) (*kgo.Client, error) {
+	more = append(slices.Clip(more), transport.WarnOfTimeouts(func(text string) { fmt.Fprintln(c.Stderr, "WARN", text) }))
 	return dial.Await(c, p, patience, func(why error) {
 		fmt.Fprintf(c.Stderr, "WARN %s; trying again\n", why)
 	}, more...)
