@@ -11,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/effects"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 func (c *Console) accessRoutes() []route {
@@ -97,6 +98,7 @@ func (c *Console) createACLs(r *call) (any, error) {
 		return nil, err
 	}
 	var answer warned
+	var resources []access.Resource
 	checked := map[access.Resource]bool{}
 	ctx, cancel := context.WithTimeout(r.ctx, partTimeout)
 	defer cancel()
@@ -108,10 +110,15 @@ func (c *Console) createACLs(r *call) (any, error) {
 			continue
 		}
 		checked[rule.Resource] = true
-		if resource := effects.Resource(ctx, c.client, rule.Resource); resource.Misspelled {
-			answer.Warnings = append(answer.Warnings, resource.Warning)
-		}
+		resources = append(resources, rule.Resource)
 	}
+	misspelled := make([]string, len(resources))
+	parallel.Do(len(resources), parallel.Requests, func(i int) {
+		if resource := effects.Resource(ctx, c.client, resources[i]); resource.Misspelled {
+			misspelled[i] = resource.Warning
+		}
+	})
+	answer.Warnings = append(answer.Warnings, slices.DeleteFunc(misspelled, func(warning string) bool { return warning == "" })...)
 	return answer, access.AddRules(r.ctx, c.client, rules)
 }
 

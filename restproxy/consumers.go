@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -333,13 +334,14 @@ func committedOffsets(c *call, i *instance) (any, error) {
 }
 
 func seek(c *call, i *instance) (any, error) {
+	type timestamp struct {
+		spot
+		Timestamp instant `json:"timestamp"`
+		Metadata  *string `json:"metadata"`
+	}
 	var request struct {
-		Offsets    []offsetV2 `json:"offsets"`
-		Timestamps []struct {
-			spot
-			Timestamp instant `json:"timestamp"`
-			Metadata  *string `json:"metadata"`
-		} `json:"timestamps"`
+		Offsets    []offsetV2  `json:"offsets"`
+		Timestamps []timestamp `json:"timestamps"`
 	}
 	if err := c.decode(&request); err != nil {
 		return nil, err
@@ -353,10 +355,15 @@ func seek(c *call, i *instance) (any, error) {
 		}
 		to[cursor.Partition(o.spot)] = o.Offset
 	}
-	for _, t := range request.Timestamps {
-		if err := i.find(c.ctx, to, offsets.Since(t.Timestamp.Time), t.spot); err != nil {
-			return nil, err
-		}
+	found, err := parallel.Map(c.ctx, request.Timestamps, parallel.Requests, func(ctx context.Context, t timestamp) (offsets.Map, error) {
+		one := offsets.Map{}
+		return one, i.find(ctx, one, offsets.Since(t.Timestamp.Time), t.spot)
+	})
+	if err != nil {
+		return nil, err
+	}
+	for _, one := range found {
+		maps.Copy(to, one)
 	}
 	return nothing{}, i.seek(c.ctx, to)
 }

@@ -58,13 +58,22 @@ func (w *worker) renewPositions(ctx context.Context) error {
 
 // renewStandbys renews the positions of the standby stores that are at the end of their changelogs.
 func (i *instance) renewStandbys(ctx context.Context, held map[taskID]*standby) error {
+	var changelogs []kafka.TopicPartition
+	for id, s := range held {
+		for topic := range s.logs {
+			changelogs = append(changelogs, kafka.TopicPartition{Topic: topic, Partition: id.partition})
+		}
+	}
+	if len(changelogs) == 0 {
+		return nil
+	}
+	ends, err := i.offsetsAt(ctx, changelogs, kafka.TimestampLatest)
+	if err != nil { // the fetches report it
+		return nil
+	}
 	for id, s := range held {
 		for topic, p := range s.logs {
 			tp := kafka.TopicPartition{Topic: topic, Partition: id.partition}
-			ends, err := i.offsetsAt(ctx, []kafka.TopicPartition{tp}, kafka.TimestampLatest)
-			if err != nil { // the fetches report it
-				return nil
-			}
 			if p.next != ends[tp] {
 				continue
 			}

@@ -22,6 +22,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/transport"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -184,10 +185,12 @@ func (w *Worker) fenceHere(ctx context.Context, connector string) (herder.Outcom
 		return herder.Outcome{Status: http.StatusNoContent}, nil
 	}
 	if before != 1 || now != 1 { // a single task fences its predecessor by its own id
-		for n := range max(before, 0) {
-			if err := w.fenceProducer(ctx, w.transactionalID(connector, n)); err != nil {
-				return herder.Outcome{}, fmt.Errorf("Failed to perform zombie fencing for connector %s: %w", connector, err)
-			}
+		var ids []string
+		for n := range before {
+			ids = append(ids, w.transactionalID(connector, n))
+		}
+		if err := parallel.Each(ctx, ids, parallel.Requests, w.fenceProducer); err != nil {
+			return herder.Outcome{}, fmt.Errorf("Failed to perform zombie fencing for connector %s: %w", connector, err)
 		}
 	}
 	return w.do(ctx, herder.Request{Op: herder.Fenced, Connector: connector, Task: now})

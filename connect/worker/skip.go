@@ -14,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/connect/internal/task"
 	"github.com/millrace-io/millrace/internal/client/connectors"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // A request to skip a record moves no offset. It lets the task tolerate an error of that one record, so no other record is lost, and the
@@ -92,12 +93,14 @@ func (d discreet) BadRecords(ctx context.Context, sink string) (connectors.BadRe
 		if unit.Connector != sink || status.State != store.Failed || m.IsZero() {
 			continue
 		}
-		bad := connectors.BadRecord{Position: positionOf(m), Task: unit.Task, Error: status.Trace}
-		if err := d.readBadRecord(ctx, sink, props, &bad); err != nil {
-			bad.Unread = d.secretsOf(sink).hide(err.Error())
-		}
-		out.Records = append(out.Records, bad)
+		out.Records = append(out.Records, connectors.BadRecord{Position: positionOf(m), Task: unit.Task, Error: status.Trace})
 	}
+	const width = 4 // each read holds a batch
+	parallel.Do(len(out.Records), width, func(i int) {
+		if err := d.readBadRecord(ctx, sink, props, &out.Records[i]); err != nil {
+			out.Records[i].Unread = d.secretsOf(sink).hide(err.Error())
+		}
+	})
 	slices.SortFunc(out.Records, func(a, b connectors.BadRecord) int { return a.Task - b.Task })
 	return out, nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/backupproto"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -44,7 +45,7 @@ func entityOf(q format.Quota) (entity kadm.ClientQuotaEntity) {
 }
 
 func (r *Restore) alterQuotas(ctx context.Context, checkOnly bool) error {
-	for _, q := range r.quotas {
+	return parallel.Each(ctx, r.quotas, parallel.Requests, func(ctx context.Context, q format.Quota) error {
 		entity := entityOf(q)
 		var ops []kadm.AlterClientQuotaOp
 		for _, key := range slices.Sorted(maps.Keys(q.Values)) {
@@ -53,8 +54,8 @@ func (r *Restore) alterQuotas(ctx context.Context, checkOnly bool) error {
 		if err := access.AlterQuotas(ctx, r.o.Client, entity, ops, checkOnly); err != nil {
 			return fmt.Errorf("the quotas of %s: %w", entity, err)
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // checkUsers chooses the credentials to add. A user who exists keeps the password and gets no second one: it may be the login of the

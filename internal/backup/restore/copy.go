@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -39,12 +40,12 @@ func (r *Restore) createLink(ctx context.Context) (err error) {
 }
 
 func (r *Restore) dropCopies(ctx context.Context) error {
-	for _, name := range r.dropped {
+	return parallel.Each(ctx, r.dropped, parallel.Requests, func(ctx context.Context, name string) error {
 		if err := topics.One(topics.Delete(ctx, r.o.Client, name)); err != nil {
 			return fmt.Errorf("%s: %w", name, err)
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // copied is how far the copies are.
@@ -170,18 +171,18 @@ func (r *Restore) promote(ctx context.Context) error {
 // it may have begun at the end. Topics that an earlier run has promoted have their offsets, and may be in use.
 func (r *Restore) setShareOffsets(ctx context.Context) error {
 	promoted := func(o format.Offset) bool { return r.hasLeft(o.Topic) }
-	for _, saved := range r.view.Groups {
+	return parallel.Each(ctx, r.view.Groups, parallel.Requests, func(ctx context.Context, saved format.Group) error {
 		if !saved.Share {
-			continue
+			return nil
 		}
 		if saved.Offsets = slices.DeleteFunc(slices.Clone(saved.Offsets), promoted); len(saved.Offsets) == 0 {
-			continue
+			return nil
 		}
 		if err := faults.Settled(ctx, func() error { return r.setShareGroup(ctx, saved) }); err != nil {
 			return fmt.Errorf("%s: %w", saved.Name, faults.Explain(err))
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 func (r *Restore) setShareGroup(ctx context.Context, saved format.Group) error {

@@ -16,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -105,6 +106,10 @@ func (r *Restore) checkRewinds(ctx context.Context, c *cluster) error {
 	}
 	groups.FetchOffsets(ctx, r.o.Client, slices.Collect(maps.Values(present))...)
 	staying := r.staying()
+	spans, err := r.spansOfNamed(ctx, c, staying)
+	if err != nil {
+		return err
+	}
 	for _, g := range r.point.Groups {
 		here := present[g.Name]
 		switch {
@@ -115,9 +120,7 @@ func (r *Restore) checkRewinds(ctx context.Context, c *cluster) error {
 		case here != nil && here.OffsetsErr != nil:
 			return here.OffsetsErr
 		default:
-			if err := r.planRewind(ctx, c, g, here, staying); err != nil {
-				return err
-			}
+			r.planRewind(c, g, here, staying, spans)
 		}
 	}
 	if len(r.Plan.Moved) > 0 {
@@ -168,9 +171,9 @@ func hasMoved(saved format.Group, here *groups.Group, counts func(topic string) 
 }
 
 // planRewind refuses offsets that no longer mean what they meant at the point.
-func (r *Restore) planRewind(ctx context.Context, c *cluster, g format.Group, here *groups.Group, staying map[string]format.Topic) error {
+func (r *Restore) planRewind(c *cluster, g format.Group, here *groups.Group, staying map[string]format.Topic,
+	spans map[kafka.TopicPartition]offsets.Span) {
 	change := rewind{Group: format.Group{Name: g.Name, Share: g.Share}}
-	var partitions []kafka.TopicPartition
 	var others, restored []string
 	for _, o := range g.Offsets {
 		switch t, stays := staying[o.Topic]; {
@@ -178,7 +181,7 @@ func (r *Restore) planRewind(ctx context.Context, c *cluster, g format.Group, he
 		case !sameLog(t.ID, c.topics[o.Topic]):
 			others = append(others, o.Topic)
 		default:
-			change.Offsets, partitions = append(change.Offsets, o), append(partitions, partitionOf(o))
+			change.Offsets = append(change.Offsets, o)
 			if t.ID != c.topics[o.Topic] {
 				restored = append(restored, o.Topic)
 			}
@@ -192,10 +195,6 @@ func (r *Restore) planRewind(ctx context.Context, c *cluster, g format.Group, he
 	if len(restored) > 0 {
 		r.Plan.note("%s came from a restore; the offsets of the group %s fit only if that was of this point or a later one",
 			kafka.SomeOf(slices.Compact(restored)), g.Name)
-	}
-	spans, err := offsets.Leaders{Client: r.o.Client, Patience: leaderPatience}.Spans(ctx, partitions)
-	if err != nil {
-		return err
 	}
 	var outside []string
 	for _, o := range change.Offsets {
@@ -213,7 +212,22 @@ func (r *Restore) planRewind(ctx context.Context, c *cluster, g format.Group, he
 	r.planRemovals(&change, newOffsets(g, here), here, staying)
 	r.checkState(c, g.Name, staying)
 	r.rewinds = append(r.rewinds, change)
-	return nil
+}
+
+// spansOfNamed returns where the partitions begin and end in which the named groups are set back.
+func (r *Restore) spansOfNamed(ctx context.Context, c *cluster, staying map[string]format.Topic) (map[kafka.TopicPartition]offsets.Span, error) {
+	read := offsets.Map{}
+	for _, g := range r.point.Groups {
+		if !r.isNamed(g.Name) {
+			continue
+		}
+		for _, o := range g.Offsets {
+			if t, stays := staying[o.Topic]; stays && sameLog(t.ID, c.topics[o.Topic]) {
+				read[partitionOf(o)] = o.Offset
+			}
+		}
+	}
+	return offsets.Leaders{Client: r.o.Client, Patience: leaderPatience}.Spans(ctx, read.Sorted())
 }
 
 // planRemovals takes from a group the offsets that it has first committed after the point.
@@ -263,12 +277,12 @@ func (r *Restore) checkState(c *cluster, group string, staying map[string]format
 
 // rewindGroups sets the offsets of the named groups in the topics that stay. The link sets those in the restored ones.
 func (r *Restore) rewindGroups(ctx context.Context) error {
-	for _, change := range r.rewinds {
+	return parallel.Each(ctx, r.rewinds, parallel.Requests, func(ctx context.Context, change rewind) error {
 		if err := faults.Settled(ctx, func() error { return r.rewindGroup(ctx, change) }); err != nil {
 			return fmt.Errorf("%s: %w", change.Name, faults.Explain(err))
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 func (r *Restore) rewindGroup(ctx context.Context, change rewind) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // Some requests cannot be sent for validation only. A dry run of these asks which operations the client is authorized for (KIP-430).
@@ -60,4 +61,11 @@ func OnTopic(ctx context.Context, to kmsg.Requestor, topic string, op kmsg.ACLOp
 		return ErrUnknown // All on the cluster also deletes topics, and is not reported as such
 	}
 	return err
+}
+
+// OnTopics returns the result of OnTopic for each topic.
+func OnTopics(ctx context.Context, to kmsg.Requestor, topics []string, op kmsg.ACLOperation) []error {
+	errs := make([]error, len(topics))
+	parallel.Do(len(topics), parallel.Requests, func(i int) { errs[i] = OnTopic(ctx, to, topics[i], op) })
+	return errs
 }

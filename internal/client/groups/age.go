@@ -15,10 +15,12 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// TimestampReader returns the options of a client for TimestampsAt. The broker sends one batch, however few bytes are asked for.
+// TimestampReader returns the options of a client for TimestampsAt. Only the first partition of a response gets a batch that exceeds
+// the limit, so the limit admits the 16 KiB of a default batch.size.
 func TimestampReader() []kgo.Opt {
 	return []kgo.Opt{
-		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(), kgo.FetchMaxPartitionBytes(1),
+		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.KeepControlRecords(),
+		kgo.FetchMaxPartitionBytes(17 << 10), kgo.FetchMaxBytes(512 << 10),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 	}
 }

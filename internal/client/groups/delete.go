@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // Delete deletes groups, and returns the errors of those that stay. It asks again while a coordinator is not ready.
@@ -46,17 +47,21 @@ func Delete(ctx context.Context, client *kgo.Client, names ...string) map[string
 func CheckDelete(ctx context.Context, client *kgo.Client, names ...string) map[string]error {
 	failed := make(map[string]error)
 	all, err := List(ctx, client, nil, nil)
-	for _, name := range names {
-		switch g := Find(all, name); {
+	errs := make([]error, len(names))
+	parallel.Do(len(names), parallel.Requests, func(i int) {
+		switch g := Find(all, names[i]); {
 		case err != nil:
-			failed[name] = faults.Explain(err)
+			errs[i] = faults.Explain(err)
 		case g == nil:
-			failed[name] = kerr.GroupIDNotFound
+			errs[i] = kerr.GroupIDNotFound
 		case !g.Idle():
-			failed[name] = kerr.NonEmptyGroup
+			errs[i] = kerr.NonEmptyGroup
 		default:
-			failed[name] = g.Allows(ctx, client, kmsg.ACLOperationDelete)
+			errs[i] = g.Allows(ctx, client, kmsg.ACLOperationDelete)
 		}
+	})
+	for i, name := range names {
+		failed[name] = errs[i]
 	}
 	return failed
 }

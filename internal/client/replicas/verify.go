@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/verifyproto"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -17,12 +19,20 @@ const (
 	// leaderPatience is how long a partition waits for a leader that answers. leaderLook is the pause between two tries.
 	leaderPatience = 10 * time.Second
 	leaderLook     = 250 * time.Millisecond
+
+	// smallPerLeader is how many small partitions a leader compares at once. smallInAll bounds their sum, because a broker may follow all
+	// leaders, and accepts 256 jobs.
+	smallPerLeader, smallInAll = 16, 128
+	smallBytes                 = 4 << 20
 )
 
-// Verification compares the replicas of partitions. Each leader works on one partition at a time.
+// Verification compares the replicas of partitions. Each leader works on several small partitions at once, for which the
+// round trip takes longer than the comparison, and then on one large partition at a time.
 type Verification struct {
 	Client *kgo.Client
 	Ask    verifyproto.CompareAsk
+	// Size returns the bytes of a partition, if they are known. It may be nil.
+	Size func(p Partition) (bytes int64, known bool)
 	// Progress hears how many bytes a leader has read of a partition so far, and Done each result. Their calls do not overlap.
 	Progress func(p Partition, read int64)
 	Done     func(p Partition, result *verifyproto.Result)
@@ -30,6 +40,30 @@ type Verification struct {
 
 // Run returns an error if the caller may not verify, or if ctx ends. Any other failure is in the LeftOut of a result.
 func (v *Verification) Run(ctx context.Context, partitions []Partition) error {
+	var small, large []Partition
+	for _, p := range partitions {
+		if v.isSmall(p) {
+			small = append(small, p)
+		} else {
+			large = append(large, p)
+		}
+	}
+	if err := v.run(ctx, small, smallPerLeader); err != nil {
+		return err
+	}
+	return v.run(ctx, large, 1)
+}
+
+// isSmall reports whether a broker reads smallPerLeader such partitions in about a second.
+func (v *Verification) isSmall(p Partition) bool {
+	if v.Size == nil || v.Ask.ReadTier { // the size is only that of the local log
+		return false
+	}
+	size, known := v.Size(p)
+	return known && size <= smallBytes && (v.Ask.Rate == 0 || size*smallPerLeader <= v.Ask.Rate)
+}
+
+func (v *Verification) run(ctx context.Context, partitions []Partition, perLeader int) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	byLeader := map[int32][]Partition{}
@@ -40,8 +74,12 @@ func (v *Verification) Run(ctx context.Context, partitions []Partition) error {
 	var reporting sync.Mutex
 	for _, led := range byLeader {
 		leaders.Go(func() {
-			patience := leaderPatience
-			for _, p := range led {
+			var failing atomic.Bool
+			parallel.Do(len(led), min(perLeader, max(1, smallInAll/len(byLeader))), func(i int) {
+				p, patience := led[i], leaderPatience
+				if failing.Load() {
+					patience = 0 // another partition of this leader has waited for it
+				}
 				result, err := v.compare(ctx, p, patience, func(read int64) {
 					reporting.Lock()
 					defer reporting.Unlock()
@@ -51,14 +89,14 @@ func (v *Verification) Run(ctx context.Context, partitions []Partition) error {
 					cancel(err)
 					return
 				}
-				if patience = leaderPatience; err != nil {
-					patience = 0 // the other partitions of this leader have had that time too
+				failing.Store(err != nil)
+				if err != nil {
 					result = leftOut(p.Topic, p.Index, err.Error())
 				}
 				reporting.Lock()
 				v.Done(p, result)
 				reporting.Unlock()
-			}
+			})
 		})
 	}
 	leaders.Wait()

@@ -60,12 +60,20 @@ func (t *Topic) fetch(ctx context.Context, asks []Ask, most int32) (chunks []Chu
 		return nil, err
 	}
 	slices.SortFunc(chunks, func(a, b Chunk) int { return cmp.Compare(a.Partition, b.Partition) })
+	var gone []int32
+	for _, c := range chunks {
+		if c.Gone >= 0 {
+			gone = append(gone, c.Partition)
+		}
+	}
+	var starts map[int32]int64
+	if len(gone) > 0 {
+		if starts, err = t.Offsets(ctx, gone, Earliest); err != nil {
+			return nil, err
+		}
+	}
 	for i := range chunks {
 		if c := &chunks[i]; c.Gone >= 0 {
-			starts, err := t.Offsets(ctx, []int32{c.Partition}, Earliest)
-			if err != nil {
-				return nil, err
-			}
 			c.Gone = starts[c.Partition]
 		} else if c.First && len(c.Batches) == 0 {
 			asked := asks[slices.IndexFunc(asks, func(a Ask) bool { return a.Partition == c.Partition })].Offset

@@ -8,8 +8,12 @@ import (
 	"time"
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
 )
+
+// countedTopics is how many topics Find reads at once. Each holds a response of every broker.
+const countedTopics = 8
 
 // Find is that of leaders, but it counts records for a position before the end. Markers and gaps of compaction have offsets, too.
 func Find(ctx context.Context, leaders offsets.Leaders, at offsets.Position,
@@ -22,14 +26,17 @@ func Find(ctx context.Context, leaders offsets.Leaders, at offsets.Position,
 		ranges[tp.Topic] = append(ranges[tp.Topic], Range{tp.Partition, s.Start, s.End})
 	}
 	found := make(offsets.Map, len(spans))
-	for _, topic := range slices.Sorted(maps.Keys(ranges)) {
+	topics := slices.Sorted(maps.Keys(ranges))
+	firsts, err := parallel.Map(ctx, topics, countedTopics, func(ctx context.Context, topic string) (map[int32]int64, error) {
 		tail := Tail{Client: leaders.Client, Topic: topic, Isolation: IsolationOf(leaders.Committed)}
-		first, err := tail.last(ctx, ranges[topic], at.N)
-		if err != nil {
-			return nil, fmt.Errorf("counting the last %d records, which reads them; an offset or a time does not: %w", at.N, err)
-		}
+		return tail.last(ctx, ranges[topic], at.N)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("counting the last %d records, which reads them; an offset or a time does not: %w", at.N, err)
+	}
+	for i, first := range firsts {
 		for p, offset := range first {
-			found[kafka.TopicPartition{Topic: topic, Partition: p}] = offset
+			found[kafka.TopicPartition{Topic: topics[i], Partition: p}] = offset
 		}
 	}
 	return found, nil

@@ -31,6 +31,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // Service is an HTTP API.
@@ -70,7 +71,8 @@ func Open(properties map[string]string, name string) (*Service, error) {
 	get := func(key string) string { return cmp.Or(properties[name+"."+key], properties[key]) }
 
 	transport := http.DefaultTransport.(*http.Transport).Clone()
-	transport.DialContext = (&net.Dialer{Timeout: connectTime}).DialContext
+	transport.DialContext = dial
+	transport.MaxIdleConnsPerHost = parallel.Requests // a pool of requests keeps its connections
 	if len(own) > 0 {
 		c, err := own.TLS()
 		if err == nil {
@@ -207,4 +209,21 @@ func (a *authorized) RoundTrip(r *http.Request) (*http.Response, error) {
 		r.Header.Set("Authorization", header)
 	}
 	return a.Transport.RoundTrip(r)
+}
+
+type (
+	dialer    = func(ctx context.Context, network, address string) (net.Conn, error)
+	dialerKey struct{}
+)
+
+// Through returns a context whose requests reach services by a function. Tests run commands against services in memory that way.
+func Through(ctx context.Context, d dialer) context.Context {
+	return context.WithValue(ctx, dialerKey{}, d)
+}
+
+func dial(ctx context.Context, network, address string) (net.Conn, error) {
+	if d, ok := ctx.Value(dialerKey{}).(dialer); ok {
+		return d(ctx, network, address)
+	}
+	return (&net.Dialer{Timeout: connectTime}).DialContext(ctx, network, address)
 }

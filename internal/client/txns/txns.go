@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -202,12 +203,16 @@ func Hanging(ctx context.Context, client *kgo.Client, partitions []Partition, br
 		return nil, err
 	}
 	expected := make(map[int64][]Partition)
-	for _, l := range listed {
-		d, err := Describe(ctx, client, l.ID)
+	describe := func(ctx context.Context, l Listing) (Description, error) { return Describe(ctx, client, l.ID) }
+	err = parallel.Ahead(ctx, listed, parallel.Requests, describe, func(l Listing, d Description, err error) error {
 		if err != nil && !errors.Is(err, kerr.TransactionalIDNotFound) {
-			return nil, err
+			return err
 		}
 		expected[l.ProducerID] = d.Partitions()
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return slices.DeleteFunc(open, func(p Producer) bool { return slices.Contains(expected[p.ProducerID], p.Partition) }), nil
 }

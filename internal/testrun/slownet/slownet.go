@@ -5,6 +5,7 @@ package slownet
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"net"
 	"sync"
 	"time"
@@ -81,7 +82,28 @@ type relay struct {
 	address        string
 	client, server net.Conn
 	closed         chan struct{}
-	position       int // of the last request in its chain of exchanges; guarded by network.mu
+
+	// requests and responses split the two streams. Pipelined requests are answered in order.
+	requests, responses frames
+	// unanswered has the position of each request in its chain of exchanges. It is guarded by network.mu.
+	unanswered []int
+}
+
+// frames finds the messages in a stream of Kafka's protocol. In any other stream, each packet counts as one.
+type frames struct{ missing int }
+
+// begun returns how many messages begin in the next packet.
+func (f *frames) begun(data []byte) (n int) {
+	for len(data) > f.missing {
+		data = data[f.missing:]
+		f.missing = len(data)
+		if len(data) >= 4 && data[0] == 0 { // a size below 16 MiB
+			f.missing = 4 + int(binary.BigEndian.Uint32(data))
+		}
+		n++
+	}
+	f.missing -= len(data)
+	return n
 }
 
 type packet struct {
@@ -102,7 +124,9 @@ func (r *relay) sendRequests() {
 			return
 		}
 		r.network.mu.Lock()
-		r.position = r.network.roundTrips + 1
+		for range r.requests.begun(buffer[:size]) {
+			r.unanswered = append(r.unanswered, r.network.roundTrips+1)
+		}
 		r.network.mu.Unlock()
 		if r.transmit(size, 0) {
 			_, _ = r.server.Write(buffer[:size]) // readResponses notices a closed server
@@ -119,7 +143,11 @@ func (r *relay) readResponses(responses chan<- packet) {
 			return
 		}
 		r.network.mu.Lock()
-		position := r.position
+		position := 0
+		if answered := min(r.responses.begun(buffer[:size]), len(r.unanswered)); answered > 0 {
+			position = r.unanswered[answered-1]
+			r.unanswered = r.unanswered[answered:]
+		}
 		r.network.mu.Unlock()
 		responses <- packet{bytes.Clone(buffer[:size]), time.Now().Add(r.network.RoundTrip), position}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/access"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -91,7 +92,7 @@ func importUsers(cmd *cobra.Command, cl *command.Cluster, all []access.Credentia
 	if err := access.StoreCredentials(ctx, cl.Client, chosen); err != nil {
 		return err
 	}
-	for _, user := range imported {
+	err = parallel.Each(ctx, imported, parallel.Requests, func(ctx context.Context, user string) error {
 		for _, old := range existing[user].CredInfos { // the replaced password must not stay valid with the other mechanism
 			if slices.ContainsFunc(chosen, func(c access.Credential) bool { return c.User == user && c.Mechanism == old.Mechanism }) {
 				continue
@@ -100,6 +101,10 @@ func importUsers(cmd *cobra.Command, cl *command.Cluster, all []access.Credentia
 				return err
 			}
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	fmt.Fprintf(cmd.OutOrStdout(), "Imported %s.\n", what)
 	return nil

@@ -9,6 +9,7 @@
 package apply
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -29,6 +30,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/service"
 	"github.com/millrace-io/millrace/internal/client/subjects"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -51,17 +53,18 @@ type Applier struct {
 	// Confirm is asked before a topic is deleted, unless it is nil. Its error fails the resource.
 	Confirm func(topic string) error
 
-	passwords map[string][32]byte // the hashes of those that this process has set, by user
-	restarts  map[string]restarts // by connector
+	passwords *table[[32]byte] // the hashes of those that this process has set, by user
+	restarts  *table[restarts] // by connector
 }
 
-// run is one pass over the resources.
+// run is one pass over the resources. Each job has its own copy, for its warnings.
 type run struct {
 	*Applier
 	Targets
 	admin    *kadm.Client
-	versions map[string]int // of the schemas of this run, by subject; 0 for one that a dry run would register
-	warnings []string       // of the worker, about the current resource
+	versions *table[int]   // of the schemas of this run, by subject; 0 for one that a dry run would register
+	away     *table[error] // of the targets that do not answer, so that the other resources do not wait for them again
+	warnings []string      // of the worker, about the current resource
 }
 
 // action sends requests.
@@ -77,6 +80,8 @@ type step struct {
 // plan is what makes one resource match.
 type plan struct {
 	creates bool
+	// ordered is set if the steps depend on those of earlier resources of the kind, as the placement of replicas does.
+	ordered bool
 	steps   []step
 	notes   []string
 }
@@ -84,7 +89,10 @@ type plan struct {
 // job is a resource with the function that plans it.
 type job struct {
 	manifest.Header
-	plan func(context.Context, *view) (plan, error)
+	run *run
+	// refers is set if the plan depends on earlier resources of the kind, as that of a schema with references does.
+	refers bool
+	plan   func(context.Context, *view) (plan, error)
 }
 
 // target returns the kind that handles the target of a job.
@@ -95,21 +103,27 @@ func (j job) target() string {
 	return j.Kind
 }
 
-func jobsOf[R any](all []R, header func(*R) manifest.Header, planner func(context.Context, *view, *R) (plan, error)) (jobs []job) {
+func jobsOf[R any](r *run, all []R, header func(*R) manifest.Header, planner func(*run, context.Context, *view, *R) (plan, error)) (jobs []job) {
 	for i := range all {
-		jobs = append(jobs, job{header(&all[i]), func(ctx context.Context, v *view) (plan, error) { return planner(ctx, v, &all[i]) }})
+		own := new(*r)
+		jobs = append(jobs, job{Header: header(&all[i]), run: own,
+			plan: func(ctx context.Context, v *view) (plan, error) { return planner(own, ctx, v, &all[i]) }})
 	}
 	return jobs
 }
 
 // jobs orders the resources: each after those that it may need, and deletions last, the other way round.
 func (r *run) jobs(set *manifest.Set) []job {
+	schemas := jobsOf(r, set.Schemas, func(s *manifest.Schema) manifest.Header { return s.Header }, (*run).schema)
+	for i, s := range set.Schemas {
+		schemas[i].refers = len(s.Draft.Schema.References) > 0
+	}
 	all := slices.Concat(
-		jobsOf(set.Policies, func(p *manifest.Policy) manifest.Header { return p.Header }, r.policy),
-		jobsOf(set.Topics, func(t *manifest.Topic) manifest.Header { return t.Header }, r.topic),
-		jobsOf(set.Users, func(u *manifest.User) manifest.Header { return u.Header }, r.user),
-		jobsOf(set.Schemas, func(s *manifest.Schema) manifest.Header { return s.Header }, r.schema),
-		jobsOf(set.Connectors, func(c *manifest.Connector) manifest.Header { return c.Header }, r.connector),
+		jobsOf(r, set.Policies, func(p *manifest.Policy) manifest.Header { return p.Header }, (*run).policy),
+		jobsOf(r, set.Topics, func(t *manifest.Topic) manifest.Header { return t.Header }, (*run).topic),
+		jobsOf(r, set.Users, func(u *manifest.User) manifest.Header { return u.Header }, (*run).user),
+		schemas,
+		jobsOf(r, set.Connectors, func(c *manifest.Connector) manifest.Header { return c.Header }, (*run).connector),
 	)
 	absent := slices.DeleteFunc(slices.Clone(all), func(j job) bool { return !j.Absent })
 	slices.Reverse(absent)
@@ -119,9 +133,9 @@ func (r *run) jobs(set *manifest.Set) []job {
 // Apply applies the resources and reports each. One that fails does not stop the others. It returns early only if ctx ends.
 func (a *Applier) Apply(ctx context.Context, set *manifest.Set, to Targets, report func(Result)) Tally {
 	if a.passwords == nil {
-		a.passwords, a.restarts = make(map[string][32]byte), make(map[string]restarts)
+		a.passwords, a.restarts = new(table[[32]byte]), new(table[restarts])
 	}
-	r := &run{Applier: a, Targets: to, admin: kadm.NewClient(to.Kafka), versions: make(map[string]int)}
+	r := &run{Applier: a, Targets: to, admin: kadm.NewClient(to.Kafka), versions: new(table[int]), away: new(table[error])}
 	tally := Tally{}
 	tell := func(result Result) {
 		result.DryRun = a.DryRun
@@ -132,25 +146,34 @@ func (a *Applier) Apply(ctx context.Context, set *manifest.Set, to Targets, repo
 		tell(Result{Kind: s.Kind, Name: s.Name, File: s.File, Line: s.Line, Outcome: Skipped, Notes: []string{s.Why}})
 	}
 	jobs := r.jobs(set)
-	first, away := newView(to.Kafka, "", jobs), make(map[string]error)
+	first := newView(to.Kafka, "", jobs)
 	var changed []job
-	for _, j := range jobs {
-		result, err := Result{Kind: j.Kind, Name: j.Name, File: j.File, Line: j.Line, Outcome: Unchanged}, away[j.target()]
-		if err == nil {
-			err = r.reconcile(ctx, j, first, &result)
+	early := func(ctx context.Context, j job) (*Result, error) {
+		result := &Result{Kind: j.Kind, Name: j.Name, File: j.File, Line: j.Line, Outcome: Unchanged}
+		if j.Absent || j.refers || j.Kind == manifest.KindPolicy {
+			return result, errInOrder
 		}
-		if ctx.Err() != nil {
-			return tally
+		return result, j.run.reconcile(ctx, j, first, result, concurrently)
+	}
+	finish := func(j job, result *Result, err error) error {
+		if err == errInOrder {
+			err = j.run.reconcile(ctx, j, first, result, inOrder)
 		}
-		if unanswered(err) {
-			away[j.target()] = err // the other resources do not wait for it again
-		}
-		if err != nil {
+		switch {
+		case err != nil && ctx.Err() != nil:
+			return nil // the jobs beside it may have changes to report
+		case err != nil:
 			result.Outcome, result.Error = Failed, explain(j, err).Error()
-		} else if result.Outcome != Unchanged && !a.DryRun {
+		case result.Outcome != Unchanged && !a.DryRun:
 			changed = append(changed, j)
 		}
-		tell(result)
+		tell(*result)
+		return nil
+	}
+	for _, stage := range stages(jobs) {
+		if parallel.Ahead(ctx, stage, parallel.Requests, early, finish) != nil || ctx.Err() != nil {
+			return tally
+		}
 	}
 	r.settle(ctx, changed)
 	return tally
@@ -164,18 +187,30 @@ const (
 )
 
 // reconcile plans a resource and carries the plan out, again while the plan was out of date.
-func (r *run) reconcile(ctx context.Context, j job, v *view, result *Result) error {
+func (r *run) reconcile(ctx context.Context, j job, v *view, result *Result, now turn) error {
+	away, _ := r.away.get(j.target())
+	if err := cmp.Or(ctx.Err(), away); err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, resourceTimeout)
 	defer cancel()
 	var err error
 	poll(ctx, time.Now().Add(patience), func() bool {
 		var p plan
-		if p, err = j.plan(ctx, v); err == nil {
+		p, err = j.plan(ctx, v)
+		switch {
+		case err != nil:
+		case now == concurrently && p.needsOrder(j):
+			err, r.warnings = errInOrder, nil
+		default:
 			err = r.carryOut(ctx, j, p, result)
 		}
 		v = newView(r.Kafka, "", []job{j})
 		return !outdated(err)
 	})
+	if unanswered(err) {
+		r.away.set(j.target(), err)
+	}
 	return err
 }
 
@@ -214,10 +249,18 @@ func (r *run) settle(ctx context.Context, changed []job) {
 	await := func(jobs []job, look func([]job) *view) {
 		poll(ctx, deadline, func() bool {
 			v := look(jobs)
-			jobs = slices.DeleteFunc(jobs, func(j job) bool {
-				p, err := j.plan(ctx, v)
-				return err == nil && len(p.steps) == 0 || err != nil && !outdated(err)
+			settled := make([]bool, len(jobs))
+			parallel.Do(len(jobs), parallel.Requests, func(i int) {
+				p, err := jobs[i].plan(ctx, v)
+				settled[i] = (err == nil && len(p.steps) == 0) || (err != nil && !outdated(err))
 			})
+			var left []job
+			for i, j := range jobs {
+				if !settled[i] {
+					left = append(left, j)
+				}
+			}
+			jobs = left
 			return len(jobs) == 0
 		})
 	}

@@ -182,13 +182,13 @@ func (s restarts) due(now time.Time) bool {
 
 // restart adds the step of spec.autoRestart, or a note, for a connector that has failed.
 func (r *run) restart(c *manifest.Connector, hasFailed bool, now time.Time, p *plan) {
-	switch before := r.restarts[c.Name]; {
+	switch before, _ := r.restarts.get(c.Name); {
 	case !hasFailed && before.due(now):
-		delete(r.restarts, c.Name)
+		r.restarts.delete(c.Name)
 	case !hasFailed:
 	case before.count < c.Restarts && before.due(now):
 		p.steps = append(p.steps, step{changes: []Change{{What: "restarted after a failure"}}, do: func(ctx context.Context) error {
-			r.restarts[c.Name] = restarts{before.count + 1, now}
+			r.restarts.set(c.Name, restarts{before.count + 1, now})
 			return r.askWorker(ctx, http.MethodPost, connectorPath(c)+"/restart?includeTasks=true&onlyFailed=true", nil, nil)
 		}})
 	default:

@@ -38,12 +38,12 @@ func (r *run) password(ctx context.Context, v *view, u *manifest.User, have []ka
 		mechanisms := slices.DeleteFunc(slices.Clone(have), func(m kadm.ScramMechanism) bool { return m == kadm.ScramSha512 })
 		err := access.SetPassword(ctx, r.admin, u.Name, password, append(mechanisms, kadm.ScramSha512)...)
 		if err == nil {
-			r.passwords[u.Name] = hash
+			r.passwords.set(u.Name, hash)
 		}
 		return err
 	}}
 	if known {
-		last, remembered := r.passwords[u.Name]
+		last, remembered := r.passwords.get(u.Name)
 		switch err := r.logIn(ctx, v.address, u.Name, password); {
 		case err == nil:
 			return nil

@@ -19,10 +19,10 @@ import (
 
 // ReplicationFactor begins the reassignments that give an existing topic a replication factor. It reports whether any were needed.
 func ReplicationFactor(ctx context.Context, cl *command.Cluster, topic string, factor int, dryRun bool) (changed bool, err error) {
-	r := &run{Applier: &Applier{DryRun: dryRun}, Targets: Targets{Kafka: cl.Client}}
+	r := &run{Applier: &Applier{DryRun: dryRun}, Targets: Targets{Kafka: cl.Client}, away: new(table[error])}
 	r.Placement = func(ctx context.Context) (balance.Cluster, []kafka.TopicPartition, error) { return placed(ctx, cl) }
 	t := &manifest.Topic{Header: manifest.Header{Kind: manifest.KindTopic, Name: topic}, Replicas: factor}
-	j := job{t.Header, func(ctx context.Context, v *view) (plan, error) {
+	j := job{Header: t.Header, run: r, plan: func(ctx context.Context, v *view) (plan, error) {
 		p, err := r.topic(ctx, v, t)
 		if p.creates {
 			return plan{}, kerr.UnknownTopicOrPartition
@@ -30,7 +30,7 @@ func ReplicationFactor(ctx context.Context, cl *command.Cluster, topic string, f
 		return p, err
 	}}
 	var result Result
-	err = r.reconcile(ctx, j, newView(cl.Client, "", []job{j}), &result)
+	err = r.reconcile(ctx, j, newView(cl.Client, "", []job{j}), &result, inOrder)
 	return len(result.Changes) > 0, err
 }
 

@@ -41,8 +41,8 @@ func (r *run) schema(ctx context.Context, _ *view, s *manifest.Schema) (p plan, 
 		}}}}, nil
 	}
 	p.creates = latest == 0
-	if _, planned := r.versions[s.Name]; !planned {
-		r.versions[s.Name] = 0
+	if _, planned := r.versions.get(s.Name); !planned {
+		r.versions.set(s.Name, 0)
 	}
 	if p.steps, err = r.compatibility(ctx, s); err != nil {
 		return p, err
@@ -56,7 +56,8 @@ func (r *run) schema(ctx context.Context, _ *view, s *manifest.Schema) (p plan, 
 		if err == nil && found.Version < latest {
 			p.notes = append(p.notes, fmt.Sprintf("the schema is version %d, and the latest version is %d", found.Version, latest))
 		}
-		if r.versions[s.Name] = found.Version; !notFound(err) {
+		r.versions.set(s.Name, found.Version)
+		if !notFound(err) {
 			return p, err
 		}
 	}
@@ -91,7 +92,7 @@ func (r *run) resolve(ctx context.Context, s *manifest.Schema) (draft subjects.D
 	draft.Schema.References = slices.Clone(draft.Schema.References)
 	for i := range draft.Schema.References {
 		ref := &draft.Schema.References[i]
-		version, declared := r.versions[ref.Subject]
+		version, declared := r.versions.get(ref.Subject)
 		switch {
 		case declared && version == 0 && r.DryRun:
 			resolved = false
@@ -129,7 +130,7 @@ func (r *run) register(draft subjects.Draft, latest int) step {
 		if refusal, ok := errors.AsType[*sr.ResponseError](err); ok && refusal.StatusCode == http.StatusConflict {
 			return cmp.Or(s.check(ctx), err) // the check has the reasons in sentences
 		}
-		r.versions[draft.Subject] = made.Version
+		r.versions.set(draft.Subject, made.Version)
 		return err
 	}
 	return s

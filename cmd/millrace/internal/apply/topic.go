@@ -64,6 +64,7 @@ func (r *run) topic(ctx context.Context, v *view, t *manifest.Topic) (p plan, er
 		p.steps = append(p.steps, r.addPartitions(t.Name, len(have), t.Partitions))
 	}
 	if from > 0 {
+		p.ordered = true
 		p.steps = append(p.steps, r.reassign(t, from))
 	}
 	p.steps = append(p.steps, later...)

@@ -8,6 +8,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync/atomic"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -46,17 +47,21 @@ func newView(from kmsg.Requestor, address string, jobs []job) *view {
 
 func address(b kadm.BrokerDetail) string { return net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port))) }
 
-// part is the answer to one request, by name.
+// part is the answer to one request, by name. The first job that needs it sends the request, and the others wait.
 type part[T any] struct {
+	loaded atomic.Pointer[chan struct{}] // is closed when the answer is there
 	byName map[string]T
 	err    error
 }
 
 func (p *part[T]) get(name string, read func(into map[string]T) error) (T, error) {
-	if p.byName == nil {
+	loaded := make(chan struct{})
+	if p.loaded.CompareAndSwap(nil, &loaded) {
 		p.byName = make(map[string]T)
 		p.err = read(p.byName)
+		close(loaded)
 	}
+	<-*p.loaded.Load()
 	return p.byName[name], p.err
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/internal/client/connectors"
 	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/mirror"
 )
 
@@ -20,19 +21,21 @@ func (r *report) assessConnectors(ctx context.Context, api *service.Service) err
 		return err
 	}
 	names, err := origin.Names(ctx)
-	if err == nil && len(names) == 0 {
+	if err != nil {
+		return err
+	}
+	if len(names) == 0 {
 		r.add(note, "connectors", "", "%s has no connectors.", origin)
 	}
 	slices.Sort(names)
-	for _, name := range names {
+	return parallel.Ahead(ctx, names, parallel.Requests, origin.Config, func(name string, config map[string]string, err error) error {
 		var refusals, warnings []string
-		config, err := origin.Config(ctx, name)
 		if err == nil {
 			refusals, warnings, err = worker.Review(ctx, config, mirror.Classes(nil)...)
 		}
 		if err != nil {
 			r.add(unknown, "connectors", name, "Not checked: %v", err)
-			continue
+			return nil
 		}
 		for _, text := range refusals {
 			r.add(change, "connectors", name, "Keep it on Kafka's workers, or change it. %s", text)
@@ -43,6 +46,6 @@ func (r *report) assessConnectors(ctx context.Context, api *service.Service) err
 		if len(refusals) == 0 {
 			r.add(note, "connectors", name, "A Millrace worker accepts the settings. `millrace connect check` makes the remaining checks.")
 		}
-	}
-	return err
+		return nil
+	})
 }

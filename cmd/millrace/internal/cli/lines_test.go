@@ -51,7 +51,7 @@ func TestProducersSplitWhatIsTooLarge(t *testing.T) {
 	s.is(s.run("", "kafka-get-offsets", "--topic", "p"), "p:0:8000\n")
 
 	code, stdout, stderr := s.tool("", "kafka-producer-perf-test", "--bootstrap-server", s.cluster.Addrs()[0], "--topic", "p", "--throughput", "-1", "--num-records", "2000", "--record-size", "100")
-	if code != 0 || stderr != "" || !strings.HasPrefix(stdout, "2000 records sent") {
+	if code != 0 || stderr != "" || !strings.Contains(stdout, "2000 records sent") { // a slow run reports its progress first
 		t.Errorf("code %d, %s%s", code, stdout, stderr)
 	}
 }

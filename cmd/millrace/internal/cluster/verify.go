@@ -133,6 +133,10 @@ func (v verifier) run(partitions []replicas.Partition, ask verifyproto.CompareAs
 	all := verification{Verdict: verifyproto.Equal, Partitions: append([]*verifyproto.Result{}, hidden...), Commands: []string{}}
 	progress := v.newProgress(partitions)
 	run := replicas.Verification{Client: v.Client, Ask: ask, Progress: progress.reads}
+	run.Size = func(p replicas.Partition) (int64, bool) {
+		log, known := progress.sizes[kafka.TopicPartition{Topic: p.Topic, Partition: p.Index}]
+		return log.Size, known
+	}
 	run.Done = func(p replicas.Partition, result *verifyproto.Result) {
 		all.Partitions = append(all.Partitions, result)
 		progress.finishes(p)

@@ -1,6 +1,8 @@
 package command
 
 import (
+	"cmp"
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -12,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // Table is what a command prints for people: columns as wide as their widest cell.
@@ -176,26 +179,29 @@ func PrintJSON(w io.Writer, object any) error {
 	return e.Encode(object)
 }
 
-// DescribeEach prints the description of each name, as a line of JSON or with text. It goes on after a name that fails.
-func DescribeEach[D any](cmd *cobra.Command, out OutputFlag, names []string,
+// DescribeEach prints the description of each name, as a line of JSON or with text. It describes up to width names at once, and goes on
+// after one that fails.
+func DescribeEach[D any](cmd *cobra.Command, out OutputFlag, names []string, width int,
 	describe func(name string) (D, error), text func(D, *cobra.Command)) error {
 	var failures Failures
-	for i, name := range names {
-		switch d, err := describe(name); {
+	done := 0
+	request := func(_ context.Context, name string) (D, error) { return describe(name) }
+	err := parallel.Ahead(cmd.Context(), names, width, request, func(_ string, d D, err error) error {
+		done++
+		switch {
 		case err != nil:
 			failures.Add("%w", err)
 		case out.JSON:
-			if err := PrintJSON(cmd.OutOrStdout(), d); err != nil {
-				return err
-			}
+			return PrintJSON(cmd.OutOrStdout(), d)
 		default:
-			if i > 0 {
+			if done > 1 {
 				fmt.Fprintln(cmd.OutOrStdout())
 			}
 			text(d, cmd)
 		}
-	}
-	return failures.Error()
+		return nil
+	})
+	return cmp.Or(err, failures.Error())
 }
 
 // JoinIDs writes broker ids with commas between.

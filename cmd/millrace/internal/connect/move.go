@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/connectors"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // route is the two workers of `check` and `move`: that of --url, and that of --to.
@@ -89,11 +91,16 @@ func check(cmd *cobra.Command, out command.OutputFlag, m connectors.Move, names 
 	word := map[bool]string{true: "yes", false: "no"}
 	t, all := out.Listing(cmd, "CONNECTOR", "CLASS", "RUNS", "MOVES"), true
 	var reasons string
-	for _, m.Name = range names {
-		v, err := m.Check(cmd.Context())
-		if err != nil {
-			return err
-		}
+	verdicts, err := parallel.Map(cmd.Context(), names, checkWidth, func(ctx context.Context, name string) (connectors.Verdict, error) {
+		one := m
+		one.Name = name
+		return one.Check(ctx)
+	})
+	if err != nil {
+		return err
+	}
+	for i, v := range verdicts {
+		m.Name = names[i]
 		runs := len(v.Errors) == 0
 		all = all && runs
 		line := checkedLine{m.Name, v.Class, runs, runs && len(v.Obstacles) == 0,
@@ -161,3 +168,6 @@ The two never run at the same time. After an interruption the same command conti
 	command.DryRunFlag(cmd)
 	return cmd
 }
+
+// checkWidth is how many connectors are checked at once. A validation may connect to a database.
+const checkWidth = 8

@@ -76,7 +76,8 @@ The offset of a share group is its first unfinished record, and its lag counts o
 		}
 		named := slices.DeleteFunc(slices.Clone(all), func(g *groups.Group) bool { return !slices.Contains(names, g.Name) })
 		groups.FetchVerdicts(cmd.Context(), cl.Client, named...) // once, because a coordinator answers for all of its groups
-		return command.DescribeEach(cmd, out, names, func(name string) (*groupDescription, error) {
+		// One group at a time, because each opens a consumer and reads a batch of every partition.
+		return command.DescribeEach(cmd, out, names, 1, func(name string) (*groupDescription, error) {
 			g, err := describeGroup(cmd.Context(), cl, all, name)
 			if err != nil {
 				return nil, err

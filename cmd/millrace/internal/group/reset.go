@@ -225,9 +225,10 @@ type groupResetter struct {
 
 // allowed checks the rights that the commit needs.
 func (r *groupResetter) allowed(ctx context.Context) error {
-	for _, topic := range command.SortedKeys(offsets.ByTopic(r.plan.Offsets().Sorted())) {
-		if err := access.OnTopic(ctx, r.Client, topic, kmsg.ACLOperationRead); err != nil {
-			return fmt.Errorf("topic %s: %w", topic, err)
+	topics := command.SortedKeys(offsets.ByTopic(r.plan.Offsets().Sorted()))
+	for i, err := range access.OnTopics(ctx, r.Client, topics, kmsg.ACLOperationRead) {
+		if err != nil {
+			return fmt.Errorf("topic %s: %w", topics[i], err)
 		}
 	}
 	return r.group.Allows(ctx, r.Client, kmsg.ACLOperationRead)

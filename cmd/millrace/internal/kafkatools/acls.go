@@ -3,6 +3,7 @@ package kafkatools
 import (
 	"bufio"
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 var aclOptions = tool.NewOptions("This tool helps to manage acls on kafka.",
@@ -302,11 +304,13 @@ func (a aclsOf) rules() (all []access.Rule) {
 }
 
 func (s *aclCommand) add(wanted []aclsOf) error {
-	for _, one := range wanted {
-		there, err := s.find(&one.aclPattern)
-		if err != nil {
-			return err
-		}
+	present, err := parallel.Map(s, wanted, parallel.Requests, func(_ context.Context, one aclsOf) ([]aclsOf, error) { return s.find(&one.aclPattern) })
+	if err != nil {
+		return err
+	}
+	var added []aclsOf
+	for i, one := range wanted {
+		there := present[i]
 		fresh := aclsOf{aclPattern: one.aclPattern}
 		for _, e := range one.entries {
 			if len(there) > 0 && slices.Contains(there[0].entries, e) {
@@ -319,16 +323,19 @@ func (s *aclCommand) add(wanted []aclsOf) error {
 			continue
 		}
 		s.Printf("Adding ACLs for resource `%v`: \n %s\n\n", one.aclPattern, fresh.lines())
-		if err := access.AddRules(s, s.nodes(), fresh.rules()); err != nil {
-			return faults.Explain(err)
-		}
+		added = append(added, fresh)
 	}
-	return nil
+	return parallel.Each(s, added, parallel.Requests, func(_ context.Context, fresh aclsOf) error {
+		return faults.Explain(access.AddRules(s, s.nodes(), fresh.rules()))
+	})
 }
 
 func (s *aclCommand) remove(wanted []aclsOf) error {
-	answers := bufio.NewScanner(s.Stdin)
-	for _, one := range wanted {
+	answers, width := bufio.NewScanner(s.Stdin), 1 // the user answers one question at a time
+	if s.Has("force") {
+		width = parallel.Requests
+	}
+	return parallel.Each(s, wanted, width, func(_ context.Context, one aclsOf) error {
 		if !s.Has("force") {
 			if len(one.entries) == 0 {
 				s.Printf("Are you sure you want to delete all ACLs for resource filter `%v`? (y/n)\n", one.aclPattern)
@@ -337,7 +344,7 @@ func (s *aclCommand) remove(wanted []aclsOf) error {
 			}
 			s.Stdout.Flush()
 			if !answers.Scan() || !strings.EqualFold(strings.TrimSuffix(answers.Text(), "\r"), "y") {
-				continue
+				return nil
 			}
 		}
 		var filters []access.Filter
@@ -347,21 +354,19 @@ func (s *aclCommand) remove(wanted []aclsOf) error {
 		if len(filters) == 0 {
 			filters = append(filters, access.On(new(access.Resource(one.aclPattern))))
 		}
-		if _, err := access.RemoveMatching(s, s.nodes(), filters...); err != nil {
-			return err
-		}
-	}
-	return nil
+		_, err := access.RemoveMatching(s, s.nodes(), filters...)
+		return err
+	})
 }
 
 func (s *aclCommand) list() error {
 	var found []aclsOf
 	patterns := s.patterns()
-	for _, p := range patterns {
-		more, err := s.find(&p)
-		if err != nil {
-			return err
-		}
+	matches, err := parallel.Map(s, patterns, parallel.Requests, func(_ context.Context, p aclPattern) ([]aclsOf, error) { return s.find(&p) })
+	if err != nil {
+		return err
+	}
+	for _, more := range matches {
 		for _, one := range more {
 			if !slices.ContainsFunc(found, func(f aclsOf) bool { return f.aclPattern == one.aclPattern }) {
 				found = append(found, one)

@@ -1,6 +1,7 @@
 package kafkatools
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,6 +20,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/internal/client/configs"
 	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -412,7 +414,8 @@ func (s *configsTool) describeResources(kind string) error {
 		}
 		names = exist
 	}
-	for _, name := range names {
+	describe := func(_ context.Context, name string) ([]configs.Entry, error) { return s.entries(kind, name, all) }
+	return parallel.Ahead(s, names, parallel.Requests, describe, func(name string, entries []configs.Entry, err error) error {
 		switch {
 		case name == "":
 			s.Printf("Default configs for %s in the cluster are:\n", kind)
@@ -421,7 +424,6 @@ func (s *configsTool) describeResources(kind string) error {
 		default:
 			s.Printf("Dynamic configs for %s %s are:\n", one, name)
 		}
-		entries, err := s.entries(kind, name, all)
 		if err != nil {
 			return err
 		}
@@ -433,8 +435,8 @@ func (s *configsTool) describeResources(kind string) error {
 			s.Printf("  %s=%s sensitive=%t synonyms={%s}\n", e.Name, command.OrNull(e.Value), e.IsSensitive,
 				strings.Join(synonyms, ", "))
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 // sourceName is what Kafka's tools call the source of a value.

@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net/http"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/subjects"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // A registry cannot validate a change without making it, so these dry runs read what it would decide by.
@@ -93,15 +95,19 @@ func checkDelete(cmd *cobra.Command, client *sr.Client, arg string, permanent bo
 // checkImport is the dry run of a planned import: no id may have another schema.
 func checkImport(cmd *cobra.Command, client *sr.Client, all []exportedSchema) error {
 	dense := func(text string) string { return strings.Join(strings.Fields(text), "") }
-	for _, s := range all {
+	err := parallel.Each(cmd.Context(), all, parallel.Requests, func(ctx context.Context, s exportedSchema) error {
 		var id storedSchema
 		path := fmt.Sprintf("/schemas/ids/%d?subject=%s", s.ID, url.QueryEscape(contextOf.FindString(s.Subject)))
-		if err := ask(cmd.Context(), client, http.MethodGet, path, nil, &id); err != nil && !notFound(err) {
+		if err := ask(ctx, client, http.MethodGet, path, nil, &id); err != nil && !notFound(err) {
 			return ExplainRegistry(err)
 		}
 		if id.Text != "" && dense(id.Text) != dense(s.Text) {
 			return fmt.Errorf("%s version %d: the id %d has another schema there", s.Subject, s.Version, s.ID)
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	command.Unchecked(cmd, "the syntax and the references of new schemas, and whether modes may change")
 	return command.Would(cmd, "register %s", command.Plural(int64(len(all)), "schema"))

@@ -6,14 +6,17 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // exportedSchema is a line of an export.
@@ -62,18 +65,20 @@ func levelOf(ctx context.Context, client *sr.Client, subject string) (string, er
 }
 
 func addLevels(ctx context.Context, client *sr.Client, all []exportedSchema) error {
-	levels := make(map[string]string)
+	versions := make(map[string][]*exportedSchema)
 	for i, s := range all {
-		if _, known := levels[s.Subject]; !known {
-			level, err := levelOf(ctx, client, s.Subject)
-			if err != nil && !notFound(err) {
-				return fmt.Errorf("the compatibility level of %s: %w", s.Subject, ExplainRegistry(err))
-			}
-			levels[s.Subject] = level
-		}
-		all[i].Compatibility = levels[s.Subject]
+		versions[s.Subject] = append(versions[s.Subject], &all[i])
 	}
-	return nil
+	return parallel.Each(ctx, slices.Sorted(maps.Keys(versions)), parallel.Requests, func(ctx context.Context, subject string) error {
+		level, err := levelOf(ctx, client, subject)
+		if err != nil && !notFound(err) {
+			return fmt.Errorf("the compatibility level of %s: %w", subject, ExplainRegistry(err))
+		}
+		for _, s := range versions[subject] {
+			s.Compatibility = level
+		}
+		return nil
+	})
 }
 
 // maxIDBeside returns the highest id that was assigned in the context of a schema, or 0 if the registry does not say.
@@ -92,7 +97,7 @@ func addMaxIDs(ctx context.Context, client *sr.Client, all []exportedSchema) err
 			highest[name] = &all[i]
 		}
 	}
-	for _, s := range highest {
+	return parallel.Each(ctx, slices.Collect(maps.Values(highest)), parallel.Requests, func(ctx context.Context, s *exportedSchema) error {
 		id, err := maxIDBeside(ctx, client, *s)
 		if err != nil {
 			return ExplainRegistry(err)
@@ -100,8 +105,8 @@ func addMaxIDs(ctx context.Context, client *sr.Client, all []exportedSchema) err
 		if id > s.ID {
 			s.MaxID = id
 		}
-	}
-	return nil
+		return nil
+	})
 }
 
 func exportCommand() *cobra.Command {

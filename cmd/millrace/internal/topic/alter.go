@@ -10,6 +10,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
 	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 func alterCommand() *cobra.Command {
@@ -73,18 +74,14 @@ leaders, and refuses to go below min.insync.replicas. balance.bytes.per.second t
 		}
 		defer cl.Close()
 		config.WarnOfEffects(cmd, cl, configs)
-		var failures command.Failures
-		for _, name := range names {
-			if shape.replicas > 0 {
-				err = alterReplicas(cmd, cl, name, int(shape.replicas))
-			} else {
-				err = alterTopic(cmd, cl, name, more, shape.partitions, assignment, configs, unset, dryRun)
-			}
-			if err != nil {
-				failures.Add("%w", err)
-			}
+		if shape.replicas > 0 { // the placement of each topic depends on that of those before it
+			return forEach(cmd, names, 1, func(cmd *cobra.Command, name string) error {
+				return alterReplicas(cmd, cl, name, int(shape.replicas))
+			})
 		}
-		return failures.Error()
+		return forEach(cmd, names, parallel.Requests, func(cmd *cobra.Command, name string) error {
+			return alterTopic(cmd, cl, name, more, shape.partitions, assignment, configs, unset, dryRun)
+		})
 	}
 	return cmd
 }

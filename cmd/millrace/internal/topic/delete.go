@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/effects"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/topics"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -58,18 +59,14 @@ Either all of the topics exist and are deleted, or none is. A topic with deletio
 			if err != nil {
 				return err
 			}
-			policy, err := effects.PolicyOf(cmd.Context(), cl.Client, name)
-			if err != nil && command.DryRun(cmd) { // a deletion needs no permission to read the settings
-				command.Unchecked(cmd, "the deletion protection of "+name)
-			}
-			if err := policy.CheckDelete(); err != nil {
-				return fmt.Errorf("no topic was deleted: %w", err)
-			}
 			existing = append(existing, detail.Topic)
 			partitions = append(partitions, offsets.Partitions(name, detail.Partitions.Numbers()...)...)
 		}
 		if len(existing) == 0 {
 			return nil
+		}
+		if err := checkProtection(cmd, cl, existing); err != nil {
+			return err
 		}
 		if attended {
 			describeLoss(cmd, cl, existing, partitions)
@@ -127,10 +124,25 @@ func deleteTopics(cmd *cobra.Command, cl *command.Cluster, names []string) (resu
 	if !command.DryRun(cmd) {
 		return topics.Delete(cmd.Context(), cl.Client, names...)
 	}
-	for _, name := range names {
-		err := access.OnTopic(cmd.Context(), cl.Client, name, kmsg.ACLOperationDelete)
-		results = append(results, topics.Result{Name: name, Err: command.Permitted(cmd, err)})
+	for i, err := range access.OnTopics(cmd.Context(), cl.Client, names, kmsg.ACLOperationDelete) {
+		results = append(results, topics.Result{Name: names[i], Err: command.Permitted(cmd, err)})
 	}
 	command.Unchecked(cmd, "delete.topic.enable of the controllers")
 	return results, nil
+}
+
+// checkProtection returns an error if any of the topics is protected against deletion.
+func checkProtection(cmd *cobra.Command, cl *command.Cluster, names []string) error {
+	read := func(ctx context.Context, name string) (topics.Policy, error) {
+		return effects.PolicyOf(ctx, cl.Client, name)
+	}
+	return parallel.Ahead(cmd.Context(), names, parallel.Requests, read, func(name string, policy topics.Policy, err error) error {
+		if err != nil && command.DryRun(cmd) { // a deletion needs no permission to read the settings
+			command.Unchecked(cmd, "the deletion protection of "+name)
+		}
+		if err := policy.CheckDelete(); err != nil {
+			return fmt.Errorf("no topic was deleted: %w", err)
+		}
+		return nil
+	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/usage"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -36,7 +37,7 @@ func describeCommand() *cobra.Command {
 	out.Flag(cmd, "table")
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
 		describe := func(name string) (*topicDescription, error) { return describeTopic(cmd.Context(), cl, name) }
-		return command.DescribeEach(cmd, out, names, describe, (*topicDescription).print)
+		return command.DescribeEach(cmd, out, names, parallel.Requests, describe, (*topicDescription).print)
 	})
 	return cmd
 }

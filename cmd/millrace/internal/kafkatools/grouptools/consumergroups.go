@@ -1,6 +1,7 @@
 package grouptools
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/kafkatools/tool"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 func consumerGroupsOptions() *tool.Options {
@@ -201,4 +203,31 @@ func (g *consumerGroups) wordsOf(option, plural string, valid []string) ([]strin
 		words = append(words, valid[i])
 	}
 	return words, nil
+}
+
+// forEach runs a job for several groups or topics at once. It prints what the jobs print in their order, up to the first that fails, and
+// returns the results before that one. Later jobs may have run too, so a job must not change anything.
+func forEach[G, R any](g *consumerGroups, all []G, job func(*consumerGroups, G) (R, error)) (results []R, _ error) {
+	type outcome struct {
+		result         R
+		stdout, stderr strings.Builder
+	}
+	run := func(ctx context.Context, group G) (_ *outcome, err error) {
+		o, own, call := new(outcome), *g, *g.Call
+		call.Context, call.Stdout, call.Stderr = ctx, bufio.NewWriter(&o.stdout), &o.stderr
+		own.Call = &call
+		o.result, err = job(&own, group)
+		return o, cmp.Or(err, call.Stdout.Flush())
+	}
+	err := parallel.Ahead(g, all, parallel.Requests, run, func(_ G, o *outcome, err error) error {
+		if o.stderr.Len() > 0 {
+			g.warn("%s", strings.TrimSuffix(o.stderr.String(), "\n"))
+		}
+		g.Printf("%s", &o.stdout)
+		if err == nil {
+			results = append(results, o.result)
+		}
+		return err
+	})
+	return results, err
 }

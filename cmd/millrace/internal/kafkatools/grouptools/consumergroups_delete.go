@@ -2,6 +2,7 @@ package grouptools
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -78,16 +80,19 @@ func (g *consumerGroups) deleteOffsets() error {
 // partition -1.
 func (g *consumerGroups) partitionsToDelete(topics []string, results map[kafka.TopicPartition]error) ([]kafka.TopicPartition, error) {
 	var partitions []kafka.TopicPartition
-	for _, word := range topics {
-		some, err := g.namedPartitions([]string{word})
+	read := func(_ context.Context, word string) ([]kafka.TopicPartition, error) {
+		return g.namedPartitions([]string{word})
+	}
+	err := parallel.Ahead(g, topics, parallel.Requests, read, func(word string, some []kafka.TopicPartition, err error) error {
 		if err != nil && strings.Contains(word, ":") {
-			return nil, err
+			return err
 		} else if err != nil {
 			results[kafka.TopicPartition{Topic: word, Partition: -1}] = err
 		}
 		partitions = append(partitions, some...)
-	}
-	return partitions, nil
+		return nil
+	})
+	return partitions, err
 }
 
 // deleteOffsetsOf deletes the offsets of partitions, and prints the result of each with those that are filed already.

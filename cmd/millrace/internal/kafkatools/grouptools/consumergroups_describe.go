@@ -29,7 +29,7 @@ func (g *consumerGroups) describe() error {
 	if err != nil {
 		return err
 	}
-	return g.showAll(g.descriptions(names...), g.describeOffsets, g.describeMembers, g.describeState)
+	return g.showAll(g.descriptions(names...), func(own *consumerGroups) describer { return own })
 }
 
 // hasRows prints Kafka's note on the state of a group, and reports whether any of its rows are shown.

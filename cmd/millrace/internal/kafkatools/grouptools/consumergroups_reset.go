@@ -1,6 +1,8 @@
 package grouptools
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -21,6 +23,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -38,22 +41,34 @@ func (g *consumerGroups) reset() error {
 	if err != nil {
 		return err
 	}
-	plans := make(map[string]offsets.Map, len(names))
-	for _, group := range described {
+	planned, planErr := forEach(g, described, func(g *consumerGroups, group *groups.Group) (offsets.Map, error) {
 		switch name := group.Name; {
 		case slices.Contains(streams, name):
 			g.printError("Group '%s' is a streams group. Use kafka-streams-groups.sh to reset its offsets.", name)
-			plans[name] = nil
 		case group.Err != nil && !errors.Is(group.Err, kerr.GroupIDNotFound):
-			return nestedError(group.Err)
+			return nil, nestedError(group.Err)
 		case group.Err != nil || group.Idle():
-			if plans[name], err = g.resetGroup(name, g.scope); err != nil {
-				return err
+			partitions, err := g.scope(name)
+			if err != nil {
+				return nil, err
 			}
+			return g.plan(name, partitions)
 		default:
 			g.printError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", name, group.State)
-			plans[name] = nil
 		}
+		return nil, nil
+	})
+	plans := make(map[string]offsets.Map, len(names))
+	var changed []string
+	for i, plan := range planned { // Kafka's tool also resets the groups before one whose plan fails
+		plans[described[i].Name] = plan
+		if g.Has("execute") && len(plan) > 0 {
+			changed = append(changed, described[i].Name)
+		}
+	}
+	err = parallel.Each(g, changed, parallel.Requests, func(_ context.Context, name string) error { return g.commit(name, plans[name]) })
+	if err := cmp.Or(err, planErr); err != nil {
+		return err
 	}
 	if g.Has("export") {
 		g.export(plans)
@@ -110,19 +125,16 @@ func (g *consumerGroups) namedScope(option string) ([]kafka.TopicPartition, erro
 
 // namedPartitions reads topics and topics with some of their partitions.
 func (g *consumerGroups) namedPartitions(words []string) ([]kafka.TopicPartition, error) {
-	var partitions []kafka.TopicPartition
-	for _, word := range words {
-		read := g.partitionsOf
+	all, err := forEach(g, words, func(g *consumerGroups, word string) ([]kafka.TopicPartition, error) {
 		if strings.Contains(word, ":") {
-			read = g.parsePartitions
+			return g.parsePartitions(word)
 		}
-		some, err := read(word)
-		if err != nil {
-			return nil, err
-		}
-		partitions = append(partitions, some...)
+		return g.partitionsOf(word)
+	})
+	if err != nil {
+		return nil, err
 	}
-	return partitions, nil
+	return slices.Concat(all...), nil
 }
 
 // parsePartitions reads a topic with some of its partitions: topic:0,1,2.
@@ -308,7 +320,10 @@ func (g *consumerGroups) planFile(group string) (offsets.Map, error) {
 
 // topicsExist sees that there are the topics of partitions.
 func (g *consumerGroups) topicsExist(partitions []kafka.TopicPartition) error {
-	for _, tp := range partitions {
+	if _, err := g.partitions(partitions); err == nil {
+		return nil
+	}
+	for _, tp := range partitions { // the error names the first partition that is missing
 		if _, err := g.partitionsOf(tp.Topic); errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return fmt.Errorf("java.util.concurrent.ExecutionException: %s: Failed to fetch metadata for partition %s-%d because metadata for topic `%s` could not be found",
 				faults.Exception(kerr.UnknownTopicOrPartition), tp.Topic, tp.Partition, tp.Topic)

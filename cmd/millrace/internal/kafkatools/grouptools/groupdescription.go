@@ -46,24 +46,29 @@ func (g *consumerGroups) descriptions(names ...string) []*groups.Group {
 	return all
 }
 
+// describer prints the parts of one kind of group.
+type describer interface {
+	describeOffsets(*groups.Group) error
+	describeMembers(*groups.Group) error
+	describeState(*groups.Group) error
+}
+
 // showAll prints the part of each group that the command line asks for. It prints nothing if one of them could not be described.
-func (g *consumerGroups) showAll(all []*groups.Group, offsets, members, state func(*groups.Group) error) error {
+func (g *consumerGroups) showAll(all []*groups.Group, as func(*consumerGroups) describer) error {
 	if i := slices.IndexFunc(all, func(group *groups.Group) bool { return group.Err != nil }); i >= 0 {
 		return executionError(all[i].Err)
 	}
-	show := offsets
+	show := describer.describeOffsets
 	switch {
 	case g.Has("members"):
-		show = members
+		show = describer.describeMembers
 	case g.Has("state"):
-		show = state
+		show = describer.describeState
 	}
-	for _, group := range all {
-		if err := show(group); err != nil {
-			return err
-		}
-	}
-	return nil
+	_, err := forEach(g, all, func(own *consumerGroups, group *groups.Group) (*groups.Group, error) {
+		return group, show(as(own), group)
+	})
+	return err
 }
 
 // fetchOffsets reads the offsets of a group. Like Kafka's tools, it skips a partition with an error and prints a warning.

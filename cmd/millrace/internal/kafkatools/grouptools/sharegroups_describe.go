@@ -15,7 +15,7 @@ func (g *shareGroups) describe() error {
 	if err != nil {
 		return err
 	}
-	return g.showAll(g.descriptions(names...), g.describeOffsets, g.describeMembers, g.describeState)
+	return g.showAll(g.descriptions(names...), func(own *consumerGroups) describer { return &shareGroups{own} })
 }
 
 // descriptions describes share groups, in the order of their names.

@@ -20,23 +20,22 @@ func (g *streamsGroups) describe() error {
 	if err != nil {
 		return err
 	}
-	show := g.describeOffsets
+	show := (*streamsGroups).describeOffsets
 	switch {
 	case g.Has("members"):
-		show = g.describeMembers
+		show = (*streamsGroups).describeMembers
 	case g.Has("state"):
-		show = g.describeState
+		show = (*streamsGroups).describeState
 	}
-	for _, name := range names { // Kafka's tool asks for one after the other, too, and ends with the first error
-		group, err := g.describedOne(name)
+	_, err = forEach(g.consumerGroups, names, func(c *consumerGroups, name string) (streamsgroups.Group, error) {
+		own := streamsGroups{c}
+		group, err := own.describedOne(name)
 		if err != nil {
-			return executionError(err)
+			return group, executionError(err)
 		}
-		if err := show(group); err != nil {
-			return err
-		}
-	}
-	return nil
+		return group, show(&own, group)
+	})
+	return err
 }
 
 // streamsOffset is a row of --describe --offsets.
