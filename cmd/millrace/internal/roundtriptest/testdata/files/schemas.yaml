@@ -1,0 +1,2 @@
+<<
+--- {apiVersion: millrace.io/v1, kind: Schema, metadata: {name: s#}, spec: {schema: '"int"'}}>>
