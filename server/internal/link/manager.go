@@ -198,6 +198,8 @@ func (m *Manager) Call(ctx context.Context, link string, node int32, lane int, r
 	if err != nil {
 		return nil, err
 	}
+	ctx, end := s.whileListed(ctx, node, request)
+	defer end()
 	response, err := s.pool.Call(ctx, node, peer.Fetching+peer.Lane(lane), s.workable(s.aliases.outgoing(request)))
 	s.aliases.incoming(response)
 	return response, err
@@ -209,6 +211,8 @@ func (m *Manager) Borrow(ctx context.Context, link string, node int32, lane int,
 	if err != nil {
 		return nil, nil, err
 	}
+	ctx, end := s.whileListed(ctx, node, request)
+	defer end()
 	response, release, err := s.pool.Borrow(ctx, node, peer.Fetching+peer.Lane(lane), s.workable(s.aliases.outgoing(request)))
 	s.aliases.incoming(response)
 	return response, release, err

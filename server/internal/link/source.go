@@ -47,6 +47,8 @@ type source struct {
 	mu      sync.Mutex
 	brokers map[int32]peer.Endpoint
 	good    int32 // the node that last answered Metadata
+	// probed is when another broker was last asked about a silent one, and probeAnswered when one last answered (silent.go).
+	probed, probeAnswered time.Time
 	// entry was made of resolved. It is nil for PLAINTEXT.
 	entry    *login.Entry
 	resolved map[string]string
@@ -75,7 +77,7 @@ func newSource(o *Options, name string, connection map[string]string) (*source, 
 	}
 	// The pool logs nothing: the callers report what fails.
 	s.pool = peer.New(peer.Options{NodeID: o.NodeID, ClusterID: connection[kafka.LinkClusterID], ClientID: linkproto.ClientID(name),
-		DialTimeout: dialTimeout, Network: o.Network, Locate: s.locate, Enter: s.enter, Lend: o.Lend})
+		DialTimeout: dialTimeout, StallLimit: stallLimit, Network: o.Network, Locate: s.locate, Enter: s.enter, Lend: o.Lend})
 	return s, nil
 }
 
@@ -236,6 +238,8 @@ func deref(s *string) string {
 func ask[R wire.Message](ctx context.Context, s *source, node int32, lane peer.Lane, request wire.Message) (response R, err error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
+	ctx, end := s.whileListed(ctx, node, request)
+	defer end()
 	m, err := s.pool.Call(ctx, node, lane, s.workable(request))
 	if err != nil {
 		return response, err

@@ -227,7 +227,7 @@ func (c *conn) fill(frame []byte) error {
 
 // awaitArriving waits for an answer for as long as a frame is arriving. A large response on a slow network would otherwise be given
 // up and asked for again, for ever.
-func (c *conn) awaitArriving(answered <-chan result) (result, bool) {
+func (c *conn) awaitArriving(answered <-chan result, limit time.Duration) (result, bool) {
 	for before := int64(0); ; {
 		missing := c.missing.Load()
 		if missing == 0 || missing == before {
@@ -242,7 +242,7 @@ func (c *conn) awaitArriving(answered <-chan result) (result, bool) {
 		select {
 		case r := <-answered:
 			return r, true
-		case <-time.After(stallLimit):
+		case <-time.After(limit):
 		}
 	}
 }

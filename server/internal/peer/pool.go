@@ -42,6 +42,9 @@ type Options struct {
 	// ClientID is "node-N" unless set. DialTimeout bounds a connection attempt, the login and the agreement on versions included: 2 s unless set.
 	ClientID    string
 	DialTimeout time.Duration
+	// With a StallLimit, every response that is arriving at its deadline is awaited until it brings no byte for so long. Without one,
+	// only the response to a Fetch is, with a limit of 2 s.
+	StallLimit time.Duration
 	// Lend provides the memory for Borrow. If it is nil, the pool allocates each response.
 	Lend Lender
 	Log  *slog.Logger
@@ -132,8 +135,9 @@ func (p *Pool) call(ctx context.Context, to int32, lane Lane, request wire.Messa
 	case r := <-answered:
 		return r
 	case <-ctx.Done():
-		if _, fetches := request.(*wire.FetchRequest); fetches && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
-			if r, ok := c.awaitArriving(answered); ok {
+		_, fetches := request.(*wire.FetchRequest)
+		if (fetches || p.o.StallLimit > 0) && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
+			if r, ok := c.awaitArriving(answered, cmp.Or(p.o.StallLimit, stallLimit)); ok {
 				return r
 			}
 		}
