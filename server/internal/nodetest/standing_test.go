@@ -3,6 +3,7 @@ package nodetest_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,16 +13,37 @@ import (
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
-// A broker whose disk hangs is fenced, and cannot store the metadata that says so.
-func TestAReplacedBrokerSendsItsClientsAway(t *testing.T) {
-	t.Parallel()
+// startWithBreakableDisks starts the brokers 1 and 2, which both have the topic t, and the controller 3.
+func startWithBreakableDisks(t *testing.T, more ...kafkatest.Option) (*kafkatest.Cluster, rig.Cluster) {
 	rigs := rig.OfKafkatest.(rig.Kafkatest[kafkatest.Option, *kafkatest.Cluster])
 	setup := rig.Setup{Addresses: []string{testrun.Address(t), testrun.Address(t), testrun.Address(t)}}
 	setup.Release = func() string { return "" }
 	setup.Store = rigs.NewDisk()
-	c := kafkatest.Start(t, kafkatest.Brokers(2), kafkatest.Controllers(1), kafkatest.InMemory(), rigs.With(setup),
-		kafkatest.Property("default.replication.factor", "2"), kafkatest.Property("log.sync.stall.timeout.ms", "1000"))
+	c := kafkatest.Start(t, append(more, kafkatest.Brokers(2), kafkatest.Controllers(1), kafkatest.InMemory(), rigs.With(setup),
+		kafkatest.Property("default.replication.factor", "2"), kafkatest.Property("log.sync.stall.timeout.ms", "1000"))...)
 	c.CreateTopic("t", 1, "min.insync.replicas", "1")
+	return c, rigs.Control(c)
+}
+
+// The broker keeps its lease, but the producer's connection is blocked in the write.
+func TestAHungLogDirectoryReleasesItsProducers(t *testing.T) {
+	t.Parallel()
+	c, controls := startWithBreakableDisks(t, kafkatest.Property("log.dirs", "/a,/b"), kafkatest.Property("metadata.log.dir", "/data"))
+	producer := c.Client(kgo.RequestTimeoutOverhead(10*time.Minute), kgo.MetadataMinAge(100*time.Millisecond))
+	produceOne(t, producer, "t")
+	disk := controls.Disk(int(partsOf(c.Node(3)).Loader.Image().Topic("t").Partitions[0].Leader))
+	defer disk.Repair()
+	disk.Stall(rig.DiskWrites, "/*/t-0/*")
+	produceOne(t, producer, "t")
+	if disk.Stalled() == 0 {
+		t.Error("no write hangs")
+	}
+}
+
+// A broker whose disk hangs is fenced, and cannot store the metadata that says so.
+func TestAReplacedBrokerSendsItsClientsAway(t *testing.T) {
+	t.Parallel()
+	c, controls := startWithBreakableDisks(t)
 	producer := c.Client()
 	produceOne(t, producer, "t")
 	topic := partsOf(c.Node(3)).Loader.Image().Topic("t")
@@ -38,7 +60,7 @@ func TestAReplacedBrokerSendsItsClientsAway(t *testing.T) {
 		_, err := fetch.RequestWith(t.Context(), client)
 		parked <- err
 	}()
-	disk := rigs.Control(c).Disk(int(sick))
+	disk := controls.Disk(int(sick))
 	defer disk.Repair()
 	disk.Stall(rig.DiskWrites|rig.DiskSyncs, "")
 	producer.Produce(t.Context(), &kgo.Record{Topic: "t"}, nil)

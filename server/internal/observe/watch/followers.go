@@ -20,7 +20,7 @@ import (
 const (
 	delayWindow     = 16 * time.Second
 	minDelaySamples = 3
-	slowDelay       = 100 * time.Millisecond
+	slowDelay       = 50 * time.Millisecond
 	slowFactor      = 4
 	// delayRoundTrips is how many round trips a healthy follower may need: a record waits for the fetch under way, and then for its own.
 	delayRoundTrips = 2
@@ -89,9 +89,9 @@ func outliers(before, after map[int32]replica.Delays) map[int32]time.Duration {
 			means[node] = (d.Total - before[node].Total) / time.Duration(samples)
 		}
 	}
-	limit := slowDelay
+	limit := slowFactor * slowDelay // a sole follower has none to compare with
 	if len(means) > 1 {
-		limit = max(limit, slowFactor*slices.Min(slices.Collect(maps.Values(means))))
+		limit = max(slowDelay, slowFactor*slices.Min(slices.Collect(maps.Values(means))))
 	}
 	maps.DeleteFunc(means, func(_ int32, mean time.Duration) bool { return mean < limit })
 	return means

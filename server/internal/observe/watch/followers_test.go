@@ -14,7 +14,7 @@ func TestWhichFollowerIsSlow(t *testing.T) {
 		slow                                   bool
 	}{
 		{"a slow disk", 20, 550, 2, 1, true},
-		{"later, but fast enough", 20, 60, 1, 1, false},
+		{"later, but fast enough", 20, 30, 1, 1, false},
 		{"another region", 20, 300, 2, 150, false},
 		{"a slow disk in another region", 20, 900, 2, 150, true},
 		{"overload everywhere", 20, 900, 400, 1, false},
