@@ -60,8 +60,8 @@ var (
 		Severity: Error,
 		Delay:    electionDelay,
 		Meaning:  "A partition has fewer in-sync replicas than min.insync.replicas, so writes with acks=all are rejected.",
-		Remedy: "Start the brokers that are down. If all run, repair the network to the leader, or stop the leader's node so that an " +
-			"eligible follower takes over, which can lose records written with acks=1. " +
+		Remedy: "Start the brokers that are down. If all run, repair the network to the leader. Stopping the leader's node lets an " +
+			"eligible follower take over, but can lose acks=1 records, and takes its partitions with min.insync.replicas=1 offline. " +
 			"A lower min.insync.replicas would accept writes that one more failure can lose.",
 		Alert: "MillraceUnderMinISR",
 	})

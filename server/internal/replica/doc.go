@@ -117,6 +117,9 @@
 //	the end, or a timestamp not found     ErrInDoubt, which package api turns into a code that all clients retry
 //	records, and there are none           an empty response with -1 for the high watermark
 //
+// A broker that learns from the others that it was replaced sends its applications away (standing.go). A leader that keeps its lease but
+// loses all its followers resigns (resign.go).
+//
 // # Linked partitions
 //
 // The leader of a linked partition takes no writes. It follows a broker of another cluster with a fetcher of its link (link.go), and

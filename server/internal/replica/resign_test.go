@@ -62,6 +62,7 @@ func TestALeaderThatNoFollowerReaches(t *testing.T) {
 			c.setCut(true, 3)
 		}, resigns},
 		{"acks=1", "2", write(1), shrinks},
+		{"acks=0", "2", write(0), shrinks},
 		{"it may write alone", "1", write(-1), shrinks},
 		{"the followers are too few", "3", write(-1), shrinks},
 		{"no lease", "2", func(c *cutLeader) { c.lease.expired.Store(true) }, shrinks},
