@@ -54,7 +54,7 @@ func (m *machine) drawHistory(epoch int32) {
 	setting := &wire.ConfigRecord{ResourceType: int8(kafka.ResourceBroker), ResourceName: metadata.NotesBroker, Name: historyKey, Value: &id}
 	records := [][]byte{wire.AppendMetadataRecord(nil, setting, 0)}
 	if _, err := m.node.quorum.ProposeAsync(epoch, records, func(int64, error) {}); err != nil {
-		m.node.log.Info("the metadata has no id of its history yet; the next leader draws one", "err", err)
+		m.node.log.Info("cannot write the history id to the metadata log; the next quorum leader retries", "err", err)
 	}
 }
 
@@ -81,7 +81,7 @@ func (s *instance) noteMissingMetadata(n *node) error {
 	made, err := replica.NoteMissingMetadata(s.fs, n.dirs.logs)
 	if len(made) > 0 {
 		s.onClose("the note that the metadata is missing", func(context.Context) error { return s.withdrawNotes(made) })
-		s.log.Warn("this node has logs of partitions and no metadata; each replica is compared with its leader before it counts as in sync")
+		s.log.Warn("this node has partition logs but no metadata log; each replica is compared with its leader before it rejoins the ISR")
 	}
 	return err
 }

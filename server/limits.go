@@ -117,7 +117,7 @@ func (n *node) lookUp(ctx context.Context) {
 		return ips, err
 	})
 	if err != nil && ctx.Err() != context.Canceled {
-		n.log.Warn("not every limit of connections holds", "err", err)
+		n.log.Warn("a connection limit cannot be applied; check max.connections.per.ip.overrides", "err", err)
 	}
 	n.limiting.Lock()
 	for host, ips := range found {

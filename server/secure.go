@@ -46,12 +46,13 @@ func (s *instance) secure(n *node) error {
 			}
 			k.sasl.Tokens = func(id string) *metadata.DelegationToken { return n.loader.Image().DelegationToken(id) }
 			if k.sasl.Unsigned() {
-				s.log.Warn("clients log in by OAUTHBEARER with tokens that anybody can write; set sasl.oauthbearer.jwks.endpoint.url to have them signed", "listener", k.cfg.Name)
+				s.log.Warn("clients log in by OAUTHBEARER with unsigned tokens, which anybody can forge; set "+
+					"sasl.oauthbearer.jwks.endpoint.url", "listener", k.cfg.Name)
 			}
 		}
 		if k.cfg.encrypts() {
 			if k.tls, err = login.NewTLS(login.For(k.cfg.Name, s.setting(n), alone...), s.log.With("listener", k.cfg.Name)); err != nil {
-				return fmt.Errorf("the listener %s speaks TLS: %w", k.cfg.Name, err)
+				return fmt.Errorf("the TLS settings of the listener %s: %w", k.cfg.Name, err)
 			}
 			n.encrypted = append(n.encrypted, k.tls)
 			k.tls.SetHost(s.cfg.dialedHost(k.cfg))

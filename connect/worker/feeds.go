@@ -33,7 +33,8 @@ func (a *api) feeds(ctx context.Context) (all []jdbc.Feed) {
 		feed := jdbc.Feed{Connector: name, Class: class.Class()}
 		if err := a.describeFeed(ctx, &feed); err != nil {
 			feed.Routes = nil
-			a.log.Warn("the tables of a JDBC sink are unknown", "connector", name, "err", discreet{a}.secretsOf(name).hideIn(err))
+			a.log.Warn("cannot determine the target tables of a JDBC sink",
+				"connector", name, "err", discreet{a}.secretsOf(name).hideIn(err))
 		}
 		all = append(all, feed)
 	}

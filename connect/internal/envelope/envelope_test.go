@@ -207,7 +207,7 @@ func TestWarningsAboutTables(t *testing.T) {
 	table := orders()
 	table.Columns[2].Schema = nil
 	must(f.Table(table))
-	for _, part := range []string{"unknown type", "mask does not apply", "show a masked column", "names no column"} {
+	for _, part := range []string{"unknown type", "mask does not apply", "expose a masked column", "names no column"} {
 		expectPart(t, log, part)
 	}
 	table.Key = []string{"n"}

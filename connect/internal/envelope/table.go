@@ -177,7 +177,8 @@ func (w *Writer) addMask(f *field) error {
 				"table", w.id, "column", f.Name, "type", f.TypeName)
 		}
 		if w.InKey(f.at) {
-			w.frame.log.Warn("the keys of records show a masked column; message.key.columns chooses others", "table", w.id, "column", f.Name)
+			w.frame.log.Warn("record keys expose a masked column; choose other key columns with message.key.columns",
+				"table", w.id, "column", f.Name)
 		}
 		break
 	}

@@ -47,7 +47,7 @@ func (r *sink) checkKeySchema(ctx context.Context, m connect.Mark, s *connect.Sc
 		err = r.KeySchemas.Store(ctx, name, digest)
 	}
 	if err != nil && r.stop.Err() == nil {
-		r.Log.Warn("the schema of a topic's keys was not stored", "topic", topic, "err", err)
+		r.Log.Warn("cannot store the key schema of a topic, so a later change of it may go unnoticed", "topic", topic, "err", err)
 	}
 }
 

@@ -115,7 +115,7 @@ func (r *sink) pass(tp cursor.Partition) error {
 	p.add(last, batch.Epoch)
 	done := r.expectDeadLetter(p, last)
 	r.mu.Unlock()
-	r.Log.Error("a batch was left out, as errors.tolerance=all says", "topic", batch.Topic, "partition", batch.Partition,
+	r.Log.Error("skipping an unreadable record batch, because errors.tolerance=all", "topic", batch.Topic, "partition", batch.Partition,
 		"offset", batch.Offset, "next", batch.NextOffset, "err", batch)
 	if r.Errors.DeadLetters == nil {
 		done(nil)

@@ -47,7 +47,8 @@ func (l *Log) assertSettled(segs []*segment.Segment) {
 	}
 	for _, seg := range segs {
 		if seg.NeedsJournal() {
-			invariants.Check(fmt.Errorf("the segment %d of %s is cut or replaced while it depends on the journal", seg.Base, l.tp))
+			invariants.Check(fmt.Errorf("the segment %d of %s was truncated or replaced while it has unflushed data in the journal",
+				seg.Base, l.tp))
 		}
 	}
 }

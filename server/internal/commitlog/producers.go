@@ -264,7 +264,8 @@ func (ps *producers) check(h *record.Header, m endMarker, a *AppendOptions, tp k
 		}
 	}
 	if p.txnFirst >= 0 && !h.Transactional() {
-		return nil, kafka.InvalidTxnState.Errorf("producer %d has a transaction under way in %s and sent a batch outside of it", h.ProducerID, tp)
+		return nil, kafka.InvalidTxnState.Errorf("producer %d has an open transaction in %s, but sent a non-transactional batch",
+			h.ProducerID, tp)
 	}
 	return nil, nil
 }

@@ -19,7 +19,7 @@ func (l *Log) readEpochs(h *hot, s scope) (file []EpochEntry, err error) {
 		return nil, err
 	}
 	if err != nil {
-		l.logger.Warn("the epoch file cannot be read and is made anew from the batches", "partition", l.tp, "err", err)
+		l.logger.Warn("the leader epoch checkpoint cannot be read; rebuilding it", "partition", l.tp, "err", err)
 		entries = nil
 	}
 	h.epochs = epochs{entries: entries, changed: err != nil, saved: -1}
@@ -179,7 +179,8 @@ func (l *Log) loadProducers(h *hot, snapshots []int64, s scope, now time.Time) e
 	}
 	switch err := l.replay(h, from, end, believed); {
 	case s.clean && !known && segment.IsBad(err): // the rest of the log is served, and a reader or the scrubber reports the batch
-		l.logger.Warn("a log has no producer snapshot, and only a part of its batches can be read", "partition", l.tp, "err", err)
+		l.logger.Warn("a log has no producer snapshot, and some batches are unreadable, so its producer state may be incomplete",
+			"partition", l.tp, "err", err)
 	case err != nil:
 		return err
 	}
@@ -205,7 +206,7 @@ func (l *Log) restoreProducers(h *hot, now time.Time) (from int64, err error) {
 		if !errors.Is(err, ErrSnapshotCorrupt) {
 			return 0, ioError(fmt.Errorf("%s: %w", l.tp, err))
 		}
-		l.logger.Warn("a producer snapshot is not usable and is removed; an older one and the batches behind it say the same", "partition", l.tp, "err", err)
+		l.logger.Warn("deleting an invalid producer snapshot; the producer state is rebuilt from the log", "partition", l.tp, "err", err)
 		h.producers.close()
 		h.producers = l.newProducers()
 		if err := l.dropSnapshots(h, func(o int64) bool { return o == newest }); err != nil {
@@ -235,7 +236,7 @@ func (l *Log) trustTxns(h *hot, below int64) error {
 	for i, seg := range h.segs {
 		err := seg.Txns.Verify()
 		if errors.Is(err, segment.ErrIndexCorrupt) {
-			l.logger.Warn("a transaction index is not usable and is made anew", "partition", l.tp, "segment", seg.Base, "err", err)
+			l.logger.Warn("a transaction index is invalid; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", err)
 			err = l.rebuildTxns(h, []*segment.Segment{seg}, below)
 		} else if err == nil && h.nextBase(i, math.MaxInt64) > below {
 			err = seg.Txns.TruncateTo(below)

@@ -226,8 +226,8 @@ func (x *dirMove) discard() {
 
 // errAgain says that the copy is of no use, and errBusy that the partition cannot be swapped now.
 var (
-	errAgain = errors.New("the original was cut while it was copied")
-	errBusy  = errors.New("appends are not answered yet")
+	errAgain = errors.New("the current log was truncated while it was copied")
+	errBusy  = errors.New("some produce requests are still pending")
 )
 
 func (x *dirMove) move(ctx context.Context) error {

@@ -207,9 +207,10 @@ func (l *Lead) Fetched(f Position, end int64, now time.Duration) error {
 	p := l.of(f.Node)
 	switch {
 	case p == nil:
-		return kafka.NotLeaderOrFollower.Errorf("node %d is no replica", f.Node)
+		return kafka.NotLeaderOrFollower.Errorf("node %d is not a replica of the partition", f.Node)
 	case f.BrokerEpoch >= 0 && f.BrokerEpoch < p.brokerEpoch:
-		return kafka.NotLeaderOrFollower.Errorf("node %d has registered anew since: broker epoch %d, not %d", f.Node, p.brokerEpoch, f.BrokerEpoch)
+		return kafka.NotLeaderOrFollower.Errorf("node %d has registered again: its broker epoch is %d, not %d",
+			f.Node, p.brokerEpoch, f.BrokerEpoch)
 	case f.BrokerEpoch > p.brokerEpoch:
 		p.end = -1
 	}

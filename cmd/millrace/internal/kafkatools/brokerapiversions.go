@@ -19,8 +19,8 @@ import (
 
 func runBrokerAPIVersions(c *tool.Call) error {
 	o := tool.NewOptions("Lists the API versions that each broker supports.",
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server(s) to use for bootstrapping", Help: "REQUIRED: The " +
-			"bootstrap brokers."},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server(s) to use for bootstrapping",
+			Help: "REQUIRED: The bootstrap brokers."},
 		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A client properties file."},
 	)
 	v, err := o.Read(c.Args, "bootstrap-server")

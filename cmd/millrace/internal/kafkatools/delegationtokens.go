@@ -20,14 +20,15 @@ import (
 func runDelegationTokens(c *tool.Call) error {
 	o := tool.NewOptions("Manages delegation tokens.",
 		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Help: "REQUIRED: The bootstrap brokers."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Help: "REQUIRED: A client properties file with credentials, because " +
-			"tokens need an authenticated client."},
+		tool.Option{Name: "command-config", Kind: tool.Text,
+			Help: "REQUIRED: A client properties file with credentials, because tokens need an authenticated client."},
 		tool.Option{Name: "create", Help: "Create a token."},
 		tool.Option{Name: "renew", Help: "Extend the life of a token."},
 		tool.Option{Name: "expire", Help: "Expire a token, now or later."},
 		tool.Option{Name: "describe", Help: "Show the tokens that the client owns, may renew or may describe."},
-		tool.Option{Name: "owner-principal", Kind: tool.Text, Optional: true, Many: true, Help: "With --create: the token's owner, as " +
-			"User:name, if that is another user. With --describe: show only this principal's tokens."},
+		tool.Option{Name: "owner-principal", Kind: tool.Text, Optional: true, Many: true,
+			Help: "With --create: the token's owner, as User:name, if that is another user. With --describe: show only this " +
+				"principal's tokens."},
 		tool.Option{Name: "renewer-principal", Kind: tool.Text, Optional: true, Many: true, Help: "With --create: a principal that may renew the token, as User:name."},
 		tool.Option{Name: "max-life-time-period", Kind: tool.Long, Optional: true, Help: "With --create: for how many milliseconds the token can be renewed; -1 is the broker's delegation.token.max.lifetime.ms."},
 		tool.Option{Name: "renew-time-period", Kind: tool.Long, Optional: true, Help: "With --renew: for how many milliseconds from now the token is good; -1 is the broker's delegation.token.expiry.time.ms."},

@@ -22,8 +22,8 @@ import (
 
 func runDeleteRecords(c *tool.Call) error {
 	o := tool.NewOptions("Advances the log start offset of partitions, which deletes the records below it.",
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server(s) to use for bootstrapping", Help: "REQUIRED: The " +
-			"bootstrap brokers."},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server(s) to use for bootstrapping",
+			Help: "REQUIRED: The bootstrap brokers."},
 		tool.Option{Name: "offset-json-file", Kind: tool.Text, Label: "Offset json file path", Help: `REQUIRED: A JSON file with the first offset that stays in each partition: {"partitions": [{"topic": "foo", "partition": 1, "offset": 1}], "version":1}`},
 		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file path", Help: "A client properties file."},
 	)

@@ -89,8 +89,8 @@ var featureCommands = func() []argumentCommand {
 		return func(s *cluster, a tool.Arguments) error { return s.changeFeatures(op, a) }
 	}
 	return []argumentCommand{
-		{"describe", "Show the features of the cluster and their levels.", []tool.Argument{{Long: "node-id", Value: "NODE_ID", Help: "The node to ask; " +
-			"any by default."}}, (*cluster).describeFeatures},
+		{"describe", "Show the features of the cluster and their levels.", []tool.Argument{{Long: "node-id", Value: "NODE_ID",
+			Help: "The node to ask; any by default."}}, (*cluster).describeFeatures},
 		{"upgrade", "Raise the levels of features.", []tool.Argument{metadata, release, feature, dryRun}, change("upgrade")},
 		{"downgrade", "Lower the levels of features.", []tool.Argument{metadata, release, feature, unsafe, dryRun}, change("downgrade")},
 		{"disable", "Put features back to level 0.", []tool.Argument{{Long: "feature", Value: "FEATURE", Help: "The name of a feature. May be repeated."}, unsafe, dryRun}, change("disable")},

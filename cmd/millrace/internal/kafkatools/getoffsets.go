@@ -32,15 +32,15 @@ func runGetOffsets(c *tool.Call) error {
 
 func getOffsets(c *tool.Call) error {
 	o := tool.NewOptions("Prints the offsets of partitions.",
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "HOST1:PORT1,...,HOST3:PORT3", Help: "REQUIRED. The bootstrap " +
-			"brokers."},
-		tool.Option{Name: "topic-partitions", Kind: tool.Text, Label: "topic1:1,topic2:0-3,topic3,topic4:5-,topic5:-3", Help: "Topics and their " +
-			"partitions, comma-separated: a regular expression for the topic (any by default), then a partition, a range without its " +
-			"end (0-3), a lower bound (5-) or an upper one that is not included (-3)."},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "HOST1:PORT1,...,HOST3:PORT3",
+			Help: "REQUIRED. The bootstrap brokers."},
+		tool.Option{Name: "topic-partitions", Kind: tool.Text, Label: "topic1:1,topic2:0-3,topic3,topic4:5-,topic5:-3",
+			Help: "Topics and their partitions, comma-separated: a regular expression for the topic (any by default), then a " +
+				"partition, a range without its end (0-3), a lower bound (5-) or an upper one that is not included (-3)."},
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "The topic; a regular expression. All topics by default."},
 		tool.Option{Name: "partitions", Kind: tool.Text, Label: "partition ids", Help: "Partitions, comma-separated. All by default."},
-		tool.Option{Name: "time", Kind: tool.Text, Label: "<timestamp> / " + offsetTimesList, Fallback: "latest", Help: "A timestamp in " +
-			"milliseconds, for the first offset at or after it, or a name such as earliest or latest."},
+		tool.Option{Name: "time", Kind: tool.Text, Label: "<timestamp> / " + offsetTimesList, Fallback: "latest",
+			Help: "A timestamp in milliseconds, for the first offset at or after it, or a name such as earliest or latest."},
 		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file", Help: "A client properties file."},
 		tool.Option{Name: "exclude-internal-topics", Help: "Leave out internal topics."},
 	)

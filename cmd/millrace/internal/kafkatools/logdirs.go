@@ -42,8 +42,8 @@ type (
 
 func runLogDirs(c *tool.Call) error {
 	o := tool.NewOptions("Prints the log directories of brokers, with the size of each replica.",
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "The server(s) to use for bootstrapping", Help: "REQUIRED: the " +
-			"bootstrap brokers"},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "The server(s) to use for bootstrapping",
+			Help: "REQUIRED: the bootstrap brokers"},
 		tool.Option{Name: "command-config", Kind: tool.Text, Label: "Admin client property file", Help: "A client properties file."},
 		tool.Option{Name: "describe", Help: "Describe the log directories."},
 		tool.Option{Name: "topic-list", Kind: tool.Text, Label: "Topic list", Help: "Topics, comma-separated; all by default"},

@@ -49,18 +49,19 @@ func runReassignPartitions(c *tool.Call) error {
 		tool.Option{Name: "execute", Help: "Begin the reassignment of --reassignment-json-file."},
 		tool.Option{Name: "cancel", Help: "Cancel a reassignment: partitions go back to the replicas that they had."},
 		tool.Option{Name: "list", Help: "List the reassignments that are in progress."},
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Optional: true, Label: "Server(s) to use for bootstrapping", Help: "The bootstrap " +
-			"brokers."},
-		tool.Option{Name: "bootstrap-controller", Kind: tool.Text, Optional: true, Label: "bootstrap controller to connect to", Help: "The bootstrap " +
-			"controllers, for --cancel and --list."},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Optional: true, Label: "Server(s) to use for bootstrapping",
+			Help: "The bootstrap brokers."},
+		tool.Option{Name: "bootstrap-controller", Kind: tool.Text, Optional: true, Label: "bootstrap controller to connect to",
+			Help: "The bootstrap controllers, for --cancel and --list."},
 		tool.Option{Name: "command-config", Kind: tool.Text, Label: "Admin client property file", Help: "A client properties file."},
 		tool.Option{Name: "reassignment-json-file", Kind: tool.Text, Label: "manual assignment json file path",
 			Help: `A JSON file with the replicas that partitions are to have: {"partitions": [{"topic": "foo", "partition": 1, "replicas": [1,2,3], "log_dirs": ["dir1","any","any"]}], "version":1}. log_dirs may be left out.`},
 		tool.Option{Name: "topics-to-move-json-file", Kind: tool.Text, Label: "topics to reassign json file path", Help: `A JSON file with the topics that --generate is to move: {"topics": [{"topic": "foo"}], "version":1}`},
 		tool.Option{Name: "broker-list", Kind: tool.Text, Label: "brokerlist", Help: "The comma-separated target brokers of --generate."},
 		tool.Option{Name: "disable-rack-aware", Help: "Ignore the racks of the brokers."},
-		tool.Option{Name: "throttle", Kind: tool.Long, Label: "throttle", Fallback: "-1", Help: "The replication throttle of each " +
-			"broker, in bytes per second. With --additional it changes that of a running reassignment."},
+		tool.Option{Name: "throttle", Kind: tool.Long, Label: "throttle", Fallback: "-1",
+			Help: "The replication throttle of each broker, in bytes per second. With --additional it changes that of a running " +
+				"reassignment."},
 		tool.Option{Name: "replica-alter-log-dirs-throttle", Kind: tool.Long, Label: "replicaAlterLogDirsThrottle", Fallback: "-1", Help: "How many bytes a second may move between the log directories of a broker."},
 		tool.Option{Name: "timeout", Kind: tool.Long, Label: "timeout", Fallback: "10000", Help: "How many milliseconds a move between log directories may take to begin."},
 		tool.Option{Name: "additional", Help: "Start the reassignment even if others are in progress."},

@@ -33,8 +33,8 @@ var storageCommands = []struct {
 		{Long: "feature", Short: 'f', Value: "FEATURE", Help: "A feature and its level, feature=level. May be repeated."},
 		{Long: "standalone", Short: 's', Help: "Make the node the only initial voter of a dynamic quorum."},
 		{Long: "no-initial-controllers", Short: 'N', Help: "Format a node that joins a dynamic quorum later."},
-		{Long: "initial-controllers", Short: 'I', Value: "INITIAL_CONTROLLERS", Help: "The initial voters of a dynamic quorum, as " +
-			"id@host:port:directory."},
+		{Long: "initial-controllers", Short: 'I', Value: "INITIAL_CONTROLLERS",
+			Help: "The initial voters of a dynamic quorum, as id@host:port:directory."},
 	}, storageFormat},
 	{"version-mapping", "Show the levels of features that belong to a release.", []tool.Argument{
 		{Long: "release-version", Short: 'r', Value: "RELEASE_VERSION", Help: "The release; the newest by default."},

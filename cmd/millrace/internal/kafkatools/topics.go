@@ -31,10 +31,10 @@ var topicsActions = []string{"create", "list", "alter", "describe", "delete"}
 
 func topicsOptions() *tool.Options {
 	return tool.NewOptions("Lists, describes, creates, alters and deletes topics.",
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The bootstrap brokers, " +
-			"as HOST:PORT, comma-separated."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A client properties file, " +
-			"such as for TLS and SASL."},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to",
+			Help: "REQUIRED: The bootstrap brokers, as HOST:PORT, comma-separated."},
+		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file",
+			Help: "A client properties file, such as for TLS and SASL."},
 		tool.Option{Name: "list", Help: "List the topics."},
 		tool.Option{Name: "create", Help: "Create a topic."},
 		tool.Option{Name: "delete", Help: "Delete topics."},
@@ -44,12 +44,12 @@ func topicsOptions() *tool.Options {
 		tool.Option{Name: "topic-id", Kind: tool.Text, Label: "topic-id", Help: "The id of the topic to describe."},
 		tool.Option{Name: "config", Kind: tool.Text, Label: "name=value", Many: true, Help: "A config of the topic that is created; may be repeated." + alterTopicConfigs},
 		tool.Option{Name: "delete-config", Kind: tool.Text, Label: "name", Many: true, Help: "No longer supported since Kafka 4.0."},
-		tool.Option{Name: "partitions", Kind: tool.Integer, Label: "# of partitions", Help: "The number of partitions for --create or " +
-			"--alter. Adding partitions changes the partition of existing keys."},
-		tool.Option{Name: "replication-factor", Kind: tool.Integer, Label: "replication factor", Help: "The number of replicas of each " +
-			"partition; the default is the cluster's."},
-		tool.Option{Name: "replica-assignment", Kind: tool.Text, Label: "broker_id_for_part1_replica1 : broker_id_for_part1_replica2 , ...", Help: "A manual replica " +
-			"assignment, such as 1:2,2:3 for two partitions."},
+		tool.Option{Name: "partitions", Kind: tool.Integer, Label: "# of partitions",
+			Help: "The number of partitions for --create or --alter. Adding partitions changes the partition of existing keys."},
+		tool.Option{Name: "replication-factor", Kind: tool.Integer, Label: "replication factor",
+			Help: "The number of replicas of each partition; the default is the cluster's."},
+		tool.Option{Name: "replica-assignment", Kind: tool.Text, Label: "broker_id_for_part1_replica1 : broker_id_for_part1_replica2 , ...",
+			Help: "A manual replica assignment, such as 1:2,2:3 for two partitions."},
 		tool.Option{Name: "under-replicated-partitions", Help: "With --describe: only partitions with replicas out of sync."},
 		tool.Option{Name: "unavailable-partitions", Help: "With --describe: only partitions whose leader is not available."},
 		tool.Option{Name: "under-min-isr-partitions", Help: "With --describe: only partitions with fewer replicas in sync than min.insync.replicas."},

@@ -24,8 +24,8 @@ var transactionConnection = []tool.Argument{
 
 var transactionCommands = []argumentCommand{
 	{"list", "list transactions", []tool.Argument{
-		{Long: "duration-filter", Value: "DURATION_FILTER", Help: "List only transactions that are older than this many milliseconds; " +
-			"a negative value lists all."},
+		{Long: "duration-filter", Value: "DURATION_FILTER",
+			Help: "List only transactions that are older than this many milliseconds; a negative value lists all."},
 		{Long: "transactional-id-pattern", Value: "TRANSACTIONAL_ID_PATTERN", Help: "List transactional ids that match a regular expression (RE2) as a whole."},
 	}, connected(listTransactions, "duration-filter")},
 	{"describe", "describe the state of an active transactional-id", []tool.Argument{
@@ -39,8 +39,8 @@ var transactionCommands = []argumentCommand{
 	{"abort", "abort a hanging transaction (requires administrative privileges)", []tool.Argument{
 		{Long: "topic", Value: "TOPIC", Required: true, Help: "The topic."},
 		{Long: "partition", Value: "PARTITION", Required: true, Help: "The partition."},
-		{Long: "start-offset", Value: "START_OFFSET", Help: "The start offset of the transaction. Brokers before 3.0 need the producer " +
-			"id and both epochs instead."},
+		{Long: "start-offset", Value: "START_OFFSET",
+			Help: "The start offset of the transaction. Brokers before 3.0 need the producer id and both epochs instead."},
 		{Long: "producer-id", Value: "PRODUCER_ID", Help: "The producer's id."},
 		{Long: "producer-epoch", Value: "PRODUCER_EPOCH", Help: "The producer's epoch."},
 		{Long: "coordinator-epoch", Value: "COORDINATOR_EPOCH", Help: "The coordinator's epoch."},

@@ -62,8 +62,8 @@ func (s *stream) join(tables []relation) error {
 		jobs = nil
 	}
 	if rest := withoutJobs(tables, jobs); len(rest) > 0 {
-		s.outside.Warn("tables have joined, and snapshot.mode or snapshot.include.collection.list does not copy them: "+
-			"their topics may lack earlier changes", "tables", capture.Names(rest))
+		s.outside.Warn("tables were added to the capture, but snapshot.mode or snapshot.include.collection.list excludes their "+
+			"snapshot: their topics may lack existing rows", "tables", capture.Names(rest))
 	}
 	jobs = slices.DeleteFunc(jobs, func(j job) bool { return s.HasDoubt(j.Table, capture.ExposedColumn) })
 	s.Snapshot = capture.Enqueue(s.Snapshot, jobs...)

@@ -29,7 +29,7 @@ func (s *session) definition(r relation, known *definition) (*definition, error)
 		d, err = s.link.describe(s.ctx, r, catalogLimit)
 	}
 	if s.ctx.Err() == nil && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errLocked)) {
-		s.Warn("the catalog does not answer in time, so the schemas of a table's records may lack defaults", "table", r.String())
+		s.Warn("a query of information_schema timed out, so the schemas of a table's records may lack defaults", "table", r.String())
 		return known, nil
 	}
 	return d, err

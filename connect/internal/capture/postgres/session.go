@@ -161,7 +161,8 @@ func (s *session) replaceOrphans() {
 	}
 	s.at.initial, s.at.orphaned = false, false
 	s.at.state = s.with(jobs)
-	s.Warn("copies were unfinished in the former database cluster, so all tables are copied; millrace capture cancel stops that")
+	s.Warn("table copies were unfinished in the former database cluster, so all tables get a new snapshot; millrace capture cancel " +
+		"stops that")
 }
 
 // adopt takes a listing, drops the jobs of tables that are no longer captured, and adds a job for each that has joined or
@@ -202,12 +203,13 @@ func (s *session) admitJoined() (joined listing, err error) {
 		return nil, nil
 	}
 	if !s.mode.Copies {
-		s.Warn("tables have joined, and snapshot.mode does not copy them: their topics may lack earlier changes", "tables", joined.String())
+		s.Warn("tables were added to the capture, but snapshot.mode excludes their snapshot: their topics may lack existing rows",
+			"tables", joined.String())
 		return nil, nil
 	}
 	if err = s.planCopies(joined); sqlState(err) == lockTimedOut && !before.moved {
 		s.at.state = before // they join at the next look
-		s.Warn("a partition has joined, and is locked", "tables", joined.String())
+		s.Warn("a newly attached table partition is locked, which delays its snapshot", "tables", joined.String())
 		return nil, nil
 	}
 	return joined, err
@@ -240,7 +242,7 @@ func (s *session) planCopies(joined listing) error {
 	}
 	next := s.with(jobs)
 	if slices.ContainsFunc(jobs, job.Narrowed) && !next.fits() {
-		s.Warn("the bounds of the partitions do not fit into the offset, so their whole tables are copied")
+		s.Warn("the bounds of attached table partitions are too large for the connector's offset, so their whole tables are copied")
 		for i, j := range jobs {
 			jobs[i] = job{Table: j.Table}
 		}
@@ -267,7 +269,8 @@ func (s *session) with(jobs []job) state {
 func (s *session) giveUp(j job, err error) []job {
 	from := s.byOID[j.Table]
 	if j.Bounds {
-		s.Warn("a partition cannot be read by its bounds, so its whole table is copied", "table", from.String(), "error", err)
+		s.Warn("a table partition cannot be selected by its bounds, so its whole table is snapshotted",
+			"table", from.String(), "error", err)
 		return []job{{Table: j.Table}}
 	}
 	s.Refuse("The snapshot of %s with the filter %.200q is given up: %v", from, cmp.Or(j.Filter, j.Query), err)

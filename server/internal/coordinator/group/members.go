@@ -123,7 +123,7 @@ func (s *Shard) mayDrop(id string, g *classic.Group, res *coordinator.Result) {
 			undo()
 		}
 		if s.find(id) != g {
-			told = g.Unloaded(kafka.CoordinatorNotAvailable.Errorf("the group %q is again what it was before", id))
+			told = g.Unloaded(kafka.CoordinatorNotAvailable.Errorf("a change of the group %q was rolled back", id))
 		}
 	}
 	res.Then = append(res.Then, func(error) {

@@ -55,7 +55,7 @@ var warningRows = map[warningKind][]string{
 		"the list of quarantined logs cannot be read",
 		"the list of divergent replicas cannot be read",
 		"a partition has lost its local log",
-		"not every limit of connections holds",
+		"a connection limit cannot be applied",
 		"cannot store the voters of the last election",
 		"cannot read the recorded location of this broker's tiered storage",
 		"cannot record the location of this broker's tiered storage",
@@ -65,7 +65,7 @@ var warningRows = map[warningKind][]string{
 		"a voter lacks metadata that it had acknowledged",
 		"a broker has started on an older copy of a log directory",
 		"logs have later leader epochs than the metadata",
-		"this node has logs of partitions and no metadata",
+		"this node has partition logs but no metadata log",
 		"this node has started without a directory that it had",
 		"a partition has a log in two directories",
 		"a segment was replaced or truncated outside the broker",
@@ -88,7 +88,7 @@ var warningRows = map[warningKind][]string{
 	},
 	unprotected: {
 		"everything is allowed, to learn what clients do",
-		"clients log in by OAUTHBEARER with tokens that anybody can write",
+		"clients log in by OAUTHBEARER with unsigned tokens",
 		"other local users may be able to read the secrets",
 	},
 	strayLog: {

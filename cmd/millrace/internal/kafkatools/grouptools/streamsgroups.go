@@ -34,11 +34,11 @@ func streamsGroupsOptions() *tool.Options {
 		tool.Option{Name: "to-offset", Kind: tool.Long, Label: "offset", Many: true, Help: "Reset to an offset."},
 		tool.Option{Name: "from-file", Kind: tool.Text, Label: "path to CSV file", Many: true, Help: "Reset to the offsets in a CSV file."},
 		tool.Option{Name: "to-datetime", Kind: tool.Text, Label: "datetime", Many: true, Help: "Reset to the first record of a time or later, as YYYY-MM-DDThh:mm:ss.sss."},
-		tool.Option{Name: "by-duration", Kind: tool.Text, Label: "duration", Help: "Reset to the first record within this duration " +
-			"before now, as PnDTnHnMnS."},
+		tool.Option{Name: "by-duration", Kind: tool.Text, Label: "duration",
+			Help: "Reset to the first record within this duration before now, as PnDTnHnMnS."},
 		tool.Option{Name: "to-current", Help: "Reset to the committed offset, or to the end if nothing is committed."},
-		tool.Option{Name: "shift-by", Kind: tool.Long, Label: "number-of-offsets", Help: "Shift the committed offset by this number, " +
-			"which may be negative."},
+		tool.Option{Name: "shift-by", Kind: tool.Long, Label: "number-of-offsets",
+			Help: "Shift the committed offset by this number, which may be negative."},
 	)
 }
 

@@ -35,25 +35,25 @@ func streamsResetOptions() *tool.Options {
 	return tool.NewOptions("Makes a Kafka Streams application reprocess its input: it resets the offsets of input topics and deletes "+
 		"the internal topics. Local state stores are kept; KafkaStreams#cleanUp() deletes them.",
 		tool.Option{Name: "application-id", Kind: tool.Text, Label: "id", Help: "REQUIRED: The application.id of the application."},
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "The bootstrap brokers. (default: " +
-			"localhost:9092)"},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to",
+			Help: "The bootstrap brokers. (default: localhost:9092)"},
 		tool.Option{Name: "command-config", Kind: tool.Text, Label: "file name", Help: "A client properties file."},
 		tool.Option{Name: "config-file", Kind: tool.Text, Label: "file name", Help: "The old name of --command-config."},
-		tool.Option{Name: "input-topics", Kind: tool.Text, Label: "list", Comma: true, Help: "Input topics, comma-separated: they are " +
-			"reset to the first offset unless another option says where to."},
-		tool.Option{Name: "intermediate-topics", Kind: tool.Text, Label: "list", Comma: true, Help: "Topics that the application both " +
-			"writes and reads, comma-separated: they are reset to their end. Deprecated."},
-		tool.Option{Name: "internal-topics", Kind: tool.Text, Label: "list", Comma: true, Help: "The internal topics to delete, " +
-			"comma-separated, of those that --dry-run shows; all unless it is given."},
+		tool.Option{Name: "input-topics", Kind: tool.Text, Label: "list", Comma: true,
+			Help: "Input topics, comma-separated: they are reset to the first offset unless another option says where to."},
+		tool.Option{Name: "intermediate-topics", Kind: tool.Text, Label: "list", Comma: true,
+			Help: "Topics that the application both writes and reads, comma-separated: they are reset to their end. Deprecated."},
+		tool.Option{Name: "internal-topics", Kind: tool.Text, Label: "list", Comma: true,
+			Help: "The internal topics to delete, comma-separated, of those that --dry-run shows; all unless it is given."},
 		tool.Option{Name: "to-offset", Kind: tool.Long, Help: "Reset to an offset."},
 		tool.Option{Name: "to-datetime", Kind: tool.Text, Help: "Reset to the first record of a time or later, as YYYY-MM-DDThh:mm:ss.sss."},
-		tool.Option{Name: "by-duration", Kind: tool.Text, Help: "Reset to the first record within this duration before now, as " +
-			"PnDTnHnMnS."},
+		tool.Option{Name: "by-duration", Kind: tool.Text,
+			Help: "Reset to the first record within this duration before now, as PnDTnHnMnS."},
 		tool.Option{Name: "to-earliest", Help: "Reset to the first offset."},
 		tool.Option{Name: "to-latest", Help: "Reset to the end."},
 		tool.Option{Name: "from-file", Kind: tool.Text, Help: "Reset to the offsets in a CSV file: topic,partition,offset."},
-		tool.Option{Name: "shift-by", Kind: tool.Long, Label: "number-of-offsets", Help: "Shift the committed offset by this number, " +
-			"which may be negative."},
+		tool.Option{Name: "shift-by", Kind: tool.Long, Label: "number-of-offsets",
+			Help: "Shift the committed offset by this number, which may be negative."},
 		tool.Option{Name: "force", Help: "Remove the members that the group still has, such as those that were stopped and have a long session timeout."},
 		tool.Option{Name: "dry-run", Help: "Only show what would be done."},
 	)

@@ -34,20 +34,20 @@ const consoleFormatterHelp = "How a record is printed, as key=value; may be repe
 // consoleOptions adds the options that both console consumers have to a tool's own.
 func consoleOptions(about string, own ...tool.Option) *tool.Options {
 	return tool.NewOptions(about, append(own,
-		tool.Option{Name: "consumer-property", Kind: tool.Text, Label: "consumer_prop", Many: true, Help: "(DEPRECATED) Use " +
-			"--command-property."},
+		tool.Option{Name: "consumer-property", Kind: tool.Text, Label: "consumer_prop", Many: true,
+			Help: "(DEPRECATED) Use --command-property."},
 		tool.Option{Name: "command-property", Kind: tool.Text, Label: "consumer_prop", Many: true, Help: "A property of the consumer, as key=value; may be repeated."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file", Help: "A file of properties of the consumer; " +
-			"--command-property overrides it."},
+		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file",
+			Help: "A file of properties of the consumer; --command-property overrides it."},
 		tool.Option{Name: "property", Kind: tool.Text, Label: "prop", Many: true, Help: "(DEPRECATED) Use --formatter-property."},
 		tool.Option{Name: "formatter-property", Kind: tool.Text, Label: "prop", Many: true, Help: consoleFormatterHelp},
-		tool.Option{Name: "formatter-config", Kind: tool.Text, Label: "config file", Help: "A file of formatter properties; " +
-			"--formatter-property overrides it."},
+		tool.Option{Name: "formatter-config", Kind: tool.Text, Label: "config file",
+			Help: "A file of formatter properties; --formatter-property overrides it."},
 		tool.Option{Name: "max-messages", Kind: tool.Integer, Label: "num_messages", Help: "Exit after this many records; without it, keep reading."},
 		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The bootstrap brokers."},
 		tool.Option{Name: "key-deserializer", Kind: tool.Text, Label: "deserializer for keys", Help: "The deserializer class of keys."},
-		tool.Option{Name: "value-deserializer", Kind: tool.Text, Label: "deserializer for values", Help: "The deserializer class of " +
-			"values."},
+		tool.Option{Name: "value-deserializer", Kind: tool.Text, Label: "deserializer for values",
+			Help: "The deserializer class of values."},
 		tool.Option{Name: "enable-systest-events", Help: "Print shutdown_complete at the end."},
 	)...)
 }
@@ -61,8 +61,8 @@ func consoleConsumerOptions() *tool.Options {
 		tool.Option{Name: "consumer.config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) Use --command-config."},
 		tool.Option{Name: "formatter", Kind: tool.Text, Label: "class", Fallback: defaultFormatterClass, Help: "The class that prints records: DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter; or for Kafka's own topics OffsetsMessageFormatter, GroupMetadataMessageFormatter, TransactionLogMessageFormatter."},
 		tool.Option{Name: "from-beginning", Help: "Begin at the earliest record rather than at the end, where the group has no offset yet."},
-		tool.Option{Name: "timeout-ms", Kind: tool.Long, Label: "timeout_ms", Help: "Exit when no record has arrived for this many " +
-			"milliseconds."},
+		tool.Option{Name: "timeout-ms", Kind: tool.Long, Label: "timeout_ms",
+			Help: "Exit when no record has arrived for this many milliseconds."},
 		tool.Option{Name: "skip-message-on-error", Help: "Skip a record that cannot be printed."},
 		tool.Option{Name: "isolation-level", Kind: tool.Text, Fallback: "read_uncommitted", Help: "read_committed leaves out records of transactions that are open or aborted."},
 		tool.Option{Name: "group", Kind: tool.Text, Label: "consumer group id", Help: "The consumer group to be a member of."},

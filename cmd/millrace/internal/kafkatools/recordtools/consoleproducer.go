@@ -30,8 +30,8 @@ const consoleReaderHelp = "How a line is read, as key=value; may be repeated: pa
 func consoleProducerOptions() *tool.Options {
 	return tool.NewOptions("Produces each line of stdin as a record.",
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "REQUIRED: The topic to send to."},
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The bootstrap brokers, " +
-			"as HOST1:PORT1,HOST2:PORT2."},
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to",
+			Help: "REQUIRED: The bootstrap brokers, as HOST1:PORT1,HOST2:PORT2."},
 		tool.Option{Name: "sync", Help: "Wait for each record before the next is sent."},
 		tool.Option{Name: "compression-codec", Kind: tool.Text, Label: "compression-codec", Optional: true, Help: "none, gzip, snappy, lz4 or zstd; gzip where no value is given."},
 		tool.Option{Name: "batch-size", Kind: tool.Integer, Label: "size", Fallback: "16384", Help: "batch.size of the producer, in bytes."},
@@ -43,22 +43,22 @@ func consoleProducerOptions() *tool.Options {
 		tool.Option{Name: "metadata-expiry-ms", Kind: tool.Long, Label: "metadata expiration interval", Fallback: "300000", Help: "metadata.max.age.ms of the producer."},
 		tool.Option{Name: "max-block-ms", Kind: tool.Long, Label: "max block on send", Fallback: "60000", Help: "max.block.ms of the producer."},
 		tool.Option{Name: "max-memory-bytes", Kind: tool.Long, Label: "total memory in bytes", Fallback: "33554432", Help: "buffer.memory of the producer."},
-		tool.Option{Name: "max-partition-memory-bytes", Kind: tool.Integer, Label: "memory in bytes per partition", Fallback: "16384", Help: "(DEPRECATED) Use " +
-			"--batch-size."},
-		tool.Option{Name: "line-reader", Kind: tool.Text, Label: "reader_class", Fallback: lineReaderClass, Help: "The class that " +
-			"reads lines; only Kafka's default is supported."},
-		tool.Option{Name: "socket-buffer-size", Kind: tool.Integer, Label: "size", Fallback: "102400", Help: "send.buffer.bytes of the " +
-			"producer; accepted and ignored."},
+		tool.Option{Name: "max-partition-memory-bytes", Kind: tool.Integer, Label: "memory in bytes per partition", Fallback: "16384",
+			Help: "(DEPRECATED) Use --batch-size."},
+		tool.Option{Name: "line-reader", Kind: tool.Text, Label: "reader_class", Fallback: lineReaderClass,
+			Help: "The class that reads lines; only Kafka's default is supported."},
+		tool.Option{Name: "socket-buffer-size", Kind: tool.Integer, Label: "size", Fallback: "102400",
+			Help: "send.buffer.bytes of the producer; accepted and ignored."},
 		tool.Option{Name: "property", Kind: tool.Text, Label: "prop", Many: true, Help: "(DEPRECATED) Use --reader-property."},
 		tool.Option{Name: "reader-property", Kind: tool.Text, Label: "prop", Many: true, Help: consoleReaderHelp},
-		tool.Option{Name: "reader-config", Kind: tool.Text, Label: "config file", Help: "A file of reader properties; " +
-			"--reader-property overrides it."},
-		tool.Option{Name: "producer-property", Kind: tool.Text, Label: "producer_prop", Many: true, Help: "(DEPRECATED) Use " +
-			"--command-property."},
+		tool.Option{Name: "reader-config", Kind: tool.Text, Label: "config file",
+			Help: "A file of reader properties; --reader-property overrides it."},
+		tool.Option{Name: "producer-property", Kind: tool.Text, Label: "producer_prop", Many: true,
+			Help: "(DEPRECATED) Use --command-property."},
 		tool.Option{Name: "command-property", Kind: tool.Text, Label: "producer_prop", Many: true, Help: "A property of the producer, as key=value; may be repeated."},
 		tool.Option{Name: "producer.config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) Use --command-config."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file", Help: "A file of properties of the producer; " +
-			"--command-property overrides it."},
+		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file",
+			Help: "A file of properties of the producer; --command-property overrides it."},
 	)
 }
 

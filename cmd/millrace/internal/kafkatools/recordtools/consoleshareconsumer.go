@@ -16,8 +16,8 @@ func consoleShareConsumerOptions() *tool.Options {
 		tool.Option{Name: "topic", Kind: tool.Text, Label: "topic", Help: "REQUIRED: The topic to consume from."},
 		tool.Option{Name: "consumer-config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) Use --command-config."},
 		tool.Option{Name: "formatter", Kind: tool.Text, Label: "class", Fallback: defaultFormatterClass, Help: "The class that prints records: DefaultMessageFormatter, LoggingMessageFormatter, NoOpMessageFormatter."},
-		tool.Option{Name: "timeout-ms", Kind: tool.Integer, Label: "timeout_ms", Help: "Exit when no record has arrived for this many " +
-			"milliseconds."},
+		tool.Option{Name: "timeout-ms", Kind: tool.Integer, Label: "timeout_ms",
+			Help: "Exit when no record has arrived for this many milliseconds."},
 		tool.Option{Name: "reject", Help: "Reject the records that are printed: the group does not deliver them again."},
 		tool.Option{Name: "release", Help: "Release the records that are printed: the group delivers them again."},
 		tool.Option{Name: "reject-message-on-error", Help: "Reject a record that cannot be printed, and continue."},

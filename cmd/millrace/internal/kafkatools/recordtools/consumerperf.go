@@ -26,8 +26,8 @@ func readingPerfOptions(about string, own ...tool.Option) *tool.Options {
 		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "REQUIRED: The bootstrap brokers."},
 		tool.Option{Name: "consumer.config", Kind: tool.Text, Label: "config file", Help: "(DEPRECATED) Use --command-config."},
 		tool.Option{Name: "print-metrics", Help: "Accepted and ignored: this client has no metrics to print."},
-		tool.Option{Name: "timeout", Kind: tool.Long, Label: "milliseconds", Fallback: "10000", Optional: true, Help: "Exit when no record " +
-			"has arrived for this many milliseconds."},
+		tool.Option{Name: "timeout", Kind: tool.Long, Label: "milliseconds", Fallback: "10000", Optional: true,
+			Help: "Exit when no record has arrived for this many milliseconds."},
 		tool.Option{Name: "messages", Kind: tool.Long, Label: "count", Help: "(DEPRECATED) Use --num-records."},
 		tool.Option{Name: "num-records", Kind: tool.Long, Label: "count", Help: "REQUIRED: How many records to consume."},
 		tool.Option{Name: "reporting-interval", Kind: tool.Long, Label: "interval_ms", Fallback: "5000", Help: "How often --show-detailed-stats prints."},
@@ -44,10 +44,10 @@ func consumerPerfOptions() *tool.Options {
 		tool.Option{Name: "fetch-size", Kind: tool.Integer, Label: "size", Fallback: "1048576", Help: "How much to fetch of a partition in a request at most."},
 		tool.Option{Name: "command-property", Kind: tool.Text, Label: "prop1=val1", Many: true, Help: "A property of the consumer, as key=value; may be repeated."},
 		tool.Option{Name: "from-latest", Help: "Begin at the end rather than at the earliest record, where the group has no offset yet."},
-		tool.Option{Name: "socket-buffer-size", Kind: tool.Integer, Label: "size", Fallback: "2097152", Help: "receive.buffer.bytes of " +
-			"the consumer; accepted and ignored."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file", Help: "A file of properties of the consumer; " +
-			"--command-property overrides it."},
+		tool.Option{Name: "socket-buffer-size", Kind: tool.Integer, Label: "size", Fallback: "2097152",
+			Help: "receive.buffer.bytes of the consumer; accepted and ignored."},
+		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file",
+			Help: "A file of properties of the consumer; --command-property overrides it."},
 		tool.Option{Name: "show-detailed-stats", Help: "Print statistics every --reporting-interval rather than at the end."},
 	)
 }

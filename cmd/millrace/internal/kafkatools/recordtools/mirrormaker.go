@@ -18,22 +18,22 @@ func mirrorMakerOptions() *tool.Options {
 	return tool.NewOptions("Mirrors topics from one cluster to another, as MirrorMaker 1 does.",
 		tool.Option{Name: "consumer.config", Kind: tool.Text, Label: "config file", Help: "REQUIRED: A file of properties of the consumer, with bootstrap.servers of the source and group.id."},
 		tool.Option{Name: "producer.config", Kind: tool.Text, Label: "config file", Help: "REQUIRED: A file of properties of the producer, with bootstrap.servers of the target."},
-		tool.Option{Name: "include", Kind: tool.Text, Label: "Java regex (String)", Help: "The topics to copy: a regular expression, " +
-			"or several, comma-separated."},
+		tool.Option{Name: "include", Kind: tool.Text, Label: "Java regex (String)",
+			Help: "The topics to copy: a regular expression, or several, comma-separated."},
 		tool.Option{Name: "whitelist", Kind: tool.Text, Label: "Java regex (String)", Help: "(DEPRECATED) Use --include."},
-		tool.Option{Name: "num.streams", Kind: tool.Integer, Label: "Number of threads", Fallback: "1", Help: "The number of consumers " +
-			"in this process."},
+		tool.Option{Name: "num.streams", Kind: tool.Integer, Label: "Number of threads", Fallback: "1",
+			Help: "The number of consumers in this process."},
 		tool.Option{Name: "offset.commit.interval.ms", Kind: tool.Integer, Label: "offset commit interval in millisecond", Fallback: "60000", Help: "How often offsets are committed."},
-		tool.Option{Name: "abort.on.send.failure", Kind: tool.Text, Label: "Stop the entire mirror maker when a send failure occurs", Fallback: "true", Help: "Whether to exit " +
-			"when a record cannot be written; if false, it is skipped."},
-		tool.Option{Name: "message.handler", Kind: tool.Text, Label: "A custom message handler", Help: "The comma-separated handlers " +
-			"that are applied to each record: rename, filter, header or route."},
-		tool.Option{Name: "message.handler.args", Kind: tool.Text, Label: "Arguments used by custom message handler", Help: "The arguments of " +
-			"the handlers, separated by semicolons."},
-		tool.Option{Name: "consumer.rebalance.listener", Kind: tool.Text, Label: "A custom rebalance listener", Help: "Not supported, " +
-			"because it needs a Java class."},
-		tool.Option{Name: "rebalance.listener.args", Kind: tool.Text, Label: "Arguments used by custom rebalance listener", Help: "Not supported, " +
-			"because it configures a Java class."},
+		tool.Option{Name: "abort.on.send.failure", Kind: tool.Text, Label: "Stop the entire mirror maker when a send failure occurs", Fallback: "true",
+			Help: "Whether to exit when a record cannot be written; if false, it is skipped."},
+		tool.Option{Name: "message.handler", Kind: tool.Text, Label: "A custom message handler",
+			Help: "The comma-separated handlers that are applied to each record: rename, filter, header or route."},
+		tool.Option{Name: "message.handler.args", Kind: tool.Text, Label: "Arguments used by custom message handler",
+			Help: "The arguments of the handlers, separated by semicolons."},
+		tool.Option{Name: "consumer.rebalance.listener", Kind: tool.Text, Label: "A custom rebalance listener",
+			Help: "Not supported, because it needs a Java class."},
+		tool.Option{Name: "rebalance.listener.args", Kind: tool.Text, Label: "Arguments used by custom rebalance listener",
+			Help: "Not supported, because it configures a Java class."},
 		tool.Option{Name: "new.consumer", Help: "Accepted and ignored."},
 	)
 }

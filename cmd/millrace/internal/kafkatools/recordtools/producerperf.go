@@ -38,14 +38,14 @@ var producerPerfArguments = []tool.Argument{
 	{Long: "producer.config", Value: "CONFIG-FILE", Help: "(DEPRECATED) Use --command-config."},
 	{Long: "command-config", Value: "CONFIG-FILE", Help: "A file of properties of the producer; --command-property overrides it."},
 	{Long: "print-metrics", Help: "Accepted and ignored: this client has no metrics to print."},
-	{Long: "transactional-id", Value: "TRANSACTIONAL-ID", Help: "Produce in transactions with this transactional id. With only " +
-		"--transaction-duration-ms, an id is generated."},
-	{Long: "transaction-duration-ms", Value: "TRANSACTION-DURATION", Help: "Produce in transactions, and commit each after this many " +
-		"milliseconds; 3000 by default."},
+	{Long: "transactional-id", Value: "TRANSACTIONAL-ID",
+		Help: "Produce in transactions with this transactional id. With only --transaction-duration-ms, an id is generated."},
+	{Long: "transaction-duration-ms", Value: "TRANSACTION-DURATION",
+		Help: "Produce in transactions, and commit each after this many milliseconds; 3000 by default."},
 	{Long: "warmup-records", Value: "WARMUP-RECORDS", Help: "How many of the first records to leave out of a second summary, that of the steady state."},
 	{Long: "reporting-interval", Value: "INTERVAL-MS", Help: "The interval between progress reports, in milliseconds; 5000 by default."},
-	{Long: "record-size", Value: "RECORD-SIZE", Help: "The size of each record in bytes. Give either this, --payload-file or " +
-		"--payload-monotonic."},
+	{Long: "record-size", Value: "RECORD-SIZE",
+		Help: "The size of each record in bytes. Give either this, --payload-file or --payload-monotonic."},
 	{Long: "payload-file", Value: "PAYLOAD-FILE", Help: "A file of payloads, from which one is chosen at random for each record."},
 	{Long: "payload-monotonic", Help: "Use increasing integers from 0 as payloads."},
 }

@@ -20,10 +20,10 @@ func shareConsumerPerfOptions() *tool.Options {
 		tool.Option{Name: "group", Kind: tool.Text, Label: "gid", Fallback: "perf-share-consumer", Help: "The share group."},
 		tool.Option{Name: "fetch-size", Kind: tool.Integer, Label: "size", Fallback: "1048576", Help: "How much to fetch in a request at most."},
 		tool.Option{Name: "command-property", Kind: tool.Text, Label: "prop1=val1", Many: true, Help: "A property of the consumers, as key=value; may be repeated."},
-		tool.Option{Name: "socket-buffer-size", Kind: tool.Integer, Label: "size", Fallback: "2097152", Help: "receive.buffer.bytes of " +
-			"the consumers; accepted and ignored."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file", Help: "A file of properties of the consumers; " +
-			"--command-property overrides it."},
+		tool.Option{Name: "socket-buffer-size", Kind: tool.Integer, Label: "size", Fallback: "2097152",
+			Help: "receive.buffer.bytes of the consumers; accepted and ignored."},
+		tool.Option{Name: "command-config", Kind: tool.Text, Label: "config file",
+			Help: "A file of properties of the consumers; --command-property overrides it."},
 		tool.Option{Name: "show-detailed-stats", Help: "Print statistics every --reporting-interval as well."},
 		tool.Option{Name: "threads", Kind: tool.Integer, Label: "count", Fallback: "1", Help: "How many consumers share the records."},
 		tool.Option{Name: "show-consumer-stats", Help: "Print the statistics of each consumer as well."},
