@@ -106,7 +106,7 @@ func (r *making) consumer(topics pattern, more ...kgo.Opt) (*kgo.Client, error) 
 	}
 	made, err := transport.NewClient(slices.Concat(r.Source, more, client.ByPattern(topics.java))...)
 	if err == nil { // Follow ends when the client is closed
-		client.Follow(made, topics.java, func(err error) { r.log.Warn("cannot match the included topics", "error", err) })
+		client.Follow(made, topics.java, func(err error) { r.log.Warn("cannot list the topics that match --include", "error", err) })
 	}
 	return made, err
 }
@@ -204,7 +204,7 @@ func (r *making) written(rec *kgo.Record, err error) {
 	case err == nil || r.failed.Load():
 	case r.Drop:
 		r.dropped.Add(1)
-		r.log.Error("a record was left out", "topic", rec.Topic, "error", err)
+		r.log.Error("skipping a record that could not be mirrored", "topic", rec.Topic, "error", err)
 	default:
 		r.fail(fmt.Errorf("writing to the topic %s: %w", rec.Topic, err))
 	}

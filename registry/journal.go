@@ -152,7 +152,7 @@ func (j *journal) read(ctx context.Context) {
 				j.log.Error("the topic of the registry was deleted, and the schemas are only in memory; keep the registry running, "+
 					"and it writes them back when the topic is created again with cleanup.policy=compact", "topic", n.Topic)
 			case n.Kind == live.Failing && !kerr.IsRetriable(n.Err):
-				j.log.Warn("the topic of the registry cannot be read now", "topic", n.Topic, "err", n.Err)
+				j.log.Warn("cannot read the schemas topic; will retry", "topic", n.Topic, "err", n.Err)
 			}
 		}
 		if polled.Fetches.NumRecords() > 0 {
@@ -172,7 +172,7 @@ func (j *journal) apply(records []*kgo.Record) {
 		err := j.machine.Apply(r)
 		j.noteKey(r, errors.Is(err, state.ErrFenced))
 		if err != nil {
-			j.log.Warn("a record of the registry is passed over", "offset", record.Offset, "err", err)
+			j.log.Warn("skipping an invalid record of the schemas topic", "offset", record.Offset, "err", err)
 			if r.Leader.Instance == j.mine {
 				j.refused[record.Offset] = err
 			}
@@ -364,7 +364,8 @@ func (j *journal) repairBatch(ctx context.Context, term state.Leader) (repaired 
 func (j *journal) repairFitting(ctx context.Context, records []state.Record) error {
 	for _, r := range records {
 		if err := j.append(ctx, []state.Record{r}); errors.Is(err, kerr.MessageTooLarge) {
-			j.log.Error("a late record of a former leader cannot be repaired, so compaction may keep it", "key", string(r.Key), "err", err)
+			j.log.Error("cannot overwrite a stale record that a former registry leader wrote to the schemas topic, so compaction may "+
+				"keep it", "key", string(r.Key), "err", err)
 		} else if err != nil {
 			return err
 		}

@@ -282,8 +282,10 @@ func (i *instance) restoring(topic string, id taskID, p *placement, ended bool) 
 	if now := time.Now(); !p.tells(now, ended) {
 		return
 	} else if ended {
-		i.config.log().Info("streams: read a store back", "topic", r.Topic, "partition", r.Partition, "records", r.Total, "took", now.Sub(p.began).Round(time.Millisecond))
+		i.config.log().Info("streams: restored a state store",
+			"topic", r.Topic, "partition", r.Partition, "records", r.Total, "took", now.Sub(p.began).Round(time.Millisecond))
 	} else {
-		i.config.log().Info("streams: reading a store back", "topic", r.Topic, "partition", r.Partition, "done", r.Done, "total", r.Total, "share", fmt.Sprintf("%d%%", 100*r.Done/max(r.Total, 1)))
+		i.config.log().Info("streams: restoring a state store",
+			"topic", r.Topic, "partition", r.Partition, "done", r.Done, "total", r.Total, "share", fmt.Sprintf("%d%%", 100*r.Done/max(r.Total, 1)))
 	}
 }

@@ -216,7 +216,10 @@ func (c *clients) byPattern(connector, regex string, opts []kgo.Opt) (*kgo.Clien
 	}
 	made, err := transport.NewClient(slices.Concat([]kgo.Opt{kgo.MetadataMaxAge(patternInterval)}, opts, client.ByPattern(pattern))...)
 	if err == nil { // Follow ends when the client is closed
-		client.Follow(made, pattern, func(err error) { c.w.log.Warn("cannot match topics.regex", "connector", connector, "err", err) })
+		client.Follow(made, pattern, func(err error) {
+			c.w.log.Warn("cannot list the topics that match topics.regex",
+				"connector", connector, "err", err)
+		})
 	}
 	return made, err
 }

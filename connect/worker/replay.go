@@ -213,7 +213,7 @@ func (r *replay) commit(ctx context.Context, partition int32, next int64) error 
 	offsets := kadm.Offsets{}
 	offsets.AddOffset(r.queue, partition, next, -1)
 	if err := r.admin.CommitAllOffsets(ctx, r.group(), offsets); err != nil {
-		return fmt.Errorf("noting in the group %s how far the replay came: %w", r.group(), err)
+		return fmt.Errorf("committing the replay's offsets in the group %s: %w", r.group(), err)
 	}
 	return nil
 }

@@ -166,10 +166,10 @@ func (t *Topics) read(ctx context.Context) {
 		polled := t.reader.Poll(ctx, 0)
 		for _, n := range polled.Notices {
 			if n.Kind == live.Replaced {
-				t.log.Error("a topic that workers share was deleted and created again, and its contents are lost; "+
-					"save the configurations and offsets of the connectors, and restart the workers", "topic", n.Topic)
+				t.log.Error("an internal topic of Connect was deleted and created again, and its contents are lost; save the "+
+					"configurations and offsets of the connectors, and restart the workers", "topic", n.Topic)
 			} else if n.Kind == live.Failing {
-				t.log.Warn("reading a topic that workers share fails, and is tried again", "topic", n.Topic, "partition", n.Partition, "err", n.Err)
+				t.log.Warn("cannot read an internal topic of Connect; will retry", "topic", n.Topic, "partition", n.Partition, "err", n.Err)
 			}
 		}
 		polled.Fetches.EachPartition(func(f kgo.FetchTopicPartition) {

@@ -16,7 +16,7 @@ import (
 // Some requests cannot be sent for validation only. A dry run of these asks which operations the client is authorized for (KIP-430).
 
 // ErrUnknown says that the cluster does not report a right.
-var ErrUnknown = errors.New("the cluster does not report the rights of its clients")
+var ErrUnknown = errors.New("the cluster does not report authorized operations")
 
 // Among returns the refusal unless a response's authorized operations include one of some.
 func Among(authorized int32, refusal *kerr.Error, anyOf ...kmsg.ACLOperation) error {

@@ -52,10 +52,10 @@ const (
 )
 
 func configsOptions() *tool.Options {
-	return tool.NewOptions("This tool helps to manipulate and describe entity config for a topic, client, user, broker, ip, client-metrics or group",
-		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "The brokers to ask first."},
-		tool.Option{Name: "bootstrap-controller", Kind: tool.Text, Label: "controller to connect to", Help: "The controllers to ask."},
-		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A file of properties for the client."},
+	return tool.NewOptions("Describes and alters dynamic configs, client quotas, SCRAM credentials and log levels.",
+		tool.Option{Name: "bootstrap-server", Kind: tool.Text, Label: "server to connect to", Help: "The bootstrap brokers."},
+		tool.Option{Name: "bootstrap-controller", Kind: tool.Text, Label: "controller to connect to", Help: "The bootstrap controllers."},
+		tool.Option{Name: "command-config", Kind: tool.Text, Label: "command config property file", Help: "A client properties file."},
 		tool.Option{Name: "alter", Help: "Alter the configs of an entity."},
 		tool.Option{Name: "describe", Help: "List the configs of an entity."},
 		tool.Option{Name: "all", Help: "List static and default configs too."},
@@ -72,7 +72,8 @@ func configsOptions() *tool.Options {
 		tool.Option{Name: "user-defaults", Help: "The defaults of all users."},
 		tool.Option{Name: "broker", Kind: tool.Text, Help: "The broker's id."},
 		tool.Option{Name: "broker-defaults", Help: "The defaults of all brokers."},
-		tool.Option{Name: "broker-logger", Kind: tool.Text, Help: "The id of the broker that has the loggers."},
+		tool.Option{Name: "broker-logger", Kind: tool.Text,
+			Help: "The id of the node whose log level is described or altered. Its only logger is root."},
 		tool.Option{Name: "ip", Kind: tool.Text, Help: "The IP address."},
 		tool.Option{Name: "ip-defaults", Help: "The defaults of all IPs."},
 		tool.Option{Name: "client-metrics", Kind: tool.Text, Help: "The name of a subscription to client metrics."},

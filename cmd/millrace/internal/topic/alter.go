@@ -66,7 +66,7 @@ leaders, and refuses to go below min.insync.replicas. balance.bytes.per.second t
 		case !more && shape.replicas == 0 && len(configs) == 0 && len(unset) == 0:
 			return command.Usagef("nothing to alter: say --partitions, --replication-factor, --config or --delete-config")
 		case assignment != nil && !more:
-			return command.Usagef("--assignment says where new partitions go; say how many there are to be with --partitions")
+			return command.Usagef("--assignment needs the new number of partitions in --partitions")
 		}
 		cl, err := c.Open(cmd, nil)
 		if err != nil {

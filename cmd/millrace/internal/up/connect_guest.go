@@ -161,7 +161,7 @@ func (d *door) wakeConnect(options []kgo.Opt, log command.Logger) {
 		return
 	}
 	if _, err := d.enter(ctx); err != nil {
-		log.Error("the connectors do not start", "err", err)
+		log.Error("the Connect worker failed to start", "err", err)
 		d.reportFailedStart(options, log)
 		return
 	}

@@ -18,7 +18,7 @@ import (
 )
 
 func consumerGroupsOptions() *tool.Options {
-	return groupOptions("This tool helps to list all consumer groups, describe a consumer group, delete consumer group info, or reset consumer group offsets.",
+	return groupOptions("Lists, describes and deletes consumer groups, and resets their offsets.",
 		tool.Option{Name: "timeout", Kind: tool.Long, Label: "timeout (ms)", Fallback: "5000", Help: "How long each request may take, in milliseconds."},
 		tool.Option{Name: "group", Kind: tool.Text, Label: "consumer group", Many: true, Help: "The consumer group; may be repeated."},
 		tool.Option{Name: "all-groups", Help: "All consumer groups."},
@@ -29,16 +29,19 @@ func consumerGroupsOptions() *tool.Options {
 		tool.Option{Name: "offsets", Help: "With --describe, show every partition of the group with its offset and lag; this is the default."},
 		tool.Option{Name: "members", Help: "With --describe, show the members of the group."},
 		tool.Option{Name: "verbose", Help: "With --describe, show more: leader epochs, assignments, group epochs."},
-		tool.Option{Name: "delete-offsets", Help: "Delete the offsets that a group has committed of topics."},
+		tool.Option{Name: "delete-offsets", Help: "Delete a group's committed offsets for some topics."},
 		tool.Option{Name: "reset-offsets", Help: "Reset the offsets of groups that are empty: to plan it (--dry-run, the default), to do it (--execute), or to print the plan as CSV (--export). It takes one of --to-datetime, --by-duration, --to-earliest, --to-latest, --shift-by, --from-file, --to-current, --to-offset, and one of --all-topics, --topic unless it is --from-file."},
 		tool.Option{Name: "export", Help: "Print the plan of --reset-offsets as CSV."},
 		tool.Option{Name: "to-offset", Kind: tool.Long, Label: "offset", Many: true, Help: "Reset to an offset."},
 		tool.Option{Name: "from-file", Kind: tool.Text, Label: "path to CSV file", Many: true, Help: "Reset to the offsets in a CSV file."},
 		tool.Option{Name: "to-datetime", Kind: tool.Text, Label: "datetime", Many: true, Help: "Reset to the first record of a time or later, as YYYY-MM-DDTHH:mm:SS.sss."},
-		tool.Option{Name: "by-duration", Kind: tool.Text, Label: "duration", Help: "Reset to the first record of so long ago, as PnDTnHnMnS."},
+		tool.Option{Name: "by-duration", Kind: tool.Text, Label: "duration",
+			Help: "Reset to the first record within this duration before now, as PnDTnHnMnS."},
 		tool.Option{Name: "to-current", Help: "Reset to the committed offset, or to the end if nothing is committed."},
-		tool.Option{Name: "shift-by", Kind: tool.Long, Label: "number-of-offsets", Help: "Reset to so many offsets after the committed one, or before it when negative."},
-		tool.Option{Name: "validate-regex", Kind: tool.Text, Label: "regex", Help: "See whether a regular expression is one that brokers take as a subscription (RE2)."},
+		tool.Option{Name: "shift-by", Kind: tool.Long, Label: "number-of-offsets",
+			Help: "Shift the committed offset by this number, which may be negative."},
+		tool.Option{Name: "validate-regex", Kind: tool.Text, Label: "regex",
+			Help: "Validate a regular expression (RE2) for a subscription."},
 	)
 }
 
