@@ -184,7 +184,10 @@ func TestRecordsThatWereDeletedBeforeTheirCopyAreCounted(t *testing.T) {
 		must(s.admin.DeleteRecords(s.ctx, kadm.Offsets{c.Name: {0: {Topic: c.Name, At: -1}}}))
 		if c.Role != copyrules.Repartition {
 			missed++
+			continue
 		}
+		processed := kadm.Offsets{c.Name: {0: {Topic: c.Name, At: 1, LeaderEpoch: -1}}}
+		testrun.Await(t, time.Minute, "the commit", func() bool { return s.admin.CommitAllOffsets(s.ctx, "app", processed) == nil })
 	}
 	same(t, s.once().Missed, missed)
 }

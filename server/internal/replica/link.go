@@ -171,11 +171,16 @@ func (k *link) Fetch(ctx context.Context, node int32, number, lane int, request 
 
 // widen lets one partition fill a response, because it gets only one response in each round trip to a distant source. The partitions
 // take turns at being first. With a rate limit, a partition's share grows only to what the limit allows in a quarter of a second.
+// It does not grow beyond aheadMax, where a pause after each response must slow the partition down.
 func (k *link) widen(request *wire.FetchRequest) {
-	share := int32(min(int64(request.MaxBytes), k.throttle.Rate()/4))
+	share := min(int64(request.MaxBytes), k.throttle.Rate()/4)
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	for _, t := range request.Topics {
-		for i := range t.Partitions {
-			t.Partitions[i].PartitionMaxBytes = max(t.Partitions[i].PartitionMaxBytes, share)
+		for i, p := range t.Partitions {
+			if a := k.attached[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p.Partition}]; a != nil {
+				t.Partitions[i].PartitionMaxBytes = int32(max(int64(p.PartitionMaxBytes), min(share, aheadMax-a.lastAhead.Load())))
+			}
 		}
 	}
 }

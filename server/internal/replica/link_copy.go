@@ -24,6 +24,8 @@ type attachment struct {
 	// ahead counts the bytes since the log ended at aheadOf, which the high watermark has not reached. Both are guarded by writing.
 	ahead   int
 	aheadOf int64
+	// lastAhead is ahead for the fetcher, which does not hold writing.
+	lastAhead atomic.Int64
 }
 
 func (a *attachment) Position() fetcher.Position { return fetcher.Position{End: a.offset.Load()} }
@@ -172,6 +174,7 @@ func (a *attachment) runsAhead(bytes int) bool {
 		a.aheadOf, a.ahead = p.log.EndOffset(), 0
 	}
 	a.ahead += bytes
+	a.lastAhead.Store(int64(a.ahead))
 	return a.ahead > aheadMax && !p.currentRole().short(p.topic.settings.Load()) // else the watermark stands still, and copying goes on
 }
 

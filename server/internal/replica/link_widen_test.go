@@ -4,11 +4,12 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 func TestOneLinkedPartitionMayFillAResponse(t *testing.T) {
 	for rate, want := range map[int64]int32{NoRate: 10 << 20, 16 << 20: 4 << 20, 1000: 1 << 20} {
-		var k link
+		k := link{attached: map[kafka.TopicIDPartition]*attachment{{}: {}}}
 		k.throttle.SetRate(rate)
 		partitions := []wire.FetchRequestPartitions{{PartitionMaxBytes: 1 << 20}}
 		k.widen(&wire.FetchRequest{MaxBytes: 10 << 20, Topics: []wire.FetchRequestTopics{{Partitions: partitions}}})
