@@ -171,9 +171,11 @@ func (l *Link) returns(ctx context.Context, topics localTopics, named bool) (all
 		}
 		all = append(all, r)
 	}
+	shared, done := l.concurrent()
+	defer done()
 	return parallel.Map(ctx, all, parallel.Requests, func(ctx context.Context, r Return) (_ Return, err error) {
 		if !r.Swap {
-			err = l.countLost(ctx, &r, source.topics[r.Topic], source)
+			err = shared.countLost(ctx, &r, source.topics[r.Topic], source)
 		}
 		return r, err
 	})

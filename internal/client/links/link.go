@@ -57,6 +57,7 @@ type Link struct {
 	// IgnoreGroups lets Back proceed in standby mode although the standby lacks the offsets of groups.
 	IgnoreGroups bool
 	client       *kgo.Client
+	connections  *connections // nil unless the link is from concurrent
 }
 
 func (l *Link) paused() bool { return config.IsTrue(l.Settings[kafka.LinkPaused]) }

@@ -243,7 +243,7 @@ func (l *Link) lookAtOffsets(ctx context.Context, topic string) (*sourceView, er
 }
 
 func (l *Link) view(ctx context.Context, question wire.DescribeConfigsRequestLink) (*sourceView, error) {
-	r, err := l.ask(ctx, l.client, question)
+	r, err := l.ask(ctx, l.relay(), question)
 	if err != nil {
 		return nil, err
 	}
@@ -309,7 +309,7 @@ const readsAtOnce = 64
 // readSource returns a result for each read.
 func (l *Link) readSource(ctx context.Context, reads ...wire.DescribeConfigsRequestReads) (all []wire.DescribeConfigsResponseReadResults, _ error) {
 	for reads := range slices.Chunk(reads, readsAtOnce) {
-		r, err := l.ask(ctx, l.client, wire.DescribeConfigsRequestLink{Reads: reads})
+		r, err := l.ask(ctx, l.relay(), wire.DescribeConfigsRequestLink{Reads: reads})
 		if err != nil {
 			return nil, err
 		}

@@ -101,9 +101,11 @@ func (l *Link) judgeUnknownSchemas(ctx context.Context, copies, own localTopics,
 	for _, t := range own {
 		ownSubjects[t.name+"-key"], ownSubjects[t.name+"-value"] = true, true
 	}
+	shared, done := l.concurrent()
+	defer done()
 	samples := make([]schemalog.IDs, len(copies))
 	parallel.Do(len(copies), verifiedAtOnce, func(i int) {
-		samples[i], _, _ = l.findIDs(ctx, copies[i].name, 0, new(int)) // a sample that fails has no ids
+		samples[i], _, _ = shared.findIDs(ctx, copies[i].name, 0, new(int)) // a sample that fails has no ids
 	})
 	for i, t := range copies {
 		for _, id := range slices.Sorted(maps.Keys(samples[i])) {

@@ -70,7 +70,9 @@ func (l *Link) Verify(ctx context.Context, names []string, each func(Verified),
 	}
 	defer stored.Close()
 	var failures []error
-	run := &verification{Link: l, stored: stored, progress: progress, readers: make(chan struct{}, verifiedAtOnce)}
+	shared, done := l.concurrent()
+	defer done()
+	run := &verification{Link: shared, stored: stored, progress: progress, readers: make(chan struct{}, verifiedAtOnce)}
 	err = parallel.Ahead(ctx, topics, parallel.Requests, run.topic, func(t localTopic, v Verified, err error) error {
 		run.mu.Lock()
 		defer run.mu.Unlock()
