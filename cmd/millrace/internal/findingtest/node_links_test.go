@@ -73,6 +73,7 @@ func init() {
 			s.cluster.CreateTopic("old-schemas", 1, "cleanup.policy", "compact")
 			s.linkOrders()
 			s.seeSaying("link/eu", "may belong to a schema registry")
+			s.follow("link status eu")
 			s.byHand("resolve it", func() {
 				s.millrace("topic", "delete", "old-schemas", "--yes")
 				s.millrace("link", "verify", "eu")
