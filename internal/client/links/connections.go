@@ -6,6 +6,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // connections gives each concurrent request a client of its own. A broker handles the requests of a connection one after the other,
@@ -35,7 +37,7 @@ func (c *connections) take() (*kgo.Client, error) {
 	defer c.mu.Unlock()
 	last := len(c.idle) - 1
 	if last < 0 {
-		return kgo.NewClient(c.first.Opts()...)
+		return transport.NewClient(c.first.Opts()...)
 	}
 	client := c.idle[last]
 	c.idle = c.idle[:last]
