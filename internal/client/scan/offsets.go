@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -64,12 +65,14 @@ type Range struct {
 
 // Ranges returns what the partitions have now.
 func (t *Topic) Ranges(ctx context.Context, partitions []int32) ([]Range, error) {
-	starts, err := t.Offsets(ctx, partitions, Earliest)
-	if err != nil {
-		return nil, err
-	}
+	var starts map[int32]int64
+	var startsErr error
+	var listing sync.WaitGroup
+	twin := *t // a retry changes Detail
+	listing.Go(func() { starts, startsErr = twin.Offsets(ctx, partitions, Earliest) })
 	ends, err := t.Offsets(ctx, partitions, Latest)
-	if err != nil {
+	listing.Wait()
+	if err := cmp.Or(startsErr, err); err != nil {
 		return nil, err
 	}
 	ranges := make([]Range, len(partitions))

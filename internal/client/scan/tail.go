@@ -39,6 +39,8 @@ type Tail struct {
 	ID kadm.TopicID
 	// Deleted is called with offsets that were deleted before they were read. It may be nil.
 	Deleted func(Range)
+	// Leaders is a recent description of the topic, which saves Read a round trip. It may be zero.
+	Leaders kadm.TopicDetail
 
 	read map[int32]*cursor // where ReadNew continues
 }
@@ -102,6 +104,10 @@ func (t *Tail) describe(ctx context.Context) (*Topic, error) {
 	if err != nil {
 		return nil, err
 	}
+	return t.topicOf(detail)
+}
+
+func (t *Tail) topicOf(detail kadm.TopicDetail) (*Topic, error) {
 	if positions.Differ(t.ID, detail.ID) {
 		return nil, &Missing{Topic: t.Topic, Deleted: true}
 	}
@@ -112,7 +118,7 @@ func (t *Tail) describe(ctx context.Context) (*Topic, error) {
 // Read calls each for the parts of the ranges, those of one partition in order. If it returns nil, each has got every record that
 // the ranges still had, or has returned ErrSkipPartition. Any other error of each ends the reading.
 func (t *Tail) Read(ctx context.Context, ranges []Range, each func(Part) error) error {
-	return t.run(ctx, cursorsOf(ranges), each)
+	return t.run(ctx, t.Leaders, cursorsOf(ranges), each)
 }
 
 // ReadNew calls each for the records from the end of the last call, or from the start, up to the present end. If the topic was replaced
@@ -155,7 +161,7 @@ func (t *Tail) readNew(ctx context.Context, each func(*kgo.Record)) error {
 		}
 		t.read[now.Partition] = cursors[i]
 	}
-	return t.run(ctx, cursors, func(p Part) error {
+	return t.run(ctx, topic.Detail, cursors, func(p Part) error {
 		for _, r := range p.Records {
 			each(r)
 		}
@@ -164,8 +170,11 @@ func (t *Tail) readNew(ctx context.Context, each func(*kgo.Record)) error {
 }
 
 // run moves the cursors to their ends.
-func (t *Tail) run(ctx context.Context, cursors []*cursor, each func(Part) error) error {
+func (t *Tail) run(ctx context.Context, leaders kadm.TopicDetail, cursors []*cursor, each func(Part) error) error {
 	r := reading{Tail: t, open: cursors, each: each}
+	if len(leaders.Partitions) > 0 {
+		r.topic, _ = t.topicOf(leaders) // after an error, the first round describes the topic
+	}
 	var verdict verdict
 	var cause error // of the wait
 	for backoff := retry.Between(idlePause, time.Second); r.unfinished(); {
