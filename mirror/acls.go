@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -177,22 +178,69 @@ func (f Flow) whyUnsafe(w copyrules.Withheld) string {
 	return fmt.Sprintf("it restricts %q, which only %s has", access.RuleOf(w.Because), f.Target)
 }
 
-// alterACLs sends one request for each change, so that it stops at the first failure.
-func (s *session) alterACLs(ctx context.Context, topic string, due []reconcile.Difference) (err error) {
-	changes := aclChanges(topic, due)
-	slices.SortStableFunc(changes, func(a, b copyrules.ACLChange) int { return a.Rank() - b.Rank() })
-	for _, change := range changes {
-		rule, done := access.RuleOf(change.Entry), "added an ACL"
-		if change.Remove {
-			done = "removed an ACL"
-			_, err = access.RemoveRules(ctx, s.target.client, []access.Rule{rule})
-		} else {
-			err = access.AddRules(ctx, s.target.client, []access.Rule{rule})
-		}
-		if err != nil {
+// alterACLs sends the changes of one rank in one request. After a failure it sends none of a later rank.
+func (s *session) alterACLs(ctx context.Context, topic string, due []reconcile.Difference) error {
+	byRank := map[int][]copyrules.ACLChange{}
+	for _, change := range aclChanges(topic, due) {
+		byRank[change.Rank()] = append(byRank[change.Rank()], change)
+	}
+	for _, rank := range slices.Sorted(maps.Keys(byRank)) {
+		if err := s.changeACLs(ctx, byRank[rank]); err != nil {
 			return fmt.Errorf("writing ACLs to %s: %w", s.Target, err)
 		}
-		s.log.Warn(done, "in", s.Target, "acl", rule.String())
 	}
 	return nil
+}
+
+// changeACLs writes changes that are all additions, or all removals.
+func (s *session) changeACLs(ctx context.Context, changes []copyrules.ACLChange) (err error) {
+	var rules []access.Rule
+	for _, change := range changes {
+		rules = append(rules, access.RuleOf(change.Entry))
+	}
+	done := "added an ACL"
+	if changes[0].Remove {
+		done = "removed an ACL"
+		rules, err = access.RemoveRules(ctx, s.target.client, rules)
+	} else if err := access.AddRules(ctx, s.target.client, rules); err != nil {
+		return err
+	}
+	for _, rule := range rules {
+		s.log.Warn(done, "in", s.Target, "acl", rule.String())
+	}
+	return err
+}
+
+// witnesses tell a revoked ACL from one that a cluster has lost with its disks. See reconcile.Settings.Witness.
+type witnesses struct {
+	exist    map[string]bool   // the ids of all topics
+	own      string            // the id of one of the mirror's topics, which users do not delete
+	named    map[string]string // the ids by the topics' names in the target
+	fallback string
+}
+
+func (s *session) witnesses(ctx context.Context, e *endpoint) (*witnesses, error) {
+	u, err := e.list(ctx)
+	if err != nil {
+		return nil, err
+	}
+	w := &witnesses{exist: map[string]bool{}, named: map[string]string{}}
+	w.own = cmp.Or(idText(u.topics[settingsLedger].ID), idText(u.topics[s.policy.offsetSyncs(s.Target)].ID))
+	for _, t := range u.topics.Sorted() {
+		name, id := t.Topic, idText(t.ID)
+		if e == s.source {
+			name = s.remote(name)
+		}
+		w.exist[id], w.named[name], w.fallback = true, id, cmp.Or(w.fallback, id)
+	}
+	return w, nil
+}
+
+// confirm returns the stored entry of a topic's ACLs with a present witness. If its witness is gone, the next look counts as the first.
+func (w *witnesses) confirm(entry reconcile.Settings, topic string) reconcile.Settings {
+	if entry.Witness != "" && !w.exist[entry.Witness] {
+		entry = reconcile.Settings{}
+	}
+	entry.Witness = cmp.Or(w.own, w.named[topic], entry.Witness, w.fallback)
+	return entry
 }

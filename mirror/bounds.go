@@ -13,7 +13,10 @@ func bounds(ctx context.Context, admin *kadm.Client, topics ...string) (starts, 
 	if len(topics) == 0 { // which kadm takes for all
 		return nil, nil, nil
 	}
-	starts, err1 := admin.ListStartOffsets(ctx, topics...)
-	ends, err2 := admin.ListCommittedOffsets(ctx, topics...)
+	var err1, err2 error
+	concurrently(
+		func() { starts, err1 = admin.ListStartOffsets(ctx, topics...) },
+		func() { ends, err2 = admin.ListCommittedOffsets(ctx, topics...) },
+	)
 	return starts, ends, errors.Join(err1, err2, starts.Error(), ends.Error())
 }

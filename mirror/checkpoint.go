@@ -97,7 +97,7 @@ func (k *Connectors) openCheckpoints(ctx context.Context, c connect.Config, t *c
 		return nil, err
 	}
 	task := &checkpointer{translation: of, groups: s.groupSync(of, s.String()), t: t, figures: &k.figures}
-	task.groups.groups = groups
+	task.groups.groups, task.groups.task = groups, int32(t.Task)
 	if err := task.restore(ctx); err != nil {
 		s.Close()
 		return nil, connect.Retry(err)

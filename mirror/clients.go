@@ -24,6 +24,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/client/unpack"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // session is a flow with clients of both its clusters. Connectors, provenance mode and the commands all work through one.
@@ -121,7 +122,7 @@ const adminCacheAge = 10 * time.Millisecond
 func newEndpoint(alias string, options func(role string) ([]kgo.Opt, error)) (_ *endpoint, err error) {
 	e := &endpoint{alias: alias, options: options}
 	onDemand := kgo.MetadataMaxAge(time.Hour) // these clients follow no topic in the background
-	if e.client, err = e.open("admin", onDemand, kgo.MetadataMinAge(adminCacheAge)); err != nil {
+	if e.client, err = e.open("admin", onDemand, kgo.MetadataMinAge(adminCacheAge), kgo.FetchMaxPartitionBytes(4<<20)); err != nil {
 		return nil, err
 	}
 	if e.sampler, err = e.open("admin", onDemand, kgo.FetchMaxPartitionBytes(1<<10)); err != nil {
@@ -221,9 +222,14 @@ func (client Client) options(c connect.Config, side, role string) ([]kgo.Opt, er
 // maxRequestBytes is so high that a topic's max.message.bytes decides, as in a Connect worker.
 const maxRequestBytes = 64 << 20
 
+// partitionFetchBytes lets one partition fill a long line, which is idle for a round trip between two fetches. fetch.max.bytes still
+// bounds the response.
+const partitionFetchBytes = 24 << 20
+
 // What the clients of a mirror have beside Kafka's defaults.
 var (
-	consumerDefaults = kafka.Properties{"auto.offset.reset": "earliest", "allow.auto.create.topics": "false", unpack.Key: "1073741824"} // all batches are copied
+	consumerDefaults = kafka.Properties{"auto.offset.reset": "earliest", "allow.auto.create.topics": "false", unpack.Key: "1073741824", // all batches are copied
+		"max.partition.fetch.bytes": strconv.Itoa(partitionFetchBytes)}
 	producerDefaults = kafka.Properties{"compression.type": "snappy", "delivery.timeout.ms": "2147483647",
 		"max.request.size": strconv.Itoa(maxRequestBytes), "buffer.memory": strconv.Itoa(maxRequestBytes)}
 )
@@ -257,4 +263,9 @@ func (client Client) translate(props kafka.Properties, role string) ([]kgo.Opt, 
 		return nil, fmt.Errorf("%s: %w", role, err)
 	}
 	return append(opts, own...), nil
+}
+
+// concurrently runs independent steps at once, so that their round trips overlap.
+func concurrently(steps ...func()) {
+	parallel.Do(len(steps), len(steps), func(i int) { steps[i]() })
 }

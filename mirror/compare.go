@@ -19,6 +19,7 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/access"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
 )
 
@@ -42,6 +43,8 @@ type Mismatch struct {
 	Text           string
 	// Blocks is false for a note: a difference that Promote removes, that may be intended, or a comparison that is not permitted.
 	Blocks bool
+	// Unknown says that something could not be compared, so the target may not be ready although nothing blocks.
+	Unknown bool
 
 	lasting bool // the mirror will not remove it by itself, and an operator should know
 	passing bool // the mirror's next round should remove it
@@ -58,9 +61,8 @@ func (r *Runner) Compare(ctx context.Context, f Flow, topics ...string) (found [
 	err = r.with(f, func(s *session) error {
 		ctx, cancel := context.WithTimeout(ctx, keyAdminTimeout.Get(s.config))
 		defer cancel()
-		c, err := s.compare(ctx, topics)
+		c, err := s.compare(ctx, topics, func(c *comparison) { c.check(ctx, AspectGroups, c.groups) })
 		if err == nil {
-			c.check(ctx, AspectGroups, c.groups)
 			found = c.found
 		}
 		return err
@@ -85,6 +87,7 @@ type severity int
 
 const (
 	remark  severity = iota // a note
+	doubt                   // a note, and the readiness is unknown
 	pending                 // a note, and a finding if the mirror's next rounds do not remove it
 	warning                 // a note and a finding
 	lag                     // blocks until the mirror's next round
@@ -92,7 +95,7 @@ const (
 )
 
 func (c *comparison) add(weight severity, format string, args ...any) {
-	c.found = append(c.found, Mismatch{c.Source, c.Target, c.aspect, fmt.Sprintf(format, args...), weight >= lag,
+	c.found = append(c.found, Mismatch{c.Source, c.Target, c.aspect, fmt.Sprintf(format, args...), weight >= lag, weight == doubt,
 		weight == warning || weight == defect, weight == pending || weight == lag})
 }
 
@@ -101,37 +104,71 @@ func (c *comparison) check(ctx context.Context, aspect Aspect, compare func(cont
 	switch err := compare(ctx); {
 	case err == nil:
 	case refusal(err) || aspect == AspectGroups:
-		c.add(remark, "not compared: %v", err)
+		c.add(doubt, "not compared: %v", err)
 	default:
 		c.add(lag, "not compared: %v", err)
 	}
 }
 
-// compare checks all aspects except the groups.
-func (s *session) compare(ctx context.Context, topics []string) (*comparison, error) {
-	u, err := s.selected(ctx)
+// branch returns a comparison for a concurrent check. The caller collects what it finds.
+func (c *comparison) branch() *comparison {
+	branch := *c
+	branch.found = nil
+	return &branch
+}
+
+// compare checks all aspects except the groups, and runs more checks.
+func (s *session) compare(ctx context.Context, topics []string, more ...func(*comparison)) (*comparison, error) {
+	whole, err := s.selected(ctx)
 	if err != nil {
 		return nil, err
 	}
-	s.dropHeartbeats(u)
-	c := &comparison{session: s, from: u, remotes: map[string]bool{}, partial: len(topics) > 0}
-	c.check(ctx, AspectSchemas, c.schemas)
-	for name := range u.topics {
-		if c.partial && !slices.Contains(topics, name) {
-			delete(u.topics, name)
-		} else {
-			c.remotes[s.remote(name)] = true
+	s.dropHeartbeats(ctx, whole)
+	c := &comparison{session: s, from: new(*whole), remotes: map[string]bool{}, partial: len(topics) > 0}
+	c.from.topics = kadm.TopicDetails{}
+	for name, t := range whole.topics {
+		if !c.partial || slices.Contains(topics, name) {
+			c.from.topics[name], c.remotes[s.remote(name)] = t, true
 		}
 	}
+	checks := []func(*comparison){func(c *comparison) {
+		c.from = whole
+		c.check(ctx, AspectSchemas, c.schemas)
+	}}
+	if !c.partial {
+		checks = append(checks, func(c *comparison) {
+			c.check(ctx, AspectTopics, c.hiddenTopics)
+			c.check(ctx, AspectGroups, c.hiddenGroups)
+		})
+	}
 	if !s.rerouted {
-		c.check(ctx, AspectTopics, c.partitions)
-		c.check(ctx, AspectConfigs, c.configs)
-		c.check(ctx, AspectRecords, c.retained)
-		c.check(ctx, AspectACLs, c.acls)
+		checks = append(checks,
+			func(c *comparison) { c.check(ctx, AspectTopics, c.partitions) },
+			func(c *comparison) {
+				c.check(ctx, AspectConfigs, c.configs)
+				c.check(ctx, AspectRecords, c.retained)
+				if s.failsBack() {
+					c.check(ctx, AspectRecords, c.foreignWrites)
+				}
+			},
+			func(c *comparison) {
+				if s.provenance {
+					c.check(ctx, AspectRecords, c.lostOriginals)
+				} else {
+					c.check(ctx, AspectRecords, c.rewoundSource)
+				}
+			},
+			func(c *comparison) { c.check(ctx, AspectACLs, c.acls) },
+		)
 	}
-	if s.failsBack() {
-		c.check(ctx, AspectRecords, c.foreignWrites)
-	}
+	checks = append(checks, more...)
+	found := make([][]Mismatch, len(checks))
+	parallel.Do(len(checks), len(checks), func(i int) {
+		branch := c.branch()
+		checks[i](branch)
+		found[i] = branch.found
+	})
+	c.found = slices.Concat(found...)
 	return c, nil
 }
 
@@ -239,6 +276,11 @@ func (c *comparison) configs(ctx context.Context) (err error) {
 		named[[2]string{topic, key}] = true
 		return fmt.Sprintf("%s has %s=%s in %s and %s in %s", topic, key, from, c.Source, to, c.Target)
 	}
+	for _, topic := range slices.Sorted(maps.Keys(c.copies)) { // also if the flow does not replicate the key, or it is a broker default
+		if c.forFailover() && !c.intoPrimary() && c.originals[topic].text("cleanup.policy") == "compact" && c.copies[topic].expires() {
+			c.add(defect, "%s, so keys expire that %s keeps", describe(topic, "cleanup.policy"), c.Source)
+		}
+	}
 	err = c.settings(ctx, c.syncConfigs, keyConfigs, func(topic string, d reconcile.Difference) (string, severity) {
 		if slices.Contains(c.copies[topic].shorterThan(c.originals[topic]), d.Key) && !c.intoPrimary() { // a standby may be an archive
 			return describe(topic, d.Key), defect
@@ -281,33 +323,27 @@ func (c *comparison) retained(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	young, err := c.unexpired(ctx, func(tp connect.TopicPartition) bool {
+		return starts[tp.Topic][tp.Partition].Offset < c.firstKept(x, tp, kept[c.remote(tp.Topic)][tp.Partition].Offset)
+	})
+	if err != nil {
+		return err
+	}
 	positions := sync.OnceValues(func() ([]*position, error) { return c.sourcePositions(ctx, nil) })
 	for _, t := range c.from.topics.Sorted() {
 		remote := c.remote(t.Topic)
 		original, size := c.originals[remote], c.originals[remote].limit("retention.bytes")
 		bySize := size != noLimit && size <= c.copies[remote].limit("retention.bytes") // where each log starts depends on its segments
 		// Such a copy may well start later than its original, which matters only to a group that has yet to read the records.
-		expected := copyrules.RoleOf(t.Topic) == copyrules.Repartition || original.compacted() && c.copies[remote].compacted() || bySize
+		byName := copyrules.RoleOf(t.Topic) == copyrules.Repartition
+		expected := byName || (original.compacted() && c.copies[remote].compacted()) || bySize
 		expires := strings.Contains(original.text("cleanup.policy"), "delete")
 		if !expires && c.copies[remote].text("cleanup.policy") == "compact" { // compaction may have moved the start
 			continue
 		}
-		unexpired := sync.OnceValues(func() (kadm.ListedOffsets, error) {
-			if age, now := original.limit("retention.ms"), time.Now().UnixMilli(); age < now && expires {
-				return c.source.admin.ListOffsetsAfterMilli(ctx, now-age, t.Topic)
-			}
-			return nil, nil
-		})
 		for _, n := range slices.Sorted(maps.Keys(t.Partitions)) {
 			tp := connect.TopicPartition{Topic: t.Topic, Partition: n}
 			first, next := starts[t.Topic][n].Offset, c.firstKept(x, tp, kept[remote][n].Offset)
-			if first >= next {
-				continue
-			}
-			young, err := unexpired()
-			if err != nil {
-				return err
-			}
 			first = max(first, young[t.Topic][n].Offset)
 			if first >= next {
 				continue
@@ -326,12 +362,33 @@ func (c *comparison) retained(ctx context.Context) error {
 				c.add(weight, "%s; let the group %q read them in %s first", text, groups[i].group, c.Source)
 			} else if err != nil {
 				return err
-			} else if bySize {
+			} else if bySize || (byName && !slices.ContainsFunc(groups, func(p *position) bool { return copyrules.InternalTo(t.Topic, p.group) })) {
 				c.add(remark, "%s", text)
 			}
 		}
 	}
 	return nil
+}
+
+// unexpired returns the source's first offsets within retention.ms, for the topics that have such a limit and a chosen partition.
+func (c *comparison) unexpired(ctx context.Context, chosen func(connect.TopicPartition) bool) (kadm.ListedOffsets, error) {
+	now, byAge := time.Now().UnixMilli(), map[int64][]string{}
+	for name, t := range c.from.topics {
+		original := c.originals[c.remote(name)]
+		needed := slices.ContainsFunc(t.Partitions.Numbers(), func(n int32) bool { return chosen(connect.TopicPartition{Topic: name, Partition: n}) })
+		if age := original.limit("retention.ms"); needed && age < now && original.expires() {
+			byAge[age] = append(byAge[age], name)
+		}
+	}
+	lists, err := parallel.Map(ctx, slices.Collect(maps.Keys(byAge)), parallel.Requests,
+		func(ctx context.Context, age int64) (kadm.ListedOffsets, error) {
+			return c.source.admin.ListOffsetsAfterMilli(ctx, now-age, byAge[age]...)
+		})
+	all := kadm.ListedOffsets{}
+	for _, listed := range lists {
+		maps.Copy(all, listed)
+	}
+	return all, err
 }
 
 // firstKept returns the offset in the source behind the last record whose copy is before the target's log start, or 0.
@@ -388,7 +445,14 @@ func (c *comparison) groups(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	positions, err := c.groupSync(offsets, readOnly).look(ctx)
+	g := c.groupSync(offsets, readOnly)
+	positions, err := g.look(ctx)
+	if c.offsetsInterval() > 0 && !c.partial {
+		own := slices.DeleteFunc(slices.Clone(positions), func(p *position) bool { return !p.from.entry.Local() })
+		if _, unknown := c.roundsIn(g.ledger.target.entries).oldest(own); len(unknown) > 0 {
+			c.add(doubt, "no synchronization is recorded for %s, such as %q", amount.Of(int64(len(unknown)), "group"), unknown[0])
+		}
+	}
 	c.positions(slices.DeleteFunc(positions, func(p *position) bool { return c.partial && !c.from.topics.Has(p.from.Topic) }))
 	return err
 }

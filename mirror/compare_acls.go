@@ -55,6 +55,9 @@ func (c *comparison) acls(ctx context.Context) error {
 	if c.partial {
 		return err
 	}
+	if c.forFailover() && len(ours) > 0 {
+		c.users(ctx, ours)
+	}
 	for _, rule := range rulesNotIn(theirs, ours) {
 		if c.neededButNotCopied(rule) {
 			c.add(remark, "%s lacks %q, which the mirror does not replicate", c.Target, rule)

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -72,6 +73,11 @@ const noLimit = math.MaxInt64
 
 func (t topicConfigs) compacted() bool { return strings.Contains(t.text("cleanup.policy"), "compact") }
 
+// expires reports whether retention deletes a topic's records.
+func (t topicConfigs) expires() bool {
+	return strings.Contains(t.text("cleanup.policy"), "delete") && min(t.limit("retention.ms"), t.limit("retention.bytes")) != noLimit
+}
+
 // shorterThan returns the keys by which a topic deletes records that another one keeps.
 func (t topicConfigs) shorterThan(other topicConfigs) (keys []string) {
 	own, others := list(t.text("cleanup.policy")), list(other.text("cleanup.policy"))
@@ -106,6 +112,18 @@ func (t topicConfigs) overrides(withDefaults bool) map[string]reconcile.Value {
 	return all
 }
 
+// initial returns the overrides of a new copy in a cluster that knows some keys. Kafka before 3.6 has one key for both limits of
+// timestamps, and accepts records that the defaults of later brokers refuse.
+func (t topicConfigs) initial(withDefaults bool, known topicConfigs) map[string]reconcile.Value {
+	all := t.overrides(withDefaults)
+	for _, key := range copyrules.TimestampSuccessors(t.text) {
+		if t[key].Name == "" && known[key].Name != "" {
+			all[key] = reconcile.Value{Set: true, Text: t.text(copyrules.OldTimestampKey)}
+		}
+	}
+	return all
+}
+
 // copiedKeys returns whether the flow replicates a key of topic configurations. Each cluster has its own deletion protection: the
 // target may not know the setting, and does not describe it until it is set.
 func (f Flow) copiedKeys() (func(key string) bool, error) {
@@ -131,8 +149,9 @@ func (s *session) syncConfigs(ctx context.Context, l *ledger) (differences, erro
 	if err != nil {
 		return nil, err
 	}
-	byRemote := kadm.TopicDetails{}
+	byRemote, merged := kadm.TopicDetails{}, map[string]bool{}
 	for _, t := range slices.Backward(source.topics.Sorted()) { // of several topics with one copy, the first counts
+		merged[s.remote(t.Topic)] = byRemote.Has(s.remote(t.Topic))
 		byRemote[s.remote(t.Topic)] = t
 	}
 	originals, copies := map[string]topicConfigs{}, map[string]topicConfigs{}
@@ -143,9 +162,14 @@ func (s *session) syncConfigs(ctx context.Context, l *ledger) (differences, erro
 	if !s.provenance { // no flow leads back from the copies, so their source owns them, as in MirrorMaker 2
 		kind.source.kind, authority = "configs for "+s.Target, reconcile.Owner
 	}
+	internal, _ := describeConfigs(ctx, s.target.client, []string{settingsLedger, s.indexTopic()}) // the copies may show the defaults too
+	defaults := sync.OnceValue(func() topicConfigs { return brokerDefaults(internal, copies) })
+	kind.unsafe = func(topic string, _ []reconcile.Difference) map[string]string {
+		return s.unsafeDefaults(originals[topic], copies[topic], defaults(), originals[topic].overrides(s.copiesDefaults()))
+	}
 	kind.rule = func(topic string, from, to map[string]reconcile.Value) reconcile.Rule {
-		shortens := originals[topic].shorterThan(copies[topic])
-		return reconcile.Rule{Authority: authority, Shortens: shortens, KeepRetention: s.intoPrimary(), Covers: func(key string) bool {
+		shortens, keep := originals[topic].shorterThan(copies[topic]), s.intoPrimary() || merged[topic]
+		return reconcile.Rule{Authority: authority, Source: s.Source, Shortens: shortens, KeepRetention: keep, Covers: func(key string) bool {
 			_, there := from[key]
 			_, here := to[key]
 			leftByLink := s.failsBack() && !from[key].Set && copyrules.PortabilityOf(key) == copyrules.Operational
@@ -153,9 +177,6 @@ func (s *session) syncConfigs(ctx context.Context, l *ledger) (differences, erro
 		}}
 	}
 	found, err := s.reconcileSettings(ctx, l, kind, slices.Sorted(maps.Keys(byRemote)))
-	if err == nil && authority == reconcile.Owner && l.name != readOnly {
-		err = s.followCompaction(ctx, found, originals, copies)
-	}
 	if err == nil && l.name == s.String() { // only the periodic job keeps its ledger
 		s.logKeptRetention(found, l.kept, originals, copies)
 		l.kept = found
@@ -163,23 +184,36 @@ func (s *session) syncConfigs(ctx context.Context, l *ledger) (differences, erro
 	return found, err
 }
 
-// followCompaction compacts the copies whose retention would delete keys that the source keeps, as after the source's topic was recreated.
-// The retention becomes the minimum compaction lag, so no record is removed sooner than before.
-func (s *session) followCompaction(ctx context.Context, found differences, originals, copies map[string]topicConfigs) (err error) {
-	const policy, minLag = "cleanup.policy", "min.compaction.lag.ms"
-	for topic, all := range found {
-		at := slices.IndexFunc(all, func(d reconcile.Difference) bool { return d.Key == policy && d.Outcome == reconcile.Conflict })
-		own := copies[topic]
-		lag := max(own.limit("retention.ms"), originals[topic].limit(minLag))
-		if at < 0 || all[at].Source.Text != "compact" || own.text(policy) != "delete" || own.text("remote.storage.enable") == "true" ||
-			lag >= own.limit("max.compaction.lag.ms") { // a broker refuses the last two
-			continue
+// brokerDefaults returns the values that a cluster gives to a topic without overrides, as far as some topics show them.
+func brokerDefaults(topics ...map[string]topicConfigs) topicConfigs {
+	defaults := topicConfigs{"cleanup.policy": {Value: new("delete")}}
+	for _, some := range topics {
+		for _, configs := range some {
+			for key, c := range configs {
+				if c.Source != kmsg.ConfigSourceDynamicTopicConfig {
+					defaults[key] = c
+				}
+			}
 		}
-		delay := reconcile.Difference{Key: minLag, Target: own.overrides(false)[minLag], Source: reconcile.Value{Set: true, Text: fmt.Sprint(lag)}}
-		err = errors.Join(err, s.alterConfigs(ctx, topic, []reconcile.Difference{all[at], delay}))
-		found[topic] = slices.Delete(all, at, at+1)
 	}
-	return err
+	return defaults
+}
+
+// unsafeDefaults returns why a copy keeps overrides that its original lacks: the target's default would delete records that both keep.
+func (s *session) unsafeDefaults(original, own, defaults topicConfigs, overrides map[string]reconcile.Value) map[string]string {
+	after := maps.Clone(own)
+	for key, c := range defaults {
+		if !overrides[key].Set {
+			after[key] = c
+		}
+	}
+	reasons := map[string]string{}
+	for _, key := range after.shorterThan(own) {
+		if slices.Contains(after.shorterThan(original), key) && !overrides[key].Set {
+			reasons[key] = fmt.Sprintf("%s has the default %s", s.Target, after.text(key))
+		}
+	}
+	return reasons
 }
 
 // logKeptRetention logs the new differences that stay because the source's value would delete records in the target.

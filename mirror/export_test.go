@@ -64,3 +64,16 @@ func WatchSchemas(r *Runner) func(context.Context) error {
 		return err
 	}
 }
+
+// MoveGroups returns a round that gives groups without an offset the offset 1 of the topic t.
+func MoveGroups(client *kgo.Client) func(context.Context, []string) {
+	g := &groupSync{session: &session{target: &endpoint{client: client}}}
+	return func(ctx context.Context, groups []string) {
+		moves := map[string][]offsetMove{}
+		for _, group := range groups {
+			p := &position{to: groupOffset{Offset: kadm.Offset{Topic: "t", At: reconcile.NoOffset}}, offer: reconcile.Offer{Resume: 1}}
+			moves[group] = []offsetMove{{p, reconcile.Forward}}
+		}
+		g.moveGroups(ctx, moves)
+	}
+}

@@ -91,9 +91,13 @@ type logPair struct {
 func (l logPair) fork() (fork, error) {
 	related := l.promotedAt >= 0 && !l.otherTopic
 	expired := l.promotedAt <= l.sourceStart && l.targetEnd < l.promotedAt
+	uncertain := l.promotedAt <= l.sourceStart && l.targetStart < l.targetEnd && !l.purged
 	switch {
 	case l.err != nil:
 		return fork{}, l.err
+	case related && uncertain && (l.targetEnd == l.sourceStart || l.targetEnd+1 == l.sourceStart):
+		return fork{}, fmt.Errorf("the source has deleted all before offset %d, so it is not known whether the target was written to "+
+			"after the promotion", l.sourceStart)
 	case related && l.targetEnd == l.promotedAt, related && expired && (l.purged || l.targetEnd+1 == l.sourceStart):
 		return fork{l.targetEnd + 1, l.targetEnd}, nil
 	case l.targetStart == l.targetEnd:

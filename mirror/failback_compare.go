@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
 )
 
@@ -26,6 +27,7 @@ func (c *comparison) foreignWrites(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	var partitions []connect.TopicPartition
 	for _, t := range c.from.topics.Sorted() {
 		for _, n := range slices.Sorted(maps.Keys(t.Partitions)) {
 			tp := connect.TopicPartition{Topic: t.Topic, Partition: n}
@@ -33,13 +35,17 @@ func (c *comparison) foreignWrites(ctx context.Context) error {
 				c.add(lag, "the failback of %s has not begun yet", tp)
 				break
 			}
-			end := run{up: sourceEnds[t.Topic][n].Offset, down: ends[t.Topic][n].Offset}
-			if err := c.unindexedRecords(ctx, x, tp, starts[t.Topic][n].Offset, end); err != nil {
-				return err
-			}
+			partitions = append(partitions, tp)
 		}
 	}
-	return nil
+	found, err := parallel.Map(ctx, partitions, parallel.Requests, func(ctx context.Context, tp connect.TopicPartition) ([]Mismatch, error) {
+		part := c.branch()
+		end := run{up: sourceEnds[tp.Topic][tp.Partition].Offset, down: ends[tp.Topic][tp.Partition].Offset}
+		err := part.unindexedRecords(ctx, x, tp, starts[tp.Topic][tp.Partition].Offset, end)
+		return part.found, err
+	})
+	c.found = append(c.found, slices.Concat(found...)...)
+	return err
 }
 
 // maxUnindexed bounds the records that are counted between two runs of the index.
@@ -66,15 +72,16 @@ func (c *comparison) unindexedRecords(ctx context.Context, x index, tp connect.T
 		reach(r)
 	}
 	reach(end)
+	target := upstream{endpoint: c.target}
 	for _, hole := range holes {
 		from, to := hole[0], hole[1]
 		surplus := 0
-		err := c.target.readRange(ctx, tp, max(from.down, start), min(to.down, end.down), func(*kgo.Record) bool {
+		err := target.readRange(ctx, tp, max(from.down, start), min(to.down, end.down), func(*kgo.Record) bool {
 			surplus++
 			return surplus < maxUnindexed
 		})
 		if err == nil && surplus > 0 {
-			err = c.source.readRange(ctx, tp, from.up, min(to.up, end.up), func(*kgo.Record) bool {
+			err = c.from.readRange(ctx, tp, from.up, min(to.up, end.up), func(*kgo.Record) bool {
 				surplus--
 				return surplus > 0
 			})

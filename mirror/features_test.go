@@ -500,7 +500,7 @@ var features = map[string]func(p *pair){
 		time.Sleep(70 * time.Second)
 		before := p.dials.Load()
 		time.Sleep(2 * time.Minute)
-		if n := p.dials.Load() - before; n > 8 {
+		if n := p.dials.Load() - before; n > 12 {
 			p.Errorf("four looks have opened %d connections", n)
 		}
 	},

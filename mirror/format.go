@@ -78,6 +78,12 @@ func encodeHeartbeat(source, target string, ms int64) (key, value []byte) {
 	return appendText(appendText(nil, source), target), binary.BigEndian.AppendUint64([]byte{0, 0}, uint64(ms))
 }
 
+func isHeartbeatKey(key []byte) bool {
+	k := fields{b: key}
+	_, target := k.text(), k.text()
+	return k.err == nil && len(k.b) == 0 && target != ""
+}
+
 var errShort = errors.New("the record is too short")
 
 // fields reads the fields of a key or value; the first that is missing leaves err.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // Gap is a range of offsets whose records the target does not have, and that the flow will not copy.
@@ -124,6 +125,7 @@ func (s *session) gaps(ctx context.Context, u *upstream, p progress, starts kadm
 	if err != nil {
 		return nil, err
 	}
+	var doubtful []Gap // compaction may have left no record in them
 	starts.Each(func(start kadm.ListedOffset) {
 		tp, remote := connect.TopicPartition{Topic: start.Topic, Partition: start.Partition}, s.remote(start.Topic)
 		copies := place{TopicPartition: tp} // a mesh has none there: it copies again what its target has lost
@@ -149,8 +151,10 @@ func (s *session) gaps(ctx context.Context, u *upstream, p progress, starts kadm
 				if first, _ := kept.Lookup(remote, tp.Partition); g.First > g.Last || first.Offset > b.first.down {
 					continue
 				}
-				if !again || g.First < start.Offset || !s.compactedAway(ctx, g) {
+				if !again || g.First < start.Offset {
 					gaps = append(gaps, g)
+				} else {
+					doubtful = append(doubtful, g)
 				}
 			}
 		}
@@ -162,7 +166,8 @@ func (s *session) gaps(ctx context.Context, u *upstream, p progress, starts kadm
 			gaps = append(gaps, Gap{tp, next, start.Offset - 1, false})
 		}
 	})
-	purges := s.source.purges()
+	gaps = append(gaps, u.withRecords(ctx, doubtful)...)
+	purges := s.source.purges(u.topics.Names())
 	gaps = slices.DeleteFunc(gaps, func(g Gap) bool {
 		purged, failed := purges.explain(ctx, g)
 		err = cmp.Or(err, failed)
@@ -174,13 +179,18 @@ func (s *session) gaps(ctx context.Context, u *upstream, p progress, starts kadm
 	return gaps, err
 }
 
-// compactedAway reports whether the source is known to have no record in a gap behind its start.
-func (s *session) compactedAway(ctx context.Context, g Gap) bool {
-	gap := map[string][]scan.Range{g.Topic: {{Partition: g.Partition, From: g.First, To: g.Last + 1}}}
+// withRecords leaves out the gaps behind the source's start in which it is known to have no record.
+func (u *upstream) withRecords(ctx context.Context, gaps []Gap) []Gap {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	rest := Status{Flow: s.Flow}
-	return s.source.oldest(ctx, &rest, gap) == nil && rest.Records == 0
+	parallel.Do(len(gaps), parallel.Requests, func(i int) {
+		g := gaps[i]
+		first, err := u.sample(ctx, g.Topic, scan.Range{Partition: g.Partition, From: g.First, To: g.Last + 1}, scan.Committed)
+		if first == nil && err == nil {
+			gaps[i] = Gap{}
+		}
+	})
+	return slices.DeleteFunc(gaps, func(g Gap) bool { return g == Gap{} })
 }
 
 // copyBounds lists where the copies of an upstream's topics begin and end. It leaves out those that do not exist.
@@ -191,8 +201,11 @@ func (s *session) copyBounds(ctx context.Context, u *upstream) (starts, ends kad
 	}
 	slices.Sort(remotes)
 	remotes = slices.Compact(remotes)
-	starts, err1 := s.target.admin.ListStartOffsets(ctx, remotes...)
-	ends, err2 := s.target.admin.ListEndOffsets(ctx, remotes...)
+	var err1, err2 error
+	concurrently(
+		func() { starts, err1 = s.target.admin.ListStartOffsets(ctx, remotes...) },
+		func() { ends, err2 = s.target.admin.ListEndOffsets(ctx, remotes...) },
+	)
 	for _, listed := range ends {
 		if err := listed[-1].Err; err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) { // of the whole topic
 			err2 = err

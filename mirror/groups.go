@@ -26,6 +26,13 @@ type groupSync struct {
 	ledger  *ledger
 	groups  []string // nil: all that the flow's settings choose
 	pruned  time.Time
+	task    int32 // of the checkpoint connector
+	// resumeAt is the first group that the last round had no time for. Without it: 1. a round commits groups in the order of their names,
+	// 2. it runs out of time, 3. so does every later round, at the same group.
+	resumeAt string
+	synced   syncTimes
+	// translated gets the positions before they are committed. It may be nil.
+	translated func(context.Context, []*position) error
 }
 
 // offsetTranslator knows where a copier has put the records.
@@ -146,8 +153,13 @@ func (g *groupSync) fetchTarget(ctx context.Context, positions []*position) erro
 	if err != nil {
 		return err
 	}
-	listed, unlisted := g.target.admin.ListGroups(ctx)
-	fetched := g.target.admin.FetchManyOffsets(ctx, slices.Compact(groups)...)
+	var listed kadm.ListedGroups
+	var unlisted error
+	var fetched kadm.FetchOffsetsResponses
+	concurrently(
+		func() { listed, unlisted = g.target.admin.ListGroups(ctx) },
+		func() { fetched = g.target.admin.FetchManyOffsets(ctx, slices.Compact(groups)...) },
+	)
 	after, err := g.target.describe(ctx, topics)
 	for _, p := range positions {
 		topic := after[p.to.Topic]
@@ -324,11 +336,7 @@ func (g *groupSync) commit(ctx context.Context, positions []*position) (moved []
 	if err := g.record(ctx, target, due, func(p *position) reconcile.Offset { return p.to.entry.Plan(p.offer, claim) }); err != nil {
 		return nil, err
 	}
-	for _, group := range slices.Sorted(maps.Keys(byGroup)) {
-		if moveGroup(ctx, g.target.client, group, byGroup[group]) {
-			moved = append(moved, group)
-		}
-	}
+	moved = g.moveGroups(ctx, byGroup)
 	err = g.record(ctx, target, due, func(p *position) reconcile.Offset { return p.to.observed(target, reconcile.Epoch{}) })
 	failed := map[string]bool{}
 	for _, p := range positions {
@@ -342,14 +350,32 @@ func (g *groupSync) commit(ctx context.Context, positions []*position) (moved []
 
 // round looks at the groups, and moves them if it is asked to.
 func (g *groupSync) round(ctx context.Context, commit bool) (positions []*position, err error) {
-	err = uncontended(ctx, func() (err error) {
-		positions, err = g.look(ctx)
-		if commit {
-			_, failed := g.commit(ctx, positions)
-			err = errors.Join(err, failed)
+	counts := commit || !keyOffsets.Get(g.config)
+	err = uncontended(ctx, func() error {
+		began := time.Now()
+		found, err := g.look(ctx)
+		complete := err == nil
+		if complete || len(found) > 0 {
+			positions = found
 		}
-		return err
+		if g.synced.stored.IsZero() && len(found) > 0 {
+			g.storeRound(ctx, nil)
+		}
+		var unwritten, uncommitted error
+		if g.translated != nil {
+			unwritten = g.translated(ctx, found)
+		}
+		if commit {
+			_, uncommitted = g.commit(ctx, found)
+		}
+		if commit || (counts && unwritten == nil) {
+			g.synced.note(found, began, complete)
+		}
+		return errors.Join(err, unwritten, uncommitted)
 	})
+	if counts && (len(positions) > 0 || !g.synced.stored.IsZero()) && !errors.Is(ctx.Err(), context.Canceled) {
+		g.storeRound(ctx, err)
+	}
 	if err == nil && time.Since(g.pruned) > pruneSeconds*time.Second {
 		g.pruned = time.Now()
 		err = g.prune(ctx)

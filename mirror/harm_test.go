@@ -8,6 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -83,6 +84,22 @@ func TestTheOnlyCopyIsNotShortened(t *testing.T) {
 			p.is("retention", p.retention(), "[604800000 -1]")
 		},
 	}
+	for key, values := range map[string][2]string{"retention.bytes": {"-1", "9000000"}, "cleanup.policy": {"delete", "compact"}} {
+		scenarios["an archive whose source gets "+key] = func(p *pair) {
+			p.run(primaryA)
+			p.b.configure(p.copy, "retention.ms", "-1")
+			p.a.configure("t", key, values[1])
+			p.settle()
+			p.is(key, p.b.config(p.copy, key), values[0])
+		}
+	}
+	scenarios["an override of a shorter broker default"] = func(p *pair) {
+		_, err := p.b.admin.AlterBrokerConfigs(p.Context(), []kadm.AlterConfig{{Name: "log.retention.ms", Value: new("9000000")}})
+		p.must(err)
+		p.b.CreateTopic(p.copy, 1, "retention.ms", "604800000")
+		p.run(primaryA)
+		p.is("retention", p.retention(), "[604800000 604800000]")
+	}
 	for key, values := range map[string][3]string{ // of the archive, and two of the source
 		"retention.ms":    {"-1", "8000000", "9000000"},
 		"retention.bytes": {"-1", "8000000", "9000000"},
@@ -103,23 +120,34 @@ func TestTheOnlyCopyIsNotShortened(t *testing.T) {
 	inModes(t, scenarios, "connectors", "provenance")
 }
 
-func TestTheCopyOfARecreatedTopicKeepsItsKeys(t *testing.T) {
+func TestACopyIsNotCompactedOnAGuess(t *testing.T) {
 	inModes(t, map[string]func(*pair){
-		"with a retention": func(p *pair) {
+		"after its topic was recreated": func(p *pair) {
 			p.run()
 			p.recreate("cleanup.policy", "compact")
-			p.settle()
-			p.is("policy", p.b.config(p.copy, "cleanup.policy"), "compact")
-			p.is("lag", p.b.config(p.copy, "min.compaction.lag.ms"), "604800000")
-		},
-		"an archive": func(p *pair) {
-			p.run()
-			p.b.configure(p.copy, "retention.ms", "-1")
-			p.recreate("cleanup.policy", "compact")
-			p.settle()
 			p.is("policy", p.b.config(p.copy, "cleanup.policy"), "delete")
+			p.differs(true, "keys expire that A keeps")
+		},
+		"if the policy is not replicated": func(p *pair) {
+			p.a.configure("t", "cleanup.policy", "compact")
+			p.run("config.properties.exclude=cleanup.policy")
+			p.differs(true, "keys expire that A keeps")
 		},
 	}, "connectors")
+}
+
+func TestOneSourceDoesNotShortenAnAggregate(t *testing.T) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, map[string]string{"clusters": "A, B, C"})
+		w.sites["A"].CreateTopic("t", 1)
+		w.sites["B"].CreateTopic("t", 1)
+		w.run("A->C.enabled=true", "B->C.enabled=true", "replication.policy.class=IdentityReplicationPolicy", "emit.heartbeats.enabled=false")
+		w.sites["A"].configure("t", "cleanup.policy", "compact")
+		w.settle()
+		w.is("policy", w.sites["C"].config("t", "cleanup.policy"), "delete")
+	})
 }
 
 // staysDeleted deletes a topic in one region, creates it again, and follows the advice to delete it in the other region too.
@@ -304,4 +332,23 @@ func TestAHandlerPanics(t *testing.T) {
 		p.logs("a bug in the handler")
 		p.probes(mirror.ErrStalled)
 	}}, "connectors", "provenance")
+}
+
+func TestARestoredTopicIsNotAppendedToItsCopy(t *testing.T) {
+	inModes(t, map[string]func(*pair){"unless the file asks for that": func(p *pair) {
+		p.run()
+		var saved []*kgo.Record
+		for _, r := range p.a.records("t")[:5] {
+			saved = append(saved, &kgo.Record{Topic: "t", Value: r.Value, Timestamp: r.Timestamp})
+		}
+		p.recreate()
+		p.stop()
+		produce(p.T, p.a.Cluster, saved...)
+		p.run()
+		p.is("copies", len(p.b.records(p.copy)), "10")
+		p.probes(mirror.ErrStalled)
+		p.stop()
+		p.run("copy.restored.records.enabled=true")
+		p.is("copies", len(p.b.records(p.copy)), "15")
+	}}, "connectors")
 }

@@ -61,6 +61,7 @@ func (s *session) maintain(ctx context.Context, more ...job) {
 // repeat runs a job until ctx ends. It logs an error once, and again when it changes.
 func (s *session) repeat(ctx context.Context, j job) {
 	for logged := ""; ctx.Err() == nil; {
+		began := time.Now()
 		turn, cancel := context.WithTimeout(ctx, keyAdminTimeout.Get(s.config))
 		err := j.do(turn)
 		cancel()
@@ -77,7 +78,7 @@ func (s *session) repeat(ctx context.Context, j job) {
 			s.log.Warn(j.failed, "every", pause, "error", err)
 			logged = err.Error()
 		}
-		_ = retry.Sleep(ctx, pause) // the loop checks ctx
+		_ = retry.Sleep(ctx, max(pause-time.Since(began), pause/10)) // the loop checks ctx
 	}
 }
 

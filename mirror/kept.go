@@ -2,12 +2,19 @@ package mirror
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
-// whileKept returns a context that ends when a cluster deletes or replaces one of the mirror's own topics, so that its user starts
+// whileKept returns a context that ends when a cluster deletes, replaces or truncates one of the mirror's own topics, so that its user starts
 // again and creates them. The later topics need not exist yet. stop ends the watch.
 func (r *Runner) whileKept(ctx context.Context, e *endpoint, ids live.IDs, later ...string) (_ context.Context, stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
@@ -18,7 +25,30 @@ func (r *Runner) whileKept(ctx context.Context, e *endpoint, ids live.IDs, later
 			r.log().Warn("a topic of the mirror is lost; its flows start again", "cluster", e.alias, "error", err)
 		}
 	})
+	watching.Go(func() {
+		defer cancel()
+		if topic := e.awaitTruncation(ctx, slices.AppendSeq(slices.Clone(later), maps.Keys(ids))); topic != "" {
+			r.log().Warn("a topic of the mirror was truncated; its flows start again", "cluster", e.alias, "topic", topic)
+		}
+	})
 	return ctx, func() { cancel(); watching.Wait() }
+}
+
+// awaitTruncation returns a topic whose end has moved back, as when a cluster returns from older disks, or "" when ctx ends.
+// The positions in memory are then ahead of the copies.
+func (e *endpoint) awaitTruncation(ctx context.Context, topics []string) (truncated string) {
+	highest := map[connect.TopicPartition]int64{}
+	for truncated == "" && retry.Sleep(ctx, 2*time.Second) == nil {
+		ends, _ := e.admin.ListEndOffsets(ctx, topics...) // the flows report what is wrong with the cluster
+		ends.Each(func(end kadm.ListedOffset) {
+			tp := connect.TopicPartition{Topic: end.Topic, Partition: end.Partition}
+			if end.Err == nil && end.Offset >= 0 && end.Offset < highest[tp] {
+				truncated = end.Topic
+			}
+			highest[tp] = max(highest[tp], end.Offset)
+		})
+	}
+	return truncated
 }
 
 // whilePairKept is whileKept for the topics of a pair's worker and its connectors.

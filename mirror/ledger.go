@@ -16,6 +16,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
@@ -182,30 +183,48 @@ func (l *ledger) Close() {
 	}
 }
 
-// load reads what is new in the given books, and creates the target's topic.
+// load reads what is new in the given books, and creates their topics.
 func (l *ledger) load(ctx context.Context, books ...*book) error {
 	clear(l.view)
-	for _, b := range books {
+	err := parallel.Each(ctx, books, len(books), func(ctx context.Context, b *book) error {
 		brokers, err := b.admin.BrokerMetadata(ctx)
 		if err != nil {
 			return fmt.Errorf("%s: %w", b.alias, err)
 		}
 		b.id, b.brokers, b.refused = cmp.Or(brokers.Cluster, b.alias), len(brokers.Brokers), nil
-		if err := b.read(ctx); err != nil {
+		if err := b.read(ctx); err != nil || b != l.source {
 			return err
 		}
-		if b == l.source && b.exists {
+		if b.exists {
 			b.exists = !b.linked(ctx)
+		} else if l.session.writesToSource() && l.mayCreate(b) {
+			b.exists = l.create(ctx, b) == nil // otherwise its entries are kept in the target
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	if l.source.id == l.target.id { // a flow within one cluster, or between clones
 		l.source.id += "/" + l.source.alias
 		l.target.id += "/" + l.target.alias
 	}
-	b := l.target
-	if b.exists || b.refused != nil || l.name == readOnly {
+	if !l.mayCreate(l.target) {
 		return nil
 	}
+	return l.target.failed(l.create(ctx, l.target))
+}
+
+// writesToSource reports whether the flow has a topic in its source in any case. It then keeps the source's entries there too, so that
+// they share its fate. Without that: 1. the source returns from older disks, 2. its old ACLs and offsets differ from the entries in
+// the target, 3. the flow takes them for changes, and overwrites the newer ones.
+func (f Flow) writesToSource() bool {
+	return !f.provenance && !f.failsBack() && keySyncs.Get(f.config) && keySyncsAt.Get(f.config) == "source"
+}
+
+func (l *ledger) mayCreate(b *book) bool { return !b.exists && b.refused == nil && l.name != readOnly }
+
+func (l *ledger) create(ctx context.Context, b *book) error {
 	_, err := createStateTopic(ctx, b.admin, b.log.topic, l.replicas)
 	if errors.Is(err, kerr.InvalidReplicationFactor) && b.brokers > 0 { // the flow's other topics may have been created by hand
 		l.session.log.Warn("a topic of the mirror gets fewer replicas than configured", "topic", b.log.topic, "replicas", b.brokers)
@@ -214,7 +233,7 @@ func (l *ledger) load(ctx context.Context, books ...*book) error {
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return nil
 	}
-	return b.failed(err)
+	return err
 }
 
 func (l *ledger) latest(it item) revision {

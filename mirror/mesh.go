@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
@@ -24,30 +24,35 @@ import (
 // mesh copies into one region the topics that have the same name in all regions. See package provenance for the rule.
 //
 // One process at a time writes to a region, with one transactional producer. A transaction has copies from all upstreams, and for each
-// partition that they belong to its new state. After any error, and when topics or upstreams change, all begins anew at the state.
+// partition that they belong to its new state. After any error, a new round begins at the stored states. New topics and returning
+// upstreams join the running round; see lineup.
 type mesh struct {
 	runner *Runner
 	target string
 	flows  []Flow // into the target
 	log    *slog.Logger
 
-	elected  atomic.Bool     // this process writes to the region
-	stateIDs live.IDs        // of the topics of the state and the index
-	started  []string        // upstreams that were reported
-	warned   map[string]bool // topics about which something was logged
+	elected  atomic.Bool // this process writes to the region
+	stateIDs live.IDs    // of the topics of the state and the index
+	started  []string    // upstreams that were reported
+	warned   sync.Map    // topics about which something was logged
 	large    live.LargeTopics
 	refusals refusals
+	// synchronized says that the topics' settings were synchronized since the last failure. Without it: 1. a user deletes a topic,
+	// 2. the next round compares the settings of all topics again, 3. all records wait for those round trips.
+	synchronized bool
 }
 
-// inflow is a flow of a mesh during one round.
+// inflow is a flow of a mesh in one lineup.
 type inflow struct {
-	*upstream // nil while the source is away
-	flow      *session
-	pipeline  *pipeline
-	reader    *live.Reader
-	logs      map[connect.TopicPartition]*provenance.Log
-	partial   bool  // a refused topic is left out
-	statesErr error // why new topics are left out; see errSourceStates
+	*upstream    // nil while the source is away
+	flow         *session
+	pipeline     *pipeline
+	reader       *live.Reader
+	logs         map[connect.TopicPartition]*provenance.Log
+	starts, ends kadm.ListedOffsets // of the source, when the lineup began
+	partial      bool               // a refused topic is left out
+	statesErr    error              // why new topics are left out; see errSourceStates
 }
 
 // errAgain ends a round that was in order: something has changed.
@@ -106,7 +111,7 @@ func (m *mesh) lead(ctx context.Context) {
 
 // write copies until ctx ends.
 func (m *mesh) write(ctx context.Context) {
-	m.refusals = refusals{}
+	m.refusals, m.synchronized = refusals{}, false
 	for backoff := retry.Between(time.Second, 10*time.Second); ctx.Err() == nil; {
 		began := time.Now()
 		err := m.round(ctx)
@@ -121,6 +126,7 @@ func (m *mesh) write(ctx context.Context) {
 			m.log.Error(refusedTopic, "topic", topic, "error", err)
 			continue
 		}
+		m.synchronized = false
 		if time.Since(began) > time.Minute {
 			backoff.Reset()
 		}
@@ -186,105 +192,6 @@ func (u *upstream) shape() string {
 	return b.String()
 }
 
-// round copies until something changes or fails.
-func (m *mesh) round(ctx context.Context) (err error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var all, reached []*inflow
-	for _, f := range m.flows {
-		in, err := m.reach(ctx, f)
-		if err != nil {
-			return err
-		}
-		defer in.Close()
-		all = append(all, in)
-		if in.upstream != nil {
-			reached = append(reached, in)
-		}
-	}
-	target, err := m.prepare(ctx, all[0].flow, reached)
-	if err != nil {
-		return err
-	}
-	w, err := m.takeOver(ctx, target)
-	if err != nil {
-		return err
-	}
-	defer w.producer.Close()
-	if err := w.load(ctx, reached); err != nil {
-		return err
-	}
-	for _, u := range reached {
-		if err := m.subscribe(ctx, w, u); err != nil {
-			return err
-		}
-	}
-	if err := w.announce(ctx, all[0].flow.Flow); err != nil {
-		return err
-	}
-	if len(w.unsaved)+len(w.pending) > 0 {
-		if err := w.transact(ctx, nil); err != nil {
-			return err
-		}
-	}
-	for _, u := range reached {
-		if !slices.Contains(m.started, u.alias) {
-			m.started = append(m.started, u.alias)
-			m.runner.started(u.alias, m.target)
-		}
-	}
-	var watching sync.WaitGroup
-	defer watching.Wait()
-	defer cancel(nil)
-	arrivals := make(chan arrival)
-	for _, u := range reached {
-		watching.Go(func() { cancel(m.read(ctx, u, arrivals)) })
-		if u.statesErr != nil {
-			m.log.Warn("new topics wait; the other topics continue", "from", u.alias, "error", u.statesErr)
-			watching.Go(func() { cancel(u.awaitStates(ctx)) })
-		}
-	}
-	for _, in := range all {
-		watching.Go(func() { cancel(in.watch(ctx, all[0].flow, target)) })
-	}
-	watching.Go(func() {
-		if err := w.ids.AwaitChange(ctx, w.producer); err != nil {
-			m.log.Warn("a topic of the region was deleted", "error", err)
-			cancel(errAgain)
-		}
-	})
-	retryAt := retryTime(reached)
-	for {
-		var batch []arrival
-		records := 0
-		select {
-		case a := <-arrivals:
-			batch, records = append(batch, a), a.Fetches.NumRecords()
-		case <-retryAt:
-			return errAgain
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-		for more := true; more && records < 20_000; {
-			select {
-			case a := <-arrivals:
-				batch, records = append(batch, a), records+a.Fetches.NumRecords()
-			default:
-				more = false
-			}
-		}
-		if err := w.transact(ctx, batch); err != nil {
-			if w.batches.Outgrown() {
-				return errAgain
-			}
-			if errors.Is(err, context.Canceled) && ctx.Err() != nil { // a new topic has ended the round, which is no failure
-				return context.Cause(ctx)
-			}
-			return err
-		}
-	}
-}
-
 // watch returns errAgain when the source comes back, or topics change. first is the session that has surveyed the target.
 func (in *inflow) watch(ctx context.Context, first *session, target *upstream) error {
 	s := in.flow
@@ -322,57 +229,16 @@ func (in *inflow) watch(ctx context.Context, first *session, target *upstream) e
 	return nil
 }
 
-// arrival is what an upstream has sent.
-type arrival struct {
-	from *inflow
-	live.Polled
-}
-
-// read passes on the records of an upstream, until ctx ends or a topic is not as the round has found it.
-func (m *mesh) read(ctx context.Context, u *inflow, to chan<- arrival) error {
-	gate := u.flow.gate(u.reader)
-	for ctx.Err() == nil {
-		polled := gate.Poll(ctx, 10_000)
-		for _, n := range polled.Notices {
-			if n.Kind == live.Replaced || n.Kind == live.Grown {
-				m.log.Warn(n.String(), "from", u.alias)
-				return errAgain
-			}
-			if errors.Is(n.Err, kerr.SaslAuthenticationFailed) {
-				m.log.Warn(n.String(), "from", u.alias)
-			}
-		}
-		for _, fetch := range polled.Fetches {
-			for _, t := range fetch.Topics { // its records would get the origin of the old topic
-				if id := kadm.TopicID(t.TopicID); id != (kadm.TopicID{}) && id != u.topics[t.Topic].ID {
-					return fmt.Errorf("the topic %s of %s was deleted and created again", t.Topic, u.alias)
-				}
-			}
-		}
-		polled.Errors = slices.DeleteFunc(polled.Errors, func(e kgo.FetchError) bool { return kerr.IsRetriable(e.Err) })
-		if polled.Fetches.NumRecords() == 0 && len(polled.Errors) == 0 {
-			continue
-		}
-		select {
-		case to <- arrival{u, polled}:
-		case <-ctx.Done():
-		}
-	}
-	return nil
-}
-
 // subscribe begins to read an upstream where each partition's state says. One that has no state yet is read from a single upstream to its end
 // first: two logs that begin at different records would leave a hole.
 func (m *mesh) subscribe(ctx context.Context, w *writer, u *inflow) (err error) {
-	starts, ends, err := bounds(ctx, u.admin, u.topics.Names()...)
-	if err != nil {
-		return err
-	}
+	starts, ends := u.starts, u.ends
 	cut, err := cutLogs(ctx, u.upstream, w.parts)
 	if err != nil {
 		return err
 	}
-	begin, purges := map[string]map[int32]kgo.Offset{}, u.purges()
+	begin, purges := map[string]map[int32]kgo.Offset{}, u.purges(u.topics.Names())
+	var accepted []Gap
 	for tp, p := range w.parts {
 		start, is := starts.Lookup(tp.Topic, tp.Partition)
 		if !is {
@@ -409,9 +275,7 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *inflow) (err error) 
 				m.log.Error("records were deleted before they were copied; provenance.accept.gaps=true continues without them", "from", u.alias, "topic", tp.Topic, "partition", tp.Partition, "first", at, "last", start.Offset-1)
 				continue
 			}
-			if err := w.accept(ctx, u.upstream, Gap{tp, max(at, p.heldBefore(u.key(tp.Topic))), start.Offset - 1, false}); err != nil {
-				return err
-			}
+			accepted = append(accepted, Gap{tp, max(at, p.heldBefore(u.key(tp.Topic))), start.Offset - 1, false})
 			at = start.Offset
 		}
 		if m.refusals.paused(tp.Topic) {
@@ -438,18 +302,16 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *inflow) (err error) 
 		u.reader.Follow(name, int32(len(t.Partitions)))
 	}
 	u.reader.Assign(begin)
-	return nil
+	return w.accept(ctx, u.upstream, accepted)
 }
 
-// accept logs a gap, and stores it with the next transaction. It is empty if other flows have brought its records.
-func (w *writer) accept(ctx context.Context, u *upstream, g Gap) error {
-	if g.First > g.Last {
-		return nil
-	}
-	w.mesh.warn(u.alias+" "+g.String(), g.String()+"; continuing without them", "from", u.alias)
-	record, err := g.record(ctx, w.target.admin, indexTopic, g.Topic, u.cluster, idText(u.topics[g.Topic].ID))
-	if err == nil {
-		w.pending = append(w.pending, record)
-	}
+// accept logs gaps, and stores them with the next transaction. A gap is empty if other flows have brought its records.
+func (w *writer) accept(ctx context.Context, u *upstream, gaps []Gap) error {
+	gaps = slices.DeleteFunc(gaps, func(g Gap) bool { return g.First > g.Last })
+	records, err := parallel.Map(ctx, gaps, parallel.Requests, func(ctx context.Context, g Gap) (*kgo.Record, error) {
+		w.mesh.warn(u.alias+" "+g.String(), g.String()+"; continuing without them", "from", u.alias)
+		return g.record(ctx, w.target.admin, indexTopic, g.Topic, u.cluster, idText(u.topics[g.Topic].ID))
+	})
+	w.pending = append(w.pending, records...)
 	return err
 }

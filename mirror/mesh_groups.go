@@ -3,7 +3,6 @@ package mirror
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"sync/atomic"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -30,12 +30,14 @@ type region struct {
 
 // region reads what is known of a region now. The states come first: what they count as held is then in the index.
 func (s *session) region(ctx context.Context, e *endpoint) (*region, error) {
-	u, err := s.survey(ctx, e)
-	if err != nil {
-		return nil, err
-	}
-	stored, err := e.states(ctx)
-	if err != nil {
+	var u *upstream
+	var stored states
+	var unlisted, unread error
+	concurrently(
+		func() { u, unlisted = s.survey(ctx, e) },
+		func() { stored, unread = e.states(ctx) },
+	)
+	if err := cmp.Or(unlisted, unread); err != nil {
 		return nil, err
 	}
 	x, err := e.index(ctx, indexTopic)
@@ -183,17 +185,14 @@ func (f *following) resume(ctx context.Context, positions []*position) (err erro
 	if err != nil {
 		return err
 	}
-	for _, p := range positions {
+	return parallel.Each(ctx, positions, parallel.Requests, func(ctx context.Context, p *position) error {
 		tp := p.to.partition()
 		end, exists := ends.Lookup(tp.Topic, tp.Partition)
 		if !exists || !f.from.topics.Has(tp.Topic) || f.from.topics[tp.Topic].ID != p.from.TopicID {
-			continue
+			return nil
 		}
-		if err := f.translate(ctx, p, starts[tp.Topic][tp.Partition].Offset, end.Offset); err != nil {
-			return err
-		}
-	}
-	return nil
+		return f.translate(ctx, p, starts[tp.Topic][tp.Partition].Offset, end.Offset)
+	})
 }
 
 // translate is resume for one position, whose partition has these bounds in the target.
@@ -237,9 +236,18 @@ func (f *following) translate(ctx context.Context, p *position, start, end int64
 // firstUnread finds the first record of the target that a group has not read, by looking at the log. The index knows it only as far as
 // the other regions have read this one.
 func (f *following) firstUnread(ctx context.Context, tp connect.TopicPartition, covered provenance.Held, from, end int64) (int64, error) {
+	for origin, p := range f.to.places[tp] {
+		read, begun := covered[origin]
+		if !begun {
+			read = provenance.Position{Epoch: -1, Offset: -1}
+		}
+		if down, found := f.to.index.after(p, read); found { // the log is needed only before an unread copy
+			end = max(min(end, down), from)
+		}
+	}
 	l := provenance.Log{Source: f.to.key(tp.Topic), Topic: tp.Topic, Partition: tp.Partition}
 	unread := end
-	err := f.target.readRange(ctx, tp, from, end, func(r *kgo.Record) bool {
+	err := f.to.readRange(ctx, tp, from, end, func(r *kgo.Record) bool {
 		o, _ := l.Origin(header(r), r.ProducerID, provenance.Position{Epoch: r.LeaderEpoch, Offset: r.Offset})
 		if read, is := covered[o.Source]; !is || o.After(read) {
 			unread = r.Offset
@@ -266,15 +274,15 @@ func (m *mesh) maintain(ctx context.Context, s *session) error {
 	w.producer = producer.For(live.Owner{Notify: func(live.Notice) { w.lost.Store(true) }})
 	groups := s.groupSync(&following{session: s}, s.String())
 	defer groups.ledger.Close()
+	if emit {
+		groups.translated = w.write
+	}
 	seconds := keyCheckEvery.Get(s.config)
 	if commit {
 		seconds = min(seconds, keyOffsetsEvery.Get(s.config))
 	}
 	s.maintain(ctx, syncJob("offsets of groups", seconds, func(ctx context.Context) error {
-		positions, err := groups.round(ctx, commit)
-		if emit {
-			err = errors.Join(err, w.write(ctx, positions))
-		}
+		_, err := groups.round(ctx, commit)
 		return err
 	}))
 	return nil

@@ -4,128 +4,153 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
-// loader gives a writer the states of its partitions at the start of a round.
+// loader finds the states of the partitions that a lineup adds. It only reads, so it may run beside the writer's transactions.
 type loader struct {
-	*writer
-	reached []*inflow
-	theirs  map[*inflow]states // read when a topic is new
-	stored  states
-	blocks  index
-	places  map[connect.TopicPartition]map[provenance.Source]place // of blocks
-	keys    map[connect.TopicPartition]map[string]bool             // in the topic of the index; nil until they are needed
+	*lineup
+	mesh   *mesh
+	theirs map[*inflow]states // read when a topic is new
+	stored states
+	blocks index
+	places map[connect.TopicPartition]map[provenance.Source]place // of blocks
+}
+
+// loadedPart is the result of a loader for one partition.
+type loadedPart struct {
+	*part
+	at      connect.TopicPartition
+	bounds  logBounds
+	rebuilt bool          // the state differs from the stored one
+	index   []*kgo.Record // they replace the partition's index, in one transaction with its state
 }
 
 // logBounds are the log start offset, the last stable offset and the high watermark of a partition.
 type logBounds struct{ start, stable, end int64 }
 
 // load reads the states, and rebuilds from the headers in the log those that are missing or do not fit it.
-func (w *writer) load(ctx context.Context, reached []*inflow) (err error) {
-	names := w.target.topics.Names()
-	if len(names) == 0 || len(reached) == 0 {
+func (w *writer) load(ctx context.Context, next *lineup) error {
+	names := next.target.topics.Names()
+	if len(names) == 0 || len(next.reached) == 0 {
 		return nil
 	}
-	var ups []*upstream
-	for _, in := range reached {
-		ups = append(ups, in.upstream)
-	}
-	l := &loader{writer: w, reached: reached, theirs: map[*inflow]states{}}
-	if l.stored, err = w.target.states(ctx); err != nil {
-		return err
-	}
-	if l.blocks, err = w.target.index(ctx, indexTopic); err != nil {
+	l := &loader{lineup: next, mesh: w.mesh, theirs: map[*inflow]states{}}
+	var starts, stable, ends kadm.ListedOffsets
+	var errs [4]error
+	concurrently(
+		func() { l.stored, errs[0] = l.target.states(ctx) },
+		func() { l.blocks, errs[1] = l.target.index(ctx, indexTopic) },
+		func() { starts, stable, errs[2] = bounds(ctx, l.target.admin, names...) },
+		func() { ends, errs[3] = l.target.admin.ListEndOffsets(ctx, names...) },
+	)
+	if err := cmp.Or(cmp.Or(errs[:]...), ends.Error()); err != nil {
 		return err
 	}
 	l.places = l.blocks.origins()
-	starts, stable, err := bounds(ctx, w.target.admin, names...)
-	if err != nil {
-		return err
-	}
-	ends, err := w.target.admin.ListEndOffsets(ctx, names...)
-	if err = cmp.Or(err, ends.Error()); err != nil {
-		return err
-	}
-	for name, t := range w.target.topics {
+	for name, t := range l.target.topics {
 		for n := range t.Partitions {
 			tp := connect.TopicPartition{Topic: name, Partition: n}
-			p, err := l.state(ctx, tp, logBounds{starts[name][n].Offset, stable[name][n].Offset, ends[name][n].Offset})
-			if errors.Is(err, errSourceStates) { // the round leaves the partition out
+			if w.parts[tp] != nil {
 				continue
 			}
-			if err != nil {
-				return err
+			p := l.stored[tp]
+			if p == nil || p.topicID != l.target.key(name).TopicID {
+				var err error
+				if p, err = l.afterDeletion(ctx, tp); err != nil { // errSourceStates: the lineup leaves the partition out
+					continue
+				}
 			}
-			w.parts[tp] = p
-			p.log = provenance.Log{Source: w.target.key(name), Topic: name, Partition: n}
-			if len(p.Read) == 0 {
-				err = p.chooseFirst(ctx, tp, ups)
-			} else if p.first != (provenance.Source{}) {
-				err = p.reviseFirst(ctx, tp, ups)
-			}
-			if err != nil {
+			log := logBounds{starts[name][n].Offset, stable[name][n].Offset, ends[name][n].Offset}
+			l.loaded = append(l.loaded, &loadedPart{part: p, at: tp, bounds: log})
+		}
+	}
+	if err := parallel.Each(ctx, l.loaded, parallel.Requests, l.check); err != nil {
+		return err
+	}
+	return l.dropOldBlocks(ctx)
+}
+
+// maxPendingBlocks bounds a transaction that stores the rebuilt indexes of several partitions.
+const maxPendingBlocks = 10_000
+
+// adopt gives the writer the topics of a lineup, and the states that were loaded for it.
+func (w *writer) adopt(ctx context.Context, l *lineup) error {
+	w.target = l.target
+	for _, name := range l.written() {
+		w.limit(name, l.limits[name])
+	}
+	for name, t := range l.target.topics {
+		w.ids[name] = t.ID
+	}
+	for _, p := range l.loaded {
+		w.parts[p.at] = p.part
+		p.log = provenance.Log{Source: l.target.key(p.at.Topic), Topic: p.at.Topic, Partition: p.at.Partition}
+		if p.rebuilt {
+			w.unsaved[p.at] = p.part
+			w.pending = append(w.pending, p.index...)
+		}
+		if len(w.pending) >= maxPendingBlocks {
+			if err := w.transact(ctx, nil); err != nil {
 				return err
 			}
 		}
+	}
+	l.loaded = nil
+	return nil
+}
+
+// check compares the state of one partition with its log.
+func (l *loader) check(ctx context.Context, p *loadedPart) error {
+	switch p.part {
+	case nil:
+		return l.restore(ctx, p)
+	case l.stored[p.at]:
+	default: // the topic has replaced a deleted one
+		return l.rebuild(ctx, p, p.bounds.stable)
+	}
+	last, removed, err := l.recordAt(ctx, p.at, p.Last, p.bounds)
+	switch {
+	case err != nil:
+		return err
+	case !removed && (last == nil || !bytes.Equal(header(last), p.Origin)):
+		l.mesh.log.Warn("a partition was truncated, and gets its lost copies again", "topic", p.at.Topic, "partition", p.at.Partition)
+		return l.restore(ctx, p)
+	case !p.Indexed || (p.Last >= p.bounds.start && len(l.places[p.at]) == 0): // the topic of the index was lost
+		return l.rebuild(ctx, p, p.bounds.end)
 	}
 	return nil
 }
 
-// state returns that of one partition.
-func (l *loader) state(ctx context.Context, tp connect.TopicPartition, log logBounds) (*part, error) {
-	p := l.stored[tp]
-	if p == nil || p.topicID != l.target.key(tp.Topic).TopicID {
-		next, err := l.afterDeletion(ctx, tp)
-		if err != nil {
-			return nil, err
-		}
-		if next == nil {
-			return l.restore(ctx, tp, log)
-		}
-		return l.rebuild(ctx, tp, next, log.start, log.stable)
-	}
-	last, removed, err := l.recordAt(ctx, tp, p.Last, log)
-	switch {
-	case err != nil:
-		return nil, err
-	case !removed && (last == nil || !bytes.Equal(header(last), p.Origin)):
-		l.mesh.log.Warn("a partition was truncated, and gets its lost copies again", "topic", tp.Topic, "partition", tp.Partition)
-		return l.restore(ctx, tp, log)
-	case !p.Indexed || p.Last >= log.start && len(l.places[tp]) == 0: // the topic of the index was lost
-		return l.rebuild(ctx, tp, p, log.start, log.end)
-	}
-	return p, nil
-}
-
-// restore returns the state of a partition that has no valid one. The log does not show the copies that compaction or retention have
+// restore makes the state of a partition that has no valid one. The log does not show the copies that compaction or retention have
 // removed, so they are taken from the index. Otherwise old values would be copied again, behind their successors.
-func (l *loader) restore(ctx context.Context, tp connect.TopicPartition, log logBounds) (*part, error) {
-	p := newPart()
+func (l *loader) restore(ctx context.Context, p *loadedPart) error {
+	tp, log := p.at, p.bounds
+	p.part = newPart()
 	if len(l.places[tp]) == 0 && l.stored[tp] == nil { // it has no copies, so an open transaction need not delay the round
-		return l.rebuild(ctx, tp, p, log.start, log.stable)
+		return l.rebuild(ctx, p, log.stable)
 	}
 	for source, at := range l.places[tp] {
 		b := l.blocks[at][len(l.blocks[at])-1]
 		_, removed, err := l.recordAt(ctx, tp, b.last.down+b.last.n-1, log)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if removed {
 			p.Held[source] = provenance.Position{Epoch: b.epoch, Offset: b.last.up + b.last.n - 1}
 		}
 	}
-	return l.rebuild(ctx, tp, p, log.start, log.end)
+	return l.rebuild(ctx, p, log.end)
 }
 
 // recordAt returns the record at an offset of the target, or nil. removed says that compaction or retention has emptied the offset.
@@ -135,20 +160,11 @@ func (l *loader) recordAt(ctx context.Context, tp connect.TopicPartition, offset
 	if offset < log.start || offset >= log.end {
 		return nil, offset < log.start, nil
 	}
-	tail := scan.Tail{Client: l.target.sampler, Topic: tp.Topic, Isolation: scan.Uncommitted}
-	err = tail.Read(ctx, []scan.Range{{Partition: tp.Partition, From: offset, To: offset + 1}}, func(p scan.Part) error {
-		if len(p.Records) > 0 {
-			found = p.Records[0]
-		}
-		return nil
-	})
+	found, err = l.target.sample(ctx, tp.Topic, scan.Range{Partition: tp.Partition, From: offset, To: offset + 1}, scan.Uncommitted)
 	if err != nil || found != nil {
 		return found, false, err
 	}
-	topic := scan.Topic{Client: l.target.sampler}
-	if topic.Detail, err = scan.Describe(ctx, topic.Client, tp.Topic); err != nil {
-		return nil, false, err
-	}
+	topic := scan.Topic{Client: l.target.sampler, Detail: l.target.topics[tp.Topic]}
 	chunks, err := topic.Fetch(ctx, []scan.Ask{{Partition: tp.Partition, Offset: offset, Bytes: 1}})
 	marker := slices.ContainsFunc(chunks, func(c scan.Chunk) bool {
 		batch, _, err := record.Next(c.Batches)
@@ -157,71 +173,47 @@ func (l *loader) recordAt(ctx context.Context, tp connect.TopicPartition, offset
 	return nil, !marker, err
 }
 
-// oldKeys returns the keys that the topic of the index has for a partition. Unlike the index, it includes those of superseded blocks.
-func (l *loader) oldKeys(ctx context.Context, tp connect.TopicPartition) ([]string, error) {
-	if l.keys != nil || len(l.places[tp]) == 0 && l.stored[tp] == nil {
-		return slices.Sorted(maps.Keys(l.keys[tp])), nil
+// dropOldBlocks puts tombstones before the rebuilt indexes. It reads their topic, because an index lacks the superseded blocks.
+func (l *loader) dropOldBlocks(ctx context.Context) error {
+	keys := map[connect.TopicPartition]map[string]bool{}
+	for _, p := range l.loaded {
+		if p.rebuilt && (len(l.places[p.at]) > 0 || l.stored[p.at] != nil) {
+			keys[p.at] = map[string]bool{}
+		}
 	}
-	l.keys = map[connect.TopicPartition]map[string]bool{}
+	if len(keys) == 0 {
+		return nil
+	}
 	err := l.target.scan(ctx, indexTopic, func(r *kgo.Record) {
-		if at, _, err := decodePlace(r.Key); err == nil && r.Value != nil {
-			if l.keys[at.TopicPartition] == nil {
-				l.keys[at.TopicPartition] = map[string]bool{}
-			}
-			l.keys[at.TopicPartition][string(r.Key)] = true
+		if at, _, err := decodePlace(r.Key); err == nil && r.Value != nil && keys[at.TopicPartition] != nil {
+			keys[at.TopicPartition][string(r.Key)] = true
 		}
 	})
-	return slices.Sorted(maps.Keys(l.keys[tp])), err
+	for _, p := range l.loaded {
+		var tombstones []*kgo.Record
+		for _, key := range slices.Sorted(maps.Keys(keys[p.at])) {
+			tombstones = append(tombstones, &kgo.Record{Topic: indexTopic, Key: []byte(key)})
+		}
+		p.index = append(tombstones, p.index...)
+	}
+	return err
 }
 
-// rebuild replaces the index of a partition with what the headers in its log say, and adds those copies to its state.
-func (l *loader) rebuild(ctx context.Context, tp connect.TopicPartition, p *part, start, end int64) (*part, error) {
-	p.Indexed, p.Last, p.Origin = true, -1, nil
-	keys, err := l.oldKeys(ctx, tp)
-	if err != nil {
-		return nil, err
-	}
-	l.unsaved[tp] = p
-	if start >= end && len(keys) == 0 {
-		return p, nil
-	}
-	if err := l.producer.BeginTransaction(); err != nil {
-		return nil, err
-	}
-	var failed error
-	written := false
-	write := func(r *kgo.Record) {
-		written = true
-		l.producer.Produce(ctx, r, func(_ *kgo.Record, err error) { failed = cmp.Or(failed, err) })
-	}
-	for _, key := range keys {
-		write(&kgo.Record{Topic: indexTopic, Key: []byte(key)})
-	}
+// rebuild makes the index of a partition from the headers in its log, and adds those copies to its state.
+func (l *loader) rebuild(ctx context.Context, p *loadedPart, end int64) error {
+	p.rebuilt, p.Indexed, p.Last, p.Origin = true, true, -1, nil
+	write := func(r *kgo.Record) { p.index = append(p.index, r) }
 	var index blocks
-	log := provenance.Log{Source: l.target.key(tp.Topic), Topic: tp.Topic, Partition: tp.Partition}
-	err = l.target.readRange(ctx, tp, start, end, func(r *kgo.Record) bool {
+	log := provenance.Log{Source: l.target.key(p.at.Topic), Topic: p.at.Topic, Partition: p.at.Partition}
+	err := l.target.readRange(ctx, p.at, p.bounds.start, end, func(r *kgo.Record) bool {
 		if o, copied := log.Origin(header(r), r.ProducerID, provenance.Position{Epoch: r.LeaderEpoch, Offset: r.Offset}); copied {
 			p.Held.Note(o)
 			p.Last, p.Origin = r.Offset, header(r)
-			index.add(tp, o, r.Offset, write)
+			index.add(p.at, o, r.Offset, write)
 		}
 		return true
 	})
 	index.flush(write)
-	if written { // the state has what only the old blocks knew
-		write(p.record(tp, l.target))
-	}
-	if err == nil {
-		if err = l.producer.Flush(ctx); err == nil {
-			err = failed
-		}
-	}
-	if err != nil {
-		l.abort(ctx)
-		return nil, err
-	}
-	if err := l.producer.EndTransaction(context.WithoutCancel(ctx), kgo.TryCommit); err != nil {
-		return nil, fmt.Errorf("committing: %w", err)
-	}
-	return p, nil
+	p.Origin = bytes.Clone(p.Origin) // it is part of all that was fetched with it
+	return err
 }

@@ -1,6 +1,11 @@
 package mirror
 
-import "context"
+import (
+	"context"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+)
 
 // provenance.initial.source names the primary region. For each topic of the primary, another region is a standby until its clients
 // write to that topic, and again after a failback. Records and offsets flow from a standby to the primary. Configurations, ACLs and
@@ -68,35 +73,34 @@ func (s *session) recordFailback(ctx context.Context) error {
 	return err
 }
 
-// mayGrow reports whether the target may get the partitions that a topic has only in the source. More partitions move the keys of the
-// primary's producers, so a standby adds them only once they have records, which could not be copied otherwise.
-func (s *session) mayGrow(ctx context.Context, topic string, partitions int) (bool, error) {
-	if !s.intoPrimary() {
-		return true, nil
+// growable returns those of some topics for which the target may get the partitions that only the source has. More partitions move the
+// keys of the primary's producers, so a standby adds them only once they have records, which could not be copied otherwise.
+func (s *session) growable(ctx context.Context, topics []string, target kadm.TopicDetails) ([]string, error) {
+	if !s.intoPrimary() || len(topics) == 0 {
+		return topics, nil
 	}
 	standby, err := s.standbyTopics(ctx, s.ledger(settingsLedger, readOnly, keySyncsReplicas))
-	if err != nil || !standby[topic] {
-		return err == nil, err
+	if err != nil {
+		return nil, err
 	}
-	_, ends, err := bounds(ctx, s.source.admin, topic)
-	for n, end := range ends[topic] {
-		if int(n) >= partitions && end.Offset > 0 {
-			return true, nil
+	_, ends, err := bounds(ctx, s.source.admin, topics...)
+	return slices.DeleteFunc(topics, func(topic string) bool {
+		for n, end := range ends[topic] {
+			if int(n) >= len(target[topic].Partitions) && end.Offset > 0 {
+				return false
+			}
 		}
-	}
-	return false, err
+		return standby[topic]
+	}), err
 }
 
 // growthDue reports whether the primary lacks partitions that it may get by now.
 func (in *inflow) growthDue(ctx context.Context, target *upstream) bool {
 	ctx, cancel := context.WithTimeout(ctx, keyAdminTimeout.Get(in.flow.config))
 	defer cancel()
-	for topic, t := range target.topics {
-		if in.flow.intoPrimary() && len(t.Partitions) < len(in.topics[topic].Partitions) {
-			if due, _ := in.flow.mayGrow(ctx, topic, len(t.Partitions)); due { // after an error, the next refresh asks again
-				return true
-			}
-		}
-	}
-	return false
+	smaller := slices.DeleteFunc(target.topics.Names(), func(topic string) bool {
+		return len(target.topics[topic].Partitions) >= len(in.topics[topic].Partitions)
+	})
+	due, _ := in.flow.growable(ctx, smaller, target.topics) // after an error, the next refresh asks again
+	return in.flow.intoPrimary() && len(due) > 0
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -23,7 +24,7 @@ import (
 //	value  {"topicID":…, "last":17, "origin":"1/…", "read":{…}, "held":{…}, "begun":{…}, "outdated":{…}, "seen":{…}}
 //
 // One more record has the key selectionKey.
-const stateTopic = "mm2-provenance.internal"
+const stateTopic = copyrules.ProvenanceTopic
 
 // writer appends to the partitions of a region.
 type writer struct {
@@ -32,7 +33,8 @@ type writer struct {
 	producer *kgo.Client
 	ids      live.IDs // of the topics that it writes
 	batches  *live.Batches
-	parts    map[connect.TopicPartition]*part
+	maxBytes int                              // of the next transaction
+	parts    map[connect.TopicPartition]*part // only adopt adds keys, so load may look them up during a transaction
 	index    blocks
 	pending  []*kgo.Record                    // gaps and the selection, for the next transaction
 	unsaved  map[connect.TopicPartition]*part // states for the next transaction
@@ -230,40 +232,26 @@ func (all states) current(of *upstream) states {
 	return all
 }
 
-// batches learns the limit of each topic of the region. All topics share a transaction, so one refused batch stops them all.
+const maxMessageBytes = "max.message.bytes"
+
+// limit teaches the producer the batch size of a topic. All topics share a transaction, so one refused batch stops them all.
 // A limit that changes later fails the writer, and the next one asks again.
-func (m *mesh) batches(ctx context.Context, target *upstream) (*live.Batches, error) {
-	probe, err := target.open("producer")
-	if err != nil {
-		return nil, err
+func (w *writer) limit(topic string, configs topicConfigs) {
+	if limit := configs.limit(maxMessageBytes); limit != noLimit {
+		w.batches.Learn(topic, int32(limit))
+	} else if w.batches.Most(topic) == maxRequestBytes { // without DescribeConfigs, Kafka's default applies, unless max.request.size is set
+		w.batches.Learn(topic, live.UsualLimit)
 	}
-	defer probe.Close()
-	batches := &live.Batches{Most: probe.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32), Large: &m.large}
-	topics := append(target.topics.Names(), stateTopic, indexTopic)
-	described, _ := describeConfigs(ctx, target.client, topics)
-	for _, topic := range topics {
-		limit := described[topic].limit("max.message.bytes")
-		if limit == noLimit { // without DescribeConfigs, batches stay within Kafka's default, unless max.request.size is set
-			limit = 1 << 20
-			if batches.Most(topic) != maxRequestBytes {
-				continue
-			}
-		}
-		batches.Learn(topic, int32(limit))
-	}
-	return batches, nil
 }
 
 // takeOver makes this process the writer of the region: one before it is fenced, and its transaction ends.
 func (m *mesh) takeOver(ctx context.Context, target *upstream) (*writer, error) {
-	batches, err := m.batches(ctx, target)
+	probe, err := target.open("producer")
 	if err != nil {
 		return nil, err
 	}
-	ids := maps.Clone(m.stateIDs)
-	for name, t := range target.topics {
-		ids[name] = t.ID
-	}
+	batches := &live.Batches{Most: probe.OptValue(kgo.ProducerBatchMaxBytesFn).(func(string) int32), Large: &m.large}
+	probe.Close()
 	producer, err := target.open("producer", kgo.TransactionalID("mm2-provenance"), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerBatchMaxBytesFn(batches.Size))
 	if err != nil {
@@ -273,7 +261,7 @@ func (m *mesh) takeOver(ctx context.Context, target *upstream) (*writer, error) 
 		producer.Close()
 		return nil, fmt.Errorf("taking over from another process: %w", err)
 	}
-	return &writer{mesh: m, target: target, producer: producer, ids: ids, batches: batches,
+	return &writer{mesh: m, target: target, producer: producer, ids: maps.Clone(m.stateIDs), batches: batches, maxBytes: minTransactionBytes,
 		parts: map[connect.TopicPartition]*part{}, unsaved: map[connect.TopicPartition]*part{}}, nil
 }
 
@@ -288,41 +276,30 @@ func header(r *kgo.Record) []byte {
 }
 
 // chooseFirst finds the upstream with the longest log for a partition that was never copied to.
-func (p *part) chooseFirst(ctx context.Context, tp connect.TopicPartition, ups []*upstream) error {
+func (p *part) chooseFirst(tp connect.TopicPartition, ups []*inflow) {
 	var longest int64
 	p.first = provenance.Source{}
 	for _, u := range ups {
-		if int(tp.Partition) >= len(u.topics[tp.Topic].Partitions) {
-			continue
-		}
-		starts, ends, err := bounds(ctx, u.admin, tp.Topic)
-		if err != nil {
-			return err
-		}
-		start, _ := starts.Lookup(tp.Topic, tp.Partition)
-		end, _ := ends.Lookup(tp.Topic, tp.Partition)
-		if n := end.Offset - start.Offset; n > longest {
-			longest, p.first, p.until = n, u.key(tp.Topic), end.Offset
+		start, end := u.starts[tp.Topic][tp.Partition].Offset, u.ends[tp.Topic][tp.Partition].Offset
+		if end-start > longest {
+			longest, p.first, p.until = end-start, u.key(tp.Topic), end
 		}
 	}
-	return nil
 }
 
 // reviseFirst has the other upstreams begin too if the one that is read first will never have the records that they wait for: its topic was made
 // anew, or has lost its end.
-func (p *part) reviseFirst(ctx context.Context, tp connect.TopicPartition, ups []*upstream) error {
-	i := slices.IndexFunc(ups, func(u *upstream) bool { return u.cluster == p.first.Cluster && u.topics.Has(tp.Topic) })
+func (p *part) reviseFirst(tp connect.TopicPartition, ups []*inflow) {
+	i := slices.IndexFunc(ups, func(u *inflow) bool { return u.cluster == p.first.Cluster && u.topics.Has(tp.Topic) })
 	if i < 0 {
-		return nil // it is away
+		return // it is unavailable
 	}
 	if ups[i].key(tp.Topic) != p.first {
-		return p.chooseFirst(ctx, tp, ups)
-	}
-	_, ends, err := bounds(ctx, ups[i].admin, tp.Topic)
-	if end, is := ends.Lookup(tp.Topic, tp.Partition); err == nil && is {
-		if p.until = min(p.until, end.Offset); p.Read[p.first].Offset >= p.until {
+		p.chooseFirst(tp, ups)
+	} else if end, listed := ups[i].ends.Lookup(tp.Topic, tp.Partition); listed {
+		p.until = min(p.until, end.Offset)
+		if p.Read[p.first].Offset >= p.until {
 			p.first = provenance.Source{}
 		}
 	}
-	return err
 }

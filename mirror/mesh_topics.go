@@ -27,7 +27,10 @@ func (m *mesh) prepare(ctx context.Context, first *session, reached []*inflow) (
 		aliases[in.cluster] = in.alias
 	}
 	for _, in := range reached {
-		done, err := in.prepareTarget(ctx)
+		if slices.ContainsFunc(in.topics.Names(), func(name string) bool { return !target.topics.Has(name) }) {
+			m.synchronized = false
+		}
+		done, err := m.prepareTarget(ctx, in)
 		if err != nil {
 			return nil, err
 		}
@@ -39,13 +42,13 @@ func (m *mesh) prepare(ctx context.Context, first *session, reached []*inflow) (
 	if target, err = first.survey(ctx, first.target); err != nil {
 		return nil, err
 	}
-	m.warnOfCompacted(ctx, target)
+	m.synchronized = len(reached) == len(m.flows)
 	return target, nil
 }
 
-// prepareTarget skips the settings if their synchronization would only wait for the source's states again.
-func (in *inflow) prepareTarget(ctx context.Context) (preparation, error) {
-	if in.statesErr != nil {
+// prepareTarget skips the settings if their synchronization is not due, or would only wait for the source's states again.
+func (m *mesh) prepareTarget(ctx context.Context, in *inflow) (preparation, error) {
+	if m.synchronized || in.statesErr != nil {
 		return in.flow.makeTopics(ctx, in.topics)
 	}
 	return in.flow.prepareTarget(ctx, in.upstream, in.flow.String()+" copier")
@@ -92,7 +95,7 @@ func (r refusals) resume() {
 	}
 }
 
-// retryTime returns when a round that leaves out topics ends, or nil if it copies all.
+// retryTime returns when a lineup that leaves out topics ends, or nil if it copies all.
 func retryTime(reached []*inflow) <-chan time.Time {
 	for _, in := range reached {
 		if in.partial {
@@ -103,10 +106,9 @@ func retryTime(reached []*inflow) <-chan time.Time {
 }
 
 // warnOfCompacted names the compacted topics without a home region.
-func (m *mesh) warnOfCompacted(ctx context.Context, target *upstream) {
-	described, _ := describeConfigs(ctx, target.client, target.topics.Names()) // only the warning depends on it
-	for topic, configs := range described {
-		if configs.compacted() && copyrules.RoleOf(topic) == copyrules.Data && m.runner.Layout.home(topic) == "" {
+func (m *mesh) warnOfCompacted(l *lineup) {
+	for topic := range l.target.topics {
+		if l.limits[topic].compacted() && copyrules.RoleOf(topic) == copyrules.Data && m.runner.Layout.home(topic) == "" {
 			m.warn(topic, "regions may end with different values for a key of a compacted topic that is written in several of them; "+
 				"provenance.homes says which region writes it", "topic", topic)
 		}
@@ -115,11 +117,7 @@ func (m *mesh) warnOfCompacted(ctx context.Context, target *upstream) {
 
 // warn logs something once.
 func (m *mesh) warn(key, what string, args ...any) {
-	if !m.warned[key] {
-		if m.warned == nil {
-			m.warned = map[string]bool{}
-		}
-		m.warned[key] = true
+	if _, warned := m.warned.LoadOrStore(key, true); !warned {
 		m.log.Warn(what, args...)
 	}
 }

@@ -22,6 +22,30 @@ type placed struct {
 	record *kgo.Record
 }
 
+// A transaction costs four round trips, so it must be large to fill a long line. On a thin line it must be small, or it would exceed its
+// timeout again at each attempt. So its size follows the measured rate.
+const (
+	minTransactionBytes = 1 << 20
+	maxTransactionBytes = queuePlaces * arrivalBytes
+	transactionTime     = 3 * time.Second
+)
+
+// drain copies an arrival, and as many of those behind it as fit into one transaction.
+func (w *writer) drain(ctx context.Context, first arrival, queue <-chan arrival) error {
+	batch, size := []arrival{first}, first.bytes
+	for size < w.maxBytes && len(queue) > 0 {
+		next := <-queue
+		batch, size = append(batch, next), size+next.bytes
+	}
+	began := time.Now()
+	err := w.transact(ctx, batch)
+	if took := time.Since(began); size >= w.maxBytes || took > transactionTime {
+		fitting := float64(size) * transactionTime.Seconds() / max(took, time.Millisecond).Seconds()
+		w.maxBytes = int(min(max(fitting, minTransactionBytes), maxTransactionBytes))
+	}
+	return err
+}
+
 // transact copies what has arrived, with the new states, in one transaction.
 func (w *writer) transact(ctx context.Context, batch []arrival) error {
 	if err := w.producer.BeginTransaction(); err != nil {
@@ -42,49 +66,49 @@ func (w *writer) transact(ctx context.Context, batch []arrival) error {
 	}
 	write := func(r *kgo.Record) { w.batches.Produce(ctx, w.producer, r, written) }
 	began := time.Now()
+	copyRecord := func(from *inflow, r *kgo.Record) {
+		tp := connect.TopicPartition{Topic: r.Topic, Partition: r.Partition}
+		p, l := w.parts[tp], from.logs[tp]
+		touched[tp] = p
+		p.Read[l.Source] = provenance.Position{Epoch: r.LeaderEpoch, Offset: r.Offset + 1}
+		if skipped(r) {
+			return
+		}
+		o, copied := l.Origin(header(r), r.ProducerID, provenance.Position{Epoch: r.LeaderEpoch, Offset: r.Offset})
+		// Records that were first written to a deleted topic of the target come back like those of any other origin.
+		if !copied && w.mesh.strange(from.alias, r.Topic) || o.Source == p.log.Source || !p.Held.Note(o) {
+			return
+		}
+		add := func(out *kgo.Record) {
+			out.Headers = append(slices.Clip(out.Headers), kgo.RecordHeader{Key: provenance.Header, Value: p.log.AppendHeader(nil, o, id)})
+			copies = append(copies, placed{tp, o, from.alias, out})
+			write(out)
+		}
+		out := &kgo.Record{Topic: r.Topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Timestamp: r.Timestamp}
+		out.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool { return h.Key == provenance.Header })
+		if copied || from.pipeline.idle() || r.Context == verbatim { // a copy has passed the pipeline when it left its first region
+			add(out)
+			return
+		}
+		before := len(copies)
+		refused := from.pipeline.apply(ctx, out, func(out *kgo.Record) {
+			if len(copies) > before || out.Topic != r.Topic || out.Partition != r.Partition {
+				err = errors.Join(err, fmt.Errorf("message.handler: a record of the topic %s becomes several, or goes elsewhere; with provenance, regions have the same records", r.Topic))
+				return
+			}
+			add(out)
+		})
+		if refused != nil && err == nil {
+			err = topicError{fmt.Errorf("%w at offset %d of %s in %s: %w", errPipeline, r.Offset, tp, from.alias, refused), r.Topic}
+		}
+	}
 	for _, a := range batch {
-		for _, e := range a.Errors {
+		for _, e := range a.errors {
 			err = errors.Join(err, topicError{fmt.Errorf("reading the topic %s of %s: %w", e.Topic, a.from.alias, e.Err), e.Topic})
 		}
-		a.Fetches.EachRecord(func(r *kgo.Record) {
-			if err != nil { // the transaction is aborted
-				return
-			}
-			tp := connect.TopicPartition{Topic: r.Topic, Partition: r.Partition}
-			p, l := w.parts[tp], a.from.logs[tp]
-			touched[tp] = p
-			p.Read[l.Source] = provenance.Position{Epoch: r.LeaderEpoch, Offset: r.Offset + 1}
-			if skipped(r) {
-				return
-			}
-			o, copied := l.Origin(header(r), r.ProducerID, provenance.Position{Epoch: r.LeaderEpoch, Offset: r.Offset})
-			// Records that were first written to a deleted topic of the target come back like those of any other origin.
-			if !copied && w.mesh.strange(a.from.alias, r.Topic) || o.Source == p.log.Source || !p.Held.Note(o) {
-				return
-			}
-			add := func(out *kgo.Record) {
-				out.Headers = append(slices.Clip(out.Headers), kgo.RecordHeader{Key: provenance.Header, Value: p.log.AppendHeader(nil, o, id)})
-				copies = append(copies, placed{tp, o, a.from.alias, out})
-				write(out)
-			}
-			out := &kgo.Record{Topic: r.Topic, Partition: r.Partition, Key: r.Key, Value: r.Value, Timestamp: r.Timestamp}
-			out.Headers = slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool { return h.Key == provenance.Header })
-			if copied || a.from.pipeline.idle() || r.Context == verbatim { // a copy has passed the pipeline when it left its first region
-				add(out)
-				return
-			}
-			before := len(copies)
-			refused := a.from.pipeline.apply(ctx, out, func(out *kgo.Record) {
-				if len(copies) > before || out.Topic != r.Topic || out.Partition != r.Partition {
-					err = errors.Join(err, fmt.Errorf("message.handler: a record of the topic %s becomes several, or goes elsewhere; with provenance, regions have the same records", r.Topic))
-					return
-				}
-				add(out)
-			})
-			if refused != nil && err == nil {
-				err = topicError{fmt.Errorf("%w at offset %d of %s in %s: %w", errPipeline, r.Offset, tp, a.from.alias, refused), r.Topic}
-			}
-		})
+		for i := 0; i < len(a.records) && err == nil; i++ {
+			copyRecord(a.from, a.records[i])
+		}
 	}
 	if err = errors.Join(err, w.producer.Flush(ctx)); err == nil {
 		err = failed

@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/cursor"
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
 )
 
@@ -24,6 +25,30 @@ const onlyForwardTag = 20001
 type offsetMove struct {
 	*position
 	move reconcile.Move
+}
+
+// moveGroups commits groups concurrently, beginning where the last round ran out of time. It returns those that it has moved.
+func (g *groupSync) moveGroups(ctx context.Context, moves map[string][]offsetMove) (moved []string) {
+	names := slices.Sorted(maps.Keys(moves))
+	first, _ := slices.BinarySearch(names, g.resumeAt)
+	names = slices.Concat(names[first:], names[:first])
+	committed, late := make([]bool, len(names)), make([]bool, len(names))
+	parallel.Do(len(names), parallel.Requests, func(i int) {
+		committed[i] = moveGroup(ctx, g.target.client, names[i], moves[names[i]])
+		late[i] = ctx.Err() != nil
+	})
+	// A group whose coordinator does not answer is late too, so the next round begins behind the last one that has finished.
+	for i := 1; i < len(names); i++ {
+		if late[i] && !late[i-1] {
+			g.resumeAt = names[i]
+		}
+	}
+	for i, name := range names {
+		if committed[i] {
+			moved = append(moved, name)
+		}
+	}
+	return moved
 }
 
 // moveGroup commits the offers of one group, and reports whether it has committed any. Each position gets its new offset or an error.
@@ -38,7 +63,18 @@ func moveGroup(ctx context.Context, client *kgo.Client, group string, moves []of
 	if len(moves) == 0 {
 		return false
 	}
-	have, err := kadm.NewClient(client).FetchOffsets(ctx, group)
+	names := map[string]bool{}
+	for _, m := range moves {
+		names[m.to.Topic] = true
+	}
+	var have kadm.OffsetResponses
+	var topics map[string]live.Topic
+	var unfetched, undescribed error
+	concurrently(
+		func() { have, unfetched = kadm.NewClient(client).FetchOffsets(ctx, group) },
+		func() { topics, undescribed = live.Describe(ctx, client, slices.Sorted(maps.Keys(names))...) },
+	)
+	err := cmp.Or(undescribed, unfetched)
 	byMove := map[reconcile.Move][]*position{}
 	for _, m := range moves {
 		switch now, err := offsetIn(have, err, m.to.partition()); {
@@ -56,7 +92,7 @@ func moveGroup(ctx context.Context, client *kgo.Client, group string, moves []of
 			offsets.Add(kadm.Offset{Topic: p.to.Topic, TopicID: p.to.TopicID, Partition: p.to.Partition, At: p.offer.Resume,
 				LeaderEpoch: -1, Metadata: p.metadata})
 		}
-		err := commitOffsets(ctx, client, group, offsets, move)
+		err := commitOffsets(ctx, client, group, offsets, topics, move)
 		moved = moved || err == nil
 		for _, p := range positions {
 			p.to.err = err
@@ -70,19 +106,15 @@ func moveGroup(ctx context.Context, client *kgo.Client, group string, moves []of
 
 // commitOffsets commits offsets for a group without members. It leaves out an offset that has the id of another topic,
 // so that a topic that was just created again does not get the old one's offset.
-func commitOffsets(ctx context.Context, client *kgo.Client, group string, offsets kadm.Offsets, move reconcile.Move) error {
-	names := slices.Sorted(maps.Keys(offsets))
-	topics, err := live.Describe(ctx, client, names...)
-	if err != nil {
-		return err
-	}
+func commitOffsets(ctx context.Context, client *kgo.Client, group string, offsets kadm.Offsets, topics map[string]live.Topic,
+	move reconcile.Move) error {
 	request := kmsg.NewPtrOffsetCommitRequest()
 	request.Group = group
 	if move == reconcile.Forward {
 		request.UnknownTags.Set(onlyForwardTag, []byte{1})
 	}
 	var errs []error
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(offsets)) {
 		now := topics[name]
 		topic := kmsg.OffsetCommitRequestTopic{Topic: name, TopicID: now.ID}
 		for _, o := range offsets[name] {

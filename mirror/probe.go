@@ -27,7 +27,8 @@ var (
 const probePatience = 15 * time.Second
 
 // Probe checks that a flow is copying, given a recent result of [Runner.Status] without an error. It returns [ErrNotRunning] if no
-// process runs the flow, and [ErrStalled] if one of its tasks has failed. Otherwise it waits until each partition that was behind has
+// process runs the flow, and [ErrStalled] if one of its tasks has failed, or if the offsets of groups are stale.
+// Otherwise it waits until each partition that was behind has
 // advanced. It returns [ErrStalled] after 15 seconds, plus offset.flush.interval.ms for a flow that stores its progress only that often,
 // unless the flow is busy with the backlog of other partitions. Any other error means that the state of the flow is unknown.
 func (r *Runner) Probe(ctx context.Context, measured Status) error {
@@ -36,6 +37,9 @@ func (r *Runner) Probe(ctx context.Context, measured Status) error {
 			return err
 		}
 		if err := s.checkTasks(ctx); err != nil {
+			return err
+		}
+		if err := s.checkOffsets(ctx); err != nil {
 			return err
 		}
 		return s.awaitProgress(ctx, measured)
@@ -132,7 +136,7 @@ func (s *session) waiting(ctx context.Context) (map[wait]bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	var now Status
-	err := s.status(ctx, &now)
+	err := s.measure(ctx, &now, func(wait) bool { return false })
 	all := make(map[wait]bool, len(now.waits))
 	for _, w := range now.waits {
 		all[w] = true

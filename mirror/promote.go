@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/mirror/internal/reconcile"
 )
@@ -62,13 +64,14 @@ func (r *Runner) Promote(ctx context.Context, region string, wait time.Duration)
 		sessions = append(sessions, s)
 	}
 	t := &Takeover{Flows: make([]Status, len(flows))}
+	reportAt := time.Now().Add(2 * time.Second)
 	for deadline := time.Now().Add(wait); ; {
-		for i, f := range flows {
-			t.Flows[i] = Status{Flow: f}
+		parallel.Do(len(flows), parallel.Requests, func(i int) {
+			t.Flows[i] = Status{Flow: flows[i]}
 			asking, cancel := context.WithTimeout(ctx, 30*time.Second)
+			defer cancel()
 			t.Flows[i].Err = sessions[i].status(asking, &t.Flows[i])
-			cancel()
-		}
+		})
 		unstarted := slices.IndexFunc(t.Flows, func(s Status) bool { return errors.Is(s.Err, errUnstarted) })
 		if unstarted >= 0 && time.Now().After(deadline) {
 			return nil, fmt.Errorf("%s: %w", t.Flows[unstarted].Flow, t.Flows[unstarted].Err)
@@ -77,6 +80,14 @@ func (r *Runner) Promote(ctx context.Context, region string, wait time.Duration)
 		if !unknown && t.Missing() == 0 || time.Now().After(deadline) || ctx.Err() != nil {
 			break
 		}
+		if r.Waiting != nil && time.Now().After(reportAt) {
+			reportAt = time.Now().Add(10 * time.Second)
+			for i, s := range sessions {
+				if reason := s.awaited(ctx, t.Flows[i]); reason != "" {
+					r.Waiting(reason)
+				}
+			}
+		}
 		select {
 		case <-time.After(250 * time.Millisecond):
 		case <-ctx.Done():
@@ -84,14 +95,41 @@ func (r *Runner) Promote(ctx context.Context, region string, wait time.Duration)
 	}
 	for i, s := range sessions {
 		reachable := t.Flows[i].Err == nil
-		err = errors.Join(err, s.takeGroups(ctx, t, reachable))
-		if reachable {
-			err = errors.Join(err, s.takeSettings(ctx, t))
+		var ofSettings Takeover
+		var groupsErr, settingsErr error
+		concurrently(
+			func() { groupsErr = s.takeGroups(ctx, t, reachable) },
+			func() {
+				if reachable {
+					settingsErr = s.takeSettings(ctx, &ofSettings)
+				}
+			},
+		)
+		t.Mismatches, t.Busy = append(t.Mismatches, ofSettings.Mismatches...), append(t.Busy, ofSettings.Busy...)
+		if errors.Is(groupsErr, context.DeadlineExceeded) {
+			groupsErr = fmt.Errorf("%w\nthe groups need more than admin.timeout.ms: promote again, raise it, or run the command in %s",
+				groupsErr, region)
 		}
+		err = errors.Join(err, groupsErr, settingsErr)
 	}
 	slices.Sort(t.Moved)
 	t.Moved = slices.Compact(t.Moved)
 	return t, err
+}
+
+// awaited returns what a promotion waits for in a flow, or "".
+func (s *session) awaited(ctx context.Context, status Status) string {
+	if status.Err != nil && !status.Away {
+		return fmt.Sprintf("%s cannot be measured: %v", s.Flow, status.Err)
+	}
+	if status.Records == 0 {
+		return ""
+	}
+	reason := fmt.Sprintf("%s has yet to copy %s", s.Flow, amount.Of(status.Records, "record"))
+	if err := s.checkMembers(ctx); errors.Is(err, ErrNotRunning) {
+		reason += fmt.Sprintf(", and is %v", err)
+	}
+	return reason
 }
 
 // promoter is the name under which Promote writes to the ledgers.
@@ -114,7 +152,7 @@ func (s *session) takeSettings(ctx context.Context, t *Takeover) error {
 	}
 	groups, err := s.source.admin.ListGroups(ctx)
 	for _, g := range groups.Sorted() {
-		if g.ProtocolType != "" && commitsOffsets(g) && hasMembers(g) && !strings.HasPrefix(g.Group, "mm2-") {
+		if g.ProtocolType != "" && commitsOffsets(g) && hasMembers(g) && g.Group != meshGroup {
 			t.Busy = append(t.Busy, g.Group+" in "+s.Source)
 		}
 	}
@@ -147,6 +185,9 @@ func (s *session) takeGroups(ctx context.Context, t *Takeover, reachable bool) e
 		return errors.Join(err, failed)
 	})
 	c := comparison{session: s, aspect: AspectGroups}
+	if last, _ := s.roundsIn(g.ledger.target.entries).oldest(positions); !reachable && last.SyncedMs > 0 {
+		c.add(remark, "groups read again what they have read since %s", time.UnixMilli(last.SyncedMs).UTC().Format(time.RFC3339))
+	}
 	c.positions(positions)
 	t.Mismatches = append(t.Mismatches, c.found...)
 	if err != nil {

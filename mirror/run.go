@@ -18,6 +18,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
@@ -34,6 +35,8 @@ type Runner struct {
 	Log     *slog.Logger // nil: none
 	// Started is called when the connectors of a pair are configured. May be nil.
 	Started func(source, target string)
+	// Waiting is called by Promote every few seconds, with what it waits for. May be nil.
+	Waiting func(reason string)
 	// Report has Run watch each flow and send its findings to the target, where `millrace doctor` shows them.
 	Report bool
 
@@ -263,9 +266,57 @@ func (r *Runner) serve(ctx context.Context, source, target string, l *gate) erro
 			}
 		}
 	}
+	f, err := r.Layout.flow(source, target, r.Layout.connector(source, target, "MirrorSourceConnector"))
+	if err != nil {
+		return err
+	}
+	if err := r.with(f, func(s *session) error { return s.awaitFirstPositions(ctx) }); err != nil {
+		return err
+	}
 	r.started(source, target)
 	<-ctx.Done()
 	return nil
+}
+
+// awaitFirstPositions waits until a flow with auto.offset.reset=latest has stored where it begins. It would skip the records that are
+// written before that, so it does not count as running.
+func (s *session) awaitFirstPositions(ctx context.Context) error {
+	reset, _ := clientProperties(s.config, "source", "consumer").Over(consumerDefaults).Reset() // the task fails with the error
+	if !keyEnabled.Get(s.config) || s.failsBack() || reset != kgo.NewOffset().AtEnd() {
+		return nil
+	}
+	warnAt := time.Now().Add(reachSeconds * time.Second)
+	for backoff := retry.Between(250*time.Millisecond, 5*time.Second); ; {
+		err := s.checkPositions(ctx)
+		if err == nil {
+			return nil
+		}
+		if time.Now().After(warnAt) {
+			warnAt = time.Now().Add(time.Minute)
+			s.log.Warn("the flow has not stored its first positions; auto.offset.reset=latest skips what is written until then", "error", err)
+		}
+		if err := backoff.Wait(ctx); err != nil {
+			return err
+		}
+	}
+}
+
+// checkPositions returns an error unless each partition has a stored position.
+func (s *session) checkPositions(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	u, err := s.selected(ctx)
+	if err != nil {
+		return err
+	}
+	stored, err := s.progress(ctx, u)
+	u.topics.EachPartition(func(p kadm.PartitionDetail) {
+		tp := connect.TopicPartition{Topic: p.Topic, Partition: p.Partition}
+		if _, begun := stored.next[tp]; !begun && err == nil {
+			err = fmt.Errorf("%s has no position", tp)
+		}
+	})
+	return err
 }
 
 // forWorkers begin keys of a worker that the file may have for all of them.

@@ -82,10 +82,11 @@ func (r *registries) conflict() bool { return !copyrules.SchemasMerge(r.source.L
 
 // registryTopics returns the topics of a survey of the source that belong to a schema registry.
 func (s *session) registryTopics(ctx context.Context, u *upstream) []string {
-	defer s.services.turn.take()()
-	return slices.DeleteFunc(u.topics.Names(), func(name string) bool {
-		return !copyrules.MayHoldSchemas(name) || len(u.topics[name].Partitions) != 1 || !schemalog.IsKey(s.firstKey(ctx, u, name))
+	candidates := slices.DeleteFunc(u.topics.Names(), func(name string) bool {
+		return !copyrules.MayHoldSchemas(name) || len(u.topics[name].Partitions) != 1
 	})
+	keys := s.firstKeys(ctx, u, candidates)
+	return slices.DeleteFunc(candidates, func(name string) bool { return !schemalog.IsKey(keys[name]) })
 }
 
 // schemaGate stands between a flow's consumer and its copier. It holds back the records of a registry's topic while the two registries

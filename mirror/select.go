@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -49,7 +50,8 @@ func (e *endpoint) list(ctx context.Context) (*upstream, error) {
 		}
 		detail := kadm.TopicDetail{Topic: *t.Topic, ID: t.TopicID, Partitions: kadm.PartitionDetails{}}
 		for _, p := range t.Partitions {
-			detail.Partitions[p.Partition] = kadm.PartitionDetail{Topic: detail.Topic, Partition: p.Partition, LeaderEpoch: p.LeaderEpoch}
+			detail.Partitions[p.Partition] = kadm.PartitionDetail{Topic: detail.Topic, Partition: p.Partition,
+				Leader: p.Leader, LeaderEpoch: p.LeaderEpoch}
 		}
 		u.topics[detail.Topic] = detail
 	}
@@ -71,6 +73,9 @@ func (s *session) survey(ctx context.Context, e *endpoint) (*upstream, error) {
 	}
 	heartbeatsToo := keyCopyHeartbeats.Get(s.config)
 	maps.DeleteFunc(u.topics, func(name string, _ kadm.TopicDetail) bool { return !s.copies(name, heartbeatsToo) })
+	if s.provenance {
+		s.dropHeartbeats(ctx, u)
+	}
 	return u, nil
 }
 
@@ -85,16 +90,24 @@ func (s *session) selected(ctx context.Context) (*upstream, error) {
 
 // copies reports whether the flow's settings choose a topic.
 func (f Flow) copies(topic string, heartbeatsToo bool) bool {
-	beats := f.policy.isHeartbeats(topic)
-	if f.provenance && beats {
-		return false
-	}
+	beats := f.policy.isHeartbeats(topic) && !f.provenance
 	return (f.topics.has(topic) || heartbeatsToo && beats) && !f.policy.internal(topic) && !f.policy.cycle(topic, f.Target)
 }
 
-// dropHeartbeats leaves out the topics that are always a moment behind.
-func (f Flow) dropHeartbeats(u *upstream) {
-	maps.DeleteFunc(u.topics, func(name string, _ kadm.TopicDetail) bool { return f.policy.isHeartbeats(name) })
+// dropHeartbeats leaves out the heartbeats of mirrors, which are always a moment behind. An application's topic of such a name stays
+// once it has a record, and so does its empty copy.
+func (s *session) dropHeartbeats(ctx context.Context, u *upstream) {
+	named := slices.DeleteFunc(u.topics.Names(), func(name string) bool { return !s.policy.isHeartbeats(name) })
+	var keys map[string][]byte
+	if s.provenance || (s.handler == nil && !s.failsBack()) { // these two pass over a topic of such a name
+		keys = s.firstKeys(ctx, u, named)
+	}
+	for _, name := range named {
+		key, readable := keys[name]
+		if !readable || isHeartbeatKey(key) || (key == nil && u.endpoint == s.source) {
+			delete(u.topics, name)
+		}
+	}
 }
 
 // remote returns the name of a topic of the source in the target.
@@ -102,6 +115,9 @@ func (f Flow) remote(topic string) string { return f.remotes(topic)[0] }
 
 // remotes returns that name, and those of topics that a handler may send records to.
 func (f Flow) remotes(topic string) []string {
+	if f.policy.isHeartbeats(topic) && f.provenance {
+		return []string{topic}
+	}
 	if f.policy.isHeartbeats(topic) {
 		return []string{f.policy.remote(f.Source, topic)}
 	}

@@ -1,11 +1,11 @@
 package mirror
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -13,6 +13,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // Two Connect clusters or two schema registries must never share their state. Their topics can have any name, so a name only makes a
@@ -20,8 +21,9 @@ import (
 
 // services is what a session has found out about the topics of services.
 type services struct {
-	turn       turn              // for firstKeys and workers
-	firstKeys  map[string][]byte // by the name and id of a topic
+	turn       turn                 // for workers
+	mu         sync.Mutex           // for firstKeys
+	firstKeys  map[[3]string][]byte // by the cluster, name and id of a topic
 	registries map[string]*registries
 	workers    map[string]*[2]workerLog // of the source and the target
 }
@@ -36,26 +38,45 @@ func (t turn) take() (release func()) {
 
 func newServices() *services {
 	return &services{turn: make(turn, 1),
-		firstKeys: map[string][]byte{}, registries: map[string]*registries{}, workers: map[string]*[2]workerLog{}}
+		firstKeys: map[[3]string][]byte{}, registries: map[string]*registries{}, workers: map[string]*[2]workerLog{}}
 }
 
-// firstKey returns the key of a topic's first record, or nil if there is none or it cannot be read.
-func (s *session) firstKey(ctx context.Context, u *upstream, topic string) (key []byte) {
-	id := topic + " " + idText(u.topics[topic].ID)
-	if key, known := s.services.firstKeys[id]; known {
-		return key
-	}
+// firstKeys returns the key of the first record of each topic that can be read. It is nil only for an empty topic.
+func (s *session) firstKeys(ctx context.Context, u *upstream, topics []string) map[string][]byte {
+	keys := map[string][]byte{}
+	parallel.Do(len(topics), parallel.Requests, func(i int) {
+		id := [3]string{u.alias, topics[i], idText(u.topics[topics[i]].ID)}
+		s.services.mu.Lock()
+		key := s.services.firstKeys[id]
+		s.services.mu.Unlock()
+		if key == nil {
+			var err error
+			if key, err = u.firstKey(ctx, topics[i]); err != nil {
+				return
+			}
+		}
+		s.services.mu.Lock()
+		defer s.services.mu.Unlock()
+		keys[topics[i]], s.services.firstKeys[id] = key, key
+	})
+	return keys
+}
+
+func (u *upstream) firstKey(ctx context.Context, topic string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
 	log := scan.Tail{Client: u.sampler, Topic: topic}
-	_ = log.ReadNew(ctx, nil, func(r *kgo.Record) { // it ends with the cancellation
-		if key == nil {
-			key = bytes.Clone(r.Key)
-			s.services.firstKeys[id] = key
-			cancel()
+	ranges, err := log.Ranges(ctx)
+	for _, r := range ranges {
+		first, err := u.sample(ctx, topic, r, scan.Committed)
+		if err != nil {
+			return nil, err
 		}
-	})
-	return key
+		if first != nil {
+			return append([]byte{}, first.Key...), nil
+		}
+	}
+	return nil, err
 }
 
 // withhold takes the topics out of a survey of the source whose copies would be merged with the state of a service in the target.
@@ -102,23 +123,25 @@ func (s *session) connectClusters(ctx context.Context, u *upstream) map[string][
 		}
 	}
 	configs, _ := describeConfigs(ctx, u.client, candidates) // without an answer, the key decides
-	clusters, empty := map[string][]string{}, map[string][]string{}
+	candidates = slices.DeleteFunc(candidates, func(name string) bool { return configs[name] != nil && !configs[name].compacted() })
+	keys := s.firstKeys(ctx, u, candidates)
+	proven, named := map[string]bool{}, map[string]bool{} // stems
 	for _, name := range candidates {
-		if c, known := configs[name]; known && !c.compacted() {
-			continue
-		}
-		key := s.firstKey(ctx, u, name)
 		for _, store := range copyrules.ConnectStores(name) {
-			switch stem := store.Stem(name); {
-			case store.HasKey(key) || copyrules.RoleOf(name) == copyrules.Connect:
-				clusters[stem] = append(clusters[stem], name)
-			case key == nil:
-				empty[stem] = append(empty[stem], name)
-			}
+			stem := store.Stem(name)
+			proven[stem] = proven[stem] || store.HasKey(keys[name])
+			named[stem] = named[stem] || (keys[name] == nil && copyrules.RoleOf(name) == copyrules.Connect)
 		}
 	}
-	for stem := range clusters {
-		clusters[stem] = append(clusters[stem], empty[stem]...)
+	clusters := map[string][]string{}
+	for _, name := range candidates {
+		for _, store := range copyrules.ConnectStores(name) {
+			stem, empty := store.Stem(name), keys[name] == nil
+			sibling := proven[stem] && (empty || copyrules.RoleOf(name) == copyrules.Connect)
+			if store.HasKey(keys[name]) || sibling || (named[stem] && empty) {
+				clusters[stem] = append(clusters[stem], name)
+			}
+		}
 	}
 	return clusters
 }
@@ -203,10 +226,11 @@ func (e *endpoint) runsConnect(ctx context.Context) (bool, error) {
 // isTransient reports whether workers write a key of Connect just by starting and stopping.
 func isTransient(key string) bool { return key == "session-key" || strings.HasPrefix(key, "status-") }
 
-// purges answers whether gaps are the work of streams applications. It asks about each topic once.
+// purges answers whether gaps are the work of streams applications. It asks once, about all its topics.
 type purges struct {
 	source    *endpoint
-	committed map[string]kadm.FetchOffsetsResponses
+	topics    []string
+	committed kadm.FetchOffsetsResponses // nil until a gap needs them
 }
 
 // explain reports whether the application that owns a repartition topic has processed the records of a gap. Their results are in its
@@ -215,25 +239,28 @@ func (p *purges) explain(ctx context.Context, g Gap) (bool, error) {
 	if g.Copied || copyrules.RoleOf(g.Topic) != copyrules.Repartition {
 		return false, nil
 	}
-	owners, known := p.committed[g.Topic]
-	if !known {
+	if p.committed == nil {
 		groups, err := p.source.admin.ListGroups(ctx)
 		if err != nil {
 			return false, err
 		}
-		names := slices.DeleteFunc(groups.Groups(), func(group string) bool { return !copyrules.InternalTo(g.Topic, group) })
-		owners = p.source.admin.FetchManyOffsets(ctx, names...)
-		if err := owners.Error(); err != nil && !refusal(err) {
-			return false, err
-		}
-		p.committed[g.Topic] = owners
+		names := slices.DeleteFunc(groups.Groups(), func(group string) bool {
+			return !slices.ContainsFunc(p.topics, func(topic string) bool { return copyrules.PurgedBy(topic, group) })
+		})
+		p.committed = p.source.admin.FetchManyOffsets(ctx, names...)
 	}
-	for _, owner := range owners {
-		if o, has := owner.Fetched.Lookup(g.Topic, g.Partition); has && o.At > g.Last {
+	for group, owner := range p.committed {
+		if !copyrules.PurgedBy(g.Topic, group) {
+			continue
+		}
+		if owner.Err != nil && !refusal(owner.Err) {
+			return false, owner.Err
+		}
+		if o, has := owner.Fetched.Lookup(g.Topic, g.Partition); has && copyrules.Purged(g.Topic, group, o.At, g.Last+1) {
 			return true, nil
 		}
 	}
 	return false, nil
 }
 
-func (e *endpoint) purges() *purges { return &purges{e, map[string]kadm.FetchOffsetsResponses{}} }
+func (e *endpoint) purges(topics []string) *purges { return &purges{source: e, topics: topics} }

@@ -53,16 +53,22 @@ func (s *session) authority(targetHasTopic bool) reconcile.Authority {
 type settingsJob func(context.Context, *ledger) (differences, error)
 
 // syncSettings replicates changed topic configurations and ACLs once, if the flow is configured to.
-func (s *session) syncSettings(ctx context.Context, writer string) (err error) {
-	l := s.ledger(settingsLedger, writer, keySyncsReplicas)
-	defer l.Close()
-	for enabled, job := range map[*connect.Key[bool]]settingsJob{keyConfigs: s.syncConfigs, keyACLs: s.syncACLs} {
-		if enabled.Get(s.config) {
-			_, failed := job(ctx, l)
-			err = errors.Join(err, failed)
+func (s *session) syncSettings(ctx context.Context, writer string) error {
+	run := func(enabled *connect.Key[bool], job settingsJob) error {
+		if !enabled.Get(s.config) {
+			return nil
 		}
+		l := s.ledger(settingsLedger, writer, keySyncsReplicas)
+		defer l.Close()
+		_, err := job(ctx, l)
+		return err
 	}
-	return err
+	var configsErr, aclsErr error
+	concurrently(
+		func() { configsErr = run(keyConfigs, s.syncConfigs) },
+		func() { aclsErr = run(keyACLs, s.syncACLs) },
+	)
+	return errors.Join(configsErr, aclsErr)
 }
 
 // reconcileSettings repeats rounds until one has nothing to write, so that the last one confirms the writes of the others.
@@ -126,14 +132,19 @@ func (s *session) settingsRound(ctx context.Context, l *ledger, kind settingsKin
 	if err != nil {
 		return nil, err
 	}
+	var changing []string
 	for _, topic := range topics {
 		_, intended := intents[target.item(topic)]
 		if due := dueOf(found[topic]); intended && len(due) > 0 {
 			again = true
 			if !lost[target.item(topic)] {
-				err = errors.Join(err, kind.write(ctx, topic, due))
+				changing = append(changing, topic)
 			}
 		}
+	}
+	failed := eachTopic(changing, func(topic string) error { return kind.write(ctx, topic, dueOf(found[topic])) })
+	for _, topic := range slices.Sorted(maps.Keys(failed)) {
+		err = errors.Join(err, failed[topic])
 	}
 	if err == nil && again {
 		err = errContended
@@ -179,10 +190,20 @@ func (k *settingsLook) observe(ctx context.Context, l *ledger, peer *settingsLoo
 	if k.now, err = k.read(ctx, k.book.client, slices.Collect(maps.Keys(k.stored))); err != nil {
 		return fmt.Errorf("reading the %s of %s: %w", k.kind, k.book.alias, err)
 	}
+	var witnesses *witnesses
+	if k.topics == nil {
+		if witnesses, err = l.session.witnesses(ctx, k.book.endpoint); err != nil { // later, so that they show a loss before that reading
+			return err
+		}
+	}
 	var changed []string
 	for topic, was := range k.stored {
 		if now, exists := k.now[topic]; exists {
+			if witnesses != nil {
+				was = witnesses.confirm(was, topic)
+			}
 			entry := was.Observe(idText(k.topics[topic].ID), now, peer.current(topic))
+			entry.Witness = was.Witness
 			k.observed[topic] = entry
 			if was.Observed && (was.TopicID != entry.TopicID || !maps.Equal(was.Values, entry.Values)) {
 				changed = append(changed, topic)

@@ -21,6 +21,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/offsets"
 	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/internal/client/unpack"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
 	"github.com/millrace-io/millrace/kafka"
 )
@@ -145,6 +146,8 @@ type copier struct {
 
 	suspects map[string]bool // topics that may have been deleted and made again since their positions were stored
 
+	pinned []connect.SourceRecord // the positions of pinEnds, until the first poll
+
 	copies copyIDs
 
 	producer *live.Writer // of offset syncs; nil: there are none
@@ -170,6 +173,9 @@ type copied struct {
 	topic  int32 // the generation of what was delivered last
 	news   bool  // it has grown since it was written
 	figure *sourceFigure
+	// startsOver says that the source's log was replaced, and that nothing of the new one was copied yet. It is stored with the position.
+	// Without it: 1. a topic is restored, 2. the task restarts before the records are there, 3. it copies them a second time.
+	startsOver bool
 }
 
 func (k *Connectors) openSource(ctx context.Context, c connect.Config, t *connect.SourceContext) (_ connect.SourceTask, err error) {
@@ -216,7 +222,7 @@ func (k *Connectors) openSource(ctx context.Context, c connect.Config, t *connec
 		if stored != nil {
 			begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(stored.Int("offset") + 1)
 			p.next.Store(stored.Int("offset") + 1)
-			p.id = stored.Text("topicID")
+			p.id, p.startsOver = stored.Text("topicID"), stored["startsOver"] == true
 		}
 		task.suspects[tp.Topic] = true
 	}
@@ -225,7 +231,9 @@ func (k *Connectors) openSource(ctx context.Context, c connect.Config, t *connec
 			return nil, connect.Retry(err)
 		}
 	} else if reset == kgo.NewOffset().AtEnd() {
-		task.pinEnds(ctx, begin)
+		if err := task.pinEnds(ctx, begin); err != nil {
+			return nil, connect.Retry(err)
+		}
 	}
 	if keySyncs.Get(c) {
 		var e *endpoint
@@ -259,8 +267,8 @@ func (k *Connectors) openSource(ctx context.Context, c connect.Config, t *connec
 }
 
 // pinEnds has the partitions without a position begin at their present ends, which the first poll stores. Otherwise each restart would
-// look for the end again, and skip records. A partition whose leader does not answer gets its position with its first record.
-func (k *copier) pinEnds(ctx context.Context, begin live.Offsets) {
+// look for the end again, and skip records.
+func (k *copier) pinEnds(ctx context.Context, begin live.Offsets) error {
 	var unread []kafka.TopicPartition
 	for tp, p := range k.parts {
 		if p.next.Load() < 0 {
@@ -270,11 +278,19 @@ func (k *copier) pinEnds(ctx context.Context, begin live.Offsets) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	leaders := offsets.Leaders{Client: k.flow.source.client, Committed: true}
-	ends, _ := leaders.List(ctx, unread, kafka.TimestampLatest)
+	ends, failed := leaders.List(ctx, unread, kafka.TimestampLatest)
+	for tp, err := range failed {
+		if !refusal(err) && !errors.Is(err, kerr.UnknownTopicOrPartition) { // a deleted or hidden topic must not hold up the others
+			return fmt.Errorf("listing the end of %s in %s, for auto.offset.reset=latest: %w", connect.TopicPartition(tp), k.flow.Source, err)
+		}
+	}
 	for tp, end := range ends {
-		k.parts[connect.TopicPartition(tp)].next.Store(end)
+		p := k.parts[connect.TopicPartition(tp)]
+		p.next.Store(end)
+		k.pinned = append(k.pinned, connect.SourceRecord{From: p.from, At: p.position(end - 1)})
 		begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(end)
 	}
+	return nil
 }
 
 // pollRecords is how many records a call of Poll returns at most.
@@ -292,6 +308,10 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	anew, err := k.beginAnew(ctx)
 	if err != nil {
 		return nil, connect.Retry(err)
+	}
+	if len(k.pinned) > 0 {
+		anew, k.pinned = append(k.pinned, anew...), nil
+		k.t.RequestCommit()
 	}
 	if len(anew) > 0 {
 		return anew, nil
@@ -318,8 +338,9 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if !fetches.Empty() && time.Now().After(k.copies.due) {
 		k.copies.look(ctx)
 	}
-	records := make([]connect.SourceRecord, 0, fetches.NumRecords())
+	records := slices.Grow(k.holdRestored(ctx, fetches), fetches.NumRecords())
 	ids := map[string]string{}
+	var skips []live.Notice
 	fetches.EachTopic(func(t kgo.FetchTopic) { ids[t.Topic] = idText(t.TopicID) })
 	fetches.EachPartition(func(part kgo.FetchTopicPartition) {
 		p, id := k.parts[connect.TopicPartition{Topic: part.Topic, Partition: part.Partition}], ids[part.Topic]
@@ -333,9 +354,14 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 			k.suspects[part.Topic] = true
 			return
 		}
+		if p.startsOver {
+			return
+		}
 		before, seen := len(records), k.copies.seen[p.remote]
-		if len(part.Records) > 0 {
-			k.advance(ctx, p, part.FetchPartition)
+		if n := len(part.Records); n > 0 {
+			if notice, skipped := live.Skip(part.Topic, p.next.Swap(part.Records[n-1].Offset+1), part.FetchPartition); skipped {
+				skips = append(skips, notice)
+			}
 		}
 		if first := slices.IndexFunc(part.Records, func(r *kgo.Record) bool { return !r.Attrs.IsControl() }); first >= 0 {
 			p.figure.read(time.Now(), part.Records[first].Timestamp)
@@ -364,6 +390,9 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 			records[len(records)-1].At = p.position(part.Records[n-1].Offset) // covers those before it
 		}
 	})
+	if len(skips) > 0 {
+		k.reportGaps(ctx, skips)
+	}
 	anew, err = k.beginAnew(ctx)
 	if records = append(records, anew...); len(records) > 0 || polling.Err() != nil {
 		return records, nil
@@ -377,26 +406,31 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	return nil, nil
 }
 
-// advance moves the position of a partition behind fetched records, and reports those that the source has deleted before them.
-func (k *copier) advance(ctx context.Context, p *copied, fetched kgo.FetchPartition) {
-	if n, skipped := live.Skip(p.at.Topic, p.next.Load(), fetched); skipped && !k.purged(ctx, Gap{*p.at, n.From, n.To - 1, false}) {
-		gap := n.String()
-		k.t.Log.Warn(gap+"; the target does not have their records", "flow", k.flow.String())
-		k.t.Event(gap)
-		k.t.Skipped(int(n.To-n.From), "which the source deleted before they were copied")
-		if err := k.storeGap(ctx, p, Gap{*p.at, n.From, n.To - 1, false}); err != nil {
-			k.t.Log.Warn("the gap is not in the offset index, so status and verify will not report it", "topic", p.at.Topic, "error", err)
-		}
-	}
-	p.next.Store(fetched.Records[len(fetched.Records)-1].Offset + 1)
-}
-
-// purged reports whether a gap is known to be no loss.
-func (k *copier) purged(ctx context.Context, g Gap) bool {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+// reportGaps reports the records that the source has deleted before they were fetched.
+func (k *copier) reportGaps(ctx context.Context, skips []live.Notice) {
+	asking, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
-	purged, _ := k.flow.source.purges().explain(ctx, g) // after an error the gap is stored, and Status asks again
-	return purged
+	var topics []string
+	for _, n := range skips {
+		topics = append(topics, n.Topic)
+	}
+	var gaps []Gap
+	purges := k.flow.source.purges(topics)
+	for _, n := range skips {
+		g := Gap{connect.TopicPartition{Topic: n.Topic, Partition: n.Partition}, n.From, n.To - 1, false}
+		if purged, _ := purges.explain(asking, g); purged { // after an error the gap is stored, and Status asks again
+			continue
+		}
+		k.t.Log.Warn(n.String()+"; the target does not have their records", "flow", k.flow.String())
+		k.t.Event(n.String())
+		k.t.Skipped(int(n.To-n.From), "which the source deleted before they were copied")
+		gaps = append(gaps, g)
+	}
+	parallel.Do(len(gaps), parallel.Requests, func(i int) {
+		if err := k.storeGap(ctx, k.parts[gaps[i].TopicPartition], gaps[i]); err != nil {
+			k.t.Log.Warn("the gap is not in the offset index, so status and verify will not report it", "topic", gaps[i].Topic, "error", err)
+		}
+	})
 }
 
 // storeGap writes a gap to the index before the position passes it, also while the task is being stopped.
@@ -426,6 +460,9 @@ func (p *copied) position(offset int64) connect.Fields {
 	at := connect.Fields{"offset": offset}
 	if p.id != "" {
 		at["topicID"] = p.id
+	}
+	if p.startsOver {
+		at["startsOver"] = true
 	}
 	return at
 }
@@ -486,7 +523,7 @@ func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecor
 			begin[tp.Topic] = map[int32]kgo.Offset{}
 		}
 		begin[tp.Topic][tp.Partition] = kgo.NewOffset().AtStart()
-		p.id = id
+		p.id, p.startsOver = id, true
 		p.next.Store(0)
 		positions = append(positions, connect.SourceRecord{From: p.from, At: p.position(-1), Record: connect.Record{Mark: connect.NewMark(p.at, -1)}})
 	}
@@ -515,8 +552,9 @@ func (p *copied) record(r *kgo.Record, to string, mark connect.Mark) connect.Sou
 
 // Delivered writes the offset syncs that are due, and notes for the index where the records are.
 func (k *copier) Delivered(ctx context.Context, done []connect.Delivery) error {
+	var recreated []*copied
 	now, look := time.Now(), sync.OnceFunc(func() { k.copies.look(ctx) })
-	for _, d := range done {
+	for i, d := range done {
 		if d.Record.Mark.IsZero() {
 			continue
 		}
@@ -527,8 +565,12 @@ func (k *copier) Delivered(ctx context.Context, done []connect.Delivery) error {
 		}
 		if up < 0 { // all before it are records of a topic that is gone
 			p.topic = generation(p.id)
-			if err := k.clearIndex(ctx, p); err != nil {
-				k.t.Event("the offset index still has a topic that was deleted; groups may read some records again", "topic", p.at.Topic, "error", err)
+			recreated = append(recreated, p)
+			if i+1 == len(done) || done[i+1].Record.Mark.IsZero() || done[i+1].Record.Mark.Offset() >= 0 { // beginAnew returns them in a row
+				if err := k.clearIndex(ctx, recreated); err != nil {
+					k.t.Event("the offset index still has a topic that was deleted; groups may read some records again", "topic", p.at.Topic, "error", err)
+				}
+				recreated = nil
 			}
 		}
 		if d.Dropped {
@@ -543,7 +585,8 @@ func (k *copier) Delivered(ctx context.Context, done []connect.Delivery) error {
 			continue
 		}
 		if !p.block.add(p.topic, up, down) {
-			if p.news {
+			// A target that has returned from older disks has lost the last block with its copies. Only that block shows the loss.
+			if last := p.block.runs[len(p.block.runs)-1]; p.news || down < last.down+last.n {
 				k.writeBlock(p)
 			}
 			p.block.runs = nil
@@ -618,9 +661,11 @@ func (k *copier) writeBlock(p *copied) {
 	})
 }
 
-// clearIndex removes the blocks of a partition, whose offsets are those of a topic that was deleted.
-func (k *copier) clearIndex(ctx context.Context, p *copied) error {
-	p.block.runs, p.news = nil, false
+// clearIndex removes the blocks of partitions whose offsets are those of a topic that was deleted.
+func (k *copier) clearIndex(ctx context.Context, parts []*copied) error {
+	for _, p := range parts {
+		p.block.runs, p.news = nil, false
+	}
 	if k.indexer == nil {
 		return nil
 	}
@@ -634,8 +679,10 @@ func (k *copier) clearIndex(ctx context.Context, p *copied) error {
 		return err
 	}
 	var gone []*kgo.Record
-	for _, b := range x[p.block.place] {
-		gone = append(gone, &kgo.Record{Topic: k.index, Key: p.block.key(b.first.up)})
+	for _, p := range parts {
+		for _, b := range x[p.block.place] {
+			gone = append(gone, &kgo.Record{Topic: k.index, Key: p.block.key(b.first.up)})
+		}
 	}
 	return k.indexer.ProduceSync(ctx, gone...).FirstErr()
 }

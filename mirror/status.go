@@ -9,7 +9,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // Status is how far a flow is.
@@ -31,7 +31,7 @@ type Status struct {
 	Away    bool          // Err is that the source does not answer
 	Hidden  []string      // topics that the flow has read and may not see any more; the counts leave them out
 
-	waits    []wait             // the first of Records in each partition whose turn it is
+	waits    []wait             // the position in each partition that is behind, and whose turn it is
 	ends     kadm.ListedOffsets // of the source
 	passed   map[Gap]time.Time  // when the flow has stored each gap that it has passed; the keys have no First
 	position int64              // changes when the flow stores progress
@@ -75,16 +75,21 @@ func (r *Runner) Status(ctx context.Context) ([]Status, error) {
 		return nil, err
 	}
 	out := make([]Status, len(flows))
-	for i, f := range flows {
-		out[i].Flow = f
+	parallel.Do(len(flows), parallel.Requests, func(i int) {
+		out[i].Flow = flows[i]
 		ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
-		out[i].Err = r.with(f, func(s *session) error { return s.status(ctx, &out[i]) })
-		cancel()
-	}
+		defer cancel()
+		out[i].Err = r.with(flows[i], func(s *session) error { return s.status(ctx, &out[i]) })
+	})
 	return out, nil
 }
 
 func (s *session) status(ctx context.Context, out *Status) error {
+	return s.measure(ctx, out, func(wait) bool { return true })
+}
+
+// measure is status for a caller that chooses where the next record is read. Elsewhere, each offset counts as a record.
+func (s *session) measure(ctx context.Context, out *Status, sampled func(wait) bool) error {
 	u, err := s.survey(ctx, s.source)
 	if err != nil {
 		out.Away = !refusal(err) && !refusedHandshake(err)
@@ -129,7 +134,7 @@ func (s *session) status(ctx context.Context, out *Status) error {
 			}
 		}
 	}
-	err = s.source.oldest(ctx, out, behind)
+	err = u.countBehind(ctx, out, behind, sampled)
 	out.waits = slices.DeleteFunc(out.waits, func(w wait) bool { return stored.queued[w.TopicPartition] })
 	slices.SortFunc(out.waits, func(a, b wait) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
@@ -157,7 +162,7 @@ func (s *session) progress(ctx context.Context, u *upstream) (p progress, err er
 	if s.provenance {
 		return s.meshProgress(ctx, u)
 	}
-	s.dropHeartbeats(u)
+	s.dropHeartbeats(ctx, u)
 	p.next = map[connect.TopicPartition]int64{}
 	gone := map[connect.TopicPartition]bool{} // the position is one of a topic that was deleted and made again
 	positions, err := s.target.table(ctx, s.positionsTopic())
@@ -291,39 +296,45 @@ func (m *mesh) rereads(ctx context.Context) (again map[string]int64, err error) 
 	return again, err
 }
 
-// maxOldestTopics is how many topics oldest reads at once. Each costs two round trips to another region.
-const maxOldestTopics = 16
+// sampleTimeout bounds the time for the first records of a backlog. Each costs a batch, on a line that the backlog fills.
+const sampleTimeout = 10 * time.Second
 
-// oldest finds the first record of each partition that is behind. A rest of offsets without records is nothing to copy.
-func (e *endpoint) oldest(ctx context.Context, s *Status, behind map[string][]scan.Range) (err error) {
-	var (
-		mu      sync.Mutex // of s and err
-		reading sync.WaitGroup
-	)
-	now, turns := time.Now(), make(chan struct{}, maxOldestTopics)
-	for topic, ranges := range behind {
-		turns <- struct{}{}
-		reading.Go(func() {
-			defer func() { <-turns }()
-			log := scan.Tail{Client: e.sampler, Topic: topic}
-			failed := log.Read(ctx, ranges, func(p scan.Part) error {
-				if len(p.Records) == 0 {
-					return nil
-				}
-				mu.Lock()
-				defer mu.Unlock()
-				end := ranges[slices.IndexFunc(ranges, func(r scan.Range) bool { return r.Partition == p.Partition })].To
-				s.Records += end - p.Records[0].Offset
-				s.waits = append(s.waits, wait{connect.TopicPartition{Topic: topic, Partition: p.Partition}, p.Records[0].Offset})
-				s.Behind = max(s.Behind, now.Sub(p.Records[0].Timestamp))
-				return scan.ErrSkipPartition
-			})
-			mu.Lock()
-			defer mu.Unlock()
-			err = cmp.Or(err, failed)
-		})
+// countBehind adds the ranges that a flow has yet to copy to its status. A rest of offsets without records is nothing to copy.
+func (u *upstream) countBehind(ctx context.Context, s *Status, behind map[string][]scan.Range, sampled func(wait) bool) error {
+	type rest struct {
+		wait
+		first, end int64
+		age        time.Duration
 	}
-	reading.Wait()
+	var all []*rest
+	for topic, ranges := range behind {
+		for _, r := range ranges {
+			all = append(all, &rest{wait: wait{connect.TopicPartition{Topic: topic, Partition: r.Partition}, r.From}, first: r.From, end: r.To})
+		}
+	}
+	slices.SortFunc(all, func(a, b *rest) int { return cmp.Compare(a.end-a.first, b.end-b.first) }) // short ones may have only markers
+	chosen := slices.DeleteFunc(slices.Clone(all), func(r *rest) bool { return !sampled(r.wait) })
+	sampling, cancel := context.WithTimeout(ctx, sampleTimeout)
+	defer cancel()
+	err := parallel.Each(sampling, chosen, parallel.Requests, func(ctx context.Context, r *rest) error {
+		first, err := u.sample(ctx, r.Topic, scan.Range{Partition: r.Partition, From: r.first, To: r.end}, scan.Committed)
+		if first != nil {
+			r.first, r.age = first.Offset, time.Since(first.Timestamp)
+		} else if err == nil {
+			r.first = r.end
+		}
+		return err
+	})
+	for _, r := range all {
+		if r.first < r.end {
+			s.Records += r.end - r.first
+			s.waits = append(s.waits, r.wait)
+			s.Behind = max(s.Behind, r.age)
+		}
+	}
+	if sampling.Err() != nil {
+		return ctx.Err()
+	}
 	return err
 }
 

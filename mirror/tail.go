@@ -43,11 +43,11 @@ func absent(err error) bool {
 }
 
 // readRange reads committed records of a partition of a region from one offset up to another, until f returns false.
-func (e *endpoint) readRange(ctx context.Context, tp connect.TopicPartition, from, to int64, f func(*kgo.Record) bool) error {
+func (u *upstream) readRange(ctx context.Context, tp connect.TopicPartition, from, to int64, f func(*kgo.Record) bool) error {
 	if from >= to {
 		return nil
 	}
-	log := scan.Tail{Client: e.client, Topic: tp.Topic}
+	log := scan.Tail{Client: u.client, Topic: tp.Topic, Leaders: u.topics[tp.Topic]}
 	err := log.Read(ctx, []scan.Range{{Partition: tp.Partition, From: from, To: to}}, func(p scan.Part) error {
 		for _, record := range p.Records {
 			if !f(record) {
@@ -57,7 +57,7 @@ func (e *endpoint) readRange(ctx context.Context, tp connect.TopicPartition, fro
 		return nil
 	})
 	if err != nil {
-		return fmt.Errorf("reading the topic %s of %s: %w", tp.Topic, e.alias, err)
+		return fmt.Errorf("reading the topic %s of %s: %w", tp.Topic, u.alias, err)
 	}
 	return nil
 }
@@ -112,4 +112,18 @@ func (s *session) pruneIndex(ctx context.Context) error {
 	}
 	defer w.Close()
 	return produceAll(ctx, w, gone)
+}
+
+// sample returns the first record of a range, or nil. A broker sends a large batch only for the first partition of a request, so
+// callers sample partitions concurrently, and not in one request.
+func (u *upstream) sample(ctx context.Context, topic string, r scan.Range, isolation scan.Isolation) (first *kgo.Record, err error) {
+	log := scan.Tail{Client: u.sampler, Topic: topic, Isolation: isolation, Leaders: u.topics[topic]}
+	err = log.Read(ctx, []scan.Range{r}, func(p scan.Part) error {
+		if len(p.Records) == 0 {
+			return nil
+		}
+		first = p.Records[0]
+		return scan.ErrSkipPartition
+	})
+	return first, err
 }

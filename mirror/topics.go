@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // wanted is a topic that the target must have.
@@ -38,7 +40,7 @@ const refusedTopic = "a topic cannot be copied and will be retried; the other to
 // makeTopics makes what is missing in the target: topics, and partitions, since a record keeps its partition.
 // A topic that is refused does not hold up the others. If all are refused, that is an error.
 func (s *session) makeTopics(ctx context.Context, topics kadm.TopicDetails) (preparation, error) {
-	done := preparation{refused: map[string]error{}}
+	var done preparation
 	target, err := s.target.list(ctx)
 	if err != nil {
 		return done, err
@@ -57,26 +59,27 @@ func (s *session) makeTopics(ctx context.Context, topics kadm.TopicDetails) (pre
 		}
 	}
 	missing := map[string]wanted{}
+	var smaller []string
 	for _, remote := range slices.Sorted(maps.Keys(all)) {
 		if !there.Has(remote) {
 			missing[remote] = all[remote]
-		} else if want := all[remote].partitions; len(there[remote].Partitions) < want {
-			allowed, err := s.mayGrow(ctx, remote, len(there[remote].Partitions))
-			if err != nil {
-				return done, err
-			}
-			if !allowed { // Compare names the difference
-				continue
-			}
-			r, err := s.target.admin.UpdatePartitions(ctx, want, remote)
-			if err = cmp.Or(err, withReason(r.Error(), r[remote].ErrMessage)); err != nil {
-				done.refused[remote] = fmt.Errorf("adding partitions to the topic %s of %s: %w", remote, s.Target, err)
-			} else {
-				done.grown = true
-				s.log.Warn("added partitions to a topic", "in", s.Target, "topic", remote, "old", len(there[remote].Partitions), "new", want)
-			}
+		} else if len(there[remote].Partitions) < all[remote].partitions {
+			smaller = append(smaller, remote)
 		}
 	}
+	if smaller, err = s.growable(ctx, smaller, there); err != nil { // Compare names the others
+		return done, err
+	}
+	done.refused = eachTopic(smaller, func(remote string) error {
+		r, err := s.target.admin.UpdatePartitions(ctx, all[remote].partitions, remote)
+		if err = cmp.Or(err, withReason(r.Error(), r[remote].ErrMessage)); err != nil {
+			return fmt.Errorf("adding partitions to the topic %s of %s: %w", remote, s.Target, err)
+		}
+		s.log.Warn("added partitions to a topic", "in", s.Target, "topic", remote,
+			"old", len(there[remote].Partitions), "new", all[remote].partitions)
+		return nil
+	})
+	done.grown = len(done.refused) < len(smaller)
 	done.created = len(missing) > 0
 	if err := s.createCopies(ctx, target, missing, done.refused); err != nil {
 		return done, err
@@ -102,27 +105,37 @@ func (s *session) createCopies(ctx context.Context, target *upstream, missing ma
 	slices.Sort(like)
 	originals, unread := describeConfigs(ctx, s.source.client, slices.Compact(like))
 	known := knownSettings(ctx, target)
-	for _, remote := range slices.Sorted(maps.Keys(missing)) {
+	maps.Copy(failed, eachTopic(slices.Sorted(maps.Keys(missing)), func(remote string) error {
 		w := missing[remote]
 		original, exists := originals[w.like]
 		if !exists {
-			failed[remote] = cmp.Or(unread, fmt.Errorf("reading the settings of the topic %s: %w", w.like, kerr.UnknownTopicOrPartition))
-			continue
+			return cmp.Or(unread, fmt.Errorf("reading the settings of the topic %s: %w", w.like, kerr.UnknownTopicOrPartition))
 		}
 		configs := map[string]*string{}
-		for key, value := range original.overrides(s.copiesDefaults()) {
+		for key, value := range original.initial(s.copiesDefaults(), known) {
 			if value.Set && copiesKey(key) && (known == nil || known[key].Name != "") {
 				configs[key] = &value.Text
 			}
 		}
 		if err := createCopy(ctx, s.target.admin, s.log, s.config, remote, w.partitions, configs); err != nil {
-			failed[remote] = fmt.Errorf("in %s: %w", s.Target, err)
-			if !refusal(err) {
-				return failed[remote]
-			}
+			return fmt.Errorf("in %s: %w", s.Target, err)
+		}
+		return nil
+	}))
+	return nil
+}
+
+// eachTopic changes topics concurrently, and returns the errors of those that fail.
+func eachTopic(topics []string, change func(topic string) error) map[string]error {
+	errs := make([]error, len(topics))
+	parallel.Do(len(topics), parallel.Requests, func(i int) { errs[i] = change(topics[i]) })
+	failed := map[string]error{}
+	for i, err := range errs {
+		if err != nil {
+			failed[topics[i]] = err
 		}
 	}
-	return nil
+	return failed
 }
 
 // withReason adds the message of a broker to its error code.
@@ -154,7 +167,7 @@ func (s *session) prepareTarget(ctx context.Context, u *upstream, writer string)
 	}
 	synchronize()
 	done, err := s.makeTopics(ctx, u.topics)
-	if err == nil {
+	if err == nil && done.created {
 		synchronize()
 	}
 	return done, err

@@ -14,6 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/client/scan"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/mirror/provenance"
 )
 
@@ -61,7 +63,8 @@ func (r *Runner) Verify(ctx context.Context, chosen ...string) ([]Verified, erro
 	unknown, allEmpty := slices.Clone(chosen), true
 	for i, f := range flows {
 		out[i].Flow = f
-		v := verifying{Runner: r, Verified: &out[i], hasher: hasher{seed: maphash.MakeSeed()}}
+		v := verifying{Runner: r, Verified: &out[i], hasher: hasher{seed: maphash.MakeSeed()}, piping: make(turn, 1)}
+		v.returning = f.provenance && slices.ContainsFunc(flows, func(back Flow) bool { return back.provenance && back.Target == f.Source })
 		out[i].Err = r.with(f, func(s *session) error { return v.run(ctx, s, chosen) })
 		unknown = slices.DeleteFunc(unknown, func(name string) bool { return out[i].Err != nil || v.source.topics.Has(name) })
 		allEmpty = allEmpty && v.empty
@@ -82,8 +85,11 @@ type verifying struct {
 	hasher
 	source, target *upstream
 	pipelines      map[*upstream]*pipeline // for the records that were first written on each side
-	failed         error                   // of a transform
-	empty          bool                    // the flow has no topic to compare
+	piping         turn                    // for pipelines
+	returning      bool                    // a flow brings the records of other regions to the source
+	isolation      scan.Isolation
+	failed         error // of a transform
+	empty          bool  // the flow has no topic to compare
 	progress       progress
 	index          index              // of a flow by names: where the records of the target probably come from
 	starts         kadm.ListedOffsets // of the source
@@ -123,7 +129,8 @@ func (v *verifying) run(ctx context.Context, s *session, chosen []string) (err e
 		}
 		return v.checkHidden(ctx, s, chosen)
 	}
-	if v.starts, _, err = bounds(ctx, v.source.admin, names...); err != nil {
+	var ends kadm.ListedOffsets
+	if v.starts, ends, err = bounds(ctx, v.source.admin, names...); err != nil {
 		return err
 	}
 	gaps, err := s.gaps(ctx, v.source, v.progress, v.starts)
@@ -154,27 +161,80 @@ func (v *verifying) run(ctx context.Context, s *session, chosen []string) (err e
 		return err
 	}
 	registries := s.registryTopics(ctx, v.source)
+	var small, large []*topicCheck
 	for _, topic := range described {
 		if slices.Contains(registries, topic.Name) && s.mayShareRegistry(topic.Name) { // not all its records are copied; see Compare
 			continue
 		}
-		compare := v.ranges
-		for _, s := range topic.Configs {
-			if s.Key == "cleanup.policy" && strings.Contains(s.MaybeValue(), "compact") {
-				compare = v.keys
-			}
+		check := &topicCheck{name: topic.Name, compacted: slices.ContainsFunc(topic.Configs, func(c kadm.Config) bool {
+			return c.Key == "cleanup.policy" && strings.Contains(c.MaybeValue(), "compact")
+		})}
+		var size int64
+		for n, end := range ends[topic.Name] {
+			size += end.Offset - v.starts[topic.Name][n].Offset
 		}
-		if !v.target.topics.Has(v.remote(topic.Name)) {
-			return fmt.Errorf("%s has no topic %s", v.Flow.Target, v.remote(topic.Name))
-		}
-		if err := compare(ctx, topic.Name); err != nil || v.failed != nil {
-			return fmt.Errorf("topic %s: %w", topic.Name, cmp.Or(err, v.failed))
-		}
-		if v.failsBack() && v.Unplaced > 0 {
-			return fmt.Errorf("%s was written to in %s after the promotion", topic.Name, v.Flow.Target)
+		if size <= smallTopicOffsets {
+			small = append(small, check)
+		} else {
+			large = append(large, check)
 		}
 	}
+	parallel.Do(len(small), parallel.Requests, func(i int) { v.check(ctx, small[i]) })
+	parallel.Do(len(large), largeTopicsAtOnce, func(i int) { v.check(ctx, large[i]) })
+	all := append(small, large...)
+	slices.SortFunc(all, func(a, b *topicCheck) int { return cmp.Compare(a.name, b.name) })
+	for _, check := range all {
+		v.Records += check.Records
+		v.Twice += check.Twice
+		v.Unplaced += check.Unplaced
+		v.Differences = append(v.Differences, check.Differences...)
+		err = cmp.Or(err, check.Err)
+	}
+	if err != nil {
+		return err
+	}
 	return v.checkHidden(ctx, s, chosen)
+}
+
+// The comparison of a small topic mostly waits for round trips. That of a large one needs memory.
+const (
+	smallTopicOffsets = 10_000
+	largeTopicsAtOnce = 4
+)
+
+// topicCheck is the comparison of one topic, with its result.
+type topicCheck struct {
+	name      string
+	compacted bool
+	Verified
+}
+
+// check compares a topic. An open transaction hides the committed records behind it, so a difference counts only if it is found again by
+// a reading that waits for those transactions.
+func (v *verifying) check(ctx context.Context, topic *topicCheck) {
+	if !v.target.topics.Has(v.remote(topic.name)) {
+		topic.Err = fmt.Errorf("%s has no topic %s", v.Flow.Target, v.remote(topic.name))
+		return
+	}
+	own := *v
+	own.Verified, own.hasher = &topic.Verified, hasher{seed: v.seed}
+	compare := own.ranges
+	if topic.compacted {
+		compare = own.keys
+	}
+	for _, isolation := range []scan.Isolation{scan.Committed, scan.Settled} {
+		topic.Verified, own.isolation = Verified{Flow: v.Flow}, isolation
+		if err := compare(ctx, topic.name); err != nil || own.failed != nil {
+			topic.Err = fmt.Errorf("topic %s: %w", topic.name, cmp.Or(err, own.failed))
+			return
+		}
+		if v.failsBack() && topic.Unplaced > 0 {
+			topic.Err = fmt.Errorf("%s was written to in %s after the promotion", topic.name, v.Flow.Target)
+		}
+		if topic.Err == nil && len(topic.Differences) == 0 {
+			return
+		}
+	}
 }
 
 // checkHidden returns an error if the flow may no longer see a topic that it has read.
@@ -234,7 +294,8 @@ func (v *verifying) each(ctx context.Context, side *upstream, topic string, f fu
 	if side == v.target {
 		name = v.remote(topic)
 	}
-	return side.scan(ctx, name, func(r *kgo.Record) {
+	log := scan.Tail{Client: side.client, Topic: name, Isolation: v.isolation}
+	return log.ReadNew(ctx, nil, func(r *kgo.Record) {
 		tp := connect.TopicPartition{Topic: topic, Partition: r.Partition}
 		here := provenance.Position{Epoch: r.LeaderEpoch, Offset: r.Offset}
 		if !v.provenance {
@@ -266,6 +327,7 @@ func (v *verifying) handled(ctx context.Context, side *upstream, o provenance.Or
 		f(r)
 		return
 	}
+	defer v.piping.take()()
 	topic, partition := v.handler.Topic(r.Topic), r.Partition
 	err := v.pipelines[side].apply(ctx, r, func(r *kgo.Record) {
 		if r.Topic == topic && r.Partition == partition {
@@ -285,22 +347,45 @@ func (v *verifying) region(s provenance.Source) string {
 	return "the cluster " + s.Cluster
 }
 
-// keys compares the last values of a compacted topic.
+// keys compares the last values of a compacted topic. A key whose last record is still being replicated, in either direction, may differ.
 func (v *verifying) keys(ctx context.Context, topic string) error {
 	type entry struct {
 		partition int32
 		key       string
 	}
-	sides := [2]map[entry]uint64{{}, {}}
-	for i, side := range []*upstream{v.source, v.target} {
+	type latest struct {
+		source, target uint64   // hashes; 0 for a missing or deleted key
+		origin         *reached // of the target's record
+		position       provenance.Position
+		uncopied       bool // the flow had not reached the source's record
+	}
+	all, origins := map[entry]latest{}, map[tallied]*reached{}
+	for _, side := range []*upstream{v.target, v.source} { // the source comes last, so that it has the originals of all copies
 		err := v.each(ctx, side, topic, func(tp connect.TopicPartition, o provenance.Origin, r *kgo.Record) {
-			add := func(r *kgo.Record) {
-				at := entry{tp.Partition, string(r.Key)}
-				if delete(sides[i], at); r.Value != nil {
-					sides[i][at] = v.of(&kgo.Record{Key: r.Key, Value: r.Value}, false)
-				}
+			origin := origins[tallied{tp, o.Source}]
+			if origin == nil {
+				origin = &reached{foreign: o.Cluster != v.source.cluster, last: provenance.Position{Epoch: -1, Offset: -1}}
+				origins[tallied{tp, o.Source}] = origin
 			}
-			if v.provenance || i == 0 {
+			if side == v.source {
+				origin.last = o.Position
+			}
+			uncopied := r.Offset >= v.progress.next[tp]
+			add := func(r *kgo.Record) {
+				var hash uint64
+				if r.Value != nil {
+					hash = v.of(&kgo.Record{Key: r.Key, Value: r.Value}, false) | 1
+				}
+				at := entry{tp.Partition, string(r.Key)}
+				l := all[at]
+				if side == v.source {
+					l.source, l.uncopied = hash, uncopied
+				} else {
+					l.target, l.origin, l.position = hash, origin, o.Position
+				}
+				all[at] = l
+			}
+			if v.provenance || side == v.source {
 				v.handled(ctx, side, o, r, add)
 			} else {
 				add(r)
@@ -310,15 +395,22 @@ func (v *verifying) keys(ctx context.Context, topic string) error {
 			return err
 		}
 	}
-	all := maps.Clone(sides[0])
-	maps.Copy(all, sides[1])
-	for at := range all {
-		v.Records++
-		a, has := sides[0][at]
-		if b, had := sides[1][at]; a != b || has != had {
+	for at, l := range all {
+		returns := v.returning && l.origin != nil && l.origin.foreign && l.position.After(l.origin.last)
+		switch {
+		case l.source == l.target && l.source != 0:
+			v.Records++
+		case l.source != l.target && !l.uncopied && !returns:
+			v.Records++
 			v.Differences = append(v.Differences, Difference{TopicPartition: connect.TopicPartition{Topic: topic, Partition: at.partition}, Key: at.key})
 		}
 	}
 	slices.SortFunc(v.Differences, func(a, b Difference) int { return strings.Compare(a.String(), b.String()) })
 	return nil
+}
+
+// reached is how far a partition of the source has the records of one origin.
+type reached struct {
+	foreign bool // they were first written in another region
+	last    provenance.Position
 }

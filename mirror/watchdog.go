@@ -61,6 +61,9 @@ type watchdog struct {
 	// still counts the looks in which records have waited at position.
 	still    int
 	position int64
+	// idle counts the looks since the flow has last stored progress, and unmoved those since it has in each partition. See suspects.
+	idle    int
+	unmoved map[wait]int
 }
 
 // wait is a record of the source that the flow copies next.
@@ -158,7 +161,11 @@ func (d *watchdog) look(ctx context.Context, r *finding.Round) error {
 		s.Err = d.connect()
 	}
 	if s.Err == nil {
-		s.Err = d.session.status(ctx, &s)
+		s.Err = d.session.measure(ctx, &s, d.suspects())
+	}
+	d.idle++
+	if s.position != d.position {
+		d.idle = 0
 	}
 	d.judge(s, r)
 	if s.Err != nil {
@@ -168,9 +175,23 @@ func (d *watchdog) look(ctx context.Context, r *finding.Round) error {
 	}
 	if s.Err == nil {
 		d.looks++
+		if err := d.session.checkOffsets(ctx); errors.Is(err, ErrStalled) {
+			r.See(finding.MirrorStalled, finding.Subject("mirror", d.flow.String()), redact.Text(fmt.Sprintf("the flow %s is %v", d.flow, err)))
+		}
 	}
 	d.judgeMismatches(r)
 	return nil
+}
+
+// suspects chooses the partitions whose next record a look reads: those that would soon be reported, and may have only offsets without
+// records left. A batch of every partition at every look would take a thin line away from a flow that is catching up.
+func (d *watchdog) suspects() func(wait) bool {
+	before := d.unmoved
+	d.unmoved = map[wait]int{}
+	return func(w wait) bool {
+		d.unmoved[w] = before[w] + 1
+		return (d.idle > 0 && before[w] > 1) || d.unmoved[w]%(starvedLooks/2) == 0
+	}
 }
 
 func (d *watchdog) connect() (err error) {
@@ -204,7 +225,7 @@ func (d *watchdog) compare(ctx context.Context) {
 	before := d.mismatches
 	d.mismatches = map[Mismatch]time.Time{}
 	for _, m := range c.found {
-		if m.passing || m.lasting {
+		if m.passing || m.lasting || (m.Unknown && d.flow.forFailover()) {
 			d.mismatches[m] = cmp.Or(before[m], time.Now())
 		}
 	}
@@ -214,11 +235,16 @@ func (d *watchdog) compare(ctx context.Context) {
 func (d *watchdog) judgeMismatches(r *finding.Round) {
 	c := d.flow.config
 	grace := lookInterval + 2*time.Second*time.Duration(max(keyRefreshEvery.Get(c), keyConfigsEvery.Get(c), keyACLsEvery.Get(c)))
-	var texts []string
+	var texts, doubts []string
 	for m, since := range d.mismatches {
-		if m.lasting || time.Since(since) > grace {
+		if m.Unknown {
+			doubts = append(doubts, m.String())
+		} else if m.lasting || time.Since(since) > grace {
 			texts = append(texts, m.String())
 		}
+	}
+	if len(doubts) > 0 && len(texts) == 0 {
+		r.Note(finding.MirrorRegionsDiffer, finding.Subject("mirror", d.flow.String()), redact.Text("the readiness is unknown: "+slices.Max(doubts)))
 	}
 	if len(texts) == 0 {
 		return

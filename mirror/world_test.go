@@ -43,6 +43,7 @@ type world struct {
 	ids    sync.Map // the client ids that the mirror has used
 	dials  atomic.Int64
 	logged lines
+	line   *line // nil: the mirror is beside all regions
 }
 
 // site is one region.
@@ -101,7 +102,11 @@ func (w *world) options(props map[string]string) ([]kgo.Opt, error) {
 	w.ids.Store(props["client.id"], true)
 	return append(s.KafkaOpts(), kgo.Dialer(func(ctx context.Context, network, address string) (net.Conn, error) {
 		w.dials.Add(1)
-		return s.Dialer()(ctx, network, address)
+		conn, err := s.Dialer()(ctx, network, address)
+		if err == nil && w.line != nil && s.name == w.line.far {
+			conn = w.line.wrap(conn)
+		}
+		return conn, err
 	})), nil
 }
 
@@ -113,11 +118,16 @@ func (w *world) log() *slog.Logger {
 func (w *world) run(lines ...string) {
 	w.Helper()
 	w.set(lines...)
+	w.start()
+	w.settle()
+}
+
+func (w *world) start() {
+	w.Helper()
 	l, err := mirror.Parse(w.props)
 	w.must(err)
 	w.runner = &mirror.Runner{Layout: l, Client: w.options, Log: w.log(), Report: true}
 	w.stop = begin(w.T, w.runner)
-	w.settle()
 }
 
 // settle waits until a change has had the time to travel to the other region and back.

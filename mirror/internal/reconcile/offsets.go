@@ -133,6 +133,10 @@ func (o Offset) Plan(offer Offer, claim Claim) Offset {
 	if (o.Local() || o.Epoch == offer.Epoch) && offer.At <= o.At { // the source has contributed no progress
 		stamp.Home = o.Home
 	}
+	// A cluster that has lost the topic gets its own offset back in steps, while it is refilled. The later ones are no echo.
+	if o.Home == "" && offer.Home == o.Cluster {
+		stamp.Home = ""
+	}
 	o = o.Learn(stamp.Epoch)
 	if offer.Resume == o.At {
 		o.Stamp, o.Intent = stamp, OffsetIntent{}

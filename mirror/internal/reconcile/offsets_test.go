@@ -51,3 +51,14 @@ func TestHistoriesOfOffsets(t *testing.T) {
 		}
 	}
 }
+
+func TestARefilledClusterGetsItsOwnOffsetBackInSteps(t *testing.T) {
+	entry := Offset{}.Observe(Committed{Cluster: "A", TopicID: "new", At: NoOffset}, Epoch{})
+	for _, at := range []int64{0, 5, 9} {
+		offer := Offer{Stamp: Stamp{Home: "A"}, At: at, Resume: at}
+		if move := entry.Decide(offer); move != Forward {
+			t.Fatalf("the offer of %d gets the move %d", at, move)
+		}
+		entry = entry.Plan(offer, Claim{By: "B->A"}).Observe(Committed{Cluster: "A", TopicID: "new", At: at}, Epoch{})
+	}
+}

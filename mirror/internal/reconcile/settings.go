@@ -31,6 +31,12 @@ type Settings struct {
 	// Longer has the keys by which the topic has kept records longer than in a source, by the id of the source's topic. Without it:
 	// 1. a region is an archive with unlimited retention, 2. the source goes from one day to two, 3. the archive loses the only copies.
 	Longer map[string][]string `json:"longer,omitempty"`
+	// Owners are the sources with the authority Owner. Without it: 1. two regions feed one aggregate, 2. one of them compacts its topic,
+	// 3. the aggregate follows, and deletes or refuses the other's records.
+	Owners []string `json:"owners,omitempty"`
+	// Witness is the id of a topic that the cluster had at the last look at these ACLs. Without it: 1. the entry is kept in another
+	// cluster, 2. this one returns empty with its old id, 3. its missing ACLs count as revoked, and are deleted in the other.
+	Witness string `json:"witness,omitempty"`
 }
 
 func keysOf[A, B any](a map[string]A, b map[string]B) []string {
@@ -93,11 +99,12 @@ const (
 // Rule is how a flow replicates one kind of settings.
 type Rule struct {
 	Authority Authority
+	Source    string // the alias of the flow's source
 	// KeepInitial forbids the removal of a value that the source is not known to have had. It protects the target's own ACLs.
 	KeepInitial bool
 	Covers      func(key string) bool
 	// Shortens has the keys whose value in the source would make the target delete records sooner. Such a value is replicated only as
-	// the later change of a value that both have shared, and with KeepRetention not at all.
+	// the later change of a value that both have shared, and not to an archive or with KeepRetention.
 	Shortens      []string
 	KeepRetention bool
 	// Unsafe has the reason for each key that must wait until an operator has changed something else.
@@ -145,6 +152,13 @@ func (s Settings) Plan(source Settings, rule Rule, claim Claim) (_ Settings, dif
 			rule.Authority = Peer
 		}
 	}
+	if rule.Authority == Owner && !slices.Contains(s.Owners, rule.Source) {
+		s.Owners = append(slices.Clip(s.Owners), rule.Source)
+	}
+	// A topic that keeps records longer by one key may have their only copies, which any other key could delete as well.
+	archive := len(s.Longer) > 0 || len(s.Owners) > 1 || slices.ContainsFunc(rule.Shortens, func(key string) bool {
+		return !rule.Covers(key) || source.Values[key].Version <= s.Values[key].Version
+	})
 	longer := slices.Clone(rule.Shortens)
 	for _, key := range keysOf(s.Values, source.Values) {
 		from, to := source.Values[key], s.Values[key]
@@ -152,7 +166,7 @@ func (s Settings) Plan(source Settings, rule Rule, claim Claim) (_ Settings, dif
 		case !rule.Covers(key):
 		case from.Value != to.Value:
 			outcome := rule.judge(from, to)
-			mayShorten := !rule.KeepRetention && from.Version > to.Version && !slices.Contains(s.Longer[source.TopicID], key)
+			mayShorten := !rule.KeepRetention && !archive
 			if outcome == Due && (rule.Authority == Standby || slices.Contains(rule.Shortens, key) && !mayShorten) {
 				outcome = Conflict
 				if from.Version > to.Version { // so that the change is not replicated under a later rule either

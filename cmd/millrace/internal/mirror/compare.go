@@ -62,7 +62,7 @@ func blocking(all []mirror.Mismatch) []mirror.Mismatch {
 func printMismatches(cmd *cobra.Command, all []mirror.Mismatch) {
 	notes, unlisted := map[mirror.Mismatch]int{}, 0
 	for _, m := range all {
-		kind := mirror.Mismatch{Source: m.Source, Target: m.Target, Aspect: m.Aspect}
+		kind := mirror.Mismatch{Source: m.Source, Target: m.Target, Aspect: m.Aspect, Unknown: m.Unknown}
 		switch {
 		case m.Blocks:
 			cmd.PrintErrf("differs: %s\n", m)
@@ -83,7 +83,8 @@ type verdict struct {
 	Region  string   `json:"region"`
 	Ready   bool     `json:"ready"`
 	Reasons []string `json:"reasons"`
-	Halted  []string `json:"halted"` // the flows into the region that are not known to copy, each with the cause
+	Halted  []string `json:"halted"`  // the flows into the region that are not known to copy, each with the cause
+	Unknown []string `json:"unknown"` // the aspects that could not be compared
 	behind  int64
 	noted   bool // clients may notice something that does not block
 }
@@ -96,6 +97,8 @@ func (v verdict) String() string {
 			text += " (" + strings.Join(v.Reasons, ", ") + ")"
 		}
 		return strings.Join(append([]string{text}, v.Halted...), ". The flow ") + "."
+	case len(v.Unknown) > 0:
+		return fmt.Sprintf("Failover to %s: unknown; see the notes on %s.", v.Region, strings.Join(v.Unknown, ", "))
 	case v.noted && v.behind == 0:
 		return fmt.Sprintf("Failover to %s: ready, if the differences in the notes are intended.", v.Region)
 	case v.behind > 0:
@@ -107,7 +110,7 @@ func (v verdict) String() string {
 func verdicts(regions []string, flows []mirror.Status, halts []string, mismatches []mirror.Mismatch) []verdict {
 	all := []verdict{}
 	for _, region := range regions {
-		v := verdict{Region: region, Reasons: []string{}, Halted: []string{}}
+		v := verdict{Region: region, Reasons: []string{}, Halted: []string{}, Unknown: []string{}}
 		for i, halt := range halts {
 			if halt != "" && flows[i].Target == region {
 				v.Halted = append(v.Halted, halt)
@@ -125,6 +128,11 @@ func verdicts(regions []string, flows []mirror.Status, halts []string, mismatche
 		for _, m := range blocking(mismatches) {
 			if reason := string(m.Aspect) + " differ"; m.Target == region && !slices.Contains(v.Reasons, reason) {
 				v.Reasons = append(v.Reasons, reason)
+			}
+		}
+		for _, m := range mismatches {
+			if m.Unknown && m.Target == region && !slices.Contains(v.Unknown, string(m.Aspect)) {
+				v.Unknown = append(v.Unknown, string(m.Aspect))
 			}
 		}
 		v.noted = slices.ContainsFunc(mismatches, func(m mirror.Mismatch) bool { return m.Target == region && m.Aspect != mirror.AspectGroups })

@@ -21,3 +21,11 @@ func TestARegionIsReadyOnlyWhileItsFlowsCopy(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatWasNotComparedIsNotCalledReady(t *testing.T) {
+	flows := []mirror.Status{{Flow: mirror.Flow{Source: "A", Target: "B"}}}
+	all := verdicts([]string{"B"}, flows, nil, []mirror.Mismatch{{Target: "B", Aspect: mirror.AspectACLs, Unknown: true}})
+	if got := all[0].String(); got != "Failover to B: unknown; see the notes on acls." {
+		t.Error(got)
+	}
+}

@@ -1,0 +1,107 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/millrace-io/millrace/internal/amount"
+	"github.com/millrace-io/millrace/internal/client/access"
+)
+
+// Brokers leave out of their answers what the mirror's user may not describe, so the flow itself never meets it. With Describe on the
+// cluster, their log directories and their lists of groups and users are complete.
+
+// hiddenTopics names the topics that the flow's settings choose, and that its user may not see.
+func (c *comparison) hiddenTopics(ctx context.Context) error {
+	dirs, err := c.source.admin.DescribeAllLogDirs(ctx, nil)
+	unlisted, described := map[string]bool{}, false
+	dirs.Each(func(dir kadm.DescribedLogDir) {
+		described = true
+		for topic := range dir.Topics {
+			if !c.from.topics.Has(topic) && c.Flow.copies(topic, false) && topic != heartbeats {
+				unlisted[topic] = true
+			}
+		}
+	})
+	if (err != nil || !described) && c.forFailover() && ctx.Err() == nil && c.source.hasAuthorizer(ctx) {
+		c.add(doubt, "%s may have topics and groups that the mirror cannot see; listing them needs Describe on its cluster: %v",
+			c.Source, cmp.Or[error](err, kerr.ClusterAuthorizationFailed))
+	}
+	weight := remark // the ACLs may be how an operator chooses the topics
+	if c.forFailover() {
+		weight = defect
+	}
+	hidden, err := c.hidden(ctx, progress{unlisted: slices.Collect(maps.Keys(unlisted))})
+	if len(hidden) == 0 {
+		return err
+	}
+	stored, _ := c.progress(ctx, &upstream{endpoint: c.source, cluster: c.from.cluster}) // Status reports the error
+	for _, topic := range hidden {
+		if !slices.Contains(stored.unlisted, topic) { // Status has those that the flow has read before
+			c.add(weight, "%s is not copied: the mirror's user may not describe it in %s; allow that, or add it to topics.exclude",
+				topic, c.Source)
+		}
+	}
+	return nil
+}
+
+func (e *endpoint) hasAuthorizer(ctx context.Context) bool {
+	_, err := topicACLs(ctx, e.client)
+	return !errors.Is(err, kerr.SecurityDisabled)
+}
+
+// hiddenGroups names the groups that the flow's settings choose, and whose offsets its user may not read.
+func (c *comparison) hiddenGroups(ctx context.Context) error {
+	if !c.forFailover() {
+		return nil
+	}
+	chosen, err := newFilter(keyGroups.Get(c.config), keyGroupsOut.Get(c.config))
+	if err != nil {
+		return err
+	}
+	listed, err := c.source.admin.ListGroups(ctx)
+	names := slices.DeleteFunc(listed.Groups(), func(group string) bool {
+		return !chosen.has(group) || !commitsOffsets(listed[group]) || group == meshGroup
+	})
+	coordinators := c.source.admin.FindGroupCoordinators(ctx, names...)
+	names = slices.DeleteFunc(names, func(group string) bool { return !errors.Is(coordinators[group].Err, kerr.GroupAuthorizationFailed) })
+	if len(names) > 0 {
+		c.add(doubt, "the mirror's user may not describe %s of %s, such as %q; allow that, or add the names to groups.exclude",
+			amount.Of(int64(len(names)), "group"), c.Source, slices.Min(names))
+	}
+	return err
+}
+
+// users names those who are allowed something in the target, and have SCRAM credentials only in the source. That is no proof of a
+// lockout, because the target may authenticate them in another way.
+func (c *comparison) users(ctx context.Context, target []access.Rule) {
+	theirs, err := c.source.admin.DescribeUserSCRAMs(ctx)
+	named := map[string]bool{}
+	for _, rule := range target {
+		user := strings.TrimPrefix(rule.Principal, "User:")
+		if rule.Permission == kmsg.ACLPermissionTypeAllow && len(theirs[user].CredInfos) > 0 {
+			named[user] = true
+		}
+	}
+	var ours kadm.DescribedUserSCRAMs
+	if len(named) > 0 {
+		ours, err = c.target.admin.DescribeUserSCRAMs(ctx)
+	}
+	if err != nil {
+		c.add(doubt, "the users were not compared: %v", err)
+		return
+	}
+	for _, user := range slices.Sorted(maps.Keys(named)) {
+		if len(ours[user].CredInfos) == 0 {
+			c.add(doubt, "ACLs name the user %s, who has SCRAM credentials in %s and none in %s", user, c.Source, c.Target)
+		}
+	}
+}

@@ -1,0 +1,55 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/millrace-io/millrace/connect"
+)
+
+// lostOriginals finds records that were first written in the target, that it has lost since, and whose copies the source still has.
+// That follows a return from older disks or an unclean election. No flow copies a record back into the topic that it came from.
+func (c *comparison) lostOriginals(ctx context.Context) error {
+	x, err := c.source.index(ctx, indexTopic)          // first, so that the target's ends cover the originals of all copies
+	if errors.Is(err, kerr.TopicAuthorizationFailed) { // a flow without a way back needs no such permission
+		return nil
+	}
+	if err != nil || len(x) == 0 {
+		return err
+	}
+	target, err := c.survey(ctx, c.target)
+	if err != nil || len(target.topics) == 0 || len(c.from.topics) == 0 {
+		return err
+	}
+	var starts, ends kadm.ListedOffsets
+	var err1, err2 error
+	concurrently(
+		func() { starts, err1 = c.source.admin.ListStartOffsets(ctx, c.from.topics.Names()...) },
+		func() { ends, err2 = c.target.admin.ListEndOffsets(ctx, target.topics.Names()...) },
+	)
+	for _, t := range c.from.topics.Sorted() {
+		for _, n := range slices.Sorted(maps.Keys(t.Partitions)) {
+			tp := connect.TopicPartition{Topic: t.Topic, Partition: n}
+			end, listed := ends.Lookup(t.Topic, n)
+			if !listed || end.Err != nil {
+				continue
+			}
+			for _, stretch := range stretches(x[place{tp, originText(target.key(t.Topic))}]) {
+				last := stretch[len(stretch)-1].last
+				if last.up+last.n > end.Offset && last.down+last.n > starts[t.Topic][n].Offset {
+					c.add(defect, "%s: %s has lost its own records at the offsets %d to %d, and only %s has them; refill the topic with %s",
+						tp, c.Target, end.Offset, last.up+last.n-1, c.Source, keyRefill.Info().Name)
+					break
+				}
+				end.Offset = stretch[0].first.up // an earlier leader's records from here on were overwritten
+			}
+		}
+	}
+	return cmp.Or(err1, err2)
+}

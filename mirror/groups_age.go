@@ -1,0 +1,167 @@
+package mirror
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Checkpoints are written only when an offset changes, so they do not show whether the synchronization still works. Each round therefore
+// leaves a record in the target's ledger of groups. Its key has the alias of the source and the number of the task.
+//
+//	key    {"kind":"round","cluster":"eu","topic":"","partition":1,"writer":"eu->us"}
+//	value  {"revision":1,"entry":{"syncedMs":1767225600000,"groups":["billing"],"error":"…"}}
+const roundKind = "round"
+
+type roundEntry struct {
+	SyncedMs int64    `json:"syncedMs"`         // the target has all offsets that the source had at this time
+	Groups   []string `json:"groups,omitempty"` // of the task; none: all
+	Error    string   `json:"error,omitempty"`
+}
+
+// syncTimes has the time of each group's last synchronization.
+type syncTimes struct {
+	groups map[string]time.Time
+	stored time.Time // of the last roundEntry; zero before the first
+	listed time.Time // of the last look that has read all groups
+}
+
+// note takes the result of an attempt that has begun at a time. complete says that there are no other positions.
+func (s *syncTimes) note(positions []*position, began time.Time, complete bool) {
+	now := map[string]time.Time{}
+	if !complete {
+		maps.Copy(now, s.groups)
+	}
+	for _, p := range positions {
+		now[p.group] = began
+	}
+	for _, p := range positions {
+		if p.to.err != nil && !errors.Is(p.to.err, errNoCopy) {
+			now[p.group] = cmp.Or(s.groups[p.group], s.listed, s.stored)
+		}
+	}
+	s.groups = now
+	if complete {
+		s.listed = began
+	}
+}
+
+// oldest returns the time since which every group was synchronized.
+func (s *syncTimes) oldest() time.Time {
+	return slices.MinFunc(slices.AppendSeq([]time.Time{cmp.Or(s.listed, s.stored)}, maps.Values(s.groups)), time.Time.Compare)
+}
+
+// storeRound records the age of the offsets, also after a round that has run out of time. If that fails, they look stale.
+func (g *groupSync) storeRound(ctx context.Context, failure error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 5*time.Second)
+	defer cancel()
+	it := item{Kind: roundKind, Cluster: g.Source, Partition: g.task}
+	last := entryOf[roundEntry](g.ledger, it)
+	if g.synced.stored.IsZero() { // a restart does not make the offsets younger
+		g.synced.stored = time.UnixMilli(cmp.Or(last.SyncedMs, time.Now().UnixMilli()))
+	}
+	g.synced.stored = g.synced.oldest()
+	entry := roundEntry{SyncedMs: g.synced.stored.UnixMilli(), Groups: g.groups}
+	if failure != nil {
+		entry.Error, _, _ = strings.Cut(failure.Error(), "\n")
+	}
+	_, _ = swap(ctx, g.ledger, g.ledger.target, map[item]roundEntry{it: entry})
+}
+
+// rounds are the last entries of a flow's tasks, the newest first. Some may be those of tasks that no longer exist.
+type rounds []roundEntry
+
+func (s *session) roundsIn(entries map[item]revision) (all rounds) {
+	for it, stored := range entries {
+		var entry roundEntry
+		if it.Kind == roundKind && it.Cluster == s.Source && json.Unmarshal(stored.Entry, &entry) == nil {
+			all = append(all, entry)
+		}
+	}
+	slices.SortFunc(all, func(a, b roundEntry) int { return cmp.Compare(b.SyncedMs, a.SyncedMs) })
+	return all
+}
+
+// oldest returns the oldest entry that is the last one about one of the positions, and the groups that no entry is about.
+func (all rounds) oldest(positions []*position) (oldest roundEntry, unknown []string) {
+	groups := map[string]bool{}
+	for _, p := range positions {
+		groups[p.group] = true
+	}
+	for _, entry := range all {
+		before := len(groups)
+		if entry.Groups == nil {
+			clear(groups)
+		}
+		for _, group := range entry.Groups {
+			delete(groups, group)
+		}
+		if len(groups) < before {
+			oldest = entry
+		}
+	}
+	return oldest, slices.Sorted(maps.Keys(groups))
+}
+
+func (e roundEntry) String() string {
+	text := fmt.Sprintf("the offsets of groups were last synchronized %s ago", time.Since(time.UnixMilli(e.SyncedMs)).Round(time.Second))
+	if e.Error != "" {
+		text += ": " + e.Error
+	}
+	return text
+}
+
+// syncSlack allows for the duration of a round, and for clocks that differ.
+const syncSlack = 30 * time.Second
+
+// offsetsInterval returns the time between two synchronizations of offsets, or 0 if the flow has none that a failover relies on.
+func (f Flow) offsetsInterval() time.Duration {
+	switch {
+	case keyOffsets.Get(f.config):
+		return time.Duration(keyOffsetsEvery.Get(f.config)) * time.Second
+	case keyCheckpoints.Get(f.config) && f.provenance:
+		return time.Duration(keyCheckEvery.Get(f.config)) * time.Second
+	}
+	return 0
+}
+
+// stale reports whether two synchronizations are overdue.
+func (f Flow) stale(e roundEntry) bool {
+	return e.SyncedMs > 0 && time.Since(time.UnixMilli(e.SyncedMs)) > 2*f.offsetsInterval()+syncSlack
+}
+
+// checkOffsets returns ErrStalled if the offsets of a group are stale. Compare names the groups whose age is unknown.
+func (s *session) checkOffsets(ctx context.Context) error {
+	if s.offsetsInterval() == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	defer cancel()
+	table, err := s.target.table(ctx, groupsLedger)
+	if errors.Is(err, errUnstarted) || refusal(err) {
+		return nil
+	}
+	entries := map[item]revision{}
+	for text, value := range table {
+		var key ledgerKey
+		var stored revision
+		if strings.Contains(text, roundKind) && json.Unmarshal([]byte(text), &key) == nil && json.Unmarshal(value, &stored) == nil {
+			entries[key.item] = stored
+		}
+	}
+	all := s.roundsIn(entries)
+	if !slices.ContainsFunc(all, s.stale) {
+		return err
+	}
+	positions, err := s.sourcePositions(ctx, nil)
+	if oldest, _ := all.oldest(positions); s.stale(oldest) {
+		return fmt.Errorf("%w: %s", ErrStalled, oldest)
+	}
+	return err
+}

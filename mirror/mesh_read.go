@@ -1,0 +1,87 @@
+package mirror
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/client/live"
+)
+
+// The readers fetch while the writer commits, and pass their records on through a queue. A place in it stands for arrivalBytes.
+const (
+	arrivalBytes = 256 << 10
+	queuePlaces  = 96
+	// recordOverhead is the memory of a record and its copy beside their keys, values and headers.
+	recordOverhead = 500
+)
+
+// arrival is a part of what an upstream has sent.
+type arrival struct {
+	from    *inflow
+	records []*kgo.Record
+	errors  []kgo.FetchError
+	bytes   int
+}
+
+// arrivalsOf splits a poll into places of the queue. Empty arrivals follow a record that needs several places.
+func arrivalsOf(from *inflow, polled live.Polled) (all []arrival) {
+	if len(polled.Errors) > 0 {
+		all = append(all, arrival{from: from, errors: polled.Errors})
+	}
+	records := polled.Fetches.Records()
+	first, size := 0, 0
+	for i, r := range records {
+		size += recordOverhead + len(r.Key) + len(r.Value)
+		for _, h := range r.Headers {
+			size += len(h.Key) + len(h.Value)
+		}
+		if size < arrivalBytes && i < len(records)-1 {
+			continue
+		}
+		all = append(all, arrival{from: from, records: records[first : i+1], bytes: size})
+		for range size/arrivalBytes - 1 {
+			all = append(all, arrival{from: from})
+		}
+		first, size = i+1, 0
+	}
+	return all
+}
+
+// read passes on the records of an upstream, until ctx ends or a topic is not as the round has found it.
+func (m *mesh) read(ctx context.Context, u *inflow, to chan<- arrival) error {
+	gate := u.flow.gate(u.reader)
+	for ctx.Err() == nil {
+		polled := gate.Poll(ctx, 10_000)
+		for _, n := range polled.Notices {
+			if n.Kind == live.Replaced || n.Kind == live.Grown {
+				m.log.Warn(n.String(), "from", u.alias)
+				return errAgain
+			}
+			if errors.Is(n.Err, kerr.SaslAuthenticationFailed) {
+				m.log.Warn(n.String(), "from", u.alias)
+			}
+		}
+		for _, fetch := range polled.Fetches {
+			for _, t := range fetch.Topics { // its records would get the origin of the old topic
+				if id := kadm.TopicID(t.TopicID); id != (kadm.TopicID{}) && id != u.topics[t.Topic].ID {
+					return fmt.Errorf("the topic %s of %s was deleted and created again", t.Topic, u.alias)
+				}
+			}
+		}
+		polled.Errors = slices.DeleteFunc(polled.Errors, func(e kgo.FetchError) bool { return kerr.IsRetriable(e.Err) })
+		for _, a := range arrivalsOf(u, polled) {
+			select {
+			case to <- a:
+			case <-ctx.Done():
+				return nil
+			}
+		}
+	}
+	return nil
+}
