@@ -4,11 +4,14 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
 
 // cache has the offset indexes and the positions that a process has read. These topics grow with every transaction, so each is read
@@ -16,6 +19,20 @@ import (
 type cache struct {
 	mu     sync.Mutex
 	topics map[[2]string]*cachedTopic // by the alias of the cluster and the name
+	hooks  map[string][]kgo.Opt       // by flow
+}
+
+// timeouts returns the options with which all clients of a flow count and log their timeouts.
+func (c *cache) timeouts(f Flow, log *slog.Logger) []kgo.Opt {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.hooks == nil {
+		c.hooks = map[string][]kgo.Opt{}
+	}
+	if c.hooks[f.String()] == nil {
+		c.hooks[f.String()] = transport.LogTimeouts(nil, log.With("flow", f.String()))
+	}
+	return c.hooks[f.String()]
 }
 
 // cachedTopic is read either as an index or as a table.

@@ -98,11 +98,17 @@ func resolve(props map[string]string) (map[string]string, error) {
 }
 
 func newSession(f Flow, log *slog.Logger, read *cache, options func(side, alias, role string) ([]kgo.Opt, error)) (*session, error) {
-	source, err := newEndpoint(f.Source, func(role string) ([]kgo.Opt, error) { return options("source", f.Source, role) })
+	open := func(side, alias string) (*endpoint, error) {
+		return newEndpoint(alias, func(role string) ([]kgo.Opt, error) {
+			opts, err := options(side, alias, role)
+			return slices.Concat(opts, read.timeouts(f, log)), err
+		})
+	}
+	source, err := open("source", f.Source)
 	if err != nil {
 		return nil, err
 	}
-	target, err := newEndpoint(f.Target, func(role string) ([]kgo.Opt, error) { return options("target", f.Target, role) })
+	target, err := open("target", f.Target)
 	if err != nil {
 		source.Close()
 		return nil, err

@@ -86,6 +86,7 @@ func (r *Runner) watch(flows []Flow) (stop func()) {
 		if settings, err := resolve(r.Layout.props); err == nil { // otherwise the checklist says that they were not checked
 			d.reporter.WatchCertificates(settings)
 		}
+		d.reporter.WatchTimeouts(r.cache.timeouts(f, r.log()))
 		var target []kgo.Opt
 		_ = r.with(f, func(s *session) error { // the flow fails with the same error
 			opts, err := s.target.options("producer") // its login has the right to write to the topic
