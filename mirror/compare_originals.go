@@ -23,7 +23,7 @@ func (c *comparison) lostOriginals(ctx context.Context) error {
 	if err != nil || len(x) == 0 {
 		return err
 	}
-	target, err := c.survey(ctx, c.target)
+	target, err := c.region(ctx, c.target)
 	if err != nil || len(target.topics) == 0 || len(c.from.topics) == 0 {
 		return err
 	}
@@ -42,6 +42,7 @@ func (c *comparison) lostOriginals(ctx context.Context) error {
 			}
 			for _, stretch := range stretches(x[place{tp, originText(target.key(t.Topic))}]) {
 				last := stretch[len(stretch)-1].last
+				end.Offset = target.firstOverwritten(tp, stretch[len(stretch)-1], end.Offset)
 				if last.up+last.n > end.Offset && last.down+last.n > starts[t.Topic][n].Offset {
 					c.add(defect, "%s: %s has lost its own records at the offsets %d to %d, and only %s has them; refill the topic with %s",
 						tp, c.Target, end.Offset, last.up+last.n-1, c.Source, keyRefill.Info().Name)
@@ -52,4 +53,24 @@ func (c *comparison) lostOriginals(ctx context.Context) error {
 		}
 	}
 	return cmp.Or(err1, err2)
+}
+
+// firstOverwritten returns the first offset before end at which the region has a copy, although a block of another region's index has
+// one of this region's own records there. Without such an offset it returns end.
+func (g *region) firstOverwritten(tp connect.TopicPartition, own *packed, end int64) int64 {
+	if g.parts[tp] == nil { // the index may still be that of a deleted topic
+		return end
+	}
+	own.unpack(func(original run) bool {
+		for _, p := range g.places[tp] {
+			for _, copies := range g.index.runs(p, original.up) {
+				if copies.down >= original.up+original.n {
+					break
+				}
+				end = min(end, copies.down)
+			}
+		}
+		return true
+	})
+	return end
 }
