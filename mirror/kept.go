@@ -22,7 +22,7 @@ func (r *Runner) whileKept(ctx context.Context, e *endpoint, ids live.IDs, later
 	watching.Go(func() {
 		defer cancel()
 		if err := ids.AwaitChange(ctx, e.client, later...); err != nil {
-			r.log().Warn("a topic of the mirror is lost; its flows start again", "cluster", e.alias, "error", err)
+			r.log().Warn("an internal topic of the mirror was deleted; restarting its flows", "cluster", e.alias, "error", err)
 		}
 	})
 	watching.Go(func() {

@@ -65,7 +65,7 @@ func (m *mesh) run(ctx context.Context) error {
 		case errors.Is(err, errOtherFile):
 			return err
 		case err != nil:
-			m.log.Error("the region cannot be written to", "error", err)
+			m.log.Error("cannot write to the target cluster", "error", err)
 			return nil
 		}
 	}
@@ -79,7 +79,7 @@ func (m *mesh) serve(ctx context.Context, s *session) error {
 		if m.stateIDs, err = s.makeStateTopics(ctx); err == nil {
 			break
 		}
-		m.log.Warn("the region cannot be written to yet", "error", err)
+		m.log.Warn("cannot write to the target cluster yet", "error", err)
 		backoff.Wait(ctx)
 	}
 	ctx, unwatch := m.runner.whileKept(ctx, s.target, m.stateIDs)
@@ -98,7 +98,7 @@ func (m *mesh) serve(ctx context.Context, s *session) error {
 // lead copies records and runs the jobs of all flows until ctx ends.
 func (m *mesh) lead(ctx context.Context) {
 	m.elected.Store(true)
-	m.log.Info("this process writes to the region")
+	m.log.Info("this process is now the active mirror for the target cluster")
 	var jobs sync.WaitGroup
 	for _, f := range m.flows {
 		jobs.Go(func() { m.runJobs(ctx, f) })
@@ -106,7 +106,7 @@ func (m *mesh) lead(ctx context.Context) {
 	m.write(ctx)
 	jobs.Wait()
 	m.elected.Store(false)
-	m.log.Info("this process no longer writes to the region")
+	m.log.Info("this process is no longer the active mirror for the target cluster")
 }
 
 // write copies until ctx ends.
@@ -130,7 +130,7 @@ func (m *mesh) write(ctx context.Context) {
 		if time.Since(began) > time.Minute {
 			backoff.Reset()
 		}
-		m.log.Warn("copying failed; retrying soon", "error", err)
+		m.log.Warn("mirroring failed; will retry", "error", err)
 		backoff.Wait(ctx)
 	}
 }
@@ -139,7 +139,7 @@ func (m *mesh) write(ctx context.Context) {
 func (m *mesh) runJobs(ctx context.Context, f Flow) {
 	for backoff := retry.Between(time.Second, time.Minute); ctx.Err() == nil; backoff.Wait(ctx) {
 		if err := m.runner.with(f, func(s *session) error { return m.maintain(ctx, s) }); err != nil {
-			m.log.Error("settings and offsets of groups are not replicated", "from", f.Source, "error", err)
+			m.log.Error("cannot replicate topic configs and consumer group offsets", "from", f.Source, "error", err)
 		}
 	}
 }
@@ -161,7 +161,7 @@ func (m *mesh) reach(ctx context.Context, f Flow) (*inflow, error) {
 	if errors.Is(err, errSourceStates) {
 		in.statesErr = err
 	} else if err != nil {
-		m.log.Warn("an upstream is away", "error", err)
+		m.log.Warn("a source cluster is unavailable", "error", err)
 		return in, nil
 	}
 	in.upstream = u

@@ -124,7 +124,8 @@ func (l *loader) check(ctx context.Context, p *loadedPart) error {
 	case err != nil:
 		return err
 	case !removed && (last == nil || !bytes.Equal(header(last), p.Origin)):
-		l.mesh.log.Warn("a partition was truncated, and gets its lost copies again", "topic", p.at.Topic, "partition", p.at.Partition)
+		l.mesh.log.Warn("a target partition was truncated; mirroring its lost records again",
+			"topic", p.at.Topic, "partition", p.at.Partition)
 		return l.restore(ctx, p)
 	case !p.Indexed || (p.Last >= p.bounds.start && len(l.places[p.at]) == 0): // the topic of the index was lost
 		return l.rebuild(ctx, p, p.bounds.end)

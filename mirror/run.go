@@ -113,7 +113,7 @@ func (r *Runner) Run(ctx context.Context) error {
 				if err := r.serve(ctx, pair[0], pair[1], listeners[i]); err == nil {
 					backoff.Reset()
 				} else if ctx.Err() == nil {
-					r.log().Error("a flow does not start; the next try comes soon", "flow", pair[0]+"->"+pair[1], "err", err)
+					r.log().Error("a replication flow failed to start; will retry", "flow", pair[0]+"->"+pair[1], "err", err)
 				}
 				backoff.Wait(ctx)
 			}
@@ -258,7 +258,7 @@ func (r *Runner) serve(ctx context.Context, source, target string, l *gate) erro
 			if err == nil {
 				break
 			}
-			r.log().Warn("a connector is not configured yet", "flow", source+"->"+target, "connector", name, "err", err)
+			r.log().Warn("cannot configure a mirror connector yet", "flow", source+"->"+target, "connector", name, "err", err)
 			select {
 			case <-time.After(time.Second):
 			case <-ctx.Done():

@@ -203,7 +203,7 @@ func (k *Connectors) openSource(ctx context.Context, c connect.Config, t *connec
 		i := strings.LastIndexByte(word, '-')
 		n, err := strconv.ParseInt(word[i+1:], 10, 32)
 		if i < 1 || err != nil {
-			return nil, fmt.Errorf("%s has %q, which is no partition", keyPartitions.Info().Name, word)
+			return nil, fmt.Errorf("%s has %q, which is not a partition number", keyPartitions.Info().Name, word)
 		}
 		tp := connect.TopicPartition{Topic: word[:i], Partition: int32(n)}
 		p := &copied{at: &tp, remote: f.remote(tp.Topic),
@@ -500,7 +500,7 @@ func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecor
 	defer cancel()
 	found, err := kadm.NewClient(k.consumer.Client()).ListTopics(ctx, slices.Sorted(maps.Keys(k.suspects))...)
 	if err != nil {
-		return nil, fmt.Errorf("asking %s whether topics were made anew: %w", k.flow.Source, err)
+		return nil, fmt.Errorf("checking %s for recreated topics: %w", k.flow.Source, err)
 	}
 	begin, empty := map[string]map[int32]kgo.Offset{}, k.emptyAt(ctx)
 	for tp, p := range k.parts {

@@ -56,7 +56,7 @@ func hiddenError(topics []string) error {
 	if len(topics) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the flow has lost its rights to %s: grant them again, or add the names to topics.exclude",
+	return fmt.Errorf("the flow is no longer authorized for %s: restore its ACLs, or add the names to topics.exclude",
 		strings.Join(topics, ", "))
 }
 

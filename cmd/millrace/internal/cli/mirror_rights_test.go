@@ -56,7 +56,7 @@ func TestARevokedRightFailsADrill(t *testing.T) {
 				cause string
 			}{
 				{rule().Allow("User:*").AllowHosts("*").Operations(kadm.OpDescribe), "uthoriz"},
-				{rule().Deny("User:*").DenyHosts("*").Operations(kadm.OpAll), "lost its rights to t:"},
+				{rule().Deny("User:*").DenyHosts("*").Operations(kadm.OpAll), "no longer authorized for t:"},
 			} {
 				if _, err := admin.CreateACLs(t.Context(), step.rule); err != nil {
 					t.Fatal(err)

@@ -63,7 +63,7 @@ func (s *stream) join(tables []relation) error {
 	}
 	if rest := withoutJobs(tables, jobs); len(rest) > 0 {
 		s.outside.Warn("tables were added to the capture, but snapshot.mode or snapshot.include.collection.list excludes their "+
-			"snapshot: their topics may lack existing rows", "tables", capture.Names(rest))
+			"snapshot: their topics may lack earlier changes", "tables", capture.Names(rest))
 	}
 	jobs = slices.DeleteFunc(jobs, func(j job) bool { return s.HasDoubt(j.Table, capture.ExposedColumn) })
 	s.Snapshot = capture.Enqueue(s.Snapshot, jobs...)

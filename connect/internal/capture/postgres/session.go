@@ -203,7 +203,7 @@ func (s *session) admitJoined() (joined listing, err error) {
 		return nil, nil
 	}
 	if !s.mode.Copies {
-		s.Warn("tables were added to the capture, but snapshot.mode excludes their snapshot: their topics may lack existing rows",
+		s.Warn("tables were added to the capture, but snapshot.mode excludes their snapshot: their topics may lack earlier changes",
 			"tables", joined.String())
 		return nil, nil
 	}
