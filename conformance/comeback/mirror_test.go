@@ -128,7 +128,11 @@ const sameNames = "replication.policy.class=org.apache.kafka.connect.mirror.Iden
 
 func (m *connectorMirror) connect() { m.run(sameNames, "east->west.enabled=true") }
 
-func (m *connectorMirror) restore(line string, more ...string) { m.east.run(line, more...) }
+func (m *connectorMirror) restore(line string, more ...string) {
+	m.stop() // a running mirror takes the restored ACLs for new grants
+	m.east.run(line, more...)
+	m.connect()
+}
 
 func (m *connectorMirror) status() {
 	switch m.how {
