@@ -191,7 +191,14 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	if err != nil {
 		return s, err
 	}
-	if seg.Unchecked(position, stop) || l.suspect.Load() == offset+1 || (unread && i+1 < len(segs) && hasBadHeader(f, position, stop)) {
+	doubtful := seg.Unchecked(position, stop) || l.suspect.Load() == offset+1
+	if !doubtful && unread && i+1 < len(segs) {
+		if doubtful, err = hasBadHeader(f, position, stop); err != nil {
+			f.Release()
+			return s, err
+		}
+	}
+	if doubtful {
 		good, goodNext, err := l.prove(h, seg, f, position, stop, offset, cuts, segs)
 		if err != nil {
 			f.Release()
@@ -213,11 +220,14 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 
 // hasBadHeader reports whether the first batch between two positions has a malformed header. Consumers cannot name the offset of such a
 // batch. Only reads of closed segments check this, so that reading the end of a log needs no system call besides sending it.
-func hasBadHeader(f segment.View, position, stop int64) bool {
+func hasBadHeader(f segment.View, position, stop int64) (bool, error) {
 	sc := segment.NewScanner(f, position, stop, segment.HeaderWindow)
 	defer sc.Close()
 	_, err := sc.Next()
-	return segment.IsBad(err)
+	if segment.IsBad(err) {
+		return true, nil
+	}
+	return false, err
 }
 
 // errCut says that a log was truncated under a reader.
