@@ -30,7 +30,7 @@ last_release_tested() {
   local old
   old=$(mktemp -d -p "$scratch")
   check_out "$LAST_RELEASE" "$old"
-  git -C "$old" apply --allow-empty "$root/.ci/differences.patch"
+  git -C "$old" apply --allow-empty --unidiff-zero "$root/.ci/differences.patch"
   download go -C "$old/conformance" mod download
   MILLRACE_SOURCE=$root tested -C "$old/conformance" "$@"
 }
