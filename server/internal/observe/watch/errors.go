@@ -60,6 +60,11 @@ func (w errorWatch) Handle(ctx context.Context, r slog.Record) error {
 const errorWords = 6
 
 func errorName(message string) string {
+	for _, released := range releasedNames {
+		if strings.HasPrefix(message, released.start) {
+			return released.name
+		}
+	}
 	words := strings.FieldsFunc(strings.ToLower(message), func(r rune) bool { return r < 'a' || r > 'z' })
 	return strings.Join(words[:min(len(words), errorWords)], "-")
 }

@@ -32,6 +32,27 @@ func TestErrorsWithCodesAreStillLogged(t *testing.T) {
 			t.Errorf("no message begins with %q", start)
 		}
 	}
+	for _, released := range releasedNames {
+		if _, phrase := kindOf(released.start); phrase != released.start && !bytes.Contains(source, []byte(`"`+released.start)) {
+			t.Errorf("no message begins with %q, so the mutes of %s cover nothing", released.start, released.name)
+		}
+	}
+}
+
+func TestARewordedMessageKeepsItsSubject(t *testing.T) {
+	for _, c := range []struct {
+		level            slog.Level
+		message, subject string
+	}{
+		{slog.LevelWarn, "the list of divergent replicas cannot be read", "node/1/warning/the-list-of-replicas-that-differ"},
+		{slog.LevelError, "cannot rebuild the index of a segment; check the disk", "node/1/error/an-index-cannot-be-rebuilt"},
+	} {
+		board := finding.NewBoard()
+		Logger(slog.New(slog.DiscardHandler), board, 1, nil).Log(t.Context(), c.level, c.message)
+		if list := board.List(); len(list) != 1 || list[0].Subject != c.subject {
+			t.Errorf("the findings are %+v, want one for %s", list, c.subject)
+		}
+	}
 }
 
 func TestALoggedErrorIsAFindingWithoutItsDetails(t *testing.T) {

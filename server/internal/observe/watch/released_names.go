@@ -1,0 +1,46 @@
+package watch
+
+// releasedNames keeps the subjects of findings whose messages were reworded after a release. Stored mutes name these subjects, and even
+// the mute of a whole code ends when another subject appears.
+var releasedNames = []struct{ start, name string }{
+	// Phrases of warningRows.
+	{"the controller rejected a broker registration", "a-broker-was-not-registered"},
+	{"the new active controller could not write its activation records", "the-controller-could-not-write-its"},
+	{"a follower cannot advance its log start offset to the leader's", "a-replica-could-not-delete-what"},
+	{"the replica chosen by unclean recovery cannot save its log start offset", "the-longest-log-cannot-lead-until"},
+	{"the preferred leader election failed", "leaders-could-not-be-moved-to"},
+	{"cannot write the checksummed checkpoint of log start offsets", "the-log-starts-have-no-checksum"},
+	{"cannot expire idle producer ids", "idle-producers-could-not-be-forgotten"},
+	{"the list of quarantined logs could not be written", "the-list-of-logs-that-were"},
+	{"the list of divergent replicas could not be written", "the-list-of-replicas-that-differ"},
+	{"cannot scan the metadata snapshots", "the-snapshots-of-the-metadata-cannot"},
+	{"cannot determine the age of a metadata snapshot", "the-age-of-a-snapshot-of"},
+	{"authorization decisions were dropped from the audit log", "decisions-are-missing-in-the-log"},
+	{"object storage has divergent histories of a partition after unclean elections", "several-branches-in-object-storage-fit"},
+	{"the replica chosen by unclean recovery keeps its log start offset", "the-longest-log-keeps-its-start"},
+	{"truncated records of a linked partition that its source lacks", "cut-the-records-of-a-linked"},
+	{"the list of quarantined logs cannot be read", "the-list-of-logs-that-were"},
+	{"the list of divergent replicas cannot be read", "the-list-of-replicas-that-differ"},
+	{"a partition has lost its local log", "a-partition-had-no-log-left"},
+	{"a connection limit cannot be applied", "not-every-limit-of-connections-holds"},
+	{"cannot read the recorded location of this broker's tiered storage", "cannot-read-where-this-broker-had"},
+	{"cannot record the location of this broker's tiered storage", "cannot-write-down-where-this-broker"},
+	{"cannot remove the recorded location of this broker's previous tiered storage", "cannot-remove-the-name-of-this"},
+	{"this node has partition logs but no metadata log", "this-node-has-logs-of-partitions"},
+	{"a segment was replaced or truncated outside the broker", "a-segment-was-replaced-or-cut"},
+	{"truncated the log to follow a leader that had just restarted", "cut-records-for-a-leader-that"},
+	// Errors.
+	{"cannot encode Raft messages for another voter of the metadata quorum", "messages-to-another-voter-cannot-be"},
+	{"cannot answer another controller's request to bootstrap the metadata quorum", "cannot-tell-another-controller-whether-this"},
+	{"controller.quorum.bootstrap.servers differs on another controller", "another-controller-has-other-controller-quorum"},
+	{"cannot write authorization decisions to the audit log", "decisions-cannot-be-written-to-their"},
+	{"cannot rebuild the index of a segment", "an-index-cannot-be-rebuilt"},
+	{"the controller's metadata records were appended at unexpected offsets", "the-quorum-gave-the-controller-s"},
+	{"a coordinator's batch was appended at an unexpected offset", "a-coordinator-s-batch-got-another"},
+	{"no file descriptor is left: operations that need one fail or wait", "no-file-descriptor-is-left-what"},
+	{"cannot write the topic id to partition.metadata", "the-topic-id-could-not-be"},
+	{"a metadata snapshot is corrupt", "a-snapshot-of-the-metadata-is"},
+	{"cannot release the reserved disk space of the metadata log", "the-reserve-of-the-metadata-log"},
+	{"the newest metadata snapshot is unreadable", "a-newer-snapshot-of-the-metadata"},
+	{"a replica became leader before its re-replication finished", "a-replica-was-elected-before-it"},
+}
