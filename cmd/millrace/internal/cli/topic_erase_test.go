@@ -178,7 +178,7 @@ func TestEraseNamesNearMatchesAndKeepsThem(t *testing.T) {
 	s := newShell(t)
 	s.cluster.CreateTopic("t", 1, "cleanup.policy", "compact")
 	s.run("{\"id\":42}|1\n{\"id\": 42}|2\neve|3\n", "produce", "t", "-K", "|")
-	s.tells(3, `topic erase t "eve" --registry off`, "nothing was erased", "the key `eve` resembles")
+	s.tells(3, `topic erase t "eve" --registry off`, "nothing was erased", "the key `eve` resembles", "if both identify the same entity")
 	s.tells(3, `topic erase t {"id":42} --registry off --dry-run`, `{"id": 42}`)
 	s.tells(3, `topic erase t {"id":42} --registry off`, "Wrote 1 tombstone", `{"id": 42}`)
 	s.is(s.run("", "consume", "t", "-F", "%v"), "23")

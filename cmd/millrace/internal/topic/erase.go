@@ -216,8 +216,8 @@ func (e *eraser) purgeOnly(found *erasure.Result, brokers erasure.Brokers) (err 
 
 func (e *eraser) nearMatches(r *erasure.Result) (problems []string) {
 	for _, near := range r.Near {
-		problems = append(problems, fmt.Sprintf("the key %#q resembles %#q, and keeps its values; name it exactly to erase it",
-			near.Key, e.typed[near.Index]))
+		problems = append(problems, fmt.Sprintf("the key %#q resembles %#q, and keeps its values; "+
+			"if both identify the same entity, name it exactly to erase it, and otherwise ignore this line", near.Key, e.typed[near.Index]))
 	}
 	if len(r.Near) == erasure.MaxNear {
 		problems = append(problems, fmt.Sprintf("only the first %d similar keys are named", erasure.MaxNear))
