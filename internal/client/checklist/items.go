@@ -140,7 +140,8 @@ var sections = []struct {
 	{"Recovery and upgrades", []item{{
 		id: "backup", check: checkBackup,
 		text: "A [backup](backup-service.md) of all topics runs continuously.",
-		fix:  "Run `millrace backup run` as a user in `backup.principals`.",
+		fix: "Run `millrace backup run` as a user in `backup.principals`. It keeps its previous selection of topics until you give " +
+			"another, such as `--topics '.*'`.",
 	}, {
 		id:   "restore",
 		text: "You have [restored the backup](backup.md#restore-a-lost-cluster) once.",
