@@ -50,6 +50,10 @@ func TestAProtobufSchemaThatIsStoredWithItsMapsFirst(t *testing.T) {
 	order := func(body, fields string) string {
 		return fmt.Sprintf(`{"schemaType":"PROTOBUF","schema":%q%s}`, `syntax = "proto3"; message Order {`+body+`}`, fields)
 	}
+	cart := func(version int) string {
+		return fmt.Sprintf(`{"schemaType":"PROTOBUF","schema":%q,"references":[{"name":"o.proto","subject":"s","version":%d}]}`,
+			`syntax = "proto3"; import "o.proto"; message Cart { Order order = 1; }`, version)
+	}
 	const paid, tags = `message Paid {}`, `map<string, string> tags = 1;`
 	for _, step := range []struct{ method, path, body, want string }{
 		{"POST", "/subjects/s/versions", order(tags+paid, ""), `"id":1`},
@@ -63,6 +67,18 @@ func TestAProtobufSchemaThatIsStoredWithItsMapsFirst(t *testing.T) {
 		{"POST", "/subjects/s/versions", order(paid+tags, ""), `"id":2`},
 		{"POST", "/subjects/s", order(paid+tags, ""), `"id":2`},
 		{"POST", "/subjects/s", order(tags+paid, ""), `"id":1`},
+
+		// A producer of an older version keeps its id.
+		{"POST", "/subjects/evolved/versions", order(tags+paid, ""), `"id":1`},
+		{"POST", "/subjects/evolved/versions", order(tags+paid+"message Sent {}", ""), `"id":3`},
+		{"POST", "/subjects/evolved/versions", order(paid+tags, ""), `"id":1`},
+
+		// A serializer looks its imports up first, and so refers to their reordered versions.
+		{"POST", "/subjects/cart/versions", cart(1), `"id":4`},
+		{"POST", "/subjects/cart", cart(2), `"id":4`},
+		{"POST", "/subjects/s/versions", order(paid+tags+"int32 n = 2;", ""), `"id":5`},
+		{"POST", "/subjects/cart/versions", cart(3), `"id":6`},
+		{"POST", "/subjects/cart/versions", cart(2), `"id":4`},
 	} {
 		if status, answer := i.do(t, step.method, step.path, step.body); status != http.StatusOK || !strings.Contains(answer, step.want) {
 			t.Fatalf("%+v: %d %s", step, status, answer)

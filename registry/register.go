@@ -104,7 +104,7 @@ func (r *Registry) match(ctx context.Context, s *state.Snapshot, versions []*sta
 }
 
 // matchVariant is match for requests that cannot add a version. It also accepts a Protobuf schema whose maps and nested messages are
-// stored in another order. A registration gets a new version instead, in which the message indexes are those of its producer.
+// stored in another order, in itself or in its imports.
 func (r *Registry) matchVariant(ctx context.Context, s *state.Snapshot, versions []*state.Version, schema *format.Schema, parsed format.Parsed) *state.Version {
 	file, isProtobuf := parsed.(*protobuf.Schema)
 	if v := r.match(ctx, s, versions, schema, parsed); v != nil || !isProtobuf {
@@ -117,14 +117,53 @@ func (r *Registry) matchVariant(ctx context.Context, s *state.Snapshot, versions
 	for _, text := range slices.Compact(texts) {
 		variant := *schema
 		variant.Text = text
-		if v := r.match(ctx, s, versions, &variant, parsed); v != nil {
-			return v
+		variant.References = nil // which matches any
+		for i, v := range slices.Backward(versions) {
+			if r.match(ctx, s, versions[i:i+1], &variant, parsed) != nil && r.importsVariants(ctx, s, v, schema.References) {
+				return v
+			}
 		}
 	}
 	return nil
 }
 
-// A matcher is match or matchVariant.
+// importsVariants reports whether a version has these references, or other versions of them that only differ in their order.
+func (r *Registry) importsVariants(ctx context.Context, s *state.Snapshot, v *state.Version, references []format.Reference) bool {
+	same := func(a, b format.Reference) bool {
+		subject := state.Beside(v.Subject, a.Subject)
+		if a.Name != b.Name || subject != state.Beside(v.Subject, b.Subject) || ctx.Err() != nil {
+			return false
+		}
+		given, stored := s.Version(subject, a.Version), s.Version(subject, b.Version)
+		if a.Version == b.Version || given == nil || stored == nil {
+			return a.Version == b.Version
+		}
+		parsed, err := r.schemas.parse(s, subject, &given.Schema, parseOptions{})
+		return err == nil && r.matchVariant(ctx, s, []*state.Version{stored}, &given.Schema, parsed) != nil
+	}
+	return len(references) == 0 || slices.EqualFunc(pinned(s, v.Subject, references), pinned(s, v.Subject, v.References), same)
+}
+
+// matchRegistered returns the matcher of a registration. A variant becomes a new version, with the message indexes of its producer, only
+// if it follows the latest one and the caller may add it. An older schema would otherwise be refused as incompatible, or become the latest.
+func (r *Registry) matchRegistered(c *call, request *schemaRequest) matcher {
+	return func(ctx context.Context, s *state.Snapshot, versions []*state.Version, schema *format.Schema, parsed format.Parsed) *state.Version {
+		if v := r.match(ctx, s, versions, schema, parsed); v != nil || schema.Type != format.Protobuf {
+			return v
+		}
+		v := r.matchVariant(ctx, s, versions, schema, parsed)
+		if v == nil {
+			return nil
+		}
+		isLatest := r.matchVariant(ctx, s, versions[len(versions)-1:], schema, parsed) != nil
+		if isLatest && s.ModeInScope(c.subject) == state.ReadWrite && r.authorizeVersion(c, request) == nil {
+			return nil
+		}
+		return v
+	}
+}
+
+// A matcher finds the version that a request means, as match does.
 type matcher func(context.Context, *state.Snapshot, []*state.Version, *format.Schema, format.Parsed) *state.Version
 
 // sameBeside compares what a schema has beside its text.

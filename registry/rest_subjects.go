@@ -92,10 +92,7 @@ func (r *Registry) registerSchema(c *call) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	match := r.match
-	if c.s.ModeInScope(c.subject) != state.ReadWrite {
-		match = r.matchVariant
-	}
+	match := r.matchRegistered(c, &request)
 	// What is there already needs no leader.
 	if v, err := r.lookUp(c.ctx, c.s, c.subject, request.Schema, c.flag("normalize"), false, match); err == nil && v != nil && request.ID == nil && request.Version == 0 && r.asLast(c.s, v, &request) {
 		return r.given(c, v, request.Text)
