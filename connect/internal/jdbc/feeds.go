@@ -70,6 +70,9 @@ func FindOtherWriter(ctx context.Context, feeds []Feed, connector, topic, table 
 		cluster, _ := f.Config.Lookup(clusterKey)
 		for _, other := range slices.Sorted(maps.Keys(f.Routes)) {
 			name := f.tableOf(other)
+			if f.Connector == connector && !mayName(name, table) && !f.showsTable(other, topic, table) {
+				name = sourceField.ReplaceAllLiteralString(f.formatOf(other), AnyName)
+			}
 			if other == topic && cluster == ownCluster || !mayName(name, table) {
 				continue
 			}
@@ -94,12 +97,24 @@ func FindOtherWriter(ctx context.Context, feeds []Feed, connector, topic, table 
 	return found
 }
 
-// tableOf returns the table of a topic. It takes the source's schema and table from a topic of the form PREFIX.SCHEMA.TABLE.
-func (f Feed) tableOf(topic string) string {
+// showsTable reports whether the name of another topic can be trusted to show its source table. A source may have renamed its topics, so
+// that needs a topic with the same prefix, whose name does show its known table.
+func (f Feed) showsTable(other, topic, table string) bool {
+	prefix, _, _ := strings.Cut(topic, ".")
+	return strings.HasPrefix(other, prefix+".") && mayName(f.tableOf(topic), table)
+}
+
+// formatOf returns the table of a topic, with the placeholders for fields of the source still in it.
+func (f Feed) formatOf(topic string) string {
 	if f.Class != debeziumClass {
 		return (&rowMapper{table: tableName.Get(f.Config)}).tableOf(f.Routes[topic])
 	}
-	name := (&rowMapper{table: collection.Get(f.Config), events: &eventRules{}}).tableOf(f.Routes[topic])
+	return (&rowMapper{table: collection.Get(f.Config), events: &eventRules{}}).tableOf(f.Routes[topic])
+}
+
+// tableOf returns the table of a topic. It takes the source's schema and table from a topic of the form PREFIX.SCHEMA.TABLE.
+func (f Feed) tableOf(topic string) string {
+	name := f.formatOf(topic)
 	if parts := strings.Split(topic, "."); len(parts) >= 3 {
 		name = strings.NewReplacer("${source.schema}", parts[len(parts)-2], "${source.table}", parts[len(parts)-1]).Replace(name)
 	}

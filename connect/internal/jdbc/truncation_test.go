@@ -82,6 +82,10 @@ func TestWhichTopicsShareATable(t *testing.T) {
 		{"${topic}", "a", "p.us.b", AnyName, true, false},
 		{"${source.table}", "a", "p.us.a", "p.us.a", true, true},
 		{"${source.table}", "a", "p.eu.b", "p.eu.b", false, false},
+		{"${source.table}", "a", "us.catalog.v1", "us.catalog.v1", true, false},
+		{"${source.table}", "eu", "p.eu.b", "p.eu.b", true, false},
+		{"${source.table}", "a", "q.us.a", "q.us.a", true, true},
+		{"${topic}", "p_eu_a", "q.us.a", "q.us.a", false, false},
 		{"${source.schema}_${source.table}", "eu_a", "p.us.a", "p.us.a", false, false},
 		{"${source.db}_${source.table}", "shop_a", "p.us.a", "p.us.a", true, false},
 	} {

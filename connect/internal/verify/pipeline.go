@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/millrace-io/millrace/connect"
@@ -56,6 +57,12 @@ func (r Refusal) Error() string { return string(r) }
 
 var readers = map[string]func(context.Context, connect.Config) (capture.TableReader, error){
 	postgres.Source.Class: postgres.NewTableReader, mysql.Source.Class: mysql.NewTableReader, mysql.MariaDBSource.Class: mysql.NewTableReader,
+}
+
+// writesSchemaChanges reports whether the source writes DDL to the topic that topic.prefix names.
+func (p *Pipeline) writesSchemaChanges() bool {
+	setting, _ := p.Source.Lookup("include.schema.changes")
+	return p.SourceClass != postgres.Source.Class && !strings.EqualFold(strings.TrimSpace(setting), "false")
 }
 
 // session is the work of one request.

@@ -153,6 +153,9 @@ func (s *session) findUncompared(r *route) (err error) {
 // the captured tables with real records.
 func (s *session) otherFeeds(foreign []string) []jdbc.Feed {
 	feeds, notices := s.Feeds(s.ctx), s.reader.Frame().NoticeTopics()
+	if !s.writesSchemaChanges() { // the topic of that name then belongs to someone else
+		notices = slices.DeleteFunc(notices, func(topic string) bool { return topic == envelope.TopicPrefix.Get(s.Source) })
+	}
 	for _, f := range feeds {
 		maps.DeleteFunc(f.Routes, func(topic, _ string) bool {
 			return slices.Contains(notices, topic) || (f.Connector == s.SinkName && !slices.Contains(foreign, topic))
