@@ -47,6 +47,10 @@ func TestBackCountsNoRecordsThatAnApplicationHasPurged(t *testing.T) {
 		read := kadm.Offsets{topic: {0: {Topic: topic, At: 1, LeaderEpoch: -1}}}
 		admin := kadm.NewClient(source.Client())
 		noError(t, faults.Settled(t.Context(), func() error { return admin.CommitAllOffsets(t.Context(), "app", read) }))
+		testrun.Await(t, time.Minute, "all group coordinators", func() bool {
+			listed, err := admin.ListGroups(t.Context())
+			return err == nil && len(listed) == 1
+		})
 		if plan, err := l.PlanBack(t.Context(), nil); err != nil || plan[0].Cut != want {
 			t.Errorf("got %+v, %v; want a cut of %d", plan, err, want)
 		}

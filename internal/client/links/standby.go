@@ -15,6 +15,7 @@ import (
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/retry"
 )
 
 // Role is the part that a cluster has in a standby pair.
@@ -82,7 +83,7 @@ func (l *Link) Assess(ctx context.Context) (*Status, error) {
 		all.waitFor("", "the clusters cannot be compared: %v", err)
 	}
 	if config.IsTrue(l.Settings[linkproto.ActiveKey]) && !l.paused() {
-		_, _ = l.round(brief, nil) // a user who may only look gets the last one
+		l.awaitCopies(brief)
 	}
 	s, err := l.Status(ctx)
 	if err != nil {
@@ -103,6 +104,20 @@ func (l *Link) Assess(ctx context.Context) (*Status, error) {
 	l.judgeSyncAge(&all, s)
 	s.Standby = s.readiness(role, all)
 	return s, nil
+}
+
+// awaitCopies refreshes the report of the active cluster, and gives its standby the time to notice a new topic.
+// A user who may not start a round gets the last report.
+func (l *Link) awaitCopies(ctx context.Context) {
+	for deadline := time.Now().Add(followersTimeout); ; {
+		r, err := l.round(ctx, nil)
+		if err != nil || r.Trouble != "" || len(notesOf(r, linkproto.Unready)) == 0 {
+			return
+		}
+		if time.Now().After(deadline) || retry.Sleep(ctx, 10*pollEvery) != nil {
+			return
+		}
+	}
 }
 
 // statusWithDoubts is Status with the one doubt that the link's coordinator does not report.

@@ -85,7 +85,8 @@ func (l *Link) localGroups(ctx context.Context) []*groups.Group {
 	return all
 }
 
-// checkGroupsCopied refuses a planned swap if groups have offsets in a topic here, and none in its copy.
+// checkGroupsCopied refuses a planned swap if groups have offsets in a topic here, and none in its copy. A group that this link
+// does not match either is local to each cluster on purpose, so it is left to the promotion.
 func (l *Link) checkGroupsCopied(ours []*groups.Group, source *sourceView) error {
 	if l.IgnoreGroups || source.note(linkproto.Unreported) != "" || source.note(linkproto.GroupsHidden) != "" {
 		return nil
@@ -97,7 +98,11 @@ func (l *Link) checkGroupsCopied(ours []*groups.Group, source *sourceView) error
 		}
 	}
 	var uncopied []string
+	wanted := linkproto.PatternsOf(l.Settings, kafka.LinkGroups)
 	for _, g := range ours {
+		if !wanted.Match(g.Name) {
+			continue
+		}
 		for tp, offset := range g.Offsets {
 			swapped := !source.lacks(tp.Topic) && source.topics[tp.Topic].Link != ""
 			if swapped && offset.At != nil && !slices.Contains(theirs[g.Name], tp.Topic) {

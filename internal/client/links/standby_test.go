@@ -1,0 +1,51 @@
+package links_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/internal/client/faults"
+	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafkatest"
+)
+
+// startActive returns the active cluster of a standby pair, and its link. Both links match only the group billing.
+func startActive(t *testing.T) (*kafkatest.Cluster, *links.Link) {
+	testrun.NeedsWhole(t)
+	t.Parallel()
+	active, standby := startWith(t, "orders"), kafkatest.Start(t)
+	link := func(here, source *kafkatest.Cluster) *links.Link {
+		settings := map[string]string{"bootstrap.servers": source.Addrs()[0], "link.topics": ".*", "link.groups": "billing",
+			linkproto.StandbyKey: "true", linkproto.ActiveKey: fmt.Sprint(here == active)}
+		l, err := links.Create(t.Context(), here.Client(), "far", settings, false)
+		noError(t, err)
+		_, err = l.Refresh(t.Context())
+		noError(t, err)
+		return l
+	}
+	link(standby, active)
+	return active, link(active, standby)
+}
+
+func TestANewTopicDoesNotFailTheStatusOfTheActiveCluster(t *testing.T) {
+	active, l := startActive(t)
+	active.CreateTopic("refunds", 1)
+	status, err := l.Assess(t.Context())
+	noError(t, err)
+	if !status.Standby.Ready {
+		t.Errorf("got %+v", status.Standby)
+	}
+}
+
+func TestAGroupThatBothLinksExcludeDoesNotStopASwap(t *testing.T) {
+	active, l := startActive(t)
+	admin := kadm.NewClient(active.Client())
+	read := kadm.Offsets{"orders": {0: {Topic: "orders", At: 1, LeaderEpoch: -1}}}
+	noError(t, faults.Settled(t.Context(), func() error { return admin.CommitAllOffsets(t.Context(), "local", read) }))
+	_, err := l.Back(t.Context(), nil, 0)
+	noError(t, err)
+}
