@@ -31,6 +31,13 @@
 // It prints "GROUP committed OFFSET" and "GROUP end OFFSET" for what it has looked up, "GROUP read OFFSET" for each record,
 // "GROUP error MESSAGE" for each error that a program would see, and "GROUP done".
 //
+// They also run an application with the library's default settings, until they are killed:
+//
+//	DRIVER steady BOOTSTRAP TOPIC PARTITIONS GROUP [SETTING=VALUE...]
+//
+// It writes two records of 2 kB per second to each partition, and reads them with one member per partition. A key is the time of
+// sending in Unix milliseconds. It prints "acked PARTITION KEY", "read PARTITION KEY" and "error MESSAGE".
+//
 // The drivers are members of groups as well, as the package groups describes it.
 //
 // With LONG=1, TestMove moves all clients, Kafka Streams and two connectors from three releases of Apache Kafka, by a link.

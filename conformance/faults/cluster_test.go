@@ -40,11 +40,13 @@ type product struct {
 	storage, server []string
 }
 
-func millrace(t *testing.T) product {
-	return product{"Millrace", []string{node.Binary(t), "storage"}, []string{node.Binary(t), "server"}}
+func millrace(t *testing.T) product { return release(node.Binary(t)) }
+
+func release(binary string) product {
+	return product{"Millrace", []string{binary, "storage"}, []string{binary, "server"}}
 }
 
-// cluster is three processes of a product, each with a disk and a network that can be told to fail.
+// cluster is the processes of a product, each with a disk and a network that can be told to fail.
 type cluster struct {
 	product
 	t    *testing.T
@@ -52,32 +54,59 @@ type cluster struct {
 	dir  string
 	proc map[int]*process.Process
 	disk map[int]*faults.Disk
+
+	voters   []int
+	settings []string // of all nodes
 }
 
 // cluster starts three nodes with their data below a directory, and with the server's default settings but for those given.
 func (p product) cluster(t *testing.T, dir string, settings ...string) *cluster {
-	c := &cluster{product: p, t: t, net: newNetwork(t, nodes), dir: dir, proc: map[int]*process.Process{}, disk: map[int]*faults.Disk{}}
-	var voters []string
-	for id := 1; id <= nodes; id++ {
-		voters = append(voters, fmt.Sprintf("%d@%s:9093", id, address(id)))
+	return p.clusterOf(t, nodes, dir, settings...)
+}
+
+func (p product) clusterOf(t *testing.T, voters int, dir string, settings ...string) *cluster {
+	c := &cluster{product: p, t: t, net: newNetwork(t), dir: dir, proc: map[int]*process.Process{}, disk: map[int]*faults.Disk{}}
+	var quorum []string
+	for id := 1; id <= voters; id++ {
+		c.voters = append(c.voters, id)
+		quorum = append(quorum, fmt.Sprintf("%d@%s:9093", id, address(id)))
 	}
-	for id := 1; id <= nodes; id++ {
-		lines := slices.Concat(settings, []string{"process.roles=broker,controller", fmt.Sprint("node.id=", id), fmt.Sprintf("listeners=PLAINTEXT://%s:9092,CONTROLLER://%[1]s:9093", address(id)),
-			"controller.listener.names=CONTROLLER", "controller.quorum.voters=" + strings.Join(voters, ","), "log.dirs=" + c.data(id),
-			"http.listeners=http://" + address(id) + ":9644"}) // Apache Kafka ignores this one
-		if err := os.WriteFile(c.properties(id), []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		format := append(slices.Clip(p.storage), "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", c.properties(id))
-		if out, errOut, err := process.Run(time.Minute, format[0], format[1:]...); err != nil {
-			t.Fatalf("format: %v\n%s%s", err, out, errOut)
-		}
+	c.settings = append(slices.Clip(settings), "controller.listener.names=CONTROLLER", "controller.quorum.voters="+strings.Join(quorum, ","))
+	for _, id := range c.voters {
+		c.install(id)
 	}
-	for id := 1; id <= nodes; id++ {
+	for _, id := range c.voters {
 		c.start(id)
 	}
 	c.await()
 	return c
+}
+
+// install gives the next node a host and a formatted directory.
+func (c *cluster) install(id int) {
+	host := c.net.AddHost()
+	c.net.host[id] = host
+	roles, listeners := "process.roles=broker", "listeners=PLAINTEXT://"+host.Addr(9092)
+	if slices.Contains(c.voters, id) {
+		roles += ",controller"
+		listeners += ",CONTROLLER://" + host.Addr(9093)
+	}
+	lines := append(slices.Clip(c.settings), roles, listeners, fmt.Sprint("node.id=", id), "log.dirs="+c.data(id),
+		"http.listeners=http://"+host.Addr(9644)) // Apache Kafka ignores this one
+	if err := os.WriteFile(c.properties(id), []byte(strings.Join(lines, "\n")+"\n"), 0o644); err != nil {
+		c.t.Fatal(err)
+	}
+	format := append(slices.Clip(c.storage), "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", c.properties(id))
+	if out, errOut, err := process.Run(time.Minute, format[0], format[1:]...); err != nil {
+		c.t.Fatalf("format: %v\n%s%s", err, out, errOut)
+	}
+}
+
+func (c *cluster) seeds() (addresses []string) {
+	for _, id := range c.voters {
+		addresses = append(addresses, address(id)+":9092")
+	}
+	return addresses
 }
 
 func (c *cluster) data(id int) string { return filepath.Join(c.dir, fmt.Sprint("data", id)) }
@@ -95,15 +124,14 @@ func (c *cluster) start(id int) {
 
 // await waits until every node serves clients.
 func (c *cluster) await() {
-	for id := 1; id <= nodes; id++ {
-		c.proc[id].AwaitPort(c.t, address(id)+":9092", time.Minute)
+	for id, p := range c.proc {
+		p.AwaitPort(c.t, address(id)+":9092", 3*time.Minute)
 	}
 }
 
 // options returns those given behind what every client has.
 func (c *cluster) options(more ...kgo.Opt) []kgo.Opt {
-	seeds := []string{address(1) + ":9092", address(2) + ":9092", address(3) + ":9092"}
-	return append([]kgo.Opt{kgo.SeedBrokers(seeds...), kgo.MetadataMinAge(100 * time.Millisecond), kgo.DialTimeout(2 * time.Second),
+	return append([]kgo.Opt{kgo.SeedBrokers(c.seeds()...), kgo.MetadataMinAge(100 * time.Millisecond), kgo.DialTimeout(2 * time.Second),
 		kgo.RequestTimeoutOverhead(2 * time.Second), kgo.ProduceRequestTimeout(2 * time.Second),
 		kgo.UnknownTopicRetries(-1),    // a node may learn of a new topic late
 		kgo.AlwaysRetryEOF()}, more...) // a node that ends before its first answer is no sign of a missing login here

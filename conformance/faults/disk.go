@@ -12,6 +12,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -25,6 +26,11 @@ type Disk struct {
 	stalled string
 	held    []uint64
 	met     chan struct{}
+	frozen  string // the directory where writes hang too, or none
+	// slow is the directory whose syncs pass one at a time, or none. Each takes syncTime, and the last ends at busyUntil.
+	slow      string
+	syncTime  time.Duration
+	busyUntil time.Time
 
 	listener int // of the notifications
 	err      error
@@ -82,7 +88,21 @@ func (d *Disk) Stall(dir string) (met <-chan struct{}) {
 	return d.met
 }
 
-// Resume lets the syncs that hang go on to the file system, and hangs no more of them.
+// Freeze makes syncs and writes of files in the directory hang until Resume.
+func (d *Disk) Freeze(dir string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.frozen = resolve(dir)
+}
+
+// Throttle limits the rate of syncs of files in the directory until Resume.
+func (d *Disk) Throttle(dir string, syncsPerSecond int) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.slow, d.syncTime = resolve(dir), time.Second/time.Duration(syncsPerSecond)
+}
+
+// Resume lets the calls that hang go on to the file system, and delays no more of them.
 func (d *Disk) Resume() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -90,7 +110,7 @@ func (d *Disk) Resume() error {
 	for _, id := range d.held {
 		errs = errors.Join(errs, d.answer(id, 0))
 	}
-	d.stalled, d.held = "", nil
+	d.stalled, d.frozen, d.slow, d.held = "", "", "", nil
 	return errs
 }
 
@@ -193,8 +213,25 @@ func (d *Disk) meet(c *call) error {
 		}
 		d.held = append(d.held, c.id)
 		return nil
+	case below(path, d.frozen):
+		d.held = append(d.held, c.id)
+		return nil
+	case sync && below(path, d.slow):
+		d.delay(c.id)
+		return nil
 	}
 	return d.answer(c.id, 0)
+}
+
+// delay lets a sync pass after those before it. The lock is held.
+func (d *Disk) delay(id uint64) {
+	wait := max(time.Until(d.busyUntil), 0) + d.syncTime
+	d.busyUntil = time.Now().Add(wait)
+	time.AfterFunc(wait, func() {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		_ = d.answer(id, 0) // it fails only if the process has ended
+	})
 }
 
 // waits reports whether a call still waits for its answer.

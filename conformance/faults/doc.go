@@ -12,9 +12,13 @@
 // TestClientsDoNotNoticeTheControllers starts consumers of four libraries while the controllers change and are away. ELECTIONS=30
 // and NO_QUORUM_SECONDS=20 give it its full size, as LONG does.
 //
+// With LONG=1, TestGrayFailures runs the table of gray_test.go: what librdkafka, Java and franz-go see at their default settings when
+// a node half works. TestGrayFailuresDuringAnUpgrade needs MILLRACE_PREVIOUS.
+//
 // On the same ground stand measurements that run where they are asked for:
 //
 //	FAILOVER_ROUNDS=5        TestFailover, TestFailoverOfApacheKafka: from a fault to the next acknowledged write
+//	OUTAGE_SECONDS=90        TestOutagesBesideApacheKafka: the gray failures, with default and recommended client settings
 //	FENCING_SECONDS=600      TestNoFalseFencing: three nodes under full load
 //	REASSIGNMENT_SECONDS=60  TestReassignmentUnderLoad: 100 partitions, after so many seconds of writing
 package faults

@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"syscall"
+	"testing"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
@@ -15,6 +16,13 @@ const launch = "CONFORMANCE_FAULTS_LAUNCH"
 
 // watched are the calls by which data and its syncs reach a file. Their first argument is a descriptor.
 var watched = []uint32{unix.SYS_FSYNC, unix.SYS_FDATASYNC, unix.SYS_PWRITE64, unix.SYS_FTRUNCATE, unix.SYS_FALLOCATE}
+
+// watchWrites is the variable that adds the other write calls. They also serve sockets, so watching them slows a process down.
+const watchWrites = "CONFORMANCE_FAULTS_WATCH_WRITES"
+
+// WatchAllWrites applies to the processes that the test starts afterwards. [Disk.Freeze] needs it for a program that appends with
+// write(2), as Apache Kafka does.
+func WatchAllWrites(t testing.TB) { t.Setenv(watchWrites, "1") }
 
 // A filter stays on the thread that set it and on what it executes. Go cannot run anything between fork and exec, so the
 // test's own binary is started, and becomes the program here, before any test runs.
@@ -35,6 +43,9 @@ func become(program string) error {
 	filter = append(filter,
 		unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: unix.SYS_IO_SETUP, Jf: 1},
 		unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ERRNO | uint32(unix.ENOSYS)})
+	if os.Getenv(watchWrites) != "" {
+		watched = append(watched, unix.SYS_WRITE, unix.SYS_WRITEV, unix.SYS_PWRITEV)
+	}
 	for i, nr := range watched {
 		filter = append(filter, unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, K: nr, Jt: uint8(len(watched) - i)})
 	}

@@ -15,12 +15,8 @@ type network struct {
 
 func address(node int) string { return fmt.Sprintf("10.77.0.%d", node) }
 
-func newNetwork(t *testing.T, nodes int) *network {
-	n := &network{apart.NewNetwork(t), map[int]*apart.Host{}}
-	for id := 1; id <= nodes; id++ {
-		n.host[id] = n.AddHost()
-	}
-	return n
+func newNetwork(t *testing.T) *network {
+	return &network{apart.NewNetwork(t), map[int]*apart.Host{}}
 }
 
 func (n *network) hosts(ids ...int) (hosts apart.Hosts) {

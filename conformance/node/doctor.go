@@ -9,16 +9,20 @@ import (
 )
 
 // Check is a line of `millrace doctor --output json`.
-type Check struct{ Level, About, Code string }
+type Check struct{ Level, About, Code, Subject string }
 
-// RequireNoFinding is [AwaitHealthy] for `millrace doctor` with the flags of a connection. It ignores disks, whose state depends on the
-// machine.
+// DependsOnMachine reports whether the finding only says that the test's disk is slow or filling up.
+func (c Check) DependsOnMachine() bool {
+	return c.Code == "disk.slow" || c.Code == "disk.saturated" || c.Code == "disk.nearly_full"
+}
+
+// RequireNoFinding is [AwaitHealthy] for `millrace doctor` with the flags of a connection. It ignores what depends on the machine.
 func RequireNoFinding(t testing.TB, connection ...string) {
 	t.Helper()
 	doctor := func() (string, string, error) {
 		return Run(t, "", append([]string{"doctor", "--output", "json"}, connection...)...)
 	}
-	AwaitHealthy(t, doctor, func(c Check) bool { return c.About == "disks" })
+	AwaitHealthy(t, doctor, Check.DependsOnMachine)
 }
 
 // AwaitHealthy runs doctor until all its findings are expected. An unexpected warning or error ends the test at once. Notes and skipped

@@ -4,6 +4,7 @@ import pathlib
 import random
 import sys
 import threading
+import time
 import uuid
 
 sys.path.insert(0, str(pathlib.Path(__file__).parent.parent))
@@ -168,6 +169,34 @@ def starts(bootstrap, topic, end):
         threading.Thread(target=run, args=line.split(), daemon=True).start()
 
 
+def steady(bootstrap, topic, partitions, group, *words):
+    config, printing = reach(bootstrap) | dict(word.split("=", 1) for word in words), threading.Lock()
+
+    def report(event, error, m):
+        with printing:
+            if error:
+                answer("error", error)
+            else:
+                answer(event, m.partition(), m.key().decode())
+
+    def consume():
+        consumer = Consumer(config | {"group.id": group, "auto.offset.reset": "earliest"})
+        consumer.subscribe([topic])
+        while True:
+            if (m := consumer.poll(1)) is not None:
+                report("read", m.error(), m)
+
+    for _ in range(int(partitions)):
+        threading.Thread(target=consume, daemon=True).start()
+    producer, value = Producer(config), random.randbytes(2000)
+    while True:
+        for p in range(int(partitions)):
+            producer.produce(topic, value, str(time.time_ns() // 1_000_000), p, on_delivery=lambda error, m: report("acked", error, m))
+        due = time.monotonic() + 0.5
+        while (left := due - time.monotonic()) > 0:
+            producer.poll(left + 0.001)
+
+
 def transform(bootstrap, s):
     # When the only node has died librdkafka forgets it and begins anew, and then it may send a TxnOffsetCommit to nobody and wait for ever.
     producer = Producer(reach(bootstrap) | {"transactional.id": s["id"], "transaction.timeout.ms": 10_000, "linger.ms": 0, "metadata.recovery.strategy": "none"})
@@ -204,6 +233,8 @@ elif verb == "member":
     member(bootstrap, settings(rest))
 elif verb == "starts":
     starts(bootstrap, rest[0], int(rest[1]))
+elif verb == "steady":
+    steady(bootstrap, *rest)
 elif verb == "transform":
     transform(bootstrap, settings(rest))
 elif verb == "write":

@@ -48,6 +48,10 @@ public class Driver {
             starts(args[1], new TopicPartition(args[2], 0), Long.parseLong(args[3]));
             return;
         }
+        if (args[0].equals("steady")) {
+            steady(args[1], args[2], Integer.parseInt(args[3]), args[4], List.of(args).subList(5, args.length));
+            return;
+        }
         if (args[0].equals("member") || args[0].equals("transform")) {
             Map<String, String> settings = new HashMap<>();
             for (String word : List.of(args).subList(2, args.length)) {
@@ -84,6 +88,38 @@ public class Driver {
             config.put("sasl.jaas.config", "org.apache.kafka.common.security.plain.PlainLoginModule required username=\"" + login[0] + "\" password=\"" + login[1] + "\";");
         }
         return config;
+    }
+
+    static void steady(String bootstrap, String topic, int partitions, String group, List<String> settings) throws Exception {
+        Properties config = reach(bootstrap);
+        config.put("group.id", group);
+        config.put("auto.offset.reset", "earliest");
+        for (String setting : settings) {
+            String[] pair = setting.split("=", 2);
+            config.put(pair[0], pair[1]);
+        }
+        for (int p = 0; p < partitions; p++) {
+            var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+            consumer.subscribe(List.of(topic));
+            new Thread(() -> {
+                while (true) {
+                    try {
+                        consumer.poll(Duration.ofSeconds(1)).forEach(r -> System.out.println("read " + r.partition() + " " + new String(r.key())));
+                    } catch (KafkaException e) {
+                        System.out.println("error " + e);
+                    }
+                }
+            }).start();
+        }
+        var producer = new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
+        while (true) {
+            for (int p = 0; p < partitions; p++) {
+                String key = Long.toString(System.currentTimeMillis());
+                producer.send(new ProducerRecord<>(topic, p, key.getBytes(), new byte[2000]),
+                    (stored, e) -> System.out.println(e == null ? "acked " + stored.partition() + " " + key : "error " + e));
+            }
+            Thread.sleep(500);
+        }
     }
 
     static void write(String bootstrap, int partitions, String file, String topic, String codec) throws Exception {

@@ -1,0 +1,152 @@
+package faults_test
+
+import (
+	"syscall"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/millrace-io/millrace/conformance/apart"
+)
+
+// addedBrokers do not vote, so the quorum survives their failure.
+var addedBrokers = []int{4, 5}
+
+func victimAlone(s *scenario) []int { return []int{s.victim} }
+
+func victimAndWitness(s *scenario) []int { return []int{s.victim, s.witness} }
+
+func victimAndAddedBrokers(s *scenario) []int {
+	for _, id := range addedBrokers {
+		s.install(id)
+		s.start(id)
+	}
+	s.awaitBrokers()
+	return append(victimAlone(s), addedBrokers...)
+}
+
+func (s *scenario) cutVictim(match apart.Match, from ...int) {
+	s.repairWith(s.net.Cut(s.net.hosts(s.victim), s.net.hosts(from...), match))
+}
+
+func cutFromController(s *scenario) { s.cutVictim(apart.All, s.active) }
+
+func cutFromPeers(s *scenario) { s.cutVictim(apart.All, s.peers()...) }
+
+func dropLargePackets(s *scenario) { s.cutVictim(apart.LargerThan(1400), s.peers()...) }
+
+func isolateVictim(s *scenario) { s.repairWith(s.net.isolate(s.victim)) }
+
+func (s *scenario) block(followers ...int) {
+	s.repairWith(s.net.Drop(s.net.hosts(followers...), s.net.hosts(s.victim), apart.ToPort(9092)))
+}
+
+func blockFollowers(s *scenario) { s.block(s.peers()...) }
+
+func blockFollowersInTurn(s *scenario) {
+	s.block(s.active)
+	time.Sleep(time.Second)
+	s.block(s.witness)
+}
+
+func blockControllers(s *scenario) {
+	voters := s.net.hosts(s.voters...)
+	s.repairWith(s.net.Drop(voters, voters, apart.ToPort(9093)))
+}
+
+func flap(s *scenario) {
+	for range 5 {
+		heal := s.net.isolate(s.victim)
+		time.Sleep(4 * time.Second)
+		heal()
+		time.Sleep(5 * time.Second)
+	}
+}
+
+func moveVictimAway(s *scenario) {
+	s.net.Connect(s.net.hosts(s.victim), s.net.hosts(s.peers()...), apart.Link{RoundTrip: 150 * time.Millisecond, Megabits: 10})
+}
+
+// loseFollowersAndController delays the fencing of the followers, because a new controller gives each broker a new session.
+func loseFollowersAndController(s *scenario) {
+	s.repairWith(s.net.Cut(s.net.hosts(addedBrokers...), s.net.Except(), apart.All))
+	time.Sleep(time.Second)
+	s.kill(s.active)
+}
+
+func (s *scenario) kill(ids ...int) {
+	for _, id := range ids {
+		s.proc[id].Kill()
+		s.repairWith(func() { s.start(id) })
+	}
+}
+
+// pauseVictim lets its lease expire.
+func pauseVictim(s *scenario) {
+	require(s.t, s.proc[s.victim].Signal(syscall.SIGSTOP))
+	time.Sleep(5 * time.Second)
+	require(s.t, s.proc[s.victim].Signal(syscall.SIGCONT))
+}
+
+func (s *scenario) freeze(ids ...int) {
+	for _, id := range ids {
+		s.disk[id].Freeze(s.data(id))
+		s.repairWith(func() { require(s.t, s.disk[id].Resume()) })
+	}
+}
+
+func freezeVictim(s *scenario) { s.freeze(s.victim) }
+
+func (s *scenario) throttle(ids ...int) {
+	for _, id := range ids {
+		s.disk[id].Throttle(s.data(id), 20)
+		s.repairWith(func() { require(s.t, s.disk[id].Resume()) })
+	}
+}
+
+func throttleVictim(s *scenario) { s.throttle(s.victim) }
+
+// overload writes to 100 more partitions as fast as the machine can.
+func overload(s *scenario) {
+	s.create(nodes, map[string]*string{})
+	w := s.write(500, 0)
+	s.repairWith(func() {
+		w.stop()
+		require(s.t, w.err)
+		s.t.Logf("the overload had %d records", w.written())
+	})
+}
+
+func moveLeadersAndBack(s *scenario) {
+	replicas := []int32{int32(s.victim), int32(s.witness), int32(s.active)}
+	for range 4 {
+		replicas[0], replicas[1] = replicas[1], replicas[0]
+		var moves kadm.AlterPartitionAssignmentsReq
+		for _, a := range s.applications {
+			moves.Assign(a.name, 0, replicas)
+		}
+		moved, err := kadm.NewClient(s.admin).AlterPartitionAssignments(s.t.Context(), moves)
+		require(s.t, err)
+		require(s.t, moved.Error())
+		s.awaitPreferredLeaders()
+		s.awaitApplications()
+	}
+}
+
+// upgrade restarts nodes with this commit, one after the other.
+func (s *scenario) upgrade(ids ...int) {
+	s.product = millrace(s.t)
+	for _, id := range ids {
+		require(s.t, s.proc[id].Stop(s.t, time.Minute))
+		s.start(id)
+		s.awaitInSync(id)
+		s.awaitPreferredLeaders()
+		s.awaitApplications()
+	}
+	s.before = s.topics(s.active)
+}
+
+func upgradeVictimAndBlockFollowers(s *scenario) {
+	s.upgrade(s.victim)
+	blockFollowers(s)
+}
