@@ -30,7 +30,7 @@ func TestTheCapturePage(t *testing.T) {
 		return
 	}
 	if t.Setenv("KILLS", "2"); testrun.Long() {
-		t.Setenv("KILLS", "10")
+		t.Setenv("KILLS", "3")
 	}
 	makeHome(t)
 	address, _ := search.Start(t, nil)

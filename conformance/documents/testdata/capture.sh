@@ -27,7 +27,8 @@ start_databases() {
 }
 
 # write_and_kill kills Millrace while two clients insert, update, delete, change keys and roll back. Some items are NULL
-# despite their default, and some are too large for their row.
+# despite their default, and some are too large for their row. It waits for the copies after each kill, so that
+# the next one hits sinks that work.
 write_and_kill() {
 	cat > writes.sql <<-'SQL'
 		\set id random(1, 2000) * 2 + :client_id
@@ -51,7 +52,7 @@ write_and_kill() {
 		pgbench -n -f writes.sql -c 2 -R 300 -T 3 --random-seed=$round shop & writers=$!
 		sleep $((round % 3)).7
 		kill -9 $UP; wait $UP; rm ~/.up
-		up && wait $writers || return 1
+		up && wait $writers && await_copies "$BLOCK" || return 1
 	done
 }
 
