@@ -5,6 +5,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -21,10 +22,27 @@ const (
 
 var buildFlags = strings.Fields(os.Getenv("BUILD_FLAGS"))
 
+// calendarBinary builds all that a calendar needs of this commit, and returns the binary of its processes.
+func calendarBinary(t *testing.T) string {
+	checksBinary(t)
+	return instrumentedBinary(t, buildFlags...)
+}
+
+// checksBinary runs the commands that the checks repeat, each of which would take many times the CPU with the race detector.
+func checksBinary(t *testing.T) string {
+	if slices.Contains(buildFlags, "-race") {
+		return instrumentedBinary(t)
+	}
+	return instrumentedBinary(t, buildFlags...)
+}
+
 func TestUpgradeAndCalendar(t *testing.T) {
 	previous := testrun.NeedsVariable(t, "MILLRACE_PREVIOUS")
-	r := deployBuilds(t, previous, instrumentedBinary(t, buildFlags...))
-	r.lasting = append(r.lasting, "backup.missed_records") // the backup of 0.6.0 reports the records that a join purges
+	current := calendarBinary(t)
+	if !inNetwork(t) {
+		return
+	}
+	r := deployBuilds(t, previous, current)
 	calendar := slices.Clone(steps)
 	r.random.Shuffle(len(calendar), func(i, j int) { calendar[i], calendar[j] = calendar[j], calendar[i] })
 	r.workAndCheck()
@@ -47,14 +65,18 @@ func TestUpgradeAndCalendar(t *testing.T) {
 
 func TestChosenSteps(t *testing.T) {
 	var calendar []step
+	known := slices.Concat(steps, plantedSteps)
 	for name := range strings.SplitSeq(testrun.NeedsVariable(t, "STEPS"), ",") {
-		i := slices.IndexFunc(steps, func(s step) bool { return s.name == name })
+		i := slices.IndexFunc(known, func(s step) bool { return s.name == name })
 		if i < 0 {
 			t.Fatalf("STEPS has %q, which is not in the table of steps", name)
 		}
-		calendar = append(calendar, steps[i])
+		calendar = append(calendar, known[i])
 	}
-	binary := instrumentedBinary(t, buildFlags...)
+	binary := calendarBinary(t)
+	if !inNetwork(t) {
+		return
+	}
 	r := deployBuilds(t, binary, binary)
 	r.interval = stepInterval
 	r.follow(calendar)
@@ -68,6 +90,7 @@ type rehearsal struct {
 	random   *rand.Rand
 	canary   *canary
 	pipeline *pipeline
+	tables   sync.Mutex // keeps keepPipelineBusy from changing rows during a comparison
 
 	day     int                    // counts the rounds of work
 	topics  map[string]*topicModel // the teams' topics
@@ -75,7 +98,8 @@ type rehearsal struct {
 	schemas map[string]string      // by id
 	payUser string
 	revoked []string // users that were removed
-	lasting []string // the codes of expected findings, which stay for an hour
+
+	expected []expectation
 }
 
 // deploy follows docs/operate/production-example.md.
@@ -101,7 +125,7 @@ func deployBuilds(t *testing.T, binary, current string, nodeSettings ...string) 
 	for _, d := range r.services {
 		d.start()
 	}
-	r.canary = r.startCanary(clientArgs("")...)
+	r.canary = r.startCanary(clientArgs(chosenLoad().canaryFlags)...)
 	r.createTopics()
 	for _, d := range r.services {
 		d.await(d.probe)
@@ -112,21 +136,21 @@ func deployBuilds(t *testing.T, binary, current string, nodeSettings ...string) 
 }
 
 func (r *rehearsal) follow(calendar []step) {
+	r.allowOutage(routine)
 	r.workAndCheck()
 	r.checkAuditLog()
-	// The checks repeat the commands above, each of which takes many times the CPU with the race detector.
-	installed, forChecks := r.binary, r.binary
-	if slices.Contains(buildFlags, "-race") {
-		forChecks = instrumentedBinary(r.t)
-	}
+	installed, forChecks := r.binary, checksBinary(r.t)
 	for _, s := range calendar {
 		r.take(s)
 		r.binary = forChecks
 		r.awaitRecovery()
+		r.expireFindings()
+		r.allowOutage(routine)
 		r.clock.jump(r.interval)
 		r.workAndCheck()
 		r.binary = installed
 	}
+	r.checkAuditLog()
 	r.canary.finish()
 	r.checkReplicas()
 	r.pipeline.stopJoin()
@@ -135,6 +159,8 @@ func (r *rehearsal) follow(calendar []step) {
 func (r *rehearsal) take(s step) {
 	start := time.Now()
 	r.t.Logf("%s, day %d: %s (%s)", start.Format(time.TimeOnly), r.clock.wall/oneDay, s.name, s.manual)
+	r.allowOutage(s.budget)
+	defer r.keepPipelineBusy()()
 	s.run(r)
 	r.t.Logf("the step took %v", time.Since(start).Round(time.Second))
 }
@@ -144,7 +170,7 @@ func (r *rehearsal) take(s step) {
 func (r *rehearsal) awaitRecovery() {
 	r.awaitInSync()
 	r.canary.check()
-	r.pipeline.check()
+	r.checkPipeline()
 	r.checkDoctor()
 }
 

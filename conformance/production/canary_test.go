@@ -1,6 +1,7 @@
 package production
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/process"
@@ -21,8 +23,11 @@ type canary struct {
 	metrics string
 }
 
+// outageThreshold is the default of --outage-threshold.
+const outageThreshold = 2 * time.Second
+
 var (
-	ongoingOutage = regexp.MustCompile(`(?m)^millrace_test_current_outage_seconds\S+ [1-9].*`)
+	ongoingOutage = regexp.MustCompile(`(?m)^millrace_test_current_outage_seconds(\S+) [1-9].*`)
 	successes     = regexp.MustCompile(`(?m)^millrace_test_latency_seconds_count(\S+) (\S+)`)
 )
 
@@ -33,7 +38,18 @@ func (s *site) startCanary(connection ...string) *canary {
 	c.args = append(strings.Fields(line+c.metrics), connection...)
 	c.startBinary(s.currentBinary())
 	c.AwaitOutput(s.t, "The load is running", timeout)
+	c.watch()
 	return c
+}
+
+func (c *canary) scrape() (string, error) {
+	response, err := http.DefaultClient.Do(must(http.NewRequestWithContext(c.site.ctx, http.MethodGet, "http://"+c.metrics+"/metrics", nil)))
+	if err != nil {
+		return "", err
+	}
+	defer response.Body.Close()
+	page, err := io.ReadAll(response.Body)
+	return string(page), err
 }
 
 // check waits until every operation has succeeded again, and none has an outage.
@@ -41,16 +57,11 @@ func (c *canary) check() {
 	first := map[string]float64{}
 	c.site.await("the canary makes progress", func() error {
 		c.requireRunning()
-		if strings.Contains(c.Output(), "Wrong data") {
-			c.site.t.Fatalf("cluster test:\n%s", c.Output())
-		}
-		response, err := http.Get("http://" + c.metrics + "/metrics")
+		page, err := c.scrape()
 		if err != nil {
 			return err
 		}
-		defer response.Body.Close()
-		page, err := io.ReadAll(response.Body)
-		for _, sample := range successes.FindAllStringSubmatch(string(page), -1) {
+		for _, sample := range successes.FindAllStringSubmatch(page, -1) {
 			operation, count := sample[1], must(strconv.ParseFloat(sample[2], 64))
 			if _, seen := first[operation]; !seen {
 				first[operation] = count
@@ -59,8 +70,8 @@ func (c *canary) check() {
 				err = errors.New(sample[0])
 			}
 		}
-		if len(first) == 0 || ongoingOutage.Match(page) {
-			err = fmt.Errorf("it has no operation, or an outage: %s", ongoingOutage.FindAll(page, -1))
+		if len(first) == 0 || ongoingOutage.MatchString(page) {
+			err = fmt.Errorf("it has no operation, or an outage: %s", ongoingOutage.FindAllString(page, -1))
 		}
 		return err
 	})
@@ -76,7 +87,9 @@ func (c *canary) finish() {
 func TestTheCanaryPassesOnApacheKafkaThroughKills(t *testing.T) {
 	testrun.NeedsLong(t)
 	kafka := oracle.StartCluster(t, 3, nil)
-	c := (&site{t: t, dir: t.TempDir()}).startCanary("-b", kafka.Addr)
+	s := &site{t: t, dir: t.TempDir()}
+	s.ctx, s.cancel = context.WithCancel(t.Context())
+	c := s.startCanary("-b", kafka.Addr)
 	c.check()
 	for range 2 {
 		kafka.Kill()

@@ -24,7 +24,7 @@ func (r *rehearsal) workAndCheck() {
 		{"records", r.checkRecords},
 		{"schemas", r.checkSchemas},
 		{"access", r.checkAccess},
-		{"pipeline", r.pipeline.check},
+		{"pipeline", r.checkPipeline},
 		{"doctor", r.checkDoctor},
 	} {
 		start := time.Now()
@@ -86,7 +86,7 @@ func (r *rehearsal) checkSchemas() {
 			require(r.t, json.Unmarshal([]byte(body), &schemas))
 			for _, got := range schemas {
 				if want := r.schemas[got.ID.String()]; got.Schema != want {
-					r.t.Fatalf("%s has %s as schema %s; want %s", registry.name, got.Schema, got.ID, want)
+					r.t.Fatalf("%s has a wrong schema: %s with the id %s; want %s", registry.name, got.Schema, got.ID, want)
 				}
 			}
 			if len(schemas) != len(r.schemas) {
@@ -145,32 +145,6 @@ func (r *rehearsal) checkAccess() {
 	}
 }
 
-// checkDoctor waits until doctor has no warning or error. It ignores disks, whose state depends on the machine. Notes may stay: they
-// recall the failures that the calendar has caused.
-func (r *rehearsal) checkDoctor() {
-	r.await("doctor is clean", func() error {
-		for _, d := range r.services {
-			d.requireRunning()
-		}
-		out, err := r.try("admin", "doctor --output json")
-		if out == "" {
-			return fmt.Errorf("doctor prints nothing: %v", err)
-		}
-		var problems []error
-		for line := range strings.Lines(out) {
-			var c struct{ Level, About, Code, Subject string }
-			require(r.t, json.Unmarshal([]byte(line), &c))
-			if c.Code == "group.behind" && c.Subject == "group/"+billingGroup { // checkRecords leaves it behind
-				continue
-			}
-			if !slices.Contains([]string{"ok", "note"}, c.Level) && c.About != "disks" && !slices.Contains(r.lasting, c.Code) {
-				problems = append(problems, errors.New(line))
-			}
-		}
-		return errors.Join(problems...)
-	})
-}
-
 func (r *rehearsal) checkReplicas() {
 	const exitIncomplete = 3
 	r.await("all replicas are compared", func() error {
@@ -183,8 +157,16 @@ func (r *rehearsal) checkReplicas() {
 }
 
 func (r *rehearsal) checkAuditLog() {
-	log := r.run("admin", "consume --registry off audit")
-	if !strings.Contains(log, "SET_PASSWORD") || strings.Contains(log, password("")) {
-		r.t.Errorf("the audit log must have the new users, without their passwords:\n%s", log)
-	}
+	user := fmt.Sprint("audited-on-day-", r.day)
+	r.pipe(password(user), "admin", "user add --password-stdin", user)
+	r.await("the audit log has "+user, func() error {
+		log := r.run("admin", "consume --registry off audit")
+		if strings.Contains(log, password("")) {
+			r.t.Fatalf("the audit log has a password:\n%s", log)
+		}
+		if !strings.Contains(log, "SET_PASSWORD") || !strings.Contains(log, user) {
+			return errors.New(log)
+		}
+		return nil
+	})
 }

@@ -164,16 +164,23 @@ func (c *movingClients) addSchema(r *region) {
 	c.schemas[registered.ID.String()] = schema
 }
 
-func (c *movingClients) checkRegistries(r *region) {
+func (c *movingClients) checkRegistries(r *region) { c.awaitRegistries(r, nil) }
+
+// awaitRegistries fails at once at a wrong schema. Only those that a drill has just discarded get time to disappear, because a registry
+// reads its topic again after it has noticed the truncation.
+func (c *movingClients) awaitRegistries(r *region, discarded map[string]string) {
 	for _, registry := range r.instances("registry") {
 		for id, want := range c.schemas {
-			// A registry reads its topic again only after it has noticed a truncation.
 			r.await(registry.name+" has schema "+id, func() error {
 				got, err := registry.request(shopUser, "/schemas/ids/"+id+"/schema", "", http.StatusOK)
-				if err == nil && strings.TrimSpace(got) != want {
-					return fmt.Errorf("got %s, want %s", got, want)
+				got = strings.TrimSpace(got)
+				if err != nil || got == want {
+					return err
 				}
-				return err
+				if got == "" || got != discarded[id] {
+					c.t.Fatalf("%s has a wrong schema: %s with the id %s; want %s", registry.name, got, id, want)
+				}
+				return fmt.Errorf("it still has %s of the drill", got)
 			})
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -23,6 +24,10 @@ type mirroredPair struct {
 
 func TestTheActiveActiveRunbook(t *testing.T) {
 	testrun.NeedsLong(t)
+	node.Binary(t)
+	if !inNetwork(t) {
+		return
+	}
 	p := &mirroredPair{t: t}
 	p.eu, p.us = startRegions(t, "eu", "us")
 	p.prepare()
@@ -43,7 +48,8 @@ func (p *mirroredPair) commands(heading string, count int) []string {
 
 func (p *mirroredPair) run(line string) {
 	p.t.Helper()
-	p.t.Logf("%s\n%s", line, p.us.succeed(p.us.execute("", nil, strings.Fields(line)...)))
+	out, err := p.us.inside(func() (string, error) { return p.us.execute("", nil, strings.Fields(line)...) })
+	p.t.Logf("%s\n%s", line, p.us.succeed(out, err))
 }
 
 func (p *mirroredPair) prepare() {
@@ -56,7 +62,8 @@ func (p *mirroredPair) prepare() {
 	lines := p.commands("Prepare", 2)
 	for i, r := range []*region{p.eu, p.us} {
 		replaceFile(p.t, r.path("mm2.properties"), file)
-		r.services = append(r.services, &daemon{site: r.site, name: "mirror in " + r.name, user: "mirror", args: strings.Fields(lines[i])})
+		mirror := &daemon{site: r.site, host: r.hosts[0], name: "mirror in " + r.name, user: "mirror", args: strings.Fields(lines[i])}
+		r.services = append(r.services, mirror)
 		r.replaceCanary()
 		r.launch("registry", "connect", "mirror")
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
@@ -22,6 +23,10 @@ type standbyPair struct {
 
 func TestTheStandbyRunbook(t *testing.T) {
 	testrun.NeedsLong(t)
+	node.Binary(t)
+	if !inNetwork(t) {
+		return
+	}
 	p := &standbyPair{t: t, random: rand.New(rand.NewPCG(testrun.Seed(t), 0))}
 	p.east, p.west = startRegions(t, "east", "west")
 	p.setUp()
@@ -45,7 +50,7 @@ func (p *standbyPair) commands(heading string, count int) []string {
 // try runs a command of the page, whose -b chooses the region.
 func (p *standbyPair) try(line string, more ...string) (string, error) {
 	addresses := strings.NewReplacer("$EAST", strings.Join(p.east.brokers(), ","), "$WEST", strings.Join(p.west.brokers(), ","))
-	out, err := p.east.try("admin", addresses.Replace(line), more...)
+	out, err := p.west.inside(func() (string, error) { return p.east.try("admin", addresses.Replace(line), more...) })
 	p.t.Logf("%s %s\n%s", line, strings.Join(more, " "), out)
 	return out, err
 }
@@ -98,7 +103,7 @@ func (p *standbyPair) drill() {
 
 	p.run(lines[1], "--cut", p.plannedCut("link back east --all --plan -b $WEST"))
 	awaitStandby(p.west, p.east)
-	p.clients.checkRegistries(p.west)
+	p.clients.awaitRegistries(p.west, drill.schemas)
 	if acls := p.west.run("admin", "acl list"); strings.Contains(acls, intruder) {
 		p.t.Errorf("the ACL of %s has survived the drill", intruder)
 	}

@@ -29,6 +29,7 @@ func startRegions(t *testing.T, first, second string) (*region, *region) {
 		for _, d := range r.services {
 			d.name += " in " + name
 		}
+		r.allowOutage(routine)
 		r.startNodes()
 		replaceFile(t, r.path("resources/replication.yaml"), string(must(os.ReadFile("testdata/replication-users.yaml"))))
 		r.run("admin", "apply -f resources")

@@ -47,10 +47,14 @@ func (s *secrets) trust(authorities ...*tls.Certificate) {
 
 // issue replaces the certificates of the nodes and the services, and returns their serial numbers.
 func (s *secrets) issue() (serials []string) {
+	addresses := []net.IP{net.IPv4(127, 0, 0, 1)}
+	for host := range byte(maxHosts) {
+		addresses = append(addresses, net.IPv4(10, 77, 0, 1+host))
+	}
 	for _, name := range []string{"node", "service"} {
 		c := &x509.Certificate{
 			Subject:     pkix.Name{CommonName: name},
-			IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+			IPAddresses: addresses,
 			ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 		}
 		replaceFile(s.t, filepath.Join(s.dir, name+".pem"), must(keystore.Issue(c, s.authority, 2*year)))

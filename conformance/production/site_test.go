@@ -12,14 +12,15 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/conformance/node"
 	"github.com/millrace-io/millrace/conformance/process"
-	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 const timeout = 5 * time.Minute
@@ -36,12 +37,18 @@ type site struct {
 	env       []string
 	nodes     []*member
 	services  []*daemon
+	hosts     apart.Hosts // of the nodes, if there is a network
+
+	ctx          context.Context // ends with the test, or at abort
+	cancel       context.CancelFunc
+	outageBudget atomic.Int64 // a time.Duration
 }
 
 // daemon is a process that can be started again.
 type daemon struct {
 	*process.Process
 	site    *site
+	host    *apart.Host // nil for the test's own
 	name    string
 	user    string
 	args    []string
@@ -61,6 +68,7 @@ type member struct {
 // newSite prepares the files and addresses, and starts nothing.
 func newSite(t *testing.T, binary string, secrets *secrets) *site {
 	s := &site{t: t, secrets: secrets, dir: t.TempDir(), binary: binary, clock: newClock(t)}
+	s.ctx, s.cancel = context.WithCancel(t.Context())
 	t.Cleanup(s.reportRaces)
 	require(t, os.CopyFS(s.dir, os.DirFS("../../docs/examples/production")))
 	require(t, os.Symlink(secrets.dir, s.path("secrets")))
@@ -133,9 +141,10 @@ var smallScale = []string{
 }
 
 func (s *site) newMember(id int) *member {
-	m := &member{id: id, clients: process.FreeAddr(s.t), peers: process.FreeAddr(s.t), controller: process.FreeAddr(s.t)}
+	m := &member{id: id}
 	m.logDir = s.path(fmt.Sprint("data", id))
-	m.daemon = &daemon{site: s, name: fmt.Sprint("node ", id), address: process.FreeAddr(s.t), probe: "/readyz"}
+	m.daemon = &daemon{site: s, name: fmt.Sprint("node ", id), probe: "/readyz"}
+	s.place(m)
 	m.args = []string{"server", "server.properties"}
 	m.override(smallScale...)
 	m.env = []string{
@@ -189,7 +198,7 @@ func (s *site) roll(connection ...string) {
 	defer requests.Close()
 	require(s.t, requests.SetDeadline(time.Now().Add(timeout*time.Duration(len(s.nodes)))))
 	args := slices.Concat([]string{"cluster", "roll", "--since", "now", "--timeout", timeout.String()}, connection)
-	cmd := s.command(s.t.Context(), s.binary, credentials("admin"), append(args, "--", "sh", "-c", "echo {id} >&3"))
+	cmd := s.command(s.ctx, s.binary, credentials("admin"), append(args, "--", "sh", "-c", "echo {id} >&3"))
 	cmd.ExtraFiles = []*os.File{writer}
 	roll := process.Start(s.t, "cluster roll", cmd)
 	writer.Close()
@@ -238,17 +247,18 @@ func (s *site) currentBinary() string {
 // execute runs the installed binary to its end, and returns its stdout. The error has all output.
 func (s *site) execute(input string, env []string, args ...string) (string, error) {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
+	ctx, cancel := context.WithTimeout(s.ctx, timeout)
 	defer cancel()
 	var stdout, stderr strings.Builder
 	cmd := s.command(ctx, s.binary, env, args)
 	cmd.Env = append(cmd.Env, "GOGC=off") // collections are a large part of the cost of a short command
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = strings.NewReader(input), &stdout, &stderr
 	err := cmd.Run()
+	s.stopIfAborted()
 	if err != nil {
 		err = fmt.Errorf("millrace %s: %w\n%s%s", strings.Join(args, " "), err, &stdout, &stderr)
 		if ctx.Err() != nil {
-			testrun.TimedOut(s.t, "%v", err)
+			s.t.Fatalf("no result after %v: %v", timeout, err)
 		}
 	}
 	return stdout.String(), err
@@ -340,8 +350,9 @@ func (s *site) await(what string, holds func() error) {
 	s.t.Helper()
 	start, slow := time.Now(), time.After(30*time.Second)
 	for err := holds(); err != nil; err = holds() {
+		s.stopIfAborted()
 		if time.Since(start) > timeout {
-			testrun.TimedOut(s.t, "waited in vain until %s: %v", what, err)
+			s.t.Fatalf("waited in vain until %s: %v", what, err)
 		}
 		select {
 		case <-slow:
@@ -357,7 +368,13 @@ func (d *daemon) startBinary(binary string) {
 	if d.Process != nil && d.Crashed() {
 		d.site.t.Fatalf("%s had crashed before its restart:\n%s", d.name, d.Output())
 	}
-	d.Process = process.Start(d.site.t, d.name, d.site.command(context.Background(), binary, append(credentials(d.user), d.env...), d.args))
+	cmd := d.site.command(context.Background(), binary, append(credentials(d.user), d.env...), d.args)
+	start := func() { d.Process = process.Start(d.site.t, d.name, cmd) }
+	if d.host == nil {
+		start()
+	} else {
+		d.host.Do(start)
+	}
 }
 
 func (d *daemon) stop() {
@@ -398,7 +415,7 @@ func (d *daemon) request(user, path, body string, want int) (text string, err er
 }
 
 func (d *daemon) requestOnce(user, path, body string, want int) (string, error) {
-	request := must(http.NewRequest(http.MethodGet, "https://"+d.address+path, strings.NewReader(body)))
+	request := must(http.NewRequestWithContext(d.site.ctx, http.MethodGet, "https://"+d.address+path, strings.NewReader(body)))
 	if body != "" {
 		request.Method = http.MethodPost
 		request.Header.Set("Content-Type", "application/json")

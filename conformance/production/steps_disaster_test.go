@@ -67,6 +67,7 @@ func (v victim) awaitObject(offset int, replicas ...*member) string {
 
 // awaitReport waits until doctor names the topic in a finding.
 func (v victim) awaitReport(code string) {
+	v.r.expectFinding(code, "topic/"+v.name)
 	v.r.await("doctor reports "+code, func() error {
 		out, _ := v.r.try("admin", "doctor --output json") // it fails because of the finding
 		for line := range strings.Lines(out) {
@@ -95,6 +96,7 @@ func acceptLoss(r *rehearsal) {
 	m.start()
 	m.await(m.probe)
 	v.awaitReport("replica.damaged")
+	r.expectFinding("disk.damage_found", fmt.Sprint("node/", m.id))
 	m.stop()
 	r.requireText(r.succeed(r.execute("", m.env, "log", "accept-loss", "--config", "server.properties", v.name+"-0")), "Lost: offset")
 	m.start()
@@ -107,7 +109,6 @@ func acceptLoss(r *rehearsal) {
 // electUnclean loses the disk of an added broker, which is the last in-sync replica of one topic, and the only replica of a tiered one.
 // In the end that broker is lost too, and is decommissioned while it is dead.
 func electUnclean(r *rehearsal) {
-	r.lasting = append(r.lasting, "partition.unclean_election")
 	lost, behind := r.addBroker(), pick(r, r.nodes)
 	plain := r.newVictim("last-in-sync", fmt.Sprintf("-c min.insync.replicas=1 --assignment %d:%d", lost.id, behind.id))
 	tiered := r.newVictim("all-disks", fmt.Sprint("-c min.insync.replicas=1 --assignment ", lost.id, tieredAtOnce))
@@ -124,6 +125,7 @@ func electUnclean(r *rehearsal) {
 	lost.await(lost.probe)
 	for _, v := range []victim{plain, tiered} {
 		v.awaitReport("partition.no_leader")
+		r.expectFinding("partition.unclean_election", "topic/"+v.name)
 		r.retry("admin", "kafka-leader-election --election-type unclean --partition 0 --topic", v.name, "--bootstrap-server", behind.clients)
 		v.write("b")
 		v.expect("0=a 1=b")
@@ -173,13 +175,13 @@ func loseObjects(r *rehearsal) {
 	r.run("admin", "kafka-delete-records --offset-json-file hole.json --bootstrap-server", r.nodes[0].clients)
 	suspendAll(r) // the leader looks for the object only once a minute
 	v.expect("2=c 3=d")
-	r.checkDoctor()
+	r.awaitExpectedFindingsClear()
 	v.delete()
 }
 
 // damageBackup restores around the damage in both ways, and then has the running backup repair it.
 func damageBackup(r *rehearsal) {
-	r.lasting = append(r.lasting, "backup.damaged")
+	r.expectFinding("backup.damaged", "backup")
 	backup, v := r.instances("backup")[0], r.newVictim("backed-up", "--partitions 1")
 	restore := func(prefix, want string, flags ...string) string {
 		out := r.run("admin", "backup restore --yes "+v.name+" --prefix "+prefix, flags...)

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/backup/store"
 )
@@ -41,9 +42,19 @@ func pauseNode(r *rehearsal) {
 	require(r.t, m.Signal(syscall.SIGCONT))
 }
 
+// degradeNode cuts a node off from the others, while its clients still reach it.
+func degradeNode(r *rehearsal) {
+	m := pick(r, r.nodes)
+	heal := network.Cut(apart.Hosts{m.host}, r.hosts, apart.All)
+	r.whileDown(m)
+	r.checkPipeline()
+	heal()
+}
+
 func killAllNodes(r *rehearsal) {
 	// With unclean.shutdown.trust.enable=false, the controller cannot know that nothing is lost.
-	r.lasting = append(r.lasting, "partition.unclean_election", "node.warning_logged")
+	r.expectFinding("partition.unclean_election", everySubject)
+	r.expectFinding("node.warning_logged", "warning/elected-the-longest-logs")
 	for _, m := range r.nodes {
 		m.Kill()
 	}
@@ -55,15 +66,17 @@ func killAllNodes(r *rehearsal) {
 
 // suspendAll fires the timers of hourly work, such as the rotation of Connect's session key, and ends every session.
 func suspendAll(r *rehearsal) {
-	r.lasting = nil // their hour passes
 	r.pipeline.changeRows(r.random)
 	r.clock.suspend(9 * time.Hour)
 }
 
+// killServices kills all at once. One after the other, a second instance would be hit while it waits for the first.
 func killServices(r *rehearsal) {
 	for _, d := range r.services {
 		d.Kill()
-		r.pipeline.changeRows(r.random)
+	}
+	r.pipeline.changeRows(r.random)
+	for _, d := range r.services {
 		d.start()
 	}
 	for _, d := range r.services {

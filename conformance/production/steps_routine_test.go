@@ -156,7 +156,7 @@ func replaceAuthority(r *rehearsal) {
 		r.pipeline.stopJoin()
 		r.pipeline.startJoin()
 		r.canary.finish()
-		r.canary = r.startCanary(clientArgs("")...)
+		r.canary = r.startCanary(clientArgs(chosenLoad().canaryFlags)...)
 	}
 	old := r.secrets.authority
 	r.secrets.newAuthority()

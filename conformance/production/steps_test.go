@@ -7,12 +7,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // step is a procedure of the manual, or a failure that needs none. It updates the model, and returns with all processes started.
 type step struct {
 	name   string
 	length length
+	budget time.Duration // the longest outage, until the cluster has recovered
 	run    func(*rehearsal)
 	manual string
 }
@@ -25,40 +27,41 @@ const (
 )
 
 var (
-	upgradeStep  = step{"upgrade", slow, upgrade, "docs/start/install.md#upgrades"}
-	rollbackStep = step{"rollback", slow, rollBack, "docs/start/install.md#upgrades"}
+	upgradeStep  = step{"upgrade", slow, routine, upgrade, "docs/start/install.md#upgrades"}
+	rollbackStep = step{"rollback", slow, routine, rollBack, "docs/start/install.md#upgrades"}
 )
 
 var steps = []step{
-	{"roll", slow, roll, "docs/operate/balancing.md#rolling-restarts-and-upgrades"},
-	{"scale", slow, scale, "docs/operate/balancing.md#decommission-a-broker"},
-	{"reset-group", quick, resetGroup, "docs/use/groups.md"},
-	{"create-and-delete", quick, createAndDelete, "docs/use/apply.md"},
-	{"compact", slow, compact, "docs/operate/operations.md#compaction"},
+	{"roll", slow, routine, roll, "docs/operate/balancing.md#rolling-restarts-and-upgrades"},
+	{"scale", slow, routine, scale, "docs/operate/balancing.md#decommission-a-broker"},
+	{"reset-group", quick, routine, resetGroup, "docs/use/groups.md"},
+	{"create-and-delete", quick, routine, createAndDelete, "docs/use/apply.md"},
+	{"compact", slow, routine, compact, "docs/operate/operations.md#compaction"},
 
-	{"rotate-password", quick, rotatePassword, "docs/operate/multi-tenancy.md#rotate-a-password-without-downtime"},
-	{"rotate-certificates", quick, rotateCertificates, "docs/operate/access.md#tls"},
-	{"replace-ca", slow, replaceAuthority, "docs/operate/security-changes.md#replace-the-certificate-authority"},
+	{"rotate-password", quick, routine, rotatePassword, "docs/operate/multi-tenancy.md#rotate-a-password-without-downtime"},
+	{"rotate-certificates", quick, routine, rotateCertificates, "docs/operate/access.md#tls"},
+	{"replace-ca", slow, routine, replaceAuthority, "docs/operate/security-changes.md#replace-the-certificate-authority"},
 
-	{"kill-node", quick, killNode, "docs/operate/cluster.md#node-failures"},
-	{"pause-node", slow, pauseNode, "docs/operate/cluster.md#node-failures"},
-	{"kill-all-nodes", slow, killAllNodes, "docs/operate/operations.md#durability-and-fsync"},
-	{"suspend-all", slow, suspendAll, "docs/reference/fault-model.md"},
-	{"kill-services", slow, killServices, "docs/operate/health.md#detecting-a-stopped-service"},
+	{"kill-node", quick, nodeFailure, killNode, "docs/operate/cluster.md#node-failures"},
+	{"pause-node", slow, nodeFailure, pauseNode, "docs/operate/cluster.md#node-failures"},
+	{"degrade-node", slow, nodeFailure, degradeNode, "docs/operate/cluster.md#node-failures"},
+	{"kill-all-nodes", slow, fullOutage, killAllNodes, "docs/operate/operations.md#durability-and-fsync"},
+	{"suspend-all", slow, fullOutage, suspendAll, "docs/reference/fault-model.md"},
+	{"kill-services", slow, routine, killServices, "docs/operate/health.md#detecting-a-stopped-service"},
 
-	{"accept-loss", slow, acceptLoss, "docs/operate/operations.md#accepting-data-loss"},
-	{"elect-unclean", slow, electUnclean, "docs/reference/recovery.md#partitions-restored-from-a-disk-snapshot"},
-	{"lose-quorum", slow, loseQuorum, "docs/operate/cluster.md#permanent-loss-of-the-controller-quorum"},
-	{"lose-objects", slow, loseObjects, "docs/operate/tiered-storage.md#when-an-object-is-missing-or-damaged"},
-	{"damage-backup", slow, damageBackup, "docs/operate/backup.md#restore-from-a-damaged-backup"},
+	{"accept-loss", slow, routine, acceptLoss, "docs/operate/operations.md#accepting-data-loss"},
+	{"elect-unclean", slow, routine, electUnclean, "docs/reference/recovery.md#partitions-restored-from-a-disk-snapshot"},
+	{"lose-quorum", slow, fullOutage, loseQuorum, "docs/operate/cluster.md#permanent-loss-of-the-controller-quorum"},
+	{"lose-objects", slow, fullOutage, loseObjects, "docs/operate/tiered-storage.md#when-an-object-is-missing-or-damaged"},
+	{"damage-backup", slow, routine, damageBackup, "docs/operate/backup.md#restore-from-a-damaged-backup"},
 
-	{"replace-disk", slow, replaceDisk, "docs/operate/operations.md#troubleshooting-by-log-message"},
-	{"restore-disk", slow, restoreDisk, "docs/operate/operations.md#restoring-a-broker-from-a-disk-snapshot"},
-	{"recopy", quick, recopy, "docs/operate/verify.md#when-a-replica-differs"},
-	{"undelete", quick, undelete, "docs/operate/backup.md#recover-a-deleted-topic"},
-	{"undo-release", slow, undoRelease, "docs/operate/backup.md#undo-a-bad-release"},
-	{"restore-cluster", slow, restoreCluster, "docs/operate/backup.md#restore-a-lost-cluster"},
-	{"promote-link", slow, promoteLink, "docs/move/linking.md#the-cut-over"},
+	{"replace-disk", slow, nodeFailure, replaceDisk, "docs/operate/operations.md#troubleshooting-by-log-message"},
+	{"restore-disk", slow, nodeFailure, restoreDisk, "docs/operate/operations.md#restoring-a-broker-from-a-disk-snapshot"},
+	{"recopy", quick, routine, recopy, "docs/operate/verify.md#when-a-replica-differs"},
+	{"undelete", quick, routine, undelete, "docs/operate/backup.md#recover-a-deleted-topic"},
+	{"undo-release", slow, routine, undoRelease, "docs/operate/backup.md#undo-a-bad-release"},
+	{"restore-cluster", slow, routine, restoreCluster, "docs/operate/backup.md#restore-a-lost-cluster"},
+	{"promote-link", slow, routine, promoteLink, "docs/move/linking.md#the-cut-over"},
 }
 
 // otherProcedures has the links in the manual's table of disasters that no step names, and what runs each.

@@ -62,7 +62,7 @@ func (r *rehearsal) work() {
 	r.pipeline.changeRows(r.random)
 
 	var orders []string
-	for n := range 5 + r.random.IntN(20) {
+	for n := range chosenLoad().minOrders + r.random.IntN(20) {
 		orders = append(orders, fmt.Sprintf("order-%d-%d", r.day, n))
 	}
 	r.pipe(strings.Join(orders, "\n"), shopUser, "produce --registry off", ordersTopic)

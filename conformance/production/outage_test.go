@@ -1,0 +1,66 @@
+package production
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+)
+
+// These are the longest outages that the canary may see. They follow from the example's timeouts, with a margin for a busy machine.
+const (
+	routine     = 20 * time.Second // nothing waits for a timeout
+	nodeFailure = 45 * time.Second // an election after 10 s, the fencing after 18 s, and the clients' search for the new leaders
+	fullOutage  = 55 * time.Second // the quorum or all sessions are lost
+)
+
+// allowOutage sets the budget from now on. Without a call, a site has no limit.
+func (s *site) allowOutage(budget time.Duration) {
+	if slices.Contains(buildFlags, "-race") {
+		budget *= 3
+	}
+	s.outageBudget.Store(int64(budget))
+}
+
+// watch aborts the test as soon as the canary sees wrong data, or an outage exceeds the budget. It counts the seconds itself, because
+// the canary's clock jumps.
+func (c *canary) watch() {
+	var watching sync.WaitGroup
+	c.site.t.Cleanup(watching.Wait)
+	watching.Go(func() {
+		outages := map[string]time.Duration{}
+		for tick := time.Tick(time.Second); c.site.ctx.Err() == nil && !c.Exited(); <-tick {
+			if strings.Contains(c.Output(), "Wrong data") {
+				c.site.abort(fmt.Errorf("cluster test:\n%s", c.Output()))
+			}
+			page, err := c.scrape()
+			if err != nil {
+				continue // check reports a lasting failure
+			}
+			budget, previous := time.Duration(c.site.outageBudget.Load()), outages
+			outages = map[string]time.Duration{}
+			for _, sample := range ongoingOutage.FindAllStringSubmatch(page, -1) {
+				operation := sample[1]
+				outages[operation] = max(previous[operation]+time.Second, outageThreshold)
+				if budget > 0 && outages[operation] > budget {
+					c.site.abort(fmt.Errorf("the outage of %s exceeds the budget of %v", operation, budget))
+				}
+			}
+		}
+	})
+}
+
+// abort fails the test from any goroutine, and interrupts the site's commands, requests and polls.
+func (s *site) abort(reason error) {
+	if s.ctx.Err() == nil {
+		s.t.Error(reason)
+		s.cancel()
+	}
+}
+
+func (s *site) stopIfAborted() {
+	if s.ctx.Err() != nil {
+		s.t.FailNow()
+	}
+}
