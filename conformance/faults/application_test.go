@@ -158,11 +158,10 @@ func (a *application) hasPassed(moment time.Time) bool {
 	})
 }
 
-// awaitProgress leaves time for a JVM to start on a busy machine.
 func (a *application) awaitProgress(t *testing.T, moment time.Time) {
 	t.Helper()
 	for ; !a.hasPassed(moment); time.Sleep(200 * time.Millisecond) {
-		if time.Since(moment) > 4*time.Minute {
+		if time.Since(moment) > setupTimeout {
 			testrun.TimedOut(t, "%s does not write and read every partition: %v", a.name, a.since(moment))
 		}
 	}

@@ -97,7 +97,7 @@ func (c *cluster) install(id int) {
 		c.t.Fatal(err)
 	}
 	format := append(slices.Clip(c.storage), "format", "-t", "4L6g3nShT-eMCtK--X86sw", "-c", c.properties(id))
-	if out, errOut, err := process.Run(time.Minute, format[0], format[1:]...); err != nil {
+	if out, errOut, err := process.Run(setupTimeout, format[0], format[1:]...); err != nil {
 		c.t.Fatalf("format: %v\n%s%s", err, out, errOut)
 	}
 }
@@ -125,7 +125,7 @@ func (c *cluster) start(id int) {
 // await waits until every node serves clients.
 func (c *cluster) await() {
 	for id, p := range c.proc {
-		p.AwaitPort(c.t, address(id)+":9092", 3*time.Minute)
+		p.AwaitPort(c.t, address(id)+":9092", setupTimeout)
 	}
 }
 
@@ -328,8 +328,16 @@ func (c *cluster) log(id int, name string, partition int) (all []byte) {
 
 func await(t *testing.T, what string, ok func() bool) {
 	t.Helper()
+	awaitWithin(t, time.Minute, what, ok)
+}
+
+// setupTimeout leaves time for several JVMs to start on a busy machine.
+const setupTimeout = 5 * time.Minute
+
+func awaitWithin(t *testing.T, limit time.Duration, what string, ok func() bool) {
+	t.Helper()
 	for begun := time.Now(); !ok(); time.Sleep(50 * time.Millisecond) {
-		if time.Since(begun) > time.Minute {
+		if time.Since(begun) > limit {
 			testrun.TimedOut(t, "never: %s", what)
 		}
 	}

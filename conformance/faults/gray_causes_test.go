@@ -97,14 +97,14 @@ func (s *scenario) freeze(ids ...int) {
 
 func freezeVictim(s *scenario) { s.freeze(s.victim) }
 
-func (s *scenario) throttle(ids ...int) {
+func (s *scenario) throttle(syncsPerSecond int, ids ...int) {
 	for _, id := range ids {
-		s.disk[id].Throttle(s.data(id), 20)
+		s.disk[id].Throttle(s.data(id), syncsPerSecond)
 		s.repairWith(func() { require(s.t, s.disk[id].Resume()) })
 	}
 }
 
-func throttleVictim(s *scenario) { s.throttle(s.victim) }
+func throttleVictim(s *scenario) { s.throttle(5, s.victim) }
 
 // overload writes to 100 more partitions as fast as the machine can.
 func overload(s *scenario) {

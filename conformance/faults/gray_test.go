@@ -58,10 +58,11 @@ var grayFailures = []grayFailure{
 	// A broker that resigned or sent its clients away would make these worse.
 	{name: "quorum lost", cause: blockControllers, budget: uninterrupted, expect: checks{leadersStay, victimBootstrapsClients, noNodeGivesUp}},
 	{name: "last survivor", cause: func(s *scenario) { s.kill(s.peers()...) }, replicas: victimAlone, budget: uninterrupted,
-		settings: []string{"offsets.topic.replication.factor=1"},
+		settings: []string{"offsets.topic.replication.factor=1", "min.insync.replicas=1"},
 		expect:   checks{leadersStay, victimAnswersDoctor, victimBootstrapsClients, noNodeGivesUp}},
 	{name: "single node", cause: pauseVictim, voters: 1, replicas: victimAlone, budget: failover, expect: checks{noNodeGivesUp}},
-	{name: "two replicas", cause: blockFollowers, replicas: victimAndWitness, budget: failover, expect: checks{leadersStay}},
+	{name: "two replicas", cause: blockFollowers, replicas: victimAndWitness, budget: failover,
+		settings: []string{"min.insync.replicas=1"}, expect: checks{leadersStay}},
 	{name: "acks=1", cause: blockFollowers, libraries: leaderAckLibraries, budget: untilRepaired, expect: checks{leadersStay}},
 	{name: "both followers frozen", cause: func(s *scenario) { s.freeze(addedBrokers...) }, replicas: victimAndAddedBrokers,
 		freezesDisk: true, budget: untilRepaired, expect: checks{leadersStay}},
@@ -71,7 +72,7 @@ var grayFailures = []grayFailure{
 		duration: 45 * time.Second, budget: failover, expect: checks{victimIsReplaced}},
 	{name: "leadership returns", cause: moveLeadersAndBack, libraries: idempotentLibraries, budget: uninterrupted, expect: checks{noNodeGivesUp}},
 	{name: "distant replica", cause: moveVictimAway, budget: uninterrupted, expect: checks{leadersStay, replicasStayInSync, noNodeGivesUp}},
-	{name: "all disks slow", cause: func(s *scenario) { s.throttle(s.voters...) }, budget: failover, expect: checks{leadersStay, noNodeGivesUp}},
+	{name: "all disks slow", cause: func(s *scenario) { s.throttle(20, s.voters...) }, budget: failover, expect: checks{leadersStay, noNodeGivesUp}},
 	{name: "overload", cause: overload, duration: 30 * time.Second, budget: failover, expect: checks{noNodeGivesUp}},
 }
 

@@ -48,6 +48,9 @@ func TestOutagesBesideApacheKafka(t *testing.T) {
 	kafka.server = slices.Insert(kafka.server, 1, "-XX:TieredStopAtLevel=1") // at this load, the second compiler would use most of the CPU
 	for _, p := range []product{millrace(t), kafka} {
 		t.Run(p.name, func(t *testing.T) {
+			if !apart.Inside() {
+				t.Parallel() // both mostly wait
+			}
 			if apart.Run(t) {
 				measureOutages(t, p, limit)
 			}

@@ -35,7 +35,10 @@ func newScenario(t *testing.T, p product, f grayFailure, libraries []library) *s
 		faults.WatchAllWrites(t)
 	}
 	voters := cmp.Or(f.voters, nodes)
-	settings := append([]string{"offsets.topic.num.partitions=3", fmt.Sprint("offsets.topic.replication.factor=", voters)}, f.settings...)
+	settings := append([]string{
+		"offsets.topic.num.partitions=3", fmt.Sprint("offsets.topic.replication.factor=", voters),
+		fmt.Sprint("min.insync.replicas=", min(2, voters)),
+	}, f.settings...)
 	if f.replicas != nil {
 		settings = append(settings, "balance.mode=off") // the balancer would spread them
 	}
@@ -67,7 +70,7 @@ func newScenario(t *testing.T, p product, f grayFailure, libraries []library) *s
 func (s *scenario) peers() []int { return []int{s.active, s.witness} }
 
 func (s *scenario) awaitBrokers() {
-	await(s.t, "all brokers are registered", func() bool {
+	awaitWithin(s.t, setupTimeout, "all brokers are registered", func() bool {
 		all, err := kadm.NewClient(s.admin).ListBrokers(s.t.Context())
 		return err == nil && len(all) == len(s.proc)
 	})
@@ -75,7 +78,7 @@ func (s *scenario) awaitBrokers() {
 
 func (s *scenario) groupsOfVictim(count int) (groups []string) {
 	tried := 0
-	await(s.t, "the victim coordinates groups", func() bool {
+	awaitWithin(s.t, setupTimeout, "the victim coordinates groups", func() bool {
 		tried++
 		group := fmt.Sprint("group-", tried)
 		found := kadm.NewClient(s.admin).FindGroupCoordinators(s.t.Context(), group)[group]
@@ -137,7 +140,7 @@ func (s *scenario) everyPartition(holds func(kadm.PartitionDetail) bool) bool {
 func inSync(p kadm.PartitionDetail) bool { return len(p.ISR) == len(p.Replicas) }
 
 func (s *scenario) awaitPreferredLeaders() {
-	await(s.t, "all replicas are in sync, and the preferred ones lead", func() bool {
+	awaitWithin(s.t, setupTimeout, "all replicas are in sync, and the preferred ones lead", func() bool {
 		time.Sleep(500 * time.Millisecond)
 		kadm.NewClient(s.admin).ElectLeaders(s.t.Context(), kadm.ElectPreferredReplica, nil)
 		return s.everyPartition(func(p kadm.PartitionDetail) bool { return inSync(p) && p.Leader == p.Replicas[0] })
