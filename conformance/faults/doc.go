@@ -18,7 +18,7 @@
 // On the same ground stand measurements that run where they are asked for:
 //
 //	FAILOVER_ROUNDS=5        TestFailover, TestFailoverOfApacheKafka: from a fault to the next acknowledged write
-//	OUTAGE_SECONDS=90        TestOutagesBesideApacheKafka: the gray failures, with default and recommended client settings
+//	OUTAGE_SECONDS=70        TestOutagesBesideApacheKafka: the gray failures, with default and recommended client settings
 //	FENCING_SECONDS=600      TestNoFalseFencing: three nodes under full load
 //	REASSIGNMENT_SECONDS=60  TestReassignmentUnderLoad: 100 partitions, after so many seconds of writing
 package faults

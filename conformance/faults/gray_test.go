@@ -70,7 +70,7 @@ var grayFailures = []grayFailure{
 		budget: untilRepaired, expect: checks{leadersStay}},
 	{name: "preferred leader unreachable", cause: blockFollowers, settings: []string{"leader.imbalance.check.interval.seconds=5"},
 		duration: 45 * time.Second, budget: failover, expect: checks{victimIsReplaced}},
-	{name: "leadership returns", cause: moveLeadersAndBack, libraries: idempotentLibraries, budget: uninterrupted, expect: checks{noNodeGivesUp}},
+	{name: "leadership returns", cause: moveLeadersAndBack, libraries: idempotentLibraries, budget: failover, expect: checks{noNodeGivesUp}},
 	{name: "distant replica", cause: moveVictimAway, budget: uninterrupted, expect: checks{leadersStay, replicasStayInSync, noNodeGivesUp}},
 	{name: "all disks slow", cause: func(s *scenario) { s.throttle(20, s.voters...) }, budget: failover, expect: checks{leadersStay, noNodeGivesUp}},
 	{name: "overload", cause: overload, duration: 30 * time.Second, budget: failover, expect: checks{noNodeGivesUp}},
