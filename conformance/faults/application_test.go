@@ -49,7 +49,7 @@ type application struct {
 
 	mu          sync.Mutex
 	acked, read []progress // by partition
-	errors      []string
+	errors      []string   // since the last experience
 }
 
 // progress says when each record was first acknowledged or read. A record's key is the time at which it was sent.
@@ -182,7 +182,8 @@ func (e experience) String() string {
 func (a *application) since(start time.Time) experience {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	e := experience{errors: slices.Compact(slices.Clone(a.errors))}
+	e := experience{errors: slices.Compact(a.errors)}
+	a.errors = nil
 	var latencies []time.Duration
 	for p := range a.acked {
 		e.writeOutage = max(e.writeOutage, a.acked[p].longestGap(start, time.Now()))
