@@ -24,6 +24,10 @@ const (
 	seriesGap     = time.Minute
 )
 
+// A request that took longer than suspension was open while the process was suspended. It says nothing about the broker, and its
+// series would last as long again.
+const suspension = 30 * time.Minute
+
 // timeouts is an option that notices repeated timeouts, which kgo retries without an error. All clients of a service share one.
 type timeouts struct {
 	kgo.Opt
@@ -72,6 +76,9 @@ func (t *timeouts) OnBrokerE2E(broker kgo.BrokerMetadata, key int16, e kgo.Broke
 }
 
 func (t *timeouts) note(broker kgo.BrokerMetadata, took time.Duration, cause string) {
+	if took > suspension {
+		return
+	}
 	address, now := net.JoinHostPort(broker.Host, strconv.Itoa(int(broker.Port))), time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
