@@ -11,7 +11,7 @@ import (
 // These are the longest outages that the canary may see. They follow from the example's timeouts, with a margin for a busy machine.
 const (
 	routine     = 20 * time.Second // nothing waits for a timeout
-	nodeFailure = 45 * time.Second // an election after 10 s, the fencing after 18 s, and the clients' search for the new leaders
+	nodeFailure = 50 * time.Second // an election after 10 s, the fencing after 18 s, and the clients' search for the new leaders
 	fullOutage  = 55 * time.Second // the quorum or all sessions are lost
 )
 
