@@ -316,14 +316,18 @@ func (u *upstream) countBehind(ctx context.Context, s *Status, behind map[string
 	chosen := slices.DeleteFunc(slices.Clone(all), func(r *rest) bool { return !sampled(r.wait) })
 	sampling, cancel := context.WithTimeout(ctx, sampleTimeout)
 	defer cancel()
-	err := parallel.Each(sampling, chosen, parallel.Requests, func(ctx context.Context, r *rest) error {
-		first, err := u.sample(ctx, r.Topic, scan.Range{Partition: r.Partition, From: r.first, To: r.end}, scan.Committed)
+	errs := make([]error, len(chosen))
+	parallel.Do(len(chosen), parallel.Requests, func(i int) {
+		if sampling.Err() != nil {
+			return
+		}
+		r := chosen[i]
+		first, err := u.sample(sampling, r.Topic, scan.Range{Partition: r.Partition, From: r.first, To: r.end}, scan.Committed)
 		if first != nil {
 			r.first, r.age = first.Offset, time.Since(first.Timestamp)
-		} else if err == nil {
-			r.first = r.end
+		} else if err == nil || sampling.Err() == nil { // an unreadable range is reported by its error, which a promotion can accept
+			r.first, errs[i] = r.end, err
 		}
-		return err
 	})
 	for _, r := range all {
 		if r.first < r.end {
@@ -332,10 +336,7 @@ func (u *upstream) countBehind(ctx context.Context, s *Status, behind map[string
 			s.Behind = max(s.Behind, r.age)
 		}
 	}
-	if sampling.Err() != nil {
-		return ctx.Err()
-	}
-	return err
+	return cmp.Or(ctx.Err(), cmp.Or(errs...))
 }
 
 // positionOf reads the key of a position of the source connector: ["MirrorSourceConnector",{"cluster":"A","partition":0,"topic":"t"}].

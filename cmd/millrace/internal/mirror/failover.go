@@ -94,7 +94,7 @@ func takeOver(cmd *cobra.Command, args []string, wait time.Duration) (*mirror.Ta
 		return nil, err
 	}
 	r := mirror.Runner{Layout: layout, Client: command.ConnectClient}
-	r.Waiting = func(reason string) { cmd.PrintErrf("Waiting: %s.\n", reason) }
+	r.Waiting = func(reason string) { cmd.PrintErrf("Waiting: %s\n", reason) }
 	if command.DryRun(cmd) {
 		return lookAhead(cmd, &r, args[1])
 	}
