@@ -205,7 +205,7 @@ var operations = []operation{
 	{"cluster demote 9", "", "POST brokers/9/demotion {}", "", refusal("no broker 9"), ""},
 	{"cluster demote 1 --cancel", "", "DELETE brokers/1/demotion", "", refusal("is not demoted"), ""},
 	{"cluster drain 1", "", "", "", refusal(""), ""},
-	{"cluster recopy log 0 --node 1", "", "", "", refusal("cannot copy"), ""},
+	{"cluster recopy log 0 --node 1", "", "", "", refusal("cannot re-replicate"), ""},
 	{"cluster balance --execute --without 1", "", "", "", refusal(""), ""},
 	{"txn abort log/0 0", "", "", "", refusal("no transaction"), ""},
 	{"cluster balance --mode off", "", "", "", success(""), "balance=off"},

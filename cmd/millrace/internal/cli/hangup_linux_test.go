@@ -7,6 +7,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -48,7 +49,7 @@ func TestServicesWithoutATerminalIgnoreSIGHUP(t *testing.T) {
 	if len(units) == 0 {
 		t.Fatal("the systemd units are missing")
 	}
-	for _, name := range units {
+	for _, name := range slices.DeleteFunc(units, isHideUnit) {
 		unit, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
