@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strings"
 	"time"
@@ -154,6 +155,11 @@ func unreachable(p Properties, err error) error {
 	if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
 		return &Unreachable{Servers: servers, Cause: err, sentence: fmt.Sprintf(
 			"what listens on %s closes the connection at once: it may be a controller listener (--bootstrap-controller), or want TLS or SASL (security.protocol in --command-config)", where)}
+	}
+	if errors.Is(err, io.EOF) {
+		return &Unreachable{Servers: servers, Cause: err, sentence: fmt.Sprintf(
+			"no broker answers on %s (it closed the connection): check security.protocol and the broker's log. A broker that has just "+
+				"lost contact with all other nodes refuses clients for about 10 s, so try again", where)}
 	}
 	return &Unreachable{Servers: servers, Cause: err, sentence: fmt.Sprintf(
 		"no broker answers on %s (%s): is it running? start one with `millrace up`, or say where it is with --bootstrap-server", where, reason)}

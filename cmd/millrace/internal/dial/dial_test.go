@@ -1,6 +1,7 @@
 package dial
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -47,5 +48,12 @@ func TestVariablesOfTheCommandLine(t *testing.T) {
 	}
 	if _, err = LoadUnder(file, map[string]string{"sasl.password": "${e:MILLRACE_NO_SUCH}"}); err == nil || !strings.Contains(err.Error(), "sasl.password has ${e:MILLRACE_NO_SUCH}") {
 		t.Errorf("of nothing: %v", err)
+	}
+}
+
+func TestAClosedConnectionIsNoReasonToStartABroker(t *testing.T) {
+	said := unreachable(Properties{"bootstrap.servers": "127.0.0.1:1"}, io.EOF).Error()
+	if strings.Contains(said, "millrace up") || !strings.Contains(said, "try again") {
+		t.Errorf("said %s", said)
 	}
 }
