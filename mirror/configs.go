@@ -208,6 +208,11 @@ func (s *session) unsafeDefaults(original, own, defaults topicConfigs, overrides
 		}
 	}
 	reasons := map[string]string{}
+	for _, key := range []string{"retention.ms", "retention.bytes"} {
+		if _, known := defaults[key]; !known && !overrides[key].Set { // as in the first round, before the internal topics exist
+			reasons[key] = fmt.Sprintf("the default of %s is unknown", s.Target)
+		}
+	}
 	for _, key := range after.shorterThan(own) {
 		if slices.Contains(after.shorterThan(original), key) && !overrides[key].Set {
 			reasons[key] = fmt.Sprintf("%s has the default %s", s.Target, after.text(key))

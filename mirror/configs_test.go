@@ -16,3 +16,14 @@ func TestACopyAcceptsTheTimestampsOfAnOldKafka(t *testing.T) {
 		t.Errorf("an old broker gets %v", got)
 	}
 }
+
+func TestAnOverrideStaysWhileTheDefaultIsUnknown(t *testing.T) {
+	week := topicConfigs{"cleanup.policy": {Value: new("delete")}, "retention.ms": {Value: new("604800000")}}
+	var s session
+	if s.unsafeDefaults(week, week, brokerDefaults(), nil)["retention.ms"] == "" {
+		t.Error("the override may be removed, although the default could be shorter")
+	}
+	if reason := s.unsafeDefaults(week, week, week, nil)["retention.ms"]; reason != "" {
+		t.Errorf("an equal default is unsafe: %s", reason)
+	}
+}
