@@ -171,7 +171,7 @@ func TestTLS(t *testing.T) {
 
 func TestTLSWithoutKeysDoesNotStart(t *testing.T) {
 	s := on(t, vfs.NewMem(), "listeners", "SSL://127.0.0.1:0")
-	if err := s.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "the listener SSL speaks TLS: ssl.keystore.location is not set") {
+	if err := s.Start(t.Context()); err == nil || !strings.Contains(err.Error(), "the listener SSL: ssl.keystore.location is not set") {
 		t.Error(err)
 	}
 }
