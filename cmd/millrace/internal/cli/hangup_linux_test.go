@@ -49,7 +49,8 @@ func TestServicesWithoutATerminalIgnoreSIGHUP(t *testing.T) {
 	if len(units) == 0 {
 		t.Fatal("the systemd units are missing")
 	}
-	for _, name := range slices.DeleteFunc(units, isHideUnit) {
+	units = slices.DeleteFunc(units, func(file string) bool { return filepath.Base(file) == "millrace-hide.service" }) // it runs a shell
+	for _, name := range units {
 		unit, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)

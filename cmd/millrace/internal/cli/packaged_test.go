@@ -19,7 +19,7 @@ func TestPackagedServicesStart(t *testing.T) {
 	node.Await(t, "Ctrl-C stops it.", ended)
 	defer stopNode()
 	units, _ := filepath.Glob(examples + "/millrace-*.service")
-	units = slices.DeleteFunc(units, isHideUnit)
+	units = slices.DeleteFunc(units, func(file string) bool { return filepath.Base(file) == "millrace-hide.service" }) // it runs a shell
 	if len(units) != 5 {
 		t.Fatalf("the units are %v", units)
 	}
@@ -48,6 +48,3 @@ func TestPackagedServicesStart(t *testing.T) {
 		}
 	}
 }
-
-// isHideUnit recognizes the one unit that runs a shell, and no service of Millrace.
-func isHideUnit(file string) bool { return filepath.Base(file) == "millrace-hide.service" }
