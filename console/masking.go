@@ -34,8 +34,8 @@ func (c *Console) masker(ctx context.Context, r *call, topic string) func(*recor
 			mu.Lock()
 			defer mu.Unlock()
 			for _, u := range fields.Unmatched(records) {
-				c.cfg.Log.Warn("a field of a mask has matched in no record so far; check its spelling and its path",
-					"mask", u.Mask, "field", u.Text, "topic", topic, "records", u.Records)
+				c.cfg.Log.Warn("a field of a mask has matched in no record so far, so the console may show sensitive data unmasked; "+
+					"check the field's spelling and path", "mask", u.Mask, "field", u.Text, "topic", topic, "records", u.Records)
 			}
 		})
 	}
@@ -77,7 +77,8 @@ func (c *Console) checkMasks(topics []string) {
 		return
 	}
 	for _, u := range c.site.policy.Current(c.cfg.Log).UnmatchedTopics(c.id, topics) {
-		c.cfg.Log.Warn("a mask applies to no topic of a cluster; check the spelling", "mask", u.Mask, "topics", u.Text, "cluster", c.id)
+		c.cfg.Log.Warn("a mask applies to no topic of a cluster, so the console may show sensitive data unmasked; check the mask's "+
+			"topic pattern", "mask", u.Mask, "topics", u.Text, "cluster", c.id)
 	}
 }
 

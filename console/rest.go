@@ -129,7 +129,7 @@ func (c *Console) fail(w http.ResponseWriter, r *http.Request, err error) {
 	}
 	p := c.problem(err)
 	if p.status >= http.StatusInternalServerError {
-		c.cfg.Log.Warn("a request of the console failed", "method", r.Method, "path", r.URL.Path, "err", err)
+		c.cfg.Log.Warn("an HTTP request to the console failed", "method", r.Method, "path", r.URL.Path, "err", err)
 	}
 	if p.status == http.StatusServiceUnavailable {
 		w.Header().Set("Retry-After", "1")

@@ -107,7 +107,8 @@ func (i *instance) open() error {
 		return nil
 	}
 	consumer := live.NewConsumer(live.ConsumerConfig{Group: i.group, Policy: i.policy, CommitFailed: func(err error) {
-		i.proxy.cfg.Log.Info("a consumer instance could not commit", "group", i.group, "instance", i.name, "err", err)
+		i.proxy.cfg.Log.Info("a consumer instance could not commit its offsets, so records may be delivered again",
+			"group", i.group, "instance", i.name, "err", err)
 	}})
 	err := consumer.Open(func(more ...kgo.Opt) (*kgo.Client, error) { return newClient(live.ForFetching(i.options()), more) })
 	if err == nil {

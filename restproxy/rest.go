@@ -275,7 +275,7 @@ func (p *Proxy) answer(w http.ResponseWriter, r *http.Request, answer any, err e
 		}
 		told := problem(err)
 		if answer, status = told, told.status; status >= http.StatusInternalServerError {
-			p.cfg.Log.Warn("a request failed", "method", r.Method, "path", r.URL.Path, "err", err)
+			p.cfg.Log.Warn("an HTTP request to the REST proxy failed", "method", r.Method, "path", r.URL.Path, "err", err)
 		}
 		if status == http.StatusServiceUnavailable {
 			w.Header().Set("Retry-After", "1")

@@ -125,7 +125,8 @@ func (l leaders) Fetch(ctx context.Context, node int32, fetcher, lane int, reque
 func (s *instance) sendFrames(n *node, from quorum.Sender, to int32, messages []quorum.Message) {
 	frame, err := quorum.Frames(s.clusterID, from, to, messages)
 	if err != nil {
-		s.log.Error("cannot encode Raft messages for another voter of the metadata quorum", "to", to, "err", err)
+		s.log.Error("cannot encode Raft messages for another voter of the metadata quorum; they are dropped. Report this as a bug",
+			"to", to, "err", err)
 		return
 	}
 	frame.ToDirectory = n.quorum.DirectoryOf(to)

@@ -159,21 +159,21 @@ func (c *Config) readNode() error {
 		}
 	}
 	if !c.Broker && !c.Controller {
-		return errors.New("process.roles is not set; it says what the node is: broker,controller for a node of its own")
+		return errors.New("process.roles is not set; use broker,controller for a single-node cluster")
 	}
 	id, idSet := c.values.set["node.id"]
 	old, oldSet := c.values.set["broker.id"]
 	switch {
 	case idSet && oldSet && strings.TrimSpace(id) != strings.TrimSpace(old):
-		return fmt.Errorf("node.id is %s and broker.id is %s; they are two names of one number, set only node.id", id, old)
+		return fmt.Errorf("node.id is %s, but its alias broker.id is %s; set only node.id", id, old)
 	case !idSet && !oldSet:
-		return errors.New("node.id is not set; each node of a cluster needs a number of its own")
+		return errors.New("node.id is not set; each node of a cluster needs a unique id")
 	case !idSet:
 		c.values.set["node.id"] = old
 	}
 	n := c.values.int("node.id")
 	if n < 0 {
-		return fmt.Errorf("broker.id is %d; a node's number is given in the configuration and is at least 0", n)
+		return fmt.Errorf("broker.id is %d, but ids are not generated; set node.id to 0 or higher", n)
 	}
 	c.NodeID = int32(n)
 	return nil
@@ -190,7 +190,7 @@ func (c *Config) readListeners() error {
 		return err
 	}
 	if len(bound) == 0 {
-		return errors.New("listeners is empty; a node listens somewhere, such as PLAINTEXT://:9092")
+		return errors.New("listeners is empty; set at least one, such as PLAINTEXT://:9092")
 	}
 	controllers := c.values.list("controller.listener.names")
 	for i := range controllers {
@@ -249,11 +249,13 @@ func (c *Config) checkRoles(controllers []string) error {
 	case c.Broker && len(ofBroker) == 0:
 		return fmt.Errorf("a broker needs a listener that is not among controller.listener.names, but listeners is %s", c.values.text("listeners"))
 	case !c.Broker && len(ofBroker) > 0:
-		return fmt.Errorf("listeners has %s, which is not among controller.listener.names; a node that is a controller alone has no other listeners", ofBroker[0])
+		return fmt.Errorf("listeners has %s, which is not among controller.listener.names; a controller-only node has no other listeners",
+			ofBroker[0])
 	case !c.Broker && len(ofController) == 0:
 		return errors.New("controller.listener.names is not set; it says which of the listeners are the controller's")
 	case !c.Controller && len(ofController) > 0:
-		return fmt.Errorf("listeners has %s, which is among controller.listener.names; a node that is a broker alone has no such listener", ofController[0])
+		return fmt.Errorf("listeners has %s, which is among controller.listener.names; a broker-only node has no controller listener",
+			ofController[0])
 	case c.Controller && len(controllers) > 0 && len(ofController) == 0:
 		return fmt.Errorf("controller.listener.names is %s, but none of them is among the listeners", strings.Join(controllers, ","))
 	}
@@ -276,7 +278,7 @@ func (c *Config) checkRoles(controllers []string) error {
 	}
 	for _, l := range c.Listeners {
 		if l.Name == name && l.Hidden {
-			return fmt.Errorf("the brokers' own listener %s is missing in advertised.listeners", name)
+			return fmt.Errorf("the inter-broker listener %s is missing in advertised.listeners", name)
 		}
 	}
 	c.InterBroker = name
@@ -356,7 +358,7 @@ func (c *Config) readQuorum() error {
 	case !c.Controller && c.values.bool(autoJoinKey):
 		return fmt.Errorf("%s is true, and process.roles is broker: only a controller can have a vote", autoJoinKey)
 	case !c.Controller && mine:
-		return fmt.Errorf("%s is %s, in which the node %d stands although process.roles is broker", key, c.values.text(key), c.NodeID)
+		return fmt.Errorf("%s is %s, which includes node %d although its process.roles is broker", key, c.values.text(key), c.NodeID)
 	case c.Controller && len(voters) > 0 && !mine:
 		return fmt.Errorf("%s is %s, in which the node %d is missing although it is a controller", key, c.values.text(key), c.NodeID)
 	case len(voters) > 7:
@@ -370,7 +372,7 @@ func (c *Config) readQuorum() error {
 func (c *Config) readDirectories() error {
 	key, list := "log.dirs", c.values.list("log.dirs")
 	if _, set := c.values.lookup(key); set && len(list) == 0 {
-		return errors.New("log.dirs is empty; it is a list of directories, and where it is not set log.dir holds")
+		return errors.New("log.dirs is empty; list at least one directory, or remove it so that log.dir applies")
 	} else if !set {
 		key, list = "log.dir", c.values.list("log.dir")
 	}

@@ -84,7 +84,8 @@ func (l *lasting) exceeds(holds bool, now time.Time, limit time.Duration) bool {
 // failedStart takes the error of a start.
 func (c *contract) failedStart(err error) {
 	if c != nil && (errors.Is(err, errForeign) || errors.Is(err, vfs.ErrLocked)) {
-		c.broken("1", "this node was started on the directory of another one")
+		c.broken("1", "this node was started on the directory of another one: the log directory is locked by another process or belongs "+
+			"to another node.id or cluster; give each node its own log.dirs")
 	}
 }
 
@@ -107,11 +108,11 @@ func (c *contract) watchNames() {
 			switch _, err := net.DefaultResolver.LookupHost(ctx, name); {
 			case err == nil:
 				if delete(names, name); missing.reported {
-					c.s.log.Info("the advertised name resolves now", "name", name)
+					c.s.log.Info("the advertised host name of this node resolves again", "name", name)
 				}
 			case missing.exceeds(ctx.Err() == nil, now, 0):
-				c.broken("2", "the advertised name of this node does not resolve here; nodes and clients that cannot resolve it cannot reach the node",
-					"name", name, "err", err)
+				c.broken("2", "the advertised name of this node does not resolve in DNS, so other nodes and clients may not reach it; "+
+					"check advertised.listeners and the DNS record", "name", name, "err", err)
 			}
 		}
 		return len(names) > 0
@@ -140,7 +141,8 @@ func (c *contract) lookForTwin(n *node, image *metadata.Image, now time.Time) {
 	other := image.Broker(n.nodeID)
 	taken := n.broker != nil && n.broker.Epoch() < 0 && other != nil && !other.Fenced && !slices.ContainsFunc(other.LogDirs, n.dirs.has)
 	if c.taken.exceeds(taken, now, 3*c.s.cfg.values.millis("broker.session.timeout.ms")) {
-		c.broken("1", "another process serves with this node's id, on other directories; this one waits and serves nothing", "node", n.nodeID)
+		c.broken("1", "another process serves with this node's id and other log directories, so this process cannot register; "+
+			"stop one of them, or give each its own node.id", "node", n.nodeID)
 	}
 }
 
@@ -157,8 +159,7 @@ func (c *contract) lookForAbsent(image *metadata.Image, now time.Time) {
 			continue
 		}
 		if replicas := replicasOn(image, b.ID); replicas > 0 {
-			c.broken("5,6", "a broker with replicas stays away from the cluster: start it again, or run `millrace cluster drain` to "+
-				"decommission it",
+			c.broken("5,6", "a broker with replicas stays fenced; start it again, or decommission it with `millrace cluster drain`",
 				"broker", b.ID, "replicas", replicas, "for", limit)
 		}
 	}
@@ -168,7 +169,8 @@ func (c *contract) lookForAbsent(image *metadata.Image, now time.Time) {
 		}
 		delete(c.away, id)
 		if replicas := replicasOn(image, id); replicas > 0 {
-			c.broken("6", "a broker was unregistered before it was empty; `millrace cluster drain` replaces its replicas", "broker", id, "replicas", replicas)
+			c.broken("6", "a broker was unregistered while it still had replicas; reassign them with `millrace cluster drain`",
+				"broker", id, "replicas", replicas)
 		}
 	}
 }
@@ -209,10 +211,11 @@ func (c *contract) serves(n *node) {
 		}
 	}
 	if gone > 0 {
-		c.broken("1", "this node has started without a directory that it had; it copies those replicas from other brokers, if they have them",
-			"replicas", gone)
+		c.broken("1", "this node has started without a directory that it had in log.dirs; the replicas of that directory are "+
+			"re-replicated from other brokers, if those have them. Check that its volume is mounted", "replicas", gone)
 	} else if kept > 0 && !n.replicas.StoppedCleanly() && len(n.replicas.Broken()) == 0 { // no stop with an offline log counts as clean
-		c.broken("3", "the previous process did not stop cleanly: it was killed, it or its machine failed, or one of its logs was offline")
+		c.broken("3", "the previous process did not stop cleanly: it was killed or crashed, or one of its logs was offline. Stop nodes "+
+			"with SIGTERM, and allow time for the controlled shutdown")
 	}
 }
 
@@ -222,8 +225,8 @@ func (c *contract) judgeStop(image *metadata.Image) {
 	me := c.s.cfg.NodeID
 	late := laggingBrokers(image, me, func(p *metadata.Partition) bool { return p.HasReplica(me) })
 	if len(late) > 0 && c.s.Err() == nil {
-		c.broken("4", "this node is stopped while other brokers are not in sync; the partitions that they share may refuse writes",
-			"brokers", late)
+		c.broken("4", "this node is stopped while other brokers are not in sync, so partitions may fall below min.insync.replicas; in a "+
+			"rolling restart, wait for the ISRs to recover before stopping the next node", "brokers", late)
 	}
 }
 

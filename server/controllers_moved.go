@@ -41,7 +41,7 @@ func (c *controllers) noteAddress(v quorum.Voter) {
 	if address == before {
 		return
 	}
-	c.s.log.Info("a voter has moved to another address", "node", v.ID, "from", before, "to", address)
+	c.s.log.Info("a voter of the metadata quorum has a new address", "node", v.ID, "from", before, "to", address)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.moved[v.ID] = address

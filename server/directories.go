@@ -106,9 +106,9 @@ func (s *instance) announceTakeOver(c *claimed) {
 		}
 	}
 	if len(taken) > 0 {
-		s.log.Info("taking over the log directories of a stopped Apache Kafka in place: its topics, records, groups and settings are served from here on. "+
-			"To return to Kafka, use `millrace storage export`; only with a single node can Kafka start on the same directories again",
-			"dirs", strings.Join(taken, ","), "cluster", c.clusterID)
+		s.log.Info("taking over the log directories of a stopped Apache Kafka broker in place, with their topics, groups and "+
+			"configuration. To return to Kafka, use `millrace storage export`; only a single-node cluster can start Kafka on the same "+
+			"directories again", "dirs", strings.Join(taken, ","), "cluster", c.clusterID)
 	}
 }
 
@@ -182,7 +182,7 @@ func (s *instance) formatMissing(o offline.FormatOptions) error {
 	}
 	formatted, err := offline.Format(o)
 	for _, dir := range formatted {
-		s.log.Info("formatted", "dir", dir, "cluster", o.ClusterID)
+		s.log.Info("formatted a storage directory", "dir", dir, "cluster", o.ClusterID)
 	}
 	return err
 }

@@ -97,7 +97,8 @@ func (s *instance) Retire(ctx context.Context) error {
 	if s.phaseNow() == serving {
 		s.node.retiring.Store(true)
 		if err := s.giveUpVote(ctx); err != nil {
-			s.log.Warn("this controller keeps its vote in the metadata quorum; `millrace kafka-metadata-quorum remove-controller` removes it", "why", err)
+			s.log.Warn("this controller keeps its vote in the metadata quorum although it is being decommissioned; remove it with "+
+				"`millrace kafka-metadata-quorum remove-controller`", "why", err)
 		}
 	}
 	return s.Close(ctx)
@@ -118,7 +119,7 @@ func (s *instance) giveUpVote(ctx context.Context) error {
 	for s.cfg.Controller {
 		switch voters := n.quorum.Voters(); {
 		case n.quorum.KRaftVersion() < 1:
-			return errors.New("the voters are those of controller.quorum.voters")
+			return errors.New("the quorum is static: controller.quorum.voters defines its voters")
 		case n.quorum.DirectoryOf(me) != n.dirs.metadata:
 			return nil
 		case len(voters.Voters) <= leastVoters:
@@ -183,7 +184,8 @@ func (s *instance) unregister(ctx context.Context, n *node) error {
 		return nil
 	}
 	if replicas := s.Replicas(); replicas > 0 {
-		s.log.Warn("this broker stays registered, because it still has replicas", "replicas", replicas)
+		s.log.Warn("this broker stays registered, because it still has replicas; start it again, and decommission it with `millrace "+
+			"cluster drain`", "replicas", replicas)
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, retireTimeout)
@@ -192,7 +194,7 @@ func (s *instance) unregister(ctx context.Context, n *node) error {
 		s.log.Warn("this broker could not unregister; run `millrace kafka-cluster unregister`", "err", err)
 		return nil
 	}
-	s.log.Info("this broker has unregistered")
+	s.log.Info("this broker has unregistered from the cluster")
 	return nil
 }
 

@@ -50,7 +50,7 @@ func TestFormsOfAFile(t *testing.T) {
 			t.Errorf("%s: node %d, listeners %+v", name, c.NodeID, c.Listeners)
 		}
 		warning := inertWarning(c.values.table, c.Inert)
-		for _, want := range []string{"confluent.telemetry.enabled, cruise.control.metrics.reporter.bootstrap.servers (is no key of a broker; it may be a plug-in's)", "leader.imbalance.per.broker.percentage (was removed"} {
+		for _, want := range []string{"confluent.telemetry.enabled, cruise.control.metrics.reporter.bootstrap.servers (is not a broker setting; it may belong to a plugin)", "leader.imbalance.per.broker.percentage (was removed"} {
 			if !strings.Contains(warning, want) {
 				t.Errorf("%s: the warning %q lacks %q", name, warning, want)
 			}

@@ -63,10 +63,11 @@ func (c *controllers) found(ctx context.Context, n *node, o quorum.Options) erro
 			for _, level := range metadata.InitialFeatures() {
 				features = append(features, level)
 			}
-			s.log.Info("beginning a new cluster", "cluster", s.clusterID, "controllers", strings.Join(s.cfg.controllerServers(), ","))
+			s.log.Info("bootstrapping the metadata quorum of a new cluster",
+				"cluster", s.clusterID, "controllers", strings.Join(s.cfg.controllerServers(), ","))
 			return quorum.FormatTogether(s.fs, s.cfg.MetadataLogDir, features, answers)
 		case quorum.Takes:
-			s.log.Info("beginning a new cluster with the other controllers", "cluster", s.clusterID)
+			s.log.Info("joining a new cluster with the initial metadata snapshot of another controller", "cluster", s.clusterID)
 			return quorum.TakeSnapshot(s.fs, s.cfg.MetadataLogDir, snapshot)
 		case quorum.Joins:
 			s.log.Info("this empty controller joins an existing cluster as an observer, and has no vote until `add-controller` or "+autoJoinKey+" gives it one", "cluster", s.clusterID)
@@ -76,12 +77,12 @@ func (c *controllers) found(ctx context.Context, n *node, o quorum.Options) erro
 		if why != said {
 			said = why
 			s.at("%s", why)
-			s.log.Info("waiting for the other controllers", "why", why)
+			s.log.Info("waiting for the other controllers to bootstrap the metadata quorum", "why", why)
 		}
 		select {
 		case <-time.After(foundEvery):
 		case <-ctx.Done():
-			return fmt.Errorf("no cluster was begun in time: %s", why)
+			return fmt.Errorf("the metadata quorum was not bootstrapped in time: %s", why)
 		}
 	}
 }
@@ -133,7 +134,8 @@ func (c *controllers) answerFounder(n *node, request *wire.FoundQuorumRequest) *
 	begun, snapshot, err := quorum.FirstSnapshot(c.s.fs, c.s.cfg.MetadataLogDir)
 	switch {
 	case err != nil:
-		c.s.log.Error("cannot answer another controller's request to bootstrap the metadata quorum", "err", err)
+		c.s.log.Error("cannot answer another controller's request to bootstrap the metadata quorum; check the disk of metadata.log.dir",
+			"err", err)
 		r.ErrorCode = kafka.KafkaStorageError
 	case begun:
 		r.Begun, r.Snapshot = true, append(r.Snapshot, snapshot...)

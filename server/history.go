@@ -44,7 +44,7 @@ func (m *machine) drawHistory(epoch int32) {
 	}
 	if batch := metadata.BootstrapBatch(m.Image()); batch != nil {
 		if _, err := m.node.quorum.ProposeAsync(epoch, batch, func(int64, error) {}); err != nil {
-			m.node.log.Info("cannot append the bootstrap metadata to the metadata log; the next leader retries", "err", err)
+			m.node.log.Info("cannot append the bootstrap metadata to the metadata log; the next quorum leader retries", "err", err)
 		}
 	}
 	if !historyOf(m.Image()).IsZero() {
@@ -54,7 +54,8 @@ func (m *machine) drawHistory(epoch int32) {
 	setting := &wire.ConfigRecord{ResourceType: int8(kafka.ResourceBroker), ResourceName: metadata.NotesBroker, Name: historyKey, Value: &id}
 	records := [][]byte{wire.AppendMetadataRecord(nil, setting, 0)}
 	if _, err := m.node.quorum.ProposeAsync(epoch, records, func(int64, error) {}); err != nil {
-		m.node.log.Info("cannot write the history id to the metadata log; the next quorum leader retries", "err", err)
+		m.node.log.Info("cannot write the id that distinguishes clusters with the same cluster id to the metadata log; the next quorum "+
+			"leader retries", "err", err)
 	}
 }
 
@@ -81,7 +82,8 @@ func (s *instance) noteMissingMetadata(n *node) error {
 	made, err := replica.NoteMissingMetadata(s.fs, n.dirs.logs)
 	if len(made) > 0 {
 		s.onClose("the note that the metadata is missing", func(context.Context) error { return s.withdrawNotes(made) })
-		s.log.Warn("this node has partition logs but no metadata log; each replica is compared with its leader before it rejoins the ISR")
+		s.log.Warn("this node has partition logs but no metadata log, as after the loss of the disk of metadata.log.dir; each replica " +
+			"is compared with its leader before it rejoins the ISR. No action is needed if that disk was replaced")
 	}
 	return err
 }

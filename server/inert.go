@@ -26,7 +26,7 @@ var reasons = map[string]string{
 	"zookeeper": "belonged to ZooKeeper",
 	"removed":   "was removed from Kafka itself",
 	"token key": "is the former name of delegation.token.secret.key; set that instead",
-	unknown:     "is no key of a broker; it may be a plug-in's",
+	unknown:     "is not a broker setting; it may belong to a plugin",
 	refused:     "names a Java class that cannot run here, and ignoring it would bypass its checks",
 
 	"several nodes":              "tunes Apache Kafka's connections between nodes, and has no effect here",
@@ -216,7 +216,7 @@ func inertWarning(table *config.Table, inert []string) string {
 	}
 	slices.Sort(order)
 	var b strings.Builder
-	b.WriteString("accepted, without an effect in this version: ")
+	b.WriteString("these settings are accepted, but have no effect in this version: ")
 	for i, why := range order {
 		if i > 0 {
 			b.WriteString("; ")

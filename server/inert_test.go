@@ -64,7 +64,7 @@ func TestEveryKeyOfKafkaIsUnderstood(t *testing.T) {
 			return
 		}
 		warning := inertWarning(c.values.table, c.Inert)
-		if !slices.Equal(c.Inert, []string{name}) || !strings.HasPrefix(warning, "accepted, without an effect in this version: "+name+" (") || strings.Contains(warning, "()") || strings.Contains(warning, "\n") {
+		if !slices.Equal(c.Inert, []string{name}) || !strings.HasPrefix(warning, "these settings are accepted, but have no effect in this version: "+name+" (") || strings.Contains(warning, "()") || strings.Contains(warning, "\n") {
 			t.Errorf("%s: inert %v, warned %q", name, c.Inert, warning)
 		}
 	}
@@ -76,7 +76,7 @@ func TestEveryKeyOfKafkaIsUnderstood(t *testing.T) {
 		switch k.Owner {
 		case "": // config_test and the rooms' own tests are about them
 		case refused:
-			if _, err := NewConfig(with(k.Name, "a.B")); err == nil || !strings.Contains(err.Error(), k.Name+" cannot be obeyed") {
+			if _, err := NewConfig(with(k.Name, "a.B")); err == nil || !strings.Contains(err.Error(), k.Name+" is not supported") {
 				t.Errorf("%s: %v", k.Name, err)
 			}
 			harmless := " "

@@ -131,7 +131,8 @@ func (s *instance) takeDown(ctx context.Context) error {
 		c := s.closers[len(s.closers)-1]
 		s.closers = s.closers[:len(s.closers)-1]
 		if err := c.close(ctx); err != nil {
-			s.log.Warn("a component of the node did not shut down cleanly", "what", c.what, "err", err)
+			s.log.Warn("a component of the node did not shut down cleanly; the next start may take longer for log recovery",
+				"what", c.what, "err", err)
 			all = append(all, fmt.Errorf("close %s: %w", c.what, err))
 		}
 	}

@@ -95,6 +95,7 @@ func (c *controllers) join(ctx context.Context, n *node) {
 	if _, added := request.(*wire.AddRaftVoterRequest); added {
 		c.s.log.Info("this controller has joined the voters of the metadata quorum")
 	} else {
-		c.s.log.Info("removed the vote of the disk that was replaced: the previous directory id of this controller is no longer a voter")
+		c.s.log.Info("removed the previous directory id of this controller from the voters of the metadata quorum, because its disk was " +
+			"replaced")
 	}
 }

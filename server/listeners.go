@@ -55,7 +55,7 @@ func bind(what, address string) (net.Listener, error) {
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		err = errors.New("this machine has no such address")
 	case errors.Is(err, syscall.EACCES):
-		err = errors.New("this user may not take the port")
+		err = errors.New("this user has no permission to bind the port")
 	}
 	if err != nil {
 		return nil, &AddressError{address, what, err}
@@ -154,7 +154,8 @@ func (s *instance) serve(n *node, controllers bool) {
 		}
 		s.log.Info("listening", "listener", k.cfg.Name, "address", k.tcp.Addr())
 		if controllers && (len(s.cfg.Voters) > 1 || len(s.cfg.ControllerServers) > 1) && k.cfg.Protocol == "PLAINTEXT" && !ownMachine(k.cfg.Host) {
-			s.log.Warn("the controller's listener has no authentication: a client that reaches it can change the cluster. Let only the nodes of the cluster reach it, or give it the security protocol SASL_SSL", "listener", k.cfg.Name)
+			s.log.Warn("the controller's listener has no authentication, so any client that reaches it can change the cluster's "+
+				"metadata; restrict it to the cluster's nodes with a firewall, or use SASL_SSL", "listener", k.cfg.Name)
 		}
 	}
 }

@@ -29,8 +29,8 @@ func (s *instance) checkMembership(ctx context.Context, n *node) error {
 		// A dynamic quorum may have shrunk to this node, so only another leader shows that there are two clusters.
 		return fmt.Errorf("%s, but controller.quorum.voters names others. To keep the data, start it alone as before. %s", has, growthAdvice)
 	case stored.Alone && max(len(s.cfg.Voters), len(s.cfg.ControllerServers)) > 1:
-		s.log.Warn(has + ": another controller follows it only from empty directories, and votes after `add-controller`. " +
-			"One that ran alone too stays a cluster of its own")
+		s.log.Warn(has + ", but the configuration names several controllers; start the others on empty directories, and add them with " +
+			"`add-controller`. A controller that also ran alone remains a separate cluster")
 	case stored.Dynamic:
 		s.warnOfUnusedVoters(n.quorum.Voters())
 	default:
@@ -63,10 +63,11 @@ func (s *instance) checkStaticVoters(ctx context.Context, n *node, known []int32
 		return fmt.Errorf("the cluster has the voters %v, but controller.quorum.voters has %v, and those that it leaves out could elect a "+
 			"second leader. Set the cluster's voters, and then remove one at a time", known, configured)
 	case len(configured) > 0:
-		s.log.Warn("controller.quorum.voters differs from the cluster's voters; the next election needs a majority of both",
-			"configured", configured, "cluster", known)
+		s.log.Warn("controller.quorum.voters differs from the cluster's voters; the next election needs a majority of both. Set the "+
+			"same value on all controllers", "configured", configured, "cluster", known)
 	case !slices.Contains(known, s.cfg.NodeID):
-		s.log.Warn("this controller has no vote, and controller.quorum.voters cannot give it one. "+growthAdvice, "voters", known)
+		s.log.Warn("this controller has no vote, and controller.quorum.voters cannot make it a voter of an existing quorum. "+growthAdvice,
+			"voters", known)
 	}
 	return nil
 }
@@ -92,7 +93,7 @@ func (s *instance) checkFormerVoter(ctx context.Context, n *node) error {
 		return problem
 	}
 	if voters == nil {
-		s.log.Warn("no leader answers, and by the stored metadata " + problem.Error())
+		s.log.Warn("no quorum leader answers; according to the local metadata log, " + problem.Error())
 	}
 	return nil
 }
@@ -110,8 +111,9 @@ func (s *instance) warnOfUnusedVoters(stored quorum.Voters) {
 		differ = differ || !configured
 	}
 	if differ && len(s.cfg.Voters) > 0 && len(stored.Voters) > 1 {
-		s.log.Warn("controller.quorum.voters does not change the voters of the stored metadata, " + strings.Join(addresses, ",") +
-			": a majority of them must answer there, or at the configured addresses")
+		s.log.Warn("controller.quorum.voters does not change the voters of a dynamic quorum, which are " + strings.Join(addresses, ",") +
+			"; a majority of them must be reachable at those or the configured addresses. Change the voters with `add-controller` " +
+			"and `remove-controller`")
 	}
 }
 

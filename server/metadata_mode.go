@@ -21,6 +21,7 @@ func (s *instance) protectMetadata() {
 		err = os.Chmod(dir, info.Mode()&^others)
 	}
 	if err != nil {
-		s.log.Warn("other local users may be able to read the secrets in the metadata log", "dir", dir, "err", err)
+		s.log.Warn("other local users may be able to read the secrets in the metadata log; remove their permissions from its directory "+
+			"with chmod", "dir", dir, "err", err)
 	}
 }

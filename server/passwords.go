@@ -66,7 +66,7 @@ func (p passwords) Set(ctx context.Context, mechanism, user, password string) (e
 // a node without a broker serves before it has loaded its metadata.
 func (s *instance) alterPasswords(ctx context.Context, request *wire.AlterUserScramCredentialsRequest) (*metadata.Image, error) {
 	if s.phaseNow() != serving {
-		return nil, errors.New("the node does not serve")
+		return nil, errors.New("the node is not running")
 	}
 	active, backoff := s.active(s.node), retry.Between(time.Millisecond, time.Second)
 	response, offset, err := active.Decide(ctx, controller.Caller{}, request, 0)

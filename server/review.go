@@ -43,7 +43,7 @@ func review(table *config.Table, properties config.Properties) (all []Ineffectiv
 			if value := strings.TrimSpace(p.Value); value == "" || k.Default != nil && value == *k.Default {
 				continue
 			}
-			found.Err = fmt.Errorf("%s cannot be obeyed: it %s; remove it", p.Key, reason(refused))
+			found.Err = fmt.Errorf("%s is not supported: it %s; remove it", p.Key, reason(refused))
 		case declared:
 			found.Err = k.Check(p.Value)
 			if found.Err == nil && k.Owner == "" {

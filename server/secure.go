@@ -32,7 +32,8 @@ func (s *instance) secure(n *node) error {
 		}
 	}
 	if len(open) > 0 {
-		s.log.Warn("a listener accepts unauthenticated connections from other machines", "listeners", strings.Join(open, ","))
+		s.log.Warn("a listener accepts unauthenticated connections from other machines; use SASL or mTLS on it, or bind it to a "+
+			"loopback address", "listeners", strings.Join(open, ","))
 	}
 	for _, k := range s.sockets {
 		var err error
@@ -42,7 +43,7 @@ func (s *instance) secure(n *node) error {
 			if k.sasl, err = login.NewSASL(s.withJAASFile(n, k.cfg.Name), func(user string, mechanism int8) *metadata.ScramCredential {
 				return n.loader.Image().ScramCredential(user, mechanism)
 			}); err != nil {
-				return fmt.Errorf("clients log in on the listener %s: %w", k.cfg.Name, err)
+				return fmt.Errorf("the SASL settings of the listener %s: %w", k.cfg.Name, err)
 			}
 			k.sasl.Tokens = func(id string) *metadata.DelegationToken { return n.loader.Image().DelegationToken(id) }
 			if k.sasl.Unsigned() {
@@ -79,7 +80,8 @@ func (c *Config) dialedHost(l Listener) string {
 func (s *instance) withJAASFile(n *node, listener string) login.Get {
 	file, err := jaas.KafkaProperties().File()
 	if err != nil {
-		s.log.Warn("ignoring the JAAS file of KAFKA_OPTS", "listener", listener, "err", err)
+		s.log.Warn("ignoring the JAAS file of KAFKA_OPTS, because it cannot be read; correct java.security.auth.login.config, or set "+
+			"sasl.jaas.config", "listener", listener, "err", err)
 	}
 	return login.WithFile(login.For(listener, s.setting(n), "ssl.client.auth"), listener, file, s.log)
 }

@@ -61,7 +61,8 @@ func (l *tierLocation) check(t *tier.Tier, image *metadata.Image) error {
 		switch named := strings.TrimSpace(string(text)); {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
-			l.log.Warn("cannot read the recorded location of this broker's tiered storage", "err", err)
+			l.log.Warn("cannot read the recorded location of this broker's tiered storage, so an accidental change of the bucket or "+
+				"prefix may go undetected; check the disk", "err", err)
 		case named == l.location:
 			same++
 		default:
@@ -103,7 +104,8 @@ func (l *tierLocation) probe(t *tier.Tier) string {
 func (l *tierLocation) forget(files []string) {
 	for _, file := range files {
 		if err := l.fs.Remove(file); err != nil {
-			l.log.Warn("cannot remove the recorded location of this broker's previous tiered storage", "err", err)
+			l.log.Warn("cannot remove the recorded location of this broker's previous tiered storage, which can make a later start "+
+				"fail; delete the file", "err", err)
 		}
 	}
 }
@@ -116,7 +118,8 @@ func (l *tierLocation) note() {
 	written := false
 	for _, file := range l.files {
 		if err := vfs.WriteFileAtomic(l.fs, file, []byte(l.location+"\n")); err != nil {
-			l.log.Warn("cannot record the location of this broker's tiered storage", "err", err)
+			l.log.Warn("cannot record the location of this broker's tiered storage, so an accidental change of the bucket or prefix may "+
+				"go undetected; check the disk", "err", err)
 			continue
 		}
 		written = true

@@ -115,7 +115,7 @@ func twin(m *manager) {
 	m.publish(second.host)
 	m.start(second, "broker.session.timeout.ms=1000") // it reports after three sessions, which is after its first request for a vote
 	m.logs("1", "another process serves with this node's id")
-	if after := quorum(); after != before || before == "" || strings.Contains(second.Output(), "vote of the disk") {
+	if after := quorum(); after != before || before == "" || strings.Contains(second.Output(), "removed the previous directory id") {
 		m.t.Errorf("the second process has changed the voters from\n%s\nto\n%s", before, after)
 	}
 	m.stop(second)
@@ -161,7 +161,7 @@ func noDrain(m *manager) {
 	m.remove(5)
 	m.logs("5,6", "stays away.* broker=5")
 	m.unregister(5)
-	m.logs("6", "unregistered before it was empty.* broker=5")
+	m.logs("6", "unregistered while it still had replicas.* broker=5")
 	m.drain(5) // as the line advises
 }
 

@@ -60,11 +60,12 @@ func (g *Gate) renew(s *session) {
 		name, groups, err = g.userOf(proof.Claims)
 	}
 	if s.ended = errors.Is(err, oauth.ErrRefused) || name != s.name; s.ended {
-		g.site.Log.Info("the identity provider has ended a session", "user", s.name, "err", err)
+		g.site.Log.Info("the identity provider has ended a user's console session", "user", s.name, "err", err)
 		return
 	}
 	if err != nil {
-		g.site.Log.Warn("the identity provider cannot confirm a session; the user stays signed in", "user", s.name, "err", err)
+		g.site.Log.Warn("the identity provider cannot confirm a console session, so the user stays signed in; check that the provider "+
+			"is reachable", "user", s.name, "err", err)
 	}
 	s.confirm(proof, groups)
 }

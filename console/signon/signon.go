@@ -144,14 +144,16 @@ func (g *Gate) finish(w http.ResponseWriter, r *http.Request) {
 	name, groups, err := g.userOf(proof.Claims)
 	why := g.whyMissing(proof)
 	if why != "" {
-		g.site.Log.Warn("the token of a sign-on lacks required claims", "user", name, "reason", why)
+		g.site.Log.Warn("the OpenID Connect token of a console sign-on lacks claims, so the user may lack permissions; check "+
+			"the identity provider", "user", name, "reason", why)
 	}
 	if err != nil {
 		g.fail(w, r, err)
 		return
 	}
 	if !g.site.Admits(name, groups) {
-		g.site.Log.Warn("a user without rights signed on", "user", name, "groups", strings.Join(groups, ","), "client", r.RemoteAddr)
+		g.site.Log.Warn("a user without rights signed on to the console: no role applies to this user or these groups. Assign a role if "+
+			"the user needs access", "user", name, "groups", strings.Join(groups, ","), "client", r.RemoteAddr)
 		message := strings.TrimSpace(fmt.Sprintf("The user %s has no permissions in this console. %s", name, why))
 		g.site.Notice(w, http.StatusForbidden, "No access", message, "Sign in as another user", againPath)
 		return
@@ -160,7 +162,7 @@ func (g *Gate) finish(w http.ResponseWriter, r *http.Request) {
 	s := &session{name: name, until: time.Now().Add(g.cfg.Session)}
 	s.confirm(proof, groups)
 	g.setCookie(w, g.cookie, g.sessions.add(s), g.cfg.Session)
-	g.site.Log.Info("a user signed on", "user", name, "groups", strings.Join(groups, ","), "client", r.RemoteAddr)
+	g.site.Log.Info("a user signed on to the console", "user", name, "groups", strings.Join(groups, ","), "client", r.RemoteAddr)
 	redirect(w, g.site.URL.String()+then)
 }
 
@@ -209,14 +211,14 @@ func (g *Gate) End(w http.ResponseWriter, r *http.Request) string {
 	if s == nil {
 		return ended
 	}
-	g.site.Log.Info("a user signed out", "user", s.name, "client", r.RemoteAddr)
+	g.site.Log.Info("a user signed out of the console", "user", s.name, "client", r.RemoteAddr)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return cmp.Or(g.provider.End(r.Context(), s.proof, ended), ended)
 }
 
 func (g *Gate) fail(w http.ResponseWriter, r *http.Request, err error) {
-	g.site.Log.Warn("a sign-on failed", "client", r.RemoteAddr, "err", err)
+	g.site.Log.Warn("a sign-on failed: the console could not complete OpenID Connect authentication", "client", r.RemoteAddr, "err", err)
 	status, path := http.StatusBadGateway, "/"
 	if errors.Is(err, oauth.ErrRefused) {
 		status, path = http.StatusForbidden, againPath

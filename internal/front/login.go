@@ -148,7 +148,8 @@ func (l *Login) authenticate(c Config, w http.ResponseWriter, r *http.Request) (
 		total, pause := l.wrong.add(by)
 		countFailure(c.Name)
 		if c.Log != nil {
-			c.Log.Warn("a login failed", "server", c.Name, "user", fmt.Sprintf("%.100q", name), "client", client, "failures", total, "err", err)
+			c.Log.Warn("a login failed: an HTTP client sent wrong credentials",
+				"server", c.Name, "user", fmt.Sprintf("%.100q", name), "client", client, "failures", total, "err", err)
 		}
 		l.wrong.wait(r, by, pause)
 	}

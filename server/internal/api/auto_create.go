@@ -112,7 +112,8 @@ func (c *call) askForTopics(topics []wire.CreateTopicsRequestTopics, refused fun
 		defer cancel()
 		response, err := t.o.Forwarder.Forward(ctx, caller, request, 7)
 		if err != nil {
-			t.noise.Log(t.o.Log, slog.LevelWarn, "topics could not be created automatically for a client", "err", err)
+			t.noise.Log(t.o.Log, slog.LevelWarn, "topics could not be created automatically for a client; check that the active "+
+				"controller is reachable", "err", err)
 			for _, name := range names {
 				refused(name, err.Error())
 			}
@@ -121,11 +122,12 @@ func (c *call) askForTopics(topics []wire.CreateTopicsRequestTopics, refused fun
 		for _, one := range response.(*wire.CreateTopicsResponse).Topics {
 			switch one.ErrorCode {
 			case kafka.None:
-				t.o.Log.Info("a topic was created because a client asked for it", "topic", one.Name, "client", caller.Host, "client id", caller.ClientID)
+				t.o.Log.Info("created a topic automatically for a client (auto.create.topics.enable)",
+					"topic", one.Name, "client", caller.Host, "client id", caller.ClientID)
 			case kafka.TopicAlreadyExists:
 			default:
-				t.noise.Log(t.o.Log, slog.LevelWarn, "a topic could not be created automatically for a client",
-					"topic", one.Name, "err", one.ErrorCode)
+				t.noise.Log(t.o.Log, slog.LevelWarn, "a topic could not be created automatically for a client; check the topic name, "+
+					"num.partitions and default.replication.factor", "topic", one.Name, "err", one.ErrorCode)
 				why := one.ErrorCode.String()
 				if one.ErrorMessage != nil && *one.ErrorMessage != "" {
 					why = *one.ErrorMessage

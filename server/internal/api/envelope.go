@@ -30,7 +30,8 @@ func envelope(c *call, request *wire.EnvelopeRequest) wire.Message {
 		}
 	}
 	if err != nil {
-		c.t.complain("an envelope cannot be opened", "from", c.Conn.Remote, "err", err)
+		c.t.complain("cannot decode the Envelope request in which a broker forwards a client's request, so it is rejected; check that "+
+			"both nodes run compatible versions", "from", c.Conn.Remote, "err", err)
 		if response.ErrorCode = kafka.CodeOf(err); response.ErrorCode == kafka.UnknownServerError {
 			response.ErrorCode = kafka.InvalidRequest
 		}

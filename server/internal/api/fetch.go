@@ -234,7 +234,8 @@ func (c *fetchCall) partition(p *replica.FetchedPartition, leaders []int32) []in
 	if p.Err != nil {
 		result.Err = kafka.CodeOf(p.Err)
 		if result.Err == kafka.UnknownServerError {
-			c.t.complain("a fetch failed", "topic", p.Topic, "partition", p.Partition, "err", p.Err)
+			c.t.complain("a fetch failed for a partition, and the client gets an error; look for earlier errors about this partition or "+
+				"its log directory", "topic", p.Topic, "partition", p.Partition, "err", p.Err)
 		}
 		if result.Err == kafka.KafkaStorageError && c.r.Header.Version <= 5 {
 			result.Err = kafka.NotLeaderOrFollower

@@ -12,7 +12,8 @@ func foundQuorum(c *call, request *wire.FoundQuorumRequest) wire.Message {
 	switch {
 	case !c.allowed(OpClusterAction, ResCluster, clusterName):
 		response.ErrorCode = kafka.ClusterAuthorizationFailed
-		c.t.complain("a controller that begins a cluster gets no answer: it has no right to ClusterAction on the cluster", "from", c.Conn.Remote, "its principal", c.Conn.Principal)
+		c.t.complain("denied another controller's request to bootstrap the metadata quorum, because its principal lacks ClusterAction "+
+			"on the cluster; add it to super.users", "from", c.Conn.Remote, "its principal", c.Conn.Principal)
 	case request.ClusterID != c.t.o.ClusterID:
 		response.ErrorCode = kafka.InconsistentClusterID
 	case c.t.o.Founder == nil:

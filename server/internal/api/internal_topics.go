@@ -100,7 +100,8 @@ func (t *Table) createInternal(image *metadata.Image, caller controller.Caller, 
 	}
 	if more && time.Since(creation.asked) < brokersWait {
 		if creation.refused.anew("waits", time.Now()) {
-			t.o.Log.Info("the "+topic.what+" is not created yet: it waits for the brokers of other nodes to register", "topic", topic.name, "brokers", replicas, "wanted", wanted, "at most", brokersWait)
+			t.o.Log.Info("delaying the creation of the "+topic.what+" until enough brokers for its replication factor have registered",
+				"topic", topic.name, "brokers", replicas, "wanted", wanted, "at most", brokersWait)
 		}
 		creation.underWay.Store(false)
 		return
@@ -127,7 +128,8 @@ func (t *Table) createInternal(image *metadata.Image, caller controller.Caller, 
 		response, err := t.o.Forwarder.Forward(ctx, caller, request, 7)
 		if err != nil {
 			if creation.refused.anew(err.Error(), time.Now()) {
-				t.o.Log.Warn("an internal topic could not be created", "topic", topic.name, "err", err)
+				t.o.Log.Warn("an internal topic could not be created; will retry at the next client request. Check that the active "+
+					"controller is reachable", "topic", topic.name, "err", err)
 			}
 			return
 		}

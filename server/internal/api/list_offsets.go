@@ -199,7 +199,8 @@ func refuseOffsets(t *wire.ListOffsetsRequestTopics, code kafka.ErrorCode) wire.
 func (t *Table) code(err error, doing, topic string, partition int32) kafka.ErrorCode {
 	code := kafka.CodeOf(err)
 	if code == kafka.UnknownServerError {
-		t.complain("a request failed", "doing", doing, "topic", topic, "partition", partition, "err", err)
+		t.complain("a request failed for a partition, and the client gets an error; look for earlier errors about this partition or its "+
+			"log directory", "doing", doing, "topic", topic, "partition", partition, "err", err)
 	}
 	return code
 }

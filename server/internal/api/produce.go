@@ -357,7 +357,8 @@ func (c *produceCall) answer() {
 func (c *produceCall) refuse(result *wire.ProduceResult, e *replica.AppendEntry, leaders []int32) []int32 {
 	result.Err = kafka.CodeOf(e.Err)
 	if result.Err == kafka.UnknownServerError {
-		c.t.complain("a produce request failed", "topic", e.Topic, "partition", e.Partition, "err", e.Err)
+		c.t.complain("a produce request failed for a partition, and the client gets an error; look for earlier errors about this "+
+			"partition or its log directory", "topic", e.Topic, "partition", e.Partition, "err", e.Err)
 	}
 	if result.Err == kafka.KafkaStorageError && c.r.Header.Version < 3 { // these clients do not know that it is retriable
 		result.Err = kafka.NotLeaderOrFollower

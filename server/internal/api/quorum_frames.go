@@ -12,7 +12,9 @@ func quorumFrames(c *call, request *wire.QuorumFramesRequest) wire.Message {
 	switch {
 	case !c.allowed(OpClusterAction, ResCluster, clusterName):
 		response.ErrorCode = kafka.ClusterAuthorizationFailed
-		c.t.complain("messages of another voter are refused: it has no right to ClusterAction on the cluster", "from", c.Conn.Remote, "its node", request.FromNode, "its principal", c.Conn.Principal)
+		c.t.complain("messages of another voter are refused, because its principal lacks ClusterAction on the cluster, so it cannot "+
+			"take part in the metadata quorum; add the principal to super.users",
+			"from", c.Conn.Remote, "its node", request.FromNode, "its principal", c.Conn.Principal)
 		return response
 	case request.ClusterID != c.t.o.ClusterID:
 		response.ErrorCode = kafka.InconsistentClusterID
@@ -25,13 +27,15 @@ func quorumFrames(c *call, request *wire.QuorumFramesRequest) wire.Message {
 		messages, err := quorum.ParseFrames(request)
 		if err != nil {
 			response.ErrorCode = kafka.InvalidRequest
-			c.t.complain("messages of another voter cannot be read", "from", c.Conn.Remote, "err", err)
+			c.t.complain("messages of another voter cannot be decoded, so these Raft messages are dropped; check that both controllers "+
+				"run compatible versions", "from", c.Conn.Remote, "err", err)
 			return response
 		}
 		c.t.o.Quorum.Receive(quorum.SenderOf(request), messages)
 		return response
 	}
-	c.t.complain("a voter of another quorum takes this node for one of its own: see controller.quorum.voters and the cluster id of its directories",
+	c.t.complain("rejected Raft messages that are addressed to another cluster id or node id; check the sender's "+
+		"controller.quorum.voters and the cluster id in its meta.properties",
 		"from", c.Conn.Remote, "its node", request.FromNode, "its cluster", request.ClusterID, "looks for node", request.ToNode)
 	return response
 }

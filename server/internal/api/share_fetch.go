@@ -314,7 +314,8 @@ func (c *shareFetch) addResult(p *sharepartition.FetchPartition) {
 	case kafka.GroupIDNotFound, kafka.CoordinatorNotAvailable: // Java's consumer throws IllegalStateException on these
 		to.Err = kafka.UnknownServerError
 	case kafka.UnknownServerError:
-		c.t.complain("a share fetch failed", "group", *c.in.GroupID, "topic", p.TopicID, "partition", p.Partition, "err", p.Err)
+		c.t.complain("a share fetch failed for a partition, and the client gets an error; look for earlier errors about this partition "+
+			"or its log directory", "group", *c.in.GroupID, "topic", p.TopicID, "partition", p.Partition, "err", p.Err)
 	}
 }
 

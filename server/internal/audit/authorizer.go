@@ -41,8 +41,8 @@ func NewAuthorizer(static map[string]string, log *slog.Logger) (*Authorizer, err
 		return nil, fmt.Errorf("%s is true, which needs an audit topic: set %s", auth.LearningKey, auth.AuditKey)
 	}
 	if a.learning {
-		log.Warn("everything is allowed, to learn what clients do: ACLs are not enforced until you unset authorizer.learning",
-			"setting", auth.LearningKey)
+		log.Warn("everything is allowed, to learn what clients do (authorizer.learning): requests are audited, but ACLs are not "+
+			"enforced until you unset that setting", "setting", auth.LearningKey)
 	}
 	a.rules.Store(auth.Unloaded(settings))
 	return a, nil

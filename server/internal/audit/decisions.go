@@ -117,7 +117,8 @@ func (n *notes) logUnwritten(log *slog.Logger) {
 		}
 	}
 	if missing > 0 {
-		log.Warn("the audit log lacks authorization decisions made during shutdown", "topic", n.topic, "missing", missing)
+		log.Warn("the audit log lacks authorization decisions made during shutdown, because the audit topic did not accept them in "+
+			"time; no action can recover them", "topic", n.topic, "missing", missing)
 	}
 }
 

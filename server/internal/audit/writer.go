@@ -68,9 +68,11 @@ func (w *Writer) drain(now time.Time, all bool, write func(batch []byte) error) 
 	settle := func(batch []byte, records int) bool {
 		err := write(batch)
 		if code, is := errors.AsType[kafka.ErrorCode](err); is && !code.Retriable() {
-			w.Log.Error("cannot write authorization decisions to the audit log", "topic", notes.topic, "decisions", records, "err", err)
+			w.Log.Error("cannot write authorization decisions to the audit log, so they are lost; check the configuration of the audit "+
+				"topic", "topic", notes.topic, "decisions", records, "err", err)
 		} else if err != nil {
-			w.Log.Warn("the audit topic is unavailable; will retry", "topic", notes.topic, "err", err)
+			w.Log.Warn("the audit topic is unavailable, so authorization decisions are buffered; will retry. Check that its partitions "+
+				"have leaders and enough in-sync replicas", "topic", notes.topic, "err", err)
 			return false
 		}
 		return true
@@ -78,7 +80,8 @@ func (w *Writer) drain(now time.Time, all bool, write func(batch []byte) error) 
 	due, dropped := notes.due(now, all)
 	defer notes.putBack(due)
 	if dropped > 0 {
-		w.Log.Warn("authorization decisions were dropped from the audit log, because its buffer is full", "missing", dropped)
+		w.Log.Warn("authorization decisions were dropped from the audit log, because its buffer is full; check that the audit topic is "+
+			"available", "missing", dropped)
 	}
 	for changes := notes.takeChanges(); len(changes) > 0; {
 		batch, taken := batchOfChanges(changes)

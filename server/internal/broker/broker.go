@@ -228,9 +228,10 @@ func (b *Broker) answered(response wire.Message, err error) {
 	b.mu.Unlock()
 
 	if err == nil {
-		b.unanswered.End(b.log, "the controller answers again")
+		b.unanswered.End(b.log, "heartbeats reach the active controller again")
 	} else if before != Gone {
-		b.unanswered.Fail(b.log, streak.Patience, "the controller does not answer; retrying", "state", state, "err", err)
+		b.unanswered.Fail(b.log, streak.Patience, "the controller does not answer; retrying this broker's registration or heartbeat. "+
+			"Check that a majority of the controllers is running and reachable", "state", state, "err", err)
 	}
 	if registered {
 		b.replicas.SetBrokerEpoch(epoch)
@@ -243,7 +244,8 @@ func (b *Broker) answered(response wire.Message, err error) {
 	case failure != nil:
 		b.o.Failed(failure)
 	case before == Running && (state == Recovering || state == Starting):
-		b.log.Warn("fenced by the controller: this broker leads no partitions until its heartbeats succeed again", "epoch", epoch)
+		b.log.Warn("fenced by the controller: this broker leads no partitions until its heartbeats succeed again; check its network to "+
+			"the active controller", "epoch", epoch)
 	}
 }
 

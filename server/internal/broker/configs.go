@@ -103,7 +103,7 @@ func (c *Configs) value(topic, key string, layers []config.Layer) string {
 		if err == nil {
 			return value
 		}
-		c.Log.Error("ignoring an invalid topic setting", "topic", topic, "setting", key, "err", err)
+		c.Log.Error("ignoring an invalid topic setting; correct it with kafka-configs", "topic", topic, "setting", key, "err", err)
 		if kept, deletes := keeping[key]; deletes {
 			return kept
 		}

@@ -63,8 +63,8 @@ func (b *Broker) sendAssignments(ctx context.Context) {
 			}
 		}
 		if err != nil {
-			failures.Fail(b.log, streak.Patience, "reporting the directories of replicas to the controller keeps failing; retrying",
-				"replicas", len(sent), "err", err)
+			failures.Fail(b.log, streak.Patience, "reporting the directories of replicas to the controller keeps failing; retrying. "+
+				"Check that the active controller is reachable", "replicas", len(sent), "err", err)
 			backoff = min(max(2*backoff, backoffMin), backoffMax)
 			timer := time.NewTimer(backoff)
 			select {
@@ -76,7 +76,7 @@ func (b *Broker) sendAssignments(ctx context.Context) {
 			continue
 		}
 		backoff = 0
-		failures.End(b.log, "the controller has taken the directories of replicas")
+		failures.End(b.log, "the controller has accepted this broker's assignment of replicas to log directories (AssignReplicasToDirs)")
 		// A partition that the controller refused has been deleted or taken away: nothing is left to tell.
 		b.mu.Lock()
 		for at, dir := range sent {
@@ -136,8 +136,8 @@ func (b *Broker) DirFailed(dir replica.Dir, remaining int, cause error) {
 func (b *Broker) SyncStalled(dir replica.Dir, stalled time.Duration) {
 	switch {
 	case !b.othersServe():
-		b.log.Error("no other broker can take over the partitions of a stalled disk; this broker keeps serving reads, and writes wait",
-			"dir", dir.Path, "hanging", stalled)
+		b.log.Error("no other broker can take over the partitions of a log directory whose fsync is stalled; reads continue, and writes "+
+			"wait. Check the disk", "dir", dir.Path, "hanging", stalled)
 	case dir.ID == b.o.MetadataDir:
 		b.log.Error("resigning all partition leaderships, because fsync is stalled; check the disk", "dir", dir.Path, "hanging", stalled)
 	default:

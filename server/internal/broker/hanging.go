@@ -110,8 +110,8 @@ func (h *Hanging) Look(now time.Time) {
 		key := keyOf(t)
 		if !open[key].logged {
 			open[key] = sighting{since: open[key].since, logged: true}
-			h.Log.Warn("a transaction hangs, and consumers with read_committed cannot read past it; "+
-				"if `millrace txn list --hanging` shows it, `millrace txn abort` ends it",
+			h.Log.Warn("a transaction hangs, and blocks read_committed consumers at this offset; confirm it with `millrace txn list "+
+				"--hanging`, and abort it with `millrace txn abort`",
 				"partition", t.Partition, "offset", t.FirstOffset, "producer", t.ProducerID, "epoch", t.Epoch, "last write", t.Last)
 		}
 	}

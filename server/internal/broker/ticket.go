@@ -73,7 +73,7 @@ func (f *forwarded) attempt(ctx context.Context) (wire.Message, int64, error) {
 }
 
 // errReplaced carries REQUEST_TIMED_OUT because an earlier attempt may have been carried out.
-var errReplaced = kafka.RequestTimedOut.Errorf("the request was delayed, and what it names has been changed or created since")
+var errReplaced = kafka.RequestTimedOut.Errorf("the request was delayed, and its resource has been changed or created since it was sent")
 
 func (f *forwarded) fetchTicket(ctx context.Context) (*controller.Ticket, error) {
 	request := &wire.TicketRequest{}

@@ -167,7 +167,8 @@ func (l *Log) appendFollower(records []byte, w writer, hold bool, now time.Time)
 			return info, kafka.CorruptMessage.Errorf("a batch for %s from its leader: %v", l.tp, err)
 		}
 		if b.BaseOffset < next {
-			return info, fmt.Errorf("%w: the leader of %s sent offset %d behind %d", ErrUnexpectedOffset, l.tp, b.BaseOffset, next-1)
+			return info, fmt.Errorf("%w: the leader of %s sent offset %d, but the log already has offset %d",
+				ErrUnexpectedOffset, l.tp, b.BaseOffset, next-1)
 		}
 		if info.FirstOffset < 0 {
 			info.FirstOffset = b.BaseOffset

@@ -130,7 +130,7 @@ func (l *Log) swapIn(c *contents, base int64) error {
 	if err := l.fs().Rename(l.path(name+segment.SwapSuffix), l.path(name)); err != nil {
 		return err
 	}
-	l.logger.Info("compaction that was interrupted is complete now", "partition", l.tp, "segment", base)
+	l.logger.Info("log recovery has completed an interrupted compaction of a segment", "partition", l.tp, "segment", base)
 	return nil
 }
 

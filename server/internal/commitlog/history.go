@@ -34,8 +34,7 @@ func (l *Log) checkProducer(h *hot, b *record.Header, m endMarker, a *AppendOpti
 		err := l.recallBatches(h, p, window)
 		if segment.IsBad(err) { // a read of the log reports the damage
 			l.logger.Warn("the batches before a producer snapshot cannot be read; retries of those batches fail with "+
-				"OUT_OF_ORDER_SEQUENCE_NUMBER",
-				"partition", l.tp, "producer", p.id, "err", err)
+				"OUT_OF_ORDER_SEQUENCE_NUMBER; check the log with `millrace log check`", "partition", l.tp, "producer", p.id, "err", err)
 			break
 		}
 		if err != nil {

@@ -40,7 +40,7 @@ func (o *ordering) step(b *segment.Batch, ch *chain) *Damage {
 		return nil
 	}
 	o.open = &Damage{Partition: o.log.tp, From: ch.next, To: -1, File: o.seg.Log.Path(), Position: b.Position, misnumbered: true,
-		Cause: fmt.Errorf("base offset %d where %d must follow", b.BaseOffset, ch.next)}
+		Cause: fmt.Errorf("a batch has the base offset %d, but %d was expected", b.BaseOffset, ch.next)}
 	if previous.seg != nil && previous.from < b.BaseOffset && b.BaseOffset < ch.next { // either of the two may be wrong
 		o.open.From, o.open.Position, ch.next = previous.from, previous.position, previous.from
 	}

@@ -460,7 +460,7 @@ func (sc *scan) take(i int) error {
 	if err == nil && usable || err != nil && !errors.Is(err, segment.ErrIndexCorrupt) {
 		return ioError(err)
 	}
-	sc.log.logger.Info("the index of a segment is missing or not usable and is rebuilt", "partition", sc.log.tp, "segment", seg.Base)
+	sc.log.logger.Info("rebuilding the missing or invalid index of a segment", "partition", sc.log.tp, "segment", seg.Base)
 	if !sc.indexes[seg.Base] {
 		sc.h.lostIndexes = append(sc.h.lostIndexes, seg)
 	}
@@ -591,7 +591,8 @@ func (sc *scan) cut(i int, r segment.Recovery) error {
 	}
 	if j := sc.jump; j != nil && j.seg == seg && j.next == r.Next && sc.misled(j, i, &r) {
 		if j.from < sc.floor {
-			return sc.damage(j.from, sc.floor, seg, j.position, fmt.Errorf("base offset %d where %d must follow", j.base, j.from))
+			return sc.damage(j.from, sc.floor, seg, j.position, fmt.Errorf("a batch has the base offset %d, but %d was expected",
+				j.base, j.from))
 		}
 		if sc.doubt != nil && sc.doubt.from >= j.from {
 			sc.doubt = nil
@@ -603,7 +604,8 @@ func (sc *scan) cut(i int, r segment.Recovery) error {
 			return err
 		}
 	}
-	l.logger.Warn("log recovery truncated incomplete writes at the end of a log", "partition", l.tp, "offset", r.Next,
+	l.logger.Warn("log recovery truncated incomplete writes at the end of a log, as is expected after a crash or a power loss; no "+
+		"action is needed", "partition", l.tp, "offset", r.Next,
 		"file", seg.Log.Path(), "position", r.Size, "bytes", r.FileSize-r.Size, "segments_behind", len(sc.segs)-1-i, "why", r.Bad)
 	for j := len(sc.segs) - 1; j > i; j-- {
 		if err := sc.segs[j].Remove(); err != nil {
@@ -758,7 +760,8 @@ func (l *Log) Judge() error {
 	if compacted {
 		return nil
 	}
-	l.logger.Warn("log recovery truncated incomplete writes at the end of a log", "partition", l.tp, "offset", d.from,
+	l.logger.Warn("log recovery truncated incomplete writes at the end of a log, as is expected after a crash or a power loss; no "+
+		"action is needed", "partition", l.tp, "offset", d.from,
 		"file", d.seg.Log.Path(), "position", d.position, "why", d.cause)
 	return l.TruncateTo(d.from)
 }

@@ -179,8 +179,8 @@ func (l *Log) loadProducers(h *hot, snapshots []int64, s scope, now time.Time) e
 	}
 	switch err := l.replay(h, from, end, believed); {
 	case s.clean && !known && segment.IsBad(err): // the rest of the log is served, and a reader or the scrubber reports the batch
-		l.logger.Warn("a log has no producer snapshot, and some batches are unreadable, so its producer state may be incomplete",
-			"partition", l.tp, "err", err)
+		l.logger.Warn("a log has no producer snapshot, and some batches are unreadable, so its producer state may be incomplete and "+
+			"retried batches may be duplicated; check the log with `millrace log check`", "partition", l.tp, "err", err)
 	case err != nil:
 		return err
 	}

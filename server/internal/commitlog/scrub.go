@@ -170,7 +170,8 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			if l.Err() != nil {
 				return err
 			}
-			l.logger.Error("a transaction index cannot be checked or rebuilt", "partition", l.tp, "segment", seg.Base, "err", err)
+			l.logger.Error("a transaction index cannot be checked or rebuilt, so read_committed consumers may get wrong results; fix "+
+				"the cause, and run `millrace cluster verify`", "partition", l.tp, "segment", seg.Base, "err", err)
 		}
 	}
 	if _, ok := l.scrubView(generation); !ok {

@@ -214,7 +214,8 @@ func (a *txnAudit) rebuild() error {
 	if a.doubt != nil {
 		return a.doubt
 	}
-	l.logger.Warn("a transaction index contradicts its segment and is rebuilt; read_committed consumers may have got wrong records",
+	l.logger.Warn("a transaction index contradicts its segment and is rebuilt; read_committed consumers may have received aborted "+
+		"records or missed committed ones. Check the disk",
 		"partition", l.tp, "segment", a.seg.Base, "segment_end", a.end, "err", a.problem)
 	h.noteUnindexed(a.seg)
 	err = a.seg.Txns.Replace(a.right)

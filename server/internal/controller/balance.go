@@ -22,7 +22,8 @@ func (c *Controller) balance(l *leadership, now time.Time) {
 		l.balanceAt = now.Add(time.Second)
 	}
 	if asked > 0 {
-		c.log.Info("preferred leader election: asked leaders to hand their partitions over", "partitions", asked)
+		c.log.Info("preferred leader election: asked the current leaders to transfer their partitions to the preferred replicas",
+			"partitions", asked)
 	}
 	if len(records) == 0 {
 		return
@@ -41,8 +42,8 @@ func (v *view) preferredLeaders(most int) (records []record, asked int) {
 	misfits, reason := 0, ""
 	defer func() {
 		if misfits > 0 {
-			v.log.Warn("preferred elections are skipped because the settings of the brokers differ; "+
-				"correct them, or run kafka-leader-election", "partitions", misfits, "example", reason)
+			v.log.Warn("preferred elections are skipped, because the configuration of the preferred replicas' brokers differs from that "+
+				"of the current leaders; align it, or run kafka-leader-election", "partitions", misfits, "example", reason)
 		}
 	}()
 	for t := range v.image.Topics() {

@@ -34,7 +34,8 @@ const (
 // of the class; otherwise not. A directory from an earlier moment keeps no seat (restored.go).
 func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) (change, error) {
 	fail := func(err error) (change, error) {
-		v.log.Warn("the controller rejected a broker registration", "broker", r.BrokerID, "reason", err)
+		v.log.Warn("the controller rejected a broker registration; the broker cannot join until its configuration is corrected or its "+
+			"previous process has stopped", "broker", r.BrokerID, "reason", err)
 		return respond(&wire.BrokerRegistrationResponse{ErrorCode: kafka.CodeOf(err), BrokerEpoch: -1})
 	}
 	if r.ClusterID != v.clusterID {

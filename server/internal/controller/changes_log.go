@@ -75,7 +75,7 @@ func (c *Controller) logChanges(reason string, before *metadata.Image, batch []r
 		}
 	}
 	for change, partitions := range leaders.All() {
-		c.log.Info("changed the leader", "from", change.from, "to", change.to, "reason", reason, partitions)
+		c.log.Info("changed the leader of partitions", "from", change.from, "to", change.to, "reason", reason, partitions)
 	}
 	for id, partitions := range removals.All() {
 		c.log.Info("removed a broker from the ISR", "broker", id, "reason", reason, partitions)

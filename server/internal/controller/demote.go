@@ -54,7 +54,7 @@ func (c *Controller) demote(l *leadership, now time.Time) {
 		switch is, was := Demoted(v.image, b.ID), slices.Contains(before, b.ID); {
 		case is:
 			if !was {
-				c.log.Info("a broker is demoted, and hands its leaderships over", "broker", b.ID)
+				c.log.Info("moving the partition leaderships off a broker that an operator has demoted", "broker", b.ID)
 			}
 			d.brokers = append(d.brokers, b.ID)
 			elected, asked := v.takeLeaderships(b.ID)

@@ -116,7 +116,7 @@ func TestTheLogSummarizesAFailover(t *testing.T) {
 	const reason = ` reason="broker 1 reports a hung disk"`
 	for _, want := range []string{
 		`"fenced a broker" broker=1` + reason,
-		`"changed the leader" from=1 to=2` + reason + " partitions=8",
+		`"changed the leader of partitions" from=1 to=2` + reason + " partitions=8",
 		`"removed a broker from the ISR" broker=1` + reason + " partitions=8",
 	} {
 		if strings.Count(log.String(), want) != 1 {

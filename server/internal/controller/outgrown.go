@@ -31,7 +31,8 @@ func (v *view) raiseEpochs(r *wire.BrokerHeartbeatRequest) (records []record) {
 		}
 	}
 	if len(records) > 0 {
-		v.log.Warn("logs have later leader epochs than the metadata, which was rolled back; raising the leader epochs",
+		v.log.Warn("a broker's logs have later leader epochs than the metadata, as after a restore of the controllers from a backup; "+
+			"raising the leader epochs of these partitions. Check that recent topic and ACL changes still exist",
 			"broker", r.BrokerID, "partitions", len(records))
 	}
 	return records

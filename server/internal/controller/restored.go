@@ -125,15 +125,15 @@ func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequ
 		return nil
 	}
 	if r.PreviousBrokerEpoch == replication.UnvouchedEpoch {
-		v.log.Warn("a broker may have lost records: it has started without its metadata, or after an unclean shutdown with "+
-			"unclean.shutdown.trust.enable=false. Its replicas leave the ISR and the ELR. A partition without another such replica "+
-			"waits for all its brokers, and elects the longest log", "broker", r.BrokerID)
+		v.log.Warn("a broker may have lost records: it has started without its metadata log, or after an unclean shutdown with "+
+			"unclean.shutdown.trust.enable=false. Its replicas leave the ISR and the eligible leader replicas (ELR). If that leaves a "+
+			"partition without either, start all its brokers, so that the longest log can be elected", "broker", r.BrokerID)
 		return r.LogDirs
 	}
 	warn := func(evidence ...any) {
-		v.log.Warn("a broker has started on an older copy of a log directory; its replicas leave the ISR and the ELR. "+
-			"A partition without another such replica waits for all its brokers, and elects the longest log",
-			append([]any{"broker", r.BrokerID}, evidence...)...)
+		v.log.Warn("a broker has started on an older copy of a log directory, such as a disk snapshot; its replicas leave the ISR and "+
+			"the eligible leader replicas (ELR). If that leaves a partition without either, start all its brokers, so that the longest "+
+			"log can be elected", append([]any{"broker", r.BrokerID}, evidence...)...)
 	}
 	if 0 <= r.PreviousBrokerEpoch && r.PreviousBrokerEpoch < old.Epoch {
 		warn("stopped_in_epoch", r.PreviousBrokerEpoch, "last_epoch", old.Epoch)
@@ -227,9 +227,8 @@ func (v *view) electLongest(r *wire.BrokerHeartbeatRequest, response *wire.Broke
 		}
 	}
 	if len(records) > 0 {
-		v.log.Warn("elected the longest logs in an unclean recovery, because the ISR and the ELR were empty; records that only a "+
-			"replaced disk had are lost",
-			"partitions", len(records))
+		v.log.Warn("elected the longest logs in an unclean recovery, because these partitions had neither in-sync nor eligible leader "+
+			"replicas; records that only a replaced disk had are lost", "partitions", len(records))
 	}
 	return records
 }
@@ -251,8 +250,8 @@ func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) 
 		records = append(records, changed)
 	}
 	if len(records) > 0 {
-		v.log.Warn("replacing partition leaders that lack records which an eligible follower has",
-			"follower", r.BrokerID, "partitions", len(records))
+		v.log.Warn("replacing partition leaders that lack records which an eligible follower has, as after a leader's disk was rolled "+
+			"back; that follower becomes the leader, and no action is needed", "follower", r.BrokerID, "partitions", len(records))
 	}
 	return records
 }

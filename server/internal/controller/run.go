@@ -222,7 +222,8 @@ func (c *Controller) Tick(now time.Time) time.Time {
 			if c.lead != l || l.broken {
 				return c.idle(now)
 			}
-			c.log.Warn("a broker could not be fenced; retrying", "broker", stale, "in", fenceRetry, "err", err)
+			c.log.Warn("a broker could not be fenced; retrying. Check that a majority of the controllers is running",
+				"broker", stale, "in", fenceRetry, "err", err)
 			l.wakeAt = now.Add(fenceRetry)
 			return l.wakeAt
 		}
@@ -349,7 +350,8 @@ func (c *Controller) begin() {
 	}
 	if len(records) > 0 {
 		if err := c.propose("the leader is fenced", records, nil); err != nil {
-			c.log.Warn("the new active controller could not write its activation records; will retry", "err", err)
+			c.log.Warn("the new active controller could not write its activation records to the metadata log; will retry. Check that a "+
+				"majority of the controllers is running", "err", err)
 			if c.lead != nil && !c.lead.broken { // else settle or abandon has it begin anew
 				c.lead, c.due = nil, true
 			}
@@ -529,7 +531,8 @@ func (c *Controller) propose(reason string, records []record, wait chan error) e
 			return c.proposalError(err)
 		}
 		if want := l.next + int64(n) - 1; offset != want {
-			c.log.Error("the controller's metadata records were appended at unexpected offsets", "offset", offset, "expected", want)
+			c.log.Error("the controller's metadata records were appended at unexpected offsets; report this as a bug",
+				"offset", offset, "expected", want)
 		}
 		l.next = offset + 1
 		l.image = delta.Apply(offset, l.epoch, c.clock().UnixMilli())
@@ -588,7 +591,8 @@ func (c *Controller) abandon(l *leadership, err error) {
 		return
 	}
 	l.broken = true
-	c.log.Warn("a write to the metadata log failed; the controller reverts to the last committed state", "err", err)
+	c.log.Warn("a write to the metadata log failed; the controller reverts to the last committed state. If this repeats, check the "+
+		"controllers' disks and network", "err", err)
 	for _, p := range l.parked {
 		p.done <- c.proposalError(err)
 	}

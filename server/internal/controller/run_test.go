@@ -471,7 +471,7 @@ func TestARestartOfTheWholeClusterWarnsOfNothing(t *testing.T) {
 	}
 	k.c.Refused(2) // no new process of it came
 	k.c.Tick(k.now)
-	if !strings.Contains(k.warned.String(), "refuses connections\" broker=2") {
+	if !strings.Contains(k.warned.String(), "process is running\" broker=2") {
 		t.Errorf("nothing is said of the end of broker 2:\n%s", &k.warned)
 	}
 }

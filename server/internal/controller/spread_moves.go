@@ -30,7 +30,7 @@ func (c *Controller) carryOut(r *round, now time.Time) *balance.Decision {
 		return made
 	}
 	if err := c.propose("a move of the balancer", records, nil); err != nil {
-		c.log.Warn("the balancer could not begin its moves; retrying later", "err", err)
+		c.log.Warn("the balancer could not begin its moves (replica reassignments); will retry. See `millrace cluster balance`", "err", err)
 		return nil
 	}
 	return made

@@ -37,7 +37,8 @@ func (r *round) holdUnreached(reach func(broker int32) error, self int32) {
 		if b := &r.brokers[i]; err != nil {
 			delete(reached, b.ID)
 			b.State = balance.Hold
-			r.unreached = fmt.Sprintf("broker %d is not filled, because the controller cannot reach it at its advertised.listeners: %v", b.ID, err)
+			r.unreached = fmt.Sprintf("broker %d is not filled, because the controller cannot reach it: the balancer moves no replicas "+
+				"to it until its advertised.listeners can be reached: %v", b.ID, err)
 		}
 	}
 }

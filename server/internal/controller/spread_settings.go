@@ -111,8 +111,8 @@ func (v *view) initialMode() []record {
 	file, inFile := v.static[BalanceModeKey]
 	if _, stored := v.image.Config(kafka.ResourceBroker, "")[BalanceModeKey]; stored {
 		if inFile && strings.TrimSpace(file) != mode.String() {
-			v.log.Warn("the cluster's own "+BalanceModeKey+" overrides the one in this node's file; `millrace cluster balance --mode` changes it",
-				"cluster", mode.String(), "file", file)
+			v.log.Warn("the dynamic cluster-wide "+BalanceModeKey+" overrides the one in this node's file (server.properties); "+
+				"change it with `millrace cluster balance --mode`", "cluster", mode.String(), "file", file)
 		}
 		return nil
 	}

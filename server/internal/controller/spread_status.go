@@ -234,7 +234,8 @@ func (c *Controller) tellOutcome(r *round) {
 	for _, move := range o.arrived {
 		c.moved.replicas.Add(int64(len(move.Adding)))
 		c.moved.bytes.Add(move.Bytes)
-		c.log.Info("moved a replica", "partition", r.partitionOf(move.At), "from", move.Removing, "to", move.Adding, "bytes", move.Bytes)
+		c.log.Info("the balancer has completed a replica reassignment",
+			"partition", r.partitionOf(move.At), "from", move.Removing, "to", move.Adding, "bytes", move.Bytes)
 	}
 	if o.blocked > 0 && (r.before == nil || r.before.blockedFor.Reason != o.blockedFor.Reason) {
 		c.log.Info("some reassignments of the balancer are blocked; `millrace cluster balance` lists them",
@@ -248,20 +249,23 @@ func (c *Controller) tellMoves(r *round, made *balance.Decision) {
 	for _, move := range made.Moves {
 		switch move.Kind {
 		case balance.Reassign:
-			c.log.Info("moving a replica", "partition", r.partitionOf(move.At), "from", move.Removing, "to", move.Adding, "bytes", move.Bytes,
+			c.log.Info("the balancer has started a replica reassignment",
+				"partition", r.partitionOf(move.At), "from", move.Removing, "to", move.Adding, "bytes", move.Bytes,
 				"why", move.Why.String())
 		case balance.Cancel:
-			c.log.Warn("the balancer is cancelling a replica reassignment", "partition", r.partitionOf(move.At), "why", move.Why.String())
+			c.log.Warn("the balancer is cancelling a replica reassignment; the replica stays on its current broker. See `millrace "+
+				"cluster balance`", "partition", r.partitionOf(move.At), "why", move.Why.String())
 		case balance.Lead:
 			leaders = append(leaders, move)
 		}
 	}
 	if len(leaders) > 0 {
 		c.moved.leaders.Add(int64(len(leaders)))
-		c.log.Info("moved leaders", "partitions", len(leaders), "first", r.partitionOf(leaders[0].At), "why", leaders[0].Why.String())
+		c.log.Info("the balancer has moved partition leaders",
+			"partitions", len(leaders), "first", r.partitionOf(leaders[0].At), "why", leaders[0].Why.String())
 	}
 	for _, id := range made.Filled {
-		c.log.Info("a new broker has its share of the replicas", "broker", id)
+		c.log.Info("the balancer has finished moving replicas to a new broker", "broker", id)
 	}
 }
 

@@ -74,13 +74,15 @@ func (c *Controller) logFencing(broker int32, s *session, now time.Time) {
 	case s.replaced || !s.heard && c.former == kafka.NoNode: // as after a stop of the whole cluster: nothing to warn of
 		c.log.Info("fencing a broker whose previous process has ended", "broker", broker)
 	case c.refused[broker]:
-		c.log.Warn("fencing a broker whose port refuses connections", "broker", broker)
+		c.log.Warn("fencing a broker whose port refuses connections; check whether its process is running", "broker", broker)
 	case silent >= c.sessionTimeout:
-		c.log.Warn("fencing a broker that was silent for too long: no heartbeat reached this controller", "broker", broker, "timeout", c.sessionTimeout)
+		c.log.Warn("fencing a broker that was silent for too long: no heartbeat reached this controller within the session timeout; "+
+			"check its process and its network", "broker", broker, "timeout", c.sessionTimeout)
 	case !s.heard && broker == c.former:
-		c.log.Warn("fencing a broker that stopped responding together with the controller on its node", "broker", broker)
+		c.log.Warn("fencing a broker that stopped responding together with the previous active controller, which ran on the same node; "+
+			"check that node", "broker", broker)
 	default:
-		c.log.Warn("fencing a broker that has sent no heartbeat since its connection closed",
+		c.log.Warn("fencing a broker that has sent no heartbeat since its connection closed; check its process and its network",
 			"broker", broker, "silent", silent.Round(time.Millisecond))
 	}
 }

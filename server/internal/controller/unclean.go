@@ -50,8 +50,8 @@ func (c *Controller) electUnclean(l *leadership, now time.Time) {
 			c.log.Warn("an unclean leader election failed; will retry", "err", err)
 			return
 		}
-		c.log.Warn("elected leaders uncleanly, because unclean.leader.election.enable is now true; records may be lost",
-			"partitions", len(records))
+		c.log.Warn("elected leaders uncleanly, from outside the ISR, because unclean.leader.election.enable was set to true; "+
+			"acknowledged records may be lost", "partitions", len(records))
 	}
 	l.reconfigured = nil
 }

@@ -48,19 +48,22 @@ func (s *shard[M]) load() {
 		return
 	case vfs.IsOutOfFiles(err):
 		if s.openPause == 0 {
-			s.runtime.o.Log.Warn("a coordinator has no file descriptor to load its partition, so its groups or transactions are "+
-				"unavailable; will retry. Raise ulimit -n",
+			s.runtime.o.Log.Warn("a coordinator has no file descriptor to load its partition of an internal topic, so its groups or "+
+				"transactions are unavailable; will retry. Raise ulimit -n",
 				"coordinator", s.runtime.o.Records, "partition", s.partition, "epoch", s.epoch, "err", err)
 		}
 		s.loadLater()
 		return
 	default:
-		s.runtime.o.Log.Error("a coordinator could not load its partition; its groups or transactions are not served here", "coordinator", s.runtime.o.Records, "partition", s.partition, "epoch", s.epoch, "err", err)
+		s.runtime.o.Log.Error("a coordinator could not load its partition of an internal topic, so its groups or transactions get "+
+			"NOT_COORDINATOR; check that log with `millrace log check`, or move the partition's leadership",
+			"coordinator", s.runtime.o.Records, "partition", s.partition, "epoch", s.epoch, "err", err)
 		s.stop(kafka.NotCoordinator.Errorf("the coordinator could not load partition %d: %v", s.partition, err))
 		return
 	}
 	if records > 0 {
-		s.runtime.o.Log.Info("loaded a coordinator's partition", "coordinator", s.runtime.o.Records, "partition", s.partition, "epoch", s.epoch, "records", records, "took", s.runtime.o.Now().Sub(begun))
+		s.runtime.o.Log.Info("a coordinator has loaded its partition of an internal topic",
+			"coordinator", s.runtime.o.Records, "partition", s.partition, "epoch", s.epoch, "records", records, "took", s.runtime.o.Now().Sub(begun))
 	}
 }
 
@@ -190,7 +193,8 @@ func (s *shard[M]) replayBatch(b record.Batch, d *record.Decompressor, reader *w
 // a newer version wrote them, and a newer version will read them.
 func (s *shard[M]) replayStored(r record.Record, producer Producer, reader *wire.CoordinatorReader) error {
 	if r.Key == nil {
-		s.runtime.o.Log.Warn("skipping a record without a key in a coordinator's partition", "partition", s.partition, "offset", r.Offset)
+		s.runtime.o.Log.Warn("skipping a record without a key in a coordinator's partition of an internal topic; check that no client "+
+			"produces to that topic", "partition", s.partition, "offset", r.Offset)
 		return nil
 	}
 	decoded := Record{Headers: r.Headers}
@@ -200,8 +204,8 @@ func (s *shard[M]) replayStored(r record.Record, producer Producer, reader *wire
 		if !errors.As(err, &unknown) {
 			return err
 		}
-		s.runtime.o.Log.Warn("skipping a record of an unknown type in a coordinator's partition; a newer version may have written it",
-			"partition", s.partition, "offset", r.Offset, "type", unknown.Type)
+		s.runtime.o.Log.Warn("skipping a record of an unknown type in a coordinator's partition of an internal topic; a newer version "+
+			"may have written it", "partition", s.partition, "offset", r.Offset, "type", unknown.Type)
 		return nil
 	}
 	if r.Value != nil {

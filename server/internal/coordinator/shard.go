@@ -100,7 +100,8 @@ func (s *shard[M]) checkFlights() {
 func (s *shard[M]) guard(f func()) (whole bool) {
 	defer func() {
 		if p := recover(); p != nil {
-			s.runtime.o.Log.Error("a coordinator panicked; its partition is loaded again", "partition", s.partition, "panic", p, "stack", string(debug.Stack()))
+			s.runtime.o.Log.Error("a coordinator panicked; its partition is loaded again from the internal topic. Report this as a bug",
+				"partition", s.partition, "panic", p, "stack", string(debug.Stack()))
 			s.stop(kafka.NotCoordinator.Errorf("partition %d is being loaded again", s.partition))
 			s.after = append(s.after, func() { s.runtime.replace(s) })
 		}

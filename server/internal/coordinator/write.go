@@ -298,8 +298,8 @@ func (s *shard[M]) append(bytes []byte, start int64, then []func(error)) error {
 	s.after = append(s.after, s.flights.began(f, err)...)
 	if err == nil && base != start {
 		// The log has another writer, so the offsets that were replayed are wrong. The log is read again.
-		s.runtime.o.Log.Error("a coordinator's batch was appended at an unexpected offset; reloading its partition",
-			"partition", s.partition, "offset", base, "expected", start)
+		s.runtime.o.Log.Error("a coordinator's batch was appended at an unexpected offset of its internal topic, so it reloads the "+
+			"partition; check that no client produces to that topic", "partition", s.partition, "offset", base, "expected", start)
 		s.stop(kafka.NotCoordinator.Errorf("partition %d is being loaded again", s.partition))
 		s.after = append(s.after, func() { s.runtime.replace(s) })
 	}

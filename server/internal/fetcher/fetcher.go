@@ -366,7 +366,8 @@ func (f *fetcher) take(r fetchResult) {
 	if err != nil {
 		r.discard()
 		if f.pool.ctx.Err() == nil {
-			f.failures.Fail(f.pool.o.Log, streak.Patience, "fetching from a leader keeps failing; retrying", "leader", f.leader, "err", err)
+			f.failures.Fail(f.pool.o.Log, streak.Patience, "fetching from a leader keeps failing, so this broker's replicas fall "+
+				"behind; retrying. Check the leader, and the network to its inter-broker listener", "leader", f.leader, "err", err)
 		}
 		f.sessionEpoch = 0 // the next request still has the id, which closes that session
 		switch kafka.CodeOf(err) {
@@ -435,12 +436,12 @@ func (f *fetcher) noteRefusal(x *following, code kafka.ErrorCode) {
 	}
 	log, partition := f.pool.o.Log, kafka.TopicPartition{Topic: x.Topic, Partition: x.Key.Partition}
 	if code == kafka.None {
-		f.refusals.End(log, "a leader serves a partition again", "leader", f.leader, "partition", partition)
+		f.refusals.End(log, "this follower's fetches of a partition succeed again", "leader", f.leader, "partition", partition)
 		f.refused = nil
 		return
 	}
-	f.refusals.Fail(log, streak.Patience, "a leader keeps returning errors to this follower's fetches; retrying",
-		"leader", f.leader, "partition", partition, "err", code)
+	f.refusals.Fail(log, streak.Patience, "a leader keeps returning errors to this follower's fetches; retrying. Check the leader's log "+
+		"for errors about this partition", "leader", f.leader, "partition", partition, "err", code)
 }
 
 // awaitQuota waits for as long as the last response asked for (KIP-219).

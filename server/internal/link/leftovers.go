@@ -26,7 +26,8 @@ func (r *runner) deleteLeftovers(ctx context.Context, s *step, group string, atS
 		return
 	}
 	if _, err := r.m.o.Cluster.Commit(ctx, s.deletion(group, topics...)); err == nil {
-		r.log.Info("a standby deletes offsets that a group does not have at the source", "group", group, "topics", kafka.SomeOf(topics))
+		r.log.Info("a standby cluster link has deleted committed offsets that the consumer group does not have in the source cluster",
+			"group", group, "topics", kafka.SomeOf(topics))
 	}
 }
 

@@ -99,7 +99,7 @@ func (r *runner) publish(report *Report) {
 			r.log.Warn("a cluster link cannot synchronize with its source cluster; see `millrace link status`", "err", report.Trouble)
 		}
 	case before.Trouble != "":
-		r.log.Info("a link follows its source again")
+		r.log.Info("a cluster link synchronizes with its source cluster again")
 	}
 	noted := make(map[string]string)
 	for _, t := range before.Topics {
@@ -223,7 +223,7 @@ func (r *runner) changeTopics(ctx context.Context, plan topicsPlan) (changed boo
 			}
 			changed = true
 			clear(r.settled) // a copy that was replaced has lost its offsets
-			r.log.Info("a link has created or updated a copy", "topic", t.Name)
+			r.log.Info("a cluster link has created or updated a linked topic", "topic", t.Name)
 		}
 	}
 	return changed, nil

@@ -122,10 +122,10 @@ func (r *runner) copyRules(ctx context.Context, src *source, s *step, began *met
 			return fmt.Errorf("the controller runs a release without %s", linkproto.SyncKey)
 		}
 		for _, text := range outcome.Changed {
-			r.log.Info("a link has changed an ACL or a quota", "change", text)
+			r.log.Info("a cluster link has changed an ACL or a quota to match its source cluster", "change", text)
 		}
 		for _, text := range outcome.Refused {
-			r.log.Warn("a link cannot copy an ACL or a quota", "reason", text)
+			r.log.Warn("a link cannot copy an ACL or a quota from its source cluster; see `millrace link status`", "reason", text)
 		}
 		// A standby is offered the refused rules again, so they alone are no progress.
 		due = outcome.Remaining > 0 && (len(outcome.Changed) > 0 || len(outcome.Refused) == 0)

@@ -269,7 +269,8 @@ func (c *Conn) handle(r *Request) {
 	key, version := r.Header.Key, r.Header.Version // the request may be another's when the handler panics
 	defer func() {
 		if p := recover(); p != nil {
-			c.l.log.Error("a request ended in a panic; its connection is closed", "api", key, "version", version, "client", c.Remote, "panic", p, "stack", string(debug.Stack()))
+			c.l.log.Error("a request ended in a panic; its connection is closed. Report this as a bug",
+				"api", key, "version", version, "client", c.Remote, "panic", p, "stack", string(debug.Stack()))
 			err := fmt.Errorf("%s version %d ended in a panic: %v", key, version, p)
 			c.mu.Lock()
 			if slices.Contains(c.queue, r) && !r.done {

@@ -131,7 +131,8 @@ func (l *Listener) Serve(socket net.Listener) error {
 		default:
 			// Out of descriptors, most likely: others may close theirs.
 			pause = min(max(2*pause, 5*time.Millisecond), time.Second)
-			l.warn("a connection cannot be accepted", "err", err, "next try in", pause)
+			l.warn("a connection cannot be accepted on a listener; will retry. Check the limit of open files (ulimit -n)",
+				"err", err, "next try in", pause)
 			select {
 			case <-time.After(pause):
 			case <-l.ctx.Done():
@@ -159,7 +160,8 @@ func (l *Listener) accept(nc net.Conn) {
 		nc.Close()
 		if l.ctx.Err() == nil {
 			l.stats.refused.Add(1)
-			l.warn("a connection was refused", "client", ip, "reason", err)
+			l.warn("a connection was refused because of a connection limit; check the client for a connection leak, or raise the limit",
+				"client", ip, "reason", err)
 		}
 		return
 	}

@@ -130,7 +130,7 @@ func (q *Quotas) take(ctx context.Context, l *Listener, ip netip.Addr) error {
 		changed := q.changed
 		q.mu.Unlock()
 		if !told {
-			l.warn("connections have to wait, because a connection limit is reached", "limit", why)
+			l.warn("connections have to wait, because a connection limit is reached; close idle clients, or raise the limit", "limit", why)
 			told = true
 		}
 		var late <-chan time.Time

@@ -170,7 +170,8 @@ func (d *Dir) loadBases() error {
 	for line := range strings.Lines(string(text)) {
 		log, basis, ok := parseBasis(line)
 		if !ok {
-			d.log.Warn("ignoring a malformed line of a compaction checkpoint", "file", d.File(basisFile), "line", line)
+			d.log.Warn("ignoring a malformed line of a compaction checkpoint; no action is needed unless this repeats",
+				"file", d.File(basisFile), "line", line)
 			continue
 		}
 		d.bases.now[log] = &basis

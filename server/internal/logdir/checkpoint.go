@@ -405,7 +405,8 @@ func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64,
 func (d *Dir) notSaved(c *checkpoint, err error) {
 	if isFull(err) || vfs.IsOutOfFiles(err) {
 		if !c.warned.Swap(true) {
-			d.log.Warn("a checkpoint could not be written; the old one stays, and the write will be retried", "file", d.File(c.name), "err", err)
+			d.log.Warn("a checkpoint could not be written; the old one stays, and the write will be retried. Check the disk and its "+
+				"free space", "file", d.File(c.name), "err", err)
 		}
 		c.moved(d)
 		return

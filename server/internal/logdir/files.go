@@ -186,7 +186,8 @@ func (d *Dir) create(l *Log, subdirectory string, config commitlog.Config) (log 
 // notCreated logs the error. Unless the disk is full, it also fails the directory.
 func (l *Log) notCreated(err error) {
 	d := l.dir
-	d.log.Error("a replica could not be created and is offline", "partition", l.name, "dir", d.Path, "err", err)
+	d.log.Error("a replica could not be created and is offline; check the disk and the free space of its log directory",
+		"partition", l.name, "dir", d.Path, "err", err)
 	if !isFull(err) {
 		d.Fail(fmt.Errorf("create %s: %w", d.File(l.name.String()), err))
 	}

@@ -457,7 +457,7 @@ func (w *frameWriter) flush() error {
 // files change.
 func (j *journal) refused(h *half, items []syncItem, err error) error {
 	if !isFull(err) && !vfs.IsOutOfFiles(err) {
-		return fmt.Errorf("write the journal of small appends: %w", err)
+		return fmt.Errorf("write the write-ahead journal: %w", err)
 	}
 	for i := range items {
 		if it := &items[i]; it.journaled {

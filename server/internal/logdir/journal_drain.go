@@ -90,7 +90,7 @@ func (j *journal) free(h *half) {
 	case isFull(err):
 		j.dir.After(FullProbe, func() { j.free(h) })
 	default:
-		j.dir.Fail(fmt.Errorf("shorten the journal of small appends: %w", err))
+		j.dir.Fail(fmt.Errorf("truncate the write-ahead journal: %w", err))
 	}
 }
 

@@ -50,17 +50,17 @@ func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (r *replay, 
 		return nil, bad, err
 	}
 	if bad > 0 {
-		log.Warn("ignoring corrupt frames of the write-ahead journal; a log that is found to lack flushed records is reported as corrupt",
-			"dir", dir, "frames", bad)
+		log.Warn("ignoring corrupt frames of the write-ahead journal; a log that is found to lack flushed records is reported as "+
+			"corrupt. Check the disk", "dir", dir, "frames", bad)
 	}
 	r.log = log
 	written, err := r.apply()
 	if err != nil {
 		r.close()
-		return nil, bad, fmt.Errorf("write the journal of %s into the logs: %w", dir, err)
+		return nil, bad, fmt.Errorf("replay the write-ahead journal of %s: %w", dir, err)
 	}
 	if written > 0 {
-		log.Info("replayed the write-ahead journal: what the journal alone had is now in the segments",
+		log.Info("log recovery has replayed the write-ahead journal: what the journal alone had is now in the log segments",
 			"dir", dir, "bytes", written, "segments", len(r.files))
 	}
 	return r, bad, nil

@@ -47,7 +47,7 @@ func (w *wipe) step(j *journal) error {
 	}
 	if err := j.halves[other].shorten(0); err != nil {
 		if !isFull(err) {
-			j.dir.Fail(fmt.Errorf("empty the journal of small appends: %w", err))
+			j.dir.Fail(fmt.Errorf("empty the write-ahead journal: %w", err))
 		}
 		return err
 	}

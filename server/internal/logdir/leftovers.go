@@ -14,8 +14,8 @@ type partialCopy struct {
 	partition kafka.TopicPartition
 }
 
-const keptCopyWarning = "the log that was being moved to another log directory is gone or offline, and its partial copy was set aside; " +
-	"delete the directory when nothing in it is needed"
+const keptCopyWarning = "a replica was being moved between log directories, but its current log is missing or offline, so " +
+	"its partial copy was set aside as a stray log; delete the directory when nothing in it is needed"
 
 // SetAside ends a copy whose original has gone offline, and keeps it as a stray.
 func (c *Copy) SetAside() {

@@ -65,8 +65,8 @@ func (d *Dir) survey() (*noted, error) {
 	}
 	if bad > 0 {
 		d.damage.Add(int64(bad))
-		d.log.Warn("ignoring corrupt entries of the flushed-offset checkpoint; recovery may treat corruption in those logs as an "+
-			"incomplete write", "dir", d.Path, "entries", bad)
+		d.log.Warn("ignoring corrupt entries of the flushed-offset checkpoint, so log recovery may mistake corruption in those logs for "+
+			"an incomplete write; check the disk, and run `millrace cluster verify`", "dir", d.Path, "entries", bad)
 	}
 	if floor.torn > 0 {
 		d.log.Info("ignoring incomplete entries at the end of the flushed-offset checkpoint, which are expected after a power loss",
@@ -246,7 +246,8 @@ func (d *Dir) takeManifest() (entries []manifestEntry, err error) {
 	}
 	if d.clean {
 		if entries, err = readManifest(d.fs, d.Path, d.cleanEpoch); err != nil {
-			d.log.Info("no valid manifest; opening every log", "dir", d.Path, "why", err)
+			d.log.Info("the list of logs that a clean shutdown writes is missing or invalid, so this start opens every log and takes "+
+				"longer", "dir", d.Path, "why", err)
 			entries = nil
 		}
 	}
@@ -371,7 +372,8 @@ func (d *Dir) openLog(tp kafka.TopicPartition, n *noted) (*Log, error) {
 	}
 	if l.id = id; err != nil && !errors.Is(err, fs.ErrNotExist) && !d.tornMetadata(tp) {
 		l.unreadableID = true
-		d.log.Error("the topic id of a log cannot be read; its directory will be renamed as a stray log", "partition", tp, "err", err)
+		d.log.Error("the topic id of a log cannot be read from partition.metadata, so its directory will be renamed as a stray log; "+
+			"check the disk", "partition", tp, "err", err)
 	}
 	o := d.options(tp, id)
 	o.RecoveryPoint, o.PolicyUnknown = n.points[tp], true

@@ -196,7 +196,7 @@ func (l *Log) RetentionFailed(err error) {
 	case l.dir.isOfOneLog(err) && l.log.Err() != nil:
 		l.loseNow(err)
 	default:
-		l.dir.log.Warn("retention of a log failed; will retry", "partition", l.name, "err", err)
+		l.dir.log.Warn("retention of a log failed to delete old segments; will retry. Check the disk", "partition", l.name, "err", err)
 	}
 }
 

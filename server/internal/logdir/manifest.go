@@ -183,7 +183,8 @@ func (d *Dir) closeLogs(now time.Time) error {
 		return err
 	}
 	if n := d.countUnopened() + len(d.missing); n > 0 {
-		d.log.Warn("the stop does not count as clean, since there are logs that could not be opened", "dir", d.Path, "logs", n)
+		d.log.Warn("the stop does not count as clean, because some logs could not be opened; the next start runs log recovery. See "+
+			"the earlier errors about those logs", "dir", d.Path, "logs", n)
 		return nil
 	}
 	return d.WithReserve(func() error { return d.markClean(entries) })

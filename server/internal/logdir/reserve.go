@@ -249,7 +249,7 @@ func (d *Dir) WithReserve(f func() error) error {
 	r.declareFull(0, err)
 	if !r.given {
 		if giveErr := r.give(); giveErr == nil {
-			r.dir.log.Warn("a full log directory is using its reserved space; free some space", "dir", r.dir.Path)
+			r.dir.log.Warn("a full log directory is using its reserved space (log.reserve.bytes); free some space", "dir", r.dir.Path)
 		}
 		r.probeLater()
 	}

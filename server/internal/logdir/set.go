@@ -93,7 +93,8 @@ func (s Set) Load(ctx context.Context, report func(done, total int)) error {
 			if older.isNewer(newer) {
 				older, newer = newer, older
 			}
-			d.log.Warn("a partition has a log in two directories; the one with the newer records is used", "partition", tp, "kept", newer.dir.Path, "set_aside", older.dir.Path)
+			d.log.Warn("a partition has a log in two directories; the one with the newer records is used, and the other is renamed as a "+
+				"stray log, which you can delete", "partition", tp, "kept", newer.dir.Path, "set_aside", older.dir.Path)
 			older.setAside()
 		}
 	}
@@ -114,8 +115,8 @@ func (s Set) settleCopies() {
 			}
 			to := d.File(commitlog.StrayDirName(c.partition))
 			if err := d.fs.Rename(d.File(c.name), to); err != nil {
-				d.log.Warn("the incomplete future log of a replica could not be renamed; the next start tries again",
-					"dir", d.File(c.name), "err", err)
+				d.log.Warn("the incomplete future log of a replica could not be renamed after an interrupted move between log "+
+					"directories; the next start tries again. Check the disk", "dir", d.File(c.name), "err", err)
 				continue
 			}
 			d.log.Warn(keptCopyWarning, "partition", c.partition, "dir", to)
@@ -220,7 +221,7 @@ func (l *Log) takeID(id kafka.TopicID) {
 	}
 	write := func() error { return commitlog.WritePartitionMetadata(d.fs, l.log.Dir(), id) }
 	if err := d.Patiently(func() error { return d.WithReserve(write) }); err != nil {
-		d.log.Error("cannot write the topic id to partition.metadata", "partition", l.name, "err", err)
+		d.log.Error("cannot write the topic id to partition.metadata; check the disk and its free space", "partition", l.name, "err", err)
 		return
 	}
 	l.id = id
@@ -327,7 +328,7 @@ const never = 100 * 365 * 24 * time.Hour
 
 func (d *Dir) sweep() {
 	if _, err := d.list(); err != nil {
-		d.log.Warn("the log directory could not be listed", "dir", d.Path, "err", err)
+		d.log.Warn("the log directory could not be listed; check the disk and the directory's permissions", "dir", d.Path, "err", err)
 	}
 	for _, c := range d.partialCopies { // a stop that interrupts a move writes no manifest, so these are of moves that had ended
 		d.host.Discard(d.File(c.name), 0)
@@ -362,13 +363,14 @@ func (l *Log) setAside() {
 	}
 	if l.log != nil {
 		if _, err := l.log.Close(time.Now()); err != nil {
-			d.log.Warn("a stray log did not close cleanly", "partition", l.name, "err", err)
+			d.log.Warn("a stray log did not close cleanly; its partition is not assigned to this broker, so no action is needed",
+				"partition", l.name, "err", err)
 		}
 	}
 	from, to := d.File(l.name.String()), d.File(commitlog.StrayDirName(l.name))
 	err := d.WithReserve(func() error { return d.fs.Rename(from, to) })
 	if err != nil && !d.isOfOneLog(err) {
-		d.Fail(fmt.Errorf("set %s aside: %w", from, err))
+		d.Fail(fmt.Errorf("rename %s as a stray log: %w", from, err))
 		return
 	}
 	d.forgetName(l.name)

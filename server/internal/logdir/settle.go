@@ -131,7 +131,7 @@ func (l *Log) SaveRestart() error {
 
 // notSettled wraps an error, and fails the directory if the disk caused it.
 func (d *Dir) notSettled(l *Log, err error) error {
-	err = fmt.Errorf("settle the journal of %s: %w", l.name, err)
+	err = fmt.Errorf("flush the journaled records of %s to its segments: %w", l.name, err)
 	if !isFull(err) && !commitlog.IsHeld(err) && !vfs.IsOutOfFiles(err) && !d.isOfOneLog(err) && !d.Offline() {
 		d.Fail(err)
 	}

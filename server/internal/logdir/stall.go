@@ -101,7 +101,7 @@ func (w *syncWatch) stop() {
 	w.timer.Stop()
 	if w.state == watchHanging {
 		d, took := w.stall.dir, time.Since(w.begun)
-		d.log.Warn("the sync that hung has returned: fsync works again", "dir", d.Path, "took", took)
+		d.log.Warn("the sync that hung has returned: fsync works again, and the log directory accepts writes", "dir", d.Path, "took", took)
 		w.stall.hangEnded(took)
 	}
 	w.state = watchIdle
@@ -173,7 +173,7 @@ func (w *stallWatch) lookAtWrites() {
 		w.hangBegan()
 	case !stalled && x.reported:
 		x.reported = false
-		d.log.Warn("the write that hung has returned", "dir", d.Path, "took", now.Sub(x.since))
+		d.log.Warn("the write that hung has returned, and the partition accepts records again", "dir", d.Path, "took", now.Sub(x.since))
 		w.hangEnded(now.Sub(x.since))
 	}
 }

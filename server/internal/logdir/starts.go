@@ -121,7 +121,8 @@ func (d *Dir) writeStarts(entries []savedOffset) error {
 			return err
 		}
 		// Retention must go on.
-		d.log.Warn("cannot write the checksummed checkpoint of log start offsets; will retry", "dir", d.Path, "err", err)
+		d.log.Warn("cannot write the checksummed checkpoint of log start offsets; will retry. Check the disk and its free space",
+			"dir", d.Path, "err", err)
 		if err := d.fs.Remove(d.File(startsFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}

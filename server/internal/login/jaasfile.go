@@ -16,7 +16,8 @@ func WithFile(get Get, listener string, file jaas.File, log *slog.Logger) Get {
 	}
 	for _, m := range section {
 		if !m.Known() {
-			log.Warn("ignoring a login module that is Java code", "file", file.Path, "listener", listener, "class", m.Class)
+			log.Warn("ignoring a login module that is Java code, which this broker cannot load; use one of Kafka's standard login "+
+				"modules in the JAAS file", "file", file.Path, "listener", listener, "class", m.Class)
 		}
 	}
 	modules := make(map[string]string)

@@ -118,7 +118,8 @@ func (t *TLS) refresh() {
 	if err != nil {
 		if sign != t.refused {
 			t.refused, t.refusal = sign, err
-			t.log.Error("the new TLS settings cannot be used, and the former ones stay", "err", err)
+			t.log.Error("the new TLS settings cannot be used, so the previous ones stay in effect; correct the keystore, the truststore "+
+				"or the ssl.* settings", "err", err)
 		}
 		return
 	}

@@ -28,7 +28,7 @@ const (
 const whole = -1
 
 // errRetired says that another connection has taken the place of this one.
-var errRetired = errors.New("the login has run out")
+var errRetired = errors.New("the SASL session has expired")
 
 // errFull says that maxInFlight requests wait for their responses.
 var errFull = errors.New("too many requests wait for a response of this node")
@@ -90,7 +90,7 @@ func (c *conn) version(m wire.Message) (int16, error) {
 	}
 	highest, ok := c.versions[key]
 	if !ok || highest < key.Baseline() {
-		return 0, kafka.UnsupportedVersion.Errorf("%s does not answer %s in a version of this node", c.nc.RemoteAddr(), key)
+		return 0, kafka.UnsupportedVersion.Errorf("%s supports no version of %s that this node supports", c.nc.RemoteAddr(), key)
 	}
 	return min(highest, info.MaxVersion), nil
 }

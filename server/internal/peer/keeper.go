@@ -185,7 +185,7 @@ func (k *keeper) serve(c *conn) {
 			}
 		case <-ticker.C:
 			if c.silent(deaf) {
-				c.close(errors.New("it does not answer"))
+				c.close(errors.New("the node does not respond"))
 				return
 			}
 			if c.outdated() {

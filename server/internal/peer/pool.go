@@ -152,7 +152,7 @@ func (p *Pool) call(ctx context.Context, to int32, lane Lane, request wire.Messa
 		// request makes a new one.
 		why := context.Cause(ctx)
 		if lane.exclusive() || (errors.Is(why, context.DeadlineExceeded) || errors.Is(why, errElsewhere)) && c.deafSince(begun) {
-			c.reset(errors.New("it does not answer"))
+			c.reset(errors.New("the node does not respond"))
 		}
 		return result{err: kafka.NetworkException.Errorf("node %d did not answer %s in time: %v", to, request.Info().Name, context.Cause(ctx))}
 	}

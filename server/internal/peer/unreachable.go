@@ -24,9 +24,9 @@ var obstacles = [...]struct {
 	message  string
 	patience time.Duration
 }{
-	noAnswer:  {"cannot connect to another node; retrying", streak.Patience},
-	noLogin:   {"another node does not let this one in, or is not trusted", 0},
-	wrongNode: {"the address of another node is not right", 0},
+	noAnswer:  {"cannot connect to another node; retrying. Check that it is running, and the network to it", streak.Patience},
+	noLogin:   {"authentication with another node failed; check the SASL credentials and TLS certificates of both", 0},
+	wrongNode: {"a wrong node answers at another node's address; check advertised.listeners and the voters", 0},
 }
 
 // Failure is the last attempt to connect to a node.
@@ -95,12 +95,12 @@ func (p *Pool) identify(ctx context.Context, c *conn) error {
 		switch {
 		case !ok || r.ErrorCode != kafka.None:
 		case r.ClusterID == p.o.ClusterID:
-			return errors.New("another node listens there, of the same cluster")
+			return errors.New("the address belongs to another node of this cluster")
 		default:
 			return fmt.Errorf("the node there belongs to the cluster %s, and this node to the cluster %s", r.ClusterID, p.o.ClusterID)
 		}
 	}
-	return fmt.Errorf("another node listens there, or one of another cluster than %s", p.o.ClusterID)
+	return fmt.Errorf("the address belongs to another node, or to a cluster other than %s", p.o.ClusterID)
 }
 
 // ask sends a request in a version and returns its response, or nil.

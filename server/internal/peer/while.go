@@ -7,7 +7,7 @@ import (
 )
 
 // errElsewhere is the cause of a context of While.
-var errElsewhere = errors.New("another node is responsible by now")
+var errElsewhere = errors.New("the leader or coordinator has changed since the request was sent")
 
 // lookAgain is the time between two looks of While.
 const lookAgain = 250 * time.Millisecond

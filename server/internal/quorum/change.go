@@ -18,7 +18,7 @@ const caughtUpWithin = 2 * time.Second
 func (n *Node) AddVoter(ctx context.Context, v Voter, wait bool) error {
 	return n.changeVoters(ctx, "adding", 0, wait, func(now Voters) (Voters, error) {
 		if voter(now, v.ID) != nil {
-			return nil, kafka.DuplicateVoter.Errorf("node %d has a vote already; the voters are %s", v.ID, describe(now))
+			return nil, kafka.DuplicateVoter.Errorf("node %d is already a voter; the voters are %s", v.ID, describe(now))
 		}
 		o := n.observers[v.ID]
 		switch {

@@ -143,12 +143,12 @@ func (s *Step) emptyVotersCount() bool {
 	case s.waitingSince == 0:
 		s.waitingSince = s.now
 	}
-	wait, then := recoveryWait, "an election with the vote of an empty disk"
+	wait, then := recoveryWait, "an election that counts the vote of a controller with an empty disk"
 	if s.empty() {
-		wait, then = foundingWait, "a new cluster, without the metadata that they may have,"
+		wait, then = foundingWait, "a new cluster, which lacks any metadata that they have,"
 	}
 	if s.now-s.waitingSince >= quietWait {
-		s.obstruct(fmt.Sprintf("waiting for the voters %v; if they stay away, %s begins after %v", absent, then, wait))
+		s.obstruct(fmt.Sprintf("waiting for the voters %v; start them, or %s begins after %v", absent, then, wait))
 	}
 	return s.now-s.waitingSince >= wait
 }

@@ -96,7 +96,7 @@ func TestACandidateWaitsForAVoterThatMayHaveMoreMetadata(t *testing.T) {
 		logged string
 	}{
 		"after a start":            {logOf(1, dataAt(0, 1)), Sender{}, startWait, ""},
-		"the other voter is empty": {logOf(1, dataAt(0, 1)), Sender{Empty: true}, recoveryWait, "the vote of an empty disk"},
+		"the other voter is empty": {logOf(1, dataAt(0, 1)), Sender{Empty: true}, recoveryWait, "a controller with an empty disk"},
 		"both are empty":           {logOf(0), Sender{Empty: true}, foundingWait, "a new cluster"},
 	} {
 		r := newRig(t, c.log)

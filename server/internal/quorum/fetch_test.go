@@ -85,12 +85,12 @@ func TestWithDefaultTimeoutsAnIsolatedLeaderServesUntilItStepsDown(t *testing.T)
 
 func TestAnObserverRefusesAnUnusableResponse(t *testing.T) {
 	for text, response := range map[string]*wire.FetchResponse{
-		kafka.InconsistentClusterID.Error(): {ErrorCode: kafka.InconsistentClusterID},
-		"not about the metadata":            {},
-		"knows of no leader":                fetchResponse(Fetched{Leader: Leadership{Node: kafka.NoNode}}, kafka.NotLeaderOrFollower),
-		"bootstrap.servers belongs to":      fetchResponse(Fetched{History: kafka.UUID{2}}, nil),
-		record.ErrCorrupt.Error():           fetchResponse(Fetched{Records: withBadChecksum(dataAt(0, 1)).Batch}, nil),
-		"offset 5, but expected 0":          fetchResponse(Fetched{Records: dataAt(5, 1).Batch}, nil),
+		kafka.InconsistentClusterID.Error():      {ErrorCode: kafka.InconsistentClusterID},
+		"lacks the __cluster_metadata partition": {},
+		"knows of no leader":                     fetchResponse(Fetched{Leader: Leadership{Node: kafka.NoNode}}, kafka.NotLeaderOrFollower),
+		"bootstrap.servers belongs to":           fetchResponse(Fetched{History: kafka.UUID{2}}, nil),
+		record.ErrCorrupt.Error():                fetchResponse(Fetched{Records: withBadChecksum(dataAt(0, 1)).Batch}, nil),
+		"offset 5, but expected 0":               fetchResponse(Fetched{Records: dataAt(5, 1).Batch}, nil),
 	} {
 		const bootstrapServer = -2
 		_, err := fetchMetadata(t.Context(), &Options{Ask: responding(response, nil)}, bootstrapServer, Fetch{History: kafka.UUID{1}})

@@ -54,7 +54,7 @@ func TestJoinReportsEachFailedRequestAndDiskCall(t *testing.T) {
 func TestJoinSaysWhyItGetsNoMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, log := joinOptions(vfs.NewMem(), responding(fetchResponse(Fetched{}, nil), nil)), &logbook{}
-		expectErrorText(t, Join(timeout(t, time.Second), o), "offers no snapshot")
+		expectErrorText(t, Join(timeout(t, time.Second), o), "offers no metadata snapshot")
 		o.Log, o.Ask = log.logger(), responding(&wire.FetchResponse{ErrorCode: kafka.InconsistentClusterID}, nil)
 		expectError(t, "another cluster", Join(timeout(t, time.Second), o), kafka.InconsistentClusterID)
 		log.expect(t, "belong to another cluster", 1)

@@ -70,7 +70,7 @@ func fetchMetadata(ctx context.Context, o *Options, from int32, next Fetch) (*fe
 		return nil, r.ErrorCode
 	}
 	if !ok || len(r.Responses) != 1 || len(r.Responses[0].Partitions) != 1 {
-		return nil, errors.New("the response is not about the metadata")
+		return nil, errors.New("the response lacks the __cluster_metadata partition")
 	}
 	p := r.Responses[0].Partitions[0]
 	f := &fetched{leader: Leadership{p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch}}
@@ -190,7 +190,8 @@ func Join(ctx context.Context, o Options) error {
 				continue
 			}
 		}
-		failures.Fail(o.Log, streak.Patience, "waiting for a controller that has the metadata", "err", err)
+		failures.Fail(o.Log, streak.Patience, "waiting for a controller that has the metadata log; check that the controllers are "+
+			"running, and reachable at the configured addresses", "err", err)
 		select {
 		case <-time.After(fetchPause):
 		case <-ctx.Done():
@@ -205,7 +206,7 @@ func join(ctx context.Context, o Options, dir string, from int32) error {
 		return err
 	}
 	if f.snapshot == nil {
-		return errors.New("it offers no snapshot")
+		return errors.New("the controller offers no metadata snapshot")
 	}
 	if err := fetchElectors(ctx, o, from); err != nil {
 		return err
@@ -234,7 +235,7 @@ func (n *Node) observe() {
 		}
 		if err == nil {
 			g.leader, pause, led = to, fetchPause, time.Now()
-			failures.End(n.log, "metadata arrives again", "from", to)
+			failures.End(n.log, "fetching the metadata log from the active controller works again", "from", to)
 			continue
 		}
 		if n.ctx.Err() != nil {
@@ -263,8 +264,8 @@ func (n *Node) observe() {
 				continue
 			}
 		}
-		failures.Fail(n.log, streak.Patience, "cannot fetch the metadata log from the active controller; will retry",
-			"from", to, "err", err)
+		failures.Fail(n.log, streak.Patience, "cannot fetch the metadata log from the active controller; will retry. Check that "+
+			"controller and the network to it", "from", to, "err", err)
 		select {
 		case <-time.After(pause):
 		case <-n.ctx.Done():

@@ -28,7 +28,7 @@ func TestTheReserveIsReleasedOnceAndRestoredWithFreeSpace(t *testing.T) {
 		expectError(t, "more than the reserve", r.admit(2*reserveLen), kafka.KafkaStorageError)
 	}
 	log.expect(t, "level=ERROR", 1)
-	log.expect(t, "are refused", 1)
+	log.expect(t, "the metadata log refuses changes", 1)
 	disk.SetCapacity(0)
 	r.look()
 	r.look()

@@ -25,13 +25,13 @@ const retainInterval = time.Minute
 func (s *Store) Retain(now time.Time) error {
 	snapshots, err := s.storedSnapshots()
 	if err != nil {
-		s.log.Warn("cannot scan the metadata snapshots; old snapshots are not deleted yet", "dir", s.dir, "err", err)
+		s.log.Warn("cannot scan the metadata snapshots; old snapshots are not deleted yet. Check the disk", "dir", s.dir, "err", err)
 		return nil
 	}
 	for len(snapshots) >= 2 && s.expired(snapshots, now) {
 		old, next := snapshots[0], snapshots[1]
 		if _, err := readSnapshot(s.fs, s.dir, next.id.String()); err != nil {
-			s.log.Error("a metadata snapshot is corrupt; the earlier snapshot and segments are retained",
+			s.log.Error("a metadata snapshot is corrupt; the earlier snapshot and segments are retained. Check the disk",
 				"file", next.id.String(), "err", err)
 			return nil
 		}
@@ -42,7 +42,8 @@ func (s *Store) Retain(now time.Time) error {
 			s.log.Warn("removing an old snapshot of the metadata failed; the node retries", "file", old.id.String(), "err", err)
 			return nil
 		}
-		s.log.Info("deleted old metadata", "snapshot", old.id.String(), "log begins at", s.stored.StartOffset())
+		s.log.Info("deleted old snapshots and segments of the metadata log",
+			"snapshot", old.id.String(), "log begins at", s.stored.StartOffset())
 		snapshots = snapshots[1:]
 	}
 	return nil
@@ -86,7 +87,8 @@ func (s *Store) expired(snapshots []storedSnapshot, now time.Time) bool {
 	}
 	stamp, err := snapshotTime(s.fs, path.Join(s.dir, snapshots[0].id.String()))
 	if err != nil {
-		s.log.Warn("cannot determine the age of a metadata snapshot; it is retained", "file", snapshots[0].id.String(), "err", err)
+		s.log.Warn("cannot determine the age of a metadata snapshot; it is retained. Check the disk",
+			"file", snapshots[0].id.String(), "err", err)
 		return false
 	}
 	return now.Sub(stamp) > s.o.Config.RetentionTime

@@ -56,7 +56,7 @@ func (r *room) prepare() error {
 		return nil
 	}
 	if err := r.take(); err != nil && !commitlog.IsFull(err) {
-		return fmt.Errorf("make the reserve: %w", err)
+		return fmt.Errorf("reserve disk space: %w", err)
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func (r *room) give() bool {
 	}
 	r.given = true
 	if err := r.fs.Remove(r.reserve()); err != nil {
-		r.log.Error("cannot release the reserved disk space of the metadata log", "dir", r.dir, "err", err)
+		r.log.Error("cannot release the reserved disk space of the metadata log; free some space on its disk", "dir", r.dir, "err", err)
 		return false
 	}
 	r.log.Warn("the disk of the metadata log is full, and its reserved space is in use; free some space", "dir", r.dir)
@@ -103,7 +103,8 @@ func (r *room) admit(bytes int) error {
 		}
 		if !r.full {
 			r.full = true
-			r.log.Error("disk full: changes of the metadata are refused until space is free", "dir", r.dir, "free", usage.Free)
+			r.log.Error("disk full: the metadata log refuses changes, such as new topics, until you free some space",
+				"dir", r.dir, "free", usage.Free)
 		}
 		return r.refusal(usage.Free)
 	}
@@ -156,7 +157,7 @@ func (r *room) insistOnRoom(err error) bool {
 	given := r.give()
 	if !given && !r.full {
 		r.full = true
-		r.log.Error("disk full: a change of the metadata waits for free space", "dir", r.dir, "err", err)
+		r.log.Error("disk full: a write to the metadata log waits until you free some space", "dir", r.dir, "err", err)
 	}
 	return given
 }

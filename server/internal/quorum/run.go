@@ -533,7 +533,8 @@ func (n *Node) fail(err error) {
 	n.inFlight = nil
 	n.changed.Broadcast()
 	n.mu.Unlock()
-	n.log.Error("the metadata quorum failed; the node must stop", "err", err)
+	n.log.Error("the metadata quorum failed; the node must stop, because it cannot use its metadata log. Check the disk of "+
+		"metadata.log.dir, and restart the node", "err", err)
 	for _, p := range pending {
 		p.done(-1, kafka.NotController.Errorf("the metadata log failed: %v", err))
 	}

@@ -115,7 +115,7 @@ func (n *Node) checkFollowed() error {
 	defer n.mu.Unlock()
 	now := time.Now()
 	if silence, _ := MajoritySilence(n.describeVoters(now), now); silence >= MinFetchTimeout { // the others may have the lowest timeout
-		return kafka.RequestTimedOut.Errorf("node %d has heard no majority of the controllers for %v", n.o.NodeID, silence)
+		return kafka.RequestTimedOut.Errorf("node %d has not heard from a majority of the controllers for %v", n.o.NodeID, silence)
 	}
 	return nil
 }

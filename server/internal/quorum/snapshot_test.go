@@ -84,12 +84,12 @@ func TestReadSnapshotRefusesWithKafkasErrorCodes(t *testing.T) {
 
 func TestAFailedSnapshotFetchNamesItsCause(t *testing.T) {
 	for text, ask := range map[string]Ask{
-		errInjected.Error():                 responding(nil, errInjected),
-		kafka.InconsistentClusterID.Error(): responding(&wire.FetchSnapshotResponse{ErrorCode: kafka.InconsistentClusterID}, nil),
-		kafka.SnapshotNotFound.Error():      responding(pieceResponse(wire.FetchSnapshotResponsePartitions{ErrorCode: kafka.SnapshotNotFound}), nil),
-		"not about the metadata":            responding(&wire.FetchSnapshotResponse{}, nil),
-		"no snapshot data at position 0":    responding(pieceResponse(wire.FetchSnapshotResponsePartitions{Size: 9}), nil),
-		"cannot fetch the snapshot":         nil,
+		errInjected.Error():                      responding(nil, errInjected),
+		kafka.InconsistentClusterID.Error():      responding(&wire.FetchSnapshotResponse{ErrorCode: kafka.InconsistentClusterID}, nil),
+		kafka.SnapshotNotFound.Error():           responding(pieceResponse(wire.FetchSnapshotResponsePartitions{ErrorCode: kafka.SnapshotNotFound}), nil),
+		"lacks the __cluster_metadata partition": responding(&wire.FetchSnapshotResponse{}, nil),
+		"no snapshot data at position 0":         responding(pieceResponse(wire.FetchSnapshotResponsePartitions{Size: 9}), nil),
+		"cannot fetch the snapshot":              nil,
 	} {
 		n := openNode(t, formatted(t, 1), func(o *Options) { o.Ask = ask })
 		expectErrorText(t, errorOf(n.fetchSnapshot(Install{2, SnapshotOf(9, 1)})), text)

@@ -385,7 +385,7 @@ func (s *Step) handOver() {
 	}
 	if !s.handsOver {
 		s.handsOver = true
-		s.o.Log.Error("the disk of the metadata log hangs; transferring the quorum leadership to another controller",
+		s.o.Log.Error("the disk of the metadata log hangs; transferring the quorum leadership to another controller. Check the disk",
 			"for", s.now-s.wroteAt)
 	}
 	s.Transfer()
@@ -398,7 +398,7 @@ const fullHandOverPause = 30 * time.Second
 func (s *Step) HandOverAsFull() {
 	if s.now >= s.staysUntil && s.Transfer() {
 		s.staysUntil = s.now + fullHandOverPause
-		s.o.Log.Warn("the disk of the metadata log is full; transferring the quorum leadership to another controller")
+		s.o.Log.Warn("the disk of the metadata log is full; transferring the quorum leadership to another controller. Free some space")
 	}
 }
 
@@ -532,7 +532,7 @@ func (s *Step) lookWiped(m Message) {
 	s.raw.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
 		if id == m.GetFrom() && m.GetRejectHint() < p.Match && m.GetIndex() >= p.Match && !slices.Contains(s.wiped, id) {
 			s.o.Log.Warn("a voter lacks metadata that it had acknowledged: its disk was replaced, or lost fsynced data. It catches up "+
-				"from the next quorum leader", "node", nodeOf(id))
+				"from the next quorum leader; check its disk unless it was replaced on purpose", "node", nodeOf(id))
 			s.wiped = append(s.wiped, id)
 		}
 	})

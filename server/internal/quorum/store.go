@@ -85,7 +85,7 @@ func (s *Store) open() (*snapshotContent, error) {
 		return nil, errors.New("there is no snapshot to begin with: the directory is not formatted; run `millrace storage format`")
 	}
 	if content.passedOver != nil {
-		s.log.Error("the newest metadata snapshot is unreadable; loading an older snapshot and replaying the log",
+		s.log.Error("the newest metadata snapshot is unreadable; loading an older snapshot and replaying the log. Check the disk",
 			"snapshot", content.id.String(), "err", content.passedOver)
 	}
 	if err := s.room.prepare(); err != nil {
@@ -388,7 +388,8 @@ func (s *Store) Close() error {
 	if s.stored != nil {
 		if _, err := s.stored.Close(s.o.Now()); commitlog.IsFull(err) {
 			// Only index entries are missing, which the next start rebuilds.
-			s.log.Warn("the disk of the metadata log is full; its indexes are rebuilt at the next start", "dir", s.dir, "err", err)
+			s.log.Warn("the disk of the metadata log is full; its indexes are rebuilt at the next start. Free some space",
+				"dir", s.dir, "err", err)
 		} else {
 			errs = append(errs, err)
 		}

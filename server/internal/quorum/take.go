@@ -134,7 +134,8 @@ func (n *Node) takeSnapshot() {
 		if err := n.store.WriteSnapshot(SnapshotPosition{id, covered.index}, head, records); err != nil {
 			n.covered.Store(-1)
 			n.failed.Add(size) // and so the next look at retention is the next try
-			n.log.Error("writing a snapshot of the metadata failed; the node retries", "in", retainInterval, "err", err)
+			n.log.Error("writing a snapshot of the metadata failed; the node retries. Check the disk of metadata.log.dir and its free "+
+				"space", "in", retainInterval, "err", err)
 			return
 		}
 		n.snapshotAt.Store(time.Now().UnixMilli())
@@ -258,7 +259,7 @@ func copySnapshot(ctx context.Context, ask Ask, me int32, i Install, to vfs.File
 			return 0, r.ErrorCode
 		}
 		if !ok || len(r.Topics) != 1 || len(r.Topics[0].Partitions) != 1 {
-			return 0, errors.New("the response is not about the metadata")
+			return 0, errors.New("the response lacks the __cluster_metadata partition")
 		}
 		piece := r.Topics[0].Partitions[0]
 		if piece.ErrorCode != kafka.None {

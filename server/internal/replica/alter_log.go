@@ -59,7 +59,8 @@ func (m *Manager) logISRChanges(changes []isrChange, errs []error) {
 		case move.departure == replication.Stays:
 			log.Info("expanded the ISR", "reason", "the follower has caught up", partitions)
 		case move.belowMin:
-			log.Warn("shrank the ISR below min.insync.replicas, so writes with acks=all are refused", "reason", reason, partitions)
+			log.Warn("shrank the ISR below min.insync.replicas, so writes with acks=all are refused; check the follower",
+				"reason", reason, partitions)
 		default:
 			log.Info("shrank the ISR", "reason", reason, partitions)
 		}

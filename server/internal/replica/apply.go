@@ -134,8 +134,8 @@ func (m *Manager) settingsOf(image *metadata.Image, name string) *settings {
 		s.log.RetentionMs, s.log.RetentionBytes, s.Tier = -1, -1, s.Tier.OfCopy()
 	}
 	if m.tiers == nil && s.Tier.Enabled {
-		m.log.Error("this broker has no object storage, so the clients of a tiered topic that it leads get an error for the "+
-			"records that are only there: set remote.log.storage.system.enable=true as on the other brokers", "topic", name)
+		m.log.Error("this broker has no object storage configured, but leads a tiered topic, so fetches of its remote records fail; set "+
+			"remote.log.storage.system.enable=true, as on the other brokers", "topic", name)
 	}
 	if m.tiers != nil && s.Tier.Enabled { // retention.* are for the whole partition
 		s.log.Tiered, s.log.RetentionMs, s.log.RetentionBytes = true, s.Tier.LocalMs, s.Tier.LocalBytes

@@ -104,8 +104,9 @@ func (d *logDir) loadAside() {
 		err = json.Unmarshal(text, &found)
 	}
 	if err != nil || found.Version != 0 {
-		d.log.Warn("the list of quarantined logs cannot be read; delete their directories, which end with "+
-			commitlog.StrayDirSuffix+", when nothing in them is needed", "file", d.File(asideFile), "err", err)
+		d.log.Warn("the list of quarantined logs cannot be read, so these copies of corrupt or truncated logs are not deleted "+
+			"automatically; delete the directories that end with "+commitlog.StrayDirSuffix+" when nothing in them is needed",
+			"file", d.File(asideFile), "err", err)
 		return
 	}
 	d.aside.logs = slices.DeleteFunc(found.Logs, func(a asideLog) bool {
@@ -142,7 +143,8 @@ func (d *logDir) forgetAside(directory string) {
 		return slices.DeleteFunc(logs, func(a asideLog) bool { return a.Directory == directory })
 	})
 	if err != nil {
-		d.log.Warn("the list of quarantined logs could not be written", "file", d.File(asideFile), "err", err)
+		d.log.Warn("the list of quarantined logs could not be written, so saved copies of corrupt or truncated logs may not be deleted "+
+			"automatically; check the disk and its free space", "file", d.File(asideFile), "err", err)
 	}
 }
 
@@ -159,7 +161,8 @@ func (d *logDir) updateAside(directory string, change func(*asideLog)) {
 		return logs
 	})
 	if err != nil {
-		d.log.Warn("the list of quarantined logs could not be written", "file", d.File(asideFile), "err", err)
+		d.log.Warn("the list of quarantined logs could not be written, so saved copies of corrupt or truncated logs may not be deleted "+
+			"automatically; check the disk and its free space", "file", d.File(asideFile), "err", err)
 	}
 }
 
@@ -173,8 +176,9 @@ func (p *Partition) asideEntry() asideLog {
 // renameAside lists a removed log, and renames its directory. It returns false if there is none.
 func (d *logDir) renameAside(p *Partition, a asideLog) bool {
 	if err := d.addAside(a); err != nil {
-		d.log.Warn("a quarantined log could not be recorded for cleanup; delete its directory when all replicas of the partition are "+
-			"in sync", "partition", p.tp(), "dir", d.File(a.Directory), "err", err)
+		d.log.Warn("a quarantined log could not be recorded for cleanup, so this copy of a corrupt or truncated log stays on disk; "+
+			"delete its directory when all replicas of the partition are in sync",
+			"partition", p.tp(), "dir", d.File(a.Directory), "err", err)
 	}
 	_, ok := p.disk.Rename(a.Directory)
 	if !ok {
@@ -186,8 +190,8 @@ func (d *logDir) renameAside(p *Partition, a asideLog) bool {
 // setDamagedAside renames the directory of a damaged log, which stays until the new one is in sync.
 func (d *logDir) setDamagedAside(p *Partition) {
 	if a := p.asideEntry(); d.renameAside(p, a) {
-		d.log.Warn("a corrupt log was quarantined, and the replica is re-replicated from its leader; the directory is deleted once the "+
-			"replica is in sync", "partition", p.tp(), "dir", d.File(a.Directory))
+		d.log.Warn("a corrupt log was quarantined in a stray directory, and the replica is re-replicated from its leader; the directory "+
+			"is deleted once the replica is in sync. Check the disk", "partition", p.tp(), "dir", d.File(a.Directory))
 	}
 }
 
@@ -266,7 +270,7 @@ func (d *logDir) endAside() {
 	m := d.manager
 	for _, a := range d.asideLogs() {
 		fate, why := d.judgeAside(&a)
-		tp, what := kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}, "a log that was set aside"
+		tp, what := kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}, "the saved copy of a truncated log"
 		if a.Kind == asideDamaged {
 			what = "a damaged log that was set aside"
 		}

@@ -64,8 +64,9 @@ func (p *Partition) keepDoubted(from int64) {
 		kept = p.setTailAside(from)
 	}
 	p.dir.aside.cuts.Add(1)
-	p.dir.log.Warn("truncated the log to follow a leader that had just restarted; the removed records were acknowledged with acks=all "+
-		"only if that leader's disk was rolled back", "partition", p.tp(), "leader", p.currentRole().leader, "from", from,
+	p.dir.log.Warn("truncated the log to follow a leader that had just restarted; the removed records were above the high watermark. No "+
+		"action is needed, unless that leader's disk was restored from a snapshot: then they may have been acknowledged",
+		"partition", p.tp(), "leader", p.currentRole().leader, "from", from,
 		"to", p.log.EndOffset(), "set_aside", kept)
 }
 
@@ -77,17 +78,20 @@ func (p *Partition) bytesFrom(from int64) int64 {
 
 func (p *Partition) warnOfCut(do replication.Action, from, high int64, kept string) {
 	if do.Cause == replication.Requested {
-		p.dir.log.Info("re-replicating a replica from its leader",
+		p.dir.log.Info("re-replicating a replica from its leader at an operator's request",
 			"partition", p.tp(), "why", do.Cause.String(), "committed", high, "set_aside", kept)
 		return
 	}
-	what := "cut committed records from a replica: its log was truncated below the high watermark to follow the leader"
+	what := "cut committed records from a replica: its log was truncated below the high watermark to follow the leader, as after an " +
+		"unclean election. If you need the records, copy the stray directory within a day"
 	if do.Step == replication.StepRestart {
-		what = "emptied a replica that had committed records; it is re-replicated"
+		what = "emptied a replica that had committed records, because it diverges from its leader; it is re-replicated. If you need " +
+			"the records, copy the stray directory within a day"
 	}
 	p.dir.aside.cuts.Add(1)
 	if do.Cause.IsPrecaution() {
-		p.dir.log.Info("emptied a replica as a precaution; it is re-replicated", "partition", p.tp(), "why", do.Cause.String(), "set_aside", kept)
+		p.dir.log.Info("emptied a replica as a precaution, because it may differ from its leader; it is re-replicated, and no record is "+
+			"lost", "partition", p.tp(), "why", do.Cause.String(), "set_aside", kept)
 		return
 	}
 	if report := p.dir.manager.onCut; report != nil {
@@ -161,7 +165,8 @@ func (m *Manager) reshape(change func(*wakes)) {
 func (p *Partition) shelve(a asideLog, start, firstDirty int64) {
 	s, err := p.disk.Shelve(firstDirty)
 	if err != nil {
-		p.dir.log.Warn("a quarantined log did not close cleanly, and cannot be reinstated", "partition", p.tp(), "err", err)
+		p.dir.log.Warn("a quarantined log did not close cleanly, so this saved copy of a truncated replica cannot be reinstated if the "+
+			"leader fails during re-replication; check the disk", "partition", p.tp(), "err", err)
 		a.release(p.dir.manager.wall())
 		s.End = p.log.EndOffset()
 	}
@@ -253,13 +258,14 @@ func (d *logDir) recall(p *Partition, directory string, saved logdir.Shelved) {
 	switch {
 	case err == nil:
 		d.forgetAside(directory)
-		d.log.Warn("a replica became leader before its re-replication finished; reinstating its previous log",
-			"partition", p.tp(), "end", saved.End)
+		d.log.Warn("a replica became leader before its re-replication finished; reinstating its previous log. Check the partition with "+
+			"`millrace cluster verify`", "partition", p.tp(), "end", saved.End)
 	case !d.Active(): // the next start takes it back
 	case p.disk.Records() != nil || logdir.IsDiskFailure(err):
 		d.Fail(err)
 	default:
-		d.log.Error("a replica became leader before its re-replication finished, and its previous log cannot be opened; it starts empty",
+		d.log.Error("a replica became leader before its re-replication finished, and its previous log cannot be opened, so it starts "+
+			"empty and records may be lost; keep a copy of the directory, and check the disk",
 			"partition", p.tp(), "dir", d.File(directory), "err", err)
 		d.forgetAside(directory) // it may be the last copy, so it is left to the operator
 		p.disk.ChangeBasis(func(logdir.Basis) logdir.Basis { return logdir.Basis{} })
@@ -310,7 +316,7 @@ func (d *logDir) overdue(a *asideLog) string {
 // trimAside deletes the segments of a log that was set aside that lie below a start.
 func (d *logDir) trimAside(a *asideLog, start int64) {
 	if err := commitlog.Trim(d.FS(), d.File(a.Directory), start); err != nil {
-		d.log.Warn("deleted records could not be removed from a quarantined log; will retry",
+		d.log.Warn("deleted records could not be removed from the saved copy of a corrupt or truncated log; will retry. Check the disk",
 			"partition", kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}, "dir", d.File(a.Directory), "err", err)
 	}
 }

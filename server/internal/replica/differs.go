@@ -80,7 +80,7 @@ func (d *logDir) loadDifferences() {
 		list, err = parseDifferences(text)
 	}
 	if err != nil {
-		d.log.Warn("the list of divergent replicas cannot be read; `millrace cluster verify` finds them again",
+		d.log.Warn("the list of divergent replicas cannot be read from the log directory; `millrace cluster verify` finds them again",
 			"file", d.File(differsFile), "err", err)
 	}
 	d.differing.list.Store(&list)
@@ -118,7 +118,8 @@ func (d *logDir) changeDifferences(gone func(kafka.TopicIDPartition) bool, add .
 func (d *logDir) pruneDifferences() {
 	image := d.manager.image.Load()
 	if err := d.changeDifferences(func(key kafka.TopicIDPartition) bool { return !d.manager.hosts(image, key) }); err != nil {
-		d.log.Warn("the list of divergent replicas could not be written", "file", d.File(differsFile), "err", err)
+		d.log.Warn("the list of divergent replicas could not be written, so a restart forgets the results of `millrace cluster verify`; "+
+			"check the disk and its free space", "file", d.File(differsFile), "err", err)
 	}
 }
 
@@ -140,14 +141,14 @@ func (p *Partition) mark(ask *verifyproto.MarkAsk) error {
 	m, own := p.dir.manager, func(key kafka.TopicIDPartition) bool { return key == p.key() }
 	var errs []error
 	if ask.Differs == "" && m.differs(p.key()) {
-		m.log.Info("a replica no longer differs from the others", "partition", p.tp())
+		m.log.Info("a replica no longer differs from the other replicas of its partition", "partition", p.tp())
 	}
 	for _, d := range m.dirs {
 		d.omitted.set(p.key(), "")
 		switch {
 		case d == p.dir && ask.Differs != "":
-			m.log.Warn("a replica differs from the others in its records; run `millrace cluster verify` for the remedy",
-				"partition", p.tp(), "it", ask.Differs)
+			m.log.Warn("a replica differs from the others of its partition in its records; run `millrace cluster verify`, which names "+
+				"the replica to re-replicate", "partition", p.tp(), "it", ask.Differs)
 			found := Difference{TopicID: p.topic.id, Partition: p.index, Text: ask.Differs, Tie: ask.Tie, FoundMs: time.Now().UnixMilli()}
 			errs = append(errs, d.changeDifferences(own, found))
 		case !d.Offline():

@@ -128,7 +128,7 @@ func (p follower) storeFailed(a *fetcher.Answer, err error) {
 	case errors.Is(err, commitlog.ErrDamaged):
 		p.disk.ReportDamage(err)
 	case !p.dir.Full(): // the directory has logged that once
-		p.dir.log.Warn("a follower cannot append the records fetched from its leader; will retry",
+		p.dir.log.Warn("a follower cannot append the records fetched from its leader; will retry. Check this broker's disk",
 			"partition", p.tp(), "leader", p.currentRole().leader, "err", err)
 	}
 }
@@ -324,7 +324,8 @@ func (p *Partition) truncateLog(log commitlog.Follower, to int64, cut func()) er
 func (p *Partition) restart(epoch int32, at int64) error {
 	return p.restartLog(p.log.Follow(epoch), at, func() {
 		p.cut(epoch)
-		p.dir.log.Info("emptied a replica, which continues at its leader's log start offset", "partition", p.tp(), "epoch", epoch, "at", at)
+		p.dir.log.Info("emptied a replica, whose log cannot be continued, and resumes fetching at its leader's log start offset",
+			"partition", p.tp(), "epoch", epoch, "at", at)
 	})
 }
 

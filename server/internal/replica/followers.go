@@ -101,8 +101,9 @@ func (p *Partition) warnStarved(nodes []int32, now time.Duration) {
 			}
 		})
 		if due {
-			m.log.Warn("a follower keeps fetching the same offset, so the records do not reach it or it cannot store them; if its log "+
-				"shows fetch timeouts, check this broker's network for the loss of large packets (MTU)", "follower", node, "partition", p.tp())
+			m.log.Warn("a follower keeps fetching the same offset, so it either does not receive the records or cannot store them; if "+
+				"its log shows fetch timeouts, check this broker's network for the loss of large packets (MTU)",
+				"follower", node, "partition", p.tp())
 		}
 	}
 }

@@ -125,7 +125,8 @@ func (m *Manager) reportDamaged(p *Partition, part *metadata.Partition, serves b
 		return do
 	}
 	if do == cureReport {
-		m.log.Warn("a corrupt replica leaves the ISR, to be re-replicated from its leader", "partition", p.tp(), "dir", p.dir.Path)
+		m.log.Warn("a corrupt replica leaves the ISR, to be re-replicated from its leader; check the disk",
+			"partition", p.tp(), "dir", p.dir.Path)
 		p.reportLost(part.PartitionEpoch)
 	} else {
 		m.cluster.AssignDirectory(p.key(), p.dir.ID)

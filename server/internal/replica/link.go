@@ -210,8 +210,9 @@ func (k *link) noteAway(err error) {
 	switch m := k.manager; {
 	case m.ctx.Err() != nil:
 	case err != nil && !was:
-		m.log.Warn("the source cluster of a link is unreachable, so replication of its topics is stalled", "link", k.name, "err", err)
+		m.log.Warn("the source cluster of a link is unreachable, so replication of its topics is stalled; check the source cluster and "+
+			"the network, and see `millrace link status`", "link", k.name, "err", err)
 	case err == nil && was:
-		m.log.Info("the source of a link answers again", "link", k.name)
+		m.log.Info("the source cluster of a link is reachable again", "link", k.name)
 	}
 }

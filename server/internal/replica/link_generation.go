@@ -65,14 +65,14 @@ func (p *Partition) becameCopy(part *metadata.Partition) bool {
 // instead of deleted.
 func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition {
 	if part.Disposable(m.nodeID, p.generation) || p.log != nil && p.log.EndOffset() == 0 && !p.flawed() {
-		m.log.Info("deleting a replica that predates the restart of its link; it is re-replicated", "partition", p.tp())
+		m.log.Info("deleting an outdated replica of a linked topic after `millrace link restart`; it is re-replicated", "partition", p.tp())
 		m.deleteLog(p)
 		return newPartition(p.topic, p.index)
 	}
 	m.removeLog(p, func() {
 		if dir, ok := p.disk.Rename(commitlog.StrayDirName(p.tp())); ok {
-			m.log.Warn("quarantined a replica that may predate the restart of its link, and started an empty one; delete the directory "+
-				"once the partition has all its records", "partition", p.tp(), "dir", dir)
+			m.log.Warn("quarantined a replica that may predate the restart of its link (`millrace link restart`) in a stray directory, "+
+				"and started an empty one; delete the directory once the partition has all its records", "partition", p.tp(), "dir", dir)
 		}
 	})
 	return newPartition(p.topic, p.index)
@@ -88,8 +88,8 @@ func (p *Partition) markGeneration(generation int64) {
 	}
 	p.dir.Queue(func() {
 		if err := p.dir.WithReserve(func() error { return p.log.MarkGeneration(generation) }); err != nil {
-			p.dir.log.Warn("cannot store the link generation of a replica; after a restart it may be re-replicated",
-				"partition", p.tp(), "err", err)
+			p.dir.log.Warn("cannot store the marker that a replica was created after `millrace link restart`, so it may be "+
+				"re-replicated needlessly after a broker restart; check the disk", "partition", p.tp(), "err", err)
 		}
 	})
 }

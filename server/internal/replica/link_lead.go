@@ -87,10 +87,10 @@ func (c *linkLead) decide(event func(now time.Time) linklead.Action) linklead.Ac
 	switch link := p.topic.settings.Load().link.name; {
 	case stop.Why == was.Why:
 	case stop.Why > linklead.Waiting:
-		p.dir.log.Warn("a linked partition has stopped replicating; see `millrace link status`",
+		p.dir.log.Warn("a linked partition has stopped replicating from its source cluster; see `millrace link status`",
 			"partition", p.tp(), "link", link, "why", stop.Reason)
 	case stop.Why == linklead.Runs && was.Why > linklead.Waiting && link != "":
-		p.dir.log.Info("a linked partition copies again", "partition", p.tp(), "link", link)
+		p.dir.log.Info("a linked partition has resumed replicating from its source cluster", "partition", p.tp(), "link", link)
 	}
 	if save.Step != linklead.StepNone {
 		m.links.saves.add(&linkRun{linkLead: c, Action: save})
@@ -250,7 +250,8 @@ func (c *linkLead) perform(a linklead.Action, found *finding, wake *wakes) {
 		err = c.store(&a, wake)
 	case linklead.StepSkip:
 		if err = c.restartAt(&a, wake); err == nil && a.From > 0 {
-			c.p.dir.log.Warn("the source of a linked partition has deleted records before they were copied",
+			c.p.dir.log.Warn("the source of a linked partition has deleted records before they were copied, so this cluster lacks those "+
+				"offsets; raise the retention in the source cluster",
 				"partition", c.p.tp(), "link", a.Role.Link, "from", a.From, "to", a.Offset)
 		}
 	case linklead.StepCut, linklead.StepSave:
@@ -260,7 +261,7 @@ func (c *linkLead) perform(a linklead.Action, found *finding, wake *wakes) {
 		err = c.cut(&a, wake)
 	case linklead.StepEmpty:
 		if err = c.restartAt(&a, wake); err == nil {
-			c.p.dir.log.Info("emptied a linked partition to re-replicate it", "partition", c.p.tp())
+			c.p.dir.log.Info("truncated a linked partition fully, to re-replicate it from its source cluster", "partition", c.p.tp())
 		}
 	case linklead.StepOpen:
 		err = c.open(&a, wake)
@@ -340,7 +341,8 @@ func (c *linkLead) cut(a *linklead.Action, wake *wakes) (err error) {
 		err = p.truncateLog(p.log.Link(a.Role.Epoch), a.Offset, func() { p.shortened(wake) })
 	}
 	if err == nil {
-		p.dir.log.Warn("truncated records of a linked partition that its source lacks; delete the saved copy when it is not needed",
+		p.dir.log.Warn("truncated records of a linked partition that its source lacks, as after an unclean election in the source "+
+			"cluster; delete the saved copy when it is not needed",
 			"partition", p.tp(), "from", was, "to", min(a.Offset, p.log.EndOffset()), "saved", saved)
 	}
 	return err

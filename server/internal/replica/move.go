@@ -205,7 +205,8 @@ func (x *dirMove) run(ctx context.Context) {
 		}
 		return
 	case ctx.Err() == nil && !p.currentRole().gone:
-		m.log.Error("a replica could not be moved to another log directory, and stays where it is", "partition", p.tp(), "to", x.to.Path, "err", err)
+		m.log.Error("a replica could not be moved to another log directory, and stays where it is; fix the cause, and request the move "+
+			"again", "partition", p.tp(), "to", x.to.Path, "err", err)
 	}
 	if err != nil {
 		x.discard()

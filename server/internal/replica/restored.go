@@ -70,7 +70,8 @@ func (p *Partition) object(epoch int32, cutAt int64) {
 	s.objections[p.key()] = objection{epoch: epoch}
 	s.mu.Unlock()
 	if !repeated || known.epoch != epoch {
-		p.dir.log.Warn("the leader lacks records that may be committed; this replica keeps them, and asks the controller for another leader",
+		p.dir.log.Warn("the leader lacks records that may be committed, as after a rollback of its disk; this follower does not "+
+			"truncate them, and asks the controller to elect another leader. Check the leader's disk",
 			"partition", p.tp(), "leader", p.currentRole().leader, "epoch", epoch, "diverges_at", cutAt, "committed", p.high.Load())
 	}
 }

@@ -30,7 +30,7 @@ func (p *Partition) takeMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 		p.dir.manager.reports.refuseStart(p)
 		p.mu.Unlock()
 		p.dir.log.Warn("the replica chosen by unclean recovery keeps its log start offset, because the replica with a higher one has "+
-			"diverged; deleted records may reappear",
+			"diverged; deleted records may reappear, so repeat any recent DeleteRecords request",
 			"partition", p.tp(), "start", p.log.StartOffset(), "other_start", a.StartOffset)
 		return
 	}
@@ -42,8 +42,8 @@ func (p *Partition) takeMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 	}
 	p.dir.SaveStartsThen(func(err error) {
 		if err != nil {
-			p.dir.log.Warn("the replica chosen by unclean recovery cannot save its log start offset, so it cannot lead yet; retrying",
-				"partition", p.tp(), "err", err)
+			p.dir.log.Warn("the replica chosen by unclean recovery cannot save its log start offset, so it cannot lead yet; retrying. "+
+				"Check the disk", "partition", p.tp(), "err", err)
 		}
 	})
 }

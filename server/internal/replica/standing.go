@@ -58,7 +58,8 @@ func (m *Manager) WatchStanding(ctx context.Context, describe DescribeCluster, d
 		m.setStanding(standing, disconnect)
 		hung := m.hungAndReplaced()
 		if hung > hungBefore {
-			m.log.Warn("disconnecting clients, because their requests may be blocked by a hung log directory", "connections", disconnect())
+			m.log.Warn("disconnecting clients, because their requests may be blocked by a hung log directory; check the disk",
+				"connections", disconnect())
 		}
 		hungBefore = hung
 	}
@@ -78,7 +79,7 @@ func (m *Manager) setStanding(s replication.BrokerStanding, disconnect func() in
 		m.log.Warn("disconnecting clients, because this broker reaches neither a controller nor another broker; check its network",
 			"broker", m.nodeID, "connections", disconnect())
 	default:
-		m.log.Info("accepting clients again", "broker", m.nodeID)
+		m.log.Info("this broker is no longer isolated from the cluster, and accepts client connections again", "broker", m.nodeID)
 	}
 }
 

@@ -86,7 +86,9 @@ func (p *partition) sendAll() {
 		}
 		p.countDeadLetters(records, err)
 		if err != nil {
-			p.m.o.Log.Error("writing records to the dead-letter queue of a share group failed; they are archived", "group", p.group, "topic", p.topicName(), "partition", p.partition,
+			p.m.o.Log.Error("writing records to the dead-letter queue of a share group failed, so they are archived without a "+
+				"dead-letter record; check that topic and the group's errors.deadletterqueue.* settings",
+				"group", p.group, "topic", p.topicName(), "partition", p.partition,
 				"first", records[0].First, "last", records[len(records)-1].Last, "err", err)
 		}
 		var then calls

@@ -154,7 +154,8 @@ func (p *partition) loaded(r *wire.ReadShareGroupStateResponse) {
 		if !kafka.CodeOf(err).Retriable() {
 			p.loadError, p.failedAt = err, p.m.fetchCount.Load()
 		}
-		p.m.o.Log.Warn("reading the state of a share partition failed; the broker tries again", "group", p.group, "topic", p.topicName(), "partition", p.partition, "err", err)
+		p.m.o.Log.Warn("reading the state of a share partition failed at the share coordinator; will retry. Check that "+
+			"__share_group_state is available", "group", p.group, "topic", p.topicName(), "partition", p.partition, "err", err)
 	}
 	p.setTimer()
 	p.mu.Unlock()

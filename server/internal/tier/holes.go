@@ -153,7 +153,7 @@ func (p *Partition) publish(v *view) {
 		}
 	}
 	if len(holes) == 0 && len(before) > 0 {
-		p.t.options.Log.Info("the missing records are back in object storage", "partition", p.tp)
+		p.t.options.Log.Info("the missing tiered segments of a partition are back in object storage", "partition", p.tp)
 	}
 }
 

@@ -96,7 +96,7 @@ func (x *index) append(b []byte) []byte {
 // parseIndex reads an .index object. Its errors wrap ErrDamaged.
 func parseIndex(b []byte) (*index, error) {
 	if len(b) < indexHeaderLen || string(b[:4]) != indexMagic {
-		return nil, fmt.Errorf("%w: %d bytes are no index", ErrDamaged, len(b))
+		return nil, fmt.Errorf("%w: an index cannot have %d bytes", ErrDamaged, len(b))
 	}
 	if crc32.Checksum(b[8:], castagnoli) != binary.BigEndian.Uint32(b[4:]) {
 		return nil, fmt.Errorf("%w: the CRC of the index does not match", ErrDamaged)
@@ -113,7 +113,7 @@ func parseIndex(b []byte) (*index, error) {
 		c := chunkEntry{long(at), long(at + 8), long(at + 16)}
 		at += chunkEntryLen
 		if i == 0 && (c.position != 0 || c.offset < x.base) || c.offset >= x.end || c.position >= x.size || i > 0 && (c.offset <= x.chunks[i-1].offset || c.position <= x.chunks[i-1].position) {
-			return nil, fmt.Errorf("%w: the index has a chunk at offset %d, position %d, which cannot be", ErrDamaged, c.offset, c.position)
+			return nil, fmt.Errorf("%w: the index has an invalid chunk at offset %d, position %d", ErrDamaged, c.offset, c.position)
 		}
 		x.chunks[i] = c
 	}

@@ -136,8 +136,7 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 	// The gap need not show yet: the first leader's start may still be on its way.
 	if v.floor.offset < l.local.Start && l.trimmedHere() {
 		l.t.options.Log.Warn("local retention deleted records before they were uploaded to object storage; advancing the log start "+
-			"offset past them",
-			"partition", l.tp, "start", l.local.Start)
+			"offset past them. Those records are lost; check for earlier upload errors", "partition", l.tp, "start", l.local.Start)
 		// The deleted records precede the log's first epoch. Segments of later epochs are of a dropped branch, and stay.
 		v = v.raised(floor{l.local.Start, l.local.EpochAt(l.local.Start - 1), max(0, l.local.EpochAt(l.local.Start))})
 	}
@@ -167,9 +166,9 @@ func (l *loader) warnOfGuessedStart(v *view, local Local) {
 	if start < 0 || neverMoved || confirmed {
 		return
 	}
-	l.t.options.Log.Warn("object storage has no .start object with a partition's log start offset, so its oldest record is used. That "+
-		"is expected after an upgrade, or when a topic is tiered again; otherwise objects were deleted, and earlier records may be lost",
-		"partition", l.tp, "start", start, "directory", l.dir)
+	l.t.options.Log.Warn("object storage has no .start object, which stores a tiered partition's log start offset, so the oldest tiered "+
+		"record becomes the start. This is expected after an upgrade or after re-enabling tiering; otherwise check whether objects were "+
+		"deleted from the bucket", "partition", l.tp, "start", start, "directory", l.dir)
 	if report := l.t.options.StartGuessed; report != nil {
 		// In a later era, the log's epochs may be left from an earlier one. A floor at the start explains them too.
 		report(l.tp, start, local.EpochAt(start-1) >= 0 && l.era == Era{} && !slices.ContainsFunc(l.found.marks, func(m mark) bool {
@@ -272,8 +271,9 @@ func (l *loader) firstOffset(row []piece, least int64) int64 {
 		case s.indexSize != absent:
 			at, first = s.base, s.base
 		case s.end == at && at > least:
-			l.t.options.Log.Warn("a tiered segment before the partition's start has no index, and is neither served nor deleted. "+
-				"If its records were not deleted on purpose, put the index back", "partition", l.tp, "object", s.key(logSuffix))
+			l.t.options.Log.Warn("a tiered segment before the partition's start has no index object, so it is neither served nor "+
+				"deleted; unless its records were deleted on purpose, restore the index object in the bucket",
+				"partition", l.tp, "object", s.key(logSuffix))
 		}
 	}
 	if first < 0 {

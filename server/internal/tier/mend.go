@@ -42,7 +42,8 @@ func (p *Partition) Mend(ctx context.Context, local Local) error {
 	for _, s := range v.mendable {
 		switch err := p.mend(ctx, s, &v, local); {
 		case unreadable(err):
-			p.t.options.Log.Error("cannot rebuild the index of a tiered segment", "partition", p.tp,
+			p.t.options.Log.Error("cannot rebuild the index of a tiered segment; restore the segment's objects in the bucket",
+				"partition", p.tp,
 				"object", s.key(logSuffix), "err", err)
 			p.flaws.giveUp(s, time.Now())
 		case err != nil:
@@ -88,7 +89,8 @@ func (p *Partition) mend(ctx context.Context, s *segment, v *view, local Local) 
 	if err := p.t.put(ctx, s.key(indexSuffix), bytes.NewReader(entries), int64(len(entries))); err != nil {
 		return err
 	}
-	p.t.options.Log.Warn("rebuilt the index of a tiered segment", "partition", p.tp, "object", s.key(indexSuffix))
+	p.t.options.Log.Warn("rebuilt the index of a tiered segment, which was missing or corrupt in object storage; no action is needed",
+		"partition", p.tp, "object", s.key(indexSuffix))
 	return nil
 }
 

@@ -40,7 +40,7 @@ func survey(ctx context.Context, s *Segment, chunkBytes int64, visit func(batch 
 				break
 			}
 			if err == nil && (h.BaseOffset < next || h.LastOffset() >= s.End) {
-				err = fmt.Errorf("%v does not belong behind offset %d", &h, next-1)
+				err = fmt.Errorf("%v cannot follow offset %d", &h, next-1)
 			}
 			if err != nil {
 				return nil, 0, fmt.Errorf("%w: position %d: %w", ErrDamaged, at, err)
@@ -94,7 +94,7 @@ func parseChunk(b []byte, size int64, offset, end int64) *chunk {
 	for rest := b; len(rest) > 0; {
 		h, after, err := record.SplitChecked(rest)
 		if err == nil && (h.BaseOffset < offset || h.LastOffset() >= end) {
-			err = fmt.Errorf("%v does not belong behind offset %d", &h, offset-1)
+			err = fmt.Errorf("%v cannot follow offset %d", &h, offset-1)
 		}
 		if err != nil {
 			c.damage = fmt.Errorf("%w: %w", ErrDamaged, err)

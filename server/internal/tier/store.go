@@ -15,7 +15,7 @@ var (
 	ErrMissing = errors.New("no such object")
 
 	// ErrComing says that bytes are on their way from the store.
-	ErrComing = errors.New("on its way from object storage")
+	ErrComing = errors.New("the records are still being fetched from object storage")
 
 	// ErrLastHole says that a search has found nothing up to a hole that the local log follows.
 	ErrLastHole = errors.New("the record may be missing")

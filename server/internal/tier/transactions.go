@@ -127,7 +127,8 @@ func (p *Partition) surveyLocal(ctx context.Context, s *Segment) (x *index, newe
 		return nil, 0, err
 	}
 	if wrong {
-		p.t.options.Log.Warn("the transaction index of a segment contradicts its markers; the copy in object storage follows the markers",
+		p.t.options.Log.Warn("the transaction index of a segment contradicts its markers, so the segment is uploaded to object storage "+
+			"with an index built from the markers; check the disk, and run `millrace cluster verify`",
 			"partition", p.tp, "segment", s.Base)
 		// The list still decides the transactions whose markers lie behind a damaged batch.
 		x.aborted = append(txns.aborted, slices.DeleteFunc(slices.Clone(s.Aborted), func(a AbortedTxn) bool {

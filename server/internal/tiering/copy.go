@@ -63,8 +63,8 @@ func (t *Partition) round() {
 	case errors.As(err, &local):
 		t.logFailed(local.error)
 	case errors.Is(err, tier.ErrDamaged) && t.ctx.Err() == nil: // every CRC is checked on the way
-		t.tiers.log.Error("a corrupt segment cannot be uploaded to object storage; it and all later segments stay on the local disk",
-			"partition", t.name, "err", err)
+		t.tiers.log.Error("a corrupt segment cannot be uploaded to object storage; it and all later segments stay on the local disk. "+
+			"Re-replicate the replica with `millrace cluster recopy`", "partition", t.name, "err", err)
 	default:
 		t.report(doing, err)
 	}
@@ -138,7 +138,8 @@ func (t *Partition) logFailed(err error) {
 	if t.ctx.Err() != nil || errors.Is(err, commitlog.ErrWriter) { // the role has just changed
 		return
 	}
-	t.tiers.log.Warn("tiered storage cannot read or update a local log; will retry", "partition", t.name, "err", t.replica.ReadFailed(err))
+	t.tiers.log.Warn("tiered storage cannot read or update a local log; will retry. Check the disk",
+		"partition", t.name, "err", t.replica.ReadFailed(err))
 }
 
 // Copied is the offset below which nothing has to be copied: object storage has it, or had it until retention deleted it.

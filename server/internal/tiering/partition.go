@@ -310,6 +310,7 @@ func (t *Partition) report(doing string, err error) {
 	}
 	t.replica.Counts().CopyErrors.Add(1)
 	if s.failing.CompareAndSwap(false, true) {
-		s.log.Error("object storage fails: writes and reads of the local logs continue, and local segments stay until they are copied", "partition", t.name, "doing", doing, "err", err)
+		s.log.Error("object storage fails, so segments are not uploaded and local disk usage grows; produce requests and local reads "+
+			"continue. Check the store and its credentials", "partition", t.name, "doing", doing, "err", err)
 	}
 }

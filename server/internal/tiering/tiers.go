@@ -211,7 +211,8 @@ func (s *Tiers) logFailures(led []*Partition) {
 		s.log.Info("object storage answers again")
 		return
 	}
-	s.log.Warn("object storage still fails", "partitions", failed, "bytes_waiting", bytes)
+	s.log.Warn("object storage still fails, so segments are not uploaded and local disk usage grows; check the store and its credentials",
+		"partitions", failed, "bytes_waiting", bytes)
 }
 
 const (
@@ -248,7 +249,8 @@ func (s *Tiers) Remove(key Place, epoch int32, wanted func() bool) {
 		err := stored.Delete(s.ctx, r.epoch)
 		if err != nil && time.Since(begun) < removePatience {
 			if pause == removePause {
-				s.log.Warn("the objects of a partition could not be deleted; will retry", "partition", key.Name, "err", err)
+				s.log.Warn("the tiered segments of a partition could not be deleted; will retry. Check the object store and the "+
+					"permission to delete objects", "partition", key.Name, "err", err)
 			}
 			s.later(pause, &s.loads, try)
 			pause = min(2*pause, time.Minute)

@@ -123,7 +123,7 @@ func report(w io.Writer, s *variables.Settings) {
 		log.Warn(warning)
 	}
 	if len(s.Ignored) > 0 {
-		log.Warn("ignored, as they have no effect here: " + strings.Join(slices.Sorted(slices.Values(s.Ignored)), ", "))
+		log.Warn("ignoring environment variables or settings that have no effect in Millrace: " + strings.Join(slices.Sorted(slices.Values(s.Ignored)), ", "))
 	}
 }
 

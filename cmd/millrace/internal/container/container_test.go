@@ -115,7 +115,7 @@ func TestPrintChangesNothingAndNamesWhatDoesNotAct(t *testing.T) {
 	if err := b.command(out, "configure", "--print").Execute(); err != nil {
 		t.Fatal(err)
 	}
-	wantText(t, out.String(), "\nnum.partitions=7\n", "no effect here: KAFKA_HOST, KAFKA_JMX_PORT, KAFKA_NUM_IO_THREADS\n",
+	wantText(t, out.String(), "\nnum.partitions=7\n", "no effect in Millrace: KAFKA_HOST, KAFKA_JMX_PORT, KAFKA_NUM_IO_THREADS\n",
 		"KAFKA_AUTO_CREATE_TOPIC_ENABLE is ignored, as Kafka ignores it; did you mean the setting auto.create.topics.enable?")
 	if left, _ := os.ReadDir(b.dir); len(left) > 0 || strings.Contains(out.String(), "auto.create.topic.enable") {
 		t.Errorf("the directory has %v, and the output is:\n%s", left, out)
@@ -148,7 +148,7 @@ func TestABrokerThatNamesZooKeeperServesAndKeepsItsData(t *testing.T) {
 
 	b.env += " CLUSTER_ID=another KAFKA_LOG4J_ROOT_LOGLEVEL=WARN"
 	await, _ = b.start()
-	wantText(t, await(lastLine), "CLUSTER_ID is another, but the data belongs to the cluster "+variables.DefaultClusterID)
+	wantText(t, await(lastLine), "ignoring CLUSTER_ID=another, because the data directory is formatted with the cluster id "+variables.DefaultClusterID)
 	if m, err := admin(t, address).Metadata(t.Context()); err != nil || len(m.Topics["orders"].Partitions) != 7 {
 		t.Errorf("the metadata is %+v (%v)", m, err)
 	}
@@ -181,7 +181,7 @@ func TestAClusterIDMayBePadded(t *testing.T) {
 			b.format(id)
 		}
 		await, stop := b.start()
-		if said := await(lastLine); strings.Contains(said, "belongs to the cluster") {
+		if said := await(lastLine); strings.Contains(said, "is formatted with the cluster id") {
 			t.Errorf("the node printed:\n%s", said)
 		}
 		stop()
@@ -216,7 +216,7 @@ func TestANodeThatRanAloneJoinsNoOtherControllers(t *testing.T) {
 
 		b.env += fmt.Sprintf("KAFKA_CONTROLLER_QUORUM_BOOTSTRAP_SERVERS=%s,%s", at[1], at[2])
 		await, stop = b.start()
-		wantText(t, await(lastLine), "stays a cluster of its own")
+		wantText(t, await(lastLine), "remains a separate cluster")
 		stop()
 	}
 }
@@ -341,7 +341,7 @@ func testThreeVoters(t *testing.T, formatted bool) {
 	if !formatted {
 		boxes[0].env += " KAFKA_CONTROLLER_QUORUM_VOTERS=0@" + at[0]
 		await, _ := boxes[0].start()
-		await(fmt.Sprintf("does not change the voters of the stored metadata, 0@%s,1@%s,2@%s", at[0], at[1], at[2]))
+		await(fmt.Sprintf("does not change the voters of a dynamic quorum, which are 0@%s,1@%s,2@%s", at[0], at[1], at[2]))
 	}
 }
 

@@ -95,7 +95,8 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 	stored := storedCluster(format)
 	wanted := strings.TrimRight(s.ClusterID, "=") // many files pad the id, which is base64
 	if stored != "" && wanted != "" && strings.TrimRight(stored, "=") != wanted {
-		log.Warn(fmt.Sprintf("%s is %s, but the data belongs to the cluster %s, which applies", s.ClusterVariable, s.ClusterID, stored))
+		log.Warn(fmt.Sprintf("ignoring %s=%s, because the data directory is formatted with the cluster id %s",
+			s.ClusterVariable, s.ClusterID, stored))
 	}
 	cluster := cmp.Or(stored, wanted, variables.DefaultClusterID)
 	if stored == "" && len(s.Credentials) > 0 {
@@ -126,7 +127,7 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 	if !errors.Is(err, errRevoked) {
 		return err
 	}
-	log.Info("starting again, so that no connection keeps a revoked login")
+	log.Info("restarting the node to close the connections of users whose credentials were removed or changed")
 	return node.RunInContainer(cmd, cfg, log, cluster, ready)
 }
 

@@ -113,7 +113,8 @@ func (u *scramUsers) save() error {
 func (u *scramUsers) update(ctx context.Context, cluster node.Passwords, log command.Logger) (result error) {
 	if len(u.listed) == 0 { // a full disk must not stop a node that has no users
 		if err := u.save(); err != nil {
-			log.Warn("cannot record the users of the environment variables, so the next start cannot detect changes to them", "error", err)
+			log.Warn("cannot record the users of the environment variables, so the next start cannot detect changes to them; check that "+
+				"the data directory is writable", "error", err)
 		}
 		return nil
 	}

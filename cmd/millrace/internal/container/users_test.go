@@ -48,7 +48,7 @@ func TestBitnamisUsersFollowTheVariables(t *testing.T) {
 	} {
 		b.env += " KAFKA_CLIENT_USERS=" + start.users + " KAFKA_CLIENT_PASSWORDS=" + start.passwords
 		await, stop := b.start()
-		if said := await(lastLine); strings.Contains(said, "starting again") != start.restarts {
+		if said := await(lastLine); strings.Contains(said, "restarting the node") != start.restarts {
 			t.Errorf("%+v printed:\n%s", start, said)
 		}
 		for _, mechanism := range []string{"PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"} {

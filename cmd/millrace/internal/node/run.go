@@ -36,7 +36,7 @@ func Run(cmd *cobra.Command, cfg *server.Config, log command.Logger, options []s
 	defer TendMemory(cfg.MemoryBudget, s.Rest)()
 	select {
 	case <-ctx.Done():
-		log.Info("stopping")
+		log.Info("stopping the node")
 	case <-s.Failed():
 	}
 	failure := s.Err()

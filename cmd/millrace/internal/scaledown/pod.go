@@ -52,7 +52,8 @@ func (p *Pod) mark() string { return filepath.Join(p.Dir, markName) }
 func (p *Pod) Arrive(ctx context.Context) {
 	set, err := p.Set.read(ctx)
 	if p.Set.startRevision = set.revision; err != nil && ctx.Err() == nil {
-		p.Log.Warn("this pod cannot read its StatefulSet, so it would not drain when that is scaled down", "err", err)
+		p.Log.Warn("this pod cannot read its StatefulSet, so a scale-down would not move its replicas to other brokers first; allow its "+
+			"service account to get the StatefulSet", "err", err)
 	}
 	if _, err := os.Stat(p.mark()); err != nil {
 		return
@@ -68,10 +69,10 @@ func (p *Pod) cancel(ctx context.Context) error {
 	ctx, stop := context.WithTimeout(ctx, askTime)
 	defer stop()
 	if err := p.Node.CancelDrain(ctx); err != nil {
-		p.Log.Warn("the drain of this broker could not be cancelled yet", "err", err)
+		p.Log.Warn("cannot cancel the decommissioning of this broker after a reverted scale-down; will retry", "err", err)
 		return err
 	}
-	p.Log.Info("the StatefulSet has this pod again, so its drain is cancelled")
+	p.Log.Info("the StatefulSet includes this pod again, so the decommissioning of its broker is cancelled")
 	return os.Remove(p.mark())
 }
 
@@ -94,7 +95,8 @@ func (p *Pod) Leave(ctx context.Context) (forGood bool) {
 		err = p.drain(ctx)
 	}
 	if err != nil {
-		p.Log.Warn("this node stops without leaving the cluster, and keeps its replicas", "why", err)
+		p.Log.Warn("this node stops without leaving the cluster, and keeps its replicas; if it was scaled down, scale up again, or "+
+			"decommission it with `millrace cluster drain`", "why", err)
 	}
 	return err == nil
 }
@@ -113,14 +115,16 @@ func (p *Pod) awaitOthers(ctx context.Context, set state) (state, error) {
 		case err == nil:
 			known = time.Now()
 		case time.Since(known) >= lostAfter: // the update may be what repairs the cluster
-			p.Log.Warn("this node stops for its rolling update although it cannot check that the other nodes are in sync", "why", err)
+			p.Log.Warn("this node stops for its rolling update although it cannot check that the other nodes are in sync; check the "+
+				"cluster with `millrace doctor`", "why", err)
 			return set, nil
 		default:
 			why = err.Error()
 		}
 		if time.Since(reported) >= reportEvery {
 			reported = time.Now()
-			p.Log.Warn("this node delays its update and keeps serving", "why", why)
+			p.Log.Warn("this node delays its update and keeps serving until the other nodes are in sync; check the nodes that it waits "+
+				"for", "why", why)
 		}
 		select {
 		case <-p.Node.Failed():
@@ -138,14 +142,16 @@ func (p *Pod) awaitOthers(ctx context.Context, set state) (state, error) {
 
 func (p *Pod) drain(ctx context.Context) error {
 	if err := os.WriteFile(p.mark(), nil, 0o644); err != nil {
-		p.Log.Warn("if this pod is killed before it is empty, its successor keeps draining", "err", err)
+		p.Log.Warn("cannot record on disk that a scale-down decommissions this broker; if the scale-down is reverted, cancel that with "+
+			"`millrace cluster drain --cancel`", "err", err)
 	}
 	asking, stop := context.WithTimeout(ctx, askTime)
 	defer stop()
 	if err := p.Node.Drain(asking); err != nil {
 		return err // the mark stays: a request that timed out may have acted
 	}
-	p.Log.Info("the StatefulSet was scaled down: this broker drains, and stops when it is empty", "replicas", p.Node.Replicas())
+	p.Log.Info("the StatefulSet was scaled down: this broker moves its replicas to other brokers, and then stops",
+		"replicas", p.Node.Replicas())
 	looked, reported, ready := time.Now(), time.Now(), time.Now()
 	for left := p.Node.Replicas(); left > 0; {
 		select {
@@ -162,7 +168,8 @@ func (p *Pod) drain(ctx context.Context) error {
 		}
 		if time.Since(reported) >= reportEvery {
 			reported = time.Now()
-			p.Log.Info("this broker still drains; `millrace cluster balance` shows what waits", "replicas", left)
+			p.Log.Info("this broker is still moving its replicas to other brokers; `millrace cluster balance` shows the pending "+
+				"reassignments", "replicas", left)
 		}
 		if time.Since(looked) < lookEvery {
 			continue

@@ -160,7 +160,7 @@ func TestLeave(t *testing.T) {
 		calls, says string
 	}{
 		"a restart":           {func(_ *Pod, a *api, _ *node) { a.body = scaledTo(2) }, false, 0, "", ""},
-		"a scale-down":        {func(*Pod, *api, *node) {}, true, 10 * time.Minute, "drain ", "still drains"},
+		"a scale-down":        {func(*Pod, *api, *node) {}, true, 10 * time.Minute, "drain ", "is still moving its replicas"},
 		"the set is gone":     {func(_ *Pod, a *api, _ *node) { a.status = 404 }, false, 0, "", "is deleted"},
 		"it is being deleted": {func(_ *Pod, a *api, _ *node) { a.body = `{"metadata":{"deletionTimestamp":"x"},"spec":{"replicas":0}}` }, false, 0, "", "is deleted"},
 		"no Role":             {func(_ *Pod, a *api, _ *node) { a.status = 403 }, false, 0, "", "needs a Role"},

@@ -115,7 +115,7 @@ func (o *consoleFlags) file(cmd *cobra.Command) (*consoleFile, error) {
 // serveConsole runs a console until the command ends.
 func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) (err error) {
 	if len(f.inert) > 0 {
-		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
+		log.Warn("these settings are ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
 	f.Log, f.UI, f.Profiles = log, ui.Files, true
 	enrolled := f.logTimeouts()

@@ -174,7 +174,7 @@ func serveRegistry(cmd *cobra.Command, file string, log command.Logger) (err err
 		return err
 	}
 	if len(f.inert) > 0 {
-		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
+		log.Warn("these settings are ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
 	f.Log, f.Version = log, server.Version()
 	f.Kafka = transport.LogTimeouts(f.Kafka, log)

@@ -267,7 +267,7 @@ func serveRESTProxy(cmd *cobra.Command, file string, log command.Logger) (err er
 		return err
 	}
 	if len(f.inert) > 0 {
-		log.Warn("ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
+		log.Warn("these settings are ignored, as they have no effect here: " + strings.Join(f.inert, ", "))
 	}
 	if err := front.Bind(f.listeners); err != nil {
 		return err

@@ -177,10 +177,12 @@ func (b *localBackup) run(ctx context.Context) {
 		case err == nil && complete:
 			return
 		case ctx.Err() != nil:
-			o.Log.Warn("the backup may lack the newest records until the next start", "err", cmp.Or(err, errNoLastPoint))
+			o.Log.Warn("the backup could not write a final restore point at shutdown, so it may lack the newest records until the next "+
+				"start", "err", cmp.Or(err, errNoLastPoint))
 			return
 		case errors.Is(err, format.ErrNoBackup):
-			o.Log.Error("the backup waits for its location; a start with --backup LOCATION begins a new one", "err", err)
+			o.Log.Error("the backup waits for its location, which has no backup any more; mount its disk again, or restart with "+
+				"--backup LOCATION to begin a new backup", "err", err)
 		default:
 			o.Log.Error("the backup has failed, and will start again", "in", backupRestartDelay, "err", err)
 		}

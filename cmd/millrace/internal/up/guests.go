@@ -116,7 +116,7 @@ func (all *doors) serve(nodes func() []*server.Server, memory *front.Memory) {
 		go d.wakeConnect(all.clientOf("connect"), all.log)
 	}
 	if err := all.backup.remember(all.dir, nodes()[0].ClusterID()); err != nil {
-		all.log.Error("the next start will not remember --backup", "err", err)
+		all.log.Error("cannot store the backup location in the data directory; pass --backup again at the next start", "err", err)
 	}
 	all.backup.start(all.clientOf("backup"))
 }

@@ -38,7 +38,8 @@ func (all *doors) protected(service string, open func(context.Context) (guest, e
 	if err == nil {
 		return open
 	}
-	all.log.Error("a service will not start until its topic is protected", "service", service, "err", err)
+	all.log.Error("a service will not start until its topic is protected: the ACLs that restrict its internal topic could not be created",
+		"service", service, "err", err)
 	return func(ctx context.Context) (guest, error) {
 		if err := all.protectStore(service); err != nil {
 			return nil, err

@@ -111,7 +111,7 @@ func (x *OffsetIndex) Verify(size int64) error {
 	err := x.Each(func(i int, e OffsetEntry) bool {
 		switch {
 		case e.Offset <= prev.Offset || e.Position <= prev.Position:
-			bad = fmt.Errorf("%w: %s: entry %d (offset %d, position %d) does not lie behind the one before it (offset %d, position %d)",
+			bad = fmt.Errorf("%w: %s: entry %d (offset %d, position %d) is not greater than the previous entry (offset %d, position %d)",
 				ErrIndexCorrupt, x.h.Path(), i, e.Offset, e.Position, prev.Offset, prev.Position)
 		case e.Position >= size:
 			bad = fmt.Errorf("%w: %s: entry %d (offset %d) points at position %d, beyond the %d bytes of the log",

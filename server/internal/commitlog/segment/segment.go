@@ -341,7 +341,7 @@ func (s *Segment) checkSpan(batches []byte) error {
 }
 
 // ErrPartial says that a write failed and that what it left behind could not be taken back.
-var ErrPartial = errors.New("a failed write left bytes behind")
+var ErrPartial = errors.New("the segment ends with the incomplete bytes of a failed write")
 
 // Append writes batches with one write, and adds to the indexes. If the write fails, the file is truncated to its old size; ErrPartial means
 // that this failed too. Index entries that cannot be written for lack of space or of a descriptor stay in memory, and are retried with the

@@ -108,8 +108,8 @@ func (x *TimeIndex) Verify() error {
 	var bad error
 	err := x.Each(func(i int, e TimeEntry) bool {
 		if e.Timestamp <= prev.Timestamp || e.Offset < prev.Offset {
-			bad = fmt.Errorf("%w: %s: entry %d (timestamp %d, offset %d) does not lie behind the one before it (timestamp %d, offset %d)",
-				ErrIndexCorrupt, x.h.Path(), i, e.Timestamp, e.Offset, prev.Timestamp, prev.Offset)
+			bad = fmt.Errorf("%w: %s: entry %d (timestamp %d, offset %d) is not greater than the previous entry (timestamp %d, offset "+
+				"%d)", ErrIndexCorrupt, x.h.Path(), i, e.Timestamp, e.Offset, prev.Timestamp, prev.Offset)
 		}
 		prev = e
 		return bad == nil

@@ -47,7 +47,7 @@ func (t AbortedTxn) AppendTo(b []byte) []byte {
 // ParseAbortedTxn reads one entry.
 func ParseAbortedTxn(b []byte) (AbortedTxn, error) {
 	if len(b) < TxnEntryBytes {
-		return AbortedTxn{}, fmt.Errorf("%w: %d bytes are no entry of a transaction index", ErrIndexCorrupt, len(b))
+		return AbortedTxn{}, fmt.Errorf("%w: a transaction index entry cannot have %d bytes", ErrIndexCorrupt, len(b))
 	}
 	if v := binary.BigEndian.Uint16(b); v != 0 {
 		return AbortedTxn{}, fmt.Errorf("%w: version %d of a transaction index entry is not known", ErrIndexCorrupt, v)
@@ -295,10 +295,10 @@ func (x *TxnIndex) Checked() ([]AbortedTxn, error) {
 	}
 	for i, t := range entries {
 		if !t.CanBeTrue(x.base) {
-			return entries, fmt.Errorf("%w: %s: entry %d cannot be true: %+v", ErrIndexCorrupt, x.h.Path(), i, t)
+			return entries, fmt.Errorf("%w: %s: entry %d is invalid: %+v", ErrIndexCorrupt, x.h.Path(), i, t)
 		}
 		if i > 0 && t.LastOffset <= entries[i-1].LastOffset {
-			return entries, fmt.Errorf("%w: %s: entry %d (last offset %d) does not lie behind the one before it (%d)",
+			return entries, fmt.Errorf("%w: %s: entry %d (last offset %d) is not greater than the previous entry (%d)",
 				ErrIndexCorrupt, x.h.Path(), i, t.LastOffset, entries[i-1].LastOffset)
 		}
 	}

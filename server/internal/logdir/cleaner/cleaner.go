@@ -311,7 +311,8 @@ func (j *job) failed(s *State, err error, now time.Time) {
 		d.Fail(err)
 	case commitlog.IsFull(err) || vfs.IsOutOfFiles(err) || d.Full():
 		j.again = j.cleaner.o.Now() + retryAging
-		d.Logger().Warn("compaction of a log is postponed", "partition", l.Name(), "err", err)
+		d.Logger().Warn("compaction of a log is postponed for lack of disk space or file descriptors; will retry. Free some space, or "+
+			"raise ulimit -n", "partition", l.Name(), "err", err)
 	default:
 		j.again = j.cleaner.o.Now() + retryFailed
 		if s.Err == nil {

@@ -80,7 +80,7 @@ func (j *Janitor) Pass() {
 	j.visited.Add(1) // a directory may have no logs
 	if moved {
 		if freed, _ := d.SaveStarts(); freed > 0 { // SaveStarts handles its errors
-			d.Logger().Info("retention freed space", "dir", d.Path, "bytes", freed)
+			d.Logger().Info("retention has deleted old segments of a log directory", "dir", d.Path, "bytes", freed)
 		}
 	}
 }
@@ -183,7 +183,7 @@ func (j *Janitor) DeleteDue() {
 			d.Logger().Warn("a deleted log's directory could not be removed; the next start tries again", "dir", x.path, "err", err)
 			continue
 		}
-		d.Logger().Info("deleted log", "dir", x.path)
+		d.Logger().Info("deleted the files of a log that was scheduled for deletion", "dir", x.path)
 	}
 	if moved {
 		d.SaveStarts() // it handles its errors

@@ -118,7 +118,7 @@ func (s *Scrubber) Pass() {
 		}
 	}
 	compared, leftOut := sharing.Counts()
-	log.Info("the scrubber has checked the logs", "dir", d.Path, "logs", logs,
+	log.Info("the scrubber has finished its periodic checksum scan of a log directory", "dir", d.Path, "logs", logs,
 		"damaged", s.damages.Load()-damagedBefore, "unread", s.unread.Load()-unreadBefore, "bytes", s.Checked()-before,
 		"took", time.Since(begun).Round(time.Millisecond), "compared", compared, "not_compared", leftOut)
 }

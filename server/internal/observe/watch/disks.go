@@ -100,7 +100,8 @@ func (w *diskWatch) listStrays(d replica.DirWatch) {
 	paths, err := d.Strays()
 	w.listed[d.Path] = err == nil
 	for _, path := range paths[:min(len(paths), maxStrayLogs)] {
-		w.n.Log.Warn("a stray log uses disk space; delete the directory when nothing in it is needed", "dir", path)
+		w.n.Log.Warn("a stray log, which belongs to no replica of this broker, uses disk space; delete the directory when nothing in it "+
+			"is needed", "dir", path)
 	}
 }
 
@@ -182,7 +183,7 @@ func (w *diskWatch) lookAtVolume(r *finding.Round, d *watchedDir) {
 	load := w.volumes[path].saturation(time.Now())
 	w.mu.Unlock()
 	if load == "" {
-		d.saturated.End(w.n.Log, "the volume of a log directory keeps up again", "dir", path)
+		d.saturated.End(w.n.Log, "the fsync latency of a log directory is back to normal", "dir", path)
 	} else {
 		d.saturated.Fail(w.n.Log, spaceEvery, "slow fsyncs in a log directory delay writes; check its volume", "dir", path, "load", load)
 		r.See(finding.DiskSaturated, w.subject(path), fmt.Sprintf("the volume of %s is the bottleneck: %s", w.name(path), load))

@@ -209,7 +209,8 @@ func (f *Watcher) endOutgrownMutes(ctx context.Context) {
 		request := &wire.DescribeClusterRequest{Submission: finding.Submission{Unmute: &m}.Bytes()}
 		answer, _, err := f.node.Parts().Active.Decide(ctx, controller.Caller{}, request, 0)
 		if err == nil && answer.(*wire.DescribeClusterResponse).Submitted {
-			f.Log.Info("a mute has ended, because its finding has become worse", "code", m.Code, "subject", m.Subject)
+			f.Log.Info("a muted finding of `millrace doctor` is reported again, because it has become worse",
+				"code", m.Code, "subject", m.Subject)
 		}
 	}
 }

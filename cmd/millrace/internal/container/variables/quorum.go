@@ -166,7 +166,7 @@ func (t *translation) advertiseVoter() {
 	case i < 0:
 		told = append(told, entry)
 	case ownHost.MatchString(told[i]) && !strings.EqualFold(told[i], entry):
-		t.warn("%s has %s, but the other voters need %s, which applies", t.Name(advertised), told[i], entry)
+		t.warn("%s has %s, but the other voters need %s, so that is advertised instead", t.Name(advertised), told[i], entry)
 		told[i] = entry
 	}
 	t.Values[advertised] = strings.Join(told, ",")
