@@ -7,11 +7,13 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/connect/connectors/file"
 	"github.com/millrace-io/millrace/connect/internal/confine"
 	"github.com/millrace-io/millrace/internal/client/reporter"
 	"github.com/millrace-io/millrace/internal/expiry"
 	"github.com/millrace-io/millrace/internal/finding"
+	"github.com/millrace-io/millrace/internal/front"
 )
 
 // startChecks evaluates the production checklist for the worker's settings, and watches those of its connectors.
@@ -24,13 +26,42 @@ func (w *Worker) startChecks() {
 			checks.Fail(finding.CheckFileAccess, "connectors of the worker %s can read %s", w.id(), path)
 		}
 	}
+	if w.gate == nil { // with Kafka's users, ACLs decide who may refer to a provider
+		for _, name := range unconfinedProviders(w.config.Properties) {
+			checks.Fail(finding.CheckFileAccess, "connectors of the worker %s can read its files through the config provider %s, "+
+				"which has no allowed.paths", w.id(), name)
+		}
+	}
 	if hasCredentials(w.inherited()) {
 		checks.Fail(finding.CheckCredentials, "connectors inherit the credentials of the worker %s", w.id())
+	}
+	for _, k := range []kind{consumer, producer} {
+		if hasCredentials(under(w.props, string(k)+".")) {
+			checks.Fail(finding.CheckCredentials, "connectors share the credentials that the worker %s has under %s.", w.id(), k)
+		}
 	}
 	w.reporter.SetChecks(checks)
 	w.reporter.WatchCertificates(w.props)
 	w.reporter.Board.Add(finding.Source{Name: "the connectors' passwords", Look: w.lookAtPasswords})
 	w.reporter.Board.Add(finding.Source{Name: "the connectors' certificates", Every: reporter.CertificateInterval, Look: w.lookAtCertificates})
+}
+
+// checkListeners evaluates the production checklist for the listeners of the REST API.
+func (w *Worker) checkListeners(listeners []*front.Address) {
+	var skip []string
+	if w.gate == nil {
+		skip = fields(w.props["rest.basic.auth.skip.paths"])
+	}
+	w.reporter.SetChecks(front.Checks(listeners, len(fields(w.props["rest.extension.classes"])) > 0, skip))
+}
+
+// unconfinedProviders returns the names of the config providers that read any file of the worker.
+func unconfinedProviders(settings map[string]string) []string {
+	return slices.DeleteFunc(config.ParseList(settings[config.ProvidersKey]), func(name string) bool {
+		own := under(settings, config.ProvidersKey+"."+name+".")
+		readsFiles := strings.Contains(own["class"], "FileConfigProvider") || strings.Contains(own["class"], "DirectoryConfigProvider")
+		return !readsFiles || strings.TrimSpace(own["param.allowed.paths"]) != ""
+	})
 }
 
 // reachableSecrets returns the files with secrets of a worker that lie in the directories which its connectors may read.

@@ -67,7 +67,7 @@ func (f *fronts) first() net.Listener {
 
 // serve answers until finish. The channel is closed when a listener fails, with the error in it.
 func (f *fronts) serve(w *Worker) <-chan error {
-	w.reporter.SetChecks(front.Checks(slices.Concat(f.users, f.admins), len(fields(w.props["rest.extension.classes"])) > 0))
+	w.checkListeners(slices.Concat(f.users, f.admins))
 	failed := make(chan error, 2)
 	for _, part := range []struct {
 		addresses []*front.Address

@@ -72,7 +72,8 @@ type Progress struct {
 	Lag               int64 // offsets that are not copied yet
 	Reasons, Warnings []string
 	LeftOut           string   // says which topics the options leave out
-	Unselected        []string // the topics that they leave out at present
+	Excluded          []string // the topics that Exclude matches at present
+	Unselected        []string // the other topics that Topics leaves out
 	Positions         []string // the topics that are treated as positions of connectors
 }
 

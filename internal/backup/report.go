@@ -50,7 +50,14 @@ func (m *Metrics) Families() []*metrics.Family {
 // report publishes a point that is durable. It logs only changes.
 func (w *writer) report(p *format.Point) {
 	now := Progress{Header: p.Header, Topics: len(p.Topics), Groups: len(p.Groups), Bytes: w.copied,
-		Reasons: p.Reasons, Warnings: p.Warnings, LeftOut: w.settings.Writer.LeftOut(), Unselected: w.view.unselected}
+		Reasons: p.Reasons, Warnings: p.Warnings, LeftOut: w.settings.Writer.LeftOut()}
+	for _, topic := range w.view.unselected {
+		if w.patterns.exclude.Match(topic) {
+			now.Excluded = append(now.Excluded, topic)
+		} else {
+			now.Unselected = append(now.Unselected, topic)
+		}
+	}
 	for _, part := range w.partitions {
 		if part.index == 0 && part.topic.role == positions {
 			now.Positions = append(now.Positions, part.topic.name)
@@ -67,7 +74,8 @@ func (w *writer) report(p *format.Point) {
 	w.Watchdog.wrote(w, now, p.Missed-w.Metrics.missed.Swap(p.Missed))
 	w.Metrics.warnings.Store(int64(len(p.Warnings)))
 	if p.Kind != w.last.Kind || p.Kind == format.Partial && !slices.Equal(p.Reasons, w.last.Reasons) {
-		w.Log.Info("the backup writes "+p.Kind.String()+" points", "point", p.Number, "reasons", p.Reasons)
+		w.Log.Info("the backup writes "+p.Kind.String()+" points; only an exact restore point is sure to have whole transactions",
+			"point", p.Number, "reasons", p.Reasons)
 	}
 	for _, warning := range p.Warnings {
 		if !slices.Contains(w.last.Warnings, warning) {

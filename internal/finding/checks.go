@@ -26,8 +26,13 @@ const (
 	CheckCredentials Check = "credentials"
 )
 
-// CheckCoverage is the check of a backup. Its violations name the topics that it leaves out.
-const CheckCoverage Check = "coverage"
+// The checks of a backup.
+const (
+	// CheckCoverage names the topics that a backup lacks, although no exclusion matches them.
+	CheckCoverage Check = "coverage"
+	// CheckExclusions names the topics that --exclude matches. That is a declared intent, so the checklist only shows them.
+	CheckExclusions Check = "exclusions"
+)
 
 // CheckCertificates says that a process raises AccessCertificateExpires for all its stores. Its violations are the unreadable ones.
 const CheckCertificates Check = "certificates"

@@ -2,20 +2,25 @@ package front
 
 import (
 	"crypto/tls"
+	"slices"
 
 	"github.com/millrace-io/millrace/internal/finding"
 )
 
 // Checks evaluates the production checklist for the listeners of a service. authenticates says that the service itself identifies its
-// callers; otherwise a listener must require a client certificate.
-func Checks(listeners []*Address, authenticates bool) finding.Checks {
+// callers, except on the paths of skip. Otherwise a listener must require a client certificate.
+func Checks(listeners []*Address, authenticates bool, skip []string) finding.Checks {
 	checks := finding.Checks{finding.CheckTLS: nil, finding.CheckAuthentication: nil}
 	for _, a := range listeners {
 		if a.TLS == nil {
 			checks.Fail(finding.CheckTLS, "the listener %s://%s does not use TLS", a.Scheme, a.Host)
 		}
-		if mutual := a.TLS != nil && a.TLS.ClientAuth == tls.RequireAnyClientCert; !authenticates && !mutual {
+		switch {
+		case a.TLS != nil && a.TLS.ClientAuth == tls.RequireAnyClientCert:
+		case !authenticates:
 			checks.Fail(finding.CheckAuthentication, "the listener %s://%s accepts unauthenticated requests", a.Scheme, a.Host)
+		case slices.Contains(skip, "/*"):
+			checks.Fail(finding.CheckAuthentication, "the listener %s://%s skips authentication for all paths", a.Scheme, a.Host)
 		}
 	}
 	return checks

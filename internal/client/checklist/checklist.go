@@ -53,6 +53,7 @@ type verdict struct {
 	violations []string
 	missing    []string // evidence that should have been available
 	undecided  []string // why a person must decide
+	exceptions []string // what the operator has exempted on purpose; shown if the item passes
 	scope      string   // what was checked, if that may be less than the operator expects
 }
 
@@ -120,6 +121,7 @@ func (it item) evaluate(section string, e *evidence) Result {
 		if v.scope != "" {
 			r.Details = []string{v.scope}
 		}
+		r.Details = append(r.Details, v.exceptions...)
 	}
 	return r
 }

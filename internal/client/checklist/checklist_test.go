@@ -23,7 +23,7 @@ func ready() *evidence {
 		return finding.Checks{
 			finding.CheckTLS: nil, finding.CheckAuthentication: nil, finding.CheckAuthorizer: nil, finding.CheckReplication: nil,
 			finding.CheckSnapshots: nil, finding.CheckFileAccess: nil, finding.CheckPasswords: nil, finding.CheckCredentials: nil,
-			finding.CheckCertificates: nil, finding.CheckDurability: nil, finding.CheckCoverage: nil,
+			finding.CheckCertificates: nil, finding.CheckDurability: nil, finding.CheckCoverage: nil, finding.CheckExclusions: nil,
 		}
 	}
 	r := &health.Report{Status: new(health.Status), Judged: true, Nodes: map[int32]finding.NodeReport{}}
@@ -96,7 +96,8 @@ func TestEachCheckNoticesItsMistake(t *testing.T) {
 			controller.ServiceChecks = controller.ServiceChecks[:2]
 			for i, gap := range gaps {
 				controller.ServiceChecks = append(controller.ServiceChecks, finding.ServiceChecks{
-					Service: fmt.Sprintf("backup/%c", 'b'+i), Checks: finding.Checks{finding.CheckCertificates: nil, finding.CheckCoverage: gap}})
+					Service: fmt.Sprintf("backup/%c", 'b'+i), Checks: finding.Checks{
+						finding.CheckCertificates: nil, finding.CheckCoverage: gap, finding.CheckExclusions: {"logs"}}})
 			}
 			e.Nodes[0] = controller
 		}

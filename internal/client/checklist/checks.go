@@ -179,9 +179,12 @@ func checkBackup(e *evidence, v *verdict) {
 	e.failOn(v, finding.BackupKind+".", finding.Warning)
 }
 
-// checkCoverage passes if one backup has all topics. Reports name only some of the missing topics, so they cannot show that several
-// partial backups complement each other.
+// checkCoverage passes if one backup has all topics that it does not exclude explicitly. Reports name only some of the missing topics, so
+// they cannot show that several partial backups complement each other.
 func checkCoverage(e *evidence, v *verdict) {
+	e.readServices(v, []string{finding.BackupKind}, finding.CheckExclusions, func(backup, text string) {
+		v.exceptions = append(v.exceptions, backup+": "+text)
+	})
 	gaps := make(map[string][]string)
 	backups := e.readServices(v, []string{finding.BackupKind}, finding.CheckCoverage, func(backup, text string) {
 		gaps[backup] = append(gaps[backup], text)

@@ -104,7 +104,7 @@ var sections = []struct {
 	}, {
 		id: "connect-files", check: onServices(workers, finding.CheckFileAccess),
 		text: "Connect's [file access is restricted](../connect/connect.md#rest-api-security).",
-		fix:  "Set `file.connectors.directories` to directories without secrets.",
+		fix:  "Set `file.connectors.directories` to directories without secrets, and `allowed.paths` of the config providers.",
 	}, {
 		id: "connect-passwords", check: onServices(workers, finding.CheckPasswords),
 		text: "The passwords of connectors come from [config providers](../connect/connect.md#config-providers).",
@@ -139,9 +139,8 @@ var sections = []struct {
 	}}},
 	{"Recovery and upgrades", []item{{
 		id: "backup", check: checkBackup,
-		text: "A [backup](backup-service.md) of all topics runs continuously.",
-		fix: "Run `millrace backup run` as a user in `backup.principals`. It keeps its previous selection of topics until you give " +
-			"another, such as `--topics '.*'`.",
+		text: "A [backup](backup-service.md) of all topics, except those of `--exclude`, runs continuously.",
+		fix:  "Run `millrace backup run` as a user in `backup.principals`. `--topics '.*'` replaces its previous selection.",
 	}, {
 		id:   "restore",
 		text: "You have [restored the backup](backup.md#restore-a-lost-cluster) once.",

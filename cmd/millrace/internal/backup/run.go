@@ -120,7 +120,7 @@ func run(cmd *cobra.Command, c *command.Connection, o backup.Options, reports *r
 	quiet, leftOut := false, ""
 	var positions []string
 	o.OnPoint = func(p backup.Progress) {
-		reports.SetChecks(checkCoverage(p.Unselected))
+		reports.SetChecks(checkCoverage(p))
 		reports.Enrol()
 		if p.Number == 1 {
 			fmt.Fprintln(cmd.OutOrStdout(), "This is a new backup: the location had no points.")
@@ -149,12 +149,20 @@ func run(cmd *cobra.Command, c *command.Connection, o backup.Options, reports *r
 }
 
 // checkCoverage evaluates the production checklist for the topics that a backup leaves out.
-func checkCoverage(unselected []string) finding.Checks {
-	checks := finding.Checks{finding.CheckCoverage: nil}
-	for _, topic := range slices.Sorted(slices.Values(unselected)) {
-		if !copyrules.OfCanary(topic) {
-			checks.Fail(finding.CheckCoverage, "the topic %s is left out", topic)
-		}
+func checkCoverage(p backup.Progress) finding.Checks {
+	withData := func(topics []string) []string {
+		return slices.DeleteFunc(slices.Sorted(slices.Values(topics)), copyrules.OfCanary)
+	}
+	checks := finding.Checks{finding.CheckCoverage: nil, finding.CheckExclusions: nil}
+	for _, topic := range withData(p.Unselected) {
+		checks.Fail(finding.CheckCoverage, "--topics leaves out the topic %s", topic)
+	}
+	excluded := withData(p.Excluded)
+	for _, topic := range excluded {
+		checks.Fail(finding.CheckExclusions, "--exclude leaves out the topic %s", topic)
+	}
+	if len(excluded) > 0 && p.Topics == 0 {
+		checks.Fail(finding.CheckCoverage, "--exclude leaves no topic to back up")
 	}
 	return checks
 }

@@ -42,6 +42,14 @@ func (a *authentication) readAuthentication(p, own dial.Properties, probe string
 // required reports whether the service identifies its callers.
 func (a *authentication) required() bool { return a.login != nil || a.kafka != nil }
 
+// skipped returns the paths of authentication.skip.paths.
+func (a *authentication) skipped() []string {
+	if a.login == nil {
+		return nil
+	}
+	return a.login.Skip
+}
+
 func refuseWithKafka(p dial.Properties, reason string, keys ...string) error {
 	for _, key := range keys {
 		if tenancy.Enabled(p) && strings.TrimSpace(p[key]) != "" {

@@ -139,7 +139,7 @@ func serveConsole(cmd *cobra.Command, f *consoleFile, log command.Logger) (err e
 	web := front.New(front.Config{Name: "console", Login: f.login, Guarded: true, Probes: []string{"/icon.svg"}, Refuse: RefuseGuest, Log: log}, c.Handler())
 	web.OnClose(c.EndStreams)
 	for _, cluster := range enrolled {
-		reports := enrol("console", cluster, f.settings, front.Checks(f.listeners, f.required() || f.SignOn != nil), log)
+		reports := enrol("console", cluster, f.settings, front.Checks(f.listeners, f.required() || f.SignOn != nil, f.skipped()), log)
 		defer func() { reports.Stop(err) }()
 	}
 	return serveGuest(cmd.Context().Done(), web, f.listeners, func() {

@@ -187,7 +187,7 @@ func serveRegistry(cmd *cobra.Command, file string, log command.Logger) (err err
 	}
 	defer front.Unbind(f.listeners)
 	reports := RegistryReporter(r, log)
-	reports.SetChecks(front.Checks(f.listeners, f.required()))
+	reports.SetChecks(front.Checks(f.listeners, f.required(), f.skipped()))
 	reports.WatchCertificates(f.settings)
 	reports.WatchTimeouts(f.Kafka)
 	reports.Start(f.Kafka)

@@ -288,7 +288,7 @@ func serveRESTProxy(cmd *cobra.Command, file string, log command.Logger) (err er
 	web := front.New(front.Config{Name: "REST proxy", Login: f.login, Profiles: f.login.Administrators(), Guarded: true,
 		Probes: []string{"/"}, Memory: front.NewMemory(2*f.Limits.Memory, nil), Refuse: RefuseGuest, Log: log}, p.Handler())
 	web.OnClose(p.EndStreams)
-	reports := enrol("rest-proxy", f.Kafka, f.settings, front.Checks(f.listeners, f.required()), log)
+	reports := enrol("rest-proxy", f.Kafka, f.settings, front.Checks(f.listeners, f.required(), f.skipped()), log)
 	defer func() { reports.Stop(err) }()
 	return serveGuest(cmd.Context().Done(), web, f.listeners, func() {
 		for _, a := range f.listeners {
