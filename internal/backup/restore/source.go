@@ -95,7 +95,7 @@ func (r *Restore) listen(ctx context.Context) (_ net.Listener, advertised string
 		defer route.Close()
 		host, _, _ = net.SplitHostPort(route.LocalAddr().String())
 	}
-	l, err := net.Listen("tcp", cmp.Or(r.o.Listen, net.JoinHostPort(host, "0")))
+	l, err := openPort(ctx, cmp.Or(r.o.Listen, net.JoinHostPort(host, "0")))
 	if err != nil {
 		return nil, "", err
 	}
