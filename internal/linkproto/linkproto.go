@@ -34,6 +34,8 @@ const (
 	UncommittedLate = "the promotion has left records at the source that too few of its replicas have stored"
 	// Chained begins the note that names the copies whose source is a copy too, unless that is a planned swap.
 	Chained = "the source is itself a copy of a third cluster"
+	// StandbyGroups begins the note that ends with link.groups of the link through which the source is this cluster's standby.
+	StandbyGroups = "the standby's link copies these groups: "
 	// Ahead begins the reason of a partition that waits in a planned swap, because it has records that its source has yet to copy.
 	Ahead = "the other side has yet to copy"
 )

@@ -85,9 +85,23 @@ func (l *Link) localGroups(ctx context.Context) []*groups.Group {
 	return all
 }
 
-// checkGroupsCopied refuses a planned swap if groups have offsets in a topic here, and none in its copy. A group that this link
-// does not match either is local to each cluster on purpose, so it is left to the promotion.
+// checkGroupsCopied refuses a planned swap if the standby lacks the offsets of a group that both links match. The promotion would not
+// notice a group that is hidden from its link. A group that a link excludes is left to the promotion.
 func (l *Link) checkGroupsCopied(ours []*groups.Group, source *sourceView) error {
+	wantedHere := linkproto.PatternsOf(l.Settings, kafka.LinkGroups)
+	wantedThere, _ := linkproto.ParsePatterns(strings.TrimPrefix(source.note(linkproto.StandbyGroups), linkproto.StandbyGroups))
+	uncopied := slices.DeleteFunc(l.uncopiedGroups(ours, source), func(group string) bool {
+		return !wantedHere.Match(group) || !wantedThere.Match(group)
+	})
+	if len(uncopied) == 0 {
+		return nil
+	}
+	return refusef("the standby lacks the offsets of the groups %s; `millrace link status` there shows why, "+
+		"and --ignore-groups leaves them behind", kafka.SomeOf(uncopied))
+}
+
+// uncopiedGroups returns the groups that are known to have offsets in a topic here, and none in its copy, unless the user accepts that.
+func (l *Link) uncopiedGroups(ours []*groups.Group, source *sourceView) (uncopied []string) {
 	if l.IgnoreGroups || source.note(linkproto.Unreported) != "" || source.note(linkproto.GroupsHidden) != "" {
 		return nil
 	}
@@ -97,12 +111,7 @@ func (l *Link) checkGroupsCopied(ours []*groups.Group, source *sourceView) error
 			theirs[share.Group] = append(theirs[share.Group], share.Topic)
 		}
 	}
-	var uncopied []string
-	wanted := linkproto.PatternsOf(l.Settings, kafka.LinkGroups)
 	for _, g := range ours {
-		if !wanted.Match(g.Name) {
-			continue
-		}
 		for tp, offset := range g.Offsets {
 			swapped := !source.lacks(tp.Topic) && source.topics[tp.Topic].Link != ""
 			if swapped && offset.At != nil && !slices.Contains(theirs[g.Name], tp.Topic) {
@@ -111,9 +120,5 @@ func (l *Link) checkGroupsCopied(ours []*groups.Group, source *sourceView) error
 			}
 		}
 	}
-	if len(uncopied) == 0 {
-		return nil
-	}
-	return refusef("the standby lacks the offsets of the groups %s; `millrace link status` there shows why, "+
-		"and --ignore-groups leaves them behind", kafka.SomeOf(uncopied))
+	return uncopied
 }

@@ -89,25 +89,33 @@ func (s *source) swapNotes(ctx context.Context, local *step) (notes []string, _ 
 	if len(orphans) > 0 {
 		return []string{linkproto.SwapBlocked + ": it has copies of topics that were deleted here: " + kafka.SomeOf(orphans)}, nil
 	}
-	obstacles, errs := make([]string, len(v.brokers)), make([]error, len(v.brokers))
-	each(len(v.brokers), func(i int) { obstacles[i], errs[i] = s.obstacleOfLink(ctx, v.brokers[i], theirLink) })
+	obstacles, groups, errs := make([]string, len(v.brokers)), make([]string, len(v.brokers)), make([]error, len(v.brokers))
+	each(len(v.brokers), func(i int) { obstacles[i], groups[i], errs[i] = s.describeLink(ctx, v.brokers[i], theirLink) })
+	if patterns := cmp.Or(groups...); patterns != "" {
+		notes = append(notes, linkproto.StandbyGroups+patterns)
+	}
 	if obstacle := cmp.Or(obstacles...); obstacle != "" {
 		notes = append(notes, linkproto.SwapBlocked+": "+obstacle)
 	}
 	return notes, cmp.Or(errs...)
 }
 
-// obstacleOfLink returns the first obstacle that a broker of the source reports about one of its own links, or "".
-func (s *source) obstacleOfLink(ctx context.Context, node int32, link string) (string, error) {
+// describeLink returns the first obstacle that a broker of the source reports about one of its own links, or "", and its link.groups.
+func (s *source) describeLink(ctx context.Context, node int32, link string) (obstacle, groups string, _ error) {
 	request := wire.NewDescribeConfigsRequest()
 	request.Resources = []wire.DescribeConfigsRequestResources{{ResourceType: int8(kafka.ResourceLink), ResourceName: link,
-		ConfigurationKeys: []string{kafka.LinkPaused}, Link: &wire.DescribeConfigsRequestLink{}}}
+		ConfigurationKeys: []string{kafka.LinkGroups}, Link: &wire.DescribeConfigsRequestLink{}}}
 	response, err := ask[*wire.DescribeConfigsResponse](ctx, s, node, viewLane, request)
 	if err != nil {
-		return "", err
+		return "", "", err
 	}
 	if len(response.Results) != 1 || response.Results[0].Link == nil {
-		return "", errors.New("that needs DESCRIBE_CONFIGS on its cluster")
+		return "", "", errors.New("that needs DESCRIBE_CONFIGS on its cluster")
+	}
+	for _, c := range response.Results[0].Configs {
+		if c.Name == kafka.LinkGroups && c.Value != nil {
+			groups = *c.Value
+		}
 	}
 	state := response.Results[0].Link
 	moved := func(t wire.DescribeConfigsResponseLinkedTopics) bool {
@@ -121,5 +129,5 @@ func (s *source) obstacleOfLink(ctx context.Context, node int32, link string) (s
 			}
 		}
 	}
-	return cmp.Or(state.Trouble, report.Obstacle()), nil
+	return cmp.Or(state.Trouble, report.Obstacle()), groups, nil
 }

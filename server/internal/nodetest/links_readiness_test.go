@@ -97,7 +97,7 @@ func TestAStandbyStopsASwapBeforeAnythingIsClosed(t *testing.T) {
 			primary.succeeds(primary.admin.DeleteTopic(primary.t.Context(), "scratch"))
 		},
 		"offsets of the groups other": func(primary, standby *site) {
-			standby.must(kafka.ResourceLink, "far", "link.groups=app")
+			standby.must(kafka.ResourceLink, "far", "link.refresh.ms=3600000")
 			standby.commitOnceMore()
 			primary.commit("other", "orders", 1, 0)
 		},
@@ -113,6 +113,20 @@ func TestAStandbyStopsASwapBeforeAnythingIsClosed(t *testing.T) {
 			primary.refusesSwap(text)
 		})
 	}
+}
+
+func TestAGroupThatOnlyTheStandbyExcludesIsAWarning(t *testing.T) {
+	primary, standby := standbyPair(t)
+	standby.must(kafka.ResourceLink, "far", "link.groups=app")
+	standby.commitOnceMore()
+	primary.commit("other", "orders", 1, 0)
+	link := primary.open()
+	plan, err := link.PlanBack(t.Context(), nil)
+	primary.succeeds(nil, err)
+	if warnings := link.SwapWarnings(t.Context(), plan); len(warnings) != 1 || !strings.Contains(warnings[0], "offsets of the groups other;") {
+		t.Errorf("got %q", warnings)
+	}
+	primary.succeeds(link.Back(t.Context(), nil, 0))
 }
 
 func TestAStandbyContinuesAfterACancelledSwap(t *testing.T) {

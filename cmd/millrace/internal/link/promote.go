@@ -145,6 +145,7 @@ func backCommand() *cobra.Command {
 		cut           uint32
 		ignoreWorkers bool
 		ignoreGroups  bool
+		strict        bool
 	)
 	cmd := &cobra.Command{
 		Use:   "back LINK TOPIC...",
@@ -154,7 +155,10 @@ cluster's topics become linked topics: they reject writes, keep their records, a
 
 If the topics are not yet promoted on the new cluster, this is a planned switchover: that cluster catches up, and nothing is lost. After the
 promotion, the old cluster may have records that the new one never replicated, or has deleted. --plan counts them and exits with 1 if there
-are any, and --cut deletes them. In standby mode, records that have expired in the other cluster need no --cut.`,
+are any, and --cut deletes them. In standby mode, records that have expired in the other cluster need no --cut.
+
+Before a planned switchover closes the topics, it warns of what would stop the promotion: running consumers, groups that are not
+replicated, and conflicting schema ids. With --strict it then changes nothing.`,
 		Example: `  millrace link back us orders --plan
   millrace link back us orders --cut 7
   millrace link back us --all`,
@@ -170,22 +174,33 @@ are any, and --cut deletes them. In standby mode, records that have expired in t
 	cmd.Flags().BoolVar(&plan, "plan", false, "count the records that would be deleted, and change nothing")
 	cmd.Flags().BoolVar(&ignoreWorkers, "ignore-workers", false, "in standby mode, proceed although Connect workers are running connectors")
 	cmd.Flags().BoolVar(&ignoreGroups, "ignore-groups", false, "in standby mode, proceed although the standby lacks the offsets of groups")
+	cmd.Flags().BoolVar(&strict, "strict", false, "fail, and change nothing, if there is a warning about the promotion")
 	command.Exclusive(cmd, "plan", "cut")
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		topics := args[1:]
 		if err := topicsOrAll(cmd, topics, all); err != nil {
 			return err
 		}
-		return withLink(cmd, &c, args[0], func(l *links.Link) (err error) {
+		return withLink(cmd, &c, args[0], func(l *links.Link) error {
 			l.IgnoreWorkers, l.IgnoreGroups = ignoreWorkers, ignoreGroups
-			var returns []links.Return
-			if plan {
-				returns, err = l.PlanBack(cmd.Context(), topics)
-			} else if err = yes.Ask(cmd, "Refuse writes to these topics here from now on?"); err == nil {
-				returns, err = l.Back(cmd.Context(), topics, int64(cut))
-			}
+			returns, err := l.PlanBack(cmd.Context(), topics)
 			if err != nil {
 				return err
+			}
+			warnings := l.SwapWarnings(cmd.Context(), returns)
+			for _, warning := range warnings {
+				fmt.Fprintln(cmd.ErrOrStderr(), "warning:", warning)
+			}
+			if strict && len(warnings) > 0 {
+				return errors.New("nothing was changed, because of the warnings and --strict")
+			}
+			if !plan {
+				if err := yes.Ask(cmd, "Refuse writes to these topics here from now on?"); err != nil {
+					return err
+				}
+				if returns, err = l.Back(cmd.Context(), topics, int64(cut)); err != nil {
+					return err
+				}
 			}
 			err = printReturns(cmd.OutOrStdout(), out, l.Name, returns, plan || l.CheckOnly)
 			if err == nil && plan && slices.ContainsFunc(returns, func(r links.Return) bool { return r.Lost > 0 }) {
