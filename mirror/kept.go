@@ -28,7 +28,8 @@ func (r *Runner) whileKept(ctx context.Context, e *endpoint, ids live.IDs, later
 	watching.Go(func() {
 		defer cancel()
 		if topic := e.awaitTruncation(ctx, slices.AppendSeq(slices.Clone(later), maps.Keys(ids))); topic != "" {
-			r.log().Warn("a topic of the mirror was truncated; its flows start again", "cluster", e.alias, "topic", topic)
+			r.log().Warn("an internal topic of the mirror was truncated, as after an unclean election; restarting its flows",
+				"cluster", e.alias, "topic", topic)
 		}
 	})
 	return ctx, func() { cancel(); watching.Wait() }

@@ -227,7 +227,8 @@ func (l *ledger) mayCreate(b *book) bool { return !b.exists && b.refused == nil 
 func (l *ledger) create(ctx context.Context, b *book) error {
 	_, err := createStateTopic(ctx, b.admin, b.log.topic, l.replicas)
 	if errors.Is(err, kerr.InvalidReplicationFactor) && b.brokers > 0 { // the flow's other topics may have been created by hand
-		l.session.log.Warn("a topic of the mirror gets fewer replicas than configured", "topic", b.log.topic, "replicas", b.brokers)
+		l.session.log.Warn("an internal topic of the mirror gets fewer replicas than configured, because the cluster has too few "+
+			"brokers; raise its replication factor when there are more", "topic", b.log.topic, "replicas", b.brokers)
 		_, err = createStateTopic(ctx, b.admin, b.log.topic, int16(b.brokers))
 	}
 	if errors.Is(err, kerr.TopicAlreadyExists) {
@@ -299,7 +300,8 @@ func (l *ledger) store(ctx context.Context, b *book, changed map[item]revision) 
 	}
 	if !l.warned {
 		l.warned = true
-		l.session.log.Warn("the mirror cannot record changes, so it will not notice those that are made while it is stopped", "error", b.refused)
+		l.session.log.Warn("the mirror cannot record changes of topic configs and ACLs in its internal topic, so it will miss those "+
+			"that are made while it is stopped; allow it to create and write that topic", "error", b.refused)
 	}
 	maps.Copy(l.unsaved, changed)
 	return nil

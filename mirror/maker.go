@@ -230,11 +230,12 @@ func (r *stream) commit() {
 		}
 	}
 	if ctx.Err() != nil || r.failed.Load() {
-		r.log.Warn("offsets are not committed, since the target does not have all records", "error", ctx.Err())
+		r.log.Warn("source offsets are not committed, because some records were not written to the target; they are mirrored again after a restart",
+			"error", ctx.Err())
 		return
 	}
 	r.source.FinishAll(cursor.Moved)
 	if err := r.source.Commit(ctx); err != nil {
-		r.log.Warn("offsets are not committed; the next commit covers them", "error", err)
+		r.log.Warn("cannot commit source offsets; the next commit covers them", "error", err)
 	}
 }

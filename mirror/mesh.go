@@ -79,7 +79,7 @@ func (m *mesh) serve(ctx context.Context, s *session) error {
 		if m.stateIDs, err = s.makeStateTopics(ctx); err == nil {
 			break
 		}
-		m.log.Warn("cannot write to the target cluster yet", "error", err)
+		m.log.Warn("cannot create the mirror's internal topics in the target cluster; will retry", "error", err)
 		backoff.Wait(ctx)
 	}
 	ctx, unwatch := m.runner.whileKept(ctx, s.target, m.stateIDs)
@@ -166,7 +166,7 @@ func (m *mesh) reach(ctx context.Context, f Flow) (*inflow, error) {
 	}
 	in.upstream = u
 	for topic, reason := range u.withheld {
-		m.warn(f.Source+" "+topic+" "+reason, "a topic is not copied", "from", f.Source, "topic", topic, "reason", reason)
+		m.warn(f.Source+" "+topic+" "+reason, "a topic is not copied to the target cluster", "from", f.Source, "topic", topic, "reason", reason)
 	}
 	return in, nil
 }
@@ -272,7 +272,8 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *inflow) (err error) 
 		}
 		if at < start.Offset {
 			if !keyAcceptGaps.Get(u.flow.config) {
-				m.log.Error("records were deleted before they were copied; provenance.accept.gaps=true continues without them", "from", u.alias, "topic", tp.Topic, "partition", tp.Partition, "first", at, "last", start.Offset-1)
+				m.log.Error("records were deleted before they were copied from the source cluster, so the partition is not mirrored "+
+					"any further; set provenance.accept.gaps=true to continue without them", "from", u.alias, "topic", tp.Topic, "partition", tp.Partition, "first", at, "last", start.Offset-1)
 				continue
 			}
 			accepted = append(accepted, Gap{tp, max(at, p.heldBefore(u.key(tp.Topic))), start.Offset - 1, false})

@@ -109,8 +109,8 @@ func retryTime(reached []*inflow) <-chan time.Time {
 func (m *mesh) warnOfCompacted(l *lineup) {
 	for topic := range l.target.topics {
 		if l.limits[topic].compacted() && copyrules.RoleOf(topic) == copyrules.Data && m.runner.Layout.home(topic) == "" {
-			m.warn(topic, "regions may end with different values for a key of a compacted topic that is written in several of them; "+
-				"provenance.homes says which region writes it", "topic", topic)
+			m.warn(topic, "a compacted topic that is written in several regions may end up with different values for a key; "+
+				"assign the topic to one region with provenance.homes", "topic", topic)
 		}
 	}
 }
@@ -128,6 +128,7 @@ func (m *mesh) strange(region, topic string) bool {
 	if home == "" || home == region {
 		return false
 	}
-	m.warn(region+" "+topic, "records are not copied, since provenance.homes has another region for their topic", "topic", topic, "written in", region, "home", home)
+	m.warn(region+" "+topic, "records are not copied, because they were produced in a region that provenance.homes does not assign "+
+		"their topic to; move the producer, or change that setting", "topic", topic, "written in", region, "home", home)
 	return true
 }

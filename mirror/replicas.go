@@ -28,7 +28,8 @@ func createCopy(ctx context.Context, admin *kadm.Client, log *slog.Logger, c con
 			log.Info("created a topic", "topic", topic, "partitions", partitions, "replication.factor", replicas)
 		}
 		if err == nil && least > 1 && replicas <= least {
-			log.Warn("a new topic has no spare replica: writes to it wait while one of its brokers is down", "topic", topic, "replication.factor", replicas, "min.insync.replicas", least)
+			log.Warn("a new topic has no spare replica above min.insync.replicas, so writes to it wait while one of its brokers is "+
+				"down; raise its replication factor", "topic", topic, "replication.factor", replicas, "min.insync.replicas", least)
 		}
 		return nil
 	}

@@ -293,7 +293,8 @@ func (s *session) awaitFirstPositions(ctx context.Context) error {
 		}
 		if time.Now().After(warnAt) {
 			warnAt = time.Now().Add(time.Minute)
-			s.log.Warn("the flow has not stored its first positions; auto.offset.reset=latest skips what is written until then", "error", err)
+			s.log.Warn("the flow has not stored its first positions (source offsets) yet, so with auto.offset.reset=latest it skips "+
+				"the records produced until then; check that it can write to the target cluster", "error", err)
 		}
 		if err := backoff.Wait(ctx); err != nil {
 			return err

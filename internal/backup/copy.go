@@ -178,13 +178,15 @@ func (p *partition) purgedBelow(start int64, groups func() []format.Group) bool 
 func (w *writer) noteStart(p *partition) {
 	start := p.current.First
 	if p.origin == afterDamage && start > p.copiedTo {
-		w.Log.Warn("the source has deleted records that are not in the backup", "partition", p.name().String(), "missed", start-p.copiedTo)
+		w.Log.Warn("the source has deleted records that are not in the backup: retention or DeleteRecords removed them before they "+
+			"were backed up; raise the topic's retention", "partition", p.name().String(), "missed", start-p.copiedTo)
 		w.miss(p, start-p.copiedTo)
 	}
 	if start == 0 || p.origin == fromStart || p.origin == afterDamage || p.topic.linked {
 		return
 	}
-	w.Log.Warn("the first records of a new partition are not in the backup", "partition", p.name().String(), "start", start)
+	w.Log.Warn("the first records of a new partition are not in the backup, because they were deleted before the backup found the partition",
+		"partition", p.name().String(), "start", start)
 	if p.origin == added {
 		w.miss(p, start)
 	}

@@ -15,7 +15,8 @@ func (w *writer) selects(topic string) bool {
 	}
 	if w.warned != nil && w.patterns.onlyFormerly(topic) {
 		if _, again := w.warned.LoadOrStore(topic, true); !again {
-			w.Log.Warn("the backup leaves out a topic, because a dot in a name of --topics now matches only a dot", "topic", topic)
+			w.Log.Warn("the backup leaves out a topic, because a dot in a name of --topics now matches only a dot; list the topic in "+
+				"--topics to back it up", "topic", topic)
 		}
 	}
 	return false
@@ -55,7 +56,8 @@ func (w *writer) dropTopics(last format.Writer, p *format.Point) (names []string
 			"name another location for this run, or give --narrow to end their backup", w.Store, kafka.SomeOf(names))
 	}
 	if len(names) > 0 {
-		w.Log.Warn("the options no longer select some topics; they will expire from the backup", "topics", kafka.SomeOf(names))
+		w.Log.Warn("the options no longer select some topics; they will expire from the backup unless you correct --topics or --exclude",
+			"topics", kafka.SomeOf(names))
 	}
 	names = slices.DeleteFunc(append(names, last.Dropped...), w.patterns.selects)
 	slices.Sort(names)
