@@ -202,7 +202,7 @@ func (c *comparison) partitions(ctx context.Context) error {
 		switch reason := c.from.withheld[topic]; {
 		case reason == doubledConnect:
 			weight = warning
-		case reason == c.deletedInTarget() || c.from.diverged[topic]:
+		case reason == c.deletedInTarget() || reason == restoredTwice || c.from.diverged[topic]:
 			if !c.partial {
 				weight = defect
 			}

@@ -241,7 +241,8 @@ func configsSide(topics kadm.TopicDetails, withDefaults bool, seen map[string]to
 		described, err := describeConfigs(ctx, from, side.ownNames(wanted))
 		all := values{}
 		for _, name := range wanted {
-			if configs, exists := described[topics[name].Topic]; exists {
+			// A restore sets unlimited retention until it ends. Replicated, that would let the backup's value shorten the copy afterwards.
+			if configs, exists := described[topics[name].Topic]; exists && !configs.restoring() {
 				all[name], seen[name] = configs.overrides(withDefaults), configs
 			}
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/millrace-io/millrace/connect"
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/copyrules"
-	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -163,14 +162,9 @@ func (s *session) logPairs(ctx context.Context, u *upstream, names []string) (ma
 	if err != nil {
 		return nil, err
 	}
-	// A promotion raises the leader epoch into the next multiple of PromotedEpoch, so it is where the epochs below that multiple end.
 	var before kadm.OffsetForLeaderEpochRequest
 	for _, topic := range names {
-		for n, p := range u.topics[topic].Partitions {
-			if p.LeaderEpoch >= linkproto.PromotedEpoch {
-				before.Add(topic, n, p.LeaderEpoch-p.LeaderEpoch%linkproto.PromotedEpoch-1)
-			}
-		}
+		addPromotions(&before, u.topics[topic])
 	}
 	// An unavailable leader must not hold up other topics, so each missing answer becomes the error of its partition.
 	var promotions kadm.OffsetsForLeaderEpochs
@@ -236,7 +230,8 @@ func (s *session) storeForks(ctx context.Context, u *upstream) error {
 			add(place{TopicPartition: tp}, run{0, 0, f.down})
 		}
 		add(forkPlace(tp), run{f.up, f.down, 1})
-		s.log.Info("the failback of a partition begins", "partition", tp.String(), "source_offset", f.up, "target_offset", f.down)
+		s.log.Info("starting to replicate a partition back to its original cluster (failback)",
+			"partition", tp.String(), "source_offset", f.up, "target_offset", f.down)
 	}
 	w, err := s.target.writer()
 	if err != nil {

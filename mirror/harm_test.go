@@ -334,21 +334,36 @@ func TestAHandlerPanics(t *testing.T) {
 	}}, "connectors", "provenance")
 }
 
-func TestARestoredTopicIsNotAppendedToItsCopy(t *testing.T) {
-	inModes(t, map[string]func(*pair){"unless the file asks for that": func(p *pair) {
+func TestARecreatedTopicWithTheSameRecordsIsCopied(t *testing.T) {
+	inModes(t, map[string]func(*pair){"as after the reset of a streams application": func(p *pair) {
 		p.run()
-		var saved []*kgo.Record
+		var same []*kgo.Record
 		for _, r := range p.a.records("t")[:5] {
-			saved = append(saved, &kgo.Record{Topic: "t", Value: r.Value, Timestamp: r.Timestamp})
+			same = append(same, &kgo.Record{Topic: "t", Value: r.Value, Timestamp: r.Timestamp})
 		}
 		p.recreate()
-		p.stop()
-		produce(p.T, p.a.Cluster, saved...)
-		p.run()
-		p.is("copies", len(p.b.records(p.copy)), "10")
-		p.probes(mirror.ErrStalled)
-		p.stop()
-		p.run("copy.restored.records.enabled=true")
+		produce(p.T, p.a.Cluster, same...)
+		p.settle()
 		p.is("copies", len(p.b.records(p.copy)), "15")
+	}}, "connectors")
+}
+
+func TestTheACLsOfARestoreAreNoNewGrants(t *testing.T) {
+	inModes(t, map[string]func(*pair){"if the mirror sees the topic before them": func(p *pair) {
+		p.a.grant(reads("leaver", "t"))
+		p.run("B->A.enabled=false")
+		p.a.grant(reads("joiner", "t"))
+		p.a.revoke(reads("leaver", "t"))
+		p.settle()
+		p.stop()
+		drop(p.T, p.a.Cluster, "mm2-sync.internal")
+		p.a.revoke(reads("joiner", "t"))
+		p.run()
+		p.a.grant(reads("leaver", "t"))
+		p.settle()
+		p.is("users", p.users(), "[[leaver] [joiner]]")
+		p.a.grant(reads("new", "t"))
+		p.settle()
+		p.is("users after a grant", p.b.users(p.copy), "[joiner new]")
 	}}, "connectors")
 }

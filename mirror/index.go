@@ -115,6 +115,16 @@ func (p *packed) unpack(f func(run) bool) error {
 	return eachRun(p.first.up, p.value, f)
 }
 
+// inGeneration returns the block with another generation.
+func (p *packed) inGeneration(at place, generation int32) *block {
+	b := &block{place: at, epoch: generation}
+	p.unpack(func(r run) bool {
+		b.runs = append(b.runs, r)
+		return true
+	})
+	return b
+}
+
 func eachRun(first int64, value []byte, f func(run) bool) error {
 	if len(value) < 6 {
 		return errBlock

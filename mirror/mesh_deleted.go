@@ -136,11 +136,7 @@ func (f Flow) judgeDeletion(source *upstream, theirs, ours states, topic string,
 
 // withholdDeleted takes the topics out of a survey of the source that a user has deleted in the target.
 // With errSourceStates it has taken out all that the target lacks.
-func (s *session) withholdDeleted(ctx context.Context, u *upstream) error {
-	target, err := s.target.list(ctx)
-	if err != nil {
-		return err
-	}
+func (s *session) withholdDeleted(ctx context.Context, u, target *upstream) error {
 	missing := slices.DeleteFunc(u.topics.Names(), target.topics.Has)
 	if len(missing) == 0 {
 		return nil

@@ -204,6 +204,9 @@ func (k *settingsLook) observe(ctx context.Context, l *ledger, peer *settingsLoo
 			}
 			entry := was.Observe(idText(k.topics[topic].ID), now, peer.current(topic))
 			entry.Witness = was.Witness
+			if k.returnsEmpty(l, was, now, peer.stored[topic]) {
+				entry.Observed = false
+			}
 			k.observed[topic] = entry
 			if was.Observed && (was.TopicID != entry.TopicID || !maps.Equal(was.Values, entry.Values)) {
 				changed = append(changed, topic)
@@ -224,6 +227,14 @@ func (k *settingsLook) observe(ctx context.Context, l *ledger, peer *settingsLoo
 		k.drop(it.Topic)
 	}
 	return err
+}
+
+// returnsEmpty reports whether a source in connector mode has no ACLs of a topic, and no history of them, while the target has one. Such a
+// look does not count as the first. Without that: 1. the source is lost, 2. a restore creates its topics, 3. the flow records that they
+// have no ACLs, 4. the restore adds those of the backup, 5. the flow takes them for new grants, although some were revoked since.
+func (k *settingsLook) returnsEmpty(l *ledger, was reconcile.Settings, now map[string]reconcile.Value, peer reconcile.Settings) bool {
+	ofACLs := k.topics == nil
+	return ofACLs && !l.session.provenance && k.book == l.source && !was.Observed && len(now) == 0 && len(peer.Values) > 0
 }
 
 func (k *settingsLook) drop(topic string) {

@@ -83,7 +83,7 @@ func (k *Connectors) planSource(ctx context.Context, c connect.Config, most int)
 	}
 	for topic, reason := range u.withheld {
 		if reason != stillLinked {
-			s.log.Warn("a topic is not copied", "topic", topic, "reason", reason)
+			s.log.Warn("a topic is not copied to the target cluster", "topic", topic, "reason", reason)
 		}
 	}
 	topics := u.topics
@@ -146,6 +146,9 @@ type copier struct {
 
 	suspects map[string]bool // topics that may have been deleted and made again since their positions were stored
 
+	restoring       map[string]bool // topics that are paused until their restore has finished
+	restoreCheckDue time.Time
+
 	pinned []connect.SourceRecord // the positions of pinEnds, until the first poll
 
 	copies copyIDs
@@ -173,9 +176,9 @@ type copied struct {
 	topic  int32 // the generation of what was delivered last
 	news   bool  // it has grown since it was written
 	figure *sourceFigure
-	// startsOver says that the source's log was replaced, and that nothing of the new one was copied yet. It is stored with the position.
-	// Without it: 1. a topic is restored, 2. the task restarts before the records are there, 3. it copies them a second time.
-	startsOver bool
+	// restored says that the topic with the present id has replaced its original, so the index still describes it. Without it: 1. a
+	// topic is restored, 2. the index forgets the records that are not copied again, 3. verify reports them as missing.
+	restored bool
 }
 
 func (k *Connectors) openSource(ctx context.Context, c connect.Config, t *connect.SourceContext) (_ connect.SourceTask, err error) {
@@ -183,7 +186,8 @@ func (k *Connectors) openSource(ctx context.Context, c connect.Config, t *connec
 	if err != nil {
 		return nil, err
 	}
-	task := &copier{t: t, flow: f, parts: map[connect.TopicPartition]*copied{}, suspects: map[string]bool{}, lag: keyLag.Get(c)}
+	task := &copier{t: t, flow: f, parts: map[connect.TopicPartition]*copied{}, suspects: map[string]bool{}, restoring: map[string]bool{},
+		lag: keyLag.Get(c)}
 	defer func() {
 		if err != nil {
 			task.Close()
@@ -222,7 +226,7 @@ func (k *Connectors) openSource(ctx context.Context, c connect.Config, t *connec
 		if stored != nil {
 			begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(stored.Int("offset") + 1)
 			p.next.Store(stored.Int("offset") + 1)
-			p.id, p.startsOver = stored.Text("topicID"), stored["startsOver"] == true
+			p.id = stored.Text("topicID")
 		}
 		task.suspects[tp.Topic] = true
 	}
@@ -324,6 +328,11 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 			defer cancel()
 		}
 	}
+	if len(k.restoring) > 0 {
+		var cancel context.CancelFunc
+		polling, cancel = context.WithTimeout(polling, restoreCheckInterval)
+		defer cancel()
+	}
 	polled := k.gate.Poll(polling, pollRecords)
 	k.trouble.polled(polled, k.parts)
 	for _, e := range polled.Errors {
@@ -338,7 +347,8 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if !fetches.Empty() && time.Now().After(k.copies.due) {
 		k.copies.look(ctx)
 	}
-	records := slices.Grow(k.holdRestored(ctx, fetches), fetches.NumRecords())
+	records, uncompared := k.skipCopied(ctx, fetches)
+	records = slices.Grow(records, fetches.NumRecords())
 	ids := map[string]string{}
 	var skips []live.Notice
 	fetches.EachTopic(func(t kgo.FetchTopic) { ids[t.Topic] = idText(t.TopicID) })
@@ -352,9 +362,6 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 		}
 		if id != "" && id != p.id { // the position is one of a topic that is gone
 			k.suspects[part.Topic] = true
-			return
-		}
-		if p.startsOver {
 			return
 		}
 		before, seen := len(records), k.copies.seen[p.remote]
@@ -397,7 +404,7 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 	if records = append(records, anew...); len(records) > 0 || polling.Err() != nil {
 		return records, nil
 	}
-	if err != nil {
+	if err = errors.Join(err, uncompared); err != nil {
 		return nil, connect.Retry(err)
 	}
 	for _, e := range polled.Errors {
@@ -428,7 +435,8 @@ func (k *copier) reportGaps(ctx context.Context, skips []live.Notice) {
 	}
 	parallel.Do(len(gaps), parallel.Requests, func(i int) {
 		if err := k.storeGap(ctx, k.parts[gaps[i].TopicPartition], gaps[i]); err != nil {
-			k.t.Log.Warn("the gap is not in the offset index, so status and verify will not report it", "topic", gaps[i].Topic, "error", err)
+			k.t.Log.Warn("cannot record that source records were deleted before they were mirrored, so millrace mirror status and "+
+				"verify will not report this gap", "topic", gaps[i].Topic, "error", err)
 		}
 	})
 }
@@ -461,9 +469,6 @@ func (p *copied) position(offset int64) connect.Fields {
 	if p.id != "" {
 		at["topicID"] = p.id
 	}
-	if p.startsOver {
-		at["startsOver"] = true
-	}
 	return at
 }
 
@@ -493,6 +498,9 @@ func (k *copier) emptyAt(ctx context.Context) map[connect.TopicPartition]int64 {
 // beginAnew looks which of the suspects were deleted and made again, and reads those from their start, which a client never does by itself. It
 // returns the new positions, which have no records. A position without an id gets one at once, since a topic at rest may be made anew as well.
 func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecord, err error) {
+	if len(k.restoring) > 0 && time.Now().After(k.restoreCheckDue) {
+		maps.Copy(k.suspects, k.restoring)
+	}
 	if len(k.suspects) == 0 {
 		return nil, nil
 	}
@@ -502,6 +510,7 @@ func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecor
 	if err != nil {
 		return nil, fmt.Errorf("checking %s for recreated topics: %w", k.flow.Source, err)
 	}
+	restored := k.restoredStarts(ctx, found)
 	begin, empty := map[string]map[int32]kgo.Offset{}, k.emptyAt(ctx)
 	for tp, p := range k.parts {
 		now := found[tp.Topic]
@@ -523,9 +532,14 @@ func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecor
 			begin[tp.Topic] = map[int32]kgo.Offset{}
 		}
 		begin[tp.Topic][tp.Partition] = kgo.NewOffset().AtStart()
-		p.id, p.startsOver = id, true
-		p.next.Store(0)
-		positions = append(positions, connect.SourceRecord{From: p.from, At: p.position(-1), Record: connect.Record{Mark: connect.NewMark(p.at, -1)}})
+		start := restored[tp]
+		if start > 0 {
+			begin[tp.Topic][tp.Partition] = kgo.NewOffset().At(start)
+		}
+		p.id, p.restored = id, start > 0
+		p.next.Store(start)
+		marked := connect.Record{Mark: connect.NewMark(p.at, -1)}
+		positions = append(positions, connect.SourceRecord{From: p.from, At: p.position(start - 1), Record: marked})
 	}
 	for tp, p := range k.parts { // the reader drops whole topics, also the partitions that only the old or only the new one has
 		if _, has := begin[tp.Topic][tp.Partition]; has || begin[tp.Topic] == nil {
@@ -661,9 +675,13 @@ func (k *copier) writeBlock(p *copied) {
 	})
 }
 
-// clearIndex removes the blocks of partitions whose offsets are those of a topic that was deleted.
+// clearIndex removes the blocks of partitions whose offsets are those of a topic that was deleted. It writes those of a restored
+// topic again, with the new generation.
 func (k *copier) clearIndex(ctx context.Context, parts []*copied) error {
 	for _, p := range parts {
+		if p.restored && p.news {
+			k.writeBlock(p)
+		}
 		p.block.runs, p.news = nil, false
 	}
 	if k.indexer == nil {
@@ -678,13 +696,17 @@ func (k *copier) clearIndex(ctx context.Context, parts []*copied) error {
 	if err != nil {
 		return err
 	}
-	var gone []*kgo.Record
+	var gone, kept []*kgo.Record
 	for _, p := range parts {
 		for _, b := range x[p.block.place] {
 			gone = append(gone, &kgo.Record{Topic: k.index, Key: p.block.key(b.first.up)})
+			if p.restored {
+				key, value := b.inGeneration(p.block.place, p.topic).encode()
+				kept = append(kept, b.copy.record(k.index, key, value))
+			}
 		}
 	}
-	return k.indexer.ProduceSync(ctx, gone...).FirstErr()
+	return k.indexer.ProduceSync(ctx, append(gone, kept...)...).FirstErr()
 }
 
 func (k *copier) Close() (err error) {

@@ -1,94 +1,124 @@
 package mirror
 
 import (
-	"bytes"
 	"context"
-	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/connect"
-	"github.com/millrace-io/millrace/internal/client/offsets"
-	"github.com/millrace-io/millrace/internal/client/scan"
-	"github.com/millrace-io/millrace/internal/parallel"
+	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/internal/linkproto"
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// A source that returns from a backup or from older disks offers its old records again. Appended to the copy, they would be processed
-// twice, and would replace the newer values of a compacted topic. So a copier that starts over in a partition first looks whether the
-// target has one of the fetched records, and then holds that partition until its task is restarted.
+// A restored topic has a new id, like a recreated one, but its records keep their offsets. Read from its start, they would be in the
+// target twice. The new id shows which topic was restored, and the leader epochs show where the restored records end, because a restore
+// ends with a promotion. So a copier continues at that offset, or at its own position if that is lower.
 
-// holdRestored pauses the partitions whose fetched records the target already has. It returns positions at their starts, so that the
-// next task checks them again.
-func (k *copier) holdRestored(ctx context.Context, fetches kgo.Fetches) (positions []connect.SourceRecord) {
-	var parts []*copied
-	var fetched [][]*kgo.Record
-	fetches.EachPartition(func(part kgo.FetchTopicPartition) {
-		p := k.parts[connect.TopicPartition{Topic: part.Topic, Partition: part.Partition}]
-		if p != nil && len(part.Records) > 0 && (p.startsOver || part.Records[0].Offset < p.next.Load()) {
-			parts, fetched = append(parts, p), append(fetched, part.Records)
+// restoreCheckInterval is how often a copier checks whether a restore has finished.
+const restoreCheckInterval = time.Second
+
+// restoredStarts returns where the copier continues in the partitions of the suspects that were restored. It pauses the topics for which
+// that is not known yet, and moves them from the suspects to k.restoring.
+func (k *copier) restoredStarts(ctx context.Context, found kadm.TopicDetails) map[connect.TopicPartition]int64 {
+	restored := kadm.TopicDetails{}
+	for tp, p := range k.parts {
+		now := found[tp.Topic]
+		if k.suspects[tp.Topic] && now.Err == nil && isRestoreOf(idText(now.ID), p.id) {
+			restored[tp.Topic] = now
 		}
-	})
-	if len(parts) == 0 {
-		return nil
 	}
-	restored := make([]bool, len(parts))
-	parallel.Do(len(parts), parallel.Requests, func(i int) {
-		checked := !keyRestored.Get(k.flow.config) && !k.flow.policy.isHeartbeats(parts[i].at.Topic)
-		restored[i] = checked && k.flow.target.hasOneOf(ctx, parts[i].remote, fetched[i])
-	})
-	k.t.RequestCommit() // after a crash, a position that still starts over would find this task's own copies
-	for i, p := range parts {
-		p.startsOver = restored[i]
-		if !p.startsOver {
+	ends, unfinished := k.flow.source.restoredEnds(ctx, restored)
+	for topic := range k.suspects {
+		switch {
+		case unfinished[topic]:
+			if !k.restoring[topic] {
+				k.t.Log.Warn("a topic is being restored, and is copied when the restore has finished", "topic", topic)
+				k.consumer.Client().PauseFetchTopics(topic)
+			}
+			k.restoring[topic] = true
+			k.restoreCheckDue = time.Now().Add(restoreCheckInterval)
+			delete(k.suspects, topic)
+		case k.restoring[topic]:
+			k.consumer.Client().ResumeFetchTopics(topic)
+			delete(k.restoring, topic)
+		}
+	}
+	starts := map[connect.TopicPartition]int64{}
+	for tp, end := range ends {
+		p := k.parts[tp]
+		if p == nil || unfinished[tp.Topic] || !isRestoreOf(idText(found[tp.Topic].ID), p.id) {
 			continue
 		}
-		k.consumer.Client().PauseFetchPartitions(map[string][]int32{p.at.Topic: {p.at.Partition}})
-		text := fmt.Sprintf("%s is not copied, because it starts again with records that %s has; %s=true copies them a second time",
-			p.at, k.flow.Target, keyRestored.Info().Name)
-		k.t.Log.Error(text)
-		k.t.Event(text)
-		positions = append(positions, connect.SourceRecord{From: p.from, At: p.position(-1)})
+		next := max(p.next.Load(), 0)
+		starts[tp] = min(next, end)
+		k.logResumed(p, "a topic was restored", starts[tp], next)
 	}
-	return positions
+	return starts
 }
 
-// hasOneOf reports whether a topic is known to have the copy of one of the records, which are from one partition.
-func (e *endpoint) hasOneOf(ctx context.Context, topic string, records []*kgo.Record) bool {
+// logResumed reports that a copier continues at an offset, after it had copied the records before next.
+func (k *copier) logResumed(p *copied, cause string, offset, next int64) {
+	k.t.Log.Warn(cause+"; the records that the target has are not copied again", "topic", p.at.Topic, "partition", p.at.Partition,
+		"continuesAt", offset, "offsetsOnlyInTarget", next-offset)
+}
+
+// restoredEnds returns where the restored records of partitions end, and the topics for which that is not known yet. A partition that
+// was added after the restore has no entry.
+func (e *endpoint) restoredEnds(ctx context.Context, topics kadm.TopicDetails) (ends map[connect.TopicPartition]int64, unfinished map[string]bool) {
+	if len(topics) == 0 {
+		return nil, nil
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second) // each acknowledgement ends a connector's context
 	defer cancel()
-	tp := kafka.TopicPartition{Topic: topic, Partition: records[0].Partition}
-	found, _ := offsets.Leaders{Client: e.client}.List(ctx, []kafka.TopicPartition{tp}, max(records[0].Timestamp.UnixMilli(), 0))
-	at, listed := found[tp]
-	if !listed || at < 0 {
-		return false
+	ends, unfinished = map[connect.TopicPartition]int64{}, map[string]bool{}
+	configs, _ := describeConfigs(ctx, e.client, topics.Names()) // first, so that the epochs are those after the promotion
+	u, err := e.list(ctx)
+	var request kadm.OffsetForLeaderEpochRequest
+	for name, t := range topics {
+		switch {
+		case err != nil, u.topics[name].ID != t.ID, configs[name].restoring(), configs[name] == nil && !wasPromoted(u.topics[name]):
+			unfinished[name] = true
+		default:
+			addPromotions(&request, u.topics[name])
+		}
 	}
-	target := upstream{endpoint: e}
-	copied, _ := target.sample(ctx, topic, scan.Range{Partition: tp.Partition, From: at, To: at + 1}, scan.Committed)
-	return copied != nil && slices.ContainsFunc(records, func(r *kgo.Record) bool {
-		return r.Timestamp.Equal(copied.Timestamp) && bytes.Equal(r.Key, copied.Key) && bytes.Equal(r.Value, copied.Value)
-	})
+	if len(request) == 0 {
+		return ends, unfinished
+	}
+	answers, _ := e.admin.OffsetForLeaderEpoch(ctx, request) // a partition without an answer holds up only its topic
+	for name, partitions := range request {
+		for _, n := range slices.Sorted(maps.Keys(partitions)) {
+			answer, answered := answers[name][n]
+			if !answered || answer.Err != nil {
+				unfinished[name] = true
+			}
+			ends[connect.TopicPartition{Topic: name, Partition: n}] = max(answer.EndOffset, 0)
+		}
+	}
+	return ends, unfinished
 }
 
-// rewoundSource names the partitions that end before records which a flow in connector mode has copied. Status counts no lag there.
-func (c *comparison) rewoundSource(ctx context.Context) error {
-	x, err := c.readIndex(ctx) // first, so that the ends cover the originals of all copies
-	if err != nil || len(x) == 0 || len(c.from.topics) == 0 {
-		return err
-	}
-	ends, err := c.source.admin.ListEndOffsets(ctx, c.from.topics.Names()...)
-	for _, end := range ends.Offsets().Sorted() {
-		tp := connect.TopicPartition{Topic: end.Topic, Partition: end.Partition}
-		blocks := x[place{TopicPartition: tp}]
-		if len(blocks) == 0 || end.At < 0 || blocks[len(blocks)-1].epoch != generation(idText(c.from.topics[tp.Topic].ID)) {
-			continue
+// restoring reports whether a restore is writing a topic, or a promotion, such as the one that ends a restore, is under way.
+func (c topicConfigs) restoring() bool {
+	return strings.HasPrefix(c.text(kafka.TopicLink), copyrules.RestoreLinkPrefix) || c.text(kafka.TopicLinkOpening) != ""
+}
+
+// wasPromoted reports whether a topic was a link's copy, as each restored topic was.
+func wasPromoted(t kadm.TopicDetail) bool {
+	return t.Partitions[0].LeaderEpoch >= linkproto.PromotedEpoch
+}
+
+// addPromotions asks at which offsets the partitions of a topic were last promoted. A promotion raises the leader epoch into the next
+// multiple of PromotedEpoch, so it is where the epochs below that multiple end.
+func addPromotions(request *kadm.OffsetForLeaderEpochRequest, t kadm.TopicDetail) {
+	for n, p := range t.Partitions {
+		if p.LeaderEpoch >= linkproto.PromotedEpoch {
+			request.Add(t.Topic, n, p.LeaderEpoch-p.LeaderEpoch%linkproto.PromotedEpoch-1)
 		}
-		if last := blocks[len(blocks)-1].last; last.up+last.n > end.At {
-			c.add(doubt, "%s: %s has lost its own records at the offsets %d to %d, so new ones may not be copied",
-				tp, c.Source, end.At, last.up+last.n-1)
-		}
 	}
-	return err
 }

@@ -129,9 +129,10 @@ const sameNames = "replication.policy.class=org.apache.kafka.connect.mirror.Iden
 func (m *connectorMirror) connect() { m.run(sameNames, "east->west.enabled=true") }
 
 func (m *connectorMirror) restore(line string, more ...string) {
-	m.stop() // a running mirror takes the restored ACLs for new grants
+	if m.how == restored { // the mirror creates its topics in the empty cluster
+		more = append(more, "--exclude", "mm2-.*")
+	}
 	m.east.run(line, more...)
-	m.connect()
 }
 
 func (m *connectorMirror) status() {
@@ -139,8 +140,8 @@ func (m *connectorMirror) status() {
 	case olderDisks:
 		m.says("east has lost its own records at the offsets 2 to 3")
 	case restored, undeleted:
-		m.process.AwaitOutput(m.t, "orders-0 is not copied, because it starts again", time.Minute)
-		m.says("Failover to west: not ready")
+		m.process.AwaitOutput(m.t, "a topic was restored", time.Minute)
+		m.says("east has lost its own records")
 	default:
 		m.says("Failover to west: ready")
 	}

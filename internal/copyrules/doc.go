@@ -4,6 +4,7 @@
 //	settings.go  which settings of a topic are portable
 //	acls.go      which changes of ACLs are safe together, and in which order
 //	schemas.go   whether copied records keep the meaning of their schema ids
+//	restored.go  how a restored topic is recognized
 //
 // The package is pure. Each copier keeps its own stored state and sends its own requests, and its tests run the cases of package copycases.
 package copyrules

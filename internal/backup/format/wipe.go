@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -15,12 +16,6 @@ type Wipe struct {
 	Topics int
 	Undone bool // all these topics were restored
 }
-
-// LineageAt is where the bytes begin that the id of a restored topic shares with its original. Other links keep the whole id.
-const LineageAt = 12
-
-// Related reports whether two topics have the same original.
-func Related(a, b kafka.TopicID) bool { return slices.Equal(a[LineageAt:], b[LineageAt:]) }
 
 // Wipes returns those before a point that the backup still has, the newest first.
 func (b *Backup) Wipes(ctx context.Context, upTo *Point) (wipes []Wipe, _ error) {
@@ -33,7 +28,7 @@ func (b *Backup) Wipes(ctx context.Context, upTo *Point) (wipes []Wipe, _ error)
 		lastPoint[t.ID], present[t.Name] = math.MaxInt64, t.ID
 	}
 	gone := func(t Topic) bool {
-		return present[t.Name].IsZero() || present[t.Name] == t.ID || !Related(t.ID, present[t.Name])
+		return present[t.Name].IsZero() || present[t.Name] == t.ID || !copyrules.Related(t.ID, present[t.Name])
 	}
 	var next int64 // an earlier point was read already, or has a topic that outlived it
 	for _, d := range upTo.Deleted {

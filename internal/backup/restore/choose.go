@@ -13,10 +13,9 @@ import (
 	"github.com/millrace-io/millrace/internal/backup/format"
 	"github.com/millrace-io/millrace/internal/client/faults"
 	"github.com/millrace-io/millrace/internal/client/links"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
-
-const linkPrefix = "restore-"
 
 func (r *Restore) checkRequest(context.Context) error {
 	q := r.o.Request
@@ -49,7 +48,7 @@ func (r *Restore) namePrefix(exclude []string) string {
 		text = fmt.Appendf(text, " %q %t", q.Prefix, q.offsetsAlone())
 	}
 	sum := sha256.Sum256(text)
-	return fmt.Sprintf("%s%x-", linkPrefix, sum[:5])
+	return fmt.Sprintf("%s%x-", copyrules.RestoreLinkPrefix, sum[:5])
 }
 
 // unfinished returns the link and the point of an earlier run of the request, or "". That run may have lacked the last exclusions.
@@ -69,7 +68,7 @@ func (r *Restore) unfinished(links []string) (link string, point int64) {
 func (r *Restore) idOf(topic string, original kafka.TopicID) kafka.UUID {
 	sum := sha256.Sum256([]byte(r.Plan.Link + "/" + topic))
 	sum[0] &= 0x7f // its text must not begin with a dash
-	copy(sum[format.LineageAt:], original[format.LineageAt:])
+	copy(sum[copyrules.LineageAt:], original[copyrules.LineageAt:])
 	return kafka.UUID(sum[:16])
 }
 

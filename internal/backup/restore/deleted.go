@@ -9,6 +9,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/amount"
 	"github.com/millrace-io/millrace/internal/backup/format"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -93,7 +94,7 @@ func (r *Restore) deletions(ctx context.Context, name string) (points []int64, _
 		}
 	}
 	id, here := topicOf(c.Point, name).ID, existing.topics[name]
-	lives := id == here || existing.id != r.o.Backup.ClusterID && format.Related(id, here) // a restore gives it another id
+	lives := id == here || existing.id != r.o.Backup.ClusterID && copyrules.Related(id, here) // a restore gives it another id
 	if !id.IsZero() && !lives && !slices.Contains(points, c.Point.Number) {
 		points = slices.Insert(points, 0, c.Point.Number)
 		r.Plan.note("the backup has not noticed the deletion; if it is running, its next point may have more records")
@@ -130,7 +131,7 @@ func (r *Restore) original(ctx context.Context, name string, points []int64) (*f
 		} else if err != nil {
 			return nil, err
 		}
-		if t := topicOf(p, name); format.Related(later.ID, t.ID) && slices.EqualFunc(later.Partitions, t.Partitions, within) {
+		if t := topicOf(p, name); copyrules.Related(later.ID, t.ID) && slices.EqualFunc(later.Partitions, t.Partitions, within) {
 			chosen = p
 		}
 	}

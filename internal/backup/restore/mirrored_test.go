@@ -1,6 +1,7 @@
 package restore_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -24,9 +25,16 @@ func TestAMirroredTopicIsRestoredOnlyOnRequest(t *testing.T) {
 
 	must(source.admin.DeleteTopic(source.ctx, "orders"))
 	source.refuses(withoutState, restore.Request{Topics: []string{"orders"}}, "writes orders", "provenance.refill.topics")
-	target.refuses(b, restore.Request{}, "writes mm2-provenance.internal, orders", "--exclude", "--ignore-mirror")
-	target.restore(b, restore.Request{Exclude: []string{"orders", "mm2-.*"}})
-	target.restore(b, restore.Request{Topics: []string{"orders"}, As: "orders-before"})
-	target.restore(b, restore.Request{Topics: []string{"orders"}, IgnoreMirror: true})
+	must(source.admin.DeleteTopics(source.ctx, "local", copyrules.ProvenanceTopic))
+	source.refuses(b, restore.Request{}, "writes mm2-provenance.internal, orders", "--exclude", "--ignore-mirror")
+	source.restore(b, restore.Request{Exclude: []string{"orders", "mm2-.*"}})
+	source.restore(b, restore.Request{Topics: []string{"orders"}, As: "orders-before"})
+	source.restore(b, restore.Request{Topics: []string{"orders"}, IgnoreMirror: true})
+	source.has("orders", "0:a")
+
+	notes := strings.Join(target.restore(b, restore.Request{}).Notes, "\n")
+	if !strings.Contains(notes, "wrote mm2-provenance.internal, orders") {
+		t.Errorf("the notes for another cluster do not name the mirrored topics:\n%s", notes)
+	}
 	target.has("orders", "0:a")
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/links"
 	"github.com/millrace-io/millrace/internal/client/moves"
+	"github.com/millrace-io/millrace/internal/copyrules"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -286,7 +287,7 @@ func (r *Restore) checkNames(ctx context.Context, c *cluster) error {
 	advice := r.pastExisting(taken)
 	linked, err := links.Of(ctx, r.o.Client, taken)
 	for _, name := range taken {
-		if strings.HasPrefix(linked[name], linkPrefix) {
+		if strings.HasPrefix(linked[name], copyrules.RestoreLinkPrefix) {
 			advice = "another restore is unfinished, and its command continues it; " + giveUp(linked[name])
 		}
 	}

@@ -132,7 +132,7 @@ func (r *Restore) checkRewinds(ctx context.Context, c *cluster) error {
 
 // sameLog reports whether a topic of the cluster is one of the point, or was restored from it.
 func sameLog(saved, here kafka.TopicID) bool {
-	return !saved.IsZero() && !here.IsZero() && format.Related(saved, here)
+	return !saved.IsZero() && !here.IsZero() && copyrules.Related(saved, here)
 }
 
 // offsetOf returns the offset of a group that may not exist, or -1.

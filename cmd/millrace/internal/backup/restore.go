@@ -101,7 +101,7 @@ func (r *restoring) flags(cmd *cobra.Command) {
 	f.StringSliceVar(&r.without, "without", nil, "`PARTS` to leave out: groups, defaults, quotas, users, acls")
 	f.BoolVar(&r.SkipDamaged, "skip-damaged", false, skipDamagedHelp)
 	f.BoolVar(&r.IgnoreSchemas, "ignore-schemas", false, "restore records even if their schema ids mean other schemas in this cluster's registry")
-	f.BoolVar(&r.IgnoreMirror, "ignore-mirror", false, "restore mirrored topics; a region that still has their records gets them twice")
+	f.BoolVar(&r.IgnoreMirror, "ignore-mirror", false, "restore topics that a mirror in provenance mode writes in this cluster")
 	f.BoolVar(&r.OriginalRetention, "original-retention", false, "do not add the age of the restore point to retention.ms and min.compaction.lag.ms")
 	f.StringVar(&r.rate, "rate", "", "the maximum `BYTES` per second that each broker fetches (default: no limit)")
 	f.StringVar(&r.Listen, "listen", "", "where the brokers connect to this command, as `HOST:PORT` (default: a free port)")

@@ -1,0 +1,90 @@
+package mirror
+
+import (
+	"context"
+	"encoding/base64"
+	"slices"
+
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/copyrules"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/mirror/provenance"
+)
+
+// A provenance header names the id of the topic that a record was first written to. A restored topic has a new id, so its records would
+// pass for new ones, and it would get its own records back. A flow therefore leaves out a topic that was restored in one of its regions
+// while the other region has the records of the original.
+
+const restoredTwice = "it was restored from a backup in one region, and the other has its records, so both would get them twice; " +
+	"delete the restored topic, and add it to provenance.refill.topics"
+
+// isRestoreOf reports whether the topic with an id was restored from a backup of another, or both from that of a third.
+func isRestoreOf(id, original string) bool {
+	a, _ := base64.StdEncoding.DecodeString(id) // what is no id has another length
+	b, _ := base64.StdEncoding.DecodeString(original)
+	size := len(kafka.TopicID{})
+	return id != original && len(a) == size && len(b) == size && copyrules.Related(kafka.TopicID(a), kafka.TopicID(b))
+}
+
+// withholdRestored reads the states of the source only for a promoted topic of the target, because the source may be distant.
+func (s *session) withholdRestored(ctx context.Context, source, target *upstream) error {
+	unchecked := slices.DeleteFunc(source.topics.Names(), func(name string) bool {
+		return !target.topics.Has(name) || s.services.notRestored[pairOf(name, source, target)]
+	})
+	if len(unchecked) == 0 {
+		return nil
+	}
+	ours, err := s.target.states(ctx)
+	if err != nil {
+		return err
+	}
+	var theirs states
+	var unread error
+	if slices.ContainsFunc(unchecked, func(name string) bool { return target.awaitsFirstCopy(ours, name, source) }) {
+		theirs, unread = s.sourceStates(ctx)
+	}
+	for _, topic := range unchecked {
+		switch {
+		case ours.hasOriginalOf(topic, target, source), theirs.hasOriginalOf(topic, source, target):
+			source.withhold(topic, restoredTwice)
+		case unread != nil && target.awaitsFirstCopy(ours, topic, source):
+			source.withhold(topic, errSourceStates.Error())
+		default:
+			s.services.notRestored[pairOf(topic, source, target)] = true
+		}
+	}
+	return unread
+}
+
+// topicPair is a topic in the source and in the target of a flow.
+type topicPair [2]provenance.Source
+
+func pairOf(topic string, source, target *upstream) topicPair {
+	return topicPair{source.key(topic), target.key(topic)}
+}
+
+// awaitsFirstCopy reports whether a promoted topic of a region has yet to read the topic of that name in a source.
+func (u *upstream) awaitsFirstCopy(own states, topic string, source *upstream) bool {
+	return wasPromoted(u.topics[topic]) && !own.history(topic, u.key(topic).TopicID).read[source.key(topic)]
+}
+
+// hasOriginalOf reports whether a region has records of the topic that another region has restored. The receiver has the states of the
+// first region. A pair that an earlier release has already copied continues.
+func (all states) hasOriginalOf(topic string, region, other *upstream) bool {
+	own, restored := region.key(topic), other.key(topic)
+	if all.history(topic, own.TopicID).read[restored] {
+		return false
+	}
+	for tp := (connect.TopicPartition{Topic: topic}); all[tp] != nil; tp.Partition++ {
+		p := all[tp]
+		if p.topicID != own.TopicID && !isRestoreOf(own.TopicID, p.topicID) { // the state is that of a deleted topic
+			continue
+		}
+		for source := range p.Read {
+			if isRestoreOf(restored.TopicID, source.TopicID) {
+				return true
+			}
+		}
+	}
+	return false
+}
