@@ -55,7 +55,7 @@ func leaderlessState(p *pair, regions ...*site) {
 	p.run("B->A.enabled=false", "refresh.topics.interval.seconds=600")
 	time.Sleep(time.Minute)
 	p.is("copies", []int{len(p.b.records("t")), len(p.b.records("tt"))}, "[12 0]")
-	p.logs("new topics wait")
+	p.logs("new topics are not mirrored yet")
 	p.a.StartNode(broker)
 	p.settle()
 	p.is("copies of the new topic", len(p.b.records("tt")), "3")
