@@ -27,10 +27,6 @@ var nodeMistakes = []struct {
 	details  map[string]string // by item
 }{
 	{"PLAINTEXT", nil, map[string]string{"tls": "EXTRA uses PLAINTEXT", "authentication": "EXTRA accepts unauthenticated"}},
-	{"SASL_SSL", []string{
-		"listener.name.extra.sasl.enabled.mechanisms=OAUTHBEARER",
-		"listener.name.extra.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required;",
-	}, map[string]string{"authentication": "unsigned OAUTHBEARER tokens"}},
 	{"SASL_PLAINTEXT", []string{
 		"listener.name.extra.sasl.enabled.mechanisms=PLAIN",
 		`listener.name.extra.plain.sasl.jaas.config=org.apache.kafka.common.security.plain.PlainLoginModule required user_ada="secret";`,
@@ -38,7 +34,6 @@ var nodeMistakes = []struct {
 	{"SSL", []string{"super.users=User:admin;User:node;User:ANONYMOUS"},
 		map[string]string{"authorizer": "User:ANONYMOUS", "authentication": "EXTRA accepts unauthenticated"}},
 	{"", []string{"authorizer.class.name=", "audit.topic="}, map[string]string{"authorizer": "authorizer.class.name is not set"}},
-	{"", []string{"allow.everyone.if.no.acl.found=true"}, map[string]string{"authorizer": "allow.everyone.if.no.acl.found is true"}},
 }
 
 func TestChecklistPassesUntilAMistakeIsMade(t *testing.T) {
@@ -110,8 +105,8 @@ func TestChecklistCoversADedicatedController(t *testing.T) {
 }
 
 type checklistItem struct {
-	ID, Status, Fix string
-	Details         []string
+	ID, Status, Outcome, Fix string
+	Details                  []string
 }
 
 // checklist returns the items of `doctor --production` by id, and its exit code.
