@@ -101,7 +101,8 @@ func (b balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, er
 		o, got.Topics = orders{}, nil
 	}
 	if o.Layout != "" && o.Layout != b.w.layout {
-		b.w.app.warn("", "streams: this instance has no tasks while the group's leader runs a version with other source topics or stores")
+		b.w.app.warn("", "streams: this instance has no tasks while the group's leader runs a version with other source topics or "+
+			"stores; complete the rolling upgrade of the application")
 	}
 	// A leader of release 0.5.0 assigns its tasks to all members, whatever their topology is.
 	unknown := func(id taskID) bool {
@@ -112,7 +113,8 @@ func (b balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, er
 	topics := map[string][]int32{}
 	for _, t := range got.Topics {
 		if b.w.sources[t.Topic] == nil {
-			b.w.app.warn(t.Topic, "streams: assigned partitions wait, because this version of the application does not read their topic", "topic", t.Topic)
+			b.w.app.warn(t.Topic, "streams: assigned partitions wait, because this version of the application does not read their "+
+				"topic; complete the rolling upgrade of the application", "topic", t.Topic)
 			continue
 		}
 		topics[t.Topic] = t.Partitions

@@ -72,7 +72,7 @@ func (o *outage) extend(a *App, err error) {
 	o.failures++
 	o.retryAt = time.Now().Add(outagePauses.After(o.failures))
 	a.counts.retries.Add(1)
-	a.warn("", "streams: a record waits for a service, and will be retried", "cause", err)
+	a.warn("", "streams: a record waits for a service that is unavailable, such as the schema registry, and will be retried", "cause", err)
 }
 
 // errAgain asks for a restart from the committed offsets.

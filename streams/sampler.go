@@ -26,8 +26,8 @@ func (i *instance) planWatermarks() {
 			w.slack = i.top.slackOf(source)
 		}
 		if stores := i.top.unorderedStores(source); len(stores) > 0 {
-			i.app.warn(w.topic, "streams: a subtopology feeds itself, so on a backlog its joins can see later rows or drop records as late; "+
-				"see docs/use/streams-time.md#limits", "repartition", w.topic, "stores", stores)
+			i.app.warn(w.topic, "streams: a subtopology feeds itself through a repartition topic, so on a backlog its joins can see "+
+				"later rows or drop records as late; see docs/use/streams-time.md#limits", "repartition", w.topic, "stores", stores)
 		}
 		i.watermarks[w.topic], i.sampled[source.group], i.sampled[writers[0].group] = w, true, true
 	}
@@ -52,7 +52,8 @@ func (i *instance) sampleUntilSettled(ctx context.Context) {
 		s, err := i.sample(ctx, last)
 		if err != nil {
 			if retry.Sleep(ctx, 5*sampleInterval) == nil {
-				i.app.warn("", "streams: repartitioned records wait, because the progress of the upstream tasks is unknown", "cause", err)
+				i.app.warn("", "streams: repartitioned records wait, because the progress of the upstream tasks is unknown: their "+
+					"offsets cannot be fetched", "cause", err)
 			}
 			continue
 		}

@@ -130,7 +130,8 @@ func (w *worker) take(ctx context.Context, t *running, late *atomic.Bool) (taken
 			in.advanceClock(in.headTime())
 			if in.order.full() {
 				w.app.warn(in.topic, "streams: the reorder buffer of a repartition topic is full, so some records are processed ahead "+
-					"of the watermark", "topic", in.topic, "partition", in.partition)
+					"of the watermark, out of timestamp order; look for an upstream task that lags",
+					"topic", in.topic, "partition", in.partition)
 			}
 		}
 		if err := t.step(in.message()); err != nil {

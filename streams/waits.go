@@ -59,11 +59,13 @@ func (i *instance) logWaits(w *watermark, g *grant, stalled time.Duration) {
 	}
 	switch {
 	case g.waited > waitWarning:
-		i.app.warn(w.topic, "streams: repartitioned records wait for an upstream partition whose timestamps are behind",
+		i.app.warn(w.topic, "streams: repartitioned records wait for an upstream partition whose timestamps are behind; look for a "+
+			"lagging task or a producer with a wrong clock",
 			"repartition", w.topic, "topic", g.slowest.Topic, "partition", g.slowest.Partition,
 			"behind", time.Duration(g.newest-g.watermark)*time.Millisecond, "waited", g.waited.Round(time.Second), "limit", w.maxWait)
 	case stalled > stallWarning:
-		i.app.warn(w.topic, "streams: repartitioned records wait for an upstream partition whose time does not advance",
+		i.app.warn(w.topic, "streams: repartitioned records wait for an upstream partition whose time does not advance; look for a "+
+			"stalled task or an open transaction on that partition",
 			"repartition", w.topic, "topic", g.slowest.Topic, "partition", g.slowest.Partition, "time", g.watermark)
 	}
 }
@@ -84,7 +86,8 @@ func (w *worker) reportHeld() {
 		for _, in := range t.inputs {
 			if wait := &in.wait; wait.cause != nil {
 				w.app.warn(in.topic,
-					"streams: an input is ahead of the repartitioned records that its task reads, and waits while they catch up, or up to the limit",
+					"streams: an input is ahead of the repartitioned records that its task joins it with, so it is paused until they "+
+						"catch up or the limit passes; look for an upstream task that lags",
 					"topic", in.topic, "partition", in.partition, "repartition", wait.cause.topic, "limit", max(wait.limit, wait.cause.skewWait))
 				wait.cause = nil
 			}
