@@ -108,8 +108,8 @@ func (w *syncWatch) stop() {
 }
 
 // writeWatch detects a write to a log that hangs. A healthy page cache takes a write at once; a hung write blocks its partition without any
-// sync showing it. An append pays one atomic load here and two counts in its log. While there are appends, the logs are checked twice in
-// each timeout. An idle directory has no timer.
+// sync showing it. An append pays one atomic load here and two counts in its log. While there are appends, the logs are checked
+// writeChecks times in each timeout. An idle directory has no timer.
 type writeWatch struct {
 	looks atomic.Bool // a look is arranged
 	// look is held during a check, and guards seen. reported is guarded by stallWatch.mu.
@@ -118,6 +118,9 @@ type writeWatch struct {
 	reported bool
 	since    time.Time
 }
+
+// writeChecks decides how late a hung write is reported, because it counts from the first check that finds it.
+const writeChecks = 5
 
 // writeSeen is a write that a check found in progress, and when it was first found.
 type writeSeen struct {
@@ -128,7 +131,7 @@ type writeSeen struct {
 // watchWrites is called before a write. It schedules a check unless one is scheduled.
 func (w *stallWatch) watchWrites() {
 	if x := &w.writes; !x.looks.Load() && x.looks.CompareAndSwap(false, true) {
-		w.dir.After(w.dir.config.SyncStallTimeout/2, w.lookAtWrites)
+		w.dir.After(w.dir.config.SyncStallTimeout/writeChecks, w.lookAtWrites)
 	}
 }
 

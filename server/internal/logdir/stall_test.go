@@ -48,7 +48,9 @@ func TestWriteStalls(t *testing.T) {
 				}
 				busy(4)
 				check(t, "stalled before the limit", n.stalls.Load(), 0)
-				busy(4)
+				busy(2)
+				check(t, "stalled a second after the limit", n.stalls.Load(), 1)
+				busy(2)
 				if later {
 					hang()
 				}
