@@ -5,7 +5,10 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/server/internal/peer"
+	"github.com/millrace-io/millrace/server/internal/replication"
 )
+
+func (n *node) replaced() bool { return n.replicas.Standing() == replication.Replaced }
 
 // watchStanding sends the applications away when this broker has been replaced. All listeners have been started.
 func (n *node) watchStanding(ctx context.Context) {

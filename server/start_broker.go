@@ -155,7 +155,7 @@ func (s *instance) startGroups(n *node) error {
 		return err
 	}
 	n.groups = group.New(group.Options{
-		NodeID: s.cfg.NodeID, Config: settings, Log: s.log,
+		NodeID: s.cfg.NodeID, Config: settings, Log: s.log, Replaced: n.replaced,
 		Open: func(partition, epoch int32) (coordinator.Log, error) {
 			return n.replicas.Led(group.Topic, partition, epoch)
 		},
@@ -192,7 +192,7 @@ func (s *instance) startTransactions(n *node) error {
 	n.between = &broker.Transactions{NodeID: s.cfg.NodeID, Image: n.loader.Image, Replicas: n.replicas, Groups: n.groups, Remote: n.remotes.At,
 		MarkerTimeout: s.cfg.values.millis("request.timeout.ms"), RetryBackoff: settings.RetryBackoff, RetryMost: settings.RetryMost}
 	n.txns = txn.New(txn.Options{
-		NodeID: s.cfg.NodeID, Config: settings, Log: s.log, ProducerID: n.broker.ProducerID, Markers: n.between,
+		NodeID: s.cfg.NodeID, Config: settings, Log: s.log, ProducerID: n.broker.ProducerID, Markers: n.between, Replaced: n.replaced,
 		Open: func(partition, epoch int32) (coordinator.Log, error) {
 			return n.replicas.Led(txn.Topic, partition, epoch)
 		},

@@ -5,6 +5,7 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/coordinator"
 	"github.com/millrace-io/millrace/server/internal/coordinator/share"
+	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
 // FindCoordinator, versions 0 to 6: which broker coordinates a group, a transactional id or, from version 6 on, the state of a share
@@ -73,6 +74,9 @@ func (c *call) coordinatorOf(keyType int8, key string) wire.FindCoordinatorRespo
 		return refuse(kafka.InvalidRequest.Errorf("%d is not a type of keys that have a coordinator: 0 is groups, 1 transactions, 2 share partitions", keyType))
 	}
 	one.ErrorCode = kafka.CoordinatorNotAvailable
+	if c.t.standing() != replication.Serving {
+		return one
+	}
 	t := c.image.Topic(in.name)
 	if t == nil || len(t.Partitions) == 0 {
 		c.t.createInternal(c.image, c.caller(), in)

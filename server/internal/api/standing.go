@@ -10,6 +10,10 @@ import (
 
 // A broker whose metadata is stale sends applications to the other brokers (replication/standing.go). It closes their connections, which
 // makes every client refresh its metadata. Other nodes and administrative requests are served in any standing.
+//
+// A request to a coordinator is answered with NOT_COORDINATOR instead. Otherwise: 1. franz-go reconnects to its coordinator, 2. takes
+// the end of a new connection for a SASL failure, and 3. returns that error to the application and gives up its partitions. OffsetFetch
+// is the exception, because librdkafka does not repeat it after that answer.
 
 func (t *Table) standing() replication.BrokerStanding {
 	if t.o.Replicas == nil {
@@ -28,18 +32,29 @@ func (t *Table) turnsAway(r *listener.Request) bool {
 	case wire.KeyMetadata:
 		return t.standing() == replication.Isolated
 	case wire.KeyFindCoordinator:
-		return t.standing() != replication.Serving
-	case wire.KeyProduce, wire.KeyFetch, wire.KeyListOffsets, wire.KeyOffsetForLeaderEpoch,
-		wire.KeyJoinGroup, wire.KeySyncGroup, wire.KeyHeartbeat, wire.KeyLeaveGroup, wire.KeyOffsetCommit, wire.KeyOffsetFetch,
-		wire.KeyConsumerGroupHeartbeat, wire.KeyStreamsGroupHeartbeat,
-		wire.KeyShareGroupHeartbeat, wire.KeyShareFetch, wire.KeyShareAcknowledge,
-		wire.KeyInitProducerId, wire.KeyAddPartitionsToTxn, wire.KeyAddOffsetsToTxn, wire.KeyTxnOffsetCommit, wire.KeyEndTxn:
-		if t.ofBroker {
-			r.Conn.MarkApplication()
+		if t.standing() == replication.Serving {
+			return false
 		}
+		// The first is answered, for franz-go. librdkafka would keep asking the same broker for as long as it stays connected.
+		again := r.Conn.Redirected
+		r.Conn.Redirected = true
+		return again
+	case wire.KeyProduce, wire.KeyFetch, wire.KeyListOffsets, wire.KeyOffsetForLeaderEpoch, wire.KeyOffsetFetch,
+		wire.KeyShareFetch, wire.KeyShareAcknowledge:
+		t.markApplication(r)
 		return t.standing() == replication.Replaced
+	case wire.KeyJoinGroup, wire.KeySyncGroup, wire.KeyHeartbeat, wire.KeyLeaveGroup, wire.KeyOffsetCommit,
+		wire.KeyConsumerGroupHeartbeat, wire.KeyStreamsGroupHeartbeat, wire.KeyShareGroupHeartbeat,
+		wire.KeyInitProducerId, wire.KeyAddPartitionsToTxn, wire.KeyAddOffsetsToTxn, wire.KeyTxnOffsetCommit, wire.KeyEndTxn:
+		t.markApplication(r)
 	}
 	return false
+}
+
+func (t *Table) markApplication(r *listener.Request) {
+	if t.ofBroker {
+		r.Conn.MarkApplication()
+	}
 }
 
 // isFenced reports whether a broker is fenced. For this broker, the word of the others counts too.

@@ -40,6 +40,8 @@ type Conn struct {
 	Bare bool
 	// Worked is for the handler: the client did more than ask where to go.
 	Worked bool
+	// Redirected is for the handler: it has told the client to ask another broker for its coordinator.
+	Redirected bool
 	// AfterClose, if the handler has set it, is called after the connection was closed. Only the connection's own handler touches it.
 	AfterClose func()
 	// Opened is when the connection was accepted.

@@ -1,6 +1,7 @@
 package nodetest_test
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 	"time"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/rig"
 	"github.com/millrace-io/millrace/internal/testrun"
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/kafkatest"
 )
 
@@ -43,11 +45,13 @@ func TestAHungLogDirectoryReleasesItsProducers(t *testing.T) {
 // A broker whose disk hangs is fenced, and cannot store the metadata that says so.
 func TestAReplacedBrokerSendsItsClientsAway(t *testing.T) {
 	t.Parallel()
-	c, controls := startWithBreakableDisks(t)
+	c, controls := startWithBreakableDisks(t, kafkatest.Property("offsets.topic.num.partitions", "2"),
+		kafkatest.Property("transaction.state.log.num.partitions", "2"))
 	producer := c.Client()
 	produceOne(t, producer, "t")
 	topic := partsOf(c.Node(3)).Loader.Image().Topic("t")
 	sick := topic.Partitions[0].Leader
+	group, transaction := coordinatedBy(t, producer, sick, 0), coordinatedBy(t, producer, sick, 1)
 	client := c.Client(kgo.SeedBrokers(c.Addrs()[sick-1]), kgo.ClientID("node-application")).SeedBrokers()[0]
 
 	fetch := kmsg.NewPtrFetchRequest()
@@ -71,6 +75,7 @@ func TestAReplacedBrokerSendsItsClientsAway(t *testing.T) {
 	if _, err := kmsg.NewPtrFetchRequest().RequestWith(t.Context(), client); err == nil {
 		t.Error("the broker serves a new fetch")
 	}
+	requireRedirection(t, client, group, transaction)
 	namesItself := func() bool {
 		r, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: new("t")}}}).RequestWith(t.Context(), client)
 		if err != nil {
@@ -85,4 +90,36 @@ func TestAReplacedBrokerSendsItsClientsAway(t *testing.T) {
 	produceOne(t, producer, "t")
 	disk.Repair()
 	await(t, "the return of the broker", namesItself)
+}
+
+// coordinatedBy returns a key of a type whose coordinator is a given broker.
+func coordinatedBy(t *testing.T, client *kgo.Client, broker int32, keyType int8) (key string) {
+	tried := 0
+	await(t, "a key of the broker", func() bool {
+		tried++
+		key = fmt.Sprint("key-", tried)
+		r, err := (&kmsg.FindCoordinatorRequest{CoordinatorType: keyType, CoordinatorKeys: []string{key}}).RequestWith(t.Context(), client)
+		return err == nil && r.Coordinators[0].ErrorCode == 0 && r.Coordinators[0].NodeID == broker
+	})
+	return key
+}
+
+// requireRedirection requires error codes of a replaced broker, because franz-go does not retry after the end of a new connection.
+func requireRedirection(t *testing.T, broker *kgo.Broker, group, transaction string) {
+	heartbeat, err := (&kmsg.HeartbeatRequest{Group: group, MemberID: "m"}).RequestWith(t.Context(), broker)
+	if err != nil || kafka.ErrorCode(heartbeat.ErrorCode) != kafka.NotCoordinator {
+		t.Errorf("Heartbeat: %+v, %v", heartbeat, err)
+	}
+	end, err := (&kmsg.EndTxnRequest{TransactionalID: transaction}).RequestWith(t.Context(), broker)
+	if err != nil || kafka.ErrorCode(end.ErrorCode) != kafka.NotCoordinator {
+		t.Errorf("EndTxn: %+v, %v", end, err)
+	}
+	find := &kmsg.FindCoordinatorRequest{CoordinatorKeys: []string{group}}
+	found, err := find.RequestWith(t.Context(), broker)
+	if err != nil || kafka.ErrorCode(found.Coordinators[0].ErrorCode) != kafka.CoordinatorNotAvailable {
+		t.Errorf("the first FindCoordinator: %+v, %v", found, err)
+	}
+	if found, err := find.RequestWith(t.Context(), broker); err == nil {
+		t.Errorf("the second FindCoordinator must close the connection, but got %+v", found)
+	}
 }

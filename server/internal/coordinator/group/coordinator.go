@@ -21,6 +21,8 @@ type Options struct {
 	Config Config
 	// Open returns the log of a partition of Topic that this node leads in an epoch.
 	Open func(partition, epoch int32) (coordinator.Log, error)
+	// Replaced reports that other brokers have taken over, although the image does not show it. It may be nil.
+	Replaced func() bool
 	// Admit confirms that a producer's transaction is open and contains a partition of Topic, or puts the partition into it
 	// when implicit is true (KIP-890). Without it every transaction is taken for one.
 	Admit func(transactionalID string, by coordinator.Producer, partition int32, implicit bool, done func(error))
@@ -141,6 +143,9 @@ func (c *Coordinator) partitionOf(group string) (int32, error) {
 	t := c.image.Load().Topic(Topic)
 	if t == nil || len(t.Partitions) == 0 {
 		return 0, kafka.NotCoordinator.Errorf("%s does not exist yet", Topic)
+	}
+	if c.o.Replaced != nil && c.o.Replaced() {
+		return 0, kafka.NotCoordinator.Errorf("broker %d is fenced", c.o.NodeID)
 	}
 	return PartitionOf(group, len(t.Partitions)), nil
 }

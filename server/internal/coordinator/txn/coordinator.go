@@ -39,6 +39,8 @@ type Options struct {
 	Config Config
 	// Open returns the log of a partition of Topic that this node leads in an epoch.
 	Open func(partition, epoch int32) (coordinator.Log, error)
+	// Replaced reports that other brokers have taken over, although the image does not show it. It may be nil.
+	Replaced func() bool
 	// ProducerID returns an id that no producer was ever given. It may wait.
 	ProducerID func(ctx context.Context) (int64, error)
 	Markers    MarkerWriter
@@ -122,6 +124,9 @@ func (c *Coordinator) partitionOf(id string) (int32, error) {
 	t := c.image.Load().Topic(Topic)
 	if t == nil || len(t.Partitions) == 0 {
 		return 0, kafka.NotCoordinator.Errorf("%s does not exist yet", Topic)
+	}
+	if c.o.Replaced != nil && c.o.Replaced() {
+		return 0, kafka.NotCoordinator.Errorf("broker %d is fenced", c.o.NodeID)
 	}
 	return coordinator.PartitionOf(id, len(t.Partitions)), nil
 }
