@@ -27,14 +27,15 @@ func (r *comparison) brokerPart() part {
 	const small = rawProducers + "-batch-bytes 1200 -record-size 100"
 	const transactional = "-mode produce -clients 8 -transaction 100ms -record-size 10000 -buffer-bytes 2000000 -linger 1ms"
 	tools := &javaTools{}
-	return part{"broker", []string{onDisk, kafkaDefault, inCache, kafkaFsync}, r.startBrokers, []row{
+	return part{"broker", withPrevious(onDisk, kafkaDefault, inCache, kafkaFsync), r.startBrokers, []row{
 		r.producerRow("batches of 1 KB", topicSpec{partitions: 8, segmentBytes: 8 << 20}, generated(small)),
 		r.producerRow("batches of 256 KB", eightPartitions, generated(large)),
 		r.producerRow("one partition, large segments", topicSpec{partitions: 1, segmentBytes: 512 << 20}, generated(large)),
 		{"latency chart", r.latencyCurve},
 		r.producerRow("transactions", eightPartitions, generated(transactional)),
 		r.consumerRow("fetches of 1 MiB", generated(rawConsumers)),
-		r.producerRow("`kafka-producer-perf-test`", eightPartitions, tools.produce),
+		r.producerRow("`kafka-producer-perf-test`", eightPartitions, tools.producer()),
+		r.producerRow("`kafka-producer-perf-test`, `batch.size=131072`", eightPartitions, tools.producer("--command-property", "batch.size=131072")),
 		r.consumerRow("`kafka-consumer-perf-test`", tools.consume),
 		r.producerRow("TLS, batches of 256 KB", eightPartitions, generatedOverTLS(large)),
 		r.consumerRow("TLS, fetches of 1 MiB", generatedOverTLS(rawConsumers)),
@@ -54,7 +55,8 @@ func (r *comparison) startBrokers(b *testing.B, names []string) (who []*contende
 			continue
 		}
 		s := system{name: name, dirs: []string{filepath.Join(dir, name)}, brokerCore: "0", clientCore: "1"}
-		who = append(who, startContender(b, s, []string{device}, checkpointInterval(b, r.duration)))
+		s.settings = frequentMaintenance(checkpointInterval(b, r.duration))
+		who = append(who, startContender(b, s, []string{device}))
 	}
 	fsync := func(dir string) float64 {
 		return who[0].mustGenerate(b, "-mode append -dir "+dir, time.Second).P50 / 1000

@@ -38,13 +38,13 @@ func (r *comparison) startClusters(b *testing.B, names []string, checkpoints tim
 	}
 	for _, name := range names {
 		v := newVolumes(b)
-		s := system{name: name, dirs: dataDirs(v.dir, replicas)}
+		s := system{name: name, dirs: dataDirs(v.dir, replicas), settings: frequentMaintenance(checkpoints)}
 		var devices []string
 		for _, dir := range s.dirs {
 			base := filepath.Base(dir)
 			devices = append(devices, v.addLimited(base, v.writtenImage(base, r.limits.bytes), r.limits))
 		}
-		who = append(who, startContender(b, s, devices, checkpoints))
+		who = append(who, startContender(b, s, devices))
 	}
 	keepFlushed(b, os.TempDir())
 	return who
@@ -63,11 +63,7 @@ func (r *comparison) startForSmallWrites(b *testing.B, names []string) []*conten
 
 // lightPart compares the CPU time at a light load with that of an earlier release.
 func (r *comparison) lightPart() part {
-	names := []string{onDisk}
-	if os.Getenv("MILLRACE_PREVIOUS") != "" {
-		names = append(names, previous)
-	}
-	return part{"light", names, r.startForSmallWrites, []row{{"1 MB/s with a consumer", r.lightLoad}}}
+	return part{"light", withPrevious(onDisk), r.startForSmallWrites, []row{{"1 MB/s with a consumer", r.lightLoad}}}
 }
 
 func (r *comparison) lightLoad(b *testing.B, name string, who []*contender) {
@@ -82,7 +78,7 @@ func (r *comparison) lightLoad(b *testing.B, name string, who []*contender) {
 	}
 	if len(who) == 2 {
 		cores := func(s samples) float64 { return s.median(brokerCores) + s.median(kernelCores) }
-		r.goalAtMost("CPU against the previous release", name, cores(results[onDisk])/cores(results[previous]), 0.7)
+		r.goalAtMost("CPU against the previous release", name, cores(results[onDisk])/cores(results[previous]), maxRegression)
 	}
 }
 
@@ -91,7 +87,7 @@ func (r *comparison) volumePart() part {
 	start := func(b *testing.B, names []string) []*contender {
 		return r.startClusters(b, names, checkpointInterval(b, r.volumeDuration()))
 	}
-	return part{"volume", []string{onDisk, kafkaFsync}, start, []row{{"three nodes, 100 partitions", r.fullVolumes}}}
+	return part{"volume", withPrevious(onDisk, kafkaFsync), start, []row{{"three nodes, 100 partitions", r.fullVolumes}}}
 }
 
 func (r *comparison) fullVolumes(b *testing.B, name string, who []*contender) {

@@ -37,17 +37,30 @@ type contender struct {
 
 func (c *contender) isKafka() bool { return c.name == kafkaDefault || c.name == kafkaFsync }
 
-// startContender starts the system that s.name stands for, and pauses it.
-func startContender(b *testing.B, s system, devices []string, checkpoints time.Duration) *contender {
-	s.program = millraceNode
-	s.settings = map[string]string{
+// withPrevious adds the previous release to the contenders, if MILLRACE_PREVIOUS names it.
+func withPrevious(names ...string) []string {
+	if os.Getenv("MILLRACE_PREVIOUS") == "" {
+		return names
+	}
+	return append(names, previous)
+}
+
+// frequentMaintenance returns the settings that make background work happen within a short round.
+func frequentMaintenance(checkpoints time.Duration) map[string]string {
+	return map[string]string{
 		"log.initial.task.delay.ms":               "0",
 		"log.retention.check.interval.ms":         "1000",
 		"log.flush.offset.checkpoint.interval.ms": fmt.Sprint(checkpoints.Milliseconds()),
 		"log.cleaner.backoff.ms":                  "500",
-		"offsets.topic.num.partitions":            "4",
-		"transaction.state.log.num.partitions":    "4",
 	}
+}
+
+// startContender starts the system that s.name stands for, and pauses it.
+func startContender(b *testing.B, s system, devices []string) *contender {
+	s.program = millraceNode
+	settings := map[string]string{"offsets.topic.num.partitions": "4", "transaction.state.log.num.partitions": "4"}
+	maps.Copy(settings, s.settings)
+	s.settings = settings
 	switch s.name {
 	case inCache:
 		s.settings["log.durability"] = "cache"

@@ -62,13 +62,17 @@ func (j *javaTools) run(b *testing.B, c *contender, class string, records int, m
 	return out[strings.LastIndexByte(out, '\n')+1:]
 }
 
+// producer is the workload of the producer tool with further options.
+func (j *javaTools) producer(options ...string) workload {
+	return func(b *testing.B, c *contender, d time.Duration) load.Figures { return j.produce(b, c, d, options) }
+}
+
 // produce sends as many records as the contender's last run would have sent in the time, because the tool takes no duration.
-func (j *javaTools) produce(b *testing.B, c *contender, d time.Duration) load.Figures {
+func (j *javaTools) produce(b *testing.B, c *contender, d time.Duration, options []string) load.Figures {
 	j.start(b, c)
-	records := int(cmp.Or(j.rates[c.name], 150_000) * d.Seconds())
+	records := int(cmp.Or(j.rates[c.name], 50_000) * d.Seconds())
 	before := processCPU(b, j.jvm.Pid())
-	summary := j.run(b, c, "ProducerPerformance", records, "--throughput", "-1", "--payload-file", j.payload,
-		"--command-property", "batch.size=131072")
+	summary := j.run(b, c, "ProducerPerformance", records, append([]string{"--throughput", "-1", "--payload-file", j.payload}, options...)...)
 	var sent int
 	var rate float64
 	if _, err := fmt.Sscanf(summary, "%d records sent, %f records/sec", &sent, &rate); err != nil || sent != records {

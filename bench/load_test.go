@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/millrace-io/millrace/bench/load"
 	"github.com/millrace-io/millrace/internal/testrun"
@@ -38,6 +39,21 @@ func TestLoadsRun(t *testing.T) {
 			runLoad(t, flags, "-brokers", addr)
 		})
 	}
+}
+
+func TestAFollowerReadsOnlyNewRecords(t *testing.T) {
+	c := startNodes(t, 1)
+	runLoad(t, "-raw -topic a -rate 1000 -batch-bytes 1", c.flags()...)
+	if f := c.mustGenerate(t, "-mode consume -raw -follow -topic a", time.Second); f.RecordsPS > 0 || f.Seconds < 1 {
+		t.Errorf("a follower of an idle topic has read %.0f records a second for %.1f s", f.RecordsPS, f.Seconds)
+	}
+	var producer errgroup.Group
+	producer.Go(func() error {
+		_, err := c.generate(t, "-raw -topic a -rate 1000 -batch-bytes 1", 3*time.Second)
+		return err
+	})
+	runLoad(t, "-mode consume -raw -follow -topic a", c.flags()...)
+	check(t, producer.Wait())
 }
 
 func startNodes(t *testing.T, n int) cluster {
@@ -111,7 +127,8 @@ func TestSeveralBrokers(t *testing.T) {
 
 func TestWrongFlags(t *testing.T) {
 	for _, flags := range []string{"-mode both", "-acks 2", "-compression bz2", "-record-size 4", "-raw -mode e2e", "-transaction 1s -acks 1",
-		"-idempotent -inflight 2", "-batches 2", "-repeat", "-file-calls", "-mode append", "-dir .", "-raw -synchronous", "more"} {
+		"-idempotent -inflight 2", "-batches 2", "-repeat", "-file-calls", "-mode append", "-dir .", "-raw -synchronous", "-follow",
+		"-interval 1h", "more"} {
 		cmd := self(t, append([]string{"load"}, strings.Fields(flags)...)...)
 		cmd.Run()
 		if code := cmd.ProcessState.ExitCode(); code != 2 {

@@ -120,6 +120,20 @@ func (v *volumes) addUnlimited(name, image string, dirtyBytes int) (device, dir 
 	return device, dir
 }
 
+// addMemoryGroup returns the directory of a new control group below that of this process. Its limit includes the page cache.
+func (v *volumes) addMemoryGroup(name string, bytes int) string {
+	_, rest, found := strings.Cut(mustRun(v.b, "cat", "/proc/self/cgroup"), ":memory:")
+	if !found {
+		v.b.Fatal("this machine has no memory controller of cgroup v1")
+	}
+	parent, _, _ := strings.Cut(rest, "\n")
+	group := filepath.Join("/sys/fs/cgroup/memory", parent, filepath.Base(v.dir)+"-"+name)
+	check(v.b, os.Mkdir(group, 0o755))
+	v.atEnd("rmdir " + group)
+	check(v.b, os.WriteFile(filepath.Join(group, "memory.limit_in_bytes"), fmt.Append(nil, bytes), 0))
+	return group
+}
+
 // volumeLimits are what a cloud provider sells.
 type volumeLimits struct{ bytes, iops, bytesPerSecond int }
 

@@ -71,7 +71,7 @@ func (c cluster) generate(t testing.TB, flags string, d time.Duration) (f load.F
 	args := slices.Concat([]string{"load", "-json", "-warmup", "0s", "-record-size", fmt.Sprint(recordBytes), "-duration", d.String()},
 		c.flags(), strings.Fields(flags))
 	command := pinned(c.clientCore, self(t, args...).Args)
-	out, errOut, err := process.Run(d+time.Minute, "env", append([]string{asProgram + "=yes"}, command...)...)
+	out, errOut, err := process.Run(d+2*time.Minute, "env", append([]string{asProgram + "=yes"}, command...)...)
 	if err == nil {
 		err = json.Unmarshal([]byte(out), &f)
 	}

@@ -5,6 +5,7 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestGoalsAgainstKafka(t *testing.T) {
@@ -24,6 +25,20 @@ func TestGoalsAgainstKafka(t *testing.T) {
 		r.compare("load", map[string]samples{inCache: {c.ours}, kafkaDefault: {kafka}}, series{110}, bothFsync, neitherFsyncs)
 		if text := r.String(); !strings.Contains(text, c.want) || strings.Contains(text, bothFsync.title) {
 			t.Errorf("%v: want %q, and no table of absent contenders, in\n%s", c.ours, c.want, text)
+		}
+	}
+}
+
+func TestGoalsOfTheDefaultsAndOfThePreviousRelease(t *testing.T) {
+	var r report
+	r.compare("load", map[string]samples{
+		onDisk:       {{throughput: 112, cpuPerGB: 1.1, memory: 90}},
+		kafkaDefault: {{throughput: 100, cpuPerGB: 3, memory: 1200}},
+		previous:     {{throughput: 112, cpuPerGB: 1}},
+	}, nil, bothDefaults)
+	for _, want := range []string{"| 1.12 | ≥ 1.1, or 0.9 of the disk | met |", "| 1.1 | ≤ 1.03 | **missed** |", "| 90; 1200 |"} {
+		if text := r.String(); !strings.Contains(text, want) {
+			t.Errorf("want %q in\n%s", want, text)
 		}
 	}
 }
@@ -70,5 +85,18 @@ func TestChartOmitsRatesThatWereNotSustained(t *testing.T) {
 	check(t, xml.Unmarshal(svg, &image))
 	if p := image.Points; len(p) != 2 || p[0].Y != plotBottom || p[1].Y != plotTop || strings.Contains(string(svg), "Inf") {
 		t.Errorf("want points at 1 and 10 ms in\n%s", svg)
+	}
+}
+
+func TestTimelineShowsEachInterval(t *testing.T) {
+	svg := drawTimeline("title", time.Minute, []timeline{{onDisk, series{1, 10}, series{10, 10}}})
+	var image struct {
+		Lines []struct {
+			Points string `xml:"points,attr"`
+		} `xml:"polyline"`
+	}
+	check(t, xml.Unmarshal(svg, &image))
+	if l := image.Lines; len(l) != 2 || l[0].Points != "192.5,364.0 437.5,64.0" || l[1].Points != "192.5,64.0 437.5,64.0" {
+		t.Errorf("want p99 from 1 to 10 ms, and p99.9 at 10 ms, in\n%s", svg)
 	}
 }

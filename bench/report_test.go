@@ -77,6 +77,9 @@ func (r *report) goalAtMost(what, row string, measured, goal float64) {
 	r.goal(what, row, formatNumber(measured), "≤ "+formatNumber(goal), measured <= goal)
 }
 
+// maxRegression is the most CPU time that Millrace should need, as a multiple of the previous release's.
+const maxRegression = 1.03
+
 // pairing is two contenders that the report compares.
 type pairing struct {
 	title, ours, theirs string
@@ -103,19 +106,23 @@ func (r *report) compare(row string, results map[string]samples, disk series, pa
 		speed := ours.median(throughput) / theirs.median(throughput)
 		cost := ours.median(cpuPerGB) / theirs.median(cpuPerGB)
 		t := r.table(p.title, "load", "Millrace MB/s", "Kafka MB/s", "ratio", "Millrace CPU s/GB", "Kafka CPU s/GB", "ratio",
-			"limit of Millrace; of Kafka")
+			"limit of Millrace; of Kafka", "resident MB of Millrace; of Kafka")
 		t.add(label, ours.of(throughput), theirs.of(throughput), speed, ours.median(cpuPerGB), theirs.median(cpuPerGB), cost,
-			ours.bottleneck()+"; "+theirs.bottleneck())
-		if p == bothDefaults { // the goals are for equal promises
-			continue
-		}
+			ours.bottleneck()+"; "+theirs.bottleneck(), fmt.Sprintf("%.0f; %.0f", ours.median(memory), theirs.median(memory)))
 		name, measured, share := fmt.Sprintf("%s, `%s`", label, p.ours), formatNumber(speed), 0.0
 		if len(disk) > 0 {
 			share = ours.median(flushedThroughput) / middle(disk)
 			measured += "; " + formatNumber(share) + " of the disk"
 		}
+		if p == bothDefaults { // Millrace promises more, so the goal is lower
+			r.goal("throughput with the defaults", label, measured, "≥ 1.1, or 0.9 of the disk", speed >= 1.1 || share >= 0.9)
+			continue
+		}
 		r.goal("throughput against Kafka", name, measured, "≥ 1.2, or 0.9 of the disk", speed >= 1.2 || share >= 0.9)
 		r.goalAtMost("CPU per GB against Kafka", name, cost, 0.5)
+	}
+	if ours, earlier := results[onDisk], results[previous]; len(ours) > 0 && len(earlier) > 0 {
+		r.goalAtMost("CPU per GB against the previous release", row, ours.median(cpuPerGB)/earlier.median(cpuPerGB), maxRegression)
 	}
 	for _, name := range slices.Sorted(maps.Keys(results)) {
 		s := results[name]

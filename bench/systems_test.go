@@ -69,6 +69,14 @@ func pinned(core string, command []string) []string {
 	return append([]string{"taskset", "--cpu-list", core}, command...)
 }
 
+// confined starts a command in a control group, unless that is empty.
+func confined(group string, command []string) []string {
+	if group == "" {
+		return command
+	}
+	return append([]string{"sh", "-c", `echo $$ >"$0/cgroup.procs" && exec "$@"`, group}, command...)
+}
+
 // roomy adds settings under which no segment expires, and deleted ones free their space soon.
 func roomy(more map[string]string) map[string]string {
 	settings := map[string]string{"log.retention.ms": "-1", "log.segment.delete.delay.ms": "1000"}
@@ -83,6 +91,7 @@ type system struct {
 	dirs                   []string // the log directory of each node
 	settings               map[string]string
 	brokerCore, clientCore string // empty: any core
+	memoryGroup            string // the directory of a control group for the nodes; empty: none
 }
 
 // dataDirs returns the paths data1, data2 and so on in a directory.
@@ -96,6 +105,7 @@ func dataDirs(base string, n int) (dirs []string) {
 // cluster is a running system.
 type cluster struct {
 	system
+	commands       [][]string // that start the nodes
 	nodes          []*process.Process
 	addr           string // of every node, separated by commas
 	ca             string // the file with the certificate, if addr speaks TLS
@@ -113,7 +123,6 @@ func (s system) start(t testing.TB) cluster {
 	keys, ca := certificate(t)
 	c := cluster{system: s, addr: strings.Join(addrs, ","), tlsCA: ca}
 	var formats errgroup.Group
-	var serves [][]string
 	for i, dir := range s.dirs {
 		tlsAddr, httpAddr := process.FreeAddr(t), process.FreeAddr(t)
 		if i == 0 {
@@ -131,7 +140,7 @@ func (s system) start(t testing.TB) cluster {
 		file := filepath.Join(t.TempDir(), "server.properties")
 		check(t, os.WriteFile(file, []byte(properties), 0o644))
 		format, serve := s.program(t, file)
-		serves = append(serves, pinned(s.brokerCore, serve))
+		c.commands = append(c.commands, confined(s.memoryGroup, pinned(s.brokerCore, serve)))
 		formats.Go(func() error {
 			if out, errOut, err := process.Run(3*time.Minute, format[0], format[1:]...); err != nil {
 				return fmt.Errorf("format: %w\n%s%s", err, out, errOut)
@@ -140,14 +149,20 @@ func (s system) start(t testing.TB) cluster {
 		})
 	}
 	check(t, formats.Wait())
-	for i, serve := range serves {
-		c.nodes = append(c.nodes, process.Start(t, fmt.Sprintf("%s %d", s.name, i+1), exec.Command(serve[0], serve[1:]...)))
-	}
+	c.startNodes(t)
 	for i, p := range c.nodes {
 		p.AwaitPort(t, addrs[i], 3*time.Minute)
 	}
 	awaitBrokers(t, c)
 	return c
+}
+
+// startNodes does not wait until they are ready.
+func (c *cluster) startNodes(t testing.TB) {
+	c.nodes = nil
+	for i, command := range c.commands {
+		c.nodes = append(c.nodes, process.Start(t, fmt.Sprintf("%s %d", c.name, i+1), exec.Command(command[0], command[1:]...)))
+	}
 }
 
 // awaitBrokers waits until replicas can be placed on every node.

@@ -76,9 +76,10 @@ func (c cluster) createTopic(b *testing.B, topic string, spec topicSpec) {
 	c.produce(b, topic, records)
 }
 
-func (c cluster) produce(b *testing.B, topic string, records []*kgo.Record) {
-	client, err := c.client(kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MaxBufferedBytes(16<<20),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(128<<10), kgo.BrokerMaxWriteBytes(1<<20))
+func (c cluster) produce(b *testing.B, topic string, records []*kgo.Record, more ...kgo.Opt) {
+	client, err := c.client(append(more, kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.MaxBufferedBytes(16<<20), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerBatchMaxBytes(128<<10),
+		kgo.BrokerMaxWriteBytes(1<<20))...)
 	check(b, err)
 	ctx, cancel := context.WithTimeout(b.Context(), 2*time.Minute)
 	defer cancel()

@@ -71,7 +71,7 @@ func run(ctx context.Context, o options) (Figures, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	o.values = makeValues(o.recordSize)
-	m := &meter{}
+	m := newMeter(o.duration, o.interval)
 	work, err := prepare(ctx, o, m)
 	if err != nil {
 		return Figures{}, err

@@ -35,6 +35,14 @@ type Figures struct {
 	Device     DeviceIO `json:"device_per_s,omitzero"`
 	Errors     int64    `json:"errors"`
 	FirstError string   `json:"first_error,omitempty"`
+
+	Intervals []Interval `json:"intervals,omitempty"`
+}
+
+// Interval has the latencies of the operations that were due in a part of the run.
+type Interval struct {
+	P99  float64 `json:"p99_us"`
+	P999 float64 `json:"p999_us"`
 }
 
 func (f Figures) String() string {
@@ -49,6 +57,9 @@ func (f Figures) String() string {
 	if d := f.Device; d != (DeviceIO{}) {
 		text += fmt.Sprintf("each device: %.0f writes/s, %.1f MB/s written, %.1f MB/s read\n", d.Writes, d.WrittenMB, d.ReadMB)
 	}
+	for i, interval := range f.Intervals {
+		text += fmt.Sprintf("interval %d: p99 %.2f ms, p99.9 %.2f ms\n", i+1, interval.P99/1000, interval.P999/1000)
+	}
 	return text
 }
 
@@ -62,9 +73,23 @@ type meter struct {
 	batches           atomic.Int64 // that franz-go has produced
 	values, sent      atomic.Int64 // bytes
 	latencies         histogram
+	interval          time.Duration
+	intervals         []histogram
 	errors            atomic.Int64
 	firstErrorOnce    sync.Once
 	firstError        atomic.Pointer[string]
+}
+
+// maxIntervals bounds the memory of the histograms.
+const maxIntervals = 10_000
+
+// newMeter returns a meter that also has a histogram for each interval, unless that is 0.
+func newMeter(duration, interval time.Duration) *meter {
+	m := &meter{interval: interval}
+	if interval > 0 {
+		m.intervals = make([]histogram, duration/interval)
+	}
+	return m
 }
 
 func (m *meter) begin() {
@@ -86,8 +111,13 @@ func (m *meter) done(records, values, sent int, latency time.Duration) {
 	m.records.Add(int64(records))
 	m.values.Add(int64(values))
 	m.sent.Add(int64(sent))
-	if latency > 0 {
-		m.latencies.add(latency)
+	if latency <= 0 {
+		return
+	}
+	m.latencies.add(latency)
+	if len(m.intervals) > 0 { // by the due time, because no operation ends in an interval that a stall fills
+		due := time.Since(m.began) - latency
+		m.intervals[min(max(0, int(due/m.interval)), len(m.intervals)-1)].add(latency)
 	}
 }
 
@@ -122,6 +152,9 @@ func (m *meter) figures(before, after usage) Figures {
 	}
 	if text := m.firstError.Load(); text != nil {
 		f.FirstError = *text
+	}
+	for i := range m.intervals {
+		f.Intervals = append(f.Intervals, Interval{P99: m.intervals[i].quantile(0.99), P999: m.intervals[i].quantile(0.999)})
 	}
 	return f
 }

@@ -2,6 +2,7 @@ package load
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -28,4 +29,19 @@ func TestQuantiles(t *testing.T) {
 			t.Errorf("quantile %g is %.0f µs, want %.0f", q, got, want)
 		}
 	}
+}
+
+func TestAStallCountsInTheIntervalInWhichItBegan(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMeter(3*time.Second, time.Second)
+		m.begin()
+		time.Sleep(2500 * time.Millisecond)
+		m.done(1, 1, 1, time.Second)
+		m.done(1, 1, 1, time.Millisecond)
+		m.end()
+		got := m.figures(usage{}, usage{}).Intervals
+		if len(got) != 3 || got[0].P99 != 0 || got[1].P99 < 1e6 || got[2].P99 < 1000 || got[2].P99 > 1100 {
+			t.Errorf("the intervals are %v; want none, 1 s and 1 ms", got)
+		}
+	})
 }

@@ -28,7 +28,8 @@ type options struct {
 	linger                            time.Duration
 	bufferBytes                       int
 	batches                           int
-	synchronous, repeat               bool
+	synchronous, repeat, follow       bool
+	interval                          time.Duration
 	dir                               string
 	values                            [][]byte // of recordSize; run makes them before it measures
 	devices                           []string
@@ -53,6 +54,8 @@ func parse(args []string, stderr io.Writer) (options, error) {
 	f.IntVar(&o.batchBytes, "batch-bytes", 1_000_000, "largest batch; a batch has one record at least")
 	f.IntVar(&o.batches, "batches", 1, "batches in a produce request, each for another partition (raw)")
 	f.BoolVar(&o.repeat, "repeat", false, "read the topic again and again, and discard the responses after the first pass (raw)")
+	f.BoolVar(&o.follow, "follow", false, "read the records that arrive from now on, instead of those that the topic has (raw)")
+	f.DurationVar(&o.interval, "interval", 0, "also report the latencies of each interval of this length")
 	f.IntVar(&o.fetchMax, "fetch-bytes", 50<<20, "largest fetch response")
 	f.Float64Var(&o.rate, "rate", 0, "records per second of all clients together; 0 sends as fast as answers come. Latency counts from the time that a record was due")
 	f.BoolVar(&o.idempotent, "idempotent", false, "produce with sequence numbers; without -raw, five requests are in flight")
@@ -123,6 +126,10 @@ func (o options) check(rest []string) error {
 		return errors.New("-batches works with -mode produce and -raw")
 	case o.repeat && (!o.raw || o.mode != "consume" || o.rate > 0):
 		return errors.New("-repeat works with -mode consume and -raw, without -rate")
+	case o.follow && (!o.raw || o.mode != "consume" || o.repeat):
+		return errors.New("-follow works with -mode consume and -raw, without -repeat")
+	case o.interval != 0 && (o.interval < 0 || o.duration/o.interval < 1 || o.duration/o.interval > maxIntervals):
+		return fmt.Errorf("-interval must divide -duration into 1 to %d intervals", maxIntervals)
 	}
 	return nil
 }

@@ -50,6 +50,9 @@ func readToEnd(ctx context.Context, conn *connection, o options, t topic, m *met
 	at := map[int32]int64{}
 	for _, p := range partitions {
 		at[p] = t.first[p]
+		if o.follow {
+			at[p] = t.end[p]
+		}
 	}
 	rate := o.rate * float64(len(partitions)) / float64(len(t.leaders))
 	for due := time.Now(); ctx.Err() == nil && len(partitions) > 0; {
@@ -65,7 +68,7 @@ func readToEnd(ctx context.Context, conn *connection, o options, t topic, m *met
 			time.Sleep(time.Until(due))
 		}
 		partitions = append(partitions[1:], partitions[0]) // in turns, so that a full response passes over none for long
-		partitions = slices.DeleteFunc(partitions, func(p int32) bool { return at[p] >= t.end[p] })
+		partitions = slices.DeleteFunc(partitions, func(p int32) bool { return !o.follow && at[p] >= t.end[p] })
 	}
 	return pass, nil
 }
