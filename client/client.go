@@ -3,6 +3,9 @@
 //
 // The keys, their defaults and their values are Kafka's. One that is set acts, or is an error that names it, or is among those that Unused returns.
 // Each function passes over the keys of other kinds of clients, so that one file can serve several programs.
+//
+// Create a client with [New]. The options also work with kgo.NewClient, but options alone cannot change how franz-go handles slow
+// and silent brokers.
 package client
 
 import (
@@ -14,7 +17,20 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/internal/client"
+	"github.com/millrace-io/millrace/internal/client/transport"
 )
+
+// New is kgo.NewClient with the timeouts of Millrace's own services.
+//
+// franz-go gives each request a fixed time, so on a slow network it discards a large fetch response again and again. With New, a
+// request times out only when no bytes move, unless request.timeout.ms is set. The client also leaves a silent broker as soon as the
+// other brokers report that it has been replaced. The packages streams, connect/worker and mirror create their clients in the same way.
+func New(options ...kgo.Opt) (*kgo.Client, error) { return transport.NewClient(options...) }
+
+// NewGroupTransactSession is kgo.NewGroupTransactSession with the timeouts of [New].
+func NewGroupTransactSession(options ...kgo.Opt) (*kgo.GroupTransactSession, error) {
+	return transport.NewGroupTransactSession(options...)
+}
 
 // Load reads a properties file. Secrets may be in other files or in the environment, as config.providers says.
 func Load(file string) (map[string]string, error) {

@@ -22,7 +22,7 @@ func Example() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	producer, err := kgo.NewClient(options...) // connects when it is used
+	producer, err := client.New(options...) // connects when it is used
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -37,7 +37,7 @@ func ExampleConsumer() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	consumer, err := kgo.NewClient(append(options, kgo.ConsumeTopics("orders"))...)
+	consumer, err := client.New(append(options, kgo.ConsumeTopics("orders"))...)
 	if err != nil {
 		log.Fatal(err)
 	}
