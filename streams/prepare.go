@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/client/live"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -47,10 +48,8 @@ func (i *instance) prepare(ctx context.Context) error {
 		}
 		i.app.deployed.Store(true)
 	}
-	for topic, partitions := range topics {
-		if err := i.ensureTopic(ctx, topic, partitions, all); err != nil {
-			return err
-		}
+	if err := i.ensureTopics(ctx, topics, all); err != nil {
+		return err
 	}
 	i.stateful = make([]bool, i.top.groups)
 	for _, s := range i.top.logged() {
@@ -146,8 +145,22 @@ func (i *instance) findFormer(all kadm.TopicDetails) error {
 	return nil
 }
 
+// ensureTopics prepares the internal topics concurrently, and learns their ids and partitions.
+func (i *instance) ensureTopics(ctx context.Context, partitions map[string]int32, all kadm.TopicDetails) error {
+	topics := slices.Sorted(maps.Keys(partitions))
+	found, err := parallel.Map(ctx, topics, parallel.Requests, func(ctx context.Context, topic string) (live.Topic, error) {
+		return i.ensureTopic(ctx, topic, partitions[topic], all)
+	})
+	for n, topic := range found {
+		name := i.name(topics[n], true)
+		i.topicIDs[name] = topic.ID
+		i.partitions[name] = topic.Partitions
+	}
+	return err
+}
+
 // ensureTopic creates an internal topic, or checks that the one of an earlier run still fits.
-func (i *instance) ensureTopic(ctx context.Context, topic string, partitions int32, all kadm.TopicDetails) error {
+func (i *instance) ensureTopic(ctx context.Context, topic string, partitions int32, all kadm.TopicDetails) (live.Topic, error) {
 	name, settings := i.name(topic, true), map[string]*string{}
 	for key, value := range i.top.settings(topic) {
 		settings[key] = &value
@@ -158,26 +171,25 @@ func (i *instance) ensureTopic(ctx context.Context, topic string, partitions int
 	found := live.Topic{ID: all[name].ID, Partitions: int32(len(all[name].Partitions))}
 	for pause := time.Duration(0); found.Partitions == 0; pause = 20 * time.Millisecond { // until the broker that is asked knows it
 		if err := retry.Sleep(ctx, pause); err != nil {
-			return err
+			return found, err
 		}
 		if _, err := i.admin.CreateTopic(ctx, partitions, -1, settings, name); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
-			return fmt.Errorf("creating the topic %s: %w", name, err)
+			return found, fmt.Errorf("creating the topic %s: %w", name, err)
 		}
 		described, err := live.Describe(ctx, i.client, name)
 		if err != nil {
-			return err
+			return found, err
 		}
 		found = described[name]
 		if found.Err != nil && !kerr.IsRetriable(found.Err) {
-			return fmt.Errorf("the topic %s: %w", name, found.Err)
+			return found, fmt.Errorf("the topic %s: %w", name, found.Err)
 		}
 	}
 	if found.Partitions != partitions {
-		return fmt.Errorf("the topic %s has %d partitions, and the source topics need %d, so keys are no longer where their state is: "+
+		return found, fmt.Errorf("the topic %s has %d partitions, and the source topics need %d, so keys are no longer where their state is: "+
 			"reset the application (docs/use/streams-deploys.md#added-partitions)", name, found.Partitions, partitions)
 	}
-	i.topicIDs[name], i.partitions[name] = found.ID, partitions
-	return nil
+	return found, nil
 }
 
 // extendRetention makes a changelog keep its records for as long as its store does now. It never shortens a setting.

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,6 +14,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/live"
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/client/transport"
+	"github.com/millrace-io/millrace/internal/parallel"
 )
 
 // errTopicChanged asks for a restart, whose new clients see the topics as they are now.
@@ -115,10 +117,19 @@ func (w *worker) limitOf(topic string) int32 {
 	return cmp.Or(live.Limit(w.produce, w.instance.client, topic), w.configuredBatch(topic))
 }
 
-// learnLimit asks for max.message.bytes of a topic before its first result.
+// learnLimit asks for max.message.bytes of a topic before its first result. The first changelog asks for all changelogs concurrently.
 func (w *worker) learnLimit(topic string) {
-	if !w.batches.Knows(topic) {
-		w.batches.Learn(topic, w.limitOf(topic))
+	if w.batches.Knows(topic) {
+		return
+	}
+	topics := []string{topic}
+	if w.internals[topic] != "" {
+		topics = slices.DeleteFunc(slices.Collect(maps.Keys(w.internals)), w.batches.Knows)
+	}
+	limits := make([]int32, len(topics))
+	parallel.Do(len(topics), parallel.Requests, func(n int) { limits[n] = w.limitOf(topics[n]) })
+	for n, limit := range limits {
+		w.batches.Learn(topics[n], limit)
 	}
 }
 
