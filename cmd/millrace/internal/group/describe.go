@@ -2,12 +2,14 @@ package group
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/cmd/millrace/internal/command"
 	"github.com/millrace-io/millrace/internal/client/groups"
@@ -50,6 +52,9 @@ type groupPartition struct {
 	Metadata   string   `json:"metadata,omitempty"`
 }
 
+// describeWidth is how many groups are described at once. Each opens a consumer, which reads a batch of every partition.
+const describeWidth = 8
+
 func describeCommand() *cobra.Command {
 	var (
 		c   command.Connection
@@ -69,28 +74,31 @@ The offset of a share group is its first unfinished record, and its lag counts o
 	}
 	c.Flags(cmd)
 	out.Flag(cmd, "table")
-	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
+	cmd.RunE = func(cmd *cobra.Command, names []string) error {
+		cl, reader, err := openWithReader(cmd, &c)
+		if err != nil {
+			return err
+		}
+		defer cl.Close()
 		all, err := cl.Groups(cmd.Context())
 		if err != nil {
 			return err
 		}
 		named := slices.DeleteFunc(slices.Clone(all), func(g *groups.Group) bool { return !slices.Contains(names, g.Name) })
 		groups.FetchVerdicts(cmd.Context(), cl.Client, named...) // once, because a coordinator answers for all of its groups
-		// One group at a time, because each opens a consumer and reads a batch of every partition.
-		return command.DescribeEach(cmd, out, names, 1, func(name string) (*groupDescription, error) {
+		return command.DescribeEach(cmd, out, names, describeWidth, func(name string) (*groupDescription, error) {
 			g, err := describeGroup(cmd.Context(), cl, all, name)
 			if err != nil {
 				return nil, err
 			}
-			return measure(cmd, cl, g)
+			return measure(cmd.Context(), cl, reader, g)
 		}, (*groupDescription).print)
-	})
+	}
 	return cmd
 }
 
 // measure finds out how far a group is behind, in the partitions that it has committed or that its members have.
-func measure(cmd *cobra.Command, c *command.Cluster, g *groups.Group) (*groupDescription, error) {
-	ctx := cmd.Context()
+func measure(ctx context.Context, c *command.Cluster, reader []kgo.Opt, g *groups.Group) (*groupDescription, error) {
 	if err := c.FetchOffsets(ctx, g); err != nil {
 		return nil, err
 	}
@@ -105,7 +113,7 @@ func measure(cmd *cobra.Command, c *command.Cluster, g *groups.Group) (*groupDes
 			next[l.TopicPartition] = max(*l.At, *l.Start)
 		}
 	}
-	since, err := timestampsAt(cmd, c.From, next)
+	since, err := timestampsAt(ctx, reader, next)
 	if err != nil {
 		return nil, err
 	}

@@ -141,6 +141,7 @@ func describeGroup(ctx context.Context, c *command.Cluster, all []*groups.Group,
 		}
 		return nil, fmt.Errorf("there is no group %s; %s lists them", name, c.From.Suggest("group", "list"))
 	}
+	g = new(*g) // a group that is named twice is described twice at once
 	if groups.Describe(ctx, c.Client, g); g.Err != nil {
 		return nil, fmt.Errorf("the group %s: %w", name, faults.Explain(g.Err))
 	}

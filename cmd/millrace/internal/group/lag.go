@@ -16,28 +16,38 @@ import (
 	"github.com/millrace-io/millrace/internal/client/effects"
 	"github.com/millrace-io/millrace/internal/client/groups"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/transport"
 	"github.com/millrace-io/millrace/kafka"
 )
 
 // timestampsTimeout bounds the wait for records: every partition has one, but its leader may be down.
 const timestampsTimeout = 10 * time.Second
 
-// timestampsAt is groups.TimestampsAt with a consumer of the command's properties.
-func timestampsAt(cmd *cobra.Command, c *command.Connection, offsets map[kafka.TopicPartition]int64) (map[kafka.TopicPartition]groups.Stamp, error) {
+// openWithReader opens the cluster, and also returns the options for timestampsAt, with the command's consumer properties.
+func openWithReader(cmd *cobra.Command, c *command.Connection) (cl *command.Cluster, reader []kgo.Opt, err error) {
+	cl, err = c.Open(cmd, func(p dial.Properties) (_ []kgo.Opt, err error) {
+		reader, err = p.Consumer()
+		return nil, err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	return cl, slices.Concat(cl.Client.Opts(), reader, groups.TimestampReader()), nil
+}
+
+// timestampsAt is groups.TimestampsAt with a new consumer.
+func timestampsAt(ctx context.Context, reader []kgo.Opt, offsets map[kafka.TopicPartition]int64) (map[kafka.TopicPartition]groups.Stamp, error) {
 	if len(offsets) == 0 {
 		return nil, nil
 	}
-	cl, err := c.Open(cmd, func(p dial.Properties) ([]kgo.Opt, error) {
-		options, err := p.Consumer()
-		return append(options, groups.TimestampReader()...), err
-	})
+	consumer, err := transport.NewClient(reader...)
 	if err != nil {
 		return nil, err
 	}
-	defer cl.Close()
-	ctx, cancel := context.WithTimeout(cmd.Context(), timestampsTimeout)
+	defer consumer.Close()
+	bounded, cancel := context.WithTimeout(ctx, timestampsTimeout)
 	defer cancel()
-	return groups.TimestampsAt(ctx, cl.Client, offsets), cmd.Context().Err()
+	return groups.TimestampsAt(bounded, consumer, offsets), ctx.Err()
 }
 
 // lagsTimeout bounds the wait for coordinators and leaders in totalLags.
