@@ -18,7 +18,9 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/config"
 	"github.com/millrace-io/millrace/internal/client/moves"
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/internal/retry"
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // compactionRequested is the topic config that asks for compaction, with a value that it has not had before.
@@ -40,88 +42,171 @@ Records that are younger than min.compaction.lag.ms, or that follow an open tran
 	c.Flags(cmd)
 	command.DryRunFlag(cmd)
 	cmd.RunE = c.Run(func(cmd *cobra.Command, cl *command.Cluster, names []string) error {
-		var failures command.Failures
-		for _, name := range names {
-			if err := compactTopic(cmd, cl, name); err != nil {
-				failures.Add("%w", err)
-			}
-		}
-		return failures.Error()
+		return compactTopic(cmd, cl, names...)
 	})
 	return cmd
 }
 
-func compactTopic(cmd *cobra.Command, c *command.Cluster, name string) error {
-	ctx := cmd.Context()
-	detail, err := c.Topic(ctx, name)
-	if err != nil {
-		return err
+// compactTopic compacts one or more topics, and waits until the brokers have finished.
+func compactTopic(cmd *cobra.Command, c *command.Cluster, names ...string) error {
+	run := &compactionRun{cmd: cmd, cluster: c, asked: time.Now().UnixMilli()}
+	return run.compact(names)
+}
+
+// compactionRun requests the compaction of all topics first, and then waits for each in turn.
+type compactionRun struct {
+	cmd     *cobra.Command
+	cluster *command.Cluster
+	asked   int64 // the value of compactionRequested
+
+	partitions []kafka.TopicPartition // of all topics
+	dirs       []moves.Dir            // their replicas at the last refresh
+}
+
+// compaction is the part of a run that concerns one topic.
+type compaction struct {
+	config.Entity
+	partitions []int32
+	before     int64 // bytes
+	err        error // why it was not requested
+}
+
+func (r *compactionRun) compact(names []string) error {
+	all := make([]compaction, len(names))
+	parallel.Do(len(all), parallel.Requests, func(i int) {
+		all[i].Entity = config.Entity{Kind: kmsg.ConfigResourceTypeTopic, Name: names[i]}
+		all[i].partitions, all[i].err = r.check(all[i].Entity)
+	})
+	for _, c := range all {
+		r.partitions = append(r.partitions, offsets.Partitions(c.Name, c.partitions...)...)
 	}
-	entity := config.Entity{Kind: kmsg.ConfigResourceTypeTopic, Name: name}
-	configs, err := config.Entries(ctx, c, entity, false)
+	slices.SortFunc(r.partitions, offsets.Compare)
+	r.partitions = slices.Compact(r.partitions) // a topic may be named twice
+	r.refresh()
+	parallel.Do(len(all), parallel.Requests, func(i int) {
+		if all[i].err == nil {
+			all[i].before = total(r.replicasOf(all[i].Name)).Size
+			all[i].err = r.request(all[i].Entity)
+		}
+	})
+	finish := r.await
+	if command.DryRun(r.cmd) {
+		finish = func(c compaction) error {
+			return command.Would(r.cmd, "compact topic %s, which has %s", c.Name, command.Size(c.before))
+		}
+	} else {
+		defer r.withdrawAll(all) // also after the command was interrupted
+		r.refresh()
+	}
+	var failures command.Failures
+	for _, c := range all {
+		if c.err == nil {
+			c.err = finish(c)
+		}
+		if c.err != nil {
+			failures.Add("%w", c.err)
+		}
+	}
+	return failures.Error()
+}
+
+// check returns the partitions of a topic that can be compacted.
+func (r *compactionRun) check(topic config.Entity) ([]int32, error) {
+	detail, err := r.cluster.Topic(r.cmd.Context(), topic.Name)
 	if err != nil {
-		return err
+		return nil, err
+	}
+	configs, err := config.Entries(r.cmd.Context(), r.cluster, topic, false)
+	if err != nil {
+		return nil, err
 	}
 	for _, e := range configs {
 		if policy := command.OrNull(e.Value); e.Name == "cleanup.policy" && !slices.Contains(strings.Split(strings.ReplaceAll(policy, " ", ""), ","), "compact") {
-			return fmt.Errorf("topic %s has cleanup.policy=%s, and only those with compact are compacted: millrace config set topic %s cleanup.policy=compact", name, policy, name)
+			return nil, fmt.Errorf("topic %s has cleanup.policy=%s, and only those with compact are compacted: millrace config set topic %[1]s cleanup.policy=compact", topic.Name, policy)
 		}
 	}
-	partitions := detail.Partitions.Numbers()
-	look := func() []moves.Dir {
-		dirs, _ := moves.Logs(ctx, c.Client, offsets.Partitions(name, partitions...)) // of the brokers that answer
-		return dirs
-	}
-	before := total(look())
-	asked := time.Now().UnixMilli()
-	request := map[string]string{compactionRequested: strconv.FormatInt(asked, 10)}
-	err = config.AlterConfigs(ctx, c, entity, request, nil, command.DryRun(cmd))
+	return detail.Partitions.Numbers(), nil
+}
+
+func (r *compactionRun) request(topic config.Entity) error {
+	request := map[string]string{compactionRequested: strconv.FormatInt(r.asked, 10)}
+	err := config.AlterConfigs(r.cmd.Context(), r.cluster, topic, request, nil, command.DryRun(r.cmd))
 	if errors.Is(err, kerr.InvalidConfig) {
-		return fmt.Errorf("topic %s: its brokers compact when they like: they don't know %s, as Millrace nodes do: %w", name, compactionRequested, err)
+		return fmt.Errorf("topic %s: its brokers compact when they like: they don't know %s, as Millrace nodes do: %w", topic.Name, compactionRequested, err)
 	}
-	if err != nil {
-		return err
-	}
-	if command.DryRun(cmd) {
-		return command.Would(cmd, "compact topic %s, which has %s", name, command.Size(before.Size))
-	}
-	defer func() { // also after the command was interrupted
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
-		defer cancel()
-		if now, err := config.Entries(ctx, c, entity, false); err == nil && !slices.ContainsFunc(now, func(e kmsg.DescribeConfigsResponseResourceConfig) bool {
-			return e.Name == compactionRequested && command.OrNull(e.Value) == strconv.FormatInt(asked, 10)
-		}) {
-			return // another one has asked since
+	return err
+}
+
+// withdrawAll deletes the requests that were made.
+func (r *compactionRun) withdrawAll(all []compaction) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.cmd.Context()), 10*time.Second)
+	defer cancel()
+	errs := make([]error, len(all))
+	parallel.Do(len(all), parallel.Requests, func(i int) {
+		if all[i].err == nil {
+			errs[i] = r.withdraw(ctx, all[i].Entity)
 		}
-		if err := config.AlterConfigs(ctx, c, entity, nil, []string{compactionRequested}, false); err != nil {
-			fmt.Fprintf(cmd.ErrOrStderr(), "The config %s of topic %s stays, and can be deleted: %v\n", compactionRequested, name, err)
+	})
+	for i, err := range errs {
+		if err != nil {
+			r.cmd.PrintErrf("The config %s of topic %s stays, and can be deleted: %v\n", compactionRequested, all[i].Name, err)
 		}
-	}()
-	bar := command.NewProgress(cmd.ErrOrStderr())
+	}
+}
+
+func (r *compactionRun) withdraw(ctx context.Context, topic config.Entity) error {
+	ours := func(e kmsg.DescribeConfigsResponseResourceConfig) bool {
+		return e.Name == compactionRequested && command.OrNull(e.Value) == strconv.FormatInt(r.asked, 10)
+	}
+	if now, err := config.Entries(ctx, r.cluster, topic, false); err == nil && !slices.ContainsFunc(now, ours) {
+		return nil // another command has asked since
+	}
+	return config.AlterConfigs(ctx, r.cluster, topic, nil, []string{compactionRequested}, false)
+}
+
+// refresh asks for the replicas of all topics. It keeps those of the brokers that answer.
+func (r *compactionRun) refresh() {
+	if len(r.partitions) > 0 {
+		r.dirs, _ = moves.Logs(r.cmd.Context(), r.cluster.Client, r.partitions)
+	}
+}
+
+func (r *compactionRun) replicasOf(topic string) []moves.Dir {
+	dirs := slices.Clone(r.dirs)
+	for i, d := range dirs {
+		dirs[i].Replicas = slices.DeleteFunc(slices.Clone(d.Replicas), func(replica moves.Replica) bool { return replica.Topic != topic })
+	}
+	return dirs
+}
+
+// await waits until a topic is compacted, and prints the result.
+func (r *compactionRun) await(c compaction) error {
+	ctx, out, name := r.cmd.Context(), r.cmd.OutOrStdout(), c.Name
+	bar := command.NewProgress(r.cmd.ErrOrStderr())
 	defer bar.End()
-	for silent := 0; ; {
-		replicas := look()
+	for silent := 0; ; r.refresh() {
+		replicas := r.replicasOf(name)
 		reported := len(moves.Largest(replicas))
-		if silent++; reported == len(partitions) {
+		if silent++; reported == len(c.partitions) {
 			silent = 0
 		}
 		if silent == 25 { // five seconds
-			return fmt.Errorf("topic %s: the brokers report %d of its %d partitions; `millrace topic describe %s` shows which have no leader", name, reported, len(partitions), name)
+			return fmt.Errorf("topic %s: the brokers report %d of its %d partitions; `millrace topic describe %s` shows which have no leader", name, reported, len(c.partitions), name)
 		}
-		done, failed, percent := compacted(replicas, asked)
-		if done == len(partitions) {
+		done, failed, percent := compacted(replicas, r.asked)
+		if done == len(c.partitions) {
 			bar.End()
 			after := total(replicas)
-			fmt.Fprintf(cmd.OutOrStdout(), "Compacted topic %s: from %s to %s.\n", name, command.Size(before.Size), command.Size(after.Size))
+			fmt.Fprintf(out, "Compacted topic %s: from %s to %s.\n", name, command.Size(c.before), command.Size(after.Size))
 			if after.Uncompacted > 0 {
-				fmt.Fprintf(cmd.OutOrStdout(), "%s are not compacted: they are younger than min.compaction.lag.ms, lie behind an open transaction, or were written since.\n", command.Size(after.Uncompacted))
+				fmt.Fprintf(out, "%s are not compacted: they are younger than min.compaction.lag.ms, lie behind an open transaction, or were written since.\n", command.Size(after.Uncompacted))
 			}
 			return nil
 		}
 		if len(failed) > 0 {
 			return fmt.Errorf("topic %s: partitions %s cannot be compacted: the logs of their brokers say why, or log.cleaner.enable or log.cleaner.threads has turned it off", name, strings.Join(failed, ", "))
 		}
-		bar.Line(fmt.Sprintf("%s: %d of %d partitions are compacted%s", name, done, len(partitions), percent))
+		bar.Line(fmt.Sprintf("%s: %d of %d partitions are compacted%s", name, done, len(c.partitions), percent))
 		if retry.Sleep(ctx, 200*time.Millisecond) != nil {
 			return ctx.Err()
 		}
