@@ -234,3 +234,9 @@ func forEach[G, R any](g *consumerGroups, all []G, job func(*consumerGroups, G) 
 	})
 	return results, err
 }
+
+// changeEach is forEach for jobs that change something. A failure interrupts no other job, so it returns the error of each group.
+func changeEach(g *consumerGroups, names []string, job func(*consumerGroups, string) error) []error {
+	errs, _ := forEach(g, names, func(g *consumerGroups, name string) (outcome, _ error) { return job(g, name), nil })
+	return errs
+}

@@ -78,19 +78,6 @@ func (g *consumerGroups) reset() error {
 	return nil
 }
 
-// resetGroup plans the reset of the partitions that scope returns, and commits it with --execute.
-func (g *consumerGroups) resetGroup(group string, scope func(string) ([]kafka.TopicPartition, error)) (offsets.Map, error) {
-	partitions, err := scope(group)
-	if err != nil {
-		return nil, err
-	}
-	p, err := g.plan(group, partitions)
-	if err != nil || !g.Has("execute") || len(p) == 0 {
-		return p, err
-	}
-	return p, g.commit(group, p)
-}
-
 // commit commits offsets for a group that has no members.
 func (g *consumerGroups) commit(group string, p offsets.Map) error {
 	c, cancel := g.bounded()

@@ -1,6 +1,7 @@
 package grouptools
 
 import (
+	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/millrace-io/millrace/internal/client/offsets"
+	"github.com/millrace-io/millrace/internal/client/streamsgroups"
 	"github.com/millrace-io/millrace/kafka"
 )
 
@@ -19,9 +21,16 @@ func (g *streamsGroups) delete() error {
 	}
 	internal := make(map[string][]string)
 	if g.Has("delete-all-internal-topics") {
-		for _, name := range names { // their coordinators forget them with the group
-			if topics := g.internalTopics(name); len(topics) > 0 {
-				internal[name] = topics
+		// Their coordinators forget the topics with the group.
+		found, err := forEach(g.consumerGroups, names, func(c *consumerGroups, name string) ([]string, error) {
+			return (&streamsGroups{c}).internalTopics(name), nil
+		})
+		if err != nil {
+			return err
+		}
+		for i, topics := range found {
+			if len(topics) > 0 {
+				internal[names[i]] = topics
 			}
 		}
 	}
@@ -56,17 +65,20 @@ func (g *streamsGroups) delete() error {
 
 // deleteInternalTopics deletes the topics of groups that are gone. It returns the errors by group.
 func (g *streamsGroups) deleteInternalTopics(groups []string, internal map[string][]string) map[string]error {
-	failed := make(map[string]error)
-	for _, name := range groups {
+	errs := changeEach(g.consumerGroups, groups, func(g *consumerGroups, name string) error {
 		if len(internal[name]) == 0 {
-			continue
+			return nil
 		}
 		left, err := g.deleteTopics(internal[name])
 		for _, topic := range left {
 			g.Printf("Failed to delete internal topic: %s\n", topic)
 		}
+		return err
+	})
+	failed := make(map[string]error)
+	for i, err := range errs {
 		if err != nil {
-			failed[name] = err
+			failed[groups[i]] = err
 		}
 	}
 	return failed
@@ -111,24 +123,22 @@ func (g *streamsGroups) reset() error {
 	if err != nil {
 		return nestedError(err)
 	}
+	planned, planErr := forEach(g.consumerGroups, names, func(c *consumerGroups, name string) (offsets.Map, error) {
+		return (&streamsGroups{c}).planGroup(name, groups[name])
+	})
+	names = names[:len(planned)] // Kafka's tool also resets the groups before one whose plan fails
 	plans := make(map[string]offsets.Map, len(names))
-	for _, name := range names {
-		group := groups[name]
-		missing := errors.Is(group.Err, kerr.GroupIDNotFound)
-		switch {
-		case group.Err != nil && !missing:
-			return nestedError(group.Err)
-		case missing || group.State == "Empty" || group.State == "Dead":
-			if plans[name], err = g.resetGroup(name, g.scope); err != nil {
-				return err
-			}
-			if !missing && g.Has("execute") {
-				g.deleteInternalAfterReset(name)
-			}
-		default:
-			g.printError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", name, group.State)
-			plans[name] = nil
-		}
+	for i, name := range names {
+		plans[name] = planned[i]
+	}
+	var errs []error
+	if g.Has("execute") {
+		errs = changeEach(g.consumerGroups, names, func(c *consumerGroups, name string) error {
+			return (&streamsGroups{c}).execute(name, groups[name], plans[name])
+		})
+	}
+	if err := cmp.Or(append(errs, planErr)...); err != nil {
+		return err
 	}
 	if g.Has("export") {
 		g.export(plans)
@@ -137,6 +147,39 @@ func (g *streamsGroups) reset() error {
 	g.printPlanRows(plans, func(group, topic string, partition, offset any) {
 		g.Printf("\n%-30s %-30s %-10v %-15v", group, topic, partition, offset)
 	})
+	return nil
+}
+
+func inactive(group streamsgroups.Group) bool {
+	return group.Err == nil && (group.State == "Empty" || group.State == "Dead")
+}
+
+// planGroup returns the new offsets of a group that is inactive or does not exist.
+func (g *streamsGroups) planGroup(name string, group streamsgroups.Group) (offsets.Map, error) {
+	switch {
+	case inactive(group) || errors.Is(group.Err, kerr.GroupIDNotFound):
+		partitions, err := g.scope(name)
+		if err != nil {
+			return nil, err
+		}
+		return g.plan(name, partitions)
+	case group.Err != nil:
+		return nil, nestedError(group.Err)
+	}
+	g.printError("Assignments can only be reset if the group '%s' is inactive, but the current state is %s.", name, group.State)
+	return nil, nil
+}
+
+// execute commits the plan of a group, and then deletes its internal topics.
+func (g *streamsGroups) execute(name string, group streamsgroups.Group, plan offsets.Map) error {
+	if len(plan) > 0 {
+		if err := g.commit(name, plan); err != nil {
+			return err
+		}
+	}
+	if inactive(group) {
+		g.deleteInternalAfterReset(name)
+	}
 	return nil
 }
 
