@@ -3,41 +3,67 @@
 package mirror
 
 import (
-	"crypto/rand"
+	"bytes"
+	"flag"
 	"fmt"
 	"io"
-	"net"
 	"os"
-	"os/exec"
-	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/conformance/kafka/oracle"
 	"github.com/millrace-io/millrace/conformance/node"
-	"github.com/millrace-io/millrace/conformance/process"
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
-const (
-	recordBytes = 10_000
-	thinLine    = 10 // Mbit/s
-	provenance  = "provenance.header.enable=true\nB->A.enabled=true"
-	connectors  = "replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy"
+var (
+	onlyRows = flag.String("rows", "catch-up,hot,offsets,new-topic,promote,thin", "the rows that TestDistance measures")
+	scale    = flag.Float64("scale", 1, "the factor for the backlogs of TestDistance")
 )
 
-// TestDistance measures two regions that are 100 ms apart. It logs its figures, and fails only without progress.
+const (
+	recordBytes    = 10_000
+	thinMegabits   = 10
+	thinPartitions = 50
+
+	provenanceMode = "provenance.header.enable=true\nB->A.enabled=true"
+	connectorMode  = "replication.policy.class=org.apache.kafka.connect.mirror.IdentityReplicationPolicy"
+
+	// mirrorMakerTuning lets the kernel size the socket buffers, and gives a partition as much of a fetch as Millrace does.
+	mirrorMakerTuning = `
+plugin.discovery=service_load
+A.consumer.receive.buffer.bytes=-1
+A.consumer.max.partition.fetch.bytes=25165824
+A.consumer.max.poll.records=2000
+B.producer.send.buffer.bytes=-1
+B.producer.batch.size=500000
+B.producer.buffer.memory=268435456`
+)
+
+// TestDistance measures two regions that are 100 ms apart, with 1,000 partitions and 200 active groups. It logs each figure in a
+// line that contains "result", and fails only without progress.
+//
+// -run selects the subtests, and -rows the measurements within them. The thin lines need little CPU, so they run in parallel:
+//
+//	DISTANCE=1 go test ./mirror -run TestDistance -v -parallel 4
+//	DISTANCE=1 go test ./mirror -run TestDistance/provenance-beside-source -v -rows hot,promote -scale 0.2
 func TestDistance(t *testing.T) {
 	testrun.NeedsVariable(t, "DISTANCE")
-	node.Binary(t)
-	row := func(name string, measure func(*regions)) {
+	millrace := node.Binary(t)
+	run := func(name string, rows []string, measure func(*regions)) {
+		if !slices.ContainsFunc(rows, selected) {
+			return
+		}
 		t.Run(name, func(t *testing.T) {
-			if name == "backlog-MirrorMaker" && !apart.Inside() {
+			if rows[0] == "thin" {
+				t.Parallel()
+			}
+			if name == "MirrorMaker" && !apart.Inside() {
 				t.Setenv("CLASSPATH", oracle.ClassPath(t, "connect"))
 			}
 			if apart.Run(t) {
@@ -45,245 +71,177 @@ func TestDistance(t *testing.T) {
 			}
 		})
 	}
-	row("hot-link", func(r *regions) {
-		r.catchUp(1, 400, 0, r.copied, func() { r.command(r.b, "link", "create", "a", "--from", r.a.addr, "-b", r.b.addr) })
+	run("link", []string{"catch-up", "hot"}, func(r *regions) {
+		create := func() {
+			r.command(r.b, "link", "create", "a", "--from", r.a.addr, "--topics", ".*", "--groups", ".*", "-b", r.b.addr)
+		}
+		r.throughput(create, selected("catch-up"), selected("hot"))
 	})
-	for name, mode := range map[string]string{"connectors": connectors, "provenance": provenance} {
-		row("hot-"+name+"-beside-target", func(r *regions) { r.catchUp(1, 400, 0, r.copied, func() { r.mirror(r.b, mode, "B") }) })
-		row("hot-"+name+"-beside-source", func(r *regions) { r.catchUp(1, 400, 0, r.copied, func() { r.mirror(r.a, mode, "B") }) })
-		row("thin-"+name, func(r *regions) { r.catchUp(50, 50, thinLine, r.copied, func() { r.mirror(r.b, mode, "B") }) })
-		row("large-"+name, func(r *regions) { r.large(mode) })
+	run("MirrorMaker", []string{"catch-up"}, func(r *regions) {
+		file := r.file(connectorMode + mirrorMakerTuning)
+		start := func() {
+			r.start(r.b, "java", "-Xmx1g", "org.apache.kafka.connect.mirror.MirrorMaker", file, "--clusters", "B")
+		}
+		r.throughput(start, true, false)
+	})
+	for _, mode := range []struct{ name, properties string }{{"connector", connectorMode}, {"provenance", provenanceMode}} {
+		mirror := func(r *regions, in region) func() {
+			return func() { r.start(in, millrace, "mirror", "run", r.file(mode.properties), "--clusters", "B") }
+		}
+		run(mode.name+"-beside-target", []string{"catch-up", "hot", "offsets", "new-topic", "promote"}, func(r *regions) {
+			r.throughput(mirror(r, r.b), selected("catch-up"), selected("hot"))
+			r.operate(r.b, mode.properties)
+		})
+		run(mode.name+"-beside-source", []string{"hot", "offsets", "new-topic", "promote"}, func(r *regions) {
+			r.throughput(mirror(r, r.a), false, selected("hot"))
+			r.operate(r.a, mode.properties)
+		})
+		run("thin-"+mode.name, []string{"thin"}, func(r *regions) {
+			r.connect(thinMegabits)
+			r.throughput(mirror(r, r.b), false, false)
+			r.thin(func(bytes int64) {
+				r.await("the backlog", func() bool { return r.size(r.b, thinPartitions, "thin") >= bytes })
+			})
+		})
 	}
-	row("backlog-connectors", func(r *regions) { r.catchUp(1000, 800, 0, r.copied, func() { r.mirror(r.b, connectors, "B") }) })
-	row("backlog-MirrorMaker", func(r *regions) {
-		file := r.file(connectors + "\nA.consumer.receive.buffer.bytes=-1\nA.consumer.max.partition.fetch.bytes=25165824\n" +
-			"A.consumer.max.poll.records=2000\nB.producer.send.buffer.bytes=-1\nB.producer.batch.size=500000")
-		r.catchUp(1000, 800, 0, r.copied, func() { r.start(r.b, "java", "-Xmx1g", "org.apache.kafka.connect.mirror.MirrorMaker", file) })
-	})
-	row("thin-consume", func(r *regions) {
-		var lines int
-		r.catchUp(50, 50, thinLine, func() int64 { return int64(lines) }, func() {
-			lines = strings.Count(r.command(r.b, "consume", "t", "--registry", "off", "--format", `%o\n`, "-b", r.a.addr), "\n")
+	run("thin-sink", []string{"thin"}, func(r *regions) { r.thin(r.sink) })
+	run("thin-consume", []string{"thin"}, func(r *regions) {
+		r.thin(func(bytes int64) {
+			offsets := r.command(r.b, "consume", "thin", "--registry", "off", "--format", `%o\n`, "-b", r.a.addr)
+			if got := int64(strings.Count(offsets, "\n")); got != bytes/recordBytes {
+				r.Errorf("consume printed %d records, want %d", got, bytes/recordBytes)
+			}
 		})
 	})
 }
 
-// regions are two single nodes. The test itself reaches both without a delay.
-type regions struct {
-	*testing.T
-	network *apart.Network
-	a, b    region
-}
+func selected(row string) bool { return slices.Contains(strings.Split(*onlyRows, ","), row) }
 
-type region struct {
-	host   *apart.Host
-	addr   string
-	client *kgo.Client
-	admin  *kadm.Client
-}
-
-func startRegions(t *testing.T) *regions {
-	r := &regions{T: t, network: apart.NewNetwork(t)}
-	r.a, r.b = r.startRegion("AA"), r.startRegion("BB")
-	r.connect(0)
-	return r
-}
-
-func (r *regions) connect(megabits float64) {
-	r.network.Connect(apart.Hosts{r.a.host}, apart.Hosts{r.b.host}, apart.Link{RoundTrip: 100 * time.Millisecond, Megabits: megabits})
-}
-
-func (r *regions) must(err error) {
+func (r *regions) result(row, format string, args ...any) {
 	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
+	r.Logf("result %s %s: %s", strings.TrimPrefix(r.Name(), "TestDistance/"), row, fmt.Sprintf(format, args...))
 }
 
-func (r *regions) save(text string) string {
-	file := filepath.Join(r.TempDir(), "file.properties")
-	r.must(os.WriteFile(file, []byte(text), 0o600))
-	return file
-}
+// records returns the number of records in a backlog of so many megabytes at the full scale.
+func records(megabytes float64) int { return int(megabytes * *scale * 1e6 / recordBytes) }
 
-func (r *regions) startRegion(id string) (s region) {
-	s.host = r.network.AddHost()
-	s.addr = s.host.Addr(9092)
-	file := r.save(oracle.Properties(s.addr, s.host.Addr(9093), r.TempDir(),
-		map[string]string{"log.durability": "cache", "broker.session.timeout.ms": "30000"}))
-	r.start(s, node.Binary(r), "server", file, "--cluster-id", id+"6g3nShT-eMCtK--X86sw").AwaitPort(r, s.addr, time.Minute)
-	client, err := kgo.NewClient(kgo.SeedBrokers(s.addr), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.MetadataMinAge(100*time.Millisecond), kgo.ProducerBatchCompression(kgo.NoCompression()))
-	r.must(err)
-	r.Cleanup(client.Close)
-	s.client, s.admin = client, kadm.NewClient(client)
-	return s
-}
-
-func (r *regions) start(in region, program string, args ...string) (p *process.Process) {
-	in.host.Do(func() { p = process.Start(r, filepath.Base(program), exec.Command(program, args...)) })
-	return p
-}
-
-func (r *regions) command(in region, args ...string) string {
-	var out, errOut string
-	var err error
-	in.host.Do(func() { out, errOut, err = node.Run(r, "", args...) })
-	if err != nil {
-		r.Fatalf("%s: %v\n%s%s", args, err, out, errOut)
-	}
-	return out
-}
-
-func (r *regions) file(mode string) string {
-	text := fmt.Sprintf("clusters=A,B\nA.bootstrap.servers=%s\nB.bootstrap.servers=%s\nA->B.enabled=true\n%s\n"+
-		"emit.heartbeats.enabled=false\nsync.group.offsets.enabled=true\nsync.group.offsets.interval.seconds=10\n"+
-		"refresh.topics.interval.seconds=10\n", r.a.addr, r.b.addr, mode)
-	for of := range strings.SplitSeq(",offset-syncs.topic.,checkpoints.topic.,heartbeats.topic.,config.storage.,offset.storage.,status.storage.", ",") {
-		text += of + "replication.factor=1\n"
-	}
-	return r.save(text)
-}
-
-func (r *regions) mirror(in region, mode, target string) {
-	r.start(in, node.Binary(r), "mirror", "run", r.file(mode), "--clusters", target)
-}
-
-// fill creates a topic in A, with records that do not compress.
-func (r *regions) fill(topic string, partitions, records, size int) {
-	node.Await(r, "the topic", func() error {
-		_, err := r.a.admin.CreateTopic(r.Context(), int32(partitions), 1, nil, topic)
-		return err
-	})
-	noise := make([]byte, 200*size)
-	rand.Read(noise)
-	all := make([]*kgo.Record, records)
-	for i := range all {
-		all[i] = &kgo.Record{Topic: topic, Partition: int32(i * partitions / records), Value: noise[i%200*size:][:size]}
-	}
-	r.must(r.a.client.ProduceSync(r.Context(), all...).FirstErr())
-}
-
-// offsets returns the sum of a topic's last stable offsets in B.
-func (r *regions) offsets(topic string) (sum int64) {
-	ends, _ := r.b.admin.ListCommittedOffsets(r.Context(), topic) // the topic may not exist yet
-	ends.Each(func(end kadm.ListedOffset) { sum += max(end.Offset, 0) })
-	return sum
-}
-
-func (r *regions) copied() int64 { return r.offsets("t") }
-
-func (r *regions) await(what string, done func() bool) time.Duration {
-	began := time.Now()
-	for ; !done(); time.Sleep(100 * time.Millisecond) {
-		if time.Since(began) > 5*time.Minute {
-			r.Fatalf("no progress: %s", what)
+// throughput starts a link or a mirror, and waits until it has copied the 1,000 partitions. With catchUp they have a backlog.
+// With hot, one partition then gets a backlog.
+func (r *regions) throughput(start func(), catchUp, hot bool) {
+	topics := loadTopics()
+	if catchUp {
+		for _, topic := range topics {
+			r.write(topic, loadPartitions, records(6), recordBytes)
 		}
 	}
-	return time.Since(began)
-}
-
-// stream returns the MB/s of a TCP connection from A to B, after its slow start.
-func (r *regions) stream() float64 {
-	var listener net.Listener
-	var receiver net.Conn
-	var err error
-	r.a.host.Do(func() { listener, err = net.Listen("tcp", r.a.host.Addr(0)) })
-	r.must(err)
-	defer listener.Close()
-	r.b.host.Do(func() { receiver, err = net.Dial("tcp", listener.Addr().String()) })
-	r.must(err)
-	defer receiver.Close()
-	sender, err := listener.Accept()
-	r.must(err)
-	defer sender.Close()
-	go io.Copy(sender, rand.Reader)
-	const period = 4 * time.Second
-	var received int64
-	for range 2 {
-		r.must(receiver.SetReadDeadline(time.Now().Add(period)))
-		received, _ = io.Copy(io.Discard, receiver) // until the deadline
+	var stream float64
+	if catchUp || hot {
+		stream = r.stream()
 	}
-	return float64(received) / 1e6 / period.Seconds()
-}
-
-// catchUp logs the rate at which a backlog arrives, after its first quarter. On a thin line it counts from the start of the process.
-func (r *regions) catchUp(partitions, megabytes int, megabits float64, arrived func() int64, start func()) {
-	records := int64(megabytes * 1e6 / recordBytes)
-	r.fill("t", partitions, int(records), recordBytes)
-	r.connect(megabits)
-	line := megabits / 8
-	if megabits == 0 {
-		line = r.stream()
-	}
-	began, first := time.Now(), int64(0)
+	began := time.Now()
 	start()
-	if megabits == 0 {
-		r.await("the first quarter", func() bool { return arrived() >= records/4 })
-		began, first = time.Now(), arrived()
+	rate := r.copyRate(loadPartitions, topics...)
+	if catchUp {
+		r.result("catch-up", "%.1f MB/s, %.2f of a TCP stream's %.1f MB/s; %.0f s since the start", rate, rate/stream, stream, time.Since(began).Seconds())
 	}
-	r.await("the backlog", func() bool { return arrived() >= records })
-	rate := float64(records-first) * recordBytes / 1e6 / time.Since(began).Seconds()
-	r.Logf("%.2f MB/s, which is %.2f of the line's %.2f MB/s", rate, rate/line, line)
+	if hot {
+		r.write("hot", 1, records(300), recordBytes)
+		rate = r.copyRate(1, "hot")
+		r.result("hot", "%.1f MB/s, %.2f of a TCP stream's %.1f MB/s", rate, rate/stream, stream)
+	}
 }
 
-// large runs 100 topics of ten partitions and 200 active groups. The mirror and the promotion run in A, far from the target.
-func (r *regions) large(mode string) {
-	const topics, partitions, steps, step = 100, 10, 30, 2 * time.Second
-	topic := func(i int) string { return fmt.Sprint("t", i%topics) }
-	var groups []string
-	for i := range topics {
-		r.fill(topic(i), partitions, partitions*(steps+10), 10)
-		groups = append(groups, fmt.Sprint("g", i), fmt.Sprint("h", i))
-	}
-	var committed []time.Time // by offset
-	commit := func() {
-		committed = append(committed, time.Now())
-		for i, group := range groups {
-			var offsets kadm.Offsets
-			for n := range int32(partitions) {
-				offsets.AddOffset(topic(i), n, int64(len(committed)-1), -1)
-			}
-			node.Await(r, "a commit", func() error { return r.a.admin.CommitAllOffsets(r.Context(), group, offsets) })
-		}
-	}
-	lowest := func() int {
-		lowest := len(committed)
-		fetched := r.b.admin.FetchManyOffsets(r.Context(), groups...)
-		for i, group := range groups {
-			lowest = min(lowest, int(fetched[group].Fetched[topic(i)][0].At))
-		}
-		return lowest
-	}
-	commit()
-	commit()
-	r.mirror(r.a, mode, "A,B")
-	r.Logf("the first offsets: %.0f s", r.await("the first offsets", func() bool { return lowest() > 0 }).Seconds())
-
-	var age, pause time.Duration
-	for range steps {
-		commit()
-		time.Sleep(step)
-		if missing := lowest() + 1; missing < len(committed) {
-			age = max(age, time.Since(committed[missing]))
-		}
-	}
-	r.Logf("the oldest commit that was not synchronized, with an interval of 10 s: %.0f s", age.Seconds())
-
-	r.fill("new", 1, 1, 10)
-	r.await("the new topic", func() bool {
-		before := r.offsets(topic(0))
-		r.must(r.a.client.ProduceSync(r.Context(), &kgo.Record{Topic: topic(0)}).FirstErr())
-		pause = max(pause, r.await("a record", func() bool { return r.offsets(topic(0)) > before }))
-		return r.offsets("new") > 0
+// copyRate waits until B has caught up in some topics, and returns the MB/s after the first quarter.
+func (r *regions) copyRate(partitions int, topics ...string) float64 {
+	total := r.size(r.a, partitions, topics...)
+	ends, err := r.a.admin.ListEndOffsets(r.Context(), topics...)
+	r.must(err)
+	var first int64
+	r.await("the first quarter", func() bool {
+		first = r.size(r.b, partitions, topics...)
+		return first >= total/4
 	})
-	r.Logf("the longest wait of a record while a topic was added: %.1f s", pause.Seconds())
+	took := r.await("the backlog", func() bool { return r.reached(ends) })
+	return float64(r.size(r.b, partitions, topics...)-first) / 1e6 / took.Seconds()
+}
 
-	commit()
+// thin writes a backlog, and measures how long receive takes on a thin line. That includes the start of its process.
+func (r *regions) thin(receive func(bytes int64)) {
+	r.connect(thinMegabits)
+	bytes := int64(records(50)) * recordBytes
 	began := time.Now()
-	r.command(r.a, "mirror", "promote", r.file(mode), "B")
-	r.Logf("a planned promotion: %.0f s", time.Since(began).Seconds())
-	if got := lowest(); got < len(committed)-1 {
-		r.Errorf("a group has the offset %d, want %d", got, len(committed)-1)
+	r.write("thin", thinPartitions, records(50), recordBytes)
+	receive(bytes)
+	megabits := float64(bytes) * 8 / 1e6 / time.Since(began).Seconds()
+	r.result("thin", "%.1f Mbit/s, %.2f of the line", megabits, megabits/thinMegabits)
+}
+
+// sink runs a sink connector in B, until it has written the backlog to a file.
+func (r *regions) sink(backlog int64) {
+	output := r.save("")
+	r.start(r.b, node.Binary(r), "connect-standalone",
+		r.save(fmt.Sprintf("bootstrap.servers=%s\nkey.converter=StringConverter\nvalue.converter=StringConverter\noffset.storage.file.filename=%s/offsets\n",
+			r.a.addr, r.TempDir())),
+		r.save("name=sink\nconnector.class=FileStreamSink\ntopics=thin\nfile="+output))
+	file, err := os.Open(output)
+	r.must(err)
+	defer file.Close()
+	var lines int64
+	r.await("the backlog", func() bool {
+		more, err := io.ReadAll(file)
+		r.must(err)
+		lines += int64(bytes.Count(more, []byte("\n")))
+		return lines >= backlog/recordBytes
+	})
+}
+
+// operate measures a running mirror, and ends with a promotion from the region in which it runs.
+func (r *regions) operate(in region, mode string) {
+	if selected("offsets") {
+		r.offsetAge()
 	}
+	if selected("new-topic") {
+		r.addTopic()
+	}
+	if selected("promote") {
+		r.groups.stop()
+		r.must(r.groups.commit())
+		began := time.Now()
+		r.command(in, "mirror", "promote", r.file(mode), "B")
+		r.result("promote", "%.0f s", time.Since(began).Seconds())
+		if age, behind := r.groups.age(); behind {
+			r.Errorf("after the promotion, B lacks a commit that is %s old", age)
+		}
+	}
+}
+
+// offsetAge watches the groups for two intervals, once B has the commits that were made during the catch-up. Those had to wait
+// for their records.
+func (r *regions) offsetAge() {
+	began := time.Now()
+	r.await("the first offsets", func() bool {
+		age, _ := r.groups.age()
+		return age < time.Since(began)
+	})
+	var oldest time.Duration
+	for end := time.Now().Add(21 * time.Second); time.Now().Before(end); time.Sleep(500 * time.Millisecond) {
+		age, _ := r.groups.age()
+		oldest = max(oldest, age)
+	}
+	r.result("offsets", "the oldest commit that was not synchronized was %.0f s old, with an interval of 10 s", oldest.Seconds())
+}
+
+// addTopic sends single records through another topic until a new topic has arrived.
+func (r *regions) addTopic() {
+	var pause time.Duration
+	r.create("new", 1)
+	r.write("new", 1, 1, 1)
+	r.await("the new topic", func() bool {
+		arrived := r.stableOffset("new") > 0 // before the last record, which then sees the end of a pause
+		before := r.stableOffset("t0")
+		r.must(r.a.client.ProduceSync(r.Context(), &kgo.Record{Topic: "t0"}).FirstErr())
+		pause = max(pause, r.await("a record", func() bool { return r.stableOffset("t0") > before }))
+		return arrived
+	})
+	r.result("new-topic", "a record of another topic waited at most %.1f s", pause.Seconds())
 }
