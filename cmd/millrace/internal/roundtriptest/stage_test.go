@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -30,30 +31,40 @@ import (
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/console"
 	"github.com/millrace-io/millrace/internal/client/service"
+	"github.com/millrace-io/millrace/internal/rig"
 	"github.com/millrace-io/millrace/internal/testrun/slownet"
 	"github.com/millrace-io/millrace/kafkatest"
 	"github.com/millrace-io/millrace/registry"
 	"github.com/millrace-io/millrace/restproxy"
 )
 
-// stage is a cluster with a registry and a worker. The rows reach all three through a network that counts round trips.
+// The addresses of the two clusters, and of a running restore.
+const (
+	mainAddress    = "127.0.0.1:9092"
+	otherAddress   = "127.0.0.1:9192"
+	restoreAddress = "127.0.0.1:9292"
+)
+
+// stage is a cluster with a registry and a worker, and another cluster for links and restores. The rows reach all of them, and the
+// brokers reach the sources of their links, through a network that counts round trips.
 type stage struct {
 	*testing.T
-	items    int
-	dir, id  string
-	cluster  *kafkatest.Cluster
-	network  *slownet.Network
-	services map[string]*host // by address
-	proxy    *restproxy.Proxy
+	items          int
+	dir, id        string
+	cluster, other *kafkatest.Cluster
+	network        *slownet.Network
+	services       map[string]*host // by address
+	proxy          *restproxy.Proxy
+	restore        atomic.Pointer[listener] // of the last command
 }
 
 func newStage(t *testing.T, items int) *stage {
 	s := &stage{T: t, items: items, dir: t.TempDir(), network: &slownet.Network{RoundTrip: time.Microsecond}, services: map[string]*host{}}
 	t.Cleanup(func() { time.Sleep(2 * time.Minute) }) // idle HTTP connections end
-	s.cluster = kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Property("super.users", "User:ANONYMOUS"),
-		kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
-		kafkatest.Property("offsets.topic.num.partitions", "1"), kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
-	s.fill()
+	s.cluster, s.other = s.startCluster(mainAddress), s.startCluster(otherAddress)
+	s.id = s.fill(s.cluster, "")
+	s.fill(s.other, "far.")
+	s.services["capture:80"] = serve(&captureWorker{tables: items}, io.NopCloser(nil))
 	files, _ := filepath.Glob("testdata/files/*")
 	for _, file := range files {
 		s.must(os.WriteFile(filepath.Join(s.dir, filepath.Base(file)), []byte(s.expand(read(t, file))), 0o600))
@@ -64,12 +75,22 @@ func newStage(t *testing.T, items int) *stage {
 	return s
 }
 
+func (s *stage) startCluster(address string) *kafkatest.Cluster {
+	rigs := rig.OfKafkatest.(rig.Kafkatest[kafkatest.Option, *kafkatest.Cluster])
+	around := rig.Surroundings{Store: rigs.NewDisk(), Release: func() string { return "" }, Sources: s.dialSource}
+	return kafkatest.Start(s.T, kafkatest.InMemory(), rigs.With(rig.Setup{Surroundings: around, Addresses: []string{address}}),
+		kafkatest.Property("super.users", "User:ANONYMOUS"),
+		kafkatest.Property("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+		kafkatest.Property("offsets.topic.num.partitions", "1"), kafkatest.Property("group.initial.rebalance.delay.ms", "0"))
+}
+
 func (s *stage) close() {
 	s.proxy.Close()
 	for _, h := range s.services {
 		h.stop()
 	}
 	s.cluster.StopNode(1)
+	s.other.StopNode(1)
 }
 
 func (s *stage) must(errs ...error) {
@@ -79,24 +100,24 @@ func (s *stage) must(errs ...error) {
 	}
 }
 
-// fill creates the topics and the groups. Each partition gets a record that no group has read.
-func (s *stage) fill() {
-	client := s.cluster.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond))
+// fill creates the topics and the groups, and returns the cluster's id. Each partition gets a record that no group has read.
+func (s *stage) fill(cluster *kafkatest.Cluster, prefix string) string {
+	client := cluster.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(10*time.Millisecond))
 	ctx, admin := s.Context(), kadm.NewClient(client)
-	topics := strings.Fields(s.expand("<<t#>>"))
+	topics, wide := strings.Fields(s.expand("<<"+prefix+"t#>>")), prefix+"wide"
 	created, err := admin.CreateTopics(ctx, 1, 1, nil, topics...)
 	s.must(err, created.Error())
-	s.cluster.CreateTopic("wide", int32(s.items))
+	cluster.CreateTopic(wide, int32(s.items))
 	var records []*kgo.Record
 	for i, topic := range topics {
 		records = append(records, &kgo.Record{Topic: topic, Value: []byte("1")},
-			&kgo.Record{Topic: "wide", Partition: int32(i), Key: fmt.Append(nil, "k", i), Value: []byte("1")})
-		own := kadm.OffsetsList{{Topic: topic, LeaderEpoch: -1}, {Topic: "wide", Partition: int32(i), LeaderEpoch: -1}}.Offsets()
-		s.must(admin.CommitAllOffsets(ctx, fmt.Sprint("g", i), own), admin.CommitAllOffsets(ctx, "all", own))
+			&kgo.Record{Topic: wide, Partition: int32(i), Key: fmt.Append(nil, "k", i), Value: []byte("1")})
+		own := kadm.OffsetsList{{Topic: topic, LeaderEpoch: -1}, {Topic: wide, Partition: int32(i), LeaderEpoch: -1}}.Offsets()
+		s.must(admin.CommitAllOffsets(ctx, fmt.Sprint(prefix, "g", i), own), admin.CommitAllOffsets(ctx, prefix+"all", own))
 	}
 	metadata, err := admin.BrokerMetadata(ctx)
 	s.must(err, client.ProduceSync(ctx, records...).FirstErr())
-	s.id = metadata.Cluster
+	return metadata.Cluster
 }
 
 var repetition = regexp.MustCompile(`(?s)<<(,?)(.*?)>>`)
@@ -109,7 +130,7 @@ func (s *stage) expand(text string) string {
 		}
 		return strings.Join(all, cmp.Or(m[1], " "))
 	})
-	return strings.NewReplacer("$DIR", s.dir, "$ID", s.id).Replace(text)
+	return strings.NewReplacer("$DIR", s.dir, "$ID", s.id, "$MAIN", mainAddress, "$OTHER", otherAddress, "$RESTORE", restoreAddress).Replace(text)
 }
 
 // dial connects through the network.
@@ -117,7 +138,19 @@ func (s *stage) dial(ctx context.Context, network, address string) (net.Conn, er
 	if h := s.services[address]; h != nil {
 		return s.network.Dialer(h.dial)(ctx, network, address)
 	}
-	return s.network.Dialer(s.cluster.Dialer())(ctx, network, address)
+	return s.dialSource(ctx, address)
+}
+
+// dialSource connects to a cluster or to a restore, through the network.
+func (s *stage) dialSource(ctx context.Context, address string) (net.Conn, error) {
+	next := s.cluster.Dialer()
+	switch address {
+	case otherAddress:
+		next = s.other.Dialer()
+	case restoreAddress:
+		next = s.restore.Load().dial
+	}
+	return s.network.Dialer(next)(ctx, "tcp", address)
 }
 
 func (s *stage) distant() []kgo.Opt { return append(s.cluster.KafkaOpts(), kgo.Dialer(s.dial)) }
@@ -167,6 +200,8 @@ func (s *stage) run(text string) error {
 		return send(c.Handler(), words...)
 	case isRequest(words):
 		return send(s.proxy.Handler(), words...)
+	case words[0] == "given":
+		s.give(strings.Join(words[1:], " "))
 	case text == "console":
 		c := s.newConsole()
 		defer c.Close()
@@ -189,14 +224,14 @@ func (s *stage) run(text string) error {
 	return nil
 }
 
-// command runs a command with the address of each service that it takes.
+// command runs a command with the address of each service that it takes, unless the row names one.
 func (s *stage) command(args []string) error {
 	root := cli.Root()
 	root.Annotations = map[string]string{command.CalledKey: "millrace"}
 	c, _, err := root.Find(args)
 	s.must(err)
 	for flag, address := range map[string]string{"bootstrap-server": s.cluster.Addrs()[0], "registry": "http://registry", "url": "http://worker"} {
-		if c.Flag(flag) != nil {
+		if c.Flag(flag) != nil && !slices.Contains(args, "--"+flag) {
 			args = append(args, "--"+flag, address)
 		}
 	}
@@ -213,6 +248,8 @@ func (s *stage) command(args []string) error {
 	root.SetErr(output)
 	ctx, cancel := context.WithTimeout(s.Context(), 10*time.Minute)
 	defer cancel()
+	s.restore.Store(newListener())
+	defer s.restore.Load().Close()
 	if err := root.ExecuteContext(service.Through(dial.Through(ctx, s.dial), s.dial)); err != nil {
 		return fmt.Errorf("%w: %s", err, output)
 	}
@@ -233,43 +270,3 @@ func send(to http.Handler, words ...string) error {
 	}
 	return nil
 }
-
-// host is an HTTP service in memory. It is the listener of its own server.
-type host struct {
-	server  http.Server
-	service io.Closer
-	conns   chan net.Conn
-}
-
-func serve(handler http.Handler, service io.Closer) *host {
-	h := &host{server: http.Server{Handler: handler}, service: service, conns: make(chan net.Conn)}
-	go h.server.Serve(h)
-	return h
-}
-
-func (h *host) stop() {
-	if h != nil {
-		h.server.Close()
-		h.service.Close()
-	}
-}
-
-func (h *host) dial(context.Context, string, string) (net.Conn, error) {
-	client, server := net.Pipe()
-	h.conns <- server
-	return client, nil
-}
-
-func (h *host) Accept() (net.Conn, error) {
-	if conn, open := <-h.conns; open {
-		return conn, nil
-	}
-	return nil, net.ErrClosed
-}
-
-func (h *host) Close() error {
-	close(h.conns)
-	return nil
-}
-
-func (h *host) Addr() net.Addr { return &net.TCPAddr{} }

@@ -6,6 +6,7 @@ package roundtriptest_test
 
 import (
 	"cmp"
+	"flag"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -26,6 +27,8 @@ import (
 
 // usualGrowth allows for ten requests for each item in a pool of parallel.Requests, which takes 100 items in four turns.
 const usualGrowth = 30
+
+var manyItems = flag.Int("items", 100, "the larger number of items; another one shows how a row grows, but the limits are for 100")
 
 type row struct {
 	text    string
@@ -71,7 +74,7 @@ func TestRoundTripsDoNotGrowWithTheItems(t *testing.T) {
 		return counts
 	}
 	synctest.Test(t, func(t *testing.T) { // one bubble for both, because the package scan keeps a channel for the whole process
-		few, many := count(t, 10), count(t, 100)
+		few, many := count(t, 10), count(t, *manyItems)
 		for i, r := range rows {
 			t.Logf("%4d %4d  %.80s", few[i], many[i], r.text)
 			if many[i]-few[i] > r.growth {
