@@ -30,6 +30,7 @@ import (
 	"github.com/millrace-io/millrace/cmd/millrace/internal/dial"
 	"github.com/millrace-io/millrace/connect/worker"
 	"github.com/millrace-io/millrace/console"
+	"github.com/millrace-io/millrace/internal/backup/restore"
 	"github.com/millrace-io/millrace/internal/client/service"
 	"github.com/millrace-io/millrace/internal/rig"
 	"github.com/millrace-io/millrace/internal/testrun/slownet"
@@ -250,6 +251,7 @@ func (s *stage) command(args []string) error {
 	defer cancel()
 	s.restore.Store(newListener())
 	defer s.restore.Load().Close()
+	ctx = restore.Through(ctx, s.restore.Load())
 	if err := root.ExecuteContext(service.Through(dial.Through(ctx, s.dial), s.dial)); err != nil {
 		return fmt.Errorf("%w: %s", err, output)
 	}
