@@ -20,6 +20,7 @@ import (
 // harmlessClients end with their request, send only administrative requests, are opened for a live.Consumer, a
 // live.Reader or a scan.Tail, or are replaced with their topic.
 var harmlessClients = map[string]int{
+	"client/client.go": 2, // the calling program owns them
 	"cmd/millrace/internal/kafkatools/recordtools/consumerperf.go": 1,
 	"connect/internal/store/topics.go":                             1,
 	"connect/worker/api.go":                                        1,
