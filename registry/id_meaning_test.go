@@ -6,7 +6,11 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/convert"
+	"github.com/millrace-io/millrace/internal/tenancytest"
 	"github.com/millrace-io/millrace/kafkatest"
+	"github.com/millrace-io/millrace/registry"
 )
 
 func TestAnImportedIDKeepsItsMeaning(t *testing.T) {
@@ -82,6 +86,39 @@ func TestAProtobufSchemaThatIsStoredWithItsMapsFirst(t *testing.T) {
 	} {
 		if status, answer := i.do(t, step.method, step.path, step.body); status != http.StatusOK || !strings.Contains(answer, step.want) {
 			t.Fatalf("%+v: %d %s", step, status, answer)
+		}
+	}
+}
+
+func TestAmbiguousProtobufIndexesAreReported(t *testing.T) {
+	t.Parallel()
+	c := kafkatest.Start(t)
+	log := new(tenancytest.Log)
+	i := start(t, c, func(cfg *registry.Config) { cfg.Log = log.Logger() })
+	const messages, tags = "message Refunded {} message Paid {} ", "map<string, string> tags = 1; "
+	for id, order := range []struct {
+		body      string
+		index     byte // of Refunded, in zigzag encoding
+		ambiguous bool
+	}{{messages + tags, 0, false}, {tags + messages, 2, true}} {
+		request := fmt.Sprintf(`{"schemaType":"PROTOBUF","schema":%q}`, `syntax = "proto3"; message Order {`+order.body+`}`)
+		if status, answer := i.do(t, "POST", fmt.Sprintf("/subjects/s%d/versions", id), request); status != http.StatusOK {
+			t.Fatalf("%d %s", status, answer)
+		}
+		if warned := log.Has("WARN", "Order.Refunded"); warned != order.ambiguous {
+			t.Errorf("%s: the registry has warned: %t", order.body, warned)
+		}
+		converter, err := convert.Protobuf.New(connect.Config{}.With("schema.registry.url", i.url), connect.ForValue)
+		if err != nil {
+			t.Fatal(err)
+		}
+		var finding connect.Loss
+		converter.(connect.Lossy).OnLoss(func(l connect.Loss) { finding = l })
+		if _, err := converter.Decode("t", nil, []byte{0, 0, 0, 0, byte(id + 1), 4, 0, order.index}); err != nil {
+			t.Fatal(err)
+		}
+		if noted := finding.Expected && strings.Contains(finding.Text, "Order.Refunded"); noted != order.ambiguous {
+			t.Errorf("%s: the converter has reported %+v", order.body, finding)
 		}
 	}
 }

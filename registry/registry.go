@@ -53,6 +53,7 @@ type Registry struct {
 	forwards  *http.Client
 	handler   http.Handler
 	clusterID string
+	examined  sync.Map // the Protobuf versions that warnOfIndexes has seen, by subject and id
 
 	stop context.CancelFunc
 	done sync.WaitGroup

@@ -70,11 +70,28 @@ func (r *Registry) lookUpSchema(c *call) (any, error) {
 
 // given is formatted for a client that has sent the schema. One that sends descriptors keeps the answer, and reads it as one.
 func (r *Registry) given(c *call, v *state.Version, text string) (*schemaAnswer, error) {
+	r.warnOfIndexes(c, v)
 	answer, err := r.formatted(c, v)
 	if err == nil && v.Type == format.Protobuf && !c.URL.Query().Has("format") && protobuf.IsDescriptor(text) {
 		answer.Text = text
 	}
 	return answer, err
+}
+
+// warnOfIndexes logs, once for each version that producers ask for, that its nested messages can be mistaken for each other.
+func (r *Registry) warnOfIndexes(c *call, v *state.Version) {
+	if v.Type != format.Protobuf {
+		return
+	}
+	if _, seen := r.examined.LoadOrStore([2]any{v.Subject, v.ID}, true); seen {
+		return
+	}
+	parsed, _ := r.schemas.parse(c.s, v.Subject, &v.Schema, parseOptions{}) // without a result there is nothing to warn of
+	if file, parses := parsed.(*protobuf.Schema); parses && file.FirstAmbiguous() != "" {
+		r.cfg.Log.Warn("a Protobuf schema has a map before nested messages, so a record of such a message is decoded as its sibling if its "+
+			"producer counts maps differently; declare nested messages before maps, or use top-level messages as records",
+			"subject", v.Subject, "version", v.Version, "id", v.ID, "message", file.FirstAmbiguous())
+	}
 }
 
 func (r *Registry) registerSchema(c *call) (any, error) {

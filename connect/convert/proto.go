@@ -28,7 +28,7 @@ var Protobuf = connect.ConverterClass{
 			if !ok {
 				return nil, fmt.Errorf("it is no schema of Protobuf")
 			}
-			return &protoFile{FileDescriptor: s.File()}, nil
+			return &protoFile{FileDescriptor: s.File(), ambiguous: s.AmbiguousIndex}, nil
 		})
 		return &protoConverter{schemas: r, options: protoOptions{protoFullNames.Get(c), protoScrub.Get(c), protoOptional.Get(c), protoWrap.Get(c), protoRaw.Get(c),
 			protoInts.Get(c), protoSums.Get(c), protoEmpty.Get(c), protoIndex.Get(c), protoFlat.Get(c), keepNull.Get(c)}}, err
@@ -79,15 +79,17 @@ type protoConverter struct {
 // protoFile is a schema of the registry. A record says which message of it it is.
 type protoFile struct {
 	protoreflect.FileDescriptor
-	messages sync.Map              // *protoRoot by the path of the message as text
-	bytes    atomic.Int64          // of their schemas
-	weigh    func(*connect.Schema) // counts a schema among those of all files
+	ambiguous func(protoreflect.MessageDescriptor) bool
+	messages  sync.Map              // *protoRoot by the path of the message as text
+	bytes     atomic.Int64          // of their schemas
+	weigh     func(*connect.Schema) // counts a schema among those of all files
 }
 
 // protoRoot is a message that records are, and what it is here.
 type protoRoot struct {
 	descriptor protoreflect.MessageDescriptor
 	schema     *connect.Schema
+	doubt      string // the text of a finding, if its index is ambiguous
 }
 
 // maxProtoPath is how deep in a file a message of a record may be.
@@ -115,6 +117,9 @@ func (c *protoConverter) read(topic string, idHeader, data []byte) (_ connect.Da
 	root, err := file.message(path, c.options)
 	if err != nil {
 		return connect.Datum{}, err
+	}
+	if root.doubt != "" {
+		c.lose(topic, ambiguousIndex, root.doubt)
 	}
 	values := protoValues{protoOptions: &c.options, meter: newMeter(len(data))}
 	defer values.close(&err)
@@ -162,7 +167,13 @@ func (f *protoFile) message(path []int, options protoOptions) (_ *protoRoot, err
 		f.messages.Clear()
 		f.bytes.Store(size)
 	}
-	root, _ := f.messages.LoadOrStore(key, &protoRoot{at, s})
+	found := &protoRoot{descriptor: at, schema: s}
+	if f.ambiguous(at) {
+		found.doubt = fmt.Sprintf("were decoded as the nested message %s, but their producer may mean a sibling of it, because a map "+
+			"precedes it in the registered schema. Compare a record with its producer's, and see \"Nested Protobuf messages\" in "+
+			"docs/use/registry.md.", at.FullName())
+	}
+	root, _ := f.messages.LoadOrStore(key, found)
 	return root.(*protoRoot), nil
 }
 

@@ -77,3 +77,24 @@ func TestExplicitMapEntries(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichIndexesAreAmbiguous(t *testing.T) {
+	const a, b, tags = "message A {} ", "message B { message C {} } ", "map<string, string> tags = 1; "
+	const entry = "repeated TagsEntry tags = 1; message TagsEntry { option map_entry = true; string key = 1; string value = 2; } "
+	for body, want := range map[string]string{
+		tags + a + b:                        "M.A",
+		a + b + tags:                        "",
+		a + tags + b:                        "",
+		tags + a:                            "",
+		entry + a + b:                       "",
+		"message N { " + tags + b + a + "}": "M.N.B",
+	} {
+		s, err := Parse(`syntax = "proto3"; message M { `+body+"}", nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := s.FirstAmbiguous(); got != want {
+			t.Errorf("%s: got %q, want %q", body, got, want)
+		}
+	}
+}

@@ -8,6 +8,38 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
+// AmbiguousIndex reports whether a producer may mean a sibling by the index of a message. That needs a map before the message, or before
+// one that encloses it, and a sibling after that: a producer that has the map elsewhere, or does not count it, gives the sibling this index.
+func (s *Schema) AmbiguousIndex(m protoreflect.MessageDescriptor) bool {
+	parent, nested := m.Parent().(protoreflect.MessageDescriptor)
+	if !nested || m.IsMapEntry() || s.layout == explicitEntries {
+		return false
+	}
+	var mapBefore, siblingAfter bool
+	for i := range parent.Messages().Len() {
+		isMap := parent.Messages().Get(i).IsMapEntry()
+		mapBefore = mapBefore || (i < m.Index() && isMap)
+		siblingAfter = siblingAfter || (i > m.Index() && !isMap)
+	}
+	return (mapBefore && siblingAfter) || s.AmbiguousIndex(parent)
+}
+
+// FirstAmbiguous returns the name of the first message that has an ambiguous index, or "".
+func (s *Schema) FirstAmbiguous() string { return s.firstAmbiguous(s.file.Messages()) }
+
+func (s *Schema) firstAmbiguous(all protoreflect.MessageDescriptors) string {
+	for i := range all.Len() {
+		m := all.Get(i)
+		if s.AmbiguousIndex(m) {
+			return string(m.FullName())
+		}
+		if name := s.firstAmbiguous(m.Messages()); name != "" {
+			return name
+		}
+	}
+	return ""
+}
+
 // MessageIndex returns the places that lead from the file to a message, as records have them behind the id of their schema.
 // The name may lack the package. The empty name stands for the first message.
 func (s *Schema) MessageIndex(name string) ([]int, error) {
