@@ -105,7 +105,7 @@ func (a *api) compareRows(ctx context.Context, source string, step rowdiff.Reque
 		status, _ := a.statuses.Get(store.Unit{Connector: step.Sink, Task: n})
 		return status.State == store.Failed
 	})
-	admin, err := a.clients.admin(under(sinkProps, "admin.override."))
+	admin, err := a.sinkAdmin(sinkProps)
 	if err != nil {
 		return none, err
 	}
@@ -113,6 +113,20 @@ func (a *api) compareRows(ctx context.Context, source string, step rowdiff.Reque
 	transactional := keyExactlyOnce.Get(a.settings) == "enabled"
 	p.Kafka = passage{admin, a.offsets.Of(source).Load, groupOf(step.Sink, sinkProps), sinkProps, transactional}
 	return p.Do(capture.WithOffsets(ctx, a.offsets.Of(source).Load), step)
+}
+
+// sinkAdmin returns a client that lists the topics of a sink and reads its offsets. Only a sink with a dead-letter queue needs admin
+// credentials to run, and those of its consumer allow these requests too.
+func (a *api) sinkAdmin(props map[string]string) (*kadm.Client, error) {
+	admin, err := a.clients.admin(under(props, "admin.override."))
+	if err == nil {
+		return admin, nil
+	}
+	client, errConsumer := a.scanClient(props, "connect-admin")
+	if errConsumer != nil {
+		return nil, err
+	}
+	return kadm.NewClient(client), nil
 }
 
 // passage implements verify.Kafka.

@@ -33,12 +33,31 @@ func (a *api) feeds(ctx context.Context) (all []jdbc.Feed) {
 		feed := jdbc.Feed{Connector: name, Class: class.Class()}
 		if err := a.describeFeed(ctx, &feed); err != nil {
 			feed.Routes = nil
-			a.log.Warn("cannot determine the target tables of a JDBC sink",
+			a.log.Warn("cannot determine the target tables of a JDBC sink, so a repair treats all tables as possibly shared",
 				"connector", name, "err", discreet{a}.secretsOf(name).hideIn(err))
 		}
+		feed.Renamers = a.renamers(stored, feed.Routes)
 		all = append(all, feed)
 	}
 	return all
+}
+
+// renamers returns jdbc.Feed.Renamers. Without topic tracking (KIP-558), a source may have written to any topic.
+func (a *api) renamers(stored map[string]map[string]string, routes map[string]string) map[string][]string {
+	byTopic := map[string][]string{}
+	for name, props := range stored {
+		if props["topic.prefix"] == "" || !chainOf(props).RenamesTopics() {
+			continue
+		}
+		topics := a.statuses.Topics(name)
+		if !keyTopicTracking.Get(a.settings) {
+			topics = slices.Collect(maps.Keys(routes))
+		}
+		for _, topic := range topics {
+			byTopic[topic] = append(byTopic[topic], name)
+		}
+	}
+	return byTopic
 }
 
 func (a *api) describeFeed(ctx context.Context, feed *jdbc.Feed) error {
@@ -69,7 +88,7 @@ func (a *api) subscribedTopics(ctx context.Context, props map[string]string) ([]
 	if strings.TrimSpace(props["topics.regex"]) == "" {
 		return topicsOf(props), nil
 	}
-	admin, err := a.clients.admin(under(props, "admin.override."))
+	admin, err := a.sinkAdmin(props)
 	if err != nil {
 		return nil, err
 	}

@@ -175,6 +175,22 @@ func TestWhichConnectorsGetTheCredentialsOfTheWorker(t *testing.T) {
 	}
 }
 
+func TestAComparisonNeedsOnlyTheConsumerCredentialsOfASink(t *testing.T) {
+	t.Parallel()
+	c := tenancytest.Start(t)
+	address := serveSecurely(t, c, groupFile(c, "group.id", "", "connector.client.credentials.inherit", "false"))
+	create := func(name, class, client string) {
+		c.Expect(201, address, "admin", "POST /connectors", fmt.Sprintf(`{"name":%q,"initial_state":"STOPPED","config":{
+			"connector.class":%s,"%s.override.sasl.jaas.config":%q}}`, name, class, client, tenancytest.JAAS("shop")))
+	}
+	create("from", `"FileStreamSource","topic":"shop.orders"`, "producer")
+	create("to", `"FileStreamSink","topics":"shop.orders"`, "consumer")
+	_, answer := c.Call(address, "admin", tenancytest.Password, "POST /connectors/from/verify", `{"step":"plan","sink":"to"}`)
+	if !strings.Contains(answer, "does not capture changes") { // the check that follows the creation of the client
+		t.Error(answer)
+	}
+}
+
 func TestUnsignedTaskWritesAreReportedOrRefused(t *testing.T) {
 	c, users := tenancytest.Start(t), filepath.Join(t.TempDir(), "users")
 	c.Must(os.WriteFile(users, []byte("admin=admin-password"), 0o600))

@@ -18,6 +18,8 @@ type Feed struct {
 	Config           connect.Config
 	// Routes maps each topic to its name after the connector's transforms. It is nil if the topics or the configuration are unknown.
 	Routes map[string]string
+	// Renamers has, by topic, the CDC sources of the Connect cluster whose transforms may have chosen its name.
+	Renamers map[string][]string
 }
 
 // AnyName stands for a name, or a part of one, that depends on the content of records.
@@ -70,7 +72,7 @@ func FindOtherWriter(ctx context.Context, feeds []Feed, connector, topic, table 
 		cluster, _ := f.Config.Lookup(clusterKey)
 		for _, other := range slices.Sorted(maps.Keys(f.Routes)) {
 			name := f.tableOf(other)
-			if f.Connector == connector && !mayName(name, table) && !f.showsTable(other, topic, table) {
+			if !mayName(name, table) && !own.trustsName(f, other, topic, table) {
 				name = sourceField.ReplaceAllLiteralString(f.formatOf(other), AnyName)
 			}
 			if other == topic && cluster == ownCluster || !mayName(name, table) {
@@ -97,11 +99,16 @@ func FindOtherWriter(ctx context.Context, feeds []Feed, connector, topic, table 
 	return found
 }
 
-// showsTable reports whether the name of another topic can be trusted to show its source table. A source may have renamed its topics, so
-// that needs a topic with the same prefix, whose name does show its known table.
-func (f Feed) showsTable(other, topic, table string) bool {
+// trustsName reports whether the name of a topic of some sink can be trusted to show its source table. That is not so if a source may have
+// renamed it. The sink's own topics must also resemble the one whose table is known: they have its prefix and no other renamer, and that
+// one's name does show its table.
+func (f Feed) trustsName(of Feed, other, topic, table string) bool {
+	if of.Connector != f.Connector {
+		return len(of.Renamers[other]) == 0
+	}
 	prefix, _, _ := strings.Cut(topic, ".")
-	return strings.HasPrefix(other, prefix+".") && mayName(f.tableOf(topic), table)
+	foreign := slices.ContainsFunc(f.Renamers[other], func(source string) bool { return !slices.Contains(f.Renamers[topic], source) })
+	return !foreign && strings.HasPrefix(other, prefix+".") && mayName(f.tableOf(topic), table)
 }
 
 // formatOf returns the table of a topic, with the placeholders for fields of the source still in it.

@@ -90,9 +90,39 @@ func TestWhichTopicsShareATable(t *testing.T) {
 		{"${source.db}_${source.table}", "shop_a", "p.us.a", "p.us.a", true, false},
 	} {
 		feed := Feed{"s", debeziumClass, connect.Config{}.With("collection.name.format", c.format),
-			map[string]string{"p.eu.a": "p.eu.a", c.other: c.routed}}
+			map[string]string{"p.eu.a": "p.eu.a", c.other: c.routed}, nil}
 		got := FindOtherWriter(t.Context(), []Feed{feed}, "s", "p.eu.a", c.table)
 		if (got.Reason != "") != c.possible || got.Certain != c.certain {
+			t.Errorf("%+v: %+v", c, got)
+		}
+	}
+}
+
+func TestARenamedTopicMayHaveRowsOfAnyTable(t *testing.T) {
+	for _, c := range []struct {
+		sink     string // of the second topic
+		renamers map[string][]string
+		shared   bool
+	}{
+		{"first", nil, false},
+		{"first", map[string][]string{"p.eu.b": {"q"}}, true},
+		{"first", map[string][]string{"p.eu.a": {"p"}, "p.eu.b": {"p"}}, false},
+		{"second", nil, false},
+		{"second", map[string][]string{"p.eu.b": {"q"}}, true},
+	} {
+		config := connect.Config{}.With("collection.name.format", "${source.table}")
+		feeds := []Feed{
+			{"first", debeziumClass, config, map[string]string{"p.eu.a": "p.eu.a"}, c.renamers},
+			{"second", debeziumClass, config, map[string]string{}, c.renamers},
+		}
+		for _, f := range feeds {
+			if f.Connector == c.sink {
+				f.Routes["p.eu.b"] = "p.eu.b"
+			}
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		cancel() // no database is asked whether both sinks reach the same table
+		if got := FindOtherWriter(ctx, feeds, "first", "p.eu.a", "a"); (got.Reason != "") != c.shared || got.Certain {
 			t.Errorf("%+v: %+v", c, got)
 		}
 	}

@@ -112,6 +112,16 @@ func (c Chain) HidesFields() bool {
 	return slices.ContainsFunc(c, func(s step) bool { return s.hiddenFields() != nil })
 }
 
+func (s step) keepsTopic() bool {
+	class, _, _ := strings.Cut(s.class, "$")
+	return slices.Contains(topicKeepers, class) && s.settings["route.by.field"] == ""
+}
+
+// RenamesTopics reports whether any transform may change the topic of a record.
+func (c Chain) RenamesTopics() bool {
+	return slices.ContainsFunc(c, func(s step) bool { return !s.keepsTopic() })
+}
+
 // Path is what has happened to the change events of a table.
 type Path struct {
 	Topic string
@@ -141,8 +151,8 @@ func (c Chain) Follow(p Path) Path {
 			p.Hidden = append(p.Hidden, p.Columns(s.hiddenFields())...)
 		}
 		p.applied = append(p.applied, s)
-		switch class, _, _ := strings.Cut(s.class, "$"); {
-		case slices.Contains(topicKeepers, class) && s.settings["route.by.field"] == "":
+		switch {
+		case s.keepsTopic():
 		case s.router == nil || s.conditional:
 			p.ByContent = true
 		default:
