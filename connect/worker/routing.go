@@ -29,7 +29,7 @@ func (r *run) withRouting(props map[string]string) context.Context {
 }
 
 func (s sourceRouting) pathOf(topic string) routing.Path {
-	return s.chain.Follow(routing.Path{Topic: topic})
+	return s.chain.Follow(routing.Path{Topic: topic, ByContent: topic == capture.AnyTopic})
 }
 
 // SharesTopic counts a transform whose result depends on the content of records as keeping topics apart, so only the sink can notice
@@ -46,6 +46,9 @@ func (s sourceRouting) Sinks(topic string) (all []capture.Sink) {
 	for _, name := range slices.Sorted(maps.Keys(stored)) {
 		if stored[name]["topics"]+stored[name]["topics.regex"] == "" {
 			continue
+		}
+		if topic == capture.AnyTopic && stored[name]["field.exclude.list"] == "" && !chainOf(stored[name]).HidesFields() {
+			continue // each listing asks this, so it spares the config providers
 		}
 		props, err := a.expand(stored[name])
 		if err != nil { // another worker may have its secrets

@@ -20,6 +20,10 @@ func TestRareMigrations(t *testing.T) {
 	}{
 		{"KeyBecomesUUID", postgreSQL, (*pipeline).keyBecomesUUID},
 		{"KeyBecomesUUID", mysqlserver.MariaDB, (*pipeline).keyBecomesUUID},
+		{"ExposingMigrations", postgreSQL, (*pipeline).exposingMigrations},
+		{"ExposingMigrations", mysqlserver.MariaDB, (*pipeline).exposingMigrations},
+		{"RenamesBetweenPolls", postgreSQL, (*pipeline).renamesBetweenPolls},
+		{"RenamedTopic", postgreSQL, (*pipeline).renamedTopic},
 		{"UnloggedRemovals", postgreSQL, (*pipeline).unloggedRemovals},
 		{"LossyValues", postgreSQL, (*pipeline).lossyValues},
 		{"RefusedRecords", mysqlserver.MariaDB, (*pipeline).refusedRecords},
@@ -111,7 +115,7 @@ func (p *pipeline) hiddenColumns() {
 	p.must("connect", "restart", p.name)
 	p.exec("INSERT INTO a (id) VALUES (2)")
 	p.awaitCopy("a", allIDs, "1 2")
-	if got := p.command("capture", "verify", "--repair", "--name", p.name); !strings.Contains(got, `but not "tax"`) {
+	if got := p.command("capture", "verify", "--repair", "--name", p.name); !strings.Contains(got, `"tax" in place of "ssn"`) {
 		fail(reported, "the repair has not refused the table:\n%s", got)
 	}
 	p.configureSink("field.exclude.list", "ssn,tax")
@@ -119,6 +123,74 @@ func (p *pipeline) hiddenColumns() {
 	p.awaitNoFinding()
 	p.must("capture", "verify", "--name", p.name)
 	p.awaitCopy("a", "SELECT count(tax) FROM %s", "0")
+}
+
+// No snapshot sends a secret that a migration has taken out of the reach of the sink's setting, and the source reports each such migration.
+func (p *pipeline) exposingMigrations() {
+	p.exec("CREATE TABLE a (id int PRIMARY KEY, ssn int); INSERT INTO a VALUES (1, 1)")
+	p.exec("CREATE TABLE b (id int PRIMARY KEY, pin int); INSERT INTO b VALUES (1, 1)")
+	p.exec("CREATE TABLE _next (id int PRIMARY KEY, tax int); INSERT INTO _next VALUES (1, 1)")
+	p.startSource("a,b,c", "table.required.list=")
+	f := &fanOut{pipeline: p}
+	defer f.deleteSinks()
+	f.createJDBCSink("all", "${source.table}", mirroring+"field.exclude.list=ssn,"+f.topicOf("b")+":pin", "a", "b", "c")
+	p.await("the source has stored the hidden columns", func() bool {
+		_, offsets := p.worker.call("GET", "/connectors/"+p.name+"/offsets", nil)
+		return strings.Contains(offsets, "hidden")
+	})
+	p.exec("ALTER TABLE b RENAME TO c; DROP TABLE a; ALTER TABLE _next RENAME TO a")
+	p.says(p.name, `\.c has the column "pin", which the sink`)
+	p.says(p.name, `\.a [^.]* in place of "ssn"`)
+	p.await("no snapshot is left", func() bool { return p.worker.explain(p.name).copied() })
+	if records, _ := f.client("consume", f.topicOf("a")); strings.Contains(records, `"tax":1`) {
+		fail(equal, "the table was sent again:\n%s", records)
+	}
+}
+
+// A rename precedes the next poll of the catalog. A snapshot that runs stops at it, and a request for one does not clear its finding.
+func (p *pipeline) renamesBetweenPolls() {
+	p.exec("CREATE TABLE a (id int PRIMARY KEY, ssn int); INSERT INTO a VALUES (1, 1); CREATE TABLE b (LIKE a INCLUDING ALL)")
+	p.start("a,b", "table.poll.interval.ms=3600000")
+	p.configureSink("field.exclude.list", "ssn")
+	p.exec("ALTER TABLE b RENAME ssn TO tax")
+	if got := p.command("capture", "copy", p.name+".b", "--name", p.name); !strings.Contains(got, "repeat the command") {
+		fail(reported, "the snapshot was not refused:\n%s", got)
+	}
+	writer := p.source.connect()
+	defer writer.close()
+	p.execOn(writer, "BEGIN; UPDATE a SET ssn = 2") // the snapshot waits for it
+	p.must("connect", "set", p.name, `signal.list=[{"id":9000000000000000,"type":"execute-snapshot","data":{"data-collections":[".*\\.a"]}}]`)
+	p.await("the snapshot is planned", func() bool { return strings.Contains(p.worker.explain(p.name).text, "9000000000000000") })
+	p.execOn(writer, "ALTER TABLE a RENAME ssn TO tax; COMMIT")
+	p.says(p.name, `\.a has the column "tax"`)
+	p.says(p.name, `\.b has the column "tax"`)
+	if records, _ := (&fanOut{pipeline: p}).client("consume", p.name+"."+p.name+".a"); strings.Contains(records, `"tax":2`) {
+		fail(equal, "the table was sent again:\n%s", records)
+	}
+}
+
+// A second source has renamed its topic to one that looks like another table of the first. A repair keeps its rows.
+func (p *pipeline) renamedTopic() {
+	p.exec("CREATE TABLE a (id int PRIMARY KEY, v int); INSERT INTO a VALUES (1, 1)")
+	p.startSource("a")
+	second := *p
+	second.name += "eu"
+	second.source = p.newEndpoint(p.t, p.from, second.name)
+	defer second.source.close()
+	defer p.worker.call("DELETE", "/connectors/"+second.name, nil)
+	second.exec("CREATE TABLE a (id int PRIMARY KEY, v int); INSERT INTO a VALUES (2, 2)")
+	f := &fanOut{pipeline: p}
+	defer f.deleteSinks()
+	second.startSource("a", "transforms=r", "transforms.r.type=RegexRouter", "transforms.r.regex=.*a", "transforms.r.replacement="+f.topicOf("v1"))
+	f.createJDBCSink("all", "${source.table}", mirroring, "a", "v1")
+	hasBothRows := func() bool {
+		ids, _ := p.sink.run("SELECT id FROM a") // the table may not exist yet
+		return len(ids) == 2
+	}
+	p.await("both rows have arrived", hasBothRows)
+	if out := p.command("capture", "verify", "--repair", "--name", p.name); !hasBothRows() || !strings.Contains(out, "may also write") {
+		fail(equal, "the repair has not kept the row of the second source:\n%s", out)
+	}
 }
 
 // An excluded work column takes the place of a published one.

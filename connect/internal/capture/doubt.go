@@ -59,10 +59,9 @@ func (d Doubt[ID]) Finding(connector, table string) string {
 			"other columns now, because new records then do not replace the former ones. Otherwise run %s.",
 			table, d.At, snapshot, command("dismiss"))
 	case ExposedColumn:
-		return fmt.Sprintf("The topic of %s has the column %q in place of %q, which the sink %s hides by name. That sink writes the new "+
-			"column of each changed row in clear text, so the table is not sent again. If the column is a secret, add its new name to the "+
-			"sink's setting, keep the former name, and remove the values that were written. Then run %s.",
-			table, d.Exposure.To, d.Exposure.From, d.Exposure.Sink, snapshot)
+		return fmt.Sprintf("The topic of %s %s. That sink writes the column of each changed row in clear text, so the table's snapshots "+
+			"are cancelled. If the column is a secret, add its new name to the sink's setting, keep the former name, and remove the "+
+			"values that were written. Then run %s.", table, d.Exposure.Describe(), snapshot)
 	case LostValues:
 		return fmt.Sprintf("The topic of %s lacks values that the connector could not convert or read. The worker's log has the columns and remedies. "+
 			"Apply that, and run %s, or accept the loss with %s.", table, snapshot, command("dismiss"))

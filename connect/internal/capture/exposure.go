@@ -1,7 +1,9 @@
 package capture
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/millrace-io/millrace/connect"
 )
@@ -16,29 +18,115 @@ type Sink struct {
 	Hidden    []string
 }
 
-// Exposure is a rename that takes a column out of the reach of a sink's settings. Its JSON is part of stored offsets.
+// Exposure is a migration that takes a column out of the reach of a sink's settings. Its JSON is part of stored offsets.
 type Exposure struct {
 	Sink string `json:"sink"`
 	From string `json:"from"`
-	To   string `json:"to"`
+	// To equals From if the table was renamed, and the sink hides the column only in the former topic. It is empty if a table without
+	// the column has replaced the former one, so that any of its columns may have the values.
+	To string `json:"to"`
 }
 
-// Exposes reports whether the sink hides the former name of a column, and not its new one.
-func (s Sink) Exposes(from, to string) bool {
-	return slices.Contains(s.Hidden, from) && !slices.Contains(s.Hidden, to)
+// Describe says what has happened, as the rest of a sentence whose subject is the table or its topic.
+func (e Exposure) Describe() string {
+	switch e.To {
+	case e.From:
+		return fmt.Sprintf("has the column %q, which the sink %s may hide only under the table's former name", e.To, e.Sink)
+	case "":
+		return fmt.Sprintf("may have another column in place of %q, which the sink %s hides by name", e.From, e.Sink)
+	}
+	return fmt.Sprintf("has the column %q in place of %q, which the sink %s hides by name", e.To, e.From, e.Sink)
 }
 
-// NoteRename adds a doubt for each sink that exposes a renamed column, and then cancels the automatic snapshots of its table.
-// wasNamed recognizes the column's former name.
+// Exposes reports whether the sink has hidden a column before the migration, and does not hide it now.
+func (s Sink) Exposes(e Exposure) bool {
+	concerned := slices.Contains(s.Hidden, e.From) || (e.From == e.To && s.Connector == e.Sink)
+	return concerned && !slices.Contains(s.Hidden, e.To)
+}
+
+// expose adds a doubt, and cancels the incremental snapshots of its table, because whoever has planned them did not know of it.
+func (c *Copies[ID]) expose(config connect.Config, table ID, e Exposure) {
+	c.addWithinLimit(config, Doubt[ID]{Table: table, Cause: ExposedColumn, Exposure: e})
+	if c.HasDoubt(table, ExposedColumn) {
+		c.Incremental = slices.DeleteFunc(c.Incremental, func(j Job[ID]) bool { return j.Table == table })
+	}
+}
+
+// NoteRename reports the sinks that expose a renamed column. wasNamed recognizes the column's former name.
 func (c *Copies[ID]) NoteRename(config connect.Config, table ID, sinks []Sink, wasNamed func(string) bool, to string) {
 	for _, s := range sinks {
-		if at := slices.IndexFunc(s.Hidden, wasNamed); at >= 0 && s.Exposes(s.Hidden[at], to) {
-			c.addWithinLimit(config, Doubt[ID]{Table: table, Cause: ExposedColumn, Exposure: Exposure{s.Connector, s.Hidden[at], to}})
+		if at := slices.IndexFunc(s.Hidden, wasNamed); at >= 0 && !slices.Contains(s.Hidden, to) {
+			c.expose(config, table, Exposure{s.Connector, s.Hidden[at], to})
 		}
 	}
-	if c.HasDoubt(table, ExposedColumn) {
-		c.Incremental = slices.DeleteFunc(c.Incremental, func(j Job[ID]) bool { return j.Table == table && j.Automatic })
+}
+
+// Columns describes the present state of a table.
+type Columns struct {
+	Schema, Table string
+	Has           func(column string) bool
+}
+
+func (t Columns) hash(column string) uint32 {
+	return HashName(t.Schema, t.Table, strings.ToLower(column))
+}
+
+// NoteTableRename reports the sinks that hide a column in the former topic of a table, and not in its new one.
+func (c *Copies[ID]) NoteTableRename(config connect.Config, table ID, now Columns, former, sinks []Sink) {
+	for _, s := range sinks {
+		at := slices.IndexFunc(former, func(f Sink) bool { return f.Connector == s.Connector })
+		if at < 0 {
+			continue
+		}
+		for _, name := range former[at].Hidden {
+			if now.Has(name) && !slices.Contains(s.Hidden, name) {
+				c.expose(config, table, Exposure{s.Connector, name, name})
+			}
+		}
 	}
+}
+
+// NoteHidden remembers which of some hidden names are columns of a table.
+func (c *Copies[ID]) NoteHidden(now Columns, hidden []string) {
+	for _, name := range hidden {
+		if now.Has(name) {
+			c.Hidden = c.Hidden.With(now.hash(name))
+		} else {
+			c.Hidden = c.Hidden.Without(now.hash(name))
+		}
+	}
+}
+
+// NoteReplacement reports the sinks that hide fewer columns of a table than of its predecessor. A sink that hides both names of a
+// renamed column hides as many as before.
+func (c *Copies[ID]) NoteReplacement(config connect.Config, table ID, now Columns, sinks []Sink) {
+	for _, s := range sinks {
+		var missing, added []string
+		for _, name := range HiddenNames(s) {
+			switch had, has := c.Hidden.Has(now.hash(name)), now.Has(name); {
+			case had && !has:
+				missing = append(missing, name)
+			case has && !had:
+				added = append(added, name)
+			}
+		}
+		if len(missing) <= len(added) {
+			continue
+		}
+		for _, name := range missing {
+			c.expose(config, table, Exposure{Sink: s.Connector, From: name})
+		}
+	}
+	c.NoteHidden(now, HiddenNames(sinks...))
+}
+
+// HiddenNames returns each name that one of the sinks hides.
+func HiddenNames(sinks ...Sink) (names []string) {
+	for _, s := range sinks {
+		names = append(names, s.Hidden...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // Exposures returns the exposures of a table that have a finding.

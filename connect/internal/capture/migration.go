@@ -70,6 +70,11 @@ const maxNames = 4096
 // HashName returns the hash of a qualified name. It is part of stored offsets.
 func HashName(parts ...string) uint32 { return crc32.ChecksumIEEE([]byte(strings.Join(parts, "\x00"))) }
 
+// ExtendHash returns the hash that HashName gives for one more part.
+func ExtendHash(hash uint32, part string) uint32 {
+	return crc32.Update(hash, crc32.IEEETable, []byte("\x00"+part))
+}
+
 func (s NameSet) index(hash uint32) int {
 	for at := 0; at+4 <= len(s); at += 4 {
 		if binary.BigEndian.Uint32(s[at:]) == hash {

@@ -27,6 +27,9 @@ type Routing interface {
 	Sinks(topic string) []Sink
 }
 
+// AnyTopic makes Routing.Sinks return the sinks that hide columns, with the names that they hide in at least one topic.
+const AnyTopic = ""
+
 type routingKey struct{}
 
 // WithRouting returns the context for a source task.

@@ -142,6 +142,13 @@ func (c *Copies[ID]) Obey(sig Signal, scope Scope[ID]) error {
 	return nil
 }
 
+// Names reports whether the data-collections of a signal match a table.
+func (s Scope[ID]) Names(sig Signal, table ID) bool {
+	r, _ := decodeStrictly[request](sig.Data) // Obey reports both errors
+	named, _ := s.Matching(strings.Join(r.Tables, ","))
+	return slices.Contains(named, table)
+}
+
 func (s Scope[ID]) jobs(r request) (jobs []Job[ID], err error) {
 	filters := map[ID]string{}
 	for _, condition := range r.Conditions {

@@ -188,7 +188,7 @@ func (t *Task) Tolerate(err error) error {
 		return err
 	}
 	if OnFailure.Get(t.Config) == "warn" {
-		t.Warn("skipping a row", "error", err)
+		t.Warn("skipping a row that cannot be converted, because event.processing.failure.handling.mode=warn", "error", err)
 	}
 	t.Host.ReportLoss(connect.Loss{Subject: t.Host.Connector, Cause: "skipped rows", Text: "The connector has skipped rows that it cannot " +
 		"convert, as event.processing.failure.handling.mode says. With warn, the worker's log names them.", Expected: true})

@@ -65,9 +65,9 @@ func (s *session) checkExposures(r route) error {
 	}
 	all, err := s.reader.Exposures(offset, r.Name)
 	for _, e := range all {
-		if s.Hiding(r.read.Topic).Exposes(e.From, e.To) {
-			return Refusal(fmt.Sprintf("the sink hides the column %q, but not %q, which has taken its place. Add the new name to the "+
-				"sink's setting, or run `millrace capture copy` if the column is no secret", e.From, e.To))
+		if s.Hiding(r.read.Topic).Exposes(e) {
+			return Refusal("the table " + e.Describe() + ". If the column is a secret, add its new name to the sink's setting. " +
+				"Then run `millrace capture copy`")
 		}
 	}
 	return err

@@ -99,6 +99,11 @@ var conditional = regexp.MustCompile(`(?is)IF\b.*NOT\b.*EXISTS\b`)
 
 // created takes the CREATE TABLE of a captured table.
 func (s *stream) created(e *binlog.Event, r relation, unlogged bool) error {
+	if s.Retired.Has(r.hash().short()) {
+		if err := s.noteSuccessor(r, relation{}); err != nil {
+			return err
+		}
+	}
 	if !s.server.mariaDB && conditional.Match(e.SQL) {
 		return s.succeed(r, !s.frame.SkipsInsertions())
 	}
@@ -112,6 +117,14 @@ func (s *stream) created(e *binlog.Event, r relation, unlogged bool) error {
 func (s *stream) renamed(e *binlog.Event, renames []statement.Rename) error {
 	left, arrived := moves(renames)
 	s.abandon(e, left...)
+	for i, r := range arrived {
+		if !s.captures(r) {
+			continue
+		}
+		if err := s.noteSuccessor(r, left[i]); err != nil {
+			return err
+		}
+	}
 	err := s.join(slices.DeleteFunc(arrived, func(r relation) bool { return !s.captures(r) }))
 	for _, r := range renames {
 		if r.From == r.To {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace-io/millrace/connect/internal/capture"
 	"github.com/millrace-io/millrace/connect/internal/capture/binlog"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
 	"github.com/millrace-io/millrace/internal/retry"
 )
 
@@ -24,6 +25,7 @@ type lister struct {
 
 type listing struct {
 	tables []listed
+	hidden hiddenColumns
 	mark   binlog.Position
 	err    error
 
@@ -47,6 +49,7 @@ func (s *session) advanceListing() error {
 	case l.awaited != nil:
 		if p.read.Compare(l.awaited.mark) >= 0 {
 			p.checkCreations(*l.awaited)
+			p.noteHiddenColumns(*l.awaited)
 			l.awaited = nil
 		}
 	case !l.errand.Busy() && len(p.pending.tables) == 0 && time.Since(l.ended)/listEvery >= statusInterval.Get(s.Config):
@@ -91,7 +94,13 @@ func (l *link) listOnce(ctx context.Context) (found listing) {
 	if found.second, found.err = ask(ctx, l, answerLimit, clock); found.err != nil {
 		return found
 	}
-	if found.tables, found.err = ask(ctx, l, queryTimeout.Get(l.c), selection(f.captures).names); found.err == nil {
+	found.tables, found.err = ask(ctx, l, queryTimeout.Get(l.c), selection(f.captures).names)
+	if names := capture.HiddenNames(capture.SinksOf(ctx, capture.AnyTopic)...); found.err == nil && names != nil {
+		found.hidden, found.err = ask(ctx, l, queryTimeout.Get(l.c), func(ctx context.Context, k *mywire.Conn) (hiddenColumns, error) {
+			return listHidden(ctx, k, found.tables, names)
+		})
+	}
+	if found.err == nil {
 		found.mark, found.err = l.logEnd(ctx)
 	}
 	return found

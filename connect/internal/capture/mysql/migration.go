@@ -38,25 +38,6 @@ func (s *stream) noteSent(t *table) {
 	}
 }
 
-// noteExposures reports the renamed columns that sinks expose. Such a doubt follows its table to another name.
-func (s *stream) noteExposures(st statement.Statement) {
-	for _, c := range st.Columns {
-		if c.From == "" || c.To == "" || c.From == c.To || len(st.Tables) == 0 {
-			continue
-		}
-		if r := relationOf(st.Tables[0]).original(); s.captures(r) && s.capturesColumn(r, c.To) {
-			s.NoteRename(s.config, r, s.outside.sinks(r), func(name string) bool { return strings.EqualFold(name, c.From) }, c.To)
-		}
-	}
-	for _, r := range st.Renames {
-		if to := relationOf(r.To).original(); s.captures(to) {
-			for _, e := range s.Exposures(relationOf(r.From)) {
-				s.AddDoubt(doubt{Table: to, Cause: capture.ExposedColumn, Exposure: e})
-			}
-		}
-	}
-}
-
 // altered takes an ALTER TABLE. The former type of a column is unknown, so each MODIFY counts as a change of its values.
 func (s *stream) altered(e *binlog.Event, st statement.Statement, r relation) {
 	hash := r.columnHash

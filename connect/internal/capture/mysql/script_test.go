@@ -158,8 +158,12 @@ func newBench(c connect.Config, l *paperLog, offset connect.Fields) *bench {
 	return b
 }
 
-func (b *bench) sinks(relation) []capture.Sink {
-	return []capture.Sink{{Connector: "copy", Hidden: []string{"ssn", "pin"}}}
+func (b *bench) sinks(r relation) []capture.Sink {
+	hidden := []string{"ssn", "pin"}
+	if r.Name == "users" {
+		hidden = append(hidden, "v")
+	}
+	return []capture.Sink{{Connector: "copy", Hidden: hidden}}
 }
 
 func (b *bench) definition(r relation, _ *definition) (*definition, error) {

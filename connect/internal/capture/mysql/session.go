@@ -143,8 +143,8 @@ func (s *session) plan() error {
 		return err
 	}
 	if s.Handed != nil && p.Lists == nil && p.mode.Copies && !p.mode.Always && !p.Initial {
-		s.Warn("the offset was written by Debezium or set manually, so all tables count as copied and get no snapshot; run millrace " +
-			"capture copy for newly included tables")
+		s.Warn("the offset was written by Debezium or set manually, so no table gets an initial snapshot; run millrace capture copy for " +
+			"newly included tables")
 	}
 	mark, err := s.link.logEnd(s.ctx)
 	if err != nil {

@@ -22,6 +22,9 @@ const (
 
 // obey carries out a signal, and reports whether it could.
 func (s *session) obey(sig capture.Signal) bool {
+	if err := s.checkInformed(sig); err != nil {
+		return s.Answer(sig, err)
+	}
 	return s.Answer(sig, s.at.obey(sig, s.listing))
 }
 
@@ -195,6 +198,9 @@ func (e *chunkErrand) run(ctx context.Context, reader *aside, f *format) error {
 func (e *chunkErrand) read(k *catalog, f *format, c *chunk) (err error) {
 	if e.definition, err = k.lock(e.from); err != nil {
 		return err
+	}
+	if e.definition.hasRenamedColumn(e.from.outline) {
+		return errStale
 	}
 	if c.table, err = f.table(e.definition); err != nil {
 		return err

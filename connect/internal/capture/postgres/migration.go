@@ -15,9 +15,10 @@ import (
 
 // migration is what has happened to a table between two listings.
 type migration struct {
-	table  *listed
-	former shape // zero if no table had its name
-	causes []capture.Cause
+	table   *listed
+	former  shape // zero if no table had its name
+	earlier shape // of the same table under any name; zero if it is new
+	causes  []capture.Cause
 }
 
 // retypedKey says that a column of the primary key has another type, so new records may not replace the former ones. It is never stored.
@@ -29,9 +30,9 @@ func (p *position) migrate(tables listing) (found []migration, unwatched listing
 	const maxBytes, bytesPerTable = 200_000, 45 // the latter for the rest of the offset during a snapshot
 	stored, _ := parseShapes(p.shapes)          // parsePosition has checked them
 	all := tables.byOID()
-	byName, byOID := map[uint32]shape{}, map[uint32]bool{}
+	byName, byOID := map[uint32]shape{}, map[uint32]shape{}
 	for _, s := range stored {
-		byName[s.Name], byOID[s.OID] = s, true
+		byName[s.Name], byOID[s.OID] = s, s
 		if t := all[s.OID]; (t == nil || t.outline == nil) && len(s.keyNames) > 0 {
 			p.FormerKeys = append(p.FormerKeys, formerKey{s.OID, string(s.keyNames)})
 		}
@@ -45,6 +46,7 @@ func (p *position) migrate(tables listing) (found []migration, unwatched listing
 		now, m := t.outline, migration{table: t}
 		former, known := byName[now.Name]
 		m.former = former
+		m.earlier = byOID[now.OID]
 		switch {
 		case known && former.OID == now.OID && !slices.Contains(p.RenamedTables, now.OID):
 			m.causes = p.compare(former, now)
@@ -54,7 +56,7 @@ func (p *position) migrate(tables listing) (found []migration, unwatched listing
 		case known || p.Retired.Has(now.Name):
 			m.causes = []capture.Cause{capture.ReplacedTable}
 			p.Retired = p.Retired.Without(now.Name)
-		case byOID[now.OID]: // it was renamed, and its new topic lacks the rows
+		case m.earlier.OID != 0: // it was renamed, and its new topic lacks the rows
 			m.causes = []capture.Cause{capture.AlteredRows}
 		}
 		if m.causes != nil {

@@ -84,6 +84,10 @@ type job = capture.Job[uint32]
 
 // obey changes the jobs as a signal asks, or not at all.
 func (p *position) obey(sig capture.Signal, tables listing) error {
+	return p.Obey(sig, p.scope(tables))
+}
+
+func (p *position) scope(tables listing) capture.Scope[uint32] {
 	matching := func(expressions string) (oids []uint32, err error) {
 		found, err := tables.matching(expressions)
 		for _, t := range found {
@@ -91,7 +95,7 @@ func (p *position) obey(sig capture.Signal, tables listing) error {
 		}
 		return oids, err
 	}
-	return p.Obey(sig, capture.Scope[uint32]{Matching: matching, Fits: p.fits, Initial: p.initial})
+	return capture.Scope[uint32]{Matching: matching, Fits: p.fits, Initial: p.initial}
 }
 
 // Values of messageType that are not changes.

@@ -94,37 +94,81 @@ func TestWhichValuesAModeRounds(t *testing.T) {
 	}
 }
 
-// The table had the columns a, ssn and b, and a sink hides ssn and pin. A dash is a dropped column.
-func TestWhichMigrationsExposeAColumnInASink(t *testing.T) {
-	outlineOf := func(oid uint32, names string) *outline {
-		o := &outline{shape: shape{shapeHead: shapeHead{OID: oid}}, names: strings.Fields(names)}
-		o.columns = make([]shapeColumn, len(o.names))
-		for i, name := range o.names {
-			if name != "-" {
-				o.columns[i].Name = capture.HashName("s", "t", name)
-			}
+// tableOf describes a table by its name and its columns. A dash is a dropped column.
+func tableOf(oid uint32, text string) *listed {
+	words := strings.Fields(text)
+	o := &outline{shape: shape{shapeHead: shapeHead{OID: oid, Name: capture.HashName("s", words[0])}}, names: words[1:]}
+	o.Width = uint16(len(o.names))
+	o.columns = make([]shapeColumn, len(o.names))
+	o.filled = make([]bool, len(o.names))
+	for i, name := range o.names {
+		if name != "-" {
+			o.columns[i].Name = capture.HashName("s", words[0], name)
 		}
-		return o
 	}
+	return &listed{relation: relation{oid, "s", words[0]}, outline: o}
+}
+
+// hidingSink hides ssn and pin in all topics, and b only in that of the table users.
+type hidingSink struct{ capture.Routing }
+
+func (hidingSink) Sinks(topic string) []capture.Sink {
+	hidden := []string{"pin", "ssn"}
+	if topic == capture.AnyTopic || strings.HasSuffix(topic, ".users") {
+		hidden = append(hidden, "b")
+	}
+	return []capture.Sink{{Connector: "copy", Hidden: hidden}}
+}
+
+func TestWhichMigrationsExposeAColumnInASink(t *testing.T) {
+	const dropped, restarted = "dropped", "restarted" // between the two listings
 	for _, c := range []struct {
-		oid              uint32
-		columns, exposed string
+		before, between string
+		oid             uint32
+		after, exposed  string
 	}{
-		{1, "a x b", "x"}, {1, "a x b ssn", "x"}, {1, "a b ssn", "b"}, {1, "a pin b", ""}, {1, "a - x y", ""},
-		{2, "b a x", "x"}, {2, "ssn a x", ""}, {2, "a b", ""},
+		{"t a ssn b", "", 1, "t a x b", "ssn>x"},
+		{"t a ssn b", "", 1, "t a x b ssn", "ssn>x"},
+		{"t a ssn b", "", 1, "t a b ssn", "ssn>b"},
+		{"t a ssn b", "", 1, "t a pin b", ""},
+		{"t a ssn b", "", 1, "t a - x y", ""},
+		{"t a ssn b", "", 2, "t b a x", "ssn>x"},
+		{"t a ssn b", "", 2, "t ssn a x", ""},
+		{"t a ssn b", "", 2, "t a b", ""},
+		{"t a ssn b", "", 1, "u a x b", "ssn>x"},
+		{"t a ssn b", "", 1, "u a ssn b", ""},
+		{"users a b", "", 1, "u a b", "b>b"},
+		{"users a b", restarted, 1, "u a b", "b>b"},
+		{"users a ssn", restarted, 1, "u a ssn", ""},
+		{"t a ssn", dropped, 2, "t a x", "ssn>"},
+		{"t a ssn", dropped, 2, "t a pin", ""},
+		{"t a ssn", dropped, 2, "t x ssn", ""},
+		{"t a", dropped, 2, "t x", ""},
 	} {
-		var p position
-		p.Resnapshot(c.oid)
-		m := migration{table: &listed{relation: relation{c.oid, "s", "t"}, outline: outlineOf(c.oid, c.columns)}}
-		m.former = outlineOf(1, "a ssn b").shape
-		p.noteRenames(configOf(), m, []capture.Sink{{Connector: "copy", Hidden: []string{"pin", "ssn"}}})
-		p.Resnapshot(c.oid)
-		exposed := ""
-		for _, e := range p.Exposures(c.oid) {
-			exposed += e.To
+		s := &session{catalog: &catalog{ctx: capture.WithRouting(t.Context(), hidingSink{}), c: configOf()}}
+		s.task = &task{format: must(quietFormat(configOf()))}
+		list := func(tables ...*listed) listing {
+			previous := s.listing.byOID()
+			if c.between == restarted {
+				previous = nil
+			}
+			s.listing = tables
+			migrations, _ := s.at.migrate(tables)
+			return s.noteExposures(migrations, previous)
 		}
-		if exposed != c.exposed || p.Plans(c.oid) != (exposed == "") {
-			t.Errorf("%+v: exposed are %q, and the jobs are %v", c, exposed, p.Incremental)
+		list(tableOf(1, c.before))
+		if c.between == dropped {
+			list()
+		}
+		s.at.Incremental = []job{{Table: c.oid}}
+		found := list(tableOf(c.oid, c.after))
+		s.at.Resnapshot(c.oid)
+		exposed := ""
+		for _, e := range s.at.Exposures(c.oid) {
+			exposed += e.From + ">" + e.To
+		}
+		if exposed != c.exposed || s.at.Plans(c.oid) != (exposed == "") || (found == nil) != (exposed == "") {
+			t.Errorf("%+v: exposed are %q, and the jobs are %v", c, exposed, s.at.Incremental)
 		}
 	}
 }

@@ -224,7 +224,7 @@ func (u *publisher) publish(begun bool) (p *publication, tables listing, err err
 	return p, tables, err
 }
 
-const unpublished = "a new table is not published yet"
+const unpublished = "a new table is not in the publication yet, so its changes are not captured"
 
 // prepare runs all statements of the setup, or none.
 func (u *publisher) prepare(p *publication, tables listing) (changed bool, err error) {

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/jackc/pglogrepl"
@@ -70,20 +71,77 @@ func (s shape) hasColumn(name uint32) bool {
 	return slices.ContainsFunc(s.columns, func(c shapeColumn) bool { return c.Name == name })
 }
 
-// noteRenames reports the renamed columns that sinks expose. If a table has replaced another, attnums prove nothing, so each new column
-// may be any that is missing.
-func (p *position) noteRenames(config connect.Config, m migration, sinks []capture.Sink) {
-	t, now := m.table, m.table.outline
-	for i, c := range now.columns {
-		wasNamed := func(name string) bool {
-			hash := capture.HashName(t.schema, t.name, name)
-			if m.former.OID == now.OID {
-				return i < len(m.former.columns) && m.former.columns[i].Name == hash
-			}
-			return m.former.hasColumn(hash) && !now.hasColumn(hash) && !m.former.hasColumn(c.Name)
+// noteExposures reports the migrations that expose columns in sinks, and returns their tables. previous has the tables of the last
+// listing, and is nil when a session begins.
+func (s *session) noteExposures(migrations []migration, previous map[uint32]*listed) (exposed listing) {
+	sinksOf := func(t *listed) []capture.Sink {
+		if t == nil {
+			return capture.SinksOf(s.ctx, capture.AnyTopic)
 		}
-		if c.Name != 0 {
-			p.NoteRename(config, t.oid, sinks, wasNamed, now.names[i])
+		return capture.SinksOf(s.ctx, s.format.frame.TopicOf(t.schema, t.name))
+	}
+	for _, m := range migrations {
+		t, sinks := m.table, sinksOf(m.table)
+		known := len(s.at.Exposures(t.oid))
+		s.at.noteRenames(s.c, m, sinks)
+		if m.former.OID == 0 {
+			s.at.NoteReplacement(s.c, t.oid, t.columns(), sinks)
+		}
+		if m.earlier.OID != 0 && m.earlier.Name != t.outline.Name {
+			s.at.NoteTableRename(s.c, t.oid, t.columns(), sinksOf(previous[t.oid]), sinks)
+		}
+		if len(s.at.Exposures(t.oid)) > known {
+			exposed = append(exposed, t)
 		}
 	}
+	hidden := capture.HiddenNames(sinksOf(nil)...)
+	for _, t := range s.listing.where(func(t *listed) bool { return t.outline != nil }) {
+		s.at.NoteHidden(t.columns(), hidden)
+	}
+	return exposed
+}
+
+// columns describes a table that has an outline.
+func (t *listed) columns() capture.Columns {
+	has := func(name string) bool { return t.outline.hasColumn(capture.ExtendHash(t.outline.Name, name)) }
+	return capture.Columns{Schema: t.schema, Table: t.name, Has: has}
+}
+
+// noteRenames reports the renamed columns that sinks expose. If a table has replaced another, attnums prove nothing about that one, so
+// each new column may be any that is missing.
+func (p *position) noteRenames(config connect.Config, m migration, sinks []capture.Sink) {
+	now := m.table.outline
+	for i, c := range now.columns {
+		wasNamed := func(name string) bool {
+			if i < len(m.earlier.columns) && m.earlier.columns[i].Name == capture.ExtendHash(m.earlier.Name, name) {
+				return true
+			}
+			hash := capture.ExtendHash(now.Name, name)
+			return m.former.OID != now.OID && m.former.hasColumn(hash) && !now.hasColumn(hash) && !m.former.hasColumn(c.Name)
+		}
+		if c.Name != 0 {
+			p.NoteRename(config, now.OID, sinks, wasNamed, now.names[i])
+		}
+	}
+}
+
+// hasRenamedColumn reports whether a column has another name than in the listing, so that no exposure of it is known yet.
+func (d *definition) hasRenamedColumn(listed *outline) bool {
+	return listed != nil && slices.ContainsFunc(d.columns, func(c column) bool {
+		return c.number > 0 && c.number <= len(listed.names) && listed.names[c.number-1] != c.Name
+	})
+}
+
+// checkInformed refuses a signal about a table whose exposure the task has found only just now. A snapshot or a dismissal would clear
+// that finding before the user has seen it.
+func (s *session) checkInformed(sig capture.Signal) error {
+	if sig.Kind == "stop-snapshot" {
+		return nil
+	}
+	for _, t := range s.newlyExposed {
+		if s.at.scope(s.listing).Names(sig, t.oid) {
+			return fmt.Errorf("the table %s %s. Read the finding about it, and then repeat the command", t, s.at.Exposures(t.oid)[0].Describe())
+		}
+	}
+	return nil
 }

@@ -37,6 +37,8 @@ type session struct {
 	byOID       map[uint32]*listed // the copyable tables
 	looks       int                // how many listings it has adopted
 	unwatched   listing            // see position.migrate
+	// newlyExposed are the tables in which the last listing has found an exposure: see checkInformed.
+	newlyExposed listing
 }
 
 // session connects, and does a run of the snapshot or follows the log. Without an error, the next session begins after the pause.
@@ -161,8 +163,8 @@ func (s *session) replaceOrphans() {
 	}
 	s.at.initial, s.at.orphaned = false, false
 	s.at.state = s.with(jobs)
-	s.Warn("table copies were unfinished in the former database cluster, so all tables get a new snapshot; millrace capture cancel " +
-		"stops that")
+	s.Warn("snapshots were unfinished when the PostgreSQL cluster was replaced, so all tables get a new snapshot; millrace capture " +
+		"cancel stops that")
 }
 
 // adopt takes a listing, drops the jobs of tables that are no longer captured, and adds a job for each that has joined or
@@ -170,6 +172,7 @@ func (s *session) replaceOrphans() {
 func (s *session) adopt(tables listing) (changed listing, err error) {
 	s.listing = tables
 	s.looks++
+	previous := s.byOID
 	s.byOID = s.listing.copyable().byOID()
 	gone := func(j job) bool { return s.byOID[j.Table] == nil }
 	s.at.Snapshot, s.at.Incremental = slices.DeleteFunc(s.at.Snapshot, gone), slices.DeleteFunc(s.at.Incremental, gone)
@@ -184,9 +187,7 @@ func (s *session) adopt(tables listing) (changed listing, err error) {
 	}
 	var migrations []migration
 	migrations, s.unwatched = s.at.migrate(tables)
-	for _, m := range migrations {
-		s.at.noteRenames(s.c, m, capture.SinksOf(s.ctx, s.format.frame.TopicOf(m.table.schema, m.table.name)))
-	}
+	s.newlyExposed = s.noteExposures(migrations, previous)
 	changed, err = s.admitJoined()
 	for _, m := range migrations {
 		s.followMigration(m)
@@ -242,7 +243,7 @@ func (s *session) planCopies(joined listing) error {
 	}
 	next := s.with(jobs)
 	if slices.ContainsFunc(jobs, job.Narrowed) && !next.fits() {
-		s.Warn("the bounds of attached table partitions are too large for the connector's offset, so their whole tables are copied")
+		s.Warn("the bounds of attached table partitions are too large for the connector's offset, so their whole tables are snapshotted")
 		for i, j := range jobs {
 			jobs[i] = job{Table: j.Table}
 		}

@@ -92,7 +92,8 @@ func (s *session) attach(first bool) (exported string, missed bool, err error) {
 		return exported, missed, err
 	}
 	if s.at.commit != 0 && found.confirmed > s.at.commit {
-		s.Warn("the replication slot is ahead of the stored offset; continuing from the slot's position",
+		s.Warn("the replication slot is ahead of the stored offset; continuing from the slot's position, so the changes between them may "+
+			"be missing; check with millrace capture verify",
 			"offset", s.at.commit, "slot", found.confirmed)
 	}
 	s.at.skipTo(found.confirmed)

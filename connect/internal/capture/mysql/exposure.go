@@ -1,0 +1,108 @@
+package mysql
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/millrace-io/millrace/connect/internal/capture"
+	"github.com/millrace-io/millrace/connect/internal/capture/mytypes"
+	"github.com/millrace-io/millrace/connect/internal/capture/statement"
+	"github.com/millrace-io/millrace/connect/internal/mywire"
+)
+
+// This file finds the migrations that take a column out of the reach of a sink's settings: see capture.Exposure.
+
+// noteExposures reports the renamed columns that sinks expose. Such a doubt follows its table to another name.
+func (s *stream) noteExposures(st statement.Statement) {
+	for _, c := range st.Columns {
+		if c.From == c.To || len(st.Tables) == 0 {
+			continue
+		}
+		r := relationOf(st.Tables[0]).original()
+		if !s.captures(r) {
+			continue
+		}
+		sinks, sent := s.outside.sinks(r), c.To != "" && s.capturesColumn(r, c.To)
+		wasNamed := func(name string) bool { return strings.EqualFold(name, c.From) }
+		isNamed := func(name string) bool { return sent && strings.EqualFold(name, c.To) }
+		if c.From != "" && sent {
+			s.NoteRename(s.config, r, sinks, wasNamed, c.To)
+		}
+		altered := slices.DeleteFunc(capture.HiddenNames(sinks...), func(name string) bool { return !wasNamed(name) && !isNamed(name) })
+		s.NoteHidden(capture.Columns{Schema: r.Database, Table: r.Name, Has: isNamed}, altered)
+	}
+	for _, r := range st.Renames {
+		if to := relationOf(r.To).original(); s.captures(to) {
+			for _, e := range s.Exposures(relationOf(r.From)) {
+				s.AddDoubt(doubt{Table: to, Cause: capture.ExposedColumn, Exposure: e})
+			}
+		}
+	}
+}
+
+// noteSuccessor takes a captured table that has just got its name. The name that it had before is zero if it was created.
+func (s *stream) noteSuccessor(r, former relation) error {
+	sinks := s.outside.sinks(r)
+	var formerSinks []capture.Sink
+	if former != (relation{}) && s.captures(former) {
+		formerSinks = s.outside.sinks(former)
+	}
+	if capture.HiddenNames(slices.Concat(sinks, formerSinks)...) == nil {
+		return nil
+	}
+	d, err := s.outside.definition(r, &definition{}) // without an answer, all hidden columns count as missing
+	if errorNumber(err) == tableDenied {             // as for the name of no table
+		return nil
+	}
+	if d == nil || err != nil {
+		return err
+	}
+	now := s.columnsOf(r, func(name string) bool {
+		return slices.ContainsFunc(d.columns, func(a mytypes.Attribute) bool { return strings.EqualFold(a.Name, name) })
+	})
+	s.NoteReplacement(s.config, r, now, sinks)
+	s.NoteTableRename(s.config, r, now, formerSinks, sinks)
+	return nil
+}
+
+// columnsOf describes the columns that the records of a table have.
+func (s *stream) columnsOf(r relation, exists func(string) bool) capture.Columns {
+	has := func(name string) bool { return exists(name) && s.capturesColumn(r, name) }
+	return capture.Columns{Schema: r.Database, Table: r.Name, Has: has}
+}
+
+// hiddenColumns is the part of a listing that says which tables have the columns that sinks hide.
+type hiddenColumns struct {
+	names   []string
+	byTable map[relation][]string
+}
+
+func listHidden(ctx context.Context, k *mywire.Conn, tables []listed, names []string) (hiddenColumns, error) {
+	var relations []relation
+	for _, t := range tables {
+		relations = append(relations, t.relation)
+	}
+	var literals []string
+	for _, name := range names {
+		literals = append(literals, mywire.String(name))
+	}
+	rows, err := queryAbout(ctx, k, relations, "SELECT table_schema, table_name, column_name FROM information_schema.columns "+
+		"WHERE column_name IN ("+strings.Join(literals, ", ")+")")
+	found := hiddenColumns{names, map[relation][]string{}}
+	for _, row := range rows {
+		r := relation{row[0], row[1]}
+		found.byTable[r] = append(found.byTable[r], row[2])
+	}
+	return found, err
+}
+
+// noteHiddenColumns takes a listing whose mark the stream has reached. An earlier position may belong to a table's predecessor.
+func (s *stream) noteHiddenColumns(l listing) {
+	for _, t := range l.tables {
+		exists := func(name string) bool {
+			return slices.ContainsFunc(l.hidden.byTable[t.relation], func(column string) bool { return strings.EqualFold(column, name) })
+		}
+		s.NoteHidden(s.columnsOf(t.relation, exists), l.hidden.names)
+	}
+}
