@@ -149,7 +149,7 @@ func (j *journal) read(ctx context.Context) {
 			case n.Kind == live.Replaced:
 				j.beginAgain(true)
 			case n.Kind == live.Failing && errors.Is(n.Err, kerr.UnknownTopicID) && j.position() > 0:
-				j.log.Error("the topic of the registry was deleted, and the schemas are only in memory; keep the registry running, "+
+				j.log.Error("the registry's schemas topic was deleted, and the schemas are only in memory; keep the registry running, "+
 					"and it writes them back when the topic is created again with cleanup.policy=compact", "topic", n.Topic)
 			case n.Kind == live.Failing && !kerr.IsRetriable(n.Err):
 				j.log.Warn("cannot read the schemas topic; will retry", "topic", n.Topic, "err", n.Err)

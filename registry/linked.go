@@ -83,7 +83,7 @@ func (j *journal) replaced(ctx context.Context, polled live.Polled) bool {
 
 // rewind reads the topic again from its start. Requests see the old schemas until the first records are applied.
 func (j *journal) rewind() {
-	j.log.Info("a link has replaced records of the registry's topic; reading it again", "topic", j.topic)
+	j.log.Info("a cluster link has replaced records of the schemas topic; reading it again", "topic", j.topic)
 	j.client.PurgeTopicsFromClient(j.topic)
 	j.beginAgain(false)
 	j.reader.Assign(fromStart(j.topic))

@@ -255,7 +255,7 @@ func (r *Registry) answer(w http.ResponseWriter, request *http.Request, answer a
 	if err != nil {
 		var told *apiError
 		if !errors.As(err, &told) {
-			r.cfg.Log.Error("a request failed", "method", request.Method, "path", request.URL.Path, "err", err)
+			r.cfg.Log.Error("an HTTP request to the schema registry failed", "method", request.Method, "path", request.URL.Path, "err", err)
 			told = errStore.with("%v", err)
 		}
 		answer, status = told, told.status()

@@ -84,7 +84,8 @@ func (r *Registry) restore(ctx context.Context) error {
 		return fmt.Errorf("writing back the schemas of the deleted topic: %w", err)
 	}
 	for _, v := range displaced {
-		j.log.Error("a schema of the deleted topic is lost, since the new topic has another under its id or version",
+		j.log.Error("a schema of the deleted topic is lost, because the recreated schemas topic has another schema with its id or "+
+			"version; register it again from this line if it is needed",
 			"subject", v.Subject, "version", v.Version, "id", v.ID, "schema", v.Text)
 	}
 	j.mu.Lock()
@@ -95,7 +96,8 @@ func (r *Registry) restore(ctx context.Context) error {
 	j.mu.Unlock()
 	j.log.Warn("the registry has switched to the recreated schemas topic", "topic", j.topic, "records written back", len(records))
 	if _, err := prepare(ctx, &r.cfg); err != nil {
-		j.log.Error("the registry will reject the recreated schemas topic at its next start", "topic", j.topic, "err", err)
+		j.log.Error("the registry will reject the recreated schemas topic at its next start; correct the topic's configuration",
+			"topic", j.topic, "err", err)
 	}
 	return nil
 }

@@ -44,7 +44,8 @@ func (r *Registry) write(ctx context.Context) {
 		defer cancel()
 		err := r.restore(ctx)
 		if err != nil && again == nil && !errors.Is(err, state.ErrFenced) {
-			r.cfg.Log.Error("the schemas are only in memory; the registry keeps trying to store them", "topic", r.cfg.Topic, "err", err)
+			r.cfg.Log.Error("the schemas are only in memory, because they cannot be written back to the recreated schemas topic; keep "+
+				"the registry running while it retries", "topic", r.cfg.Topic, "err", err)
 		}
 		if again = nil; err != nil {
 			again = time.After(time.Second)

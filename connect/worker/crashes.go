@@ -160,7 +160,8 @@ func (r *run) awaitAdmission() {
 			return
 		}
 		if !told && r.unit.Task < 0 {
-			w.log.Error("a connector starts paused", "connector", name, "reason", w.crashes.reason(name))
+			w.log.Error("a connector starts paused, because it may have crashed the worker; fix the cause, and resume it",
+				"connector", name, "reason", w.crashes.reason(name))
 		}
 		var again <-chan time.Time
 		if target == herder.Paused {

@@ -31,7 +31,8 @@ func (w *Worker) startReports() {
 		w.startChecks()
 		own, err := w.ownClient()
 		if err != nil {
-			w.log.Warn("the worker cannot send its health reports to the Kafka cluster", "err", err)
+			w.log.Warn("the worker cannot send its health reports to the Kafka cluster, so millrace doctor cannot monitor its connectors",
+				"err", err)
 		} else {
 			options = append(own, w.config.Kafka...)
 		}

@@ -107,7 +107,7 @@ func (w *Worker) carryOut(effect herder.Effect) {
 			w.log.Warn("cannot change the level of a logger", "logger", e.Logger, "err", err)
 		}
 	case herder.Skipped:
-		w.log.Warn("ignoring a record of the config topic", "err", e.Err)
+		w.log.Warn("ignoring an invalid record of the config topic (config.storage.topic)", "err", e.Err)
 	case herder.Sweep:
 		w.sweep()
 		time.AfterFunc(time.Second, func() { w.post(sweepAgain{}) }) // statuses that were on their way

@@ -70,7 +70,7 @@ func (w *Worker) startShared(ctx context.Context) error {
 		store.SharedTopic(w.props, "offset.storage.", offsetTopic, int32(keyOffsetPartitions.Get(w.settings)), keyOffsetReplicas.Get(w.settings), func(r *kgo.Record) {
 			w.applied.Add(1)
 			if err := w.offsets.Apply(r.Key, r.Value); err != nil {
-				w.log.Warn("ignoring a record of the offsets topic", "err", err)
+				w.log.Warn("ignoring an invalid record of the offsets topic (offset.storage.topic)", "err", err)
 			}
 		}),
 		store.SharedTopic(w.props, "status.storage.", statusTopic, int32(keyStatusPartitions.Get(w.settings)), keyStatusReplicas.Get(w.settings), func(r *kgo.Record) {
@@ -93,7 +93,8 @@ func (w *Worker) startShared(ctx context.Context) error {
 	w.statuses.Write = func(key string, value []byte) {
 		topics.Client.Produce(context.Background(), &kgo.Record{Topic: statusTopic, Key: []byte(key), Value: value}, func(_ *kgo.Record, err error) {
 			if err != nil && w.ctx.Err() == nil {
-				w.log.Warn("cannot write to the status topic", "key", key, "err", err)
+				w.log.Warn("cannot write to the status topic (status.storage.topic), so the REST API may show outdated states",
+					"key", key, "err", err)
 			}
 		})
 	}

@@ -68,7 +68,7 @@ func (s *sink) send(ctx context.Context, batch []*operation) error {
 		}
 		pause := jitter(min(s.backoff<<min(failures-1, 16), s.pauseMost))
 		s.Retrying(err)
-		s.Log.Warn("retrying a bulk request", "documents", len(batch), "in", pause, "err", err)
+		s.Log.Warn("retrying a bulk request to Elasticsearch", "documents", len(batch), "in", pause, "err", err)
 		select {
 		case <-time.After(pause):
 		case <-ctx.Done():

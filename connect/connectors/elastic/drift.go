@@ -145,7 +145,7 @@ func (s *sink) adaptMapping(ctx context.Context, index string, r *connect.SinkRe
 		return narrow, nil
 	}
 	if err == nil {
-		s.Log.Info("added fields to a mapping", "index", index, "mapping", additions)
+		s.Log.Info("added fields to the mapping of an Elasticsearch index", "index", index, "mapping", additions)
 	}
 	return narrow, err
 }

@@ -53,7 +53,7 @@ func open(_ context.Context, c connect.Config, t *connect.SinkContext) (_ connec
 		s.prefix, s.suffix = "[", "]"
 	}
 	if s.template.rewrites, err = newRewrites(c, patterns.Get(c)); err != nil { // only a stored configuration gets here with that
-		t.Log.Warn("ignoring regex.patterns", "err", err)
+		t.Log.Warn("ignoring regex.patterns, which is invalid; correct the connector's configuration", "err", err)
 	}
 	if s.retryOn, err = parseStatuses(retryCodes.Get(c)); err != nil {
 		return nil, err
@@ -181,7 +181,7 @@ func (s *sink) add(ctx context.Context, b *batch, r *connect.SinkRecord) error {
 // reject hands a record to the worker's error handling. Where that would fail the task, behavior.on.error may skip the record.
 func (s *sink) reject(m connect.Mark, cause error) error {
 	if s.onError == "log" {
-		s.t.Log.Warn("skipping a record", "record", m, "err", cause)
+		s.t.Log.Warn("skipping a record that could not be sent, because behavior.on.error=log", "record", m, "err", cause)
 	}
 	err := s.t.Reject(m, cause)
 	if err == nil || s.onError == "fail" {

@@ -55,6 +55,7 @@ func (s *store) publish(f *file, options minio.PutObjectOptions, confirm func() 
 }
 
 func (s *store) dropConditions(f *file, cause error) {
-	s.warn("the store does not accept conditional writes, so a delayed upload can overwrite a longer file", "file", f.name, "err", cause)
+	s.warn("the object store does not accept conditional writes, so a delayed upload can overwrite a longer file",
+		"file", f.name, "err", cause)
 	s.lacksConditions = true
 }

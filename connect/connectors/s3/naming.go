@@ -52,7 +52,8 @@ func (s *store) chooseName(ctx context.Context, f *file) error {
 	case !f.closed && !f.isOfOtherTopic(kept):
 		result = postponed
 	case f.spare != "" && kept.topicID != f.topicID:
-		s.warn("the bucket has files that may be of an earlier topic with this name; files that would replace them get the topic's id", "file", f.spare)
+		s.warn("the bucket has files that may be from a deleted topic with the same name; they are kept, and new files that would "+
+			"overwrite them get the topic id in their names", "file", f.spare)
 		for _, one := range files {
 			one.name, one.spare = one.spare, ""
 		}

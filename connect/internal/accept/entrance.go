@@ -34,7 +34,8 @@ func (e *entrance) Accept() (net.Conn, error) {
 	}
 	if !e.places.TryAcquire(1) {
 		if time.Since(e.warned) > reportInterval {
-			const warning = "senders wait: the source has all connections that the limit of open files allows it; raise ulimit -n"
+			const warning = "senders wait: the source accepts no more connections, because it has reached the limit of open files; raise " +
+				"ulimit -n"
 			e.warned = time.Now()
 			e.task.Log.Warn(warning, "connections", e.places.Used())
 			e.task.Event(warning, "connections", e.places.Used())

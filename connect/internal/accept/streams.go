@@ -96,7 +96,8 @@ func (s *server) accept(ctx context.Context, l net.Listener) error {
 			s.open.Add(1)
 			s.task.Go("read a connection", func(ctx context.Context) error {
 				if err := s.serve(ctx, conn); err != nil && !errors.Is(err, io.EOF) && ctx.Err() == nil {
-					s.task.Log.Warn("closing a connection", "sender", conn.RemoteAddr().String(), "err", err)
+					s.task.Log.Warn("closing a connection from a log sender because of an error",
+						"sender", conn.RemoteAddr().String(), "err", err)
 				}
 				return nil // one sender must not fail the task
 			})

@@ -133,11 +133,12 @@ func (m *Member) awaitTurn(s *membership) bool {
 			return true
 		}
 		if !logged && err != nil {
-			m.Log.Warn("the worker cannot find out who leads its group, and waits", "group", m.Group, "err", err)
+			m.Log.Warn("the worker cannot determine the leader of its Connect group, and waits before it joins; check that the group "+
+				"coordinator is reachable", "group", m.Group, "err", err)
 		} else if !logged && settled {
 			logged = true
-			m.Log.Warn("the worker waits outside its group, because the leader could give it a connector whose class it lacks; "+
-				"stop the other workers, or use another group.id and other topics; see docs/connect/java.md",
+			m.Log.Warn("the worker does not join its Connect group, because the group's leader could give it a connector whose class it "+
+				"lacks; stop the other workers, or use another group.id and other topics; see docs/connect/java.md",
 				"group", m.Group, "connector", l.Connector, "class", l.Class)
 		}
 		if retry.Sleep(m.ctx, m.Heartbeat) != nil {

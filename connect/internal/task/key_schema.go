@@ -47,7 +47,8 @@ func (r *sink) checkKeySchema(ctx context.Context, m connect.Mark, s *connect.Sc
 		err = r.KeySchemas.Store(ctx, name, digest)
 	}
 	if err != nil && r.stop.Err() == nil {
-		r.Log.Warn("cannot store the key schema of a topic, so a later change of it may go unnoticed", "topic", topic, "err", err)
+		r.Log.Warn("cannot store the key schema of a topic, so the sink may not detect a later change of the key; check that the worker "+
+			"can write to its internal topics", "topic", topic, "err", err)
 	}
 }
 

@@ -116,7 +116,7 @@ func (m *Member) Run(ctx context.Context) {
 		case errors.Is(err, kerr.UnknownMemberID), errors.Is(err, kerr.IllegalGeneration):
 			m.id = ""
 		default:
-			m.Log.Warn("the registry's leader election was interrupted", "group", m.Group, "err", err)
+			m.Log.Warn("the registry's leader election was interrupted; will retry", "group", m.Group, "err", err)
 		}
 		m.Self.Leader = false
 		m.Changed("", false)
