@@ -227,7 +227,8 @@ func (s *session) logKeptRetention(found, logged differences, originals, copies 
 		for _, d := range all {
 			shortens := slices.Contains(originals[topic].shorterThan(copies[topic]), d.Key)
 			if shortens && d.Outcome == reconcile.Conflict && !slices.Contains(logged[topic], d) {
-				s.log.Warn("a configuration is not replicated, because it could delete the only copies of records; set it yourself if intended",
+				s.log.Warn("a topic's configuration is not replicated, because the source's shorter retention could delete records that only "+
+					"the target still has; set it yourself if intended",
 					"in", s.Target, "topic", topic, "key", d.Key, "kept", copies[topic].text(d.Key), "source", originals[topic].text(d.Key))
 			}
 		}

@@ -103,7 +103,7 @@ func (m *mesh) watchWriter(ctx context.Context, s *session) error {
 		}
 		if text != logged {
 			logged = text
-			m.log.Error(text + "; they are not copied until it is restarted with this file")
+			m.log.Error(text + "; they are not mirrored until that active mirror process is restarted with the same properties file as this one")
 		}
 	}
 	return nil

@@ -88,8 +88,9 @@ func (r *Registry) warnOfIndexes(c *call, v *state.Version) {
 	}
 	parsed, _ := r.schemas.parse(c.s, v.Subject, &v.Schema, parseOptions{}) // without a result there is nothing to warn of
 	if file, parses := parsed.(*protobuf.Schema); parses && file.FirstAmbiguous() != "" {
-		r.cfg.Log.Warn("a Protobuf schema has a map before nested messages, so a record of such a message is decoded as its sibling if its "+
-			"producer counts maps differently; declare nested messages before maps, or use top-level messages as records",
+		r.cfg.Log.Warn("a Protobuf schema has a map before nested messages. Serializers differ in whether a map counts in a record's "+
+			"message index, so a record can be decoded as the wrong message type; "+
+			"declare nested messages before maps, or use top-level messages as records",
 			"subject", v.Subject, "version", v.Version, "id", v.ID, "message", file.FirstAmbiguous())
 	}
 }

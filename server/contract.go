@@ -159,7 +159,8 @@ func (c *contract) lookForAbsent(image *metadata.Image, now time.Time) {
 			continue
 		}
 		if replicas := replicasOn(image, b.ID); replicas > 0 {
-			c.broken("5,6", "a broker with replicas stays fenced; start it again, or decommission it with `millrace cluster drain`",
+			c.broken("5,6", "a broker with replicas stays fenced; if it is running, its log says why. Otherwise start it again, or "+
+				"decommission it with `millrace cluster drain`",
 				"broker", b.ID, "replicas", replicas, "for", limit)
 		}
 	}

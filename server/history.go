@@ -54,8 +54,8 @@ func (m *machine) drawHistory(epoch int32) {
 	setting := &wire.ConfigRecord{ResourceType: int8(kafka.ResourceBroker), ResourceName: metadata.NotesBroker, Name: historyKey, Value: &id}
 	records := [][]byte{wire.AppendMetadataRecord(nil, setting, 0)}
 	if _, err := m.node.quorum.ProposeAsync(epoch, records, func(int64, error) {}); err != nil {
-		m.node.log.Info("cannot write the id that distinguishes clusters with the same cluster id to the metadata log; the next quorum "+
-			"leader retries", "err", err)
+		m.node.log.Info("the new quorum leader cannot append the random id of this metadata log, which detects reformatted controllers; "+
+			"the next quorum leader retries", "err", err)
 	}
 }
 

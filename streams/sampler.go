@@ -26,8 +26,8 @@ func (i *instance) planWatermarks() {
 			w.slack = i.top.slackOf(source)
 		}
 		if stores := i.top.unorderedStores(source); len(stores) > 0 {
-			i.app.warn(w.topic, "streams: a subtopology feeds itself through a repartition topic, so on a backlog its joins can see "+
-				"later rows or drop records as late; see docs/use/streams-time.md#limits", "repartition", w.topic, "stores", stores)
+			i.app.warn(w.topic, "streams: a subtopology feeds itself through a repartition topic, so its records cannot be processed in "+
+				"timestamp order. During a backlog, joins can see newer table rows, and windows can drop records as late; see docs/use/streams-time.md#limits", "repartition", w.topic, "stores", stores)
 		}
 		i.watermarks[w.topic], i.sampled[source.group], i.sampled[writers[0].group] = w, true, true
 	}

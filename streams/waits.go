@@ -49,13 +49,13 @@ func (d *dated) gain(clock dated, margin time.Duration) {
 // logWaits logs the partitions that hold a watermark back for long. stalled is how long it has not moved.
 func (i *instance) logWaits(w *watermark, g *grant, stalled time.Duration) {
 	for _, tp := range g.abandoned {
-		i.app.warn(w.topic, "streams: records no longer wait for a partition whose timestamps stay behind, so its records may be late; "+
-			"check the clock of its producer, or raise Config.MaxUpstreamWait",
+		i.app.warn(w.topic, "streams: the timestamps of an input partition stay far behind the others, so stream time advances without it, "+
+			"and its records may be dropped as late; check the clock of its producer, or raise Config.MaxUpstreamWait",
 			"repartition", w.topic, "topic", tp.Topic, "partition", tp.Partition, "limit", w.skewWait)
 	}
 	for _, tp := range g.late {
-		i.app.warn(w.topic, "streams: a partition receives records whose windows have closed, so results do not wait for it; "+
-			"check the clock of its producer, or raise the grace period", "repartition", w.topic, "topic", tp.Topic, "partition", tp.Partition)
+		i.app.warn(w.topic, "streams: a partition receives records whose windows have closed, so they are dropped as late, and do not "+
+			"hold back stream time; check the clock of its producer, or raise the grace period", "repartition", w.topic, "topic", tp.Topic, "partition", tp.Partition)
 	}
 	switch {
 	case g.waited > waitWarning:
@@ -86,8 +86,8 @@ func (w *worker) reportHeld() {
 		for _, in := range t.inputs {
 			if wait := &in.wait; wait.cause != nil {
 				w.app.warn(in.topic,
-					"streams: an input is ahead of the repartitioned records that its task joins it with, so it is paused until they "+
-						"catch up or the limit passes; look for an upstream task that lags",
+					"streams: an input partition of a join is paused, because its timestamps are ahead of those in the repartition "+
+						"topic on the join's other side. It resumes when that topic catches up or the limit passes; look for an upstream task that lags",
 					"topic", in.topic, "partition", in.partition, "repartition", wait.cause.topic, "limit", max(wait.limit, wait.cause.skewWait))
 				wait.cause = nil
 			}

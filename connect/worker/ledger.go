@@ -69,8 +69,8 @@ func (r *run) storeLosses(losses *task.Losses) (stop func()) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.life), time.Second)
 		defer cancel()
 		if _, err := losses.Flush(ctx); err != nil {
-			r.w.log.Warn("a task has stopped before its data-loss findings were stored, so millrace doctor may not report them; see the "+
-				"task's earlier warnings", "unit", r.unit.String(), "err", err)
+			r.w.log.Warn("a task has stopped before it could record that it skipped or lost records, so millrace doctor may not report "+
+				"that; see the task's earlier warnings", "unit", r.unit.String(), "err", err)
 		}
 	}
 }

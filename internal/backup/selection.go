@@ -15,8 +15,8 @@ func (w *writer) selects(topic string) bool {
 	}
 	if w.warned != nil && w.patterns.onlyFormerly(topic) {
 		if _, again := w.warned.LoadOrStore(topic, true); !again {
-			w.Log.Warn("the backup leaves out a topic, because a dot in a name of --topics now matches only a dot; list the topic in "+
-				"--topics to back it up", "topic", topic)
+			w.Log.Warn("the backup leaves out a topic, because a dot in a name of --topics is not a wildcard any more; list the topic "+
+				"in --topics to back it up", "topic", topic)
 		}
 	}
 	return false
@@ -41,8 +41,8 @@ func (w *writer) dropTopics(last format.Writer, p *format.Point) (names []string
 		switch deleted := slices.ContainsFunc(p.Deleted, func(d format.Deleted) bool { return d.ID == t.ID }); {
 		case deleted || w.patterns.selects(t.Name):
 		case !w.Narrow && w.patterns.onlyFormerly(t.Name):
-			w.Log.Warn("a dot in a name of --topics now matches only a dot; the backup keeps a topic that it already has. "+
-				"Add it to --topics, or give --narrow", "topic", t.Name)
+			w.Log.Warn("--topics no longer matches this topic, because a dot in a name is not a wildcard any more; it is still backed up. "+
+				"Add it to --topics, or drop it with --narrow", "topic", t.Name)
 			w.Topics = append(slices.Clip(w.Topics), t.Name)
 		default:
 			names = append(names, t.Name)

@@ -126,8 +126,9 @@ func (c *redirected[T]) choose(value T) (*registered[T], error) {
 		return nil, fmt.Errorf("%v; %w", ownErr, err) // only err decides whether the record is retried
 	}
 	if c.foreign {
-		slog.Warn("streams: a schema was registered under the subject of an input, which can block the schema changes of its producers; "+
-			"allow the application to write the subject of the destination", "input", c.topic, "destination", c.to.Name, "error", ownErr)
+		slog.Warn("streams: the schema registry refused the subject of the destination topic, so this application has registered its "+
+			"schema under the subject of the input topic. That can block schema changes of the input's producers; allow the "+
+			"application to write the destination's subject", "input", c.topic, "destination", c.to.Name, "error", ownErr)
 	}
 	return c.registered, nil
 }

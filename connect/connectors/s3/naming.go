@@ -62,7 +62,8 @@ func (s *store) chooseName(ctx context.Context, f *file) error {
 		for _, one := range files {
 			one.name, one.expected = one.nameByChecksum(), unconditional
 		}
-		s.warn("a replay differs from the files in the bucket; the sink keeps both, so records can be duplicated", "file", f.name)
+		s.warn("the bucket already has a different object for these offsets, from before a restart or an offset reset; the sink keeps "+
+			"both, so records can be duplicated", "file", f.name)
 	}
 	for _, one := range files {
 		one.naming = result

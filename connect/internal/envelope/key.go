@@ -23,7 +23,8 @@ func (w *Writer) oldKey(before Row) connect.Datum {
 	}
 	if !w.warnedOfKey && !slices.Contains(w.frame.skipped, opDelete) {
 		w.warnedOfKey = true // an outbox deletes each of its rows
-		w.frame.log.Warn("deletions have null in their key, so a sink keeps the rows; "+w.wholeRows, "table", w.id)
+		w.frame.log.Warn("deletions have null in their key, because the database does not log all key columns of a deleted row; "+
+			"sinks cannot find the rows to delete, and keep them; "+w.wholeRows, "table", w.id)
 	}
 	fields, values, lacking := slices.Clone(w.key.schema.Fields()), make([]connect.Value, len(w.key.fields)), ""
 	for i, f := range w.key.fields {

@@ -97,7 +97,7 @@ func (s *sink) logChange(t *target, sql string) {
 			before = append(before, name+" "+cmp.Or(t.columns[name].declaration, t.columns[name].declared))
 		}
 	}
-	s.t.Log.Info("changed a table", "sql", sql, "before", strings.Join(before, ", "))
+	s.t.Log.Info("changed a table of the target database to fit the records' schema", "sql", sql, "before", strings.Join(before, ", "))
 	s.t.Event("changed a table", "sql", sql)
 }
 

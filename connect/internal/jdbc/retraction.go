@@ -46,12 +46,14 @@ func (s *sink) deleteDelivered(ctx context.Context, table string, event *connect
 		return err == nil, err
 	}
 	if s.ownsAllRows(ctx, table, event) {
-		s.t.Log.Info("deleting all rows of a target table, because its only source table was replaced",
+		s.t.Log.Info("deleting all rows of a target table, because its source table was recreated or swapped; a new snapshot "+
+			"restores the current rows",
 			"table", table, "record", event.Mark.String())
 		st, _ := s.statement(t, &row{table: table, action: removeAll}, s.mode) // it has no value that could be refused
 		return s.deleteBatch(ctx, t, []*statement{st})
 	}
-	s.t.Log.Info("deleting the rows of a target table that came from a source table which was replaced",
+	s.t.Log.Info("deleting the rows of a target table that came from a source table which was recreated or swapped; a new "+
+		"snapshot restores the current rows",
 		"table", table, "record", event.Mark.String())
 	var batch []*statement
 	for r, err := range s.deliveredRows(ctx, table, event) {

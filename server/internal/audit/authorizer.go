@@ -41,8 +41,8 @@ func NewAuthorizer(static map[string]string, log *slog.Logger) (*Authorizer, err
 		return nil, fmt.Errorf("%s is true, which needs an audit topic: set %s", auth.LearningKey, auth.AuditKey)
 	}
 	if a.learning {
-		log.Warn("everything is allowed, to learn what clients do (authorizer.learning): requests are audited, but ACLs are not "+
-			"enforced until you unset that setting", "setting", auth.LearningKey)
+		log.Warn("ACLs are not enforced, because authorizer.learning is set: everything is allowed, to learn what clients do from "+
+			"the audit log. Unset it to enforce the ACLs", "setting", auth.LearningKey)
 	}
 	a.rules.Store(auth.Unloaded(settings))
 	return a, nil

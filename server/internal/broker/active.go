@@ -31,7 +31,7 @@ func (a *Active) quorumEpoch() int32 { return a.NewestEpoch() }
 func (a *Active) Decide(ctx context.Context, caller controller.Caller, request wire.Message, version int16) (wire.Message, int64, error) {
 	leader, _ := a.Leader()
 	if leader == kafka.NoNode {
-		return nil, -1, kafka.NotController.Errorf("there is no active controller now")
+		return nil, -1, kafka.NotController.Errorf("this node knows no active controller")
 	}
 	if leader == a.NodeID {
 		return a.Local().Decide(ctx, caller, request, version)

@@ -196,8 +196,15 @@ func (b *Broker) live(ctx context.Context) {
 		case <-b.wake:
 		case <-timer.C:
 		}
+		if late := time.Since(wake); late > longPause {
+			b.log.Info("this process was paused, as by SIGSTOP, a suspended machine or a lack of CPU or memory, and sent no heartbeats",
+				"for", late.Round(time.Second))
+		}
 	}
 }
+
+// longPause is the delay of a heartbeat that is logged. It is the default session timeout.
+const longPause = 2 * time.Second
 
 // ask sends one request to the controller, in this node's own name. A heartbeat that hangs is worth less than
 // the next one, so its time is bounded.
@@ -244,8 +251,8 @@ func (b *Broker) answered(response wire.Message, err error) {
 	case failure != nil:
 		b.o.Failed(failure)
 	case before == Running && (state == Recovering || state == Starting):
-		b.log.Warn("fenced by the controller: this broker leads no partitions until its heartbeats succeed again; check its network to "+
-			"the active controller", "epoch", epoch)
+		b.log.Warn("fenced by the controller: this broker leads no partitions until its heartbeats succeed again; check its disks and "+
+			"its network to the active controller", "epoch", epoch)
 	}
 }
 

@@ -52,7 +52,8 @@ func (b *Broker) awaitFollowers(ctx context.Context) {
 	for reached := leaders.HandOverAll(); !reached(); {
 		select {
 		case <-ctx.Done():
-			b.log.Warn("some followers are behind while this broker stops; records that were acknowledged with acks=1 may be lost")
+			b.log.Warn("some followers are behind while this broker stops: the controlled shutdown has timed out waiting for the "+
+				"partitions that it leads to be replicated. Records that were acknowledged with acks=1 may be lost", "timeout", followersPatience)
 			return
 		case <-time.After(followersLook):
 		}

@@ -343,6 +343,7 @@ func (c *Controller) begin() {
 	if c.former != c.nodeID { // the broker of that node has most likely been silent for as long as its controller
 		c.suspect(c.former, max(c.suspectTimeout, c.sessionTimeout-leaderSilence))
 	}
+	c.log.Info("this node is now the active controller", "node", c.nodeID, "epoch", c.epoch)
 	records := c.view(now).activation()
 	if c.unfinished {
 		c.log.Warn("aborting a metadata transaction that the previous controller left open")

@@ -131,7 +131,7 @@ func (c *Controller) checkLate(t *Ticket, records []record, now time.Time) error
 		messages[i] = r.message
 	}
 	if subject := c.committed.ChangedSince(t.EndOffset-1, messages); subject != "" {
-		c.log.Info("rejected a delayed admin request, because its resource has been changed since the request was sent", "of", subject)
+		c.log.Info("rejected a delayed admin request, because "+subject+" was changed after the request was sent; the client can retry", "of", subject)
 		return kafka.InconsistentTopicID.Errorf("%s was changed after the request was made", subject)
 	}
 	return nil

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/millrace-io/millrace/kafka"
 )
 
 // stallWatch detects a sync or a write that hangs.
@@ -113,10 +115,11 @@ func (w *syncWatch) stop() {
 type writeWatch struct {
 	looks atomic.Bool // a look is arranged
 	// look is held during a check, and guards seen. reported is guarded by stallWatch.mu.
-	look     sync.Mutex
-	seen     map[*Log]writeSeen
-	reported bool
-	since    time.Time
+	look      sync.Mutex
+	seen      map[*Log]writeSeen
+	reported  bool
+	since     time.Time
+	partition kafka.TopicPartition // of the reported write
 }
 
 // writeChecks decides how late a hung write is reported, because it counts from the first check that finds it.
@@ -171,12 +174,14 @@ func (w *stallWatch) lookAtWrites() {
 	switch {
 	case stalled && !x.reported:
 		x.reported, x.since = true, seen[oldest].since
+		x.partition = oldest.name
 		d.log.Error("a write to a log hangs: the partition accepts and acknowledges no records until it returns; check the disk",
 			"partition", oldest.name, "dir", d.Path, "limit", limit)
 		w.hangBegan()
 	case !stalled && x.reported:
 		x.reported = false
-		d.log.Warn("the write that hung has returned, and the partition accepts records again", "dir", d.Path, "took", now.Sub(x.since))
+		d.log.Warn("the write that hung has returned, and the partition accepts records again",
+			"partition", x.partition, "dir", d.Path, "took", now.Sub(x.since))
 		w.hangEnded(now.Sub(x.since))
 	}
 }

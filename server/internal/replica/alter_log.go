@@ -18,7 +18,7 @@ type isrMove struct {
 }
 
 var departureReasons = [...]string{
-	replication.LeavesSilent: "the follower has stopped fetching",
+	replication.LeavesSilent: "the follower has stopped fetching, or its fetches do not arrive",
 	replication.LeavesFull:   "the follower's disk is full",
 	replication.LeavesBehind: "the follower has not caught up within replica.lag.time.max.ms",
 }

@@ -71,8 +71,9 @@ func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition 
 	}
 	m.removeLog(p, func() {
 		if dir, ok := p.disk.Rename(commitlog.StrayDirName(p.tp())); ok {
-			m.log.Warn("quarantined a replica that may predate the restart of its link (`millrace link restart`) in a stray directory, "+
-				"and started an empty one; delete the directory once the partition has all its records", "partition", p.tp(), "dir", dir)
+			m.log.Warn("`millrace link restart` replicates this partition from its source cluster again, so the broker has "+
+				"quarantined a replica that may predate the restart of its link: the previous log was renamed to a stray directory. "+
+				"Delete that directory once the partition has all its records", "partition", p.tp(), "dir", dir)
 		}
 	})
 	return newPartition(p.topic, p.index)
@@ -88,8 +89,8 @@ func (p *Partition) markGeneration(generation int64) {
 	}
 	p.dir.Queue(func() {
 		if err := p.dir.WithReserve(func() error { return p.log.MarkGeneration(generation) }); err != nil {
-			p.dir.log.Warn("cannot store the marker that a replica was created after `millrace link restart`, so it may be "+
-				"re-replicated needlessly after a broker restart; check the disk", "partition", p.tp(), "err", err)
+			p.dir.log.Warn("cannot write a checkpoint file of a linked partition, so after a broker restart this replica may be "+
+				"replicated again from the start; check the disk", "partition", p.tp(), "err", err)
 		}
 	})
 }

@@ -107,8 +107,8 @@ func (d *logDir) watchHistory() {
 		}
 	}
 	if err != nil {
-		d.log.Warn("cannot update the marker file that makes replicas compare their logs with their leaders after a loss of the "+
-			"metadata log, so the next start repeats that comparison; check the disk", "dir", d.Path, "err", err)
+		d.log.Warn("cannot update the file "+uncomparedFile+" in a log directory, so after the next restart its replicas are checked "+
+			"for divergence from their leaders again; check the disk", "dir", d.Path, "err", err)
 	}
 }
 

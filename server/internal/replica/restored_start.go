@@ -29,8 +29,8 @@ func (p *Partition) takeMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 	if !shared {
 		p.dir.manager.reports.refuseStart(p)
 		p.mu.Unlock()
-		p.dir.log.Warn("the replica chosen by unclean recovery keeps its log start offset, because the replica with a higher one has "+
-			"diverged; deleted records may reappear, so repeat any recent DeleteRecords request",
+		p.dir.log.Warn("the replica chosen by unclean recovery keeps its log start offset, although another, diverged replica had "+
+			"deleted more records; those may reappear, so repeat any recent DeleteRecords request",
 			"partition", p.tp(), "start", p.log.StartOffset(), "other_start", a.StartOffset)
 		return
 	}

@@ -181,8 +181,8 @@ func (b *localBackup) run(ctx context.Context) {
 				"start", "err", cmp.Or(err, errNoLastPoint))
 			return
 		case errors.Is(err, format.ErrNoBackup):
-			o.Log.Error("the backup waits for its location, which has no backup any more; mount its disk again, or restart with "+
-				"--backup LOCATION to begin a new backup", "err", err)
+			o.Log.Error("the backup waits for its location: the existing backup has disappeared from its directory or bucket. Mount its "+
+				"disk again, or restart with --backup LOCATION to begin a new backup", "err", err)
 		default:
 			o.Log.Error("the backup has failed, and will start again", "in", backupRestartDelay, "err", err)
 		}

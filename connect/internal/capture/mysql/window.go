@@ -118,7 +118,7 @@ func (s *stream) remember(t *table, before, after []envelope.Cell) {
 	if w.bytes > windowBytes {
 		s.interrupt()
 		if w.table != nil && w.job.After == nil {
-			s.log.Warn("restarting the single-query snapshot of a table, because too many rows changed during it", "table", t.String())
+			s.log.Warn("restarting the snapshot of a table from its first row, because too many rows changed while it was read", "table", t.String())
 		}
 	}
 }

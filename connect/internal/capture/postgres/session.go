@@ -243,7 +243,8 @@ func (s *session) planCopies(joined listing) error {
 	}
 	next := s.with(jobs)
 	if slices.ContainsFunc(jobs, job.Narrowed) && !next.fits() {
-		s.Warn("the bounds of attached table partitions are too large for the connector's offset, so their whole tables are snapshotted")
+		s.Warn("new partitions were attached to captured PostgreSQL tables; the whole tables are snapshotted instead of only those " +
+			"partitions, because their bounds are too long to store in the connector's offset")
 		for i, j := range jobs {
 			jobs[i] = job{Table: j.Table}
 		}

@@ -62,7 +62,8 @@ func (s *session) rewritten(found *slot) (bool, error) {
 	last, err := s.lastCommit(options)
 	switch {
 	case sqlState(err) == noObject && found.confirmed < t.From: // that part was read with an earlier publication.name
-		s.Warn("cannot check the restarted server's WAL for divergence, because the replication slot is older than the publication")
+		s.Warn("PostgreSQL was restarted, and the connector cannot check whether a failover or a restore has lost changes that it " +
+			"captured: that part of the WAL predates the current publication. Check the sinks with millrace capture verify")
 		return false, nil
 	case sqlState(err) == noObject:
 		return false, s.lostPublication()
