@@ -197,6 +197,16 @@ func (r *regions) sink(backlog int64) {
 
 // operate measures a running mirror, and ends with a promotion from the region in which it runs.
 func (r *regions) operate(in region, mode string) {
+	if !slices.ContainsFunc([]string{"offsets", "new-topic", "promote"}, selected) {
+		return
+	}
+	if mode == provenanceMode { // a group's offset in B passes only records that the flow back has seen
+		other := r.a
+		if in == r.a {
+			other = r.b
+		}
+		r.start(other, node.Binary(r), "mirror", "run", r.file(mode), "--clusters", "A")
+	}
 	if selected("offsets") {
 		r.offsetAge()
 	}
