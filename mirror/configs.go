@@ -286,8 +286,8 @@ func (s *session) alterConfigs(ctx context.Context, topic string, due []reconcil
 		return fmt.Errorf("changing the settings of the topic %s in %s: %w", topic, s.Target, err)
 	}
 	for _, d := range due {
-		s.log.Warn("changed a topic's configuration", "in", s.Target, "topic", topic, "key", d.Key,
-			"old", valueText(d.Target), "new", valueText(d.Source))
+		s.log.Warn("changed a topic's configuration in the target cluster to match the source",
+			"in", s.Target, "topic", topic, "key", d.Key, "old", valueText(d.Target), "new", valueText(d.Source))
 	}
 	return nil
 }

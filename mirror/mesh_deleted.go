@@ -211,8 +211,8 @@ func (l *loader) successor(tp connect.TopicPartition, old *part) *part {
 	if verdict == refill || verdict == followUp || len(p.Outdated) == 0 {
 		return newPart()
 	}
-	l.mesh.warn(tp.Topic+" "+old.topicID, "a topic was deleted and created again in the target cluster; the mirror does not copy its "+
-		"earlier records back, and the other clusters keep them until you delete the topic there", "topic", tp.Topic)
+	l.mesh.warn(tp.Topic+" "+old.topicID, "a topic was deleted and created again in the target cluster; the mirror does not refill it "+
+		"with the records from before the deletion, which the other clusters keep until you delete the topic there too", "topic", tp.Topic)
 	maps.Copy(p.Held, old.Held)
 	p.Held[deleted] = everything
 	return p

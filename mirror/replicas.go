@@ -25,7 +25,7 @@ func createCopy(ctx context.Context, admin *kadm.Client, log *slog.Logger, c con
 			return fmt.Errorf("creating the topic %s, with replication.factor=%d: %w", topic, replicas, withReason(err, created.ErrMessage))
 		}
 		if err == nil {
-			log.Info("created a topic", "topic", topic, "partitions", partitions, "replication.factor", replicas)
+			log.Info("created a topic in the target cluster", "topic", topic, "partitions", partitions, "replication.factor", replicas)
 		}
 		if err == nil && least > 1 && replicas <= least {
 			log.Warn("a new topic has no spare replica above min.insync.replicas, so writes to it wait while one of its brokers is "+

@@ -258,7 +258,8 @@ func (r *Runner) serve(ctx context.Context, source, target string, l *gate) erro
 			if err == nil {
 				break
 			}
-			r.log().Warn("cannot configure a mirror connector yet", "flow", source+"->"+target, "connector", name, "err", err)
+			r.log().Warn("cannot create a connector of a replication flow; will retry",
+				"flow", source+"->"+target, "connector", name, "err", err)
 			select {
 			case <-time.After(time.Second):
 			case <-ctx.Done():

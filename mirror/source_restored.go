@@ -37,7 +37,8 @@ func (k *copier) restoredStarts(ctx context.Context, found kadm.TopicDetails) ma
 		switch {
 		case unfinished[topic]:
 			if !k.restoring[topic] {
-				k.t.Log.Warn("a topic is being restored, and is copied when the restore has finished", "topic", topic)
+				k.t.Log.Warn("a topic is being restored from a backup in the source cluster; its mirroring is paused until the restore "+
+					"has finished", "topic", topic)
 				k.consumer.Client().PauseFetchTopics(topic)
 			}
 			k.restoring[topic] = true
@@ -63,7 +64,8 @@ func (k *copier) restoredStarts(ctx context.Context, found kadm.TopicDetails) ma
 
 // logResumed reports that a copier continues at an offset, after it had copied the records before next.
 func (k *copier) logResumed(p *copied, cause string, offset, next int64) {
-	k.t.Log.Warn(cause+"; the records that the target has are not copied again", "topic", p.at.Topic, "partition", p.at.Partition,
+	k.t.Log.Warn(cause+" in the source cluster; mirroring resumes without copying the records that the target already has",
+		"topic", p.at.Topic, "partition", p.at.Partition,
 		"continuesAt", offset, "offsetsOnlyInTarget", next-offset)
 }
 

@@ -364,8 +364,8 @@ func (j *journal) repairBatch(ctx context.Context, term state.Leader) (repaired 
 func (j *journal) repairFitting(ctx context.Context, records []state.Record) error {
 	for _, r := range records {
 		if err := j.append(ctx, []state.Record{r}); errors.Is(err, kerr.MessageTooLarge) {
-			j.log.Error("cannot overwrite a stale record that a former registry leader wrote to the schemas topic, so compaction may "+
-				"keep it", "key", string(r.Key), "err", err)
+			j.log.Error("cannot overwrite a stale record that a former registry leader wrote to the schemas topic after it lost the "+
+				"leadership, so compaction may keep it in place of the valid record with that key", "key", string(r.Key), "err", err)
 		} else if err != nil {
 			return err
 		}

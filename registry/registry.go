@@ -138,7 +138,7 @@ func (r *Registry) open(ctx, running context.Context) error {
 // lead takes note of who leads.
 func (r *Registry) lead(url string, self bool) {
 	if was := r.leader.Swap(&leader{url, self}); was.url != url {
-		r.cfg.Log.Info("the registry has a leader", "leader", url, "this instance", self)
+		r.cfg.Log.Info("the leader of the schema registry has changed", "leader", url, "this instance", self)
 	}
 	if url == "" {
 		return

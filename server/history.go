@@ -30,8 +30,8 @@ func historyOf(image *metadata.Image) kafka.UUID {
 func (m *machine) reportDroppedUsers(formatted *metadata.Image) {
 	for c := range formatted.ScramCredentials() {
 		if m.Image().ScramCredential(c.User, c.Mechanism) == nil {
-			m.node.log.Warn("ignoring a user of --add-scram that the cluster's first controller was not formatted with; "+
-				"if it is missing, create it with `millrace user add`", "user", c.User)
+			m.node.log.Warn("ignoring a user of --add-scram on this node, because the controller that bootstrapped the cluster was "+
+				"formatted without that user; create it with `millrace user add`", "user", c.User)
 		}
 	}
 }
@@ -54,8 +54,8 @@ func (m *machine) drawHistory(epoch int32) {
 	setting := &wire.ConfigRecord{ResourceType: int8(kafka.ResourceBroker), ResourceName: metadata.NotesBroker, Name: historyKey, Value: &id}
 	records := [][]byte{wire.AppendMetadataRecord(nil, setting, 0)}
 	if _, err := m.node.quorum.ProposeAsync(epoch, records, func(int64, error) {}); err != nil {
-		m.node.log.Info("the new quorum leader cannot append the random id of this metadata log, which detects reformatted controllers; "+
-			"the next quorum leader retries", "err", err)
+		m.node.log.Info("cannot append the record that gives the metadata log a unique id, by which nodes detect that the controllers "+
+			"were reformatted; the next quorum leader retries", "err", err)
 	}
 }
 

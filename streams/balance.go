@@ -113,8 +113,8 @@ func (b balancer) ParseSyncAssignment(assignment []byte) (map[string][]int32, er
 	topics := map[string][]int32{}
 	for _, t := range got.Topics {
 		if b.w.sources[t.Topic] == nil {
-			b.w.app.warn(t.Topic, "streams: assigned partitions wait, because this version of the application does not read their "+
-				"topic; complete the rolling upgrade of the application", "topic", t.Topic)
+			b.w.app.warn(t.Topic, "streams: partitions that were assigned to this instance are not processed, because this version of "+
+				"the application does not read their topic; complete the rolling upgrade of the application", "topic", t.Topic)
 			continue
 		}
 		topics[t.Topic] = t.Partitions

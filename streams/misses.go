@@ -79,7 +79,8 @@ func (t *running) unprocessed(s *store) bool {
 func (a *App) reportMisses(t *Task) {
 	for s, m := range t.misses {
 		if m.early > 0 {
-			a.warn(s.name, "streams: records found no table row, because the row has a newer timestamp; see docs/use/streams-time.md#table-joins",
+			a.warn(s.name, "streams: records found no table row in a stream-table join, because the row for their key has a newer "+
+				"timestamp than the record; see docs/use/streams-time.md#table-joins",
 				"store", s.name, "partition", t.Partition, "count", m.early, "total", a.counts.earlyLookups.Add(m.early))
 			m.early = 0
 		}

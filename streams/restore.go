@@ -149,7 +149,8 @@ func (i *instance) placements(ctx context.Context, id taskID, t *Task, db state.
 			i.config.log().Info("streams: restoring a store from the start, because a failover may have replaced records of its changelog",
 				"topic", topic, "partition", id.partition)
 		} else if at > 0 && !same || at > end {
-			i.config.log().Warn("streams: dropping a store whose changelog was deleted; only what the new changelog has is restored",
+			i.config.log().Warn("streams: discarding a local state store whose changelog was deleted or truncated; it is restored from "+
+				"the current changelog alone",
 				"topic", topic, "partition", id.partition)
 		}
 		fits, err := state.Fits(p.store)

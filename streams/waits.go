@@ -59,13 +59,13 @@ func (i *instance) logWaits(w *watermark, g *grant, stalled time.Duration) {
 	}
 	switch {
 	case g.waited > waitWarning:
-		i.app.warn(w.topic, "streams: repartitioned records wait for an upstream partition whose timestamps are behind; look for a "+
-			"lagging task or a producer with a wrong clock",
+		i.app.warn(w.topic, "streams: repartitioned records wait for an upstream partition whose timestamps are behind, to preserve "+
+			"timestamp order; look for a lagging task or a producer with a wrong clock",
 			"repartition", w.topic, "topic", g.slowest.Topic, "partition", g.slowest.Partition,
 			"behind", time.Duration(g.newest-g.watermark)*time.Millisecond, "waited", g.waited.Round(time.Second), "limit", w.maxWait)
 	case stalled > stallWarning:
-		i.app.warn(w.topic, "streams: repartitioned records wait for an upstream partition whose time does not advance; look for a "+
-			"stalled task or an open transaction on that partition",
+		i.app.warn(w.topic, "streams: repartitioned records wait for an upstream partition whose time does not advance, to preserve "+
+			"timestamp order; look for a stalled task or an open transaction on that partition",
 			"repartition", w.topic, "topic", g.slowest.Topic, "partition", g.slowest.Partition, "time", g.watermark)
 	}
 }

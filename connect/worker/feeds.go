@@ -33,8 +33,8 @@ func (a *api) feeds(ctx context.Context) (all []jdbc.Feed) {
 		feed := jdbc.Feed{Connector: name, Class: class.Class()}
 		if err := a.describeFeed(ctx, &feed); err != nil {
 			feed.Routes = nil
-			a.log.Warn("cannot determine the target tables of a JDBC sink, so `millrace capture verify --repair` deletes no extra rows, "+
-				"which might be that sink's",
+			a.log.Warn("cannot determine the target tables of a JDBC sink, so `millrace capture verify --repair` deletes no extra rows "+
+				"from target tables, as this sink may have written them",
 				"connector", name, "err", discreet{a}.secretsOf(name).hideIn(err))
 		}
 		feed.Renamers = a.renamers(stored, feed.Routes)

@@ -147,7 +147,7 @@ func (w *writer) beginCopies(ctx context.Context) {
 			p.current, p.renewal = c, nil
 		case old.ended():
 			missed := max(0, c.First-old.Next)
-			w.Log.Warn("backing up a partition again from its log start offset",
+			w.Log.Warn("backing up a partition again from its log start offset, because its backup cannot continue at the last offset",
 				"partition", p.name().String(), "reason", old.err, "missed", missed)
 			p.current, p.renewal = c, nil
 			w.miss(p, missed)

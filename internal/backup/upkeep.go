@@ -79,8 +79,8 @@ func (w *writer) upkeep(ctx context.Context) (_ []format.Check, faults []string)
 	var obstacles []string
 	switch {
 	case errors.Is(err, store.ErrDenied):
-		w.Log.Info("expired restore points are kept, because these credentials may not delete; run `millrace backup expire` with "+
-			"credentials that may",
+		w.Log.Info("expired restore points are kept, because the backup's credentials lack the permission to delete objects; run "+
+			"`millrace backup expire` with credentials that have it",
 			"error", err)
 	case err != nil:
 		w.failed(ctx, "old points could not be expired", err)

@@ -53,10 +53,11 @@ func (f *File[T]) Current(log *slog.Logger) T {
 		log = slog.New(slog.DiscardHandler)
 	}
 	if err != nil {
-		log.Error("a changed file cannot be used; its last valid content still applies until you correct it", "file", f.path, "err", err)
+		log.Error("a changed file cannot be used as the list of users or roles; its last valid content still applies until you "+
+			"correct it", "file", f.path, "err", err)
 		return f.content
 	}
-	log.Info("a changed file was read again, and its new content applies", "file", f.path)
+	log.Info("a changed file was read again, and its users or roles now apply", "file", f.path)
 	f.content = next
 	return next
 }

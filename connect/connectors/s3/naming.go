@@ -120,7 +120,8 @@ func (s *store) lookUp(ctx context.Context, f *file) (*object, error) {
 	case status == http.StatusBadRequest, f.refused[f.name] != unconditional:
 		return &object{unreadable: true}, nil
 	}
-	s.warn("the sink cannot look at existing files, so a replay can duplicate records; it needs s3:GetObject and s3:ListBucket", "file", f.name, "err", err)
+	s.warn("the sink cannot look at existing files in the bucket, so records that it consumes again after a restart may be written "+
+		"twice; it needs s3:GetObject and s3:ListBucket", "file", f.name, "err", err)
 	return nil, nil // the conditional write finds out
 }
 

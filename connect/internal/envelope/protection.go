@@ -61,7 +61,8 @@ func (w *Writer) withholds(c *Column) bool {
 		w.warnOfFormerName(c)
 	case c.Schema.Type() != connect.TypeString && w.frame.Hides(c.Former...):
 		w.withheld = append(w.withheld, c.Name)
-		w.frame.log.Warn("a masked column is left out, because no mask applies to its new type; add it to column.exclude.list",
+		w.frame.log.Warn("a masked column is left out of the change events, because its type has changed to one that cannot be masked; "+
+			"add it to column.exclude.list",
 			"table", w.id, "column", c.Name, "type", c.TypeName)
 	default:
 		return false

@@ -99,11 +99,12 @@ func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err erro
 	}
 	w.lost = append(w.lost, c.Name)
 	if cells[at].Unchanged {
-		w.frame.log.Warn(err.Error()+", so a sink may erase it; "+w.wholeRows+", and update the row",
+		w.frame.log.Warn(err.Error()+", so a sink may erase the column's value; "+w.wholeRows+", and update the row",
 			"table", w.id, "column", c.Name, "key", key)
 		return nil
 	}
-	w.frame.log.Warn("a value cannot be converted, and its record lacks it", "table", w.id, "column", c.Name, "key", key, "error", err)
+	w.frame.log.Warn("a value cannot be converted, so the change event is sent without the value of this column",
+		"table", w.id, "column", c.Name, "key", key, "error", err)
 	return nil
 }
 

@@ -173,7 +173,8 @@ func (w *Writer) addMask(f *field) error {
 		if t := f.Schema.Type(); t == connect.TypeString || m.cuts && t == connect.TypeBytes && f.Schema.Name() == "" {
 			f.mask = &m
 		} else {
-			w.frame.log.Warn("a mask does not apply to a column of this type; column.exclude.list leaves the column out",
+			w.frame.log.Warn("a mask does not apply to a column of this type, so its values are sent unmasked; to hide them, add the "+
+				"column to column.exclude.list",
 				"table", w.id, "column", f.Name, "type", f.TypeName)
 		}
 		if w.InKey(f.at) {

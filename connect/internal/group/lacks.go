@@ -65,8 +65,8 @@ func (m *Member) sayLacks() (all, partly []string) {
 		switch {
 		case slices.Contains(m.lacks, l.Connector):
 		case l.Setting:
-			m.Log.Warn("this worker does not support all settings of a stored connector, and runs it only if no other worker does; see "+
-				"docs/connect/java.md",
+			m.Log.Warn("this worker does not support all settings of a stored connector, and runs it only if no other worker of the "+
+				"group supports them; see docs/connect/java.md",
 				"connector", l.Connector, "class", l.Class)
 		default:
 			m.Log.Warn("this worker lacks a class of a stored connector, and leaves it to any worker that has it; see docs/connect/java.md",
@@ -137,8 +137,9 @@ func (m *Member) awaitTurn(s *membership) bool {
 				"coordinator is reachable", "group", m.Group, "err", err)
 		} else if !logged && settled {
 			logged = true
-			m.Log.Warn("the worker does not join its Connect group, because the group's leader could give it a connector whose class it "+
-				"lacks; stop the other workers, or use another group.id and other topics; see docs/connect/java.md",
+			m.Log.Warn("the worker does not join its Connect group, because the group's leader ignores which plugins a worker has, and "+
+				"could assign it a connector whose class it lacks; stop the other workers, or use another group.id and other topics; "+
+				"see docs/connect/java.md",
 				"group", m.Group, "connector", l.Connector, "class", l.Class)
 		}
 		if retry.Sleep(m.ctx, m.Heartbeat) != nil {

@@ -29,8 +29,8 @@ func (s *sink) defaultClause(t *target, r *row, f field, sqlType string) string 
 	}
 	if existing := t.kind != ""; err != nil || existing && f.logical != "" && computed.MatchString(f.value.String()) {
 		if existing {
-			s.warnOnce(r, f.name, "the sink cannot apply the default of a new column, so existing rows have null; snapshot the source "+
-				"table again")
+			s.warnOnce(r, f.name, "the sink cannot apply the default of a new column, so the existing rows of the target table have "+
+				"null in it; snapshot the source table again")
 		}
 		return ""
 	}

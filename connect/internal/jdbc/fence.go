@@ -85,7 +85,8 @@ func (s *source) passFence(t *table) (bool, error) {
 		return true, nil
 	case !now.Before(f.warnAt):
 		f.warnAt = now.Add(laterWarnings)
-		s.warn(t, "new rows are held back by an open transaction, which may still commit earlier rows; end it, or set transaction.wait.max.ms",
+		s.warn(t, "new rows are held back by an open transaction in the source database, which may still commit earlier rows (lower "+
+			"ids or timestamps); end it, or set transaction.wait.max.ms",
 			"transaction", open[0].Owner, "others", len(open)-1, "waited", waited.Round(time.Second))
 	}
 	t.next = now.Add(min(waited/8, 5*time.Second))

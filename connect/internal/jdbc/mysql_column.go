@@ -66,7 +66,8 @@ func (s *mysqlReader) resultColumn(t *table, name, kind string, precision, scale
 		c.order = byText
 	}
 	if scale > 3 && (c.schema == connect.TimeSchema || c.schema == connect.TimestampSchema) {
-		s.warnOnce(t, "the column has microseconds, and records have milliseconds; set timestamp.granularity, or cast a TIME to CHAR",
+		s.warnOnce(t, "the column has microseconds, which are lost because records have millisecond precision; set "+
+			"timestamp.granularity, or cast a TIME to CHAR",
 			"column", name)
 	}
 	return c

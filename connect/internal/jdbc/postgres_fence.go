@@ -18,7 +18,8 @@ func (s *postgresReader) blockers(t *table) (open, awaited []transaction, err er
 	open, err = s.openTransactions(t.fence)
 	if sqlState(err) == "42501" && !s.xidsOnly {
 		s.xidsOnly = true
-		s.warnOnce(t, "the user may not read pg_locks or pg_stat_activity, so a transaction is awaited only from its first write on", "error", err)
+		s.warnOnce(t, "the user may not read pg_locks or pg_stat_activity, so the connector sees an open transaction only after its "+
+			"first write, and may miss rows whose id or timestamp was taken earlier", "error", err)
 		return nil, nil, errNotYet
 	}
 	if err != nil || s.xidsOnly {

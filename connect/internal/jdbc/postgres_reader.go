@@ -149,7 +149,8 @@ func (s *postgresReader) checkOrder(t *table, l *layout) error {
 		WHERE q.seqcache > 1 AND d.refobjid = $1::text::regclass AND
 		d.refobjsubid = (SELECT attnum FROM pg_attribute WHERE attrelid = d.refobjid AND attname = $2::text))`, l.from, l.id).Scan(&cached)
 	if cached {
-		s.warnOnce(t, "the sequence gives each session a block of ids, so rows can be missed; use ALTER SEQUENCE with CACHE 1", "column", l.id)
+		s.warnOnce(t, "the sequence gives each session a block of ids, so rows are inserted out of id order and can be missed; use "+
+			"ALTER SEQUENCE with CACHE 1", "column", l.id)
 	}
 	return err
 }

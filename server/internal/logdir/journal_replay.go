@@ -50,8 +50,8 @@ func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (r *replay, 
 		return nil, bad, err
 	}
 	if bad > 0 {
-		log.Warn("ignoring corrupt frames of the write-ahead journal; a log that is found to lack flushed records is reported as "+
-			"corrupt. Check the disk", "dir", dir, "frames", bad)
+		log.Warn("ignoring corrupt frames of the write-ahead journal during log recovery; if a partition loses flushed records as a "+
+			"result, a separate error names it. Check the disk", "dir", dir, "frames", bad)
 	}
 	r.log = log
 	written, err := r.apply()

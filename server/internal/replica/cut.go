@@ -165,8 +165,8 @@ func (m *Manager) reshape(change func(*wakes)) {
 func (p *Partition) shelve(a asideLog, start, firstDirty int64) {
 	s, err := p.disk.Shelve(firstDirty)
 	if err != nil {
-		p.dir.log.Warn("a quarantined log did not close cleanly, so this saved copy of a truncated replica cannot be reinstated if the "+
-			"leader fails during re-replication; check the disk", "partition", p.tp(), "err", err)
+		p.dir.log.Warn("a quarantined log did not close cleanly: it is the previous log of a replica that is being re-replicated, and "+
+			"the broker cannot fall back to it if the leader fails meanwhile; check the disk", "partition", p.tp(), "err", err)
 		a.release(p.dir.manager.wall())
 		s.End = p.log.EndOffset()
 	}
@@ -316,7 +316,8 @@ func (d *logDir) overdue(a *asideLog) string {
 // trimAside deletes the segments of a log that was set aside that lie below a start.
 func (d *logDir) trimAside(a *asideLog, start int64) {
 	if err := commitlog.Trim(d.FS(), d.File(a.Directory), start); err != nil {
-		d.log.Warn("deleted records could not be removed from the saved copy of a corrupt or truncated log; will retry. Check the disk",
+		d.log.Warn("deleted records could not be removed from a stray directory (the saved copy of a corrupt or truncated log), so it "+
+			"keeps segments below the log start offset; will retry. Check the disk",
 			"partition", kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}, "dir", d.File(a.Directory), "err", err)
 	}
 }

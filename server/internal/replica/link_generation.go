@@ -89,8 +89,8 @@ func (p *Partition) markGeneration(generation int64) {
 	}
 	p.dir.Queue(func() {
 		if err := p.dir.WithReserve(func() error { return p.log.MarkGeneration(generation) }); err != nil {
-			p.dir.log.Warn("cannot write a checkpoint file of a linked partition, so after a broker restart this replica may be "+
-				"replicated again from the start; check the disk", "partition", p.tp(), "err", err)
+			p.dir.log.Warn("cannot write a checkpoint file of a linked partition, which marks this replica as newer than the last "+
+				"`millrace link restart`, so the next broker start may re-replicate it; check the disk", "partition", p.tp(), "err", err)
 		}
 	})
 }

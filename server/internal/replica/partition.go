@@ -191,8 +191,9 @@ func (p *Partition) setRole(r role, w *wakes) {
 		r.leading, r.outgrownBy = false, p.log.LastEpoch()
 	}
 	if r.outgrownBy > 0 && !r.gone {
-		p.dir.log.Warn("a leader epoch was used before in this replica's log, as after a restore of the controllers from a backup; the "+
-			"replica cannot lead until the controller has raised the epoch. If this persists, upgrade the controllers",
+		p.dir.log.Warn("a leader epoch was used before in this replica's log, and the controller has assigned it again, as after a "+
+			"restore of the controllers from a backup; the replica cannot lead until the controller has raised the epoch. If this "+
+			"persists, upgrade the controllers",
 			"partition", p.tp(), "epoch", r.epoch)
 	}
 	p.mu.Lock()

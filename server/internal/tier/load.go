@@ -271,8 +271,9 @@ func (l *loader) firstOffset(row []piece, least int64) int64 {
 		case s.indexSize != absent:
 			at, first = s.base, s.base
 		case s.end == at && at > least:
-			l.t.options.Log.Warn("a tiered segment before the partition's start has no index object, so it is neither served nor "+
-				"deleted; unless its records were deleted on purpose, restore the index object in the bucket",
+			l.t.options.Log.Warn("a tiered segment before the partition's start has no index object in the bucket, so the log start "+
+				"offset is above it, and it is neither served nor deleted; unless its records were deleted on purpose, restore the "+
+				"index object in the bucket",
 				"partition", l.tp, "object", s.key(logSuffix))
 		}
 	}

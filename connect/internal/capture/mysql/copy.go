@@ -154,7 +154,8 @@ func (s *session) copyFailed(err error) error {
 	case errors.Is(err, errOtherServer):
 		return err
 	case errors.Is(err, capture.ErrNotAutomatic):
-		s.Warn("no automatic snapshot follows a schema change, so existing rows keep their old form in the topic",
+		s.Warn("a table's schema has changed, but no automatic snapshot is taken, so the topic keeps its existing rows with the "+
+			"previous schema",
 			"table", j.Table.String(), "reason", err)
 		s.stream.endJob()
 		return s.hand()

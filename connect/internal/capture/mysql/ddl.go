@@ -80,7 +80,8 @@ func (s *stream) writeWithoutRows(e *binlog.Event, st statement.Statement, captu
 	ofUser := slices.ContainsFunc(st.Tables, func(n statement.Name) bool { return !slices.Contains(systemDatabases, n.Database) })
 	if ofUser && !s.now.Before(s.nextWarning) {
 		s.nextWarning = s.now.Add(time.Minute)
-		s.log.Warn(cause+"; if it has changed further tables through a view, a trigger or a function, copy those with millrace capture copy",
+		s.log.Warn(cause+"; if the statement has changed further tables through a view, a trigger or a function, snapshot those with "+
+			"millrace capture copy",
 			"tables", capture.Names(st.Tables), "at", e.At.String())
 	}
 	if len(captured) == 0 && len(st.Tables) > 0 {

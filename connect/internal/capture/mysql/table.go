@@ -69,13 +69,13 @@ func (f *format) logged(m *binlog.Table, known *definition) (*table, error) {
 			a = mytypes.Attribute{}
 		case f.types.NeedsCatalog(a, known.mariaDB) && f.frame.CapturesColumn(d.Database, d.Name, a.Name):
 			if renamed, ok := known.successor(m, i); ok && a.Complete(renamed) {
-				f.log.Warn("a column of some binlog events is no longer in information_schema; using the type of the column that is "+
-					"now at its position",
+				f.log.Warn("a column of some binlog events is no longer in information_schema, as after a rename; using the type of "+
+					"the column that is now at its position",
 					"table", d.String(), "column", a.Name, "now", renamed.Name)
 				break
 			}
-			f.log.Warn("a column of some binlog events is no longer in information_schema; a UUID or an IP address is captured as "+
-				"bytes, and a boolean as a number",
+			f.log.Warn("a column of some binlog events is no longer in information_schema, so its exact type is unknown: a UUID or an "+
+				"IP address is captured as bytes, and a boolean as a number",
 				"table", d.String(), "column", a.Name)
 		}
 		d.columns = append(d.columns, a)

@@ -271,7 +271,8 @@ func (f *follower) takeChunk(e chunkErrand) error {
 	case errors.Is(e.err, errStale):
 		return f.look()
 	case errors.Is(e.err, capture.ErrNotAutomatic):
-		f.Warn("no automatic snapshot follows a schema change, so existing rows keep their old form in the topic",
+		f.Warn("a table's schema has changed, but no automatic snapshot is taken, so the topic keeps its existing rows with the "+
+			"previous schema",
 			"table", e.from.String(), "reason", e.err)
 		f.at.Incremental = f.at.Incremental[1:]
 		f.closeWindow()

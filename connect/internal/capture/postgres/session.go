@@ -163,8 +163,8 @@ func (s *session) replaceOrphans() {
 	}
 	s.at.initial, s.at.orphaned = false, false
 	s.at.state = s.with(jobs)
-	s.Warn("snapshots were unfinished when the PostgreSQL cluster was replaced, so all tables get a new snapshot; millrace capture " +
-		"cancel stops that")
+	s.Warn("the PostgreSQL cluster was replaced, as by pg_upgrade, while snapshots were unfinished; the connector cannot tell which " +
+		"tables are incomplete, so all tables get a new snapshot. `millrace capture cancel` cancels these snapshots")
 }
 
 // adopt takes a listing, drops the jobs of tables that are no longer captured, and adds a job for each that has joined or
@@ -271,7 +271,7 @@ func (s *session) with(jobs []job) state {
 func (s *session) giveUp(j job, err error) []job {
 	from := s.byOID[j.Table]
 	if j.Bounds {
-		s.Warn("a table partition cannot be selected by its bounds, so its whole table is snapshotted",
+		s.Warn("PostgreSQL refused the snapshot query for the rows of a newly attached partition, so the whole table is snapshotted",
 			"table", from.String(), "error", err)
 		return []job{{Table: j.Table}}
 	}

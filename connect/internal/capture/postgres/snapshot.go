@@ -172,7 +172,8 @@ func (r *run) prepare(from *listed, j *job) (t *table, query string, err error) 
 		r.at.beginBlocking(j.Table)
 	}
 	if j.Rows < before {
-		r.Warn("restarting the snapshot of a table, because it has no key to resume from", "table", from.String(), "repeated", before)
+		r.Warn("restarting the interrupted snapshot of a table from its first row, because it has no key to resume from; rows are sent "+
+			"again", "table", from.String(), "repeated", before)
 	}
 	if query != "" || j.Narrowed() { // it may omit rows, so all changes are needed
 		r.entered = t

@@ -93,8 +93,8 @@ type table struct {
 func (f *format) table(d definition) (*table, error) {
 	t := &table{definition: d, format: f}
 	if d.keyUnknown {
-		f.log.Warn("captured changes have no key unless message.key.columns gives one: the WAL lacks a key column, or the table was "+
-			"dropped",
+		f.log.Warn("captured changes have no key, because the table's primary key cannot be determined: the WAL lacks a key column, or "+
+			"the table has since been dropped. Name the key columns in message.key.columns",
 			"table", d.String())
 	}
 	if !d.unordered && !slices.ContainsFunc(d.identity, func(name string) bool { return d.index(name) < 0 }) {

@@ -32,7 +32,8 @@ func open(_ context.Context, c connect.Config, host *connect.SourceContext) (_ c
 		return nil, err
 	}
 	if plugin.Get(c) != "pgoutput" {
-		t.Warn("pgoutput is used in place of plugin.name; it reads the tables of a publication", "publication", publicationName.Get(c))
+		t.Warn("pgoutput is used in place of plugin.name, which is ignored; only the tables of the publication are captured",
+			"publication", publicationName.Get(c))
 	}
 	host.Go("capturing changes", t.run)
 	return t, nil
