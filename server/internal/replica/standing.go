@@ -71,13 +71,15 @@ func (m *Manager) setStanding(s replication.BrokerStanding, disconnect func() in
 	if m.standing.Swap(int32(s)) == int32(s) {
 		return
 	}
-	switch s {
-	case replication.Replaced:
+	switch {
+	case s == replication.Replaced:
 		m.log.Warn("disconnecting clients, because other brokers report this one as fenced; check its disks and its network to the "+
 			"active controller", "broker", m.nodeID, "connections", disconnect())
-	case replication.Isolated:
+	case s == replication.Isolated:
 		m.log.Warn("disconnecting clients, because this broker reaches neither a controller nor another broker; check its network",
 			"broker", m.nodeID, "connections", disconnect())
+	case !m.hasLease():
+		m.log.Info("this broker accepts client connections again, but still has no contact with the active controller", "broker", m.nodeID)
 	default:
 		m.log.Info("this broker is no longer isolated from the cluster, and accepts client connections again", "broker", m.nodeID)
 	}

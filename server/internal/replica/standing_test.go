@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -55,4 +56,19 @@ func TestTheStandingOfABrokerWithoutALease(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAnIsolatedBrokerDoesNotLogThatItsNetworkIsBack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCutLeader(t, "2")
+		defer c.close()
+		m := c.nodes[1].m
+		silent := func(context.Context, int32) (*wire.DescribeClusterResponse, error) { return nil, syscall.ETIMEDOUT }
+		go m.WatchStanding(t.Context(), silent, func() int { return 0 })
+		c.lease.expired.Store(true)
+		time.Sleep(20 * time.Second)
+		check(t, "standing", m.Standing(), replication.Serving)
+		check(t, "it logs that it is still cut off", strings.Contains(c.log.String(), "still has no contact"), true)
+		check(t, "it logs a recovery", strings.Contains(c.log.String(), "no longer isolated"), false)
+	})
 }
