@@ -372,7 +372,7 @@ func (c *Config) readQuorum() error {
 func (c *Config) readDirectories() error {
 	key, list := "log.dirs", c.values.list("log.dirs")
 	if _, set := c.values.lookup(key); set && len(list) == 0 {
-		return errors.New("log.dirs is empty; list at least one directory, or remove it so that log.dir applies")
+		return errors.New("log.dirs is empty; list at least one directory")
 	} else if !set {
 		key, list = "log.dir", c.values.list("log.dir")
 	}

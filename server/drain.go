@@ -97,8 +97,9 @@ func (s *instance) Retire(ctx context.Context) error {
 	if s.phaseNow() == serving {
 		s.node.retiring.Store(true)
 		if err := s.giveUpVote(ctx); err != nil {
-			s.log.Warn("this controller keeps its vote in the metadata quorum although it is being decommissioned; remove it with "+
-				"`millrace kafka-metadata-quorum remove-controller`", "why", err)
+			s.log.Warn("this controller keeps its vote in the metadata quorum although it is being decommissioned, so the quorum "+
+				"counts it as a failed voter. If the quorum is dynamic and three other voters remain, run `millrace "+
+				"kafka-metadata-quorum remove-controller`; otherwise keep it running with process.roles=controller", "why", err)
 		}
 	}
 	return s.Close(ctx)

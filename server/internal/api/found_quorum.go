@@ -13,7 +13,8 @@ func foundQuorum(c *call, request *wire.FoundQuorumRequest) wire.Message {
 	case !c.allowed(OpClusterAction, ResCluster, clusterName):
 		response.ErrorCode = kafka.ClusterAuthorizationFailed
 		c.t.complain("denied another controller's request to bootstrap the metadata quorum, because its principal lacks ClusterAction "+
-			"on the cluster; add it to super.users", "from", c.Conn.Remote, "its principal", c.Conn.Principal)
+			"on the cluster; add it to super.users only if it is the authenticated principal of your controllers",
+			"from", c.Conn.Remote, "its principal", c.Conn.Principal)
 	case request.ClusterID != c.t.o.ClusterID:
 		response.ErrorCode = kafka.InconsistentClusterID
 	case c.t.o.Founder == nil:

@@ -13,7 +13,8 @@ func quorumFrames(c *call, request *wire.QuorumFramesRequest) wire.Message {
 	case !c.allowed(OpClusterAction, ResCluster, clusterName):
 		response.ErrorCode = kafka.ClusterAuthorizationFailed
 		c.t.complain("messages of another voter are refused, because its principal lacks ClusterAction on the cluster, so it cannot "+
-			"take part in the metadata quorum; add the principal to super.users",
+			"take part in the metadata quorum; add the principal to super.users only if it is the authenticated principal of your "+
+			"controllers",
 			"from", c.Conn.Remote, "its node", request.FromNode, "its principal", c.Conn.Principal)
 		return response
 	case request.ClusterID != c.t.o.ClusterID:

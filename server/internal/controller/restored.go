@@ -251,7 +251,8 @@ func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) 
 	}
 	if len(records) > 0 {
 		v.log.Warn("replacing partition leaders that lack records which an eligible follower has, as after a leader's disk was rolled "+
-			"back; that follower becomes the leader, and no action is needed", "follower", r.BrokerID, "partitions", len(records))
+			"back; that follower becomes the leader. Check the former leader's disk, unless it was restored on purpose",
+			"follower", r.BrokerID, "partitions", len(records))
 	}
 	return records
 }

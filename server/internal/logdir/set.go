@@ -93,8 +93,9 @@ func (s Set) Load(ctx context.Context, report func(done, total int)) error {
 			if older.isNewer(newer) {
 				older, newer = newer, older
 			}
-			d.log.Warn("a partition has a log in two directories; the one with the newer records is used, and the other is renamed as a "+
-				"stray log, which you can delete", "partition", tp, "kept", newer.dir.Path, "set_aside", older.dir.Path)
+			d.log.Warn("a partition has a log in two directories; the one that is damaged, or else has the newer records, is kept. The "+
+				"other is renamed as a stray log, and may be the only intact copy; delete it only when all replicas are in sync",
+				"partition", tp, "kept", newer.dir.Path, "set_aside", older.dir.Path)
 			older.setAside()
 		}
 	}
@@ -363,8 +364,7 @@ func (l *Log) setAside() {
 	}
 	if l.log != nil {
 		if _, err := l.log.Close(time.Now()); err != nil {
-			d.log.Warn("a stray log did not close cleanly; its partition is not assigned to this broker, so no action is needed",
-				"partition", l.name, "err", err)
+			d.log.Warn("a stray log did not close cleanly; check the disk", "partition", l.name, "err", err)
 		}
 	}
 	from, to := d.File(l.name.String()), d.File(commitlog.StrayDirName(l.name))

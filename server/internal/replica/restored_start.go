@@ -30,7 +30,8 @@ func (p *Partition) takeMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 		p.dir.manager.reports.refuseStart(p)
 		p.mu.Unlock()
 		p.dir.log.Warn("the replica chosen by unclean recovery keeps its log start offset, although another, diverged replica had "+
-			"deleted more records; those may reappear, so repeat any recent DeleteRecords request",
+			"deleted more records; those may reappear. Read them before you delete them again, because their offsets may now hold "+
+			"other records",
 			"partition", p.tp(), "start", p.log.StartOffset(), "other_start", a.StartOffset)
 		return
 	}

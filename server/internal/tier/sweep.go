@@ -65,7 +65,8 @@ func (t *Tier) Sweep(ctx context.Context, now time.Time, known func(kafka.TopicI
 		dir := t.root + dirs[id] + "/"
 		if !marked[dirs[id]] {
 			t.options.Log.Warn("object storage has a topic that this cluster lacks and has no record of deleting, so its objects are "+
-				"kept; delete the directory from the bucket if no other cluster uses it", "directory", dir)
+				"kept. After a loss or a restore of the metadata, they may be the topic's only copy; delete the directory only if "+
+				"nobody needs its records", "directory", dir)
 			continue
 		}
 		// A link may copy the topic again meanwhile, with the same id. The mark goes last, so that the next sweep ends an interrupted one.

@@ -23,7 +23,7 @@ func TestEveryWarningIsClassified(t *testing.T) {
 		phrases = append(phrases, row...)
 	}
 	used := map[string]bool{}
-	for place, message := range loggedWarnings(t) {
+	for place, message := range loggedMessages(t, warningOf) {
 		matching := slices.DeleteFunc(slices.Clone(phrases), func(phrase string) bool {
 			return message != phrase && (phrase[0] == '{' || !strings.Contains(message, phrase))
 		})
@@ -62,8 +62,8 @@ func explainedWarnings(t *testing.T) (phrases []string) {
 	return phrases
 }
 
-// loggedWarnings returns the message of each call that logs a warning, by its place in the source.
-func loggedWarnings(t *testing.T) map[string]string {
+// loggedMessages returns the messages that messageOf finds in the calls of the node, by their place in the source.
+func loggedMessages(t *testing.T, messageOf func(*ast.File, *ast.CallExpr) ast.Expr) map[string]string {
 	positions := token.NewFileSet()
 	var calls []ast.Expr
 	constants := map[string]ast.Expr{}
@@ -79,8 +79,8 @@ func loggedWarnings(t *testing.T) map[string]string {
 			if v, ok := n.(*ast.ValueSpec); ok && len(v.Values) == 1 && strings.HasSuffix(v.Names[0].Name, "Warning") {
 				constants[v.Names[0].Name] = v.Values[0]
 			}
-			if call, ok := n.(*ast.CallExpr); ok && warningOf(file, call) != nil {
-				calls = append(calls, warningOf(file, call))
+			if call, ok := n.(*ast.CallExpr); ok && messageOf(file, call) != nil {
+				calls = append(calls, messageOf(file, call))
 			}
 		}
 		return nil
