@@ -180,7 +180,7 @@ func TestEraseNamesNearMatchesAndKeepsThem(t *testing.T) {
 	s.run("{\"id\":42}|1\n{\"id\": 42}|2\neve|3\n", "produce", "t", "-K", "|")
 	s.tells(3, `topic erase t "eve" --registry off`, "nothing was erased", "the key `eve` resembles", "if both identify the same entity")
 	s.tells(3, `topic erase t {"id":42} --registry off --dry-run`, `{"id": 42}`)
-	s.tells(3, `topic erase t {"id":42} --registry off`, "Wrote 1 tombstone", `{"id": 42}`)
+	s.tells(3, `topic erase t {"id":42} --registry off`, "Wrote 1 tombstone", "The keys that match exactly are erased", `{"id": 42}`)
 	s.is(s.run("", "consume", "t", "-F", "%v"), "23")
 }
 

@@ -121,11 +121,11 @@ func (o *eraseOptions) run(cmd *cobra.Command, topic string, args []string) erro
 	if err := compactTopic(cmd, e.cluster, topic); err != nil {
 		return err
 	}
-	problems := slices.Concat(brokers.Unreached(), undecoded(found), unsearched(found), e.nearMatches(found))
+	problems := slices.Concat(brokers.Unreached(), undecoded(found), unsearched(found))
 	if found.Tombstones() > 0 {
 		problems = append(problems, e.compactionLag()...)
 	}
-	return e.conclude(problems)
+	return e.conclude(problems, e.nearMatches(found))
 }
 
 // eraseFetchBytes bounds the response of each broker, and so the memory of a search.
@@ -270,12 +270,17 @@ func (e *eraser) erase(found *erasure.Result) error {
 	if left.Values > 0 {
 		problems = append(problems, command.Plural(left.Values, "value")+" can still be read")
 	}
-	problems = slices.Concat(problems, brokers.Unreached(), undecoded(left), unsearched(found), e.nearMatches(left))
-	if len(problems) == 0 {
+	problems = slices.Concat(problems, brokers.Unreached(), undecoded(left), unsearched(found))
+	near := e.nearMatches(left)
+	switch {
+	case len(problems) > 0:
+	case len(near) > 0:
+		e.cmd.Println("The keys that match exactly are erased, but similar keys remain.")
+	default:
 		e.cmd.Printf("Erased in %.1f s: the values are gone from the segments and journals of %s.\n",
 			time.Since(began).Seconds(), command.Plural(int64(len(brokers)), "broker"))
 	}
-	return e.conclude(problems)
+	return e.conclude(problems, near)
 }
 
 // maxCompactions bounds the requests of one erasure. A request misses the tombstones on a follower that has not fetched them yet, and
@@ -361,14 +366,17 @@ func unsearched(r *erasure.Result) (problems []string) {
 	return problems
 }
 
-// conclude names what the erasure does not reach, and returns what the command ends with.
-func (e *eraser) conclude(problems []string) error {
+// conclude names what the erasure does not reach, and returns what the command ends with. Another run cannot resolve near matches.
+func (e *eraser) conclude(problems, near []string) error {
 	e.cmd.Println("Not reached: backups, copies in other topics or clusters, sinks and consumers.")
 	e.cmd.Println("The tombstones contain the keys, and stay for at least delete.retention.ms.")
-	if len(problems) == 0 {
+	if len(problems)+len(near) == 0 {
 		return nil
 	}
-	e.printProblems(problems)
-	e.cmd.PrintErrln("millrace: run the command again when that is resolved")
+	if len(problems) > 0 {
+		e.printProblems(problems)
+		e.cmd.PrintErrln("millrace: run the command again when that is resolved")
+	}
+	e.printProblems(near)
 	return command.ExitCode(records.ExitIncomplete)
 }
