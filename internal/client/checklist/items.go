@@ -104,7 +104,8 @@ var sections = []struct {
 	}, {
 		id: "connect-files", check: onServices(workers, finding.CheckFileAccess),
 		text: "Connect's [file access is restricted](../connect/connect.md#rest-api-security).",
-		fix:  "Set `file.connectors.directories` to directories without secrets, and `allowed.paths` of the config providers.",
+		fix: "Set `file.connectors.directories` to directories without secrets, and `config.providers.NAME.param.allowed.paths` to " +
+			"the absolute paths of the connectors' secrets.",
 	}, {
 		id: "connect-passwords", check: onServices(workers, finding.CheckPasswords),
 		text: "The passwords of connectors come from [config providers](../connect/connect.md#config-providers).",
@@ -113,7 +114,8 @@ var sections = []struct {
 		id: "connect-credentials", check: onServices(workers, finding.CheckCredentials), conditional: true,
 		text: "Connectors [do not inherit the worker's credentials](multi-tenancy.md#connect), unless one team owns the Connect " +
 			"cluster.",
-		fix: "Give each connector credentials, and set `connector.client.credentials.inherit=false`.",
+		fix: "Give each connector credentials. Then set `connector.client.credentials.inherit=false`, and remove the worker's " +
+			"`producer.*` and `consumer.*` credentials.",
 	}, {
 		id:   "encryption-at-rest",
 		text: "Data is encrypted at rest, if you need that.",
