@@ -10,10 +10,14 @@
 // A calendar fails at once at a wrong result, at a report of corruption or loss that its step does not expect, and when an outage of the
 // canary exceeds the step's budget. Calendars and runbooks need root: their nodes are 1 ms apart, and their sites 100 ms.
 //
+// The runbooks of docs/move run on two sites. The tests of unplanned failovers lose one site three times under its running applications.
+// It returns intact, empty, and restored from a backup. Both sites are compared with what the applications were acknowledged.
+//
 //	MILLRACE_PREVIOUS=BINARY go test -run TestUpgrade    starts on that release, upgrades, and draws two quick steps
 //	LONG=1 SEED=7 MILLRACE_PREVIOUS=BINARY go test …     also rolls back, and runs a year with every step, in the seed's order
 //	STEPS=roll,replace-ca go test -run TestChosenSteps   runs these steps on this commit
 //	HEAVY_LOAD=1 STEPS=…                                 with 1,000 records and up to 200 row changes per second
+//	LONG=1 go test -run 'Runbook|TestUnplanned'          runs the planned and the unplanned failovers between two sites
 //	LONG=1 go test -run TestAge                          measures the processes with a month of state, and after things have expired
 //
 // BUILD_FLAGS=-race or BUILD_FLAGS=-tags=invariants applies to the processes of this commit in the calendars. Several runs can share a

@@ -1,6 +1,11 @@
 package production
 
 import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -51,4 +56,42 @@ func (s *site) place(m *member) {
 func (s *site) inside(command func() (string, error)) (output string, err error) {
 	s.hosts[0].Do(func() { output, err = command() })
 	return output, err
+}
+
+// checkDistances measures the round trip between each two nodes of the sites.
+func checkDistances(a, b *site) {
+	hosts := slices.Concat(a.hosts, b.hosts)
+	for i, from := range hosts {
+		for _, to := range hosts[:i] {
+			want := betweenSites.RoundTrip
+			if slices.Contains(a.hosts, from) == slices.Contains(a.hosts, to) {
+				want = betweenNodes.RoundTrip
+			}
+			// A busy machine can only lengthen a round trip, so a long one is measured again.
+			a.await("the round trip has its length", func() error {
+				got := roundTrip(a.t, from, to)
+				if got < want {
+					a.t.Fatalf("%s is %v from %s, want %v", from.IP, got, to.IP, want)
+				}
+				if got > want+betweenSites.RoundTrip/2 {
+					return fmt.Errorf("%s is %v from %s, want %v", from.IP, got, to.IP, want)
+				}
+				return nil
+			})
+		}
+	}
+}
+
+// roundTrip returns the time that a host takes to refuse a connection.
+func roundTrip(t *testing.T, from, to *apart.Host) (elapsed time.Duration) {
+	const closedPort = 9091
+	from.Do(func() {
+		start := time.Now()
+		_, err := net.DialTimeout("tcp", to.Addr(closedPort), timeout)
+		elapsed = time.Since(start)
+		if !errors.Is(err, syscall.ECONNREFUSED) {
+			t.Fatalf("%s has not refused the connection: %v", to.IP, err)
+		}
+	})
+	return elapsed
 }

@@ -159,24 +159,22 @@ func (p *pipeline) changeRows(random *rand.Rand) {
 	}
 }
 
-// check does not report a timeout as one, because it may be a loss.
 func (p *pipeline) check() {
-	const wholeRows = "SELECT id, maker, t::text FROM "
-	items := p.query("SELECT id, maker, name FROM items")
+	p.checkSinks()
 	joined := p.query("SELECT i.id, maker, concat(i.name, '/', m.name) FROM items i JOIN makers m ON m.id = maker")
-	for _, end := range []struct {
-		name    string
-		want    map[int]row
-		read    func() map[int]row
-		changes event
-	}{
-		{"the JDBC sink", p.query(wholeRows + "items t"), func() map[int]row { return p.query(wholeRows + "copied t") }, p.copied},
-		{"the Elasticsearch sink", items, p.documents, p.indexed},
-		{"the join", joined, p.joined, p.commits(joinedTopic)},
-	} {
-		if !end.changes.until(p.t, func() bool { return maps.Equal(end.read(), end.want) }) {
-			p.t.Fatalf("%s has\n%v\nwant\n%v\n%s", end.name, end.read(), end.want, p.run("admin", "connect list"))
-		}
+	p.checkEnd("the join", joined, p.joined, p.commits(joinedTopic))
+}
+
+func (p *pipeline) checkSinks() {
+	const wholeRows = "SELECT id, maker, t::text FROM "
+	p.checkEnd("the JDBC sink", p.query(wholeRows+"items t"), func() map[int]row { return p.query(wholeRows + "copied t") }, p.copied)
+	p.checkEnd("the Elasticsearch sink", p.query("SELECT id, maker, name FROM items"), p.documents, p.indexed)
+}
+
+// checkEnd does not report a timeout as one, because it may be a loss.
+func (p *pipeline) checkEnd(name string, want map[int]row, read func() map[int]row, changes event) {
+	if !changes.until(p.t, func() bool { return maps.Equal(read(), want) }) {
+		p.t.Fatalf("%s has\n%v\nwant\n%v\n%s", name, read(), want, p.run("admin", "connect list"))
 	}
 }
 

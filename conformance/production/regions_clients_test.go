@@ -39,6 +39,7 @@ type movingClients struct {
 
 func newMovingClients(r *region) *movingClients {
 	r.run(shopUser, "topic create --partitions 3", salesTopic)
+	r.run(shopUser, "topic create --partitions", fmt.Sprint(paymentPartitions), paymentsTopic)
 	r.run(shopUser, "topic create --partitions 3 --config cleanup.policy=compact", totalsTopic)
 	return &movingClients{t: r.t, totals: map[string]int{}, schemas: map[string]string{}}
 }
@@ -49,9 +50,10 @@ func (c *movingClients) forDrill() *movingClients {
 		schemas: maps.Clone(c.schemas)}
 }
 
+// countSales also counts the payments, so that it has transactions in flight when a region is lost.
 func countSales(b *streams.Builder) {
-	byProduct := streams.GroupBy(streams.StreamFrom[string, string](b, salesTopic),
-		func(_, product string) string { return product }, streams.Topic("by-product"))
+	input := streams.StreamFrom[string, string](b, salesTopic).Merge(streams.StreamFrom[string, string](b, paymentsTopic))
+	byProduct := streams.GroupBy(input, func(_, product string) string { return product }, streams.Topic("by-product"))
 	streams.MapValues(byProduct.Count(streams.Store("totals")).ToStream(), func(n int64) string { return fmt.Sprint(n) }).To(totalsTopic)
 }
 
@@ -138,6 +140,9 @@ func (c *movingClients) checkTotals(r *region) {
 	r.commits(totalsTopic).until(c.t, func() bool {
 		for _, record := range r.committed(totalsTopic, `%k=%v\n`) {
 			product, total, _ := strings.Cut(record, "=")
+			if product == paymentProduct {
+				continue // the runbooks promise no exact result for the input that is in flight at an unplanned failover
+			}
 			got[product] = must(strconv.Atoi(total))
 			tooHigh = tooHigh || got[product] > c.totals[product]
 		}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -22,20 +23,28 @@ type mirroredPair struct {
 	visits  []string
 }
 
-func TestTheActiveActiveRunbook(t *testing.T) {
+// startMirroredPair returns nil outside the test's namespaces.
+func startMirroredPair(t *testing.T) *mirroredPair {
 	testrun.NeedsLong(t)
 	node.Binary(t)
 	if !inNetwork(t) {
-		return
+		return nil
 	}
 	p := &mirroredPair{t: t}
 	p.eu, p.us = startRegions(t, "eu", "us")
 	p.prepare()
+	return p
+}
+
+func TestTheActiveActiveRunbook(t *testing.T) {
+	p := startMirroredPair(t)
+	if p == nil {
+		return
+	}
 	p.drill()
 	p.clients.stopWithBacklog(p.eu)
-	p.failOver()
-	p.failBack()
-	p.loseEU()
+	p.promote()
+	p.startClients(p.us)
 	p.failBack()
 	p.us.canary.finish()
 	p.clients.stopCounter()
@@ -81,10 +90,14 @@ func (p *mirroredPair) visit(regions ...*region) {
 	}
 }
 
-func (p *mirroredPair) awaitReady(r *region) {
+func (p *mirroredPair) awaitReady(r *region) { p.awaitVerdict(r, `ready\.`) }
+
+// awaitVerdict waits until the status says of a failover to the region what a regular expression matches.
+func (p *mirroredPair) awaitVerdict(r *region, verdict string) {
+	line := regexp.MustCompile("Failover to " + r.name + ": " + verdict)
 	r.await(r.name+" is ready", func() error {
 		out, err := r.execute("", nil, "mirror", "status", "mm2.properties")
-		if err == nil && !strings.Contains(out, "Failover to "+r.name+": ready.") {
+		if err == nil && !line.MatchString(out) {
 			return errors.New(out)
 		}
 		return err
@@ -105,10 +118,7 @@ func (p *mirroredPair) startClients(r *region) {
 	p.clients.work(r)
 }
 
-func (p *mirroredPair) failOver() {
-	p.run(p.commands("Fail over", 1)[0])
-	p.startClients(p.us)
-}
+func (p *mirroredPair) promote() { p.run(p.commands("Fail over", 1)[0]) }
 
 func (p *mirroredPair) failBack() {
 	p.awaitReady(p.eu)
@@ -118,31 +128,4 @@ func (p *mirroredPair) failBack() {
 	p.run(lines[0])
 	p.startClients(p.eu)
 	p.run(lines[1])
-}
-
-// loseEU loses a region with its mirror process and a record that was not replicated. The applications are idle at the loss, because
-// the runbook promises no exact result otherwise.
-func (p *mirroredPair) loseEU() {
-	const unsent = "unsent"
-	p.clients.stopCounter()
-	p.awaitOffsetSync()
-	p.us.shutDown("mirror")
-	p.eu.instances("mirror")[0].Kill()
-	p.eu.pipe(unsent, shopUser, "produce --registry off", visitsTopic)
-	p.eu.lose()
-	p.us.launch("mirror")
-	p.failOver()
-
-	p.eu.restartNodes()
-	p.eu.launch("registry", "mirror")
-	p.visits = append(p.visits, unsent)
-}
-
-// awaitOffsetSync returns when the mirror has replicated all offsets that were committed before the call. The round that finds the
-// first new group may have begun earlier.
-func (p *mirroredPair) awaitOffsetSync() {
-	for _, group := range []string{"shop.first", "shop.second"} {
-		p.eu.committed(salesTopic, `%k\n`, "--group", group, "--count", "1")
-		p.us.retry(shopUser, "group describe", group)
-	}
 }

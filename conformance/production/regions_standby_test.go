@@ -2,7 +2,6 @@ package production
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -21,21 +20,28 @@ type standbyPair struct {
 	random     *rand.Rand
 }
 
-func TestTheStandbyRunbook(t *testing.T) {
+// startStandbyPair returns nil outside the test's namespaces.
+func startStandbyPair(t *testing.T) *standbyPair {
 	testrun.NeedsLong(t)
 	node.Binary(t)
 	if !inNetwork(t) {
-		return
+		return nil
 	}
 	p := &standbyPair{t: t, random: rand.New(rand.NewPCG(testrun.Seed(t), 0))}
 	p.east, p.west = startRegions(t, "east", "west")
 	p.setUp()
+	return p
+}
+
+func TestTheStandbyRunbook(t *testing.T) {
+	p := startStandbyPair(t)
+	if p == nil {
+		return
+	}
 	p.drill()
 	p.forgetWorkers()
 	p.switchOver("Planned failover", p.east, p.west)
 	p.changeAndFailBack()
-	p.loseEast()
-	p.switchOver("Failback", p.west, p.east)
 	p.failOverWithTieredTopic()
 	p.west.canary.finish()
 	p.pipeline.stopJoin()
@@ -60,6 +66,8 @@ func (p *standbyPair) run(line string, more ...string) string {
 	return p.east.succeed(p.try(line, more...))
 }
 
+var linkFlags = []string{"--config", "link.properties", "--set", "link.left.audit=true"}
+
 func (p *standbyPair) setUp() {
 	p.east.launch("registry", "connect")
 	p.east.replaceCanary()
@@ -70,7 +78,7 @@ func (p *standbyPair) setUp() {
 
 	replaceFile(p.t, p.east.path("link.properties"), p.east.connection("", "link"))
 	for _, line := range p.commands("Set up", 2) {
-		p.run(line, "--config", "link.properties", "--set", "link.left.audit=true")
+		p.run(line, linkFlags...)
 	}
 	p.west.launch("registry")
 	p.west.replaceCanary()
@@ -140,11 +148,15 @@ func (p *standbyPair) stopClients(r *region) {
 	r.shutDown("connect")
 }
 
-func (p *standbyPair) startClients(r *region) {
+func (p *standbyPair) launchClients(r *region) {
 	r.launch("connect")
 	p.clients.startCounter(r)
 	p.pipeline.site, p.pipeline.stateDir = r.site, p.t.TempDir()
 	p.pipeline.startJoin()
+}
+
+func (p *standbyPair) startClients(r *region) {
+	p.launchClients(r)
 	p.work(r)
 }
 
@@ -167,48 +179,6 @@ func (p *standbyPair) changeAndFailBack() {
 	requireSameItems(p.t, topic, p.east.committed(topic, `%v\n`), []string{"tea"})
 	if !strings.Contains(p.east.run("admin", "acl list"), user) {
 		p.t.Errorf("the ACL of %s has stayed behind", user)
-	}
-}
-
-// loseEast loses the active region. It returns with records that the standby never got. The applications are idle at the loss,
-// because the runbook promises no exact result otherwise.
-func (p *standbyPair) loseEast() {
-	lines := p.commands("Unplanned failover", 3)
-	p.clients.stopCounter()
-	p.pipeline.stopJoin()
-	awaitStandby(p.west, p.east)
-	p.east.lose()
-	if _, err := p.try("link status east -b $WEST"); err == nil {
-		p.t.Error("the standby is ready without its source")
-	}
-	p.run(lines[0])
-	p.startClients(p.west)
-
-	p.east.restartNodes()
-	p.east.launch("registry")
-	p.clients.forDrill().sell(p.east, 5)
-	p.east.await("the lost workers have timed out", func() error {
-		if out, _ := p.try(lines[1], "--output", "json"); strings.Contains(out, `"connectors"`) {
-			return errors.New(out)
-		}
-		return nil
-	})
-	cut := p.plannedCut(lines[1])
-	if _, err := p.try(lines[2]); err == nil {
-		p.t.Fatal("records were deleted without --cut")
-	}
-	if out, _ := p.try("link verify east -b $WEST"); !strings.Contains(out, salesTopic) {
-		p.t.Errorf("verify does not name %s", salesTopic)
-	}
-	p.run(lines[2], "--cut", cut)
-	for _, group := range []string{"connect-shop.copy", "connect-shop.search"} {
-		p.east.await("the lost members of "+group+" have timed out", func() error {
-			out, err := p.east.try("admin", "group describe", group)
-			if err == nil && !strings.Contains(out, "Empty") {
-				return errors.New(out)
-			}
-			return err
-		})
 	}
 }
 

@@ -32,11 +32,18 @@ func startRegions(t *testing.T, first, second string) (*region, *region) {
 		r.allowOutage(routine)
 		r.startNodes()
 		replaceFile(t, r.path("resources/replication.yaml"), string(must(os.ReadFile("testdata/replication-users.yaml"))))
-		r.run("admin", "apply -f resources")
-		r.addUsers("registry", "connect", "canary", "link", "mirror", shopUser, connectorUser)
+		r.provision()
 		return r
 	}
-	return start(first), start(second)
+	a, b := start(first), start(second)
+	checkDistances(a.site, b.site)
+	return a, b
+}
+
+// provision creates the users, and the resources that both regions manage from files.
+func (r *region) provision() {
+	r.run("admin", "apply -f resources")
+	r.addCheapUsers("registry", "connect", "canary", "link", "mirror", shopUser, connectorUser, "backup")
 }
 
 // launch starts all instances of some services, which are named by their users.
