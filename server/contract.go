@@ -84,8 +84,8 @@ func (l *lasting) exceeds(holds bool, now time.Time, limit time.Duration) bool {
 // failedStart takes the error of a start.
 func (c *contract) failedStart(err error) {
 	if c != nil && (errors.Is(err, errForeign) || errors.Is(err, vfs.ErrLocked)) {
-		c.broken("1", "this node was started on the directory of another one: the log directory is locked by another process or belongs "+
-			"to another node.id or cluster; give each node its own log.dirs")
+		c.broken("1", "this node cannot start: a log directory is locked by another process, or belongs to another node.id or cluster. "+
+			"Give each node its own log.dirs (this node was started on the directory of another one)")
 	}
 }
 
@@ -141,8 +141,8 @@ func (c *contract) lookForTwin(n *node, image *metadata.Image, now time.Time) {
 	other := image.Broker(n.nodeID)
 	taken := n.broker != nil && n.broker.Epoch() < 0 && other != nil && !other.Fenced && !slices.ContainsFunc(other.LogDirs, n.dirs.has)
 	if c.taken.exceeds(taken, now, 3*c.s.cfg.values.millis("broker.session.timeout.ms")) {
-		c.broken("1", "another process serves with this node's id and other log directories, so this process cannot register; "+
-			"stop one of them, or give each its own node.id", "node", n.nodeID)
+		c.broken("1", "this broker cannot register, because a running broker with different log directories has the same node.id. Give "+
+			"each broker a unique node.id, or stop the duplicate (another process serves with this node's id)", "node", n.nodeID)
 	}
 }
 
@@ -159,8 +159,8 @@ func (c *contract) lookForAbsent(image *metadata.Image, now time.Time) {
 			continue
 		}
 		if replicas := replicasOn(image, b.ID); replicas > 0 {
-			c.broken("5,6", "a broker with replicas stays fenced; if it is running, its log says why. Otherwise start it again, or "+
-				"decommission it with `millrace cluster drain`",
+			c.broken("5,6", "a broker with replicas stays fenced, so its replicas are offline. If that broker is running, see its log "+
+				"for the cause. Otherwise start that broker, or decommission it with `millrace cluster drain`",
 				"broker", b.ID, "replicas", replicas, "for", limit)
 		}
 	}
@@ -212,8 +212,8 @@ func (c *contract) serves(n *node) {
 		}
 	}
 	if gone > 0 {
-		c.broken("1", "this node has started without a directory that it had in log.dirs; the replicas of that directory are "+
-			"re-replicated from other brokers, if those have them. Check that its volume is mounted", "replicas", gone)
+		c.broken("1", "this node has started without a directory that it had in log.dirs. The missing replicas are re-replicated if "+
+			"other brokers have copies. Check that every volume in log.dirs is mounted", "replicas", gone)
 	} else if kept > 0 && !n.replicas.StoppedCleanly() && len(n.replicas.Broken()) == 0 { // no stop with an offline log counts as clean
 		c.broken("3", "the previous process did not stop cleanly: it was killed or crashed, or one of its logs was offline. Stop nodes "+
 			"with SIGTERM, and allow time for the controlled shutdown")
@@ -226,8 +226,9 @@ func (c *contract) judgeStop(image *metadata.Image) {
 	me := c.s.cfg.NodeID
 	late := laggingBrokers(image, me, func(p *metadata.Partition) bool { return p.HasReplica(me) })
 	if len(late) > 0 && c.s.Err() == nil {
-		c.broken("4", "this node is stopped while other brokers are not in sync, so partitions may fall below min.insync.replicas; in a "+
-			"rolling restart, wait for the ISRs to recover before stopping the next node", "brokers", late)
+		c.broken("4", "this node is stopped while other brokers are not in sync. Partitions may fall below min.insync.replicas and "+
+			"reject writes with acks=all. In a rolling restart, wait until no partition is under-replicated before you stop the next "+
+			"node", "brokers", late)
 	}
 }
 

@@ -192,7 +192,8 @@ func (s *instance) unregister(ctx context.Context, n *node) error {
 	ctx, cancel := context.WithTimeout(ctx, retireTimeout)
 	defer cancel()
 	if err := n.broker.Unregister(ctx); err != nil {
-		s.log.Warn("this broker could not unregister; run `millrace kafka-cluster unregister`", "err", err)
+		s.log.Warn("this broker could not unregister from the cluster while being decommissioned, so the cluster may still list it. "+
+			"Run `millrace kafka-cluster unregister` with this broker's id", "err", err)
 		return nil
 	}
 	s.log.Info("this broker has unregistered from the cluster")

@@ -140,8 +140,8 @@ func (c *controllers) answerFounder(n *node, request *wire.FoundQuorumRequest) *
 	case begun:
 		r.Begun, r.Snapshot = true, append(r.Snapshot, snapshot...)
 	case !slices.Equal(request.Controllers, slices.Sorted(slices.Values(c.s.cfg.controllerServers()))):
-		c.s.log.Error("controller.quorum.bootstrap.servers differs on another controller; a new cluster cannot form until all have the "+
-			"same value",
+		c.s.log.Error("controller.quorum.bootstrap.servers differs on another controller (`its` is that controller's value, `these` is "+
+			"this node's). A new cluster cannot form until all controllers have the same value",
 			"its", strings.Join(request.Controllers, ","), "these", strings.Join(c.s.cfg.controllerServers(), ","))
 		r.ErrorCode = kafka.InconsistentVoterSet
 	}

@@ -54,8 +54,8 @@ func (m *machine) drawHistory(epoch int32) {
 	setting := &wire.ConfigRecord{ResourceType: int8(kafka.ResourceBroker), ResourceName: metadata.NotesBroker, Name: historyKey, Value: &id}
 	records := [][]byte{wire.AppendMetadataRecord(nil, setting, 0)}
 	if _, err := m.node.quorum.ProposeAsync(epoch, records, func(int64, error) {}); err != nil {
-		m.node.log.Info("cannot append the record that gives the metadata log a unique id, by which nodes detect that the controllers "+
-			"were reformatted; the next quorum leader retries", "err", err)
+		m.node.log.Info("the quorum leader could not write a unique id to the metadata log. Nodes use that id to detect reformatted "+
+			"controllers. The next quorum leader retries; no action is needed", "err", err)
 	}
 }
 

@@ -29,7 +29,8 @@ func (s *instance) lostVote(n *node) string {
 	if !s.cfg.Controller || voting.IsZero() || voting == n.dirs.metadata || n.quorum.Alone() {
 		return ""
 	}
-	return fmt.Sprintf("this controller has no vote in the metadata quorum: its vote belongs to the directory %s, which it had before", voting)
+	return fmt.Sprintf("this controller has no vote in the metadata quorum: its metadata log directory was replaced, and the voter set "+
+		"still has the previous directory id %s", voting)
 }
 
 // awaitVote holds a start until the controller has given itself a vote. A script that replaces one node after the other goes on when
@@ -42,7 +43,8 @@ func (s *instance) awaitVote(ctx context.Context, n *node) {
 		time.Sleep(joinEvery / 10)
 	}
 	if lost := s.lostVote(n); lost != "" {
-		s.log.Warn(lost + ". Replace no other controller until `millrace cluster status` shows it as a voter")
+		s.log.Warn(lost + ". The quorum tolerates one failure fewer. Replace no other controller until `millrace cluster status` shows " +
+			"this controller as a voter")
 	}
 }
 

@@ -29,8 +29,9 @@ func (s *instance) checkMembership(ctx context.Context, n *node) error {
 		// A dynamic quorum may have shrunk to this node, so only another leader shows that there are two clusters.
 		return fmt.Errorf("%s, but controller.quorum.voters names others. To keep the data, start it alone as before. %s", has, growthAdvice)
 	case stored.Alone && max(len(s.cfg.Voters), len(s.cfg.ControllerServers)) > 1:
-		s.log.Warn(has + ", but the configuration names several controllers; start the others on empty directories, and add them with " +
-			"`add-controller`. A controller that also ran alone remains a separate cluster")
+		s.log.Warn(has + ", but the configuration names several controllers. This node continues as a quorum of one. To add the other " +
+			"controllers, start them on new, empty directories and run `add-controller`. A controller that has already run alone " +
+			"remains a separate cluster")
 	case stored.Dynamic:
 		s.warnOfUnusedVoters(n.quorum.Voters())
 	default:
@@ -63,8 +64,9 @@ func (s *instance) checkStaticVoters(ctx context.Context, n *node, known []int32
 		return fmt.Errorf("the cluster has the voters %v, but controller.quorum.voters has %v, and those that it leaves out could elect a "+
 			"second leader. Set the cluster's voters, and then remove one at a time", known, configured)
 	case len(configured) > 0:
-		s.log.Warn("controller.quorum.voters differs from the cluster's voters; the next election needs a majority of both. Set the "+
-			"same value on all controllers", "configured", configured, "cluster", known)
+		s.log.Warn("controller.quorum.voters differs from the cluster's voters. The next quorum election needs a majority of the "+
+			"configured voters and a majority of the cluster's voters. Set the same value on all controllers",
+			"configured", configured, "cluster", known)
 	case !slices.Contains(known, s.cfg.NodeID):
 		s.log.Warn("this controller has no vote, and controller.quorum.voters cannot make it a voter of an existing quorum. "+growthAdvice,
 			"voters", known)

@@ -61,8 +61,9 @@ func (l *tierLocation) check(t *tier.Tier, image *metadata.Image) error {
 		switch named := strings.TrimSpace(string(text)); {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
-			l.log.Warn("cannot read the recorded location of this broker's tiered storage, so an accidental change of the bucket or "+
-				"prefix may go undetected; check the disk", "err", err)
+			l.log.Warn("the broker cannot read the file that stores its tiered storage bucket and prefix. An accidental change of "+
+				"those settings may go undetected. Check the disk (cannot read the recorded location of this broker's tiered storage)",
+				"file", file, "err", err)
 		case named == l.location:
 			same++
 		default:
@@ -104,8 +105,9 @@ func (l *tierLocation) probe(t *tier.Tier) string {
 func (l *tierLocation) forget(files []string) {
 	for _, file := range files {
 		if err := l.fs.Remove(file); err != nil {
-			l.log.Warn("cannot remove the recorded location of this broker's previous tiered storage, which can make a later start "+
-				"fail; delete the file", "err", err)
+			l.log.Warn("the broker cannot delete an obsolete file that names its previous tiered storage bucket and prefix. A later "+
+				"start may fail because of this file. The file holds no records; delete the file by hand (cannot remove the recorded "+
+				"location of this broker's previous tiered storage)", "file", file, "err", err)
 		}
 	}
 }
@@ -118,8 +120,9 @@ func (l *tierLocation) note() {
 	written := false
 	for _, file := range l.files {
 		if err := vfs.WriteFileAtomic(l.fs, file, []byte(l.location+"\n")); err != nil {
-			l.log.Warn("cannot record the location of this broker's tiered storage, so an accidental change of the bucket or prefix may "+
-				"go undetected; check the disk", "err", err)
+			l.log.Warn("the broker cannot write the file that stores its tiered storage bucket and prefix. An accidental change of "+
+				"those settings may go undetected. Check the disk (cannot record the location of this broker's tiered storage)",
+				"file", file, "err", err)
 			continue
 		}
 		written = true

@@ -35,8 +35,9 @@ func quorumFrames(c *call, request *wire.QuorumFramesRequest) wire.Message {
 		c.t.o.Quorum.Receive(quorum.SenderOf(request), messages)
 		return response
 	}
-	c.t.complain("rejected Raft messages that are addressed to another cluster id or node id; check the sender's "+
-		"controller.quorum.voters and the cluster id in its meta.properties",
+	c.t.complain("rejected Raft messages that are addressed to another cluster id or node id. The attributes `its node` and `its "+
+		"cluster` identify the sender, and `looks for node` is the node id that the sender expected at this address. Check "+
+		"controller.quorum.voters and the cluster id in meta.properties on the sender",
 		"from", c.Conn.Remote, "its node", request.FromNode, "its cluster", request.ClusterID, "looks for node", request.ToNode)
 	return response
 }

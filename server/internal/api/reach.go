@@ -125,8 +125,8 @@ func (r *reach) sawMetadata(c *listener.Conn, clientID, advertised string) {
 	if waited := now.Sub(seen.first); seen.asked >= reachAsked && waited >= reachAfter {
 		delete(r.waiting, v)
 		r.settled.add(v)
-		r.log.Warn("a client asks for metadata again and again but never connects to the advertised address; check that it can reach "+
-			"advertised.listeners",
+		r.log.Warn("a client asks for metadata again and again but never connects to the advertised address, which is in the attribute "+
+			"`told`. Check that the client can resolve and reach that address, or correct advertised.listeners",
 			"client", host(c.Remote), "client id", clientID, "told", advertised, "for", waited.Round(time.Second))
 		return
 	}

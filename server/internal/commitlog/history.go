@@ -33,8 +33,9 @@ func (l *Log) checkProducer(h *hot, b *record.Header, m endMarker, a *AppendOpti
 	for window := int64(minHistoryBytes); window <= maxHistoryBytes && p.mayHaveForgotten(b); window *= 4 {
 		err := l.recallBatches(h, p, window)
 		if segment.IsBad(err) { // a read of the log reports the damage
-			l.logger.Warn("the batches before a producer snapshot cannot be read, so the broker cannot check whether a retried batch "+
-				"is a duplicate; such retries fail with OUT_OF_ORDER_SEQUENCE_NUMBER; check the log with `millrace log check`",
+			l.logger.Warn("the broker cannot check whether an idempotent producer's retry is a duplicate, because older batches in the "+
+				"log are corrupt. Such retries fail with OUT_OF_ORDER_SEQUENCE_NUMBER. Check the log with `millrace log check` (the "+
+				"batches before a producer snapshot cannot be read)",
 				"partition", l.tp, "producer", p.id, "err", err)
 			break
 		}

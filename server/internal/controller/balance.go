@@ -42,8 +42,9 @@ func (v *view) preferredLeaders(most int) (records []record, asked int) {
 	misfits, reason := 0, ""
 	defer func() {
 		if misfits > 0 {
-			v.log.Warn("preferred elections are skipped, because the configuration of the preferred replicas' brokers differs from that "+
-				"of the current leaders; align it, or run kafka-leader-election", "partitions", misfits, "example", reason)
+			v.log.Warn("preferred elections are skipped for some partitions, because the preferred replica's broker is configured "+
+				"differently from the current leader. Make the broker settings match, or move the leaders with kafka-leader-election",
+				"partitions", misfits, "example", reason)
 		}
 	}()
 	for t := range v.image.Topics() {

@@ -126,14 +126,15 @@ func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequ
 	}
 	if r.PreviousBrokerEpoch == replication.UnvouchedEpoch {
 		v.log.Warn("a broker may have lost records: it has started without its metadata log, or after an unclean shutdown with "+
-			"unclean.shutdown.trust.enable=false. Its replicas leave the ISR and the eligible leader replicas (ELR). If that leaves a "+
-			"partition without either, start all its brokers, so that the longest log can be elected", "broker", r.BrokerID)
+			"unclean.shutdown.trust.enable=false. Its replicas leave the ISR and the eligible leader replicas (ELR). If a partition "+
+			"now has an empty ISR and ELR, start all brokers that host the partition, so that the replica with the longest log can be "+
+			"elected", "broker", r.BrokerID)
 		return r.LogDirs
 	}
 	warn := func(evidence ...any) {
 		v.log.Warn("a broker has started on an older copy of a log directory, such as a disk snapshot; its replicas leave the ISR and "+
-			"the eligible leader replicas (ELR). If that leaves a partition without either, start all its brokers, so that the longest "+
-			"log can be elected", append([]any{"broker", r.BrokerID}, evidence...)...)
+			"the eligible leader replicas (ELR). If a partition now has an empty ISR and ELR, start all brokers that host the "+
+			"partition, so that the replica with the longest log can be elected", append([]any{"broker", r.BrokerID}, evidence...)...)
 	}
 	if 0 <= r.PreviousBrokerEpoch && r.PreviousBrokerEpoch < old.Epoch {
 		warn("stopped_in_epoch", r.PreviousBrokerEpoch, "last_epoch", old.Epoch)

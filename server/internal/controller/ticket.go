@@ -131,7 +131,8 @@ func (c *Controller) checkLate(t *Ticket, records []record, now time.Time) error
 		messages[i] = r.message
 	}
 	if subject := c.committed.ChangedSince(t.EndOffset-1, messages); subject != "" {
-		c.log.Info("rejected a delayed admin request, because "+subject+" was changed after the request was sent; the client can retry", "of", subject)
+		c.log.Info("rejected a delayed admin request, because "+subject+" was changed while the request was waiting. Applying the "+
+			"request could undo that newer change. The client gets an error and can retry", "of", subject)
 		return kafka.InconsistentTopicID.Errorf("%s was changed after the request was made", subject)
 	}
 	return nil

@@ -420,7 +420,7 @@ func (d *Dir) notSaved(c *checkpoint, err error) {
 func (d *Dir) readCheckpoint(name, without string) (map[kafka.TopicPartition]int64, error) {
 	offsets, err := readOffsets(d.fs, d.File(name))
 	if err != nil && !errors.Is(err, commitlog.ErrIO) {
-		d.log.Warn("ignoring an unreadable checkpoint file; "+without, "dir", d.Path, "err", err)
+		d.log.Warn("ignoring an unreadable checkpoint file, "+name+"; "+without, "dir", d.Path, "file", d.File(name), "err", err)
 		return map[kafka.TopicPartition]int64{}, nil
 	}
 	return offsets, err

@@ -14,8 +14,8 @@ import (
 // Where a batch's length field ends, and where its checksum begins. The checksum does not cover the fields before it.
 const batchLengthEnd, batchChecksumAt = 12, 17
 
-const unfitWarning = "a segment was replaced or truncated outside the broker; its records in the write-ahead journal are not replayed. " +
-	"Check the replica with `millrace cluster verify`"
+const unfitWarning = "a segment was replaced or truncated outside the broker. Log recovery does not replay the write-ahead journal " +
+	"into this segment, so the replica may lack recent records. Check the replica with `millrace cluster verify`"
 
 // fits reports whether a file can be the segment that the entries were written for. The operator may have put a backup, or the directory
 // of another replica, in a log's place. Entries never replace another intact batch, and never repeat offsets of the next segment. They

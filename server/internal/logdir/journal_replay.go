@@ -60,7 +60,8 @@ func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (r *replay, 
 		return nil, bad, fmt.Errorf("replay the write-ahead journal of %s: %w", dir, err)
 	}
 	if written > 0 {
-		log.Info("log recovery has replayed the write-ahead journal: what the journal alone had is now in the log segments",
+		log.Info("log recovery has replayed the write-ahead journal: records that were missing from the log segments have been written "+
+			"to them (what the journal alone had)",
 			"dir", dir, "bytes", written, "segments", len(r.files))
 	}
 	return r, bad, nil

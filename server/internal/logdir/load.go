@@ -246,8 +246,8 @@ func (d *Dir) takeManifest() (entries []manifestEntry, err error) {
 	}
 	if d.clean {
 		if entries, err = readManifest(d.fs, d.Path, d.cleanEpoch); err != nil {
-			d.log.Info("the list of logs that a clean shutdown writes is missing or invalid, so this start opens every log and takes "+
-				"longer", "dir", d.Path, "why", err)
+			d.log.Info("this start opens every log and takes longer, because the summary file from the last clean shutdown is missing "+
+				"or invalid. No action is needed", "dir", d.Path, "why", err)
 			entries = nil
 		}
 	}

@@ -228,7 +228,8 @@ func (l *Log) loseNow(err error) {
 }
 
 // damageAdvice is logged for a log that cannot be opened.
-const damageAdvice = "a log is damaged below what was acknowledged; the corrupt replica is offline, and was not truncated. " +
+const damageAdvice = "a log is damaged below what was acknowledged: records that were already flushed to disk are corrupt or missing. " +
+	"The replica is offline, and the broker has not truncated its files. " +
 	commitlog.DamageAdvice
 
 // lostAdvice is logged for a log whose files were removed.

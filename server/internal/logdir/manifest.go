@@ -183,8 +183,9 @@ func (d *Dir) closeLogs(now time.Time) error {
 		return err
 	}
 	if n := d.countUnopened() + len(d.missing); n > 0 {
-		d.log.Warn("the stop does not count as clean, because some logs could not be opened; the next start runs log recovery. See "+
-			"the earlier errors about those logs", "dir", d.Path, "logs", n)
+		d.log.Warn("the broker does not mark this log directory as cleanly shut down, because some of its logs could not be opened. "+
+			"The next start runs log recovery. See the earlier errors about those logs (the stop does not count as clean)",
+			"dir", d.Path, "logs", n)
 		return nil
 	}
 	return d.WithReserve(func() error { return d.markClean(entries) })

@@ -364,7 +364,8 @@ func (l *Log) setAside() {
 	}
 	if l.log != nil {
 		if _, err := l.log.Close(time.Now()); err != nil {
-			d.log.Warn("a stray log did not close cleanly; check the disk", "partition", l.name, "err", err)
+			d.log.Warn("a stray log did not close cleanly. The broker does not serve this log, and still renames its directory as a "+
+				"stray directory. Check the disk", "partition", l.name, "err", err)
 		}
 	}
 	from, to := d.File(l.name.String()), d.File(commitlog.StrayDirName(l.name))

@@ -39,8 +39,8 @@ func (d *Dir) loadStamp() error {
 	}
 	ms, err := strconv.ParseInt(strings.TrimSpace(string(text)), 10, 64)
 	if err != nil || ms < 0 {
-		d.log.Warn("cannot read the stamp file that detects disk rollbacks, so the log directory is treated as restored from a "+
-			"snapshot, and its replicas must catch up before they rejoin the ISR; check the disk", "file", d.File(stampFile))
+		d.log.Warn("the timestamp file of a log directory is corrupt. The broker cannot rule out that the directory was restored from "+
+			"an older disk snapshot. Its replicas must catch up before they rejoin the ISR. Check the disk", "file", d.File(stampFile))
 		return nil
 	}
 	d.stamp.saved.Store(ms)

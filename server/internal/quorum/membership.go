@@ -52,8 +52,8 @@ func (n *Node) keepElectors() {
 	}
 	n.electorsKept = n.electors
 	if err := writeElectors(n.store.fs, n.store.dir, n.electors); err != nil {
-		n.log.Warn("cannot store the voters of the last election, so a later start may not detect an unsafe change of "+
-			"controller.quorum.voters; check the disk of metadata.log.dir", "err", err)
+		n.log.Warn("this controller cannot store the voters of the last election on disk. A later start may not detect an unsafe "+
+			"change of controller.quorum.voters. Check the disk of metadata.log.dir", "err", err)
 	}
 }
 

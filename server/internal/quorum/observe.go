@@ -183,7 +183,8 @@ func Join(ctx context.Context, o Options) error {
 				return nil
 			}
 			if kafka.CodeOf(err) == kafka.InconsistentClusterID { // waiting does not help
-				failures.Fail(o.Log, 0, "the controllers belong to another cluster; check the cluster id and the controller addresses",
+				failures.Fail(o.Log, 0, "the controllers belong to another cluster: their cluster id differs from this node's, so this "+
+					"node cannot fetch metadata. Check this node's cluster id and its controller addresses",
 					"err", err)
 			}
 			if g.failed(to, err) {
@@ -242,7 +243,8 @@ func (n *Node) observe() {
 			return
 		}
 		if kafka.CodeOf(err) == kafka.InconsistentClusterID { // waiting does not help
-			failures.Fail(n.log, 0, "the controllers belong to another cluster; check the cluster id and the controller addresses",
+			failures.Fail(n.log, 0, "the controllers belong to another cluster: their cluster id differs from this node's, so this "+
+				"node cannot fetch metadata. Check this node's cluster id and its controller addresses",
 				"from", to, "err", err)
 		}
 		if other := (*notLeading)(nil); errors.As(err, &other) {

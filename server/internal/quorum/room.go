@@ -77,10 +77,12 @@ func (r *room) give() bool {
 	}
 	r.given = true
 	if err := r.fs.Remove(r.reserve()); err != nil {
-		r.log.Error("cannot release the reserved disk space of the metadata log; free some space on its disk", "dir", r.dir, "err", err)
+		r.log.Error("cannot release the reserved disk space of the metadata log: the disk is full, and the node cannot delete the "+
+			"placeholder file that reserves space for this case. Free some space on that disk", "dir", r.dir, "err", err)
 		return false
 	}
-	r.log.Warn("the disk of the metadata log is full, and its reserved space is in use; free some space", "dir", r.dir)
+	r.log.Warn("the disk of the metadata log is full. The node now writes metadata to the space that it had reserved for this case. "+
+		"Free some space on that disk", "dir", r.dir)
 	return true
 }
 
@@ -125,7 +127,8 @@ func (r *room) restore(free int64) {
 		return
 	}
 	r.full = false
-	r.log.Info("the disk of the metadata log has free space again; its reserve is restored", "dir", r.dir, "free", free)
+	r.log.Info("the disk of the metadata log has free space again. The node has again reserved space for the next time that the disk "+
+		"fills up (the reserve is restored)", "dir", r.dir, "free", free)
 }
 
 // grow checks that there is space for new topics and partitions. The error carries KAFKA_STORAGE_ERROR.

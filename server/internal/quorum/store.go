@@ -59,7 +59,8 @@ func OpenStore(o StoreOptions) (*Store, Found, error) {
 	}
 	s := &Store{o: o, log: o.Log, dir: Dir(o.Dir), handles: segment.NewHandles(o.FS, 16)}
 	s.handles.OnShortage(func(err error) {
-		s.log.Error("no file descriptor is left: changes of the metadata wait until others are closed. Raise the limit of the process (ulimit -n)", "dir", s.dir, "err", err)
+		s.log.Error("no file descriptor is left: changes of the metadata wait until the process closes other files or connections. "+
+			"Raise the open file limit (ulimit -n)", "dir", s.dir, "err", err)
 	})
 	s.fs = s.handles.FS()
 	s.room = room{fs: s.fs, dir: s.dir, log: s.log}
@@ -388,7 +389,8 @@ func (s *Store) Close() error {
 	if s.stored != nil {
 		if _, err := s.stored.Close(s.o.Now()); commitlog.IsFull(err) {
 			// Only index entries are missing, which the next start rebuilds.
-			s.log.Warn("the disk of the metadata log is full; its indexes are rebuilt at the next start. Free some space",
+			s.log.Warn("the disk of the metadata log is full, so the node could not write the log's indexes during shutdown. The next "+
+				"start rebuilds the indexes. Free some space on that disk",
 				"dir", s.dir, "err", err)
 		} else {
 			errs = append(errs, err)

@@ -143,8 +143,9 @@ func (d *logDir) forgetAside(directory string) {
 		return slices.DeleteFunc(logs, func(a asideLog) bool { return a.Directory == directory })
 	})
 	if err != nil {
-		d.log.Warn("the list of quarantined logs could not be written, so saved copies of corrupt or truncated logs may not be deleted "+
-			"automatically; check the disk and its free space", "file", d.File(asideFile), "err", err)
+		d.log.Warn("the broker cannot write the file that tracks stray directories, which hold saved copies of corrupt or truncated "+
+			"logs. Those directories may not be removed automatically. Check the disk and its free space (the list of quarantined logs "+
+			"could not be written)", "file", d.File(asideFile), "err", err)
 	}
 }
 
@@ -161,8 +162,9 @@ func (d *logDir) updateAside(directory string, change func(*asideLog)) {
 		return logs
 	})
 	if err != nil {
-		d.log.Warn("the list of quarantined logs could not be written, so saved copies of corrupt or truncated logs may not be deleted "+
-			"automatically; check the disk and its free space", "file", d.File(asideFile), "err", err)
+		d.log.Warn("the broker cannot write the file that tracks stray directories, which hold saved copies of corrupt or truncated "+
+			"logs. Those directories may not be removed automatically. Check the disk and its free space (the list of quarantined logs "+
+			"could not be written)", "file", d.File(asideFile), "err", err)
 	}
 }
 
@@ -176,8 +178,9 @@ func (p *Partition) asideEntry() asideLog {
 // renameAside lists a removed log, and renames its directory. It returns false if there is none.
 func (d *logDir) renameAside(p *Partition, a asideLog) bool {
 	if err := d.addAside(a); err != nil {
-		d.log.Warn("a quarantined log could not be recorded for cleanup, so this copy of a corrupt or truncated log stays on disk; "+
-			"delete its directory when all replicas of the partition are in sync",
+		d.log.Warn("the broker cannot schedule the removal of a stray directory, which holds the previous log of a corrupt or "+
+			"truncated replica. The directory stays on disk. Check the disk, and delete the directory only when all replicas are in "+
+			"sync and none of its records is needed (a quarantined log could not be recorded for cleanup)",
 			"partition", p.tp(), "dir", d.File(a.Directory), "err", err)
 	}
 	_, ok := p.disk.Rename(a.Directory)
@@ -285,7 +288,9 @@ func (d *logDir) endAside() {
 			d.Discard(doomed, 0)
 			d.forgetAside(a.Directory)
 		case asideIsStray:
-			d.log.Warn(what+" may have records that its partition lacks, and stays; delete the directory when nothing in it is needed",
+			d.log.Warn(what+" may have records that its partition lacks. The broker keeps this stray directory, does not serve it, and "+
+				"will not remove it. The directory may be the only copy of those records. Inspect the records first, and only delete "+
+				"the directory when nothing in it is needed",
 				"partition", tp, "dir", d.File(a.Directory), "committed", a.Committed)
 			d.forgetAside(a.Directory)
 		case asideReleased:

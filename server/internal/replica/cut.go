@@ -64,8 +64,9 @@ func (p *Partition) keepDoubted(from int64) {
 		kept = p.setTailAside(from)
 	}
 	p.dir.aside.cuts.Add(1)
-	p.dir.log.Warn("truncated the log to follow a leader that had just restarted; the removed records were above the high watermark. No "+
-		"action is needed, unless that leader's disk was restored from a snapshot: then they may have been acknowledged",
+	p.dir.log.Warn("truncated the log to follow a leader that had just restarted. The removed records were above the high watermark. "+
+		"No action is needed, unless the leader's disk was restored from a snapshot: in that case the records may have been "+
+		"acknowledged. The attribute set_aside names the directory with a copy of the records, or says why there is none",
 		"partition", p.tp(), "leader", p.currentRole().leader, "from", from,
 		"to", p.log.EndOffset(), "set_aside", kept)
 }
@@ -83,10 +84,12 @@ func (p *Partition) warnOfCut(do replication.Action, from, high int64, kept stri
 		return
 	}
 	what := "cut committed records from a replica: its log was truncated below the high watermark to follow the leader, as after an " +
-		"unclean election. If you need the records, copy the stray directory within a day"
+		"unclean election. If you need the records, copy the stray directory within a day. The attribute set_aside names that " +
+		"directory, or says why there is none"
 	if do.Step == replication.StepRestart {
-		what = "emptied a replica that had committed records, because it diverges from its leader; it is re-replicated. If you need " +
-			"the records, copy the stray directory within a day"
+		what = "emptied a replica that had committed records, because its log diverges from the leader's. The replica is " +
+			"re-replicated. If you need the records, copy the stray directory within a day. The attribute set_aside names that " +
+			"directory, or says why there is none"
 	}
 	p.dir.aside.cuts.Add(1)
 	if do.Cause.IsPrecaution() {
@@ -165,8 +168,9 @@ func (m *Manager) reshape(change func(*wakes)) {
 func (p *Partition) shelve(a asideLog, start, firstDirty int64) {
 	s, err := p.disk.Shelve(firstDirty)
 	if err != nil {
-		p.dir.log.Warn("a quarantined log did not close cleanly: it is the previous log of a replica that is being re-replicated, and "+
-			"the broker cannot fall back to it if the leader fails meanwhile; check the disk", "partition", p.tp(), "err", err)
+		p.dir.log.Warn("the broker could not close a replica's old log before re-replicating the partition. If the leader fails before "+
+			"the replica has caught up, the broker cannot fall back to the old log. Check the disk (a quarantined log did not close "+
+			"cleanly)", "partition", p.tp(), "err", err)
 		a.release(p.dir.manager.wall())
 		s.End = p.log.EndOffset()
 	}
@@ -258,8 +262,8 @@ func (d *logDir) recall(p *Partition, directory string, saved logdir.Shelved) {
 	switch {
 	case err == nil:
 		d.forgetAside(directory)
-		d.log.Warn("a replica became leader before its re-replication finished; reinstating its previous log. Check the partition with "+
-			"`millrace cluster verify`", "partition", p.tp(), "end", saved.End)
+		d.log.Warn("a replica became leader before its re-replication finished. The broker has restored the log that the replica had "+
+			"before the re-replication. Check the partition with `millrace cluster verify`", "partition", p.tp(), "end", saved.End)
 	case !d.Active(): // the next start takes it back
 	case p.disk.Records() != nil || logdir.IsDiskFailure(err):
 		d.Fail(err)
@@ -316,8 +320,8 @@ func (d *logDir) overdue(a *asideLog) string {
 // trimAside deletes the segments of a log that was set aside that lie below a start.
 func (d *logDir) trimAside(a *asideLog, start int64) {
 	if err := commitlog.Trim(d.FS(), d.File(a.Directory), start); err != nil {
-		d.log.Warn("deleted records could not be removed from a stray directory (the saved copy of a corrupt or truncated log), so it "+
-			"keeps segments below the log start offset; will retry. Check the disk",
+		d.log.Warn("deleted records could not be removed from a stray directory, which holds a saved copy of a corrupt or truncated "+
+			"log. Segments below the log start offset stay on disk until a retry succeeds. Check the disk",
 			"partition", kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}, "dir", d.File(a.Directory), "err", err)
 	}
 }

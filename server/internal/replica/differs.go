@@ -80,7 +80,9 @@ func (d *logDir) loadDifferences() {
 		list, err = parseDifferences(text)
 	}
 	if err != nil {
-		d.log.Warn("the list of divergent replicas cannot be read from the log directory; `millrace cluster verify` finds them again",
+		d.log.Warn("the broker cannot read the file in which `millrace cluster verify` saved its results. Replicas whose records "+
+			"differ from other replicas are no longer reported. Run `millrace cluster verify` again (the list of divergent replicas "+
+			"cannot be read)",
 			"file", d.File(differsFile), "err", err)
 	}
 	d.differing.list.Store(&list)
@@ -147,8 +149,9 @@ func (p *Partition) mark(ask *verifyproto.MarkAsk) error {
 		d.omitted.set(p.key(), "")
 		switch {
 		case d == p.dir && ask.Differs != "":
-			m.log.Warn("a replica differs from the others of its partition in its records; run `millrace cluster verify`, which names "+
-				"the replica to re-replicate", "partition", p.tp(), "it", ask.Differs)
+			m.log.Warn("a replica differs from the others of its partition: a comparison found different records, described in the "+
+				"attribute `it`. Run `millrace cluster verify` to see which replica to re-replicate",
+				"partition", p.tp(), "it", ask.Differs)
 			found := Difference{TopicID: p.topic.id, Partition: p.index, Text: ask.Differs, Tie: ask.Tie, FoundMs: time.Now().UnixMilli()}
 			errs = append(errs, d.changeDifferences(own, found))
 		case !d.Offline():

@@ -99,7 +99,8 @@ func (m *Manager) create(d *logDir, parts []*Partition) {
 		logs[i] = p.disk
 	}
 	if left := d.Create(logs, *parts[0].LogConfig(), m.stopping.Load); left > 0 {
-		m.log.Info("the node stops before all replicas of a topic are created; its next start creates the others", "topic", parts[0].topic.name, "left", left, "of", len(parts))
+		m.log.Info("the node stops before all replicas of a topic are created. The next start creates the remaining replicas (`left`, "+
+			"out of the total in `of`)", "topic", parts[0].topic.name, "left", left, "of", len(parts))
 	}
 }
 

@@ -71,9 +71,10 @@ func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition 
 	}
 	m.removeLog(p, func() {
 		if dir, ok := p.disk.Rename(commitlog.StrayDirName(p.tp())); ok {
-			m.log.Warn("`millrace link restart` replicates this partition from its source cluster again, so the broker has "+
-				"quarantined a replica that may predate the restart of its link: the previous log was renamed to a stray directory. "+
-				"Delete that directory once the partition has all its records", "partition", p.tp(), "dir", dir)
+			m.log.Warn("the broker has moved a replica's log to a stray directory, because `millrace link restart` copies the "+
+				"partition from the source cluster again. The directory may hold records that the source no longer has. Keep the "+
+				"directory until you have checked that the partition has every record you need (quarantined a replica that may predate "+
+				"the restart of its link)", "partition", p.tp(), "dir", dir)
 		}
 	})
 	return newPartition(p.topic, p.index)
@@ -89,8 +90,9 @@ func (p *Partition) markGeneration(generation int64) {
 	}
 	p.dir.Queue(func() {
 		if err := p.dir.WithReserve(func() error { return p.log.MarkGeneration(generation) }); err != nil {
-			p.dir.log.Warn("cannot write a checkpoint file of a linked partition, which marks this replica as newer than the last "+
-				"`millrace link restart`, so the next broker start may re-replicate it; check the disk", "partition", p.tp(), "err", err)
+			p.dir.log.Warn("the broker cannot write a checkpoint file of a linked partition (a partition that a cluster link copies "+
+				"from another cluster). After its next start, the broker may treat this replica as outdated and re-replicate it. Check "+
+				"the disk", "partition", p.tp(), "err", err)
 		}
 	})
 }

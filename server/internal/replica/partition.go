@@ -191,10 +191,10 @@ func (p *Partition) setRole(r role, w *wakes) {
 		r.leading, r.outgrownBy = false, p.log.LastEpoch()
 	}
 	if r.outgrownBy > 0 && !r.gone {
-		p.dir.log.Warn("a leader epoch was used before in this replica's log, and the controller has assigned it again, as after a "+
-			"restore of the controllers from a backup; the replica cannot lead until the controller has raised the epoch. If this "+
-			"persists, upgrade the controllers",
-			"partition", p.tp(), "epoch", r.epoch)
+		p.dir.log.Warn("this replica cannot become leader: the controller assigned a leader epoch that is lower than the last epoch in "+
+			"the replica's log, as after a restore of the controllers from a backup. The replica waits for the controller to raise the "+
+			"epoch. If this persists, upgrade the controllers (a leader epoch was used before)",
+			"partition", p.tp(), "epoch", r.epoch, "log_epoch", r.outgrownBy)
 	}
 	p.mu.Lock()
 	old := p.role.Load()

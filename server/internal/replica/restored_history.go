@@ -107,8 +107,8 @@ func (d *logDir) watchHistory() {
 		}
 	}
 	if err != nil {
-		d.log.Warn("cannot update the file "+uncomparedFile+" in a log directory, so after the next restart its replicas are checked "+
-			"for divergence from their leaders again; check the disk", "dir", d.Path, "err", err)
+		d.log.Warn("the broker cannot rename or remove the marker file "+uncomparedFile+" in a log directory. After its next start, "+
+			"the broker may needlessly repeat a check of its replicas against their leaders. Check the disk", "dir", d.Path, "err", err)
 	}
 }
 

@@ -29,9 +29,9 @@ func (p *Partition) takeMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 	if !shared {
 		p.dir.manager.reports.refuseStart(p)
 		p.mu.Unlock()
-		p.dir.log.Warn("the replica chosen by unclean recovery keeps its log start offset, although another, diverged replica had "+
-			"deleted more records; those may reappear. Read them before you delete them again, because their offsets may now hold "+
-			"other records",
+		p.dir.log.Warn("deleted records may reappear after an unclean recovery. Another replica had a higher log start offset "+
+			"(other_start), but its log has diverged, so the replica chosen by unclean recovery keeps its log start offset (start). "+
+			"Read the records between the two offsets before you delete any: they may differ from the records that were deleted",
 			"partition", p.tp(), "start", p.log.StartOffset(), "other_start", a.StartOffset)
 		return
 	}

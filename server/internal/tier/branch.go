@@ -109,8 +109,9 @@ func (l *loader) witness(ctx context.Context, at int64, known []Epoch) (*segment
 		}
 	}
 	if len(fitting) > 1 && l.before == nil {
-		l.t.options.Log.Warn("object storage has divergent histories of a partition after unclean elections; consumers get the tiered "+
-			"segments of the history with the latest leader epoch",
+		l.t.options.Log.Warn("object storage has divergent histories of a partition after unclean elections: different leaders "+
+			"uploaded different records for the same offsets. Consumers get the tiered segments of the history with the latest leader "+
+			"epoch",
 			"partition", l.tp, "below", at, "epoch", epochAt(likelyEpochs, at-1), "branches", len(fitting))
 	}
 	return likely, likelyEpochs, nil

@@ -148,8 +148,9 @@ func (p *Partition) publish(v *view) {
 	}
 	for _, h := range holes {
 		if !slices.Contains(before, h) {
-			p.t.options.Log.Error("object storage lacks records above the log start offset; consumers get an error for them until you "+
-				"restore their objects", "partition", p.tp, "from", h.From, "to", h.To, "directory", p.dir)
+			p.t.options.Log.Error("object storage lacks records above the log start offset: tiered segments are missing from the "+
+				"bucket. Consumers get an error at those offsets. Restore the missing objects to the bucket",
+				"partition", p.tp, "from", h.From, "to", h.To, "directory", p.dir)
 		}
 	}
 	if len(holes) == 0 && len(before) > 0 {

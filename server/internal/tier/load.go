@@ -142,8 +142,8 @@ func (l *loader) build(ctx context.Context) (*view, error) {
 	}
 	if end := l.trimmedGapEnd(v); end > 0 {
 		if l.before == nil {
-			l.t.options.Log.Warn("a replica's retention had deleted records before the topic was tiered; advancing the log start "+
-				"offset past them",
+			l.t.options.Log.Warn("the broker is advancing the log start offset past a gap in the tiered log. Retention on a replica "+
+				"had deleted records before the topic was tiered, so those records were never uploaded. No action is needed",
 				"partition", l.tp, "start", end)
 		}
 		v.start = end
@@ -271,9 +271,9 @@ func (l *loader) firstOffset(row []piece, least int64) int64 {
 		case s.indexSize != absent:
 			at, first = s.base, s.base
 		case s.end == at && at > least:
-			l.t.options.Log.Warn("a tiered segment before the partition's start has no index object in the bucket, so the log start "+
-				"offset is above it, and it is neither served nor deleted; unless its records were deleted on purpose, restore the "+
-				"index object in the bucket",
+			l.t.options.Log.Warn("the index object of a tiered segment is missing from the bucket. Consumers cannot read the segment, "+
+				"and retention does not delete it. Unless its records were deleted on purpose, restore the index object (a tiered "+
+				"segment before the partition's start has no index)",
 				"partition", l.tp, "object", s.key(logSuffix))
 		}
 	}

@@ -110,8 +110,8 @@ func (t *Partition) restore(at int64) error {
 		return logError{err}
 	}
 	if restored {
-		t.tiers.log.Warn("a partition has lost its local log, and continues after its last tiered offset; records that were not "+
-			"uploaded are lost",
+		t.tiers.log.Warn("a partition has lost its local log. The leader restarts the log after the last offset in tiered storage. "+
+			"Records that had not been uploaded are lost",
 			"partition", t.name, "epoch", t.epoch, "from", t.stored.Start(), "at", at)
 	}
 	return nil

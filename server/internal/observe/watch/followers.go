@@ -71,7 +71,8 @@ func (w *followerWatch) look(ctx context.Context, r *finding.Round) error {
 		}
 		r.See(finding.NodeSlow, finding.NodeSubject(node), fmt.Sprintf("broker %d is a slow follower: writes with acks=all to broker %d "+
 			"wait about %d ms for it, while a round trip takes %d ms", node, n.NodeID, delay.Milliseconds(), s.roundTrip.Milliseconds()))
-		s.slow.Fail(n.Log, delayWindow, "a slow follower delays writes with acks=all; check its disk, CPU and network",
+		s.slow.Fail(n.Log, delayWindow, "a slow follower delays writes with acks=all: produce requests to this leader wait longer for "+
+			"that broker than the network round trip explains. On the follower, check its disk, CPU and network",
 			"follower", node, "delay", delay.Round(time.Millisecond), "round_trip", s.roundTrip.Round(time.Millisecond))
 	}
 	return nil
