@@ -227,8 +227,9 @@ func (s *session) logKeptRetention(found, logged differences, originals, copies 
 		for _, d := range all {
 			shortens := slices.Contains(originals[topic].shorterThan(copies[topic]), d.Key)
 			if shortens && d.Outcome == reconcile.Conflict && !slices.Contains(logged[topic], d) {
-				s.log.Warn("a topic's configuration is not replicated, because the source's shorter retention could delete records that only "+
-					"the target still has; set it yourself if intended",
+				s.log.Warn("a topic's retention setting is not replicated, because the source's shorter retention could delete records "+
+					"that only the target cluster (in) still has. The target keeps its current value (kept). Change that value yourself "+
+					"only if those records may be deleted",
 					"in", s.Target, "topic", topic, "key", d.Key, "kept", copies[topic].text(d.Key), "source", originals[topic].text(d.Key))
 			}
 		}

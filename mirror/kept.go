@@ -22,13 +22,15 @@ func (r *Runner) whileKept(ctx context.Context, e *endpoint, ids live.IDs, later
 	watching.Go(func() {
 		defer cancel()
 		if err := ids.AwaitChange(ctx, e.client, later...); err != nil {
-			r.log().Warn("an internal topic of the mirror was deleted; restarting its flows", "cluster", e.alias, "error", err)
+			r.log().Warn("an internal topic of the mirror was deleted or recreated; the flows that use the topic restart, and create it "+
+				"if it is missing", "cluster", e.alias, "error", err)
 		}
 	})
 	watching.Go(func() {
 		defer cancel()
 		if topic := e.awaitTruncation(ctx, slices.AppendSeq(slices.Clone(later), maps.Keys(ids))); topic != "" {
-			r.log().Warn("an internal topic of the mirror was truncated, as after an unclean election; restarting its flows",
+			r.log().Warn("an internal topic of the mirror was truncated, as after an unclean leader election; the flows that use the "+
+				"topic restart from the state that remains in it",
 				"cluster", e.alias, "topic", topic)
 		}
 	})

@@ -300,8 +300,9 @@ func (l *ledger) store(ctx context.Context, b *book, changed map[item]revision) 
 	}
 	if !l.warned {
 		l.warned = true
-		l.session.log.Warn("the mirror cannot record changes of topic configs and ACLs in its internal topic, so it will miss those "+
-			"that are made while it is stopped; allow it to create and write that topic", "error", b.refused)
+		l.session.log.Warn("the mirror cannot write to the internal topic in which it tracks topic configs and ACLs. Configs and ACLs "+
+			"that change while the mirror is stopped may not be replicated. Allow the mirror's user to create and write that topic",
+			"topic", b.log.topic, "error", b.refused)
 	}
 	maps.Copy(l.unsaved, changed)
 	return nil

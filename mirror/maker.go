@@ -204,7 +204,8 @@ func (r *making) written(rec *kgo.Record, err error) {
 	case err == nil || r.failed.Load():
 	case r.Drop:
 		r.dropped.Add(1)
-		r.log.Error("skipping a record that could not be mirrored", "topic", rec.Topic, "error", err)
+		r.log.Error("the mirror skips a record that could not be written to the target cluster, because it is configured to drop such "+
+			"records; the target topic will lack this record", "topic", rec.Topic, "error", err)
 	default:
 		r.fail(fmt.Errorf("writing to the topic %s: %w", rec.Topic, err))
 	}

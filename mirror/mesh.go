@@ -65,7 +65,8 @@ func (m *mesh) run(ctx context.Context) error {
 		case errors.Is(err, errOtherFile):
 			return err
 		case err != nil:
-			m.log.Error("cannot write to the target cluster", "error", err)
+			m.log.Error("this mirror process cannot write to the target cluster (region), so it copies no records to that cluster",
+				"error", err)
 			return nil
 		}
 	}
@@ -106,7 +107,8 @@ func (m *mesh) lead(ctx context.Context) {
 	m.write(ctx)
 	jobs.Wait()
 	m.elected.Store(false)
-	m.log.Info("this process is no longer the active mirror for the target cluster")
+	m.log.Info("this process is no longer the active mirror for the target cluster (region), and has stopped copying records to that " +
+		"cluster")
 }
 
 // write copies until ctx ends.
@@ -130,7 +132,7 @@ func (m *mesh) write(ctx context.Context) {
 		if time.Since(began) > time.Minute {
 			backoff.Reset()
 		}
-		m.log.Warn("mirroring failed; will retry", "error", err)
+		m.log.Warn("mirroring to the target cluster (region) failed; will retry from the last committed offsets", "error", err)
 		backoff.Wait(ctx)
 	}
 }
@@ -139,7 +141,8 @@ func (m *mesh) write(ctx context.Context) {
 func (m *mesh) runJobs(ctx context.Context, f Flow) {
 	for backoff := retry.Between(time.Second, time.Minute); ctx.Err() == nil; backoff.Wait(ctx) {
 		if err := m.runner.with(f, func(s *session) error { return m.maintain(ctx, s) }); err != nil {
-			m.log.Error("cannot replicate topic configs and consumer group offsets", "from", f.Source, "error", err)
+			m.log.Error("the mirror cannot replicate topic configs and consumer group offsets from a source cluster (from) to the "+
+				"target cluster (region); will retry", "from", f.Source, "error", err)
 		}
 	}
 }
@@ -161,7 +164,8 @@ func (m *mesh) reach(ctx context.Context, f Flow) (*inflow, error) {
 	if errors.Is(err, errSourceStates) {
 		in.statesErr = err
 	} else if err != nil {
-		m.log.Warn("a source cluster is unavailable", "error", err)
+		m.log.Warn("a source cluster is unavailable, so the flow from that cluster (from) to the target cluster (region) waits until it "+
+			"returns", "from", f.Source, "error", err)
 		return in, nil
 	}
 	in.upstream = u
@@ -310,7 +314,8 @@ func (m *mesh) subscribe(ctx context.Context, w *writer, u *inflow) (err error) 
 func (w *writer) accept(ctx context.Context, u *upstream, gaps []Gap) error {
 	gaps = slices.DeleteFunc(gaps, func(g Gap) bool { return g.First > g.Last })
 	records, err := parallel.Map(ctx, gaps, parallel.Requests, func(ctx context.Context, g Gap) (*kgo.Record, error) {
-		w.mesh.warn(u.alias+" "+g.String(), g.String()+"; continuing without them", "from", u.alias)
+		w.mesh.warn(u.alias+" "+g.String(), "the mirror skips records that the source cluster (from) no longer has, so the target "+
+			"cluster (region) lacks them. "+g.String(), "from", u.alias)
 		return g.record(ctx, w.target.admin, indexTopic, g.Topic, u.cluster, idText(u.topics[g.Topic].ID))
 	})
 	w.pending = append(w.pending, records...)

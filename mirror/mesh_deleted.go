@@ -211,8 +211,9 @@ func (l *loader) successor(tp connect.TopicPartition, old *part) *part {
 	if verdict == refill || verdict == followUp || len(p.Outdated) == 0 {
 		return newPart()
 	}
-	l.mesh.warn(tp.Topic+" "+old.topicID, "a topic was deleted and created again in the target cluster; the mirror does not refill it "+
-		"with the records from before the deletion, which the other clusters keep until you delete the topic there too", "topic", tp.Topic)
+	l.mesh.warn(tp.Topic+" "+old.topicID, "a topic was deleted and created again in the target cluster (region). The mirror does not "+
+		"copy the old records into the new topic. Other clusters may still have the old records, because the deletion of a topic is not "+
+		"replicated", "topic", tp.Topic)
 	maps.Copy(p.Held, old.Held)
 	p.Held[deleted] = everything
 	return p

@@ -103,7 +103,8 @@ func (m *mesh) watchWriter(ctx context.Context, s *session) error {
 		}
 		if text != logged {
 			logged = text
-			m.log.Error(text + "; they are not mirrored until that active mirror process is restarted with the same properties file as this one")
+			m.log.Error("some topics in the properties file of this standby mirror process are not mirrored, because " + text +
+				". Only that active process copies records; restart it with a properties file that includes these topics")
 		}
 	}
 	return nil

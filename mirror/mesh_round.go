@@ -147,7 +147,8 @@ func (w *writer) copy(ctx context.Context, present *lineup) (*lineup, error) {
 	}
 	running.Go(func() {
 		if err := w.ids.AwaitChange(ctx, w.producer); err != nil {
-			w.mesh.log.Warn("a topic was deleted in the target cluster; restarting the mirror's flows", "error", err)
+			w.mesh.log.Warn("a topic was deleted or recreated in the target cluster (region); the flows to that cluster restart",
+				"error", err)
 			cancel(errAgain)
 		}
 	})
@@ -210,7 +211,8 @@ func (m *mesh) awaitChange(ctx context.Context, l *lineup) {
 	for _, in := range l.all {
 		watching.Go(func() { cancel(in.watch(ctx, l.all[0].flow, l.target)) })
 		if in.statesErr != nil {
-			m.log.Warn("cannot read the mirror's internal topic in a source cluster, so new topics are not mirrored yet; the other topics continue",
+			m.log.Warn("the mirror cannot read its internal state topic in a source cluster (from), so that cluster's new topics are "+
+				"not mirrored yet. Topics that are already mirrored continue",
 				"from", in.alias, "error", in.statesErr)
 			watching.Go(func() { cancel(in.awaitStates(ctx)) })
 		}

@@ -128,7 +128,8 @@ func (m *mesh) strange(region, topic string) bool {
 	if home == "" || home == region {
 		return false
 	}
-	m.warn(region+" "+topic, "records are not copied, because they were produced in a region that provenance.homes does not assign "+
-		"their topic to; move the producer, or change that setting", "topic", topic, "written in", region, "home", home)
+	m.warn(region+" "+topic, "records are not copied to the target cluster, because they were produced outside their topic's home "+
+		"region, which provenance.homes sets. Produce to the home region, or change provenance.homes",
+		"topic", topic, "written in", region, "home", home)
 	return true
 }

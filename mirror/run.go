@@ -294,8 +294,9 @@ func (s *session) awaitFirstPositions(ctx context.Context) error {
 		}
 		if time.Now().After(warnAt) {
 			warnAt = time.Now().Add(time.Minute)
-			s.log.Warn("the flow has not stored its first positions (source offsets) yet, so with auto.offset.reset=latest it skips "+
-				"the records produced until then; check that it can write to the target cluster", "error", err)
+			s.log.Warn("the flow has not stored its first positions (the source offsets at which it starts). With "+
+				"auto.offset.reset=latest, records produced in the meantime may never be mirrored. Check that the mirror can read the "+
+				"source cluster and write to the target cluster", "error", err)
 		}
 		if err := backoff.Wait(ctx); err != nil {
 			return err

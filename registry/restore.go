@@ -84,8 +84,8 @@ func (r *Registry) restore(ctx context.Context) error {
 		return fmt.Errorf("writing back the schemas of the deleted topic: %w", err)
 	}
 	for _, v := range displaced {
-		j.log.Error("a schema of the deleted topic is lost, because the recreated schemas topic has another schema with its id or "+
-			"version; register it again from this line if it is needed",
+		j.log.Error("a schema could not be restored after the schemas topic was deleted and recreated, because another schema now has "+
+			"its id or version. If the schema is still needed, register it again with the text in this log line",
 			"subject", v.Subject, "version", v.Version, "id", v.ID, "schema", v.Text)
 	}
 	j.mu.Lock()
@@ -94,9 +94,11 @@ func (r *Registry) restore(ctx context.Context) error {
 		j.snapshot.Store(machine.Snapshot())
 	}
 	j.mu.Unlock()
-	j.log.Warn("the registry has switched to the recreated schemas topic", "topic", j.topic, "records written back", len(records))
+	j.log.Warn("the schemas topic was deleted and recreated. The registry now uses the new topic, and has written back any of its "+
+		"in-memory schemas that it could restore", "topic", j.topic, "records written back", len(records))
 	if _, err := prepare(ctx, &r.cfg); err != nil {
-		j.log.Error("the registry will reject the recreated schemas topic at its next start; correct the topic's configuration",
+		j.log.Error("the recreated schemas topic failed the registry's startup check, so the next start of the registry may fail; see "+
+			"the error, and check the topic's configuration",
 			"topic", j.topic, "err", err)
 	}
 	return nil

@@ -130,7 +130,8 @@ func (i *instance) lookUp(ctx context.Context, inputs []*input) *lookup {
 			}
 			if ctx.Err() == nil && time.Since(warned) > time.Minute {
 				warned = time.Now()
-				i.config.log().Warn("streams: a task waits, because it cannot fetch the end offset of an input partition", "cause", err)
+				i.config.log().Warn("streams: a task cannot fetch the end offset of an input partition, and waits until it can; check "+
+					"that the partition's leader is available", "cause", err)
 			}
 		}
 	}()

@@ -72,7 +72,8 @@ func (o *outage) extend(a *App, err error) {
 	o.failures++
 	o.retryAt = time.Now().Add(outagePauses.After(o.failures))
 	a.counts.retries.Add(1)
-	a.warn("", "streams: a record waits for a service that is unavailable, such as the schema registry, and will be retried", "cause", err)
+	a.warn("", "streams: processing a record failed with a retriable error (ErrRetry), as when the schema registry is unavailable. The "+
+		"task waits, and retries the record", "cause", err)
 }
 
 // errAgain asks for a restart from the committed offsets.

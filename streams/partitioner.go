@@ -143,7 +143,8 @@ func (w *worker) checkPlacement(in *input) {
 	}
 	slices.Sort(fitting)
 	w.app.counts.misplaced.Add(1)
-	w.app.warn(in.topic, "streams: a key is not in the partition that this application's partitioner computes for it, so joins and "+
-		"queries can miss it; name the producer's partitioner with streams.PartitionBy, or add Repartition",
+	w.app.warn(in.topic, "streams: a record is in a different partition than this application's partitioner computes for its key, so "+
+		"joins and queries can miss the record. Set the producer's partitioner with streams.PartitionBy (guess lists the partitioners "+
+		"that fit the records), or add Repartition",
 		"topic", in.topic, "partition", in.partition, "offset", records[at].Offset, "guess", cmp.Or(strings.Join(fitting, " or "), "none"))
 }

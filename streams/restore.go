@@ -149,8 +149,8 @@ func (i *instance) placements(ctx context.Context, id taskID, t *Task, db state.
 			i.config.log().Info("streams: restoring a store from the start, because a failover may have replaced records of its changelog",
 				"topic", topic, "partition", id.partition)
 		} else if at > 0 && !same || at > end {
-			i.config.log().Warn("streams: discarding a local state store whose changelog was deleted or truncated; it is restored from "+
-				"the current changelog alone",
+			i.config.log().Warn("streams: the changelog topic of a state store was deleted or truncated. The local store is discarded "+
+				"and restored from the current changelog, so state that the changelog no longer has is lost",
 				"topic", topic, "partition", id.partition)
 		}
 		fits, err := state.Fits(p.store)

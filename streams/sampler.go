@@ -52,8 +52,8 @@ func (i *instance) sampleUntilSettled(ctx context.Context) {
 		s, err := i.sample(ctx, last)
 		if err != nil {
 			if retry.Sleep(ctx, 5*sampleInterval) == nil {
-				i.app.warn("", "streams: records of a repartition topic are held back for timestamp ordering, because the offsets of "+
-					"the upstream tasks cannot be fetched", "cause", err)
+				i.app.warn("", "streams: the offsets of the upstream tasks cannot be fetched; will retry. Records of repartition topics "+
+					"wait meanwhile, because those offsets are needed to process them in timestamp order", "cause", err)
 			}
 			continue
 		}

@@ -129,8 +129,8 @@ func (w *worker) take(ctx context.Context, t *running, late *atomic.Bool) (taken
 		if in.holds() {
 			in.advanceClock(in.headTime())
 			if in.order.full() {
-				w.app.warn(in.topic, "streams: the reorder buffer of a repartition topic is full, so some records are processed ahead "+
-					"of the watermark, out of timestamp order; look for an upstream task that lags",
+				w.app.warn(in.topic, "streams: the buffer that sorts the records of a repartition topic by timestamp is full, so some "+
+					"records may be processed out of timestamp order; look for a lagging upstream task",
 					"topic", in.topic, "partition", in.partition)
 			}
 		}

@@ -54,13 +54,14 @@ func (i *instance) logWaits(w *watermark, g *grant, stalled time.Duration) {
 			"repartition", w.topic, "topic", tp.Topic, "partition", tp.Partition, "limit", w.skewWait)
 	}
 	for _, tp := range g.late {
-		i.app.warn(w.topic, "streams: a partition receives records whose windows have closed, so they are dropped as late, and do not "+
-			"hold back stream time; check the clock of its producer, or raise the grace period", "repartition", w.topic, "topic", tp.Topic, "partition", tp.Partition)
+		i.app.warn(w.topic, "streams: records from an input partition are dropped as late, because their windows have already closed. "+
+			"Stream time advances without waiting for that partition. Check the clock of its producer, or raise the grace period of the "+
+			"windows", "repartition", w.topic, "topic", tp.Topic, "partition", tp.Partition)
 	}
 	switch {
 	case g.waited > waitWarning:
-		i.app.warn(w.topic, "streams: repartitioned records wait for an upstream partition whose timestamps are behind, to preserve "+
-			"timestamp order; look for a lagging task or a producer with a wrong clock",
+		i.app.warn(w.topic, "streams: repartitioned records wait, because one upstream partition has older timestamps than the others, "+
+			"and records are processed in timestamp order. Look for a lagging task on that partition, or a producer with a wrong clock",
 			"repartition", w.topic, "topic", g.slowest.Topic, "partition", g.slowest.Partition,
 			"behind", time.Duration(g.newest-g.watermark)*time.Millisecond, "waited", g.waited.Round(time.Second), "limit", w.maxWait)
 	case stalled > stallWarning:
@@ -86,8 +87,9 @@ func (w *worker) reportHeld() {
 		for _, in := range t.inputs {
 			if wait := &in.wait; wait.cause != nil {
 				w.app.warn(in.topic,
-					"streams: an input partition of a join is paused, because its timestamps are ahead of those in the repartition "+
-						"topic on the join's other side. It resumes when that topic catches up or the limit passes; look for an upstream task that lags",
+					"streams: a join has paused an input partition, because the repartition topic on the other side of the join has "+
+						"older timestamps. The partition resumes when that topic catches up, or after the time limit. Look for a lagging "+
+						"upstream task",
 					"topic", in.topic, "partition", in.partition, "repartition", wait.cause.topic, "limit", max(wait.limit, wait.cause.skewWait))
 				wait.cause = nil
 			}

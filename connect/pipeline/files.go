@@ -111,7 +111,8 @@ func (s *Settings) watch(path string, seconds float64, load func(*openFile) erro
 			return
 		}
 		if err := look(); err != nil {
-			slog.Warn("a pipeline cannot reload a file, and keeps its previous content", "error", err)
+			slog.Warn("a pipeline filter cannot reload a file that it uses, and continues with the content that it loaded last; will "+
+				"retry", "error", err)
 		}
 		last = time.Now()
 	}, look()

@@ -33,8 +33,8 @@ func (a *api) feeds(ctx context.Context) (all []jdbc.Feed) {
 		feed := jdbc.Feed{Connector: name, Class: class.Class()}
 		if err := a.describeFeed(ctx, &feed); err != nil {
 			feed.Routes = nil
-			a.log.Warn("cannot determine the target tables of a JDBC sink, so `millrace capture verify --repair` deletes no extra rows "+
-				"from target tables, as this sink may have written them",
+			a.log.Warn("the worker cannot determine which tables a JDBC sink connector writes to. As a precaution, `millrace capture "+
+				"verify --repair` does not delete extra rows from target tables. Check this connector's configuration",
 				"connector", name, "err", discreet{a}.secretsOf(name).hideIn(err))
 		}
 		feed.Renamers = a.renamers(stored, feed.Routes)

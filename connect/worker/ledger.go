@@ -69,8 +69,9 @@ func (r *run) storeLosses(losses *task.Losses) (stop func()) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.life), time.Second)
 		defer cancel()
 		if _, err := losses.Flush(ctx); err != nil {
-			r.w.log.Warn("a task has stopped before it could record that it skipped or lost records, so millrace doctor may not report "+
-				"that; see the task's earlier warnings", "unit", r.unit.String(), "err", err)
+			r.w.log.Warn("a stopping task (unit) could not store its report of skipped or lost records. `millrace doctor` may therefore "+
+				"not show that loss; the task's earlier warnings in this log describe it",
+				"connector", r.unit.Connector, "unit", r.unit.String(), "err", err)
 		}
 	}
 }

@@ -109,7 +109,9 @@ func (w *Worker) stop(e herder.Stop) {
 		case <-r.done:
 		case <-timeout.C:
 			r.events.Add("it did not stop in time, and was left to itself", "timeout", w.stopTimeout())
-			w.log.Error("a task did not stop within task.shutdown.graceful.timeout.ms", "unit", e.Unit.String())
+			w.log.Error("a task or connector (unit) did not stop within task.shutdown.graceful.timeout.ms. It is reported as "+
+				"UNASSIGNED, and cannot start again on this worker until it has stopped",
+				"connector", e.Unit.Connector, "unit", e.Unit.String())
 		}
 		r.put(store.Unassigned, "")
 		w.flushStatuses() // or it comes behind that of the next owner
@@ -188,7 +190,9 @@ func (w *Worker) stopAll() {
 				r.put(store.Unassigned, "")
 			}
 		case <-timeout.C:
-			w.log.Error("a task did not stop within task.shutdown.graceful.timeout.ms", "unit", r.unit.String())
+			w.log.Error("a task or connector (unit) did not stop within task.shutdown.graceful.timeout.ms. The worker no longer waits "+
+				"for any that are still stopping, so their last offsets may not be committed",
+				"connector", r.unit.Connector, "unit", r.unit.String())
 			return
 		}
 	}
@@ -292,7 +296,8 @@ func (r *run) attempt(backoff *retry.Backoff) {
 func (r *run) fail(ctx context.Context, err error, backoff *retry.Backoff) {
 	reason := r.secrets.hide(err.Error())
 	r.events.Add("it failed", "error", reason)
-	r.w.log.Error("a task has failed", "unit", r.unit.String(), "err", reason)
+	r.w.log.Error("a task has failed (unit is the connector's name and the task's number); run `millrace connect explain` for details",
+		"connector", r.unit.Connector, "unit", r.unit.String(), "err", reason)
 	r.put(store.Failed, reason)
 	r.w.post(herder.Failing{Unit: r.unit, Run: r.id, Failed: true})
 	_, final := errors.AsType[permanent](err)

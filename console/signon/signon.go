@@ -144,8 +144,8 @@ func (g *Gate) finish(w http.ResponseWriter, r *http.Request) {
 	name, groups, err := g.userOf(proof.Claims)
 	why := g.whyMissing(proof)
 	if why != "" {
-		g.site.Log.Warn("the OpenID Connect token of a console sign-on lacks claims, so the user may lack permissions; check "+
-			"the identity provider", "user", name, "reason", why)
+		g.site.Log.Warn("a user is signing in to the console with an OpenID Connect token that lacks expected claims, so the sign-in "+
+			"may fail or the user may lack permissions. Check which claims the identity provider sends", "user", name, "reason", why)
 	}
 	if err != nil {
 		g.fail(w, r, err)

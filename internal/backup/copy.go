@@ -147,7 +147,8 @@ func (w *writer) beginCopies(ctx context.Context) {
 			p.current, p.renewal = c, nil
 		case old.ended():
 			missed := max(0, c.First-old.Next)
-			w.Log.Warn("backing up a partition again from its log start offset, because its backup cannot continue at the last offset",
+			w.Log.Warn("the backup of a partition cannot continue from its last offset, and starts again at the log start offset "+
+				"(missed is the number of offsets in between that were not backed up)",
 				"partition", p.name().String(), "reason", old.err, "missed", missed)
 			p.current, p.renewal = c, nil
 			w.miss(p, missed)

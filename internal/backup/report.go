@@ -74,8 +74,8 @@ func (w *writer) report(p *format.Point) {
 	w.Watchdog.wrote(w, now, p.Missed-w.Metrics.missed.Swap(p.Missed))
 	w.Metrics.warnings.Store(int64(len(p.Warnings)))
 	if p.Kind != w.last.Kind || p.Kind == format.Partial && !slices.Equal(p.Reasons, w.last.Reasons) {
-		w.Log.Info("the backup writes "+p.Kind.String()+" points from now on (an exact restore point is transactionally consistent, a "+
-			"loose one may contain incomplete transactions, and a partial one has no consistency guarantee)",
+		w.Log.Info("the backup writes "+p.Kind.String()+" points from now on. An exact restore point is transactionally consistent. A "+
+			"loose one may contain incomplete transactions. A partial one has no consistency guarantee",
 			"point", p.Number, "reasons", p.Reasons)
 	}
 	for _, warning := range p.Warnings {

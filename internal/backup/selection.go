@@ -15,8 +15,8 @@ func (w *writer) selects(topic string) bool {
 	}
 	if w.warned != nil && w.patterns.onlyFormerly(topic) {
 		if _, again := w.warned.LoadOrStore(topic, true); !again {
-			w.Log.Warn("the backup leaves out a topic, because a dot in a name of --topics is not a wildcard any more; list the topic "+
-				"in --topics to back it up", "topic", topic)
+			w.Log.Warn("a topic is not backed up, although --topics matched it in earlier releases, in which a dot in a name matched "+
+				"any character. To back up the topic, add its name to --topics", "topic", topic)
 		}
 	}
 	return false
@@ -41,8 +41,8 @@ func (w *writer) dropTopics(last format.Writer, p *format.Point) (names []string
 		switch deleted := slices.ContainsFunc(p.Deleted, func(d format.Deleted) bool { return d.ID == t.ID }); {
 		case deleted || w.patterns.selects(t.Name):
 		case !w.Narrow && w.patterns.onlyFormerly(t.Name):
-			w.Log.Warn("--topics no longer matches this topic, because a dot in a name is not a wildcard any more; it is still backed up. "+
-				"Add it to --topics, or drop it with --narrow", "topic", t.Name)
+			w.Log.Warn("--topics no longer matches a topic in this backup, because a dot in a name now matches only a dot. The topic is "+
+				"still backed up. Add its name to --topics to keep it, or use --narrow to stop backing it up", "topic", t.Name)
 			w.Topics = append(slices.Clip(w.Topics), t.Name)
 		default:
 			names = append(names, t.Name)
@@ -56,7 +56,8 @@ func (w *writer) dropTopics(last format.Writer, p *format.Point) (names []string
 			"name another location for this run, or give --narrow to end their backup", w.Store, kafka.SomeOf(names))
 	}
 	if len(names) > 0 {
-		w.Log.Warn("the options no longer select some topics; they will expire from the backup unless you correct --topics or --exclude",
+		w.Log.Warn("some topics are no longer backed up, because --topics or --exclude now leaves them out. Their records leave the "+
+			"backup when the older restore points expire. If that is not intended, correct those flags",
 			"topics", kafka.SomeOf(names))
 	}
 	names = slices.DeleteFunc(append(names, last.Dropped...), w.patterns.selects)

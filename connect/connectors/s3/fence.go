@@ -55,8 +55,8 @@ func (s *store) publish(f *file, options minio.PutObjectOptions, confirm func() 
 }
 
 func (s *store) dropConditions(f *file, cause error) {
-	s.warn("the object store does not accept conditional writes, so after a rebalance the late upload of a previous task can "+
-		"overwrite an object that has more records",
+	s.warn("the object store rejected a conditional write, so the sink continues with unconditional writes. After a rebalance, a late "+
+		"upload by the previous task can then overwrite an object that has more records",
 		"file", f.name, "err", cause)
 	s.lacksConditions = true
 }

@@ -52,8 +52,8 @@ func (s *store) chooseName(ctx context.Context, f *file) error {
 	case !f.closed && !f.isOfOtherTopic(kept):
 		result = postponed
 	case f.spare != "" && kept.topicID != f.topicID:
-		s.warn("the bucket has files that may be from a deleted topic with the same name; they are kept, and new files that would "+
-			"overwrite them get the topic id in their names", "file", f.spare)
+		s.warn("the bucket already has objects for these offsets, possibly from a deleted topic with the same name. The sink does not "+
+			"overwrite them: it adds the topic id to the names of the new objects", "file", f.spare)
 		for _, one := range files {
 			one.name, one.spare = one.spare, ""
 		}
@@ -62,8 +62,8 @@ func (s *store) chooseName(ctx context.Context, f *file) error {
 		for _, one := range files {
 			one.name, one.expected = one.nameByChecksum(), unconditional
 		}
-		s.warn("the bucket already has a different object for these offsets, from before a restart or an offset reset; the sink keeps "+
-			"both, so records can be duplicated", "file", f.name)
+		s.warn("the bucket already has a different object for these offsets, written before a restart or an offset reset. The sink "+
+			"keeps that object, and writes the new one under another name, so readers may see duplicate records", "file", f.name)
 	}
 	for _, one := range files {
 		one.naming = result

@@ -96,7 +96,8 @@ func (s *server) accept(ctx context.Context, l net.Listener) error {
 			s.open.Add(1)
 			s.task.Go("read a connection", func(ctx context.Context) error {
 				if err := s.serve(ctx, conn); err != nil && !errors.Is(err, io.EOF) && ctx.Err() == nil {
-					s.task.Log.Warn("closing a connection from a log sender because of an error",
+					s.task.Log.Warn("the source connector closed an incoming connection after an error in reading from it; the sender "+
+						"must reconnect, and other connections are not affected",
 						"sender", conn.RemoteAddr().String(), "err", err)
 				}
 				return nil // one sender must not fail the task

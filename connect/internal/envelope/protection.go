@@ -71,10 +71,10 @@ func (w *Writer) withholds(c *Column) bool {
 }
 
 // FormerNameWarning is the message about a column that only a former name protects.
-const FormerNameWarning = "a renamed column stays masked or excluded by the setting for its former name; " +
-	"put the new name into that setting, because a reset of the offsets forgets the rename. If the column is no secret, sinks lack its " +
-	"values: change the setting so that it no longer matches the former name, and then run `millrace capture verify --repair` for " +
-	"JDBC sinks, or `millrace capture copy`"
+const FormerNameWarning = "a renamed column stays masked or excluded, because a connector setting matches its former name. If the " +
+	"column is sensitive, add its new name to that setting, or an offset reset will expose its values. If it is not sensitive, change " +
+	"the setting so that it no longer matches the former name. Then send the missing values with `millrace capture copy`, or with " +
+	"`millrace capture verify --repair` for JDBC sinks"
 
 // Withheld returns the columns that are left out or masked, although no setting asks for that under their present names and types.
 func (w *Writer) Withheld() []string { return w.withheld }

@@ -99,7 +99,9 @@ func (w *Writer) report(cells []Cell, at int, substitute connect.Value, err erro
 	}
 	w.lost = append(w.lost, c.Name)
 	if cells[at].Unchanged {
-		w.frame.log.Warn(err.Error()+", so a sink may erase the column's value; "+w.wholeRows+", and update the row",
+		w.frame.log.Warn("an update lacks a large value (TOAST) that it did not change, so a sink may erase that value. The WAL omits "+
+			"the value, and the column's type has no placeholder for it. To send the value again, snapshot the table with "+
+			"`millrace capture copy`. Advice for this table: "+w.wholeRows,
 			"table", w.id, "column", c.Name, "key", key)
 		return nil
 	}

@@ -69,7 +69,8 @@ func (m *Member) sayLacks() (all, partly []string) {
 				"group supports them; see docs/connect/java.md",
 				"connector", l.Connector, "class", l.Class)
 		default:
-			m.Log.Warn("this worker lacks a class of a stored connector, and leaves it to any worker that has it; see docs/connect/java.md",
+			m.Log.Warn("this worker lacks a plugin class that a connector's configuration names, so the connector can run only on a "+
+				"worker that has the class; see docs/connect/java.md",
 				"connector", l.Connector, "class", l.Class)
 		}
 	}
@@ -137,9 +138,9 @@ func (m *Member) awaitTurn(s *membership) bool {
 				"coordinator is reachable", "group", m.Group, "err", err)
 		} else if !logged && settled {
 			logged = true
-			m.Log.Warn("the worker does not join its Connect group, because the group's leader ignores which plugins a worker has, and "+
-				"could assign it a connector whose class it lacks; stop the other workers, or use another group.id and other topics; "+
-				"see docs/connect/java.md",
+			m.Log.Warn("this worker does not join its Connect group, because it lacks a class that a connector needs, and the group's "+
+				"leader assigns connectors without checking plugins. This worker joins once the other workers have stopped. To run it "+
+				"beside them, give it its own group.id and internal topics; see docs/connect/java.md",
 				"group", m.Group, "connector", l.Connector, "class", l.Class)
 		}
 		if retry.Sleep(m.ctx, m.Heartbeat) != nil {

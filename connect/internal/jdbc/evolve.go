@@ -97,7 +97,8 @@ func (s *sink) logChange(t *target, sql string) {
 			before = append(before, name+" "+cmp.Or(t.columns[name].declaration, t.columns[name].declared))
 		}
 	}
-	s.t.Log.Info("changed a table of the target database to fit the records' schema", "sql", sql, "before", strings.Join(before, ", "))
+	s.t.Log.Info("the JDBC sink changed a table in the target database to fit the schema of the records (before lists the previous "+
+		"types of the affected columns)", "sql", sql, "before", strings.Join(before, ", "))
 	s.t.Event("changed a table", "sql", sql)
 }
 

@@ -80,7 +80,8 @@ func (s *source) passFence(t *table) (bool, error) {
 	case limit > 0 && waited >= limit:
 		for _, o := range open {
 			s.abandoned[o.ID] = true
-			s.warn(t, "a transaction is open for longer than transaction.wait.max.ms; rows that it commits may be missed", "transaction", o.Owner)
+			s.warn(t, "a transaction in the source database has been open for longer than transaction.wait.max.ms. The connector no "+
+				"longer waits for the transaction, so the rows that it commits may be missed", "transaction", o.Owner)
 		}
 		return true, nil
 	case !now.Before(f.warnAt):

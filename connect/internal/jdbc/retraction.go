@@ -46,14 +46,14 @@ func (s *sink) deleteDelivered(ctx context.Context, table string, event *connect
 		return err == nil, err
 	}
 	if s.ownsAllRows(ctx, table, event) {
-		s.t.Log.Info("deleting all rows of a target table, because its source table was recreated or swapped; a new snapshot "+
-			"restores the current rows",
+		s.t.Log.Info("a source table was recreated or replaced by another table, so the JDBC sink is deleting all rows of its target "+
+			"table. A new snapshot then delivers the current rows",
 			"table", table, "record", event.Mark.String())
 		st, _ := s.statement(t, &row{table: table, action: removeAll}, s.mode) // it has no value that could be refused
 		return s.deleteBatch(ctx, t, []*statement{st})
 	}
-	s.t.Log.Info("deleting the rows of a target table that came from a source table which was recreated or swapped; a new "+
-		"snapshot restores the current rows",
+	s.t.Log.Info("a source table was recreated or replaced by another table, so the JDBC sink is deleting the rows that came from the "+
+		"old table. Other rows of the target table stay. A new snapshot then delivers the current rows",
 		"table", table, "record", event.Mark.String())
 	var batch []*statement
 	for r, err := range s.deliveredRows(ctx, table, event) {

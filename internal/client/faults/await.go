@@ -43,7 +43,7 @@ func Await(ctx context.Context, log *slog.Logger, start func() error) error {
 		}
 		if time.Since(logged) > time.Minute {
 			logged = time.Now()
-			log.Warn("waiting for the cluster: this service cannot start until the Kafka cluster is available; will retry",
+			log.Warn("this service is waiting for the cluster, because a Kafka request that it needs at startup failed; will retry",
 				"err", err) // Explain would drop the names of the topic and the setting
 		}
 		if backoff.Wait(ctx) != nil {

@@ -80,8 +80,9 @@ func launchNode(cmd *cobra.Command, s *variables.Settings, file string) error {
 	text, _ := os.ReadFile(file) // LoadConfig reports the error
 	if keys := s.OverriddenBySetup(string(text)); len(keys) > 0 {
 		always := command.NewLogger(cmd.ErrOrStderr(), 0) // the log level must not hide that revoked passwords still work
-		always.Warn(fmt.Sprintf("%s, which setup.sh has generated, overrides the variables in: %s. Unless your start script makes these changes, "+
-			"the file is outdated: delete it, or call setup.sh at every start", file, strings.Join(keys, ", ")))
+		always.Warn(fmt.Sprintf("the configuration file %s overrides the environment variables for these settings: %s. setup.sh "+
+			"generated that file. Unless your start script edits these settings on purpose, the file is outdated: run setup.sh at every "+
+			"start to regenerate it", file, strings.Join(keys, ", ")))
 	}
 	cfg, err := server.LoadConfig(file, s.Founding...)
 	if err != nil {

@@ -113,8 +113,9 @@ func (u *scramUsers) save() error {
 func (u *scramUsers) update(ctx context.Context, cluster node.Passwords, log command.Logger) (result error) {
 	if len(u.listed) == 0 { // a full disk must not stop a node that has no users
 		if err := u.save(); err != nil {
-			log.Warn("cannot record the users of the environment variables, so the next start cannot detect changes to them; check that "+
-				"the data directory is writable", "error", err)
+			log.Warn("cannot write the file that tracks which SCRAM users the environment variables define. This node runs normally, "+
+				"but its next start may ignore users that you add to the variables. Check that the data directory is writable and not "+
+				"full", "file", u.file, "error", err)
 		}
 		return nil
 	}
@@ -163,8 +164,9 @@ func (e *entry) follow(ctx context.Context, cluster node.Passwords, password str
 		return false, err
 	}
 	if bytes.Equal(last, e.Hash) {
-		log.Warn("a user's stored password differs from the environment variables or was deleted, and is left unchanged; change the "+
-			"variable to replace it",
+		log.Warn("a SCRAM user's password differs from the environment variables, because it was changed or deleted in the cluster, as "+
+			"with kafka-configs. That change is kept, so the password in the variable does not work. To set the password from the "+
+			"variable, give the variable a new value and restart",
 			"user", e.User, "mechanism", e.Mechanism)
 		return false, nil
 	}

@@ -123,8 +123,9 @@ func (p *Pod) awaitOthers(ctx context.Context, set state) (state, error) {
 		}
 		if time.Since(reported) >= reportEvery {
 			reported = time.Now()
-			p.Log.Warn("this node delays its update and keeps serving until the other nodes are in sync; check the nodes that it waits "+
-				"for", "why", why)
+			p.Log.Warn("this node delays its update (a rolling restart by Kubernetes), because it cannot confirm that the other nodes "+
+				"are available and in sync. It keeps serving clients while it waits. Check the cluster with `millrace doctor`",
+				"why", why)
 		}
 		select {
 		case <-p.Node.Failed():
@@ -142,8 +143,9 @@ func (p *Pod) awaitOthers(ctx context.Context, set state) (state, error) {
 
 func (p *Pod) drain(ctx context.Context) error {
 	if err := os.WriteFile(p.mark(), nil, 0o644); err != nil {
-		p.Log.Warn("cannot record on disk that a scale-down decommissions this broker; if the scale-down is reverted, cancel that with "+
-			"`millrace cluster drain --cancel`", "err", err)
+		p.Log.Warn("cannot write the marker file for the scale-down of this broker. The broker is still decommissioned, but scaling up "+
+			"again will not cancel the decommissioning automatically. If you scale up again, run `millrace cluster drain --cancel`",
+			"file", p.mark(), "err", err)
 	}
 	asking, stop := context.WithTimeout(ctx, askTime)
 	defer stop()

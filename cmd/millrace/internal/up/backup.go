@@ -166,7 +166,8 @@ func (b *localBackup) run(ctx context.Context) {
 	o, hadPoints, complete := b.options, !b.isNew, false
 	o.OnPoint = func(p backup.Progress) {
 		if p.Number == 1 && hadPoints {
-			o.Log.Warn("this is a new backup: the location had no restore points; if it is on a disk, check that the disk is mounted",
+			o.Log.Warn("the backup location had no restore points, although a backup was expected there, so this is a new backup. If "+
+				"the location is on a separate disk, check that the disk is mounted",
 				"location", o.Store.String())
 		}
 		o.Existing = true // for a start after a failure
@@ -181,10 +182,12 @@ func (b *localBackup) run(ctx context.Context) {
 				"start", "err", cmp.Or(err, errNoLastPoint))
 			return
 		case errors.Is(err, format.ErrNoBackup):
-			o.Log.Error("the backup waits for its location: the existing backup has disappeared from its directory or bucket. Mount its "+
-				"disk again, or restart with --backup LOCATION to begin a new backup", "err", err)
+			o.Log.Error("the existing backup has disappeared from its directory or bucket. No restore points are written while the "+
+				"backup waits for its location. If a disk is unmounted, mount it again. To begin a new backup instead, restart with "+
+				"--backup LOCATION", "location", o.Store.String(), "err", err)
 		default:
-			o.Log.Error("the backup has failed, and will start again", "in", backupRestartDelay, "err", err)
+			o.Log.Error("the backup has failed, and will start again after a delay (in); no restore points are written until then",
+				"location", o.Store.String(), "in", backupRestartDelay, "err", err)
 		}
 		_ = retry.Sleep(ctx, backupRestartDelay)
 	}

@@ -240,7 +240,8 @@ func (d *door) serve(log command.Logger, open func(context.Context) (guest, erro
 		http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			handler, err := d.enter(r.Context())
 			if err != nil {
-				log.Error("a service failed to start", "service", d.what, "err", err)
+				log.Error("an embedded service failed to start, so `millrace up` answers a request for that service with HTTP 503; the "+
+					"next request tries again", "service", d.what, "err", err)
 				front.WriteError(w, http.StatusServiceUnavailable, http.StatusServiceUnavailable, fmt.Sprintf("the %s failed to start: %v", d.what, err))
 				return
 			}
@@ -301,7 +302,8 @@ func (d *door) leave(log command.Logger) {
 		return
 	}
 	if err := d.inside.Close(); err != nil {
-		log.Warn("a service did not stop cleanly", "service", d.what, "err", err)
+		log.Warn("an embedded service of `millrace up` did not stop cleanly: it returned an error when it was closed, either for being "+
+			"idle or at shutdown", "service", d.what, "err", err)
 	}
 	d.inside = nil
 }

@@ -38,8 +38,9 @@ func (all *doors) protected(service string, open func(context.Context) (guest, e
 	if err == nil {
 		return open
 	}
-	all.log.Error("a service will not start until its topic is protected: the ACLs that restrict its internal topic could not be created",
-		"service", service, "err", err)
+	all.log.Error("the ACLs that protect the internal topic of an embedded service could not be created, so the service does not start. "+
+		"Each request for the service tries again",
+		"topic", stores[service].topic, "service", service, "err", err)
 	return func(ctx context.Context) (guest, error) {
 		if err := all.protectStore(service); err != nil {
 			return nil, err

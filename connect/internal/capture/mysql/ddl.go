@@ -54,7 +54,8 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 		}
 		s.dropped(func(r relation) bool { return slices.Contains(tables, r) })
 	case st.Kind == statement.DropDatabase && s.capturesDatabase(st.Database):
-		s.outside.Warn("a database was dropped; its rows stay in their topics", "database", st.Database, "at", e.At.String())
+		s.outside.Warn("a captured database was dropped at this binlog position (at). The connector sends no delete events for its "+
+			"rows, so they stay in their topics", "database", st.Database, "at", e.At.String())
 		s.retireDatabase(st.Database)
 		s.dropped(func(r relation) bool { return r.Database == st.Database })
 		s.forget(relation{Database: st.Database}.hash().sharesDatabase)
@@ -80,8 +81,9 @@ func (s *stream) writeWithoutRows(e *binlog.Event, st statement.Statement, captu
 	ofUser := slices.ContainsFunc(st.Tables, func(n statement.Name) bool { return !slices.Contains(systemDatabases, n.Database) })
 	if ofUser && !s.now.Before(s.nextWarning) {
 		s.nextWarning = s.now.Add(time.Minute)
-		s.log.Warn(cause+"; if the statement has changed further tables through a view, a trigger or a function, snapshot those with "+
-			"millrace capture copy",
+		s.log.Warn("the binlog has an SQL statement instead of row events at this position (at), because a session's binlog_format was "+
+			"not ROW. The connector cannot tell whether the statement changed other tables through a view, a trigger or a function. If "+
+			"it changed captured tables that way, snapshot them with `millrace capture copy`",
 			"tables", capture.Names(st.Tables), "at", e.At.String())
 	}
 	if len(captured) == 0 && len(st.Tables) > 0 {

@@ -143,8 +143,8 @@ func (s *session) plan() error {
 		return err
 	}
 	if s.Handed != nil && p.Lists == nil && p.mode.Copies && !p.mode.Always && !p.Initial {
-		s.Warn("the offset was written by Debezium or set manually, so no table gets an initial snapshot; run millrace capture copy for " +
-			"newly included tables")
+		s.Warn("the connector takes no initial snapshot, because it resumes from an offset that was written by Debezium or set " +
+			"manually. If you have added tables to the connector since then, snapshot them with `millrace capture copy`")
 	}
 	mark, err := s.link.logEnd(s.ctx)
 	if err != nil {

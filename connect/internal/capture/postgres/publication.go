@@ -224,7 +224,8 @@ func (u *publisher) publish(begun bool) (p *publication, tables listing, err err
 	return p, tables, err
 }
 
-const unpublished = "a new table is not in the publication yet, so its changes are not captured"
+const unpublished = "a new table is not in the publication yet, because the connector could not alter the publication. Changes to that " +
+	"table are not captured until it is added; the other tables continue"
 
 // prepare runs all statements of the setup, or none.
 func (u *publisher) prepare(p *publication, tables listing) (changed bool, err error) {

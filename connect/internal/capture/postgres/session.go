@@ -243,8 +243,8 @@ func (s *session) planCopies(joined listing) error {
 	}
 	next := s.with(jobs)
 	if slices.ContainsFunc(jobs, job.Narrowed) && !next.fits() {
-		s.Warn("new partitions were attached to captured PostgreSQL tables; the whole tables are snapshotted instead of only those " +
-			"partitions, because their bounds are too long to store in the connector's offset")
+		s.Warn("partitions were attached to captured tables, and need a snapshot. The partition bounds are too long for the connector's " +
+			"offset, so their whole tables are copied. The snapshot takes longer, and sends existing rows again")
 		for i, j := range jobs {
 			jobs[i] = job{Table: j.Table}
 		}

@@ -62,8 +62,9 @@ func (s *session) rewritten(found *slot) (bool, error) {
 	last, err := s.lastCommit(options)
 	switch {
 	case sqlState(err) == noObject && found.confirmed < t.From: // that part was read with an earlier publication.name
-		s.Warn("PostgreSQL was restarted, and the connector cannot check whether a failover or a restore has lost changes that it " +
-			"captured: that part of the WAL predates the current publication. Check the sinks with millrace capture verify")
+		s.Warn("PostgreSQL was restarted, and the connector cannot verify that the server still has all changes that were captured. The " +
+			"WAL to compare is older than the current publication. Streaming continues. If the restart was a failover or a restore, " +
+			"compare the sinks with the source using `millrace capture verify`")
 		return false, nil
 	case sqlState(err) == noObject:
 		return false, s.lostPublication()
