@@ -60,7 +60,8 @@ func unconfinedProviders(settings map[string]string) []string {
 	return slices.DeleteFunc(config.ParseList(settings[config.ProvidersKey]), func(name string) bool {
 		own := under(settings, config.ProvidersKey+"."+name+".")
 		readsFiles := strings.Contains(own["class"], "FileConfigProvider") || strings.Contains(own["class"], "DirectoryConfigProvider")
-		return !readsFiles || strings.TrimSpace(own["param.allowed.paths"]) != ""
+		allowed := config.ParseList(own["param.allowed.paths"])
+		return !readsFiles || len(allowed) > 0 && !slices.Contains(allowed, "/")
 	})
 }
 

@@ -36,3 +36,16 @@ func TestConnectorsMustNotReachTheKeystore(t *testing.T) {
 		}
 	}
 }
+
+func TestAProviderThatMayReadTheRootIsNotConfined(t *testing.T) {
+	for allowed, want := range map[string]int{"": 1, "/": 1, "/run/secrets, /": 1, "/run/secrets": 0} {
+		names := unconfinedProviders(map[string]string{
+			"config.providers":                          "file",
+			"config.providers.file.class":               "org.apache.kafka.common.config.provider.FileConfigProvider",
+			"config.providers.file.param.allowed.paths": allowed,
+		})
+		if len(names) != want {
+			t.Errorf("with allowed.paths=%s, the unconfined providers are %v", allowed, names)
+		}
+	}
+}
