@@ -38,6 +38,13 @@ func (s *session) withholdRestored(ctx context.Context, source, target *upstream
 	if err != nil {
 		return err
 	}
+	configs, err := describeConfigs(ctx, s.target.client, unchecked)
+	if err != nil && !refusal(err) {
+		return err
+	}
+	if target, err = s.target.list(ctx); err != nil { // again, so that a restore that has just finished shows its promotion
+		return err
+	}
 	var theirs states
 	var unread error
 	if slices.ContainsFunc(unchecked, func(name string) bool { return target.awaitsFirstCopy(ours, name, source) }) {
@@ -47,6 +54,8 @@ func (s *session) withholdRestored(ctx context.Context, source, target *upstream
 		switch {
 		case ours.hasOriginalOf(topic, target, source), theirs.hasOriginalOf(topic, source, target):
 			source.withhold(topic, restoredTwice)
+		case configs[topic].restoring():
+			source.withhold(topic, "it is being restored in "+s.Target)
 		case unread != nil && target.awaitsFirstCopy(ours, topic, source):
 			source.withhold(topic, errSourceStates.Error())
 		default:

@@ -3,6 +3,7 @@ package mirror
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -36,6 +37,9 @@ func (p preparation) lacks(remotes []string, partition int32) bool {
 
 // refusedTopic is logged for a topic that a flow leaves out until its next attempt.
 const refusedTopic = "a topic cannot be copied and will be retried; the other topics continue"
+
+// errRestoring postpones a new copy. It would keep the unlimited retention that a topic has during its restore.
+var errRestoring = errors.New("the source topic is being restored, and is copied when the restore has finished")
 
 // makeTopics makes what is missing in the target: topics, and partitions, since a record keeps its partition.
 // A topic that is refused does not hold up the others. If all are refused, that is an error.
@@ -85,7 +89,11 @@ func (s *session) makeTopics(ctx context.Context, topics kadm.TopicDetails) (pre
 		return done, err
 	}
 	for _, remote := range slices.Sorted(maps.Keys(done.refused)) {
-		if err := done.refused[remote]; !refusal(err) || len(done.refused) == len(all) {
+		err := done.refused[remote]
+		if errors.Is(err, errRestoring) {
+			continue
+		}
+		if !refusal(err) || len(done.refused) == len(all) {
 			return done, err
 		}
 	}
@@ -110,6 +118,9 @@ func (s *session) createCopies(ctx context.Context, target *upstream, missing ma
 		original, exists := originals[w.like]
 		if !exists {
 			return cmp.Or(unread, fmt.Errorf("reading the settings of the topic %s: %w", w.like, kerr.UnknownTopicOrPartition))
+		}
+		if original.restoring() {
+			return errRestoring
 		}
 		configs := map[string]*string{}
 		for key, value := range original.initial(s.copiesDefaults(), known) {
