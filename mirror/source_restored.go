@@ -67,6 +67,10 @@ func (k *copier) logResumed(p *copied, cause string, offset, next int64) {
 	k.t.Log.Warn(cause+" in the source cluster; mirroring resumes without copying the records that the target already has",
 		"topic", p.at.Topic, "partition", p.at.Partition,
 		"continuesAt", offset, "offsetsOnlyInTarget", next-offset)
+	if next > offset {
+		k.t.Log.Warn("the target keeps records that the source no longer has; if they are unwanted in a compacted topic, "+
+			"write the keys that `millrace mirror verify` names again", "topic", p.at.Topic, "partition", p.at.Partition)
+	}
 }
 
 // restoredEnds returns where the restored records of partitions end, and the topics for which that is not known yet. A partition that

@@ -48,6 +48,8 @@ func TestAConnectorMirrorContinuesWithoutDuplicates(t *testing.T) {
 				m.retry("verify")
 			} else if _, err := millrace(t, "", "mirror", "verify", m.file); err == nil {
 				t.Error("verify does not report the records that only west has")
+			} else {
+				m.process.AwaitOutput(t, "the target keeps records that the source no longer has", time.Minute)
 			}
 		})
 	}
