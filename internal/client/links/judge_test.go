@@ -1,6 +1,9 @@
 package links
 
 import (
+	"io"
+	"net"
+	"os"
 	"strings"
 	"testing"
 
@@ -45,5 +48,15 @@ func TestNoNameHidesMissedRecords(t *testing.T) {
 		if got := new(Link).summarize(localTopic{name: topic, partitions: 1}, reports); !strings.Contains(got.Note, "deleted 90 records") {
 			t.Errorf("got %+v", got)
 		}
+	}
+}
+
+func TestASilentSourceIsNotBlamedOnTheBrokerThatAsksIt(t *testing.T) {
+	timeout := &net.OpError{Op: "read", Net: "tcp", Err: os.ErrDeadlineExceeded}
+	if got := explainSilence(timeout).Error(); !strings.Contains(got, "from the source") || strings.Contains(got, "read tcp") {
+		t.Errorf("a timeout is %q", got)
+	}
+	if got := explainSilence(io.EOF); got != io.EOF {
+		t.Errorf("another error is %q", got)
 	}
 }

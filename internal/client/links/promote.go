@@ -26,7 +26,7 @@ type Promotion struct {
 	Link       string    `json:"link"`
 	Topics     []string  `json:"topics"`
 	Partitions int       `json:"partitions"`
-	Groups     int       `json:"groups"` // whose offsets were copied once more
+	Groups     int       `json:"groups"` // whose offsets the last round has copied
 	TookMs     int64     `json:"tookMs"`
 	Findings   []Finding `json:"findings"` // what was left behind or has changed
 }
@@ -157,14 +157,14 @@ func (p *promoting) takeStock(ctx context.Context) (err error) {
 	e.now.starts, e.now.noStarts = p.starts(local, p.copies)
 	brief, cancel := context.WithTimeout(ctx, sourcePatience)
 	defer cancel()
-	if e.round, e.noRound = p.round(brief, p.Choice.Topics); e.noRound == nil && e.round.Trouble == "" {
-		p.done.Groups = e.groups()
-	} else {
-		if e.noRound == nil {
-			e.noRound = errors.New(e.round.Trouble)
-		}
+	e.round, e.noRound = p.round(brief, p.Choice.Topics)
+	if e.noRound == nil && e.round.Trouble != "" {
+		e.noRound = errors.New(e.round.Trouble)
+	}
+	if e.noRound != nil {
 		e.round, _ = p.lastRound(ctx) // it knows the topics that were never copied
 	}
+	p.done.Groups = e.groups()
 	e.now.source, e.now.away = p.lookAtSource(brief, p.chosen.names())
 	err = patiently(ctx, func() (err error) {
 		e.now.copies, err = p.progress(ctx, p.copies)

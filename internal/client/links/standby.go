@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -80,7 +81,7 @@ func (l *Link) Assess(ctx context.Context) (*Status, error) {
 	defer cancel()
 	all, err := l.compareCopies(brief, Choice{})
 	if err != nil {
-		all.waitFor("", "the clusters cannot be compared: %v", err)
+		all.waitFor("", "the clusters cannot be compared: %v", explainSilence(err))
 	}
 	if config.IsTrue(l.Settings[linkproto.ActiveKey]) && !l.paused() {
 		l.awaitCopies(brief)
@@ -104,6 +105,14 @@ func (l *Link) Assess(ctx context.Context) (*Status, error) {
 	l.judgeSyncAge(&all, s)
 	s.Standby = s.readiness(role, all)
 	return s, nil
+}
+
+// explainSilence replaces the timeout of a question that a broker passes on to the source. Its text would name only that broker.
+func explainSilence(err error) error {
+	if errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, context.DeadlineExceeded) {
+		return errors.New("no answer has come from the source in time; check that it runs, and that the brokers here can reach it")
+	}
+	return err
 }
 
 // awaitCopies refreshes the report of the active cluster, and gives its standby the time to notice a new topic.

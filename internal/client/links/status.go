@@ -361,8 +361,13 @@ func (l *Link) partitionOf(t localTopic, r *leaderReport) (p Partition) {
 	switch {
 	case l.opening(t), r != nil && r.State == stateOpening:
 		p.State = Opening
-	case config.IsTrue(t.settings[kafka.TopicLinkRestart]), r != nil && r.State == stateRestarting:
+	case r != nil && r.State == stateRestarting:
 		p.State = Restarting
+	case config.IsTrue(t.settings[kafka.TopicLinkRestart]):
+		p.State = Restarting
+		if t.settings[kafka.TopicLinkSince] != "" {
+			p.Note = "during a planned switchover, the restart waits until the other cluster is promoted"
+		}
 	case r != nil && r.State == stateClosing:
 		p.State, p.Note = Closing, r.Reason
 	case config.IsTrue(t.settings[kafka.LinkPaused]), l.paused(): // without its own setting it copies records, but no offsets

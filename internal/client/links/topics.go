@@ -74,7 +74,8 @@ func (l *Link) topics(ctx context.Context) (localTopics, error) {
 	}
 	names := slices.Sorted(maps.Keys(byName))
 	settings, err := describe(ctx, l.client, kmsg.ConfigResourceTypeTopic, names,
-		kafka.TopicLink, kafka.LinkPaused, kafka.TopicLinkOpening, kafka.TopicLinkRestart, kafka.TopicLinkCut, keyCleanup, keyTiered)
+		kafka.TopicLink, kafka.LinkPaused, kafka.TopicLinkOpening, kafka.TopicLinkRestart, kafka.TopicLinkCut, kafka.TopicLinkSince,
+		keyCleanup, keyTiered)
 	var all localTopics
 	for _, name := range names {
 		if t := byName[name]; settings[name] != nil {

@@ -139,6 +139,29 @@ func TestAStandbyContinuesAfterACancelledSwap(t *testing.T) {
 	standby.assesses(links.Passive, true, "")
 }
 
+func TestARestartDuringASwapSaysWhatItWaitsFor(t *testing.T) {
+	primary, standby := standbyPair(t)
+	primary.succeeds(primary.open().Back(t.Context(), nil, 0))
+	standby.catchesUp(primary, "orders")
+	primary.until("the restart", "<nil>", func() string { return fmt.Sprint(primary.open().Restart(t.Context(), []string{"orders"})) })
+	status, err := primary.open().Status(t.Context())
+	if err != nil || !strings.Contains(status.Topics[0].Note, "until the other cluster is promoted") {
+		t.Fatalf("got %+v, %v", status, err)
+	}
+	standby.promote("orders")
+	primary.assesses(links.Passive, true, "")
+	primary.reads("orders", 0, "0=a 1=b")
+}
+
+func TestAForcedPromotionCountsTheGroupsOfALostSource(t *testing.T) {
+	primary, standby := standbyPair(t)
+	primary.StopNode(1)
+	done, err := standby.open().Promote(t.Context(), links.Choice{Force: true}, 0, nil)
+	if err != nil || done.Groups != 1 {
+		t.Errorf("got %+v, %v", done, err)
+	}
+}
+
 func TestAStandbyCutsOnlyTheRecordsOfADrill(t *testing.T) {
 	primary, standby := standbyPair(t)
 	standby.catchesUp(primary, "orders")
