@@ -36,8 +36,10 @@ var (
 	keyFailback = connect.Optional("link.failback.enabled", false,
 		"Whether the target is the former source of a link, and gets only the records that were written after the promotion. "+
 			"This setting is specific to Millrace.")
+	keyRestored = connect.Optional("copy.restored.records.enabled", false,
+		"Whether to copy a topic from its start again after it was restored from a backup. This setting is specific to Millrace.")
 	common = connect.ConfigDef{keySource, keyTarget, keyEnabled, keyPolicy, keySeparator, keyInternalSep, keyAdminTimeout, keyTopics, keyTopicsOut, keySyncsAt, keyHandler, keyHandlerArgs, keyIndex,
-		keyFailback,
+		keyFailback, keyRestored,
 		connect.Family("source.cluster.bootstrap.servers, source.cluster.security.protocol, source.cluster.ssl.*, source.cluster.sasl.*", "How to reach the source. bootstrap.servers is required."),
 		connect.Family("target.cluster.bootstrap.servers, target.cluster.security.protocol, target.cluster.ssl.*, target.cluster.sasl.*", "How to reach the target. bootstrap.servers is required."),
 		connect.Family("consumer.*, producer.*, admin.*", "Properties of the connector's own clients. The worker's producer, which writes the copies, has producer.override.*."),

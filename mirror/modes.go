@@ -36,7 +36,7 @@ var provenanceEffects = []effect{
 	{"emit.heartbeats.*, heartbeats.*", "no heartbeats are written; `mirror status` and the metrics show the lag"},
 	{"refresh.groups.*", "every round of checkpoints looks for new groups"},
 	{"offset-syncs.*, emit.offset-syncs.enabled, emit.offset-index.enabled, offset.lag.max", "an exact index is always written with the copies"},
-	{"exactly.once.*, transaction.boundary*", "records are always copied exactly once"},
+	{"exactly.once.*, transaction.boundary*, copy.restored.records.enabled", "records are always copied exactly once"},
 	{"link.failback.enabled", "only false is accepted"},
 	{keys: "clusters, enabled, provenance.*, config.providers*, admin.timeout.ms"},
 	{keys: "bootstrap.servers, security.protocol, ssl.*, sasl.*, consumer.*, producer.*, admin.*"},

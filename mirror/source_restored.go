@@ -49,6 +49,9 @@ func (k *copier) restoredStarts(ctx context.Context, found kadm.TopicDetails) ma
 			delete(k.restoring, topic)
 		}
 	}
+	if keyRestored.Get(k.flow.config) {
+		return nil
+	}
 	starts := map[connect.TopicPartition]int64{}
 	for tp, end := range ends {
 		p := k.parts[tp]

@@ -55,6 +55,17 @@ func TestAConnectorMirrorContinuesWithoutDuplicates(t *testing.T) {
 	}
 }
 
+func TestAConnectorMirrorCopiesRestoredRecordsOnRequest(t *testing.T) {
+	c := startMirrored(t, undeleted)
+	m := &connectorMirror{mirror{cell: c}}
+	m.run(sameNames, "east->west.enabled=true", "copy.restored.records.enabled=true")
+	c.west.awaitRecords("a b")
+	c.save()
+	c.lose()
+	c.comeBack(m)
+	c.west.await(state{records: "a b a b", unread: "a b a b"})
+}
+
 // The restore cannot tell the new cluster from a test cluster, so it is the mirror that must notice.
 func TestAProvenanceMirrorLeavesOutATopicThatAnotherClusterHasRestored(t *testing.T) {
 	c := startMirrored(t, restored)
