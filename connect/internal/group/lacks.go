@@ -139,8 +139,8 @@ func (m *Member) awaitTurn(s *membership) bool {
 		} else if !logged && settled {
 			logged = true
 			m.Log.Warn("this worker does not join its Connect group, because it lacks a class that a connector needs, and the group's "+
-				"leader assigns connectors without checking plugins. This worker joins once the other workers have stopped. To run it "+
-				"beside them, give it its own group.id and internal topics; see docs/connect/java.md",
+				"leader assigns connectors without checking plugins. This worker waits outside its group until the other workers have "+
+				"stopped. To run it beside them, give it its own group.id and internal topics; see docs/connect/java.md",
 				"group", m.Group, "connector", l.Connector, "class", l.Class)
 		}
 		if retry.Sleep(m.ctx, m.Heartbeat) != nil {

@@ -144,7 +144,7 @@ func (s *session) plan() error {
 	}
 	if s.Handed != nil && p.Lists == nil && p.mode.Copies && !p.mode.Always && !p.Initial {
 		s.Warn("the connector takes no initial snapshot, because it resumes from an offset that was written by Debezium or set " +
-			"manually. If you have added tables to the connector since then, snapshot them with `millrace capture copy`")
+			"manually, and so all tables count as copied. If you have added tables to the connector since then, snapshot them with `millrace capture copy`")
 	}
 	mark, err := s.link.logEnd(s.ctx)
 	if err != nil {

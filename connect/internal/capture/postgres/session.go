@@ -163,8 +163,9 @@ func (s *session) replaceOrphans() {
 	}
 	s.at.initial, s.at.orphaned = false, false
 	s.at.state = s.with(jobs)
-	s.Warn("the PostgreSQL cluster was replaced, as by pg_upgrade, while snapshots were unfinished; the connector cannot tell which " +
-		"tables are incomplete, so all tables get a new snapshot. `millrace capture cancel` cancels these snapshots")
+	s.Warn("the PostgreSQL cluster was replaced, as by pg_upgrade, and snapshot copies were unfinished in the former database " +
+		"cluster; the connector cannot tell which tables are incomplete, so all tables get a new snapshot. " +
+		"`millrace capture cancel` cancels these snapshots")
 }
 
 // adopt takes a listing, drops the jobs of tables that are no longer captured, and adds a job for each that has joined or
