@@ -55,9 +55,9 @@ func TestWriteStalls(t *testing.T) {
 					hang()
 				}
 				check(t, "stalled", fmt.Sprint(n.stalls.Load(), n.resumes.Load()), "1 0")
-				busy(6)
+				busy(5)
 				check(t, "stalled still", fmt.Sprint(n.stalls.Load(), n.resumes.Load()), "1 0")
-				busy(3)
+				busy(4)
 				want := "1 1"
 				if also {
 					want = "1 0" // the sync hangs
