@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/commitlog/refused"
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
@@ -20,8 +21,49 @@ const (
 	maxHistoryBytes = 4 << 20
 )
 
-// checkProducer is producers.check, and also recognizes the duplicates that a snapshot has left out. mu is held.
+// checkProducer is producers.check, and also recognizes the duplicates that the producer's state has forgotten. mu is held.
 func (l *Log) checkProducer(h *hot, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMark, err error) {
+	duplicate, err = l.checkWithHistory(h, b, m, a)
+	if err == nil || a.Origin != Client || kafka.CodeOf(err) != kafka.OutOfOrderSequenceNumber {
+		return duplicate, err
+	}
+	original, readErr := findInherited(h, b, a.LeaderEpoch)
+	switch {
+	case readErr != nil && !segment.IsBad(readErr): // a read of the log reports damage
+		return nil, ioError(fmt.Errorf("%s: look for a batch of producer %d from the previous leader: %w", l.tp, b.ProducerID, readErr))
+	case original == nil:
+		return nil, err
+	}
+	return original, nil
+}
+
+// findInherited returns the original of a batch that was among its producer's last keptBatches when this leader took over, or nil.
+//
+// Without it: 1. a Java producer has batches in flight to a leader that has replicated them and is cut off, 2. it learns of the new
+// leader, and writes five more batches there, 3. it resends the first ones, 4. they are refused as out of order, and it repeats them until
+// delivery.timeout.ms, and writes nothing else to the partition meanwhile.
+func findInherited(h *hot, b *record.Header, leaderEpoch int32) (*batchMark, error) {
+	p := h.producers.resident[b.ProducerID]
+	if p == nil || !p.knowsOnlyLater(b) || len(h.epochs.entries) == 0 || h.epochs.latest() != leaderEpoch {
+		return nil, nil
+	}
+	elected := h.epochs.entries[len(h.epochs.entries)-1].Start
+	for window := int64(minHistoryBytes); window <= maxHistoryBytes; window *= 4 {
+		marks, err := batchesBefore(h, p, elected, window)
+		for i := range marks {
+			if marks[i].firstSequence() == b.BaseSequence && marks[i].lastSequence == b.LastSequence() {
+				return &marks[i], nil
+			}
+		}
+		if err != nil || len(marks) == keptBatches {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// checkWithHistory is producers.check, and also recognizes the duplicates that a snapshot has left out.
+func (l *Log) checkWithHistory(h *hot, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMark, err error) {
 	duplicate, err = h.producers.check(b, m, a, l.tp)
 	if err == nil || a.Origin != Client {
 		return duplicate, err
@@ -49,14 +91,29 @@ func (l *Log) checkProducer(h *hot, b *record.Header, m endMarker, a *AppendOpti
 
 // mayHaveForgotten reports whether a batch precedes the known ones, and could still be among the last keptBatches.
 func (p *producer) mayHaveForgotten(b *record.Header) bool {
-	return p.n > 0 && p.n < keptBatches && b.ProducerEpoch == p.epoch && refused.IsLater(p.batches[0].firstSequence(), b.LastSequence())
+	return p.n < keptBatches && p.knowsOnlyLater(b)
 }
 
-// recallBatches adds the batches of a producer that lie within window bytes before its oldest known one. It reads only headers.
+// knowsOnlyLater reports whether a batch precedes the known ones.
+func (p *producer) knowsOnlyLater(b *record.Header) bool {
+	return p.n > 0 && b.ProducerEpoch == p.epoch && refused.IsLater(p.batches[0].firstSequence(), b.LastSequence())
+}
+
+// recallBatches adds the batches of a producer that lie within window bytes before its oldest known one.
 func (l *Log) recallBatches(h *hot, p *producer, window int64) error {
-	before := p.batches[0].lastOffset - int64(p.batches[0].offsetDelta)
+	earlier, err := batchesBefore(h, p, p.batches[0].lastOffset-int64(p.batches[0].offsetDelta), window)
+	if err != nil {
+		return err
+	}
+	all := slices.Concat(earlier, p.batches[:p.n])
+	p.n = int8(copy(p.batches[:], all[max(len(all)-keptBatches, 0):]))
+	return nil
+}
+
+// batchesBefore returns the last keptBatches of a producer within window bytes before an offset. It reads only headers.
+func batchesBefore(h *hot, p *producer, before, window int64) ([]batchMark, error) {
 	if before <= h.segs[0].Base {
-		return nil
+		return nil, nil
 	}
 	var found producer
 	note := func(b *segment.Batch, bytes func() ([]byte, error)) error {
@@ -77,11 +134,9 @@ func (l *Log) recallBatches(h *hot, p *producer, window int64) error {
 		err = eachHeaderIn(h.segs[i], max(from, h.segs[i].Base), before, note)
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
-	all := slices.Concat(found.batches[:found.n], p.batches[:p.n])
-	p.n = int8(copy(p.batches[:], all[max(len(all)-keptBatches, 0):]))
-	return nil
+	return found.batches[:found.n], nil
 }
 
 // historyFrom returns the segment and the offset where the last window bytes before an offset begin.

@@ -153,3 +153,35 @@ func TestAFailedSearchForEarlierBatchesIsNotRepeated(t *testing.T) {
 		}
 	}
 }
+
+// A Java producer that learns of a new leader writes to it while its requests to the previous one are still open. It resends those later.
+func TestBatchesInFlightAtAnElectionStayDuplicates(t *testing.T) {
+	l := newTestLog(t, vfs.NewMem(), testConfig())
+	const first, inherited, later = 1, 7, 20
+	for sequence := range int32(inherited) {
+		mustAppend(t, l, idem(7, 0, first+sequence, "v"), 0, t0)
+		mustAppend(t, l, idem(8, 0, sequence, "another's"), 0, t0)
+	}
+	for sequence := range int32(later) {
+		mustAppend(t, l, idem(7, 0, first+inherited+sequence, "v"), 1, t0)
+	}
+	end := l.EndOffset()
+	for sequence := int32(inherited - keptBatches); sequence < inherited; sequence++ {
+		if info := mustAppend(t, l, idem(7, 0, first+sequence, "v"), 1, t0); !info.Duplicate || info.FirstOffset != 2*int64(sequence) {
+			t.Errorf("batch %d again: duplicate %v of offset %d", sequence, info.Duplicate, info.FirstOffset)
+		}
+	}
+	for what, batch := range map[string]sent{
+		"a batch that was never stored":         idem(7, 0, 0, "v"),
+		"other records with a stored sequence":  idem(7, 0, first+inherited-2, "v", "w"),
+		"the sixth from the end of that leader": idem(7, 0, first+inherited-keptBatches-1, "v"),
+		"an old batch of this leader":           idem(7, 0, first+inherited, "v"),
+	} {
+		if _, err := l.Append(batch.batch(), AppendOptions{ProduceVersion: 12, LeaderEpoch: 1}, t0); !errors.Is(err, kafka.OutOfOrderSequenceNumber) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	if l.EndOffset() != end {
+		t.Errorf("the log ends at %d instead of %d", l.EndOffset(), end)
+	}
+}
