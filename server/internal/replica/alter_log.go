@@ -66,7 +66,7 @@ func (m *Manager) logISRChanges(changes []isrChange, errs []error) {
 		}
 	}
 	for successor, partitions := range resignations.All() {
-		m.log.Warn("resigned as the leader, because no follower reaches this broker although they are running; check its inter-broker "+
-			"listener and firewall", "broker", m.nodeID, "successor", successor, partitions)
+		m.log.Warn("resigned as the leader of partitions, because no follower reaches this broker although they are running; check "+
+			"its inter-broker listener and firewall", "broker", m.nodeID, "successor", successor, partitions)
 	}
 }

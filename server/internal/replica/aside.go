@@ -178,9 +178,9 @@ func (p *Partition) asideEntry() asideLog {
 // renameAside lists a removed log, and renames its directory. It returns false if there is none.
 func (d *logDir) renameAside(p *Partition, a asideLog) bool {
 	if err := d.addAside(a); err != nil {
-		d.log.Warn("the broker cannot schedule the removal of a stray directory, which holds the previous log of a corrupt or "+
-			"truncated replica. The directory stays on disk. Check the disk, and delete the directory only when all replicas are in "+
-			"sync and none of its records is needed (a quarantined log could not be recorded for cleanup)",
+		d.log.Warn("a quarantined log could not be recorded for cleanup, so its directory is not deleted automatically. It is the "+
+			"saved copy of a corrupt or truncated replica. Check the disk, and delete the directory only when all replicas are in "+
+			"sync and none of its records is needed",
 			"partition", p.tp(), "dir", d.File(a.Directory), "err", err)
 	}
 	_, ok := p.disk.Rename(a.Directory)

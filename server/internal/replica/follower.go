@@ -324,7 +324,7 @@ func (p *Partition) truncateLog(log commitlog.Follower, to int64, cut func()) er
 func (p *Partition) restart(epoch int32, at int64) error {
 	return p.restartLog(p.log.Follow(epoch), at, func() {
 		p.cut(epoch)
-		p.dir.log.Info("truncated a replica fully, because its log does not continue into the leader's; it fetches from the leader's log start offset",
+		p.dir.log.Info("emptied a replica, because its log does not overlap the leader's; it fetches from the leader's log start offset",
 			"partition", p.tp(), "epoch", epoch, "at", at)
 	})
 }
