@@ -22,8 +22,8 @@ func AwaitTopic(ctx context.Context, log *slog.Logger, topic string, open func()
 		}
 		if time.Since(logged) > time.Minute {
 			logged = time.Now()
-			log.Warn("this service is waiting for ACLs, because Kafka denied it access to its internal topic. Grant its user Create, " +
-				"DescribeConfigs, Read and Write on the topic " + topic)
+			log.Warn("this service is waiting for ACLs, because Kafka denied it access to its internal topic. Its user " +
+				"needs Create, DescribeConfigs, Read and Write on the topic " + topic)
 		}
 		if backoff.Wait(ctx) != nil {
 			return ctx.Err()
