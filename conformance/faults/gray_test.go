@@ -43,6 +43,8 @@ var grayFailures = []grayFailure{
 	// One node fails.
 	{name: "cut from the active controller", cause: cutFromController, budget: failover,
 		expect: checks{victimIsReplaced, victimLogs(disconnecting), victimAnswersDoctor, victimBootstrapsClients}},
+	{name: "cut with recommended settings", cause: cutFromController, libraries: recommendedLibraries, budget: failover,
+		expect: checks{victimIsReplaced}},
 	{name: "cut from both peers", cause: cutFromPeers, budget: failover, expect: checks{victimIsReplaced, victimAnswersDoctor}},
 	{name: "frozen disk", cause: freezeVictim, freezesDisk: true, budget: failover, expect: checks{victimIsReplaced, victimAnswersDoctor}},
 	{name: "followers cannot connect", cause: blockFollowers, budget: failover,
