@@ -31,15 +31,19 @@ func (m *Manager) orderOf(req *AppendRequest, e *AppendEntry) batchOrder {
 	return batchOrder{refusals: req.Refused, batch: batch, ledSince: kafka.NoEpoch}
 }
 
-// check refuses a batch that follows a refused one of its connection. Otherwise it says whether the log must refuse a sequence gap,
-// which a new leader does once: librdkafka may send it a batch before the previous leader's refusal of an earlier one has taken effect.
+// check says whether the log must refuse a sequence gap. It must for a batch that follows a refused one of its connection; without a gap,
+// another leader has stored that one meanwhile. A new leader also refuses a gap once: librdkafka may send it a batch before the previous
+// leader's refusal of an earlier one has taken effect.
 func (o *batchOrder) check(m *Manager, r *role) (refuseGap bool, err error) {
 	if o.refusals == nil {
 		return false, nil
 	}
 	o.ledSince = r.since
 	if o.refusals.Overtakes(&o.batch) {
-		return false, commitlog.ErrOvertakes
+		if o.batch.Sequence() == 0 { // the sequence has wrapped around, which the log cannot tell from a producer's first batch
+			return false, commitlog.ErrOvertakes
+		}
+		return true, nil
 	}
 	newLeader := r.since > 0 && m.wall().Sub(r.ledAt) < gapWindow
 	return newLeader && !o.refusals.WasHeldBack(&o.batch, r.since) && !m.broken(AcceptsAnyGap), nil

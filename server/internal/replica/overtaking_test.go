@@ -87,6 +87,20 @@ func TestNoBatchOvertakesARefusedOne(t *testing.T) {
 	}
 }
 
+// A connection outlives a leadership, and franz-go waits five seconds after a refusal.
+func TestABatchFollowsARefusedOneThatWasStoredMeanwhile(t *testing.T) {
+	n := newNode(t, vfs.NewMem(), nil).load()
+	defer n.close()
+	n.apply(topicRecords("t", idT, 1)...)
+	var connection, elsewhere refused.Batches
+	first := sequencedEntry(0, 0, false)
+	first.Err = kafka.NotLeaderOrFollower
+	check(t, "the first batch", n.produce(&connection, first), kafka.NotLeaderOrFollower)
+	check(t, "its retry", n.produce(&elsewhere, sequencedEntry(0, 0, false)), kafka.None)
+	check(t, "the next batch", n.produce(&connection, sequencedEntry(0, 1, false)), kafka.None)
+	check(t, "a gap", n.produce(&connection, sequencedEntry(0, 3, false)), kafka.OutOfOrderSequenceNumber)
+}
+
 func TestARefusalByTopicIDCountsOnceTheNameIsKnown(t *testing.T) {
 	n := newNode(t, vfs.NewMem(), nil).load()
 	defer n.close()

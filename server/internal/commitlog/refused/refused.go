@@ -47,6 +47,9 @@ func BatchOf(topic string, id kafka.TopicID, partition int32, records []byte) (B
 	return Batch{stream{topic, id, partition, first.ProducerID()}, first.ProducerEpoch(), first.BaseSequence()}, true
 }
 
+// Sequence returns the sequence of the first record.
+func (b *Batch) Sequence() int32 { return b.sequence }
+
 var seed = maphash.MakeSeed()
 
 // key is a hash, so that long names of unknown topics take no memory.
@@ -103,7 +106,7 @@ func (bs *Batches) Record(b *Batch, err error) {
 	switch {
 	case err != nil && isRetried(kafka.CodeOf(err)):
 		bs.remember(b, kafka.NoEpoch)
-	case len(bs.last) > 0 && !bs.Overtakes(b): // a later batch that is invalid does not end the wait for the retry
+	case len(bs.last) > 0 && (err == nil || !bs.Overtakes(b)): // a later batch that is invalid does not end the wait for the retry
 		delete(bs.last, b.key())
 	}
 }
