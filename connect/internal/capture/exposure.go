@@ -44,7 +44,7 @@ func (s Sink) Exposes(e Exposure) bool {
 	return concerned && !slices.Contains(s.Hidden, e.To)
 }
 
-// expose adds a doubt, and cancels the incremental snapshots of its table, because whoever has planned them did not know of it.
+// expose adds a doubt, and cancels the incremental snapshots of its table, because they were planned without knowledge of it.
 func (c *Copies[ID]) expose(config connect.Config, table ID, e Exposure) {
 	c.addWithinLimit(config, Doubt[ID]{Table: table, Cause: ExposedColumn, Exposure: e})
 	if c.HasDoubt(table, ExposedColumn) {

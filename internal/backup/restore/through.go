@@ -8,7 +8,7 @@ import (
 type listenerKey struct{}
 
 // Through returns a context whose restores serve the brokers on a listener instead of a TCP port. The fake clock of testing/synctest
-// stands still while a goroutine waits for a socket.
+// does not advance while a goroutine waits for a socket.
 func Through(ctx context.Context, l net.Listener) context.Context {
 	return context.WithValue(ctx, listenerKey{}, l)
 }
