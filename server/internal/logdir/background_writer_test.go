@@ -41,6 +41,7 @@ func TestTheBackgroundWriterHasNoBursts(t *testing.T) {
 		defer n.close()
 		n.host("t", idT, logs)
 		n.appendAll(logs, "new files")
+		check(t, "write-backs before the direct fsyncs", disk.calls.Swap(0), logs)
 		var total, most int64
 		for range 2 * logs {
 			n.appendAll(logs, strings.Repeat("x", drainBytes/logs))

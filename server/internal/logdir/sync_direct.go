@@ -103,7 +103,8 @@ func (x *directSync) run() {
 
 // syncAll issues the fsyncs together. It returns the first failure of the disk.
 func (x *directSync) syncAll() error {
-	if len(x.items) > syncsAtOnce { // start the write-back of the logs that have to wait for their turn
+	// Once all logs have their blocks, their fsyncs share one commit of the file system's journal.
+	if len(x.items) > 1 {
 		for i := range x.items {
 			x.items[i].flush.WriteBack()
 		}
