@@ -5,7 +5,7 @@
 //
 //	owner                          Dir                                       disk
 //	Admit, BeforeWrite, append ──► segment, or its tail in memory under load
-//	QueueSync, StartSync ────────► round ─┬─ small appends of many logs ───► journal      one fdatasync
+//	QueueSync, StartSync ────────► round ─┬─ small appends of many logs ───► journal      one synchronous write
 //	                                      └─ direct sync of the other logs ► segments in parallel, then floor
 //	Notices.Flushed ◄───────────── end of the journal's sync, or of the direct sync
 //	                               background writer ──────────────────────► segments, without a sync

@@ -391,13 +391,10 @@ func (w *frameWriter) fit(n int64) error {
 // finish writes the last frame, and makes all of them durable.
 func (w *frameWriter) finish() error {
 	j, h := w.j, w.half
-	if err := w.flush(); err != nil || w.next == j.next {
-		return err
+	if w.entries == 0 && w.next == j.next {
+		return nil
 	}
-	if err := w.extend(); err != nil {
-		return err
-	}
-	if err := h.file.Sync(); err != nil {
+	if err := w.flushAndSync(); err != nil {
 		return err
 	}
 	j.frames.Add(int64(w.next - j.next))
@@ -405,6 +402,19 @@ func (w *frameWriter) finish() error {
 	h.size = max(h.size, h.used)
 	j.filled.Store(h.used)
 	return nil
+}
+
+func (w *frameWriter) flushAndSync() error {
+	if w.entries > 0 && w.at+sectors(int64(len(w.j.frame))) <= w.half.size {
+		return w.flushWith(vfs.WriteAndSync)
+	}
+	if err := w.flush(); err != nil {
+		return err
+	}
+	if err := w.extend(); err != nil {
+		return err
+	}
+	return w.half.file.Sync()
 }
 
 // extend writes zeros after a small round that has made the file longer, so that the next rounds only overwrite. The fsync of a file that
@@ -439,10 +449,17 @@ func (w *frameWriter) flush() error {
 	if w.entries == 0 {
 		return nil
 	}
+	return w.flushWith(func(f vfs.File, frame []byte, at int64) error {
+		_, err := f.WriteAt(frame, at)
+		return err
+	})
+}
+
+func (w *frameWriter) flushWith(write func(f vfs.File, frame []byte, at int64) error) error {
 	frame := w.j.frame
 	sealFrame(frame, w.j.run, w.next, w.entries)
 	frame = append(frame, zeros[:sectors(int64(len(frame)))-int64(len(frame))]...)
-	if _, err := w.half.file.WriteAt(frame, w.at); err != nil {
+	if err := write(w.half.file, frame, w.at); err != nil {
 		return err
 	}
 	w.j.dir.stall.round.progress()

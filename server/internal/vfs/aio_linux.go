@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"errors"
 	"os"
 	"sync"
 	"syscall"
@@ -20,7 +21,7 @@ func longSync(fd int) error {
 	if a == nil {
 		return datasync(fd)
 	}
-	if !a.ask(fd) {
+	if !a.ask(controlBlock{operation: opDatasync, file: uint32(fd)}) {
 		parked.put(a)
 		return datasync(fd)
 	}
@@ -29,6 +30,38 @@ func longSync(fd int) error {
 		parked.put(a)
 	}
 	return err
+}
+
+// durableWrite submits a write with RWF_DSYNC, and waits for it without holding a processor. It makes only these bytes durable.
+// It returns errors.ErrUnsupported if the kernel does not take the request.
+//
+// With pwrite and fdatasync instead: 1. the runtime's monitor thread finds no blocked processor, and backs off to 10 ms, 2. it then misses
+// every short system call, 3. a node with one processor reads no request while it commits, and so keeps committing small groups.
+func durableWrite(fd int, p []byte, off int64) (int, error) {
+	a := parked.get()
+	if a == nil {
+		return 0, errors.ErrUnsupported
+	}
+	a.buffer = p
+	request := controlBlock{
+		writeFlags: unix.RWF_DSYNC << 32,
+		operation:  opWrite,
+		file:       uint32(fd),
+		address:    uint64(uintptr(unsafe.Pointer(unsafe.SliceData(p)))),
+		length:     uint64(len(p)),
+		position:   off,
+	}
+	written, err := 0, errors.ErrUnsupported
+	if a.ask(request) {
+		var known bool
+		if known, err = a.wait(); !known {
+			return 0, err
+		}
+		written = int(max(a.result[0].result, 0))
+	}
+	a.buffer = nil
+	parked.put(a)
+	return written, err
 }
 
 // asked is room for one sync that the kernel was asked for.
@@ -40,17 +73,22 @@ type asked struct {
 	list    [1]*controlBlock
 	result  [1]ioEvent
 	count   [8]byte
+	buffer  []byte // keeps the bytes of a write on the heap while the kernel reads them
 }
 
 // controlBlock is struct iocb of the kernel. What a sync has no use for is 0.
 type controlBlock struct {
-	_         [16]byte
-	operation uint16
-	_         int16
-	file      uint32
-	_         [32]byte
-	flags     uint32
-	eventFd   uint32
+	_ uint64
+	// writeFlags has aio_rw_flags in its upper half, in both byte orders.
+	writeFlags      uint64
+	operation       uint16
+	_               int16
+	file            uint32
+	address, length uint64
+	position        int64
+	_               uint64
+	flags           uint32
+	eventFd         uint32
 }
 
 // ioEvent is struct io_event.
@@ -68,13 +106,15 @@ func (e *ioEvent) err() error {
 }
 
 const (
+	opWrite     = 1 // IOCB_CMD_PWRITE
 	opDatasync  = 3 // IOCB_CMD_FDSYNC
 	tellEventFd = 1 // IOCB_FLAG_RESFD
 )
 
-// ask asks for a sync; false when it cannot be had.
-func (a *asked) ask(fd int) bool {
-	a.control = controlBlock{operation: opDatasync, file: uint32(fd), flags: tellEventFd, eventFd: uint32(a.event)}
+// ask submits a request, and reports whether the kernel has taken it.
+func (a *asked) ask(request controlBlock) bool {
+	a.control = request
+	a.control.flags, a.control.eventFd = tellEventFd, uint32(a.event)
 	a.list[0] = &a.control
 	_, _, errno := unix.Syscall(unix.SYS_IO_SUBMIT, a.context, 1, uintptr(unsafe.Pointer(&a.list)))
 	return errno == 0

@@ -1,6 +1,9 @@
 package vfs
 
-import "unsafe"
+import (
+	"errors"
+	"unsafe"
+)
 
 // Direct is a flag of OpenFile: what is written goes to the disk past the page cache, which saves a copy and the memory
 // when it is not read again. Sync is as necessary as ever. Positions and lengths are then multiples of DirectSector, and
@@ -27,4 +30,23 @@ func AlignedBuffer(n int) []byte {
 func aligned(p []byte, off int64) bool {
 	address := uintptr(unsafe.Pointer(unsafe.SliceData(p)))
 	return (uint64(off)|uint64(len(p))|uint64(address))%DirectSector == 0
+}
+
+// WriteAndSync is WriteAt followed by Sync. If the file was opened with Direct and has no other changes, that may take only one request
+// to the kernel, and to a disk that supports forced unit access.
+func WriteAndSync(f File, p []byte, off int64) error {
+	if w, ok := f.(durableWriter); ok {
+		if err := w.tryDurableWrite(p, off); err != errors.ErrUnsupported {
+			return err
+		}
+	}
+	if _, err := f.WriteAt(p, off); err != nil {
+		return err
+	}
+	return f.Sync()
+}
+
+type durableWriter interface {
+	// tryDurableWrite returns errors.ErrUnsupported itself if the caller must write all the bytes and sync the file instead.
+	tryDurableWrite(p []byte, off int64) error
 }

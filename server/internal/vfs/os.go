@@ -127,6 +127,8 @@ type osFile struct {
 	direct atomic.Bool
 	// cached counts the bytes written into the page cache since the last sync began.
 	cached atomic.Int64
+	// changed is true if the file was written or truncated since the last sync began.
+	changed atomic.Bool
 
 	// Of the syncs of a descriptor the kernel tells one that a write was lost, and calls the others done. So they come one after the
 	// other, and the first error is that of all that follow.
@@ -196,6 +198,7 @@ func (f *osFile) WriteAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	defer f.leave()
+	defer f.changed.Store(true)
 	done := 0
 	for done < len(p) {
 		n, err := unix.Pwrite(f.fd, p[done:], off+int64(done))
@@ -238,6 +241,7 @@ func (f *osFile) Allocated() (int64, error) {
 }
 
 func (f *osFile) Truncate(size int64) error {
+	defer f.changed.Store(true)
 	return f.do("truncate", func() error { return unix.Ftruncate(f.fd, size) })
 }
 
@@ -269,11 +273,40 @@ func (f *osFile) syncBy(call func(fd int) error) error {
 	if f.lost != nil {
 		return f.lost
 	}
+	f.changed.Store(false)
 	err := f.do("sync", func() error { return call(f.fd) })
 	if !errors.Is(err, fs.ErrClosed) {
 		f.lost = err
 	}
 	return err
+}
+
+func (f *osFile) tryDurableWrite(p []byte, off int64) error {
+	return f.writeDurablyBy(durableWrite, p, off)
+}
+
+func (f *osFile) writeDurablyBy(call func(fd int, p []byte, off int64) (int, error), p []byte, off int64) error {
+	f.syncing.Lock()
+	defer f.syncing.Unlock()
+	if f.lost != nil || f.changed.Load() || !f.direct.Load() {
+		return errors.ErrUnsupported
+	}
+	if err := f.enter("write"); err != nil {
+		return err
+	}
+	defer f.leave()
+	written, err := call(f.fd, p, off)
+	switch err {
+	case nil:
+		if written == len(p) {
+			return nil
+		}
+	case errors.ErrUnsupported, syscall.EINVAL, syscall.EOPNOTSUPP, syscall.ENOSPC, syscall.EDQUOT:
+	default: // the write or its sync may have failed, so it is as final as a failed sync
+		f.lost = pathError("write and sync", f.name, err)
+		return f.lost
+	}
+	return errors.ErrUnsupported
 }
 
 func (f *osFile) do(op string, call func() error) error {

@@ -2,13 +2,20 @@
 
 package vfs
 
-import "golang.org/x/sys/unix"
+import (
+	"errors"
+
+	"golang.org/x/sys/unix"
+)
 
 // datasync asks for a full sync: these systems have no fdatasync that x/sys knows of.
 func datasync(fd int) error { return fullSync(fd) }
 
 // longSync is no other.
 func longSync(fd int) error { return datasync(fd) }
+
+// durableWrite needs the asynchronous I/O of Linux.
+func durableWrite(int, []byte, int64) (int, error) { return 0, errors.ErrUnsupported }
 
 // writeBack does nothing: there is no such call.
 func writeBack(fd int) error { return nil }

@@ -3,7 +3,7 @@
 //
 // Three file systems implement FS:
 //
-//   - OS is the machine's: raw descriptors, pread, pwrite and fdatasync, which Linux is asked for by io_submit where it takes long.
+//   - OS is the machine's: raw descriptors, pread, pwrite and fdatasync. On Linux, long fsyncs and WriteAndSync use io_submit.
 //   - Mem forgets what was not synced. CrashClone returns what a disk could hold after a power loss.
 //   - Fail wraps another FS and lets a rule say which operation on which path fails, is short, is slow, lies
 //     about a sync or flips a bit.
