@@ -58,7 +58,11 @@ func (r *comparison) sustainedRun(b *testing.B, name string, who []*contender) {
 		s := r.take(b, name, c, run.workload, sustainedDuration(b))
 		deleteOwnTopics(b, []*contender{c})
 		t := timeline{contender: c.name}
-		for _, interval := range run.producers.Intervals {
+		for i, interval := range run.producers.Intervals {
+			if i < len(run.stolen) {
+				r.table("Intervals of the sustained run: "+titles[c.name], "second", p99, "p99.9 ms", stolen).
+					add(float64(i+1)*sustainedInterval.Seconds(), interval.P99/1000, interval.P999/1000, run.stolen[i])
+			}
 			t.p99 = append(t.p99, interval.P99/1000)
 			t.p999 = append(t.p999, interval.P999/1000)
 		}
@@ -81,6 +85,7 @@ func (r *comparison) sustainedRun(b *testing.B, name string, who []*contender) {
 type sustained struct {
 	producers, follower load.Figures
 	replayMBps          float64
+	stolen              series // in each interval
 }
 
 func (s *sustained) workload(b *testing.B, c *contender, d time.Duration) load.Figures {
@@ -108,6 +113,12 @@ func (s *sustained) workload(b *testing.B, c *contender, d time.Duration) load.F
 		}
 		return nil
 	})
+	time.Sleep(sustainedWarmup)
+	for range d / sustainedInterval {
+		before := stolenTime(b)
+		time.Sleep(sustainedInterval)
+		s.stolen = append(s.stolen, 100*(stolenTime(b)-before)/sustainedInterval.Seconds())
+	}
 	check(b, clients.Wait())
 	return s.producers
 }

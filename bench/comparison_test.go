@@ -137,11 +137,11 @@ func inTurn[T any](all []T, round int) []T {
 	return slices.Concat(all[first:], all[:first])
 }
 
-// warm runs a workload once on Millrace, and on Kafka until its throughput is level.
+// warm runs a workload on Millrace until its journal has had the time to grow, and on Kafka until its throughput is level.
 func (r *comparison) warm(b *testing.B, row string, c *contender, w workload) {
 	const step = 2 * time.Second
 	if !c.isKafka() {
-		c.measure(b, w, step)
+		c.measure(b, w, 2*step)
 		return
 	}
 	least, most := time.Duration(0), r.warmup
@@ -181,10 +181,23 @@ func (r *comparison) take(b *testing.B, row string, c *contender, w workload, d 
 	return s
 }
 
+// takeUndisturbed repeats a round that the host of a virtual machine has disturbed, and lists that in the report.
+func (r *comparison) takeUndisturbed(b *testing.B, row string, c *contender, w workload, d time.Duration) sample {
+	const maxStolenPercent, maxRepetitions = 8, 10
+	for repetitions := 0; ; repetitions++ {
+		s := r.take(b, row, c, w, d)
+		if s[stolen] <= maxStolenPercent || repetitions == maxRepetitions {
+			return s
+		}
+		r.table("Rounds that were repeated because the host withheld CPU time", "load", "", "% stolen", throughput).
+			add(row, titles[c.name], s[stolen], s[throughput])
+	}
+}
+
 // takeRound adds a sample of each contender to the results.
 func (r *comparison) takeRound(b *testing.B, row string, who []*contender, w workload, d time.Duration, results map[string]samples) {
 	for _, c := range who {
-		results[c.name] = append(results[c.name], r.take(b, row, c, w, d))
+		results[c.name] = append(results[c.name], r.takeUndisturbed(b, row, c, w, d))
 	}
 }
 

@@ -46,7 +46,8 @@ const (
 	compilerCores     figure = "cores of the JIT compiler"
 	brokerBusy        figure = "broker CPU" // this and the next two are percentages of the time
 	clientBusy        figure = "client CPU"
-	diskBusy          figure = "disk wait" // I/O was in flight, which a series of small fsyncs also causes
+	diskBusy          figure = "disk wait"  // I/O was in flight, which a series of small fsyncs also causes
+	stolen            figure = "stolen CPU" // the percentage of the time that the host of a virtual machine withheld
 	diskWrites        figure = "MB/s written to a volume"
 	diskReads         figure = "MB/s read from a volume"
 	diskIOPS          figure = "writes per second"
@@ -91,6 +92,7 @@ func (c *contender) measure(b *testing.B, w workload, d time.Duration) sample {
 		brokerBusy:        busy(c.brokerCore),
 		clientBusy:        busy(c.clientCore),
 		diskBusy:          100 * (after.diskBusy - before.diskBusy) / seconds,
+		stolen:            100 * (after.stolen - before.stolen) / seconds,
 		diskWrites:        (after.written - before.written) / seconds,
 		diskReads:         (after.read - before.read) / seconds,
 		diskIOPS:          (after.writes - before.writes) / seconds,

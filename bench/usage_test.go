@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"runtime"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ type usage struct {
 	at                       time.Time
 	broker, compiler, kernel threadTimes
 	idle                     map[string]float64 // by core
+	stolen                   float64            // of the mean core
 	diskBusy, writes         float64            // of the mean device
 	read, written            float64            // likewise, in MB
 }
@@ -59,6 +61,7 @@ var ioThread = regexp.MustCompile(`^(kworker|jbd2|ksoftirqd)/`)
 
 func (c *contender) usage(b *testing.B) usage {
 	u := usage{at: time.Now(), broker: threadTimes{}, compiler: threadTimes{}, kernel: threadTimes{}, idle: idleTimes(b)}
+	u.stolen = stolenTime(b)
 	for _, device := range c.devices {
 		const sectorMB = 512 / 1e6
 		stat, n := "/sys/block/"+device+"/stat", float64(len(c.devices))
@@ -84,9 +87,16 @@ func (c *contender) usage(b *testing.B) usage {
 	return u
 }
 
+const ticksPerSecond = 100
+
+// stolenTime returns how long the host of a virtual machine has withheld the mean core.
+func stolenTime(b *testing.B) float64 {
+	const steal = 8
+	return wordOf(b, "/proc/stat", steal) / ticksPerSecond / float64(runtime.NumCPU())
+}
+
 // idleTimes returns how long each core has been idle. The empty name has the mean of all cores.
 func idleTimes(b *testing.B) map[string]float64 {
-	const ticksPerSecond = 100
 	text, err := os.ReadFile("/proc/stat")
 	check(b, err)
 	times := map[string]float64{}
