@@ -22,6 +22,7 @@ func TestRareMigrations(t *testing.T) {
 		{"KeyBecomesUUID", mysqlserver.MariaDB, (*pipeline).keyBecomesUUID},
 		{"ExposingMigrations", postgreSQL, (*pipeline).exposingMigrations},
 		{"ExposingMigrations", mysqlserver.MariaDB, (*pipeline).exposingMigrations},
+		{"ExposingCopies", mysqlserver.MariaDB, (*pipeline).exposingCopies},
 		{"RenamesBetweenPolls", postgreSQL, (*pipeline).renamesBetweenPolls},
 		{"RenamedTopic", postgreSQL, (*pipeline).renamedTopic},
 		{"UnloggedRemovals", postgreSQL, (*pipeline).unloggedRemovals},
@@ -134,16 +135,33 @@ func (p *pipeline) exposingMigrations() {
 	f := &fanOut{pipeline: p}
 	defer f.deleteSinks()
 	f.createJDBCSink("all", "${source.table}", mirroring+"field.exclude.list=ssn,"+f.topicOf("b")+":pin", "a", "b", "c")
-	p.await("the source has stored the hidden columns", func() bool {
-		_, offsets := p.worker.call("GET", "/connectors/"+p.name+"/offsets", nil)
-		return strings.Contains(offsets, "hidden")
-	})
 	p.exec("ALTER TABLE b RENAME TO c; DROP TABLE a; ALTER TABLE _next RENAME TO a")
 	p.says(p.name, `\.c has the column "pin", which the sink`)
 	p.says(p.name, `\.a [^.]* in place of "ssn"`)
 	p.await("no snapshot is left", func() bool { return p.worker.explain(p.name).copied() })
 	if records, _ := f.client("consume", f.topicOf("a")); strings.Contains(records, `"tax":1`) {
 		fail(equal, "the table was sent again:\n%s", records)
+	}
+}
+
+// Handmade copies replace two tables before the source has listed the catalog for a new sink. One is named like gh-ost's.
+func (p *pipeline) exposingCopies() {
+	for table, copied := range map[string]string{"a": "_a_gho", "b": "staged"} {
+		p.exec("CREATE TABLE %s (id int PRIMARY KEY, ssn int); INSERT INTO %[1]s VALUES (1, 1)", table)
+		p.exec("CREATE TABLE %s (id int PRIMARY KEY, tax int); INSERT INTO %[1]s VALUES (1, 1)", copied)
+	}
+	p.startSource("a,b", "status.update.interval.ms=600000")
+	p.await("the snapshot has ended", func() bool { return p.worker.explain(p.name).copied() })
+	f := &fanOut{pipeline: p}
+	defer f.deleteSinks()
+	f.createJDBCSink("all", "${source.table}", mirroring+"field.exclude.list=ssn", "a", "b")
+	p.exec("RENAME TABLE a TO _a_del, _a_gho TO a; RENAME TABLE b TO former, staged TO b")
+	for _, table := range []string{"a", "b"} {
+		p.says(p.name, `\.`+table+` [^.]* in place of "ssn"`)
+		p.await("no snapshot is left", func() bool { return p.worker.explain(p.name).copied() })
+		if records, _ := f.client("consume", f.topicOf(table)); strings.Contains(records, `"tax":1`) {
+			fail(equal, "the table was sent again:\n%s", records)
+		}
 	}
 }
 

@@ -256,7 +256,10 @@ func (p *pipeline) must(args ...string) {
 // startSource creates the source as the manual does, but with shorter intervals.
 func (p *pipeline) startSource(tables string, settings ...string) {
 	args := []string{"capture", "add", p.source.url, "--name", p.name, "--tables", p.name + "." + strings.ReplaceAll(tables, ",", ","+p.name+".")}
-	settings = append(settings, "status.update.interval.ms=500", "retriable.restart.connector.wait.ms=300")
+	settings = append(settings, "retriable.restart.connector.wait.ms=300")
+	if !strings.Contains(strings.Join(settings, " "), "status.update.interval.ms") {
+		settings = append(settings, "status.update.interval.ms=500")
+	}
 	if p.source.isPostgres() {
 		if !strings.Contains(strings.Join(settings, " "), "table.poll.interval.ms") {
 			settings = append(settings, "table.poll.interval.ms=1000")

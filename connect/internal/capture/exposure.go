@@ -86,27 +86,29 @@ func (c *Copies[ID]) NoteTableRename(config connect.Config, table ID, now Column
 	}
 }
 
-// NoteHidden remembers which of some hidden names are columns of a table.
-func (c *Copies[ID]) NoteHidden(now Columns, hidden []string) {
+// NoteHidden remembers which of some hidden names a table lacks. A column with a finding is still in the table under another name. It
+// does not count as absent, so the finding returns with a successor of the table.
+func (c *Copies[ID]) NoteHidden(table ID, now Columns, hidden []string) {
+	exposures := c.Exposures(table)
 	for _, name := range hidden {
-		if now.Has(name) {
-			c.Hidden = c.Hidden.With(now.hash(name))
+		if now.Has(name) || slices.ContainsFunc(exposures, func(e Exposure) bool { return e.From == name }) {
+			c.Absent = c.Absent.Without(now.hash(name))
 		} else {
-			c.Hidden = c.Hidden.Without(now.hash(name))
+			c.Absent = c.Absent.With(now.hash(name))
 		}
 	}
 }
 
-// NoteReplacement reports the sinks that hide fewer columns of a table than of its predecessor. A sink that hides both names of a
+// NoteReplacement reports the sinks that may hide fewer columns of a table than of its predecessor. A sink that hides both names of a
 // renamed column hides as many as before.
 func (c *Copies[ID]) NoteReplacement(config connect.Config, table ID, now Columns, sinks []Sink) {
 	for _, s := range sinks {
 		var missing, added []string
 		for _, name := range HiddenNames(s) {
-			switch had, has := c.Hidden.Has(now.hash(name)), now.Has(name); {
-			case had && !has:
+			switch lacked, has := c.Absent.Has(now.hash(name)), now.Has(name); {
+			case !lacked && !has:
 				missing = append(missing, name)
-			case has && !had:
+			case lacked && has:
 				added = append(added, name)
 			}
 		}
@@ -114,10 +116,13 @@ func (c *Copies[ID]) NoteReplacement(config connect.Config, table ID, now Column
 			continue
 		}
 		for _, name := range missing {
-			c.expose(config, table, Exposure{Sink: s.Connector, From: name})
+			reported := func(e Exposure) bool { return e.Sink == s.Connector && e.From == name }
+			if !slices.ContainsFunc(c.Exposures(table), reported) {
+				c.expose(config, table, Exposure{Sink: s.Connector, From: name})
+			}
 		}
 	}
-	c.NoteHidden(now, HiddenNames(sinks...))
+	c.NoteHidden(table, now, HiddenNames(sinks...))
 }
 
 // HiddenNames returns each name that one of the sinks hides.

@@ -46,9 +46,9 @@ type Copies[ID comparable] struct {
 	// Unsent has the names of added nullable columns that no record has had yet. Without it: 1. such a column is added, 2. it gets a
 	// default, 3. a sink creates it for the next record, and gives the old rows that default.
 	Unsent NameSet `json:"unsent,omitempty"`
-	// Hidden has the columns whose names a sink hides, as the last listing of their table had them. Without it: 1. a migration drops a
-	// table, 2. a copy in which such a column has another name takes its place, 3. the copy's snapshot sends all values to that sink.
-	Hidden NameSet `json:"hidden,omitempty"`
+	// Absent has the names that sinks hide and that a table is known to lack. The table may have had any other hidden name. Without it:
+	// 1. a sink hides a name in all its topics, 2. a table that never had such a column is replaced, 3. its snapshot is cancelled.
+	Absent NameSet `json:"absent,omitempty"`
 }
 
 // Enqueue appends the jobs that do not wait already.

@@ -100,7 +100,7 @@ var conditional = regexp.MustCompile(`(?is)IF\b.*NOT\b.*EXISTS\b`)
 // created takes the CREATE TABLE of a captured table.
 func (s *stream) created(e *binlog.Event, r relation, unlogged bool) error {
 	if s.Retired.Has(r.hash().short()) {
-		if err := s.noteSuccessor(r, relation{}); err != nil {
+		if err := s.noteSuccessor(r); err != nil {
 			return err
 		}
 	}
@@ -121,7 +121,7 @@ func (s *stream) renamed(e *binlog.Event, renames []statement.Rename) error {
 		if !s.captures(r) {
 			continue
 		}
-		if err := s.noteSuccessor(r, left[i]); err != nil {
+		if err := s.noteArrival(r, left[i]); err != nil {
 			return err
 		}
 	}
@@ -136,6 +136,7 @@ func (s *stream) renamed(e *binlog.Event, renames []statement.Rename) error {
 		if to := relationOf(r.To); !swapped(renames, r.To) && s.captures(to) {
 			s.account(to)
 		} else if s.captures(to) { // the tool's ALTER TABLE has named another table
+			err = cmp.Or(err, s.noteSuccessor(to))
 			s.diverged(to, capture.AlteredRows)
 			s.resnapshot(to)
 		}

@@ -29,8 +29,14 @@ func (s *stream) noteExposures(st statement.Statement) {
 		if c.From != "" && sent {
 			s.NoteRename(s.config, r, sinks, wasNamed, c.To)
 		}
-		altered := slices.DeleteFunc(capture.HiddenNames(sinks...), func(name string) bool { return !wasNamed(name) && !isNamed(name) })
-		s.NoteHidden(capture.Columns{Schema: r.Database, Table: r.Name, Has: isNamed}, altered)
+		if r != relationOf(st.Tables[0]) {
+			continue // the table keeps its columns until the copy replaces it
+		}
+		altered := slices.DeleteFunc(capture.HiddenNames(sinks...), func(name string) bool { return !wasNamed(name) })
+		if sent {
+			altered = append(altered, c.To)
+		}
+		s.NoteHidden(r, capture.Columns{Schema: r.Database, Table: r.Name, Has: isNamed}, altered)
 	}
 	for _, r := range st.Renames {
 		if to := relationOf(r.To).original(); s.captures(to) {
@@ -41,29 +47,49 @@ func (s *stream) noteExposures(st statement.Statement) {
 	}
 }
 
-// noteSuccessor takes a captured table that has just got its name. The name that it had before is zero if it was created.
-func (s *stream) noteSuccessor(r, former relation) error {
+// noteSuccessor takes a captured table that has just taken the name of another.
+func (s *stream) noteSuccessor(r relation) error {
 	sinks := s.outside.sinks(r)
-	var formerSinks []capture.Sink
-	if former != (relation{}) && s.captures(former) {
-		formerSinks = s.outside.sinks(former)
+	now, err := s.askForColumns(r, sinks)
+	if now != nil {
+		s.NoteReplacement(s.config, r, *now, sinks)
 	}
-	if capture.HiddenNames(slices.Concat(sinks, formerSinks)...) == nil {
+	return err
+}
+
+// noteArrival takes a captured table that has just been renamed.
+func (s *stream) noteArrival(r, former relation) error {
+	if s.Retired.Has(r.hash().short()) {
+		if err := s.noteSuccessor(r); err != nil {
+			return err
+		}
+	}
+	if !s.captures(former) {
 		return nil
+	}
+	formerSinks := s.outside.sinks(former)
+	now, err := s.askForColumns(r, formerSinks)
+	if now != nil {
+		s.NoteTableRename(s.config, r, *now, formerSinks, s.outside.sinks(r))
+	}
+	return err
+}
+
+// askForColumns returns nil if the sinks hide nothing, or if the table no longer exists.
+func (s *stream) askForColumns(r relation, sinks []capture.Sink) (*capture.Columns, error) {
+	if capture.HiddenNames(sinks...) == nil {
+		return nil, nil
 	}
 	d, err := s.outside.definition(r, &definition{}) // without an answer, all hidden columns count as missing
 	if errorNumber(err) == tableDenied {             // as for the name of no table
-		return nil
+		return nil, nil
 	}
 	if d == nil || err != nil {
-		return err
+		return nil, err
 	}
-	now := s.columnsOf(r, func(name string) bool {
+	return new(s.columnsOf(r, func(name string) bool {
 		return slices.ContainsFunc(d.columns, func(a mytypes.Attribute) bool { return strings.EqualFold(a.Name, name) })
-	})
-	s.NoteReplacement(s.config, r, now, sinks)
-	s.NoteTableRename(s.config, r, now, formerSinks, sinks)
-	return nil
+	})), nil
 }
 
 // columnsOf describes the columns that the records of a table have.
@@ -103,6 +129,6 @@ func (s *stream) noteHiddenColumns(l listing) {
 		exists := func(name string) bool {
 			return slices.ContainsFunc(l.hidden.byTable[t.relation], func(column string) bool { return strings.EqualFold(column, name) })
 		}
-		s.NoteHidden(s.columnsOf(t.relation, exists), l.hidden.names)
+		s.NoteHidden(t.relation, s.columnsOf(t.relation, exists), l.hidden.names)
 	}
 }

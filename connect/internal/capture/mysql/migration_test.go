@@ -7,14 +7,27 @@ import (
 	"time"
 )
 
-// migrationOutcome reads a script with a restart after each transaction. It returns the records, the jobs and the causes of the doubts.
+// migrationOutcome is outcomeWithSink for a sink that the source has long known.
 func migrationOutcome(script string, settings ...string) string {
+	return outcomeWithSink("LIST | "+script, settings...)
+}
+
+// outcomeWithSink reads a script with a restart after each transaction. It returns the records, the jobs and the causes of the doubts.
+// A sink hides ssn and pin. The step LIST is a listing of the catalog, which finds in t the hidden columns that follow the word.
+func outcomeWithSink(script string, settings ...string) string {
 	b := benchOf("BEGIN; COMMIT", settings...)
 	b.account(shop("t u")...)
 	var all []string
-	for i, sql := range strings.Split(script, " | ") {
-		b.source.log(i+2, sql)
+	for i, step := range strings.Split(script, " | ") {
 		b = newBench(b.config, b.source, b.offset())
+		b.hidden = []string{"ssn", "pin"}
+		if found, lists := strings.CutPrefix(step, "LIST"); lists {
+			t := shop("t")[0]
+			hidden := hiddenColumns{b.hidden, map[relation][]string{t: strings.Fields(found)}}
+			b.noteHiddenColumns(listing{tables: []listed{{relation: t}}, hidden: hidden})
+			continue
+		}
+		b.source.log(i+2, step)
 		sure(0, b.readAll())
 		all = append(all, b.topic...)
 	}
@@ -83,6 +96,33 @@ func TestWhatFollowsDDL(t *testing.T) {
 	}
 	if got := migrationOutcome(alter+"MODIFY v text | DROP TABLE t | "+create, "schema.change.handling.mode=ignore"); got != "" {
 		t.Errorf("with ignore: %q", got)
+	}
+}
+
+// The table that takes the name t has the columns id and v.
+func TestACopyThatLacksAHiddenColumnIsReported(t *testing.T) {
+	const swap, ghost = "RENAME TABLE t TO x, u TO t", "RENAME TABLE t TO _t_del, _t_gho TO t"
+	const recreate = "DROP TABLE t | CREATE TABLE t (id int, v int)"
+	for script, want := range map[string]string{
+		// No listing has looked for the sink's columns, so t may have had both.
+		swap:     "exposed exposed removed",
+		recreate: "t exposed exposed",
+		ghost:    "exposed exposed altered",
+
+		"LIST ssn | " + ghost:                                       "exposed altered",
+		"LIST ssn | RENAME TABLE t TO _t_old, _t_new TO t":          "exposed altered",
+		"LIST ssn | ALTER TABLE _t_gho DROP ssn | " + ghost:         "exposed altered",
+		"LIST ssn | ALTER TABLE t CHANGE ssn v int | " + swap:       "exposed removed",
+		"LIST ssn | " + ghost + " | LIST | " + recreate:             "t exposed",
+		"LIST ssn | ALTER TABLE _t_gho CHANGE ssn v int | " + ghost: "exposed altered",
+
+		"LIST | " + ghost:     "copy altered",
+		"LIST | " + swap:      "t copy",
+		"RENAME TABLE x TO u": "copy",
+	} {
+		if got := outcomeWithSink(script, "schema.change.handling.mode=snapshot"); got != want {
+			t.Errorf("%s: got %q, want %q", script, got, want)
+		}
 	}
 }
 

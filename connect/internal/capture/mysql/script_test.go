@@ -137,6 +137,7 @@ type bench struct {
 	topic    []string // the records that were handed over
 	handed   func()
 	signals  []capture.Signal
+	hidden   []string // the columns that a sink hides in all topics
 	warnings strings.Builder
 }
 
@@ -159,7 +160,7 @@ func newBench(c connect.Config, l *paperLog, offset connect.Fields) *bench {
 }
 
 func (b *bench) sinks(r relation) []capture.Sink {
-	hidden := []string{"ssn", "pin"}
+	hidden := slices.Clip(b.hidden)
 	if r.Name == "users" {
 		hidden = append(hidden, "v")
 	}

@@ -121,7 +121,8 @@ func (hidingSink) Sinks(topic string) []capture.Sink {
 }
 
 func TestWhichMigrationsExposeAColumnInASink(t *testing.T) {
-	const dropped, restarted = "dropped", "restarted" // between the two listings
+	// These happen between the two listings. With newSink the table is dropped too.
+	const dropped, restarted, newSink = "dropped", "restarted", "new sink"
 	for _, c := range []struct {
 		before, between string
 		oid             uint32
@@ -144,8 +145,13 @@ func TestWhichMigrationsExposeAColumnInASink(t *testing.T) {
 		{"t a ssn", dropped, 2, "t a pin", ""},
 		{"t a ssn", dropped, 2, "t x ssn", ""},
 		{"t a", dropped, 2, "t x", ""},
+		{"t a ssn pin", newSink, 2, "t a x pin", "ssn>"},
 	} {
-		s := &session{catalog: &catalog{ctx: capture.WithRouting(t.Context(), hidingSink{}), c: configOf()}}
+		withSink := capture.WithRouting(t.Context(), hidingSink{})
+		s := &session{catalog: &catalog{ctx: withSink, c: configOf()}}
+		if c.between == newSink {
+			s.ctx = t.Context()
+		}
 		s.task = &task{format: must(quietFormat(configOf()))}
 		list := func(tables ...*listed) listing {
 			previous := s.listing.byOID()
@@ -157,7 +163,8 @@ func TestWhichMigrationsExposeAColumnInASink(t *testing.T) {
 			return s.noteExposures(migrations, previous)
 		}
 		list(tableOf(1, c.before))
-		if c.between == dropped {
+		s.ctx = withSink
+		if c.between == dropped || c.between == newSink {
 			list()
 		}
 		s.at.Incremental = []job{{Table: c.oid}}

@@ -84,7 +84,7 @@ func (s *session) noteExposures(migrations []migration, previous map[uint32]*lis
 		t, sinks := m.table, sinksOf(m.table)
 		known := len(s.at.Exposures(t.oid))
 		s.at.noteRenames(s.c, m, sinks)
-		if m.former.OID == 0 {
+		if m.former.OID == 0 && slices.Contains(m.causes, capture.ReplacedTable) {
 			s.at.NoteReplacement(s.c, t.oid, t.columns(), sinks)
 		}
 		if m.earlier.OID != 0 && m.earlier.Name != t.outline.Name {
@@ -96,7 +96,7 @@ func (s *session) noteExposures(migrations []migration, previous map[uint32]*lis
 	}
 	hidden := capture.HiddenNames(sinksOf(nil)...)
 	for _, t := range s.listing.where(func(t *listed) bool { return t.outline != nil }) {
-		s.at.NoteHidden(t.columns(), hidden)
+		s.at.NoteHidden(t.oid, t.columns(), hidden)
 	}
 	return exposed
 }
