@@ -153,13 +153,13 @@ func twoAtATime(m *manager) {
 
 func noRestart(m *manager) {
 	m.nodes[3].Kill()
-	m.logs("5,6", "stays away.* broker=3")
+	m.logs("5,6", "stays fenced.* broker=3")
 }
 
 func noDrain(m *manager) {
 	m.command("topic", "create", "on-5", "--assignment", "1:2:5")
 	m.remove(5)
-	m.logs("5,6", "stays away.* broker=5")
+	m.logs("5,6", "stays fenced.* broker=5")
 	m.unregister(5)
 	m.logs("6", "unregistered while it still had replicas.* broker=5")
 	m.drain(5) // as the line advises
