@@ -64,6 +64,12 @@ func durableWrite(fd int, p []byte, off int64) (int, error) {
 	return written, err
 }
 
+// syncsDurableWrites reports whether a file is on ext4 or XFS. FUSE, for one, completes such a write without a sync.
+func syncsDurableWrites(fd int) bool {
+	var st unix.Statfs_t
+	return unix.Fstatfs(fd, &st) == nil && (st.Type == unix.EXT4_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC)
+}
+
 // asked is room for one sync that the kernel was asked for.
 type asked struct {
 	context uintptr

@@ -19,7 +19,7 @@ func openDirect(t *testing.T) (*osFile, []byte) {
 	must(t, err)
 	t.Cleanup(func() { opened.Close() })
 	f := opened.(*osFile)
-	testrun.Needs(t, "direct I/O", f.direct.Load())
+	testrun.Needs(t, "ext4 or XFS", f.durableWrites)
 	return f, append(AlignedBuffer(directPage), bytes.Repeat([]byte("x"), directPage)...)
 }
 
@@ -48,6 +48,20 @@ func TestWriteAndSyncTakesOneRequestOnlyIfNothingElseNeedsASync(t *testing.T) {
 		if got := content(t, OS, f.name); got != string(bytes.Repeat(block, i+1)) {
 			t.Errorf("after %s: the file has %d bytes, or wrong ones", c.after, len(got))
 		}
+	}
+}
+
+func TestOtherFileSystemsGetAWriteAndASync(t *testing.T) {
+	fd, err := unix.MemfdCreate("tmpfs", unix.MFD_CLOEXEC)
+	must(t, err)
+	defer unix.Close(fd)
+	if syncsDurableWrites(fd) {
+		t.Error("tmpfs counts as ext4 or XFS")
+	}
+	f, block := openDirect(t)
+	f.durableWrites = false
+	if err := f.tryDurableWrite(block, 0); err != errors.ErrUnsupported {
+		t.Errorf("got %v, want %v", err, errors.ErrUnsupported)
 	}
 }
 

@@ -49,7 +49,7 @@ func (osFS) OpenFile(name string, flag int, perm fs.FileMode) (File, error) {
 			return nil, pathError("open", name, syscall.EISDIR)
 		}
 	}
-	f := &osFile{fd: fd, name: name}
+	f := &osFile{fd: fd, name: name, durableWrites: direct && syncsDurableWrites(fd)}
 	f.direct.Store(direct)
 	f.users.Store(1)
 	return f, nil
@@ -125,6 +125,8 @@ type osFile struct {
 	closed atomic.Bool
 	// direct: writes go past the page cache.
 	direct atomic.Bool
+	// durableWrites is true if the file system is known to sync a durableWrite.
+	durableWrites bool
 	// cached counts the bytes written into the page cache since the last sync began.
 	cached atomic.Int64
 	// changed is true if the file was written or truncated since the last sync began.
@@ -288,7 +290,7 @@ func (f *osFile) tryDurableWrite(p []byte, off int64) error {
 func (f *osFile) writeDurablyBy(call func(fd int, p []byte, off int64) (int, error), p []byte, off int64) error {
 	f.syncing.Lock()
 	defer f.syncing.Unlock()
-	if f.lost != nil || f.changed.Load() || !f.direct.Load() {
+	if !f.durableWrites || f.lost != nil || f.changed.Load() || !f.direct.Load() {
 		return errors.ErrUnsupported
 	}
 	if err := f.enter("write"); err != nil {

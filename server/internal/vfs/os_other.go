@@ -17,6 +17,8 @@ func longSync(fd int) error { return datasync(fd) }
 // durableWrite needs the asynchronous I/O of Linux.
 func durableWrite(int, []byte, int64) (int, error) { return 0, errors.ErrUnsupported }
 
+func syncsDurableWrites(int) bool { return false }
+
 // writeBack does nothing: there is no such call.
 func writeBack(fd int) error { return nil }
 
