@@ -154,7 +154,7 @@ func (m *connectorMirror) recover() *region {
 	m.stop()
 	m.east.Kill()
 	m.failOver()
-	m.east.startEmpty("back")
+	m.east.startEmpty(clusterID("back"))
 	m.run(sameNames, "west->east.enabled=true")
 	m.retry("verify")
 	return m.west

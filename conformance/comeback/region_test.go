@@ -30,14 +30,20 @@ func startRegion(t *testing.T, name string) *region {
 		"offsets.topic.num.partitions":         "1",
 		"transaction.state.log.num.partitions": "1",
 	})}
-	r.startEmpty(name)
+	r.startEmpty(clusterID(name))
 	return r
 }
 
-// startEmpty starts the node on empty disks. Its cluster id begins with the four letters of id.
+// clusterID returns an id that begins with four given characters.
+func clusterID(prefix string) string { return prefix + "3nShT-eMCtK--X86sw" }
+
+// newClusterID is the id of a cluster that replaces a lost one.
+var newClusterID = clusterID("new-")
+
+// startEmpty starts the node on empty disks, with a cluster id.
 func (r *region) startEmpty(id string) {
 	require(r.t, os.RemoveAll(r.Dir))
-	r.ClusterID = id + "3nShT-eMCtK--X86sw"
+	r.ClusterID = id
 	_, err := millrace(r.t, "", "storage", "format", "-t", r.ClusterID, "-c", r.Properties)
 	require(r.t, err)
 	r.start()

@@ -19,6 +19,20 @@ func startMirrored(t *testing.T, how comeback) *cell {
 	return c
 }
 
+// replaceMirroredRegion returns a stopped provenance mirror whose east is a new, empty cluster. West and the backup have a, b and c.
+func replaceMirroredRegion(t *testing.T) (*cell, *provenanceMirror) {
+	c := startMirrored(t, restored)
+	m := &provenanceMirror{mirror{cell: c}}
+	m.connect()
+	c.west.produce("orders", "c")
+	c.east.awaitRecords("a b c")
+	c.save()
+	m.stop()
+	c.lose()
+	c.east.startEmpty(newClusterID)
+	return c, m
+}
+
 func (r *region) awaitRecords(want string) {
 	r.t.Helper()
 	r.await(state{records: want, unread: want})
@@ -68,15 +82,7 @@ func TestAConnectorMirrorCopiesRestoredRecordsOnRequest(t *testing.T) {
 
 // The restore cannot tell the new cluster from a test cluster, so it is the mirror that must notice.
 func TestAProvenanceMirrorLeavesOutATopicThatAnotherClusterHasRestored(t *testing.T) {
-	c := startMirrored(t, restored)
-	m := &provenanceMirror{mirror{cell: c}}
-	m.connect()
-	c.west.produce("orders", "c")
-	c.east.awaitRecords("a b c")
-	c.save()
-	m.stop()
-	c.lose()
-	c.east.startEmpty("anew")
+	c, m := replaceMirroredRegion(t)
 	c.east.run("backup restore --yes --from", c.saved)
 
 	c.east.run("topic create fresh --partitions 1")

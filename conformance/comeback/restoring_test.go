@@ -89,15 +89,7 @@ func TestANewCopyDoesNotGetTheUnlimitedRetentionOfARestore(t *testing.T) {
 }
 
 func TestAProvenanceMirrorThatStartsDuringARestoreLeavesTheTopicOut(t *testing.T) {
-	c := startMirrored(t, restored)
-	m := &provenanceMirror{mirror{cell: c}}
-	m.connect()
-	c.west.produce("orders", "c")
-	c.east.awaitRecords("a b c")
-	c.save()
-	m.stop()
-	c.lose()
-	c.east.startEmpty("anew")
+	c, m := replaceMirroredRegion(t)
 
 	finish := c.interruptRestore("orders", "backup restore orders")
 	m.run(bothWays)

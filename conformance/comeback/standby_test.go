@@ -39,7 +39,7 @@ func (s standby) status() {
 	if s.failedOver {
 		causes = map[comeback]string{intact: both, olderDisks: both, empty: uncopied, restored: uncopied, undeleted: uncopied}
 	}
-	causes[rebuilt] = "has the id anew"
+	causes[rebuilt] = "has the id " + newClusterID
 	for range 3 { // each makes the link run a round
 		node.Await(s.t, "the cause", func() error {
 			out, err := s.west.try("link status east")

@@ -133,15 +133,15 @@ func (c *cell) comeBack(k copier) {
 	case intact:
 		c.east.start()
 	case empty:
-		c.east.startEmpty("east")
+		c.east.startEmpty(c.east.ClusterID)
 	case rebuilt:
-		c.east.startEmpty("anew")
+		c.east.startEmpty(newClusterID)
 	case olderDisks:
 		require(c.t, os.RemoveAll(c.east.Dir))
 		require(c.t, os.Rename(c.saved, c.east.Dir))
 		c.east.start()
 	case restored:
-		c.east.startEmpty("east")
+		c.east.startEmpty(c.east.ClusterID)
 		k.restore("backup restore --yes --original-retention --from", c.saved)
 	case undeleted:
 		k.restore("topic undelete orders --yes --original-retention --from", c.saved)
