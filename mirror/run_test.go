@@ -168,9 +168,9 @@ func TestTopicsAndGroupsOfTwoClustersStayInStep(t *testing.T) {
 	testrun.NeedsWhole(t)
 	t.Parallel()
 	a, b := kafkatest.Start(t), kafkatest.Start(t)
-	a.CreateTopic("orders", 2, "retention.ms", "123456")
+	a.CreateTopic("orders", 2, "retention.ms", "123456000")
 	b.CreateTopic("orders", 1)
-	at := time.UnixMilli(1700000000123)
+	at := time.Now().Add(-time.Hour).Truncate(time.Millisecond) // within the retention, which is first applied after 30 s
 	produce(t, a, &kgo.Record{Topic: "orders", Partition: 1, Key: []byte("k"), Value: []byte{}, Timestamp: at, Headers: []kgo.RecordHeader{{Key: "h", Value: []byte{0, 1}}, {Key: "null"}}},
 		&kgo.Record{Topic: "orders", Partition: 1, Key: []byte{}, Timestamp: at})
 	produce(t, a, numbered("orders", 0, 300)...)
@@ -216,7 +216,7 @@ func TestTopicsAndGroupsOfTwoClustersStayInStep(t *testing.T) {
 
 	// A setting changes and records come while the mirror is away; a partition comes while it runs.
 	stop()
-	value := "654321"
+	value := "654321000"
 	if _, err := admins["a"].AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Op: kadm.SetConfig, Name: "retention.ms", Value: &value}}, "orders"); err != nil {
 		t.Fatal(err)
 	}
