@@ -2,6 +2,7 @@ package links
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -19,3 +20,6 @@ func JudgeLeftAlone(ctx context.Context, client *kgo.Client) []Finding {
 	l.judgeRound(&all, e)
 	return blocking(all)
 }
+
+// ComparisonTimeout returns how long Assess would wait for the source now.
+func (l *Link) ComparisonTimeout(ctx context.Context) time.Duration { return l.comparisonTimeout(ctx) }

@@ -41,8 +41,22 @@ type Readiness struct {
 	Findings []Finding `json:"findings"`
 }
 
-// comparisonTimeout bounds the wait for a source that may have been lost.
-const comparisonTimeout = 45 * time.Second
+// comparisonTimeout bounds the wait for a source that may have been lost. It is short if the link already reports that it cannot
+// synchronize or copy, because the standby is then not ready in any case.
+func (l *Link) comparisonTimeout(ctx context.Context) time.Duration {
+	if s, err := l.Status(ctx); err == nil && s.halted() { // Assess asks again, and returns that error
+		return 10 * time.Second
+	}
+	return 45 * time.Second
+}
+
+// halted reports whether the link makes no progress. Copies notice a silent source sooner than the link's coordinator does.
+func (s *Status) halted() bool {
+	some := func(state State) bool {
+		return slices.ContainsFunc(s.Topics, func(t Topic) bool { return t.State == state })
+	}
+	return s.Trouble != "" || (some(Waiting) && !some(Copying))
+}
 
 func (l *Link) standby() bool { return linkproto.IsStandby(l.Settings) }
 
@@ -77,7 +91,7 @@ func (l *Link) Assess(ctx context.Context) (*Status, error) {
 	if !l.standby() {
 		return l.statusWithDoubts(ctx)
 	}
-	brief, cancel := context.WithTimeout(ctx, comparisonTimeout)
+	brief, cancel := context.WithTimeout(ctx, l.comparisonTimeout(ctx))
 	defer cancel()
 	all, err := l.compareCopies(brief, Choice{})
 	if err != nil {

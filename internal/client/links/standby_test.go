@@ -3,6 +3,7 @@ package links_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
@@ -48,4 +49,18 @@ func TestAGroupThatBothLinksExcludeDoesNotStopASwap(t *testing.T) {
 	noError(t, faults.Settled(t.Context(), func() error { return admin.CommitAllOffsets(t.Context(), "local", read) }))
 	_, err := l.Back(t.Context(), nil, 0)
 	noError(t, err)
+}
+
+func TestTheStatusWaitsBrieflyForASourceThatTheLinkHasLost(t *testing.T) {
+	t.Parallel()
+	source := startWith(t, "orders")
+	settings := map[string]string{"bootstrap.servers": source.Addrs()[0], "link.topics": ".*", "link.refresh.ms": "600000"}
+	l, err := links.Create(t.Context(), kafkatest.Start(t).Client(), "far", settings, false)
+	noError(t, err)
+	testrun.Await(t, time.Minute, "the timeout for a healthy source", func() bool {
+		s, err := l.Status(t.Context())
+		return err == nil && len(s.Topics) == 1 && s.Topics[0].State == links.Copying && l.ComparisonTimeout(t.Context()) == 45*time.Second
+	})
+	source.StopNode(1)
+	testrun.Await(t, time.Minute, "the timeout for a lost source", func() bool { return l.ComparisonTimeout(t.Context()) == 10*time.Second })
 }
