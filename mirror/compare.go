@@ -141,6 +141,9 @@ func (s *session) compare(ctx context.Context, topics []string, more ...func(*co
 			c.check(ctx, AspectGroups, c.hiddenGroups)
 		})
 	}
+	if !s.provenance {
+		checks = append(checks, func(c *comparison) { c.check(ctx, AspectRecords, c.undoneValues) })
+	}
 	if !s.rerouted {
 		checks = append(checks,
 			func(c *comparison) { c.check(ctx, AspectTopics, c.partitions) },
@@ -471,6 +474,7 @@ func (c *comparison) positions(all []*position) {
 			continue
 		}
 		var why string
+		weight := remark
 		switch move := p.move(); {
 		case p.to.members:
 		case p.to.err != nil:
@@ -479,6 +483,10 @@ func (c *comparison) positions(all []*position) {
 			why = "its offset is before the first copy; promote commits the start of the partition, if " + c.Source + " is available"
 		case p.checkpoint == nil && p.to.At == reconcile.NoOffset:
 			why = "its offset cannot be translated, so auto.offset.reset applies"
+		case !c.provenance && p.aheadInTarget():
+			weight = doubt
+			why = fmt.Sprintf("its offset in %s has gone back, as after a restore, so a failover skips the records in between; "+
+				"to read them again in %s, reset that partition there too", c.Source, c.Target)
 		case p.offer.Resume == p.to.At || move == reconcile.Stay:
 		case move == reconcile.Ignore:
 			why = "a reset or deletion is newer than its offset in " + c.Source
@@ -489,11 +497,11 @@ func (c *comparison) positions(all []*position) {
 		}
 		key := [3]string{p.group, p.to.Topic, why}
 		switch i, is := named[key]; {
-		case is && p.move() == reconcile.Hold:
+		case is && (p.move() == reconcile.Hold || weight == doubt):
 			c.found[i].Text += fmt.Sprintf(", and %s to %d", p.to.partition(), p.offer.Resume)
 		case !is && why != "":
 			named[key] = len(c.found)
-			c.add(remark, "%q has %s of %s in %s%s: %s", p.group, offsetText(p.to.At), p.to.partition(), c.Target, p.instead(), why)
+			c.add(weight, "%q has %s of %s in %s%s: %s", p.group, offsetText(p.to.At), p.to.partition(), c.Target, p.instead(), why)
 		}
 	}
 }

@@ -101,6 +101,8 @@ type progress struct {
 	index   index
 	cluster string // in the places of its gaps
 
+	originals map[connect.TopicPartition]originalPosition // of restored topics in which the flow has not continued; they have no next
+
 	unlisted []string // topics that the flow has read, and that the source does not list now
 }
 

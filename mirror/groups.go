@@ -55,6 +55,9 @@ type position struct {
 	// atStart says that the offer is the target's log start offset, which may be behind unread records. Without it: 1. the target deletes
 	// unread copies, 2. a promotion makes the offset local, and is refused, 3. the offset flows back, and the group skips the originals.
 	atStart bool
+	// beyondIndex says that the index has yet to reach the source's offset, so the offer may be too low. Without it: 1. the mirror commits
+	// an offset by a sync, 2. a later sync displaces that one, 3. status translates more coarsely, and reports that the target is ahead.
+	beyondIndex bool
 }
 
 // groupOffset is one cluster's side of a position.
@@ -84,6 +87,15 @@ func (p *position) move() reconcile.Move {
 		return reconcile.Stay
 	}
 	return p.to.entry.Decide(p.offer)
+}
+
+// aheadInTarget reports whether the mirror has committed a later offset than the source has now, although it has seen no reset. That
+// follows a restore of the source, or its return from older disks. The target keeps its offset, because it may have the only good state.
+func (p *position) aheadInTarget() bool {
+	if p.checkpoint == nil || p.beyondIndex || !p.from.entry.Local() || p.to.entry.Local() {
+		return false
+	}
+	return p.offer.Resume < p.to.At && p.move() == reconcile.Stay && !p.checkpoint.copy.differs(copyID(p.to.TopicID))
 }
 
 func (s *session) groupSync(offsets offsetTranslator, writer string) *groupSync {
@@ -250,6 +262,9 @@ func (g *groupSync) look(ctx context.Context) ([]*position, error) {
 	}
 	g.loadEntries(source, positions)
 	g.loadEntries(target, positions)
+	if !g.provenance {
+		g.forgetLostOffsets(ctx, positions)
+	}
 	for _, step := range []struct {
 		book *book
 		next func(*position) reconcile.Offset

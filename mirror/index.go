@@ -300,6 +300,17 @@ func (x index) target(p place, up int64) (int64, bool) {
 	return at.down + min(up-at.up, at.n), true
 }
 
+// copiedEnd returns the offset of the source behind the last copy in a partition of a flow, and the generation of that copy. Both are 0
+// if the index has none.
+func (x index) copiedEnd(tp connect.TopicPartition) (up int64, generation int32) {
+	blocks := x[place{TopicPartition: tp}]
+	if len(blocks) == 0 {
+		return 0, 0
+	}
+	b := blocks[len(blocks)-1]
+	return b.last.up + b.last.n, b.epoch
+}
+
 // blockAt returns the last block that begins at or before an offset of the source, or nil. Records that were copied again are in
 // several.
 func (x index) blockAt(p place, up int64) *packed {

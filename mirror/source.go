@@ -146,7 +146,7 @@ type copier struct {
 
 	suspects map[string]bool // topics that may have been deleted and made again since their positions were stored
 
-	restoring       map[string]bool // topics that are paused until their restore has finished
+	paused          map[string]pauseReason // restored topics that are not read
 	restoreCheckDue time.Time
 
 	pinned []connect.SourceRecord // the positions of pinEnds, until the first poll
@@ -186,7 +186,7 @@ func (k *Connectors) openSource(ctx context.Context, c connect.Config, t *connec
 	if err != nil {
 		return nil, err
 	}
-	task := &copier{t: t, flow: f, parts: map[connect.TopicPartition]*copied{}, suspects: map[string]bool{}, restoring: map[string]bool{},
+	task := &copier{t: t, flow: f, parts: map[connect.TopicPartition]*copied{}, suspects: map[string]bool{}, paused: map[string]pauseReason{},
 		lag: keyLag.Get(c)}
 	defer func() {
 		if err != nil {
@@ -328,7 +328,7 @@ func (k *copier) Poll(ctx context.Context) ([]connect.SourceRecord, error) {
 			defer cancel()
 		}
 	}
-	if len(k.restoring) > 0 {
+	if len(k.paused) > 0 {
 		var cancel context.CancelFunc
 		polling, cancel = context.WithTimeout(polling, restoreCheckInterval)
 		defer cancel()
@@ -498,8 +498,10 @@ func (k *copier) emptyAt(ctx context.Context) map[connect.TopicPartition]int64 {
 // beginAnew looks which of the suspects were deleted and made again, and reads those from their start, which a client never does by itself. It
 // returns the new positions, which have no records. A position without an id gets one at once, since a topic at rest may be made anew as well.
 func (k *copier) beginAnew(ctx context.Context) (positions []connect.SourceRecord, err error) {
-	if len(k.restoring) > 0 && time.Now().After(k.restoreCheckDue) {
-		maps.Copy(k.suspects, k.restoring)
+	if time.Now().After(k.restoreCheckDue) {
+		for topic := range k.paused {
+			k.suspects[topic] = true
+		}
 	}
 	if len(k.suspects) == 0 {
 		return nil, nil

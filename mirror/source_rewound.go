@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"sort"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 	"github.com/millrace-io/millrace/internal/client/scan"
 	"github.com/millrace-io/millrace/internal/parallel"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/mirror/internal/reconcile"
 )
 
 // A source that returns from older disks keeps the ids of its topics, and its logs end before the copier's positions. The consumer then
@@ -139,6 +142,28 @@ func (s *session) equalsCopy(ctx context.Context, x index, p *copied, in scan.Ra
 		bytes.Equal(original.Value, duplicate.Value), nil
 }
 
+// forgetLostOffsets drops the entries of offsets that have gone back from beyond the present end of their partition. The source has lost
+// records there, so the lower offset is no reset that the target should follow. Comparisons then report it; see aheadInTarget.
+func (g *groupSync) forgetLostOffsets(ctx context.Context, positions []*position) {
+	lowered := map[string][]*groupOffset{}
+	for _, p := range positions {
+		if p.from.At < p.from.entry.At && p.from.entry.Local() {
+			lowered[p.from.Topic] = append(lowered[p.from.Topic], &p.from)
+		}
+	}
+	if len(lowered) == 0 {
+		return
+	}
+	ends, _ := g.source.admin.ListEndOffsets(ctx, slices.Collect(maps.Keys(lowered))...) // without an answer, it counts as a reset
+	for topic, all := range lowered {
+		for _, o := range all {
+			if end, listed := ends.Lookup(topic, o.Partition); listed && end.Err == nil && end.Offset < o.entry.At {
+				o.entry = reconcile.Offset{Seen: o.entry.Seen}
+			}
+		}
+	}
+}
+
 // rewoundSource names the partitions that end before records which a flow in connector mode has copied. Status counts no lag there.
 func (c *comparison) rewoundSource(ctx context.Context) error {
 	x, err := c.readIndex(ctx) // first, so that the ends cover the originals of all copies
@@ -148,13 +173,10 @@ func (c *comparison) rewoundSource(ctx context.Context) error {
 	ends, err := c.source.admin.ListEndOffsets(ctx, c.from.topics.Names()...)
 	for _, end := range ends.Offsets().Sorted() {
 		tp := connect.TopicPartition{Topic: end.Topic, Partition: end.Partition}
-		blocks := x[place{TopicPartition: tp}]
-		if len(blocks) == 0 || end.At < 0 || blocks[len(blocks)-1].epoch != generation(idText(c.from.topics[tp.Topic].ID)) {
-			continue
-		}
-		if last := blocks[len(blocks)-1].last; last.up+last.n > end.At {
+		copied, of := x.copiedEnd(tp)
+		if end.At >= 0 && copied > end.At && of == generation(idText(c.from.topics[tp.Topic].ID)) {
 			c.add(doubt, "%s: %s has lost its own records at the offsets %d to %d, so new ones may not be copied",
-				tp, c.Source, end.At, last.up+last.n-1)
+				tp, c.Source, end.At, copied-1)
 		}
 	}
 	return err

@@ -164,16 +164,24 @@ func (s *session) progress(ctx context.Context, u *upstream) (p progress, err er
 	}
 	s.dropHeartbeats(ctx, u)
 	p.next = map[connect.TopicPartition]int64{}
+	p.originals = map[connect.TopicPartition]originalPosition{}
 	gone := map[connect.TopicPartition]bool{} // the position is one of a topic that was deleted and made again
 	positions, err := s.target.table(ctx, s.positionsTopic())
 	for _, key := range slices.Sorted(maps.Keys(positions)) { // a position under the alias replaces one under an empty alias
 		if tp, ok := positionOf([]byte(key)); ok {
 			delete(p.next, tp)
+			delete(p.originals, tp)
 			delete(gone, tp)
 			if at, err := connect.ParseFields(positions[key]); err == nil && at != nil {
-				p.next[tp] = at.Int("offset") + 1
-				if id := at.Text("topicID"); id != "" && id != idText(u.topics[tp.Topic].ID) {
-					p.next[tp], gone[tp] = 0, true
+				id, now := at.Text("topicID"), idText(u.topics[tp.Topic].ID)
+				gone[tp] = id != "" && id != now
+				switch next := at.Int("offset") + 1; {
+				case isRestoreOf(now, id):
+					p.originals[tp] = originalPosition{id, next}
+				case gone[tp]:
+					p.next[tp] = 0
+				default:
+					p.next[tp] = next
 				}
 			}
 		}

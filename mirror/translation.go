@@ -278,6 +278,8 @@ func (k *translation) checkpoint(ctx context.Context, positions []*position) err
 		from, to := p.from.partition(), p.to.partition()
 		key := checkpointKey{p.group, to}
 		downstream, known := k.translate(from, to.Topic, p.from.At)
+		indexed, _ := k.index.copiedEnd(from)
+		p.beyondIndex = indexed > 0 && p.from.At > indexed
 		if p.from.clamped {
 			downstream, known = 0, false
 		}
