@@ -256,13 +256,23 @@ type GroupStatus struct {
 
 // Groups looks at the groups whose topics have the same name in several regions: the logs interleave differently there.
 func (r *Runner) Groups(ctx context.Context) (out []GroupStatus, err error) {
+	return r.GroupsAfter(ctx, nil)
+}
+
+// GroupsAfter is [Runner.Groups] without the flows that have an error in a recent result of [Runner.Status], so it does not wait for an
+// unavailable region again.
+func (r *Runner) GroupsAfter(ctx context.Context, measured []Status) (out []GroupStatus, err error) {
 	meshes, err := r.meshes()
 	if err != nil {
 		return nil, err
 	}
 	var errs []error
 	for _, target := range slices.Sorted(maps.Keys(meshes)) {
-		again, err := meshes[target].rereads(ctx)
+		m := meshes[target]
+		m.flows = slices.DeleteFunc(m.flows, func(f Flow) bool {
+			return slices.ContainsFunc(measured, func(s Status) bool { return s.Err != nil && s.Source == f.Source && s.Target == target })
+		})
+		again, err := m.rereads(ctx)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("groups in %s: %w", target, err))
 		}

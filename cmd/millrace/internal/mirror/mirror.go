@@ -173,7 +173,7 @@ a partition that does not advance. Neither that nor a difference changes the exi
 			mismatches, err := compare(cmd.Context(), &r, flows)
 			errs = append(errs, err)
 			failover := verdicts(layout.Clusters, flows, probe(cmd.Context(), &r, flows), mismatches)
-			groups, err := r.Groups(cmd.Context())
+			groups, err := r.GroupsAfter(cmd.Context(), flows)
 			if err != nil {
 				errs = append(errs, faults.Explain(err))
 			}
