@@ -64,10 +64,17 @@ func durableWrite(fd int, p []byte, off int64) (int, error) {
 	return written, err
 }
 
-// syncsDurableWrites reports whether a file is on ext4 or XFS. FUSE, for one, completes such a write without a sync.
+// syncsDurableWrites reports whether a file is on ext4 or XFS. FUSE and 9p complete such a write without a sync.
 func syncsDurableWrites(fd int) bool {
-	var st unix.Statfs_t
-	return unix.Fstatfs(fd, &st) == nil && (st.Type == unix.EXT4_SUPER_MAGIC || st.Type == unix.XFS_SUPER_MAGIC)
+	var fs unix.Statfs_t
+	var file unix.Stat_t
+	return unix.Fstatfs(fd, &fs) == nil && unix.Fstat(fd, &file) == nil && isExt4OrXFS(&fs, &file)
+}
+
+// isExt4OrXFS also requires a block device, because 9p reports the type of its server's file system.
+func isExt4OrXFS(fs *unix.Statfs_t, file *unix.Stat_t) bool {
+	const anonymousDevice = 0
+	return (fs.Type == unix.EXT4_SUPER_MAGIC || fs.Type == unix.XFS_SUPER_MAGIC) && unix.Major(uint64(file.Dev)) != anonymousDevice
 }
 
 // asked is room for one sync that the kernel was asked for.

@@ -52,11 +52,20 @@ func TestWriteAndSyncTakesOneRequestOnlyIfNothingElseNeedsASync(t *testing.T) {
 }
 
 func TestOtherFileSystemsGetAWriteAndASync(t *testing.T) {
-	fd, err := unix.MemfdCreate("tmpfs", unix.MFD_CLOEXEC)
-	must(t, err)
-	defer unix.Close(fd)
-	if syncsDurableWrites(fd) {
-		t.Error("tmpfs counts as ext4 or XFS")
+	disk, anonymous := unix.Stat_t{Dev: 8 << 8}, unix.Stat_t{Dev: 42}
+	for name, c := range map[string]struct {
+		fs   unix.Statfs_t
+		file unix.Stat_t
+		want bool
+	}{
+		"ext4":           {unix.Statfs_t{Type: unix.EXT4_SUPER_MAGIC}, disk, true},
+		"XFS":            {unix.Statfs_t{Type: unix.XFS_SUPER_MAGIC}, disk, true},
+		"FUSE on a disk": {unix.Statfs_t{Type: unix.FUSE_SUPER_MAGIC}, disk, false},
+		"9p from ext4":   {unix.Statfs_t{Type: unix.EXT4_SUPER_MAGIC}, anonymous, false},
+	} {
+		if got := isExt4OrXFS(&c.fs, &c.file); got != c.want {
+			t.Errorf("%s: got %v, want %v", name, got, c.want)
+		}
 	}
 	f, block := openDirect(t)
 	f.durableWrites = false
