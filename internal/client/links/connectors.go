@@ -34,6 +34,9 @@ type storedOffset struct {
 	store string // the topic that has it
 }
 
+// workerStatePrefix begins the names under which Millrace's workers store their own state among the offsets.
+const workerStatePrefix = "__millrace."
+
 // add takes in a record. It returns false unless the key is one of Connect's offset or status topics.
 func (c *sourceConnectors) add(store string, r record.Record) bool {
 	c.mu.Lock()
@@ -46,6 +49,9 @@ func (c *sourceConnectors) add(store string, r record.Record) bool {
 		return true
 	}
 	connector := connectorOfOffset(r.Key)
+	if strings.HasPrefix(connector, workerStatePrefix) {
+		return true
+	}
 	if at := time.UnixMilli(r.Timestamp); connector != "" && r.Value != nil && at.After(c.offsets[connector].at) {
 		c.offsets[connector] = storedOffset{at, store}
 	}

@@ -41,6 +41,14 @@ func TestAConnectorIsAheadOfTheTopicsThatWereCompleteBeforeItsOffset(t *testing.
 	}
 }
 
+func TestTheStateOfAWorkerIsNoSourceConnector(t *testing.T) {
+	connectors := &sourceConnectors{offsets: map[string]storedOffset{}}
+	state := record.Record{Key: []byte(`["__millrace.sinks",{"topic":"orders"}]`), Value: []byte("{}"), Timestamp: 1}
+	if !connectors.add("offsets", state) || len(connectors.offsets) > 0 {
+		t.Errorf("want a record of Connect without a connector, and got %v", connectors.offsets)
+	}
+}
+
 func FuzzConnectorOfOffset(f *testing.F) {
 	known := map[string]string{`["a",{"file":"x"}]`: "a", `["a",null]`: "a", `{"schema":null,"payload":["a",{}]}`: "a",
 		`["a","b"]`: "", `[1,{}]`: "", `{"id":1}`: "", "": ""}

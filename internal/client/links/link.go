@@ -125,8 +125,11 @@ func (l *Link) Alter(ctx context.Context, set map[string]string, unset []string,
 		return nil, refusef("a link needs %s; `millrace link delete %s` deletes the link", kafka.LinkServers, l.Name)
 	}
 	c := change(resourceLink, l.Name, set, unset...)
-	if err := alter(ctx, l.client, true, c); err != nil || dryRun {
-		return l, err
+	// The checks need the source, which is usually still lost when an operator dismisses the finding of a forced promotion.
+	if dismissal := len(set) == 0 && slices.Equal(unset, []string{linkproto.ConnectorsAheadKey}); dryRun || !dismissal {
+		if err := alter(ctx, l.client, true, c); err != nil || dryRun {
+			return l, err
+		}
 	}
 	if err := alter(ctx, l.client, false, c); err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/internal/amount"
@@ -22,6 +23,9 @@ func (m *Manager) CheckSettings(name string, settings map[string]string) error {
 	return err
 }
 
+// firstResponseTimeout is below the 10 s that commands wait for a broker, so that they blame a silent source and not this broker.
+const firstResponseTimeout = 8 * time.Second
+
 // Check connects with the settings of a link, tries the rights that it needs, and returns the cluster id of the source.
 func (m *Manager) Check(ctx context.Context, name string, settings map[string]string) (clusterID string, err error) {
 	s, err := newSource(&m.o, name, connectionOf(m.o.Keys, settings))
@@ -36,7 +40,9 @@ func (m *Manager) Check(ctx context.Context, name string, settings map[string]st
 			amount.Of(int64(image.NumBrokers()), "broker"))
 	}
 	var lacking []string
-	_, node, err := s.metadata(ctx, viewLane, []string{})
+	first, cancel := context.WithTimeout(ctx, firstResponseTimeout)
+	defer cancel()
+	_, node, err := s.metadata(first, viewLane, []string{})
 	if err == nil {
 		lacking, err = s.lacks(ctx, node, len(groups) > 0)
 	}

@@ -2,6 +2,7 @@ package cli_test
 
 import (
 	"bytes"
+	"net"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -180,6 +181,17 @@ func TestACopyStopsWhereItHasMoreThanTheSource(t *testing.T) {
 	old.says("Resumed orders", "link resume us orders --cut 1")
 	old.comesToSay(`copying +4 +4 `, "link status us orders")
 	old.says("the same: 3 records", "link verify us")
+}
+
+func TestASilentSourceIsNotBlamedOnTheBroker(t *testing.T) {
+	testrun.NeedsWhole(t)
+	s := newShell(t)
+	silent, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer silent.Close()
+	s.refuses(1, "cannot use the source", "link create eu --from "+silent.Addr().String())
 }
 
 func TestLinkCommandLines(t *testing.T) {

@@ -91,6 +91,7 @@ func init() {
 			s.await("the copy", func() bool { return s.endOf("orders.positions") == 1 })
 			s.millrace("link", "promote", "eu", "--all", "--force", "--yes")
 			s.seeSaying("link/eu", "left behind: shop")
+			source.StopNode(1)
 			s.follow("link alter eu")
 		},
 	}, scenario{
