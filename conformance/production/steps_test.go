@@ -69,8 +69,10 @@ var otherProcedures = map[string]string{
 	"docs/operate/tiered-storage.md#when-all-disks-of-a-partition-are-lost": "the step elect-unclean",
 	"docs/operate/kubernetes.md#a-lost-volume-or-machine":                   "TestNodes in conformance/kubernetes",
 	"docs/operate/cluster.md#add-or-remove-controllers":                     "TestAStaticVoterIsReplaced and TestVotersChange in nodetest",
-	"docs/move/failover.md#fail-over":                                       "conformance/documents",
 }
+
+// regionLosses are the procedures that the tests of unplanned failovers rehearse on two sites.
+var regionLosses = []string{"docs/move/standby.md#unplanned-failover", "docs/move/failover.md#fail-over"}
 
 func TestEveryDisasterHasAStep(t *testing.T) {
 	page := string(must(os.ReadFile("../../docs/operate/disaster-recovery.md")))
@@ -82,7 +84,7 @@ func TestEveryDisasterHasAStep(t *testing.T) {
 		rehearsed := false
 		for _, link := range regexp.MustCompile(`\]\((.*?)\)`).FindAllStringSubmatch(row, -1) {
 			procedure := path.Join("docs/operate", link[1])
-			if slices.ContainsFunc(steps, func(s step) bool { return s.manual == procedure }) {
+			if slices.Contains(regionLosses, procedure) || slices.ContainsFunc(steps, func(s step) bool { return s.manual == procedure }) {
 				rehearsed = true
 			} else if otherProcedures[procedure] == "" {
 				t.Errorf("nothing runs %s", procedure)
