@@ -122,7 +122,7 @@ func (r *comparison) latencyCurve(b *testing.B, name string, who []*contender) {
 				latency := math.Inf(1)
 				if achieved >= 0.7 { // otherwise a higher rate is hopeless
 					w := generated(fmt.Sprint(producers, "-inflight 10000 -warmup 200ms -rate ", rate*1e6/recordBytes))
-					s := r.takeUndisturbed(b, fmt.Sprintf("%s, %g MB/s", name, rate), c, w, r.duration/2)
+					s := r.take(b, fmt.Sprintf("%s, %g MB/s", name, rate), c, w, r.duration/2)
 					if achieved = s[throughput] / rate; achieved >= 0.9 {
 						latency = s[p99]
 					}

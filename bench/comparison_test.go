@@ -176,28 +176,15 @@ func (r *comparison) take(b *testing.B, row string, c *contender, w workload, d 
 		b.Fatalf("%s completed no request", c.name)
 	}
 	check(b, json.NewEncoder(&r.roundLog).Encode(map[string]any{"row": row, "contender": c.name, "figures": s}))
-	fmt.Printf("%4.0f s  %s, %s: %.1f MB/s, p99 %.1f ms, %.2f CPU s/GB, JIT %.2f, limit: %s\n", time.Since(r.began).Seconds(), row, c.name,
-		s[throughput], s[p99], s[cpuPerGB], s[compilerCores], samples{s}.bottleneck())
+	fmt.Printf("%4.0f s  %s, %s: %.1f MB/s, p99 %.1f ms, %.2f CPU s/GB, JIT %.2f, %.0f %% stolen, limit: %s\n",
+		time.Since(r.began).Seconds(), row, c.name, s[throughput], s[p99], s[cpuPerGB], s[compilerCores], s[stolen], samples{s}.bottleneck())
 	return s
-}
-
-// takeUndisturbed repeats a round that the host of a virtual machine has disturbed, and lists that in the report.
-func (r *comparison) takeUndisturbed(b *testing.B, row string, c *contender, w workload, d time.Duration) sample {
-	const maxStolenPercent, maxRepetitions = 8, 10
-	for repetitions := 0; ; repetitions++ {
-		s := r.take(b, row, c, w, d)
-		if s[stolen] <= maxStolenPercent || repetitions == maxRepetitions {
-			return s
-		}
-		r.table("Rounds that were repeated because the host withheld CPU time", "load", "", "% stolen", throughput).
-			add(row, titles[c.name], s[stolen], s[throughput])
-	}
 }
 
 // takeRound adds a sample of each contender to the results.
 func (r *comparison) takeRound(b *testing.B, row string, who []*contender, w workload, d time.Duration, results map[string]samples) {
 	for _, c := range who {
-		results[c.name] = append(results[c.name], r.takeUndisturbed(b, row, c, w, d))
+		results[c.name] = append(results[c.name], r.take(b, row, c, w, d))
 	}
 }
 
