@@ -77,7 +77,7 @@ func isExt4OrXFS(fs *unix.Statfs_t, file *unix.Stat_t) bool {
 	return (fs.Type == unix.EXT4_SUPER_MAGIC || fs.Type == unix.XFS_SUPER_MAGIC) && unix.Major(uint64(file.Dev)) != anonymousDevice
 }
 
-// asked is room for one sync that the kernel was asked for.
+// asked holds one asynchronous request to the kernel: an fsync or a durable write.
 type asked struct {
 	context uintptr
 	event   int      // eventfd(2)
@@ -89,7 +89,7 @@ type asked struct {
 	buffer  []byte // keeps the bytes of a write on the heap while the kernel reads them
 }
 
-// controlBlock is struct iocb of the kernel. What a sync has no use for is 0.
+// controlBlock is struct iocb of the kernel. The fields that a request does not use are 0.
 type controlBlock struct {
 	_ uint64
 	// writeFlags has aio_rw_flags in its upper half, in both byte orders.
@@ -133,7 +133,7 @@ func (a *asked) ask(request controlBlock) bool {
 	return errno == 0
 }
 
-// wait waits for the end of the sync that was asked for, and returns what came of it, if that can be known.
+// wait waits for the end of the request, and returns its result if that can be known.
 func (a *asked) wait() (known bool, err error) {
 	a.ended.Read(a.count[:]) // whatever comes of this, the next call waits, too
 	for {
