@@ -36,7 +36,8 @@ func TestProducersSplitWhatIsTooLarge(t *testing.T) {
 	} {
 		topic := fmt.Sprintf("t%d", i)
 		s.run("", "topic", "create", topic, "-c", "max.message.bytes=2000")
-		words := strings.Fields(c + " --bootstrap-server " + s.cluster.Addrs()[0] + " --topic " + topic)
+		// The tool resends a batch after 1.5 s by default. Without idempotence, a slow fsync would then store it twice.
+		words := strings.Fields(c + " --request-timeout-ms 60000 --bootstrap-server " + s.cluster.Addrs()[0] + " --topic " + topic)
 		if code, _, stderr := s.tool(lines, words[0], words[1:]...); code != 0 || stderr != "" {
 			t.Errorf("%s: code %d, %.300s", c, code, stderr)
 		}
