@@ -135,6 +135,9 @@ need_peers() {
   python3 -c 'import ensurepip, venv' 2>/dev/null || install_package python3-venv
 }
 
+# need_commit is for jobs that build HEAD. Their result would otherwise count for changes that they have not tested.
+need_commit() { [ -z "$(git status --porcelain)" ] || { echo "This job builds HEAD; commit your changes first."; exit "$UNPREPARED"; }; }
+
 # cached NAME prints a path beside Go's build cache, for what takes long to build and never changes.
 cached() { echo "$(go env GOCACHE)-$1-$(go env GOVERSION)"; }
 

@@ -157,28 +157,39 @@ func (test *declaredTest) findNeeds(bodies map[string]*ast.BlockStmt) {
 	}
 }
 
+// testsWithJobNeeds returns all tests, each with those of its needs that a job must provide.
+func testsWithJobNeeds(t *testing.T) []declaredTest {
+	listed, tests := listedNeeds(t), declaredTests(t)
+	for i, test := range tests {
+		tests[i].needs = slices.DeleteFunc(test.needs, func(need string) bool { return listed[need].provider != "job" })
+	}
+	return tests
+}
+
+func (r *testRun) executes(test declaredTest) bool {
+	return r.selects(test) && !slices.ContainsFunc(test.needs, r.lacks)
+}
+
 func TestAJobRunsEveryTest(t *testing.T) {
-	listed := listedNeeds(t)
 	runs := slices.DeleteFunc(testRuns(t), func(r testRun) bool { return r.tier != "gate" && r.tier != "qualification" })
-	for _, test := range declaredTests(t) {
-		needs := slices.DeleteFunc(test.needs, func(need string) bool { return listed[need].provider != "job" })
-		if !slices.ContainsFunc(runs, func(r testRun) bool { return r.selects(test) && !slices.ContainsFunc(needs, r.lacks) }) {
-			t.Errorf("no job of the gate or the qualification runs %s of %s with its needs %v; add it to .ci/jobs", test.name, test.dir, needs)
+	for _, test := range testsWithJobNeeds(t) {
+		if !slices.ContainsFunc(runs, func(r testRun) bool { return r.executes(test) }) {
+			t.Errorf("no job of the gate or the qualification runs %s of %s with its needs %v; add it to .ci/jobs", test.name, test.dir, test.needs)
 		}
 	}
 }
 
-// A renamed test would otherwise leave its job silently.
-func TestJobsNameTestsThatExist(t *testing.T) {
-	tests := declaredTests(t)
+// A test that is renamed, or gains a need, would otherwise leave its job silently.
+func TestJobsRunTheTestsThatTheyName(t *testing.T) {
+	tests := testsWithJobNeeds(t)
 	for _, r := range testRuns(t) {
 		if r.run == nil {
 			continue
 		}
 		for alternative := range strings.SplitSeq(r.run.String(), "|") {
 			r.run = regexp.MustCompile(alternative)
-			if !slices.ContainsFunc(tests, r.selects) {
-				t.Errorf(".ci/jobs: %s matches no test of the job %s", alternative, r.job)
+			if !slices.ContainsFunc(tests, r.executes) {
+				t.Errorf(".ci/jobs: %s matches no test that the job %s runs with its needs", alternative, r.job)
 			}
 		}
 	}

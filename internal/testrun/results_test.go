@@ -54,3 +54,34 @@ func TestTheQualificationResumesAndKeepsAFailure(t *testing.T) {
 		t.Errorf("two trees have the same seed:\n%s", out)
 	}
 }
+
+func TestAPassCountsOnlyForTheFilesThatWereTested(t *testing.T) {
+	c := newCheckout(t)
+	c.run(`printf 'a qualification tested ./a; [ -z "${EDIT:-}" ] || echo edited >b/b.go\nb qualification tested ./b\n' >.ci/jobs
+		git commit -qam jobs; bash .ci/run list qualification`, true)
+	c.wantTested("EDIT=yes bash .ci/run qualification", false, "a")
+	c.wantTested("git checkout -q b; bash .ci/run qualification", true, "ab")
+}
+
+func TestAnInterruptKeepsAFailure(t *testing.T) {
+	c := newCheckout(t)
+	c.run(`printf 'a qualification tested ./a; [ -z "${LAST:-}" ] || { echo "$LAST"; kill $$; false; }\nb qualification tested ./b\n' >.ci/jobs
+		bash .ci/run list qualification`, true)
+	c.wantTested("LAST='signal: interrupt' bash .ci/run qualification", false, "a")
+	c.wantTested("LAST='--- FAIL: TestA (0.01s)' bash .ci/run qualification", false, "a")
+	c.wantTested("bash .ci/run qualification", false, "b")
+}
+
+func TestJobsThatBuildHEADRefuseOtherChanges(t *testing.T) {
+	c := newCheckout(t)
+	out, _ := c.run("echo edited >a/a.go; CI=true bash .ci/run qualification packages managers", false)
+	wantMatch(t, out, `(?s)commit your changes first.*commit your changes first.*packages \(unprepared\) managers \(unprepared\)`)
+}
+
+func TestTheRunnerExplainsItsArguments(t *testing.T) {
+	c := newCheckout(t)
+	out, _ := c.run("bash .ci/run --help", true)
+	wantMatch(t, out, `^Runs the jobs(?s:.*)\.ci/run list TIER`)
+	out, _ = c.run("bash .ci/run list qualifcation", false)
+	wantMatch(t, out, "has no tier qualifcation")
+}
