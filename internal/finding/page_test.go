@@ -44,7 +44,8 @@ list of findings. This page has all their codes. A code is never renamed.
 | note | expected, as during a rolling restart |
 
 A condition becomes a finding when it has lasted for the delay of its code, and the finding clears %s after the condition ends. An event,
-such as an unclean election, stays for %s. A printed remedy has the real names in place of the words in capitals, where it knows them.
+such as an unclean election, stays for %s, unless the process that reports it restarts. A printed remedy has the real names in place of
+the words in capitals, where it knows them.
 
 'go generate ./internal/finding' writes this page from the code.
 
