@@ -170,7 +170,7 @@ func (r *rehearsal) take(s step) {
 func (r *rehearsal) awaitRecovery() {
 	r.awaitInSync()
 	r.canary.check()
-	r.checkPipeline()
+	r.awaitServices()
 	r.checkDoctor()
 }
 

@@ -63,22 +63,35 @@ func (r *rehearsal) awaitDoctor(mayStay func(node.Check) bool) {
 		for _, d := range r.services {
 			d.requireRunning()
 		}
-		out, err := r.try("admin", "doctor --output json")
-		if out == "" {
-			return fmt.Errorf("doctor prints nothing: %v", err)
+		problems, out := r.askDoctor(r.expects)
+		if slices.ContainsFunc(problems, func(c node.Check) bool { return !mayStay(c) }) {
+			return errors.New(out)
 		}
-		var problems []error
-		for line := range strings.Lines(out) {
-			var c node.Check
-			require(r.t, json.Unmarshal([]byte(line), &c))
-			switch {
-			case c.Level == "ok" || c.Level == "note" || c.DependsOnMachine() || mayStay(c):
-			case slices.Contains(harmCodes, c.Code) && !r.expects(c):
-				r.t.Fatalf("doctor reports harm: %s\n%s", c.Code, out)
-			default:
-				problems = append(problems, errors.New(line))
-			}
-		}
-		return errors.Join(problems...)
+		return nil
 	})
+}
+
+// checkHarm must precede a planned restart of a node, which forgets the events that it has reported.
+func (r *rehearsal) checkHarm() { r.askDoctor(r.expects) }
+
+// askDoctor returns doctor's warnings and errors, and its output. It fails at unexpected harm.
+func (s *site) askDoctor(expected func(node.Check) bool) (problems []node.Check, out string) {
+	s.await("doctor answers", func() (err error) {
+		if out, err = s.try("admin", "doctor --output json"); out == "" {
+			return fmt.Errorf("it prints nothing: %v", err)
+		}
+		return nil
+	})
+	for line := range strings.Lines(out) {
+		var c node.Check
+		require(s.t, json.Unmarshal([]byte(line), &c))
+		if c.Level == "ok" || c.Level == "note" || c.DependsOnMachine() {
+			continue
+		}
+		if slices.Contains(harmCodes, c.Code) && !expected(c) {
+			s.t.Fatalf("doctor reports harm: %s\n%s", c.Code, out)
+		}
+		problems = append(problems, c)
+	}
+	return problems, out
 }

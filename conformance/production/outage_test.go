@@ -15,12 +15,29 @@ const (
 	fullOutage  = 55 * time.Second // the quorum or all sessions are lost
 )
 
-// allowOutage sets the budget from now on. Without a call, a site has no limit.
-func (s *site) allowOutage(budget time.Duration) {
+// serviceRecovery is the longest that the services and the pipeline may take to answer and catch up, once the brokers serve.
+// The session of a killed consumer lasts 45 s, and an abandoned transaction 60 s.
+const serviceRecovery = 2 * time.Minute
+
+func forThisBuild(budget time.Duration) time.Duration {
 	if slices.Contains(buildFlags, "-race") {
-		budget *= 3
+		return 3 * budget
 	}
-	s.outageBudget.Store(int64(budget))
+	return budget
+}
+
+// allowOutage sets the budget from now on. Without a call, a site has no limit.
+func (s *site) allowOutage(budget time.Duration) { s.outageBudget.Store(int64(forThisBuild(budget))) }
+
+// awaitServices aborts the test if the services and the pipeline exceed their budget.
+func (r *rehearsal) awaitServices() {
+	budget := forThisBuild(serviceRecovery)
+	overdue := time.AfterFunc(budget, func() { r.abort(fmt.Errorf("the recovery of the services exceeds the budget of %v", budget)) })
+	defer overdue.Stop()
+	for _, d := range r.services {
+		d.await(d.probe)
+	}
+	r.checkPipeline()
 }
 
 // watch aborts the test as soon as the canary sees wrong data, or an outage exceeds the budget. It counts the seconds itself, because

@@ -54,11 +54,12 @@ func plantWrongSchema(r *rehearsal) {
 	}
 }
 
-// plantCorruption damages one replica. The cluster repairs it, so only the report remains.
+// plantCorruption damages one replica. The cluster repairs it, so only the report remains, and the roll erases that.
 func plantCorruption(r *rehearsal) {
 	segment := must(os.OpenFile(victim{r, cardsTopic}.segment(r.nodes[0], 0), os.O_WRONLY, 0))
 	defer segment.Close()
 	const firstRecord = 61
 	must(segment.WriteAt([]byte("rot"), firstRecord))
 	r.t.Log(r.try("admin", "cluster verify --rate 0"))
+	roll(r)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/millrace-io/millrace/conformance/apart"
+	"github.com/millrace-io/millrace/conformance/node"
 )
 
 // disaster has what both runbooks share of the loss of a region. The clients run in home, except while it is lost or being rebuilt.
@@ -93,6 +94,7 @@ func (d *disaster) resume() {
 func (d *disaster) failBack(moveOtherClients func()) {
 	d.awaitReplicated(d.home)
 	require(d.home.t, d.checkAuditor(d.survivor))
+	d.survivor.askDoctor(func(node.Check) bool { return false }) // the loss of one region must not harm the other
 	d.payments.stopWithBacklog(d.survivor)
 	moveOtherClients()
 	d.payments.start(d.home)

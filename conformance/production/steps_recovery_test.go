@@ -79,9 +79,7 @@ func killServices(r *rehearsal) {
 	for _, d := range r.services {
 		d.start()
 	}
-	for _, d := range r.services {
-		d.await(d.probe)
-	}
+	r.awaitServices()
 }
 
 func replaceDisk(r *rehearsal) {

@@ -19,7 +19,10 @@ func (r *rehearsal) install(binary string) {
 	r.restartServices()
 }
 
-func roll(r *rehearsal) { r.roll(clientArgs("")...) }
+func roll(r *rehearsal) {
+	r.checkHarm()
+	r.roll(clientArgs("")...)
+}
 
 // restartServices restarts the first instance of each service, and then the second.
 func (r *rehearsal) restartServices() {
@@ -55,6 +58,7 @@ func scale(r *rehearsal) {
 	r.checkRecords()
 	r.run("admin", fmt.Sprint("cluster drain --cancel ", sameRack.id))
 	r.run("admin", fmt.Sprint("cluster drain ", m.id))
+	r.checkHarm()
 	m.stop()
 	r.unregister(m)
 }
