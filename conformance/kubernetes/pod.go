@@ -51,7 +51,8 @@ type Cluster struct {
 func NewCluster(t testing.TB, binary string, objects *Objects) *Cluster {
 	t.Helper()
 	c := &Cluster{Namespace: "streams", Secrets: map[string]map[string][]byte{}, t: t, binary: binary, dir: t.TempDir(), objects: objects, pods: map[string]*Pod{}}
-	out, err := exec.Command("ip", "link", "add", "pods", "type", "bridge").CombinedOutput()
+	// Without a MAC address of its own, a bridge takes that of a port. The DNS would then be unreachable for seconds when a pod is replaced.
+	out, err := exec.Command("ip", "link", "add", "pods", "address", "02:00:00:00:00:fe", "type", "bridge").CombinedOutput()
 	unsupported := strings.Contains(string(out), "Unknown device type") || strings.Contains(string(out), "not supported")
 	testrun.Needs(t, "bridges", err == nil || !unsupported)
 	if err != nil {

@@ -5,7 +5,7 @@ ctr images import --base-name registry.example.com/millrace-kafka "$archive" >/d
 image=$(ctr images list --quiet | grep '^registry.*millrace-kafka:' | grep bitnami)
 image=${image%-bitnami}
 ip link set lo up
-ip link add name bridge0 type bridge
+ip link add name bridge0 address 02:00:00:00:00:fe type bridge
 ip address add 192.0.2.1/24 dev bridge0
 ip link set bridge0 up
 echo '127.0.0.1 localhost' >hosts
