@@ -8,7 +8,9 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -26,7 +28,8 @@ type usage map[measure]int
 type measure string
 
 const (
-	heapBytes      measure = "bytes of heap"
+	heapBytes      measure = "bytes of heap"           // without pooledBytes
+	pooledBytes    measure = "bytes of pooled buffers" // a node keeps those of the last large fetches, up to 64 MiB
 	goroutines     measure = "goroutines"
 	descriptors    measure = "file descriptors"
 	files          measure = "files of short-lived things"
@@ -65,8 +68,7 @@ func TestAgeAddsNoPeriodicWork(t *testing.T) {
 		for _, d := range r.services {
 			d.await(d.probe)
 		}
-		// The services read the history once. The nodes pool the buffers of those large fetches, up to 64 MiB each, until a restart.
-		r.awaitRestorePoint()
+		r.awaitRestorePoint() // the backup reads the history once
 		roll(r)
 		old, oldTime := r.measurePeriodicWork(standby)
 		kept := compareUsage(old, young, 1, usage{heapBytes: 4 << 20})
@@ -196,6 +198,8 @@ func (s *site) usage() map[string]usage {
 	return all
 }
 
+var pooledSample = regexp.MustCompile(`(?m)^millrace_memory_pooled_bytes (\S+)`)
+
 // addUsage needs an instrumented binary.
 func (d *daemon) addUsage(sum usage) {
 	var heap, allocated, running, read int
@@ -215,5 +219,10 @@ func (d *daemon) addUsage(sum usage) {
 	if slices.Contains([]string{"", "registry", "connect"}, d.user) { // the nodes, and the services that have metrics
 		page := s.succeed(d.request("admin", "/metrics", "", http.StatusOK))
 		sum[series] += strings.Count(page, "trial-")
+		if d.user == "" {
+			pooled := int(must(strconv.ParseFloat(pooledSample.FindStringSubmatch(page)[1], 64)))
+			sum[pooledBytes] += pooled
+			sum[heapBytes] -= pooled
+		}
 	}
 }
