@@ -3,6 +3,7 @@
 package testrun
 
 import (
+	"fmt"
 	"regexp"
 	"strings"
 	"testing"
@@ -57,19 +58,23 @@ func TestTheQualificationResumesAndKeepsAFailure(t *testing.T) {
 
 func TestAPassCountsOnlyForTheFilesThatWereTested(t *testing.T) {
 	c := newCheckout(t)
-	c.run(`printf 'a qualification tested ./a; [ -z "${EDIT:-}" ] || echo edited >b/b.go\nb qualification tested ./b\n' >.ci/jobs
-		git commit -qam jobs; bash .ci/run list qualification`, true)
-	c.wantTested("EDIT=yes bash .ci/run qualification", false, "a")
-	c.wantTested("git checkout -q b; bash .ci/run qualification", true, "ab")
+	c.run(`printf 'a qualification tested ./a; [ -z "${EDIT:-}" ] || eval "$EDIT"\nb qualification tested ./b\n' >.ci/jobs
+		touch -t 200001010000 b/b.go; git commit -qam jobs; bash .ci/run list qualification`, true)
+	for _, edit := range []string{"echo undone >b/b.go; : >b/b.go", "echo edited >b/b.go", "touch b/new.go"} {
+		c.wantTested("git checkout -q b; EDIT='"+edit+"' bash .ci/run qualification", false, "a")
+	}
+	c.wantTested("rm b/new.go; bash .ci/run qualification", true, "ab")
 }
 
 func TestAnInterruptKeepsAFailure(t *testing.T) {
 	c := newCheckout(t)
-	c.run(`printf 'a qualification tested ./a; [ -z "${LAST:-}" ] || { echo "$LAST"; kill $$; false; }\nb qualification tested ./b\n' >.ci/jobs
+	c.run(`printf 'a qualification tested ./a; [ -z "${LAST:-}" ] || { echo "$LAST"; kill $$; exit 143; }\nb qualification tested ./b\n' >.ci/jobs
 		bash .ci/run list qualification`, true)
 	c.wantTested("LAST='signal: interrupt' bash .ci/run qualification", false, "a")
-	c.wantTested("LAST='--- FAIL: TestA (0.01s)' bash .ci/run qualification", false, "a")
-	c.wantTested("bash .ci/run qualification", false, "b")
+	for i, failure := range []string{"--- FAIL: TestA", "    --- FAIL: TestA/b", "panic: nil map", "fatal error: concurrent map writes"} {
+		c.wantTested(fmt.Sprintf("echo %d >b/b.go; LAST='%s' bash .ci/run qualification", i, failure), false, "a")
+		c.wantTested("bash .ci/run qualification", false, "b")
+	}
 }
 
 func TestJobsThatBuildHEADRefuseOtherChanges(t *testing.T) {
