@@ -71,7 +71,7 @@ func (r *rehearsal) awaitDoctor(mayStay func(node.Check) bool) {
 	})
 }
 
-// checkHarm must precede a planned restart of a node, which forgets the events that it has reported.
+// checkHarm must precede a planned restart of a node or service, which forgets the events that it has reported.
 func (r *rehearsal) checkHarm() { r.askDoctor(r.expects) }
 
 // askDoctor returns doctor's warnings and errors, and its output. It fails at unexpected harm.

@@ -29,11 +29,15 @@ func forThisBuild(budget time.Duration) time.Duration {
 // allowOutage sets the budget from now on. Without a call, a site has no limit.
 func (s *site) allowOutage(budget time.Duration) { s.outageBudget.Store(int64(forThisBuild(budget))) }
 
-// awaitServices aborts the test if the services and the pipeline exceed their budget.
-func (r *rehearsal) awaitServices() {
+// limitServiceOutage aborts the test unless recovered is called within the services' budget.
+func (r *rehearsal) limitServiceOutage() (recovered func()) {
 	budget := forThisBuild(serviceRecovery)
 	overdue := time.AfterFunc(budget, func() { r.abort(fmt.Errorf("the recovery of the services exceeds the budget of %v", budget)) })
-	defer overdue.Stop()
+	return func() { overdue.Stop() }
+}
+
+func (r *rehearsal) awaitServices() {
+	defer r.limitServiceOutage()()
 	for _, d := range r.services {
 		d.await(d.probe)
 	}

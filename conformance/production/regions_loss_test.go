@@ -94,7 +94,7 @@ func (d *disaster) resume() {
 func (d *disaster) failBack(moveOtherClients func()) {
 	d.awaitReplicated(d.home)
 	require(d.home.t, d.checkAuditor(d.survivor))
-	d.survivor.askDoctor(func(node.Check) bool { return false }) // the loss of one region must not harm the other
+	d.checkSurvivorUnharmed()
 	d.payments.stopWithBacklog(d.survivor)
 	moveOtherClients()
 	d.payments.start(d.home)
@@ -104,7 +104,12 @@ func (d *disaster) failBack(moveOtherClients func()) {
 func (d *disaster) finish() {
 	d.awaitReplicated(d.survivor)
 	d.payments.stopWithBacklog(d.home)
+	d.checkSurvivorUnharmed()
 	d.survivor.canary.finish()
+}
+
+func (d *disaster) checkSurvivorUnharmed() {
+	d.survivor.askDoctor(func(node.Check) bool { return false })
 }
 
 // rules returns all ACLs and quotas.

@@ -61,18 +61,18 @@ func TestSecuringARunningCluster(t *testing.T) {
 	anonymous := s.startCanary("-b", plaintext)
 
 	configure(blocks[0][1])
-	s.roll("-b", plaintext)
+	s.roll(func() {}, "-b", plaintext)
 	s.succeed(s.execute(password("admin"), nil, "user", "add", "admin", "--password-stdin", "-b", plaintext))
 	s.retry("admin", "apply -f resources")
 	s.addUsers("canary")
 	authenticated := s.startCanary(clientArgs("")...)
 
 	configure(blocks[1][1])
-	s.roll(clientArgs("")...)
+	s.roll(func() {}, clientArgs("")...)
 	anonymous.finish()
 
 	configure(blocks[2][1])
-	s.roll(clientArgs("")...)
+	s.roll(func() {}, clientArgs("")...)
 	authenticated.finish()
 
 	if _, err := s.try("canary", "acl list"); err == nil || !strings.Contains(err.Error(), "needs an ACL") {

@@ -192,7 +192,7 @@ func (s *site) instances(user string) []*daemon {
 }
 
 // roll runs `cluster roll`, and acts as the nodes' process manager. connection has the flags that find the cluster.
-func (s *site) roll(connection ...string) {
+func (s *site) roll(beforeEachStop func(), connection ...string) {
 	requests, writer, err := os.Pipe() // has the id of each node to restart, and ends with the command
 	require(s.t, err)
 	defer requests.Close()
@@ -205,6 +205,7 @@ func (s *site) roll(connection ...string) {
 	restarted := 0
 	for ids := bufio.NewScanner(requests); ids.Scan(); restarted++ {
 		m := s.nodes[must(strconv.Atoi(ids.Text()))-1]
+		beforeEachStop()
 		m.stop()
 		m.start()
 	}

@@ -47,7 +47,9 @@ func degradeNode(r *rehearsal) {
 	m := pick(r, r.nodes)
 	heal := network.Cut(apart.Hosts{m.host}, r.hosts, apart.All)
 	r.whileDown(m)
+	recovered := r.limitServiceOutage()
 	r.checkPipeline()
+	recovered()
 	heal()
 }
 

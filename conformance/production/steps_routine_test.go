@@ -19,13 +19,12 @@ func (r *rehearsal) install(binary string) {
 	r.restartServices()
 }
 
-func roll(r *rehearsal) {
-	r.checkHarm()
-	r.roll(clientArgs("")...)
-}
+func roll(r *rehearsal) { r.roll(r.checkHarm, clientArgs("")...) }
 
 // restartServices restarts the first instance of each service, and then the second.
 func (r *rehearsal) restartServices() {
+	r.checkHarm()
+	defer r.limitServiceOutage()()
 	for instance := range 2 {
 		for i := instance; i < len(r.services); i += 2 {
 			r.services[i].stop()
