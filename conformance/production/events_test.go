@@ -14,9 +14,9 @@ import (
 // event returns when something may have changed since its last return, or when the context ends.
 type event func(context.Context)
 
-// until evaluates a condition now and after each event, and reports whether it held within the timeout.
-func (next event) until(t *testing.T, holds func() bool) bool {
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
+// until evaluates a condition now and after each event, and reports whether it held within the timeout, and before ctx ended.
+func (next event) until(ctx context.Context, holds func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for !holds() {
 		if ctx.Err() != nil {

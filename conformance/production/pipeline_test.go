@@ -173,8 +173,14 @@ func (p *pipeline) checkSinks() {
 
 // checkEnd does not report a timeout as one, because it may be a loss.
 func (p *pipeline) checkEnd(name string, want map[int]row, read func() map[int]row, changes event) {
-	if !changes.until(p.t, func() bool { return maps.Equal(read(), want) }) {
-		p.t.Fatalf("%s has\n%v\nwant\n%v\n%s", name, read(), want, p.run("admin", "connect list"))
+	var got map[int]row
+	caughtUp := func() bool {
+		got = read()
+		return maps.Equal(got, want)
+	}
+	if !changes.until(p.ctx, caughtUp) {
+		p.t.Errorf("%s has\n%v\nwant\n%v", name, got, want) // first, because no command runs after an abort
+		p.t.Fatal(p.run("admin", "connect list"))
 	}
 }
 

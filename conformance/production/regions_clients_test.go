@@ -137,7 +137,7 @@ func requireSameItems(t *testing.T, what string, got, want []string) {
 // checkTotals does not report a timeout as one, because it may be a loss.
 func (c *movingClients) checkTotals(r *region) {
 	got, tooHigh := map[string]int{}, false
-	r.commits(totalsTopic).until(c.t, func() bool {
+	r.commits(totalsTopic).until(r.ctx, func() bool {
 		for _, record := range r.committed(totalsTopic, `%k=%v\n`) {
 			product, total, _ := strings.Cut(record, "=")
 			if product == paymentProduct {
