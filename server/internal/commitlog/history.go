@@ -2,6 +2,8 @@ package commitlog
 
 import (
 	"fmt"
+	"maps"
+	"math"
 	"slices"
 
 	"github.com/millrace-io/millrace/internal/record"
@@ -15,7 +17,7 @@ import (
 // The producer can then only give up, or restart with a new epoch and write the records a second time.
 //
 // So the log is searched for the earlier batches of a producer when it resends one. They are close to its oldest known batch, so the
-// search begins with minHistoryBytes before that, and widens up to maxHistoryBytes.
+// search begins with minHistoryBytes before that, and widens up to maxHistoryBytes. It ends at a longer gap between two of them.
 const (
 	minHistoryBytes = 64 << 10
 	maxHistoryBytes = 4 << 20
@@ -49,7 +51,12 @@ func findInherited(h *hot, b *record.Header, leaderEpoch int32) (*batchMark, err
 	}
 	elected := h.epochs.entries[len(h.epochs.entries)-1].Start
 	for window := int64(minHistoryBytes); window <= maxHistoryBytes; window *= 4 {
-		marks, err := batchesBefore(h, p, elected, window)
+		from, err := offsetNear(h, elected, -window)
+		if err != nil {
+			return nil, err
+		}
+		found, err := lastBatches(h, from, map[int64]int64{p.id: elected})
+		marks := found[p.id]
 		for i := range marks {
 			if marks[i].firstSequence() == b.BaseSequence && marks[i].lastSequence == b.LastSequence() {
 				return &marks[i], nil
@@ -72,20 +79,20 @@ func (l *Log) checkWithHistory(h *hot, b *record.Header, m endMarker, a *AppendO
 	if p == nil || p.searched || !p.mayHaveForgotten(b) {
 		return nil, err
 	}
-	for window := int64(minHistoryBytes); window <= maxHistoryBytes && p.mayHaveForgotten(b); window *= 4 {
-		err := l.recallBatches(h, p, window)
+	for window := int64(minHistoryBytes); !p.searched && p.mayHaveForgotten(b); window = min(4*window, maxHistoryBytes) {
+		err := recallBatches(h, p.firstKnownOffset(), window)
 		if segment.IsBad(err) { // a read of the log reports the damage
 			l.logger.Warn("the broker cannot check whether an idempotent producer's retry is a duplicate, because older batches in the "+
 				"log are corrupt. Such retries fail with OUT_OF_ORDER_SEQUENCE_NUMBER. Check the log with `millrace log check` (the "+
 				"batches before a producer snapshot cannot be read)",
 				"partition", l.tp, "producer", p.id, "err", err)
+			p.searched = true
 			break
 		}
 		if err != nil {
 			return nil, ioError(fmt.Errorf("%s: look for the last batches of producer %d: %w", l.tp, p.id, err))
 		}
 	}
-	p.searched = p.mayHaveForgotten(b)
 	return h.producers.check(b, m, a, l.tp)
 }
 
@@ -99,60 +106,105 @@ func (p *producer) knowsOnlyLater(b *record.Header) bool {
 	return p.n > 0 && b.ProducerEpoch == p.epoch && refused.IsLater(p.batches[0].firstSequence(), b.LastSequence())
 }
 
-// recallBatches adds the batches of a producer that lie within window bytes before its oldest known one.
-func (l *Log) recallBatches(h *hot, p *producer, window int64) error {
-	earlier, err := batchesBefore(h, p, p.batches[0].lastOffset-int64(p.batches[0].offsetDelta), window)
+// firstKnownOffset is where the oldest known batch of a producer begins.
+func (p *producer) firstKnownOffset() int64 {
+	return p.batches[0].lastOffset - int64(p.batches[0].offsetDelta)
+}
+
+// addEarlier puts batches before the known ones. It stops where the sequence numbers have restarted, because a new batch could match
+// one from before that.
+func (p *producer) addEarlier(marks []batchMark) {
+	for _, mark := range slices.Backward(marks) {
+		if p.n == keptBatches || !refused.IsLater(p.batches[0].firstSequence(), mark.lastSequence) {
+			return
+		}
+		copy(p.batches[1:], p.batches[:p.n])
+		p.batches[0] = mark
+		p.n++
+	}
+}
+
+// recallBatches reads window bytes on each side of an offset, and adds earlier batches to the producers whose oldest known one is there.
+// One pass serves them all, because after a restart they resend together, and the log is locked meanwhile.
+func recallBatches(h *hot, offset, window int64) error {
+	from, err := offsetNear(h, offset, -window)
 	if err != nil {
 		return err
 	}
-	all := slices.Concat(earlier, p.batches[:p.n])
-	p.n = int8(copy(p.batches[:], all[max(len(all)-keptBatches, 0):]))
+	to, err := offsetNear(h, offset, window)
+	if err != nil {
+		return err
+	}
+	from, to = min(from, offset), max(to, offset)
+	before := map[int64]int64{}
+	for id, p := range h.producers.resident {
+		if p.n > 0 && p.n < keptBatches && from <= p.firstKnownOffset() && p.firstKnownOffset() <= to {
+			before[id] = p.firstKnownOffset()
+		}
+	}
+	found, err := lastBatches(h, from, before)
+	if err != nil {
+		return err
+	}
+	for id, first := range before {
+		p := h.producers.resident[id]
+		p.addEarlier(found[id])
+		if window == maxHistoryBytes && first >= offset && p.firstKnownOffset() == first {
+			p.searched = true
+		}
+	}
 	return nil
 }
 
-// batchesBefore returns the last keptBatches of a producer within window bytes before an offset. It reads only headers.
-func batchesBefore(h *hot, p *producer, before, window int64) ([]batchMark, error) {
-	if before <= h.segs[0].Base {
-		return nil, nil
-	}
-	var found producer
+// lastBatches returns the last keptBatches that each of some resident producers has between from and its offset in before.
+// It reads only headers.
+func lastBatches(h *hot, from int64, before map[int64]int64) (map[int64][]batchMark, error) {
+	found := map[int64][]batchMark{}
 	note := func(b *segment.Batch, bytes func() ([]byte, error)) error {
 		if b.ProducerID < 0 && b.Control() {
 			raw, err := bytes()
-			if err == nil && record.Batch(raw).IsOpened() { // the batches so far are of another producer with the same id
-				found.n = 0
+			if err == nil && record.Batch(raw).IsOpened() { // the batches so far are of other producers with the same ids
+				maps.DeleteFunc(found, func(id int64, _ []batchMark) bool { return before[id] > b.LastOffset() })
 			}
 			return err
 		}
-		if b.ProducerID == p.id && b.ProducerEpoch == p.epoch && !b.Control() {
-			found.add(markOf(&b.Header))
+		if id := b.ProducerID; b.LastOffset() < before[id] && b.ProducerEpoch == h.producers.resident[id].epoch && !b.Control() {
+			marks := append(found[id], markOf(&b.Header))
+			found[id] = slices.Delete(marks, 0, max(len(marks)-keptBatches, 0))
 		}
 		return nil
 	}
-	first, from, err := historyFrom(h, before, window)
-	for i := first; err == nil && i < len(h.segs) && h.segs[i].Base < before; i++ {
-		err = eachHeaderIn(h.segs[i], max(from, h.segs[i].Base), before, note)
+	var to int64
+	for _, offset := range before {
+		to = max(to, offset)
 	}
-	if err != nil {
-		return nil, err
+	for i := find(h.segs, from); i < len(h.segs) && h.segs[i].Base < to; i++ {
+		if err := eachHeaderIn(h.segs[i], max(from, h.segs[i].Base), to, note); err != nil {
+			return nil, err
+		}
 	}
-	return found.batches[:found.n], nil
+	return found, nil
 }
 
-// historyFrom returns the segment and the offset where the last window bytes before an offset begin.
-func historyFrom(h *hot, before, window int64) (first int, from int64, err error) {
-	first = find(h.segs, before-1)
-	at, err := h.segs[first].Offsets.Lookup(before)
+// offsetNear returns an offset that lies about distance bytes from another one, or where the log ends in that direction.
+func offsetNear(h *hot, offset, distance int64) (int64, error) {
+	i := find(h.segs, offset)
+	at, err := h.segs[i].Offsets.Lookup(offset)
 	if err != nil {
-		return 0, 0, err
+		return 0, err
 	}
-	position := at.Position - window
-	for position < 0 && first > 0 {
-		first--
-		position += h.segs[first].Size()
+	position := at.Position + distance
+	for position < 0 && i > 0 {
+		i--
+		position += h.segs[i].Size()
 	}
-	if at, err = h.segs[first].Offsets.LookupPosition(max(position, 0)); err != nil {
-		return 0, 0, err
+	for position >= h.segs[i].Size() {
+		position -= h.segs[i].Size()
+		i++
+		if i == len(h.segs) {
+			return math.MaxInt64, nil
+		}
 	}
-	return first, at.Offset, nil
+	at, err = h.segs[i].Offsets.LookupPosition(max(position, 0))
+	return at.Offset, err
 }

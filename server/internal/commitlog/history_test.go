@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -183,5 +184,102 @@ func TestBatchesInFlightAtAnElectionStayDuplicates(t *testing.T) {
 	}
 	if l.EndOffset() != end {
 		t.Errorf("the log ends at %d instead of %d", l.EndOffset(), end)
+	}
+}
+
+// writeInTurns lets each producer write keptBatches batches, with a gap of some bytes after each turn, and restarts the log.
+// It returns the offsets of the producers' first batches.
+func writeInTurns(t *testing.T, disk vfs.FS, producers, gap int) (*Log, []int64) {
+	config := testConfig(func(c *Config) { c.SegmentBytes = 1 << 20 })
+	l := newTestLog(t, disk, config)
+	var offsets []int64
+	for sequence := range int32(keptBatches) {
+		for id := range int64(producers) {
+			offsets = append(offsets, mustAppend(t, l, resentBatch(id, sequence), 0, t0).FirstOffset)
+		}
+		for range gap >> 16 {
+			mustAppend(t, l, plain(t0.UnixMilli(), strings.Repeat("x", 1<<16)), 0, t0)
+		}
+	}
+	l = OpenCold(testOptions(disk, config), mustClose(t, l))
+	mustAppend(t, l, plain(t0.UnixMilli(), "opens the log"), 0, t0)
+	return l, offsets[:producers]
+}
+
+func resentBatch(id int64, sequence int32) sent {
+	return idem(id, 0, 1+sequence, strings.Repeat("v", 1000))
+}
+
+func TestProducersThatResendTogetherShareTheSearch(t *testing.T) {
+	const producers = 200
+	for name, c := range map[string]struct {
+		gap  int
+		want error
+	}{
+		"adjacent turns":                 {0, nil},
+		"each turn within the window":    {maxHistoryBytes / 2, nil},
+		"turns beyond the widest window": {maxHistoryBytes + 1<<20, kafka.OutOfOrderSequenceNumber},
+	} {
+		t.Run(name, func(t *testing.T) {
+			disk := vfs.NewFail(vfs.NewMem())
+			l, offsets := writeInTurns(t, disk, producers, c.gap)
+			reads := &vfs.Rule{Ops: vfs.OpRead, Path: "*.log"}
+			disk.Add(reads)
+			var firstSearch int
+			for i, id := range rand.New(rand.NewPCG(1, 1)).Perm(producers) {
+				info, err := l.Append(resentBatch(int64(id), 0).batch(), AppendOptions{ProduceVersion: 12}, t0)
+				if !errors.Is(err, c.want) || err == nil && (!info.Duplicate || info.FirstOffset != offsets[id]) {
+					t.Fatalf("producer %d: duplicate %t of offset %d, %v; want %d, %v", id, info.Duplicate, info.FirstOffset, err, offsets[id], c.want)
+				}
+				if i == 0 {
+					firstSearch = int(disk.Hits(reads))
+				}
+			}
+			if all := int(disk.Hits(reads)); all > 10*firstSearch {
+				t.Errorf("one producer caused %d reads, and %d producers %d", firstSearch, producers, all)
+			}
+		})
+	}
+}
+
+// The search for one producer must not give another one batches that its next ones would match.
+func TestBatchesBeforeAnExpiryAreNotRecalled(t *testing.T) {
+	disk := vfs.NewMem()
+	l := newTestLog(t, disk, testConfig())
+	for sequence := range int32(3) {
+		mustAppend(t, l, idem(8, 0, sequence, "before"), 0, t0)
+	}
+	later := t0.Add(48 * time.Hour)
+	if err := l.ExpireProducers(later); err != nil {
+		t.Fatal(err)
+	}
+	for _, batch := range []sent{idem(8, 0, 0, "after"), idem(7, 0, 0, "v"), idem(7, 0, 1, "v")} {
+		if mustAppend(t, l, batch, 0, later).Duplicate {
+			t.Fatal("the producer has not expired")
+		}
+	}
+	l = OpenCold(testOptions(disk, testConfig()), mustClose(t, l))
+	if !mustAppend(t, l, idem(7, 0, 0, "v"), 0, t0).Duplicate {
+		t.Error("a resent batch was stored again")
+	}
+	if mustAppend(t, l, idem(8, 0, 1, "after"), 0, t0).Duplicate {
+		t.Error("a new batch was dropped")
+	}
+}
+
+func TestBatchesBeforeAPromotionAreNotRecalled(t *testing.T) {
+	disk := vfs.NewMem()
+	l := newTestLog(t, disk, testConfig())
+	mustAppend(t, l, idem(8, 0, 1, "of the source"), 0, t0)
+	mustCopy(t, l, record.AppendOpened(nil, 1, 9, "source", 0, t0.UnixMilli()))
+	for _, batch := range []sent{idem(8, 0, 2, "of the target"), idem(7, 0, 0, "v"), idem(7, 0, 1, "v")} {
+		mustAppend(t, l, batch, 9, t0)
+	}
+	l = OpenCold(testOptions(disk, testConfig()), mustClose(t, l))
+	if !mustAppend(t, l, idem(7, 0, 0, "v"), 9, t0).Duplicate {
+		t.Error("a resent batch was stored again")
+	}
+	if marks := l.hot.producers.resident[8]; marks.n != 1 {
+		t.Errorf("the target's producer has the batches %v", marks.batches[:marks.n])
 	}
 }
