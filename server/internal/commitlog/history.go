@@ -21,7 +21,25 @@ import (
 const (
 	minHistoryBytes = 64 << 10
 	maxHistoryBytes = 4 << 20
+
+	// maxSearchedBytes limits the searches of a leader epoch to about a second, because they lock the log. Producers that are not in
+	// memory cannot share one, and a client may repeat a refused batch for minutes.
+	maxSearchedBytes = 1 << 30
 )
+
+// searchCost counts what the searches of a leader epoch have read.
+type searchCost struct {
+	leaderEpoch int32
+	bytes       int64
+}
+
+// allows reports whether another search may begin in a leader epoch.
+func (c *searchCost) allows(leaderEpoch int32) bool {
+	if c.leaderEpoch != leaderEpoch {
+		*c = searchCost{leaderEpoch: leaderEpoch}
+	}
+	return c.bytes < maxSearchedBytes
+}
 
 // checkProducer is producers.check, and also recognizes the duplicates that the producer's state has forgotten. mu is held.
 func (l *Log) checkProducer(h *hot, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMark, err error) {
@@ -50,7 +68,7 @@ func findInherited(h *hot, b *record.Header, leaderEpoch int32) (*batchMark, err
 		return nil, nil
 	}
 	elected := h.epochs.entries[len(h.epochs.entries)-1].Start
-	for window := int64(minHistoryBytes); window <= maxHistoryBytes; window *= 4 {
+	for window := int64(minHistoryBytes); window <= maxHistoryBytes && h.searches.allows(leaderEpoch); window *= 4 {
 		from, err := offsetNear(h, elected, -window)
 		if err != nil {
 			return nil, err
@@ -79,10 +97,12 @@ func (l *Log) checkWithHistory(h *hot, b *record.Header, m endMarker, a *AppendO
 	if p == nil || p.searched || !p.mayHaveForgotten(b) {
 		return nil, err
 	}
-	for window := int64(minHistoryBytes); !p.searched && p.mayHaveForgotten(b); window = min(4*window, maxHistoryBytes) {
+	window := int64(minHistoryBytes)
+	for !p.searched && p.mayHaveForgotten(b) && h.searches.allows(a.LeaderEpoch) {
 		err := recallBatches(h, p.firstKnownOffset(), window)
+		window = min(4*window, maxHistoryBytes)
 		if segment.IsBad(err) { // a read of the log reports the damage
-			l.logger.Warn("the broker cannot check whether an idempotent producer's retry is a duplicate, because older batches in the "+
+			l.logger.Warn("the broker cannot check whether an idempotent producer's retry is a duplicate, because nearby batches in the "+
 				"log are corrupt. Such retries fail with OUT_OF_ORDER_SEQUENCE_NUMBER. Check the log with `millrace log check` (the "+
 				"batches before a producer snapshot cannot be read)",
 				"partition", l.tp, "producer", p.id, "err", err)
@@ -124,8 +144,8 @@ func (p *producer) addEarlier(marks []batchMark) {
 	}
 }
 
-// recallBatches reads window bytes on each side of an offset, and adds earlier batches to the producers whose oldest known one is there.
-// One pass serves them all, because after a restart they resend together, and the log is locked meanwhile.
+// recallBatches reads window bytes on each side of an offset, and adds earlier batches to the resident producers whose oldest known one is
+// there. One pass serves them all, because after a restart they resend together, and the log is locked meanwhile.
 func recallBatches(h *hot, offset, window int64) error {
 	from, err := offsetNear(h, offset, -window)
 	if err != nil {
@@ -161,6 +181,7 @@ func recallBatches(h *hot, offset, window int64) error {
 func lastBatches(h *hot, from int64, before map[int64]int64) (map[int64][]batchMark, error) {
 	found := map[int64][]batchMark{}
 	note := func(b *segment.Batch, bytes func() ([]byte, error)) error {
+		h.searches.bytes += min(int64(b.Length), segment.HeaderWindow)
 		if b.ProducerID < 0 && b.Control() {
 			raw, err := bytes()
 			if err == nil && record.Batch(raw).IsOpened() { // the batches so far are of other producers with the same ids

@@ -10,6 +10,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/record"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
@@ -281,5 +282,30 @@ func TestBatchesBeforeAPromotionAreNotRecalled(t *testing.T) {
 	}
 	if marks := l.hot.producers.resident[8]; marks.n != 1 {
 		t.Errorf("the target's producer has the batches %v", marks.batches[:marks.n])
+	}
+}
+
+func TestSearchesAreLimitedInEachLeaderEpoch(t *testing.T) {
+	const producers, left = 2 * producersInMemory, 32 << 20
+	disk := vfs.NewFail(vfs.NewMem())
+	l, _ := writeInTurns(t, disk, producers, 0)
+	mustAppend(t, l, plain(t0.UnixMilli(), "begins the epoch"), 1, t0)
+	l.hot.searches = searchCost{leaderEpoch: 1, bytes: maxSearchedBytes - left}
+	reads := &vfs.Rule{Ops: vfs.OpRead, Path: "*.log"}
+	disk.Add(reads)
+	var refused []int64
+	for id := range int64(producers) {
+		info, err := l.Append(resentBatch(id, 0).batch(), AppendOptions{ProduceVersion: 12, LeaderEpoch: 1}, t0)
+		if errors.Is(err, kafka.OutOfOrderSequenceNumber) {
+			refused = append(refused, id)
+		} else if err != nil || !info.Duplicate {
+			t.Fatalf("producer %d: duplicate %t, %v", id, info.Duplicate, err)
+		}
+	}
+	if read := int(disk.Hits(reads)) * segment.HeaderWindow; read > 2*left || len(refused) == 0 {
+		t.Fatalf("the searches have read %d bytes, and %d resends were refused", read, len(refused))
+	}
+	if !mustAppend(t, l, resentBatch(refused[0], 0), 2, t0).Duplicate {
+		t.Error("the next leader epoch has stored a resent batch again")
 	}
 }

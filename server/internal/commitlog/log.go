@@ -161,6 +161,7 @@ type hot struct {
 
 	// Used under mu.
 	producers *producers
+	searches  searchCost
 	unindexed []*segment.Segment // with index entries that are not durable
 	snapshots []int64            // offsets of the .snapshot files, ascending
 	unsynced  []int64            // of them, those that are not durable
