@@ -55,7 +55,7 @@ func bootHosts(t *testing.T, variables ...string) hosts {
 	}
 	replaceFile(t, "/etc/hosts", names)
 	replaceFile(t, "/etc/resolv.conf", "nameserver 127.0.0.1\n")
-	must(t, syscall.Mount("tmpfs", "/run", "tmpfs", 0, "")) // for `ip netns`
+	must(t, syscall.Mount("tmpfs", "/run", "tmpfs", 0, ""))                                // for `ip netns`
 	run(t, "ip", "link", "add", "hosts", "address", "02:00:00:00:00:fe", "type", "bridge") // it would otherwise change with the ports
 	run(t, "sh", "-ec", "ip addr add "+gateway+"/24 dev hosts; ip link set hosts up")
 	var all hosts
