@@ -1,9 +1,7 @@
 package programs
 
 import (
-	"cmp"
 	"fmt"
-	"os"
 	"os/exec"
 	"slices"
 	"strings"
@@ -18,17 +16,26 @@ import (
 	"github.com/millrace-io/millrace/internal/testrun"
 )
 
-// TestAlerts requires that no alert fires while all programs are healthy, and that alerts name their groups once they are frozen with a
-// backlog. A run is long, so it continues after a failure, and reports each one once.
-func TestAlerts(t *testing.T) {
+// groupAlertDelay is longer than any rule for groups needs to fire.
+const groupAlertDelay = 16 * time.Minute
+
+func TestAlertsSpareHealthyPrograms(t *testing.T) {
+	s := startSoak(t)
+	s.stayHealthy("quiet", groupAlertDelay, 0)
+	s.stayHealthy("traffic again", 6*time.Minute, 3) // a rule fires when its condition has held for five minutes
+}
+
+func TestAlertsNameFrozenPrograms(t *testing.T) {
+	s := startSoak(t)
+	s.eachJob((*job).awaitCommit)
+	s.freeze(groupAlertDelay + 4*time.Minute)
+}
+
+// startSoak returns when each program has processed its first records.
+func startSoak(t *testing.T) *soak {
 	testrun.NeedsLong(t)
 	_, err := exec.LookPath("promtool")
 	testrun.Needs(t, "promtool", err == nil) // its package has the server too
-	healthy, err := time.ParseDuration(cmp.Or(os.Getenv("PROGRAMS_HEALTHY"), "30m"))
-	check(t, err)
-	frozen, err := time.ParseDuration(cmp.Or(os.Getenv("PROGRAMS_FROZEN"), "25m"))
-	check(t, err)
-
 	var targets []string
 	cluster := startCluster(t, 3, func(oracle.Member) []string {
 		addr := process.FreeAddr(t)
@@ -38,7 +45,7 @@ func TestAlerts(t *testing.T) {
 	s := &soak{t: t, brokers: cluster.Addr, prometheus: startPrometheus(t, targets), tick: time.Tick(10 * time.Second)}
 	for _, p := range programs {
 		j := newJob(t, p, cluster.Addr)
-		j.env["FLINK_CHECKPOINT_MS"] = fmt.Sprint(min(healthy/10, 3*time.Minute).Milliseconds())
+		j.env["FLINK_CHECKPOINT_MS"] = "180000"
 		j.env["SPARK_TRIGGER_MS"] = "30000"
 		s.jobs = append(s.jobs, j)
 	}
@@ -54,17 +61,10 @@ func TestAlerts(t *testing.T) {
 			break
 		}
 	}
-
-	// Of 30 minutes, 18 are quiet. That is longer than any rule for groups needs to fire.
-	s.stayHealthy("light traffic", healthy*2/10, 3)
-	s.stayHealthy("quiet", healthy*6/10, 0)
-	s.stayHealthy("traffic again", healthy*2/10, 3)
-	s.eachJob((*job).awaitProcessed)
-	s.eachJob((*job).awaitCommit)
-	s.freeze(frozen)
+	return s
 }
 
-// soak is all programs on one monitored cluster.
+// soak is all programs on one monitored cluster. A run is long, so it continues after a failure, and reports each one once.
 type soak struct {
 	t          *testing.T
 	brokers    string

@@ -9,8 +9,7 @@
 //	SESSION_MS          session.timeout.ms
 //	CA_FILE, PASSWORD   if set, the program uses TLS, and authenticates as NAME with SCRAM-SHA-512 or PLAIN
 //
-// TestAlerts takes about 50 minutes, and mostly waits. PROGRAMS_HEALTHY is the duration of its healthy phase. The frozen phase ends
-// when alerts have named all groups, or after PROGRAMS_FROZEN:
+// Each test of alerts takes about 25 minutes, and mostly waits. The first run also installs the programs:
 //
-//	LONG=1 PROGRAMS_HEALTHY=30m PROGRAMS_FROZEN=25m go test -count 1 -v -timeout 90m -run TestAlerts ./programs
+//	LONG=1 go test -count 1 -v -timeout 90m -run TestAlerts ./programs
 package programs
