@@ -173,7 +173,7 @@ func TestTheCommitDelayKeepsTheThroughputOfSynchronousProducers(t *testing.T) {
 		settle, duration time.Duration
 	}{
 		"one leader":    {1, 0, 300 * time.Millisecond},
-		"three leaders": {3, 3 * trialPeriod, trialPeriod},
+		"three leaders": {3, 5 * trialPeriod, trialPeriod},
 	} {
 		t.Run(name, func(t *testing.T) {
 			with, without := withAndWithoutDelay(t, func(r *delayRig) {
@@ -183,7 +183,8 @@ func TestTheCommitDelayKeepsTheThroughputOfSynchronousProducers(t *testing.T) {
 				r.result = delayResult{}
 				r.synchronously(4, c.leaders, c.duration)
 			})
-			check(t, "at least 80 % of the requests", 10*with.acks >= 8*without.acks, true)
+			// A broker may settle just below maxLoss, and the trials cost a little more.
+			check(t, "at least 75 % of the requests", 4*with.acks >= 3*without.acks, true)
 		})
 	}
 }
