@@ -119,3 +119,25 @@ func TestADeletionAtAnInheritedStartWaitsForTheStore(t *testing.T) {
 		}
 	})
 }
+
+// A replica whose own retention has deleted its beginning does not know the epoch before its start. A leader with a longer log must
+// keep the stored start, or the shorter one finds a hole when it leads again before those records are copied.
+func TestAFollowersStartAppliesToALongerLog(t *testing.T) {
+	tell(t, func(w *world, a, b *node) {
+		w.handTo(a)
+		for a.log.EndOffset() < 3 {
+			w.produce()
+		}
+		b.untiered(func() { w.must(b.log.AdvanceStart(2)) })
+		w.ledger.decide(w.epoch, 2)
+		a.round()
+		w.work(10_000)
+		w.handTo(b)
+		w.handTo(a)
+		for key := range w.store.objects {
+			if strings.HasSuffix(key, ".dropped") {
+				w.fail("the start is dropped without an unclean election")
+			}
+		}
+	})
+}
