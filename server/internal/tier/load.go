@@ -221,10 +221,10 @@ func (l *loader) deletedBy(ctx context.Context, m mark) (int64, error) {
 		return 0, nil
 	case m.offset <= local.End && m.epoch >= 0 && m.epoch == epochAt(local.Epochs, m.offset-1):
 		return m.offset, nil
-	case m.offset < local.End && m.epoch < 0 && m.leader >= 0 && m.leader == epochAt(local.Epochs, m.offset):
-		return m.offset, nil // its writer had nothing before the offset, so the record at the offset names the branch
 	case m.suffix == droppedSuffix && !missedAll:
 		return 0, nil
+	case m.offset < local.End && m.epoch < 0 && m.leader >= 0 && m.leader == epochAt(local.Epochs, m.offset):
+		return m.offset, nil // its writer had nothing before the offset, so the record at the offset names the branch
 	case l.t.broken(AppliesEveryStart):
 		return min(m.offset, local.End), nil
 	case m.leader != unsigned:
