@@ -19,7 +19,13 @@ type Shelved struct {
 }
 
 // Shelve closes a removed log durably, so that Rename leaves a whole one.
+//
+// The log is ended first. If its fsync failed before that, it would be closed and seem to have nothing to fsync. The journal would then
+// drop records that the floor still claims.
 func (l *Log) Shelve(firstDirty int64) (Shelved, error) {
+	if !l.ended.Load() {
+		l.awaitEnd() // Rename handles a directory that has failed meanwhile
+	}
 	summary, err := l.log.Close(time.Now())
 	s := Shelved{Start: summary.StartOffset, End: summary.EndOffset, High: l.highWatermark(), FirstDirty: firstDirty, Basis: l.Basis()}
 	return s, err
