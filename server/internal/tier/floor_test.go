@@ -161,6 +161,19 @@ func TestALateFirstStartMakesNoHoleBeforeATrimmedLog(t *testing.T) {
 	wantRow(t, p, "20 30 []")
 }
 
+// Two former leaders resume. The first stores its start, and the second finds that beside the unfinished copy of the current leader.
+func TestAFormerLeaderKeepsTheStartOfALaterOne(t *testing.T) {
+	store, l := NewMemory(), (&local{}).grow(1, 41)
+	current := (&local{start: 20, began: 20, leader: 3}).growFrom(l, 41)
+	upload(t, load(t, open(t, store), current), current.segment(20, 35, 3))
+	store.take(20, indexSuffix)
+	maps.Copy(store.objects, tiered(t, l, 10).objects)
+	keepAll(t, load(t, open(t, store), (&local{start: 30, began: 30, leader: 2}).growFrom(l, 32)))
+	if len(store.take(20, startSuffix)) != 1 {
+		t.Error("the leader of epoch 2 has deleted the start of epoch 3")
+	}
+}
+
 // The follower's retention has deleted below 20 on the branch of epoch 1. Another branch has segments before and behind that offset.
 func TestATrimmedLogDeletesNoOtherBranch(t *testing.T) {
 	store, l := NewMemory(), (&local{}).grow(1, 41)

@@ -84,6 +84,8 @@ func (p *Partition) storeFloor(ctx context.Context, v *view) error {
 // outdated reports whether a mark can go once the start and the floor of a view are stored. Those of later leaders stay.
 func (p *Partition) outdated(m mark, v *view) bool {
 	switch {
+	case m.leader == undecided && p.superseded(): // such a mark does not name its writer
+		return false
 	case m.suffix == trimmedSuffix && m.offset <= v.end:
 		return true
 	case max(m.leader, m.writer) > p.epoch, m.sameObject(anchor) && v.decided():
@@ -96,6 +98,11 @@ func (p *Partition) outdated(m mark, v *view) bool {
 		return m.offset != v.start
 	}
 	return m.offset < v.start
+}
+
+// superseded reports whether the store has a segment that a later leader has copied.
+func (p *Partition) superseded() bool {
+	return slices.ContainsFunc(p.objects.segments, func(s *segment) bool { return s.copied > p.epoch })
 }
 
 // removeMarks deletes the marks that a stored view has outdated. A higher start or floor is of a dropped branch, and is renamed.
