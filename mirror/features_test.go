@@ -348,6 +348,15 @@ var features = map[string]func(p *pair){
 		p.promote(p.a)
 		p.differs(false, "needs Create, Read and Write on mm2-sync.internal")
 	},
+	"no permission for the source's ledgers": func(p *pair) {
+		denied := rule("User:*", kmsg.ACLOperationAll, "mm2-sync")
+		denied.Permission, denied.Pattern = kmsg.ACLPermissionTypeDeny, kmsg.ACLResourcePatternTypePrefixed
+		p.a.grant(denied)
+		p.run("B->A.enabled=false")
+		p.a.grant(reads("joiner", "t"))
+		p.settle()
+		p.is("users", p.b.users(p.copy), "[joiner]")
+	},
 	"handlers and transforms": func(p *pair) {
 		produce(p.T, p.a.Cluster, &kgo.Record{Topic: "t", Value: []byte("x"), Headers: []kgo.RecordHeader{{Key: "email", Value: []byte("e")}}},
 			&kgo.Record{Topic: "t", Value: []byte("y"), Headers: []kgo.RecordHeader{{Key: "private"}}})

@@ -245,11 +245,11 @@ func (k *settingsLook) drop(topic string) {
 // corroborate drops the changes that not every broker reports yet, and those of topics that were just recreated. Without it: 1. the
 // mirror writes a value and confirms it, 2. a lagging broker answers with the old one, 3. that travels back as an operator's change.
 func (k *settingsLook) corroborate(ctx context.Context, changed []string) error {
-	brokers, err := k.book.admin.ListBrokers(ctx)
+	cluster, err := k.book.admin.BrokerMetadata(ctx) // ListBrokers fails while the client has cached the refusal of any topic
 	if err != nil {
 		return err
 	}
-	for _, broker := range brokers {
+	for _, broker := range cluster.Brokers {
 		theirs, err := k.read(ctx, k.book.client.Broker(int(broker.NodeID)), changed)
 		for _, topic := range changed {
 			if err == nil && !maps.Equal(theirs[topic], k.now[topic]) { // a broker that is down catches up before it answers again

@@ -262,7 +262,8 @@ func (r *replication) startConnectorMirror() {
 	r.west.allow("create,read,write", syncTopics)
 	r.west.allow("read", "group:east-mm2 group:billing topic:_schemas")
 	r.west.allow("describe,alter", "cluster")
-	r.mayBeUnknown = "schemas" // those manuals ask for Read on _schemas only in the target
+	r.east.run("acl allow early-reader read topic:shop.orders") // with these permissions, those releases can miss a later grant
+	r.mayBeUnknown = "schemas"                                  // those manuals ask for Read on _schemas only in the target
 	r.startMirror("east->west.enabled=true", "west->east.emit.heartbeats.enabled=false",
 		"offset.storage.partitions=1", "status.storage.partitions=1")
 }
