@@ -15,6 +15,7 @@ import (
 
 	"github.com/millrace-io/millrace/config"
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/connect/internal/confine"
 	"github.com/millrace-io/millrace/connect/internal/herder"
 	"github.com/millrace-io/millrace/connect/internal/plugin"
 	"github.com/millrace-io/millrace/connect/internal/store"
@@ -327,7 +328,26 @@ func (w *Worker) expand(props map[string]string) (map[string]string, error) {
 	}
 	own := maps.Clone(props)
 	maps.DeleteFunc(own, func(key, _ string) bool { return isProviderKey(key) })
+	if err := checkHidden(own); err != nil {
+		return nil, err
+	}
 	return expand(w.providers, own)
+}
+
+// checkHidden returns an error if a reference names the hidden file, or its directory and its name.
+func checkHidden(props map[string]string) error {
+	allow := func(_, path, key string) error {
+		if path == "" {
+			return nil
+		}
+		return cmp.Or(confine.CheckHidden(path), confine.CheckHidden(path+"/"+key))
+	}
+	for key, value := range props {
+		if _, err := (config.Providers{}).Expand(key, value, allow); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func isProviderKey(key string) bool {

@@ -14,10 +14,10 @@ const Key = "file.connectors.directories"
 // Directories are those in which files may be opened. None: all are.
 type Directories []string
 
-// Check returns an error if a path leads outside the directories now. The file need not exist.
+// Check returns an error if a path leads outside the directories now, or to the hidden file. The file need not exist.
 func (d Directories) Check(name string) error {
-	if len(d) == 0 {
-		return nil
+	if err := CheckHidden(name); err != nil || len(d) == 0 {
+		return err
 	}
 	_, _, err := d.find(name)
 	return err
@@ -26,6 +26,9 @@ func (d Directories) Check(name string) error {
 // Open opens a file. One that a symbolic link or a .. has outside the directories is an error, also when the link was changed a moment ago.
 func (d Directories) Open(name string, flag int) (*os.File, error) {
 	const mode = 0o644
+	if err := CheckHidden(name); err != nil {
+		return nil, err
+	}
 	// Opening a pipe would wait for a writer, and the task could not stop. Sources read by position, which a pipe does not have.
 	if info, err := os.Stat(name); flag == os.O_RDONLY && err == nil && info.Mode()&os.ModeNamedPipe != 0 && d.Check(name) == nil {
 		return nil, fmt.Errorf("%s is a pipe, not a regular file", name)
@@ -52,6 +55,9 @@ func (d Directories) find(name string) (directory, rest string, err error) {
 		return "", "", err
 	}
 	real := resolved(path)
+	if err := CheckHidden(real); err != nil { // with a ".." after a link, this is another file than the system would open
+		return "", "", err
+	}
 	for _, directory := range d {
 		directory = resolved(filepath.Clean(directory))
 		if rest, err := filepath.Rel(directory, real); err == nil && filepath.IsLocal(rest) {
