@@ -17,7 +17,7 @@ var mayGoOffline = map[string]func(f failure, cause error) bool{
 		return f.outlastsReserve() && f.op&(vfs.OpRename|vfs.OpTruncate) != 0 && halfDone.MatchString(cause.Error())
 	},
 	"A stray log": func(f failure, cause error) bool {
-		return f.outlastsReserve() && f.op == vfs.OpRename && strings.Contains(cause.Error(), " aside: ")
+		return f.outlastsReserve() && f.op == vfs.OpRename && strings.Contains(cause.Error(), " as a stray log: ")
 	},
 	"A new log": func(f failure, cause error) bool { return f.outlastsReserve() && cause == errNotCreated },
 }

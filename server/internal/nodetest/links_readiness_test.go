@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -98,6 +99,7 @@ func TestAStandbyStopsASwapBeforeAnythingIsClosed(t *testing.T) {
 		},
 		"offsets of the groups other": func(primary, standby *site) {
 			standby.must(kafka.ResourceLink, "far", "link.refresh.ms=3600000")
+			time.Sleep(2 * time.Second) // the change causes a last round, which would copy the group, and no event shows its end
 			standby.commitOnceMore()
 			primary.commit("other", "orders", 1, 0)
 		},
