@@ -9,6 +9,7 @@ import (
 	"os"
 	"testing"
 	"testing/fstest"
+	"time"
 
 	"github.com/millrace-io/millrace/conformance/apart"
 	"github.com/millrace-io/millrace/conformance/files"
@@ -42,7 +43,8 @@ func TestTheCapturePage(t *testing.T) {
 	serve(t, "127.0.0.1:9000", withArchive(s3mock.New(t)))
 	page, err := os.ReadFile(capturePage)
 	if err == nil {
-		err = follow(t, string(page), func(*shell) {})
+		// One command waits up to 150 s after each kill, and must get the time to print the differences.
+		err = follow(t, string(page), func(s *shell) { s.timeout = 10 * time.Minute })
 	}
 	if err != nil {
 		t.Error(err)

@@ -51,11 +51,12 @@ type shell struct {
 	statuses *bufio.Reader
 	dir      string
 	patience time.Duration // for an output that does not match yet
+	timeout  time.Duration // of a command
 }
 
 // newShell starts a shell in home. It keeps its own files in dir.
 func newShell(dir string, env ...string) (*shell, error) {
-	s := &shell{bash: exec.Command("bash", "--norc", "-o", "pipefail"), dir: dir, patience: time.Minute}
+	s := &shell{bash: exec.Command("bash", "--norc", "-o", "pipefail"), dir: dir, patience: time.Minute, timeout: 4 * time.Minute}
 	s.bash.Dir, s.bash.Env = home, append(append(os.Environ(), "HOME="+home, "XDG_CONFIG_HOME=", "XDG_DATA_HOME="), env...)
 	s.bash.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	var err error
@@ -87,7 +88,7 @@ func (s *shell) close() {
 
 // send runs a line and returns its exit status.
 func (s *shell) send(line string) (int, error) {
-	hangs := time.AfterFunc(4*time.Minute, func() { syscall.Kill(-s.bash.Process.Pid, syscall.SIGKILL) }) // subshells hold the pipe too
+	hangs := time.AfterFunc(s.timeout, func() { syscall.Kill(-s.bash.Process.Pid, syscall.SIGKILL) }) // subshells hold the pipe too
 	fmt.Fprintf(s.input, "%s\necho $?\n", line)
 	status, err := s.statuses.ReadString('\n')
 	if !hangs.Stop() {
