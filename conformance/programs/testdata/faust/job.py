@@ -25,6 +25,12 @@ sink = app.topic("faust-out", key_serializer="raw", value_serializer="raw")
 seen = app.Table("seen", default=list)
 
 
+@seen.on_recover
+async def hold_input():
+    """After this callback Faust fetches input, seeks, and empties its queues, which drops what has arrived. It resumes the flow last."""
+    app.consumer.stop_flow()
+
+
 @app.agent(source)
 async def count(stream):
     async for key, value in stream.items():
