@@ -52,6 +52,7 @@ write_and_kill() {
 		pgbench -n -f writes.sql -c 2 -R 300 -T 3 --random-seed=$round shop & writers=$!
 		sleep $((round % 3)).7
 		kill -9 $UP; wait $UP; rm ~/.up
+		find ~/ -name connect-crashes.json -delete # or the third kill would pause the connectors
 		up && wait $writers && await_copies "$BLOCK" || return 1
 	done
 }
