@@ -210,8 +210,11 @@ func TestAReaderOfSeveralRegions(t *testing.T) {
 			written++
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 2*patience)
-	defer cancel()
+	step := func() context.Context {
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		t.Cleanup(cancel)
+		return ctx
+	}
 	write()
 	seen := map[string]int{}
 	for _, value := range member(t, m.clusters["asia"], 7) { // another client of the same group is first
@@ -224,6 +227,7 @@ func TestAReaderOfSeveralRegions(t *testing.T) {
 		if turn < 4 {
 			m.promote(m.names[turn%3])
 		} // else as when a region is lost
+		ctx := step()
 		var err error
 		if reader == nil {
 			reader, err = mirror.NewReader(ctx, "readers", []string{"orders"}, c.KafkaOpts()...)
@@ -253,7 +257,7 @@ func TestAReaderOfSeveralRegions(t *testing.T) {
 			reader.Close()
 		}
 	}
-	for len(seen) < 3*written {
+	for ctx := step(); len(seen) < 3*written; {
 		records, err := reader.Poll(ctx)
 		if err != nil || ctx.Err() != nil {
 			t.Fatalf("%d records of %d: %v", len(seen), 3*written, err)
@@ -263,7 +267,7 @@ func TestAReaderOfSeveralRegions(t *testing.T) {
 		}
 	}
 	reader.Close()
-	groups, err := m.runner.Groups(ctx)
+	groups, err := m.runner.Groups(step())
 	if err != nil || len(groups) != 3 {
 		t.Errorf("%+v %v", groups, err)
 	}
