@@ -69,6 +69,7 @@ func TestABrokerWithOldMetadataNeitherReplacesATopicNorHidesItsReplacement(t *te
 		ids.Store(&[2]cursor.TopicID{first, {7}})
 		b.expectFrom(c, nil)
 
+		ids.Store(nil) // while the name has no topic, no broker would contradict the earlier id, and the notice would come twice
 		b.recreate(1)
 		ids.Store(&[2]cursor.TopicID{id(), first})
 		b.write(b.writer(live.WriterConfig{}), 3)
