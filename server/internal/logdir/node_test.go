@@ -255,6 +255,9 @@ func (r *testReplica) writeBatch(batch []byte, o commitlog.AppendOptions) <-chan
 	r.mu.Lock()
 	r.waiting[done] = info.Position
 	r.mu.Unlock()
+	if !r.Online() { // Failed may have run already, and missed this append
+		r.answer(r.OfflineError())
+	}
 	r.QueueSync()
 	return done
 }
