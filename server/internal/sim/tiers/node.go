@@ -127,6 +127,7 @@ func (n *node) awaitsStore() bool {
 func (n *node) resign() {
 	if n.lead != nil {
 		n.lead.End()
+		n.w.Wait() // the end wakes the work that waited for its turn
 		n.lead = nil
 	}
 }

@@ -232,6 +232,7 @@ func (w *world) step() {
 
 func (w *world) pass(d time.Duration) {
 	time.Sleep(d)
+	w.Wait() // a timeout may end at the same instant
 	w.expire()
 }
 
