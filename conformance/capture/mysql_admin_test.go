@@ -175,7 +175,10 @@ func copyAfterAGapThatIsStopped(r *mysqlRig) {
 	r.stopped(func() {})
 	r.w.says(r.name, `\.a was stopped`) // the other tables have been copied meanwhile
 	r.put("snapshot.mode=no_data", `signal.list=[{"id": 1, "type": "execute-snapshot", "data": {"data-collections": [".*"]}}]`)
-	r.w.await(r.name, "the end of the doubts", func() bool { return !strings.Contains(r.call("GET", "/offsets"), "doubts") })
+	r.w.await(r.name, "the end of the doubts and of the job", func() bool { // a rest of this job would pass for the next one
+		offsets := r.call("GET", "/offsets")
+		return !strings.Contains(offsets, "doubts") && !strings.Contains(offsets, `"table":`)
+	})
 	r.stop()
 	r.put(failing...)
 	r.exec("SET binlog_format = STATEMENT; DELETE FROM a WHERE id = 0")
