@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/millrace-io/millrace/connect"
+	"github.com/millrace-io/millrace/internal/testrun"
 )
 
 func format(t testing.TB, settings ...string) *Format {
@@ -104,11 +105,12 @@ func TestTransformsAndOtherConvertersGetObjects(t *testing.T) {
 }
 
 func TestAllocationsDoNotGrowWithTheLines(t *testing.T) {
+	testrun.Needs(t, "a run without -race", !testrun.Race) // the detector makes the matcher's sync.Pool drop values
 	f := format(t, "ecs", "v8", "tags", "a", "add.field.b", "c", "multiline.pattern", "^ ")
 	b, text := f.NewBatch(), []byte(strings.Repeat("a line\n more\n", 300))
 	r := b.NewReader()
 	r.Begin(f.Origin(), nil)
-	if n := testing.AllocsPerRun(10, func() { r.Lines(text, false); b.Take(nil) }); n > 100 { // under -race the matcher's pool drops some
+	if n := testing.AllocsPerRun(10, func() { r.Lines(text, false); b.Take(nil) }); n > 100 {
 		t.Errorf("300 events take %v allocations", n)
 	}
 }
