@@ -119,6 +119,7 @@ func (w *world) deleteGroup(c *client) {
 	c.ask("deletion of "+c.in.name, waits, waits+writeTimeout+3*time.Second, func(answer answer) {
 		w.asked[c.in.name] = w.now
 		floor := w.of(c.in.name).log.End
+		w.states.unanswered[c.in.name]++
 		w.c.DeleteGroup(c.in.name, func(err error) {
 			w.say("the deletion of %s: %v", c.in.name, kafka.CodeOf(err))
 			w.states.mayBeGone(c.in.name, err)

@@ -306,6 +306,7 @@ func (w *world) crash() {
 		}
 		w.say("of partition %d, where %d batches were not synced, %d are there", s.index, waiting, len(s.log.Batches))
 	}
+	w.states.crashed()
 	w.ledger.catchUp()
 	w.after(w.between(100*time.Millisecond, 6*time.Second), func() {
 		w.say("the node starts")

@@ -109,6 +109,8 @@ type shareStates struct {
 	// at has the start offsets of groups in the partitions that have a state, set those that were acknowledged to an administrator.
 	at, set   map[string]map[owned]int64
 	deletions map[string]int // of states of a group
+	// unanswered counts the deletions of a group or its offsets that the node is working on.
+	unanswered map[string]int
 	// lives has the life of the topic in which each state was initialized.
 	lives map[string]map[owned]byte
 }
@@ -116,7 +118,7 @@ type shareStates struct {
 func newShareStates(w *world) *shareStates {
 	return &shareStates{
 		w: w, at: map[string]map[owned]int64{}, set: map[string]map[owned]int64{}, deletions: map[string]int{},
-		lives: map[string]map[owned]byte{},
+		unanswered: map[string]int{}, lives: map[string]map[owned]byte{},
 	}
 }
 
@@ -247,10 +249,21 @@ func (s *shareStates) checkGiven(group string, r *wire.ShareGroupHeartbeatRespon
 
 // mayBeGone takes the answer to a deletion of offsets. A deletion that failed may have begun: then the group begins anew.
 func (s *shareStates) mayBeGone(group string, err error) {
+	s.unanswered[group]--
 	if code := kafka.CodeOf(err); code != kafka.None && code != kafka.NonEmptyGroup && code != kafka.GroupIDNotFound {
 		s.deletions[group]++
 		clear(s.set[group])
 	}
+}
+
+// crashed treats the deletions that a crash has left without an answer like those that failed.
+func (s *shareStates) crashed() {
+	for group, count := range s.unanswered {
+		if count > 0 {
+			s.mayBeGone(group, kafka.CoordinatorNotAvailable)
+		}
+	}
+	clear(s.unanswered)
 }
 
 // checkDeleted: when the deletion of a group is answered, the share coordinators have deleted its states.
@@ -268,6 +281,7 @@ func (s *shareStates) changeOffsets(c *client) {
 	if w.chance(0.3) {
 		c.ask("deletion of the offsets of "+topic, longestWay, writeTimeout+longestWay, func(answer answer) {
 			request := &wire.DeleteShareGroupOffsetsRequest{GroupID: c.in.name, Topics: []wire.DeleteShareGroupOffsetsRequestTopics{{TopicName: topic}}}
+			s.unanswered[c.in.name]++
 			w.c.DeleteShareGroupOffsets(request, func(_ *wire.DeleteShareGroupOffsetsResponse, err error) {
 				s.mayBeGone(c.in.name, err)
 				answer(func() { c.judge("deletion of offsets", err, kafka.None, kafka.NonEmptyGroup, kafka.GroupIDNotFound) })
