@@ -92,6 +92,7 @@ func TestKafkaPerformance(t *testing.T) {
 		read  = "kafka-consumer-perf-test --bootstrap-server {b} --topic t "
 		rates = `\d+\.\d{6} records/sec \(\d+\.\d\d MB/sec\), \d+\.\d\d ms avg latency, \d+\.\d\d ms max latency, \d+ ms 50th, \d+ ms 95th, \d+ ms 99th, \d+ ms 99\.9th\.\n`
 	)
+	progress := regexp.MustCompile(`(?m)^\d+ records sent, .* ms max latency\.\n`) // a slow machine gets this line every five seconds
 	for _, c := range []struct{ command, want string }{
 		{write + "--num-records 1000 --record-size 10 --warmup-records 400", `^Warmup first 400 records\. .*\n1000 records sent, ` + rates + `600 steady state records sent, ` + rates + `$`},
 		{write + "--num-records 1 --record-size 100000 --command-property batch.size=100 acks=1", `^1 records sent, ` + rates + `$`}, // larger than a batch
@@ -101,7 +102,7 @@ func TestKafkaPerformance(t *testing.T) {
 	} {
 		words := strings.Fields(strings.ReplaceAll(c.command, "{b}", s.cluster.Addrs()[0]))
 		code, stdout, stderr := s.tool("", words[0], words[1:]...)
-		if code != 0 || stderr != "" || !regexp.MustCompile(c.want).MatchString(stdout) {
+		if code != 0 || stderr != "" || !regexp.MustCompile(c.want).MatchString(progress.ReplaceAllString(stdout, "")) {
 			t.Errorf("%s: code %d, said %s\nprinted\n%s\nwant %s", c.command, code, stderr, stdout, c.want)
 		}
 	}
