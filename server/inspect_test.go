@@ -53,7 +53,7 @@ func TestClientsNeedDescribeAndProfilesNeedAlter(t *testing.T) {
 		}
 		defer client.Close()
 		request := wire.DescribeClusterRequest{EndpointType: 1, Clients: true, Usage: &wire.DescribeClusterRequestUsage{},
-			Inspect: &wire.DescribeClusterRequestInspect{NodeID: 1, Kind: kind}}
+			Inspect: &wire.DescribeClusterRequestInspect{NodeID: 1, Kind: kind, DurationMs: 1}}
 		translated := &kmsg.DescribeClusterRequest{Version: 2}
 		if err := translated.ReadFrom(request.AppendTo(nil, 2)); err != nil {
 			t.Fatal(err)
@@ -72,7 +72,7 @@ func TestClientsNeedDescribeAndProfilesNeedAlter(t *testing.T) {
 		lists, inspects bool
 	}{
 		{"ada", "metrics", false, false}, {"viewer", "metrics", true, true}, {"viewer", "settings", true, false},
-		{"viewer", "heap", true, false}, {"root", "heap", true, true},
+		{"viewer", "heap", true, false}, {"root", "heap", true, true}, {"viewer", "mutex", true, false}, {"root", "mutex", true, true},
 	} {
 		r, err := ask(test.user, "right", test.kind)
 		if err != nil {

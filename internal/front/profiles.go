@@ -110,17 +110,23 @@ func fromThisMachine(r *http.Request) bool {
 }
 
 const profilesIndex = `profile?seconds=30   where the CPU is used
+mutex?seconds=30     which holders of mutexes make other goroutines wait
+block?seconds=30     where goroutines wait for mutexes and channels, and for how long
 heap                 where memory is held and allocated
 goroutine            where goroutines wait; with ?debug=1 as text
 
 go tool pprof reads these addresses.
 `
 
+var profileKinds = map[string]profile.Kind{
+	"profile": profile.CPU, "mutex": profile.Mutex, "block": profile.Block, "heap": profile.Heap, "goroutine": profile.Goroutines,
+}
+
 func serveProfile(w http.ResponseWriter, r *http.Request, name string) {
 	fail := func(status int, message string) { WriteError(w, status, status, message) }
 	query := r.URL.Query()
 	seconds, wrong := strconv.ParseInt(cmp.Or(query.Get("seconds"), "30"), 10, 16)
-	kind, known := map[string]profile.Kind{"profile": profile.CPU, "heap": profile.Heap, "goroutine": profile.Goroutines}[name]
+	kind, known := profileKinds[name]
 	debug := cmp.Or(query.Get("debug"), "0")
 	switch {
 	case r.Method != http.MethodGet:
@@ -132,10 +138,10 @@ func serveProfile(w http.ResponseWriter, r *http.Request, name string) {
 		w.Write([]byte(profilesIndex))
 		return
 	case !known:
-		fail(http.StatusNotFound, "The profiles are profile, heap and goroutine.")
+		fail(http.StatusNotFound, "The profiles are profile, mutex, block, heap and goroutine.")
 		return
-	case wrong != nil || query.Has("seconds") && kind != profile.CPU:
-		fail(http.StatusBadRequest, "seconds is a whole number, and only for the profile of the CPU.")
+	case wrong != nil || query.Has("seconds") && !kind.Timed():
+		fail(http.StatusBadRequest, "seconds is a whole number, and only for profile, mutex and block.")
 		return
 	case debug == "1" && kind == profile.Goroutines:
 		kind = profile.Stacks

@@ -82,7 +82,8 @@ func TestProfilesWithALoginAreForAdministrators(t *testing.T) {
 func TestProfilesRefuseWhatTheyDoNotHave(t *testing.T) {
 	h := new(Administrators).Guard(http.NotFoundHandler())
 	for path, want := range map[string]int{
-		"": 200, "heap": 200, "goroutine": 200,
+		"": 200, "heap": 200, "goroutine": 200, "mutex?seconds=1": 200, "block?seconds=1": 200,
+		"mutex?seconds=0": 400, "block?seconds=121": 400, "mutex?debug=1": 400,
 		"cmdline": 404, "trace": 404, "goroutine?debug=2": 400, "heap?debug=1": 400, "heap?seconds=5": 400,
 		"profile?seconds=0": 400, "profile?seconds=-1": 400, "profile?seconds=121": 400, "profile?seconds=99999999999": 400,
 	} {

@@ -20,25 +20,32 @@ const (
 	CPU        Kind = "cpu"
 	Heap       Kind = "heap"
 	Goroutines Kind = "goroutines"
+	// Mutex shows how long goroutines waited for mutexes, at the stacks that held them.
+	Mutex Kind = "mutex"
+	// Block shows where goroutines waited for mutexes and channels. It counts the waits that begin and end during the recording.
+	Block Kind = "block"
 	// Stacks is Goroutines as text. It has no arguments of calls, which can be parts of records or keys.
 	Stacks Kind = "stacks"
 )
 
-// LongestCPU is the longest time over which the CPU is profiled.
-const LongestCPU = 2 * time.Minute
+// Timed reports whether a profile of this kind is recorded for a duration. The others are snapshots.
+func (k Kind) Timed() bool { return k == CPU || k == Mutex || k == Block }
+
+// MaxDuration is the maximum duration of a recording.
+const MaxDuration = 2 * time.Minute
 
 var (
 	// ErrInvalid is the class of errors about the kind or the duration.
 	ErrInvalid = errors.New("invalid profile")
-	// ErrBusy says that the process, which has only one profiler of the CPU, uses it for another caller.
-	ErrBusy = errors.New("another profile of the CPU is being taken; try again when it has ended")
+	// ErrBusy says that the process, which has only one profiler of each kind, uses it for another caller.
+	ErrBusy = errors.New("another profile of this kind is being taken; try again when it has ended")
 )
 
-// Take returns a profile. The duration counts only for the CPU. The caller must not change the result.
+// Take returns a profile. The duration counts only for a Timed kind. The caller must not change the result.
 func Take(ctx context.Context, kind Kind, duration time.Duration) ([]byte, error) {
 	switch kind {
-	case CPU:
-		return takeCPU(ctx, duration)
+	case CPU, Mutex, Block:
+		return takeTimed(ctx, kind, duration)
 	case Heap:
 		return snapshot("heap", 0)
 	case Goroutines:
@@ -63,8 +70,9 @@ func snapshot(name string, debug int) ([]byte, error) {
 	return out.Bytes(), err
 }
 
-// recording is a profile of the CPU that is being taken. data and err are set before done is closed.
+// recording is a Timed profile that is being taken. data and err are set before done is closed.
 type recording struct {
+	kind     Kind
 	duration time.Duration
 	done     chan struct{}
 	data     []byte
@@ -73,15 +81,15 @@ type recording struct {
 
 var (
 	recordingMu sync.Mutex
-	current     *recording // nil while there is none
+	current     = map[Kind]*recording{}
 )
 
-// takeCPU lets a caller share a recording of the same duration, because the nodes of `millrace up` are one process and are asked at once.
-func takeCPU(ctx context.Context, duration time.Duration) ([]byte, error) {
-	if duration <= 0 || duration > LongestCPU {
-		return nil, fmt.Errorf("%w: the CPU is profiled for more than 0 and at most %.0f seconds", ErrInvalid, LongestCPU.Seconds())
+// takeTimed lets a caller share a recording of the same duration, because the nodes of `millrace up` are one process and are asked at once.
+func takeTimed(ctx context.Context, kind Kind, duration time.Duration) ([]byte, error) {
+	if duration <= 0 || duration > MaxDuration {
+		return nil, fmt.Errorf("%w: a profile is recorded for more than 0 and at most %.0f seconds", ErrInvalid, MaxDuration.Seconds())
 	}
-	r, own := claim(duration)
+	r, own := claim(kind, duration)
 	if own {
 		r.record(ctx)
 		return r.data, r.err
@@ -98,37 +106,54 @@ func takeCPU(ctx context.Context, duration time.Duration) ([]byte, error) {
 }
 
 // claim returns the current recording, or a new one that the caller must record.
-func claim(duration time.Duration) (r *recording, own bool) {
+func claim(kind Kind, duration time.Duration) (r *recording, own bool) {
 	recordingMu.Lock()
 	defer recordingMu.Unlock()
-	if current != nil {
-		return current, false
+	if r := current[kind]; r != nil {
+		return r, false
 	}
-	current = &recording{duration: duration, done: make(chan struct{})}
-	return current, true
+	r = &recording{kind: kind, duration: duration, done: make(chan struct{})}
+	current[kind] = r
+	return r, true
 }
 
 func (r *recording) record(ctx context.Context) {
 	defer func() {
 		recordingMu.Lock()
 		defer recordingMu.Unlock()
-		current = nil
+		delete(current, r.kind)
 		close(r.done)
 	}()
-	var out bytes.Buffer
-	if pprof.StartCPUProfile(&out) != nil { // the program that embeds this one is profiled
-		r.err = ErrBusy
+	finish, err := start(r.kind)
+	if err != nil {
+		r.err = err
 		return
 	}
 	over := time.NewTimer(r.duration)
 	defer over.Stop()
 	select {
 	case <-over.C:
+		r.data, r.err = finish()
 	case <-ctx.Done():
+		finish()
 		r.err = fmt.Errorf("the caller that began the profile has left: %w", ctx.Err())
 	}
-	pprof.StopCPUProfile()
-	if r.err == nil {
-		r.data = out.Bytes()
+}
+
+// start starts the profiler of a Timed kind. finish stops it and returns the profile.
+func start(kind Kind) (finish func() ([]byte, error), err error) {
+	switch kind {
+	case Mutex:
+		return startContention("mutex", sampleMutexes)
+	case Block:
+		return startContention("block", sampleBlocking)
 	}
+	var out bytes.Buffer
+	if pprof.StartCPUProfile(&out) != nil { // the program that embeds this one is profiled
+		return nil, ErrBusy
+	}
+	return func() ([]byte, error) {
+		pprof.StopCPUProfile()
+		return out.Bytes(), nil
+	}, nil
 }

@@ -12,7 +12,7 @@ import (
 var gzipMagic = []byte{0x1f, 0x8b}
 
 func TestKinds(t *testing.T) {
-	for _, kind := range []Kind{CPU, Heap, Goroutines} {
+	for _, kind := range []Kind{CPU, Heap, Goroutines, Mutex, Block} {
 		if data, err := Take(t.Context(), kind, time.Millisecond); err != nil || !bytes.HasPrefix(data, gzipMagic) {
 			t.Errorf("%s: %.10q, %v", kind, data, err)
 		}
@@ -21,7 +21,7 @@ func TestKinds(t *testing.T) {
 	if text := string(stacks); err != nil || !strings.Contains(text, "profile.TestKinds") || strings.Contains(text, "TestKinds(0x") {
 		t.Errorf("the stacks must name functions, and no arguments: %v\n%s", err, text)
 	}
-	for kind, duration := range map[Kind]time.Duration{"cmdline": time.Second, CPU: LongestCPU + 1} {
+	for kind, duration := range map[Kind]time.Duration{"cmdline": time.Second, CPU: MaxDuration + 1, Mutex: 0} {
 		if _, err := Take(t.Context(), kind, duration); !errors.Is(err, ErrInvalid) {
 			t.Errorf("%s for %v: %v", kind, duration, err)
 		}
@@ -40,7 +40,7 @@ func (w waiting) Done() <-chan struct{} {
 }
 
 func TestCallersShareARecordingOfTheSameDuration(t *testing.T) {
-	r, _ := claim(time.Millisecond)
+	r, _ := claim(CPU, time.Millisecond)
 	if _, err := Take(t.Context(), CPU, time.Second); !errors.Is(err, ErrBusy) {
 		t.Errorf("another duration: %v", err)
 	}
@@ -59,7 +59,7 @@ func TestCallersShareARecordingOfTheSameDuration(t *testing.T) {
 func TestACallerThatLeavesFreesTheProfiler(t *testing.T) {
 	gone, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Take(gone, CPU, LongestCPU); !errors.Is(err, context.Canceled) {
+	if _, err := Take(gone, CPU, MaxDuration); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v", err)
 	}
 	if _, err := Take(t.Context(), CPU, time.Millisecond); err != nil {

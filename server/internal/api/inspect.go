@@ -95,7 +95,7 @@ func (c *call) inspectVoter(asked *wire.DescribeClusterRequestInspect) ([]byte, 
 	if c.t.o.AskController == nil || !slices.Contains(c.t.voters(), asked.NodeID) {
 		return nil, kafka.InvalidRequest.Errorf("node %d answers for itself and for voters, not for node %d", c.t.o.NodeID, asked.NodeID)
 	}
-	ctx, cancel := context.WithTimeout(c, inspectPatience+min(max(amount.Millis(int64(asked.DurationMs)), 0), profile.LongestCPU))
+	ctx, cancel := context.WithTimeout(c, inspectPatience+min(max(amount.Millis(int64(asked.DurationMs)), 0), profile.MaxDuration))
 	defer cancel()
 	answer, err := c.t.o.AskController(ctx, asked.NodeID, &wire.DescribeClusterRequest{EndpointType: endpointsOfControllers, Inspect: asked})
 	response, _ := answer.(*wire.DescribeClusterResponse)
