@@ -38,6 +38,7 @@
 //     never claims more than was synced before it was written. Recovery keeps every good batch, above the floor too, so acknowledged
 //     data is complete. A torn write is a bad batch above the floor, and is cut. So is all that follows a hole between segments
 //     above the floor, in a compacted log too: the log has marked itself before such a hole could arise (commitlog/unflushed.go).
+//     The last round may have left any of its frames in the journal, which is no damage either (journal_missing.go).
 //   - A bit flips in a log, or the disk lies about a sync. That leaves a bad batch below the floor, which is damage. The log goes
 //     offline, nothing is cut, and the broker logs what to do. The other logs are served.
 //   - A log has other records than the journal at the same offset, and not from a later leader epoch. That is damage too

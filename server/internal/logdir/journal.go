@@ -2,16 +2,12 @@ package logdir
 
 import (
 	"cmp"
-	"encoding/binary"
 	"fmt"
-	"hash/crc32"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/millrace-io/millrace/kafka"
-	"github.com/millrace-io/millrace/server/internal/commitlog"
 	"github.com/millrace-io/millrace/server/internal/invariants"
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
@@ -58,7 +54,7 @@ type journal struct {
 	run    uint64
 	next   uint32    // sequence of the next frame
 	uses   uint32    // counts runs: Log.journaled names the last one that a partition is in
-	frame  []byte    // the one being filled, in an aligned buffer
+	buffer []byte    // the frames of the round that is being written; aligned for direct I/O
 	turned time.Time // when the run began
 	now    func() time.Time
 	// above is the greatest run of an earlier process that the floor mentions. Every new run is greater.
@@ -111,6 +107,11 @@ const (
 	journalShare    = 32 << 10
 	journalBigShare = 128 << 10
 	journalMany     = 32
+	// fullFrameBytes is the least size of a frame that is not the last of its round: such a frame ends only because the next item does
+	// not fit, and an item has up to journalBigShare and some entry headers.
+	fullFrameBytes = journalFrame - journalBigShare - 16<<10
+	// journalWriteMax is the largest write of a round, with the headers and the padding of its frames.
+	journalWriteMax = journalRound + (2+journalRound/fullFrameBytes)*(journalFrameHeader+journalSector)
 	// journalExtent is how far a half grows ahead of its frames.
 	journalExtent = 128 << 10
 	// barredMost is how long a barred log is kept out of the journal before a new run is started for it.
@@ -163,8 +164,7 @@ func (j *journal) choose(items []syncItem) {
 		it.chosen = true
 	}
 	j.dir.sync.heavy.round(j.dir.uptime(), total)
-	// A frame is never more than an item short of full.
-	frames := 2 + total/(journalFrame-journalBigShare)
+	frames := 2 + total/fullFrameBytes
 	if turn {
 		j.turn()
 	}
@@ -266,12 +266,10 @@ func (j *journal) writeEnds(ends []journalEntry) error {
 	if err := j.open(h); err != nil {
 		return err
 	}
-	w := frameWriter{j: j, half: h, at: h.used, next: j.next}
+	w := j.newFrameWriter(h)
 	for _, e := range ends {
-		if err := w.fit(int64(journalEntryHeader + len(e.partition.Topic))); err != nil {
-			return err
-		}
-		j.frame = e.appendHeader(j.frame, 0)
+		w.fit(int64(journalEntryHeader + len(e.partition.Topic)))
+		j.buffer = e.appendHeader(j.buffer, 0)
 		w.entries++
 	}
 	return w.finish()
@@ -307,17 +305,16 @@ func (j *journal) end(gone []goneReplica) error {
 // read, the items are left to be synced one by one.
 func (j *journal) write(items []syncItem) error {
 	h := &j.halves[j.at]
-	w := frameWriter{j: j, half: h, at: h.used, next: j.next}
-	err := j.open(h)
+	if err := j.open(h); err != nil {
+		return j.refused(h, items, err)
+	}
+	w := j.newFrameWriter(h)
 	for i := range items {
-		if it := &items[i]; it.chosen && err == nil {
-			err = w.add(it)
+		if it := &items[i]; it.chosen {
+			w.add(it)
 		}
 	}
-	if err == nil {
-		err = w.finish()
-	}
-	if err != nil {
+	if err := w.finish(); err != nil {
 		return j.refused(h, items, err)
 	}
 	for i := range items {
@@ -338,135 +335,6 @@ func (j *journal) has(h *half, l *Log) {
 		l.leaveToDrain()
 		h.parts = append(h.parts, l)
 	}
-}
-
-// frameWriter writes the frames of a round one after another. They count once the file is synced. After an error the next round overwrites
-// them, but a start finds them until then, and also behind a shorter round.
-type frameWriter struct {
-	j       *journal
-	half    *half
-	at      int64
-	next    uint32
-	entries uint32
-}
-
-// add puts an item into the frame, or into the next one. An item that cannot be read is left out.
-func (w *frameWriter) add(it *syncItem) error {
-	j := w.j
-	n, _ := it.flush.Loose()
-	if err := w.fit(n + it.entryHeaders()); err != nil {
-		return err
-	}
-	begin, entries := len(j.frame), uint32(0)
-	for part, run := range it.flush.LooseRuns {
-		var err error
-		if j.frame, err = appendJournalEntry(j.frame, it, part, run); err != nil {
-			j.frame = j.frame[:begin]
-			return nil
-		}
-		entries++
-	}
-	it.journaled = true
-	w.entries += entries
-	return nil
-}
-
-// fit makes room for n bytes of entries in the frame, or begins the next one.
-func (w *frameWriter) fit(n int64) error {
-	j := w.j
-	if int64(len(j.frame))+n > journalFrame {
-		if err := w.flush(); err != nil {
-			return err
-		}
-	}
-	if w.entries == 0 {
-		j.frame = j.frame[:0]
-		j.grow(journalFrameHeader)
-		j.frame = append(j.frame, zeros[:journalFrameHeader]...)
-	}
-	j.grow(int(n))
-	return nil
-}
-
-// finish writes the last frame, and makes all of them durable.
-func (w *frameWriter) finish() error {
-	j, h := w.j, w.half
-	if w.entries == 0 && w.next == j.next {
-		return nil
-	}
-	if err := w.flushAndSync(); err != nil {
-		return err
-	}
-	j.frames.Add(int64(w.next - j.next))
-	j.next, h.used = w.next, w.at
-	h.size = max(h.size, h.used)
-	j.filled.Store(h.used)
-	return nil
-}
-
-func (w *frameWriter) flushAndSync() error {
-	if w.entries > 0 && w.at+sectors(int64(len(w.j.frame))) <= w.half.size {
-		return w.flushWith(vfs.WriteAndSync)
-	}
-	if err := w.flush(); err != nil {
-		return err
-	}
-	if err := w.extend(); err != nil {
-		return err
-	}
-	return w.half.file.Sync()
-}
-
-// extend writes zeros after a small round that has made the file longer, so that the next rounds only overwrite. The fsync of a file that
-// has grown also commits the file system's journal, which takes three or four writes instead of one. fallocate would not avoid that.
-func (w *frameWriter) extend() error {
-	h := w.half
-	step := min(journalExtent, sectors(w.j.limit/256))
-	if w.at <= h.size || w.at-h.used > step/2 || w.j.dir.Admit(int(step)) != nil {
-		return nil
-	}
-	_, err := h.file.WriteAt(zeroExtent()[:step], w.at)
-	if err == nil {
-		h.size = w.at + step
-	}
-	return err
-}
-
-var zeroExtent = sync.OnceValue(func() []byte { return vfs.AlignedBuffer(journalExtent) })
-
-// grow makes room in the frame for n bytes more, and for the zeros behind it.
-func (j *journal) grow(n int) {
-	if n += len(j.frame) + journalSector; n > cap(j.frame) {
-		j.frame = append(vfs.AlignedBuffer(min(max(n, 2*cap(j.frame)), journalFrame+journalSector)), j.frame...)
-	}
-}
-
-// zeros fill the header of a frame before it is sealed, and the space after a frame.
-var zeros [journalSector]byte
-
-// flush writes the frame, if there is something in it.
-func (w *frameWriter) flush() error {
-	if w.entries == 0 {
-		return nil
-	}
-	return w.flushWith(func(f vfs.File, frame []byte, at int64) error {
-		_, err := f.WriteAt(frame, at)
-		return err
-	})
-}
-
-func (w *frameWriter) flushWith(write func(f vfs.File, frame []byte, at int64) error) error {
-	frame := w.j.frame
-	sealFrame(frame, w.j.run, w.next, w.entries)
-	frame = append(frame, zeros[:sectors(int64(len(frame)))-int64(len(frame))]...)
-	if err := write(w.half.file, frame, w.at); err != nil {
-		return err
-	}
-	w.j.dir.stall.round.progress()
-	w.at += int64(len(frame))
-	w.next++
-	w.entries = 0
-	return nil
 }
 
 // refused handles a failed write. A full disk or a lack of descriptors is not an error, since the logs can be synced directly. Frames may
@@ -503,49 +371,14 @@ func (j *journal) open(h *half) error {
 	return nil
 }
 
-func appendJournalEntry(b []byte, it *syncItem, part int, run commitlog.Run) ([]byte, error) {
-	e := journalEntry{id: it.log.id, partition: it.log.name, base: run.Base, position: run.Position, end: it.flush.End()}
-	b = e.appendHeader(b, run.Length)
-	at := len(b)
-	b = b[:at+run.Length]
-	return b, it.flush.ReadRun(part, run, b[at:])
-}
-
-// appendHeader appends all of an entry but its bytes.
-func (e *journalEntry) appendHeader(b []byte, length int) []byte {
-	b = append(b, e.id[:]...)
-	b = binary.BigEndian.AppendUint32(b, uint32(e.partition.Partition))
-	b = binary.BigEndian.AppendUint64(b, uint64(e.base))
-	b = binary.BigEndian.AppendUint64(b, uint64(e.position))
-	b = binary.BigEndian.AppendUint64(b, uint64(e.end))
-	b = binary.BigEndian.AppendUint32(b, uint32(length))
-	b = binary.BigEndian.AppendUint16(b, uint16(len(e.partition.Topic)))
-	return append(b, e.partition.Topic...)
-}
-
-// sealFrame fills in the header of a frame.
-func sealFrame(b []byte, run uint64, sequence, entries uint32) {
-	copy(b, journalMagic)
-	binary.BigEndian.PutUint64(b[8:], run)
-	binary.BigEndian.PutUint32(b[16:], sequence)
-	binary.BigEndian.PutUint32(b[20:], entries)
-	binary.BigEndian.PutUint32(b[24:], uint32(len(b)-journalFrameHeader))
-	binary.BigEndian.PutUint32(b[28:], frameSum(b))
-}
-
-// frameSum is the checksum of a frame, without the checksum field.
-func frameSum(b []byte) uint32 {
-	return crc32.Update(crc32.Checksum(b[:28], castagnoli), castagnoli, b[journalFrameHeader:])
-}
-
 // rest frees the large buffer of an idle directory.
 func (j *journal) rest() {
 	if !j.atRest() {
-		j.frame = nil
+		j.buffer = nil
 	}
 }
 
-func (j *journal) atRest() bool { return cap(j.frame) <= journalKept }
+func (j *journal) atRest() bool { return cap(j.buffer) <= journalKept }
 
 // close closes the files. remove also deletes them, which is safe once every log is closed.
 func (j *journal) close(remove bool) error {

@@ -43,7 +43,7 @@ func (e *journalEntry) key() kafka.TopicIDPartition {
 }
 
 // replayJournal writes the journal in dir into the logs in into, which may be the same directory. The caller closes the result.
-// bad counts the frames with a wrong checksum that other frames of their run follow.
+// bad counts the corrupt frames (missingFrames).
 func replayJournal(fsys vfs.FS, dir, into string, log *slog.Logger) (r *replay, bad int, err error) {
 	r, bad, err = readJournal(fsys, dir, into)
 	if err != nil {
@@ -79,7 +79,6 @@ func readJournal(fsys vfs.FS, dir, into string) (r *replay, bad int, err error) 
 		r.close()
 		return nil, bad, err
 	}
-	r.lostFrames = bad > 0
 	return r, bad, nil
 }
 
@@ -117,15 +116,22 @@ func (r *replay) readHalves(dir string) (bad int, err error) {
 		}
 	}
 	slices.SortFunc(scans, func(a, b *frameScanner) int { return cmp.Compare(a.frame.run, b.frame.run) })
-	if len(scans) > 0 {
-		// These earlier frames of the newest run are missing. In the other half that is normal: a new run may have begun to overwrite them.
-		bad = int(scans[len(scans)-1].frame.sequence)
+	if len(scans) == 0 {
+		return 0, nil
 	}
+	// The first frames of the newest run must be there. In the other half, a new run may have begun to overwrite them.
+	newest := scans[len(scans)-1]
+	newest.missing.skipped(int(newest.frame.sequence), 0, newest.at)
 	for _, s := range scans {
 		if err := r.takeAll(s, r.ended); err != nil {
-			return bad, err
+			return 0, err
 		}
-		bad += s.bad
+		r.lostFrames = r.lostFrames || s.missing.corrupt+s.missing.torn > 0
+	}
+	bad = newest.missing.corrupt
+	// Once the newest run fills its half, a torn first round of the next run can have overwritten frames in the middle of the other one.
+	if older := scans[0]; older != newest && newest.end+journalWriteMax < journalHalf {
+		bad += older.missing.corrupt + older.missing.torn
 	}
 	return bad, nil
 }
@@ -184,9 +190,10 @@ type frameScanner struct {
 	frame journalFrameView
 	at    int64
 	size  int
-	// bad counts the bad frames that good ones follow; a bad frame at the end is a torn write.
-	bad int
-	err error
+	// end is the position after the last intact frame and its padding.
+	end     int64
+	missing missingFrames
+	err     error
 }
 
 func scanFrames(f io.ReaderAt, source int32) *frameScanner {
@@ -212,9 +219,11 @@ func (s *frameScanner) next() bool {
 			continue
 		}
 		if s.size > 0 {
-			s.bad += int(f.sequence - s.frame.sequence - 1)
+			s.missing.followed(s.size, s.at+int64(size))
+			s.missing.skipped(int(f.sequence-s.frame.sequence-1), s.end, s.at)
 		}
 		s.frame, s.size = f, size
+		s.end = s.at + sectors(int64(size))
 		return true
 	}
 	if s.err == io.EOF {

@@ -98,7 +98,7 @@ type JournalState struct {
 	Contradicted map[kafka.TopicPartition]*commitlog.Damage
 	// Ends has the offset that each log must reach.
 	Ends map[kafka.TopicIDPartition]int64
-	// BadFrames counts the frames with a wrong checksum that others follow.
+	// BadFrames counts the frames with a wrong checksum that a later round follows.
 	BadFrames int
 }
 

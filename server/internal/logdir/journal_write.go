@@ -1,0 +1,171 @@
+package logdir
+
+import (
+	"encoding/binary"
+	"hash/crc32"
+	"sync"
+
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// frameWriter builds the frames of one round (a group commit) in the journal's buffer, and writes them all with one call, so that the
+// round pays the volume's latency only once. A frame stays within journalFrame, because the replay of every release skips a larger one.
+//
+// The frames count once the write is durable. After an error the next round overwrites them, but crash recovery can find them until
+// then, and also behind a shorter round.
+type frameWriter struct {
+	j    *journal
+	half *half
+	// The frame that is being filled: where it begins in the buffer, its sequence number, and how many entries it has so far.
+	begin    int
+	sequence uint32
+	entries  uint32
+}
+
+func (j *journal) newFrameWriter(h *half) frameWriter {
+	j.buffer = j.buffer[:0]
+	return frameWriter{j: j, half: h, sequence: j.next}
+}
+
+// add puts all entries of an item into one frame. An item whose bytes cannot be read is left out.
+func (w *frameWriter) add(it *syncItem) {
+	j := w.j
+	n, _ := it.flush.Loose()
+	w.fit(n + it.entryHeaders())
+	before, entries := len(j.buffer), uint32(0)
+	for part, run := range it.flush.LooseRuns {
+		var err error
+		if j.buffer, err = appendJournalEntry(j.buffer, it, part, run); err != nil {
+			j.buffer = j.buffer[:before]
+			return
+		}
+		entries++
+	}
+	it.journaled = true
+	w.entries += entries
+}
+
+// fit provides space for n bytes of entries, in the current frame or in a new one.
+func (w *frameWriter) fit(n int64) {
+	j := w.j
+	if int64(len(j.buffer)-w.begin)+n > journalFrame {
+		w.seal()
+	}
+	j.grow(journalFrameHeader + int(n))
+	if w.entries == 0 {
+		j.buffer = append(j.buffer[:w.begin], zeros[:journalFrameHeader]...)
+	}
+}
+
+// seal completes the current frame, and pads it to a whole sector. It drops a frame without entries.
+func (w *frameWriter) seal() {
+	j := w.j
+	if w.entries == 0 {
+		j.buffer = j.buffer[:w.begin]
+		return
+	}
+	sealFrame(j.buffer[w.begin:], j.run, w.sequence, w.entries)
+	size := int64(len(j.buffer))
+	j.buffer = append(j.buffer, zeros[:sectors(size)-size]...)
+	w.begin = len(j.buffer)
+	w.sequence++
+	w.entries = 0
+}
+
+// finish writes the frames, and makes them durable.
+func (w *frameWriter) finish() error {
+	j, h := w.j, w.half
+	w.seal()
+	if len(j.buffer) == 0 {
+		return nil
+	}
+	if err := w.writeAndSync(); err != nil {
+		return err
+	}
+	j.dir.stall.round.progress()
+	j.frames.Add(int64(w.sequence - j.next))
+	j.next = w.sequence
+	h.used += int64(len(j.buffer))
+	h.size = max(h.size, h.used)
+	j.filled.Store(h.used)
+	return nil
+}
+
+func (w *frameWriter) writeAndSync() error {
+	h, frames := w.half, w.j.buffer
+	end := h.used + int64(len(frames))
+	if end <= h.size {
+		return vfs.WriteAndSync(h.file, frames, h.used)
+	}
+	if _, err := h.file.WriteAt(frames, h.used); err != nil {
+		return err
+	}
+	w.j.dir.stall.round.progress()
+	if err := w.extend(end); err != nil {
+		return err
+	}
+	return h.file.Sync()
+}
+
+// extend writes zeros after a small round that has made the file longer, so that the next rounds only overwrite. The fsync of a file that
+// has grown also commits the file system's journal, which takes three or four writes instead of one. fallocate would not avoid that.
+func (w *frameWriter) extend(end int64) error {
+	h := w.half
+	step := min(journalExtent, sectors(w.j.limit/256))
+	if end-h.used > step/2 || w.j.dir.Admit(int(step)) != nil {
+		return nil
+	}
+	_, err := h.file.WriteAt(zeroExtent()[:step], end)
+	if err == nil {
+		h.size = end + step
+	}
+	return err
+}
+
+var zeroExtent = sync.OnceValue(func() []byte { return vfs.AlignedBuffer(journalExtent) })
+
+// grow gives the buffer the capacity for n more bytes, and for the padding of their frame.
+func (j *journal) grow(n int) {
+	if n += len(j.buffer) + journalSector; n > cap(j.buffer) {
+		j.buffer = append(vfs.AlignedBuffer(max(n, min(2*cap(j.buffer), journalWriteMax))), j.buffer...)
+	}
+}
+
+// zeros fill the header of a frame before it is sealed, and the space after a frame.
+var zeros [journalSector]byte
+
+func appendJournalEntry(b []byte, it *syncItem, part int, run commitlog.Run) ([]byte, error) {
+	e := journalEntry{id: it.log.id, partition: it.log.name, base: run.Base, position: run.Position, end: it.flush.End()}
+	b = e.appendHeader(b, run.Length)
+	at := len(b)
+	b = b[:at+run.Length]
+	return b, it.flush.ReadRun(part, run, b[at:])
+}
+
+// appendHeader appends all of an entry but its bytes.
+func (e *journalEntry) appendHeader(b []byte, length int) []byte {
+	b = append(b, e.id[:]...)
+	b = binary.BigEndian.AppendUint32(b, uint32(e.partition.Partition))
+	b = binary.BigEndian.AppendUint64(b, uint64(e.base))
+	b = binary.BigEndian.AppendUint64(b, uint64(e.position))
+	b = binary.BigEndian.AppendUint64(b, uint64(e.end))
+	b = binary.BigEndian.AppendUint32(b, uint32(length))
+	b = binary.BigEndian.AppendUint16(b, uint16(len(e.partition.Topic)))
+	return append(b, e.partition.Topic...)
+}
+
+// sealFrame fills in the header of a frame.
+func sealFrame(b []byte, run uint64, sequence, entries uint32) {
+	copy(b, journalMagic)
+	binary.BigEndian.PutUint64(b[8:], run)
+	binary.BigEndian.PutUint32(b[16:], sequence)
+	binary.BigEndian.PutUint32(b[20:], entries)
+	binary.BigEndian.PutUint32(b[24:], uint32(len(b)-journalFrameHeader))
+	binary.BigEndian.PutUint32(b[28:], frameSum(b))
+}
+
+// frameSum is the checksum of a frame, without the checksum field.
+func frameSum(b []byte) uint32 {
+	return crc32.Update(crc32.Checksum(b[:28], castagnoli), castagnoli, b[journalFrameHeader:])
+}
