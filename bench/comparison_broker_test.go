@@ -34,8 +34,8 @@ func (r *comparison) brokerPart() part {
 		{"latency chart", r.latencyCurve},
 		r.producerRow("transactions", eightPartitions, generated(transactional)),
 		r.consumerRow("fetches of 1 MiB", generated(rawConsumers)),
-		r.producerRow("`kafka-producer-perf-test`", eightPartitions, tools.producer()),
-		r.producerRow("`kafka-producer-perf-test`, `batch.size=131072`", eightPartitions, tools.producer("--command-property", "batch.size=131072")),
+		r.producerToolRow("`kafka-producer-perf-test`", tools.producer()),
+		r.producerToolRow("`kafka-producer-perf-test`, `batch.size=131072`", tools.producer("--command-property", "batch.size=131072")),
 		r.consumerRow("`kafka-consumer-perf-test`", tools.consume),
 		r.producerRow("TLS, batches of 256 KB", eightPartitions, generatedOverTLS(large)),
 		r.consumerRow("TLS, fetches of 1 MiB", generatedOverTLS(rawConsumers)),
@@ -70,18 +70,40 @@ func (r *comparison) producerRow(name string, spec topicSpec, w workload) row {
 		for _, c := range who {
 			c.createOwnTopic(b, spec, 0)
 		}
-		for _, c := range who {
-			r.warm(b, name, c, w)
-		}
-		results := map[string]samples{}
-		var disk series
-		for round := range r.rounds {
-			disk = append(disk, diskLimit(b, filepath.Dir(who[0].dirs[0]), time.Second))
-			r.takeRound(b, name, inTurn(who, round), w, r.duration, results)
-		}
-		r.compare(name, results, disk, bothFsync, neitherFsyncs, bothDefaults)
+		r.compareProducers(b, name, who, w)
 		deleteOwnTopics(b, who)
 	}}
+}
+
+// producerToolRow also measures the limit with fsync, which serves only Kafka's producer tool.
+func (r *comparison) producerToolRow(name string, w workload) row {
+	return row{name, func(b *testing.B, name string, who []*contender) {
+		for _, c := range who {
+			c.createOwnTopic(b, eightPartitions, 0)
+		}
+		all := slices.Clone(who)
+		if r.who.MatchString(fsyncLimit) {
+			limit := startLimit(b, who[0])
+			defer os.RemoveAll(limit.dirs[0])
+			defer limit.nodes[0].Kill()
+			all = append(all, limit)
+		}
+		r.compareProducers(b, name, all, w)
+		deleteOwnTopics(b, who)
+	}}
+}
+
+func (r *comparison) compareProducers(b *testing.B, name string, who []*contender, w workload) {
+	for _, c := range who {
+		r.warm(b, name, c, w)
+	}
+	results := map[string]samples{}
+	var disk series
+	for round := range r.rounds {
+		disk = append(disk, diskLimit(b, filepath.Dir(who[0].dirs[0]), time.Second))
+		r.takeRound(b, name, inTurn(who, round), w, r.duration, results)
+	}
+	r.compare(name, results, disk, bothFsync, neitherFsyncs, bothDefaults)
 }
 
 // consumerRow reads from the page cache. Durability does not affect that, so only the defaults take part.

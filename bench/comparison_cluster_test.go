@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"testing"
@@ -57,6 +58,34 @@ func (r *comparison) startForSmallWrites(b *testing.B, names []string) []*conten
 		c.createOwnTopic(b, topicSpec{partitions: 100, segmentBytes: 4 << 20}, 0)
 		c.measure(b, generated("-mode produce -raw -batch-bytes 4200 -batches 8 -rate 10000"), 8*time.Second)
 		c.measure(b, generated(smallWrites), 4*time.Second) // meanwhile those records reach their segments
+	}
+	return who
+}
+
+// replicatedPart runs Kafka's producer tool against three nodes with the default durability. The nodes and the tool share all cores.
+func (r *comparison) replicatedPart() part {
+	tools := &javaTools{}
+	return part{"replicated", withPrevious(onDisk, kafkaDefault), r.startUnlimitedClusters, []row{
+		r.producerRow("`kafka-producer-perf-test`, three replicas", eightPartitions, tools.producer()),
+	}}
+}
+
+// startUnlimitedClusters starts three nodes for each contender, on three volumes that the contenders share.
+func (r *comparison) startUnlimitedClusters(b *testing.B, names []string) (who []*contender) {
+	v := newVolumes(b)
+	var devices, mounts []string
+	for i := range replicas {
+		name := fmt.Sprint("data", i+1)
+		device, dir := v.addUnlimited(name, v.writtenImage(name, 4<<30), 256<<20)
+		devices = append(devices, device)
+		mounts = append(mounts, dir)
+	}
+	for _, name := range names {
+		s := system{name: name, settings: frequentMaintenance(checkpointInterval(b, r.duration))}
+		for _, mount := range mounts {
+			s.dirs = append(s.dirs, filepath.Join(mount, name))
+		}
+		who = append(who, startContender(b, s, devices))
 	}
 	return who
 }

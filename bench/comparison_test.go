@@ -27,17 +27,17 @@ import (
 // Linux 6.2 with cgroup v1, mkfs.ext4, a JDK, Maven, and 30 GiB in TMPDIR, which must be on the disk to measure. Its environment:
 //
 //	RESULTS            the directory for report.md, the charts, rounds.jsonl and profiles (results); updated after each row
-//	PARTS              a regular expression for the parts: broker, long, bulk, light and volume
+//	PARTS              a regular expression for the parts: broker, replicated, long, bulk, light and volume
 //	ROWS               one for the rows of these parts
-//	WHO                one for the contenders: disk, cache, kafka, kafka-fsync and previous
+//	WHO                one for the contenders: disk, cache, kafka, kafka-fsync, previous and limit
 //	ROUNDS             5
 //	DURATION           the seconds of a round (3); twice that for small writes, 7 times in the part volume, and half in the chart
 //	SUSTAINED          the seconds of the sustained run (600)
 //	WARMUP             the most seconds that Kafka gets to become level in a row (120); a new JVM gets 40 more
-//	CHECKPOINT         the seconds between checkpoints in the parts broker and volume; by default a second less than a round
+//	CHECKPOINT         the seconds between checkpoints in the parts broker, replicated and volume; by default a second less than a round
 //	IOPS, MIBPS        the limits of each of three volumes: 3000, and a sixth of the disk's limit but at most 40
 //	MILLRACE_BINARY    a binary to use instead of building this tree
-//	MILLRACE_PREVIOUS  the binary of an earlier release, for the parts broker, light and volume
+//	MILLRACE_PREVIOUS  the binary of an earlier release, for the parts broker, replicated, light and volume
 //	PROFILE            if set, Millrace's CPU profile is taken in each round, which slows it a little
 //
 // A row that fails is listed in the report, and the others still run. A missed goal is no failure.
@@ -62,7 +62,7 @@ func BenchmarkComparison(b *testing.B) {
 	r.preamble = fmt.Sprintf("Medians of %d rounds of %v (%v for small writes, %v for full volumes), with the range in parentheses.",
 		r.rounds, r.duration, r.clusterDuration(), r.volumeDuration())
 	wanted := pattern(b, "PARTS", "")
-	for _, p := range []part{r.brokerPart(), r.longPart(), r.bulkPart(), r.lightPart(), r.volumePart()} {
+	for _, p := range []part{r.brokerPart(), r.replicatedPart(), r.longPart(), r.bulkPart(), r.lightPart(), r.volumePart()} {
 		if wanted.MatchString(p.name) {
 			r.runPart(b, p)
 		}
@@ -167,7 +167,7 @@ func (r *comparison) warm(b *testing.B, row string, c *contender, w workload) {
 
 // take measures one round of one contender, and logs it.
 func (r *comparison) take(b *testing.B, row string, c *contender, w workload, d time.Duration) sample {
-	if os.Getenv("PROFILE") != "" && !c.isKafka() {
+	if os.Getenv("PROFILE") != "" && !c.isKafka() && c.name != fsyncLimit {
 		name := regexp.MustCompile(`\W+`).ReplaceAllString(row+" "+c.name, "-")
 		w = profiled(w, filepath.Join(r.dir, name+".pprof"))
 	}

@@ -19,6 +19,7 @@ const (
 	kafkaDefault = "kafka"
 	kafkaFsync   = "kafka-fsync"
 	previous     = "previous"
+	fsyncLimit   = "limit"
 )
 
 var titles = map[string]string{
@@ -27,6 +28,7 @@ var titles = map[string]string{
 	kafkaDefault: "Kafka, default",
 	kafkaFsync:   "Kafka, `flush.messages=1`",
 	previous:     "Millrace, previous release",
+	fsyncLimit:   "the limit with fsync",
 }
 
 // contender is a cluster with one promise of durability. The topic of its load has its name.
@@ -69,7 +71,7 @@ func startContender(b *testing.B, s system, devices []string) *contender {
 	case kafkaDefault, kafkaFsync:
 		s.program = kafkaNode
 		maps.Copy(s.settings, kafkaSettings)
-		if len(s.dirs) > 1 { // each of these threads waits for one fsync at a time
+		if len(s.dirs) > 1 && s.name == kafkaFsync { // each of these threads waits for one fsync at a time
 			s.settings["num.replica.fetchers"] = "8"
 			s.settings["num.io.threads"] = "16"
 		}
@@ -107,7 +109,7 @@ var kafkaSettings = map[string]string{
 }
 
 // pause writes the contender's dirty pages and stops its processes, so that the work that it has deferred falls into its own next round.
-// A Millrace cluster of several nodes would take the pause for a failure. It keeps running, on volumes of its own.
+// A Millrace cluster of several nodes would take the pause for a failure. It keeps running, idle.
 func (c *contender) pause(b *testing.B) {
 	c.flush(b)
 	if c.isKafka() || len(c.nodes) == 1 {

@@ -9,6 +9,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -79,8 +81,19 @@ func (j *javaTools) produce(b *testing.B, c *contender, d time.Duration, options
 		b.Fatalf("the producer of %d records printed %q", records, summary)
 	}
 	j.rates[c.name] = rate
-	return j.figures(b, float64(sent), float64(sent)/rate, before)
+	f := j.figures(b, float64(sent), float64(sent)/rate, before)
+	latency := producerP99.FindStringSubmatch(summary)
+	if latency == nil {
+		b.Fatalf("the producer printed no p99: %q", summary)
+	}
+	millis, err := strconv.ParseFloat(latency[1], 64)
+	check(b, err)
+	f.P99 = 1000 * millis
+	return f
 }
+
+// producerP99 finds the tool's p99 latency. At full speed, that is mostly the wait in the producer's own buffer.
+var producerP99 = regexp.MustCompile(`(\d+) ms 99th`)
 
 // consume reads the backlog with one new group after another. The time to join a group does not count.
 func (j *javaTools) consume(b *testing.B, c *contender, d time.Duration) load.Figures {

@@ -37,6 +37,8 @@ func TestMain(m *testing.M) {
 		os.Exit(m.Run())
 	case os.Args[1] == "crowd":
 		beIdle(os.Args[2])
+	case os.Args[1] == fsyncLimit:
+		serveLimit(os.Args[2], os.Args[3])
 	case os.Args[1] == "streams":
 		runStreams(os.Args[2:])
 	default:

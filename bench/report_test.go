@@ -123,6 +123,11 @@ func (r *report) compare(row string, results map[string]samples, disk series, pa
 	}
 	if ours, earlier := results[onDisk], results[previous]; len(ours) > 0 && len(earlier) > 0 {
 		r.goalAtMost("CPU per GB against the previous release", row, ours.median(cpuPerGB)/earlier.median(cpuPerGB), maxRegression)
+		r.compareReleases(row, ours, earlier)
+	}
+	if ours, limit := results[onDisk], results[fsyncLimit]; len(ours) > 0 && len(limit) > 0 {
+		share := ours.median(throughput) / limit.median(throughput)
+		r.goal("share of the limit with fsync", row, formatNumber(share), "≥ 0.85", share >= 0.85)
 	}
 	for _, name := range slices.Sorted(maps.Keys(results)) {
 		s := results[name]
@@ -133,4 +138,14 @@ func (r *report) compare(row string, results map[string]samples, disk series, pa
 		t.add(row, titles[name], s.of(throughput), s.median(flushedThroughput), disk, s.of(cpuPerGB), s.median(kernelPerGB),
 			busy, cores, s.median(amplification), s.median(memory), s.maintenance())
 	}
+}
+
+// compareReleases shows what a change of the throughput has cost.
+func (r *report) compareReleases(row string, ours, earlier samples) {
+	columns, cells := []any{"load"}, []any{row}
+	for _, f := range []figure{throughput, memory, cpuPerGB, amplification, p99} {
+		columns = append(columns, f)
+		cells = append(cells, formatNumber(ours.median(f))+"; "+formatNumber(earlier.median(f)))
+	}
+	r.table("This release; the previous one", columns...).add(cells...)
 }
