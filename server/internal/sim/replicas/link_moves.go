@@ -102,11 +102,11 @@ func (k *moving) story() {
 	k.resting = true
 	k.calm()
 	k.await(k.quiet)
-	k.await(k.complete)
+	k.await(k.promotable)
 	for _, side := range w.worlds {
 		side.await(side.settled)
 	}
-	if k.await(k.complete); w.failure == nil {
+	if k.await(k.promotable); w.failure == nil {
 		k.checkDeleted()
 		k.checkAcknowledged()
 		k.checkTables()
@@ -154,9 +154,10 @@ func (k *moving) disturb(w *world) {
 // swap is a planned swap. The producers keep running.
 func (k *moving) swap() {
 	k.sum.Swaps++
+	k.await(k.checkLogStarts)
 	k.linkBack(k.home)
 	k.await(k.home.closed)
-	k.await(k.complete)
+	k.await(k.promotable)
 	k.promote(false)
 }
 
@@ -164,7 +165,7 @@ func (k *moving) swap() {
 func (k *moving) cutOver() {
 	k.resting = true
 	k.await(k.quiet)
-	k.await(k.complete)
+	k.await(k.promotable)
 	k.promote(false)
 	k.resting = false
 	k.pass(0, 3*tombstonesLast)
@@ -361,7 +362,47 @@ func (w *world) committedEnd(p int32) (int64, error) {
 	return n.offsetAt(p, kafka.TimestampLatest, consumer)
 }
 
-// complete resumes the link, and reports what keeps the copy from being promoted without force. It asks no more than the command does.
+// promotable reports what keeps the copy from being promoted without force. It checks no more than the command does.
+func (k *moving) promotable() error {
+	if err := k.complete(); err != nil {
+		return err
+	}
+	return k.checkLogStarts()
+}
+
+// checkLogStarts reports a copy whose log start offset is above its source's, because retention deleted records before the topic was
+// linked back. `link promote` and a planned swap refuse such a copy and advise `link restart`, so the operator restarts it.
+// A copy that was not linked back gets no such help, since it has never applied its own retention.
+func (k *moving) checkLogStarts() error {
+	if !k.expires || k.away.head.image.Config(topicResource, topic)[kafka.TopicLinkSince] == "" {
+		return nil
+	}
+	for p := range int32(partitions) {
+		start, err := k.away.logStart(p)
+		if err != nil {
+			return err
+		}
+		sourceStart, err := k.home.logStart(p)
+		if err != nil {
+			return err
+		}
+		if start > sourceStart {
+			k.restart()
+			return fmt.Errorf("%spartition %d starts at %d, and at %d at the source", k.away.name, p, start, sourceStart)
+		}
+	}
+	return nil
+}
+
+func (w *world) logStart(p int32) (int64, error) {
+	n := w.current(p)
+	if n == nil {
+		return 0, fmt.Errorf("%spartition %d has no leader", w.name, p)
+	}
+	return n.offsetAt(p, kafka.TimestampEarliest, consumer)
+}
+
+// complete resumes the link, and reports a partition whose copy has stopped or does not end where its source does.
 func (k *moving) complete() error {
 	k.away.pause(false)
 	for p := range int32(partitions) {

@@ -51,6 +51,13 @@ func TestSeedsWithLinkedTables(t *testing.T) {
 	}
 }
 
+// In this seed, retention empties the old side after a forced promotion and before it is linked back.
+func TestACopyThatStartsAboveItsSourceIsRestarted(t *testing.T) {
+	if _, err := runLinkedTables(t, 20, Options{}); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestPlantedBugsOfCopiesAreFound(t *testing.T) {
 	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, bug := range []struct {
