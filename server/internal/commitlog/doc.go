@@ -22,6 +22,7 @@
 //	leader-epoch-checkpoint              which epoch began where (epochs.go)
 //	partition.metadata                   the topic's id (checkpoint.go)
 //	producers.spill                      producers that do not fit in memory; rebuilt at every start (spill.go)
+//	00000000000000004711.timeindex.tmp   a time index while it is rebuilt (segment/rebuild.go)
 //	snapshot.tmp                         a snapshot of many producers while appends write it (producer_snapshotting.go)
 //
 // # Hot and cold

@@ -53,17 +53,16 @@ func (l *Log) healLocked(h *hot, err error) (healed bool, passing error) {
 func (l *Log) rebuildIndexes(h *hot, seg *segment.Segment, cause error) error {
 	l.logger.Warn("an index does not match its segment; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", cause)
 	var badCRC error
-	err := seg.Pinned(func() error {
-		err := seg.Reindex(l.Config().IndexIntervalBytes, checkBatch(seg, &badCRC))
-		if err != nil && !segment.IsBad(err) || seg == h.active() {
-			return err
-		}
-		// On a full disk the entries stay in memory until the next checkpoint, so that retention can still free space.
-		if sealErr := seg.Seal(); sealErr != nil && !IsFull(sealErr) {
-			return sealErr
-		}
-		return err
-	})
+	err := seg.BeginIndexRebuild()
+	if err == nil {
+		err = seg.Pinned(func() error {
+			err := seg.Reindex(l.Config().IndexIntervalBytes, checkBatch(seg, &badCRC))
+			if err != nil && !segment.IsBad(err) {
+				return err
+			}
+			return cmp.Or(finishIndexRebuild(seg, seg == h.active()), err)
+		})
+	}
 	if vfs.IsOutOfFiles(err) || IsHeld(err) {
 		return err
 	}
@@ -72,6 +71,16 @@ func (l *Log) rebuildIndexes(h *hot, seg *segment.Segment, cause error) error {
 		l.logger.Error("cannot rebuild the index of a segment; check the disk", "partition", l.tp, "segment", seg.Base, "err", err)
 	}
 	return err
+}
+
+// finishIndexRebuild writes rebuilt indexes. On a full disk the entries stay in memory, so that retention can still free space.
+func finishIndexRebuild(seg *segment.Segment, active bool) error {
+	if !active {
+		if err := seg.Seal(); err != nil && !IsFull(err) {
+			return err
+		}
+	}
+	return seg.CommitIndexRebuild()
 }
 
 // checkBatch checks the batches of one segment in isolation. Offsets must not decrease. The first wrong CRC is stored in badCRC and does

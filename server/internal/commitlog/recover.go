@@ -465,11 +465,14 @@ func (sc *scan) take(i int) error {
 	if !sc.indexes[seg.Base] {
 		sc.h.lostIndexes = append(sc.h.lostIndexes, seg)
 	}
+	if err := seg.BeginIndexRebuild(); err != nil {
+		return ioError(err)
+	}
 	// Whether the topic was a compacted one when it was written is not known.
 	var r segment.Recovery
 	err = seg.Pinned(func() (err error) { // half an index would be taken for a whole one
-		if r, err = sc.read(seg, 0, math.MaxInt64); err == nil && r.Bad == nil && !last {
-			err = seg.Seal()
+		if r, err = sc.read(seg, 0, math.MaxInt64); err == nil && r.Bad == nil {
+			err = finishIndexRebuild(seg, last)
 		}
 		return err
 	})
@@ -482,6 +485,9 @@ func (sc *scan) take(i int) error {
 		// The scrubber or a reader will report it. The batches after it are indexed as far as their headers can be followed.
 		seg.Resize(r.FileSize)
 		if err := seg.Reindex(sc.config.IndexIntervalBytes, func(*segment.Batch, func() ([]byte, error)) error { return nil }); err != nil && !segment.IsBad(err) {
+			return ioError(err)
+		}
+		if err := finishIndexRebuild(seg, last); err != nil {
 			return ioError(err)
 		}
 		seg.MarkSynced(r.FileSize)
@@ -686,7 +692,7 @@ func (sc *scan) settle() error {
 	}
 	for _, seg := range h.segs[:len(h.segs)-1] {
 		if slices.Contains(h.unindexed, seg) {
-			if err := seg.Seal(); err != nil {
+			if err := seg.Seal(); err != nil && !(IsFull(err) && seg.RebuildingIndexes()) {
 				return l.fail("seal a segment", err)
 			}
 		}

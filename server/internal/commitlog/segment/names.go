@@ -20,6 +20,8 @@ const (
 	DeletedSuffix = ".deleted" // renamed, to be unlinked after file.delete.delay.ms
 	CleanedSuffix = ".cleaned" // output of a compaction that is still being written
 	SwapSuffix    = ".swap"    // output of a compaction that is complete
+
+	temporarySuffix = ".tmp" // a time index that is being rebuilt (rebuild.go); the log removes such files when it is opened
 )
 
 // FileName returns the name of a file of the segment with that base offset: 20 digits and the suffix.

@@ -39,6 +39,7 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 	r := Recovery{Size: from.Position, Next: s.Base, FileSize: fileSize}
 	sc := NewScanner(f, from.Position, fileSize, BatchWindow)
 	defer sc.Close()
+	rebuilding := false
 	for {
 		b, err := sc.Next()
 		if err == io.EOF {
@@ -53,6 +54,13 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 			}
 			r.Bad = err
 			break
+		}
+		// The next recovery trusts the time index as far as the offset index has entries below the trusted offset.
+		if !rebuilding && from.Position == 0 && b.Position > int64(indexInterval) && b.LastOffset() < trusted {
+			if err := s.BeginIndexRebuild(); err != nil {
+				return r, err
+			}
+			rebuilding = true
 		}
 		if b.Position > from.Position || from.Position == 0 { // the index has the batch at from already
 			if err := s.index(&b, int64(indexInterval)); err != nil {
@@ -69,6 +77,9 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 	s.size = r.Size
 	s.synced, s.settled = 0, false // its bytes, and a cut by the last process, may be only in the page cache
 	s.mu.Unlock()
+	if rebuilding {
+		return r, s.CommitIndexRebuild()
+	}
 	return r, nil
 }
 
@@ -102,16 +113,19 @@ func (s *Segment) trustIndex(f io.ReaderAt, trusted, size int64) (OffsetEntry, e
 	if b, err := NewScanner(f, last.Position, size, HeaderWindow).Next(); err != nil || b.LastOffset() != last.Offset {
 		return forget()
 	}
-	times := 0
+	times, ascending := 0, true
 	prev := TimeEntry{Timestamp: -1, Offset: s.Base}
 	err = s.Times.Each(func(i int, e TimeEntry) bool {
-		if e.Offset > last.Offset || e.Timestamp <= prev.Timestamp || e.Offset < prev.Offset {
+		if e.Offset > last.Offset {
+			return false
+		}
+		if ascending = e.Timestamp > prev.Timestamp && e.Offset >= prev.Offset; !ascending {
 			return false
 		}
 		prev, times = e, times+1
 		return true
 	})
-	if err != nil {
+	if err != nil || times == 0 || !ascending { // the greatest timestamp of the trusted batches is unknown
 		return forget()
 	}
 	if err := s.Offsets.truncate(n); err != nil {

@@ -683,7 +683,7 @@ func (s *Segment) handles() [4]*Handle {
 // Retire renames the segment's files to .deleted. Readers that have pinned them can continue.
 func (s *Segment) Retire() error {
 	for _, h := range s.handles() {
-		retired := strings.TrimSuffix(h.Path(), SwapSuffix) + DeletedSuffix
+		retired := strings.TrimSuffix(strings.TrimSuffix(h.Path(), SwapSuffix), temporarySuffix) + DeletedSuffix
 		if err := h.Rename(retired); err != nil && !isNotExist(err) {
 			return err
 		}

@@ -1,0 +1,58 @@
+package segment
+
+import (
+	"fmt"
+	"path"
+	"strings"
+)
+
+// A partial time index looks like a complete one with an earlier greatest timestamp, so retention would delete its segment too early.
+// The file therefore has a temporary name while it is rebuilt. After a crash the time index is missing, and is rebuilt again.
+// A partial offset index only makes lookups slower.
+
+// BeginIndexRebuild durably renames the time index to its temporary name. Readers are not affected. After an error it may be repeated.
+func (s *Segment) BeginIndexRebuild() error {
+	h := s.Times.h
+	if err := h.renameIfExists(strings.TrimSuffix(h.Path(), temporarySuffix) + temporarySuffix); err != nil {
+		return err
+	}
+	return h.cache.fsys.SyncDir(path.Dir(h.Path()))
+}
+
+// CommitIndexRebuild makes the time index durable, and gives it its name back. If space or a file descriptor is lacking for the
+// entries, they stay in memory and the name stays temporary, so that retention can still free space.
+func (s *Segment) CommitIndexRebuild() error {
+	h := s.Times.h
+	err := s.Times.store()
+	if isShortage(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := h.Sync(); err != nil && !isNotExist(err) {
+		return fmt.Errorf("sync %s: %w", h.Path(), err)
+	}
+	if err := h.renameIfExists(strings.TrimSuffix(h.Path(), temporarySuffix)); !isShortage(err) {
+		return err
+	}
+	return nil
+}
+
+// RebuildingIndexes reports whether a rebuild has begun and is not committed.
+func (s *Segment) RebuildingIndexes() bool {
+	return strings.HasSuffix(s.Times.h.Path(), temporarySuffix)
+}
+
+// renameIfExists is Rename for a file that may not have been created yet. It then gets the new path when it is created.
+func (h *Handle) renameIfExists(newPath string) error {
+	if newPath == h.Path() {
+		return nil
+	}
+	err := h.Rename(newPath)
+	if isNotExist(err) {
+		h.Moved(newPath)
+		return nil
+	}
+	return err
+}
