@@ -1,7 +1,10 @@
 package controller
 
 import (
+	"bytes"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -91,6 +94,38 @@ func TestThePreferredElectionAsksTheLeader(t *testing.T) {
 	if got := asked(); len(got) != 0 || k.leaderOf() != 1 {
 		t.Errorf("%d leads, and 2 is asked %+v", k.leaderOf(), got)
 	}
+}
+
+func TestTheBalancerReportsALeaderAsMovedOnlyAfterItsHandover(t *testing.T) {
+	f := newFarm(t, 2, 1, 2)
+	var logged bytes.Buffer
+	f.c.log = slog.New(slog.NewTextHandler(&logged, nil))
+	leader, successor := f.first().Replicas[0], f.first().Replicas[1]
+	pass := func(seconds int) {
+		for range seconds {
+			f.now = f.now.Add(time.Second)
+			f.beats()
+			f.c.lead.spread.handovers.unable[leader] = false
+			f.c.Spread(f.now)
+			f.deliver()
+		}
+	}
+	wantMoved := func(when string, want int) {
+		t.Helper()
+		lines, counted := strings.Count(logged.String(), "has moved partition leaders"), f.c.BalanceStats().MovedLeaders
+		if lines != want || counted != int64(want) {
+			t.Errorf("%s: %d moves are logged and %d counted, want %d\n%s", when, lines, counted, want, &logged)
+		}
+	}
+	f.foreign[directory(leader, 1)] = farmDisk * 92 / 100 // a full disk loses its leaders
+	pass(40)
+	f.wantFirst("the leader has not handed over", leader, successor, leader)
+	wantMoved("before the handover", 0)
+
+	f.propose(wire.AlterPartitionRequestPartitions{HandedOver: true, Successor: successor}, leader, successor)
+	pass(40)
+	f.wantFirst("the leader has handed over", successor, successor, leader)
+	wantMoved("after the handover", 1)
 }
 
 func TestOnlyAnOperatorElectsAReplicaThatIsBeingCopied(t *testing.T) {

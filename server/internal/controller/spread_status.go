@@ -30,6 +30,10 @@ type outcome struct {
 	moving  map[kafka.TopicIDPartition]balance.Move
 	arrived []balance.Move
 	leads   bool // leaders were to move
+	// transfers are the leader moves that were decided and have not ended, and transferred those that have succeeded since the round before.
+	transfers   map[kafka.TopicIDPartition]leaderTransfer
+	transferred []balance.Move
+
 	waiting []shownMove
 	// blockedFor is the reason of the first move that is blocked.
 	blockedFor       balance.Why
@@ -42,6 +46,12 @@ type outcome struct {
 	bytes map[int32]int64
 	// held are the new brokers whose settings do not fit.
 	held []int32
+}
+
+// leaderTransfer is a leader move with the leader that it replaces. That leader may take long to hand over, or never do so.
+type leaderTransfer struct {
+	move balance.Move
+	from int32
 }
 
 // busy reports whether something moves.
@@ -77,6 +87,7 @@ func newOutcome(r *round, model *balance.Cluster) *outcome {
 		}
 	}
 	o.arrived, o.left = r.arrived(), r.estimate(o.bytesLeft)
+	o.transfers, o.transferred = r.leaderTransfers()
 	return o
 }
 
@@ -99,6 +110,30 @@ func (r *round) arrived() (done []balance.Move) {
 	}
 	slices.SortFunc(done, func(a, b balance.Move) int { return cmp.Compare(a.Index, b.Index) })
 	return done
+}
+
+// leaderTransfers returns the leader moves that are pending after this round, and the earlier ones whose successor now leads.
+func (r *round) leaderTransfers() (pending map[kafka.TopicIDPartition]leaderTransfer, done []balance.Move) {
+	pending = make(map[kafka.TopicIDPartition]leaderTransfer)
+	for at, t := range cmp.Or(r.before, new(outcome)).transfers {
+		switch p := r.image.Partition(at.TopicID, at.Partition); {
+		case p == nil:
+		case p.Leader == t.move.Replicas[0]:
+			done = append(done, t.move)
+		case p.Leader == t.from:
+			pending[at] = t
+		}
+	}
+	slices.SortFunc(done, func(a, b balance.Move) int {
+		return cmp.Or(cmp.Compare(r.topicOf(a.At), r.topicOf(b.At)), cmp.Compare(a.At.Partition, b.At.Partition))
+	})
+	for _, move := range r.decision.Moves {
+		from := r.image.Partition(move.At.TopicID, move.At.Partition).Leader
+		if move.Kind == balance.Lead && from != move.Replicas[0] {
+			pending[move.At] = leaderTransfer{move: move, from: from}
+		}
+	}
+	return pending, done
 }
 
 // estimate returns how long the targets of the next moves need for so many bytes; 0 if they have no limit.
@@ -237,13 +272,18 @@ func (c *Controller) tellOutcome(r *round) {
 		c.log.Info("the balancer has completed a replica reassignment",
 			"partition", r.partitionOf(move.At), "from", move.Removing, "to", move.Adding, "bytes", move.Bytes)
 	}
+	if leaders := o.transferred; len(leaders) > 0 {
+		c.moved.leaders.Add(int64(len(leaders)))
+		c.log.Info("the balancer has moved partition leaders",
+			"partitions", len(leaders), "first", r.partitionOf(leaders[0].At), "why", leaders[0].Why.String())
+	}
 	if o.blocked > 0 && (r.before == nil || r.before.blockedFor.Reason != o.blockedFor.Reason) {
 		c.log.Info("some reassignments of the balancer are blocked; `millrace cluster balance` lists them",
 			"blocked", o.blocked, "first", o.blockedFor.String())
 	}
 }
 
-// tellMoves logs and counts the moves that were proposed.
+// tellMoves logs the moves that were proposed.
 func (c *Controller) tellMoves(r *round, made *balance.Decision) {
 	var leaders []balance.Move
 	for _, move := range made.Moves {
@@ -260,8 +300,7 @@ func (c *Controller) tellMoves(r *round, made *balance.Decision) {
 		}
 	}
 	if len(leaders) > 0 {
-		c.moved.leaders.Add(int64(len(leaders)))
-		c.log.Info("the balancer has moved partition leaders",
+		c.log.Info("the balancer has requested leader changes",
 			"partitions", len(leaders), "first", r.partitionOf(leaders[0].At), "why", leaders[0].Why.String())
 	}
 	for _, id := range made.Filled {
