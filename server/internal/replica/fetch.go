@@ -285,6 +285,11 @@ func (req *FetchRequest) releaseResponses() {
 	req.Responses = req.Responses[:0]
 }
 
+// maxOpeningTime is how long one fetch of a follower may spend on opening cold logs. Each takes only a few reads, but the first fetch of a
+// session reads every partition, and writes to the follower's other partitions wait for its response. The response omits the remaining
+// cold logs, because even one without records would confirm that the logs agree. They stay active in the session for the next fetch.
+const maxOpeningTime = 50 * time.Millisecond
+
 // readAll reads every partition in order into req.Responses. It returns the size, and whether to answer regardless of it, because of an
 // error or a diverging epoch. Partitions that cannot be read at all go to the end, those with unknown ids first, as in Kafka. They do not
 // force an answer while others can be read, or a consumer of a deleted topic would poll without pause. A partition that the fetch has waited
@@ -295,6 +300,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 	first := true // the first batch of the response is returned however large it is
 	req.Responses, req.coming = slices.Grow(req.Responses[:0], len(req.items)), false
 	var unknown, unreadable []FetchedPartition
+	var opening time.Duration // spent on cold logs
 	for i := range req.items {
 		it := &req.items[i]
 		req.Responses = append(req.Responses, FetchedPartition{
@@ -318,9 +324,19 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 			req.Responses = req.Responses[:len(req.Responses)-1]
 			continue
 		}
+		cold := p != nil && req.ReplicaID >= 0 && it.FetchOffset != probeOffset && p.log != nil && p.slowToOpen()
+		if cold && opening >= maxOpeningTime {
+			req.Responses = req.Responses[:len(req.Responses)-1]
+			answer = true
+			continue
+		}
 		if p == nil {
 			r.Err = kafka.NotLeaderOrFollower
 		} else {
+			var start time.Duration
+			if cold {
+				start = m.now()
+			}
 			r.counts, r.before = p, p.snapshot()
 			p.topic.fetchRequests.Add(1)
 			r.Err = p.read(req, it, r, int(maxBytes), first, wake)
@@ -329,6 +345,9 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 					p, r.before = again, snapshot{}
 					r.Err = p.read(req, it, r, int(maxBytes), first, wake)
 				}
+			}
+			if cold {
+				opening += m.now() - start
 			}
 		}
 		if r.Err != nil {
