@@ -115,6 +115,11 @@ func (g *gate) serve(table *Table) (ask func(request, response wire.Message, ver
 			g.t.Error(err)
 		}
 	})
+	return g.over(conn)
+}
+
+// over returns a function that sends a request on a connection and decodes its response.
+func (g *gate) over(conn net.Conn) func(request, response wire.Message, version int16) error {
 	return func(request, response wire.Message, version int16) error {
 		key := wire.APIKey(request.Info().Type)
 		frame := wire.AppendRequestHeader(wire.BeginFrame(nil), wire.RequestHeader{Key: key, Version: version, CorrelationID: 7, ClientID: g.client})
