@@ -8,6 +8,7 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
 	"github.com/millrace-io/millrace/server/internal/broker"
+	"github.com/millrace-io/millrace/server/internal/fetcher"
 	"github.com/millrace-io/millrace/server/internal/login"
 	"github.com/millrace-io/millrace/server/internal/metadata"
 	"github.com/millrace-io/millrace/server/internal/peer"
@@ -110,11 +111,15 @@ func (n *node) reach(broker int32) error {
 	return err
 }
 
-// leaders is replica.Peers: each fetcher has two connections of its own to each leader.
+// leaders is replica.Peers: each fetcher has two connections of its own to each leader, and the probes have another.
 type leaders struct{ *peer.Pool }
 
-func (l leaders) Fetch(ctx context.Context, node int32, fetcher, lane int, request *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
-	response, release, err := l.Borrow(ctx, node, peer.Fetching+peer.Lane(2*fetcher+lane), request)
+func (l leaders) Fetch(ctx context.Context, node int32, number, lane int, request *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
+	connection := peer.Probes
+	if number != fetcher.Probes {
+		connection = peer.Fetching + peer.Lane(2*number+lane)
+	}
+	response, release, err := l.Borrow(ctx, node, connection, request)
 	if err != nil {
 		return nil, nil, err
 	}

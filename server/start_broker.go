@@ -59,7 +59,7 @@ func (s *instance) startBroker(ctx context.Context, n *node) error {
 	n.replicas = replica.New(replica.Options{
 		NodeID: s.cfg.NodeID, FS: s.fs, Dirs: n.dirs.logs, Locked: true, Cluster: n.broker, Log: s.log, Budget: n.budget, Handles: ownDescriptors().logs,
 		TopicConfig: n.configs.OfTopic, Broker: settings, Peers: leaders{n.brokers}, Tier: tiered, Cleaner: n.cleanerConfig, ProducerExpiration: n.producerExpiration,
-		Sources: n.links, LinkRate: link.Rate, AskBroker: n.askBroker, OnCut: n.findings.NoteCut,
+		Sources: n.links, LinkRate: link.Rate, AskBroker: n.askBroker, OnCut: n.findings.NoteCut, DynamicBroker: n.dynamicBrokerConfig,
 		ArrivalRate: func(image *metadata.Image) int64 { return controller.ArrivalRate(image, n.brokerKeys, n.layers(image)) },
 	})
 	s.publishParts(n)
@@ -132,6 +132,15 @@ func (n *node) cleanerConfig(image *metadata.Image) cleaner.Config {
 		return cleaner.DefaultConfig()
 	}
 	return c
+}
+
+// dynamicBrokerConfig returns the settings of the replicas under an image.
+func (n *node) dynamicBrokerConfig(image *metadata.Image) (replica.BrokerConfig, error) {
+	layers := n.layers(image)
+	return replica.ParseBrokerConfig(func(key string) string {
+		value, _ := n.brokerKeys.Effective(key, layers...)
+		return value
+	})
 }
 
 // producerExpiration returns how long an idle producer is remembered under an image.

@@ -8,7 +8,7 @@ import (
 
 // Config is the broker's configuration of its followers' requests.
 type Config struct {
-	// Fetchers is how many requests at a time go to one leader.
+	// Fetchers is how many requests at a time go to one leader, until Pool.Resize changes it.
 	Fetchers int
 	// Wait is how long the leader may wait for MinBytes.
 	Wait     time.Duration
@@ -32,7 +32,9 @@ func ParseConfig(v *config.Values) Config {
 func BrokerKeys() []config.Key {
 	return []config.Key{
 		{Name: "num.replica.fetchers", Type: config.Int, Default: config.Value("1"), Valid: config.AtLeast(1), Importance: config.High,
-			Doc: "The number of concurrent fetch requests that replicate from one leader."},
+			Update: config.ClusterWide,
+			Doc: "The number of concurrent fetch requests that replicate from one leader, or from one broker of a link's source cluster. " +
+				"Each partition uses one of them."},
 		{Name: "replica.fetch.wait.max.ms", Type: config.Int, Default: config.Value("500"), Importance: config.High,
 			Doc: "How long a leader may wait for new records before it answers a follower."},
 		{Name: "replica.fetch.min.bytes", Type: config.Int, Default: config.Value("1"), Importance: config.High,

@@ -34,6 +34,8 @@ type fetcher struct {
 	due     []*following // to be checked for the next request
 	gone    []kafka.TopicIDPartition
 	running bool
+	// leaving are the partitions that belong to another fetcher since the pool was resized (resize.go).
+	leaving []*following
 	// releases are the times at which throttled replicas come back.
 	releases []time.Duration
 	// sent counts the requests. heard is the last one whose answer a Consumer has stored, and heardAt when that came.
@@ -56,6 +58,8 @@ type fetcher struct {
 	failures                streak.Streak
 	throttled               time.Duration // what the last response asked a Consumer to wait
 	roundTrip               time.Duration // of the fastest request in this session
+	// outstanding is true from a request until a response without an error. Until then, the leader may still receive that request.
+	outstanding bool
 	// servedFirst is the first partition that got records in the last response outside a session, or nil.
 	servedFirst *kafka.TopicIDPartition
 }
@@ -64,6 +68,7 @@ type fetcher struct {
 type following struct {
 	Partition
 	fetcher *fetcher
+	slot    *Slot
 
 	// Guarded by fetcher.mu.
 	epoch int32 // the leader epoch
@@ -180,6 +185,7 @@ func (f *fetcher) run() {
 	s := f.newSender(ctx)
 	defer func() { close(s.requests) }()
 	for {
+		f.handOver()
 		select { // what was added until here is in the request
 		case <-f.joined:
 		default:
@@ -198,6 +204,7 @@ func (f *fetcher) run() {
 				return
 			}
 		}
+		f.outstanding = true
 		s.requests <- request
 		select {
 		case r := <-s.answers:
@@ -258,7 +265,7 @@ func (f *fetcher) request() *wire.FetchRequest {
 	if len(f.parts) == 0 {
 		f.running = false
 		f.sessionID, f.sessionEpoch = 0, 0
-		f.due, f.gone = nil, nil
+		f.due, f.gone, f.leaving = nil, nil, nil
 		f.failures, f.refused = streak.Streak{}, nil
 		return nil
 	}
@@ -383,6 +390,7 @@ func (f *fetcher) take(r fetchResult) {
 		f.pause()
 		return
 	}
+	f.outstanding = false
 	if f.opening() || r.took < f.roundTrip {
 		f.roundTrip = r.took
 	}

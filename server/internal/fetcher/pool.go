@@ -12,7 +12,6 @@ package fetcher
 
 import (
 	"context"
-	"hash/fnv"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -29,6 +28,9 @@ type Peers interface {
 	// until release is called.
 	Fetch(ctx context.Context, node int32, fetcher, lane int, request *wire.FetchRequest) (response *wire.FetchResponse, release func(), err error)
 }
+
+// Probes is the number that a broker's probes of leadership give to Peers.Fetch. No fetcher has it, so no parked fetch delays them.
+const Probes = -1
 
 // Replica is a follower. Its methods read memory only, except for Open.
 type Replica interface {
@@ -124,6 +126,7 @@ type Pool struct {
 
 	// mu guards memory only, and is taken before a fetcher's.
 	mu       sync.Mutex
+	size     int // the present value of num.replica.fetchers
 	fetchers map[fetcherKey]*fetcher
 	openings map[Directory]chan struct{} // a semaphore for each directory (open.go)
 	closed   bool
@@ -139,7 +142,7 @@ func New(o Options) *Pool {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
-	p := &Pool{o: o, fetchers: map[fetcherKey]*fetcher{}, openings: map[Directory]chan struct{}{}}
+	p := &Pool{o: o, size: o.Config.Fetchers, fetchers: map[fetcherKey]*fetcher{}, openings: map[Directory]chan struct{}{}}
 	p.ctx, p.stop = context.WithCancel(context.Background())
 	return p
 }
@@ -206,9 +209,13 @@ func (p *Pool) Follow(slot *Slot, part Partition, leader, epoch int32) {
 		x.fetcher.drop(x)
 		slot.following.Store(nil)
 	}
-	if !follows {
-		return
+	if follows {
+		p.assign(slot, part, leader, epoch)
 	}
+}
+
+// assign gives a replica that has no fetcher to the right one. The caller holds mu.
+func (p *Pool) assign(slot *Slot, part Partition, leader, epoch int32) {
 	key := fetcherKey{leader, p.numberOf(part.Key)}
 	f := p.fetchers[key]
 	if f == nil {
@@ -216,19 +223,9 @@ func (p *Pool) Follow(slot *Slot, part Partition, leader, epoch int32) {
 			wake: make(chan struct{}, 1), joined: make(chan struct{}, 1)}
 		p.fetchers[key] = f
 	}
-	x := &following{Partition: part, fetcher: f, epoch: epoch, asked: Position{End: -1}, askedEpoch: kafka.NoEpoch}
+	x := &following{Partition: part, fetcher: f, slot: slot, epoch: epoch, asked: Position{End: -1}, askedEpoch: kafka.NoEpoch}
 	slot.following.Store(x)
 	f.add(x)
-}
-
-// numberOf spreads partitions over the fetchers of a leader.
-func (p *Pool) numberOf(key kafka.TopicIDPartition) int {
-	if p.o.Config.Fetchers <= 1 {
-		return 0
-	}
-	h := fnv.New32a()
-	h.Write(key.TopicID[:])
-	return int((h.Sum32() + uint32(key.Partition)) % uint32(p.o.Config.Fetchers))
 }
 
 // Unreachable reports whether the last request to a leader got no response.

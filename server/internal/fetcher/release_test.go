@@ -16,6 +16,7 @@ import (
 type lender struct {
 	code       kafka.ErrorCode
 	empty      bool
+	high       int64
 	made, lent atomic.Int64
 }
 
@@ -26,7 +27,7 @@ func (l *lender) Fetch(_ context.Context, _ int32, _, _ int, request *wire.Fetch
 	for _, t := range request.Topics {
 		answer := wire.FetchResponseResponses{TopicID: t.TopicID}
 		for _, p := range t.Partitions {
-			answer.Partitions = append(answer.Partitions, wire.FetchResponsePartitions{PartitionIndex: p.Partition, Records: records})
+			answer.Partitions = append(answer.Partitions, wire.FetchResponsePartitions{PartitionIndex: p.Partition, Records: records, HighWatermark: l.high})
 		}
 		if !l.empty {
 			response.Responses = append(response.Responses, answer)

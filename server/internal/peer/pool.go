@@ -15,7 +15,7 @@ import (
 )
 
 // Lane sets apart the connections to one node. A request waits for the responses to those before it in its lane.
-type Lane int16
+type Lane int
 
 // The lanes. Each fetcher uses Fetching + its number.
 const (
@@ -23,6 +23,7 @@ const (
 	Heartbeats             // nothing else, so that no heartbeat waits
 	Metadata               // fetches of the metadata log, which are parked
 	frames                 // Send
+	Probes                 // questions about who leads, which must not wait behind a parked fetch
 	Fetching   Lane = 100
 )
 

@@ -45,6 +45,7 @@ func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wake
 	m.cordon(image)
 	if !m.started {
 		m.throttle(image)
+		m.resizePools(image)
 		m.defaults = m.settingsOf(image, "")
 		for t := range image.Topics() {
 			m.applyTopic(image, t, wake)
@@ -68,6 +69,7 @@ func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wake
 	}
 	if brokerChanged {
 		m.throttle(image)
+		m.resizePools(image)
 		m.defaults = m.settingsOf(image, "")
 	}
 	// One delta can change both the role of a partition and the settings of its topic, which cannot be applied at the same instant.

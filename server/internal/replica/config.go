@@ -290,6 +290,8 @@ type Options struct {
 	// "" it returns the broker's defaults. It is called from Load and from Apply.
 	TopicConfig func(image *metadata.Image, topic string) (commitlog.Config, TopicConfig)
 	Broker      BrokerConfig
+	// DynamicBroker returns the broker's settings under an image. The manager adopts their numbers of threads. nil: Broker stays in effect.
+	DynamicBroker func(image *metadata.Image) (BrokerConfig, error)
 	// Tier is object storage; nil: no topic is tiered.
 	Tier *tier.Tier
 	// ProducerExpiration returns how long an idle producer is remembered under an image. nil: as Broker says.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/fetcher"
 )
 
 // A leader without a lease asks the other replicas whether it still leads. doc.go says why their answers are enough.
@@ -404,8 +405,7 @@ func (w *witness) send(p *probe) error {
 	}
 	ctx, cancel := context.WithTimeout(m.ctx, timeout)
 	defer cancel()
-	// The fetchers have the numbers below this one. Their connections are blocked by parked fetches.
-	response, release, err := m.peers.Fetch(ctx, w.node, max(1, m.broker.Fetcher.Fetchers), 0, request)
+	response, release, err := m.peers.Fetch(ctx, w.node, fetcher.Probes, 0, request)
 	if err != nil {
 		return err
 	}

@@ -53,9 +53,10 @@ type links struct {
 	// saves has those with something to store in the metadata.
 	saves batcher[*linkRun]
 
-	mu     sync.Mutex // guards memory only
-	all    map[string]*link
-	closed bool
+	mu       sync.Mutex // guards memory only
+	all      map[string]*link
+	fetchers int // the present value of num.replica.fetchers
+	closed   bool
 }
 
 // link is what the partitions that copy from one cluster share. It is the fetcher.Peers of its fetchers.
@@ -93,6 +94,7 @@ func (m *Manager) link(name string) *link {
 	if m.crank != nil {
 		k.fetchers.Manual()
 	}
+	k.fetchers.Resize(all.fetchers)
 	k.setRate(m.image.Load())
 	if all.all == nil {
 		all.all = map[string]*link{}

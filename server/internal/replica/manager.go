@@ -96,10 +96,11 @@ type Manager struct {
 	history history
 	onCut   func(Cut) // may be nil
 
-	throttles   throttles
-	arrivalRate func(image *metadata.Image) int64
-	meter       meter
-	tiers       *tiering.Tiers // nil without tiered storage
+	throttles     throttles
+	dynamicBroker func(image *metadata.Image) (BrokerConfig, error)
+	arrivalRate   func(image *metadata.Image) int64
+	meter         meter
+	tiers         *tiering.Tiers // nil without tiered storage
 
 	// Only Load, Apply and Close touch what follows.
 	started  bool      // the first image was applied
@@ -128,6 +129,8 @@ func New(o Options) *Manager {
 		BrokerEpoch: m.brokerEpoch.Load, TopicName: m.TopicNameByID, Now: m.now, After: m.after, Log: o.Log,
 	})
 	m.onCut = o.OnCut
+	m.dynamicBroker = o.DynamicBroker
+	m.links.fetchers = o.Broker.Fetcher.Fetchers
 	m.followers.byNode = map[int32]*followerBroker{}
 	m.delay.init(o.Broker.MaxCommitDelay, m.startSyncs)
 	m.verifier.init(o.AskBroker, o.Budget)

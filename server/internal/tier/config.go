@@ -68,7 +68,8 @@ func BrokerKeys() []config.Key {
 		{Name: fetchRateKey, Type: config.Long, Default: config.Value("9223372036854775807"), Valid: config.AtLeast(1), Update: config.ClusterWide, Importance: config.Medium,
 			Doc: "How many bytes per second this broker reads from object storage."},
 		{Name: fetchesKey, Type: config.Int, Default: config.Value("10"), Valid: config.AtLeast(1), Update: config.ClusterWide, Importance: config.Medium,
-			Doc: "How many requests for bytes this broker sends to object storage at once."},
+			Doc: "How many requests for records this broker sends to object storage at once, and as many again for indexes. Each request for " +
+				"records needs 1 MiB of rsm.config.fetch.chunk.cache.size, so a small cache allows fewer."},
 	}, storeKeys(defaultPrefix)...)
 }
 

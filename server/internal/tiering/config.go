@@ -137,8 +137,8 @@ func BrokerKeys() []config.Key {
 		{Name: "remote.list.offsets.request.timeout.ms", Type: config.Long, Default: config.Value("30000"), Valid: config.AtLeast(1), Importance: config.Medium, Update: config.ClusterWide,
 			Doc: "How long ListOffsets may search for a timestamp in object storage."},
 		{Name: "remote.log.manager.copier.thread.pool.size", Type: config.Int, Default: config.Value("10"), Valid: config.AtLeast(1), Importance: config.Medium, Update: config.ClusterWide,
-			Doc: "How many partitions a broker copies to object storage at a time. Each upload to S3 holds one part in memory, 8 MiB by " +
-				"default, outside memory.budget.bytes."},
+			Doc: "How many partitions a broker copies to object storage, or expires there, at a time. Each upload to S3 holds one part in " +
+				"memory, 8 MiB by default, outside memory.budget.bytes."},
 		{Name: "remote.log.manager.task.interval.ms", Type: config.Long, Default: config.Value("30000"), Valid: config.AtLeast(1), Importance: config.Low,
 			Doc: "How often leaders look for segments to copy to object storage, and for what retention deletes there."},
 	}

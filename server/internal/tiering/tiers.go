@@ -86,6 +86,21 @@ func New(t *tier.Tier, settings Settings, log *slog.Logger) *Tiers {
 // Readers returns remote.log.reader.threads.
 func (s *Tiers) Readers() int { return max(1, s.tier.Limits().Fetches) }
 
+// SetCopiers changes how many partitions are copied at a time. Copies in progress finish first.
+func (s *Tiers) SetCopiers(copiers int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	l := &s.copies
+	l.most = max(1, copiers)
+	if s.closed {
+		return
+	}
+	for range min(l.most-l.running, len(l.waiting)) {
+		l.running++
+		s.work.Go(func() { s.run(l) })
+	}
+}
+
 // Simulate has after take the place of timers and goroutines. It runs f after a delay, never before it has returned. Call
 // Simulate first.
 func (s *Tiers) Simulate(after func(delay time.Duration, f func())) { s.crank = after }
@@ -150,7 +165,7 @@ func (s *Tiers) do(l *lane, job func()) {
 func (s *Tiers) run(l *lane) {
 	for {
 		s.mu.Lock()
-		if s.closed || len(l.waiting) == 0 {
+		if s.closed || len(l.waiting) == 0 || l.running > l.most {
 			l.running--
 			s.mu.Unlock()
 			return

@@ -1,0 +1,30 @@
+package replica
+
+import "github.com/millrace-io/millrace/server/internal/metadata"
+
+// resizePools adopts the numbers of fetchers and of copiers in an image.
+func (m *Manager) resizePools(image *metadata.Image) {
+	if m.dynamicBroker == nil {
+		return
+	}
+	c, err := m.dynamicBroker(image)
+	if err != nil { // a client that talks to the controller directly can store any value
+		m.log.Error("keeping the present numbers of threads, because a dynamic broker setting is invalid; correct it with kafka-configs", "err", err)
+		return
+	}
+	m.fetchers.Resize(c.Fetcher.Fetchers)
+	m.links.resize(c.Fetcher.Fetchers)
+	if m.tiers != nil {
+		m.tiers.SetCopiers(c.Tier.Copiers)
+	}
+}
+
+// resize changes the number of fetchers of every link, including those that start later.
+func (all *links) resize(fetchers int) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.fetchers = fetchers
+	for _, k := range all.all {
+		k.fetchers.Resize(fetchers)
+	}
+}
