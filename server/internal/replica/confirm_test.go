@@ -12,6 +12,7 @@ import (
 
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/fetcher"
 )
 
 // orphans are three nodes without a controller. Node 1 leads t-0 in epoch 0, with three committed records, and is the only
@@ -58,6 +59,9 @@ func (p probedPeers) Fetch(ctx context.Context, to int32, number, lane int, r *w
 	*wire.FetchResponse, func(), error,
 ) {
 	p.c.probes.Add(1)
+	if number != fetcher.Probes {
+		p.c.t.Errorf("a probe uses the connection of fetcher %d", number)
+	}
 	if to == 3 && p.c.hung.Load() {
 		<-ctx.Done()
 		return nil, nil, kafka.NetworkException
