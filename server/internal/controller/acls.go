@@ -1,8 +1,6 @@
 package controller
 
 import (
-	"slices"
-
 	"github.com/millrace-io/millrace/internal/acl"
 	"github.com/millrace-io/millrace/internal/wire"
 	"github.com/millrace-io/millrace/kafka"
@@ -16,8 +14,14 @@ func (v *view) createACLs(r *wire.CreateAclsRequest) (change, error) {
 		return v.copyRules(r.Link), nil
 	}
 	there := make(map[metadata.ACL]bool)
-	for a := range v.image.ACLs() {
-		there[withoutID(a)] = true
+	names := make(map[string]bool)
+	for _, c := range r.Creations {
+		names[c.ResourceName] = true
+	}
+	for name := range names {
+		for a := range v.image.ACLsNamed(name) {
+			there[withoutID(a)] = true
+		}
 	}
 	response := &wire.CreateAclsResponse{}
 	var records []record
@@ -74,19 +78,14 @@ func (v *view) deleteACLs(r *wire.DeleteAclsRequest) (change, error) {
 	response := &wire.DeleteAclsResponse{}
 	var records []record
 	gone := make(map[kafka.UUID]bool)
-	// Tools delete many entries with one exact filter for each.
-	all, byName := slices.Collect(v.image.ACLs()), make(map[string][]*metadata.ACL)
-	for _, a := range all {
-		byName[a.ResourceName] = append(byName[a.ResourceName], a)
-	}
 	for _, f := range r.Filters {
 		filter := auth.Filter{ResourceType: f.ResourceTypeFilter, PatternType: f.PatternTypeFilter, Operation: f.Operation, Permission: f.PermissionType, Name: f.ResourceNameFilter, Principal: f.PrincipalFilter, Host: f.HostFilter}
 		var result wire.DeleteAclsResponseFilterResults
-		candidates := all
-		if filter.Name != nil && filter.PatternType != auth.Match {
-			candidates = byName[*filter.Name]
+		candidates := v.image.ACLs()
+		if filter.Name != nil && filter.PatternType != auth.Match { // tools delete many entries with one exact filter for each
+			candidates = v.image.ACLsNamed(*filter.Name)
 		}
-		for _, a := range candidates {
+		for a := range candidates {
 			if !filter.Selects(a) {
 				continue
 			}

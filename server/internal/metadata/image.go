@@ -30,6 +30,7 @@ type Image struct {
 	features    map[string]int16                                       // no zero levels
 	quotas      ordered.Tree[*Quota]                                   // no quota without values
 	acls        ordered.Tree[*ACL]
+	aclsByName  ordered.Tree[*ACL] // the same entries, by resource name and id
 	scram       ordered.Tree[*ScramCredential]
 	tokens      ordered.Tree[*DelegationToken]
 
@@ -54,6 +55,7 @@ func Empty() *Image {
 		features:    map[string]int16{},
 		quotas:      ordered.New(func(a, b *Quota) bool { return a.key < b.key }),
 		acls:        ordered.New(func(a, b *ACL) bool { return bytes.Compare(a.ID[:], b.ID[:]) < 0 }),
+		aclsByName:  ordered.New(func(a, b *ACL) bool { return a.compareByName(b) < 0 }),
 		scram:       ordered.New(func(a, b *ScramCredential) bool { return a.compare(b) < 0 }),
 		tokens:      ordered.New(func(a, b *DelegationToken) bool { return a.ID < b.ID }),
 		shared:      newInterner(),
@@ -167,6 +169,17 @@ func (i *Image) Quota(entity []QuotaEntity) *Quota {
 
 // ACLs returns all access control entries, by id.
 func (i *Image) ACLs() iter.Seq[*ACL] { return i.acls.Ascend }
+
+// ACLsNamed returns the access control entries that have exactly this resource name, by id.
+func (i *Image) ACLsNamed(resourceName string) iter.Seq[*ACL] {
+	return func(yield func(*ACL) bool) {
+		for a := range from(i.aclsByName, &ACL{ResourceName: resourceName}) {
+			if a.ResourceName != resourceName || !yield(a) {
+				return
+			}
+		}
+	}
+}
 
 // ACL returns an access control entry, or nil.
 func (i *Image) ACL(id kafka.UUID) *ACL {
@@ -347,6 +360,10 @@ type ACL struct {
 	Host         string
 	Operation    int8
 	Permission   int8
+}
+
+func (a *ACL) compareByName(other *ACL) int {
+	return cmp.Or(strings.Compare(a.ResourceName, other.ResourceName), bytes.Compare(a.ID[:], other.ID[:]))
 }
 
 // ScramCredential is what the cluster keeps of a password (KIP-554, KIP-900).

@@ -10,12 +10,17 @@ func (d *Delta) ownACLs() {
 	if !d.own.acls {
 		d.own.acls = true
 		d.next.acls = d.next.acls.Successor()
+		d.next.aclsByName = d.next.aclsByName.Successor()
 	}
 }
 
 func (d *Delta) replayACL(m *wire.AccessControlEntryRecord) error {
 	d.ownACLs()
-	d.next.acls.ReplaceOrInsert(&ACL{m.ID, m.ResourceType, m.ResourceName, m.PatternType, m.Principal, m.Host, m.Operation, m.PermissionType})
+	a := &ACL{m.ID, m.ResourceType, m.ResourceName, m.PatternType, m.Principal, m.Host, m.Operation, m.PermissionType}
+	if old, replaced := d.next.acls.ReplaceOrInsert(a); replaced {
+		d.next.aclsByName.Delete(old)
+	}
+	d.next.aclsByName.ReplaceOrInsert(a)
 	touch(&d.sets.acls, m.ID)
 	return nil
 }
@@ -25,7 +30,8 @@ func (d *Delta) replayRemoveACL(m *wire.RemoveAccessControlEntryRecord) error {
 		return refuse(m, "there is no access control entry with the id %s", m.ID)
 	}
 	d.ownACLs()
-	d.next.acls.Delete(&ACL{ID: m.ID})
+	old, _ := d.next.acls.Delete(&ACL{ID: m.ID})
+	d.next.aclsByName.Delete(old)
 	touch(&d.sets.acls, m.ID)
 	return nil
 }

@@ -424,7 +424,12 @@ func (a *author) record() wire.Message {
 		if id, ok := one(a, a.acls); ok && a.IntN(3) == 0 {
 			return &wire.RemoveAccessControlEntryRecord{ID: id}
 		}
-		return &wire.AccessControlEntryRecord{ID: a.id(), ResourceType: 2, ResourceName: "t", PatternType: 3, Principal: "User:alice", Host: "*", Operation: int8(a.IntN(12)), PermissionType: 3}
+		id := a.id()
+		if existing, ok := one(a, a.acls); ok && a.IntN(4) == 0 {
+			id = existing // the record replaces that entry
+		}
+		name := []string{"t", "tt"}[a.IntN(2)]
+		return &wire.AccessControlEntryRecord{ID: id, ResourceType: 2, ResourceName: name, PatternType: 3, Principal: "User:alice", Host: "*", Operation: int8(a.IntN(12)), PermissionType: 3}
 	case 22:
 		if key, ok := one(a, a.scram); ok && a.IntN(3) == 0 {
 			return &wire.RemoveUserScramCredentialRecord{Name: a.scram[key].Name, Mechanism: a.scram[key].Mechanism}
@@ -675,6 +680,12 @@ func checkLookups(t *testing.T, i *Image) {
 	for a := range i.ACLs() {
 		if i.ACL(a.ID) != a {
 			t.Errorf("ACL %s is not found", a.ID)
+		}
+	}
+	for _, name := range []string{"t", "tt"} {
+		want := slices.DeleteFunc(slices.Collect(i.ACLs()), func(a *ACL) bool { return a.ResourceName != name })
+		if got := slices.Collect(i.ACLsNamed(name)); !slices.Equal(got, want) {
+			t.Errorf("the ACLs named %s are %s, want %s", name, text(got), text(want))
 		}
 	}
 	for c := range i.ScramCredentials() {
