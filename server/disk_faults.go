@@ -90,6 +90,12 @@ func (d riggedDisk) Stall(ops rig.DiskOps, pattern string) {
 
 func (d riggedDisk) Stalled() int { return int(d.faults.stalls.waiting.Load()) }
 
+func (d riggedDisk) Count(ops rig.DiskOps) (count func() int) {
+	rule := &vfs.Rule{Ops: opsOf(ops)}
+	d.faults.Add(rule)
+	return func() int { return d.faults.Hits(rule) }
+}
+
 func (d riggedDisk) Fail(ops rig.DiskOps, pattern string) {
 	d.faults.Add(&vfs.Rule{Ops: opsOf(ops), Path: pattern, Err: syscall.EIO})
 }

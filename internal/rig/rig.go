@@ -28,6 +28,8 @@ type Disk interface {
 	Stall(ops DiskOps, pattern string)
 	// Stalled returns how many operations hang now.
 	Stalled() int
+	// Count counts operations from now until Repair. The function that it returns reads the counter.
+	Count(ops DiskOps) (count func() int)
 	// Fail has operations return an I/O error until Repair. The pattern is that of Stall.
 	Fail(ops DiskOps, pattern string)
 	// LeaveFree fills the disk with the files of other programs, so that a share of its 100 GiB stays free.

@@ -88,14 +88,15 @@ func TestEveryRequestWithAListHasARowOfGrowth(t *testing.T) {
 }
 
 type growthCost struct {
-	name  string
-	bytes uint64
-	cpu   time.Duration
-	calls int // of the disk or the object store; only loads count them
+	name    string
+	objects uint64
+	bytes   uint64
+	cpu     time.Duration
+	calls   int // of the disk or the object store; growthRows do not count them
 }
 
 func (c growthCost) String() string {
-	return fmt.Sprintf("%7d KiB %7d calls %7v", c.bytes>>10, c.calls, c.cpu)
+	return fmt.Sprintf("%7d objects %7d KiB %6d calls %6v", c.objects, c.bytes>>10, c.calls, c.cpu)
 }
 
 // allocatesInProportionTo compares with the cost of a tenth of the items. Slices and maps that double can take twice as much for an
@@ -113,6 +114,8 @@ type growthCluster struct {
 	ids   map[string]kafka.TopicID
 	// values are the fields of the latest responses, by name, for the placeholders of later requests.
 	values map[string]string
+	// aftermath is how long the work that follows a row counts towards its cost.
+	aftermath time.Duration
 }
 
 type dialer func(ctx context.Context, network, address string) (net.Conn, error)
@@ -121,54 +124,69 @@ func (d dialer) Dial(ctx context.Context, at peer.Endpoint) (net.Conn, error) {
 	return d(ctx, "tcp", at.String())
 }
 
-func measureGrowth(t *testing.T, n int) (costs []growthCost) {
-	c := &growthCluster{T: t, n: n, ids: map[string]kafka.TopicID{}}
-	c.Cluster = kafkatest.Start(t, kafkatest.InMemory(), kafkatest.Brokers(2), kafkatest.Controllers(1), standardAuthorizer,
-		kafkatest.Property("super.users", "User:ANONYMOUS"), kafkatest.Property("balance.mode", "off"),
+// startGrowthCluster starts the brokers 1 and 2 and the controller 3. It leaves node 2 stopped, so that node 1 leads and coordinates
+// everything.
+func startGrowthCluster(t *testing.T, n int, options ...kafkatest.Option) *growthCluster {
+	c := &growthCluster{T: t, n: n, ids: map[string]kafka.TopicID{}, aftermath: 100 * time.Millisecond}
+	c.Cluster = kafkatest.Start(t, append(options, kafkatest.InMemory(), kafkatest.Brokers(2), kafkatest.Controllers(1),
+		standardAuthorizer, kafkatest.Property("balance.mode", "off"),
 		kafkatest.Property("offsets.topic.num.partitions", "1"), kafkatest.Property("transaction.state.log.num.partitions", "1"),
 		kafkatest.Property("share.coordinator.state.topic.num.partitions", "1"),
 		kafkatest.Property("share.coordinator.state.topic.replication.factor", "1"),
-		kafkatest.Property("share.coordinator.state.topic.min.isr", "1"))
-	c.StopNode(2) // so that node 1 leads and coordinates everything
+		kafkatest.Property("share.coordinator.state.topic.min.isr", "1"))...)
+	c.StopNode(2)
 	c.peers = peer.New(peer.Options{Network: dialer(c.Dialer()), Locate: func(int32) (at peer.Endpoint, ok bool) {
-		address := c.Node(1).Addr("PLAINTEXT")
-		_, err := fmt.Sscan(strings.Replace(address.String(), ":", " ", 1), &at.Host, &at.Port)
+		_, err := fmt.Sscan(strings.Replace(c.Addrs()[0], ":", " ", 1), &at.Host, &at.Port)
 		return at, err == nil
 	}})
-	defer c.peers.Close()
+	t.Cleanup(func() { c.peers.Close() })
 	for keyType := range int8(3) { // creates the topics of the coordinators
 		keys := []string{"g:" + kafka.NewUUID().String() + ":0"}
 		c.call(&wire.FindCoordinatorRequest{KeyType: keyType, CoordinatorKeys: keys})
 	}
 	time.Sleep(time.Second)
+	c.values = map[string]string{"batch": batchOfNow()}
+	return c
+}
+
+// batchOfNow returns a batch of one record with the current time, as it is written in the text of a row.
+func batchOfNow() string {
 	batch := record.NewBuilder(record.NewBuilderOptions())
 	batch.Append(record.Record{Timestamp: time.Now().UnixMilli(), Value: []byte("v")})
-	c.values = map[string]string{"batch": base64.StdEncoding.EncodeToString(batch.Build(nil))}
+	return base64.StdEncoding.EncodeToString(batch.Build(nil))
+}
 
+func measureGrowth(t *testing.T, n int) (costs []growthCost) {
+	c := startGrowthCluster(t, n, kafkatest.Property("super.users", "User:ANONYMOUS"))
 	for _, row := range growthRows {
-		requests := c.requests(row)
-		var responses []wire.Message
-		cost := costOf(func() {
-			if row.action != nil {
-				row.action(c)
-			}
-			for _, request := range requests {
-				responses = append(responses, c.call(request))
-			}
-			time.Sleep(100 * time.Millisecond)
-		})
-		if cost.name = row.text; row.action == nil {
-			cost.name = row.key.String()
-		}
-		costs = append(costs, cost)
-		for _, response := range responses {
-			c.learn(response)
-			if code := otherCode(reflect.ValueOf(response), row.allows); code != kafka.None {
-				t.Fatalf("%s with %d items is answered with %v: %s", cost.name, n, code, row.text)
-			}
-		}
+		costs = append(costs, c.run(row))
 	}
 	return costs
+}
+
+// run performs a row, and returns its cost.
+func (c *growthCluster) run(row growthRow) growthCost {
+	requests := c.requests(row)
+	var responses []wire.Message
+	cost := costOf(func() {
+		if row.action != nil {
+			row.action(c)
+		}
+		for _, request := range requests {
+			responses = append(responses, c.call(request))
+		}
+		time.Sleep(c.aftermath)
+	})
+	if cost.name = row.text; row.action == nil {
+		cost.name = row.key.String()
+	}
+	for _, response := range responses {
+		c.learn(response)
+		if code := otherCode(reflect.ValueOf(response), row.allows); code != kafka.None {
+			c.Fatalf("%s with %d items is answered with %v: %s", cost.name, c.n, code, row.text)
+		}
+	}
+	return cost
 }
 
 func costOf(f func()) growthCost {
@@ -178,12 +196,16 @@ func costOf(f func()) growthCost {
 		var usage syscall.Rusage
 		runtime.ReadMemStats(&memory)
 		syscall.Getrusage(syscall.RUSAGE_SELF, &usage)
-		return growthCost{bytes: memory.TotalAlloc, cpu: time.Duration(usage.Utime.Nano() + usage.Stime.Nano())}
+		return growthCost{objects: memory.Mallocs, bytes: memory.TotalAlloc, cpu: time.Duration(usage.Utime.Nano() + usage.Stime.Nano())}
 	}
 	before := read()
 	f()
 	after := read()
-	return growthCost{bytes: after.bytes - before.bytes, cpu: (after.cpu - before.cpu).Round(time.Millisecond)}
+	return growthCost{
+		objects: after.objects - before.objects,
+		bytes:   after.bytes - before.bytes,
+		cpu:     (after.cpu - before.cpu).Round(time.Millisecond),
+	}
 }
 
 func (c *growthCluster) call(request wire.Message) wire.Message {
