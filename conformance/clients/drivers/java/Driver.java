@@ -33,6 +33,7 @@ import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.KafkaException;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.UnknownMemberIdException;
 import org.apache.kafka.common.header.Header;
 import org.apache.kafka.common.header.internals.RecordHeader;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
@@ -311,13 +312,24 @@ public class Driver {
                 }
             });
             while (ended.getCount() > 0) {
-                for (ConsumerRecord<byte[], byte[]> r : consumer.poll(Duration.ofMillis(100))) {
+                for (ConsumerRecord<byte[], byte[]> r : pollAsMember(consumer)) {
                     tell("read", r.partition(), r.offset());
                     owed.put(new TopicPartition(r.topic(), r.partition()), new OffsetAndMetadata(r.offset() + 1));
                     commit(consumer, owed);
                 }
                 commit(consumer, owed);
             }
+        }
+    }
+
+    // With group.protocol=consumer, poll throws if the session expires before the member has fetched its committed offsets.
+    // Apache Kafka rejects that OffsetFetch too. The next heartbeat makes the member rejoin.
+    static Iterable<ConsumerRecord<byte[], byte[]>> pollAsMember(KafkaConsumer<byte[], byte[]> consumer) {
+        try {
+            return consumer.poll(Duration.ofMillis(100));
+        } catch (UnknownMemberIdException e) {
+            System.err.println("the member has expired, and polls again: " + e);
+            return List.of();
         }
     }
 
