@@ -12,7 +12,8 @@ import (
 
 // A name also reaches a table that has it in another letter case, or in PostgreSQL's truncated form. Two source tables would then overwrite
 // each other's rows in one table. A task's memory is no guard against that, because the task restarts, and other tasks have other topics.
-// So a task compares the names of all subscribed topics before it uses a table.
+// So a task compares the names of all subscribed topics before it uses a table. Names that come from records cannot be compared in
+// advance. Of two names that reach one table, at least one is not exactly the table's name, so the task that has that one raises a note.
 
 // Subscription is what a worker knows about the topics of a task's connector.
 type Subscription interface {
@@ -45,6 +46,8 @@ type collisions struct {
 	// topics has the subscribed topics by the name of their table, as they were in a round of the sink.
 	topics map[string][]string
 	round  int
+	// incomplete says that topics lacks names, because they depend on the content of records.
+	incomplete bool
 }
 
 func splitName(name string) (qualifier, table string) {
@@ -88,8 +91,20 @@ func (s *sink) checkCollisions(ctx context.Context, name string, t *target) erro
 			return s.collision(other, name, t)
 		}
 	}
+	if !t.exact && (s.collisions.incomplete || sourceField.MatchString(s.mapper.table)) {
+		s.t.ReportLoss(possibleCollision(name, t))
+	}
 	s.collisions.claims[t.id] = name
 	return nil
+}
+
+// possibleCollision is a note, because a sink with one name for the table loses nothing.
+func possibleCollision(name string, t *target) connect.Loss {
+	text := fmt.Sprintf("The sink writes the records for %q to the table %s, whose name is spelled differently. Table names come from "+
+		"records, so the sink cannot check whether a second name reaches that table, such as one that differs only in letter case. "+
+		"Their rows would overwrite each other. If the source has such a name, give each name its own table, and write both tables "+
+		"again. Otherwise no data is lost. To let the sink check this, take the table names from topics.", name, t.name)
+	return connect.Loss{Subject: name, Cause: "spelling", Text: text, Expected: true}
 }
 
 // collides reports whether another name, which some topics have, keeps the task from using a table.
@@ -130,9 +145,12 @@ func (s *sink) topicsByTable(ctx context.Context) (map[string][]string, error) {
 		return nil, err
 	}
 	topics := map[string][]string{}
+	s.collisions.incomplete = false
 	for topic, routed := range routes {
 		if name := s.mapper.tableOf(routed); !strings.Contains(name, AnyName) && !sourceField.MatchString(name) {
 			topics[name] = append(topics[name], topic)
+		} else {
+			s.collisions.incomplete = true
 		}
 	}
 	s.collisions.topics, s.collisions.round = topics, s.round
