@@ -45,3 +45,36 @@ func movedPartition(r rig) {
 	r.meanwhile("INSERT INTO payments VALUES (2, 'secret')")
 	r.wrote(2, `"id":2`)
 }
+
+// Each table gets a partition with rows. Only those are held that would publish what the settings have hidden in the rows' former table.
+func attachedTables(r rig) {
+	for _, name := range []string{"a", "b", "c", "d", "e", "f"} {
+		r.exec("CREATE TABLE to_" + name + " (id int PRIMARY KEY, card text) PARTITION BY LIST (id)")
+	}
+	r.exec(`CREATE TABLE excluded (LIKE to_a INCLUDING ALL); INSERT INTO excluded VALUES (1, 'secret');
+		CREATE TABLE excluded_too (LIKE to_a INCLUDING ALL); INSERT INTO excluded_too VALUES (2, 'secret');
+		CREATE TABLE masked (LIKE to_a INCLUDING ALL); CREATE TABLE plain (LIKE to_a INCLUDING ALL)`)
+	r.watch("publication.autocreate.mode=filtered", "table.exclude.list=public.excluded.*", "column.exclude.list=public.masked.card")
+	r.meanwhile("INSERT INTO masked VALUES (3, 'secret')")
+	r.meanwhile("ALTER TABLE to_a ATTACH PARTITION excluded DEFAULT", "ALTER TABLE to_b ATTACH PARTITION masked DEFAULT",
+		"ALTER TABLE excluded_too RENAME TO renamed; ALTER TABLE to_c ATTACH PARTITION renamed DEFAULT",
+		"ALTER TABLE to_d ATTACH PARTITION plain DEFAULT",
+		"CREATE TABLE staged (LIKE to_a INCLUDING ALL); INSERT INTO staged VALUES (4, 'staged')", "ALTER TABLE to_e ATTACH PARTITION staged DEFAULT",
+		`CREATE TABLE excluded_new (LIKE to_a INCLUDING ALL); INSERT INTO excluded_new VALUES (5, 'at once');
+			ALTER TABLE to_f ATTACH PARTITION excluded_new DEFAULT`)
+	r.says("topic of public.to_a lacks .* is held.*topic of public.to_b lacks .* is held.*topic of public.to_c lacks .* is held")
+	r.wrote(3, `"id":3`, `"staged"`, `"at once"`)
+}
+
+// The offset has no shapes, so it does not say which table had a partition. One that returns to the table with the mask reveals nothing.
+func movedPartitionWithoutShapes(r rig) {
+	r.exec(createPayments + `CREATE TABLE archive (LIKE payments INCLUDING ALL) PARTITION BY LIST (id);
+		CREATE TABLE payments_2 PARTITION OF payments FOR VALUES IN (2)`)
+	r.watch("publication.autocreate.mode=filtered", "table.include.list=public.payments,public.archive",
+		"column.exclude.list=public.payments.card", "schema.change.handling.mode=ignore")
+	r.meanwhile("ALTER TABLE payments DETACH PARTITION payments_1; ALTER TABLE archive ATTACH PARTITION payments_1 FOR VALUES IN (1)",
+		`ALTER TABLE payments DETACH PARTITION payments_2; INSERT INTO payments_2 VALUES (2, 'secret');
+			ALTER TABLE payments ATTACH PARTITION payments_2 FOR VALUES IN (2)`)
+	r.says("topic of public.archive lacks .* is held")
+	r.wrote(2, `"id":2`)
+}

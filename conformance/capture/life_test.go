@@ -33,6 +33,7 @@ func TestLifeOfAConnector(t *testing.T) {
 		"rows without the log": rowsWithoutTheLog, "mistyped table": mistypedTable, "restart with a new publication": restartRepublished,
 		"staged and altered": stagedAndAltered, "quiet migrations": quietMigrations, "held tables": heldTables,
 		"tables of unknown origin": tablesOfUnknownOrigin, "moved partition": movedPartition,
+		"attached tables": attachedTables, "moved partition without shapes": movedPartitionWithoutShapes,
 		"staged tables": stagedTables, "partition without a key": partitionWithoutKey, "partition with an override": partitionWithOverride,
 		"partition without rights": partitionWithoutRights, "widened publication": widenedPublication,
 		"override without the partition key": overrideWithoutPartitionKey, "values without a placeholder": withoutPlaceholder,

@@ -71,8 +71,9 @@ func (d Doubt[ID]) Finding(connector, table string) string {
 		return fmt.Sprintf("The topic of %s may lack rows: its snapshot was cancelled because of a column that a sink hides. Run %s.", table, snapshot)
 	case HeldTable:
 		return fmt.Sprintf("The topic of %s lacks the table's existing rows. The table is held, and gets no automatic snapshot, because it "+
-			"is or has a detached partition, or may have been renamed from a name that was not captured. The settings that excluded or "+
-			"masked its data may therefore no longer match it. New changes of the table are published. To exclude it, add it to "+
+			"is or has a detached partition, may have received rows of an excluded or masked table, or may have been renamed from a "+
+			"name that was not captured. The settings that excluded or masked its data may therefore no longer match it. "+
+			"New changes of the table are published. To exclude it, add it to "+
 			"table.exclude.list, or make table.include.list stop matching it. To publish its rows, check the masks and run %s.", table, snapshot)
 	case LostValues:
 		return fmt.Sprintf("The topic of %s lacks values that the connector could not convert or read. The worker's log has the columns and remedies. "+

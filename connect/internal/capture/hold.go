@@ -11,7 +11,7 @@ import (
 // Exclusions and masks name tables, so a table can leave their reach by a rename or by a detach from its partitioned table. If a wildcard
 // then captures it, a snapshot would publish all rows that the user has kept out. Such a table is held: its changes are streamed, because
 // the lists ask for them, but it gets no snapshot until the user asks for one. Each database's package decides which tables have arrived
-// in that way.
+// in that way. A table is also held if a partition brings it rows that the settings have hidden in another table.
 
 // IsHeld reports whether a table gets no automatic snapshot.
 func (c *Copies[ID]) IsHeld(table ID) bool { return slices.Contains(c.Held, table) }

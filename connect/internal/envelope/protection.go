@@ -41,7 +41,15 @@ func (f *Frame) HasProtections() bool {
 // Excludes reports whether any setting keeps a schema, a table or a column out of the topics, or masks a column. An include list of
 // schemas or tables does not count, because it names no table as unwanted.
 func (f *Frame) Excludes() bool {
-	return f.HasProtections() || len(f.schemas.exclude)+len(f.tables.exclude)+len(f.columns.include) > 0
+	return f.HidesColumns() || len(f.schemas.exclude)+len(f.tables.exclude) > 0
+}
+
+// HidesColumns reports whether any setting masks a column or keeps it out of the topics.
+func (f *Frame) HidesColumns() bool { return f.HasProtections() || len(f.columns.include) > 0 }
+
+// ExcludesTable reports whether an exclude list names a table or its schema.
+func (f *Frame) ExcludesTable(schema, table string) bool {
+	return f.schemas.exclude.matchesAny(schema) || f.tables.exclude.matchesAny(schema+"."+table)
 }
 
 // Protects reports whether a setting masks or excludes a column. Masks count only for a column whose values may be strings.

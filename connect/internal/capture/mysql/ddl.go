@@ -42,7 +42,9 @@ func (s *stream) statement(e *binlog.Event) (err error) {
 		}
 	}
 	s.noteRenames(st)
-	s.noteHolds(st)
+	if err := s.noteHolds(st); err != nil {
+		return err
+	}
 	s.noteExposures(st)
 	s.publish(e, st, tables)
 	if st.Kind == statement.AlterTable && len(tables) > 0 {

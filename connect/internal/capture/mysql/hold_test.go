@@ -49,6 +49,7 @@ func (b *bench) holds() string {
 func TestWhichTablesAreHeld(t *testing.T) {
 	const arrive, held = "RENAME TABLE x TO u", "hold u, report u"
 	const detach, alterT = "ALTER TABLE x CONVERT PARTITION p TO TABLE u", " | ALTER TABLE t ADD w int NOT NULL"
+	const exchange = "ALTER TABLE t EXCHANGE PARTITION p WITH TABLE "
 	const include = "table.exclude.list= table.include.list="
 	for _, c := range [][3]string{
 		{arrive, held},
@@ -81,7 +82,18 @@ func TestWhichTablesAreHeld(t *testing.T) {
 		{arrive + " | ALTER TABLE t EXCHANGE PARTITION p WITH TABLE u" + alterT, "hold u, hold t, report u, report t"},
 		{arrive + " | ALTER TABLE u EXCHANGE PARTITION p WITH TABLE t" + alterT, "hold u, hold t, report u, report t"},
 		{arrive + " | ALTER TABLE u CONVERT PARTITION p TO TABLE x", "hold u, hold x, report u"},
-		{"ALTER TABLE t EXCHANGE PARTITION p WITH TABLE x" + alterT, "copy t"},
+		{exchange + "x" + alterT, "hold t, report t"},
+		{"ALTER TABLE x EXCHANGE PARTITION p WITH TABLE t" + alterT, "hold t, report t"},
+		{"ALTER TABLE t CONVERT TABLE x TO PARTITION p VALUES IN (1)" + alterT, "hold t, report t"},
+		{exchange + "x" + alterT, "copy t", include + "shop.t"},
+		{exchange + "u" + alterT, "copy t"},
+		{exchange + "u" + alterT, "hold t, report t", "column.mask.with.1.chars=shop.u.v"},
+		{exchange + "u" + alterT, "hold t, report t", include + "shop.t,shop.u column.exclude.list=shop.u.v"},
+		{exchange + "u" + alterT, "hold t, report t", "column.include.list=shop.t.*,shop.u.id"},
+		{exchange + "u" + alterT, "copy t, hold u, report u", "column.mask.with.1.chars=shop.t.v"},
+		{exchange + "u" + alterT, "copy t", "column.mask.with.1.chars=shop.[tu].v"},
+		{"ALTER TABLE u EXCHANGE PARTITION p WITH TABLE x | " + exchange + "x" + alterT, "hold x, hold t, report t",
+			include + "shop.[tu] column.mask.with.1.chars=shop.u.v"},
 
 		// The binlog does not say where u comes from.
 		{"LIST t u", held},

@@ -111,7 +111,7 @@ func (k *catalog) list(frame *envelope.Frame) (listing, error) {
 	if err == nil && capture.MigrationMode.Get(k.c) != "ignore" {
 		err = k.readOutlines(tables, frame)
 	}
-	if err == nil && frame.HasProtections() {
+	if err == nil && frame.HidesColumns() {
 		err = k.readSightings(tables)
 	}
 	return tables, err

@@ -56,9 +56,8 @@ func (s *state) arrivalOf(t *listed, known map[uint32]bool, sameLists bool) arri
 // receivers returns the streamed tables to which a partition of another streamed table has moved since the last listing, by DETACH and
 // ATTACH. A partition that returns to its own table does not count. It must precede position.migrate.
 func (p *position) receivers(tables listing) map[uint32]arrival {
-	has := func(sorted []uint32, n uint32) bool { _, found := slices.BinarySearch(sorted, n); return found }
 	all, streamed := tables.byOID(), tables.streamed().byOID()
-	leaves := tables.where(func(t *listed) bool { return has(p.Partitions, t.oid) || !t.logged && !t.partitioned })
+	leaves := tables.where(func(t *listed) bool { return hasSorted(p.Partitions, t.oid) || !t.logged && !t.partitioned })
 	slices.SortFunc(leaves, func(a, b *listed) int { return cmp.Compare(a.oid, b.oid) })
 	existed := map[uint32][]string{} // by table: those of its partitions that the last listing had, as in outline.partitions
 	found := map[uint32]arrival{}
@@ -71,7 +70,7 @@ func (p *position) receivers(tables listing) map[uint32]arrival {
 		existed[root] = append(existed[root], fmt.Sprint(leaf.oid))
 		wasAttached := func(oid uint32) bool {
 			t := all[oid]
-			return t != nil && t.attachedBy != 0 && !has(p.Admissions, t.attachedBy) && slices.Contains(t.ancestors, root)
+			return t != nil && t.attachedBy != 0 && !hasSorted(p.Admissions, t.attachedBy) && slices.Contains(t.ancestors, root)
 		}
 		if leaf.logged && (wasAttached(leaf.oid) || slices.ContainsFunc(leaf.ancestors, wasAttached)) {
 			found[root] = detached
@@ -81,7 +80,7 @@ func (p *position) receivers(tables listing) map[uint32]arrival {
 	for root := range found {
 		at := slices.IndexFunc(stored, func(s shape) bool { return s.OID == root })
 		switch {
-		case !has(p.Tables, root): // it had no partitions at the last listing
+		case !hasSorted(p.Tables, root): // it had no partitions at the last listing
 		case at < 0 || stored[at].Partitions == prefixOf(existed[root]):
 			delete(found, root)
 		case int(stored[at].Partitions.Length) > len(existed[root]): // it has also lost some, and the offset does not say which
@@ -111,6 +110,7 @@ func (s *session) holdArrivals(migrations []migration, previous map[uint32]*list
 	all, sameLists := s.listing.byOID(), s.at.Filter == filterOf(s.c, s.publication)
 	s.at.ForgetHeld(func(oid uint32) bool { return all[oid] == nil })
 	hosts := s.passHoldsToRoots(all)
+	revealing := s.revealingTables(all, known, sameLists, receivers)
 	arrivesHeld := func(t *listed) bool {
 		how, replaces := receivers[t.oid], false
 		if !known[t.oid] {
@@ -125,7 +125,7 @@ func (s *session) holdArrivals(migrations []migration, previous map[uint32]*list
 		switch {
 		case s.at.moved: // the other cluster has other transactions, and perhaps other OIDs
 			holds = s.at.HeldNames.Has(t.nameHash()) && !s.at.IsHeld(t.oid)
-		case hosts[t.oid]:
+		case hosts[t.oid], revealing[t.oid]:
 			holds = true
 		case s.at.IsHeld(t.oid):
 			holds = !known[t.oid] // it returns to the lists

@@ -237,8 +237,7 @@ func (t *listed) admissions(tables map[uint32]*listed) (all []uint32) {
 // A table that was created under a publication of all tables and under the same lists and name has all its rows in the log.
 // So has a partition that was created in place, and logged.
 func (s *state) join(tables listing, filter uint32, allTables bool) (joined listing) {
-	has := func(sorted []uint32, n uint32) bool { _, found := slices.BinarySearch(sorted, n); return found }
-	unknown := func(xid uint32) bool { return !has(s.Admissions, xid) }
+	unknown := func(xid uint32) bool { return !hasSorted(s.Admissions, xid) }
 	all, streamed := tables.byOID(), tables.streamed().byOID()
 	var now state
 	for _, t := range tables {
@@ -247,18 +246,18 @@ func (s *state) join(tables listing, filter uint32, allTables bool) (joined list
 		switch {
 		case streamed[t.oid] != nil && (t.logged || t.partitioned):
 			now.Tables, by = append(now.Tables, t.oid), t.admissions(all)
-			if has(s.Tables, t.oid) {
+			if hasSorted(s.Tables, t.oid) {
 				joins = !s.moved && slices.ContainsFunc(by, unknown)
 			} else {
 				joins = !allTables || s.Filter != filter || t.rewritten || t.renamed
 			}
 		case t.below(streamed):
 			if t.attachedBy != 0 {
-				by, joins = []uint32{t.attachedBy}, unknown(t.attachedBy) && !(s.moved && (t.partitioned || has(s.Partitions, t.oid)))
+				by, joins = []uint32{t.attachedBy}, unknown(t.attachedBy) && !(s.moved && (t.partitioned || hasSorted(s.Partitions, t.oid)))
 			}
 			if t.logged {
 				now.Partitions = append(now.Partitions, t.oid)
-				joins = joins || t.rewritten && !has(s.Partitions, t.oid)
+				joins = joins || t.rewritten && !hasSorted(s.Partitions, t.oid)
 			}
 		}
 		now.Admissions = append(now.Admissions, by...)
