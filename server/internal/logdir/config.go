@@ -51,7 +51,7 @@ func BrokerKeys() []config.Key {
 		{Name: "log.flush.start.offset.checkpoint.interval.ms", Type: config.Int, Default: config.Value("60000"), Valid: config.AtLeast(0), Importance: config.High,
 			Doc: "How often log start offsets that moved are saved to the disk."},
 		{Name: "num.recovery.threads.per.data.dir", Type: config.Int, Default: config.Value("2"), Valid: config.AtLeast(1), Importance: config.High, Update: config.ClusterWide,
-			Doc: "How many logs of one directory are recovered at a time when the node starts."},
+			Doc: "How many logs of one directory are recovered at a time when the node starts. Only the value in the properties file takes effect."},
 		{Name: "log.sync.stall.timeout.ms", Type: config.Long, Default: config.Value("5000"), Valid: config.AtLeast(100), Importance: config.Medium,
 			Extension: true,
 			Doc:       "How long an fsync, or a write to a log, may hang before the node gives up the leadership of the partitions in that directory."},

@@ -43,6 +43,7 @@ var destructions = map[string]destruction{
 	"segment.CreateCleaned":                  {noRecords, "empties the output of an earlier attempt"},
 	"segment.TxnIndex.Replace":               {derivedData, "an index"},
 	"segment.TxnIndex.cut":                   {derivedData, "an index"},
+	"segment.Handle.renameIfExists":          {derivedData, "a time index that is being rebuilt"},
 	"segment.index.reset":                    {derivedData, "an index"},
 	"segment.index.seal":                     {derivedData, "an index"},
 	"segment.index.truncate":                 {derivedData, "an index"},

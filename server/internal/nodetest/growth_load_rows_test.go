@@ -143,5 +143,6 @@ var loadsExempt = []loadRow{
 		commitlog.DeleteDirSuffix commitlog.FutureDirSuffix commitlog.StrayDirSuffix
 		logdir.lockFile logdir.reserveFile logdir.tailReserveFile quorum.reserveFile replica.unregisteredFile replica.uncomparedFile`)),
 	exempt("a start removes it, or completes the one step that it is of", strings.Fields(`
-		commitlog.pendingFile commitlog.restartFile segment.DeletedSuffix segment.CleanedSuffix segment.SwapSuffix tier.tmpSuffix`)),
+		commitlog.pendingFile commitlog.restartFile segment.DeletedSuffix segment.CleanedSuffix segment.SwapSuffix
+		segment.temporarySuffix tier.tmpSuffix`)),
 }
