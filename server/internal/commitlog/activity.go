@@ -19,7 +19,7 @@ func (l *Log) Activity() (a Activity, position int64) {
 		return Idle, 0
 	}
 	writes, writing := l.Writing()
-	switch a = Activity(l.slowStep.Load()); {
+	switch a = Activity(l.slowActivity.Load()); {
 	case writing:
 		a = Writing
 	case a == Idle:
@@ -28,10 +28,10 @@ func (l *Log) Activity() (a Activity, position int64) {
 	return a, int64(writes)
 }
 
-// during names a slow step for Activity. mu is held until end is called.
-func (l *Log) during(a Activity) (end func()) {
-	before := l.slowStep.Swap(uint32(a))
-	return func() { l.slowStep.Store(before) }
+// setActivity names a slow step for Activity. mu is held until end is called.
+func (l *Log) setActivity(a Activity) (end func()) {
+	before := l.slowActivity.Swap(uint32(a))
+	return func() { l.slowActivity.Store(before) }
 }
 
 // FirstDamage returns the first part of the log whose reads are refused, or nil. It reads memory only.
@@ -49,30 +49,30 @@ func (l *Log) FirstDamage() *Damage {
 }
 
 // deletedBy reports whether no reader of a log with that start meets the damage.
-func (d *Damage) deletedBy(start int64) bool { return start >= d.To || d.endless && start > d.From }
+func (d *Damage) deletedBy(start int64) bool { return start >= d.To || d.endUnknown && start > d.From }
 
 // ClosedAt describes the closed segment that an offset belongs to: where it ends, and the bytes in newer segments. It returns false
 // for the active segment and for a cold log. It reads memory only.
-func (l *Log) ClosedAt(offset int64) (end, behind int64, ok bool) {
-	l.view.Lock()
+func (l *Log) ClosedAt(offset int64) (end, newerBytes int64, ok bool) {
+	l.viewMu.Lock()
 	h := l.hot
 	if h == nil {
-		l.view.Unlock()
+		l.viewMu.Unlock()
 		return 0, 0, false
 	}
 	newer := h.segs[find(h.segs, offset)+1:]
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	if len(newer) == 0 {
 		return 0, 0, false
 	}
 	for _, s := range newer {
-		behind += s.Size()
+		newerBytes += s.Size()
 	}
-	return newer[0].Base, behind, true
+	return newer[0].Base, newerBytes, true
 }
 
-// UndecidedBelow reports whether a transaction is open below an offset, as far as that is known without a look at the disk.
-func (l *Log) UndecidedBelow(offset int64) bool {
-	first := l.undecided.Load()
+// HasOpenTxnBelow reports whether a transaction is open below an offset, as far as that is known without a look at the disk.
+func (l *Log) HasOpenTxnBelow(offset int64) bool {
+	first := l.firstOpenTxn.Load()
 	return 0 <= first && first < offset
 }

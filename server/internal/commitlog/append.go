@@ -78,7 +78,7 @@ func (l *Log) Append(records []byte, a AppendOptions, now time.Time) (AppendInfo
 	if c.LogAppendTime {
 		info.LogAppendTime = now.UnixMilli()
 	}
-	var v verdict
+	var v validatedAppend
 	defer v.release()
 	if err := l.validate(records, &a, &c, now, &v); err != nil {
 		var invalid *record.InvalidError
@@ -152,7 +152,7 @@ func (l *Log) AppendFollower(records []byte, now time.Time) (AppendInfo, error) 
 	return l.appendFollower(records, anyWriter, false, now)
 }
 
-func (l *Log) appendFollower(records []byte, w writer, hold bool, now time.Time) (AppendInfo, error) {
+func (l *Log) appendFollower(records []byte, w writerRole, hold bool, now time.Time) (AppendInfo, error) {
 	info := AppendInfo{FirstOffset: -1, LastOffset: -1, LogAppendTime: record.NoTimestamp, StartOffset: l.StartOffset(), MaxTimestamp: record.NoTimestamp}
 	whole := records
 	producer, gaps := false, false
@@ -180,7 +180,7 @@ func (l *Log) appendFollower(records []byte, w writer, hold bool, now time.Time)
 		}
 		info.Records += int(b.Count)
 		info.MaxTimestamp = max(info.MaxTimestamp, b.MaxTimestamp)
-		producer = producer || concernsProducers(&b)
+		producer = producer || affectsProducers(&b)
 		rest = after
 	}
 	if len(whole) == 0 {
@@ -235,7 +235,7 @@ func (l *Log) appendFollower(records []byte, w writer, hold bool, now time.Time)
 }
 
 // write appends batches that have their offsets to the active segment, or to a new one, and takes them in. mu is held.
-func (l *Log) write(h *hot, c *Config, batches []byte, last, maxTimestamp int64, producer, hold bool, now time.Time) error {
+func (l *Log) write(h *hotState, c *Config, batches []byte, last, maxTimestamp int64, producer, hold bool, now time.Time) error {
 	l.assertEpochs(h, batches)
 	l.writes.Add(1)
 	defer l.writes.Add(1)
@@ -258,33 +258,33 @@ func (l *Log) write(h *hot, c *Config, batches []byte, last, maxTimestamp int64,
 			return l.fail("write a producer snapshot", err)
 		}
 	}
-	if producer && h.producers.spilled() { // so that takeIn needs no descriptor after the batches are written
+	if producer && h.producers.spilled() { // so that updateProducers needs no descriptor after the batches are written
 		file := h.producers.spill.h
 		if _, err := file.Acquire(); err != nil {
 			return l.fail("note a producer", err)
 		}
 		defer file.Release()
 	}
-	at, undone := seg.Size(), seg.Undone()
+	at, rollbacks := seg.Size(), seg.Rollbacks()
 	if err := seg.Append(batches, c.IndexIntervalBytes, hold, now); err != nil {
-		if seg.Undone() != undone { // the cut needs a sync, also if the log rolls, cools or closes next
-			l.view.Lock()
+		if seg.Rollbacks() != rollbacks { // the cut needs a sync, also if the log rolls, cools or closes next
+			l.viewMu.Lock()
 			h.noteDirty(seg)
-			l.view.Unlock()
+			l.viewMu.Unlock()
 		}
-		if passes(err) && !errors.Is(err, segment.ErrPartial) { // nothing was written
+		if isTransient(err) && !errors.Is(err, segment.ErrPartial) { // nothing was written
 			return ioError(fmt.Errorf("%s: append: %w", l.tp, err))
 		}
-		return l.broken("append", err)
+		return l.failPermanently("append", err)
 	}
 	if producer {
-		if err := l.takeIn(h, seg, batches); err != nil {
-			return l.broken("note a producer", err)
+		if err := l.updateProducers(h, seg, batches); err != nil {
+			return l.failPermanently("note a producer", err)
 		}
 	}
 	h.sinceSnap += int64(len(batches))
 
-	l.view.Lock()
+	l.viewMu.Lock()
 	if hold {
 		l.heldEnd.Store(last + 1)
 	}
@@ -295,51 +295,51 @@ func (l *Log) write(h *hot, c *Config, batches []byte, last, maxTimestamp int64,
 		l.oldestTime = max(l.oldestTime, maxTimestamp)
 	}
 	h.noteDirty(seg)
-	h.marks.add(mark{offset: last + 1, seg: seg, position: at + int64(len(batches))})
-	l.view.Unlock()
+	h.boundaries.add(batchBoundary{offset: last + 1, seg: seg, position: at + int64(len(batches))})
+	l.viewMu.Unlock()
 	return nil
 }
 
-// broken is fail for a change that left the files in a state that only recovery can repair. It fails the log even if the disk was
+// failPermanently is fail for a change that left the files in a state that only recovery can repair. It fails the log even if the disk was
 // only full, since free space would not repair the files.
-func (l *Log) broken(doing string, err error) error {
+func (l *Log) failPermanently(doing string, err error) error {
 	if err = fmt.Errorf("%s: %s: %w", l.tp, doing, err); IsFull(err) {
 		err = errors.New(err.Error())
 	}
 	err = ioError(err)
-	l.view.Lock()
+	l.viewMu.Lock()
 	if l.failed == nil {
 		l.failed = err
 	}
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	return err
 }
 
-// takeIn notes the producers of batches that were written.
-func (l *Log) takeIn(h *hot, seg *segment.Segment, batches []byte) error {
+// updateProducers notes the producers of batches that were written.
+func (l *Log) updateProducers(h *hotState, seg *segment.Segment, batches []byte) error {
 	for rest := batches; len(rest) > 0; {
 		header, after, err := record.Split(rest)
 		if err != nil {
 			return err
 		}
 		b := rest[:header.Length]
-		if rest = after; !concernsProducers(&header) {
+		if rest = after; !affectsProducers(&header) {
 			continue
 		}
-		if err := l.takeInBatch(h, seg, &header, b, 0); err != nil {
+		if err := l.applyProducerBatch(h, seg, &header, b, 0); err != nil {
 			return err
 		}
 	}
-	l.undecided.Store(h.producers.firstOngoing())
+	l.firstOpenTxn.Store(h.producers.firstOngoing())
 	return nil
 }
 
-// concernsProducers reports whether a batch may change the table of producers: it has a producer, or may be an opened record.
-func concernsProducers(h *record.Header) bool { return h.ProducerID >= 0 || h.Control() }
+// affectsProducers reports whether a batch may change the table of producers: it has a producer, or may be an opened record.
+func affectsProducers(h *record.Header) bool { return h.ProducerID >= 0 || h.Control() }
 
-// takeInBatch notes the producer of a batch; bytes are needed of control batches alone. A transaction that it aborts
+// applyProducerBatch notes the producer of a batch; bytes are needed of control batches alone. A transaction that it aborts
 // goes to the segment's index when its marker lies at or above the offset unindexed.
-func (l *Log) takeInBatch(h *hot, seg *segment.Segment, header *record.Header, bytes []byte, unindexed int64) error {
+func (l *Log) applyProducerBatch(h *hotState, seg *segment.Segment, header *record.Header, bytes []byte, unindexed int64) error {
 	if header.ProducerID < 0 {
 		if record.Batch(bytes).IsOpened() {
 			h.producers.forgetAll()
@@ -350,20 +350,20 @@ func (l *Log) takeInBatch(h *hot, seg *segment.Segment, header *record.Header, b
 	if err != nil || e.last < 0 {
 		return err
 	}
-	l.view.Lock()
-	h.decided = append(h.decided, e.txn)
-	l.view.Unlock()
+	l.viewMu.Lock()
+	h.completedTxns = append(h.completedTxns, e.txn)
+	l.viewMu.Unlock()
 	if !e.aborted || e.last < unindexed {
 		return nil
 	}
-	h.noteUnindexed(seg)
+	h.noteUnsyncedIndexes(seg)
 	return seg.Txns.Append(AbortedTxn{ProducerID: e.producerID, FirstOffset: e.first, LastOffset: e.last, LastStableOffset: e.stable})
 }
 
 // assignEpoch notes that an epoch begins. mu is held.
-func (l *Log) assignEpoch(h *hot, epoch int32, start int64) {
-	l.view.Lock()
+func (l *Log) assignEpoch(h *hotState, epoch int32, start int64) {
+	l.viewMu.Lock()
 	h.epochs.assign(epoch, start)
 	l.lastEpoch.Store(h.epochs.latest())
-	l.view.Unlock()
+	l.viewMu.Unlock()
 }

@@ -97,7 +97,7 @@ type CheckOptions struct {
 // entry against the batch that it points at, the aborted transactions, the producer snapshots and the small files. It changes nothing,
 // and the log must not be written meanwhile. Every finding is reported with its file and position.
 func Check(fsys vfs.FS, dir string, o CheckOptions) Report {
-	c := &checker{fs: fsys, dir: dir, o: o, txns: txns{}, inside: map[int64]struct{}{}}
+	c := &checker{fs: fsys, dir: dir, o: o, txns: openTxns{}, epochsInBatch: map[int64]struct{}{}}
 	if tp, ok := ParseDirName(path.Base(dir)); ok {
 		c.r.Partition = tp
 	}
@@ -108,20 +108,20 @@ func Check(fsys vfs.FS, dir string, o CheckOptions) Report {
 }
 
 type checker struct {
-	fs      vfs.FS
-	dir     string
-	o       CheckOptions
-	r       Report
-	handles *segment.Handles
-	chain   chain
-	txns    txns
-	begins  bool               // txns has those that began before the log does
-	inside  map[int64]struct{} // offsets inside a batch where the epoch file has an epoch begin
-	total   int64
-	d       record.Decompressor
+	fs            vfs.FS
+	dir           string
+	o             CheckOptions
+	r             Report
+	handles       *segment.Handles
+	chain         batchChain
+	txns          openTxns
+	txnsComplete  bool               // txns has those that began before the log does
+	epochsInBatch map[int64]struct{} // offsets inside a batch where the epoch file has an epoch begin
+	total         int64
+	d             record.Decompressor
 }
 
-func (c *checker) tell(s Severity, file string, position, offset int64, format string, args ...any) {
+func (c *checker) report(s Severity, file string, position, offset int64, format string, args ...any) {
 	c.r.Findings = append(c.r.Findings, Finding{s, file, position, offset, fmt.Sprintf(format, args...)})
 }
 
@@ -134,16 +134,16 @@ func (c *checker) run() error {
 	}
 	c.handles = segment.NewHandles(c.fs, 8)
 	var logs, snapshots []int64
-	beside := map[string]bool{}
-	c.chain.sparse = c.o.CopiedGaps
+	indexFiles := map[string]bool{}
+	c.chain.copiedGapsBelow = c.o.CopiedGaps
 	for _, e := range entries {
 		offset, kind, state, ok := segment.ParseFileName(e.Name())
 		switch {
 		case !ok:
-			c.chain.sparse = max(c.chain.sparse, gapsFileOffset(e.Name()))
+			c.chain.copiedGapsBelow = max(c.chain.copiedGapsBelow, gapsFileOffset(e.Name()))
 		case state == segment.DeletedSuffix:
 		case state != "":
-			c.tell(Rebuilt, e.Name(), -1, -1, "compaction was interrupted; the next start finishes or forgets it")
+			c.report(Rebuilt, e.Name(), -1, -1, "compaction was interrupted; the next start finishes or forgets it")
 		case kind == segment.LogSuffix:
 			logs = append(logs, offset)
 			if info, err := e.Info(); err == nil {
@@ -152,28 +152,28 @@ func (c *checker) run() error {
 		case kind == segment.SnapshotSuffix:
 			snapshots = append(snapshots, offset)
 		default:
-			beside[e.Name()] = true
+			indexFiles[e.Name()] = true
 		}
 	}
 	slices.Sort(logs)
-	if err := c.smallFiles(); err != nil {
+	if err := c.checkSmallFiles(); err != nil {
 		return err
 	}
 	if len(logs) == 0 {
-		if !c.o.MayBeNew || len(beside)+len(c.chain.epochs) > 0 {
-			c.tell(Damaged, ".", -1, -1, "the directory holds no segment")
+		if !c.o.MayBeNew || len(indexFiles)+len(c.chain.epochs) > 0 {
+			c.report(Damaged, ".", -1, -1, "the directory holds no segment")
 		}
 		return nil
 	}
 	c.r.StartOffset = logs[0]
-	c.chain.next, c.chain.epoch, c.chain.gaps, c.chain.compacted, c.chain.below = logs[0], record.NoLeaderEpoch, c.o.Compacted, c.o.CompactedTo, math.MaxInt64
-	c.chain.vote = func() ([]EpochEntry, bool) { return c.vote(logs) }
-	if err := c.begun(snapshots, logs[0]); err != nil {
+	c.chain.next, c.chain.epoch, c.chain.gaps, c.chain.compactedBelow, c.chain.epochsValidBelow = logs[0], record.NoLeaderEpoch, c.o.Compacted, c.o.CompactedTo, math.MaxInt64
+	c.chain.vote = func() ([]EpochEntry, bool) { return c.voteOnEpochs(logs) }
+	if err := c.loadOpenTxns(snapshots, logs[0]); err != nil {
 		return err
 	}
 	for i, base := range logs {
 		if i > 0 && base != c.chain.next && (!c.mayGapBetweenSegments() || base < c.chain.next) {
-			c.tell(Damaged, segment.FileName(base, segment.LogSuffix), -1, base, "the segment before it ends at offset %d", c.chain.next)
+			c.report(Damaged, segment.FileName(base, segment.LogSuffix), -1, base, "the segment before it ends at offset %d", c.chain.next)
 			c.r.Lost = append(c.r.Lost, Offsets{min(base, c.chain.next), max(base, c.chain.next)})
 			c.chain.next = base
 		}
@@ -182,31 +182,31 @@ func (c *checker) run() error {
 		if i+1 < len(logs) {
 			next = logs[i+1]
 		}
-		if err := c.segment(base, next, beside); err != nil {
+		if err := c.checkSegment(base, next, indexFiles); err != nil {
 			return err
 		}
 	}
 	c.r.EndOffset = c.chain.next
 	if c.r.EndOffset < c.o.Floor {
-		c.tell(Damaged, segment.FileName(logs[len(logs)-1], segment.LogSuffix), -1, c.r.EndOffset, "the log ends here; it was on the disk up to offset %d", c.o.Floor-1)
+		c.report(Damaged, segment.FileName(logs[len(logs)-1], segment.LogSuffix), -1, c.r.EndOffset, "the log ends here; it was on the disk up to offset %d", c.o.Floor-1)
 	}
 	for _, e := range c.chain.epochs {
-		if _, inside := c.inside[e.Start]; inside {
-			c.tell(Rebuilt, EpochFile, -1, e.Start, "epoch %d begins inside a batch", e.Epoch)
+		if _, inside := c.epochsInBatch[e.Start]; inside {
+			c.report(Rebuilt, EpochFile, -1, e.Start, "epoch %d begins inside a batch", e.Epoch)
 		}
 		if e.Start > c.r.EndOffset {
-			c.tell(Rebuilt, EpochFile, -1, e.Start, "epoch %d begins behind the log's end, %d", e.Epoch, c.r.EndOffset)
+			c.report(Rebuilt, EpochFile, -1, e.Start, "epoch %d begins behind the log's end, %d", e.Epoch, c.r.EndOffset)
 		}
 	}
 	for _, offset := range snapshots {
-		if err := c.snapshot(offset); err != nil {
+		if err := c.checkSnapshot(offset); err != nil {
 			return err
 		}
 	}
-	for name := range beside {
+	for name := range indexFiles {
 		offset, _, _, _ := segment.ParseFileName(name)
 		if _, found := slices.BinarySearch(logs, offset); !found {
-			c.tell(Rebuilt, name, -1, -1, "an index without its segment")
+			c.report(Rebuilt, name, -1, -1, "an index without its segment")
 		}
 	}
 	sort.SliceStable(c.r.Findings, func(i, j int) bool {
@@ -219,8 +219,8 @@ func (c *checker) run() error {
 	return nil
 }
 
-// vote finds out whether the epoch file is wrong, and not the batch that contradicts it.
-func (c *checker) vote(logs []int64) ([]EpochEntry, bool) {
+// voteOnEpochs finds out whether the epoch file is wrong, and not the batch that contradicts it.
+func (c *checker) voteOnEpochs(logs []int64) ([]EpochEntry, bool) {
 	var segs []*segment.Segment
 	for _, base := range logs {
 		seg := segment.New(c.handles, c.dir, base)
@@ -235,26 +235,26 @@ func (c *checker) vote(logs []int64) ([]EpochEntry, bool) {
 	file := c.chain.epochs
 	right, outvoted := epochsByVote(segs, file, max(logs[0], file[0].Start), math.MaxInt64) // records below were deleted
 	if outvoted {
-		c.tell(Rebuilt, EpochFile, -1, -1, "it has %s, and the batches have %s", epochText(file), epochText(right))
+		c.report(Rebuilt, EpochFile, -1, -1, "it has %s, and the batches have %s", epochText(file), epochText(right))
 	}
 	return right, outvoted
 }
 
 // epochText shows epochs, each with the offset at which it began.
 func epochText(entries []EpochEntry) string {
-	const most = 8
+	const maxShown = 8
 	var parts []string
-	for _, e := range entries[:min(len(entries), most)] {
+	for _, e := range entries[:min(len(entries), maxShown)] {
 		parts = append(parts, fmt.Sprintf("epoch %d from %d", e.Epoch, e.Start))
 	}
-	if len(entries) > most {
+	if len(entries) > maxShown {
 		parts = append(parts, "…")
 	}
 	return strings.Join(parts, ", ")
 }
 
-// begun loads the transactions that began before the log's start.
-func (c *checker) begun(snapshots []int64, start int64) error {
+// loadOpenTxns loads the transactions that began before the log's start.
+func (c *checker) loadOpenTxns(snapshots []int64, start int64) error {
 	newest := int64(-1)
 	for _, offset := range snapshots {
 		if offset <= start {
@@ -262,24 +262,24 @@ func (c *checker) begun(snapshots []int64, start int64) error {
 		}
 	}
 	if newest < 0 {
-		c.begins = start == 0
+		c.txnsComplete = start == 0
 		return nil
 	}
 	err := ReadSnapshot(c.fs, path.Join(c.dir, segment.FileName(newest, segment.SnapshotSuffix)), c.txns.restore)
 	if errors.Is(err, ErrSnapshotCorrupt) {
 		return nil // it is reported with the other snapshots
 	}
-	c.begins = err == nil
+	c.txnsComplete = err == nil
 	return err
 }
 
-func (c *checker) smallFiles() error {
+func (c *checker) checkSmallFiles() error {
 	known, err := ReadEpochs(c.fs, path.Join(c.dir, EpochFile))
 	if errors.Is(err, ErrIO) {
 		return err
 	}
 	if err != nil {
-		c.tell(Rebuilt, EpochFile, -1, -1, "%v", trimDir(err, c.dir))
+		c.report(Rebuilt, EpochFile, -1, -1, "%v", trimDir(err, c.dir))
 	}
 	c.chain.epochs = known
 	id, err := ReadPartitionMetadata(c.fs, c.dir)
@@ -288,11 +288,11 @@ func (c *checker) smallFiles() error {
 	case errors.Is(err, ErrIO):
 		return err
 	case err != nil && c.o.MayBeNew && c.total == 0:
-		c.tell(Rebuilt, PartitionMetadataFile, -1, -1, "%v", trimDir(err, c.dir))
+		c.report(Rebuilt, PartitionMetadataFile, -1, -1, "%v", trimDir(err, c.dir))
 	case err != nil:
-		c.tell(Damaged, PartitionMetadataFile, -1, -1, "%v", trimDir(err, c.dir))
+		c.report(Damaged, PartitionMetadataFile, -1, -1, "%v", trimDir(err, c.dir))
 	case !c.o.TopicID.IsZero() && id != c.o.TopicID:
-		c.tell(Damaged, PartitionMetadataFile, -1, -1, "the log belongs to topic id %s, not to %s", id, c.o.TopicID)
+		c.report(Damaged, PartitionMetadataFile, -1, -1, "the log belongs to topic id %s, not to %s", id, c.o.TopicID)
 	}
 	return nil
 }
@@ -300,8 +300,8 @@ func (c *checker) smallFiles() error {
 // trimDir leaves the directory out of a message whose finding names the file.
 func trimDir(err error, dir string) string { return strings.ReplaceAll(err.Error(), dir+"/", "") }
 
-// segment verifies one segment with its indexes. next is the base of the next one, or the greatest offset.
-func (c *checker) segment(base, next int64, beside map[string]bool) error {
+// checkSegment verifies one segment with its indexes. next is the base of the next one, or the greatest offset.
+func (c *checker) checkSegment(base, next int64, indexFiles map[string]bool) error {
 	last := next == math.MaxInt64
 	c.r.Segments++
 	seg := segment.New(c.handles, c.dir, base)
@@ -316,7 +316,7 @@ func (c *checker) segment(base, next int64, beside map[string]bool) error {
 	if err != nil {
 		return err
 	}
-	offsets, times, err := c.loadIndexes(seg, size, beside, last)
+	offsets, times, err := c.loadIndexes(seg, size, indexFiles, last)
 	if err != nil {
 		return err
 	}
@@ -341,39 +341,39 @@ func (c *checker) segment(base, next int64, beside map[string]bool) error {
 			if last && c.chain.next >= c.o.Floor {
 				severity = Torn
 			}
-			c.tell(severity, name, sc.Position(), c.chain.next, "%v; %d bytes from here on cannot be read", err, size-sc.Position())
+			c.report(severity, name, sc.Position(), c.chain.next, "%v; %d bytes from here on cannot be read", err, size-sc.Position())
 			c.r.Lost = append(c.r.Lost, Offsets{c.chain.next, next})
 			break
 		}
 		c.r.Batches++
-		c.epochsInside(&b)
+		c.noteEpochsInBatch(&b)
 		c.r.Bytes += int64(b.Length)
 		c.r.Records += int64(b.Count)
 		severity := Damaged
 		if last && b.End() == size && b.LastOffset() >= c.o.Floor {
 			severity = Torn
 		}
-		sound, from := true, c.chain.next
-		c.chain.problems(&b, bytes, func(problem string) {
-			sound = false
+		valid, from := true, c.chain.next
+		c.chain.check(&b, bytes, func(problem string) {
+			valid = false
 			c.r.Lost = append(c.r.Lost, Offsets{from, max(from, b.LastOffset()) + 1})
-			c.tell(severity, name, b.Position, b.BaseOffset, "%s", problem)
+			c.report(severity, name, b.Position, b.BaseOffset, "%s", problem)
 		})
-		if sound {
-			c.records(name, &b, bytes)
+		if valid {
+			c.checkRecords(name, &b, bytes)
 			if t, ok := c.txns.step(&b, bytes); ok {
 				aborted = append(aborted, t)
 			}
 		}
 		for len(offsets) > 0 && offsets[0].Position <= b.Position {
 			if e := offsets[0]; e.Position != b.Position || e.Offset != b.LastOffset() {
-				c.tell(Rebuilt, segment.FileName(base, segment.IndexSuffix), -1, e.Offset, "an entry says that a batch that ends at offset %d begins at position %d; there is one at %d that ends at %d", e.Offset, e.Position, b.Position, b.LastOffset())
+				c.report(Rebuilt, segment.FileName(base, segment.IndexSuffix), -1, e.Offset, "an entry says that a batch that ends at offset %d begins at position %d; there is one at %d that ends at %d", e.Offset, e.Position, b.Position, b.LastOffset())
 			}
 			offsets = offsets[1:]
 		}
 		for len(times) > 0 && times[0].Offset <= b.LastOffset() {
 			if e := times[0]; e.Timestamp != b.MaxTimestamp || b.MaxTimestamp <= greatest || e.Offset != b.LastOffset() && !c.recordAt(bytes, e) {
-				c.tell(Rebuilt, segment.FileName(base, segment.TimeIndexSuffix), -1, e.Offset, "an entry says that timestamp %d is the greatest up to offset %d; the batch there (offsets %d to %d) has %d, before it %d was reached", e.Timestamp, e.Offset, b.BaseOffset, b.LastOffset(), b.MaxTimestamp, greatest)
+				c.report(Rebuilt, segment.FileName(base, segment.TimeIndexSuffix), -1, e.Offset, "an entry says that timestamp %d is the greatest up to offset %d; the batch there (offsets %d to %d) has %d, before it %d was reached", e.Timestamp, e.Offset, b.BaseOffset, b.LastOffset(), b.MaxTimestamp, greatest)
 			}
 			times = times[1:]
 		}
@@ -383,21 +383,21 @@ func (c *checker) segment(base, next int64, beside map[string]bool) error {
 		}
 	}
 	for _, e := range offsets {
-		c.tell(Rebuilt, segment.FileName(base, segment.IndexSuffix), -1, e.Offset, "an entry points at position %d, where no batch begins", e.Position)
+		c.report(Rebuilt, segment.FileName(base, segment.IndexSuffix), -1, e.Offset, "an entry points at position %d, where no batch begins", e.Position)
 	}
 	for _, e := range times {
-		c.tell(Rebuilt, segment.FileName(base, segment.TimeIndexSuffix), -1, e.Offset, "an entry (timestamp %d) names an offset that no batch has", e.Timestamp)
+		c.report(Rebuilt, segment.FileName(base, segment.TimeIndexSuffix), -1, e.Offset, "an entry (timestamp %d) names an offset that no batch has", e.Timestamp)
 	}
-	return c.abortedIndex(seg, base, aborted, beside)
+	return c.checkTxnIndex(seg, base, aborted, indexFiles)
 }
 
-// epochsInside notes the entries of the epoch file that begin inside a batch. The first may, since the log's start may lie
+// noteEpochsInBatch notes the entries of the epoch file that begin inside a batch. The first may, since the log's start may lie
 // there.
-func (c *checker) epochsInside(b *segment.Batch) {
+func (c *checker) noteEpochsInBatch(b *segment.Batch) {
 	known := c.chain.epochs
 	i := sort.Search(len(known), func(i int) bool { return known[i].Start > b.BaseOffset })
 	if i > 0 && i < len(known) && known[i].Start <= b.LastOffset() {
-		c.inside[known[i].Start] = struct{}{}
+		c.epochsInBatch[known[i].Start] = struct{}{}
 	}
 }
 
@@ -419,7 +419,7 @@ func (c *checker) recordAt(batch []byte, e segment.TimeEntry) bool {
 }
 
 // loadIndexes reads the two indexes and verifies that they are in order.
-func (c *checker) loadIndexes(seg *segment.Segment, size int64, beside map[string]bool, last bool) (offsets []segment.OffsetEntry, times []segment.TimeEntry, err error) {
+func (c *checker) loadIndexes(seg *segment.Segment, size int64, indexFiles map[string]bool, last bool) (offsets []segment.OffsetEntry, times []segment.TimeEntry, err error) {
 	for _, x := range []struct {
 		suffix string
 		width  int64
@@ -429,9 +429,9 @@ func (c *checker) loadIndexes(seg *segment.Segment, size int64, beside map[strin
 		{segment.TimeIndexSuffix, 12, seg.Times.Verify},
 	} {
 		name := segment.FileName(seg.Base, x.suffix)
-		if !beside[name] {
+		if !indexFiles[name] {
 			if size > 0 && !last {
-				c.tell(Rebuilt, name, -1, -1, "the index is missing")
+				c.report(Rebuilt, name, -1, -1, "the index is missing")
 			}
 			continue
 		}
@@ -440,10 +440,10 @@ func (c *checker) loadIndexes(seg *segment.Segment, size int64, beside map[strin
 			return nil, nil, err
 		}
 		if info.Size()%x.width != 0 {
-			c.tell(Rebuilt, name, info.Size()-info.Size()%x.width, -1, "%d bytes are not a whole number of entries of %d", info.Size(), x.width)
+			c.report(Rebuilt, name, info.Size()-info.Size()%x.width, -1, "%d bytes are not a whole number of entries of %d", info.Size(), x.width)
 		}
 		if err := x.verify(); errors.Is(err, segment.ErrIndexCorrupt) {
-			c.tell(Rebuilt, name, -1, -1, "%s", trimDir(err, c.dir))
+			c.report(Rebuilt, name, -1, -1, "%s", trimDir(err, c.dir))
 		} else if err != nil {
 			return nil, nil, err
 		}
@@ -459,21 +459,21 @@ func (c *checker) loadIndexes(seg *segment.Segment, size int64, beside map[strin
 			return nil, nil, err
 		}
 		if empty := info.Size()/x.width - n; empty > 0 && !last {
-			c.tell(Rebuilt, name, n*x.width, -1, "%d entries of zeros at the end of an index that is sealed", empty)
+			c.report(Rebuilt, name, n*x.width, -1, "%d entries of zeros at the end of an index that is sealed", empty)
 		}
 	}
 	return offsets, times, nil
 }
 
-// records looks into a batch.
-func (c *checker) records(name string, b *segment.Batch, bytes []byte) {
+// checkRecords looks into a batch.
+func (c *checker) checkRecords(name string, b *segment.Batch, bytes []byte) {
 	if !c.o.Deep {
 		return
 	}
 	if b.Magic < 2 {
 		for _, err := range recordsOf(b, bytes) {
 			if err != nil {
-				c.tell(Damaged, name, b.Position, b.BaseOffset, "a message of an old format: %v", err)
+				c.report(Damaged, name, b.Position, b.BaseOffset, "a message of an old format: %v", err)
 				return
 			}
 		}
@@ -483,27 +483,27 @@ func (c *checker) records(name string, b *segment.Batch, bytes []byte) {
 	next := b.BaseOffset
 	for r, err := range record.Batch(bytes).Records(&c.d) {
 		if err != nil {
-			c.tell(Damaged, name, b.Position, b.BaseOffset, "record %d: %v", n, err)
+			c.report(Damaged, name, b.Position, b.BaseOffset, "record %d: %v", n, err)
 			return
 		}
 		if r.Offset < next || r.Offset > b.LastOffset() {
-			c.tell(Damaged, name, b.Position, b.BaseOffset, "record %d has offset %d; its batch has %d to %d, and %d must follow", n, r.Offset, b.BaseOffset, b.LastOffset(), next)
+			c.report(Damaged, name, b.Position, b.BaseOffset, "record %d has offset %d; its batch has %d to %d, and %d must follow", n, r.Offset, b.BaseOffset, b.LastOffset(), next)
 		}
 		next = r.Offset + 1
 		greatest = max(greatest, r.Timestamp)
 		n++
 	}
-	if !c.o.Compacted && b.BaseOffset >= max(c.o.CompactedTo, c.chain.sparse) && n > 0 && greatest != b.MaxTimestamp {
-		c.tell(Damaged, name, b.Position, b.BaseOffset, "the greatest timestamp of the records is %d, the batch says %d", greatest, b.MaxTimestamp)
+	if !c.o.Compacted && b.BaseOffset >= max(c.o.CompactedTo, c.chain.copiedGapsBelow) && n > 0 && greatest != b.MaxTimestamp {
+		c.report(Damaged, name, b.Position, b.BaseOffset, "the greatest timestamp of the records is %d, the batch says %d", greatest, b.MaxTimestamp)
 	}
 }
 
-func (c *checker) abortedIndex(seg *segment.Segment, base int64, want []AbortedTxn, beside map[string]bool) error {
+func (c *checker) checkTxnIndex(seg *segment.Segment, base int64, want []AbortedTxn, indexFiles map[string]bool) error {
 	name := segment.FileName(base, segment.TxnIndexSuffix)
 	var have []AbortedTxn
-	if beside[name] {
+	if indexFiles[name] {
 		if err := seg.Txns.Verify(); errors.Is(err, segment.ErrIndexCorrupt) {
-			c.tell(Rebuilt, name, -1, -1, "%s", trimDir(err, c.dir))
+			c.report(Rebuilt, name, -1, -1, "%s", trimDir(err, c.dir))
 		} else if err != nil {
 			return err
 		}
@@ -514,12 +514,12 @@ func (c *checker) abortedIndex(seg *segment.Segment, base int64, want []AbortedT
 	}
 	for _, w := range want {
 		for len(have) > 0 && have[0].LastOffset < w.LastOffset {
-			c.tell(Rebuilt, name, -1, have[0].LastOffset, "an entry names an abort marker that is not there")
+			c.report(Rebuilt, name, -1, have[0].LastOffset, "an entry names an abort marker that is not there")
 			have = have[1:]
 		}
 		if len(have) == 0 || have[0].LastOffset > w.LastOffset {
 			if w.FirstOffset >= 0 {
-				c.tell(Rebuilt, name, -1, w.LastOffset, "the transaction that producer %d began at offset %d and aborted here is missing", w.ProducerID, w.FirstOffset)
+				c.report(Rebuilt, name, -1, w.LastOffset, "the transaction that producer %d began at offset %d and aborted here is missing", w.ProducerID, w.FirstOffset)
 			}
 			continue
 		}
@@ -529,36 +529,36 @@ func (c *checker) abortedIndex(seg *segment.Segment, base int64, want []AbortedT
 		if c.o.Compacted || w.LastOffset < c.o.CompactedTo { // the batches that transactions began with may be gone
 			wrong = wrong || w.FirstOffset >= 0 && h.FirstOffset > w.FirstOffset
 		} else {
-			wrong = wrong || c.begins && h.LastStableOffset != w.LastStableOffset || w.FirstOffset >= 0 && h.FirstOffset != w.FirstOffset
+			wrong = wrong || c.txnsComplete && h.LastStableOffset != w.LastStableOffset || w.FirstOffset >= 0 && h.FirstOffset != w.FirstOffset
 		}
 		if wrong {
-			c.tell(Rebuilt, name, -1, w.LastOffset, "an entry says %+v, the batches say %+v", h, w)
+			c.report(Rebuilt, name, -1, w.LastOffset, "an entry says %+v, the batches say %+v", h, w)
 		}
 	}
 	for _, h := range have {
-		c.tell(Rebuilt, name, -1, h.LastOffset, "an entry names an abort marker that is not there")
+		c.report(Rebuilt, name, -1, h.LastOffset, "an entry names an abort marker that is not there")
 	}
 	return nil
 }
 
-func (c *checker) snapshot(offset int64) error {
+func (c *checker) checkSnapshot(offset int64) error {
 	name := segment.FileName(offset, segment.SnapshotSuffix)
 	if offset > c.r.EndOffset {
-		c.tell(Rebuilt, name, -1, -1, "it is of offset %d, behind the log's end, %d", offset, c.r.EndOffset)
+		c.report(Rebuilt, name, -1, -1, "it is of offset %d, behind the log's end, %d", offset, c.r.EndOffset)
 	}
 	seen := map[int64]bool{}
 	err := ReadSnapshot(c.fs, path.Join(c.dir, name), func(e SnapshotEntry) error {
 		if seen[e.ProducerID] {
-			c.tell(Rebuilt, name, -1, -1, "producer %d is listed twice", e.ProducerID)
+			c.report(Rebuilt, name, -1, -1, "producer %d is listed twice", e.ProducerID)
 		}
 		seen[e.ProducerID] = true
 		if e.LastOffset >= offset {
-			c.tell(Rebuilt, name, -1, e.LastOffset, "producer %d has a batch behind the snapshot", e.ProducerID)
+			c.report(Rebuilt, name, -1, e.LastOffset, "producer %d has a batch behind the snapshot", e.ProducerID)
 		}
 		return nil
 	})
 	if errors.Is(err, ErrSnapshotCorrupt) {
-		c.tell(Rebuilt, name, -1, -1, "%s", trimDir(err, c.dir))
+		c.report(Rebuilt, name, -1, -1, "%s", trimDir(err, c.dir))
 		return nil
 	}
 	return err

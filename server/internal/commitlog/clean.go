@@ -35,28 +35,28 @@ type CleanOptions struct {
 	// Limit is an offset below which everything is committed and every transaction is decided.
 	Limit int64
 	Now   time.Time
-	// Keys makes a map for up to most keys. May be nil.
-	Keys func(most int64) *KeyMap
+	// Keys makes a map for up to maxKeys keys. May be nil.
+	Keys func(maxKeys int64) *KeyMap
 	// BufferBytes is how much is read, and written, at a time.
 	BufferBytes int
 	// Limiter bounds how fast it reads and writes. May be nil.
 	Limiter Limiter
-	// Admit checks for disk space before that many bytes are written. May be nil.
-	Admit func(bytes int64) error
-	// Settle is called before segments are replaced: from then until release nothing may be written into the log's files by
+	// CheckSpace checks for disk space before that many bytes are written. May be nil.
+	CheckSpace func(bytes int64) error
+	// PrepareRewrite is called before segments are replaced: from then until release nothing may be written into the log's files by
 	// their names after a crash. May be nil.
-	Settle func() (release func(), err error)
-	// Purges reports whether the tombstones or the marker of a batch may go, given its last offset and its delete horizon, which has
+	PrepareRewrite func() (release func(), err error)
+	// MayPurge reports whether the tombstones or the marker of a batch may go, given its last offset and its delete horizon, which has
 	// passed. nil means that all may.
-	Purges func(lastOffset, horizon int64) bool
-	// Announce is called before segments are replaced. May be nil.
-	Announce func(Loss) error
+	MayPurge func(lastOffset, horizon int64) bool
+	// BeforeReplace is called before segments are replaced. May be nil.
+	BeforeReplace func(Removals) error
 	// Progress hears how many bytes were gone through. May be nil.
 	Progress func(bytes int64)
 }
 
-// Loss is what segments are about to lose.
-type Loss struct {
+// Removals is what segments are about to lose.
+type Removals struct {
 	// Covered bounds the records in whose favour others go.
 	Covered int64
 	// Decided is Covered, or more if a transaction is open there: it also bounds the markers on which the loss depends.
@@ -65,8 +65,8 @@ type Loss struct {
 	Purged bool
 }
 
-// Cleaned is what a pass did.
-type Cleaned struct {
+// CleanResult is what a pass did.
+type CleanResult struct {
 	FirstDirty    int64 // where the dirty part begins now
 	Bound         int64 // how far passes can get for now
 	Read, Written int64 // bytes
@@ -98,12 +98,12 @@ var ErrReplaced = errors.New("the log's segments have changed meanwhile")
 // Cleanable measures what there is to compact.
 func (l *Log) Cleanable(firstDirty, limit int64, now time.Time) (Cleanable, error) {
 	c := Cleanable{Since: -1}
-	segs, config, _, err := l.cleaning()
+	segs, config, _, err := l.segmentsToClean()
 	if err != nil {
 		return c, err
 	}
 	c.FirstDirty = l.CompactedBelow(firstDirty)
-	n, err := l.cleanable(segs, &config, min(limit, l.flushed.Load()), now)
+	n, err := l.countCleanable(segs, &config, min(limit, l.flushed.Load()), now)
 	if err != nil {
 		return c, err
 	}
@@ -142,31 +142,31 @@ func (l *Log) CompactedBelow(known int64) int64 {
 	return known
 }
 
-// cleaning returns the segments that are not wholly below the log's start, the configuration, and the generation that the
+// segmentsToClean returns the segments that are not wholly below the log's start, the configuration, and the generation that the
 // segments are of.
-func (l *Log) cleaning() ([]*segment.Segment, Config, uint32, error) {
+func (l *Log) segmentsToClean() ([]*segment.Segment, Config, uint32, error) {
 	c := l.Config()
 	h, err := l.wake()
 	if err != nil {
 		return nil, c, 0, err
 	}
-	l.view.Lock()
-	defer l.view.Unlock()
-	return h.segs[h.below(l.start.Load()):], c, l.generation, nil
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
+	return h.segs[h.segmentsBelow(l.start.Load()):], c, l.generation, nil
 }
 
-// Generation counts truncations: while it stays the same, every record of the log is where it was.
-func (l *Log) Generation() uint32 {
-	l.view.Lock()
-	defer l.view.Unlock()
+// TruncationGeneration counts truncations: while it stays the same, every record of the log is where it was.
+func (l *Log) TruncationGeneration() uint32 {
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return l.generation
 }
 
-// cutSince reports whether the log was truncated since a generation.
-func (l *Log) cutSince(generation uint32) bool { return l.Generation() != generation }
+// truncatedSince reports whether the log was truncated since a generation.
+func (l *Log) truncatedSince(generation uint32) bool { return l.TruncationGeneration() != generation }
 
-// cleanable counts the segments that may be compacted: the last one never is.
-func (l *Log) cleanable(segs []*segment.Segment, c *Config, limit int64, now time.Time) (n int, err error) {
+// countCleanable counts the segments that may be compacted: the last one never is.
+func (l *Log) countCleanable(segs []*segment.Segment, c *Config, limit int64, now time.Time) (n int, err error) {
 	for ; n+1 < len(segs) && segs[n+1].Base <= limit; n++ {
 		if c.MinCompactionLagMs <= 0 {
 			continue
@@ -184,7 +184,7 @@ func (l *Log) cleanable(segs []*segment.Segment, c *Config, limit int64, now tim
 
 // Roll seals the active segment, so that it can be compacted.
 func (l *Log) Roll(now time.Time) error {
-	return l.handles.Patiently(func() error {
+	return l.handles.RetryOnFDLimit(func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		h, err := l.writable()
@@ -197,48 +197,48 @@ func (l *Log) Roll(now time.Time) error {
 
 // Clean makes one pass. The log can be used meanwhile. An ErrDamaged names what cannot be read. After any error the segments that were
 // already replaced stay replaced, and FirstDirty is unchanged.
-func (l *Log) Clean(ctx context.Context, o CleanOptions) (Cleaned, error) {
-	l.walks.Add(1)
-	defer l.walks.Add(-1)
-	done := Cleaned{FirstDirty: l.CompactedBelow(o.FirstDirty)}
+func (l *Log) Clean(ctx context.Context, o CleanOptions) (CleanResult, error) {
+	l.activeScans.Add(1)
+	defer l.activeScans.Add(-1)
+	done := CleanResult{FirstDirty: l.CompactedBelow(o.FirstDirty)}
 	// What is replaced must be on the disk with its indexes, and the producers behind it.
 	if _, err := l.PrepareCheckpoint(); err != nil {
 		return done, err
 	}
 	version, start, end := l.version(), l.start.Load(), l.end.Load()
-	segs, config, generation, err := l.cleaning()
+	segs, config, generation, err := l.segmentsToClean()
 	if err != nil {
 		return done, err
 	}
 	if gaps := l.deletedSegments(); len(gaps) > 0 { // merging the segments around one would hide the loss
 		return done, gaps[0]
 	}
-	n, err := l.cleanable(segs, &config, min(o.Limit, l.recovery.Load()), o.Now)
+	n, err := l.countCleanable(segs, &config, min(o.Limit, l.recovery.Load()), o.Now)
 	done.Bound = max(segs[n].Base, done.FirstDirty)
 	if err != nil || done.Bound == done.FirstDirty {
 		return done, err
 	}
-	p := &pass{log: l, ctx: ctx, CleanOptions: o, config: config, generation: generation, segs: segs[:n], bound: segs[n].Base, done: &done}
+	p := &cleanerPass{log: l, ctx: ctx, CleanOptions: o, config: config, generation: generation, segs: segs[:n], bound: segs[n].Base, result: &done}
 	p.all, p.end, p.version = segs, end, version
 	defer p.close()
 	if err := p.run(); err != nil {
 		err = ioError(fmt.Errorf("compact %s: %w", l.tp, err))
 		l.mu.Lock() // a truncation removes files before it counts
 		defer l.mu.Unlock()
-		if errors.Is(err, ErrDamaged) && l.cutSince(generation) || isMissing(err) && l.start.Load() != start {
+		if errors.Is(err, ErrDamaged) && l.truncatedSince(generation) || isMissing(err) && l.start.Load() != start {
 			return done, ErrReplaced
 		}
 		return done, err
 	}
-	if l.cutSince(generation) { // what has come in the place of what was cut is not compacted
+	if l.truncatedSince(generation) { // what has come in the place of what was cut is not compacted
 		return done, ErrReplaced
 	}
 	done.FirstDirty, done.KeysUsed = p.covered, p.keys.utilization()
 	return done, nil
 }
 
-// pass is one pass over a log.
-type pass struct {
+// cleanerPass is one pass over a log.
+type cleanerPass struct {
 	CleanOptions
 	log    *Log
 	ctx    context.Context
@@ -251,9 +251,9 @@ type pass struct {
 	keys       *KeyMap
 	// covered is the offset up to which the map has every key of the dirty part: a record from there on stays.
 	covered int64
-	// straddling are the transactions that are open at covered, and decided bounds their markers.
-	straddling map[int64]openTxn
-	decided    int64
+	// openAtCovered are the transactions that are open at covered, and decided bounds their markers.
+	openAtCovered map[int64]openTxn
+	decided       int64
 	// all is segs and those behind them, up to end. The pass lists, audits and rewrites by this one view, so that no entry of an
 	// index escapes the audit when the log's start moves.
 	all     []*segment.Segment
@@ -267,7 +267,7 @@ type pass struct {
 	purged    bool
 	producers map[int64]lastBatch
 	txns      cleanTxns
-	done      *Cleaned
+	result    *CleanResult
 
 	decompressor *record.Decompressor
 	builder      record.Builder
@@ -280,22 +280,22 @@ var (
 	compressors   = sync.Pool{New: func() any { return record.NewCompressor() }}
 )
 
-func (p *pass) close() {
+func (p *cleanerPass) close() {
 	if p.decompressor != nil {
 		decompressors.Put(p.decompressor)
 	}
 }
 
-func (p *pass) run() error {
+func (p *cleanerPass) run() error {
 	p.decompressor = decompressors.Get()
 	if p.BufferBytes <= 0 {
 		p.BufferBytes = segment.BatchWindow
 	}
-	from, most := p.done.FirstDirty, p.bound-p.done.FirstDirty
+	from, maxKeys := p.result.FirstDirty, p.bound-p.result.FirstDirty
 	if p.Keys != nil {
-		p.keys = p.Keys(most)
+		p.keys = p.Keys(maxKeys)
 	} else {
-		p.keys = NewKeyMap(math.MaxInt64, 1, most)
+		p.keys = NewKeyMap(math.MaxInt64, 1, maxKeys)
 	}
 	p.keys.reset(from)
 	if err := p.listAborts(); err != nil {
@@ -308,7 +308,7 @@ func (p *pass) run() error {
 	if err != nil {
 		return err
 	}
-	if err := p.proveAborts(); err != nil {
+	if err := p.verifyAborts(); err != nil {
 		return err
 	}
 	if p.decided > p.log.Flushed() { // a power loss must not drop a marker for whose transaction other values go
@@ -321,7 +321,7 @@ func (p *pass) run() error {
 	}
 	p.txns = newCleanTxns(p.aborts)
 	for rest := p.segs; len(rest) > 0 && rest[0].Base < p.covered; {
-		n, err := p.group(rest)
+		n, err := p.groupLength(rest)
 		if err != nil {
 			return err
 		}
@@ -329,7 +329,7 @@ func (p *pass) run() error {
 		if n < len(rest) {
 			end = rest[n].Base
 		}
-		if err := p.clean(rest[:n], end); err != nil {
+		if err := p.cleanGroup(rest[:n], end); err != nil {
 			return err
 		}
 		rest = rest[n:]
@@ -337,8 +337,8 @@ func (p *pass) run() error {
 	return nil
 }
 
-// each iterates over the batches of a segment and checks their bytes: a damaged batch must not be rewritten with a valid CRC.
-func (p *pass) each(seg *segment.Segment, from int64, do func(b *segment.Batch, bytes []byte) (more bool, err error)) error {
+// eachBatch iterates over the batches of a segment and checks their bytes: a damaged batch must not be rewritten with a valid CRC.
+func (p *cleanerPass) eachBatch(seg *segment.Segment, from int64, do func(b *segment.Batch, bytes []byte) (more bool, err error)) error {
 	f, err := seg.Log.Acquire()
 	if err != nil {
 		return err
@@ -359,10 +359,10 @@ func (p *pass) each(seg *segment.Segment, from int64, do func(b *segment.Batch, 
 		}
 		var bytes []byte
 		if err == nil {
-			if err := p.wait(b.Length); err != nil {
+			if err := p.throttle(b.Length); err != nil {
 				return err
 			}
-			p.done.Read += int64(b.Length)
+			p.result.Read += int64(b.Length)
 			bytes, err = sc.Bytes()
 		}
 		if err == nil {
@@ -383,8 +383,8 @@ func (p *pass) each(seg *segment.Segment, from int64, do func(b *segment.Batch, 
 	}
 }
 
-// wait keeps to the rate.
-func (p *pass) wait(bytes int) error {
+// throttle keeps to the rate.
+func (p *cleanerPass) throttle(bytes int) error {
 	if p.Limiter != nil {
 		return p.Limiter.Wait(p.ctx, bytes)
 	}
@@ -392,7 +392,7 @@ func (p *pass) wait(bytes int) error {
 }
 
 // readKeys notes the keys of the dirty part, from an offset on, as far as there is room for them.
-func (p *pass) readKeys(from int64) error {
+func (p *cleanerPass) readKeys(from int64) error {
 	txns := newCleanTxns(p.aborts)
 	full := false
 	for i, seg := range p.segs {
@@ -400,8 +400,8 @@ func (p *pass) readKeys(from int64) error {
 		if end <= from {
 			continue
 		}
-		err := p.log.healing(func() error {
-			return p.each(seg, from, func(b *segment.Batch, bytes []byte) (bool, error) {
+		err := p.log.withIndexRebuild(func() error {
+			return p.eachBatch(seg, from, func(b *segment.Batch, bytes []byte) (bool, error) {
 				if b.LastOffset() < from {
 					return true, nil
 				}
@@ -409,7 +409,7 @@ func (p *pass) readKeys(from int64) error {
 				if b.Control() {
 					m = p.noteMarker(b, bytes)
 				}
-				if idle := txns.batch(b, m); idle || b.Control() {
+				if discard := txns.batch(b, m); discard || b.Control() {
 					return true, nil
 				}
 				err := p.records(b, bytes, func(r *record.Record) bool {
@@ -421,7 +421,7 @@ func (p *pass) readKeys(from int64) error {
 				return !full, err
 			})
 		})
-		p.straddling = txns.open
+		p.openAtCovered = txns.open
 		if full || err != nil {
 			return err
 		}
@@ -431,11 +431,11 @@ func (p *pass) readKeys(from int64) error {
 }
 
 // findMarkers reads on from covered until the transactions that are open there have ended.
-func (p *pass) findMarkers() error {
+func (p *cleanerPass) findMarkers() error {
 	p.decided = p.covered
 	segs, end := p.all, p.end
 	var err error
-	for i := find(segs, p.covered); err == nil && i < len(segs) && len(p.straddling) > 0; i++ {
+	for i := find(segs, p.covered); err == nil && i < len(segs) && len(p.openAtCovered) > 0; i++ {
 		err = eachHeaderIn(segs[i], p.covered, end, func(b *segment.Batch, bytes func() ([]byte, error)) error {
 			p.decided = b.NextOffset()
 			if b.Control() {
@@ -444,16 +444,16 @@ func (p *pass) findMarkers() error {
 					return err
 				}
 				p.noteMarker(b, raw)
-				delete(p.straddling, b.ProducerID)
+				delete(p.openAtCovered, b.ProducerID)
 			}
-			if len(p.straddling) == 0 {
+			if len(p.openAtCovered) == 0 {
 				return io.EOF
 			}
 			return nil
 		})
 	}
 	switch {
-	case p.log.cutSince(p.generation):
+	case p.log.truncatedSince(p.generation):
 		return ErrReplaced
 	case err == io.EOF:
 		return nil
@@ -462,23 +462,23 @@ func (p *pass) findMarkers() error {
 }
 
 // noteMarker returns the marker of a control batch, and keeps sawAbort.
-func (p *pass) noteMarker(b *segment.Batch, bytes []byte) endMarker {
+func (p *cleanerPass) noteMarker(b *segment.Batch, bytes []byte) endMarker {
 	m := markerOf(bytes, &b.Header)
 	p.sawAbort = p.sawAbort || m.found && !m.commit
 	return m
 }
 
-// healing runs f, and runs it again if an index was corrupt and could be rebuilt.
-func (l *Log) healing(f func() error) error {
+// withIndexRebuild runs f, and runs it again if an index was corrupt and could be rebuilt.
+func (l *Log) withIndexRebuild(f func() error) error {
 	for attempt := 0; ; attempt++ {
-		if err := f(); attempt == 3 || !l.heal(err) {
+		if err := f(); attempt == 3 || !l.rebuildCorruptIndex(err) {
 			return err
 		}
 	}
 }
 
 // records goes over the records of a batch, or of an old message.
-func (p *pass) records(b *segment.Batch, bytes []byte, do func(*record.Record) (more bool)) error {
+func (p *cleanerPass) records(b *segment.Batch, bytes []byte, do func(*record.Record) (more bool)) error {
 	all := record.Batch(bytes).Records(p.decompressor)
 	if b.Magic < 2 {
 		all = record.Message(bytes).Records(p.decompressor)
@@ -494,8 +494,8 @@ func (p *pass) records(b *segment.Batch, bytes []byte, do func(*record.Record) (
 	return nil
 }
 
-// group counts the segments from the first on that can become one.
-func (p *pass) group(segs []*segment.Segment) (n int, err error) {
+// groupLength counts the segments from the first on that can become one.
+func (p *cleanerPass) groupLength(segs []*segment.Segment) (n int, err error) {
 	size, entries := int64(0), 0
 	for ; n < len(segs); n++ {
 		count, err := segs[n].Offsets.Count()

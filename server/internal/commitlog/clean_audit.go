@@ -10,7 +10,7 @@ import (
 )
 
 // listAborts reads the transaction indexes, once for the whole pass. It reads all of them, so that no last stable offset hides an entry.
-func (p *pass) listAborts() error {
+func (p *cleanerPass) listAborts() error {
 	for _, seg := range p.all {
 		entries, err := seg.Txns.Checked()
 		if errors.Is(err, segment.ErrIndexCorrupt) || isMissing(err) {
@@ -25,10 +25,10 @@ func (p *pass) listAborts() error {
 	return nil
 }
 
-// proveAborts compares the transaction indexes with the markers before the pass destroys records by them. It covers every transaction
+// verifyAborts compares the transaction indexes with the markers before the pass destroys records by them. It covers every transaction
 // with a batch in a segment that the pass rewrites, also below the log's start. That takes one more read of those segments, unless
 // neither the indexes nor the markers show an abort.
-func (p *pass) proveAborts() error {
+func (p *cleanerPass) verifyAborts() error {
 	if len(p.aborts) == 0 && !p.sawAbort {
 		return nil
 	}
@@ -40,13 +40,13 @@ func (p *pass) proveAborts() error {
 }
 
 // audit checks the transaction indexes up to an offset. After a rebuild the error is ErrReplaced, since the pass has the wrong list.
-func (p *pass) audit(to int64) error {
+func (p *cleanerPass) audit(to int64) error {
 	rebuilt, err := p.auditOnce(to)
 	if err == nil && rebuilt {
 		rebuilt, err = p.auditOnce(to) // on a disk that drops writes, passes would otherwise repeat without an error
 	}
 	switch {
-	case p.log.cutSince(p.generation):
+	case p.log.truncatedSince(p.generation):
 		return ErrReplaced
 	case err != nil:
 		return err
@@ -59,7 +59,7 @@ func (p *pass) audit(to int64) error {
 }
 
 // auditOnce walks up to an offset, and at least until the transactions of the segments to rewrite have ended.
-func (p *pass) auditOnce(to int64) (rebuilt bool, err error) {
+func (p *cleanerPass) auditOnce(to int64) (rebuilt bool, err error) {
 	version, segs := p.log.version(), p.all
 	rewritten := nextBase(segs, find(segs, p.covered-1), p.end)
 	if version.generation != p.version.generation {
@@ -67,8 +67,8 @@ func (p *pass) auditOnce(to int64) (rebuilt bool, err error) {
 	}
 	a := p.log.newTxnAudit(version, segs, segs[0].Base, max(to, rewritten))
 	for i := 0; err == nil && i < len(segs) && segs[i].Base < a.to; i++ {
-		a.enter(segs, i)
-		err = p.each(segs[i], segs[i].Base, func(b *segment.Batch, bytes []byte) (bool, error) {
+		a.beginSegment(segs, i)
+		err = p.eachBatch(segs[i], segs[i].Base, func(b *segment.Batch, bytes []byte) (bool, error) {
 			a.step(b, bytes)
 			if b.NextOffset() >= a.to && a.open.begunBelow(rewritten) {
 				a.to = min(b.NextOffset()+1, p.end)
@@ -76,7 +76,7 @@ func (p *pass) auditOnce(to int64) (rebuilt bool, err error) {
 			return b.NextOffset() < a.to, nil
 		})
 		if err == nil {
-			err = a.leave()
+			err = a.endSegment()
 		}
 	}
 	return a.version != version, err

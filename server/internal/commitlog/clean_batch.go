@@ -5,13 +5,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// fate is what becomes of a batch.
-type fate int8
+// batchDecision is what becomes of a batch.
+type batchDecision int8
 
 const (
-	same    fate = iota // it stays as it is
-	changed             // it was written anew
-	dropped
+	batchKept      batchDecision = iota // it stays as it is
+	batchRewritten                      // it was written anew
+	batchDropped
 )
 
 const (
@@ -22,35 +22,35 @@ const (
 )
 
 // horizon returns the time from which tombstones and markers may go that this pass is the first to keep (KIP-534).
-func (p *pass) horizon() int64 {
+func (p *cleanerPass) horizon() int64 {
 	return max(p.Now.UnixMilli()+min(p.config.TombstoneRetention, longestTombstoneRetention), overflowedHorizon+1)
 }
 
-// judge decides about a batch, and appends what replaces it to dst when it changes.
-func (p *pass) judge(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fate, error) {
+// filterBatch decides about a batch, and appends what replaces it to dst when it changes.
+func (p *cleanerPass) filterBatch(dst []byte, b *segment.Batch, bytes []byte) ([]byte, batchDecision, error) {
 	if b.Magic < 2 {
-		return p.judgeOld(dst, b, bytes)
+		return p.filterLegacy(dst, b, bytes)
 	}
 	horizon := int64(0) // the one that it has
 	if b.HasDeleteHorizon() && b.BaseTimestamp != overflowedHorizon {
 		horizon = b.BaseTimestamp
 	}
-	gone := horizon > 0 && horizon <= p.Now.UnixMilli() && (p.Purges == nil || p.Purges(b.LastOffset(), horizon))
+	expired := horizon > 0 && horizon <= p.Now.UnixMilli() && (p.MayPurge == nil || p.MayPurge(b.LastOffset(), horizon))
 	var m endMarker
 	if b.Control() {
 		m = markerOf(bytes, &b.Header)
 	}
-	idle := p.txns.batch(b, m)
-	marksNothing := idle && b.Control()
-	if marksNothing { // readers that are behind may still need it to see where the transaction ended
-		idle = b.Count == 0 || gone
-		p.purged = p.purged || b.Count > 0 && gone
+	discard := p.txns.batch(b, m)
+	orphanMarker := discard && b.Control()
+	if orphanMarker { // readers that are behind may still need it to see where the transaction ended
+		discard = b.Count == 0 || expired
+		p.purged = p.purged || b.Count > 0 && expired
 	}
 
 	staying, tombstones := 0, false
 	p.keep = p.keep[:0]
 	switch {
-	case idle:
+	case discard:
 	case b.Control():
 		for range b.Count {
 			p.keep = append(p.keep, true)
@@ -58,7 +58,7 @@ func (p *pass) judge(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fate, 
 		staying = int(b.Count)
 	default:
 		err := p.records(b, bytes, func(r *record.Record) bool {
-			stays := p.stays(r, gone)
+			stays := p.shouldRetain(r, expired)
 			if p.keep = append(p.keep, stays); stays {
 				staying++
 				tombstones = tombstones || r.Value == nil
@@ -66,22 +66,22 @@ func (p *pass) judge(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fate, 
 			return true
 		})
 		if err != nil {
-			return dst, same, err
+			return dst, batchKept, err
 		}
 	}
-	p.done.Dropped += int64(int(b.Count) - staying)
+	p.result.Dropped += int64(int(b.Count) - staying)
 	if staying == 0 {
-		if p.lastOf(b) {
+		if p.isLastOfProducer(b) {
 			if b.Count == 0 {
-				return dst, same, nil
+				return dst, batchKept, nil
 			}
-			return record.Emptied(dst, &b.Header), changed, nil
+			return record.Emptied(dst, &b.Header), batchRewritten, nil
 		}
-		return dst, dropped, nil
+		return dst, batchDropped, nil
 	}
-	due := horizon == 0 && (tombstones || marksNothing)
+	due := horizon == 0 && (tombstones || orphanMarker)
 	if staying == int(b.Count) && !due {
-		return dst, same, nil
+		return dst, batchKept, nil
 	}
 	if due {
 		horizon = p.horizon()
@@ -90,11 +90,11 @@ func (p *pass) judge(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fate, 
 	if err != nil {
 		err = &Damage{Partition: p.log.tp, From: b.BaseOffset, To: b.LastOffset() + 1, Position: b.Position, Cause: err}
 	}
-	return dst, changed, err
+	return dst, batchRewritten, err
 }
 
-// stays decides about a record. gone says that the tombstones of its batch have been there for long enough.
-func (p *pass) stays(r *record.Record, gone bool) bool {
+// shouldRetain decides about a record. gone says that the tombstones of its batch have been there for long enough.
+func (p *cleanerPass) shouldRetain(r *record.Record, expired bool) bool {
 	switch {
 	case r.Offset >= p.covered:
 		return true
@@ -103,13 +103,13 @@ func (p *pass) stays(r *record.Record, gone bool) bool {
 	case r.Offset < p.keys.last(r.Key):
 		return false
 	}
-	purges := r.Value == nil && gone
+	purges := r.Value == nil && expired
 	p.purged = p.purged || purges
 	return !purges
 }
 
-// lastOf reports whether a batch holds the last sequence of a producer that the log knows, or its epoch.
-func (p *pass) lastOf(b *segment.Batch) bool {
+// isLastOfProducer reports whether a batch holds the last sequence of a producer that the log knows, or its epoch.
+func (p *cleanerPass) isLastOfProducer(b *segment.Batch) bool {
 	last, known := p.producers[b.ProducerID]
 	switch {
 	case b.ProducerID < 0 || !known:
@@ -120,12 +120,12 @@ func (p *pass) lastOf(b *segment.Batch) bool {
 	return b.Control() && b.ProducerEpoch == last.epoch
 }
 
-// judgeOld is judge for a message of an old format. It becomes a batch, so that its tombstones get a horizon, too.
-func (p *pass) judgeOld(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fate, error) {
+// filterLegacy is judge for a message of an old format. It becomes a batch, so that its tombstones get a horizon, too.
+func (p *cleanerPass) filterLegacy(dst []byte, b *segment.Batch, bytes []byte) ([]byte, batchDecision, error) {
 	p.keep = p.keep[:0]
 	staying, tombstones := 0, false
 	err := p.records(b, bytes, func(r *record.Record) bool {
-		stays := p.stays(r, false)
+		stays := p.shouldRetain(r, false)
 		if p.keep = append(p.keep, stays); stays {
 			staying++
 			tombstones = tombstones || r.Value == nil
@@ -133,11 +133,11 @@ func (p *pass) judgeOld(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fat
 		return true
 	})
 	if err != nil {
-		return dst, same, err
+		return dst, batchKept, err
 	}
-	p.done.Dropped += int64(len(p.keep) - staying)
+	p.result.Dropped += int64(len(p.keep) - staying)
 	if staying == 0 {
-		return dst, dropped, nil
+		return dst, batchDropped, nil
 	}
 	epoch := int32(record.NoLeaderEpoch)
 	if known := p.log.EpochAt(b.BaseOffset); known >= 0 {
@@ -147,16 +147,16 @@ func (p *pass) judgeOld(dst []byte, b *segment.Batch, bytes []byte) ([]byte, fat
 	defer compressors.Put(compressor)
 	if staying == len(p.keep) && !tombstones {
 		dst, err = record.Message(bytes).Converted(dst, epoch, p.decompressor, compressor)
-		return dst, changed, err
+		return dst, batchRewritten, err
 	}
 	whole, err := record.Message(bytes).Converted(nil, epoch, p.decompressor, compressor)
 	if err != nil {
-		return dst, same, err
+		return dst, batchKept, err
 	}
 	horizon := int64(0)
 	if tombstones {
 		horizon = p.horizon()
 	}
 	dst, err = p.builder.Thin(dst, whole, horizon, p.keep, p.decompressor)
-	return dst, changed, err
+	return dst, batchRewritten, err
 }

@@ -24,7 +24,7 @@ import (
 
 // cleanOutput is the segment that a group of others is written to.
 type cleanOutput struct {
-	pass  *pass
+	pass  *cleanerPass
 	seg   *segment.Segment
 	buf   []byte
 	next  int64 // behind the last batch
@@ -33,9 +33,9 @@ type cleanOutput struct {
 	unsynced BulkBytes
 }
 
-// clean rewrites a group of segments as one, which replaces them. end is where the group ends. A single segment with nothing to remove
+// cleanGroup rewrites a group of segments as one, which replaces them. end is where the group ends. A single segment with nothing to remove
 // is left as it is, and nothing is written.
-func (p *pass) clean(group []*segment.Segment, end int64) error {
+func (p *cleanerPass) cleanGroup(group []*segment.Segment, end int64) error {
 	out := &cleanOutput{pass: p, next: group[0].Base, epoch: record.NoLeaderEpoch}
 	p.txns.ended = p.txns.ended[:0]
 	// Only a single segment can be further from the next one than it can span. Its output replaces it by name.
@@ -50,17 +50,17 @@ func (p *pass) clean(group []*segment.Segment, end int64) error {
 		var rebuilt []byte
 		for _, seg := range group {
 			unchanged := int64(0) // how many bytes of a single segment stay what they are
-			err := p.each(seg, 0, func(b *segment.Batch, bytes []byte) (bool, error) {
+			err := p.eachBatch(seg, 0, func(b *segment.Batch, bytes []byte) (bool, error) {
 				out.epoch = max(out.epoch, b.LeaderEpoch)
-				var what fate
+				var what batchDecision
 				var err error
 				if b.Magic == 2 && b.Count == 0 && b.ProducerID < 0 && b.LastOffset()+1 == reach {
-					what = same // it says how far the segment reaches
-				} else if rebuilt, what, err = p.judge(rebuilt[:0], b, bytes); err != nil {
+					what = batchKept // it says how far the segment reaches
+				} else if rebuilt, what, err = p.filterBatch(rebuilt[:0], b, bytes); err != nil {
 					return false, err
 				}
 				if out.seg == nil {
-					if what == same {
+					if what == batchKept {
 						unchanged = b.End()
 						return true, nil
 					}
@@ -72,9 +72,9 @@ func (p *pass) clean(group []*segment.Segment, end int64) error {
 					}
 				}
 				switch what {
-				case same:
+				case batchKept:
 					return true, out.add(bytes, b.LastOffset()+1)
-				case changed:
+				case batchRewritten:
 					return true, out.add(rebuilt, b.LastOffset()+1)
 				}
 				return true, nil
@@ -89,12 +89,12 @@ func (p *pass) clean(group []*segment.Segment, end int64) error {
 		return out.finish(group, reach)
 	}()
 	if err != nil && out.seg != nil {
-		p.log.discard(out.seg)
+		p.log.discardOutput(out.seg)
 	}
 	if err != nil || !written {
 		return err
 	}
-	return p.log.replace(p, group, out.seg, end)
+	return p.log.replaceSegments(p, group, out.seg, end)
 }
 
 func (o *cleanOutput) create(group []*segment.Segment) (err error) {
@@ -102,8 +102,8 @@ func (o *cleanOutput) create(group []*segment.Segment) (err error) {
 	for _, seg := range group {
 		size += seg.Size()
 	}
-	if o.pass.Admit != nil {
-		if err := o.pass.Admit(size); err != nil {
+	if o.pass.CheckSpace != nil {
+		if err := o.pass.CheckSpace(size); err != nil {
 			return err
 		}
 	}
@@ -165,10 +165,10 @@ func (o *cleanOutput) write(batches []byte) error {
 	if o.seg.Size()+int64(len(batches)) > math.MaxInt32 {
 		return fmt.Errorf("the segment at offset %d would grow beyond 2 GiB", o.seg.Base)
 	}
-	if err := o.pass.wait(len(batches)); err != nil {
+	if err := o.pass.throttle(len(batches)); err != nil {
 		return err
 	}
-	o.pass.done.Written += int64(len(batches))
+	o.pass.result.Written += int64(len(batches))
 	if err := o.seg.Append(batches, o.pass.config.IndexIntervalBytes, false, o.pass.Now); err != nil {
 		return err
 	}
@@ -204,66 +204,66 @@ func (o *cleanOutput) finish(group []*segment.Segment, end int64) error {
 	return o.seg.Finish(modified)
 }
 
-// replace replaces segments by the complete one that was made from them. If that fails before the log has taken the new segment over,
+// replaceSegments replaces segments by the complete one that was made from them. If that fails before the log has taken the new segment over,
 // its files are removed.
-func (l *Log) replace(p *pass, old []*segment.Segment, with *segment.Segment, end int64) error {
+func (l *Log) replaceSegments(p *cleanerPass, old []*segment.Segment, with *segment.Segment, end int64) error {
 	giveUp := func(err error) error {
-		l.discard(with)
-		l.view.Lock()
+		l.discardOutput(with)
+		l.viewMu.Lock()
 		if l.hot != nil {
 			l.hot.dirSeq++ // if the sync fails, the next flush repeats it
 		}
-		l.view.Unlock()
-		return errors.Join(err, l.syncNames())
+		l.viewMu.Unlock()
+		return errors.Join(err, l.syncDirIfChanged())
 	}
-	if p.Announce != nil {
-		if err := p.Announce(Loss{Covered: p.covered, Decided: p.decided, Purged: p.purged}); err != nil {
+	if p.BeforeReplace != nil {
+		if err := p.BeforeReplace(Removals{Covered: p.covered, Decided: p.decided, Purged: p.purged}); err != nil {
 			return giveUp(err)
 		}
 	}
-	if p.Settle != nil {
-		release, err := p.Settle()
+	if p.PrepareRewrite != nil {
+		release, err := p.PrepareRewrite()
 		if err != nil {
 			return giveUp(err)
 		}
 		defer release()
 	}
-	err := with.Restate(segment.CleanedSuffix, segment.SwapSuffix)
+	err := with.ChangeSuffix(segment.CleanedSuffix, segment.SwapSuffix)
 	if err == nil {
 		err = l.fs().SyncDir(l.Dir())
 	}
 	if err != nil {
 		return giveUp(err)
 	}
-	before, after, taken, err := l.takeOver(p, old, with, end)
+	before, after, taken, err := l.swapSegments(p, old, with, end)
 	if !taken {
 		return giveUp(err)
 	}
-	p.done.Before, p.done.After = p.done.Before+before, p.done.After+after
+	p.result.Before, p.result.After = p.result.Before+before, p.result.After+after
 	if err != nil {
 		return err
 	}
 	// None of the old segments may come back beside what covers it. Nor may the new one keep the name that the next pass gives
 	// to its own, so an error stops the log until the next start.
-	if err := l.handles.Patiently(l.syncNames); err != nil {
-		return l.broken("name a compacted segment", err)
+	if err := l.handles.RetryOnFDLimit(l.syncDirIfChanged); err != nil {
+		return l.failPermanently("name a compacted segment", err)
 	}
-	if err := l.inPlace(with); err != nil {
+	if err := l.finishSwap(with); err != nil {
 		return err
 	}
-	return l.syncNames()
+	return l.syncDirIfChanged()
 }
 
-// discard removes the output of a pass that was given up. If it stays, the log takes no more changes: a start would put a .swap in the
+// discardOutput removes the output of a pass that was given up. If it stays, the log takes no more changes: a start would put a .swap in the
 // place of newer records, and take a .cleaned as the sign that a later .swap is incomplete.
-func (l *Log) discard(output *segment.Segment) {
+func (l *Log) discardOutput(output *segment.Segment) {
 	if err := output.Remove(); err != nil {
-		l.broken("remove the output of compaction", err)
+		l.failPermanently("remove the output of compaction", err)
 	}
 }
 
-// takeOver has readers see the new segment, and renames the old ones. taken is false when nothing has changed.
-func (l *Log) takeOver(p *pass, old []*segment.Segment, with *segment.Segment, end int64) (before, after int64, taken bool, err error) {
+// swapSegments has readers see the new segment, and renames the old ones. taken is false when nothing has changed.
+func (l *Log) swapSegments(p *cleanerPass, old []*segment.Segment, with *segment.Segment, end int64) (before, after int64, taken bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	h, err := l.writable()
@@ -271,7 +271,7 @@ func (l *Log) takeOver(p *pass, old []*segment.Segment, with *segment.Segment, e
 		return 0, 0, false, err
 	}
 	i := slices.Index(h.segs, old[0])
-	if l.cutSince(p.generation) || i < 0 || i+len(old) >= len(h.segs) || !slices.Equal(h.segs[i:i+len(old)], old) {
+	if l.truncatedSince(p.generation) || i < 0 || i+len(old) >= len(h.segs) || !slices.Equal(h.segs[i:i+len(old)], old) {
 		return 0, 0, false, ErrReplaced
 	}
 	for _, seg := range old {
@@ -282,12 +282,12 @@ func (l *Log) takeOver(p *pass, old []*segment.Segment, with *segment.Segment, e
 	if err != nil {
 		return 0, 0, false, err
 	}
-	l.assertSettled(old)
-	l.compacted.Store(max(l.compacted.Load(), end))
-	l.view.Lock()
+	l.assertNotJournaled(old)
+	l.compactedBelow.Store(max(l.compactedBelow.Load(), end))
+	l.viewMu.Lock()
 	h.segs = slices.Concat(h.segs[:i], []*segment.Segment{with}, h.segs[i+len(old):])
 	h.dirty = slices.DeleteFunc(slices.Clone(h.dirty), func(s *segment.Segment) bool { return slices.Contains(old, s) })
-	h.marks.clear()
+	h.boundaries.clear()
 	l.swaps++
 	l.size += after - before
 	if i == 0 {
@@ -295,35 +295,35 @@ func (l *Log) takeOver(p *pass, old []*segment.Segment, with *segment.Segment, e
 	}
 	h.dirSeq++
 	seq := h.dirSeq
-	l.view.Unlock()
-	h.unindexed = slices.DeleteFunc(h.unindexed, func(s *segment.Segment) bool { return slices.Contains(old, s) })
+	l.viewMu.Unlock()
+	h.unsyncedIndexes = slices.DeleteFunc(h.unsyncedIndexes, func(s *segment.Segment) bool { return slices.Contains(old, s) })
 	l.segments.Store(int32(len(h.segs)))
 	at := p.Now.UnixMilli() + l.Config().FileDeleteDelay.Milliseconds()
-	if err := l.doom(h, old, seq, at); err != nil {
+	if err := l.scheduleDelete(h, old, seq, at); err != nil {
 		return before, after, true, err
 	}
 	// A snapshot from within the range does not match the remaining batches: a transaction that was open there may have lost its
 	// marker.
-	if slices.ContainsFunc(h.snapshots, func(o int64) bool { return o >= end && !slices.Contains(h.unsynced, o) }) {
+	if slices.ContainsFunc(h.snapshots, func(o int64) bool { return o >= end && !slices.Contains(h.unsyncedSnapshots, o) }) {
 		if err := l.dropSnapshots(h, func(o int64) bool { return o < end }); err != nil {
-			return before, after, true, l.broken("remove a producer snapshot", err)
+			return before, after, true, l.failPermanently("remove a producer snapshot", err)
 		}
 	}
 	return before, after, true, nil
 }
 
-// inPlace gives the new segment its name.
-func (l *Log) inPlace(seg *segment.Segment) error {
+// finishSwap gives the new segment its name.
+func (l *Log) finishSwap(seg *segment.Segment) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isClosed() || !l.holds(seg) { // the next start does it, or the segment is deleted already
 		return nil
 	}
-	if err := seg.Restate(segment.SwapSuffix, ""); err != nil {
-		return l.broken("name a compacted segment", err)
+	if err := seg.ChangeSuffix(segment.SwapSuffix, ""); err != nil {
+		return l.failPermanently("name a compacted segment", err)
 	}
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	if l.hot != nil {
 		l.hot.dirSeq++
 	}

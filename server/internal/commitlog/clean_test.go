@@ -31,7 +31,7 @@ type history struct {
 	firstDirty int64
 	written    []written // by offset
 	producers  map[int64]*source
-	cleaned    Cleaned
+	cleaned    CleanResult
 	dropped    int64
 }
 
@@ -173,7 +173,7 @@ func (h *history) options() CleanOptions {
 	room := int64(1 + h.dice.IntN(12))
 	return CleanOptions{
 		FirstDirty: h.firstDirty, Limit: h.log.LastStable(h.log.EndOffset()), Now: h.now, BufferBytes: 100 + h.dice.IntN(2000),
-		Keys: func(most int64) *KeyMap { return NewKeyMap(1<<10, 1, min(most, room)) },
+		Keys: func(maxKeys int64) *KeyMap { return NewKeyMap(1<<10, 1, min(maxKeys, room)) },
 	}
 }
 
@@ -500,7 +500,7 @@ func TestCompactionWithoutDescriptors(t *testing.T) {
 		}
 		mustAppend(t, l, plain(t0.UnixMilli(), "c"), 0, t0)
 		mustFlush(t, l)
-		_, err := l.Clean(context.Background(), CleanOptions{Limit: l.EndOffset(), Now: t0, Settle: func() (func(), error) {
+		_, err := l.Clean(context.Background(), CleanOptions{Limit: l.EndOffset(), Now: t0, PrepareRewrite: func() (func(), error) {
 			fail.Add(&vfs.Rule{Ops: vfs.OpSyncDir, Skip: 1, Times: 4, Err: syscall.ENFILE}) // once the old segments are renamed
 			return func() {}, nil
 		}})
@@ -527,14 +527,14 @@ func TestALossReachesToTheMarkersOfOpenTransactionsAndNoFurther(t *testing.T) {
 	h.end(11, false)
 	h.send(11)
 	h.end(10, true)
-	want := Loss{Covered: covered, Decided: h.log.EndOffset()}
+	want := Removals{Covered: covered, Decided: h.log.EndOffset()}
 	h.end(11, true)
 	h.send(-1)
 	mustFlush(t, h.log)
-	var got Loss
+	var got Removals
 	o := h.options()
 	o.Keys = nil
-	o.Announce = func(loss Loss) error {
+	o.BeforeReplace = func(loss Removals) error {
 		got = loss
 		return nil
 	}
@@ -560,7 +560,7 @@ func TestTheMarkersOfALossSurviveAPowerLoss(t *testing.T) {
 	var durable []byte
 	o := h.options()
 	o.Keys = nil
-	o.Announce = func(Loss) (err error) {
+	o.BeforeReplace = func(Removals) (err error) {
 		durable, err = vfs.ReadFile(h.fs.CrashClone(vfs.CrashOptions{}), active)
 		return err
 	}

@@ -26,7 +26,7 @@ func newCleanTxns(aborted []AbortedTxn) cleanTxns {
 
 // batch goes over a batch; m is its marker when it is a control batch. idle says that its records count for nothing: they
 // were aborted, or they are a marker whose transaction has left nothing.
-func (t *cleanTxns) batch(b *segment.Batch, m endMarker) (idle bool) {
+func (t *cleanTxns) batch(b *segment.Batch, m endMarker) (discard bool) {
 	for len(t.aborted) > 0 && t.aborted[0].FirstOffset <= b.LastOffset() {
 		a := t.aborted[0]
 		if t.aborted = t.aborted[1:]; a.LastOffset >= b.BaseOffset {

@@ -126,7 +126,7 @@ func TestTruncatedUnderAReader(t *testing.T) {
 	for range 2 {
 		mustAppend(t, l, plain(t0.UnixMilli(), "behind"), 2, t0)
 	}
-	if n, err := cut.Range.ReadAt(buf, 0); n != 0 || !errors.Is(err, errCut) || !errors.Is(cut.Range.Intact(), errCut) {
+	if n, err := cut.Range.ReadAt(buf, 0); n != 0 || !errors.Is(err, errTruncated) || !errors.Is(cut.Range.Intact(), errTruncated) {
 		t.Errorf("after a truncation: %d bytes, %v, %v", n, err, cut.Range.Intact())
 	}
 	deleted := read()

@@ -11,27 +11,27 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// contents is what a partition's directory holds.
-type contents struct {
-	logs      []int64 // base offsets, ascending
-	indexes   map[int64]bool
-	snapshots []int64 // ascending
-	retired   []int64 // base offsets of segments that were being deleted
-	sparse    int64   // the highest offset in the name of a gaps file
-	unflushed []int64 // the offsets in the names of unflushed files
+// dirContents is what a partition's directory holds.
+type dirContents struct {
+	logs            []int64 // base offsets, ascending
+	indexes         map[int64]bool
+	snapshots       []int64 // ascending
+	retired         []int64 // base offsets of segments that were being deleted
+	copiedGapsBelow int64   // the highest offset in the name of a gaps file
+	unflushed       []int64 // the offsets in the names of unflushed files
 }
 
-// list reads the directory and finishes what a stop interrupted: it removes files that were being deleted and
+// listAndCleanDir reads the directory and finishes what a stop interrupted: it removes files that were being deleted and
 // compaction output that is not complete, and puts complete output in the place of what it covers.
-func (l *Log) list() (contents, error) {
-	c := contents{indexes: map[int64]bool{}}
+func (l *Log) listAndCleanDir() (dirContents, error) {
+	c := dirContents{indexes: map[int64]bool{}}
 	entries, err := l.fs().ReadDir(l.Dir())
 	if err != nil {
 		return c, err
 	}
 	minCleaned := int64(math.MaxInt64)
 	var swaps []int64
-	var drop, beside []string
+	var drop, indexFiles []string
 	for _, e := range entries {
 		name := e.Name()
 		offset, kind, state, ok := segment.ParseFileName(name)
@@ -39,7 +39,7 @@ func (l *Log) list() (contents, error) {
 		case strings.HasPrefix(name, spillFile) || strings.HasSuffix(name, ".tmp"):
 			drop = append(drop, name)
 		case !ok:
-			c.sparse = max(c.sparse, gapsFileOffset(name))
+			c.copiedGapsBelow = max(c.copiedGapsBelow, gapsFileOffset(name))
 			if from, ok := offsetInName(name, unflushedSuffix); ok {
 				c.unflushed = append(c.unflushed, from)
 			}
@@ -61,7 +61,7 @@ func (l *Log) list() (contents, error) {
 			c.snapshots = append(c.snapshots, offset)
 		default:
 			c.indexes[offset] = c.indexes[offset] || kind == segment.IndexSuffix
-			beside = append(beside, name)
+			indexFiles = append(indexFiles, name)
 		}
 	}
 	// Where one segment was being split into several and not all of them are complete, the original is still there. What is
@@ -88,7 +88,7 @@ func (l *Log) list() (contents, error) {
 	}
 	slices.Sort(c.logs)
 	slices.Sort(c.snapshots)
-	return c, l.remove(slices.DeleteFunc(beside, func(name string) bool { // indexes whose segment is gone, as a crash leaves them
+	return c, l.remove(slices.DeleteFunc(indexFiles, func(name string) bool { // indexes whose segment is gone, as a crash leaves them
 		offset, _, _, _ := segment.ParseFileName(name)
 		_, found := slices.BinarySearch(c.logs, offset)
 		return found
@@ -96,7 +96,7 @@ func (l *Log) list() (contents, error) {
 }
 
 // swapIn puts a segment that compaction has written in the place of those that it covers.
-func (l *Log) swapIn(c *contents, base int64) error {
+func (l *Log) swapIn(c *dirContents, base int64) error {
 	name := segment.FileName(base, segment.LogSuffix)
 	next, err := endOfFile(l.fs(), l.path(name+segment.SwapSuffix), base)
 	if err != nil {

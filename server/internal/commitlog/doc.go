@@ -21,7 +21,7 @@
 //	00000001800000000000.generation      only in a linked or promoted partition: which copy this is (linked.go)
 //	leader-epoch-checkpoint              which epoch began where (epochs.go)
 //	partition.metadata                   the topic's id (checkpoint.go)
-//	producers.spill                      producers that do not fit in memory; rebuilt at every start (spill.go)
+//	producerTable.spill                      producers that do not fit in memory; rebuilt at every start (spill.go)
 //	00000000000000004711.timeindex.tmp   a time index while it is rebuilt (segment/rebuild.go)
 //	snapshot.tmp                         a snapshot of many producers while appends write it (producer_snapshotting.go)
 //
@@ -33,7 +33,7 @@
 //
 // Opening a clean log lists its files, and reads only the epochs, the newest producer snapshot, and the index ends of the first and the
 // active segment. The indexes of the other segments are checked at their first use, which may be by retention or a truncation. So the
-// timestamps of a segment are read only through timesOf and timesOfLocked, which rebuild a corrupt index and continue (heal.go).
+// timestamps of a segment are read only through timesOf and timesOfLocked, which rebuild a corrupt index and continue (index_rebuild.go).
 //
 // # After a crash
 //
@@ -45,12 +45,12 @@
 // checkpoint.
 //
 // Both compaction and a crash can leave gaps between offsets; the topic's policy decides which it was. A caller that opens a log
-// without knowing the policy sets Options.PolicyUnknown, and calls Judge later. The policy may have changed: gaps below the offset up
+// without knowing the policy sets Options.PolicyUnknown, and calls ResolveGap later. The policy may have changed: gaps below the offset up
 // to which the log was once compacted (Options.Compacted) are never damage. A gap between segments that a power cut has left is
 // cut under any policy (unflushed.go).
 //
 // Indexes are rebuilt above the recovery point. Below it, each entry that is used is compared with the batch that it points to, and an
-// index that contradicts its segment is rebuilt then (heal.go). What a killed process wrote and did not sync is synced before a new
+// index that contradicts its segment is rebuilt then (index_rebuild.go). What a killed process wrote and did not sync is synced before a new
 // process relies on it. Producers and transaction indexes are replayed from the newest snapshot that can be trusted (replay.go).
 // A scrub compares the transaction indexes with the markers, and rebuilds a wrong one (txn_audit.go). So does compaction before it
 // relies on them (clean_audit.go).
@@ -59,7 +59,7 @@
 //
 // Clean keeps the last record of each key (clean.go), in passes that need no more memory than a KeyMap has (keymap.go).
 // clean_batch.go decides what becomes of a batch, clean_txns.go which transactions count, and clean_swap.go puts the new
-// segments in the place of the old ones. Log.compacted is the offset below which gaps are no damage from then on.
+// segments in the place of the old ones. Log.compactedBelow is the offset below which gaps are no damage from then on.
 //
 // # Copies of other clusters
 //
@@ -71,7 +71,7 @@
 // Log.mu serializes changes of the log. It is held across writes to files, and across a sync only when retention makes the snapshots
 // durable that replace what it deletes, or when the order of changes matters: at the first roll of unflushed records, in a truncation,
 // and in the rebuild of a transaction index.
-// Log.view guards what readers see, and is held for a few instructions. A reader takes only view, and checks afterwards that its
-// files are still those of the log (consistent.go). It waits for mu while a truncation removes files.
-// Log.saving is held while the epoch file is written, and is taken before view. Activity shows a watchdog what the holder of mu does.
+// Log.viewMu guards what readers see, and is held for a few instructions. A reader takes only view, and checks afterwards that its
+// files are still those of the log (consistent_read.go). It waits for mu while a truncation removes files.
+// Log.epochFileMu is held while the epoch file is written, and is taken before view. Activity shows a watchdog what the holder of mu does.
 package commitlog

@@ -9,9 +9,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
 )
 
-// epochs remembers at which offset each leader epoch began. Invariant: epochs and offsets both ascend strictly.
-// Entries are changed under Log.mu and Log.view and read under either; the others belong to Log.view.
-type epochs struct {
+// epochCache remembers at which offset each leader epoch began. Invariant: epochs and offsets both ascend strictly.
+// Entries are changed under Log.mu and Log.viewMu and read under either; the others belong to Log.viewMu.
+type epochCache struct {
 	entries []EpochEntry
 	// past are the epochs of the records below the log's start. After an unclean election, only they tell which segments in object storage
 	// lead up to this log. The file has them before the entries, as that of a tiered log of Apache Kafka does.
@@ -24,7 +24,7 @@ type epochs struct {
 }
 
 // latest returns the last epoch, -1 without entries.
-func (e *epochs) latest() int32 {
+func (e *epochCache) latest() int32 {
 	if n := len(e.entries); n > 0 {
 		return e.entries[n-1].Epoch
 	}
@@ -32,7 +32,7 @@ func (e *epochs) latest() int32 {
 }
 
 // unsaved is where the first epoch began that the file does not have.
-func (e *epochs) unsaved() int64 {
+func (e *epochCache) unsaved() int64 {
 	for _, entry := range e.entries {
 		if entry.Epoch > e.saved {
 			return entry.Start
@@ -43,7 +43,7 @@ func (e *epochs) unsaved() int64 {
 
 // assign notes that an epoch begins at an offset. Entries that contradict it go: they were of a leader whose
 // records did not last.
-func (e *epochs) assign(epoch int32, start int64) bool {
+func (e *epochCache) assign(epoch int32, start int64) bool {
 	n := len(e.entries)
 	if n > 0 && e.entries[n-1].Epoch == epoch && e.entries[n-1].Start <= start {
 		return false
@@ -61,7 +61,7 @@ func (e *epochs) assign(epoch int32, start int64) bool {
 
 // assignInGap takes those entries of a file that begin in a gap before a batch of an epoch. Compaction has removed their first records.
 // Without them the epoch before would seem to last longer, and a follower that diverged there would keep its records.
-func (e *epochs) assignInGap(file []EpochEntry, from, to int64, epoch int32) {
+func (e *epochCache) assignInGap(file []EpochEntry, from, to int64, epoch int32) {
 	for _, entry := range file[sort.Search(len(file), func(i int) bool { return file[i].Start >= from }):] {
 		if entry.Start >= to {
 			return
@@ -74,7 +74,7 @@ func (e *epochs) assignInGap(file []EpochEntry, from, to int64, epoch int32) {
 
 // endOf answers OffsetForLeaderEpoch: the largest epoch not above the one asked for, and where it ended; -1 and -1
 // when that is not known.
-func (e *epochs) endOf(epoch int32, logEnd int64) (int32, int64) {
+func (e *epochCache) endOf(epoch int32, logEnd int64) (int32, int64) {
 	if epoch == -1 {
 		return -1, -1
 	}
@@ -101,7 +101,7 @@ func epochAt(entries []EpochEntry, offset int64) int32 {
 }
 
 // truncateEnd forgets epochs that began at or behind the end of the log.
-func (e *epochs) truncateEnd(end int64) {
+func (e *epochCache) truncateEnd(end int64) {
 	n := len(e.entries)
 	for n > 0 && e.entries[n-1].Start >= end {
 		n--
@@ -118,7 +118,7 @@ func (e *epochs) truncateEnd(end int64) {
 const maxPastEpochs = 1000
 
 // truncateStart moves what began before the log's start to the past; the epoch that the start lies in begins there now.
-func (e *epochs) truncateStart(start int64) {
+func (e *epochCache) truncateStart(start int64) {
 	i := sort.Search(len(e.entries), func(i int) bool { return e.entries[i].Start > start })
 	if i == 0 || i == 1 && e.entries[0].Start == start {
 		return
@@ -128,14 +128,14 @@ func (e *epochs) truncateStart(start int64) {
 	e.entries = append([]EpochEntry{{e.entries[i-1].Epoch, start}}, e.entries[i:]...)
 }
 
-func (e *epochs) forgetPast() {
+func (e *epochCache) forgetPast() {
 	if len(e.past) > 0 {
 		e.past, e.changed = nil, true
 	}
 }
 
 // history returns the past and the entries as one new list.
-func (e *epochs) history() []EpochEntry {
+func (e *epochCache) history() []EpochEntry {
 	all := slices.Clone(e.past)
 	for _, entry := range e.entries {
 		n := len(all)
@@ -150,7 +150,7 @@ func (e *epochs) history() []EpochEntry {
 }
 
 // moveStart moves the log's start up. mu and view are held.
-func (l *Log) moveStart(h *hot, start int64, c *Config) {
+func (l *Log) moveStart(h *hotState, start int64, c *Config) {
 	l.start.Store(start)
 	h.epochs.truncateStart(start)
 	if !c.Tiered {
@@ -158,16 +158,16 @@ func (l *Log) moveStart(h *hot, start int64, c *Config) {
 	}
 }
 
-// DropFalsePast follows Open once the topic's settings are known. A log that is not tiered keeps no past, but an epoch file that was
+// DropUntieredPast follows Open once the topic's settings are known. A log that is not tiered keeps no past, but an epoch file that was
 // behind its start has given it one.
-func (l *Log) DropFalsePast() {
+func (l *Log) DropUntieredPast() {
 	tiered := l.Config().Tiered
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	switch {
 	case tiered:
 	case l.hot == nil:
-		l.falsePast = true
+		l.dropPastOnWake = true
 	default:
 		l.hot.epochs.forgetPast()
 	}
@@ -175,12 +175,12 @@ func (l *Log) DropFalsePast() {
 
 // History returns where the leader epochs began. That of a tiered log reaches below its start, as far as this replica had the records.
 func (l *Log) History() ([]EpochEntry, error) {
-	h, err := l.wakePatiently()
+	h, err := l.wakeWithRetry()
 	if err != nil {
 		return nil, ioError(err)
 	}
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return h.epochs.history(), nil
 }
 
@@ -189,7 +189,7 @@ func (l *Log) History() ([]EpochEntry, error) {
 // one batch contradicts the file, the batch is as likely to be damaged; where several do, and all batches are in order, it is
 // the file.
 func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (right []EpochEntry, outvoted bool) {
-	var found epochs
+	var found epochCache
 	against := 0
 	for _, seg := range segs {
 		if seg.Base >= to {
@@ -222,7 +222,7 @@ func epochsByVote(segs []*segment.Segment, file []EpochEntry, from, to int64) (r
 var errEpochGoesBack = errors.New("the leader epoch of a batch is lower than that of the previous batch")
 
 // epochVote returns the vote of a chain that reads this log: epochsByVote, which also corrects the log's epochs where they are wrong.
-func (l *Log) epochVote(h *hot, generation uint32, segs []*segment.Segment, known []EpochEntry, start, flushed int64) func() ([]EpochEntry, bool) {
+func (l *Log) epochVote(h *hotState, generation uint32, segs []*segment.Segment, known []EpochEntry, start, flushed int64) func() ([]EpochEntry, bool) {
 	return func() ([]EpochEntry, bool) {
 		right, outvoted := epochsByVote(segs, known, start, flushed)
 		if outvoted {
@@ -234,15 +234,15 @@ func (l *Log) epochVote(h *hot, generation uint32, segs []*segment.Segment, know
 
 // correctEpochs replaces the epochs below an offset by those of the batches, after the epoch file was found to be wrong. They are
 // saved with the next flush.
-func (l *Log) correctEpochs(h *hot, generation uint32, right []EpochEntry, below int64) {
+func (l *Log) correctEpochs(h *hotState, generation uint32, right []EpochEntry, below int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	if l.hot != h || l.generation != generation {
 		return
 	}
-	all := epochs{entries: right, saved: -1}
+	all := epochCache{entries: right, saved: -1}
 	for _, e := range h.epochs.entries {
 		if e.Start >= below && e.Epoch > all.latest() {
 			all.assign(e.Epoch, e.Start)

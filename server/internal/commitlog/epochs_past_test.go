@@ -37,12 +37,12 @@ func TestATieredLogKeepsTheEpochsBelowItsStart(t *testing.T) {
 			t.Fatal(err)
 		}
 		check("after a restart", want)
-		l.DropFalsePast()
+		l.DropUntieredPast()
 		check("once its settings are known", want)
 		if tiered {
 			c.Tiered = false
 			l.SetConfig(c)
-			l.DropFalsePast()
+			l.DropUntieredPast()
 			check("with settings that keep no past", "[{6 4}]")
 		}
 		if err := l.TruncateFullyAndStartAt(9); err != nil {

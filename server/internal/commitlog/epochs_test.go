@@ -9,25 +9,25 @@ import (
 
 // What assigning and cutting make of the epochs.
 func TestEpochs(t *testing.T) {
-	known := func() *epochs { return &epochs{entries: []EpochEntry{{2, 0}, {5, 10}, {7, 30}}} }
+	known := func() *epochCache { return &epochCache{entries: []EpochEntry{{2, 0}, {5, 10}, {7, 30}}} }
 	for _, c := range []struct {
 		name string
-		do   func(e *epochs)
+		do   func(e *epochCache)
 		want string
 	}{
-		{"a new epoch", func(e *epochs) { e.assign(8, 40) }, "[{2 0} {5 10} {7 30} {8 40}]"},
-		{"a known epoch further on", func(e *epochs) { e.assign(7, 40) }, "[{2 0} {5 10} {7 30}]"},
-		{"a known epoch further back", func(e *epochs) { e.assign(7, 25) }, "[{2 0} {5 10} {7 25}]"},
-		{"an epoch where another began takes its place", func(e *epochs) { e.assign(9, 30) }, "[{2 0} {5 10} {9 30}]"},
-		{"an older epoch drops the later ones", func(e *epochs) { e.assign(6, 35) }, "[{2 0} {5 10} {6 35}]"},
-		{"a lower offset drops the later ones", func(e *epochs) { e.assign(8, 10) }, "[{2 0} {8 10}]"},
-		{"cut where one begins", func(e *epochs) { e.truncateEnd(30) }, "[{2 0} {5 10}]"},
-		{"cut behind where one begins", func(e *epochs) { e.truncateEnd(31) }, "[{2 0} {5 10} {7 30}]"},
-		{"cut all", func(e *epochs) { e.truncateEnd(0) }, "[]"},
-		{"the start inside an epoch", func(e *epochs) { e.truncateStart(15) }, "[{5 15} {7 30}]"},
-		{"the start where one begins", func(e *epochs) { e.truncateStart(30) }, "[{7 30}]"},
-		{"the start at the beginning", func(e *epochs) { e.truncateStart(0) }, "[{2 0} {5 10} {7 30}]"},
-		{"the start behind all", func(e *epochs) { e.truncateStart(99) }, "[{7 99}]"},
+		{"a new epoch", func(e *epochCache) { e.assign(8, 40) }, "[{2 0} {5 10} {7 30} {8 40}]"},
+		{"a known epoch further on", func(e *epochCache) { e.assign(7, 40) }, "[{2 0} {5 10} {7 30}]"},
+		{"a known epoch further back", func(e *epochCache) { e.assign(7, 25) }, "[{2 0} {5 10} {7 25}]"},
+		{"an epoch where another began takes its place", func(e *epochCache) { e.assign(9, 30) }, "[{2 0} {5 10} {9 30}]"},
+		{"an older epoch drops the later ones", func(e *epochCache) { e.assign(6, 35) }, "[{2 0} {5 10} {6 35}]"},
+		{"a lower offset drops the later ones", func(e *epochCache) { e.assign(8, 10) }, "[{2 0} {8 10}]"},
+		{"cut where one begins", func(e *epochCache) { e.truncateEnd(30) }, "[{2 0} {5 10}]"},
+		{"cut behind where one begins", func(e *epochCache) { e.truncateEnd(31) }, "[{2 0} {5 10} {7 30}]"},
+		{"cut all", func(e *epochCache) { e.truncateEnd(0) }, "[]"},
+		{"the start inside an epoch", func(e *epochCache) { e.truncateStart(15) }, "[{5 15} {7 30}]"},
+		{"the start where one begins", func(e *epochCache) { e.truncateStart(30) }, "[{7 30}]"},
+		{"the start at the beginning", func(e *epochCache) { e.truncateStart(0) }, "[{2 0} {5 10} {7 30}]"},
+		{"the start behind all", func(e *epochCache) { e.truncateStart(99) }, "[{7 99}]"},
 	} {
 		e := known()
 		before := fmt.Sprint(e.history())

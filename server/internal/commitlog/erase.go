@@ -11,13 +11,13 @@ import (
 // Erase is Delete for a disk that has no space for another name: it closes the log, and removes its directory in place.
 func (l *Log) Erase() error {
 	l.mu.Lock()
-	l.view.Lock()
+	l.viewMu.Lock()
 	l.generation++
 	l.closed = true
 	if l.hot != nil {
-		l.drop(l.hot)
+		l.makeCold(l.hot)
 	}
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	l.mu.Unlock()
 	return EraseDir(l.handles, l.Dir())
 }
@@ -26,7 +26,7 @@ func (l *Log) Erase() error {
 // from the highest down, each durably, so a crash leaves a log that is shorter and has no hole.
 func EraseDir(handles *segment.Handles, dir string) error {
 	fsys := handles.FS()
-	err := handles.Patiently(func() error {
+	err := handles.RetryOnFDLimit(func() error {
 		entries, err := fsys.ReadDir(dir)
 		if isMissing(err) {
 			return nil
@@ -53,7 +53,7 @@ func EraseDir(handles *segment.Handles, dir string) error {
 		return fsys.RemoveAll(dir)
 	})
 	if err == nil { // a directory that came back without its segments would count as damaged
-		err = handles.Patiently(func() error { return fsys.SyncDir(path.Dir(dir)) })
+		err = handles.RetryOnFDLimit(func() error { return fsys.SyncDir(path.Dir(dir)) })
 	}
 	return ioError(err)
 }

@@ -28,10 +28,10 @@ type Damage struct {
 	Position  int64  // where in it
 	Cause     error
 
-	endless bool // where the next batch begins is not known: To is a guess
-	// misnumbered says that the batch at Position may have a false base offset, so reads are refused by position too.
-	misnumbered bool
-	// lostBytes is by how much the log had shrunk, if only that tells this gap from one that compaction has left (changed.go).
+	endUnknown bool // where the next batch begins is not known: To is a guess
+	// badBaseOffset says that the batch at Position may have a false base offset, so reads are refused by position too.
+	badBaseOffset bool
+	// lostBytes is by how much the log had shrunk, if only that tells this gap from one that compaction has left (cold_changes.go).
 	lostBytes int64
 }
 
@@ -55,22 +55,22 @@ func (d *Damage) Unwrap() []error { return []error{ErrDamaged, kafka.KafkaStorag
 // IsFull reports whether an error says that the disk is full: that refuses the write, no more.
 func IsFull(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
 
-// passes reports whether an error of a write is temporary: the disk is full, or no file descriptor is free. Neither the disk nor the
+// isTransient reports whether an error of a write is temporary: the disk is full, or no file descriptor is free. Neither the disk nor the
 // log has failed, and the same call may succeed later. A failed sync is different: its bytes must be written again (syncSnapshot),
 // because a second sync succeeds whether or not they are on the disk.
-func passes(err error) bool { return IsFull(err) || vfs.IsOutOfFiles(err) }
+func isTransient(err error) bool { return IsFull(err) || vfs.IsOutOfFiles(err) }
 
 // IsHeld reports whether an error says that the disk had no space for appends that are held in memory (AppendOptions.Hold). Nothing is
 // lost: they can be written once there is space.
 func IsHeld(err error) bool { return errors.Is(err, segment.ErrHeld) }
 
-// classed gives an error of the file system its class and its code.
-type classed struct {
+// classifiedError gives an error of the file system its class and its code.
+type classifiedError struct {
 	cause error
 }
 
-func (e *classed) Error() string { return e.cause.Error() }
-func (e *classed) Unwrap() []error {
+func (e *classifiedError) Error() string { return e.cause.Error() }
+func (e *classifiedError) Unwrap() []error {
 	switch {
 	case IsFull(e.cause):
 		return []error{kafka.KafkaStorageError, e.cause}
@@ -100,7 +100,7 @@ func ioError(err error) error {
 	if err == nil || errors.Is(err, ErrIO) || errors.Is(err, ErrDamaged) {
 		return err
 	}
-	return &classed{err}
+	return &classifiedError{err}
 }
 
 func tooLarge(size int, limit int32) error {

@@ -20,9 +20,9 @@ type Flush struct {
 	Progress func()
 
 	log        *Log
-	hot        *hot
-	end        int64 // durable below, when it succeeds
-	at         mark  // where the end is, if that is known: a file may be longer already, by an append under way
+	hot        *hotState
+	end        int64         // durable below, when it succeeds
+	at         batchBoundary // where the end is, if that is known: a file may be longer already, by an append under way
 	generation uint32
 	n          int
 	first      [2]flushPart
@@ -36,10 +36,10 @@ type Flush struct {
 
 // flushPart is a file to sync: how long it was when the flush began, and from where on its bytes are durable nowhere.
 type flushPart struct {
-	seg        *segment.Segment
-	size, from int64
-	settled    bool
-	undone     uint32
+	seg         *segment.Segment
+	size, from  int64
+	journalable bool
+	rollbacks   uint32
 }
 
 func (f *Flush) part(i int) *flushPart {
@@ -59,18 +59,18 @@ func (l *Log) BeginFlush() (Flush, bool) {
 }
 
 func (l *Log) beginFlush() (Flush, bool) {
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	h := l.hot
 	if h == nil || len(h.dirty) == 0 && h.dirSeq == h.dirSynced && !h.created && l.flushed.Load() == l.end.Load() {
 		return Flush{}, false
 	}
 	f := Flush{log: l, hot: h, end: l.end.Load(), generation: l.generation, dirSeq: h.dirSeq, syncDir: h.dirSeq != h.dirSynced, created: h.created,
 		epochs: h.epochs.changed || h.epochs.saving}
-	f.at, _ = h.marks.find(f.end)
+	f.at, _ = h.boundaries.find(f.end)
 	for _, seg := range h.dirty {
-		p := flushPart{seg: seg, undone: seg.Undone()}
-		p.size, p.from, p.settled = seg.Loose()
+		p := flushPart{seg: seg, rollbacks: seg.Rollbacks()}
+		p.size, p.from, p.journalable = seg.SyncState()
 		if f.n < len(f.first) {
 			f.first[f.n] = p
 		} else {
@@ -131,15 +131,15 @@ type Run struct {
 	Length         int
 }
 
-// Loose returns how many bytes a journal must store to make the flush durable without Sync. ok is false if only Sync can do that:
+// JournalBytes returns how many bytes a journal must store to make the flush durable without Sync. ok is false if only Sync can do that:
 // there are new files, the log was truncated, or an epoch began.
-func (f *Flush) Loose() (bytes int64, ok bool) {
+func (f *Flush) JournalBytes() (bytes int64, ok bool) {
 	if f.syncDir || f.created || f.epochs || f.n == 0 {
 		return 0, false
 	}
 	for i := range f.n {
 		p := f.part(i)
-		if !p.settled {
+		if !p.journalable {
 			return 0, false
 		}
 		bytes += p.size - p.from
@@ -147,8 +147,8 @@ func (f *Flush) Loose() (bytes int64, ok bool) {
 	return bytes, true
 }
 
-// LooseRuns yields those bytes, as runs to be passed to ReadRun.
-func (f *Flush) LooseRuns(yield func(i int, r Run) bool) {
+// JournalRuns yields those bytes, as runs to be passed to ReadRun.
+func (f *Flush) JournalRuns(yield func(i int, r Run) bool) {
 	for i := range f.n {
 		p := f.part(i)
 		if p.from < p.size && !yield(i, Run{Base: p.seg.Base, Position: p.from, Length: int(p.size - p.from)}) {
@@ -162,9 +162,9 @@ func (f *Flush) ReadRun(i int, r Run, into []byte) error {
 	return f.part(i).seg.Log.ReadAt(into[:r.Length], r.Position)
 }
 
-// Journaled says that the loose bytes of the flush are durable in a journal, which keeps them until a flush that begins
+// MarkJournaled says that the loose bytes of the flush are durable in a journal, which keeps them until a flush that begins
 // later has made the files durable. EndFlush comes next, without Sync.
-func (f *Flush) Journaled() { f.journaled = true }
+func (f *Flush) MarkJournaled() { f.journaled = true }
 
 // End is the offset below which the log is durable once the flush has succeeded.
 func (f *Flush) End() int64 { return f.end }
@@ -172,19 +172,19 @@ func (f *Flush) End() int64 { return f.end }
 // saveEpochs brings the epoch file up to date; it is durable, with its directory, on return. The offset is how far the
 // file is right, as it was and as it is, whether or not it could be written.
 func (l *Log) saveEpochs() (right int64, err error) {
-	l.saving.Lock()
-	defer l.saving.Unlock()
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.epochFileMu.Lock()
+	defer l.epochFileMu.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	h := l.hot
 	if h == nil || !h.epochs.changed {
 		return math.MaxInt64, nil
 	}
 	text, latest, dir := appendEpochs(nil, h.epochs.history()), h.epochs.latest(), l.dir
 	h.epochs.changed, h.epochs.saving = false, true
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	err = vfs.WriteFileAtomic(l.fs(), path.Join(dir, EpochFile), text)
-	l.view.Lock()
+	l.viewMu.Lock()
 	h.epochs.saving = false
 	if err != nil {
 		h.epochs.changed = true
@@ -218,8 +218,8 @@ func (l *Log) EndFlush(f Flush, err error) (flushed int64) {
 	if f.log != l {
 		return l.flushed.Load()
 	}
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	h := l.hot
 	if h == nil || h != f.hot || f.generation != l.generation { // a log that became cold meanwhile was flushed by another caller
 		return l.flushed.Load()
@@ -241,24 +241,24 @@ func (l *Log) EndFlush(f Flush, err error) (flushed int64) {
 	if f.end > l.flushed.Load() {
 		l.flushed.Store(f.end)
 		if f.at.seg != nil && f.at.offset == f.end {
-			h.marks.add(f.at) // up to here consumers may read now
+			h.boundaries.add(f.at) // up to here consumers may read now
 		}
 	}
 	return l.flushed.Load()
 }
 
 // filesSynced notes what Sync made durable. view is held.
-func (f *Flush) filesSynced(h *hot) {
+func (f *Flush) filesSynced(h *hotState) {
 	clean := 0
 	for i := range f.n {
-		if p := f.part(i); p.seg.MarkSyncedSince(p.size, p.undone) {
+		if p := f.part(i); p.seg.MarkSyncedSince(p.size, p.rollbacks) {
 			clean++
 		}
 	}
 	if clean > 0 {
 		dirty := h.dirty[:0]
 		for _, seg := range h.dirty {
-			if size, _, settled := seg.Loose(); !settled || seg.Synced() < size {
+			if size, _, journalable := seg.SyncState(); !journalable || seg.Synced() < size {
 				dirty = append(dirty, seg)
 			}
 		}
@@ -275,8 +275,8 @@ func (f *Flush) filesSynced(h *hot) {
 
 // needsJournal reports whether some bytes of the log are durable only in a journal.
 func (l *Log) needsJournal() bool {
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return l.hot != nil && slices.ContainsFunc(l.hot.dirty, (*segment.Segment).NeedsJournal)
 }
 
@@ -286,13 +286,13 @@ func (l *Log) HeldEnd() int64 { return l.heldEnd.Load() }
 
 // WriteHeld writes the appends that are held in memory into their file. They stay in memory if that fails.
 func (l *Log) WriteHeld() error {
-	l.view.Lock()
+	l.viewMu.Lock()
 	if l.hot == nil {
-		l.view.Unlock()
+		l.viewMu.Unlock()
 		return nil
 	}
 	active := l.hot.active()
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	return active.Log.WriteHeld()
 }
 
@@ -322,8 +322,8 @@ func (l *Log) syncFiles() error {
 		return nil
 	}
 	err := f.Sync()
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	h := l.hot
 	switch {
 	case h != f.hot: // it was dropped meanwhile, and the sync may have opened its files again
@@ -371,25 +371,25 @@ func (l *Log) PrepareCheckpoint() (recoveryPoint int64, err error) {
 
 func (l *Log) checkpoint() error {
 	l.mu.Lock()
-	l.view.Lock()
+	l.viewMu.Lock()
 	h, failed := l.hot, l.failed
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	if h == nil || failed != nil {
 		l.mu.Unlock()
 		return failed
 	}
-	err := l.rewound(h)
+	err := l.reloadStaleProducers(h)
 	if err == nil {
-		err = l.present(h)
+		err = l.checkActiveExists(h)
 	}
 	if err != nil {
 		l.mu.Unlock()
 		return err
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	saved := !h.epochs.changed && h.dirSeq == h.dirSynced && !h.created
-	l.view.Unlock()
-	if saved && l.flushed.Load() == l.recovery.Load() && len(h.unindexed) == 0 && len(h.unsynced) == 0 {
+	l.viewMu.Unlock()
+	if saved && l.flushed.Load() == l.recovery.Load() && len(h.unsyncedIndexes) == 0 && len(h.unsyncedSnapshots) == 0 {
 		l.mu.Unlock()
 		return nil
 	}
@@ -398,16 +398,16 @@ func (l *Log) checkpoint() error {
 			l.mu.Unlock()
 			return l.fail("write a producer snapshot", err)
 		}
-		h.between = l.end.Load()
-		l.view.Lock()
+		h.interimSnapshot = l.end.Load()
+		l.viewMu.Lock()
 		h.dirSeq++
-		l.view.Unlock()
+		l.viewMu.Unlock()
 	}
 	if err := l.awaitSnapshot(h); err != nil {
 		l.mu.Unlock()
 		return l.fail("write a producer snapshot", err)
 	}
-	if err := l.Err(); err != nil || l.hot != h || h.rewind { // it happened while the snapshot was written
+	if err := l.Err(); err != nil || l.hot != h || h.producersStale { // it happened while the snapshot was written
 		l.mu.Unlock()
 		return err
 	}
@@ -416,12 +416,12 @@ func (l *Log) checkpoint() error {
 		l.mu.Unlock()
 		return l.fail("write an index", err)
 	}
-	indexes := append(h.unindexed[:len(h.unindexed):len(h.unindexed)], active)
-	snapshots := h.unsynced
-	h.unindexed, h.unsynced = nil, nil
-	l.view.Lock()
+	indexes := append(h.unsyncedIndexes[:len(h.unsyncedIndexes):len(h.unsyncedIndexes)], active)
+	snapshots := h.unsyncedSnapshots
+	h.unsyncedIndexes, h.unsyncedSnapshots = nil, nil
+	l.viewMu.Lock()
 	generation, dirSeq, dir, created := l.generation, h.dirSeq, l.dir, h.created
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	l.mu.Unlock()
 
 	// Everything below a recovery point must be in the files, so that a reader that trusts it needs no journal.
@@ -436,23 +436,23 @@ func (l *Log) checkpoint() error {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.view.Lock()
+	l.viewMu.Lock()
 	same := l.hot == h && l.generation == generation
 	if err == nil && same {
 		h.dirSynced = max(h.dirSynced, dirSeq)
 		h.created = h.created && !created
 		l.recovery.Store(max(l.recovery.Load(), target))
 	}
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	if err == nil || !same {
 		return nil // a log that was truncated or dropped meanwhile begins again
 	}
-	h.unindexed = append(h.unindexed, indexes[:len(indexes)-1]...)
-	h.unsynced = append(h.unsynced, snapshots...)
+	h.unsyncedIndexes = append(h.unsyncedIndexes, indexes[:len(indexes)-1]...)
+	h.unsyncedSnapshots = append(h.unsyncedSnapshots, snapshots...)
 	return l.fail("checkpoint", err)
 }
 
-func (l *Log) syncCheckpoint(h *hot, dir string, indexes []*segment.Segment, snapshots []int64) error {
+func (l *Log) syncCheckpoint(h *hotState, dir string, indexes []*segment.Segment, snapshots []int64) error {
 	for _, seg := range indexes {
 		if err := seg.SyncIndexes(); err != nil {
 			return err
@@ -472,22 +472,22 @@ func (l *Log) syncCheckpoint(h *hot, dir string, indexes []*segment.Segment, sna
 
 // syncSnapshot makes a snapshot durable. After a failed sync the snapshot is written again: the kernel reports a write error only
 // once, and the next sync of the same file succeeds without the lost bytes.
-func (l *Log) syncSnapshot(h *hot, dir string, offset int64) error {
+func (l *Log) syncSnapshot(h *hotState, dir string, offset int64) error {
 	name := path.Join(dir, segment.FileName(offset, segment.SnapshotSuffix))
-	l.view.Lock()
-	again := h.unsure[offset]
-	l.view.Unlock()
+	l.viewMu.Lock()
+	again := h.failedSnapshots[offset]
+	l.viewMu.Unlock()
 	if !again {
 		err := syncFile(l.fs(), name)
 		if err == nil || vfs.IsOutOfFiles(err) || errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		l.view.Lock()
-		if h.unsure == nil {
-			h.unsure = map[int64]bool{}
+		l.viewMu.Lock()
+		if h.failedSnapshots == nil {
+			h.failedSnapshots = map[int64]bool{}
 		}
-		h.unsure[offset] = true
-		l.view.Unlock()
+		h.failedSnapshots[offset] = true
+		l.viewMu.Unlock()
 		return err
 	}
 	if err := ReadSnapshot(l.fs(), name, func(SnapshotEntry) error { return nil }); err != nil { // is it still in the page cache?
@@ -498,9 +498,9 @@ func (l *Log) syncSnapshot(h *hot, dir string, offset int64) error {
 		err = vfs.WriteFileAtomic(l.fs(), name, data)
 	}
 	if err == nil {
-		l.view.Lock()
-		delete(h.unsure, offset)
-		l.view.Unlock()
+		l.viewMu.Lock()
+		delete(h.failedSnapshots, offset)
+		l.viewMu.Unlock()
 	}
 	return err
 }

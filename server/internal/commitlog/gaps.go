@@ -39,8 +39,8 @@ func offsetInName(name, suffix string) (offset int64, ok bool) {
 }
 
 // allowGaps prepares for batches with gaps that end at an offset. mu is held.
-func (l *Log) allowGaps(h *hot, c *Config, below int64) error {
-	was := l.sparse.Load()
+func (l *Log) allowGaps(h *hotState, c *Config, below int64) error {
+	was := l.copiedGapsBelow.Load()
 	if below <= was {
 		return nil
 	}
@@ -51,16 +51,16 @@ func (l *Log) allowGaps(h *hot, c *Config, below int64) error {
 	if err == nil {
 		err = l.fs().SyncDir(l.Dir())
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	created := h.created
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	if err == nil && created { // the journal could bring the batches back without the directory's other files
 		err = l.fs().SyncDir(path.Dir(l.Dir()))
 	}
 	if err != nil {
 		return l.fail("note gaps", err)
 	}
-	l.sparse.Store(below)
+	l.copiedGapsBelow.Store(below)
 	if was > 0 {
 		l.fs().Remove(l.path(segment.FileName(was, gapsSuffix))) // one that stays does no harm
 	}
@@ -71,7 +71,7 @@ func (l *Log) allowGaps(h *hot, c *Config, below int64) error {
 const maxBridgedGap = 1024 * segment.MaxSpan
 
 // bridgeGap appends empty batches until a segment that begins at the log's end can hold a copied batch. mu is held.
-func (l *Log) bridgeGap(h *hot, c *Config, next *record.Header, now time.Time) error {
+func (l *Log) bridgeGap(h *hotState, c *Config, next *record.Header, now time.Time) error {
 	for end := l.end.Load(); next.LastOffset()-end > segment.MaxSpan; end = l.end.Load() {
 		if next.BaseOffset-end > maxBridgedGap {
 			return fmt.Errorf("%w: the leader of %s sent offset %d, too far beyond the log end %d", ErrUnexpectedOffset, l.tp, next.BaseOffset, end)

@@ -11,8 +11,8 @@ import (
 // CheckFlushed returns an error unless the log's offsets are in order, and the bytes below the flushed offset are durable in their files or
 // in a journal. It is for builds with the tag "invariants".
 func (l *Log) CheckFlushed() error {
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	h := l.hot
 	if h == nil {
 		return nil
@@ -21,15 +21,15 @@ func (l *Log) CheckFlushed() error {
 	if recovery > flushed || flushed > end || start > end {
 		return fmt.Errorf("%s has the start %d, the recovery point %d, the flushed offset %d and the end %d", l.tp, start, recovery, flushed, end)
 	}
-	at, _ := h.marks.find(flushed)
+	at, _ := h.boundaries.find(flushed)
 	for i, seg := range h.segs {
-		needed, durable, settled := seg.Loose()
+		needed, durable, journalable := seg.SyncState()
 		if seg == at.seg {
 			needed = at.position
 		} else if i+1 == len(h.segs) || h.segs[i+1].Base > flushed {
 			continue
 		}
-		if !settled { // a cut is recorded as one byte that is not synced
+		if !journalable { // a cut is recorded as one byte that is not synced
 			needed--
 		}
 		if durable < needed {
@@ -40,8 +40,8 @@ func (l *Log) CheckFlushed() error {
 	return nil
 }
 
-// assertSettled runs before segments are cut or replaced. After a crash, a journal would write their old bytes over the new ones.
-func (l *Log) assertSettled(segs []*segment.Segment) {
+// assertNotJournaled runs before segments are cut or replaced. After a crash, a journal would write their old bytes over the new ones.
+func (l *Log) assertNotJournaled(segs []*segment.Segment) {
 	if !invariants.Enabled {
 		return
 	}
@@ -62,7 +62,7 @@ func (l *Log) assertStartSaved(below int64) {
 
 // assertEpochs runs before batches are written. A follower finds its divergence by the epoch entries, so they must agree with the
 // batches. mu is held.
-func (l *Log) assertEpochs(h *hot, batches []byte) {
+func (l *Log) assertEpochs(h *hotState, batches []byte) {
 	if !invariants.Enabled {
 		return
 	}

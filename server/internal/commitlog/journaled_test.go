@@ -17,11 +17,11 @@ func journaled(t *testing.T, l *Log) (kept []byte, ok bool) {
 	if !some {
 		t.Fatal("there is nothing to flush")
 	}
-	n, ok := f.Loose()
+	n, ok := f.JournalBytes()
 	if !ok {
 		return nil, false
 	}
-	for i, run := range f.LooseRuns {
+	for i, run := range f.JournalRuns {
 		b := make([]byte, run.Length)
 		if err := f.ReadRun(i, run, b); err != nil {
 			t.Fatal(err)
@@ -31,7 +31,7 @@ func journaled(t *testing.T, l *Log) (kept []byte, ok bool) {
 	if int64(len(kept)) != n {
 		t.Errorf("%d bytes are loose, and the runs have %d", n, len(kept))
 	}
-	f.Journaled()
+	f.MarkJournaled()
 	if end := l.EndFlush(f, nil); end != l.EndOffset() {
 		t.Errorf("flushed to %d, and the log ends at %d", end, l.EndOffset())
 	}

@@ -11,11 +11,11 @@ import "hash/maphash"
 //	         │                      │            │ of the first; 0: free │
 //	         └──────────────────────┴────────────┴───────────────────────┘
 type KeyMap struct {
-	seeds [2]maphash.Seed
-	slots []keySlot
-	most  int // keys to be taken
-	used  int
-	base  int64
+	seeds   [2]maphash.Seed
+	slots   []keySlot
+	maxKeys int // keys to be taken
+	used    int
+	base    int64
 }
 
 type keySlot struct{ hash, rest uint64 }
@@ -30,14 +30,14 @@ const (
 // NewKeyMap makes a map of the given size in bytes, filled up to the fraction load. If fewer keys are expected, it is made just large
 // enough for those.
 func NewKeyMap(bytes int64, load float64, keys int64) *KeyMap {
-	most := max(int64(float64(bytes/KeyBytes)*min(max(load, 0), 1)), 1)
+	maxKeys := max(int64(float64(bytes/KeyBytes)*min(max(load, 0), 1)), 1)
 	slots := max(bytes/KeyBytes, 2)
-	if keys < most {
-		most = max(keys, 1)
-		slots = min(slots, most+most/2+2)
+	if keys < maxKeys {
+		maxKeys = max(keys, 1)
+		slots = min(slots, maxKeys+maxKeys/2+2)
 	}
 	m := &KeyMap{seeds: [2]maphash.Seed{maphash.MakeSeed(), maphash.MakeSeed()}, slots: make([]keySlot, slots)}
-	m.most = int(min(most, slots-1)) // one is free, so that a search ends
+	m.maxKeys = int(min(maxKeys, slots-1)) // one is free, so that a search ends
 	return m
 }
 
@@ -67,7 +67,7 @@ func (m *KeyMap) find(key []byte) (slot *keySlot, hash, rest uint64) {
 func (m *KeyMap) put(key []byte, offset int64) bool {
 	s, hash, rest := m.find(key)
 	if s.rest == 0 {
-		if m.used == m.most {
+		if m.used == m.maxKeys {
 			return false
 		}
 		m.used++
@@ -86,4 +86,4 @@ func (m *KeyMap) last(key []byte) int64 {
 }
 
 // utilization is the fraction of the map's capacity that is used.
-func (m *KeyMap) utilization() float64 { return float64(m.used) / float64(m.most) }
+func (m *KeyMap) utilization() float64 { return float64(m.used) / float64(m.maxKeys) }

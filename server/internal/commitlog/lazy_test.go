@@ -265,7 +265,7 @@ func TestTimestampsOfSegmentsAreReadInOnePlace(t *testing.T) {
 			found = append(found, fmt.Sprintf("%s: %d", name, n))
 		}
 	}
-	if want := []string{"heal.go: 2"}; !slices.Equal(found, want) {
+	if want := []string{"index_rebuild.go: 2"}; !slices.Equal(found, want) {
 		t.Errorf("the calls are in %v, want %v; use Log.timesOf or Log.timesOfLocked", found, want)
 	}
 }

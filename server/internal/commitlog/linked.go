@@ -78,13 +78,13 @@ func (l *Log) CreatedBefore(t time.Time) bool {
 
 // LastWritten returns when the log was last appended to, by the wall clock.
 func (l *Log) LastWritten() (time.Time, error) {
-	h, err := l.wakePatiently()
+	h, err := l.wakeWithRetry()
 	if err != nil {
 		return time.Time{}, err
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	active := h.active()
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	return active.Modified(), nil
 }
 
@@ -93,7 +93,7 @@ const generationSuffix = ".generation"
 
 // CopyGeneration returns the highest generation that the log was marked with, or 0. It lists the directory.
 func (l *Log) CopyGeneration() (generation int64, err error) {
-	err = l.handles.Patiently(func() error {
+	err = l.handles.RetryOnFDLimit(func() error {
 		entries, err := l.fs().ReadDir(l.Dir())
 		for _, e := range entries {
 			marked, _ := offsetInName(e.Name(), generationSuffix)
@@ -106,7 +106,7 @@ func (l *Log) CopyGeneration() (generation int64, err error) {
 
 // MarkGeneration marks the log. The mark of an empty log becomes durable with its first segment.
 func (l *Log) MarkGeneration(generation int64) error {
-	return l.handles.Patiently(func() error {
+	return l.handles.RetryOnFDLimit(func() error {
 		err := vfs.WriteFile(l.fs(), l.path(segment.FileName(generation, generationSuffix)), nil)
 		if err != nil || l.EndOffset() == 0 {
 			return err

@@ -142,7 +142,7 @@ func TestCopiedGaps(t *testing.T) {
 			t.Fatal(err)
 		}
 		l.SetConfig(testConfig())
-		l.Suspect(0)
+		l.VerifyReadsAt(0)
 		if all := readAll(t, l, 0); len(all) != 2 || l.Damaged() {
 			t.Errorf("read %v; damaged: %t", all, l.Damaged())
 		}

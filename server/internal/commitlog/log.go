@@ -28,7 +28,7 @@ type Options struct {
 	Partition kafka.TopicPartition
 	TopicID   kafka.TopicID // zero: not known, partition.metadata is not written
 	Config    Config
-	// PolicyUnknown says that Config is not yet the topic's. Gaps that compaction may have left are not classified until Judge.
+	// PolicyUnknown says that Config is not yet the topic's. Gaps that compaction may have left are not classified until ResolveGap.
 	PolicyUnknown bool
 	// Compacted is the offset below which the log has been compacted, whatever its policy is now; 0 when it never was.
 	Compacted int64
@@ -79,121 +79,121 @@ const producersInMemory = 512
 type Log struct {
 	// mu serializes changes of the log. view guards what readers see; a change of that holds both. mu is taken before view. See
 	// doc.go.
-	mu   sync.Mutex
-	view sync.Mutex
-	// saving is held while the epoch file is written, by one at a time; before view.
-	saving sync.Mutex
+	mu     sync.Mutex
+	viewMu sync.Mutex
+	// epochFileMu is held while the epoch file is written, by one at a time; before view.
+	epochFileMu sync.Mutex
 
 	tp         kafka.TopicPartition
 	topicID    kafka.TopicID
 	handles    *segment.Handles
 	logger     *slog.Logger
 	expiration func() time.Duration
-	// compacted is the offset below which compaction may have left gaps: Options.Compacted, and what was compacted since.
-	compacted atomic.Int64
-	// sparse is the offset below which batches were copied with gaps (gaps.go). It is known while the log is hot.
-	sparse atomic.Int64
+	// compactedBelow is the offset below which compaction may have left gaps: Options.Compacted, and what was compacted since.
+	compactedBelow atomic.Int64
+	// copiedGapsBelow is the offset below which batches were copied with gaps (gaps.go). It is known while the log is hot.
+	copiedGapsBelow atomic.Int64
 
 	// Offsets; changed under mu. Invariant: recovery <= flushed <= end, start <= end.
 	start, end, flushed, recovery atomic.Int64
 	// heldEnd is what HeldEnd returns. It rises before end.
 	heldEnd atomic.Int64
-	// saved is the start offset that the owner has saved: segments wholly below it may be deleted. It is above every offset if the
+	// savedStart is the start offset that the owner has saved: segments wholly below it may be deleted. It is above every offset if the
 	// owner does not save the start.
-	saved atomic.Int64
-	// undecided is the first offset of an open transaction, -1 without one. It is known while the log is hot.
-	undecided atomic.Int64
-	lastEpoch atomic.Int32
-	segments  atomic.Int32
-	// producerFigures are set by hot.producers.
-	producerFigures producerFigures
-	// cuts counts the beginnings and the ends of truncations inside a segment: what a reader found before another one may
+	savedStart atomic.Int64
+	// firstOpenTxn is the first offset of an open transaction, -1 without one. It is known while the log is hot.
+	firstOpenTxn atomic.Int64
+	lastEpoch    atomic.Int32
+	segments     atomic.Int32
+	// producerStats are set by hotState.producers.
+	producerStats producerStats
+	// segmentTruncations counts the beginnings and the ends of truncations inside a segment: what a reader found before another one may
 	// be other bytes by now.
-	cuts atomic.Uint32
+	segmentTruncations atomic.Uint32
 	// removals is positive while files are removed that readers still find in the log. Without it: 1. a truncation removes a transaction
 	// index, 2. a reader finds no aborts there, 3. it sees the generation unchanged, and answers.
 	removals atomic.Int32
 	// writes counts the beginnings and the ends of writes of batches: it is odd while one is under way.
 	writes atomic.Uint32
-	// slowStep is the Activity of the holder of mu, where that is a slow one; else Idle.
-	slowStep atomic.Uint32
+	// slowActivity is the Activity of the holder of mu, where that is a slow one; else Idle.
+	slowActivity atomic.Uint32
 	// writer identifies the role that may change the log's end (writer.go).
 	writer atomic.Int64
 	// damages are the findings of the last scrub, in order; nil without findings.
 	damages atomic.Pointer[[]Damage]
-	// suspect is one more than the offset of the last call of Suspect.
-	suspect atomic.Int64
-	// walks counts the scrubs and passes of compaction, which keep the log hot. Without it: 1. the log cools, 2. a reader wakes it, 3. that
+	// verifyAt is one more than the offset of the last call of VerifyReadsAt.
+	verifyAt atomic.Int64
+	// activeScans counts the scrubs and passes of compaction, which keep the log hot. Without it: 1. the log cools, 2. a reader wakes it, 3. that
 	// takes the files of a pass for those of a crash, and the walk has segments that follow no rename.
-	walks atomic.Int32
+	activeScans atomic.Int32
 	// opened is the result of the last search for opened records; nil before the first.
 	opened atomic.Pointer[openedSearch]
 
 	// Guarded by view.
-	dir        string
-	config     unique.Handle[Config]
-	hot        *hot // nil while cold
-	size       int64
-	maxTime    int64
-	oldestTime int64
-	generation uint32 // counts truncations: a flush that began before one does not count
-	swaps      uint32 // counts the segments that compaction has put in place
-	rebuilds   uint32 // see TxnIndexRebuilds
-	closed     bool
-	falsePast  bool  // DropFalsePast found the log cold, so the next use drops the past
-	failed     error // why nothing can be written any more
+	dir            string
+	config         unique.Handle[Config]
+	hot            *hotState // nil while cold
+	size           int64
+	maxTime        int64
+	oldestTime     int64
+	generation     uint32 // counts truncations: a flush that began before one does not count
+	swaps          uint32 // counts the segments that compaction has put in place
+	rebuilds       uint32 // see TxnIndexRebuilds
+	closed         bool
+	dropPastOnWake bool  // DropUntieredPast found the log cold, so the next use drops the past
+	failed         error // why nothing can be written any more
 }
 
-// hot is what a log in use needs. The slices are replaced, not changed in place, unless said otherwise.
-type hot struct {
+// hotState is what a log in use needs. The slices are replaced, not changed in place, unless said otherwise.
+type hotState struct {
 	// Changed under mu and view.
-	segs    []*segment.Segment // ascending; never empty; the last is active
-	epochs  epochs
-	marks   marks
-	dirty   []*segment.Segment // with bytes that are not synced
-	decided []txn              // whose marker the high watermark may not have passed; ascending by last; in place
+	segs          []*segment.Segment // ascending; never empty; the last is active
+	epochs        epochCache
+	boundaries    boundaryCache
+	dirty         []*segment.Segment // with bytes that are not synced
+	completedTxns []txn              // whose marker the high watermark may not have passed; ascending by last; in place
 	// dirSeq counts changes of the directory's entries, dirSynced how many of them are durable.
 	dirSeq, dirSynced uint32
 	created           bool // its directory's own entry is not durable
 
-	// unsure are the snapshots whose sync failed. Used under view.
-	unsure map[int64]bool
+	// failedSnapshots are the snapshots whose sync failed. Used under view.
+	failedSnapshots map[int64]bool
 
 	// Used under mu.
-	producers *producers
-	searches  searchCost
-	unindexed []*segment.Segment // with index entries that are not durable
-	snapshots []int64            // offsets of the .snapshot files, ascending
-	unsynced  []int64            // of them, those that are not durable
-	pending   *pendingSnapshot   // the last of them while it is being written; nil otherwise
-	between   int64              // the snapshot that no segment begins with, -1 none: the next one replaces it
-	sinceSnap int64              // bytes appended since the last snapshot
-	doomed    []doomed           // segments waiting to be unlinked
-	unflushed []int64            // offsets of the .unflushed files (unflushed.go)
-	doubt     *doubt             // what compaction may have left, or a crash; found by open
-	holes     []error            // where a segment is missing, unless compaction left nothing of it; found by open
+	producers         *producerTable
+	searches          searchCost
+	unsyncedIndexes   []*segment.Segment // with index entries that are not durable
+	snapshots         []int64            // offsets of the .snapshot files, ascending
+	unsyncedSnapshots []int64            // of them, those that are not durable
+	pending           *pendingSnapshot   // the last of them while it is being written; nil otherwise
+	interimSnapshot   int64              // the snapshot that no segment begins with, -1 none: the next one replaces it
+	sinceSnap         int64              // bytes appended since the last snapshot
+	pendingDeletes    []pendingDelete    // segments waiting to be unlinked
+	unflushed         []int64            // offsets of the .unflushed files (unflushed.go)
+	unresolvedGap     *unresolvedGap     // what compaction may have left, or a crash; found by open
+	holes             []error            // where a segment is missing, unless compaction left nothing of it; found by open
 
 	// lostIndexes are the segments whose offset index was missing when the log was opened, until their transaction indexes are rebuilt.
 	lostIndexes []*segment.Segment
-	// missingEnd is the damage of a log that ends early, and so is read-only (changed.go). It is set before the log becomes hot.
+	// missingEnd is the damage of a log that ends early, and so is read-only (cold_changes.go). It is set before the log becomes hot.
 	missingEnd error
 
-	// rewind is set when the log was truncated but its producer state could not be reloaded, because no file descriptor was free. It
+	// producersStale is set when the log was truncated but its producer state could not be reloaded, because no file descriptor was free. It
 	// is changed under mu and view. The next use of the log finishes the reload.
-	rewind bool
+	producersStale bool
 }
 
-// doomed is a segment whose files are called .deleted.
-type doomed struct {
+// pendingDelete is a segment whose files are called .deleted.
+type pendingDelete struct {
 	seg *segment.Segment
 	seq uint32 // of the directory's change that called them so
 	at  int64  // ms; 0: not yet known
 }
 
-func (h *hot) active() *segment.Segment { return h.segs[len(h.segs)-1] }
+func (h *hotState) active() *segment.Segment { return h.segs[len(h.segs)-1] }
 
 // nextBase is where the segment at i ends: the base of the one behind it, or the log's end.
-func (h *hot) nextBase(i int, end int64) int64 { return nextBase(h.segs, i, end) }
+func (h *hotState) nextBase(i int, end int64) int64 { return nextBase(h.segs, i, end) }
 
 func nextBase(segs []*segment.Segment, i int, end int64) int64 {
 	if i+1 < len(segs) {
@@ -237,14 +237,14 @@ func newLog(o *Options) *Log {
 	if o.Handles == nil {
 		l.handles = segment.NewHandles(o.FS, 64)
 	}
-	l.undecided.Store(-1)
+	l.firstOpenTxn.Store(-1)
 	l.lastEpoch.Store(-1)
 	l.writer.Store(int64(anyWriter))
-	l.compacted.Store(o.Compacted)
-	l.sparse.Store(o.CopiedGaps)
-	l.saved.Store(math.MaxInt64)
+	l.compactedBelow.Store(o.Compacted)
+	l.copiedGapsBelow.Store(o.CopiedGaps)
+	l.savedStart.Store(math.MaxInt64)
 	if o.SavesStart {
-		l.saved.Store(max(o.StartOffset, 0))
+		l.savedStart.Store(max(o.StartOffset, 0))
 	}
 	return l
 }
@@ -276,7 +276,7 @@ func Create(o Options) (*Log, error) {
 	}
 	l.segments.Store(1)
 	if start > 0 || o.Config.Preallocate { // what is not to be seen from an empty file
-		l.hot = &hot{segs: []*segment.Segment{seg}, epochs: epochs{saved: -1}, dirSeq: 1, created: true, between: -1, producers: l.newProducers()}
+		l.hot = &hotState{segs: []*segment.Segment{seg}, epochs: epochCache{saved: -1}, dirSeq: 1, created: true, interimSnapshot: -1, producers: l.newProducers()}
 		return l, nil
 	}
 	seg.Close()
@@ -297,7 +297,7 @@ func Open(o Options, now time.Time) (*Log, error) {
 func OpenCold(o Options, s Summary) *Log {
 	l := newLog(&o)
 	l.start.Store(s.StartOffset)
-	l.saved.Store(max(l.saved.Load(), s.StartOffset))
+	l.savedStart.Store(max(l.savedStart.Load(), s.StartOffset))
 	for _, offset := range []*atomic.Int64{&l.end, &l.flushed, &l.recovery} {
 		offset.Store(s.EndOffset)
 	}
@@ -315,8 +315,8 @@ func (l *Log) TopicID() kafka.TopicID { return l.topicID }
 
 // Dir is the log's directory.
 func (l *Log) Dir() string {
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return l.dir
 }
 
@@ -337,9 +337,9 @@ func (l *Log) RecoveryPoint() int64 { return l.recovery.Load() }
 func (l *Log) LastEpoch() int32 { return l.lastEpoch.Load() }
 
 // Writing reports whether batches are being written. which differs from one write to the next.
-func (l *Log) Writing() (which uint32, under bool) {
-	which = l.writes.Load()
-	return which, which%2 == 1
+func (l *Log) Writing() (sequence uint32, inProgress bool) {
+	sequence = l.writes.Load()
+	return sequence, sequence%2 == 1
 }
 
 // NumSegments is the number of segments.
@@ -347,70 +347,70 @@ func (l *Log) NumSegments() int { return int(l.segments.Load()) }
 
 // Size is the length of all segments in bytes, without indexes.
 func (l *Log) Size() int64 {
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return l.size
 }
 
 // Config returns the configuration in force.
 func (l *Log) Config() Config {
-	l.view.Lock()
+	l.viewMu.Lock()
 	c := l.config
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	return c.Value()
 }
 
 // SetConfig changes the configuration; it acts from the next append on.
 func (l *Log) SetConfig(c Config) {
 	made := unique.Make(c)
-	l.view.Lock()
+	l.viewMu.Lock()
 	l.config = made
-	l.view.Unlock()
+	l.viewMu.Unlock()
 }
 
 func (l *Log) isClosed() bool {
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return l.closed
 }
 
 // Hot reports whether the log holds memory for being used.
 func (l *Log) Hot() bool {
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return l.hot != nil
 }
 
-// atRest reports whether the log is cold and could be woken.
-func (l *Log) atRest() bool {
-	l.view.Lock()
-	defer l.view.Unlock()
+// isColdAndUsable reports whether the log is cold and could be woken.
+func (l *Log) isColdAndUsable() bool {
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return l.hot == nil && l.failed == nil && !l.closed
 }
 
 // Err returns why the log takes no more writes, nil while it does.
 func (l *Log) Err() error {
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return l.failed
 }
 
 // FirstUnstable is the first offset of an open transaction; ok is false without one.
 func (l *Log) FirstUnstable() (offset int64, ok bool) {
-	if _, err := l.wakePatiently(); err != nil {
+	if _, err := l.wakeWithRetry(); err != nil {
 		return 0, false
 	}
-	offset = l.undecided.Load()
+	offset = l.firstOpenTxn.Load()
 	return max(offset, l.start.Load()), offset >= 0
 }
 
 // LastStable is how far a reader of committed records may read: the high watermark, or the first offset of a
 // transaction that is not decided by a marker below it. The watermark never goes back but to where the log is cut.
 func (l *Log) LastStable(highWatermark int64) int64 {
-	if l.start.Load() == l.end.Load() && l.atRest() { // nothing is in it, nor need it be looked at
+	if l.start.Load() == l.end.Load() && l.isColdAndUsable() { // nothing is in it, nor need it be looked at
 		return highWatermark
 	}
-	h, err := l.wakePatiently()
+	h, err := l.wakeWithRetry()
 	if err != nil {
 		return l.start.Load()
 	}
@@ -420,7 +420,7 @@ func (l *Log) LastStable(highWatermark int64) int64 {
 // LastStableNow is LastStable for callers that hold a lock: it does not wait for a file descriptor. ok is false when there is
 // none, and the offset is not known.
 func (l *Log) LastStableNow(highWatermark int64) (stable int64, ok bool) {
-	if l.start.Load() == l.end.Load() && l.atRest() {
+	if l.start.Load() == l.end.Load() && l.isColdAndUsable() {
 		return highWatermark, true
 	}
 	h, err := l.wake()
@@ -433,38 +433,38 @@ func (l *Log) LastStableNow(highWatermark int64) (stable int64, ok bool) {
 	return l.lastStable(h, highWatermark), true
 }
 
-func (l *Log) lastStable(h *hot, highWatermark int64) int64 {
+func (l *Log) lastStable(h *hotState, highWatermark int64) int64 {
 	stable := highWatermark
-	if first := l.undecided.Load(); first >= 0 {
+	if first := l.firstOpenTxn.Load(); first >= 0 {
 		stable = min(stable, first)
 	}
-	l.view.Lock()
-	h.forgetDecided(highWatermark)
-	for i := range h.decided {
-		stable = min(stable, h.decided[i].first)
+	l.viewMu.Lock()
+	h.forgetCompletedTxns(highWatermark)
+	for i := range h.completedTxns {
+		stable = min(stable, h.completedTxns[i].first)
 	}
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	return max(stable, min(l.start.Load(), highWatermark))
 }
 
-// forgetDecided drops the transactions whose marker lies below the high watermark. view is held.
-func (h *hot) forgetDecided(highWatermark int64) {
+// forgetCompletedTxns drops the transactions whose marker lies below the high watermark. view is held.
+func (h *hotState) forgetCompletedTxns(highWatermark int64) {
 	n := 0
-	for n < len(h.decided) && h.decided[n].last < highWatermark {
+	for n < len(h.completedTxns) && h.completedTxns[n].last < highWatermark {
 		n++
 	}
-	h.decided = append(h.decided[:0], h.decided[n:]...)
+	h.completedTxns = append(h.completedTxns[:0], h.completedTxns[n:]...)
 }
 
 // Wake reads a cold log from the disk, so that its next use need not wait. If that fails, the next use tries again and returns the error.
-func (l *Log) Wake() { l.wakePatiently() }
+func (l *Log) Wake() { l.wakeWithRetry() }
 
 // wake returns what a log in use needs, and reads it from the disk if the log is cold.
-func (l *Log) wake() (*hot, error) {
-	l.view.Lock()
+func (l *Log) wake() (*hotState, error) {
+	l.viewMu.Lock()
 	h := l.hot
-	whole := h != nil && !h.rewind
-	l.view.Unlock()
+	whole := h != nil && !h.producersStale
+	l.viewMu.Unlock()
 	if whole {
 		return h, nil
 	}
@@ -473,9 +473,9 @@ func (l *Log) wake() (*hot, error) {
 	return l.wakeLocked()
 }
 
-// wakePatiently is wake for those whose answer has no place for an error that passes.
-func (l *Log) wakePatiently() (h *hot, err error) {
-	err = l.handles.Patiently(func() (err error) {
+// wakeWithRetry is wake for those whose answer has no place for an error that passes.
+func (l *Log) wakeWithRetry() (h *hotState, err error) {
+	err = l.handles.RetryOnFDLimit(func() (err error) {
 		h, err = l.wake()
 		return err
 	})
@@ -483,23 +483,23 @@ func (l *Log) wakePatiently() (h *hot, err error) {
 }
 
 // wakeLocked is wake for a caller that holds mu.
-func (l *Log) wakeLocked() (*hot, error) {
-	l.view.Lock()
+func (l *Log) wakeLocked() (*hotState, error) {
+	l.viewMu.Lock()
 	h, failed, closed := l.hot, l.failed, l.closed
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	switch {
 	case closed:
 		return nil, fmt.Errorf("%s is closed: %w", l.tp, kafka.KafkaStorageError)
 	case h != nil:
-		return h, l.rewound(h)
+		return h, l.reloadStaleProducers(h)
 	case failed != nil:
 		return nil, failed
 	}
-	return l.rewarm()
+	return l.loadCold()
 }
 
 // writable is wakeLocked for a caller that is about to write.
-func (l *Log) writable() (*hot, error) {
+func (l *Log) writable() (*hotState, error) {
 	if err := l.Err(); err != nil {
 		return nil, err
 	}
@@ -515,14 +515,14 @@ func (l *Log) writable() (*hot, error) {
 // must not be.
 func (l *Log) fail(doing string, err error) error {
 	err = ioError(fmt.Errorf("%s: %s: %w", l.tp, doing, err))
-	if passes(err) {
+	if isTransient(err) {
 		return err
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	if l.failed == nil {
 		l.failed = err
 	}
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	return err
 }
 
@@ -553,18 +553,18 @@ func (l *Log) jitter(base int64, c *Config) time.Duration {
 	return amount.Millis(int64(sum.Sum64() % uint64(limit)))
 }
 
-func (l *Log) newProducers() *producers {
+func (l *Log) newProducers() *producerTable {
 	inMemory := invariants.Threshold(producersInMemory, 2)
-	return newProducers(inMemory, func() *spill { return newSpill(l.handles, l.path(spillFile)) }, &l.producerFigures)
+	return newProducers(inMemory, func() *spillTable { return newSpill(l.handles, l.path(spillFile)) }, &l.producerStats)
 }
 
 // roll seals the active segment and begins one at the log's end. mu is held.
-func (l *Log) roll(h *hot, now time.Time) error {
+func (l *Log) roll(h *hotState, now time.Time) error {
 	old, base := h.active(), l.end.Load()
 	if old.Base == base {
 		return nil // it is empty, and cannot be begun again
 	}
-	if err := l.present(h); err != nil {
+	if err := l.checkActiveExists(h); err != nil {
 		return err
 	}
 	// Before the next segment has any: a hole between them that a kill left would look like one that compaction did.
@@ -577,15 +577,15 @@ func (l *Log) roll(h *hot, now time.Time) error {
 	if err := l.snapshot(h, base); err != nil {
 		return l.fail("write a producer snapshot", err)
 	}
-	if h.between == base {
-		h.between = -1 // the segment begins with it: the next one must not replace it
+	if h.interimSnapshot == base {
+		h.interimSnapshot = -1 // the segment begins with it: the next one must not replace it
 	}
 	if flushed := l.flushed.Load(); flushed < base {
 		if err := l.markUnflushed(h, flushed); err != nil {
 			return l.fail("mark the log as unflushed", err)
 		}
 	}
-	if err := l.nameFirst(h); err != nil {
+	if err := l.syncFirstSegmentName(h); err != nil {
 		return l.fail("sync the directory of a new log", err)
 	}
 	times, err := l.timesOfLocked(h, old)
@@ -596,63 +596,63 @@ func (l *Log) roll(h *hot, now time.Time) error {
 	if err != nil {
 		return l.undoRoll(h, base, err)
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	if len(h.segs) == 1 {
 		l.oldestTime = times.largest
 	}
 	l.maxTime = record.NoTimestamp
 	h.segs = append(h.segs[:len(h.segs):len(h.segs)], seg)
 	h.dirSeq++
-	l.view.Unlock()
-	h.noteUnindexed(old)
+	l.viewMu.Unlock()
+	h.noteUnsyncedIndexes(old)
 	l.segments.Store(int32(len(h.segs)))
 	return nil
 }
 
 // undoRoll removes the file of a segment that could not be begun. The old segment may take more batches, and a start would end the log at
 // the empty one. The next flush makes the removal durable. mu is held.
-func (l *Log) undoRoll(h *hot, base int64, cause error) error {
+func (l *Log) undoRoll(h *hotState, base int64, cause error) error {
 	if err := l.fs().Remove(l.path(segment.FileName(base, segment.LogSuffix))); err != nil && !isMissing(err) {
-		return l.broken("begin a segment", errors.Join(cause, err))
+		return l.failPermanently("begin a segment", errors.Join(cause, err))
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	h.dirSeq++
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	return l.fail("begin a segment", cause)
 }
 
-// present makes sure that the file of the active segment still exists. A file that was unlinked while open takes every write and every
+// checkActiveExists makes sure that the file of the active segment still exists. A file that was unlinked while open takes every write and every
 // sync, and is lost once it is closed. mu is held.
-func (l *Log) present(h *hot) error {
+func (l *Log) checkActiveExists(h *hotState) error {
 	if _, err := l.fs().Stat(h.active().Log.Path()); err != nil {
 		return l.fail("look for the active segment", err)
 	}
 	return nil
 }
 
-// nameFirst makes the name of a new log's first segment durable before there is a second one: a crash that kept the second
+// syncFirstSegmentName makes the name of a new log's first segment durable before there is a second one: a crash that kept the second
 // alone would leave a log that begins there, as if retention had taken the first.
-func (l *Log) nameFirst(h *hot) error {
-	l.view.Lock()
+func (l *Log) syncFirstSegmentName(h *hotState) error {
+	l.viewMu.Lock()
 	synced := h.dirSynced
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	if synced > 0 {
 		return nil
 	}
 	return l.syncDirNow(h)
 }
 
-func (h *hot) noteUnindexed(seg *segment.Segment) {
-	for _, s := range h.unindexed {
+func (h *hotState) noteUnsyncedIndexes(seg *segment.Segment) {
+	for _, s := range h.unsyncedIndexes {
 		if s == seg {
 			return
 		}
 	}
-	h.unindexed = append(h.unindexed, seg)
+	h.unsyncedIndexes = append(h.unsyncedIndexes, seg)
 }
 
 // noteDirty says that a segment has bytes to sync. view is held.
-func (h *hot) noteDirty(seg *segment.Segment) {
+func (h *hotState) noteDirty(seg *segment.Segment) {
 	for _, s := range h.dirty {
 		if s == seg {
 			return
@@ -688,15 +688,15 @@ func (l *Log) Cool() bool {
 	l.mu.Lock()
 	h := l.hot
 	decided := func() bool { // readers forget them under view alone
-		l.view.Lock()
-		defer l.view.Unlock()
-		return len(h.decided) > 0
+		l.viewMu.Lock()
+		defer l.viewMu.Unlock()
+		return len(h.completedTxns) > 0
 	}
-	if h == nil || l.closed || len(h.doomed) > 0 || decided() || l.passed(h) > 0 || l.flushed.Load() != l.end.Load() || h.producers.verifying.wait() {
+	if h == nil || l.closed || len(h.pendingDeletes) > 0 || decided() || l.segmentsBelowStart(h) > 0 || l.flushed.Load() != l.end.Load() || h.producers.verifying.pending() {
 		l.mu.Unlock()
 		return h == nil
 	}
-	err := l.settle(h)
+	err := l.writeShutdownState(h)
 	for i := 0; err == nil && i < len(h.segs); i++ { // a rebuilt index may wait for space, without which the log could not wake
 		err = h.segs[i].Txns.Store()
 	}
@@ -712,14 +712,14 @@ func (l *Log) Cool() bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.view.Lock()
-	if l.hot != h || l.closed || l.walks.Load() > 0 || l.recovery.Load() != l.end.Load() || len(h.dirty) > 0 || h.dirSeq != h.dirSynced ||
-		h.created || h.epochs.changed || len(h.unindexed) > 0 || len(h.doomed) > 0 || h.producers.verifying.wait() {
-		l.view.Unlock()
+	l.viewMu.Lock()
+	if l.hot != h || l.closed || l.activeScans.Load() > 0 || l.recovery.Load() != l.end.Load() || len(h.dirty) > 0 || h.dirSeq != h.dirSynced ||
+		h.created || h.epochs.changed || len(h.unsyncedIndexes) > 0 || len(h.pendingDeletes) > 0 || h.producers.verifying.pending() {
+		l.viewMu.Unlock()
 		return false
 	}
-	l.drop(h)
-	l.view.Unlock()
+	l.makeCold(h)
+	l.viewMu.Unlock()
 	l.unmarkUnflushed(h)
 	return true
 }
@@ -728,10 +728,10 @@ func (l *Log) Cool() bool {
 // every batch, since an operator may have deleted the file.
 const maxReplayBytes = 256 << 10
 
-// settle writes what a closed log has on the disk beside its batches: indexes with their last entries and the
+// writeShutdownState writes what a closed log has on the disk beside its batches: indexes with their last entries and the
 // producers at the end. mu is held.
-func (l *Log) settle(h *hot) error {
-	if err := l.rewound(h); err != nil {
+func (l *Log) writeShutdownState(h *hotState) error {
+	if err := l.reloadStaleProducers(h); err != nil {
 		return err
 	}
 	active := h.active()
@@ -739,7 +739,7 @@ func (l *Log) settle(h *hot) error {
 		if err := active.Seal(); err != nil {
 			return l.fail("seal a segment", err)
 		}
-		h.noteUnindexed(active)
+		h.noteUnsyncedIndexes(active)
 	}
 	end := l.end.Load()
 	if n := len(h.snapshots); (h.producers.used() || n > 0 || active.Size() > maxReplayBytes) && (n == 0 || h.snapshots[n-1] != end) {
@@ -747,23 +747,23 @@ func (l *Log) settle(h *hot) error {
 			return l.fail("write a producer snapshot", err)
 		}
 		if active.Base != end {
-			h.between = end
+			h.interimSnapshot = end
 		}
-		l.view.Lock()
+		l.viewMu.Lock()
 		h.dirSeq++
-		l.view.Unlock()
+		l.viewMu.Unlock()
 	}
 	return nil
 }
 
-// drop makes the log cold. mu and view are held.
-func (l *Log) drop(h *hot) {
+// makeCold makes the log cold. mu and view are held.
+func (l *Log) makeCold(h *hotState) {
 	h.abandonSnapshot()
 	h.producers.close()
 	for _, s := range h.segs {
 		s.Close()
 	}
-	for _, d := range h.doomed { // an open file keeps its space when the directory is deleted
+	for _, d := range h.pendingDeletes { // an open file keeps its space when the directory is deleted
 		d.seg.Close()
 	}
 	l.hot = nil
@@ -781,19 +781,19 @@ func (l *Log) Close(now time.Time) (Summary, error) {
 		l.abandon(h)
 	}
 	if l.closed || h == nil {
-		l.view.Lock()
+		l.viewMu.Lock()
 		defer l.mu.Unlock()
-		defer l.view.Unlock()
+		defer l.viewMu.Unlock()
 		l.closed = true
 		return l.summary(), l.failed
 	}
 	if err := l.Err(); err != nil {
-		h.rescue(err)
+		h.syncJournaled(err)
 		l.abandon(h)
 		l.mu.Unlock()
 		return Summary{}, err
 	}
-	err := l.settle(h)
+	err := l.writeShutdownState(h)
 	l.mu.Unlock()
 	if err == nil {
 		err = l.flushAll()
@@ -809,22 +809,22 @@ func (l *Log) Close(now time.Time) (Summary, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if err != nil {
-		h.rescue(err)
+		h.syncJournaled(err)
 		l.abandon(h)
 		return Summary{}, err
 	}
 	l.unmarkUnflushed(h)
-	l.view.Lock()
-	defer l.view.Unlock()
-	l.drop(h)
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
+	l.makeCold(h)
 	l.closed = true
 	return l.summary(), nil
 }
 
-// rescue syncs what only the journal has of a log that ends without a flush, since the journal may forget the log next. It leaves a failed
+// syncJournaled syncs what only the journal has of a log that ends without a flush, since the journal may forget the log next. It leaves a failed
 // disk alone. mu is held.
-func (h *hot) rescue(cause error) {
-	if errors.Is(cause, ErrIO) && !passes(cause) {
+func (h *hotState) syncJournaled(cause error) {
+	if errors.Is(cause, ErrIO) && !isTransient(cause) {
 		return
 	}
 	for _, seg := range h.segs {
@@ -835,31 +835,31 @@ func (h *hot) rescue(cause error) {
 }
 
 // abandon closes the files of a log that failed. mu is held.
-func (l *Log) abandon(h *hot) {
-	l.view.Lock()
-	l.drop(h)
+func (l *Log) abandon(h *hotState) {
+	l.viewMu.Lock()
+	l.makeCold(h)
 	l.closed = true
-	l.view.Unlock()
+	l.viewMu.Unlock()
 }
 
 // Delete renames the directory so that the partition is gone, and returns the new name. The caller removes it after
 // file.delete.delay.ms. Readers that hold ranges can finish. The rename is durable when the parent directory is synced. renamed is ""
 // if the directory was already removed from outside.
 func (l *Log) Delete(now time.Time) (renamed string, err error) {
-	return l.Leave(DeleteDirName(l.tp))
+	return l.CloseAndRename(DeleteDirName(l.tp))
 }
 
-// Leave does the same with a name of the caller's choice.
-func (l *Log) Leave(name string) (renamed string, err error) {
+// CloseAndRename does the same with a name of the caller's choice.
+func (l *Log) CloseAndRename(name string) (renamed string, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.WriteHeld() // the directory may be kept; a deletion must work on a full disk too
 	if l.hot != nil && !strings.HasSuffix(name, DeleteDirSuffix) {
-		l.hot.rescue(l.Err())
+		l.hot.syncJournaled(l.Err())
 	}
 	dir := l.Dir()
 	renamed = path.Join(path.Dir(dir), name)
-	defer l.removing()()
+	defer l.beginRemoval()()
 	err = l.fs().Rename(dir, renamed)
 	if isMissing(err) {
 		renamed, err = "", nil
@@ -867,8 +867,8 @@ func (l *Log) Leave(name string) (renamed string, err error) {
 	if err != nil {
 		return "", l.fail("rename the directory", err)
 	}
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	if renamed != "" {
 		l.dir = renamed
 	}
@@ -878,10 +878,10 @@ func (l *Log) Leave(name string) (renamed string, err error) {
 		for _, s := range h.segs {
 			s.Moved(l.dir)
 		}
-		for _, d := range h.doomed {
+		for _, d := range h.pendingDeletes {
 			d.seg.Moved(l.dir)
 		}
-		l.drop(h)
+		l.makeCold(h)
 	}
 	return renamed, nil
 }

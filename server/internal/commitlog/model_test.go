@@ -81,13 +81,13 @@ func (m *twin) lastOf(pid int64) (first, last *modelRecord) {
 }
 
 // transactions lists all that ever began, in the order of their ends; those under way have last -1.
-func (m *twin) transactions() (decided []ended, ongoing map[int64]int64) {
+func (m *twin) transactions() (decided []txnOutcome, ongoing map[int64]int64) {
 	ongoing = map[int64]int64{}
 	for _, r := range m.records {
 		first, open := ongoing[r.pid]
 		switch {
 		case r.end != notEnd && open:
-			decided = append(decided, ended{txn: txn{r.pid, first, r.offset}, aborted: r.end == aborts})
+			decided = append(decided, txnOutcome{txn: txn{r.pid, first, r.offset}, aborted: r.end == aborts})
 			delete(ongoing, r.pid)
 		case r.txn && r.end == notEnd && !open:
 			ongoing[r.pid] = r.offset

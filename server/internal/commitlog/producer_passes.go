@@ -91,13 +91,13 @@ func (l *Log) Producers() []ProducerInfo {
 	return infos
 }
 
-// producerFigures is the size of a log's table, for readers that must not wait for mu.
-type producerFigures struct {
+// producerStats is the size of a log's table, for readers that must not wait for mu.
+type producerStats struct {
 	ids, spillPages atomic.Int32
 }
 
 // ProducerIDs returns how many producers the log holds, and how many bytes of disk those take that do not fit in memory. A cold log
 // holds none.
 func (l *Log) ProducerIDs() (ids int, spillBytes int64) {
-	return int(l.producerFigures.ids.Load()), int64(l.producerFigures.spillPages.Load()) * spillPageBytes
+	return int(l.producerStats.ids.Load()), int64(l.producerStats.spillPages.Load()) * spillPageBytes
 }

@@ -252,7 +252,7 @@ func TestTheSpillShrinksAsProducersExpire(t *testing.T) {
 	}
 }
 
-// The producers that wrote last are in memory after a start, so their batches in flight are found again (history.go).
+// The producers that wrote last are in memory after a start, so their batches in flight are found again (producer_history.go).
 func TestBatchesInFlightAreDuplicatesAmongManyProducers(t *testing.T) {
 	disk := vfs.NewMem()
 	l := logOfManyProducers(t, disk)

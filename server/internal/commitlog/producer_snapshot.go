@@ -27,7 +27,7 @@ import (
 //	+-------------+-------+----------+---------+------------+-----------+-------------+------------+
 //
 // Of a producer's last five batches a snapshot holds only the last, as in Kafka; the others are found again in the log
-// (history.go).
+// (producer_history.go).
 const (
 	snapshotVersion     = 1
 	snapshotHeaderBytes = 10

@@ -15,13 +15,13 @@ const pendingFile = "snapshot.tmp"
 // pendingSnapshot is a snapshot of a table that has spilled. Such a table may have millions of producers, and an append must not
 // wait for all of them: each append writes a part, and a checkpoint the rest.
 //
-// Its offset is in hot.snapshots and hot.unsynced from the beginning, but its file has its name only when it is complete. The recovery
+// Its offset is in hotState.snapshots and hotState.unsyncedSnapshots from the beginning, but its file has its name only when it is complete. The recovery
 // point stays where it is until then, so a start after a crash would not have trusted the file anyway.
 type pendingSnapshot struct {
 	offset int64
 	file   *segment.Handle
 	writer *snapshotWriter
-	walk   *walk
+	walk   *producerWalk
 }
 
 func (l *Log) snapshotPath(offset int64) string {
@@ -29,12 +29,12 @@ func (l *Log) snapshotPath(offset int64) string {
 }
 
 // snapshot writes the producers as they are at the end of the log, or begins to. mu is held.
-func (l *Log) snapshot(h *hot, offset int64) error {
+func (l *Log) snapshot(h *hotState, offset int64) error {
 	if n := len(h.snapshots); n > 0 && h.snapshots[n-1] == offset {
 		return nil
 	}
-	if h.pending != nil && h.pending.offset == h.between { // this one replaces it
-		l.dropBetween(h)
+	if h.pending != nil && h.pending.offset == h.interimSnapshot { // this one replaces it
+		l.dropInterimSnapshot(h)
 	}
 	if err := l.completeSnapshot(h); err != nil {
 		return err
@@ -46,23 +46,23 @@ func (l *Log) snapshot(h *hot, offset int64) error {
 	if err := write(h, offset); err != nil {
 		return err
 	}
-	l.dropBetween(h)
+	l.dropInterimSnapshot(h)
 	h.snapshots = append(h.snapshots, offset)
-	h.unsynced = append(h.unsynced, offset)
+	h.unsyncedSnapshots = append(h.unsyncedSnapshots, offset)
 	h.producers.changed = false
 	h.sinceSnap = 0
 	return nil
 }
 
-func (l *Log) dropBetween(h *hot) {
-	if h.between >= 0 {
-		l.dropSnapshots(h, func(o int64) bool { return o == h.between })
-		h.between = -1
+func (l *Log) dropInterimSnapshot(h *hotState) {
+	if h.interimSnapshot >= 0 {
+		l.dropSnapshots(h, func(o int64) bool { return o == h.interimSnapshot })
+		h.interimSnapshot = -1
 	}
 }
 
 // writeSnapshot writes a table that is all in memory.
-func (l *Log) writeSnapshot(h *hot, offset int64) error {
+func (l *Log) writeSnapshot(h *hotState, offset int64) error {
 	name := l.snapshotPath(offset)
 	f, err := l.fs().OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
@@ -74,13 +74,13 @@ func (l *Log) writeSnapshot(h *hot, offset int64) error {
 		return nil
 	}
 	if stays := l.fs().Remove(name); stays != nil && !isMissing(stays) { // it is not listed, so a truncation would miss it
-		return l.broken("remove a producer snapshot", errors.Join(err, stays))
+		return l.failPermanently("remove a producer snapshot", errors.Join(err, stays))
 	}
 	return err
 }
 
 // beginSnapshot reserves the whole file, so that a full disk refuses the snapshot now and not halfway.
-func (l *Log) beginSnapshot(h *hot, offset int64) error {
+func (l *Log) beginSnapshot(h *hotState, offset int64) error {
 	p := &pendingSnapshot{offset: offset, file: l.handles.NewHandle(l.path(pendingFile)), writer: newSnapshotWriter(h.producers.count())}
 	f, err := p.file.AcquireOrCreate()
 	if err != nil {
@@ -101,7 +101,7 @@ func (l *Log) beginSnapshot(h *hot, offset int64) error {
 }
 
 // continueSnapshot writes the next part of the pending snapshot. After an error it may be called again. mu is held.
-func (l *Log) continueSnapshot(h *hot) error {
+func (l *Log) continueSnapshot(h *hotState) error {
 	p := h.pending
 	f, err := p.file.Acquire()
 	if err != nil {
@@ -126,7 +126,7 @@ func (l *Log) continueSnapshot(h *hot) error {
 }
 
 // completeSnapshot writes the rest of the pending snapshot, if there is one. mu is held.
-func (l *Log) completeSnapshot(h *hot) error {
+func (l *Log) completeSnapshot(h *hotState) error {
 	for h.pending != nil {
 		if err := l.continueSnapshot(h); err != nil {
 			return err
@@ -136,7 +136,7 @@ func (l *Log) completeSnapshot(h *hot) error {
 }
 
 // awaitSnapshot is completeSnapshot that releases mu between its steps, so that appends can run. The caller holds mu.
-func (l *Log) awaitSnapshot(h *hot) error {
+func (l *Log) awaitSnapshot(h *hotState) error {
 	for p := h.pending; p != nil && h.pending == p; l.yield() {
 		if err := l.continueSnapshot(h); err != nil {
 			return err
@@ -148,7 +148,7 @@ func (l *Log) awaitSnapshot(h *hot) error {
 // advanceSnapshot is an append's share of the pending snapshot. The share grows with the append, so that the snapshot is complete
 // when the segment is half full, and the next roll does not wait for it. An opened record discards the table, so it takes all.
 // mu is held.
-func (l *Log) advanceSnapshot(h *hot, batches []byte) error {
+func (l *Log) advanceSnapshot(h *hotState, batches []byte) error {
 	for rest := batches; len(rest) > 0; {
 		header, after, err := record.Split(rest)
 		if err != nil {
@@ -162,7 +162,7 @@ func (l *Log) advanceSnapshot(h *hot, batches []byte) error {
 	steps := int64(len(h.producers.spill.pages) / spillStepPages)
 	for range 1 + 2*steps*int64(len(batches))/l.Config().SegmentBytes {
 		err := l.continueSnapshot(h)
-		if passes(err) {
+		if isTransient(err) {
 			return nil
 		}
 		if err != nil || h.pending == nil {
@@ -173,7 +173,7 @@ func (l *Log) advanceSnapshot(h *hot, batches []byte) error {
 }
 
 // abandonSnapshot gives up the pending snapshot, if there is one. mu is held.
-func (h *hot) abandonSnapshot() {
+func (h *hotState) abandonSnapshot() {
 	if p := h.pending; p != nil {
 		p.walk.end()
 		p.file.Remove()
@@ -183,7 +183,7 @@ func (h *hot) abandonSnapshot() {
 
 // dropSnapshots removes the .snapshot files that which says yes to. One that cannot be removed stays listed, so that a truncation finds it.
 // A caller may ignore the error only if these snapshots match the log's records.
-func (l *Log) dropSnapshots(h *hot, which func(offset int64) bool) (failed error) {
+func (l *Log) dropSnapshots(h *hotState, which func(offset int64) bool) (failed error) {
 	if h.pending != nil && which(h.pending.offset) {
 		h.abandonSnapshot()
 	}
@@ -197,6 +197,6 @@ func (l *Log) dropSnapshots(h *hot, which func(offset int64) bool) (failed error
 		}
 		return true
 	})
-	h.unsynced = slices.DeleteFunc(h.unsynced, func(o int64) bool { return which(o) && !slices.Contains(h.snapshots, o) })
+	h.unsyncedSnapshots = slices.DeleteFunc(h.unsyncedSnapshots, func(o int64) bool { return which(o) && !slices.Contains(h.snapshots, o) })
 	return failed
 }

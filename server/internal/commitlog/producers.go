@@ -15,19 +15,19 @@ import (
 // each can be recognized as a duplicate.
 const keptBatches = 5
 
-// batchMark is what is remembered of a batch.
-type batchMark struct {
+// batchMetadata is what is remembered of a batch.
+type batchMetadata struct {
 	lastSequence int32
 	offsetDelta  int32 // last offset less first
 	lastOffset   int64
 	timestamp    int64 // max timestamp, ms
 }
 
-func markOf(h *record.Header) batchMark {
-	return batchMark{lastSequence: h.LastSequence(), offsetDelta: h.LastOffsetDelta, lastOffset: h.LastOffset(), timestamp: h.MaxTimestamp}
+func batchMetadataOf(h *record.Header) batchMetadata {
+	return batchMetadata{lastSequence: h.LastSequence(), offsetDelta: h.LastOffsetDelta, lastOffset: h.LastOffset(), timestamp: h.MaxTimestamp}
 }
 
-func (m *batchMark) firstSequence() int32 {
+func (m *batchMetadata) firstSequence() int32 {
 	if m.lastSequence >= m.offsetDelta {
 		return m.lastSequence - m.offsetDelta
 	}
@@ -39,23 +39,23 @@ type producer struct {
 	id               int64
 	epoch            int16
 	n                int8 // batches in use
-	searched         bool // a search for its earlier batches has failed, and is not repeated (history.go)
+	searched         bool // a search for its earlier batches has failed, and is not repeated (producer_history.go)
 	coordinatorEpoch int32
-	timestamp        int64                  // of the last batch or marker, ms
-	txnFirst         int64                  // first offset of the transaction under way; -1 none
-	batches          [keptBatches]batchMark // oldest first
+	timestamp        int64                      // of the last batch or marker, ms
+	txnFirst         int64                      // first offset of the transaction under way; -1 none
+	batches          [keptBatches]batchMetadata // oldest first
 
 	prev, next *producer // the ring of those in memory, most recently used first
 }
 
-func (p *producer) last() *batchMark {
+func (p *producer) last() *batchMetadata {
 	if p.n == 0 {
 		return nil
 	}
 	return &p.batches[p.n-1]
 }
 
-func (p *producer) add(m batchMark) {
+func (p *producer) add(m batchMetadata) {
 	if p.n == keptBatches {
 		copy(p.batches[:], p.batches[1:])
 		p.n--
@@ -93,32 +93,32 @@ type endMarker struct {
 	coordinatorEpoch int32
 }
 
-// producers is the table of a log's producers, with its transactions. It is used under Log.mu.
+// producerTable is the table of a log's producers, with its transactions. It is used under Log.mu.
 //
 // At most limit producers are in memory, or more while the disk is full; the least recently used of more lie in a file (spill.go). Time alone makes
 // a producer be forgotten (transactions under way keep theirs).
-type producers struct {
+type producerTable struct {
 	limit    int
 	resident map[int64]*producer
-	ring     producer // sentinel
-	spill    *spill   // nil until the first one had to leave memory
-	newSpill func() *spill
-	figures  *producerFigures
+	ring     producer    // sentinel
+	spill    *spillTable // nil until the first one had to leave memory
+	newSpill func() *spillTable
+	stats    *producerStats
 
 	ongoing []txn // transactions under way; ascending by first
 	changed bool  // since the last snapshot
-	forgot  bool  // an opened record has emptied the table
+	cleared bool  // an opened record has emptied the table
 
 	verifying verifications
 }
 
-func newProducers(limit int, newSpill func() *spill, figures *producerFigures) *producers {
-	p := &producers{limit: limit, newSpill: newSpill, figures: figures}
+func newProducers(limit int, newSpill func() *spillTable, stats *producerStats) *producerTable {
+	p := &producerTable{limit: limit, newSpill: newSpill, stats: stats}
 	p.ring.prev, p.ring.next = &p.ring, &p.ring
 	return p
 }
 
-func (ps *producers) count() int {
+func (ps *producerTable) count() int {
 	n := len(ps.resident)
 	if ps.spill != nil {
 		n += ps.spill.used
@@ -127,36 +127,36 @@ func (ps *producers) count() int {
 }
 
 // spilled reports whether some producers are in the file.
-func (ps *producers) spilled() bool { return ps.spill != nil && ps.spill.used > 0 }
+func (ps *producerTable) spilled() bool { return ps.spill != nil && ps.spill.used > 0 }
 
 // report publishes the size of the table.
-func (ps *producers) report() {
-	ps.figures.ids.Store(int32(ps.count()))
+func (ps *producerTable) report() {
+	ps.stats.ids.Store(int32(ps.count()))
 	if ps.spill != nil {
-		ps.figures.spillPages.Store(int32(len(ps.spill.pages)))
+		ps.stats.spillPages.Store(int32(len(ps.spill.pages)))
 	}
 }
 
 // forgetAll empties the table at an opened record. The ids before it were given out by another cluster, and this one gives out the same.
-func (ps *producers) forgetAll() {
+func (ps *producerTable) forgetAll() {
 	ps.close()
-	*ps = producers{limit: ps.limit, newSpill: ps.newSpill, figures: ps.figures, changed: true, forgot: true}
+	*ps = producerTable{limit: ps.limit, newSpill: ps.newSpill, stats: ps.stats, changed: true, cleared: true}
 	ps.ring.prev, ps.ring.next = &ps.ring, &ps.ring
 }
 
 // used reports whether the log has producers, or had some before an opened record. A truncation brings those back.
-func (ps *producers) used() bool { return ps.forgot || ps.count() > 0 }
+func (ps *producerTable) used() bool { return ps.cleared || ps.count() > 0 }
 
 func (p *producer) unlink() { p.prev.next, p.next.prev = p.next, p.prev }
 
-func (ps *producers) pushFront(p *producer) {
+func (ps *producerTable) pushFront(p *producer) {
 	p.prev, p.next = &ps.ring, ps.ring.next
 	ps.ring.next.prev = p
 	ps.ring.next = p
 }
 
 // get returns a producer, nil when it is not known.
-func (ps *producers) get(id int64) (*producer, error) {
+func (ps *producerTable) get(id int64) (*producer, error) {
 	if p := ps.resident[id]; p != nil {
 		if ps.ring.next != p {
 			p.unlink()
@@ -175,14 +175,14 @@ func (ps *producers) get(id int64) (*producer, error) {
 }
 
 // insert puts a producer in memory, and another out of it if there are too many.
-func (ps *producers) insert(p *producer) error {
+func (ps *producerTable) insert(p *producer) error {
 	if ps.resident == nil {
 		ps.resident = make(map[int64]*producer)
 	}
 	for len(ps.resident) >= ps.limit {
 		cold := ps.ring.prev
 		err := ps.toSpill(cold)
-		if passes(err) {
+		if isTransient(err) {
 			break // it stays in memory: there are not many more to come while that lasts
 		}
 		if err != nil {
@@ -197,7 +197,7 @@ func (ps *producers) insert(p *producer) error {
 	return nil
 }
 
-func (ps *producers) toSpill(p *producer) error {
+func (ps *producerTable) toSpill(p *producer) error {
 	if ps.spill == nil {
 		ps.spill = ps.newSpill()
 	}
@@ -208,7 +208,7 @@ func (ps *producers) toSpill(p *producer) error {
 }
 
 // check validates a batch against its producer's state, before anything is written. For a duplicate it returns the original batch.
-func (ps *producers) check(h *record.Header, m endMarker, a *AppendOptions, tp kafka.TopicPartition) (duplicate *batchMark, err error) {
+func (ps *producerTable) check(h *record.Header, m endMarker, a *AppendOptions, tp kafka.TopicPartition) (duplicate *batchMetadata, err error) {
 	origin := a.Origin
 	p, err := ps.get(h.ProducerID)
 	if err != nil {
@@ -285,8 +285,8 @@ func staleEpoch(h *record.Header, p *producer, tp kafka.TopicPartition) error {
 	return kafka.InvalidProducerEpoch.Errorf("producer %d wrote to %s with epoch %d, but epoch %d was seen", h.ProducerID, tp, h.ProducerEpoch, p.epoch)
 }
 
-// ended is a transaction that a marker decided.
-type ended struct {
+// txnOutcome is a transaction that a marker decided.
+type txnOutcome struct {
 	txn
 	aborted bool
 	stable  int64 // the last stable offset after it, as far as this log knows
@@ -294,8 +294,8 @@ type ended struct {
 
 // apply updates the producers with a batch that is in the log. It returns the transaction that the batch ended; the marker's offset is
 // -1 if it ended no transaction.
-func (ps *producers) apply(h *record.Header, m endMarker) (ended, error) {
-	none := ended{txn: txn{last: -1}}
+func (ps *producerTable) apply(h *record.Header, m endMarker) (txnOutcome, error) {
+	none := txnOutcome{txn: txn{last: -1}}
 	if h.Control() && !m.found {
 		return none, nil
 	}
@@ -311,14 +311,14 @@ func (ps *producers) apply(h *record.Header, m endMarker) (ended, error) {
 	}
 	ps.changed = true
 	if h.Transactional() {
-		ps.verified(h)
+		ps.clearVerification(h)
 	}
 	if p.epoch != h.ProducerEpoch {
 		p.epoch, p.n = h.ProducerEpoch, 0
 	}
 	p.timestamp = h.MaxTimestamp
 	if !h.Control() {
-		p.add(markOf(h))
+		p.add(batchMetadataOf(h))
 		if h.Transactional() && p.txnFirst < 0 {
 			p.txnFirst = h.BaseOffset
 			ps.ongoing = append(ps.ongoing, txn{h.ProducerID, h.BaseOffset, -1})
@@ -329,7 +329,7 @@ func (ps *producers) apply(h *record.Header, m endMarker) (ended, error) {
 	if p.txnFirst < 0 {
 		return none, nil // a marker of a transaction that wrote nothing here
 	}
-	e := ended{txn: txn{h.ProducerID, p.txnFirst, h.BaseOffset}, aborted: !m.commit, stable: h.BaseOffset + 1}
+	e := txnOutcome{txn: txn{h.ProducerID, p.txnFirst, h.BaseOffset}, aborted: !m.commit, stable: h.BaseOffset + 1}
 	p.txnFirst = -1
 	if i, found := slices.BinarySearchFunc(ps.ongoing, e.txn, byFirstOffset); found && i == 0 {
 		ps.ongoing = ps.ongoing[1:] // the usual case, without moving the others
@@ -343,7 +343,7 @@ func (ps *producers) apply(h *record.Header, m endMarker) (ended, error) {
 }
 
 // firstOngoing is the first offset of the open transactions; -1 without any.
-func (ps *producers) firstOngoing() int64 {
+func (ps *producerTable) firstOngoing() int64 {
 	if len(ps.ongoing) == 0 {
 		return -1
 	}
@@ -352,12 +352,12 @@ func (ps *producers) firstOngoing() int64 {
 
 // restore puts a producer of a snapshot in the table. The first ones stay in memory: a snapshot begins with those that were used last.
 // restored must follow.
-func (ps *producers) restore(e SnapshotEntry) error {
+func (ps *producerTable) restore(e SnapshotEntry) error {
 	p := producer{
 		id: e.ProducerID, epoch: e.Epoch, coordinatorEpoch: e.CoordinatorEpoch, timestamp: e.Timestamp, txnFirst: e.TxnFirstOffset,
 	}
 	if e.LastOffset >= 0 {
-		p.add(batchMark{lastSequence: e.LastSequence, offsetDelta: e.OffsetDelta, lastOffset: e.LastOffset, timestamp: e.Timestamp})
+		p.add(batchMetadata{lastSequence: e.LastSequence, offsetDelta: e.OffsetDelta, lastOffset: e.LastOffset, timestamp: e.Timestamp})
 	}
 	if ps.resident[p.id] != nil {
 		return fmt.Errorf("%w: it has producer %d more than once", ErrSnapshotCorrupt, p.id)
@@ -366,22 +366,22 @@ func (ps *producers) restore(e SnapshotEntry) error {
 		ps.ongoing = append(ps.ongoing, txn{p.id, p.txnFirst, -1})
 	}
 	if len(ps.resident) >= ps.limit {
-		if err := ps.toSpill(&p); !passes(err) {
+		if err := ps.toSpill(&p); !isTransient(err) {
 			return err
 		}
 	}
 	return ps.insert(new(p))
 }
 
-// restored ends the loading of a snapshot.
-func (ps *producers) restored() {
+// finishRestore ends the loading of a snapshot.
+func (ps *producerTable) finishRestore() {
 	slices.SortFunc(ps.ongoing, byFirstOffset)
 	ps.report()
 }
 
 // expire takes one step of a pass that forgets the producers that have not written after limit, in ms. The pass begins with
 // math.MinInt64, and continues at next until it is done.
-func (ps *producers) expire(from, limit int64) (next int64, done bool, err error) {
+func (ps *producerTable) expire(from, limit int64) (next int64, done bool, err error) {
 	before := ps.count()
 	if from == math.MinInt64 {
 		ps.expireVerifications(limit)
@@ -402,17 +402,17 @@ func (ps *producers) expire(from, limit int64) (next int64, done bool, err error
 }
 
 // expireAll is a whole pass of expire.
-func (ps *producers) expireAll(limit int64) (err error) {
+func (ps *producerTable) expireAll(limit int64) (err error) {
 	for from, done := int64(math.MinInt64), false; !done && err == nil; {
 		from, done, err = ps.expire(from, limit)
 	}
 	return err
 }
 
-func (ps *producers) close() {
+func (ps *producerTable) close() {
 	if ps.spill != nil {
 		ps.spill.close()
 	}
-	ps.figures.ids.Store(0)
-	ps.figures.spillPages.Store(0)
+	ps.stats.ids.Store(0)
+	ps.stats.spillPages.Store(0)
 }

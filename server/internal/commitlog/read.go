@@ -19,8 +19,8 @@ type Slice struct {
 	Range      wire.Range // nil when there are none; else it must be released
 	NextOffset int64      // the offset after the last batch; without a batch, the offset asked for
 
-	// Cut says that maxBytes left out batches that may be shown, Older that there are some in a newer segment.
-	Cut, Older bool
+	// HitMaxBytes says that maxBytes left out batches that may be shown, Older that there are some in a newer segment.
+	HitMaxBytes, MoreSegments bool
 }
 
 // Release releases the range, if there is one.
@@ -31,21 +31,21 @@ func (s *Slice) Release() {
 	}
 }
 
-// marks cache recent batch boundaries: the ends of appends, flushes and reads. Consumers read from where their last read ended up to
-// where the last flush ended, so they need no index search and no batch header. Guarded by Log.view.
-type marks struct {
-	ring [16]mark
+// boundaryCache cache recent batch boundaries: the ends of appends, flushes and reads. Consumers read from where their last read ended up to
+// where the last flush ended, so they need no index search and no batch header. Guarded by Log.viewMu.
+type boundaryCache struct {
+	ring [16]batchBoundary
 	next uint8
 }
 
-// mark says that the batches from offset on begin at a position.
-type mark struct {
+// batchBoundary says that the batches from offset on begin at a position.
+type batchBoundary struct {
 	offset   int64
 	seg      *segment.Segment // nil: not in use
 	position int64
 }
 
-func (m *marks) add(n mark) {
+func (m *boundaryCache) add(n batchBoundary) {
 	for i := range m.ring {
 		if m.ring[i].offset == n.offset && m.ring[i].seg == n.seg {
 			return
@@ -55,23 +55,23 @@ func (m *marks) add(n mark) {
 	m.next = (m.next + 1) % uint8(len(m.ring))
 }
 
-func (m *marks) find(offset int64) (mark, bool) {
+func (m *boundaryCache) find(offset int64) (batchBoundary, bool) {
 	for i := range m.ring {
 		if m.ring[i].offset == offset && m.ring[i].seg != nil {
 			return m.ring[i], true
 		}
 	}
-	return mark{}, false
+	return batchBoundary{}, false
 }
 
-func (m *marks) clear() { *m = marks{} }
+func (m *boundaryCache) clear() { *m = boundaryCache{} }
 
 // Read returns batches from the one that holds offset on: at most maxBytes of them, none that reaches limit, the
 // first offset not to be shown. With minOne the first batch comes even if it is larger than maxBytes. A slice ends
 // where its segment does.
 //
 // Nothing is decoded. CRCs are checked when batches are written, by the scrubber, and here where a batch was written by an earlier
-// process and is read for the first time, or where a follower is stuck (prove.go).
+// process and is read for the first time, or where a follower is stuck (read_verify.go).
 //
 // An offset below the log's start or above its end is OFFSET_OUT_OF_RANGE.
 func (l *Log) Read(offset int64, maxBytes int, limit int64, minOne bool) (Slice, error) {
@@ -82,7 +82,7 @@ func (l *Log) Read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 // ReadIsolated is Read. With ReadCommitted it also returns the aborted transactions among the batches, from the same state of the log.
 func (l *Log) ReadIsolated(offset int64, maxBytes int, limit int64, minOne bool,
 	isolation kafka.IsolationLevel) (s Slice, aborted []AbortedTxn, err error) {
-	err = l.consistently(offset, func() (err error) {
+	err = l.readConsistently(offset, func() (err error) {
 		s.Release()
 		aborted = nil
 		s, err = l.read(offset, maxBytes, limit, minOne)
@@ -91,7 +91,7 @@ func (l *Log) ReadIsolated(offset int64, maxBytes int, limit int64, minOne bool,
 		}
 		return err
 	})
-	if err == nil || kafka.CodeOf(err) == kafka.OffsetOutOfRange || errors.As(err, new(unsound)) {
+	if err == nil || kafka.CodeOf(err) == kafka.OffsetOutOfRange || errors.As(err, new(damagedReadError)) {
 		return s, aborted, err
 	}
 	s.Release()
@@ -99,32 +99,32 @@ func (l *Log) ReadIsolated(offset int64, maxBytes int, limit int64, minOne bool,
 }
 
 func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice, error) {
-	if offset == l.end.Load() && offset >= l.start.Load() && l.atRest() { // a reader that waits at the end does not wake a cold log
+	if offset == l.end.Load() && offset >= l.start.Load() && l.isColdAndUsable() { // a reader that waits at the end does not wake a cold log
 		return Slice{NextOffset: offset}, nil
 	}
 	h, err := l.wake()
 	if err != nil {
 		return Slice{}, err
 	}
-	if limit, err = l.sound(offset, limit); err != nil { // a log that wakes looks for holes
+	if limit, err = l.readableLimit(offset, limit); err != nil { // a log that wakes looks for holes
 		return Slice{}, err
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	start, end := l.start.Load(), l.end.Load()
 	if offset < start || offset > end {
-		l.view.Unlock()
+		l.viewMu.Unlock()
 		return Slice{}, kafka.OffsetOutOfRange.Errorf("offset %d of %s is out of range: the log has %d to %d", offset, l.tp, start, end)
 	}
 	limit = min(limit, end)
 	s := Slice{NextOffset: offset}
 	if offset >= limit {
-		l.view.Unlock()
+		l.viewMu.Unlock()
 		return s, nil
 	}
-	segs, generation, cuts := h.segs, l.generation, l.cuts.Load()
-	from, known := h.marks.find(offset)
-	upTo, limitKnown := h.marks.find(limit)
-	l.view.Unlock()
+	segs, generation, truncations := h.segs, l.generation, l.segmentTruncations.Load()
+	from, known := h.boundaries.find(offset)
+	upTo, limitKnown := h.boundaries.find(limit)
+	l.viewMu.Unlock()
 
 	// Where it begins.
 	i := find(segs, offset)
@@ -149,14 +149,14 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 		}
 	}
 	seg := segs[i]
-	s.Older = i+1 < len(segs) && segs[i+1].Base < limit
+	s.MoreSegments = i+1 < len(segs) && segs[i+1].Base < limit
 
 	// Where it ends.
 	size := seg.Size()
 	stop, next := int64(-1), limit
-	switch d := l.misnumberedIn(seg, position, size); {
+	switch d := l.badBaseOffsetIn(seg, position, size); {
 	case d != nil && d.Position == position:
-		return s, d.refusal(offset)
+		return s, d.readError(offset)
 	case d != nil:
 		size = d.Position
 	case i+1 < len(segs) && segs[i+1].Base <= limit:
@@ -177,12 +177,12 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 		if next < 0 { // the first batch is too large, or not to be shown
 			shown := first.Length > 0 && first.LastOffset() < limit
 			if !minOne || !shown {
-				s.Cut = shown
+				s.HitMaxBytes = shown
 				return s, nil
 			}
 			stop, next = first.End(), first.LastOffset()+1
 		}
-		s.Cut = next < limit && stop < size
+		s.HitMaxBytes = next < limit && stop < size
 	}
 	if stop <= position {
 		return s, nil
@@ -191,29 +191,29 @@ func (l *Log) read(offset int64, maxBytes int, limit int64, minOne bool) (Slice,
 	if err != nil {
 		return s, err
 	}
-	doubtful := seg.Unchecked(position, stop) || l.suspect.Load() == offset+1
-	if !doubtful && unread && i+1 < len(segs) {
-		if doubtful, err = hasBadHeader(f, position, stop); err != nil {
+	unverified := seg.Unchecked(position, stop) || l.verifyAt.Load() == offset+1
+	if !unverified && unread && i+1 < len(segs) {
+		if unverified, err = hasBadHeader(f, position, stop); err != nil {
 			f.Release()
 			return s, err
 		}
 	}
-	if doubtful {
-		good, goodNext, err := l.prove(h, seg, f, position, stop, offset, cuts, segs)
+	if unverified {
+		good, goodNext, err := l.verifyBatches(h, seg, f, position, stop, offset, truncations, segs)
 		if err != nil {
 			f.Release()
 			return Slice{NextOffset: offset}, err
 		}
 		if good < stop {
-			stop, next, s.Cut = good, goodNext, true
+			stop, next, s.HitMaxBytes = good, goodNext, true
 		}
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	if l.generation == generation && l.hot == h {
-		h.marks.add(mark{offset: next, seg: seg, position: stop})
+		h.boundaries.add(batchBoundary{offset: next, seg: seg, position: stop})
 	}
-	l.view.Unlock()
-	s.Range = &fileRange{log: l, seg: seg, cuts: cuts, file: f, position: position, length: int(stop - position)}
+	l.viewMu.Unlock()
+	s.Range = &fileRange{log: l, seg: seg, truncations: truncations, file: f, position: position, length: int(stop - position)}
 	s.NextOffset = next
 	return s, nil
 }
@@ -230,8 +230,8 @@ func hasBadHeader(f segment.View, position, stop int64) (bool, error) {
 	return false, err
 }
 
-// errCut says that a log was truncated under a reader.
-var errCut = errors.New("the log was truncated while it was read")
+// errTruncated says that a log was truncated under a reader.
+var errTruncated = errors.New("the log was truncated while it was read")
 
 // fileRange is a part of a segment's file or of its tail in memory. It pins the file: a segment that is renamed or unlinked meanwhile
 // stays readable until Release.
@@ -245,13 +245,13 @@ var errCut = errors.New("the log was truncated while it was read")
 // now. Only an unclean election truncates a log below its high watermark, so this happens to consumers only when records that they
 // have seen are lost anyway; and a follower checks the CRCs. Apache Kafka sends its files in the same way.
 type fileRange struct {
-	log      *Log
-	seg      *segment.Segment
-	cuts     uint32 // of the log when it was looked at
-	lent     bool   // see Slice.Lend
-	file     segment.View
-	position int64
-	length   int
+	log         *Log
+	seg         *segment.Segment
+	truncations uint32 // of the log when it was looked at
+	responsePin bool   // see Slice.PinForResponse
+	file        segment.View
+	position    int64
+	length      int
 }
 
 func (r *fileRange) Len() int { return r.length }
@@ -262,8 +262,8 @@ func (r *fileRange) ReadAt(p []byte, off int64) (int, error) {
 	}
 	left := int64(r.length) - off
 	n, err := r.file.ReadAt(p[:min(int64(len(p)), left)], r.position+off)
-	if cut := r.Intact(); cut != nil {
-		return 0, cut
+	if truncated := r.Intact(); truncated != nil {
+		return 0, truncated
 	}
 	if err == nil && n < len(p) {
 		err = io.EOF
@@ -277,15 +277,15 @@ func (r *fileRange) File() (fd uintptr, pos int64, ok bool) {
 }
 
 func (r *fileRange) Intact() error {
-	if r.log.cuts.Load() != r.cuts {
-		return fmt.Errorf("%s from position %d on: %w", r.file.Path(), r.position, errCut)
+	if r.log.segmentTruncations.Load() != r.truncations {
+		return fmt.Errorf("%s from position %d on: %w", r.file.Path(), r.position, errTruncated)
 	}
 	return nil
 }
 
 func (r *fileRange) Release() {
-	if r.lent {
-		r.seg.Log.EndLoan()
+	if r.responsePin {
+		r.seg.Log.EndResponsePin()
 	}
 	r.file.Release()
 }
@@ -293,7 +293,7 @@ func (r *fileRange) Release() {
 // AbortedTxns lists the aborted transactions that the log has now in [from, to). They need not cover batches that were read earlier:
 // ReadIsolated returns both together.
 func (l *Log) AbortedTxns(from, to int64) (all []AbortedTxn, err error) {
-	err = l.consistently(from, func() (err error) {
+	err = l.readConsistently(from, func() (err error) {
 		all, err = l.abortedTxns(from, to)
 		return err
 	})
@@ -310,9 +310,9 @@ func (l *Log) abortedTxns(from, to int64) ([]AbortedTxn, error) {
 		var done bool
 		all, done, err = seg.Txns.Collect(all, from, to)
 		if errors.Is(err, segment.ErrIndexCorrupt) {
-			err = l.repairing(func(h *hot) (err error) {
+			err = l.withRepairLock(func(h *hotState) (err error) {
 				seg := h.segs[find(h.segs, seg.Base)] // if it is another one, the caller reads again
-				if err = l.healTxns(h, seg); err == nil {
+				if err = l.rebuildCorruptTxnIndex(h, seg); err == nil {
 					all, done, err = seg.Txns.Collect(all, from, to)
 				}
 				return err

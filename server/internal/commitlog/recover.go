@@ -14,27 +14,27 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// scope says what to trust when a log is read from its files.
-type scope struct {
-	start   int64 // of the log, as a checkpoint has it; -1 when none does
-	saved   bool  // nothing between the start and the first segment was let go
-	trusted int64 // everything below is durable with its indexes
-	floor   int64 // everything below was durable. Invariant: trusted <= floor
-	clean   bool  // everything is
-	unknown bool  // whether the topic is a compacted one
-	cold    bool  // the log has a summary, which says what its segments should be
+// recoveryScope says what to trust when a log is read from its files.
+type recoveryScope struct {
+	start         int64 // of the log, as a checkpoint has it; -1 when none does
+	startSaved    bool  // nothing between the start and the first segment was let go
+	trusted       int64 // everything below is durable with its indexes
+	floor         int64 // everything below was durable. Invariant: trusted <= floor
+	clean         bool  // everything is
+	policyUnknown bool  // whether the topic is a compacted one
+	cold          bool  // the log has a summary, which says what its segments should be
 }
 
 // open reads the log from its files.
 func (l *Log) open(o *Options, now time.Time) error {
-	dir, err := l.list()
+	dir, err := l.listAndCleanDir()
 	if err != nil {
 		return ioError(fmt.Errorf("%s: %w", l.tp, err))
 	}
-	h := &hot{between: -1, producers: l.newProducers(), dirSeq: 1}
-	s := scope{start: o.StartOffset, trusted: o.RecoveryPoint, floor: max(o.Floor, o.RecoveryPoint), clean: o.Clean, unknown: o.PolicyUnknown}
+	h := &hotState{interimSnapshot: -1, producers: l.newProducers(), dirSeq: 1}
+	s := recoveryScope{start: o.StartOffset, trusted: o.RecoveryPoint, floor: max(o.Floor, o.RecoveryPoint), clean: o.Clean, policyUnknown: o.PolicyUnknown}
 	if o.StartSaved && !o.Clean {
-		s.start, s.saved = max(s.start, 0), true
+		s.start, s.startSaved = max(s.start, 0), true
 	}
 	epochFile, err := l.readEpochs(h, s)
 	if err != nil {
@@ -52,7 +52,7 @@ func (l *Log) open(o *Options, now time.Time) error {
 	}
 	end := l.end.Load()
 	start := max(s.start, h.segs[0].Base)
-	if s.saved {
+	if s.startSaved {
 		if start = s.start; h.segs[0].Base > start {
 			h.holes = append([]error{l.hole(start, h.segs[0])}, h.holes...)
 		}
@@ -96,23 +96,23 @@ func (l *Log) open(o *Options, now time.Time) error {
 	if l.asCreated(h, &dir) {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.view.Lock()
-		defer l.view.Unlock()
-		l.drop(h)
+		l.viewMu.Lock()
+		defer l.viewMu.Unlock()
+		l.makeCold(h)
 	}
 	return nil
 }
 
 // asCreated reports whether an opened log is still as Create leaves it. It can then be cold, like a new one: after an unclean stop,
 // the many logs that were never used must not take memory or be synced.
-func (l *Log) asCreated(h *hot, dir *contents) bool {
+func (l *Log) asCreated(h *hotState, dir *dirContents) bool {
 	c := l.Config()
 	return l.end.Load() == 0 && !c.Preallocate && len(h.segs) == 1 && h.active().Size() == 0 && len(dir.snapshots) == 0 &&
-		len(h.epochs.entries) == 0 && !h.epochs.changed && len(h.doomed) == 0
+		len(h.epochs.entries) == 0 && !h.epochs.changed && len(h.pendingDeletes) == 0
 }
 
 // openEmpty begins the log of a directory that holds no segment: the crash came before its first flush.
-func (l *Log) openEmpty(h *hot, s scope, now time.Time) error {
+func (l *Log) openEmpty(h *hotState, s recoveryScope, now time.Time) error {
 	base := max(s.start, 0)
 	if s.floor > base {
 		return &Damage{Partition: l.tp, From: base, To: s.floor, File: l.Dir(), Cause: errors.New("the directory holds no segment")}
@@ -128,7 +128,7 @@ func (l *Log) openEmpty(h *hot, s scope, now time.Time) error {
 
 // restoreMetadata writes a partition.metadata that is missing or empty because the crash came before the first flush. The caller
 // checks the topic id.
-func (l *Log) restoreMetadata(h *hot) error {
+func (l *Log) restoreMetadata(h *hotState) error {
 	if l.topicID.IsZero() {
 		return nil
 	}
@@ -143,17 +143,17 @@ func (l *Log) restoreMetadata(h *hot) error {
 	return nil
 }
 
-// rewarm reads a cold log from its files, which are unchanged since it became cold or was closed cleanly. A log that never had a
+// loadCold reads a cold log from its files, which are unchanged since it became cold or was closed cleanly. A log that never had a
 // record may have lost them, because a clean stop does not sync unused logs. mu is held.
-func (l *Log) rewarm() (*hot, error) {
-	defer l.during(Waking)()
+func (l *Log) loadCold() (*hotState, error) {
+	defer l.setActivity(Waking)()
 	end := l.end.Load()
 	if end == 0 {
 		if err := l.fs().MkdirAll(l.Dir(), 0o755); err != nil {
 			return nil, ioError(fmt.Errorf("%s: %w", l.tp, err))
 		}
 	}
-	dir, err := l.list()
+	dir, err := l.listAndCleanDir()
 	if isMissing(err) {
 		return nil, &Damage{Partition: l.tp, From: l.start.Load(), To: end, File: l.Dir(), Cause: err}
 	}
@@ -164,12 +164,12 @@ func (l *Log) rewarm() (*hot, error) {
 		cause := fmt.Errorf("the log belongs to topic id %s, not to %s", id, l.topicID)
 		return nil, &Damage{Partition: l.tp, From: l.start.Load(), To: end, File: l.path(PartitionMetadataFile), Cause: cause}
 	}
-	h := &hot{between: -1, producers: l.newProducers(), dirSeq: 1, dirSynced: 1}
+	h := &hotState{interimSnapshot: -1, producers: l.newProducers(), dirSeq: 1, dirSynced: 1}
 	if end == 0 { // it may never have been synced
 		h.created, h.dirSynced = true, 0
 	}
-	s := scope{start: l.start.Load(), clean: true, cold: true} // without a floor, since reopenSegments judges the end
-	now := time.Time{}                                         // ages count from the files' own times, and no producer expires
+	s := recoveryScope{start: l.start.Load(), clean: true, cold: true} // without a floor, since reopenSegments judges the end
+	now := time.Time{}                                                 // ages count from the files' own times, and no producer expires
 	epochFile, err := l.readEpochs(h, s)
 	if err != nil {
 		return nil, err
@@ -185,7 +185,7 @@ func (l *Log) rewarm() (*hot, error) {
 	}
 	l.end.Store(end)
 	if err == nil && end > 0 {
-		err = l.lookForHoles(h)
+		err = l.detectHoles(h)
 	}
 	if err == nil {
 		err = l.loadEpochs(h, epochFile, true)
@@ -203,10 +203,10 @@ func (l *Log) rewarm() (*hot, error) {
 	return h, nil
 }
 
-// lookForHoles refuses reads of the missing offsets of a log whose segments have changed since it was last in use. The rest of the log
+// detectHoles refuses reads of the missing offsets of a log whose segments have changed since it was last in use. The rest of the log
 // is served. mu is held.
-func (l *Log) lookForHoles(h *hot) error {
-	if l.summarizes(h.segs) && h.missingEnd == nil {
+func (l *Log) detectHoles(h *hotState) error {
+	if l.segmentsMatchSummary(h.segs) && h.missingEnd == nil {
 		return nil
 	}
 	size := sizeOf(h.segs)
@@ -216,14 +216,14 @@ func (l *Log) lookForHoles(h *hot) error {
 	}
 	compacted := l.Config().Compact
 	for i, seg := range h.segs[1:] {
-		next, err := l.tail(h.segs[i])
+		next, err := l.segmentEndOffset(h.segs[i])
 		var d *Damage
 		switch {
 		case errors.As(err, &d):
 			found = append(found, err)
 		case err != nil:
 			return err
-		case !compacted && next >= l.compacted.Load():
+		case !compacted && next >= l.compactedBelow.Load():
 			if hole := l.hole(max(next, l.start.Load()), seg); hole != nil {
 				found = append(found, hole)
 			}
@@ -256,9 +256,9 @@ func (l *Log) RefuseHoles() bool {
 }
 
 // refuseHoles refuses reads of holes, and logs them. mu is held.
-func (l *Log) refuseHoles(h *hot, found []error) {
+func (l *Log) refuseHoles(h *hotState, found []error) {
 	if len(found) > 0 {
-		l.refuse(found, h.segs)
+		l.setDamage(found, h.segs)
 		l.logger.Error("log segments are missing: fetches of their offsets fail with CORRUPT_MESSAGE, and the rest of the partition is "+
 			"served. "+DamageAdvice,
 			"partition", l.tp, "dir", l.Dir(), "err", errors.Join(found...))
@@ -274,7 +274,7 @@ func (l *Log) hole(next int64, seg *segment.Segment) error {
 }
 
 // publish makes the log hot with what was read.
-func (l *Log) publish(h *hot) error {
+func (l *Log) publish(h *hotState) error {
 	newest, err := l.timesOfLocked(h, h.active())
 	if err != nil {
 		return ioError(err)
@@ -286,34 +286,34 @@ func (l *Log) publish(h *hot) error {
 	size := sizeOf(h.segs)
 	l.lastEpoch.Store(max(l.lastEpoch.Load(), h.epochs.latest()))
 	l.segments.Store(int32(len(h.segs)))
-	l.undecided.Store(h.producers.firstOngoing())
-	l.view.Lock()
+	l.firstOpenTxn.Store(h.producers.firstOngoing())
+	l.viewMu.Lock()
 	l.size, l.maxTime, l.oldestTime = size, newest.max.Timestamp, oldest.largest
-	h.marks.add(mark{offset: l.end.Load(), seg: h.active(), position: h.active().Size()})
-	if l.falsePast {
+	h.boundaries.add(batchBoundary{offset: l.end.Load(), seg: h.active(), position: h.active().Size()})
+	if l.dropPastOnWake {
 		h.epochs.forgetPast()
-		l.falsePast = false
+		l.dropPastOnWake = false
 	}
 	l.hot = h
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	return nil
 }
 
 // openSegments opens the segments and returns where they end. What lies above the trusted offset is scanned.
-func (l *Log) openSegments(h *hot, dir *contents, s scope, progress func(scanned, total int64), now time.Time) (int64, error) {
+func (l *Log) openSegments(h *hotState, dir *dirContents, s recoveryScope, progress func(scanned, total int64), now time.Time) (int64, error) {
 	c := l.Config()
-	sc := &scan{log: l, h: h, scope: s, config: &c, indexes: dir.indexes, retired: dir.retired, progress: progress}
-	sc.unknown = s.unknown && !c.Compact
-	l.sparse.Store(max(l.sparse.Load(), dir.sparse))
-	sc.chain = chain{epoch: record.NoLeaderEpoch, epochs: h.epochs.entries, below: s.believed(), vote: sc.vote, sparse: l.sparse.Load()}
+	sc := &recoveryScan{log: l, h: h, recoveryScope: s, config: &c, indexes: dir.indexes, retired: dir.retired, progress: progress}
+	sc.policyUnknown = s.policyUnknown && !c.Compact
+	l.copiedGapsBelow.Store(max(l.copiedGapsBelow.Load(), dir.copiedGapsBelow))
+	sc.chain = batchChain{epoch: record.NoLeaderEpoch, epochs: h.epochs.entries, epochsValidBelow: s.epochsValidBelow(), vote: sc.vote, copiedGapsBelow: l.copiedGapsBelow.Load()}
 	h.unflushed = dir.unflushed
 	err := sc.open(dir.logs, now)
 	if err == nil {
-		sc.lazy = s.clean && (!s.cold || l.summarizes(sc.segs))
+		sc.lazy = s.clean && (!s.cold || l.segmentsMatchSummary(sc.segs))
 		err = sc.run()
 	}
 	if err == nil {
-		err = sc.settle()
+		err = sc.finish()
 	}
 	if err != nil {
 		for _, seg := range sc.segs {
@@ -323,38 +323,38 @@ func (l *Log) openSegments(h *hot, dir *contents, s scope, progress func(scanned
 	return sc.end, err
 }
 
-// believed is the offset below which the epoch file is right: it is made durable with the batches.
-func (s scope) believed() int64 {
+// epochsValidBelow is the offset below which the epoch file is right: it is made durable with the batches.
+func (s recoveryScope) epochsValidBelow() int64 {
 	if s.clean {
 		return math.MaxInt64
 	}
 	return s.floor
 }
 
-// scan reads the segments of a log that is being opened. Those that end below the trusted offset are taken as they
+// recoveryScan reads the segments of a log that is being opened. Those that end below the trusted offset are taken as they
 // are, the others are read batch by batch.
-type scan struct {
-	scope
+type recoveryScan struct {
+	recoveryScope
 	log            *Log
-	h              *hot
+	h              *hotState
 	config         *Config
 	indexes        map[int64]bool
 	retired        []int64
 	segs           []*segment.Segment
-	doubt          *doubt
-	jump           *jump // the last one among the good batches
-	first          int   // index of the first segment that is read
-	end            int64 // the offset behind the segments that were gone through
-	chain          chain
+	unresolvedGap  *unresolvedGap
+	jump           *offsetJump // the last one among the good batches
+	first          int         // index of the first segment that is read
+	end            int64       // the offset behind the segments that were gone through
+	chain          batchChain
 	scanned, total int64
 	progress       func(scanned, total int64)
 	// lazy says that the indexes of sealed segments are not read. It is false for a cold log whose files have changed, since
-	// lookForHoles then follows every index.
+	// detectHoles then follows every index.
 	lazy bool
 }
 
 // open takes the segments as the file system shows them, and finds out which must be read.
-func (sc *scan) open(bases []int64, now time.Time) error {
+func (sc *recoveryScan) open(bases []int64, now time.Time) error {
 	l := sc.log
 	sc.first, sc.end = len(bases), bases[0]
 	for i, base := range bases {
@@ -376,22 +376,22 @@ func (sc *scan) open(bases []int64, now time.Time) error {
 }
 
 // run goes through the segments, and cuts what a crash tore.
-func (sc *scan) run() error {
+func (sc *recoveryScan) run() error {
 	gapsBelow := int64(math.MinInt64)
 	switch {
-	case sc.unknown:
+	case sc.policyUnknown:
 		gapsBelow = math.MaxInt64 // the first one is a doubt
 	case sc.config.Compact:
 		gapsBelow = sc.floor // what is above was only appended
 	}
-	gapsBelow = max(gapsBelow, sc.log.compacted.Load())
+	gapsBelow = max(gapsBelow, sc.log.compactedBelow.Load())
 	for i := 0; i < len(sc.segs); i++ {
 		if i < sc.first {
-			if err := sc.take(i); err != nil {
+			if err := sc.acceptTrusted(i); err != nil {
 				return err
 			}
 			if i+1 < len(sc.segs) && sc.segs[i+1].Base != sc.end {
-				if err := sc.drop(i + 1); err != nil {
+				if err := sc.removeBefore(i + 1); err != nil {
 					return err
 				}
 				i = -1
@@ -402,16 +402,16 @@ func (sc *scan) run() error {
 		if hole := seg.Base != sc.end; i > sc.first && hole {
 			switch {
 			case seg.Base > sc.end && seg.Base <= sc.start:
-				if err := sc.drop(i); err != nil {
+				if err := sc.removeBefore(i); err != nil {
 					return err
 				}
 				i = 0
-			case seg.Base > sc.end && sc.end < gapsBelow && !sc.torn():
+			case seg.Base > sc.end && sc.end < gapsBelow && !sc.isTornGap():
 				// Compaction removed the offsets in between.
-				sc.doubts(seg, sc.end, 0, fmt.Sprintf("the log continues at offset %d; expected offset %d", seg.Base, sc.end))
+				sc.noteUnresolvedGap(seg, sc.end, 0, fmt.Sprintf("the log continues at offset %d; expected offset %d", seg.Base, sc.end))
 			default:
 				cause := fmt.Errorf("the next segment begins at offset %d", seg.Base)
-				return sc.cut(i-1, segment.Recovery{Size: sc.segs[i-1].Size(), Next: sc.end, Bad: cause, FileSize: sc.segs[i-1].Size()})
+				return sc.truncateTail(i-1, segment.Recovery{Size: sc.segs[i-1].Size(), Next: sc.end, Bad: cause, FileSize: sc.segs[i-1].Size()})
 			}
 		}
 		if !sc.indexes[seg.Base] && seg.Base < sc.trusted {
@@ -422,22 +422,22 @@ func (sc *scan) run() error {
 			return err
 		}
 		if sc.end = r.Next; r.Bad != nil {
-			return sc.cut(i, r)
+			return sc.truncateTail(i, r)
 		}
 		sc.h.dirty = append(sc.h.dirty, seg)
-		sc.h.noteUnindexed(seg)
-		seg.UnsyncedIndexes()
+		sc.h.noteUnsyncedIndexes(seg)
+		seg.MarkIndexesUnsynced()
 	}
-	return sc.reached()
+	return sc.checkReachesFloor()
 }
 
-// torn reports whether a gap after the segments so far was left by a power cut (unflushed.go).
-func (sc *scan) torn() bool {
-	return sc.h.marked(sc.end) && sc.end >= max(sc.floor, sc.log.compacted.Load())
+// isTornGap reports whether a gap after the segments so far was left by a power cut (unflushed.go).
+func (sc *recoveryScan) isTornGap() bool {
+	return sc.h.markedUnflushed(sc.end) && sc.end >= max(sc.floor, sc.log.compactedBelow.Load())
 }
 
-// take trusts a segment's batches, and rebuilds its indexes if they cannot be trusted.
-func (sc *scan) take(i int) error {
+// acceptTrusted trusts a segment's batches, and rebuilds its indexes if they cannot be trusted.
+func (sc *recoveryScan) acceptTrusted(i int) error {
 	seg, last := sc.segs[i], i == len(sc.segs)-1
 	above := !last && sc.segs[i+1].Base > sc.start
 	usable, err := sc.log.indexFilesUsable(seg, sc.indexes)
@@ -449,7 +449,7 @@ func (sc *scan) take(i int) error {
 			sc.end = sc.segs[i+1].Base
 			return nil
 		}
-		sc.end, err = sc.log.tail(seg)
+		sc.end, err = sc.log.segmentEndOffset(seg)
 		var d *Damage
 		switch {
 		case above && errors.As(err, &d):
@@ -470,7 +470,7 @@ func (sc *scan) take(i int) error {
 	}
 	// Whether the topic was a compacted one when it was written is not known.
 	var r segment.Recovery
-	err = seg.Pinned(func() (err error) { // half an index would be taken for a whole one
+	err = seg.WithOpenFiles(func() (err error) { // half an index would be taken for a whole one
 		if r, err = sc.read(seg, 0, math.MaxInt64); err == nil && r.Bad == nil {
 			err = finishIndexRebuild(seg, last)
 		}
@@ -479,7 +479,7 @@ func (sc *scan) take(i int) error {
 	if err != nil {
 		return err
 	}
-	sc.h.noteUnindexed(seg)
+	sc.h.noteUnsyncedIndexes(seg)
 	switch {
 	case r.Bad != nil && above:
 		// The scrubber or a reader will report it. The batches after it are indexed as far as their headers can be followed.
@@ -505,14 +505,14 @@ func (sc *scan) take(i int) error {
 
 // noteHole continues at the segment with index i, and records what is missing before it. Nothing counts as missing where retention was
 // about to delete it, unless the saved start proves otherwise: a crash may have brought back only the earlier segments.
-func (sc *scan) noteHole(i int) {
+func (sc *recoveryScan) noteHole(i int) {
 	seg := sc.segs[i]
 	hole := sc.log.hole(max(sc.end, sc.start), seg)
-	if sc.end < sc.log.compacted.Load() {
+	if sc.end < sc.log.compactedBelow.Load() {
 		hole = nil
 	}
 	retired := func(base int64) bool { return base >= sc.end && base < seg.Base }
-	if hole != nil && !sc.clean && (sc.saved || !slices.ContainsFunc(sc.retired, retired)) {
+	if hole != nil && !sc.clean && (sc.startSaved || !slices.ContainsFunc(sc.retired, retired)) {
 		sc.h.holes = append(sc.h.holes, hole)
 	}
 	sc.end = seg.Base
@@ -520,7 +520,7 @@ func (sc *scan) noteHole(i int) {
 
 // read goes through the batches of a segment and builds its indexes, except for batches below the trusted offset. Gaps between offsets
 // below gapsBelow come from compaction.
-func (sc *scan) read(seg *segment.Segment, trusted, gapsBelow int64) (segment.Recovery, error) {
+func (sc *recoveryScan) read(seg *segment.Segment, trusted, gapsBelow int64) (segment.Recovery, error) {
 	fresh := true
 	check := func(b *segment.Batch, bytes func() ([]byte, error)) error {
 		if fresh {
@@ -530,18 +530,18 @@ func (sc *scan) read(seg *segment.Segment, trusted, gapsBelow int64) (segment.Re
 			}
 		}
 		sc.chain.gaps = sc.chain.next < gapsBelow
-		if trusted == sc.trusted && b.Magic == 2 && sc.chain.next >= sc.chain.sparse {
+		if trusted == sc.trusted && b.Magic == 2 && sc.chain.next >= sc.chain.copiedGapsBelow {
 			switch {
 			case b.BaseOffset > sc.chain.next:
-				sc.doubts(seg, sc.chain.next, b.Position, fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, sc.chain.next))
+				sc.noteUnresolvedGap(seg, sc.chain.next, b.Position, fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, sc.chain.next))
 			case b.Count > 0 && b.LastOffsetDelta+1 != b.Count:
-				sc.doubts(seg, b.BaseOffset, b.Position, fmt.Sprintf("%d records for %d offsets", b.Count, b.LastOffsetDelta+1))
+				sc.noteUnresolvedGap(seg, b.BaseOffset, b.Position, fmt.Sprintf("%d records for %d offsets", b.Count, b.LastOffsetDelta+1))
 			}
 		}
 		from := sc.chain.next
 		err := sc.check(trusted, b, bytes)
 		if err == nil && b.Magic == 2 && b.BaseOffset > from {
-			sc.jump = &jump{seg: seg, position: b.Position, from: from, base: b.BaseOffset, next: b.LastOffset() + 1}
+			sc.jump = &offsetJump{seg: seg, position: b.Position, from: from, base: b.BaseOffset, next: b.LastOffset() + 1}
 		}
 		return err
 	}
@@ -558,17 +558,17 @@ func (sc *scan) read(seg *segment.Segment, trusted, gapsBelow int64) (segment.Re
 }
 
 // vote lets the batches below the floor decide what the epochs were, where one of them contradicts the epoch file.
-func (sc *scan) vote() ([]EpochEntry, bool) {
-	right, outvoted := epochsByVote(sc.segs, sc.h.epochs.entries, sc.start, sc.believed())
+func (sc *recoveryScan) vote() ([]EpochEntry, bool) {
+	right, outvoted := epochsByVote(sc.segs, sc.h.epochs.entries, sc.start, sc.epochsValidBelow())
 	if outvoted {
-		sc.h.epochs = epochs{entries: right, changed: true, saved: -1}
+		sc.h.epochs = epochCache{entries: right, changed: true, saved: -1}
 		sc.log.logger.Warn("the leader epoch checkpoint does not match the log; rebuilding it", "partition", sc.log.tp, "dir", sc.log.Dir())
 	}
 	return right, outvoted
 }
 
 // check checks one batch against the chain, and its CRC unless it lies below the trusted offset.
-func (sc *scan) check(trusted int64, b *segment.Batch, bytes func() ([]byte, error)) error {
+func (sc *recoveryScan) check(trusted int64, b *segment.Batch, bytes func() ([]byte, error)) error {
 	var raw []byte
 	if b.LastOffset() >= trusted {
 		var err error
@@ -577,7 +577,7 @@ func (sc *scan) check(trusted int64, b *segment.Batch, bytes func() ([]byte, err
 		}
 	}
 	var bad error
-	sc.chain.problems(b, raw, func(problem string) {
+	sc.chain.check(b, raw, func(problem string) {
 		if bad == nil {
 			bad = &record.CorruptError{Offset: b.BaseOffset, Reason: problem}
 		}
@@ -585,9 +585,9 @@ func (sc *scan) check(trusted int64, b *segment.Batch, bytes func() ([]byte, err
 	return bad
 }
 
-// cut ends the log inside the segment at i, or behind it, where the batches cease to be good. Below the floor nothing is
+// truncateTail ends the log inside the segment at i, or behind it, where the batches cease to be good. Below the floor nothing is
 // cut: that is damage.
-func (sc *scan) cut(i int, r segment.Recovery) error {
+func (sc *recoveryScan) truncateTail(i int, r segment.Recovery) error {
 	l, seg := sc.log, sc.segs[i]
 	if sc.clean {
 		return sc.damage(r.Next, -1, seg, r.Size, r.Bad)
@@ -595,18 +595,18 @@ func (sc *scan) cut(i int, r segment.Recovery) error {
 	if r.Next < sc.floor {
 		return sc.damage(r.Next, sc.floor, seg, r.Size, r.Bad)
 	}
-	if j := sc.jump; j != nil && j.seg == seg && j.next == r.Next && sc.misled(j, i, &r) {
+	if j := sc.jump; j != nil && j.seg == seg && j.next == r.Next && sc.isBadJump(j, i, &r) {
 		if j.from < sc.floor {
 			return sc.damage(j.from, sc.floor, seg, j.position, fmt.Errorf("a batch has the base offset %d, but %d was expected",
 				j.base, j.from))
 		}
-		if sc.doubt != nil && sc.doubt.from >= j.from {
-			sc.doubt = nil
+		if sc.unresolvedGap != nil && sc.unresolvedGap.from >= j.from {
+			sc.unresolvedGap = nil
 		}
 		sc.end, r.Next, r.Size = j.from, j.from, j.position
 	}
 	for _, later := range sc.segs[i+1:] {
-		if err := sc.removable(later); err != nil {
+		if err := sc.checkRemovable(later); err != nil {
 			return err
 		}
 	}
@@ -623,14 +623,14 @@ func (sc *scan) cut(i int, r segment.Recovery) error {
 		return l.fail("cut a torn tail", err)
 	}
 	sc.h.noteDirty(seg)
-	sc.h.noteUnindexed(seg)
-	seg.UnsyncedIndexes()
+	sc.h.noteUnsyncedIndexes(seg)
+	seg.MarkIndexesUnsynced()
 	return nil
 }
 
-// removable returns damage if a segment behind a cut has a batch below the floor. Two segments then have those offsets, and either may
+// checkRemovable returns damage if a segment behind a cut has a batch below the floor. Two segments then have those offsets, and either may
 // have the acknowledged records.
-func (sc *scan) removable(seg *segment.Segment) error {
+func (sc *recoveryScan) checkRemovable(seg *segment.Segment) error {
 	if seg.Base >= sc.floor {
 		return nil
 	}
@@ -648,9 +648,9 @@ func (sc *scan) removable(seg *segment.Segment) error {
 	return ioError(err)
 }
 
-// drop removes the segments before the one at i. They lie below the log's start and are followed by a hole: retention had
+// removeBefore removes the segments before the one at i. They lie below the log's start and are followed by a hole: retention had
 // deleted all of them, and the crash brought some back.
-func (sc *scan) drop(i int) error {
+func (sc *recoveryScan) removeBefore(i int) error {
 	for _, seg := range sc.segs[:i] {
 		if err := seg.Remove(); err != nil {
 			return sc.log.fail("remove a segment below the log's start", err)
@@ -658,13 +658,13 @@ func (sc *scan) drop(i int) error {
 	}
 	gone := func(seg *segment.Segment) bool { return slices.Contains(sc.segs[:i], seg) }
 	sc.h.dirty = slices.DeleteFunc(sc.h.dirty, gone)
-	sc.h.unindexed = slices.DeleteFunc(sc.h.unindexed, gone)
-	sc.segs, sc.first, sc.doubt = sc.segs[i:], max(sc.first-i, 0), nil
+	sc.h.unsyncedIndexes = slices.DeleteFunc(sc.h.unsyncedIndexes, gone)
+	sc.segs, sc.first, sc.unresolvedGap = sc.segs[i:], max(sc.first-i, 0), nil
 	return nil
 }
 
-// reached makes sure that the log is as long as it was known to be.
-func (sc *scan) reached() error {
+// checkReachesFloor makes sure that the log is as long as it was known to be.
+func (sc *recoveryScan) checkReachesFloor() error {
 	if sc.end >= sc.floor {
 		return nil
 	}
@@ -672,12 +672,12 @@ func (sc *scan) reached() error {
 	return sc.damage(sc.end, sc.floor, seg, seg.Size(), errors.New("the log ends early"))
 }
 
-func (sc *scan) damage(from, to int64, seg *segment.Segment, position int64, cause error) error {
+func (sc *recoveryScan) damage(from, to int64, seg *segment.Segment, position int64, cause error) error {
 	return &Damage{Partition: sc.log.tp, From: from, To: to, File: seg.Log.Path(), Position: position, Cause: cause}
 }
 
-// settle hands the segments over.
-func (sc *scan) settle() error {
+// finish hands the segments over.
+func (sc *recoveryScan) finish() error {
 	l, h := sc.log, sc.h
 	for i, seg := range sc.segs {
 		if seg.Size() > 0 || i == 0 || i == len(sc.segs)-1 {
@@ -688,46 +688,46 @@ func (sc *scan) settle() error {
 			return l.fail("remove an empty segment", err)
 		}
 		gone := func(s *segment.Segment) bool { return s == seg }
-		h.dirty, h.unindexed = slices.DeleteFunc(h.dirty, gone), slices.DeleteFunc(h.unindexed, gone)
+		h.dirty, h.unsyncedIndexes = slices.DeleteFunc(h.dirty, gone), slices.DeleteFunc(h.unsyncedIndexes, gone)
 	}
 	for _, seg := range h.segs[:len(h.segs)-1] {
-		if slices.Contains(h.unindexed, seg) {
+		if slices.Contains(h.unsyncedIndexes, seg) {
 			if err := seg.Seal(); err != nil && !(IsFull(err) && seg.RebuildingIndexes()) {
 				return l.fail("seal a segment", err)
 			}
 		}
 	}
-	h.doubt = sc.doubt
+	h.unresolvedGap = sc.unresolvedGap
 	return nil
 }
 
-// doubt is the first place above the recovery point where offsets are missing between two batches. In a compacted topic that
+// unresolvedGap is the first place above the recovery point where offsets are missing between two batches. In a compacted topic that
 // is normal. In any other it is damage, if it lies below the durable floor, and otherwise the place where the log was cut
 // short by a crash.
-type doubt struct {
+type unresolvedGap struct {
 	seg            *segment.Segment
 	from, position int64
 	floor          int64
 	cause          error
 }
 
-func (sc *scan) doubts(seg *segment.Segment, from, position int64, cause string) {
-	if sc.unknown && sc.doubt == nil && from >= sc.log.compacted.Load() {
-		sc.doubt = &doubt{seg: seg, from: from, position: position, floor: sc.floor, cause: errors.New(cause)}
+func (sc *recoveryScan) noteUnresolvedGap(seg *segment.Segment, from, position int64, cause string) {
+	if sc.policyUnknown && sc.unresolvedGap == nil && from >= sc.log.compactedBelow.Load() {
+		sc.unresolvedGap = &unresolvedGap{seg: seg, from: from, position: position, floor: sc.floor, cause: errors.New(cause)}
 	}
 }
 
-// jump is a batch that begins at base, where the batch before it ended at from. Either compaction has removed the offsets in
+// offsetJump is a batch that begins at base, where the batch before it ended at from. Either compaction has removed the offsets in
 // between, or a bit has flipped in its base offset, which no CRC covers.
-type jump struct {
+type offsetJump struct {
 	seg              *segment.Segment
 	position         int64
 	from, base, next int64
 }
 
-// misled reports whether the last good batch, which is in the segment at i, has a wrong offset. It has if it jumps over the
+// isBadJump reports whether the last good batch, which is in the segment at i, has a wrong offset. It has if it jumps over the
 // floor, which lies at the end of a batch, or if what follows it has an offset that it has skipped.
-func (sc *scan) misled(j *jump, i int, r *segment.Recovery) bool {
+func (sc *recoveryScan) isBadJump(j *offsetJump, i int, r *segment.Recovery) bool {
 	follows := int64(-1)
 	if r.Size == r.FileSize && i+1 < len(sc.segs) {
 		follows = sc.segs[i+1].Base
@@ -737,25 +737,25 @@ func (sc *scan) misled(j *jump, i int, r *segment.Recovery) bool {
 	return j.from < sc.floor && sc.floor < j.next || j.from < follows && follows < j.next
 }
 
-// Doubtful reports whether Judge has to be asked before the log is flushed or used.
-func (l *Log) Doubtful() bool {
+// HasUnresolvedGap reports whether ResolveGap has to be asked before the log is flushed or used.
+func (l *Log) HasUnresolvedGap() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.hot != nil && l.hot.doubt != nil
+	return l.hot != nil && l.hot.unresolvedGap != nil
 }
 
-// Judge decides, with the topic's configuration, what Open had to leave open (Options.PolicyUnknown). The log of a topic
+// ResolveGap decides, with the topic's configuration, what Open had to leave open (Options.PolicyUnknown). The log of a topic
 // that is not compacted is cut where offsets are missing; if that lies below the floor the log is closed, and the error is
 // an ErrDamaged.
-func (l *Log) Judge() error {
+func (l *Log) ResolveGap() error {
 	l.mu.Lock()
 	h := l.hot
-	if h == nil || h.doubt == nil {
+	if h == nil || h.unresolvedGap == nil {
 		l.mu.Unlock()
 		return nil
 	}
-	d := h.doubt
-	h.doubt = nil
+	d := h.unresolvedGap
+	h.unresolvedGap = nil
 	compacted := l.Config().Compact
 	if !compacted && d.from < d.floor {
 		l.abandon(h)
@@ -789,7 +789,7 @@ func (l *Log) indexFilesUsable(seg *segment.Segment, indexes map[int64]bool) (bo
 	return true, nil
 }
 
-// lastEntriesUsable checks the last entries of a segment's indexes. Other entries are checked when they are used (heal.go).
+// lastEntriesUsable checks the last entries of a segment's indexes. Other entries are checked when they are used (index_rebuild.go).
 func lastEntriesUsable(seg *segment.Segment) (bool, error) {
 	last, ok, err := seg.Offsets.Last()
 	if err != nil || ok && last.Position >= seg.Size() {
@@ -799,8 +799,8 @@ func lastEntriesUsable(seg *segment.Segment) (bool, error) {
 	return err == nil, err
 }
 
-// tail walks from the last index entry to the end of a segment.
-func (l *Log) tail(seg *segment.Segment) (next int64, err error) {
+// segmentEndOffset walks from the last index entry to the end of a segment.
+func (l *Log) segmentEndOffset(seg *segment.Segment) (next int64, err error) {
 	at, _, err := seg.Offsets.Last()
 	if err != nil {
 		return 0, err

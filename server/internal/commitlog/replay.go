@@ -13,7 +13,7 @@ import (
 
 // readEpochs reads the epoch file up to the trusted offset; its later entries may be from before a truncation. It returns all
 // entries, or nil if the file is missing or unreadable; the epochs then come from the batches.
-func (l *Log) readEpochs(h *hot, s scope) (file []EpochEntry, err error) {
+func (l *Log) readEpochs(h *hotState, s recoveryScope) (file []EpochEntry, err error) {
 	entries, err := ReadEpochs(l.fs(), l.path(EpochFile))
 	if errors.Is(err, ErrIO) {
 		return nil, err
@@ -22,8 +22,8 @@ func (l *Log) readEpochs(h *hot, s scope) (file []EpochEntry, err error) {
 		l.logger.Warn("the leader epoch checkpoint cannot be read; rebuilding it", "partition", l.tp, "err", err)
 		entries = nil
 	}
-	h.epochs = epochs{entries: entries, changed: err != nil, saved: -1}
-	h.epochs.truncateEnd(s.believed())
+	h.epochs = epochCache{entries: entries, changed: err != nil, saved: -1}
+	h.epochs.truncateEnd(s.epochsValidBelow())
 	h.epochs.saved = h.epochs.latest()
 	if err != nil {
 		return nil, nil
@@ -32,7 +32,7 @@ func (l *Log) readEpochs(h *hot, s scope) (file []EpochEntry, err error) {
 }
 
 // loadEpochs adds the epochs of the batches above the recovery point, or of all batches if there was no usable file.
-func (l *Log) loadEpochs(h *hot, file []EpochEntry, clean bool) error {
+func (l *Log) loadEpochs(h *hotState, file []EpochEntry, clean bool) error {
 	from, end, usable := l.recovery.Load(), l.end.Load(), file != nil
 	if !usable {
 		from = h.segs[0].Base
@@ -69,12 +69,12 @@ func (l *Log) loadEpochs(h *hot, file []EpochEntry, clean bool) error {
 // loadFirstEpochs adds the epochs of the batches before the first entry. The epoch file forgets what lies below the log's start,
 // and may be saved before that start is. After a crash those records are back, and without their epochs no divergence among them
 // would be found.
-func (l *Log) loadFirstEpochs(h *hot) error {
+func (l *Log) loadFirstEpochs(h *hotState) error {
 	start, known := l.start.Load(), EpochEntry{Epoch: math.MaxInt32, Start: l.end.Load()}
 	if len(h.epochs.entries) > 0 {
 		known = h.epochs.entries[0]
 	}
-	var first epochs
+	var first epochCache
 	for i := find(h.segs, start); start < known.Start && i < len(h.segs) && h.segs[i].Base < known.Start; i++ {
 		err := eachHeaderIn(h.segs[i], start, math.MaxInt64, func(b *segment.Batch, _ func() ([]byte, error)) error {
 			if b.BaseOffset >= known.Start {
@@ -99,7 +99,7 @@ func (l *Log) loadFirstEpochs(h *hot) error {
 }
 
 // eachHeader walks over the batches that end in [from, to).
-func (l *Log) eachHeader(h *hot, from, to int64, fn func(b *segment.Batch)) error {
+func (l *Log) eachHeader(h *hotState, from, to int64, fn func(b *segment.Batch)) error {
 	for i := find(h.segs, from); i < len(h.segs) && h.segs[i].Base < to; i++ {
 		err := eachHeaderIn(h.segs[i], from, to, func(b *segment.Batch, _ func() ([]byte, error)) error {
 			fn(b)
@@ -151,22 +151,22 @@ func eachHeaderIn(seg *segment.Segment, from, to int64, fn func(b *segment.Batch
 
 // loadProducers reads the newest snapshot that can be trusted and replays the batches after it. On the way it writes the missing
 // snapshots of segments, as rolling would have.
-func (l *Log) loadProducers(h *hot, snapshots []int64, s scope, now time.Time) error {
+func (l *Log) loadProducers(h *hotState, snapshots []int64, s recoveryScope, now time.Time) error {
 	end := l.end.Load()
-	believed := end
+	validUpTo := end
 	if !s.clean {
 		// A snapshot above the recovery point may be of before a truncation; that of the first segment was made
 		// durable before the batches below went.
-		believed = min(end, max(s.trusted, h.segs[0].Base))
+		validUpTo = min(end, max(s.trusted, h.segs[0].Base))
 	}
 	h.snapshots = snapshots
-	if err := l.dropSnapshots(h, func(o int64) bool { return o > believed }); err != nil {
+	if err := l.dropSnapshots(h, func(o int64) bool { return o > validUpTo }); err != nil {
 		return l.fail("remove a producer snapshot", err)
 	}
 	if !s.clean { // that of the recovery point may be younger than that
-		h.unsynced = slices.DeleteFunc(slices.Clone(h.snapshots), func(o int64) bool { return o < s.trusted })
+		h.unsyncedSnapshots = slices.DeleteFunc(slices.Clone(h.snapshots), func(o int64) bool { return o < s.trusted })
 	}
-	if err := l.trustTxns(h, believed, s.clean); err != nil {
+	if err := l.recoverTxnIndexes(h, validUpTo, s.clean); err != nil {
 		return err
 	}
 	known := len(h.snapshots) > 0
@@ -175,9 +175,9 @@ func (l *Log) loadProducers(h *hot, snapshots []int64, s scope, now time.Time) e
 		return err
 	}
 	if n := len(h.snapshots); n > 0 && h.snapshots[n-1] != h.segs[find(h.segs, h.snapshots[n-1])].Base {
-		h.between = h.snapshots[n-1]
+		h.interimSnapshot = h.snapshots[n-1]
 	}
-	switch err := l.replay(h, from, end, believed); {
+	switch err := l.replay(h, from, end, validUpTo); {
 	case s.clean && !known && segment.IsBad(err): // the rest of the log is served, and a reader or the scrubber reports the batch
 		l.logger.Warn("a log has no producer snapshot, and some batches are unreadable, so its producer state may be incomplete and "+
 			"retried batches may be duplicated; check the log with `millrace log check`", "partition", l.tp, "err", err)
@@ -189,7 +189,7 @@ func (l *Log) loadProducers(h *hot, snapshots []int64, s scope, now time.Time) e
 }
 
 // restoreProducers loads the newest readable snapshot, and returns the offset from which the batches must be replayed.
-func (l *Log) restoreProducers(h *hot, now time.Time) (from int64, err error) {
+func (l *Log) restoreProducers(h *hotState, now time.Time) (from int64, err error) {
 	limit := now.UnixMilli() - l.expiration().Milliseconds()
 	for n := len(h.snapshots); n > 0; n = len(h.snapshots) {
 		newest := h.snapshots[n-1]
@@ -200,7 +200,7 @@ func (l *Log) restoreProducers(h *hot, now time.Time) (from int64, err error) {
 			return h.producers.restore(e)
 		})
 		if err == nil {
-			h.producers.restored()
+			h.producers.finishRestore()
 			return max(h.segs[0].Base, newest), nil
 		}
 		if !errors.Is(err, ErrSnapshotCorrupt) {
@@ -220,10 +220,10 @@ func (l *Log) readSnapshot(offset int64, fn func(SnapshotEntry) error) error {
 	return ReadSnapshot(l.fs(), l.snapshotPath(offset), fn)
 }
 
-// trustTxns makes the transaction indexes complete up to an offset and empty after it, where replay continues. A corrupt index is
+// recoverTxnIndexes makes the transaction indexes complete up to an offset and empty after it, where replay continues. A corrupt index is
 // rebuilt. So is one that may have been deleted together with its offset index, as in Kafka. In a clean log, the entries of sealed segments
-// are checked when they are used (healTxns).
-func (l *Log) trustTxns(h *hot, below int64, clean bool) error {
+// are checked when they are used (rebuildCorruptTxnIndex).
+func (l *Log) recoverTxnIndexes(h *hotState, below int64, clean bool) error {
 	lost := slices.DeleteFunc(h.lostIndexes, func(seg *segment.Segment) bool {
 		_, err := l.fs().Stat(l.path(segment.FileName(seg.Base, segment.TxnIndexSuffix)))
 		return !isMissing(err) || !slices.Contains(h.segs, seg)
@@ -254,9 +254,9 @@ func (l *Log) trustTxns(h *hot, below int64, clean bool) error {
 }
 
 // rebuildTxns rebuilds the transaction indexes of some segments, which are in order, up to an offset.
-func (l *Log) rebuildTxns(h *hot, segs []*segment.Segment, below int64) error {
+func (l *Log) rebuildTxns(h *hotState, segs []*segment.Segment, below int64) error {
 	// Those that began before the segment are in a snapshot, or in the segments behind it.
-	open, from := txns{}, h.segs[0].Base
+	open, from := openTxns{}, h.segs[0].Base
 	for n := len(h.snapshots) - 1; n >= 0; n-- {
 		if h.snapshots[n] > segs[0].Base || l.readSnapshot(h.snapshots[n], open.restore) != nil {
 			clear(open)
@@ -278,7 +278,7 @@ func (l *Log) rebuildTxns(h *hot, segs []*segment.Segment, below int64) error {
 			return nil
 		})
 		if err == nil && slices.Contains(segs, s) && (len(all) > 0 || s.Txns.Verify() != nil) { // a segment without aborts needs no file
-			h.noteUnindexed(s)
+			h.noteUnsyncedIndexes(s)
 			err = s.Txns.Replace(all)
 		}
 		if err != nil {
@@ -298,10 +298,10 @@ func controlBytes(b *segment.Batch, bytes func() ([]byte, error)) ([]byte, error
 
 // replay applies the batches in [from, to) to the producers. Aborted transactions whose marker lies at or above unindexed are added to
 // the transaction indexes.
-func (l *Log) replay(h *hot, from, to, unindexed int64) error {
-	l.view.Lock()
-	h.decided = slices.DeleteFunc(h.decided, func(t txn) bool { return t.last >= from })
-	l.view.Unlock()
+func (l *Log) replay(h *hotState, from, to, unindexed int64) error {
+	l.viewMu.Lock()
+	h.completedTxns = slices.DeleteFunc(h.completedTxns, func(t txn) bool { return t.last >= from })
+	l.viewMu.Unlock()
 	for i := find(h.segs, from); i < len(h.segs) && from < to; i++ {
 		seg := h.segs[i]
 		if n := len(h.snapshots); (seg.Base > from || i > 0 && seg.Base == from) && (n == 0 || h.snapshots[n-1] < seg.Base) {
@@ -316,10 +316,10 @@ func (l *Log) replay(h *hot, from, to, unindexed int64) error {
 		}
 		err := eachHeaderIn(seg, from, to, func(b *segment.Batch, bytes func() ([]byte, error)) error {
 			raw, err := controlBytes(b, bytes)
-			if err != nil || !concernsProducers(&b.Header) {
+			if err != nil || !affectsProducers(&b.Header) {
 				return err
 			}
-			return l.takeInBatch(h, seg, &b.Header, raw, unindexed)
+			return l.applyProducerBatch(h, seg, &b.Header, raw, unindexed)
 		})
 		if err == nil {
 			err = seg.Txns.Store()

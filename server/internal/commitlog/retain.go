@@ -26,7 +26,7 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 		err = l.ExpireProducers(now)
 	}
 	if err == nil {
-		err = l.syncNames()
+		err = l.syncDirIfChanged()
 	}
 	if err != nil {
 		return 0, err
@@ -35,14 +35,14 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 	defer l.mu.Unlock()
 	h, err := l.writable()
 	if err == nil {
-		err = l.present(h)
+		err = l.checkActiveExists(h)
 	}
 	if err != nil {
 		return 0, err
 	}
-	l.view.Lock()
-	h.forgetDecided(highWatermark)
-	l.view.Unlock()
+	l.viewMu.Lock()
+	h.forgetCompletedTxns(highWatermark)
+	l.viewMu.Unlock()
 	if err := l.unlinkDue(h, now, c.FileDeleteDelay); err != nil {
 		return 0, err
 	}
@@ -59,12 +59,12 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 		}
 	}
 	base := h.segs[n].Base
-	l.view.Lock()
+	l.viewMu.Lock()
 	if base > l.start.Load() {
 		l.moveStart(h, base, &c)
 	}
-	l.view.Unlock()
-	return l.retire(h, min(n, l.deserted(h)), now.UnixMilli()+c.FileDeleteDelay.Milliseconds())
+	l.viewMu.Unlock()
+	return l.retire(h, min(n, l.segmentsBelowSavedStart(h)), now.UnixMilli()+c.FileDeleteDelay.Milliseconds())
 }
 
 // StartSaved says that a start of the log was saved durably: the segments that lie wholly below it go now, as with Retain.
@@ -72,32 +72,32 @@ func (l *Log) Retain(now time.Time, highWatermark int64) (freed int64, err error
 func (l *Log) StartSaved(start int64, now time.Time) (freed int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if start <= l.saved.Load() {
+	if start <= l.savedStart.Load() {
 		return 0, nil
 	}
-	l.saved.Store(start)
+	l.savedStart.Store(start)
 	h := l.hot
 	if h == nil || l.isClosed() || l.Err() != nil {
 		return 0, nil
 	}
-	return l.retire(h, l.deserted(h), now.UnixMilli()+l.Config().FileDeleteDelay.Milliseconds())
+	return l.retire(h, l.segmentsBelowSavedStart(h), now.UnixMilli()+l.Config().FileDeleteDelay.Milliseconds())
 }
 
 // StartUnsaved reports whether the log's start is above the one that was saved last.
-func (l *Log) StartUnsaved() bool { return l.start.Load() > l.saved.Load() }
+func (l *Log) StartUnsaved() bool { return l.start.Load() > l.savedStart.Load() }
 
 // SavedStart is the start that the log would have after a crash.
-func (l *Log) SavedStart() int64 { return min(l.start.Load(), l.saved.Load()) }
+func (l *Log) SavedStart() int64 { return min(l.start.Load(), l.savedStart.Load()) }
 
-// passed counts the segments that lie wholly below the log's start.
-func (l *Log) passed(h *hot) int { return h.below(l.start.Load()) }
+// segmentsBelowStart counts the segments that lie wholly below the log's start.
+func (l *Log) segmentsBelowStart(h *hotState) int { return h.segmentsBelow(l.start.Load()) }
 
-// deserted counts the segments that can be deleted: they lie below the log's start and below the start that was saved last, so they
+// segmentsBelowSavedStart counts the segments that can be deleted: they lie below the log's start and below the start that was saved last, so they
 // are not needed even after a crash.
-func (l *Log) deserted(h *hot) int { return h.below(l.SavedStart()) }
+func (l *Log) segmentsBelowSavedStart(h *hotState) int { return h.segmentsBelow(l.SavedStart()) }
 
-// below counts the segments that lie wholly below an offset; the last one never does.
-func (h *hot) below(offset int64) (n int) {
+// segmentsBelow counts the segments that lie wholly below an offset; the last one never does.
+func (h *hotState) segmentsBelow(offset int64) (n int) {
 	for n+1 < len(h.segs) && h.segs[n+1].Base <= offset {
 		n++
 	}
@@ -106,8 +106,8 @@ func (h *hot) below(offset int64) (n int) {
 
 // retentionDue uses the few numbers that a cold log keeps to report whether a segment may have to be deleted.
 func (l *Log) retentionDue(c *Config, now time.Time) bool {
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	if !c.Delete || l.size == 0 {
 		return false
 	}
@@ -119,7 +119,7 @@ func (l *Log) retentionDue(c *Config, now time.Time) bool {
 
 // retainedSince returns the time in ms from which retention counts the age of a segment. For a tiered log that is at most its last write:
 // object storage keeps the records, so a timestamp in the future need not hold this segment and all later ones on the disk. mu is held.
-func (l *Log) retainedSince(h *hot, seg *segment.Segment, tiered bool) (int64, error) {
+func (l *Log) retainedSince(h *hotState, seg *segment.Segment, tiered bool) (int64, error) {
 	times, err := l.timesOfLocked(h, seg)
 	if tiered {
 		return min(times.largest, seg.Modified().UnixMilli()), err
@@ -128,7 +128,7 @@ func (l *Log) retainedSince(h *hot, seg *segment.Segment, tiered bool) (int64, e
 }
 
 // deletable counts the segments from the oldest on that may go.
-func (l *Log) deletable(h *hot, c *Config, now time.Time, highWatermark int64) (int, error) {
+func (l *Log) deletable(h *hotState, c *Config, now time.Time, highWatermark int64) (int, error) {
 	excess := l.Size() - c.RetentionBytes
 	start, end := l.start.Load(), l.end.Load()
 	for i, seg := range h.segs {
@@ -158,7 +158,7 @@ func (l *Log) deletable(h *hot, c *Config, now time.Time, highWatermark int64) (
 
 // retire takes the first n segments out of the log. at is when their files may be unlinked, in ms; 0 leaves that to
 // the next Retain. mu is held.
-func (l *Log) retire(h *hot, n int, at int64) (freed int64, err error) {
+func (l *Log) retire(h *hotState, n int, at int64) (freed int64, err error) {
 	if n == 0 {
 		return 0, nil
 	}
@@ -172,45 +172,45 @@ func (l *Log) retire(h *hot, n int, at int64) (freed int64, err error) {
 	if err != nil {
 		return 0, l.fail("retire a segment", err)
 	}
-	if err := l.secureSnapshots(h, h.segs[n].Base); err != nil {
+	if err := l.syncSnapshotsUpTo(h, h.segs[n].Base); err != nil {
 		return 0, l.fail("make a producer snapshot durable", err)
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	h.segs = slices.Clone(h.segs[n:])
 	l.size -= freed
 	l.oldestTime = oldest.largest
 	h.dirty = slices.DeleteFunc(slices.Clone(h.dirty), func(s *segment.Segment) bool { return slices.Contains(old, s) })
 	h.dirSeq++
 	seq := h.dirSeq
-	l.view.Unlock()
-	h.unindexed = slices.DeleteFunc(h.unindexed, func(s *segment.Segment) bool { return slices.Contains(old, s) })
+	l.viewMu.Unlock()
+	h.unsyncedIndexes = slices.DeleteFunc(h.unsyncedIndexes, func(s *segment.Segment) bool { return slices.Contains(old, s) })
 	l.segments.Store(int32(len(h.segs)))
-	return freed, l.doom(h, old, seq, at)
+	return freed, l.scheduleDelete(h, old, seq, at)
 }
 
-// doom renames the files of segments that have left the log, and lists them for unlinkDue. If the disk has no space for a name, it unlinks
+// scheduleDelete renames the files of segments that have left the log, and lists them for unlinkDue. If the disk has no space for a name, it unlinks
 // them now: a later truncation or compaction would miss them, and a start would take them for a part of the log. mu is held.
-func (l *Log) doom(h *hot, segs []*segment.Segment, seq uint32, at int64) error {
+func (l *Log) scheduleDelete(h *hotState, segs []*segment.Segment, seq uint32, at int64) error {
 	for _, seg := range segs {
 		err := seg.Retire()
 		switch {
 		case err == nil:
-			h.doomed = append(h.doomed, doomed{seg, seq, at})
+			h.pendingDeletes = append(h.pendingDeletes, pendingDelete{seg, seq, at})
 		case IsFull(err):
 			err = seg.Remove()
 		}
 		if err != nil {
-			return l.broken("retire a segment", err)
+			return l.failPermanently("retire a segment", err)
 		}
 	}
 	return nil
 }
 
-// secureSnapshots makes the snapshots up to the segment that is going to be the first durable: the batches below, which
+// syncSnapshotsUpTo makes the snapshots up to the segment that is going to be the first durable: the batches below, which
 // could be replayed instead, are about to go. A checkpoint has mostly done so long ago. Until the files are unlinked
 // all those snapshots stay, since a power loss may bring back some of the segments.
-func (l *Log) secureSnapshots(h *hot, base int64) error {
-	if !slices.ContainsFunc(h.unsynced, func(o int64) bool { return o <= base }) {
+func (l *Log) syncSnapshotsUpTo(h *hotState, base int64) error {
+	if !slices.ContainsFunc(h.unsyncedSnapshots, func(o int64) bool { return o <= base }) {
 		return nil
 	}
 	if h.pending != nil && h.pending.offset <= base {
@@ -218,7 +218,7 @@ func (l *Log) secureSnapshots(h *hot, base int64) error {
 			return err
 		}
 	}
-	for _, o := range h.unsynced {
+	for _, o := range h.unsyncedSnapshots {
 		if o > base {
 			continue
 		}
@@ -229,38 +229,38 @@ func (l *Log) secureSnapshots(h *hot, base int64) error {
 	if err := l.fs().SyncDir(l.Dir()); err != nil {
 		return err
 	}
-	h.unsynced = slices.DeleteFunc(h.unsynced, func(o int64) bool { return o <= base })
+	h.unsyncedSnapshots = slices.DeleteFunc(h.unsyncedSnapshots, func(o int64) bool { return o <= base })
 	return nil
 }
 
-// syncNames makes the names of the files in the directory durable.
-func (l *Log) syncNames() error {
-	l.view.Lock()
+// syncDirIfChanged makes the names of the files in the directory durable.
+func (l *Log) syncDirIfChanged() error {
+	l.viewMu.Lock()
 	h, dir := l.hot, l.dir
 	if h == nil || h.dirSeq == h.dirSynced || l.failed != nil {
-		l.view.Unlock()
+		l.viewMu.Unlock()
 		return nil
 	}
 	seq := h.dirSeq
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	if err := l.fs().SyncDir(dir); err != nil {
 		if l.isClosed() {
 			return nil // it was deleted meanwhile
 		}
 		return l.fail("sync the directory", err)
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	h.dirSynced = max(h.dirSynced, seq)
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	return nil
 }
 
-// Unlink removes the files of retired segments now, whatever file.delete.delay.ms says: the disk is full.
-func (l *Log) Unlink() error {
+// UnlinkRetired removes the files of retired segments now, whatever file.delete.delay.ms says: the disk is full.
+func (l *Log) UnlinkRetired() error {
 	if !l.Hot() {
 		return nil
 	}
-	if err := l.syncNames(); err != nil {
+	if err := l.syncDirIfChanged(); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -272,12 +272,12 @@ func (l *Log) Unlink() error {
 }
 
 // unlinkDue removes the files of segments that were taken out long enough ago, if that is durable. mu is held.
-func (l *Log) unlinkDue(h *hot, now time.Time, delay time.Duration) error {
-	l.view.Lock()
+func (l *Log) unlinkDue(h *hotState, now time.Time, delay time.Duration) error {
+	l.viewMu.Lock()
 	synced := h.dirSynced
-	l.view.Unlock()
-	kept := h.doomed[:0]
-	for _, d := range h.doomed {
+	l.viewMu.Unlock()
+	kept := h.pendingDeletes[:0]
+	for _, d := range h.pendingDeletes {
 		if due := now.Add(delay).UnixMilli(); d.at == 0 || d.at > due { // the clock was set back
 			d.at = due
 		}
@@ -289,8 +289,8 @@ func (l *Log) unlinkDue(h *hot, now time.Time, delay time.Duration) error {
 			return l.fail("unlink a deleted segment", err)
 		}
 	}
-	clear(h.doomed[len(kept):])
-	if h.doomed = kept; len(kept) == 0 {
+	clear(h.pendingDeletes[len(kept):])
+	if h.pendingDeletes = kept; len(kept) == 0 {
 		l.dropOldSnapshots(h)
 	}
 	return nil
@@ -298,7 +298,7 @@ func (l *Log) unlinkDue(h *hot, now time.Time, delay time.Duration) error {
 
 // dropOldSnapshots removes the snapshots that no replay begins with any more. Of those up to the first segment the newest
 // is wanted.
-func (l *Log) dropOldSnapshots(h *hot) {
+func (l *Log) dropOldSnapshots(h *hotState) {
 	base, newest := h.segs[0].Base, int64(-1)
 	for _, o := range h.snapshots {
 		if o <= base {
@@ -316,7 +316,7 @@ func (l *Log) NextRetention() (at time.Time, ok bool) {
 	if l.hot == nil {
 		return time.Time{}, false
 	}
-	for _, d := range l.hot.doomed {
+	for _, d := range l.hot.pendingDeletes {
 		t := time.Time{}
 		if d.at != 0 {
 			t = time.UnixMilli(d.at)
@@ -346,23 +346,23 @@ func (l *Log) AssignEpoch(epoch int32, start int64) error {
 // EndOffsetForEpoch returns the largest epoch known that is not above the one asked for, and the offset where it
 // ended; for the latest epoch that is the log's end. -1 and -1 when it is not known.
 func (l *Log) EndOffsetForEpoch(epoch int32) (foundEpoch int32, end int64) {
-	h, err := l.wakePatiently()
+	h, err := l.wakeWithRetry()
 	if err != nil {
 		return -1, -1
 	}
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return h.epochs.endOf(epoch, l.end.Load())
 }
 
 // EpochAt returns the leader epoch of the record at an offset, or that the next record would have; -1 when it is
 // older than all we know.
 func (l *Log) EpochAt(offset int64) int32 {
-	h, err := l.wakePatiently()
+	h, err := l.wakeWithRetry()
 	if err != nil {
 		return -1
 	}
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return epochAt(h.epochs.entries, offset)
 }

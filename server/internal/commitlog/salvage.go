@@ -29,20 +29,20 @@ type Salvage struct {
 	c     *checker
 	start int64
 	edits []*segmentEdit
-	// sparse is the offset behind the last gap, and timestamp that of the last good batch, which the empty batches get for retention.
-	sparse, timestamp int64
+	// gapsBelow is the offset behind the last gap, and timestamp that of the last good batch, which the empty batches get for retention.
+	gapsBelow, timestamp int64
 }
 
 // segmentEdit is the new content of a segment, which may not exist yet.
 type segmentEdit struct {
 	base    int64
-	pieces  []piece
-	dropped []piece
+	pieces  []filePiece
+	dropped []filePiece
 	changed bool
 }
 
-// piece is a range of the old file, or else a new batch.
-type piece struct {
+// filePiece is a range of the old file, or else a new batch.
+type filePiece struct {
 	from, to int64
 	batch    []byte
 }
@@ -54,14 +54,14 @@ func PlanSalvage(fsys vfs.FS, dir string, start int64, o CheckOptions) (*Salvage
 	if err != nil && !isMissing(err) {
 		return nil, err
 	}
-	c := &checker{fs: fsys, dir: dir, o: o, txns: txns{}, handles: segment.NewHandles(fsys, 8)}
-	c.chain = chain{next: max(start, 0), epoch: record.NoLeaderEpoch, gaps: o.Compacted, compacted: o.CompactedTo, below: math.MaxInt64}
-	c.chain.sparse = o.CopiedGaps
+	c := &checker{fs: fsys, dir: dir, o: o, txns: openTxns{}, handles: segment.NewHandles(fsys, 8)}
+	c.chain = batchChain{next: max(start, 0), epoch: record.NoLeaderEpoch, gaps: o.Compacted, compactedBelow: o.CompactedTo, epochsValidBelow: math.MaxInt64}
+	c.chain.copiedGapsBelow = o.CopiedGaps
 	var logs []int64
 	for _, e := range entries {
 		switch offset, kind, state, ok := segment.ParseFileName(e.Name()); {
 		case !ok:
-			c.chain.sparse = max(c.chain.sparse, gapsFileOffset(e.Name()))
+			c.chain.copiedGapsBelow = max(c.chain.copiedGapsBelow, gapsFileOffset(e.Name()))
 		case state == segment.SwapSuffix:
 			return nil, fmt.Errorf("the compaction of %s was interrupted: start the node, which finishes it, and stop it again", dir)
 		case kind == segment.LogSuffix && state == "":
@@ -73,8 +73,8 @@ func PlanSalvage(fsys vfs.FS, dir string, start int64, o CheckOptions) (*Salvage
 		}
 	}
 	slices.Sort(logs)
-	c.chain.vote = func() ([]EpochEntry, bool) { return c.vote(logs) }
-	if err := c.smallFiles(); err != nil {
+	c.chain.vote = func() ([]EpochEntry, bool) { return c.voteOnEpochs(logs) }
+	if err := c.checkSmallFiles(); err != nil {
 		return nil, err
 	}
 	s := &Salvage{c: c, start: start, timestamp: 1} // an empty batch at the beginning expires at once
@@ -126,7 +126,7 @@ func (s *Salvage) planSegment(base, next int64) error {
 			beyond++
 			return
 		}
-		if !s.fits(f, seg, b, b.Position > kept) {
+		if !s.hasValidHeader(f, seg, b, b.Position > kept) {
 			return
 		}
 		if b.BaseOffset > ch.next && (b.Position > kept || b.Magic == 2 && !ch.mayGapInside()) {
@@ -166,7 +166,7 @@ func eachIntact(f io.ReaderAt, seg *segment.Segment, visit func(*segment.Batch, 
 		case err != io.EOF && !segment.IsBad(err) && !errors.Is(err, syscall.EIO):
 			return err
 		case sc.Position() == position:
-			at, _, ok := behind(f, seg, intact)
+			at, _, ok := nextIndexedBatch(f, seg, intact)
 			if !ok || at.Position <= intact {
 				return nil
 			}
@@ -177,8 +177,8 @@ func eachIntact(f io.ReaderAt, seg *segment.Segment, visit func(*segment.Batch, 
 	return nil
 }
 
-// fits judges the base offset and the leader epoch of a batch, which its checksum does not cover. afterLoss says that bad bytes precede it.
-func (s *Salvage) fits(f io.ReaderAt, seg *segment.Segment, b *segment.Batch, afterLoss bool) bool {
+// hasValidHeader judges the base offset and the leader epoch of a batch, which its checksum does not cover. afterLoss says that bad bytes precede it.
+func (s *Salvage) hasValidHeader(f io.ReaderAt, seg *segment.Segment, b *segment.Batch, afterLoss bool) bool {
 	ch := &s.c.chain
 	if b.BaseOffset < ch.next || b.LastOffset()-seg.Base > math.MaxInt32 {
 		return false
@@ -216,7 +216,7 @@ func (s *Salvage) fill(e *segmentEdit, to int64) {
 		BaseOffset: to - 1, LeaderEpoch: ch.epoch, MaxTimestamp: s.timestamp,
 		ProducerID: record.NoProducerID, ProducerEpoch: record.NoProducerEpoch, BaseSequence: record.NoSequence,
 	})
-	e.pieces, e.changed = append(e.pieces, piece{batch: empty}), true
+	e.pieces, e.changed = append(e.pieces, filePiece{batch: empty}), true
 	if n := len(s.Lost); n > 0 && s.Lost[n-1].To == ch.next {
 		s.Lost[n-1].To = to
 	} else if to > s.start {
@@ -225,7 +225,7 @@ func (s *Salvage) fill(e *segmentEdit, to int64) {
 	for producer := range s.c.txns {
 		s.Interrupted = append(s.Interrupted, producer)
 	}
-	ch.next, s.sparse = to, to
+	ch.next, s.gapsBelow = to, to
 }
 
 func (e *segmentEdit) keep(from, to int64) {
@@ -233,18 +233,18 @@ func (e *segmentEdit) keep(from, to int64) {
 		e.pieces[n-1].to = to
 		return
 	}
-	e.pieces = append(e.pieces, piece{from: from, to: to})
+	e.pieces = append(e.pieces, filePiece{from: from, to: to})
 }
 
 func (e *segmentEdit) drop(from, to int64) {
 	if from < to {
-		e.dropped, e.changed = append(e.dropped, piece{from: from, to: to}), true
+		e.dropped, e.changed = append(e.dropped, filePiece{from: from, to: to}), true
 	}
 }
 
 // Rewrite carries the plan out. It first copies the bytes that it removes into the directory aside, which it creates if there are any.
 // Each segment is replaced in one step, so after an interruption a new plan finishes the work.
-func (s *Salvage) Rewrite(aside string) error {
+func (s *Salvage) Rewrite(saveDir string) error {
 	fsys, dir := s.c.fs, s.c.dir
 	if err := fsys.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -252,20 +252,20 @@ func (s *Salvage) Rewrite(aside string) error {
 	if err := WritePartitionMetadata(fsys, dir, s.c.o.TopicID); err != nil {
 		return err
 	}
-	if s.sparse > 0 {
-		if err := vfs.WriteFileAtomic(fsys, path.Join(dir, segment.FileName(s.sparse, gapsSuffix)), nil); err != nil {
+	if s.gapsBelow > 0 {
+		if err := vfs.WriteFileAtomic(fsys, path.Join(dir, segment.FileName(s.gapsBelow, gapsSuffix)), nil); err != nil {
 			return err
 		}
 	}
 	for _, e := range s.edits {
-		if err := e.rewrite(fsys, dir, aside); err != nil {
+		if err := e.rewrite(fsys, dir, saveDir); err != nil {
 			return err
 		}
 	}
 	return errors.Join(fsys.SyncDir(dir), fsys.SyncDir(path.Dir(dir)))
 }
 
-func (e *segmentEdit) rewrite(fsys vfs.FS, dir, aside string) error {
+func (e *segmentEdit) rewrite(fsys vfs.FS, dir, saveDir string) error {
 	name := path.Join(dir, segment.FileName(e.base, segment.LogSuffix))
 	old, err := fsys.OpenFile(name, os.O_RDWR|os.O_CREATE, 0o644)
 	if err != nil {
@@ -273,14 +273,14 @@ func (e *segmentEdit) rewrite(fsys vfs.FS, dir, aside string) error {
 	}
 	defer old.Close()
 	for _, p := range e.dropped {
-		if err := fsys.MkdirAll(aside, 0o755); err != nil {
+		if err := fsys.MkdirAll(saveDir, 0o755); err != nil {
 			return err
 		}
-		err := writePieces(fsys, path.Join(aside, fmt.Sprintf("%s.position-%d", path.Base(name), p.from)), old, p)
+		err := writePieces(fsys, path.Join(saveDir, fmt.Sprintf("%s.position-%d", path.Base(name), p.from)), old, p)
 		if err != nil && !errors.Is(err, syscall.EIO) { // a bad sector cannot be kept
 			return err
 		}
-		if err := errors.Join(fsys.SyncDir(aside), fsys.SyncDir(path.Dir(aside))); err != nil {
+		if err := errors.Join(fsys.SyncDir(saveDir), fsys.SyncDir(path.Dir(saveDir))); err != nil {
 			return err
 		}
 	}
@@ -300,7 +300,7 @@ func (e *segmentEdit) rewrite(fsys vfs.FS, dir, aside string) error {
 }
 
 // writePieces writes a file, and syncs it.
-func writePieces(fsys vfs.FS, name string, old io.ReaderAt, pieces ...piece) error {
+func writePieces(fsys vfs.FS, name string, old io.ReaderAt, pieces ...filePiece) error {
 	f, err := fsys.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return err

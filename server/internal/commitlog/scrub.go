@@ -25,66 +25,66 @@ type Limiter interface {
 // maxFindings is after how many damaged places a scrub stops to look at a log.
 const maxFindings = 16
 
-// chain checks that each batch continues the one before it. The first 17 bytes of a batch (base offset, length, leader epoch, magic)
+// batchChain checks that each batch continues the one before it. The first 17 bytes of a batch (base offset, length, leader epoch, magic)
 // lie outside of its CRC, and the chain covers them: lengths land on the next batch, offsets are consecutive, and epochs match the
 // epoch file.
-type chain struct {
+type batchChain struct {
 	next int64 // the offset that must follow
 	gaps bool  // the next offset may be greater, as in a compacted log
-	// compacted is the offset below which it may in any case, since the log was a compacted one once.
-	compacted int64
-	// sparse is the offset below which it may inside a segment, since the batches were copied with gaps (gaps.go).
-	sparse int64
-	epoch  int32 // of the batch before
-	epochs []EpochEntry
-	below  int64 // the entries of epochs are right below this offset
+	// compactedBelow is the offset below which it may in any case, since the log was a compacted one once.
+	compactedBelow int64
+	// copiedGapsBelow is the offset below which it may inside a segment, since the batches were copied with gaps (gaps.go).
+	copiedGapsBelow  int64
+	epoch            int32 // of the batch before
+	epochs           []EpochEntry
+	epochsValidBelow int64 // the entries of epochs are right below this offset
 	// vote, if not nil, is called once when a batch contradicts the epochs. It returns the epochs according to all batches, and
 	// whether these overrule the file.
 	vote func() (epochs []EpochEntry, outvoted bool)
 }
 
 // mayGap reports whether compaction may have taken what must follow.
-func (c *chain) mayGap() bool { return c.gaps || c.next < c.compacted }
+func (c *batchChain) mayGap() bool { return c.gaps || c.next < c.compactedBelow }
 
 // mayGapInside is mayGap for the next batch of a segment.
-func (c *chain) mayGapInside() bool { return c.mayGap() || c.next < c.sparse }
+func (c *batchChain) mayGapInside() bool { return c.mayGap() || c.next < c.copiedGapsBelow }
 
-// problems calls tell for every fault of a batch, and steps over it. Without the batch's bytes the CRC is not checked.
-func (c *chain) problems(b *segment.Batch, bytes []byte, tell func(string)) {
+// check calls tell for every fault of a batch, and steps over it. Without the batch's bytes the CRC is not checked.
+func (c *batchChain) check(b *segment.Batch, bytes []byte, report func(string)) {
 	if bytes != nil {
 		if err := segment.CheckCRC(bytes); err != nil {
-			tell(err.Error())
+			report(err.Error())
 		}
 	}
 	gaps := c.mayGapInside()
 	switch {
 	case b.BaseOffset < c.next:
-		tell(fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, c.next))
+		report(fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, c.next))
 	case b.BaseOffset > c.next && !gaps && b.Magic == 2:
-		tell(fmt.Sprintf("base offset %d where %d must follow: %d offsets are missing", b.BaseOffset, c.next, b.BaseOffset-c.next))
+		report(fmt.Sprintf("base offset %d where %d must follow: %d offsets are missing", b.BaseOffset, c.next, b.BaseOffset-c.next))
 	}
 	if b.Magic == 2 { // the old formats have no epochs
 		if problem := c.wrongEpoch(b); problem != "" {
-			tell(problem)
+			report(problem)
 		}
 	}
 	if b.Magic == 2 && !gaps && b.Count > 0 && b.LastOffsetDelta+1 != b.Count {
-		tell(fmt.Sprintf("%d records for %d offsets", b.Count, b.LastOffsetDelta+1))
+		report(fmt.Sprintf("%d records for %d offsets", b.Count, b.LastOffsetDelta+1))
 	}
 	c.next, c.epoch = b.LastOffset()+1, max(c.epoch, b.LeaderEpoch)
 }
 
 // wrongEpoch says what is wrong with the epoch of a batch, if anything is.
-func (c *chain) wrongEpoch(b *segment.Batch) string {
+func (c *batchChain) wrongEpoch(b *segment.Batch) string {
 	known := epochAt(c.epochs, b.BaseOffset)
-	if c.vote != nil && known >= 0 && b.LastOffset() < c.below && (known != b.LeaderEpoch || known != epochAt(c.epochs, b.LastOffset())) {
+	if c.vote != nil && known >= 0 && b.LastOffset() < c.epochsValidBelow && (known != b.LeaderEpoch || known != epochAt(c.epochs, b.LastOffset())) {
 		right, outvoted := c.vote()
 		if c.vote = nil; outvoted {
 			c.epochs, known = right, b.LeaderEpoch
 		}
 	}
 	if known != b.LeaderEpoch && known >= 0 {
-		if b.BaseOffset < c.below {
+		if b.BaseOffset < c.epochsValidBelow {
 			return fmt.Sprintf("leader epoch %d where the epoch file has %d", b.LeaderEpoch, known)
 		}
 		c.epoch = max(c.epoch, known)
@@ -107,19 +107,19 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 	if !l.Hot() {
 		defer l.Cool()
 	}
-	l.walks.Add(1)
-	defer l.walks.Add(-1)
+	l.activeScans.Add(1)
+	defer l.activeScans.Add(-1)
 	h, err := l.wake()
 	if err != nil {
 		return err
 	}
-	generation := l.Generation()
+	generation := l.TruncationGeneration()
 	view, ok := l.scrubView(generation)
 	if !ok {
 		return nil
 	}
 	segs, start, flushed := view.segs, view.start, view.flushed
-	ch := chain{next: segs[0].Base, gaps: l.Config().Compact, epoch: record.NoLeaderEpoch, below: math.MaxInt64, vote: view.vote}
+	ch := batchChain{next: segs[0].Base, gaps: l.Config().Compact, epoch: record.NoLeaderEpoch, epochsValidBelow: math.MaxInt64, vote: view.vote}
 	var found []error
 	if hole := l.hole(start, segs[0]); hole != nil {
 		found = append(found, hole)
@@ -140,14 +140,14 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 			cause := fmt.Errorf("the segment before it ends at offset %d", ch.next)
 			found = append(found, &Damage{Partition: l.tp, From: min(ch.next, at), To: max(ch.next, at), File: seg.Log.Path(), Cause: cause})
 		}
-		ch.next, ch.epochs, ch.compacted, ch.sparse = seg.Base, view.epochs, l.compacted.Load(), l.sparse.Load()
+		ch.next, ch.epochs, ch.compactedBelow, ch.copiedGapsBelow = seg.Base, view.epochs, l.compactedBelow.Load(), l.copiedGapsBelow.Load()
 		if ch.vote != nil { // one vote for each scrub
 			ch.vote = view.vote
 		}
 		if i == 0 { // only an audit from the start knows the open transactions; after any other change it rebuilds nothing
 			audit = l.newTxnAudit(view.version, segs, max(start, seg.Base), flushed)
 		}
-		audit.enter(segs, i)
+		audit.beginSegment(segs, i)
 		more, err := l.scrubSegment(ctx, limiter, seg, &ch, audit, start, flushed, func(h *record.Header) {
 			if h.LastOffset() >= at {
 				visit(h)
@@ -166,7 +166,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 		if len(found) > 0 { // damaged batches prove nothing about an index
 			continue
 		}
-		if err := audit.leave(); err != nil && !errors.Is(err, ErrReplaced) {
+		if err := audit.endSegment(); err != nil && !errors.Is(err, ErrReplaced) {
 			if l.Err() != nil {
 				return err
 			}
@@ -183,7 +183,7 @@ func (l *Log) ScrubEach(ctx context.Context, limiter Limiter, visit func(*record
 	for _, gap := range l.deletedSegments() {
 		found = append(found, gap)
 	}
-	l.refuse(found, segs)
+	l.setDamage(found, segs)
 	return errors.Join(found...)
 }
 
@@ -201,8 +201,8 @@ func (l *Log) scrubView(generation uint32) (v scrubView, ok bool) {
 	l.mu.Lock() // a truncation removes files before it counts
 	defer l.mu.Unlock()
 	v.version = l.version()
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	h := l.hot
 	if h == nil || l.closed || l.generation != generation {
 		return v, false
@@ -226,13 +226,13 @@ func (l *Log) checkName(seg *segment.Segment) error {
 
 // holds reports whether a segment is one of the log's now.
 func (l *Log) holds(seg *segment.Segment) bool {
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return l.hot != nil && slices.Contains(l.hot.segs, seg)
 }
 
-// refuse makes reads of exactly these damaged offsets fail from now on; the findings of the previous scrub are dropped.
-func (l *Log) refuse(found []error, segs []*segment.Segment) {
+// setDamage makes reads of exactly these damaged offsets fail from now on; the findings of the previous scrub are dropped.
+func (l *Log) setDamage(found []error, segs []*segment.Segment) {
 	if len(found) == 0 {
 		l.damages.Store(nil)
 		return
@@ -245,7 +245,7 @@ func (l *Log) refuse(found []error, segs []*segment.Segment) {
 		}
 		known := *d
 		if known.To < 0 { // up to the next place where a batch is known to begin
-			known.To, known.endless = math.MaxInt64, true
+			known.To, known.endUnknown = math.MaxInt64, true
 			for _, seg := range segs {
 				if seg.Base > known.From {
 					known.To = seg.Base
@@ -260,29 +260,29 @@ func (l *Log) refuse(found []error, segs []*segment.Segment) {
 	l.damages.Store(&all)
 }
 
-// unsound is the error of a read that a known damage refuses: looking once more does not help.
-type unsound struct{ error }
+// damagedReadError is the error of a read that a known damage refuses: looking once more does not help.
+type damagedReadError struct{ error }
 
-func (u unsound) Unwrap() error { return u.error }
+func (u damagedReadError) Unwrap() error { return u.error }
 
-// refusal is the error for a read at an offset that the damage affects.
-func (d *Damage) refusal(offset int64) error {
-	return unsound{kafka.CorruptMessage.Errorf("offset %d of %s is damaged (%s, position %d: %v) and is not served; the log of the broker "+
+// readError is the error for a read at an offset that the damage affects.
+func (d *Damage) readError(offset int64) error {
+	return damagedReadError{kafka.CorruptMessage.Errorf("offset %d of %s is damaged (%s, position %d: %v) and is not served; the log of the broker "+
 		"says what to do", offset, d.Partition, d.File, d.Position, d.Cause)}
 }
 
-// sound returns up to which offset, at most the limit, reads from an offset on meet no known damage. An offset that is
+// readableLimit returns up to which offset, at most the limit, reads from an offset on meet no known damage. An offset that is
 // damaged itself is an error of class CORRUPT_MESSAGE.
-func (l *Log) sound(offset, limit int64) (int64, error) {
+func (l *Log) readableLimit(offset, limit int64) (int64, error) {
 	known, start := l.damages.Load(), l.start.Load()
 	if known == nil || offset < start { // deleted records are out of range as usual, and the reader continues at the log's start
 		return limit, nil
 	}
 	for i := range *known {
 		switch d := &(*known)[i]; {
-		case offset >= d.To, d.endless && start > d.From: // the damaged records were deleted, and the caller that did so knows where the log continues
+		case offset >= d.To, d.endUnknown && start > d.From: // the damaged records were deleted, and the caller that did so knows where the log continues
 		case offset >= d.From:
-			return 0, d.refusal(offset)
+			return 0, d.readError(offset)
 		default:
 			return min(limit, d.From), nil
 		}
@@ -291,7 +291,7 @@ func (l *Log) sound(offset, limit int64) (int64, error) {
 }
 
 // scrubSegment checks one segment from the log's start on. Damage in deleted records loses nothing.
-func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Segment, ch *chain, audit *txnAudit, start, flushed int64,
+func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Segment, ch *batchChain, audit *txnAudit, start, flushed int64,
 	visit func(*record.Header)) (found []error, err error) {
 	f, err := seg.Log.Acquire()
 	if err != nil {
@@ -301,12 +301,12 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 	if err := l.checkName(seg); err != nil {
 		return nil, err
 	}
-	damage := func(from, to, position int64, cause string, endless bool) {
+	damage := func(from, to, position int64, cause string, endUnknown bool) {
 		if 0 <= to && to <= start {
 			return
 		}
-		found = append(found, &Damage{Partition: l.tp, From: from, To: to, File: seg.Log.Path(), Position: position, Cause: errors.New(cause), endless: endless,
-			misnumbered: !endless})
+		found = append(found, &Damage{Partition: l.tp, From: from, To: to, File: seg.Log.Path(), Position: position, Cause: errors.New(cause), endUnknown: endUnknown,
+			badBaseOffset: !endUnknown})
 	}
 	from := int64(0)
 	if start > seg.Base {
@@ -325,7 +325,7 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 	// resume is where the log continues if the base offset of the last batch is corrupt, rather than batches before it missing. The
 	// next batch shows which it is.
 	resume := int64(-1)
-	order := ordering{log: l, seg: seg, start: start}
+	order := offsetOrderCheck{log: l, seg: seg, start: start}
 	var shown record.Header // escapes, so there is one for all batches
 	for (ch.next < flushed || 0 <= resume && resume < flushed) && len(found) < maxFindings {
 		position := sc.Position()
@@ -342,7 +342,7 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 		}
 		// A bad sector counts as damage too, not as a failed disk: most disks have a few, and the records may never be read.
 		if err != nil && (segment.IsBad(err) || errors.Is(err, syscall.EIO)) {
-			at, next, ok := behind(f, seg, position)
+			at, next, ok := nextIndexedBatch(f, seg, position)
 			if !ok {
 				damage(ch.next, -1, position, err.Error(), true)
 				break
@@ -369,7 +369,7 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 			from, to = ch.next, ch.next+int64(max(b.LastOffsetDelta, 0))+1
 			resume = to
 		}
-		ch.problems(&b, bytes, func(problem string) { damage(from, to, b.Position, problem, false) })
+		ch.check(&b, bytes, func(problem string) { damage(from, to, b.Position, problem, false) })
 		if len(found) == 0 {
 			audit.step(&b, bytes)
 		}
@@ -382,11 +382,11 @@ func (l *Log) scrubSegment(ctx context.Context, limiter Limiter, seg *segment.Se
 	return found, nil
 }
 
-// behind uses the offset index to find where a segment continues after an unreadable batch. It returns the entry, and the offset at
+// nextIndexedBatch uses the offset index to find where a segment continues after an unreadable batch. It returns the entry, and the offset at
 // which its batch begins; ok is false if the index has no such entry. The bad part may be large, so each try is twice as far away.
-func behind(f io.ReaderAt, seg *segment.Segment, position int64) (at segment.OffsetEntry, next int64, ok bool) {
+func nextIndexedBatch(f io.ReaderAt, seg *segment.Segment, position int64) (at segment.OffsetEntry, next int64, ok bool) {
 	for skip := int64(0); ; skip = 2*skip + segment.HeaderWindow {
-		at, ok, err := seg.Offsets.Behind(position + skip)
+		at, ok, err := seg.Offsets.FirstAfter(position + skip)
 		if err != nil || !ok {
 			return at, 0, false
 		}

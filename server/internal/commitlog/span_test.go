@@ -46,7 +46,7 @@ func TestGapsBeyondTheSpanOfASegment(t *testing.T) {
 				disk := vfs.NewMem()
 				l := fill(t, disk, newTestLog(t, disk, c), far)
 				mustDo(t, l.Roll(t0), l.flushAll(), l.Scrub(t.Context(), unlimited{}))
-				keys := func(most int64) *KeyMap { return NewKeyMap(1<<10, 1, most) }
+				keys := func(maxKeys int64) *KeyMap { return NewKeyMap(1<<10, 1, maxKeys) }
 				_, err := l.Clean(t.Context(), CleanOptions{Limit: l.EndOffset(), Now: t0, Keys: keys})
 				mustDo(t, err, l.Scrub(t.Context(), unlimited{}))
 				for _, seg := range l.hot.segs {

@@ -34,14 +34,14 @@ const (
 	spillStepPages = 64
 )
 
-// spill is the table. Memory changes only after a write has succeeded, and no write changes a slot in use: a full disk loses nothing.
-type spill struct {
+// spillTable is the table. Memory changes only after a write has succeeded, and no write changes a slot in use: a full disk loses nothing.
+type spillTable struct {
 	h     *segment.Handle
 	pages []spillPage // in the order of the file
 	order []int32     // indexes of pages, ascending by low. The first has the lowest id there is
 	holes []int32     // indexes of pages that are not in order; they outlast a step of expiry only if the disk is full
 	used  int
-	walks []*walk
+	walks []*producerWalk
 	buf   [2][spillPageBytes]byte
 }
 
@@ -77,8 +77,8 @@ func (g *spillPage) slots(page []byte) iter.Seq2[int, []byte] {
 	}
 }
 
-func newSpill(handles *segment.Handles, path string) *spill {
-	return &spill{h: handles.NewHandle(path)}
+func newSpill(handles *segment.Handles, path string) *spillTable {
+	return &spillTable{h: handles.NewHandle(path)}
 }
 
 func putSlot(b []byte, p *producer) {
@@ -108,18 +108,18 @@ func getSlot(b []byte) producer {
 	}
 	for i := range p.batches {
 		at := b[32+24*i:]
-		p.batches[i] = batchMark{int32(be.Uint32(at)), int32(be.Uint32(at[4:])), int64(be.Uint64(at[8:])), int64(be.Uint64(at[16:]))}
+		p.batches[i] = batchMetadata{int32(be.Uint32(at)), int32(be.Uint32(at[4:])), int64(be.Uint64(at[8:])), int64(be.Uint64(at[16:]))}
 	}
 	return p
 }
 
 // rank returns the index in order of the page that an id belongs to. The table has pages.
-func (s *spill) rank(id int64) int {
+func (s *spillTable) rank(id int64) int {
 	return sort.Search(len(s.order), func(i int) bool { return s.pages[s.order[i]].low > id }) - 1
 }
 
 // read reads a page up to its last slot in use.
-func (s *spill) read(f vfs.File, at int32, into *[spillPageBytes]byte) ([]byte, error) {
+func (s *spillTable) read(f vfs.File, at int32, into *[spillPageBytes]byte) ([]byte, error) {
 	page := into[:bits.Len64(s.pages[at].used)*spillSlotBytes]
 	if len(page) == 0 {
 		return page, nil
@@ -130,7 +130,7 @@ func (s *spill) read(f vfs.File, at int32, into *[spillPageBytes]byte) ([]byte, 
 	return page, nil
 }
 
-func (s *spill) write(f vfs.File, at int32, slot int, b []byte) error {
+func (s *spillTable) write(f vfs.File, at int32, slot int, b []byte) error {
 	if _, err := f.WriteAt(b, int64(at)*spillPageBytes+int64(slot)*spillSlotBytes); err != nil {
 		return fmt.Errorf("write %s: %w", s.h.Path(), err)
 	}
@@ -138,7 +138,7 @@ func (s *spill) write(f vfs.File, at int32, slot int, b []byte) error {
 }
 
 // take returns a producer and forgets it; nil when it is not there.
-func (s *spill) take(id int64) (*producer, error) {
+func (s *spillTable) take(id int64) (*producer, error) {
 	if s.used == 0 {
 		return nil, nil
 	}
@@ -163,16 +163,16 @@ func (s *spill) take(id int64) (*producer, error) {
 }
 
 // forget frees the slot of a producer.
-func (s *spill) forget(at int32, slot int, p *producer) {
+func (s *spillTable) forget(at int32, slot int, p *producer) {
 	for _, w := range s.walks {
-		w.leaves(p)
+		w.onRemove(p)
 	}
 	s.pages[at].used &^= 1 << slot
 	s.used--
 }
 
 // put stores a producer that is not there.
-func (s *spill) put(p *producer) error {
+func (s *spillTable) put(p *producer) error {
 	f, err := s.h.AcquireOrCreate()
 	if err != nil {
 		return err
@@ -197,20 +197,20 @@ func (s *spill) put(p *producer) error {
 	s.pages[at].note(slot, p)
 	s.used++
 	for _, w := range s.walks {
-		w.enters(p.id)
+		w.onInsert(p.id)
 	}
 	return nil
 }
 
 // insertPage adds a page at the end of the file.
-func (s *spill) insertPage(rank int, g spillPage) {
+func (s *spillTable) insertPage(rank int, g spillPage) {
 	s.order = slices.Insert(s.order, rank, int32(len(s.pages)))
 	s.pages = append(s.pages, g)
 }
 
 // split makes room for an id in a full page. The upper half moves to a new page. Ids mostly ascend, so an id above all others
 // begins an empty page and leaves the old one full.
-func (s *spill) split(f vfs.File, rank int, id int64) error {
+func (s *spillTable) split(f vfs.File, rank int, id int64) error {
 	at := s.order[rank]
 	page, err := s.read(f, at, &s.buf[0])
 	if err != nil {
@@ -246,9 +246,9 @@ func (s *spill) split(f vfs.File, rank int, id int64) error {
 }
 
 // size is the length of the file, with all of its last page.
-func (s *spill) size() int64 { return int64(len(s.pages)) * spillPageBytes }
+func (s *spillTable) size() int64 { return int64(len(s.pages)) * spillPageBytes }
 
 // close removes the file. Walks that are under way cannot go on.
-func (s *spill) close() {
+func (s *spillTable) close() {
 	s.h.Remove()
 }

@@ -14,7 +14,7 @@ const spillMergeSlots = spillPageSlots * 3 / 4
 
 // expire takes one step of a pass that forgets the producers whose last write is not above limit, and shrinks the file. The pass
 // begins at the lowest id, and continues at next until it is done. It reads only pages that change.
-func (s *spill) expire(from, limit int64) (next int64, done bool, err error) {
+func (s *spillTable) expire(from, limit int64) (next int64, done bool, err error) {
 	if len(s.pages) == 0 {
 		return 0, true, nil
 	}
@@ -58,7 +58,7 @@ func (s *spill) expire(from, limit int64) (next int64, done bool, err error) {
 	return s.pages[s.order[rank]].low, false, nil
 }
 
-func (s *spill) expirePage(f vfs.File, at int32, limit int64) error {
+func (s *spillTable) expirePage(f vfs.File, at int32, limit int64) error {
 	g := &s.pages[at]
 	if g.oldest > limit {
 		return nil
@@ -80,7 +80,7 @@ func (s *spill) expirePage(f vfs.File, at int32, limit int64) error {
 }
 
 // mergeable reports whether a page should join the one before it.
-func (s *spill) mergeable(rank int) bool {
+func (s *spillTable) mergeable(rank int) bool {
 	if rank == 0 {
 		return false
 	}
@@ -89,7 +89,7 @@ func (s *spill) mergeable(rank int) bool {
 }
 
 // merge moves the producers of a page to the one before it, and leaves a hole.
-func (s *spill) merge(f vfs.File, rank int) error {
+func (s *spillTable) merge(f vfs.File, rank int) error {
 	to, from := s.order[rank-1], s.order[rank]
 	if s.pages[from].used != 0 {
 		lower, err := s.read(f, to, &s.buf[0])
@@ -119,7 +119,7 @@ func (s *spill) merge(f vfs.File, rank int) error {
 }
 
 // shrink moves the last pages of the file into the holes, and cuts the file.
-func (s *spill) shrink(f vfs.File) error {
+func (s *spillTable) shrink(f vfs.File) error {
 	if len(s.holes) == 0 {
 		return nil
 	}

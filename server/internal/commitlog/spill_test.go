@@ -22,9 +22,9 @@ func TestSpillAgreesWithAMap(t *testing.T) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		disk := vfs.NewFail(vfs.NewMem())
 		s := newSpill(segment.NewHandles(disk, 4), "/spill")
-		table := &producers{spill: s}
+		table := &producerTable{spill: s}
 		twin := map[int64]producer{}
-		var w *walk
+		var w *producerWalk
 		var unvisited map[int64]producer
 		expireFrom, walks := int64(math.MinInt64), 0
 		for now := range int64(60_000) {
@@ -40,7 +40,7 @@ func TestSpillAgreesWithAMap(t *testing.T) {
 			}
 			delete(twin, id)
 			p := producer{id: id, timestamp: now, txnFirst: []int64{-1, now}[r.IntN(100)/99]}
-			p.add(batchMark{lastOffset: now})
+			p.add(batchMetadata{lastOffset: now})
 			if err := s.put(&p); err == nil {
 				twin[id] = p
 			} else if !IsFull(err) {

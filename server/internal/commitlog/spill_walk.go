@@ -5,17 +5,17 @@ import (
 	"slices"
 )
 
-// walk visits the producers of a table as they were when it began, in steps between which the table may change. It goes through the
+// producerWalk visits the producers of a table as they were when it began, in steps between which the table may change. It goes through the
 // spill by id. A producer that leaves the spill ahead of it is visited at that moment, and one that enters ahead of it is left out.
-type walk struct {
-	spill   *spill // nil once the walk has ended
-	next    int64  // lower ids are behind the walk
+type producerWalk struct {
+	spill   *spillTable // nil once the walk has ended
+	next    int64       // lower ids are behind the walk
 	skipped map[int64]bool
 	visit   func(SnapshotEntry)
 }
 
 // walk visits the producers in memory, by id, and returns the walk over the others.
-func (ps *producers) walk(visit func(SnapshotEntry)) *walk {
+func (ps *producerTable) walk(visit func(SnapshotEntry)) *producerWalk {
 	ids := make([]int64, 0, len(ps.resident))
 	for id := range ps.resident {
 		ids = append(ids, id)
@@ -25,32 +25,32 @@ func (ps *producers) walk(visit func(SnapshotEntry)) *walk {
 		visit(ps.resident[id].entry())
 	}
 	if !ps.spilled() {
-		return &walk{}
+		return &producerWalk{}
 	}
-	w := &walk{spill: ps.spill, next: math.MinInt64, skipped: map[int64]bool{}, visit: visit}
+	w := &producerWalk{spill: ps.spill, next: math.MinInt64, skipped: map[int64]bool{}, visit: visit}
 	ps.spill.walks = append(ps.spill.walks, w)
 	return w
 }
 
-func (w *walk) done() bool { return w.spill == nil }
+func (w *producerWalk) done() bool { return w.spill == nil }
 
 // ahead reports whether the walk has yet to visit a producer that is in the spill.
-func (w *walk) ahead(id int64) bool { return id >= w.next && !w.skipped[id] }
+func (w *producerWalk) ahead(id int64) bool { return id >= w.next && !w.skipped[id] }
 
-func (w *walk) leaves(p *producer) {
+func (w *producerWalk) onRemove(p *producer) {
 	if w.ahead(p.id) {
 		w.visit(p.entry())
 	}
 }
 
-func (w *walk) enters(id int64) {
+func (w *producerWalk) onInsert(id int64) {
 	if id >= w.next {
 		w.skipped[id] = true
 	}
 }
 
 // step visits the producers of the next pages. After an error it may be called again.
-func (w *walk) step() error {
+func (w *producerWalk) step() error {
 	s := w.spill
 	if w.done() || s.used == 0 {
 		w.end()
@@ -84,9 +84,9 @@ func (w *walk) step() error {
 }
 
 // end stops the walk, whether it is complete or not.
-func (w *walk) end() {
+func (w *producerWalk) end() {
 	if s := w.spill; s != nil {
-		s.walks = slices.DeleteFunc(s.walks, func(other *walk) bool { return other == w })
+		s.walks = slices.DeleteFunc(s.walks, func(other *producerWalk) bool { return other == w })
 	}
 	w.spill = nil
 }

@@ -21,7 +21,7 @@ type TimestampOffset struct {
 // OffsetForTimestamp finds the first record at or above the log's start whose timestamp is ts or later. found is false if no such
 // record lies below limit.
 func (l *Log) OffsetForTimestamp(ts, limit int64) (at TimestampOffset, found bool, err error) {
-	err = l.consistently(0, func() (err error) {
+	err = l.readConsistently(0, func() (err error) {
 		at, found, err = l.offsetForTimestamp(ts, limit)
 		return err
 	})
@@ -33,9 +33,9 @@ func (l *Log) offsetForTimestamp(ts, limit int64) (at TimestampOffset, found boo
 	if err != nil {
 		return at, false, err
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	segs := h.segs
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	start := l.start.Load()
 	for i, seg := range segs {
 		times, err := l.timesOf(seg)
@@ -146,7 +146,7 @@ func firstOffset(seg *segment.Segment, b *segment.Batch) (int64, error) {
 // MaxTimestampOffset finds the first record with the greatest timestamp among the readable ones below limit. If no record has a
 // timestamp, it returns the first record with timestamp -1. found is false if there is no record.
 func (l *Log) MaxTimestampOffset(limit int64) (at TimestampOffset, found bool, err error) {
-	err = l.consistently(0, func() (err error) {
+	err = l.readConsistently(0, func() (err error) {
 		at, found, err = l.maxTimestampOffset(limit)
 		return err
 	})
@@ -158,9 +158,9 @@ func (l *Log) maxTimestampOffset(limit int64) (at TimestampOffset, found bool, e
 	if err != nil {
 		return at, false, err
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	segs := h.segs
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	start := l.start.Load()
 	greatest := int64(math.MinInt64)
 	for _, seg := range segs[find(segs, start):] {

@@ -25,7 +25,7 @@ func reopen(disk vfs.FS, floor int64, c Config) (*Log, error) {
 		return nil, err
 	}
 	l.SetConfig(c)
-	return l, l.Judge()
+	return l, l.ResolveGap()
 }
 
 // appendSegments appends n records, and begins a new segment after each.
@@ -175,7 +175,7 @@ func TestATornTailAfterGaps(t *testing.T) {
 				t.Fatal(err)
 			}
 			if !c.compact { // nothing may explain the gaps
-				if err := disk.Remove(l.path(segment.FileName(l.sparse.Load(), gapsSuffix))); err != nil {
+				if err := disk.Remove(l.path(segment.FileName(l.copiedGapsBelow.Load(), gapsSuffix))); err != nil {
 					t.Fatal(err)
 				}
 			}
@@ -202,7 +202,7 @@ func TestRecordsThatACrashBringsBackKeepTheirEpochs(t *testing.T) {
 			mustAppend(t, l, plain(t0.UnixMilli(), "a", "b"), epoch, t0)
 		}
 		mustFlush(t, l)
-		l.saved.Store(0) // as with Options.SavesStart
+		l.savedStart.Store(0) // as with Options.SavesStart
 		err := l.AdvanceStart(start)
 		point, failed := l.PrepareCheckpoint()
 		if err := errors.Join(err, failed); err != nil {

@@ -15,13 +15,13 @@ import (
 // state at that point. A flush under way has no effect. An offset at or above the end cuts no record, but the log still forgets epochs
 // that began there.
 func (l *Log) TruncateTo(offset int64) error {
-	return l.handles.Patiently(func() error { return l.truncateTo(offset, anyWriter) })
+	return l.handles.RetryOnFDLimit(func() error { return l.truncateTo(offset, anyWriter) })
 }
 
-func (l *Log) truncateTo(offset int64, w writer) error {
+func (l *Log) truncateTo(offset int64, w writerRole) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	defer l.during(Truncating)()
+	defer l.setActivity(Truncating)()
 	if err := l.mayWrite(w); err != nil {
 		return err
 	}
@@ -30,10 +30,10 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 		return err
 	}
 	if offset >= l.end.Load() {
-		l.view.Lock()
+		l.viewMu.Lock()
 		h.epochs.truncateEnd(offset)
 		l.lastEpoch.Store(h.epochs.latest())
-		l.view.Unlock()
+		l.viewMu.Unlock()
 		return nil
 	}
 	if offset < h.segs[0].Base {
@@ -44,12 +44,12 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 	// The segment becomes the active one, and its indexes may not have been used yet.
 	times, err := l.timesOfLocked(h, seg)
 	if err == nil {
-		err = l.healTxns(h, seg)
+		err = l.rebuildCorruptTxnIndex(h, seg)
 	}
 	if err != nil {
 		return l.fail("truncate", err)
 	}
-	end, b, ok, err := l.findCut(h, seg, offset)
+	end, b, ok, err := l.findTruncationPoint(h, seg, offset)
 	if err != nil {
 		return err
 	}
@@ -59,9 +59,9 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 			return l.fail("truncate", err)
 		}
 	}
-	l.assertSettled(h.segs)
-	defer l.removing()()
-	err = seg.Pinned(func() (err error) {
+	l.assertNotJournaled(h.segs)
+	defer l.beginRemoval()()
+	err = seg.WithOpenFiles(func() (err error) {
 		begun = true
 		// From the highest down, so that a kill in between leaves a log without a hole.
 		for j := len(removed) - 1; j >= 0; j-- {
@@ -70,7 +70,7 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 			}
 		}
 		if ok {
-			l.cuts.Add(1) // before the bytes are removed, so that a reader of other bytes in their place notices
+			l.segmentTruncations.Add(1) // before the bytes are removed, so that a reader of other bytes in their place notices
 			if err := seg.TruncateToPosition(b.Position, end); err != nil {
 				return err
 			}
@@ -86,14 +86,14 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 		return l.fail("truncate", err)
 	}
 	if err != nil {
-		return l.broken("truncate", err)
+		return l.failPermanently("truncate", err)
 	}
 
 	size := sizeOf(h.segs[:i+1])
-	l.view.Lock()
+	l.viewMu.Lock()
 	h.segs = slices.Clone(h.segs[:i+1])
 	h.epochs.truncateEnd(end)
-	l.cutTo(h, end)
+	l.setTruncatedEnd(h, end)
 	l.start.Store(min(l.start.Load(), end))
 	l.size, l.maxTime = size, times.max.Timestamp
 	if i == 0 {
@@ -101,21 +101,21 @@ func (l *Log) truncateTo(offset int64, w writer) error {
 	}
 	h.dirty = slices.DeleteFunc(slices.Clone(h.dirty), func(s *segment.Segment) bool { return slices.Contains(removed, s) })
 	if ok {
-		l.cuts.Add(1) // a reader may have seen ends meanwhile that no longer exist
+		l.segmentTruncations.Add(1) // a reader may have seen ends meanwhile that no longer exist
 		h.noteDirty(seg)
 	}
-	h.rewind = h.producers.used() || slices.ContainsFunc(h.snapshots, func(o int64) bool { return o > end })
-	l.view.Unlock()
-	h.unindexed = slices.DeleteFunc(h.unindexed, func(s *segment.Segment) bool { return slices.Contains(removed, s) })
-	h.noteUnindexed(seg)
+	h.producersStale = h.producers.used() || slices.ContainsFunc(h.snapshots, func(o int64) bool { return o > end })
+	l.viewMu.Unlock()
+	h.unsyncedIndexes = slices.DeleteFunc(h.unsyncedIndexes, func(s *segment.Segment) bool { return slices.Contains(removed, s) })
+	h.noteUnsyncedIndexes(seg)
 	l.segments.Store(int32(len(h.segs)))
 
-	return l.rewound(h)
+	return l.reloadStaleProducers(h)
 }
 
 // EndAfterTruncation returns where TruncateTo would let the log end. That is below the offset if a batch spans it.
 func (l *Log) EndAfterTruncation(offset int64) (end int64, err error) {
-	err = l.handles.Patiently(func() error {
+	err = l.handles.RetryOnFDLimit(func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		h, err := l.writable()
@@ -124,22 +124,22 @@ func (l *Log) EndAfterTruncation(offset int64) (end int64, err error) {
 		}
 		end = min(offset, l.end.Load())
 		if h.segs[0].Base < offset && offset < l.end.Load() {
-			end, _, _, err = l.findCut(h, h.segs[find(h.segs, offset)], offset)
+			end, _, _, err = l.findTruncationPoint(h, h.segs[find(h.segs, offset)], offset)
 		}
 		return err
 	})
 	return end, err
 }
 
-// findCut returns the log's end after a truncation at an offset of seg, and the first batch that goes from seg, if there is one. mu is held.
-func (l *Log) findCut(h *hot, seg *segment.Segment, offset int64) (end int64, b segment.Batch, ok bool, err error) {
+// findTruncationPoint returns the log's end after a truncation at an offset of seg, and the first batch that goes from seg, if there is one. mu is held.
+func (l *Log) findTruncationPoint(h *hotState, seg *segment.Segment, offset int64) (end int64, b segment.Batch, ok bool, err error) {
 	b, ok, err = seg.Find(offset, seg.Size())
 	if err != nil {
-		healed, passing := l.healLocked(h, err)
-		if passing != nil {
-			return 0, b, false, ioError(passing)
+		rebuilt, transient := l.rebuildCorruptIndexLocked(h, err)
+		if transient != nil {
+			return 0, b, false, ioError(transient)
 		}
-		if healed {
+		if rebuilt {
 			b, ok, err = seg.Find(offset, seg.Size())
 		}
 	}
@@ -153,49 +153,49 @@ func (l *Log) findCut(h *hot, seg *segment.Segment, offset int64) (end int64, b 
 	return min(offset, first), b, ok, nil
 }
 
-// cutTo sets what a truncation sets in any case. mu and view are held.
-func (l *Log) cutTo(h *hot, end int64) {
+// setTruncatedEnd sets what a truncation sets in any case. mu and view are held.
+func (l *Log) setTruncatedEnd(h *hotState, end int64) {
 	l.generation++
 	l.end.Store(end)
 	l.heldEnd.Store(min(l.heldEnd.Load(), end))
 	l.flushed.Store(min(l.flushed.Load(), end))
 	l.recovery.Store(min(l.recovery.Load(), end))
-	if l.saved.Load() != math.MaxInt64 { // a start that was saved of what is gone lets no later segment go
-		l.saved.Store(min(l.saved.Load(), end))
+	if l.savedStart.Load() != math.MaxInt64 { // a start that was saved of what is gone lets no later segment go
+		l.savedStart.Store(min(l.savedStart.Load(), end))
 	}
 	l.lastEpoch.Store(h.epochs.latest())
-	h.marks.clear()
+	h.boundaries.clear()
 	h.dirSeq++
-	decided := h.decided[:0]
-	for _, t := range h.decided {
+	decided := h.completedTxns[:0]
+	for _, t := range h.completedTxns {
 		if t.last < end {
 			decided = append(decided, t)
 		}
 	}
-	h.decided = decided
+	h.completedTxns = decided
 }
 
-// rewound makes sure that the producers are those of the log as it is, after it was cut. It may be tried again. mu is held.
-func (l *Log) rewound(h *hot) error {
-	if !h.rewind {
+// reloadStaleProducers makes sure that the producers are those of the log as it is, after it was cut. It may be tried again. mu is held.
+func (l *Log) reloadStaleProducers(h *hotState) error {
+	if !h.producersStale {
 		return nil
 	}
-	if err := l.rewindProducers(h, l.end.Load()); err != nil {
+	if err := l.reloadProducers(h, l.end.Load()); err != nil {
 		return err
 	}
-	l.view.Lock()
-	h.rewind = false
-	l.view.Unlock()
+	l.viewMu.Lock()
+	h.producersStale = false
+	l.viewMu.Unlock()
 	return nil
 }
 
-// rewindProducers restores the producers to their state at an offset, which is now the log's end. mu is held.
-func (l *Log) rewindProducers(h *hot, end int64) error {
-	behind := func(o int64) bool { return o > end }
-	if h.between > end {
-		h.between = -1
+// reloadProducers restores the producers to their state at an offset, which is now the log's end. mu is held.
+func (l *Log) reloadProducers(h *hotState, end int64) error {
+	afterEnd := func(o int64) bool { return o > end }
+	if h.interimSnapshot > end {
+		h.interimSnapshot = -1
 	}
-	if err := l.dropSnapshots(h, behind); err != nil {
+	if err := l.dropSnapshots(h, afterEnd); err != nil {
 		return l.fail("remove a producer snapshot", err)
 	}
 	if err := l.completeSnapshot(h); err != nil {
@@ -204,21 +204,21 @@ func (l *Log) rewindProducers(h *hot, end int64) error {
 	h.producers.close()
 	h.producers = l.newProducers()
 	// The recovery point may lie above the remaining snapshots, so the index entries of aborted transactions are kept.
-	if err := l.loadProducers(h, h.snapshots, scope{trusted: end, clean: len(h.snapshots) > 0}, time.Time{}); err != nil {
+	if err := l.loadProducers(h, h.snapshots, recoveryScope{trusted: end, clean: len(h.snapshots) > 0}, time.Time{}); err != nil {
 		return err
 	}
-	l.undecided.Store(h.producers.firstOngoing())
+	l.firstOpenTxn.Store(h.producers.firstOngoing())
 	return nil
 }
 
 // TruncateFullyAndStartAt drops everything; the log is empty and continues at the offset.
 func (l *Log) TruncateFullyAndStartAt(offset int64) error { return l.truncateFully(offset, anyWriter) }
 
-func (l *Log) truncateFully(offset int64, w writer) error {
-	return l.handles.Patiently(func() error {
+func (l *Log) truncateFully(offset int64, w writerRole) error {
+	return l.handles.RetryOnFDLimit(func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		defer l.during(Truncating)()
+		defer l.setActivity(Truncating)()
 		if err := l.mayWrite(w); err != nil {
 			return err
 		}
@@ -232,7 +232,7 @@ func (l *Log) truncateFully(offset int64, w writer) error {
 
 // restartAt empties the log. It creates the new segment's file before it removes the old ones, since no descriptor may be free
 // afterwards. mu is held.
-func (l *Log) restartAt(h *hot, offset int64) error {
+func (l *Log) restartAt(h *hotState, offset int64) error {
 	c, made := l.Config(), l.path(restartFile)
 	if err := l.markUnflushed(h, 0); err != nil {
 		return l.fail("truncate", err)
@@ -240,30 +240,30 @@ func (l *Log) restartAt(h *hot, offset int64) error {
 	if err := l.makeFile(made, &c); err != nil {
 		return l.fail("truncate", err)
 	}
-	l.assertSettled(h.segs)
-	defer l.removing()()
+	l.assertNotJournaled(h.segs)
+	defer l.beginRemoval()()
 	if err := l.replaceAll(h, made, offset); err != nil {
-		return l.broken("truncate", err)
+		return l.failPermanently("truncate", err)
 	}
 	seg := segment.New(l.handles, l.Dir(), offset)
 	seg.Open(0, time.Time{}, time.Time{})
 	seg.Jitter = l.jitter(offset, &c)
 	h.producers.close()
 	h.producers = l.newProducers()
-	l.undecided.Store(-1)
+	l.firstOpenTxn.Store(-1)
 
-	l.view.Lock()
-	defer l.view.Unlock()
-	h.segs, h.dirty, h.unindexed, h.between = []*segment.Segment{seg}, nil, nil, -1
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
+	h.segs, h.dirty, h.unsyncedIndexes, h.interimSnapshot = []*segment.Segment{seg}, nil, nil, -1
 	if len(h.epochs.entries) > 0 {
 		h.epochs.entries, h.epochs.changed = nil, true
 	}
 	h.epochs.forgetPast()
-	l.cutTo(h, offset)
+	l.setTruncatedEnd(h, offset)
 	for _, o := range []interface{ Store(int64) }{&l.start, &l.flushed, &l.recovery} {
 		o.Store(offset)
 	}
-	h.decided = nil
+	h.completedTxns = nil
 	l.size, l.maxTime, l.oldestTime = 0, record.NoTimestamp, record.NoTimestamp
 	l.segments.Store(1)
 	return nil
@@ -273,14 +273,14 @@ func (l *Log) restartAt(h *hot, offset int64) error {
 // has a successor: a power cut that kept only later segments would leave a log that begins there, as if retention had taken the
 // rest. The producer snapshots go before it too, or a transaction in one of them would stay open in the new log for ever. Neither sync
 // can be given up halfway, so they wait for a descriptor. mu is held.
-func (l *Log) replaceAll(h *hot, made string, offset int64) error {
+func (l *Log) replaceAll(h *hotState, made string, offset int64) error {
 	syncDir := func() error { return l.fs().SyncDir(l.Dir()) }
 	for j, seg := range slices.Backward(h.segs) {
 		if j == 0 && (len(h.segs) > 1 || len(h.snapshots) > 0) {
 			if err := l.dropSnapshots(h, func(int64) bool { return true }); err != nil {
 				return err
 			}
-			if err := l.handles.Patiently(syncDir); err != nil {
+			if err := l.handles.RetryOnFDLimit(syncDir); err != nil {
 				return err
 			}
 		}
@@ -291,7 +291,7 @@ func (l *Log) replaceAll(h *hot, made string, offset int64) error {
 	if err := l.handles.NewHandle(made).Rename(l.path(segment.FileName(offset, segment.LogSuffix))); err != nil {
 		return err
 	}
-	return l.handles.Patiently(syncDir)
+	return l.handles.RetryOnFDLimit(syncDir)
 }
 
 // restartFile is the file of a segment that takes the place of all others. A start removes one that a crash left.
@@ -325,9 +325,9 @@ func (l *Log) AdvanceStart(offset int64) error {
 		return nil
 	}
 	c := l.Config()
-	l.view.Lock()
+	l.viewMu.Lock()
 	l.moveStart(h, offset, &c)
-	l.view.Unlock()
-	_, err = l.retire(h, l.deserted(h), 0)
+	l.viewMu.Unlock()
+	_, err = l.retire(h, l.segmentsBelowSavedStart(h), 0)
 	return err
 }

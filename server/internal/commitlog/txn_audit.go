@@ -28,11 +28,11 @@ type txnAudit struct {
 	from, to int64 // the offsets of the walk
 	next     int64 // the offset behind the last batch
 	gapEnd   int64 // the offset behind the last gap
-	open     txns
+	open     openTxns
 	// markers has the offset of the last marker of each producer that an index names, or -1.
 	markers map[int64]int64
-	// broken says why the batches cannot be trusted from here on.
-	broken error
+	// invalid says why the batches cannot be trusted from here on.
+	invalid error
 
 	auditedSegment
 }
@@ -41,21 +41,21 @@ var errUndecidable = errors.New("either a marker was lost or the transaction ind
 
 // auditedSegment is the state of an audit within one segment.
 type auditedSegment struct {
-	seg      *segment.Segment
-	end      int64                // bounds its offsets
-	position int64                // of the next batch
-	pending  map[int64]AbortedTxn // the entries whose markers are still to come, by last offset
-	right    []AbortedTxn         // what the index must have so far
-	problem  error                // why the index is wrong, or could not be read
-	doubt    error                // an errUndecidable
+	seg         *segment.Segment
+	end         int64                // bounds its offsets
+	position    int64                // of the next batch
+	pending     map[int64]AbortedTxn // the entries whose markers are still to come, by last offset
+	expected    []AbortedTxn         // what the index must have so far
+	problem     error                // why the index is wrong, or could not be read
+	undecidable error                // an errUndecidable
 }
 
 // logVersion changes when batches or transaction indexes are replaced, so that an earlier walk says nothing about them.
 type logVersion struct{ generation, swaps, rebuilds uint32 }
 
 func (l *Log) version() logVersion {
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return logVersion{l.generation, l.swaps, l.rebuilds}
 }
 
@@ -64,7 +64,7 @@ func (l *Log) TxnIndexRebuilds() uint32 { return l.version().rebuilds }
 
 // newTxnAudit begins an audit of the offsets [from, to). The caller has taken the version before the segments.
 func (l *Log) newTxnAudit(version logVersion, segs []*segment.Segment, from, to int64) *txnAudit {
-	a := &txnAudit{log: l, version: version, from: from, to: to, open: txns{}, markers: map[int64]int64{}}
+	a := &txnAudit{log: l, version: version, from: from, to: to, open: openTxns{}, markers: map[int64]int64{}}
 	for _, seg := range segs {
 		entries, _ := seg.Txns.All() // enter handles the error
 		for _, e := range entries {
@@ -74,29 +74,29 @@ func (l *Log) newTxnAudit(version logVersion, segs []*segment.Segment, from, to 
 	return a
 }
 
-// enter begins the segment at i.
-func (a *txnAudit) enter(segs []*segment.Segment, i int) {
+// beginSegment begins the segment at i.
+func (a *txnAudit) beginSegment(segs []*segment.Segment, i int) {
 	entries, err := segs[i].Txns.Checked()
 	a.auditedSegment = auditedSegment{seg: segs[i], end: nextBase(segs, i, math.MaxInt64), pending: map[int64]AbortedTxn{}, problem: err}
 	for _, e := range entries {
 		if e.LastOffset >= a.from {
 			a.pending[e.LastOffset] = e
-		} else if n := len(a.right); e.CanBeTrue(a.seg.Base) && (n == 0 || a.right[n-1].LastOffset < e.LastOffset) {
-			a.right = append(a.right, e)
+		} else if n := len(a.expected); e.IsPlausible(a.seg.Base) && (n == 0 || a.expected[n-1].LastOffset < e.LastOffset) {
+			a.expected = append(a.expected, e)
 		}
 	}
 }
 
-// refute notes the first fault of the current index.
-func (a *txnAudit) refute(e AbortedTxn, fault string) {
+// markWrong notes the first fault of the current index.
+func (a *txnAudit) markWrong(e AbortedTxn, fault string) {
 	if a.problem == nil {
 		a.problem = fmt.Errorf("%w: the entry %+v %s", segment.ErrIndexCorrupt, e, fault)
 	}
 }
 
-// cannotTell notes a transaction of which the index and the batches disagree across a gap.
-func (a *txnAudit) cannotTell(t AbortedTxn) {
-	a.doubt = fmt.Errorf("%w: offsets %d to %d of producer %d: %w; re-replicate the replica, or restore its directory",
+// markUndecidable notes a transaction of which the index and the batches disagree across a gap.
+func (a *txnAudit) markUndecidable(t AbortedTxn) {
+	a.undecidable = fmt.Errorf("%w: offsets %d to %d of producer %d: %w; re-replicate the replica, or restore its directory",
 		ErrDamaged, t.FirstOffset, t.LastOffset, t.ProducerID, errUndecidable)
 }
 
@@ -104,11 +104,11 @@ func (a *txnAudit) cannotTell(t AbortedTxn) {
 func (a *txnAudit) step(b *segment.Batch, bytes []byte) {
 	a.position = b.End()
 	switch {
-	case a.broken != nil, a.next <= a.from && b.LastOffset() < a.from:
+	case a.invalid != nil, a.next <= a.from && b.LastOffset() < a.from:
 		return
 	case b.BaseOffset < max(a.next, a.seg.Base) || b.LastOffset() >= a.end:
 		cause := &record.CorruptError{Offset: b.BaseOffset, Reason: "the base offset is out of order"}
-		a.broken = &Damage{Partition: a.log.tp, From: min(a.next, b.BaseOffset), To: -1, File: a.seg.Log.Path(), Position: b.Position, Cause: cause}
+		a.invalid = &Damage{Partition: a.log.tp, From: min(a.next, b.BaseOffset), To: -1, File: a.seg.Log.Path(), Position: b.Position, Cause: cause}
 		return
 	case b.BaseOffset > a.next:
 		a.gapEnd = b.BaseOffset
@@ -133,20 +133,20 @@ func (a *txnAudit) match(want AbortedTxn) {
 	have, listed := a.pending[want.LastOffset]
 	delete(a.pending, want.LastOffset)
 	switch {
-	case listed && a.fits(have, want):
-		a.right = append(a.right, have)
+	case listed && a.entryMatches(have, want):
+		a.expected = append(a.expected, have)
 	case want.FirstOffset >= a.gapEnd:
-		a.refute(want, "is missing")
-		a.right = append(a.right, want)
+		a.markWrong(want, "is missing")
+		a.expected = append(a.expected, want)
 	case want.FirstOffset >= 0:
-		a.cannotTell(want)
+		a.markUndecidable(want)
 	case listed:
-		a.refute(have, "differs from the batches")
+		a.markWrong(have, "differs from the batches")
 	}
 }
 
-// fits reports whether an entry can be true of a transaction, as the batches show it.
-func (a *txnAudit) fits(have, want AbortedTxn) bool {
+// entryMatches reports whether an entry can be true of a transaction, as the batches show it.
+func (a *txnAudit) entryMatches(have, want AbortedTxn) bool {
 	firstMax, stableMax := want.LastOffset-1, want.LastOffset+1
 	if want.FirstOffset >= 0 {
 		firstMax = want.FirstOffset
@@ -160,41 +160,41 @@ func (a *txnAudit) fits(have, want AbortedTxn) bool {
 		0 <= have.LastStableOffset && have.LastStableOffset <= stableMax
 }
 
-// judgePending judges the entries whose markers a walk up to an offset has not met. mu is held, since an append writes its entry
+// checkPending judges the entries whose markers a walk up to an offset has not met. mu is held, since an append writes its entry
 // before it moves the log's end.
-func (a *txnAudit) judgePending(walked int64) {
+func (a *txnAudit) checkPending(walked int64) {
 	end := min(a.end, a.log.end.Load())
 	for _, marker := range slices.Sorted(maps.Keys(a.pending)) {
 		e := a.pending[marker]
 		switch {
 		case walked <= marker && marker < end:
 		case a.next <= marker && marker < end: // the segment may have lost its last batches
-			a.cannotTell(e)
+			a.markUndecidable(e)
 		default:
-			a.refute(e, "has no marker")
+			a.markWrong(e, "has no marker")
 		}
 	}
 }
 
-// leave ends a segment, and rebuilds its index if that is wrong. The error is ErrReplaced if the log has changed so that the audit
+// endSegment ends a segment, and rebuilds its index if that is wrong. The error is ErrReplaced if the log has changed so that the audit
 // cannot judge.
-func (a *txnAudit) leave() error {
-	if a.broken == nil && a.problem == nil && a.doubt == nil && len(a.pending) == 0 {
+func (a *txnAudit) endSegment() error {
+	if a.invalid == nil && a.problem == nil && a.undecidable == nil && len(a.pending) == 0 {
 		return nil
 	}
 	l := a.log
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	a.judgePending(a.to)
+	a.checkPending(a.to)
 	switch {
 	case l.version() != a.version, !l.holds(a.seg), a.end <= l.start.Load():
 		return ErrReplaced
-	case a.broken != nil:
-		return a.broken
+	case a.invalid != nil:
+		return a.invalid
 	case a.problem != nil && !errors.Is(a.problem, segment.ErrIndexCorrupt) && !isMissing(a.problem):
 		return a.problem
-	case a.doubt != nil || a.problem == nil:
-		return a.doubt
+	case a.undecidable != nil || a.problem == nil:
+		return a.undecidable
 	}
 	return a.rebuild()
 }
@@ -210,18 +210,18 @@ func (a *txnAudit) rebuild() error {
 	if err := a.walkRest(); err != nil {
 		return err
 	}
-	a.judgePending(a.end)
-	if a.doubt != nil {
-		return a.doubt
+	a.checkPending(a.end)
+	if a.undecidable != nil {
+		return a.undecidable
 	}
 	l.logger.Warn("a transaction index contradicts its segment and is rebuilt; read_committed consumers may have received aborted "+
 		"records or missed committed ones. Check the disk",
 		"partition", l.tp, "segment", a.seg.Base, "segment_end", a.end, "err", a.problem)
-	h.noteUnindexed(a.seg)
-	err = a.seg.Txns.Replace(a.right)
-	l.view.Lock()
+	h.noteUnsyncedIndexes(a.seg)
+	err = a.seg.Txns.Replace(a.expected)
+	l.viewMu.Lock()
 	l.rebuilds++
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	a.version.rebuilds++
 	if err != nil {
 		return l.fail("rebuild a transaction index", err)
@@ -238,7 +238,7 @@ func (a *txnAudit) walkRest() error {
 	defer a.seg.Log.Release()
 	sc := segment.NewScanner(f, a.position, a.seg.Size(), segment.BatchWindow)
 	defer sc.Close()
-	for a.broken == nil {
+	for a.invalid == nil {
 		b, bytes, err := nextChecked(sc)
 		if err == io.EOF {
 			return nil
@@ -248,7 +248,7 @@ func (a *txnAudit) walkRest() error {
 		}
 		a.step(&b, bytes)
 	}
-	return a.broken
+	return a.invalid
 }
 
 // nextChecked returns the next batch if its CRC is right.

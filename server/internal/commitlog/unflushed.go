@@ -17,14 +17,14 @@ import (
 // gaps.
 const unflushedSuffix = ".unflushed"
 
-// marked reports whether such a file covers an offset. mu is held, or the log is being opened.
-func (h *hot) marked(offset int64) bool {
+// markedUnflushed reports whether such a file covers an offset. mu is held, or the log is being opened.
+func (h *hotState) markedUnflushed(offset int64) bool {
 	return slices.ContainsFunc(h.unflushed, func(from int64) bool { return from <= offset })
 }
 
 // markUnflushed makes sure that a durable file covers the offsets from one on. mu is held.
-func (l *Log) markUnflushed(h *hot, from int64) error {
-	if h.marked(from) {
+func (l *Log) markUnflushed(h *hotState, from int64) error {
+	if h.markedUnflushed(from) {
 		return nil
 	}
 	name := l.path(segment.FileName(from, unflushedSuffix))
@@ -42,7 +42,7 @@ func (l *Log) markUnflushed(h *hot, from int64) error {
 }
 
 // unmarkUnflushed removes the file. That need not be durable: what the file says stays true. mu is held.
-func (l *Log) unmarkUnflushed(h *hot) {
+func (l *Log) unmarkUnflushed(h *hotState) {
 	for _, from := range h.unflushed {
 		l.fs().Remove(l.path(segment.FileName(from, unflushedSuffix)))
 	}
@@ -50,15 +50,15 @@ func (l *Log) unmarkUnflushed(h *hot) {
 }
 
 // syncDirNow makes the names in the log's directory durable. mu is held.
-func (l *Log) syncDirNow(h *hot) error {
-	l.view.Lock()
+func (l *Log) syncDirNow(h *hotState) error {
+	l.viewMu.Lock()
 	seq := h.dirSeq
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	if err := l.fs().SyncDir(l.Dir()); err != nil {
 		return err
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	h.dirSynced = max(h.dirSynced, seq)
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	return nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/invariants"
 )
 
-// verdict is what validation leaves for the append.
-type verdict struct {
+// validatedAppend is what validation leaves for the append.
+type validatedAppend struct {
 	batches      []byte // as they will be stored, except for offsets and epoch
 	maxTimestamp int64
 	records      int
@@ -26,7 +26,7 @@ type verdict struct {
 }
 
 // release gives back the memory of rebuilt batches.
-func (v *verdict) release() {
+func (v *validatedAppend) release() {
 	if v.rebuilt == nil {
 		return
 	}
@@ -45,7 +45,7 @@ var rebuilds = sync.Pool{New: func() any { return new([]byte) }}
 
 // validate validates the records of an append, without any lock. Clients send one batch; other callers may send several.
 // The caller releases the verdict, also after an error.
-func (l *Log) validate(records []byte, a *AppendOptions, c *Config, now time.Time, v *verdict) error {
+func (l *Log) validate(records []byte, a *AppendOptions, c *Config, now time.Time, v *validatedAppend) error {
 	o := record.ValidateOptions{
 		Partition: l.tp, Internal: a.Origin != Client, ProduceVersion: a.ProduceVersion,
 		MaxBatchBytes: c.MaxMessageBytes, MaxRecordBytes: c.MaxDecompressedMessageBytes,
@@ -59,7 +59,7 @@ func (l *Log) validate(records []byte, a *AppendOptions, c *Config, now time.Tim
 		if err != nil {
 			return err
 		}
-		v.take(&valid)
+		v.add(&valid)
 		v.batches = valid.Batch
 		return v.rebuild(&valid, c)
 	}
@@ -77,7 +77,7 @@ func (l *Log) validate(records []byte, a *AppendOptions, c *Config, now time.Tim
 		if err != nil {
 			return err
 		}
-		v.take(&valid)
+		v.add(&valid)
 		v.batches = records[:len(records)-len(after)]
 		rest = after
 	}
@@ -94,14 +94,14 @@ func validateBatch(batch []byte, o *record.ValidateOptions) (record.Valid, error
 	return record.Validate(batch, o, lease.Decompressor)
 }
 
-func (v *verdict) take(valid *record.Valid) {
+func (v *validatedAppend) add(valid *record.Valid) {
 	v.maxTimestamp = max(v.maxTimestamp, valid.MaxTimestamp)
 	v.records += int(valid.Count)
 	v.producer = v.producer || valid.Batch.ProducerID() >= 0
 }
 
 // rebuild re-encodes the batch if compression.type demands another codec, or if the client numbered the records wrongly.
-func (v *verdict) rebuild(valid *record.Valid, c *Config) error {
+func (v *validatedAppend) rebuild(valid *record.Valid, c *Config) error {
 	b := valid.Batch
 	codec, level := b.Codec(), record.LevelDefault
 	if c.Recompress {

@@ -20,7 +20,7 @@ func TestRebuiltBatchesOfADirectoryAreBounded(t *testing.T) {
 		small, large := plain(t0.UnixMilli(), "x"), plain(t0.UnixMilli(), strings.Repeat("x", 2000))
 		small.codec, large.codec = record.CodecSnappy, record.CodecSnappy
 		a := AppendOptions{ProduceVersion: 12}
-		unwritten := make([]verdict, 2*codecs.Limit())
+		unwritten := make([]validatedAppend, 2*codecs.Limit())
 		for i := range unwritten {
 			if _, err := l.Append(large.batch(), a, t0); kafka.CodeOf(err) != kafka.MessageTooLarge { // a refusal keeps no place
 				t.Fatal(err)
@@ -56,7 +56,7 @@ func TestRecompressionIsWithinTheBudget(t *testing.T) {
 	for _, size := range []int{1 << 20, 33 << 20} {
 		s := plain(t0.UnixMilli(), strings.Repeat("x", size))
 		s.codec = record.CodecLz4
-		var v verdict
+		var v validatedAppend
 		err := l.validate(s.batch(), &AppendOptions{ProduceVersion: 12}, &c, t0, &v)
 		waiting := memory.InUse()
 		v.release()

@@ -14,14 +14,14 @@ import (
 // ErrWriter says that the caller's role has ended: nothing was changed.
 var ErrWriter = kafka.NotLeaderOrFollower.Errorf("the log has another writer")
 
-// writer is a role in a leader epoch: twice the epoch, and one more for its leader.
-type writer int64
+// writerRole is a role in a leader epoch: twice the epoch, and one more for its leader.
+type writerRole int64
 
 // anyWriter is the writer of a log until SetWriter is called: every caller may write.
-const anyWriter writer = math.MinInt64
+const anyWriter writerRole = math.MinInt64
 
-func leaderOf(epoch int32) writer   { return 2*writer(epoch) + 1 }
-func followerIn(epoch int32) writer { return 2 * writer(epoch) }
+func leaderOf(epoch int32) writerRole   { return 2*writerRole(epoch) + 1 }
+func followerIn(epoch int32) writerRole { return 2 * writerRole(epoch) }
 
 // SetWriter says in which role the log's end may change from now on. A write that is under way ends as it began.
 func (l *Log) SetWriter(epoch int32, leads bool) {
@@ -33,8 +33,8 @@ func (l *Log) SetWriter(epoch int32, leads bool) {
 }
 
 // mayWrite returns ErrWriter unless w is the log's writer. mu is held.
-func (l *Log) mayWrite(w writer) error {
-	if now := writer(l.writer.Load()); now != w && now != anyWriter && w != anyWriter {
+func (l *Log) mayWrite(w writerRole) error {
+	if now := writerRole(l.writer.Load()); now != w && now != anyWriter && w != anyWriter {
 		return ErrWriter
 	}
 	return nil
@@ -68,7 +68,7 @@ func (l *Log) BeginEpoch(epoch int32) (start int64, err error) {
 // Follower is a log as the fetcher of one leader epoch changes it. Its methods return ErrWriter when the epoch is over.
 type Follower struct {
 	log    *Log
-	writer writer
+	writer writerRole
 	hold   bool
 }
 
@@ -88,7 +88,7 @@ func (f Follower) Append(records []byte, now time.Time) (AppendInfo, error) {
 
 // TruncateTo is Log.TruncateTo.
 func (f Follower) TruncateTo(offset int64) error {
-	return f.log.handles.Patiently(func() error { return f.log.truncateTo(offset, f.writer) })
+	return f.log.handles.RetryOnFDLimit(func() error { return f.log.truncateTo(offset, f.writer) })
 }
 
 // RestartAt is Log.TruncateFullyAndStartAt.

@@ -49,7 +49,7 @@ func TestAPassOfAnEarlierReleaseMayHavePurgedAnything(t *testing.T) {
 				t.Fatal(err)
 			}
 			l.ChangeBasis(func(Basis) Basis { return c.saved })
-			check(t, "save", l.SaveFirstDirty(6, l.log.Generation()), nil)
+			check(t, "save", l.SaveFirstDirty(6, l.log.TruncationGeneration()), nil)
 			l.claimBasis()
 			check(t, "the basis", l.Basis(), c.want)
 		})
@@ -69,7 +69,7 @@ func copyOf060(t *testing.T, basis Basis, firstDirty int64) *vfs.Mem {
 	}
 	_, err := l.log.PrepareCheckpoint()
 	l.ChangeBasis(func(Basis) Basis { return basis })
-	check(t, "save", errors.Join(err, l.SaveFirstDirty(firstDirty, l.log.Generation())), nil)
+	check(t, "save", errors.Join(err, l.SaveFirstDirty(firstDirty, l.log.TruncationGeneration())), nil)
 	n.close()
 	check(t, "remove", disk.Remove("d1/t-0/00000000000000000008.gaps"), nil)
 	return disk

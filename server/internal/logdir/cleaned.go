@@ -56,7 +56,7 @@ func (l *Log) SaveFirstDirty(offset int64, generation uint32) error {
 	return d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) {
 		// Before a truncation the floor limits the offset, and after it the generation differs.
 		bounded, ok := d.floor.bounded(l, offset)
-		if ok && l.log.Generation() == generation && !l.Removed() {
+		if ok && l.log.TruncationGeneration() == generation && !l.Removed() {
 			offsets[l.name] = bounded
 		}
 	})

@@ -169,7 +169,7 @@ func (d *Dir) Logger() *slog.Logger { return d.log }
 func (d *Dir) File(name string) string { return path.Join(d.Path, name) }
 
 // Patiently runs f, and runs it again for a while if it fails for lack of a file descriptor.
-func (d *Dir) Patiently(f func() error) error { return d.handles.Patiently(f) }
+func (d *Dir) Patiently(f func() error) error { return d.handles.RetryOnFDLimit(f) }
 
 // Logs returns the attached logs that are open, ordered by topic and partition. The caller must not change the slice.
 func (d *Dir) Logs() []*Log {

@@ -82,7 +82,7 @@ var scenes = []scene{
 	}, after: restartLower},
 	{name: "retention", topic: "t", before: fillSegments, play: func(l *life, tp kafka.TopicPartition) {
 		l.retain(tp)
-		l.ok("unlink", l.replica(tp).log.Unlink())
+		l.ok("unlink", l.replica(tp).log.UnlinkRetired())
 	}},
 	{name: "compact", topic: "c", before: fillSegments, play: (*life).compact, after: (*life).compact},
 	{name: "other-topic", topic: "u", before: moveStart, play: (*life).replaceTopic},

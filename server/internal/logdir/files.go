@@ -285,7 +285,7 @@ func (d *Dir) erase(log *commitlog.Log, subdirectory string) error {
 // leave renames the directory of a log. renamed is "" if there is none.
 func (l *Log) leave(name string) (renamed string, err error) {
 	if l.log != nil {
-		return l.log.Leave(name)
+		return l.log.CloseAndRename(name)
 	}
 	d := l.dir
 	d.forgetUnopened(l.key()) // damaged, or never created

@@ -135,7 +135,7 @@ func (j *journal) init(d *Dir) {
 func (j *journal) choose(items []syncItem) {
 	share, small := int64(journalShare), 0
 	for i := range items {
-		if n, ok := items[i].flush.Loose(); ok && n <= journalBigShare {
+		if n, ok := items[i].flush.JournalBytes(); ok && n <= journalBigShare {
 			small++
 		}
 	}
@@ -145,7 +145,7 @@ func (j *journal) choose(items []syncItem) {
 	total, turn := int64(0), false
 	for i := range items {
 		it := &items[i]
-		n, ok := it.flush.Loose()
+		n, ok := it.flush.JournalBytes()
 		if j.dir.floor.holdOf(it.log) != nil {
 			continue
 		}
@@ -177,7 +177,7 @@ func (j *journal) choose(items []syncItem) {
 
 // entryHeaders is how many bytes the entries of an item take beside those of its log.
 func (it *syncItem) entryHeaders() (n int64) {
-	for range it.flush.LooseRuns {
+	for range it.flush.JournalRuns {
 		n += int64(journalEntryHeader + len(it.log.name.Topic))
 	}
 	return n
@@ -319,9 +319,9 @@ func (j *journal) write(items []syncItem) error {
 	}
 	for i := range items {
 		if it := &items[i]; it.journaled {
-			it.flush.Journaled()
+			it.flush.MarkJournaled()
 			j.has(h, it.log)
-			bytes, _ := it.flush.Loose()
+			bytes, _ := it.flush.JournalBytes()
 			it.log.writeBackLater(bytes)
 		}
 	}

@@ -31,10 +31,10 @@ func (j *journal) newFrameWriter(h *half) frameWriter {
 // add puts all entries of an item into one frame. An item whose bytes cannot be read is left out.
 func (w *frameWriter) add(it *syncItem) {
 	j := w.j
-	n, _ := it.flush.Loose()
+	n, _ := it.flush.JournalBytes()
 	w.fit(n + it.entryHeaders())
 	before, entries := len(j.buffer), uint32(0)
-	for part, run := range it.flush.LooseRuns {
+	for part, run := range it.flush.JournalRuns {
 		var err error
 		if j.buffer, err = appendJournalEntry(j.buffer, it, part, run); err != nil {
 			j.buffer = j.buffer[:before]

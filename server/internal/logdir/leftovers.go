@@ -24,7 +24,7 @@ func (c *Copy) SetAside() {
 	if c.Flush() != nil {
 		return // the next start finds the copy
 	}
-	renamed, err := c.Records().Leave(commitlog.StrayDirName(c.from.name))
+	renamed, err := c.Records().CloseAndRename(commitlog.StrayDirName(c.from.name))
 	if c.check(err) == nil && renamed != "" {
 		d.sync.dirChanged()
 		d.log.Warn(keptCopyWarning, "partition", c.from.name, "dir", renamed)

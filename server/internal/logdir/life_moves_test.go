@@ -110,16 +110,16 @@ func (l *life) cut(r *testReplica, keep int, next *acknowledged, change func() e
 		return false
 	}
 	defer release()
-	before, generation := l.logs[r.name], r.log.Generation()
+	before, generation := l.logs[r.name], r.log.TruncationGeneration()
 	l.logs[r.name] = next
 	l.epoch++
 	if err := change(); !l.ok("cut", err) {
 		r.WriteFailed(err)
-		if r.log.Err() == nil && r.log.Generation() == generation {
+		if r.log.Err() == nil && r.log.TruncationGeneration() == generation {
 			l.logs[r.name] = before
 		}
 	}
-	return r.log.Err() == nil && r.log.Generation() != generation
+	return r.log.Err() == nil && r.log.TruncationGeneration() != generation
 }
 
 // truncate cuts the batches from the one with an offset on, but none that were deleted or compacted.
@@ -202,11 +202,11 @@ func (l *life) saveStart(r *testReplica) {
 func (l *life) compact(tp kafka.TopicPartition) {
 	r, a := l.replica(tp), l.logs[tp]
 	a.compacted = a.end
-	generation := r.log.Generation()
+	generation := r.log.TruncationGeneration()
 	done, err := r.log.Clean(l.t.Context(), commitlog.CleanOptions{
 		FirstDirty: r.FirstDirty(), Limit: r.log.LastStable(r.HighWatermark()), Now: time.Now(), BufferBytes: 4 << 10,
-		Settle: func() (func(), error) { return r.Settle(KeepAll) },
-		Announce: func(loss commitlog.Loss) error {
+		PrepareRewrite: func() (func(), error) { return r.Settle(KeepAll) },
+		BeforeReplace: func(loss commitlog.Removals) error {
 			r.ChangeBasis(func(b Basis) Basis { return Basis{Epoch: l.epoch, Offset: max(b.Offset, loss.Decided)} })
 			return r.dir.SaveBases()
 		},

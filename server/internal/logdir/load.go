@@ -319,7 +319,7 @@ func (d *Dir) openEach(ctx context.Context, n *noted, found map[kafka.TopicParti
 func flushRecovered(found map[kafka.TopicPartition]*Log) error {
 	var logs []*commitlog.Log
 	for _, l := range found {
-		if l.log != nil && l.log.Flushed() < l.log.EndOffset() && !l.log.Doubtful() { // the end of a doubtful log is not known yet
+		if l.log != nil && l.log.Flushed() < l.log.EndOffset() && !l.log.HasUnresolvedGap() { // the end of a doubtful log is not known yet
 			logs = append(logs, l.log)
 		}
 	}

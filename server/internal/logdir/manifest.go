@@ -150,7 +150,7 @@ func (d *Dir) closeLogs(now time.Time) error {
 		logs = append(logs, l.log)
 	}
 	for _, l := range d.unclaimed() { // the node stops before its first image
-		if l.log.Doubtful() {
+		if l.log.HasUnresolvedGap() {
 			d.noteUnopened(l.key(), l.log.Flushed())
 		}
 		entries = append(entries, manifestEntry{partition: l.name, id: l.id})

@@ -26,7 +26,7 @@ func TestAMovedLogKeepsWhatItsOldDirectoryKnew(t *testing.T) {
 			l := n.log(0)
 			l.ChangeBasis(func(Basis) Basis { return basis })
 			check(t, "append", errors.Join(n.append("t", 0, "a"), n.append("t", 0, "b"), n.append("t", 0, "c")), nil)
-			check(t, "delete and compact", errors.Join(l.log.AdvanceStart(1), l.SaveFirstDirty(2, l.log.Generation())), nil)
+			check(t, "delete and compact", errors.Join(l.log.AdvanceStart(1), l.SaveFirstDirty(2, l.log.TruncationGeneration())), nil)
 			n.close()
 			if how != "to a new disk" {
 				first, second, _ := loadPair(t, disk)

@@ -254,7 +254,7 @@ func (l *Log) configure(config commitlog.Config) (damaged bool) {
 	d := l.dir
 	if l.log != nil {
 		l.log.SetConfig(config)
-		l.log.DropFalsePast()
+		l.log.DropUntieredPast()
 		l.judgeGaps()
 	}
 	l.claimBasis()
@@ -273,10 +273,10 @@ func (l *Log) configure(config commitlog.Config) (damaged bool) {
 // judgeGaps decides whether gaps between offsets are damage, now that it is known whether the topic is compacted.
 func (l *Log) judgeGaps() {
 	d := l.dir
-	if !l.log.Doubtful() {
+	if !l.log.HasUnresolvedGap() {
 		return
 	}
-	err := l.log.Judge()
+	err := l.log.ResolveGap()
 	if errors.Is(err, commitlog.ErrDamaged) {
 		d.CountDamage()
 		d.log.Error(damageAdvice, "partition", l.name, "dir", l.log.Dir(), "floor", l.log.Flushed(), "err", err)

@@ -319,7 +319,7 @@ func TestTruncationOfACompactedLog(t *testing.T) {
 			if _, err := p.log.PrepareCheckpoint(); err != nil {
 				t.Fatal(err)
 			}
-			generation := p.log.Generation()
+			generation := p.log.TruncationGeneration()
 			if c.cut == "not" || c.cut == "soon" {
 				check(t, "save", p.SaveFirstDirty(8, generation), nil)
 			}

@@ -48,7 +48,7 @@ type roundLoad struct {
 
 func loadOf(items []syncItem) (load roundLoad) {
 	for i := range items {
-		switch bytes, _ := items[i].flush.Loose(); {
+		switch bytes, _ := items[i].flush.JournalBytes(); {
 		case items[i].journaled:
 			load.journaledBytes += bytes
 		case bytes > 0:

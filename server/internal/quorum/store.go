@@ -269,7 +269,7 @@ func (s *Store) Write(writes ...Write) error {
 	if flush, any := s.stored.BeginFlush(); any {
 		var err error
 		if !s.o.Broken.has(SyncsNothing) {
-			err = s.handles.Patiently(flush.Sync)
+			err = s.handles.RetryOnFDLimit(flush.Sync)
 		}
 		s.stored.EndFlush(flush, err)
 		if err != nil {

@@ -161,7 +161,7 @@ func (m *Manager) configure(t *topic, s *settings, wake *wakes) {
 			continue
 		}
 		p.log.SetConfig(s.log)
-		p.log.DropFalsePast() // in the next period of tiering, a past would say that object storage has the records before the start
+		p.log.DropUntieredPast() // in the next period of tiering, a past would say that object storage has the records before the start
 		if !s.log.Compact {
 			p.cleaning.Reset()
 		}

@@ -159,10 +159,10 @@ func found(s *commitlog.Slice, maxBytes int64) (bytes int64, enough bool) {
 	if s.Range != nil {
 		bytes = int64(s.Range.Len())
 	}
-	if s.Cut {
+	if s.HitMaxBytes {
 		bytes = max(bytes, maxBytes)
 	}
-	return bytes, s.Older && bytes > 0
+	return bytes, s.MoreSegments && bytes > 0
 }
 
 // fetchable reports whether a parked fetch has enough to be answered with, or finds a partition that has changed

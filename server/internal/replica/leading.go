@@ -157,7 +157,7 @@ func (p *Partition) fetched(req *FetchRequest, it *FetchPartition, wake *wakes) 
 	now := m.now()
 	err := p.lead.Fetched(f, p.log.EndOffset(), now)
 	if p.lead.Stuck(f.Node) { // a fetch cannot say that the last response had a corrupt batch
-		p.log.Suspect(it.FetchOffset)
+		p.log.VerifyReadsAt(it.FetchOffset)
 	}
 	p.lead.AwaitJoins(now, p.mayJoin)
 	moved := p.takeHigh()

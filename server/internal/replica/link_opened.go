@@ -75,7 +75,7 @@ func (p *Partition) hideOpened(s *commitlog.Slice, from int64, tiered bool) (pas
 	if opened, unknown := p.log.Opened(); unknown == nil && !tiered && !opened.Within(from, s.NextOffset) {
 		return nil, nil
 	}
-	if passed, err = s.CutOpened(); err != nil {
+	if passed, err = s.EndBeforeOpened(); err != nil {
 		s.Range.Release()
 		*s = commitlog.Slice{}
 	}

@@ -527,7 +527,7 @@ func TestPromotion(t *testing.T) {
 		copied.write("x")
 		for _, n := range copied.nodes {
 			check(t, "the same bytes", bytes.Equal(n.bytes(), copied.leader().bytes()), true)
-			check(t, "open transactions", n.replica().log.Undecided(), false)
+			check(t, "open transactions", n.replica().log.HasOpenTxn(), false)
 		}
 	})
 }

@@ -40,7 +40,7 @@ func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, ask veri
 		}
 		// Compaction skips the segments that lie wholly below the log start offset. With this limit, no other segment is deleted.
 		_, err = p.log.Retain(time.Now(), p.log.StartOffset())
-		if err := cmp.Or(err, p.log.Unlink(), p.log.Err()); err != nil {
+		if err := cmp.Or(err, p.log.UnlinkRetired(), p.log.Err()); err != nil {
 			return nil, fmt.Errorf("delete the replaced segments of %s: %w", p.tp(), err)
 		}
 	}

@@ -74,7 +74,7 @@ func (p *Partition) logGeneration() uint32 {
 	if p.log == nil {
 		return 0
 	}
-	return p.log.Generation()
+	return p.log.TruncationGeneration()
 }
 
 // answer fills in the answer for a reader that has passed check.
@@ -236,7 +236,7 @@ func (x *reading) records() error {
 		slice.Range.Release()
 		return nil
 	}
-	slice.Lend()
+	slice.PinForResponse()
 	r.Slice = slice
 	r.urgent = slice.Range != nil && (throttled || arriving || x.from < x.it.FetchOffset)
 	if throttled && slice.Range != nil {

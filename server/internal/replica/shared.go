@@ -155,7 +155,7 @@ func (p *Partition) readLocal(offset int64, maxBytes int, readCommitted, minOne 
 		s.Release()
 		return s, nil, errTruncated
 	}
-	s.Lend()
+	s.PinForResponse()
 	return s, aborted, err
 }
 

@@ -131,7 +131,7 @@ func (p *Partition) mayHold(r *role, node int32) bool {
 // replica has begun to copy is never held back: while other replicas use up the rate, it would not reach the high watermark otherwise.
 func (p *Partition) admitArrival(s *commitlog.Slice, from int64, mayHold bool) (wait time.Duration) {
 	throttle, now := &p.dir.manager.throttles.sending, time.Now()
-	if mayHold && (s.Cut || s.Older || from <= p.log.StartOffset()) {
+	if mayHold && (s.HitMaxBytes || s.MoreSegments || from <= p.log.StartOffset()) {
 		wait = throttle.Delay(now)
 	}
 	if wait == 0 {

@@ -63,7 +63,7 @@ func (m *Manager) WriteMarker(marker record.Marker, transactionVersion int8, par
 // LateTransactions lists the transactions under way here whose producers last wrote before a time. Those in a copy are the source's.
 func (m *Manager) LateTransactions(before time.Time) (late []commitlog.LateTransaction) {
 	for p := range m.topics.replicas() {
-		if r := p.currentRole(); p.log != nil && p.log.Undecided() && p.disk.Online() && r.leading && !r.copies() {
+		if r := p.currentRole(); p.log != nil && p.log.HasOpenTxn() && p.disk.Online() && r.leading && !r.copies() {
 			late = append(late, p.log.LateTransactions(before)...)
 		}
 	}

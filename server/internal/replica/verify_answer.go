@@ -106,7 +106,7 @@ func (p *Partition) state(open []verifyproto.Transaction) verifyproto.State {
 	s.Start, s.End = p.log.Bounds()
 	s.Filled = c.Delete && 0 <= c.RetentionBytes && c.RetentionBytes <= p.log.Size()
 	s.Intact = max(p.basis().Offset, p.disk.FirstDirty())
-	s.Life = maphash.Comparable(lives, p) + uint64(p.log.Generation())
+	s.Life = maphash.Comparable(lives, p) + uint64(p.log.TruncationGeneration())
 	if t := p.tiering.Load(); t != nil {
 		if s.TierEnd = -1; t.Loaded() {
 			s.TierEnd = t.Copied()

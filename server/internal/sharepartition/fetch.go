@@ -248,10 +248,10 @@ func (p *partition) availableBytes(f *Fetch, most int) (n int, respond bool) {
 		n = s.Range.Len()
 		s.Range.Release()
 	}
-	if s.Cut { // the slice ends with a whole batch, before most bytes
+	if s.HitMaxBytes { // the slice ends with a whole batch, before most bytes
 		n = most
 	}
-	return n, s.Older && n > 0
+	return n, s.MoreSegments && n > 0
 }
 
 // acquire acquires records of one partition for a fetch, unless another fetch is reading it.

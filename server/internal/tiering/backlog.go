@@ -93,6 +93,6 @@ func (t *Partition) firstUncopied(known closedSegment, now time.Time) (closedSeg
 // mayCopy reports whether the rules of copy let a segment go.
 func (t *Partition) mayCopy(c closedSegment, now time.Time) bool {
 	config := t.replica.TierConfig()
-	return !config.CopyDisabled && c.end <= min(t.replica.HighWatermark(), t.log.Flushed()) && !t.log.UndecidedBelow(c.end) &&
+	return !config.CopyDisabled && c.end <= min(t.replica.HighWatermark(), t.log.Flushed()) && !t.log.HasOpenTxnBelow(c.end) &&
 		config.copyDue(c.closedBy.UnixMilli(), c.behind, now.UnixMilli())
 }

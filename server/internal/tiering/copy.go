@@ -187,7 +187,7 @@ func (t *Partition) copy(s settings) error {
 			}
 			return nil
 		}
-		if !s.tier.copyDue(c.Newest, c.Behind, now) {
+		if !s.tier.copyDue(c.Newest, c.NewerBytes, now) {
 			t.quiet = quiet{state: state, due: unlimited}
 			if s.tier.CopyLagMs > 0 {
 				t.quiet.due = c.Newest + s.tier.CopyLagMs
@@ -212,7 +212,7 @@ const damagedPause = 10 * time.Minute
 
 // expires reports whether retention would delete the oldest segment of a partition.
 func (s settings) expires(c *commitlog.ClosedSegment, nowMs int64) bool {
-	return s.log.Delete && (s.tier.RetentionMs >= 0 && nowMs-c.Newest > s.tier.RetentionMs || s.tier.RetentionBytes >= 0 && c.Behind >= s.tier.RetentionBytes)
+	return s.log.Delete && (s.tier.RetentionMs >= 0 && nowMs-c.Newest > s.tier.RetentionMs || s.tier.RetentionBytes >= 0 && c.NewerBytes >= s.tier.RetentionBytes)
 }
 
 // upload copies one segment, unless the log has changed since it was listed.

@@ -42,7 +42,7 @@ func (t *Partition) Read(offset int64, maxBytes int, first bool, ready func()) (
 		aborted = append(aborted, commitlog.AbortedTxn{ProducerID: a.ProducerID, FirstOffset: a.FirstOffset, LastOffset: a.LastOffset})
 	}
 	// Newer records are in another file, so the reader gets these without waiting for more.
-	return commitlog.Slice{Range: found.Range, NextOffset: found.NextOffset, Older: true}, aborted, nil
+	return commitlog.Slice{Range: found.Range, NextOffset: found.NextOffset, MoreSegments: true}, aborted, nil
 }
 
 // readFailed is the error for a client. Object storage may answer the next time, and a client that gets KAFKA_STORAGE_ERROR asks again.

@@ -8,15 +8,15 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// frugal is the file system of a log directory whose files may use up all descriptors. When none is left, it closes idle files. If that does
+// reclaimingFS is the file system of a log directory whose files may use up all descriptors. When none is left, it closes idle files. If that does
 // not help, the operation fails with an error that is not the disk's. It never waits, because its callers hold locks. Work that can be
-// restarted waits outside of the locks (Patiently); other work opens its files before it begins (Segment.Pinned).
-type frugal struct {
+// restarted waits outside of the locks (Patiently); other work opens its files before it begins (Segment.WithOpenFiles).
+type reclaimingFS struct {
 	vfs.FS
 	handles *Handles
 }
 
-func (f frugal) OpenFile(name string, flag int, perm fs.FileMode) (file vfs.File, err error) {
+func (f reclaimingFS) OpenFile(name string, flag int, perm fs.FileMode) (file vfs.File, err error) {
 	err = f.handles.withDescriptor(func() (err error) {
 		file, err = f.FS.OpenFile(name, flag, perm)
 		return err
@@ -24,7 +24,7 @@ func (f frugal) OpenFile(name string, flag int, perm fs.FileMode) (file vfs.File
 	return file, err
 }
 
-func (f frugal) ReadDir(name string) (entries []fs.DirEntry, err error) {
+func (f reclaimingFS) ReadDir(name string) (entries []fs.DirEntry, err error) {
 	err = f.handles.withDescriptor(func() (err error) {
 		entries, err = f.FS.ReadDir(name)
 		return err
@@ -32,21 +32,21 @@ func (f frugal) ReadDir(name string) (entries []fs.DirEntry, err error) {
 	return entries, err
 }
 
-func (f frugal) SyncDir(name string) error {
+func (f reclaimingFS) SyncDir(name string) error {
 	return f.handles.withDescriptor(func() error { return f.FS.SyncDir(name) })
 }
 
-func (f frugal) RemoveAll(name string) error {
+func (f reclaimingFS) RemoveAll(name string) error {
 	return f.handles.withDescriptor(func() error { return f.FS.RemoveAll(name) })
 }
 
 const (
-	// shedAtOnce is how many idle files are closed when no descriptor is left. It is more than one because other code needs descriptors too.
-	shedAtOnce = 16
-	// descriptorProbe is how often Patiently tries again.
-	descriptorProbe = 100 * time.Millisecond
-	// shortageEvery is how often a lack of descriptors is reported.
-	shortageEvery = time.Minute
+	// idleFilesToClose is how many idle files are closed when no descriptor is left. It is more than one because other code needs descriptors too.
+	idleFilesToClose = 16
+	// descriptorRetryInterval is how often RetryOnFDLimit tries again.
+	descriptorRetryInterval = 100 * time.Millisecond
+	// shortageReportInterval is how often a lack of descriptors is reported.
+	shortageReportInterval = time.Minute
 )
 
 // OnShortage sets the function that reports a lack of descriptors, at most once a minute. Call it before the first file is used.
@@ -60,20 +60,20 @@ type shortage struct {
 
 func (s *shortage) note(err error) {
 	now, last := time.Now(), s.last.Load()
-	if s.report != nil && (last == nil || now.Sub(*last) >= shortageEvery) && s.last.CompareAndSwap(last, &now) {
+	if s.report != nil && (last == nil || now.Sub(*last) >= shortageReportInterval) && s.last.CompareAndSwap(last, &now) {
 		s.report(err)
 	}
 }
 
-// Patiently runs f until it no longer fails for lack of a descriptor. f must be restartable, and the caller must hold no lock that others
+// RetryOnFDLimit runs f until it no longer fails for lack of a descriptor. f must be restartable, and the caller must hold no lock that others
 // wait for.
-func (hs *Handles) Patiently(f func() error) error {
+func (hs *Handles) RetryOnFDLimit(f func() error) error {
 	for {
 		err := f()
 		if !vfs.IsOutOfFiles(err) {
 			return err
 		}
-		time.Sleep(descriptorProbe)
+		time.Sleep(descriptorRetryInterval)
 	}
 }
 
@@ -84,7 +84,7 @@ func (hs *Handles) withDescriptor(open func() error) error {
 		if !vfs.IsOutOfFiles(err) {
 			return err
 		}
-		if hs.closeIdle(max(hs.Open()-shedAtOnce, 0)) > 0 {
+		if hs.closeIdle(max(hs.Open()-idleFilesToClose, 0)) > 0 {
 			continue
 		}
 		hs.shortage.note(err)

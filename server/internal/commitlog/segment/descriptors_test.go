@@ -68,7 +68,7 @@ func TestIdleFilesAreGivenBack(t *testing.T) {
 		}
 		got := make(chan error)
 		go func() {
-			got <- hs.Patiently(func() error { _, err := all[3].Acquire(); return err })
+			got <- hs.RetryOnFDLimit(func() error { _, err := all[3].Acquire(); return err })
 		}()
 		synctest.Wait()
 		all[0].Release()
@@ -90,7 +90,7 @@ func TestOneWaitsAloneForADescriptor(t *testing.T) {
 		}
 		got := make(chan error)
 		go func() {
-			got <- hs.Patiently(func() error { _, err := wanted.AcquireOrCreate(); return err })
+			got <- hs.RetryOnFDLimit(func() error { _, err := wanted.AcquireOrCreate(); return err })
 		}()
 		synctest.Wait()
 		time.AfterFunc(time.Minute, used.Release)
@@ -115,7 +115,7 @@ func TestIndexesToSyncAreNotForgotten(t *testing.T) {
 	fail, synced := vfs.NewFail(mem), &vfs.Rule{Ops: vfs.OpSync}
 	fail.Add(synced)
 	s := New(NewHandles(fail, 100), ".", 0)
-	s.UnsyncedIndexes()
+	s.MarkIndexesUnsynced()
 	for range 3 { // each of them is refused once
 		fail.Add(&vfs.Rule{Ops: vfs.OpOpen, Times: 1, Err: syscall.EMFILE})
 		if err := s.SyncIndexes(); !vfs.IsOutOfFiles(err) {

@@ -24,14 +24,14 @@ import (
 type Handles struct {
 	fsys   vfs.FS
 	limit  int
-	holder holder
+	holder tailManager
 
 	shortage shortage
-	rebuilds chan struct{} // a semaphore (shares.go)
+	rebuilds chan struct{} // a semaphore (client_limits.go)
 
-	mu   sync.Mutex
-	open int
-	lent int // files with loans
+	mu            sync.Mutex
+	open          int
+	responseFiles int // files with loans
 	// Rings of the open, unpinned handles, most recently used first. A pinned handle is on neither.
 	clean, dirty Handle
 }
@@ -39,7 +39,7 @@ type Handles struct {
 // NewHandles makes an empty cache that keeps about limit files open.
 func NewHandles(fsys vfs.FS, limit int) *Handles {
 	hs := &Handles{limit: max(limit, 1), rebuilds: make(chan struct{}, 2*codecs.Limit())}
-	hs.fsys = frugal{fsys, hs}
+	hs.fsys = reclaimingFS{fsys, hs}
 	hs.clean.prev, hs.clean.next = &hs.clean, &hs.clean
 	hs.dirty.prev, hs.dirty.next = &hs.dirty, &hs.dirty
 	return hs
@@ -62,24 +62,24 @@ func (hs *Handles) Limit() int { return hs.limit }
 type Handle struct {
 	cache *Handles
 
-	// opening is locked while the file is opened, so that it is opened once, and while its tail is extended or written.
-	opening sync.Mutex
-	listed  bool // by the holder, whose mu guards it
+	// openMu is locked while the file is opened, so that it is opened once, and while its tail is extended or written.
+	openMu sync.Mutex
+	listed bool // by the holder, whose mu guards it
 	// views counts the pins that are views. It rises after pins and falls before it.
 	views atomic.Int32
 	// tail is nil while the file is acquired. Changing it needs opening, and beginning one also cache.mu.
 	tail atomic.Pointer[tail]
 
 	// Guarded by cache.mu.
-	path       string
-	file       vfs.File // nil while closed
-	pins       int32
-	loans      int32 // the pins of responses
-	isDirty    bool
-	writes     uint32 // how often MarkDirty was called, so that a sync can detect later writes
-	removed    bool   // close the file when the last pin is released
-	err        error  // from a sync that failed when the file was evicted; it is final
-	prev, next *Handle
+	path           string
+	file           vfs.File // nil while closed
+	pins           int32
+	responsePins   int32 // the pins of responses
+	isDirty        bool
+	writes         uint32 // how often MarkDirty was called, so that a sync can detect later writes
+	closeOnRelease bool   // close the file when the last pin is released
+	err            error  // from a sync that failed when the file was evicted; it is final
+	prev, next     *Handle
 }
 
 // NewHandle returns the handle of a file, which is not touched.
@@ -122,8 +122,8 @@ func (h *Handle) acquire(flag int) (vfs.File, error) {
 	if f, err := h.pin(false); f != nil || err != nil {
 		return f, err
 	}
-	h.opening.Lock()
-	defer h.opening.Unlock()
+	h.openMu.Lock()
+	defer h.openMu.Unlock()
 	return h.acquireLocked(flag)
 }
 
@@ -188,8 +188,8 @@ func (h *Handle) Release() {
 	var closing vfs.File
 	if h.pins == 0 {
 		switch {
-		case h.removed:
-			closing, h.file, h.removed = h.file, nil, false
+		case h.closeOnRelease:
+			closing, h.file, h.closeOnRelease = h.file, nil, false
 			hs.open--
 		case h.isDirty:
 			h.pushTo(&hs.dirty)
@@ -254,8 +254,8 @@ func (h *Handle) Sync() error {
 
 // Rename moves the file. Existing pins stay valid.
 func (h *Handle) Rename(path string) error {
-	h.opening.Lock()
-	defer h.opening.Unlock()
+	h.openMu.Lock()
+	defer h.openMu.Unlock()
 	if err := h.cache.withReserve(func() error { return h.cache.fsys.Rename(h.Path(), path) }); err != nil {
 		return err
 	}
@@ -292,16 +292,16 @@ func (h *Handle) Remove() error {
 func (h *Handle) Close() {
 	hs := h.cache
 	if h.tail.Load() != nil {
-		h.opening.Lock()
+		h.openMu.Lock()
 		h.endTail()
-		h.opening.Unlock()
+		h.openMu.Unlock()
 	}
 	hs.mu.Lock()
 	var closing vfs.File
 	switch {
 	case h.file == nil:
 	case h.pins > 0:
-		h.removed = true
+		h.closeOnRelease = true
 	default:
 		h.unlink()
 		closing, h.file = h.file, nil
@@ -316,10 +316,10 @@ func (h *Handle) Close() {
 
 // closeIdle closes unpinned files until at most that many files are open, and returns how many it closed. The error of a sync stays with its
 // handle.
-func (hs *Handles) closeIdle(most int) (closed int) {
+func (hs *Handles) closeIdle(maxOpen int) (closed int) {
 	for {
 		hs.mu.Lock()
-		if hs.open <= most {
+		if hs.open <= maxOpen {
 			hs.mu.Unlock()
 			return closed
 		}

@@ -216,14 +216,14 @@ func (x *index) sync() error {
 		return nil
 	}
 	if err := x.h.Sync(); err != nil && !isNotExist(err) {
-		x.unsynced() // it may not even have been opened
+		x.markUnsynced() // it may not even have been opened
 		return fmt.Errorf("sync %s: %w", x.h.Path(), err)
 	}
 	x.h.MarkClean()
 	return nil
 }
 
-func (x *index) unsynced() {
+func (x *index) markUnsynced() {
 	x.mu.Lock()
 	x.dirty = true
 	x.mu.Unlock()

@@ -71,8 +71,8 @@ func (x *OffsetIndex) LookupPosition(position int64) (OffsetEntry, error) {
 	return x.find(func(e []byte) bool { return x.decode(e).Position > position })
 }
 
-// Behind returns the first entry whose batch begins after a position. ok is false if no batch does.
-func (x *OffsetIndex) Behind(position int64) (e OffsetEntry, ok bool, err error) {
+// FirstAfter returns the first entry whose batch begins after a position. ok is false if no batch does.
+func (x *OffsetIndex) FirstAfter(position int64) (e OffsetEntry, ok bool, err error) {
 	err = x.Each(func(_ int, at OffsetEntry) bool {
 		if ok = at.Position > position; ok {
 			e = at

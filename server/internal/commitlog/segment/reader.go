@@ -93,10 +93,10 @@ type Scanner struct {
 	pooled  *[]byte // where buf came from
 	bufPos  int64
 	current Batch
-	// claim is the index entry that led here, until the batch there has borne it out.
-	claim   OffsetEntry
-	claimed bool
-	base    int64 // of the segment whose index it is
+	// indexEntry is the index entry that led here, until the batch there has borne it out.
+	indexEntry  OffsetEntry
+	verifyEntry bool
+	base        int64 // of the segment whose index it is
 }
 
 // Windows for the two ways of reading.
@@ -105,8 +105,8 @@ const (
 	BatchWindow  = 256 << 10 // whole batches
 )
 
-// keptMost is the size of the largest buffer that scanBuffers keeps. It holds a batch of the default max.message.bytes.
-const keptMost = 1<<20 + BatchWindow
+// maxPooledBuffer is the size of the largest buffer that scanBuffers keeps. It holds a batch of the default max.message.bytes.
+const maxPooledBuffer = 1<<20 + BatchWindow
 
 var scanBuffers = sync.Pool{New: func() any { b := make([]byte, 0, HeaderWindow); return &b }}
 
@@ -119,7 +119,7 @@ func NewScanner(r io.ReaderAt, pos, end int64, window int) *Scanner {
 func (s *Scanner) seek(e OffsetEntry, base int64) {
 	s.pos = e.Position
 	if e.Position != 0 || e.Offset != base { // otherwise it means the beginning of the segment
-		s.claim, s.claimed, s.base = e, true, base
+		s.indexEntry, s.verifyEntry, s.base = e, true, base
 	}
 }
 
@@ -130,14 +130,14 @@ func (s *Scanner) Position() int64 { return s.pos }
 // beyond the end of the file is record.ErrTorn, a header that cannot be true record.ErrCorrupt; the scanner stays
 // where it was.
 func (s *Scanner) Next() (Batch, error) {
-	if s.claimed {
-		s.claimed = false
+	if s.verifyEntry {
+		s.verifyEntry = false
 		b, err := Batch{}, error(record.ErrTorn)
 		if s.pos > 0 && s.pos < s.end {
 			b, err = s.Next()
 		}
-		if IsBad(err) || err == nil && b.LastOffset() != s.claim.Offset {
-			return b, &CorruptIndexError{Base: s.base, Reason: fmt.Sprintf("an entry says that a batch that ends at offset %d begins at position %d", s.claim.Offset, s.claim.Position)}
+		if IsBad(err) || err == nil && b.LastOffset() != s.indexEntry.Offset {
+			return b, &CorruptIndexError{Base: s.base, Reason: fmt.Sprintf("an entry says that a batch that ends at offset %d begins at position %d", s.indexEntry.Offset, s.indexEntry.Position)}
 		}
 		return b, err
 	}
@@ -161,7 +161,7 @@ func (s *Scanner) Next() (Batch, error) {
 
 // Bytes returns the bytes of the batch that Next returned last. They are valid until the next call.
 func (s *Scanner) Bytes() ([]byte, error) {
-	if s.current.Length > max(trustedLength, cap(s.buf)) {
+	if s.current.Length > max(maxUnverifiedLength, cap(s.buf)) {
 		if err := s.checkInPieces(); err != nil {
 			return nil, err
 		}
@@ -169,8 +169,8 @@ func (s *Scanner) Bytes() ([]byte, error) {
 	return s.at(s.current.Position, s.current.Length)
 }
 
-// trustedLength is the most memory that a batch gets before its checksum is verified. A flipped length may claim the whole segment.
-const trustedLength = 16 << 20
+// maxUnverifiedLength is the most memory that a batch gets before its checksum is verified. A flipped length may claim the whole segment.
+const maxUnverifiedLength = 16 << 20
 
 // checkInPieces verifies the checksum of the current batch with little memory.
 func (s *Scanner) checkInPieces() error {
@@ -189,7 +189,7 @@ func (s *Scanner) checkInPieces() error {
 // Close gives the buffer back.
 func (s *Scanner) Close() {
 	invariants.Poison(s.buf)
-	if s.pooled != nil && cap(s.buf) <= keptMost {
+	if s.pooled != nil && cap(s.buf) <= maxPooledBuffer {
 		*s.pooled = s.buf[:0]
 		scanBuffers.Put(s.pooled)
 	}
@@ -206,11 +206,11 @@ func (s *Scanner) at(pos int64, n int) ([]byte, error) {
 		s.buf = *s.pooled
 	}
 	if cap(s.buf) < want {
-		room := want
+		capacity := want
 		if want > BatchWindow {
-			room = max(want, keptMost) // the next batch may be a little larger
+			capacity = max(want, maxPooledBuffer) // the next batch may be a little larger
 		}
-		s.buf = make([]byte, room)
+		s.buf = make([]byte, capacity)
 	}
 	s.buf, s.bufPos = s.buf[:want], pos
 	got, err := s.r.ReadAt(s.buf, pos)

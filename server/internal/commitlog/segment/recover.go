@@ -75,7 +75,7 @@ func (s *Segment) Recover(trusted int64, indexInterval int, check func(b *Batch,
 	}
 	s.mu.Lock()
 	s.size = r.Size
-	s.synced, s.settled = 0, false // its bytes, and a cut by the last process, may be only in the page cache
+	s.synced, s.journalable = 0, false // its bytes, and a cut by the last process, may be only in the page cache
 	s.mu.Unlock()
 	if rebuilding {
 		return r, s.CommitIndexRebuild()
@@ -143,15 +143,15 @@ func (s *Segment) trustIndex(f io.ReaderAt, trusted, size int64) (OffsetEntry, e
 // Reindex rebuilds the indexes from the batches that check accepts. The size and the synced position do not change, and there must be no
 // append meanwhile. An error means a bad batch or a failed read.
 func (s *Segment) Reindex(indexInterval int, check func(b *Batch, bytes func() ([]byte, error)) error) error {
-	s.reindexing.Lock()
-	defer s.reindexing.Unlock()
+	s.reindexMu.Lock()
+	defer s.reindexMu.Unlock()
 	s.mu.Lock()
-	size, synced, settled := s.size, s.synced, s.settled
+	size, synced, journalable := s.size, s.synced, s.journalable
 	s.mu.Unlock()
 	r, err := s.Recover(0, indexInterval, check)
 	s.reindexFailed = err != nil
 	s.mu.Lock()
-	s.size, s.synced, s.settled = size, synced, settled
+	s.size, s.synced, s.journalable = size, synced, journalable
 	s.mu.Unlock()
 	if err == nil && r.Size < size {
 		err = fmt.Errorf("%s: position %d: %w", s.Log.Path(), r.Size, r.Bad)

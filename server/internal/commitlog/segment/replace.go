@@ -52,9 +52,9 @@ func (s *Segment) Modified() time.Time {
 	return time.UnixMilli(s.modified)
 }
 
-// Restate renames the files of a segment to another state: from CleanedSuffix to SwapSuffix, or from that to "". The log file is renamed
+// ChangeSuffix renames the files of a segment to another state: from CleanedSuffix to SwapSuffix, or from that to "". The log file is renamed
 // last, because a start decides by its name.
-func (s *Segment) Restate(from, to string) error {
+func (s *Segment) ChangeSuffix(from, to string) error {
 	handles := s.handles()
 	for i := range handles {
 		h := handles[len(handles)-1-i]

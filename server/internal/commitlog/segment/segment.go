@@ -26,9 +26,9 @@ type Segment struct {
 	// Jitter is taken off segment.ms for this segment.
 	Jitter time.Duration
 
-	// reindexing is held by Reindex, and for reading by MaxTime; before mu. Without it: 1. a rebuild has covered the first batches, 2. a
+	// reindexMu is held by Reindex, and for reading by MaxTime; before mu. Without it: 1. a rebuild has covered the first batches, 2. a
 	// reader takes their timestamp for the greatest, 3. tiered storage records it, and deletes the segment too early.
-	reindexing sync.RWMutex
+	reindexMu sync.RWMutex
 	// reindexFailed has the same purpose after a rebuild that an I/O error has ended. It is guarded by reindexing.
 	reindexFailed bool
 
@@ -51,9 +51,9 @@ type Segment struct {
 	// journaled is the position up to which the bytes after synced are durable in a journal, which is kept until the file is synced. Only a
 	// file that was synced since it was created or truncated (settled) may depend on a journal, because replaying one cannot undo a
 	// truncation.
-	journaled int64
-	settled   bool
-	undone    uint32 // counts the failed writes that were cut off
+	journaled   int64
+	journalable bool
+	rollbacks   uint32 // counts the failed writes that were cut off
 	// uncheckedFrom and uncheckedTo enclose the bytes that no reader of this process has checked (unchecked.go).
 	uncheckedFrom, uncheckedTo int64
 }
@@ -108,7 +108,7 @@ func Create(handles *Handles, dir string, base int64, preallocate int64, now tim
 // Open takes the segment as it is: size bytes that end with a whole batch, last written at modified.
 func (s *Segment) Open(size int64, modified, now time.Time) {
 	s.mu.Lock()
-	s.size, s.synced, s.journaled, s.settled = size, size, 0, size > 0 // a start syncs no empty log, which may have been cut
+	s.size, s.synced, s.journaled, s.journalable = size, size, 0, size > 0 // a start syncs no empty log, which may have been cut
 	s.uncheckedFrom, s.uncheckedTo = 0, size
 	s.modified, s.created = modified.UnixMilli(), modified.UnixMilli()
 	if !now.IsZero() {
@@ -139,22 +139,22 @@ func (s *Segment) Synced() int64 {
 }
 
 // MarkSynced says that the first n bytes are durable, and reports whether these are all.
-func (s *Segment) MarkSynced(n int64) (all bool) { return s.MarkSyncedSince(n, s.Undone()) }
+func (s *Segment) MarkSynced(n int64) (all bool) { return s.MarkSyncedSince(n, s.Rollbacks()) }
 
-// Undone counts the failed writes that were cut off.
-func (s *Segment) Undone() uint32 {
+// Rollbacks counts the failed writes that were cut off.
+func (s *Segment) Rollbacks() uint32 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.undone
+	return s.rollbacks
 }
 
-// MarkSyncedSince is MarkSynced for a sync beside appends. undone is what Undone returned before it: a later cut needs another sync.
-func (s *Segment) MarkSyncedSince(n int64, undone uint32) (all bool) {
+// MarkSyncedSince is MarkSynced for a sync beside appends. undone is what Rollbacks returned before it: a later cut needs another sync.
+func (s *Segment) MarkSyncedSince(n int64, rollbacks uint32) (all bool) {
 	s.mu.Lock()
-	if undone == s.undone {
-		s.synced, s.settled = max(s.synced, min(n, s.size)), true
+	if rollbacks == s.rollbacks {
+		s.synced, s.journalable = max(s.synced, min(n, s.size)), true
 	}
-	all = s.settled && s.synced == s.size
+	all = s.journalable && s.synced == s.size
 	s.mu.Unlock()
 	if all {
 		s.Log.MarkClean()
@@ -162,12 +162,12 @@ func (s *Segment) MarkSyncedSince(n int64, undone uint32) (all bool) {
 	return all
 }
 
-// Loose returns the size, and the position after which the bytes are not durable anywhere. settled reports whether a journal may make them
+// SyncState returns the size, and the position after which the bytes are not durable anywhere. settled reports whether a journal may make them
 // durable instead of the file.
-func (s *Segment) Loose() (size, from int64, settled bool) {
+func (s *Segment) SyncState() (size, from int64, journalable bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.size, max(s.synced, s.journaled), s.settled
+	return s.size, max(s.synced, s.journaled), s.journalable
 }
 
 // NeedsJournal reports whether some bytes of the file are durable only in a journal.
@@ -184,21 +184,21 @@ func (s *Segment) MarkJournaled(n int64) {
 	s.mu.Unlock()
 }
 
-// Unsynced records a change that only a sync of the file itself makes durable: a journal cannot keep truncated bytes from reappearing after
+// MarkUnsynced records a change that only a sync of the file itself makes durable: a journal cannot keep truncated bytes from reappearing after
 // its own.
-func (s *Segment) Unsynced() {
+func (s *Segment) MarkUnsynced() {
 	s.mu.Lock()
 	s.synced = min(s.synced, max(s.size-1, 0))
-	s.settled = false
-	s.undone++
+	s.journalable = false
+	s.rollbacks++
 	s.mu.Unlock()
 }
 
 // MaxTime returns the greatest timestamp with the last offset of its batch, or -1. The first call for an opened segment reads its
 // indexes, and returns a *CorruptIndexError if they contradict the batches.
 func (s *Segment) MaxTime() (TimeEntry, error) {
-	s.reindexing.RLock()
-	defer s.reindexing.RUnlock()
+	s.reindexMu.RLock()
+	defer s.reindexMu.RUnlock()
 	if s.reindexFailed {
 		return TimeEntry{}, &CorruptIndexError{Base: s.Base, Reason: "the last rebuild of its indexes has failed"}
 	}
@@ -408,9 +408,9 @@ func (s *Segment) write(b []byte, at int64) error {
 	defer s.Log.Release()
 	s.Log.MarkDirty()
 	if _, err := f.WriteAt(b, at); err != nil {
-		defer s.Unsynced() // after the cut, which a sync that begins earlier may miss
-		if cut := s.Log.truncate(f, at); cut != nil {
-			return fmt.Errorf("%w: %w (then: %w)", ErrPartial, err, cut)
+		defer s.MarkUnsynced() // after the cut, which a sync that begins earlier may miss
+		if truncateErr := s.Log.truncate(f, at); truncateErr != nil {
+			return fmt.Errorf("%w: %w (then: %w)", ErrPartial, err, truncateErr)
 		}
 		return err
 	}
@@ -482,11 +482,11 @@ func (s *Segment) StoreIndexes() error {
 	return s.Txns.Store()
 }
 
-// UnsyncedIndexes records that a crashed process may have changed the index files, so that they need a sync to be durable as they are.
-func (s *Segment) UnsyncedIndexes() {
-	s.Offsets.unsynced()
-	s.Times.unsynced()
-	s.Txns.unsynced()
+// MarkIndexesUnsynced records that a crashed process may have changed the index files, so that they need a sync to be durable as they are.
+func (s *Segment) MarkIndexesUnsynced() {
+	s.Offsets.markUnsynced()
+	s.Times.markUnsynced()
+	s.Txns.markUnsynced()
 }
 
 // SyncIndexes makes durable what is in the index files.
@@ -500,9 +500,9 @@ func (s *Segment) SyncIndexes() error {
 	return s.Txns.Sync()
 }
 
-// Pinned runs f with the log file and its indexes open, so that f cannot fail half-way for lack of a descriptor, or of space for the
+// WithOpenFiles runs f with the log file and its indexes open, so that f cannot fail half-way for lack of a descriptor, or of space for the
 // tail. An error that is not f's means that f did not run.
-func (s *Segment) Pinned(f func() error) error {
+func (s *Segment) WithOpenFiles(f func() error) error {
 	for _, h := range []*Handle{s.Log, s.Offsets.index.h, s.Times.index.h, s.Txns.h} {
 		_, err := h.Acquire()
 		if isNotExist(err) && (h == s.Offsets.index.h || h == s.Times.index.h) {
@@ -630,7 +630,7 @@ func (s *Segment) TruncateToPosition(position, offset int64) error {
 	}
 	s.mu.Lock()
 	s.size, s.synced = position, min(s.synced, max(position-1, 0))
-	s.journaled, s.settled = min(s.journaled, position), false
+	s.journaled, s.journalable = min(s.journaled, position), false
 	s.timeKnown = false
 	s.sinceEntry = 0
 	if position == 0 {

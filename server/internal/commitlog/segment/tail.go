@@ -11,7 +11,7 @@ import (
 // them. mu is never held over I/O, so a write that hangs stops no reader.
 type tail struct {
 	at    int64 // where in the file it belongs
-	since int64 // holder.sweeps when it began
+	since int64 // tailManager.sweeps when it began
 	view  View  // keeps the file open: one that was moved away could not be opened again
 
 	mu    sync.Mutex
@@ -19,8 +19,8 @@ type tail struct {
 	pages []*[pageBytes]byte // nil once the tail has ended
 }
 
-// lacks returns how many bytes of new pages the tail needs to reach a position of the file.
-func (t *tail) lacks(end int64) int64 {
+// bytesNeeded returns how many bytes of new pages the tail needs to reach a position of the file.
+func (t *tail) bytesNeeded(end int64) int64 {
 	needed := (end - t.at + pageBytes - 1) / pageBytes
 	return max(needed-int64(len(t.pages)), 0) * pageBytes
 }
@@ -84,8 +84,8 @@ func (h *Handle) View() (View, error) {
 	if f, err := h.pin(true); f != nil || err != nil {
 		return h.asView(f, err)
 	}
-	h.opening.Lock()
-	defer h.opening.Unlock()
+	h.openMu.Lock()
+	defer h.openMu.Unlock()
 	return h.asView(h.pinOrOpen(openExisting))
 }
 

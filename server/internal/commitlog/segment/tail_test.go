@@ -43,7 +43,7 @@ func TestAViewEqualsASliceOfBytes(t *testing.T) {
 				x.want("truncate", f.Truncate(int64(len(x.all))), nil)
 				x.h.Release()
 			default:
-				x.append([]int{1, pageBytes, 1 + dice.IntN(500), 1 + dice.IntN(heldBatch+2000)}[dice.IntN(4)])
+				x.append([]int{1, pageBytes, 1 + dice.IntN(500), 1 + dice.IntN(maxHeldAppendBytes+2000)}[dice.IntN(4)])
 			}
 			at, written := int64(max(0, len(x.all)+100-dice.IntN(40_000))), x.written()
 			got := make([]byte, 1+dice.IntN(30_000))

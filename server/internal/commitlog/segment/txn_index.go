@@ -29,8 +29,8 @@ type AbortedTxn struct {
 	LastStableOffset int64 // just after it was aborted
 }
 
-// CanBeTrue reports whether the offsets of an entry fit each other, and the base of its segment.
-func (t AbortedTxn) CanBeTrue(base int64) bool {
+// IsPlausible reports whether the offsets of an entry fit each other, and the base of its segment.
+func (t AbortedTxn) IsPlausible(base int64) bool {
 	return 0 <= t.FirstOffset && t.FirstOffset < t.LastOffset && base <= t.LastOffset &&
 		0 <= t.LastStableOffset && t.LastStableOffset <= t.LastOffset+1
 }
@@ -66,14 +66,14 @@ type TxnIndex struct {
 	h    *Handle
 	base int64 // of the segment
 
-	replacing sync.RWMutex // keeps Replace from changing the file under a reader; taken before mu
+	replaceMu sync.RWMutex // keeps Replace from changing the file under a reader; taken before mu
 
 	mu     sync.Mutex
 	loaded bool
 	size   int64 // bytes of whole entries; 0 when there is no file
 	dirty  bool
-	// late are the entries that follow those in the file, because space or a descriptor was lacking. Store writes them.
-	late []AbortedTxn
+	// unwritten are the entries that follow those in the file, because space or a descriptor was lacking. Store writes them.
+	unwritten []AbortedTxn
 }
 
 // OpenTxnIndex makes the index of a segment; no file is touched before it is needed.
@@ -104,7 +104,7 @@ func (x *TxnIndex) fileSize() (int64, error) {
 // Append adds a transaction. Without space or a descriptor the entry waits in memory, since its marker is in the log already.
 func (x *TxnIndex) Append(t AbortedTxn) error {
 	x.mu.Lock()
-	x.late = append(x.late, t)
+	x.unwritten = append(x.unwritten, t)
 	x.mu.Unlock()
 	if err := x.Store(); !isShortage(err) {
 		return err
@@ -116,7 +116,7 @@ func (x *TxnIndex) Append(t AbortedTxn) error {
 func (x *TxnIndex) Store() error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if len(x.late) == 0 {
+	if len(x.unwritten) == 0 {
 		return nil
 	}
 	if err := x.load(); err != nil {
@@ -128,7 +128,7 @@ func (x *TxnIndex) Store() error {
 	}
 	defer x.h.Release()
 	var entries []byte
-	for _, t := range x.late {
+	for _, t := range x.unwritten {
 		entries = t.AppendTo(entries)
 	}
 	if _, err := f.WriteAt(entries, x.size); err != nil {
@@ -136,17 +136,17 @@ func (x *TxnIndex) Store() error {
 	}
 	x.h.MarkDirty()
 	x.size += int64(len(entries))
-	x.late, x.dirty = nil, true
+	x.unwritten, x.dirty = nil, true
 	return nil
 }
 
 // All returns every entry in order.
 func (x *TxnIndex) All() ([]AbortedTxn, error) {
-	x.replacing.RLock()
-	defer x.replacing.RUnlock()
+	x.replaceMu.RLock()
+	defer x.replaceMu.RUnlock()
 	x.mu.Lock()
 	err := x.load()
-	size, late := x.size, slices.Clone(x.late)
+	size, late := x.size, slices.Clone(x.unwritten)
 	x.mu.Unlock()
 	if err != nil || size == 0 {
 		return late, err
@@ -206,7 +206,7 @@ func (x *TxnIndex) TruncateTo(offset int64) error {
 	if n == len(entries) {
 		return nil
 	}
-	return x.cut(int64(n) * TxnEntryBytes)
+	return x.truncateToSize(int64(n) * TxnEntryBytes)
 }
 
 // Replace drops every entry, whatever state the file is in, and writes others. Readers see the old entries or the new ones. Until
@@ -217,21 +217,21 @@ func (x *TxnIndex) Replace(entries []AbortedTxn) error {
 		return err
 	}
 	defer x.h.Release()
-	x.replacing.Lock()
-	defer x.replacing.Unlock()
+	x.replaceMu.Lock()
+	defer x.replaceMu.Unlock()
 	size := int64(len(entries)) * TxnEntryBytes
 	if err := x.h.truncate(f, size+1); err != nil {
 		return fmt.Errorf("cut %s: %w", x.h.Path(), err)
 	}
 	x.mu.Lock()
-	x.loaded, x.size, x.late = true, 0, entries
+	x.loaded, x.size, x.unwritten = true, 0, entries
 	x.mu.Unlock()
 	for _, step := range []func() error{x.h.Sync, x.Store, x.h.Sync} {
 		if err := step(); err != nil {
 			return err
 		}
 	}
-	return x.cut(size)
+	return x.truncateToSize(size)
 }
 
 // Reset drops every entry, whatever state the file is in.
@@ -242,18 +242,18 @@ func (x *TxnIndex) Reset() error {
 	if err != nil {
 		return err
 	}
-	return x.cut(0)
+	return x.truncateToSize(0)
 }
 
-// cut keeps the entries in the first size bytes. The file also loses what a failed write has left.
-func (x *TxnIndex) cut(size int64) error {
+// truncateToSize keeps the entries in the first size bytes. The file also loses what a failed write has left.
+func (x *TxnIndex) truncateToSize(size int64) error {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	late := x.late[:max(size-x.size, 0)/TxnEntryBytes]
+	late := x.unwritten[:max(size-x.size, 0)/TxnEntryBytes]
 	size = min(size, x.size)
 	f, err := x.h.Acquire()
 	if isNotExist(err) {
-		x.size, x.late = 0, late
+		x.size, x.unwritten = 0, late
 		return nil
 	}
 	if err != nil {
@@ -264,7 +264,7 @@ func (x *TxnIndex) cut(size int64) error {
 		return fmt.Errorf("cut %s: %w", x.h.Path(), err)
 	}
 	x.h.MarkDirty()
-	x.size, x.late, x.dirty = size, late, true
+	x.size, x.unwritten, x.dirty = size, late, true
 	return nil
 }
 
@@ -302,7 +302,7 @@ func (x *TxnIndex) Checked() ([]AbortedTxn, error) {
 		return entries, err
 	}
 	for i, t := range entries {
-		if !t.CanBeTrue(x.base) {
+		if !t.IsPlausible(x.base) {
 			return entries, fmt.Errorf("%w: %s: entry %d is invalid: %+v", ErrIndexCorrupt, x.h.Path(), i, t)
 		}
 		if i > 0 && t.LastOffset <= entries[i-1].LastOffset {
@@ -323,14 +323,14 @@ func (x *TxnIndex) Sync() error {
 		return nil
 	}
 	if err := x.h.Sync(); err != nil && !isNotExist(err) {
-		x.unsynced() // it may not even have been opened
+		x.markUnsynced() // it may not even have been opened
 		return fmt.Errorf("sync %s: %w", x.h.Path(), err)
 	}
 	x.h.MarkClean()
 	return nil
 }
 
-func (x *TxnIndex) unsynced() {
+func (x *TxnIndex) markUnsynced() {
 	x.mu.Lock()
 	x.dirty = true
 	x.mu.Unlock()

@@ -44,7 +44,7 @@ func (c *claims) purges(lastOffset, horizon int64) bool {
 }
 
 // announce saves what the log is about to lose.
-func (c *claims) announce(loss commitlog.Loss) error {
+func (c *claims) announce(loss commitlog.Removals) error {
 	// An unclean election that drops a marker changes which values count.
 	return c.raise(loss.Covered, loss.Decided, func(b *logdir.Basis) {
 		if loss.Purged {
@@ -66,7 +66,7 @@ func (c *claims) raise(covered, offset int64, change func(*logdir.Basis)) error 
 	log, err := c.log.Records(), error(nil)
 	epoch := max(log.EpochAt(offset-1), 0)
 	c.log.ChangeBasis(func(b logdir.Basis) logdir.Basis {
-		if log.Generation() != c.generation {
+		if log.TruncationGeneration() != c.generation {
 			err = commitlog.ErrReplaced
 			return b
 		}

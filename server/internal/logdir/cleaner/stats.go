@@ -32,7 +32,7 @@ type DirStats struct {
 }
 
 // count adds a pass to the metrics.
-func (c *Cleaner) count(done *commitlog.Cleaned, took time.Duration) {
+func (c *Cleaner) count(done *commitlog.CleanResult, took time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := &c.stats

@@ -63,7 +63,7 @@ func (t *thread) pass(j *job) error {
 		j.done.Store(0)
 		j.total.Store(s.Clean + 2*s.Dirty) // the dirty part is read twice
 	}
-	generation := log.Generation() // read before first: a truncation lowers first, and then changes the generation
+	generation := log.TruncationGeneration() // read before first: a truncation lowers first, and then changes the generation
 	first := l.FirstDirty()
 	c := &claims{log: l, generation: generation, clean: max(first, log.StartOffset()), now: j.cleaner.o.Wall()}
 	c.hold, c.replacing = j.cleaner.o.Hold(l), &j.replacing
@@ -71,10 +71,10 @@ func (t *thread) pass(j *job) error {
 	c.mayPurge = c.clean >= c.replacing.below
 	done, err := log.Clean(d.Context(), commitlog.CleanOptions{
 		FirstDirty: first, Limit: log.LastStable(l.Owner().HighWatermark()), Now: c.now, Keys: t.keysFor,
-		Purges: c.purges, Announce: c.announce,
+		MayPurge: c.purges, BeforeReplace: c.announce,
 		BufferBytes: int(max(t.config.BufferBytes/int64(max(1, t.config.Threads))/2, 4<<10)),
-		Limiter:     j.cleaner, Admit: func(bytes int64) error { return d.Admit(int(bytes)) },
-		Settle: func() (func(), error) { return l.Settle(logdir.KeepAll) }, Progress: j.advance,
+		Limiter:     j.cleaner, CheckSpace: func(bytes int64) error { return d.Admit(int(bytes)) },
+		PrepareRewrite: func() (func(), error) { return l.Settle(logdir.KeepAll) }, Progress: j.advance,
 	})
 	j.total.Store(0)
 	j.cleaner.count(&done, time.Since(begun))

@@ -102,7 +102,7 @@ func (j *Janitor) retain(l *logdir.Log, now time.Time) (moved bool) {
 		_, err = log.Retain(now, limit)
 	}
 	if err == nil && j.dir.Full() {
-		err = log.Unlink()
+		err = log.UnlinkRetired()
 	}
 	j.UnlinkLater(l)
 	l.CoolIfIdle()

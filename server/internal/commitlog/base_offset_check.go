@@ -9,21 +9,21 @@ import (
 // No checksum covers the base offset of a batch. Where compaction may have left gaps, a flipped bit in it shows only as a batch that is out
 // of order, and the true offsets are unknown. Reads are then refused for all offsets between its neighbours, and at its position in the file.
 
-// ordering finds such batches during the scrub of one segment.
-type ordering struct {
+// offsetOrderCheck finds such batches during the scrub of one segment.
+type offsetOrderCheck struct {
 	log   *Log
 	seg   *segment.Segment
 	start int64 // of the log
 	// jump is the previous batch if a gap precedes it, and has a nil segment otherwise. Only such a batch can have been raised.
-	jump jump
+	jump offsetJump
 	// open is the last damage, until the next batch shows where it ends.
 	open *Damage
 }
 
 // step takes the next batch before the chain does. If it returns damage, the chain must skip the batch.
-func (o *ordering) step(b *segment.Batch, ch *chain) *Damage {
+func (o *offsetOrderCheck) step(b *segment.Batch, ch *batchChain) *Damage {
 	previous, open := o.jump, o.open
-	o.jump, o.open = jump{}, nil
+	o.jump, o.open = offsetJump{}, nil
 	if open != nil && b.BaseOffset > open.From {
 		open.To = b.BaseOffset
 	}
@@ -32,14 +32,14 @@ func (o *ordering) step(b *segment.Batch, ch *chain) *Damage {
 	}
 	if b.BaseOffset >= ch.next && b.LastOffset() < o.log.end.Load() {
 		if b.BaseOffset > ch.next && ch.mayGapInside() {
-			o.jump = jump{seg: o.seg, position: b.Position, from: ch.next}
+			o.jump = offsetJump{seg: o.seg, position: b.Position, from: ch.next}
 		}
 		return nil
 	}
 	if ch.next < o.start && b.LastOffset() < o.start { // no read of the remaining records finds it
 		return nil
 	}
-	o.open = &Damage{Partition: o.log.tp, From: ch.next, To: -1, File: o.seg.Log.Path(), Position: b.Position, misnumbered: true,
+	o.open = &Damage{Partition: o.log.tp, From: ch.next, To: -1, File: o.seg.Log.Path(), Position: b.Position, badBaseOffset: true,
 		Cause: fmt.Errorf("a batch has the base offset %d, but %d was expected", b.BaseOffset, ch.next)}
 	if previous.seg != nil && previous.from < b.BaseOffset && b.BaseOffset < ch.next { // either of the two may be wrong
 		o.open.From, o.open.Position, ch.next = previous.from, previous.position, previous.from
@@ -47,14 +47,14 @@ func (o *ordering) step(b *segment.Batch, ch *chain) *Damage {
 	return o.open
 }
 
-// misnumberedIn returns the first damage of that kind between two positions of a segment, or nil.
-func (l *Log) misnumberedIn(seg *segment.Segment, from, to int64) (first *Damage) {
+// badBaseOffsetIn returns the first damage of that kind between two positions of a segment, or nil.
+func (l *Log) badBaseOffsetIn(seg *segment.Segment, from, to int64) (first *Damage) {
 	known := l.damages.Load()
 	if known == nil {
 		return nil
 	}
 	for i := range *known {
-		if d := &(*known)[i]; d.misnumbered && from <= d.Position && d.Position < to && d.File == seg.Log.Path() {
+		if d := &(*known)[i]; d.badBaseOffset && from <= d.Position && d.Position < to && d.File == seg.Log.Path() {
 			first, to = d, d.Position
 		}
 	}

@@ -3,32 +3,32 @@ package segment
 // What the requests of clients may hold of one directory. The bounds are not shared between directories, so that a disk that hangs does
 // not stop the others.
 
-// loanShare is the part of the limit of Handles that responses may pin. Tails may pin half of it.
-const loanShare = 4
+// responsePinDivisor is the part of the limit of Handles that responses may pin. Tails may pin half of it.
+const responsePinDivisor = 4
 
-// BeginLoan reports whether a response may keep the file pinned until EndLoan. All loans of one file count as one.
-func (h *Handle) BeginLoan() bool {
+// BeginResponsePin reports whether a response may keep the file pinned until EndResponsePin. All loans of one file count as one.
+func (h *Handle) BeginResponsePin() bool {
 	hs := h.cache
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	if h.loans == 0 {
-		if hs.lent >= max(hs.limit/loanShare, 1) {
+	if h.responsePins == 0 {
+		if hs.responseFiles >= max(hs.limit/responsePinDivisor, 1) {
 			return false
 		}
-		hs.lent++
+		hs.responseFiles++
 	}
-	h.loans++
+	h.responsePins++
 	return true
 }
 
-// EndLoan ends what BeginLoan has granted.
-func (h *Handle) EndLoan() {
+// EndResponsePin ends what BeginResponsePin has granted.
+func (h *Handle) EndResponsePin() {
 	hs := h.cache
 	hs.mu.Lock()
 	defer hs.mu.Unlock()
-	h.loans--
-	if h.loans == 0 {
-		hs.lent--
+	h.responsePins--
+	if h.responsePins == 0 {
+		hs.responseFiles--
 	}
 }
 

@@ -2,12 +2,12 @@ package commitlog
 
 import "github.com/millrace-io/millrace/server/internal/commitlog/segment"
 
-// txns maps the producers with an open transaction at a point of the log to the transaction's first offset. That is enough to find the
+// openTxns maps the producers with an open transaction at a point of the log to the transaction's first offset. That is enough to find the
 // aborted transactions from the batches alone.
-type txns map[int64]int64
+type openTxns map[int64]int64
 
 // restore applies an entry of a snapshot.
-func (t txns) restore(e SnapshotEntry) error {
+func (t openTxns) restore(e SnapshotEntry) error {
 	if e.TxnFirstOffset >= 0 {
 		t[e.ProducerID] = e.TxnFirstOffset
 	}
@@ -15,7 +15,7 @@ func (t txns) restore(e SnapshotEntry) error {
 }
 
 // begunBelow reports whether an open transaction began below an offset.
-func (t txns) begunBelow(offset int64) bool {
+func (t openTxns) begunBelow(offset int64) bool {
 	for _, first := range t {
 		if first < offset {
 			return true
@@ -26,7 +26,7 @@ func (t txns) begunBelow(offset int64) bool {
 
 // step goes over a batch; bytes are needed of control batches alone. It returns the transaction that the batch aborts,
 // if any; its first offset is -1 when it wrote nothing, or began before the walk did.
-func (t txns) step(b *segment.Batch, bytes []byte) (aborted AbortedTxn, ok bool) {
+func (t openTxns) step(b *segment.Batch, bytes []byte) (aborted AbortedTxn, ok bool) {
 	if b.ProducerID < 0 || !b.Transactional() {
 		return aborted, false
 	}

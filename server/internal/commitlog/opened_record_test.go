@@ -53,14 +53,14 @@ func (bytesRange) File() (fd uintptr, pos int64, ok bool) { return 0, 0, false }
 func (bytesRange) Intact() error                          { return nil }
 func (bytesRange) Release()                               {}
 
-// Object storage may return any bytes. What CutOpened leaves of them has no opened record.
+// Object storage may return any bytes. What EndBeforeOpened leaves of them has no opened record.
 func FuzzCutOpened(f *testing.F) {
 	data, opened := placed(0, idem(1, 0, 0, "a").batch()), record.AppendOpened(nil, 1, 9, "source", 0, t0.UnixMilli())
 	f.Add(slices.Concat(data, opened, data))
 	f.Add(slices.Concat(opened, data))
 	f.Fuzz(func(t *testing.T, all []byte) {
 		s := Slice{Range: bytesRange{bytes.NewReader(all)}}
-		if _, err := s.CutOpened(); err != nil || s.Range == nil {
+		if _, err := s.EndBeforeOpened(); err != nil || s.Range == nil {
 			return
 		}
 		for at := 0; at < s.Range.Len(); {

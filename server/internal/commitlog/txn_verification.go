@@ -39,8 +39,8 @@ type verifications struct {
 	open map[int64]*verification
 }
 
-// wait reports whether there are any. A cold log would forget them, and refuse the batches that they are for.
-func (v *verifications) wait() bool { return len(v.open) > 0 }
+// pending reports whether there are any. A cold log would forget them, and refuse the batches that they are for.
+func (v *verifications) pending() bool { return len(v.open) > 0 }
 
 // BeginVerification says that a producer is about to write the first batch of a transaction, or the next one. It returns
 // NoGuard when the transaction is under way here, and otherwise the guard that the append must present when the coordinator
@@ -93,7 +93,7 @@ func (l *Log) InheritVerifications(original *Log) {
 		inherited, h.producers.verifying = h.producers.verifying, verifications{}
 	}
 	original.mu.Unlock()
-	if !inherited.wait() {
+	if !inherited.pending() {
 		return
 	}
 	l.mu.Lock()
@@ -105,7 +105,7 @@ func (l *Log) InheritVerifications(original *Log) {
 
 // checkVerified refuses a client's batch that would open a transaction which was not verified. p is nil for a producer that
 // is not known.
-func (ps *producers) checkVerified(h *record.Header, p *producer, guard Guard, tp kafka.TopicPartition) error {
+func (ps *producerTable) checkVerified(h *record.Header, p *producer, guard Guard, tp kafka.TopicPartition) error {
 	if p != nil && p.txnFirst >= 0 && p.epoch == h.ProducerEpoch {
 		return nil
 	}
@@ -123,16 +123,16 @@ func (ps *producers) checkVerified(h *record.Header, p *producer, guard Guard, t
 	return nil
 }
 
-// verified drops the verification of a producer whose transactional batch or marker was appended. A verification for the next
+// clearVerification drops the verification of a producer whose transactional batch or marker was appended. A verification for the next
 // transaction stays: the markers of producers that add partitions implicitly already have its epoch.
-func (ps *producers) verified(h *record.Header) {
+func (ps *producerTable) clearVerification(h *record.Header) {
 	if v := ps.verifying.open[h.ProducerID]; v != nil && !(v.implicit && h.Control() && v.epoch == h.ProducerEpoch) {
 		delete(ps.verifying.open, h.ProducerID)
 	}
 }
 
 // expireVerifications drops the verifications whose batch never came.
-func (ps *producers) expireVerifications(limitMs int64) {
+func (ps *producerTable) expireVerifications(limitMs int64) {
 	for id, v := range ps.verifying.open {
 		if v.began <= limitMs {
 			delete(ps.verifying.open, id)
@@ -167,12 +167,12 @@ func (t LateTransaction) String() string {
 	return fmt.Sprintf("producer %d epoch %d in %s from offset %d on", t.ProducerID, t.Epoch, t.Partition, t.FirstOffset)
 }
 
-// Undecided reports whether a transaction is under way, as far as that is known without a look at the disk.
-func (l *Log) Undecided() bool { return l.undecided.Load() >= 0 }
+// HasOpenTxn reports whether a transaction is under way, as far as that is known without a look at the disk.
+func (l *Log) HasOpenTxn() bool { return l.firstOpenTxn.Load() >= 0 }
 
 // LateTransactions lists the transactions under way whose producers last wrote before a time.
 func (l *Log) LateTransactions(before time.Time) (late []LateTransaction) {
-	if !l.Undecided() {
+	if !l.HasOpenTxn() {
 		return nil
 	}
 	l.mu.Lock()

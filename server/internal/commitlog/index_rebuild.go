@@ -11,28 +11,28 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// again reports whether to retry after an attempt, counted from 0, has failed: the segment was removed while it was read, or an index
+// shouldRetryRead reports whether to retry after an attempt, counted from 0, has failed: the segment was removed while it was read, or an index
 // was rebuilt.
-func (l *Log) again(attempt int, err error) bool {
-	return attempt < 3 && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, errCut) || l.heal(err))
+func (l *Log) shouldRetryRead(attempt int, err error) bool {
+	return attempt < 3 && (errors.Is(err, fs.ErrNotExist) || errors.Is(err, errTruncated) || l.rebuildCorruptIndex(err))
 }
 
-// heal rebuilds the indexes of the segment that an error says are corrupt, and reports whether to try again. Kafka's
+// rebuildCorruptIndex rebuilds the indexes of the segment that an error says are corrupt, and reports whether to try again. Kafka's
 // indexes have no checksum: each entry that is used is compared with the batch that it leads to.
-func (l *Log) heal(err error) bool {
+func (l *Log) rebuildCorruptIndex(err error) bool {
 	if !errors.Is(err, segment.ErrIndexCorrupt) {
 		return false
 	}
-	healed := false
-	l.repairing(func(h *hot) (passing error) {
-		healed, passing = l.healLocked(h, err)
-		return passing
+	rebuilt := false
+	l.withRepairLock(func(h *hotState) (transient error) {
+		rebuilt, transient = l.rebuildCorruptIndexLocked(h, err)
+		return transient
 	})
-	return healed
+	return rebuilt
 }
 
-// healLocked is heal for a caller that holds mu. An error means that a descriptor or space was lacking, and that nothing was changed.
-func (l *Log) healLocked(h *hot, err error) (healed bool, passing error) {
+// rebuildCorruptIndexLocked is heal for a caller that holds mu. An error means that a descriptor or space was lacking, and that nothing was changed.
+func (l *Log) rebuildCorruptIndexLocked(h *hotState, err error) (rebuilt bool, transient error) {
 	var corrupt *segment.CorruptIndexError
 	if !errors.As(err, &corrupt) {
 		return false, nil
@@ -50,12 +50,12 @@ func (l *Log) healLocked(h *hot, err error) (healed bool, passing error) {
 
 // rebuildIndexes rebuilds the offset index and the time index of a segment. If the error is one of a bad batch (segment.IsBad), the
 // indexes are usable, and cover the batches as far as their headers can be followed. mu is held.
-func (l *Log) rebuildIndexes(h *hot, seg *segment.Segment, cause error) error {
+func (l *Log) rebuildIndexes(h *hotState, seg *segment.Segment, cause error) error {
 	l.logger.Warn("an index does not match its segment; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", cause)
 	var badCRC error
 	err := seg.BeginIndexRebuild()
 	if err == nil {
-		err = seg.Pinned(func() error {
+		err = seg.WithOpenFiles(func() error {
 			err := seg.Reindex(l.Config().IndexIntervalBytes, checkBatch(seg, &badCRC))
 			if err != nil && !segment.IsBad(err) {
 				return err
@@ -66,7 +66,7 @@ func (l *Log) rebuildIndexes(h *hot, seg *segment.Segment, cause error) error {
 	if vfs.IsOutOfFiles(err) || IsHeld(err) {
 		return err
 	}
-	h.noteUnindexed(seg)
+	h.noteUnsyncedIndexes(seg)
 	if err = cmp.Or(err, badCRC); err != nil {
 		l.logger.Error("cannot rebuild the index of a segment; check the disk", "partition", l.tp, "segment", seg.Base, "err", err)
 	}
@@ -120,7 +120,7 @@ func (l *Log) timesOf(seg *segment.Segment) (segmentTimes, error) {
 	if !errors.Is(err, segment.ErrIndexCorrupt) {
 		return times, err
 	}
-	err = l.repairing(func(h *hot) (err error) {
+	err = l.withRepairLock(func(h *hotState) (err error) {
 		times, err = l.timesOfLocked(h, h.segs[find(h.segs, seg.Base)])
 		return err
 	})
@@ -128,7 +128,7 @@ func (l *Log) timesOf(seg *segment.Segment) (segmentTimes, error) {
 }
 
 // timesOfLocked is timesOf for a caller that holds mu.
-func (l *Log) timesOfLocked(h *hot, seg *segment.Segment) (segmentTimes, error) {
+func (l *Log) timesOfLocked(h *hotState, seg *segment.Segment) (segmentTimes, error) {
 	times, err := readTimes(seg)
 	if !errors.Is(err, segment.ErrIndexCorrupt) {
 		return times, err
@@ -139,9 +139,9 @@ func (l *Log) timesOfLocked(h *hot, seg *segment.Segment) (segmentTimes, error) 
 	return readTimes(seg)
 }
 
-// repairing runs a reader's repair under mu, and again if no file descriptor was free.
-func (l *Log) repairing(repair func(*hot) error) error {
-	return l.handles.Patiently(func() error {
+// withRepairLock runs a reader's repair under mu, and again if no file descriptor was free.
+func (l *Log) withRepairLock(repair func(*hotState) error) error {
+	return l.handles.RetryOnFDLimit(func() error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		h, err := l.writable()
@@ -152,16 +152,16 @@ func (l *Log) repairing(repair func(*hot) error) error {
 	})
 }
 
-// healTxns rebuilds the transaction index of a segment if its entries cannot be true. mu is held.
-func (l *Log) healTxns(h *hot, seg *segment.Segment) error {
+// rebuildCorruptTxnIndex rebuilds the transaction index of a segment if its entries cannot be true. mu is held.
+func (l *Log) rebuildCorruptTxnIndex(h *hotState, seg *segment.Segment) error {
 	_, err := seg.Txns.Checked()
 	if !errors.Is(err, segment.ErrIndexCorrupt) {
 		return err
 	}
 	l.logger.Warn("a transaction index is invalid; rebuilding it", "partition", l.tp, "segment", seg.Base, "err", err)
 	err = l.rebuildTxns(h, []*segment.Segment{seg}, l.end.Load())
-	l.view.Lock()
+	l.viewMu.Lock()
 	l.rebuilds++
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	return err
 }

@@ -38,11 +38,11 @@ func (o Opened) End(end int64) int64 {
 // openedSearch is the immutable result of a search for opened records. It stays in memory while the log is cold.
 type openedSearch struct {
 	offsets Opened
-	// settled has the epochs whose result further records cannot change, with the offset of their opened record or NoOffset.
-	settled map[EpochEntry]int64
-	// The result holds while the last epoch is lastEpoch, and the log ends between endLeast and endMost.
-	lastEpoch         int32
-	endLeast, endMost int64
+	// final has the epochs whose result further records cannot change, with the offset of their opened record or NoOffset.
+	final map[EpochEntry]int64
+	// The result holds while the last epoch is lastEpoch, and the log ends between minEnd and maxEnd.
+	lastEpoch      int32
+	minEnd, maxEnd int64
 }
 
 // Opened returns the offsets of the opened records. It reads the first batch header of each promoted leader epoch once. A record that
@@ -54,7 +54,7 @@ func (l *Log) Opened() (Opened, error) {
 		return nil, nil
 	case known == nil:
 		known = &openedSearch{}
-	case known.lastEpoch == last && known.endLeast <= end && end <= known.endMost:
+	case known.lastEpoch == last && known.minEnd <= end && end <= known.maxEnd:
 		return known.offsets, nil
 	}
 	found, err := l.searchOpened(known)
@@ -70,10 +70,10 @@ func (l *Log) searchOpened(known *openedSearch) (*openedSearch, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.view.Lock()
+	l.viewMu.Lock()
 	entries, last, start, end := h.epochs.entries, h.epochs.latest(), l.start.Load(), l.end.Load()
-	l.view.Unlock()
-	found := &openedSearch{settled: make(map[EpochEntry]int64), lastEpoch: last, endLeast: end, endMost: math.MaxInt64}
+	l.viewMu.Unlock()
+	found := &openedSearch{final: make(map[EpochEntry]int64), lastEpoch: last, minEnd: end, maxEnd: math.MaxInt64}
 	found.offsets = slices.DeleteFunc(slices.Clone(known.offsets), func(at int64) bool { return at >= start })
 	for i, e := range entries {
 		if e.Epoch < linkproto.PromotedEpoch {
@@ -83,19 +83,19 @@ func (l *Log) searchOpened(known *openedSearch) (*openedSearch, error) {
 		if i+1 < len(entries) {
 			limit = min(end, entries[i+1].Start)
 		}
-		at, settled := known.settled[e]
-		if !settled || at >= limit {
-			if at, settled, err = l.openedFrom(max(e.Start, start), limit); err != nil {
+		at, final := known.final[e]
+		if !final || at >= limit {
+			if at, final, err = l.openedFrom(max(e.Start, start), limit); err != nil {
 				return nil, err
 			}
 		}
 		if at >= start {
 			found.offsets = append(found.offsets, at)
 		}
-		if settled {
-			found.settled[e] = at
+		if final {
+			found.final[e] = at
 		} else if i+1 == len(entries) {
-			found.endMost = end
+			found.maxEnd = end
 		}
 	}
 	return found, nil
@@ -103,7 +103,7 @@ func (l *Log) searchOpened(known *openedSearch) (*openedSearch, error) {
 
 // openedFrom returns the offset of the opened record that follows the markers at an offset, or NoOffset. settled is false if there are
 // only markers up to limit.
-func (l *Log) openedFrom(offset, limit int64) (at int64, settled bool, err error) {
+func (l *Log) openedFrom(offset, limit int64) (at int64, final bool, err error) {
 	for offset < limit {
 		h, ok, err := l.headerAt(offset, limit)
 		switch {
@@ -144,10 +144,10 @@ func parseAnyHeader(head []byte) (record.Header, error) {
 // isOpened goes by the header alone: every other control batch of a topic is a marker, which has a producer.
 func isOpened(h *record.Header) bool { return h.Control() && h.ProducerID < 0 }
 
-// CutOpened ends a slice before its first opened record, so that it stays one range of a file. If the slice begins with that record, it
+// EndBeforeOpened ends a slice before its first opened record, so that it stays one range of a file. If the slice begins with that record, it
 // becomes empty, and NextOffset is the offset after the record. opened is the header of the record, nil if the slice has none. After an
 // error the slice is unchanged.
-func (s *Slice) CutOpened() (opened *record.Header, err error) {
+func (s *Slice) EndBeforeOpened() (opened *record.Header, err error) {
 	var unread []byte // the buffered bytes from position at on
 	buf, next := make([]byte, 8<<10), int64(0)
 	for at, size := 0, s.Range.Len(); at < size; {
@@ -169,7 +169,7 @@ func (s *Slice) CutOpened() (opened *record.Header, err error) {
 			s.Range.Release()
 			*s = Slice{NextOffset: h.LastOffset() + 1}
 		default:
-			s.Range, s.NextOffset, s.Cut = wire.Section(s.Range, 0, at), next, true
+			s.Range, s.NextOffset, s.HitMaxBytes = wire.Section(s.Range, 0, at), next, true
 		}
 		return new(h), nil
 	}

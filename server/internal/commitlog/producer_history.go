@@ -41,13 +41,13 @@ func (c *searchCost) allows(leaderEpoch int32) bool {
 	return c.bytes < maxSearchedBytes
 }
 
-// checkProducer is producers.check, and also recognizes the duplicates that the producer's state has forgotten. mu is held.
-func (l *Log) checkProducer(h *hot, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMark, err error) {
+// checkProducer is producerTable.check, and also recognizes the duplicates that the producer's state has forgotten. mu is held.
+func (l *Log) checkProducer(h *hotState, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMetadata, err error) {
 	duplicate, err = l.checkWithHistory(h, b, m, a)
 	if err == nil || a.Origin != Client || kafka.CodeOf(err) != kafka.OutOfOrderSequenceNumber {
 		return duplicate, err
 	}
-	original, readErr := findInherited(h, b, a.LeaderEpoch)
+	original, readErr := findBeforeElection(h, b, a.LeaderEpoch)
 	switch {
 	case readErr != nil && !segment.IsBad(readErr): // a read of the log reports damage
 		return nil, ioError(fmt.Errorf("%s: look for a batch of producer %d from the previous leader: %w", l.tp, b.ProducerID, readErr))
@@ -57,12 +57,12 @@ func (l *Log) checkProducer(h *hot, b *record.Header, m endMarker, a *AppendOpti
 	return original, nil
 }
 
-// findInherited returns the original of a batch that was among its producer's last keptBatches when this leader took over, or nil.
+// findBeforeElection returns the original of a batch that was among its producer's last keptBatches when this leader took over, or nil.
 //
 // Without it: 1. a Java producer has batches in flight to a leader that has replicated them and is cut off, 2. it learns of the new
 // leader, and writes five more batches there, 3. it resends the first ones, 4. they are refused as out of order, and it repeats them until
 // delivery.timeout.ms, and writes nothing else to the partition meanwhile.
-func findInherited(h *hot, b *record.Header, leaderEpoch int32) (*batchMark, error) {
+func findBeforeElection(h *hotState, b *record.Header, leaderEpoch int32) (*batchMetadata, error) {
 	p := h.producers.resident[b.ProducerID]
 	if p == nil || !p.knowsOnlyLater(b) || len(h.epochs.entries) == 0 || h.epochs.latest() != leaderEpoch {
 		return nil, nil
@@ -87,8 +87,8 @@ func findInherited(h *hot, b *record.Header, leaderEpoch int32) (*batchMark, err
 	return nil, nil
 }
 
-// checkWithHistory is producers.check, and also recognizes the duplicates that a snapshot has left out.
-func (l *Log) checkWithHistory(h *hot, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMark, err error) {
+// checkWithHistory is producerTable.check, and also recognizes the duplicates that a snapshot has left out.
+func (l *Log) checkWithHistory(h *hotState, b *record.Header, m endMarker, a *AppendOptions) (duplicate *batchMetadata, err error) {
 	duplicate, err = h.producers.check(b, m, a, l.tp)
 	if err == nil || a.Origin != Client {
 		return duplicate, err
@@ -99,7 +99,7 @@ func (l *Log) checkWithHistory(h *hot, b *record.Header, m endMarker, a *AppendO
 	}
 	window := int64(minHistoryBytes)
 	for !p.searched && p.mayHaveForgotten(b) && h.searches.allows(a.LeaderEpoch) {
-		err := recallBatches(h, p.firstKnownOffset(), window)
+		err := loadEarlierBatches(h, p.firstKnownOffset(), window)
 		window = min(4*window, maxHistoryBytes)
 		if segment.IsBad(err) { // a read of the log reports the damage
 			l.logger.Warn("the broker cannot check whether an idempotent producer's retry is a duplicate, because nearby batches in the "+
@@ -133,7 +133,7 @@ func (p *producer) firstKnownOffset() int64 {
 
 // addEarlier puts batches before the known ones. It stops where the sequence numbers have restarted, because a new batch could match
 // one from before that.
-func (p *producer) addEarlier(marks []batchMark) {
+func (p *producer) addEarlier(marks []batchMetadata) {
 	for _, mark := range slices.Backward(marks) {
 		if p.n == keptBatches || !refused.IsLater(p.batches[0].firstSequence(), mark.lastSequence) {
 			return
@@ -144,9 +144,9 @@ func (p *producer) addEarlier(marks []batchMark) {
 	}
 }
 
-// recallBatches reads window bytes on each side of an offset, and adds earlier batches to the resident producers whose oldest known one is
+// loadEarlierBatches reads window bytes on each side of an offset, and adds earlier batches to the resident producers whose oldest known one is
 // there. One pass serves them all, because after a restart they resend together, and the log is locked meanwhile.
-func recallBatches(h *hot, offset, window int64) error {
+func loadEarlierBatches(h *hotState, offset, window int64) error {
 	from, err := offsetNear(h, offset, -window)
 	if err != nil {
 		return err
@@ -178,19 +178,19 @@ func recallBatches(h *hot, offset, window int64) error {
 
 // lastBatches returns the last keptBatches that each of some resident producers has between from and its offset in before.
 // It reads only headers.
-func lastBatches(h *hot, from int64, before map[int64]int64) (map[int64][]batchMark, error) {
-	found := map[int64][]batchMark{}
+func lastBatches(h *hotState, from int64, before map[int64]int64) (map[int64][]batchMetadata, error) {
+	found := map[int64][]batchMetadata{}
 	note := func(b *segment.Batch, bytes func() ([]byte, error)) error {
 		h.searches.bytes += min(int64(b.Length), segment.HeaderWindow)
 		if b.ProducerID < 0 && b.Control() {
 			raw, err := bytes()
 			if err == nil && record.Batch(raw).IsOpened() { // the batches so far are of other producers with the same ids
-				maps.DeleteFunc(found, func(id int64, _ []batchMark) bool { return before[id] > b.LastOffset() })
+				maps.DeleteFunc(found, func(id int64, _ []batchMetadata) bool { return before[id] > b.LastOffset() })
 			}
 			return err
 		}
 		if id := b.ProducerID; b.LastOffset() < before[id] && b.ProducerEpoch == h.producers.resident[id].epoch && !b.Control() {
-			marks := append(found[id], markOf(&b.Header))
+			marks := append(found[id], batchMetadataOf(&b.Header))
 			found[id] = slices.Delete(marks, 0, max(len(marks)-keptBatches, 0))
 		}
 		return nil
@@ -208,7 +208,7 @@ func lastBatches(h *hot, from int64, before map[int64]int64) (map[int64][]batchM
 }
 
 // offsetNear returns an offset that lies about distance bytes from another one, or where the log ends in that direction.
-func offsetNear(h *hot, offset, distance int64) (int64, error) {
+func offsetNear(h *hotState, offset, distance int64) (int64, error) {
 	i := find(h.segs, offset)
 	at, err := h.segs[i].Offsets.Lookup(offset)
 	if err != nil {

@@ -22,7 +22,7 @@ func TestResponsesPinOnlyAShareOfTheDescriptors(t *testing.T) {
 		for offset := range l.EndOffset() {
 			s, err := l.Read(offset, 1<<20, l.EndOffset(), true)
 			mustDo(t, err)
-			s.Lend()
+			s.PinForResponse()
 			if _, ok := s.Range.(*fileRange); ok {
 				pinned++
 			}
@@ -43,11 +43,11 @@ func TestAnUnpinnedRangeNeverReadsAnotherFile(t *testing.T) {
 	for name, change := range logChanges {
 		l, _ := logWithAborts(t)
 		for range l.handles.Limit() {
-			l.handles.NewHandle("another").BeginLoan()
+			l.handles.NewHandle("another").BeginResponsePin()
 		}
 		s, err := l.Read(0, 1<<20, l.EndOffset(), true)
 		mustDo(t, err)
-		s.Lend()
+		s.PinForResponse()
 		change(t, l)
 		n, err := s.Range.ReadAt(make([]byte, 8), 0)
 		if n > 0 || kafka.CodeOf(err) != kafka.KafkaStorageError || errors.Is(err, ErrDamaged) || errors.Is(err, ErrIO) {

@@ -12,20 +12,20 @@ import (
 
 // ClosedSegment is a segment that is not appended to any more.
 type ClosedSegment struct {
-	Base, End int64 // End is the base of the next one
-	Size      int64 // bytes
-	Behind    int64 // bytes of the log in newer segments
+	Base, End  int64 // End is the base of the next one
+	Size       int64 // bytes
+	NewerBytes int64 // bytes of the log in newer segments
 	// Newest is the greatest timestamp in ms, or when the segment was last written to where its records have none.
 	Newest int64
 
-	seg    *segment.Segment
-	cuts   uint32
-	listed layout
+	seg         *segment.Segment
+	truncations uint32
+	listed      fileLayout
 }
 
 // ClosedFrom lists the closed segments in order, from the one that an offset belongs to on.
 func (l *Log) ClosedFrom(offset int64) (closed []ClosedSegment, err error) {
-	err = l.consistently(offset, func() (err error) {
+	err = l.readConsistently(offset, func() (err error) {
 		closed, err = l.closedFrom(offset)
 		return err
 	})
@@ -33,21 +33,21 @@ func (l *Log) ClosedFrom(offset int64) (closed []ClosedSegment, err error) {
 }
 
 func (l *Log) closedFrom(offset int64) ([]ClosedSegment, error) {
-	listed, cuts := l.layout(), l.cuts.Load()
+	listed, truncations := l.layout(), l.segmentTruncations.Load()
 	segs, err := l.segmentsFrom(offset)
 	if err != nil {
 		return nil, err
 	}
 	closed := make([]ClosedSegment, len(segs)-1)
-	behind := segs[len(segs)-1].Size()
+	newerBytes := segs[len(segs)-1].Size()
 	for i := len(closed) - 1; i >= 0; i-- {
 		times, err := l.timesOf(segs[i])
 		if err != nil {
 			return nil, err
 		}
-		closed[i] = ClosedSegment{Base: segs[i].Base, End: segs[i+1].Base, Size: segs[i].Size(), Behind: behind, Newest: times.largest,
-			seg: segs[i], cuts: cuts, listed: listed}
-		behind += closed[i].Size
+		closed[i] = ClosedSegment{Base: segs[i].Base, End: segs[i+1].Base, Size: segs[i].Size(), NewerBytes: newerBytes, Newest: times.largest,
+			seg: segs[i], truncations: truncations, listed: listed}
+		newerBytes += closed[i].Size
 	}
 	return closed, nil
 }
@@ -59,7 +59,7 @@ func (l *Log) OpenClosed(c *ClosedSegment) (wire.Range, []AbortedTxn, error) {
 	var aborted []AbortedTxn
 	f, err := c.seg.Log.View()
 	if err == nil {
-		s.Range = &fileRange{log: l, seg: c.seg, cuts: c.cuts, file: f, length: int(c.Size)}
+		s.Range = &fileRange{log: l, seg: c.seg, truncations: c.truncations, file: f, length: int(c.Size)}
 		aborted, err = l.AbortedTxns(c.Base, c.End)
 	}
 	switch {
@@ -86,9 +86,9 @@ func (l *Log) SizeFrom(offset int64) (int64, error) {
 // CloseOlder closes the active segment when its youngest record is older than a time in ms, and committed. A log that nothing is
 // appended to would otherwise keep its last segment for ever, since only closed segments are copied and deleted.
 func (l *Log) CloseOlder(than, highWatermark int64, now time.Time) error {
-	l.view.Lock()
+	l.viewMu.Lock()
 	idle := l.size == 0 || l.hot == nil && l.maxTime >= than && l.maxTime <= now.UnixMilli()
-	l.view.Unlock()
+	l.viewMu.Unlock()
 	if idle || l.end.Load() > highWatermark {
 		return nil
 	}

@@ -167,13 +167,13 @@ func TestHeldBytesAreDirtyOnceWritten(t *testing.T) {
 // TestHeldBytesAreBounded: by the file, by the directory, and by the budget; a large append is not held at all.
 func TestHeldBytesAreBounded(t *testing.T) {
 	x := newHolding(t, 1<<20)
-	x.want("a large append is held", x.append(heldBatch+1), false)
-	for range 3 * heldMost / 8192 {
+	x.want("a large append is held", x.append(maxHeldAppendBytes+1), false)
+	for range 3 * maxTailBytes / 8192 {
 		x.want("held", x.append(8192), true)
-		if memory := x.hs.Held(); memory > heldMost {
+		if memory := x.hs.Held(); memory > maxTailBytes {
 			t.Fatalf("%d bytes of memory", memory)
 		}
-		if missing := int64(len(x.all)) - x.written(); missing > heldMost {
+		if missing := int64(len(x.all)) - x.written(); missing > maxTailBytes {
 			t.Fatalf("the file lacks %d bytes", missing)
 		}
 	}
@@ -241,7 +241,7 @@ func TestHeldBytesWithoutRoom(t *testing.T) {
 		}
 	}
 	x.want("asked to make room", x.reserve, 4)
-	for len(x.all)+8000 <= heldMost {
+	for len(x.all)+8000 <= maxTailBytes {
 		x.want("held", x.append(8000), true)
 	}
 	if held, err := x.h.Hold(make([]byte, 8000), int64(len(x.all))); held || !errors.Is(err, ErrHeld) {

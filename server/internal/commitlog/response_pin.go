@@ -7,15 +7,15 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Lend prepares a slice for a response, which its client may take minutes to read. Responses pin only a share of the directory's file
+// PinForResponse prepares a slice for a response, which its client may take minutes to read. Responses pin only a share of the directory's file
 // descriptors. Beyond it the range gives up its file, so that slow clients neither exhaust the descriptors nor make other readers wait.
-func (s *Slice) Lend() {
+func (s *Slice) PinForResponse() {
 	r, ok := s.Range.(*fileRange)
 	if !ok {
 		return
 	}
-	r.lent = r.seg.Log.BeginLoan()
-	if !r.lent {
+	r.responsePin = r.seg.Log.BeginResponsePin()
+	if !r.responsePin {
 		r.Release()
 		s.Range = (*unpinnedRange)(r)
 	}
@@ -49,7 +49,7 @@ func (r *unpinnedRange) ReadAt(p []byte, off int64) (n int, err error) {
 func (r *unpinnedRange) File() (fd uintptr, pos int64, ok bool) { return 0, 0, false }
 
 func (r *unpinnedRange) Intact() error {
-	if r.log.cuts.Load() != r.cuts || !r.log.holds(r.seg) {
+	if r.log.segmentTruncations.Load() != r.truncations || !r.log.holds(r.seg) {
 		return kafka.KafkaStorageError.Errorf("the segment %d of %s was removed or closed before it was sent", r.seg.Base, r.log.tp)
 	}
 	return nil

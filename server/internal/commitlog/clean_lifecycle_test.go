@@ -90,7 +90,7 @@ func (h *history) deleteRecords() {
 func (h *history) unlinkRetired() {
 	h.now = h.now.Add(2 * time.Minute)
 	_, err := h.log.Retain(h.now, h.log.EndOffset())
-	h.must(errors.Join(err, h.log.Unlink()))
+	h.must(errors.Join(err, h.log.UnlinkRetired()))
 }
 
 func (h *history) restart() {
@@ -121,9 +121,9 @@ func (h *history) sometimes(do func()) Limiter {
 func (h *history) pass(limiter Limiter) {
 	o := h.options()
 	keys := o.Keys
-	o.Limiter, o.Keys = limiter, func(most int64) *KeyMap {
+	o.Limiter, o.Keys = limiter, func(maxKeys int64) *KeyMap {
 		h.must(limiter.Wait(h.Context(), 0))
-		return keys(most)
+		return keys(maxKeys)
 	}
 	start, rebuilds := h.log.StartOffset(), h.log.TxnIndexRebuilds()
 	done, err := h.log.Clean(h.Context(), o)
@@ -165,7 +165,7 @@ func (h *history) checkIndexFiles() {
 	if n := h.log.TxnIndexRebuilds(); n > 0 {
 		h.Fatalf("%d indexes of a healthy log were rebuilt", n)
 	}
-	segs, _, _, err := h.log.cleaning()
+	segs, _, _, err := h.log.segmentsToClean()
 	h.must(err)
 	for _, seg := range segs {
 		entries, err := seg.Txns.All()

@@ -12,14 +12,14 @@ import (
 // OpenIfChanged opens a cold log whose segments differ in number or size from its summary, so that it finds out what it lacks. For any
 // other log it opens no file.
 func (l *Log) OpenIfChanged() error {
-	if l.end.Load() == 0 || !l.atRest() || l.matchesSummary() {
+	if l.end.Load() == 0 || !l.isColdAndUsable() || l.filesMatchSummary() {
 		return nil
 	}
-	_, err := l.wakePatiently()
+	_, err := l.wakeWithRetry()
 	return err
 }
 
-func (l *Log) matchesSummary() bool {
+func (l *Log) filesMatchSummary() bool {
 	entries, err := l.fs().ReadDir(l.Dir())
 	if err != nil {
 		return false
@@ -39,14 +39,14 @@ func (l *Log) matchesSummary() bool {
 	return segments == l.NumSegments() && size == l.Size()
 }
 
-// summarizes reports whether the summary of a cold log has the number and the size of these segments.
-func (l *Log) summarizes(segs []*segment.Segment) bool {
+// segmentsMatchSummary reports whether the summary of a cold log has the number and the size of these segments.
+func (l *Log) segmentsMatchSummary(segs []*segment.Segment) bool {
 	return len(segs) == l.NumSegments() && sizeOf(segs) == l.Size()
 }
 
 // reopenSegments opens the segments of a cold log, which must reach its end. An older copy becomes read-only: it serves the records that
 // it has, and gives out no offset a second time. mu is held.
-func (l *Log) reopenSegments(h *hot, dir *contents, s scope) error {
+func (l *Log) reopenSegments(h *hotState, dir *dirContents, s recoveryScope) error {
 	end := l.end.Load()
 	found, err := l.openSegments(h, dir, s, nil, time.Time{})
 	if err != nil || found == end {
@@ -66,8 +66,8 @@ func (l *Log) reopenSegments(h *hot, dir *contents, s scope) error {
 
 // EndsEarly reports whether the log is read-only because its last records are missing.
 func (l *Log) EndsEarly() bool {
-	l.view.Lock()
-	defer l.view.Unlock()
+	l.viewMu.Lock()
+	defer l.viewMu.Unlock()
 	return l.hot != nil && l.hot.missingEnd != nil
 }
 

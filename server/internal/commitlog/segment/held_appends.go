@@ -19,7 +19,7 @@ import (
 //	        │ written                      │
 //	        └──────────────────────────────┘
 //	tail                                   ┌──────┬──────┬───┬ ─ ┐
-//	                                       │ page │ page │ ..│       up to heldMost
+//	                                       │ page │ page │ ..│       up to maxTailBytes
 //	                                       └──────┴──────┴───┴ ─ ┘
 //
 // A View reads both. A tail is written, with one call, and freed
@@ -42,9 +42,9 @@ type Holding struct {
 }
 
 const (
-	// heldMost is the largest tail. heldBatch is the largest append that is held: for a larger one the system call is not the main cost.
-	heldMost  = 128 << 10
-	heldBatch = 32 << 10
+	// maxTailBytes is the largest tail. maxHeldAppendBytes is the largest append that is held: for a larger one the system call is not the main cost.
+	maxTailBytes       = 128 << 10
+	maxHeldAppendBytes = 32 << 10
 
 	sweepEvery = 200 * time.Millisecond
 	// A tail is written after oldSweeps. All are written quietSweeps after the last held append of the directory.
@@ -58,8 +58,8 @@ func (hs *Handles) Budget() *budget.Budget { return hs.holder.Budget }
 // ErrHeld is wrapped by the error for a file whose tail could not be written because the disk is full. The bytes stay in memory.
 var ErrHeld = errors.New("the disk has no space for bytes that are held in memory")
 
-// holder is the part of Handles that manages the tails.
-type holder struct {
+// tailManager is the part of Handles that manages the tails.
+type tailManager struct {
 	Holding
 	bytes, limit atomic.Int64 // of all pages
 	tails        atomic.Int64 // each pins a descriptor; together at most half of the limit of Handles
@@ -91,8 +91,8 @@ func (hs *Handles) withReserve(write func() error) error {
 	return write()
 }
 
-// take pays for n bytes of pages, unless they exceed the limit or requests need the memory.
-func (o *holder) take(n int64) bool {
+// reserve pays for n bytes of pages, unless they exceed the limit or requests need the memory.
+func (o *tailManager) reserve(n int64) bool {
 	switch {
 	case n == 0:
 		return true
@@ -105,13 +105,13 @@ func (o *holder) take(n int64) bool {
 	return false
 }
 
-func (o *holder) release(n int64) {
+func (o *tailManager) release(n int64) {
 	o.bytes.Add(-n)
 	o.Budget.Release(n)
 }
 
 // note puts a file on the list of the sweeps.
-func (o *holder) note(h *Handle) {
+func (o *tailManager) note(h *Handle) {
 	o.mu.Lock()
 	first := !o.sweeping
 	o.sweeping = true
@@ -126,7 +126,7 @@ func (o *holder) note(h *Handle) {
 }
 
 // sweep writes the tails that are due. One that cannot be written stays, and the next sync of its file gets the error.
-func (o *holder) sweep() {
+func (o *tailManager) sweep() {
 	if o.metLimit.Swap(false) && o.AtLimit != nil {
 		o.AtLimit()
 	}
@@ -140,9 +140,9 @@ func (o *holder) sweep() {
 		t := h.tail.Load()
 		due := t != nil && (all || now-t.since >= oldSweeps || o.bytes.Load() > o.limit.Load())
 		// A file that is in use may hang, which must not delay the others.
-		if due && h.opening.TryLock() {
+		if due && h.openMu.TryLock() {
 			h.writeLocked()
-			h.opening.Unlock()
+			h.openMu.Unlock()
 		}
 	}
 	if o.unlistWritten() {
@@ -151,7 +151,7 @@ func (o *holder) sweep() {
 }
 
 // unlistWritten ends a sweep, and reports whether another one must follow.
-func (o *holder) unlistWritten() bool {
+func (o *tailManager) unlistWritten() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	var still []*Handle
@@ -169,11 +169,11 @@ func (o *holder) unlistWritten() bool {
 // earlier tail could not be written, and b was not taken.
 func (h *Handle) Hold(b []byte, at int64) (bool, error) {
 	o := &h.cache.holder
-	if o.Budget == nil || len(b) > heldBatch {
+	if o.Budget == nil || len(b) > maxHeldAppendBytes {
 		return false, nil
 	}
-	h.opening.Lock()
-	defer h.opening.Unlock()
+	h.openMu.Lock()
+	defer h.openMu.Unlock()
 	h.cache.mu.Lock()
 	err := h.err
 	h.cache.mu.Unlock()
@@ -181,7 +181,7 @@ func (h *Handle) Hold(b []byte, at int64) (bool, error) {
 		return false, err
 	}
 	t, end := h.tail.Load(), at+int64(len(b))
-	if t == nil || end-t.at > int64(invariants.Threshold(heldMost, 256)) || !o.take(t.lacks(end)) {
+	if t == nil || end-t.at > int64(invariants.Threshold(maxTailBytes, 256)) || !o.reserve(t.bytesNeeded(end)) {
 		// b begins the next tail instead of being written with this one, since the journal and the readers have yet to copy it.
 		if err := h.writeLocked(); err != nil {
 			return false, err
@@ -199,12 +199,12 @@ func (h *Handle) Hold(b []byte, at int64) (bool, error) {
 func (h *Handle) beginTail(at, end int64) *tail {
 	o := &h.cache.holder
 	t := &tail{at: at, since: o.sweeps.Load()}
-	if !o.take(t.lacks(end)) {
+	if !o.reserve(t.bytesNeeded(end)) {
 		return nil
 	}
 	if o.tails.Add(1) > int64(h.cache.limit/2) || !h.attach(t) {
 		o.tails.Add(-1)
-		o.release(t.lacks(end))
+		o.release(t.bytesNeeded(end))
 		return nil
 	}
 	o.note(h)
@@ -231,8 +231,8 @@ func (h *Handle) attach(t *tail) bool {
 
 // WriteHeld writes the tail.
 func (h *Handle) WriteHeld() error {
-	h.opening.Lock()
-	defer h.opening.Unlock()
+	h.openMu.Lock()
+	defer h.openMu.Unlock()
 	return h.writeLocked()
 }
 
@@ -249,7 +249,7 @@ func (h *Handle) writeLocked() error {
 }
 
 // wholeTails are buffers in which the pages of a tail are joined for their write.
-var wholeTails = sync.Pool{New: func() any { return new([heldMost]byte) }}
+var wholeTails = sync.Pool{New: func() any { return new([maxTailBytes]byte) }}
 
 // writeTail writes the tail into the file, which the caller has pinned, with opening locked.
 func (h *Handle) writeTail() error {
@@ -257,7 +257,7 @@ func (h *Handle) writeTail() error {
 	if t == nil {
 		return nil
 	}
-	whole := wholeTails.Get().(*[heldMost]byte)
+	whole := wholeTails.Get().(*[maxTailBytes]byte)
 	defer wholeTails.Put(whole)
 	if invariants.Enabled {
 		defer invariants.Poison(whole[:t.n])

@@ -38,10 +38,10 @@ func logWithAborts(t *testing.T) (*Log, *vfs.Fail) {
 
 // logChanges are the ways in which records leave a log.
 var logChanges = map[string]func(*testing.T, *Log){
-	"retention": func(t *testing.T, l *Log) { mustDo(t, l.AdvanceStart(3), l.Unlink()) },
+	"retention": func(t *testing.T, l *Log) { mustDo(t, l.AdvanceStart(3), l.UnlinkRetired()) },
 	"compaction": func(t *testing.T, l *Log) {
 		_, err := l.Clean(t.Context(), CleanOptions{Limit: l.EndOffset(), Now: t0})
-		mustDo(t, err, l.Unlink())
+		mustDo(t, err, l.UnlinkRetired())
 	},
 	"truncation": func(t *testing.T, l *Log) { mustDo(t, l.TruncateTo(1)) },
 	"restart": func(t *testing.T, l *Log) {

@@ -1,0 +1,128 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"syscall"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/server/internal/commitlog/segment"
+)
+
+// VerifyReadsAt makes reads from an offset check their batches, also those that this process has written. It replaces an earlier call.
+func (l *Log) VerifyReadsAt(offset int64) { l.verifyAt.Store(offset + 1) }
+
+// verifyBatches checks the batches between two positions of a segment before they are first served: the disk may have changed them since an
+// earlier process wrote them. It returns where the good batches end, and the offset after them. If the first batch is bad, the error
+// is that of a damaged offset. Reads of bad batches are refused from then on, and Damaged reports it.
+func (l *Log) verifyBatches(h *hotState, seg *segment.Segment, f io.ReaderAt, position, stop, offset int64, truncations uint32,
+	segs []*segment.Segment) (good, next int64, err error) {
+	p := readVerifier{gaps: l.Config().Compact, next: offset, limit: l.end.Load(), chain: l.epochChain(h, segs)}
+	p.compacted = max(l.compactedBelow.Load(), l.copiedGapsBelow.Load())
+	if i := find(segs, seg.Base); i+1 < len(segs) {
+		p.limit = segs[i+1].Base
+	}
+	sc := segment.NewScanner(f, position, stop, segment.BatchWindow)
+	defer sc.Close()
+	for {
+		at := sc.Position()
+		b, err := sc.Next()
+		if err == io.EOF {
+			seg.MarkChecked(position, stop)
+			return stop, p.next, nil
+		}
+		headerParsed := err == nil
+		if headerParsed {
+			err = p.check(sc, &b)
+		}
+		if err == nil {
+			continue
+		}
+		if l.removals.Load() > 0 || l.segmentTruncations.Load() != truncations || !l.holds(seg) { // the proof may have mixed two states of the log
+			return 0, 0, errTruncated
+		}
+		if !segment.IsBad(err) && !errors.Is(err, syscall.EIO) {
+			return 0, 0, err
+		}
+		d := Damage{Partition: l.tp, From: p.next, To: -1, File: seg.Log.Path(), Position: at, Cause: err}
+		if p.wrongEpoch {
+			d.To = b.LastOffset() + 1
+		} else if b, more := sc.Next(); headerParsed && errors.Is(err, record.ErrCRC) && more == nil && b.BaseOffset > p.next && b.BaseOffset <= p.limit {
+			d.To = b.BaseOffset
+		} else if entry, _, ok := nextIndexedBatch(f, seg, at); ok {
+			// A read below the entry's own offset begins at an earlier entry, and would pass the bad batch, whose wrong offset may be
+			// mistaken for that of another batch.
+			d.To = entry.Offset
+		}
+		l.addDamage(&d, segs)
+		if p.begun {
+			return at, p.next, nil
+		}
+		if _, refused := l.readableLimit(offset, math.MaxInt64); refused != nil {
+			return 0, 0, refused
+		}
+		return 0, 0, ioError(err) // the bad batch lies before the log's start, so no read is refused because of it
+	}
+}
+
+// readVerifier is what must be true of the next batch.
+type readVerifier struct {
+	gaps       bool  // compaction may have taken what lay before it
+	compacted  int64 // as it may have below this offset in any case
+	next       int64 // no offset is missing before it; the first batch may begin below
+	begun      bool
+	limit      int64      // it ends before this offset
+	chain      batchChain // knows the leader epochs
+	wrongEpoch bool       // the last batch that was checked has the wrong leader epoch, and nothing else is wrong with it
+}
+
+// epochChain returns a chain that checks nothing but leader epochs, of batches anywhere in the log.
+func (l *Log) epochChain(h *hotState, segs []*segment.Segment) batchChain {
+	flushed := l.flushed.Load() // before the epochs: these have those of all that is below
+	l.viewMu.Lock()
+	generation, known, start := l.generation, h.epochs.entries, l.start.Load()
+	l.viewMu.Unlock()
+	return batchChain{epoch: record.NoLeaderEpoch, epochs: known, epochsValidBelow: math.MaxInt64, vote: l.epochVote(h, generation, segs, known, start, flushed)}
+}
+
+// check checks one batch. The base offset and the leader epoch lie outside of its CRC, so they are compared with the neighbouring
+// batches and with the epoch file.
+func (p *readVerifier) check(sc *segment.Scanner, b *segment.Batch) error {
+	bytes, err := sc.Bytes()
+	if err != nil {
+		return err
+	}
+	if err := segment.CheckCRC(bytes); err != nil {
+		return err
+	}
+	missing := b.BaseOffset > p.next && b.Magic == 2 && !p.gaps && p.next >= p.compacted
+	if missing || p.begun && b.BaseOffset < p.next || b.LastOffset() < p.next || b.LastOffset() >= p.limit {
+		return &record.CorruptError{Offset: b.BaseOffset, Reason: fmt.Sprintf("base offset %d where %d must follow", b.BaseOffset, p.next)}
+	}
+	if b.Magic == 2 {
+		if problem := p.chain.wrongEpoch(b); problem != "" {
+			p.wrongEpoch = true
+			return &record.CorruptError{Offset: b.BaseOffset, Reason: problem}
+		}
+	}
+	p.begun, p.next = true, b.LastOffset()+1
+	return nil
+}
+
+// addDamage has reads of one more place end in an error.
+func (l *Log) addDamage(d *Damage, segs []*segment.Segment) {
+	all := []error{d}
+	if known := l.damages.Load(); known != nil {
+		for i := range *known {
+			all = append(all, &(*known)[i])
+		}
+	}
+	l.setDamage(all, segs)
+	l.logger.Error("a log segment is corrupt: fetches of the affected offsets fail with CORRUPT_MESSAGE, and the rest of the partition "+
+		"is served. Check the disk, and run `millrace doctor`", "partition", l.tp, "err", d)
+}
+
+// Damaged reports whether reads of a part of the log are refused.
+func (l *Log) Damaged() bool { return l.damages.Load() != nil }
