@@ -8,14 +8,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// A broker whose metadata is stale sends applications to the other brokers (replication/standing.go). It closes their connections, which
+// A broker whose metadata is stale sends applications to the other brokers (replication/fencing.go). It closes their connections, which
 // makes every client refresh its metadata. Other nodes and administrative requests are served in any standing.
 //
 // A request to a coordinator is answered with NOT_COORDINATOR instead. Otherwise: 1. franz-go reconnects to its coordinator, 2. takes
 // the end of a new connection for a SASL failure, and 3. returns that error to the application and gives up its partitions. OffsetFetch
 // is the exception, because librdkafka does not repeat it after that answer.
 
-func (t *Table) standing() replication.BrokerStanding {
+func (t *Table) standing() replication.FencingState {
 	if t.o.Replicas == nil {
 		return replication.Serving
 	}

@@ -93,7 +93,7 @@ type Recovered struct {
 	// Online are the log directories that can be used.
 	Online []kafka.DirectoryID
 	// PreviousEpoch is the broker epoch of a clean stop before this start, -1 when it was not clean (KIP-966), or
-	// replication.UnvouchedEpoch.
+	// replication.UntrustedBrokerEpoch.
 	PreviousEpoch int64
 }
 

@@ -17,13 +17,13 @@ import (
 // directory's id, and looks whole. If its replicas were elected as complete, the others would cut what they lack. Three rules prevent that:
 //
 //  1. A registration that shows an earlier moment than the controller knows loses its places in the ISR and the ELR (restoredDirs).
-//     So does one that asks for it (replication.UnvouchedEpoch).
+//     So does one that asks for it (replication.UntrustedBrokerEpoch).
 //  2. If no electable replica is left then, the partition waits until all replicas have reported where their logs end. The longest
 //     log leads (electLongest). Until then it has no leader and is "recovering", which is how the next controller knows the state.
 //     The longest log may have missed a deletion, so it first saves the highest log start offset of all replicas (missedStart).
 //  3. A copy from the last seconds of a broker that crashed looks like the disk itself. So an electable follower never cuts below its
 //     high watermark. It objects, and the leader loses its places (deposeLeaders). Above the watermark it objects to a leader that
-//     has just started, and whose log is a beginning of its own (replication/doubt.go).
+//     has just started, and whose log is a beginning of its own (replication/unverified_leader.go).
 
 // stampInterval is how often the metadata gets the stamps of a broker. Fencing saves them at once, so this matters only if the
 // controller fails together with the broker.
@@ -124,7 +124,7 @@ func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequ
 	if old == nil || r.PreviousBrokerEpoch == old.Epoch || planted.Enabled && v.trustsRestored {
 		return nil
 	}
-	if r.PreviousBrokerEpoch == replication.UnvouchedEpoch {
+	if r.PreviousBrokerEpoch == replication.UntrustedBrokerEpoch {
 		v.log.Warn("a broker may have lost records: it has started without its metadata log, or after an unclean shutdown with "+
 			"unclean.shutdown.trust.enable=false. Its replicas leave the ISR and the eligible leader replicas (ELR). If a partition "+
 			"now has an empty ISR and ELR, start all brokers that host the partition, so that the replica with the longest log can be "+

@@ -16,7 +16,7 @@ import (
 // Earlier releases read and write the first four fields.
 const basisFile = "millrace-compaction-basis"
 
-// Basis says what compaction has removed from a log, here or on the replicas that it was copied from. replication.Basis explains it.
+// Basis says what compaction has removed from a log, here or on the replicas that it was copied from. replication.CompactionBasis explains it.
 // The zero value means nothing.
 type Basis struct {
 	Epoch  int32 `json:"epoch"`

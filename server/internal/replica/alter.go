@@ -14,7 +14,7 @@ import (
 type isrChange struct {
 	partition *Partition
 	role      *role
-	isr       []replication.Member
+	isr       []replication.ISRMember
 	// link is what a linked leader asks for instead.
 	link linklead.Request
 	// handover is set if the leader gives the partition away.
@@ -32,7 +32,7 @@ const alterWait = 5 * time.Second
 func (p *Partition) propose(now time.Duration) {
 	m := p.dir.manager
 	p.queueLagCheck()
-	p.lead.SetFull(p.dir.Full())
+	p.lead.SetDiskFull(p.dir.Full())
 	if m.cluster == nil {
 		return
 	}
@@ -40,7 +40,7 @@ func (p *Partition) propose(now time.Duration) {
 	if p.handOver(now) || holdISR {
 		return
 	}
-	isr, ok := p.lead.Propose(now, m.lags(), p.mayJoin)
+	isr, ok := p.lead.ProposeISR(now, m.lags(), p.mayJoin)
 	if !ok {
 		return
 	}
@@ -97,10 +97,10 @@ func (m *Manager) alterPartitions(changes []isrChange) []error {
 }
 
 // members returns the ISR as it is, for a request that changes something else.
-func (r *role) members() []replication.Member {
-	members := make([]replication.Member, len(r.isr))
+func (r *role) members() []replication.ISRMember {
+	members := make([]replication.ISRMember, len(r.isr))
 	for i, node := range r.isr {
-		members[i] = replication.Member{Node: node, BrokerEpoch: -1}
+		members[i] = replication.ISRMember{Node: node, BrokerEpoch: -1}
 	}
 	return members
 }
@@ -144,7 +144,7 @@ func (p *Partition) altered(asked *role, err error, wake *wakes) {
 	p.mu.Lock()
 	moved := false
 	if p.lead != nil && p.role.Load().epoch == asked.epoch {
-		p.lead.Answered(asked.partitionEpoch, err, p.dir.manager.now())
+		p.lead.HandleProposalResponse(asked.partitionEpoch, err, p.dir.manager.now())
 		moved = p.takeHigh()
 	}
 	p.mu.Unlock()

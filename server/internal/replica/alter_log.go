@@ -12,19 +12,19 @@ import (
 // isrMove is a follower that leaves an ISR or, without a departure, joins it.
 type isrMove struct {
 	follower  int32
-	departure replication.Departure
+	departure replication.RemovalReason
 	// belowMin says that the new ISR is smaller than min.insync.replicas.
 	belowMin bool
 }
 
 var departureReasons = [...]string{
-	replication.LeavesSilent: "the follower has stopped fetching, or its fetches do not arrive",
-	replication.LeavesFull:   "the follower's disk is full",
-	replication.LeavesBehind: "the follower has not caught up within replica.lag.time.max.ms",
+	replication.RemovedSilent:   "the follower has stopped fetching, or its fetches do not arrive",
+	replication.RemovedDiskFull: "the follower's disk is full",
+	replication.RemovedLagging:  "the follower has not caught up within replica.lag.time.max.ms",
 }
 
 // isrMoves compares a proposed ISR with the committed one. The caller holds mu.
-func (p *Partition) isrMoves(isr []replication.Member, now time.Duration) (moves []isrMove) {
+func (p *Partition) isrMoves(isr []replication.ISRMember, now time.Duration) (moves []isrMove) {
 	r := p.role.Load()
 	for _, member := range isr {
 		if !slices.Contains(r.isr, member.Node) {
@@ -32,7 +32,7 @@ func (p *Partition) isrMoves(isr []replication.Member, now time.Duration) (moves
 		}
 	}
 	for _, node := range r.isr {
-		if departure := p.lead.Departure(node, now, p.dir.manager.lags()); departure != replication.Stays {
+		if departure := p.lead.RemovalReason(node, now, p.dir.manager.lags()); departure != replication.NotRemoved {
 			moves = append(moves, isrMove{node, departure, len(isr) < r.minISR(p.topic.settings.Load())})
 		}
 	}
@@ -56,7 +56,7 @@ func (m *Manager) logISRChanges(changes []isrChange, errs []error) {
 	for move, partitions := range moves.All() {
 		log, reason := m.log.With("leader", m.nodeID, "follower", move.follower), departureReasons[move.departure]
 		switch {
-		case move.departure == replication.Stays:
+		case move.departure == replication.NotRemoved:
 			log.Info("expanded the ISR", "reason", "the follower has caught up", partitions)
 		case move.belowMin:
 			log.Warn("shrank the ISR below min.insync.replicas, so writes with acks=all are refused; check the follower",

@@ -12,11 +12,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// A replica of a compacted topic knows what its log lacks (replication.Basis). The cleaner raises the basis before it removes records, a
+// A replica of a compacted topic knows what its log lacks (replication.CompactionBasis). The cleaner raises the basis before it removes records, a
 // leader sends it with the records that it concerns, and a follower joins it with its own before it appends them.
 
 // electable reports whether the controller may elect a replica as one that has all committed records. It must keep them.
-func (r *role) electable(node int32) bool { return r.standing(node) != replication.Behind }
+func (r *role) electable(node int32) bool { return r.standing(node) != replication.Unelectable }
 
 func (p follower) electable() bool { return p.currentRole().electable(p.dir.manager.nodeID) }
 
@@ -45,22 +45,24 @@ func (p *Partition) endsInGap(followerEnd, nextEpoch int64) bool {
 }
 
 // basis returns what compaction has removed from the log.
-func (p *Partition) basis() replication.Basis { return replication.Basis(p.disk.Basis()) }
+func (p *Partition) basis() replication.CompactionBasis {
+	return replication.CompactionBasis(p.disk.Basis())
+}
 
-func (p *Partition) changeBasis(change func(replication.Basis) replication.Basis) {
-	p.disk.ChangeBasis(func(b logdir.Basis) logdir.Basis { return logdir.Basis(change(replication.Basis(b))) })
+func (p *Partition) changeBasis(change func(replication.CompactionBasis) replication.CompactionBasis) {
+	p.disk.ChangeBasis(func(b logdir.Basis) logdir.Basis { return logdir.Basis(change(replication.CompactionBasis(b))) })
 }
 
 // limitBasis lowers the basis of a replica that is complete by definition.
 func (p *Partition) limitBasis() {
 	if p.basis().Offset > p.log.EndOffset() {
-		p.changeBasis(func(b replication.Basis) replication.Basis { return b.Limited(p.log) })
+		p.changeBasis(func(b replication.CompactionBasis) replication.CompactionBasis { return b.ClampedTo(p.log) })
 	}
 }
 
 // tellBasis puts the basis into an answer to a follower, if the batches come from the compacted part. A pass may have ended during the
 // read, so Clean is that from before it. It returns false if the next pass has got further too, so that no basis fits the batches.
-func (x *reading) tellBasis(before replication.Basis) bool {
+func (x *reading) tellBasis(before replication.CompactionBasis) bool {
 	b := x.basis()
 	if x.req.ReplicaID < 0 || x.it.FetchOffset >= b.Offset {
 		return true
@@ -72,9 +74,9 @@ func (x *reading) tellBasis(before replication.Basis) bool {
 
 // leadersBasis returns the basis of the records in an answer. A leader of an earlier release tells none, and that of a linked partition
 // does not know the source's. Their gaps rely on records below the watermark.
-func (p follower) leadersBasis(a *fetcher.Answer) replication.Basis {
+func (p follower) leadersBasis(a *fetcher.Answer) replication.CompactionBasis {
 	told := a.Response.Basis
-	b := replication.Basis{Epoch: told.Epoch, Offset: told.Offset, Clean: told.Clean, Purged: told.Purged}
+	b := replication.CompactionBasis{Epoch: told.Epoch, Offset: told.Offset, Clean: told.Clean, Purged: told.Purged}
 	if p.dir.manager.broken(MissesTombstones) {
 		b.Clean, b.Purged = 0, 0
 	}
@@ -99,9 +101,9 @@ func (p follower) leadersBasis(a *fetcher.Answer) replication.Basis {
 }
 
 // joinBasis precedes the append of records with a basis.
-func (p follower) joinBasis(epoch int32, leader replication.Basis) {
-	if own := p.basis(); own.Joined(p.log, leader) != own {
-		p.changeBasis(func(b replication.Basis) replication.Basis { return b.Joined(p.log, leader) })
+func (p follower) joinBasis(epoch int32, leader replication.CompactionBasis) {
+	if own := p.basis(); own.MergedWith(p.log, leader) != own {
+		p.changeBasis(func(b replication.CompactionBasis) replication.CompactionBasis { return b.MergedWith(p.log, leader) })
 	}
 	p.basisDue.Store(epoch + 1)
 }
@@ -124,7 +126,7 @@ func (p *Partition) hold(limit time.Duration) time.Duration {
 		return 0
 	}
 	p.mu.Lock()
-	copying := p.lead != nil && p.lead.Copying(p.basis().Offset, min(limit, copyTimeout), p.dir.manager.now())
+	copying := p.lead != nil && p.lead.HasFollowerCatchingUp(p.basis().Offset, min(limit, copyTimeout), p.dir.manager.now())
 	p.mu.Unlock()
 	switch {
 	case copying:

@@ -128,7 +128,7 @@ func (x *question) renew() bool {
 			continue
 		}
 		x.others = append(x.others, node)
-		if all || p.lead.MayBeInSync(node) || slices.Contains(part.ELR, node) {
+		if all || p.lead.InMaximalISR(node) || slices.Contains(part.ELR, node) {
 			x.electable = append(x.electable, node)
 		}
 	}

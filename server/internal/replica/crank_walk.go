@@ -36,7 +36,7 @@ func (m *Manager) walkIdle(req *FetchRequest) {
 func (p *Partition) knowsPosition(req *FetchRequest, it *FetchPartition) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lead != nil && p.lead.IsIdle(req.ReplicaID) && p.lead.Repeats(positionOf(req, it), p.log.EndOffset())
+	return p.lead != nil && p.lead.IsIdle(req.ReplicaID) && p.lead.RepeatsPosition(positionOf(req, it), p.log.EndOffset())
 }
 
 // walkSettled looks at the partitions that are not queued for a check of lag.

@@ -31,14 +31,14 @@ func (d *logDir) hasRoom(bytes int64) bool {
 }
 
 // giveUp carries out StepTruncate or StepRestart. The leader has deleted the records below leaderStart.
-func (p follower) giveUp(epoch int32, do replication.Action, leaderStart int64, doubt replication.Doubt) error {
+func (p follower) giveUp(epoch int32, do replication.FollowerAction, leaderStart int64, doubt replication.DivergenceHint) error {
 	from, whole := max(p.log.StartOffset(), leaderStart), do.Step == replication.StepRestart
 	if !whole {
 		from = max(from, do.To)
 	}
 	high := p.high.Load()
 	// A replica gives up a seam one batch at a time, which the leader has saved (link.cut).
-	if from < high && (whole || do.Cause != replication.AnotherSeam) {
+	if from < high && (whole || do.Cause != replication.BoundaryMismatch) {
 		room := p.dir.hasRoom(p.bytesFrom(from)) && !p.dir.manager.broken(KeepsNothingAside)
 		if room && whole && !p.electable() {
 			return p.beginAnew(epoch, do, from)
@@ -48,7 +48,7 @@ func (p follower) giveUp(epoch int32, do replication.Action, leaderStart int64, 
 			kept = p.setTailAside(from)
 		}
 		p.warnOfCut(do, from, high, kept)
-	} else if doubt != replication.NoDoubt && from < p.log.EndOffset() {
+	} else if doubt != replication.NoHint && from < p.log.EndOffset() {
 		p.keepDoubted(from)
 	}
 	if whole {
@@ -77,7 +77,7 @@ func (p *Partition) bytesFrom(from int64) int64 {
 	return int64(float64(p.log.Size()) * float64(end-from) / float64(max(end-start, 1)))
 }
 
-func (p *Partition) warnOfCut(do replication.Action, from, high int64, kept string) {
+func (p *Partition) warnOfCut(do replication.FollowerAction, from, high int64, kept string) {
 	if do.Cause == replication.Requested {
 		p.dir.log.Info("re-replicating a replica from its leader at an operator's request",
 			"partition", p.tp(), "why", do.Cause.String(), "committed", high, "set_aside", kept)
@@ -127,7 +127,7 @@ func (p *Partition) setTailAside(from int64) string {
 }
 
 // beginAnew sets the log aside, and replaces the replica by an empty one. The records below from are deleted.
-func (p follower) beginAnew(epoch int32, do replication.Action, from int64) error {
+func (p follower) beginAnew(epoch int32, do replication.FollowerAction, from int64) error {
 	m, firstDirty := p.dir.manager, p.disk.FirstDirty()
 	release, err := p.settleFiles(-1) // or a crash would make the missing directory count as damage
 	if err != nil {
@@ -141,7 +141,7 @@ func (p follower) beginAnew(epoch int32, do replication.Action, from int64) erro
 		}
 		a := p.newAside()
 		// The leader of a copy or of a tiered partition gets its records elsewhere.
-		if !r.linked() && !p.topic.settings.Load().Tier.Enabled && do.Cause != replication.AnotherSeam {
+		if !r.linked() && !p.topic.settings.Load().Tier.Enabled && do.Cause != replication.BoundaryMismatch {
 			a.Kind, a.UntilMs, a.Generation = asideStandby, 0, r.copy.Generation
 		}
 		p.warnOfCut(do, from, a.Committed, p.dir.File(a.Directory))

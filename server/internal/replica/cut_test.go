@@ -383,10 +383,10 @@ func TestTheLongestLogIsTakenBack(t *testing.T) {
 	inStory(t, []int32{1, 2}, func(t *testing.T, s *story) {
 		s.diverge()
 		p := follower{s.partition(1)}
-		again := replication.Action{Step: replication.StepRestart, Cause: replication.MissedTombstones}
+		again := replication.FollowerAction{Step: replication.StepRestart, Cause: replication.MissedTombstones}
 		s.away(2)
 		time.Sleep(2 * time.Second)
-		check(t, "begin again", p.giveUp(p.currentRole().epoch, again, 0, replication.NoDoubt), nil)
+		check(t, "begin again", p.giveUp(p.currentRole().epoch, again, 0, replication.NoHint), nil)
 		s.electUncleanly(1)
 		check(t, "the first log is back", s.has(1, "branch9"), true)
 	})

@@ -118,7 +118,7 @@ func (p *Partition) confirmStart(lowWatermark int64, timeout time.Duration, done
 func (p *Partition) awaitFollowers(x *deletion, timeout time.Duration) {
 	p.mu.Lock()
 	if p.lead != nil {
-		p.lead.RequireStart(x.start)
+		p.lead.RequireLogStart(x.start)
 	}
 	over, err := p.judgeDeletion(x)
 	if !over {
@@ -143,7 +143,7 @@ func (p *Partition) judgeDeletion(x *deletion) (over bool, err error) {
 	case p.lead == nil:
 		return true, nil
 	default:
-		return p.lead.StartReached(x.start, r.elr), nil
+		return p.lead.LogStartReached(x.start, r.elr), nil
 	}
 }
 

@@ -67,7 +67,7 @@
 //	leader                               follower
 //	Append, collect ──── records ──────► logDir.Store, QueueSync
 //	Lead.Fetched ◄── position ────────── a round of logdir, fetcher.Slot.Flushed
-//	Lead.High, collect: acknowledged
+//	LeaderState.HighWatermark, collect: acknowledged
 //
 // A damaged replica is rebuilt from its leader (heal.go). Its old log is kept, and listed in the file millrace-set-aside, until the
 // new one is in sync (aside.go). A leader compares its replicas when an operator or a scrubber asks (verify.go). One that differs is
@@ -87,7 +87,7 @@
 //   - The other replicas confirm it (confirm.go). That costs a round trip, and needs no controller.
 //
 // For a confirmation the leader sends a probe to each other replica, which answers with the leader epoch in its metadata. The
-// electable replicas must all name this leader's epoch. They are the maximal ISR (replication.Lead) and the ELR, or all replicas
+// electable replicas must all name this leader's epoch. They are the maximal ISR (replication.LeaderState) and the ELR, or all replicas
 // if the topic allows unclean elections. The rest are asked too, and may object, but need not be reachable. The argument:
 //
 //  1. The controller elects from its ISR and ELR. A replica enters the ISR only by the proposal of a leader, and the ELR only

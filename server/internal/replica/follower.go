@@ -38,22 +38,22 @@ func (p *Partition) slowToOpen() bool {
 }
 
 // standing returns what the controller may do with a replica.
-func (r *role) standing(node int32) replication.Standing {
+func (r *role) standing(node int32) replication.Membership {
 	switch {
 	case slices.Contains(r.isr, node):
 		return replication.InSync
 	case slices.Contains(r.elr, node):
 		return replication.Eligible
 	}
-	return replication.Behind
+	return replication.Unelectable
 }
 
 // facts describes the replica for the rules, in a leader epoch.
 func (p follower) facts(epoch int32) replication.Follower {
 	r := p.currentRole()
 	f := replication.Follower{
-		Log: p.log, Epoch: epoch, Standing: r.standing(p.dir.manager.nodeID),
-		Basis: p.basis(), BasisDue: p.basisDue.Load() <= epoch, SeamDue: p.hasSeam(r) && p.seamDue.Load() <= epoch,
+		Log: p.log, Epoch: epoch, Membership: r.standing(p.dir.manager.nodeID),
+		Basis: p.basis(), BasisDue: p.basisDue.Load() <= epoch, BoundaryDue: p.hasSeam(r) && p.seamDue.Load() <= epoch,
 	}
 	if !r.linked() && r.epoch == epoch && !p.dir.manager.broken(BelievesLeader) {
 		f.Committed = p.high.Load()
@@ -63,7 +63,7 @@ func (p follower) facts(epoch int32) replication.Follower {
 
 func (p follower) Position() fetcher.Position {
 	f := p.facts(p.currentRole().epoch)
-	q := f.Ask()
+	q := f.NextRequest()
 	at := fetcher.Position{LastEpoch: q.LastEpoch, Start: q.Start, End: q.End, Flushed: q.End, High: p.high.Load(), Full: p.dir.Full()}
 	if q.State() != replication.VerifyingBasis {
 		at.Flushed = p.log.Flushed()
@@ -96,7 +96,7 @@ func (m *Manager) Unreachable(node int32) bool { return m.fetchers.Unreachable(n
 
 // decision is an answer with what the rules make of it.
 type decision struct {
-	replication.Action
+	replication.FollowerAction
 	// due is false for an answer that is stale, or that has failed already.
 	due bool
 }
@@ -124,7 +124,7 @@ func (d *logDir) Store(answers []fetcher.Answer) {
 		p := a.Replica.(follower)
 		a.Later = a.Later || unsaved && !p.InSync()
 		if do.due && !a.Later {
-			p.storeFailed(a, p.perform(a, do.Action, wake))
+			p.storeFailed(a, p.perform(a, do.FollowerAction, wake))
 		}
 		p.healIfFlawed()
 	}
@@ -149,30 +149,30 @@ func (p follower) storeFailed(a *fetcher.Answer, err error) {
 }
 
 // decide gives an answer to the rules, and notes what they have found.
-func (p follower) decide(answer *fetcher.Answer) (do replication.Action, err error) {
+func (p follower) decide(answer *fetcher.Answer) (do replication.FollowerAction, err error) {
 	a, epoch := answer.Response, answer.Epoch
 	if r := p.currentRole(); r.epoch != epoch || r.leading || r.gone {
 		return do, commitlog.ErrWriter
 	}
-	got := replication.FetchAnswer{
-		Offset: answer.FetchOffset, Err: a.ErrorCode, Start: a.LogStartOffset, Records: len(a.Records) > 0,
+	got := replication.FetchResponse{
+		Offset: answer.FetchOffset, Err: a.ErrorCode, Start: a.LogStartOffset, HasRecords: len(a.Records) > 0,
 		Diverging: replication.EpochEnd{Epoch: a.DivergingEpoch.Epoch, Offset: a.DivergingEpoch.EndOffset}, Basis: p.leadersBasis(answer),
 	}
 	if !p.dir.manager.broken(BelievesLeader) {
-		got.Doubt = replication.Doubt(a.Doubt)
+		got.Hint = replication.DivergenceHint(a.Doubt)
 	}
-	if got.Seam, got.SeamAt, err = p.compareSeam(answer); err != nil {
+	if got.Boundary, got.BoundaryOffset, err = p.compareSeam(answer); err != nil {
 		return do, err
 	}
 	f := p.facts(epoch)
-	if got.Records && got.Basis.Purged > 0 { // an answer without records must not open the log
-		_, f.Undecided = p.log.FirstUnstable()
+	if got.HasRecords && got.Basis.Purged > 0 { // an answer without records must not open the log
+		_, f.OpenTransaction = p.log.FirstUnstable()
 	}
-	do = f.Take(&got)
+	do = f.HandleResponse(&got)
 	switch do.Verified {
 	case replication.VerifyingBasis:
 		p.basisDue.Store(epoch + 1)
-	case replication.VerifyingSeam:
+	case replication.VerifyingBoundary:
 		p.seamDue.Store(epoch + 1)
 		p.uncompared.Store(false)
 	}
@@ -183,7 +183,7 @@ func (p follower) decide(answer *fetcher.Answer) (do replication.Action, err err
 }
 
 // perform applies an answer to the log.
-func (p follower) perform(answer *fetcher.Answer, do replication.Action, wake *wakes) (err error) {
+func (p follower) perform(answer *fetcher.Answer, do replication.FollowerAction, wake *wakes) (err error) {
 	a, epoch := answer.Response, answer.Epoch
 	if do.Agrees {
 		p.takeFlushAwaited(a.FlushAwaited)
@@ -199,7 +199,7 @@ func (p follower) perform(answer *fetcher.Answer, do replication.Action, wake *w
 	case replication.StepTruncate, replication.StepRestart:
 		p.withdrawObjection()
 		p.followInDoubt(epoch, false, a.HighWatermark)
-		err = p.giveUp(epoch, do, a.LogStartOffset, replication.Doubt(a.Doubt))
+		err = p.giveUp(epoch, do, a.LogStartOffset, replication.DivergenceHint(a.Doubt))
 	case replication.StepAppend:
 		err = p.appendFetched(epoch, a.Records)
 	}
@@ -358,7 +358,7 @@ func (p *Partition) restartLog(log commitlog.Follower, at int64, cut func()) err
 	}
 	cut()
 	p.uncompared.Store(false)
-	p.changeBasis(func(replication.Basis) replication.Basis { return replication.Basis{} })
+	p.changeBasis(func(replication.CompactionBasis) replication.CompactionBasis { return replication.CompactionBasis{} })
 	if err := p.disk.SaveRestart(); err != nil {
 		return err
 	}
@@ -393,7 +393,7 @@ func (p *Partition) beginWithin(epoch int32, batches []byte) error {
 	if err := p.restart(epoch, first.BaseOffset()); err != nil {
 		return err
 	}
-	p.changeBasis(func(replication.Basis) replication.Basis { return basis })
+	p.changeBasis(func(replication.CompactionBasis) replication.CompactionBasis { return basis })
 	if err := p.dir.SaveBases(); err != nil {
 		return err
 	}

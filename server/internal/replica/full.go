@@ -5,7 +5,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/logdir"
 )
 
-// What replicas do while their disk is full. replication/full.go has the rules.
+// What replicas do while their disk is full. replication/disk_full.go has the rules.
 //
 // A follower keeps fetching, and says that it has no space. It gets no records, but still learns the high watermark and the log start
 // offset, so retention and DeleteRecords free its disk. A leader hands over (handover.go), and is then such a follower.

@@ -105,7 +105,7 @@ func (p *Partition) followersReached(h *handover, r *role) bool {
 // isrHas reports whether the ISR has the records before an offset. The high watermark does not say so while the ISR is too small.
 // A linked leader may have cut its log since it noted the offset. The caller holds mu.
 func (p *Partition) isrHas(offset int64) bool {
-	return p.high.Load() >= offset || p.lead.Reached(min(offset, p.log.EndOffset()))
+	return p.high.Load() >= offset || p.lead.ISRReached(min(offset, p.log.EndOffset()))
 }
 
 // handOver takes the next step of a handover, and begins one if a reassignment or a full disk calls for it. It returns true while
@@ -130,7 +130,7 @@ func (p *Partition) handOver(now time.Duration) (asking bool) {
 		isr := r.members()
 		leavesAsFull := h.stale && p.dir.Full() // this also applies to a resignation, which would repeat its old epochs for ever
 		if h.unreachable || leavesAsFull {
-			isr = slices.DeleteFunc(isr, func(x replication.Member) bool { return x.Node == m.nodeID })
+			isr = slices.DeleteFunc(isr, func(x replication.ISRMember) bool { return x.Node == m.nodeID })
 		}
 		m.alter.add(isrChange{partition: p, role: r, isr: isr, handover: h, resigns: h.unreachable && !leavesAsFull})
 	case !h.offered && now >= h.until:
@@ -204,7 +204,7 @@ func (m *Manager) HandOverAll() (reached func() bool) {
 		if r := p.currentRole(); r.leading && !r.alone() && p.log != nil {
 			p.mu.Lock()
 			if ends[p] = p.log.EndOffset(); p.lead != nil {
-				p.lead.Leave(ends[p])
+				p.lead.BeginShutdown(ends[p])
 			}
 			p.mu.Unlock()
 		}

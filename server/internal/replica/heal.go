@@ -101,7 +101,7 @@ func (m *Manager) damaged(p *Partition) {
 
 // yieldTo gives up the leadership of a damaged replica that has had to refuse a follower's fetch, if that follower is in the ELR. It has
 // all committed records, and could never rejoin the ISR. A follower that can catch up does so first, which keeps the records of acks=1.
-func (p *Partition) yieldTo(follower replication.Member) {
+func (p *Partition) yieldTo(follower replication.ISRMember) {
 	m := p.dir.manager
 	part := m.image.Load().TopicByID(p.topic.id).Partition(p.index)
 	if part != nil && part.Leader == m.nodeID && slices.Contains(part.ELR, follower.Node) && p.mayJoin(follower) {

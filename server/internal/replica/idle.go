@@ -108,10 +108,10 @@ func (p *Partition) makeIdle(req *FetchRequest, it *FetchPartition, r *FetchedPa
 func (p *Partition) followerIdles(req *FetchRequest, it *FetchPartition, w *idleWatch) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lead != nil && p.lead.Idle(positionOf(req, it), p.log.EndOffset(), w)
+	return p.lead != nil && p.lead.MarkIdle(positionOf(req, it), p.log.EndOffset(), w)
 }
 
-// idleWatch is a fetchsession.Watch, and for a follower also a replication.Session.
+// idleWatch is a fetchsession.Watch, and for a follower also a replication.IdleSession.
 type idleWatch struct {
 	interest
 	entry *fetchsession.Entry

@@ -16,7 +16,7 @@ func (p *Partition) checkCommit(high int64) error {
 		problem = fmt.Sprintf("its log ends at %d", p.log.EndOffset())
 	case p.log.LastEpoch() > r.epoch:
 		problem = fmt.Sprintf("its log has the leader epoch %d", p.log.LastEpoch())
-	case p.lead != nil && high > p.log.StartOffset() && !p.lead.Reached(high):
+	case p.lead != nil && high > p.log.StartOffset() && !p.lead.ISRReached(high):
 		problem = "a follower that may be in the ISR lacks records below that"
 	}
 	if problem == "" {

@@ -21,8 +21,8 @@ func (c *BrokerConfig) silentMax() time.Duration {
 	return min(c.ReplicaLagMax, max(silentDefault, c.ReplicaLagMax/10, c.BrokerSession*3/2, 2*c.Fetcher.Wait))
 }
 
-func (m *Manager) lags() replication.Lags {
-	return replication.Lags{Behind: m.broker.ReplicaLagMax, Silent: m.broker.silentMax()}
+func (m *Manager) lags() replication.LagLimits {
+	return replication.LagLimits{MaxLag: m.broker.ReplicaLagMax, MaxSilence: m.broker.silentMax()}
 }
 
 // leads notes whether a partition leads others. The caller holds its mu.
@@ -79,13 +79,13 @@ func (m *Manager) queueLagCheck(p *Partition) {
 
 // settled reports whether the partition needs no check until it is queued again. The caller holds mu.
 func (p *Partition) settled(now time.Duration) bool {
-	return p.lead == nil || p.handover.Load() == nil && p.lead.Settled(now, p.dir.manager.lags())
+	return p.lead == nil || p.handover.Load() == nil && p.lead.Quiescent(now, p.dir.manager.lags())
 }
 
 // lookAtLags checks once. It returns false if this node leads nothing.
 func (m *Manager) lookAtLags() bool {
 	now, wake := m.now(), newWakes()
-	m.sessions.ActivateSilent(now - m.lags().Silent)
+	m.sessions.ActivateSilent(now - m.lags().MaxSilence)
 	if m.walksSkipped() {
 		m.walkSettled(now)
 	}

@@ -28,13 +28,13 @@ func (m *Manager) wall() time.Time {
 }
 
 // current reports whether a broker may be in an ISR, as far as the newest image says.
-func (m *Manager) current(x replication.Member) bool {
+func (m *Manager) current(x replication.ISRMember) bool {
 	b := m.image.Load().Broker(x.Node)
 	return b != nil && b.Epoch == x.BrokerEpoch && !b.Fenced && !b.InControlledShutdown
 }
 
 // mayJoin is current for one partition, whose replica must lie in a directory that works.
-func (p *Partition) mayJoin(x replication.Member) bool {
+func (p *Partition) mayJoin(x replication.ISRMember) bool {
 	m := p.dir.manager
 	if !m.current(x) {
 		return false
@@ -67,8 +67,8 @@ func (p *Partition) resetLead(old, r *role) {
 	}
 	now := m.now()
 	if p.lead == nil || old.epoch != r.epoch {
-		p.lead = replication.NewLead(m.nodeID, r.epoch, r.replicas, p.high.Load(), now)
-		p.lead.RequireStart(p.log.StartOffset()) // an earlier leader may have acknowledged that deletion
+		p.lead = replication.NewLeaderState(m.nodeID, r.epoch, r.replicas, p.high.Load(), now)
+		p.lead.RequireLogStart(p.log.StartOffset()) // an earlier leader may have acknowledged that deletion
 		if m.broken(CountsCommittedISR) {
 			p.lead.PlantCommittedOnly()
 		}
@@ -92,7 +92,7 @@ func (p *Partition) resetLead(old, r *role) {
 // updateLead passes the current role and settings to the Lead. The caller holds mu.
 func (p *Partition) updateLead(r *role, now time.Duration) {
 	s := p.topic.settings.Load()
-	p.lead.Image(&replication.State{
+	p.lead.ApplyState(&replication.PartitionState{
 		PartitionEpoch: r.partitionEpoch, Replicas: r.replicas, ISR: r.isr, Recovering: r.recovering, MinISR: r.minISR(s),
 		Durable: s.Durability == DurabilityDisk && !p.dir.manager.broken(CountsAppended),
 	}, now)
@@ -102,8 +102,8 @@ func (p *Partition) updateLead(r *role, now time.Duration) {
 
 // takeHigh adopts the watermark of the Lead, and reports whether it has moved. The caller holds mu.
 func (p *Partition) takeHigh() (moved bool) {
-	p.lead.Own(p.position())
-	high := p.lead.High()
+	p.lead.SetLocalOffset(p.position())
+	high := p.lead.HighWatermark()
 	if high <= p.high.Load() {
 		return false
 	}
@@ -121,8 +121,8 @@ func (p *Partition) beginEpoch(r *role) (err error) {
 	}
 	p.mu.Lock()
 	moved := false
-	if p.lead != nil && p.role.Load().epoch == r.epoch && !(r.copies() && p.lead.Begun()) {
-		p.lead.Begin(start)
+	if p.lead != nil && p.role.Load().epoch == r.epoch && !(r.copies() && p.lead.HasEpochStart()) {
+		p.lead.SetEpochStart(start)
 		moved = p.takeHigh()
 		p.propose(p.dir.manager.now())
 	}
@@ -136,10 +136,10 @@ func (p *Partition) beginEpoch(r *role) (err error) {
 }
 
 // positionOf returns the position in a follower's fetch.
-func positionOf(req *FetchRequest, it *FetchPartition) replication.Position {
-	return replication.Position{
-		Node: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch, Start: max(it.LogStartOffset, 0),
-		Appended: it.FetchOffset, Flushed: min(it.FlushedOffset, it.FetchOffset), MustFlush: it.MustFlush, Full: hasNoSpace(req, it),
+func positionOf(req *FetchRequest, it *FetchPartition) replication.FollowerPosition {
+	return replication.FollowerPosition{
+		Node: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch, LogStart: max(it.LogStartOffset, 0),
+		Appended: it.FetchOffset, Flushed: min(it.FlushedOffset, it.FetchOffset), MustFlush: it.MustFlush, DiskFull: hasNoSpace(req, it),
 	}
 }
 
@@ -181,5 +181,5 @@ func (p *Partition) knowsHigh() bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lead != nil && p.lead.Knows()
+	return p.lead != nil && p.lead.HighWatermarkKnown()
 }

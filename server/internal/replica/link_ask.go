@@ -255,7 +255,7 @@ func (k *link) compareEpochs(ctx context.Context, node int32, all []*finding) er
 			case a.ErrorCode != kafka.None:
 				f.err = a.ErrorCode
 			default:
-				upTo, next := replication.Common(replication.EpochEnd{Epoch: min(a.LeaderEpoch, f.next), Offset: a.EndOffset}, f.run.p.log)
+				upTo, next := replication.CommonEnd(replication.EpochEnd{Epoch: min(a.LeaderEpoch, f.next), Offset: a.EndOffset}, f.run.p.log)
 				f.Common, f.next, f.Compared = min(f.Common, upTo), next, f.Compared || a.LeaderEpoch >= 0
 			}
 		}

@@ -120,13 +120,13 @@ func (a *attachment) take(got *wire.FetchResponsePartitions, wake *wakes) {
 		return
 	}
 	log := c.logState()
-	source := replication.Source{LeaderEpoch: a.epoch, High: got.HighWatermark, End: log.End, LastEpoch: log.LastEpoch}
-	v, err := replication.Vet(got.Records, source)
+	source := replication.SourceState{LeaderEpoch: a.epoch, HighWatermark: got.HighWatermark, End: log.End, LastEpoch: log.LastEpoch}
+	v, err := replication.ValidateSource(got.Records, source)
 	if err != nil {
 		c.fail(a.turn, linklead.StepStore, linklead.Damaged(err))
 		return
 	}
-	answer := linklead.Answer{Vetted: v, Start: got.LogStartOffset, High: got.HighWatermark}
+	answer := linklead.Answer{ValidatedBatches: v, Start: got.LogStartOffset, High: got.HighWatermark}
 	action := c.decide(func(now time.Time) linklead.Action { return c.lead.Fetched(a.turn, answer, log, now) })
 	if c.perform(action, nil, wake); action.Step == linklead.StepStore {
 		a.offset.Store(p.log.EndOffset())

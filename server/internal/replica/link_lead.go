@@ -230,7 +230,7 @@ func (r *linkRun) look() (a linklead.Action, err error) {
 func (p *Partition) agreed() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lead == nil || p.lead.Agreed(p.log.EndOffset())
+	return p.lead == nil || p.lead.ISRWithinLog(p.log.EndOffset())
 }
 
 // perform carries out an action that decide has returned, and reports the result. found is nil unless the event was Found. The caller holds
@@ -316,8 +316,8 @@ func (p *Partition) shortened(wake *wakes) {
 	p.mu.Lock()
 	start, end := p.log.StartOffset(), p.log.EndOffset()
 	if p.lead != nil {
-		p.lead.Cut(end)
-		p.lead.Committed(start)
+		p.lead.Truncated(end)
+		p.lead.MarkCommitted(start)
 	}
 	p.high.Store(max(start, min(p.high.Load(), end)))
 	p.mu.Unlock()

@@ -7,7 +7,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// The last batch of a copy is its seam. A follower compares it with the leader's once in each leader epoch (replication.VerifyingSeam).
+// The last batch of a copy is its seam. A follower compares it with the leader's once in each leader epoch (replication.VerifyingBoundary).
 // So does a follower whose log may be of another history (restored_history.go).
 
 // hasSeam reports whether the last record of the log may have come from the source of a link, or from another history.
@@ -19,7 +19,7 @@ func (p follower) hasSeam(r *role) bool {
 
 // seamBytes returns the size of the batch that a follower asks for as its seam, or 0.
 func (p *Partition) seamBytes(req *FetchRequest, it *FetchPartition) int {
-	if req.ReplicaID < 0 || questionOf(it).State() != replication.VerifyingSeam || it.FetchOffset <= p.log.StartOffset() {
+	if req.ReplicaID < 0 || questionOf(it).State() != replication.VerifyingBoundary || it.FetchOffset <= p.log.StartOffset() {
 		return 0
 	}
 	h, ok, _ := p.log.BatchAt(it.FetchOffset - 1) // damage here must not keep a follower from the later records
@@ -30,33 +30,33 @@ func (p *Partition) seamBytes(req *FetchRequest, it *FetchPartition) int {
 }
 
 // compareSeam compares the first batch of an answer with the seam, and returns where that begins.
-func (p follower) compareSeam(answer *fetcher.Answer) (verdict replication.SeamVerdict, at int64, err error) {
+func (p follower) compareSeam(answer *fetcher.Answer) (verdict replication.BoundaryResult, at int64, err error) {
 	records := answer.Response.Records
 	if len(records) == 0 || !p.hasSeam(p.currentRole()) {
-		return replication.NoSeam, 0, nil
+		return replication.NoBoundary, 0, nil
 	}
 	theirs, _, err := record.Split(records)
 	if err != nil { // the append reports it
-		return replication.SeamAbsent, 0, nil
+		return replication.BoundaryAbsent, 0, nil
 	}
 	exact := p.needsSameSeam(answer)
 	// A leader that sends no seam has counted the position. From its watermark on, it may be taking this replica into the ISR.
 	if theirs.BaseOffset >= answer.FetchOffset && (!exact || answer.FetchOffset >= answer.Response.HighWatermark) {
-		return replication.SeamAbsent, 0, nil
+		return replication.BoundaryAbsent, 0, nil
 	}
 	ours, compare, err := p.log.LastBatch()
 	if err != nil {
-		return replication.NoSeam, 0, p.readFailed(err)
+		return replication.NoBoundary, 0, p.readFailed(err)
 	}
 	_, _, damage := record.SplitChecked(records)
-	_, agrees := replication.Seam(&ours, &replication.Vetted{Batches: records, First: theirs})
+	_, agrees := replication.CompareBoundary(&ours, &replication.ValidatedBatches{Batches: records, First: theirs})
 	switch {
 	case exact && (!compare || theirs.BaseOffset != ours.BaseOffset || theirs.CRC != ours.CRC), !agrees && compare && damage == nil:
-		return replication.SeamDiffers, ours.BaseOffset, nil
+		return replication.BoundaryDiffers, ours.BaseOffset, nil
 	case theirs.NextOffset() > answer.FetchOffset:
-		return replication.SeamReaches, ours.BaseOffset, nil
+		return replication.BoundaryOverlaps, ours.BaseOffset, nil
 	}
-	return replication.SeamAgrees, ours.BaseOffset, nil
+	return replication.BoundaryMatches, ours.BaseOffset, nil
 }
 
 // needsSameSeam reports whether only the very same batch shows that the logs agree. Compaction may have removed or thinned the batch

@@ -87,7 +87,7 @@ type Manager struct {
 	moves moves
 
 	followers followers
-	standing  atomic.Int32 // a replication.BrokerStanding
+	standing  atomic.Int32 // a replication.FencingState
 
 	verifier verifier
 	delay    commitDelay

@@ -27,7 +27,7 @@ func (p *Partition) nearest(req *FetchRequest, r *role, offset int64) int32 {
 	if p.lead == nil {
 		return kafka.NoNode
 	}
-	return p.lead.Furthest(offset, inRack)
+	return p.lead.FurthestFollower(offset, inRack)
 }
 
 // mayRedirect reports whether the answer of nearest depends on the positions of the followers.

@@ -169,7 +169,7 @@ func (p *Partition) awaited(offset int64) []int32 {
 	if p.lead == nil {
 		return nil
 	}
-	return p.lead.Awaited(offset)
+	return p.lead.AwaitedFollowers(offset)
 }
 
 func joinNodes(nodes []int32) string {

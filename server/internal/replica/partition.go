@@ -34,7 +34,7 @@ type Partition struct {
 	mu   sync.Mutex
 	role atomic.Pointer[role]
 	// lead is what this replica knows of others while it leads them, else nil. Guarded by mu.
-	lead      *replication.Lead
+	lead      *replication.LeaderState
 	following fetcher.Slot
 	// handover is set while this replica prepares to give its leadership away (handover.go). It changes under mu.
 	handover atomic.Pointer[handover]

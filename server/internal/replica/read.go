@@ -42,8 +42,8 @@ type reading struct {
 }
 
 // questionOf returns what a fetch says about the reader's log.
-func questionOf(it *FetchPartition) replication.Question {
-	return replication.Question{LastEpoch: it.LastFetchedEpoch, Start: it.LogStartOffset, End: it.FetchOffset}
+func questionOf(it *FetchPartition) replication.FetchRequest {
+	return replication.FetchRequest{LastEpoch: it.LastFetchedEpoch, Start: it.LogStartOffset, End: it.FetchOffset}
 }
 
 // readLog answers for one partition from what this replica has.
@@ -60,7 +60,7 @@ func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPar
 		return p.readFailed(errTruncated)
 	}
 	if err != nil && req.ReplicaID >= 0 && kafka.CodeOf(err) == kafka.CorruptMessage {
-		p.yieldTo(replication.Member{Node: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch})
+		p.yieldTo(replication.ISRMember{Node: req.ReplicaID, BrokerEpoch: req.ReplicaEpoch})
 	}
 	return err
 }
@@ -151,9 +151,9 @@ func (x *reading) compare() error {
 	case q.End < start: // whatever the epochs say, there is nothing left to agree on
 		return kafka.OffsetOutOfRange.Errorf("offset %d of %s is out of range: the log begins at %d", q.End, x.tp(), start)
 	}
-	c := replication.Comparison{Epoch: x.as.epoch, Start: start, End: replication.EpochEnd(end)}
-	c.Behind = x.req.ReplicaID >= 0 && !x.as.electable(x.req.ReplicaID)
-	c.InGap = c.Behind && x.endsInGap(q.End, end.Offset)
+	c := replication.LogComparison{Epoch: x.as.epoch, Start: start, End: replication.EpochEnd(end)}
+	c.Unelectable = x.req.ReplicaID >= 0 && !x.as.electable(x.req.ReplicaID)
+	c.InGap = c.Unelectable && x.endsInGap(q.End, end.Offset)
 	if at, diverges := c.Diverges(q); diverges {
 		x.out.Diverging, x.out.Doubt = EpochEnd(at), int8(x.doubtFor(q, end.Offset))
 		if c.OnlyInGap(q) {

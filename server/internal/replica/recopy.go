@@ -65,7 +65,7 @@ func (p *Partition) recopy(ctx context.Context, ask verifyproto.RecopyAsk) (*ver
 	earlier := p.dir.asideLogs()
 	err := p.leaveISR(ctx)
 	if err == nil {
-		do := replication.Action{Step: replication.StepRestart, Cause: replication.Requested}
+		do := replication.FollowerAction{Step: replication.StepRestart, Cause: replication.Requested}
 		err = follower{p}.beginAnew(p.currentRole().epoch, do, p.log.StartOffset())
 	}
 	if !p.currentRole().gone {

@@ -158,9 +158,9 @@ type FetchedPartition struct {
 	Nearest int32
 	// FlushAwaited tells a follower that only its flushed position counts. It cannot know: log.durability may differ between brokers.
 	FlushAwaited bool
-	// Basis tells a follower what compaction has removed around the batches (replication.Basis); zero if nothing.
+	// Basis tells a follower what compaction has removed around the batches (replication.CompactionBasis); zero if nothing.
 	Basis wire.FetchResponseBasis
-	// Doubt is the replication.Doubt that comes with Diverging for a follower.
+	// Doubt is the replication.DivergenceHint that comes with Diverging for a follower.
 	Doubt int8
 
 	held    time.Duration // for how long a throttle of the leader holds the records back

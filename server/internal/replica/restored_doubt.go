@@ -9,17 +9,17 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// A replica whose log may be an older copy leads in doubt (replication/doubt.go).
+// A replica whose log may be an older copy leads in doubt (replication/unverified_leader.go).
 
 // doubt lasts from the election of an unproven replica until it takes an answer of another leader.
 type doubt struct {
 	// since is the leader epoch of that election.
 	since int32
-	// yield is guarded by the partition's mu. alone is true once ActAlone has been, and spares appends that lock.
-	yield replication.Yield
+	// yield is guarded by the partition's mu. alone is true once MayAckAlone has been, and spares appends that lock.
+	yield replication.LeaderYield
 	alone atomic.Bool
 	// dispute is guarded by the partition's mu.
-	dispute replication.Dispute
+	dispute replication.LeaderDispute
 }
 
 // roleInDoubt precedes a change of the role. A leader takes a replica into the ISR only with all committed records. The caller holds mu.
@@ -65,15 +65,15 @@ func (p follower) damagedFrom(offset int64) bool {
 }
 
 // doubtFor returns the doubt for a follower whose last epoch ends at an offset in this log.
-func (x *reading) doubtFor(q replication.Question, end int64) replication.Doubt {
+func (x *reading) doubtFor(q replication.FetchRequest, end int64) replication.DivergenceHint {
 	d, m := x.doubt.Load(), x.dir.manager
 	if d == nil || x.req.ReplicaID < 0 || x.as.linked() || m.broken(TrustsOwnLog) {
-		return replication.NoDoubt
+		return replication.NoHint
 	}
 	x.raiseDispute()
 	_, electedWith := x.log.EndOffsetForEpoch(d.since - 1)
 	if q.LastEpoch >= d.since || end != electedWith || q.End <= end || x.high.Load() > end || !x.as.electable(x.req.ReplicaID) {
-		return replication.MayLack
+		return replication.LeaderMayLack
 	}
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -119,6 +119,6 @@ func (p *Partition) mayActAlone() bool {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	d.alone.Store(d.yield.ActAlone(p.dir.manager.now()))
+	d.alone.Store(d.yield.MayAckAlone(p.dir.manager.now()))
 	return d.alone.Load()
 }

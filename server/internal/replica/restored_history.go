@@ -82,7 +82,7 @@ func (d *logDir) loadHistory() {
 func (m *Manager) RegistrationEpoch() int64 {
 	epoch := m.PreviousBrokerEpoch()
 	if m.history.unregistered || epoch < 0 && m.broker.DistrustsUncleanStop {
-		return replication.UnvouchedEpoch
+		return replication.UntrustedBrokerEpoch
 	}
 	return epoch
 }

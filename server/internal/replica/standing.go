@@ -15,7 +15,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// How a broker finds its standing (replication/standing.go). Nothing here takes a partition's lock or touches a disk, which may hang.
+// How a broker finds its standing (replication/fencing.go). Nothing here takes a partition's lock or touches a disk, which may hang.
 
 const (
 	pollInterval = 250 * time.Millisecond
@@ -27,8 +27,8 @@ const (
 type DescribeCluster func(ctx context.Context, node int32) (*wire.DescribeClusterResponse, error)
 
 // Standing returns whether this broker serves applications.
-func (m *Manager) Standing() replication.BrokerStanding {
-	if s := replication.BrokerStanding(m.standing.Load()); s != replication.Serving && !m.hasLease() {
+func (m *Manager) Standing() replication.FencingState {
+	if s := replication.FencingState(m.standing.Load()); s != replication.Serving && !m.hasLease() {
 		return s
 	}
 	return replication.Serving
@@ -36,7 +36,7 @@ func (m *Manager) Standing() replication.BrokerStanding {
 
 // WatchStanding keeps Standing current until ctx ends. disconnect closes the connections of applications, whose requests may be blocked.
 func (m *Manager) WatchStanding(ctx context.Context, describe DescribeCluster, disconnect func() (connections int)) {
-	judge := replication.Judge{Session: m.broker.BrokerSession}
+	judge := replication.FencingDetector{SessionTimeout: m.broker.BrokerSession}
 	ticker := time.NewTicker(pollInterval)
 	defer ticker.Stop()
 	var led leaderships
@@ -67,7 +67,7 @@ func (m *Manager) WatchStanding(ctx context.Context, describe DescribeCluster, d
 
 func (m *Manager) needsPoll() bool { return !m.hasLease() && !m.leaving.Load() }
 
-func (m *Manager) setStanding(s replication.BrokerStanding, disconnect func() int) {
+func (m *Manager) setStanding(s replication.FencingState, disconnect func() int) {
 	if m.standing.Swap(int32(s)) == int32(s) {
 		return
 	}
@@ -123,8 +123,8 @@ func (l *leaderships) update(image *metadata.Image, self int32) {
 }
 
 // poll asks the unfenced brokers whether this one is fenced and, if one says so, who leads its partitions.
-func (m *Manager) poll(ctx context.Context, describe DescribeCluster, led *leaderships) replication.Poll {
-	poll := replication.Poll{Begun: m.now(), LeadsAlone: led.alone}
+func (m *Manager) poll(ctx context.Context, describe DescribeCluster, led *leaderships) replication.PeerPoll {
+	poll := replication.PeerPoll{Begun: m.now(), LeadsAlone: led.alone}
 	bounded, cancel := context.WithTimeout(ctx, max(HoldMax, m.broker.BrokerSession))
 	defer cancel()
 	var (

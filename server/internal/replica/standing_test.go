@@ -25,7 +25,7 @@ func TestTheStandingOfABrokerWithoutALease(t *testing.T) {
 		name   string
 		before func(*cutLeader)
 		err    error // of the other brokers; with nil they report node 1 as fenced
-		want   replication.BrokerStanding
+		want   replication.FencingState
 	}{
 		{"replaced", electOther, nil, replication.Replaced},
 		{"its epoch is confirmed", nil, nil, replication.Serving},

@@ -72,7 +72,7 @@ func (p tieredReplica) Restore(epoch int32, at int64) (restored bool, err error)
 	}
 	p.high.Store(max(p.high.Load(), at)) // what object storage has is committed
 	if p.lead != nil {
-		p.lead.Committed(at)
+		p.lead.MarkCommitted(at)
 	}
 	p.mu.Unlock()
 	p.dir.HighWatermarkMoved()

@@ -121,7 +121,7 @@ func TestAllReplicasOfATieredPartitionAreNew(t *testing.T) {
 	p := leader.partition("t")
 	until(t, "the leader knows where its log begins", func() bool { return p.tiering.Load().Settled() })
 	p.mu.Lock()
-	check(t, "its log begins, and is committed to", fmt.Sprint(p.log.StartOffset(), p.high.Load(), p.lead.High()), fmt.Sprint(end, end, end))
+	check(t, "its log begins, and is committed to", fmt.Sprint(p.log.StartOffset(), p.high.Load(), p.lead.HighWatermark()), fmt.Sprint(end, end, end))
 	p.mu.Unlock()
 	away(2, false)
 	leader.fill("t", int(end), 30)

@@ -29,7 +29,7 @@ func (p tieredReplica) FollowerStarts() []int64 {
 	if p.lead == nil {
 		return nil
 	}
-	return p.lead.Starts()
+	return p.lead.LogStarts()
 }
 
 // Outgrown implements tiering.Replica. The epochs of a copy are its source's, and its objects lie under its generation.

@@ -47,7 +47,7 @@ func (p *Partition) kept(position, flushed int64) bool {
 		s.Durability == DurabilityCache && position-flushed < s.log.FlushMessages && flushed >= p.log.HeldEnd()
 }
 
-// raise moves the high watermark forward. With followers, replication.Lead says how far. A sole replica commits what it has, as long as
+// raise moves the high watermark forward. With followers, replication.LeaderState says how far. A sole replica commits what it has, as long as
 // min.insync.replicas allows (strict min ISR, KIP-966). It does so under mu: with a stale role it could commit records that a newly added
 // replica lacks, although that one may be in the ISR by now.
 func (p *Partition) raise() {

@@ -25,33 +25,33 @@ const (
 const fencingMargin = time.Second
 
 // Resignation judges the silence of the followers in the ISR, and returns the successor. stall is how long a disk may hang before its
-// broker asks to be fenced: the leader waits for that too, or it would hand the partition to a hung follower. cutOff reports whether a
+// broker asks to be fenced: the leader waits for that too, or it would hand the partition to a hung follower. unreachable reports whether a
 // broker is unfenced and has not fetched any partition since a time.
-func (l *Lead) Resignation(now time.Duration, lags Lags, stall time.Duration,
-	cutOff func(node int32, since time.Duration) bool) (_ Resignation, successor int32) {
+func (l *LeaderState) Resignation(now time.Duration, lags LagLimits, stall time.Duration,
+	unreachable func(node int32, since time.Duration) bool) (_ Resignation, successor int32) {
 	if l.minISR < 2 || len(l.isr)-1 < l.minISR {
 		return NoResignation, 0
 	}
-	since := now - lags.Silent/2
+	since := now - lags.MaxSilence/2
 	var lastFetch time.Duration
-	for i := len(l.others) - 1; i >= 0; i-- { // the first in the assignment succeeds
-		p := &l.others[i]
+	for i := len(l.followers) - 1; i >= 0; i-- { // the first in the assignment succeeds
+		p := &l.followers[i]
 		if !slices.Contains(l.isr, p.node) {
 			continue
 		}
-		p.inherit()
-		if p.fetched >= since || p.position.Full || !cutOff(p.node, since) {
-			l.silenceSeen = 0
+		p.refreshFromSession()
+		if p.lastFetchAt >= since || p.position.DiskFull || !unreachable(p.node, since) {
+			l.silenceNoticedAt = 0
 			return NoResignation, 0
 		}
-		lastFetch = max(lastFetch, p.fetched)
+		lastFetch = max(lastFetch, p.lastFetchAt)
 		successor = p.node
 	}
-	if l.silenceSeen <= lastFetch {
-		l.silenceSeen = now
+	if l.silenceNoticedAt <= lastFetch {
+		l.silenceNoticedAt = now
 	}
 	// The second condition is for a leader whose own process was paused.
-	if now-lastFetch < lags.Silent+stall+fencingMargin || now-l.silenceSeen < stall {
+	if now-lastFetch < lags.MaxSilence+stall+fencingMargin || now-l.silenceNoticedAt < stall {
 		return ResignationPending, successor
 	}
 	return ResignationDue, successor

@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-var defaultLags = Lags{Behind: 30 * time.Second, Silent: 3 * time.Second}
+var defaultLags = LagLimits{MaxLag: 30 * time.Second, MaxSilence: 3 * time.Second}
 
 // leadWithBacklog has committed 10 of its 12 records.
-func leadWithBacklog() *Lead {
+func leadWithBacklog() *LeaderState {
 	all := []int32{1, 2, 3}
-	l := NewLead(1, 0, all, 10, 0)
-	l.Image(&State{Replicas: all, ISR: all, MinISR: 2}, 0)
-	l.Begin(0)
-	l.Own(12)
+	l := NewLeaderState(1, 0, all, 10, 0)
+	l.ApplyState(&PartitionState{Replicas: all, ISR: all, MinISR: 2}, 0)
+	l.SetEpochStart(0)
+	l.SetLocalOffset(12)
 	return l
 }
 
@@ -30,15 +30,15 @@ func TestAPausedLeaderDoesNotResignAtOnce(t *testing.T) {
 
 func TestBelowTheMinimumAFollowerNeedsTheBacklog(t *testing.T) {
 	l := leadWithBacklog()
-	l.Image(&State{PartitionEpoch: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1}, MinISR: 2}, 0)
-	l.Own(20) // writes with acks=1 must not keep the follower out
+	l.ApplyState(&PartitionState{PartitionEpoch: 1, Replicas: []int32{1, 2, 3}, ISR: []int32{1}, MinISR: 2}, 0)
+	l.SetLocalOffset(20) // writes with acks=1 must not keep the follower out
 	var now time.Duration
 	joins := func(offset int64) bool {
 		now += 2 * time.Second
-		if err := l.Fetched(Position{Node: 2, Appended: offset}, 20, now); err != nil {
+		if err := l.Fetched(FollowerPosition{Node: 2, Appended: offset}, 20, now); err != nil {
 			t.Fatal(err)
 		}
-		_, ok := l.Propose(now, defaultLags, func(Member) bool { return true })
+		_, ok := l.ProposeISR(now, defaultLags, func(ISRMember) bool { return true })
 		return ok
 	}
 	for range 4 {
@@ -49,7 +49,7 @@ func TestBelowTheMinimumAFollowerNeedsTheBacklog(t *testing.T) {
 	if got := l.Starved(); !slices.Equal(got, []int32{2}) {
 		t.Errorf("starved are %v", got)
 	}
-	now += 2 * defaultLags.Silent // as on a thin line, where each response takes that long
+	now += 2 * defaultLags.MaxSilence // as on a thin line, where each response takes that long
 	if !joins(12) {
 		t.Error("a follower with the backlog stays out")
 	}

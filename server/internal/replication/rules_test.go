@@ -28,7 +28,7 @@ var update = flag.Bool("update", false, "write what the rules say into the trans
 //	answer CODE                                 what the controller says to that
 //	image isr=1,2,3 [min=2] [recovering]        what the controller has committed, in the next partition epoch
 //
-// The commands for followers are in follow_test.go.
+// The commands for followers are in follower_test.go.
 func TestTranscripts(t *testing.T) {
 	files, _ := filepath.Glob("testdata/*.txt")
 	if len(files) == 0 {
@@ -72,15 +72,15 @@ func TestTranscripts(t *testing.T) {
 // board is what the commands of a transcript act on.
 type board struct {
 	t        *testing.T
-	lead     *Lead
-	state    State
+	lead     *LeaderState
+	state    PartitionState
 	now      time.Duration
 	follower Follower
 	// fenced is a broker that the image has fenced.
 	fenced int32
 }
 
-func (b *board) current(m Member) bool { return m.Node != b.fenced }
+func (b *board) current(m ISRMember) bool { return m.Node != b.fenced }
 
 // command is a line of a transcript.
 type command struct {
@@ -127,14 +127,14 @@ func (b *board) run(words []string) string {
 	}
 	switch words[0] {
 	case "lead":
-		b.state = State{Replicas: nodes(set["replicas"]), ISR: nodes(set["isr"]), MinISR: int(given("min", 1)), Durable: set["class"] != "cache"}
+		b.state = PartitionState{Replicas: nodes(set["replicas"]), ISR: nodes(set["isr"]), MinISR: int(given("min", 1)), Durable: set["class"] != "cache"}
 		_, b.state.Recovering = set["recovering"]
-		b.lead = NewLead(1, int32(given("epoch", 0)), b.state.Replicas, given("high", 0), b.now)
-		b.lead.Image(&b.state, b.now)
+		b.lead = NewLeaderState(1, int32(given("epoch", 0)), b.state.Replicas, given("high", 0), b.now)
+		b.lead.ApplyState(&b.state, b.now)
 	case "begin":
-		b.lead.Begin(number(words[1]))
+		b.lead.SetEpochStart(number(words[1]))
 	case "own":
-		b.lead.Own(number(words[1]))
+		b.lead.SetLocalOffset(number(words[1]))
 	case "fetch":
 		flushed, appended, _ := strings.Cut(words[2], "/")
 		node := int32(number(words[1]))
@@ -142,7 +142,7 @@ func (b *board) run(words []string) string {
 		if b.fenced = kafka.NoNode; fenced {
 			b.fenced = node
 		}
-		f := Position{Node: node, BrokerEpoch: given("epoch", 10*int64(node)), Appended: number(appended), Flushed: number(flushed)}
+		f := FollowerPosition{Node: node, BrokerEpoch: given("epoch", 10*int64(node)), Appended: number(appended), Flushed: number(flushed)}
 		if err := b.lead.Fetched(f, given("end", f.Appended), b.now); err != nil {
 			return err.Error()
 		}
@@ -155,7 +155,7 @@ func (b *board) run(words []string) string {
 		b.now += d
 		b.lead.AwaitJoins(b.now, b.current)
 	case "propose":
-		isr, ok := b.lead.Propose(b.now, Lags{Behind: 30 * time.Second, Silent: 3 * time.Second}, b.current)
+		isr, ok := b.lead.ProposeISR(b.now, LagLimits{MaxLag: 30 * time.Second, MaxSilence: 3 * time.Second}, b.current)
 		if !ok {
 			return "nothing"
 		}
@@ -171,28 +171,28 @@ func (b *board) run(words []string) string {
 				code = c
 			}
 		}
-		b.lead.Answered(b.state.PartitionEpoch, code, b.now)
+		b.lead.HandleProposalResponse(b.state.PartitionEpoch, code, b.now)
 	case "image":
 		b.state.PartitionEpoch++
 		b.state.ISR = nodes(set["isr"])
 		_, b.state.Recovering = set["recovering"]
 		b.state.MinISR = int(given("min", int64(b.state.MinISR)))
-		b.lead.Image(&b.state, b.now)
+		b.lead.ApplyState(&b.state, b.now)
 	default:
 		return c.follow(&b.follower)
 	}
 	knows := ""
-	if !b.lead.Knows() {
+	if !b.lead.HighWatermarkKnown() {
 		knows = ", and it does not know what was committed before"
 	}
-	return fmt.Sprintf("high watermark %d%s", b.lead.High(), knows)
+	return fmt.Sprintf("high watermark %d%s", b.lead.HighWatermark(), knows)
 }
 
 // TestSeatHasCommitted plays a leader against a controller whose answers and images come late or never: whoever the controller may
 // elect has everything that the leader calls committed. The controller here is the dumb twin: it knows the one true ISR, and the
 // leader only what it is told.
 func TestSeatHasCommitted(t *testing.T) {
-	lags := Lags{Behind: 4 * time.Second, Silent: 2 * time.Second}
+	lags := LagLimits{MaxLag: 4 * time.Second, MaxSilence: 2 * time.Second}
 	joined, left := 0, 0
 	for seed := range uint64(2000) {
 		r := rand.New(rand.NewPCG(seed, 16))
@@ -202,11 +202,11 @@ func TestSeatHasCommitted(t *testing.T) {
 			deaf  bool // its answer gets lost
 		}
 		now := time.Duration(0)
-		truth := State{Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}, MinISR: 1 + r.IntN(2), Durable: true}
-		images, requests := []State{}, []request{}
-		l := NewLead(1, 1, truth.Replicas, 0, 0)
-		l.Image(&truth, 0)
-		l.Begin(0)
+		truth := PartitionState{Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}, MinISR: 1 + r.IntN(2), Durable: true}
+		images, requests := []PartitionState{}, []request{}
+		l := NewLeaderState(1, 1, truth.Replicas, 0, 0)
+		l.ApplyState(&truth, 0)
+		l.SetEpochStart(0)
 		end, has := int64(0), map[int32]int64{}
 		decide := func() { // a request reaches the controller; one whose connection was given up may do so after later ones
 			i := r.IntN(len(requests))
@@ -220,14 +220,14 @@ func TestSeatHasCommitted(t *testing.T) {
 				}
 			}
 			if !q.deaf {
-				l.Answered(q.epoch, err, now)
+				l.HandleProposalResponse(q.epoch, err, now)
 			}
 		}
 		step := func(healthy bool) {
 			switch k := r.IntN(10); {
 			case k < 2:
 				end += int64(r.IntN(3))
-				l.Own(end)
+				l.SetLocalOffset(end)
 			case k < 6:
 				node := int32(2 + r.IntN(2))
 				if !healthy && node == 3 && now/time.Second%8 < 4 {
@@ -238,17 +238,17 @@ func TestSeatHasCommitted(t *testing.T) {
 					at = end
 				}
 				has[node] = at
-				if err := l.Fetched(Position{Node: node, BrokerEpoch: 1, Appended: end, Flushed: at}, end, now); err != nil {
+				if err := l.Fetched(FollowerPosition{Node: node, BrokerEpoch: 1, Appended: end, Flushed: at}, end, now); err != nil {
 					t.Fatal(err)
 				}
 			case k < 7 && len(requests) > 0:
 				decide()
 			case k < 8 && len(images) > 0:
-				l.Image(&images[0], now)
+				l.ApplyState(&images[0], now)
 				images = images[1:]
 			default:
 				now += time.Duration(r.IntN(500)) * time.Millisecond
-				if isr, ok := l.Propose(now, lags, func(Member) bool { return true }); ok {
+				if isr, ok := l.ProposeISR(now, lags, func(ISRMember) bool { return true }); ok {
 					q := request{epoch: l.partitionEpoch, deaf: !healthy && r.IntN(3) == 0}
 					for _, m := range isr {
 						q.isr = append(q.isr, m.Node)
@@ -260,7 +260,7 @@ func TestSeatHasCommitted(t *testing.T) {
 					}
 					requests = append(requests, q)
 					if q.deaf {
-						l.Answered(q.epoch, kafka.NetworkException, now)
+						l.HandleProposalResponse(q.epoch, kafka.NetworkException, now)
 					}
 				}
 			}
@@ -268,17 +268,17 @@ func TestSeatHasCommitted(t *testing.T) {
 		for range 300 {
 			step(false)
 			for _, node := range truth.ISR {
-				if node != 1 && has[node] < l.High() {
-					t.Fatalf("seed %d: %d is in the ISR with %d records, and %d are committed", seed, node, has[node], l.High())
+				if node != 1 && has[node] < l.HighWatermark() {
+					t.Fatalf("seed %d: %d is in the ISR with %d records, and %d are committed", seed, node, has[node], l.HighWatermark())
 				}
 			}
 		}
-		well := func() bool { return len(truth.ISR) == 3 && l.High() == end }
+		well := func() bool { return len(truth.ISR) == 3 && l.HighWatermark() == end }
 		for i := 0; i < 5000 && !well(); i++ {
 			step(true)
 		}
 		if !well() {
-			t.Fatalf("seed %d: once all is well the ISR is %v, and %d of %d are committed", seed, truth.ISR, l.High(), end)
+			t.Fatalf("seed %d: once all is well the ISR is %v, and %d of %d are committed", seed, truth.ISR, l.HighWatermark(), end)
 		}
 	}
 	if joined < 1000 || left < 1000 {

@@ -18,11 +18,11 @@ type claims struct {
 	// replacing is the job's.
 	replacing *replacing
 	// mayPurge is false if values are gone in favour of records in the dirty part: the log is a new copy, or the last pass has failed. A
-	// marker may then stand for such values, and Basis.Purged would have to lie above Basis.Clean.
+	// marker may then stand for such values, and CompactionBasis.Purged would have to lie above CompactionBasis.Clean.
 	mayPurge bool
 }
 
-// replacing bounds the records in whose favour a log has lost values. That is Basis.Offset, or less if that also covers the markers of
+// replacing bounds the records in whose favour a log has lost values. That is CompactionBasis.Offset, or less if that also covers the markers of
 // their transactions.
 type replacing struct {
 	below int64

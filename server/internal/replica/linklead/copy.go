@@ -140,7 +140,7 @@ func (l *Lead) diverge(common int64, how string, log *Log) Action {
 
 // Answer is a response of the source without an error.
 type Answer struct {
-	replication.Vetted
+	replication.ValidatedBatches
 	// Start and High are those of the source's log. A leader in doubt names no High: it is -1 then.
 	Start, High int64
 }
@@ -164,7 +164,7 @@ func (l *Lead) Fetched(turn Turn, got Answer, log Log, now time.Time) Action {
 		case got.First.NextOffset() <= f.offset:
 			return l.stopBy(true, Damaged(fmt.Errorf("received a batch at offset %d, but expected %d", got.First.BaseOffset, f.offset)))
 		case f.seam != nil:
-			rest, agrees := replication.Seam(f.seam, &got.Vetted)
+			rest, agrees := replication.CompareBoundary(f.seam, &got.ValidatedBatches)
 			if !agrees {
 				return l.diverge(0, "the last batch differs from the source's, so the source may lack all", &log)
 			}

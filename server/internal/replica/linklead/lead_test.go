@@ -59,11 +59,11 @@ func answer(offset int64, epoch int32, value string, end int64) Answer {
 	o.BaseOffset, o.LeaderEpoch = offset, epoch
 	b := record.NewBuilder(o)
 	b.Append(record.Record{Timestamp: now.UnixMilli(), Value: []byte(value)})
-	v, err := replication.Vet(b.Build(nil), replication.Source{LeaderEpoch: epoch, High: offset + 1, End: end, LastEpoch: 2})
+	v, err := replication.ValidateSource(b.Build(nil), replication.SourceState{LeaderEpoch: epoch, HighWatermark: offset + 1, End: end, LastEpoch: 2})
 	if err != nil {
 		panic(err)
 	}
-	return Answer{Vetted: v, High: offset + 1}
+	return Answer{ValidatedBatches: v, High: offset + 1}
 }
 
 func TestImage(t *testing.T) {

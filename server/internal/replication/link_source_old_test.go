@@ -18,9 +18,9 @@ func messageV0(offset uint64) []byte {
 }
 
 func TestVetConvertsOldMessagesUnlessTheyAreDamaged(t *testing.T) {
-	source := Source{High: 9, End: 7, LastEpoch: 2, LeaderEpoch: -1}
+	source := SourceState{HighWatermark: 9, End: 7, LastEpoch: 2, LeaderEpoch: -1}
 	messages := append(messageV0(7), messageV0(8)...)
-	v, err := Vet(messages, source)
+	v, err := ValidateSource(messages, source)
 	if err != nil || !v.Converted || v.Next != 9 {
 		t.Fatalf("got %+v, %v", v, err)
 	}
@@ -29,13 +29,13 @@ func TestVetConvertsOldMessagesUnlessTheyAreDamaged(t *testing.T) {
 	}
 	damaged := messageV0(0)
 	damaged[len(damaged)-1]++
-	if _, err := Vet(damaged, Source{High: 1}); err == nil {
+	if _, err := ValidateSource(damaged, SourceState{HighWatermark: 1}); err == nil {
 		t.Error("a message with a wrong checksum got a new one")
 	}
 }
 
 func TestASourceWithoutEpochsTruncatesNothing(t *testing.T) {
-	if upTo, next := Common(EpochEnd{Epoch: -1, Offset: -1}, logUpTo{end: 8}); upTo != 8 || next != -1 {
+	if upTo, next := CommonEnd(EpochEnd{Epoch: -1, Offset: -1}, logUpTo{end: 8}); upTo != 8 || next != -1 {
 		t.Errorf("got the offset %d and the epoch %d", upTo, next)
 	}
 }

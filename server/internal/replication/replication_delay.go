@@ -19,18 +19,18 @@ func (s *delaySample) confirm(position int64, now time.Duration) {
 }
 
 // SampleDelays reports the samples that have ended, and begins new ones if the high watermark waits for a follower. Call it periodically.
-func (l *Lead) SampleDelays(now time.Duration, report func(node int32, delay time.Duration)) {
-	for i := range l.others {
-		p := &l.others[i]
+func (l *LeaderState) SampleDelays(now time.Duration, report func(node int32, delay time.Duration)) {
+	for i := range l.followers {
+		p := &l.followers[i]
 		if p.delay.ended > 0 {
 			report(p.node, p.delay.ended-p.delay.begun)
 			p.delay = delaySample{}
 		}
 		if !slices.Contains(l.isr, p.node) {
 			p.delay = delaySample{}
-		} else if p.delay.offset == 0 && l.high < l.own && len(l.isr) >= l.minISR && l.position(p) >= 0 {
-			p.delay = delaySample{offset: l.own, begun: now}
-			p.delay.confirm(l.position(p), now)
+		} else if p.delay.offset == 0 && l.highWatermark < l.localOffset && len(l.isr) >= l.minISR && l.countedOffset(p) >= 0 {
+			p.delay = delaySample{offset: l.localOffset, begun: now}
+			p.delay.confirm(l.countedOffset(p), now)
 		}
 	}
 }

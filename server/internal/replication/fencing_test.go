@@ -7,7 +7,7 @@ import (
 
 // Each letter is a poll that takes 2 s, or a lease (L). The standings are "." for Serving, R and I.
 func TestStanding(t *testing.T) {
-	polls := map[rune]Poll{
+	polls := map[rune]PeerPoll{
 		'r': {Fenced: 1, Silent: 1, Superseded: 3},
 		'f': {Fenced: 2},
 		'u': {Unfenced: 2},
@@ -31,7 +31,7 @@ func TestStanding(t *testing.T) {
 		{"it has the only replica of a partition", "aaaa", "...."},
 		{"no other broker runs", "----", "...."},
 	} {
-		j, got := Judge{Session: 2 * time.Second}, ""
+		j, got := FencingDetector{SessionTimeout: 2 * time.Second}, ""
 		for i, letter := range row.polls {
 			if p, ok := polls[letter]; ok {
 				p.Begun = time.Duration(i) * 2 * time.Second
@@ -40,13 +40,13 @@ func TestStanding(t *testing.T) {
 			} else {
 				j.Leased()
 			}
-			got += string(".RI"[j.standing])
+			got += string(".RI"[j.state])
 		}
 		if got != row.want {
 			t.Errorf("%s: got %s, want %s", row.name, got, row.want)
 		}
 	}
-	if new(Judge).Polled(Poll{Fenced: 2, Ended: time.Millisecond}) != Serving {
+	if new(FencingDetector).Polled(PeerPoll{Fenced: 2, Ended: time.Millisecond}) != Serving {
 		t.Error("a broker that is fenced for a moment sends its clients away")
 	}
 }

@@ -22,7 +22,7 @@ func batch(base int64, epoch int32, value string, deltas ...int32) []byte {
 }
 
 func TestVet(t *testing.T) {
-	source := Source{LeaderEpoch: 5, High: 100, End: 10, LastEpoch: 3}
+	source := SourceState{LeaderEpoch: 5, HighWatermark: 100, End: 10, LastEpoch: 3}
 	negative := batch(10, 3, "a", 0)
 	copy(negative[23:], []byte{0xff, 0xff, 0xff, 0xfe})
 	for _, c := range []struct {
@@ -43,7 +43,7 @@ func TestVet(t *testing.T) {
 		{name: "an epoch above the leader's", records: batch(10, 6, "a", 0), refused: "its leader has 5"},
 		{name: "a negative number of offsets", records: negative, refused: "for -1 offsets"},
 	} {
-		v, err := Vet(c.records, source)
+		v, err := ValidateSource(c.records, source)
 		if c.refused != "" {
 			if err == nil || !strings.Contains(err.Error(), c.refused) {
 				t.Errorf("%s: %v", c.name, err)
@@ -56,7 +56,7 @@ func TestVet(t *testing.T) {
 
 func TestVetDoesNotAllocate(t *testing.T) {
 	records := slices.Concat(batch(0, 0, "a", 0), batch(1, 0, "b", 0))
-	if n := testing.AllocsPerRun(10, func() { Vet(records, Source{High: 2}) }); n > 0 {
+	if n := testing.AllocsPerRun(10, func() { ValidateSource(records, SourceState{HighWatermark: 2}) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }
@@ -75,8 +75,8 @@ func TestSeam(t *testing.T) {
 		"another last one":  {batch(7, 1, "a", 0, 3), false, 0},
 		"another first one": {batch(8, 1, "a", 0, 1), false, 0},
 	} {
-		v, err := Vet(c.theirs, Source{LeaderEpoch: 1, High: 20, End: 10, LastEpoch: 1})
-		if rest, agrees := Seam(&last, &v); err != nil || agrees != c.agrees || len(rest) != c.rest*len(batch(0, 0, "b", 0)) {
+		v, err := ValidateSource(c.theirs, SourceState{LeaderEpoch: 1, HighWatermark: 20, End: 10, LastEpoch: 1})
+		if rest, agrees := CompareBoundary(&last, &v); err != nil || agrees != c.agrees || len(rest) != c.rest*len(batch(0, 0, "b", 0)) {
 			t.Errorf("%s: %d bytes, %v, %v", name, len(rest), agrees, err)
 		}
 	}
@@ -93,8 +93,8 @@ func TestASeamAgreesWithThePlaceholderOfACleaner(t *testing.T) {
 		"there": {written, placeholder, true}, "here": {placeholder, written, true}, "another producer": {written, another, false},
 	} {
 		last, _ := record.ParseHeader(record.Emptied(nil, &c.ours))
-		v, err := Vet(record.Emptied(nil, &c.theirs), Source{LeaderEpoch: 1, High: 20, End: 10, LastEpoch: 1})
-		if _, agrees := Seam(&last, &v); err != nil || agrees != c.agrees {
+		v, err := ValidateSource(record.Emptied(nil, &c.theirs), SourceState{LeaderEpoch: 1, HighWatermark: 20, End: 10, LastEpoch: 1})
+		if _, agrees := CompareBoundary(&last, &v); err != nil || agrees != c.agrees {
 			t.Errorf("%s: %v, %v", name, agrees, err)
 		}
 	}
@@ -104,12 +104,12 @@ func TestASeamAgreesWithThePlaceholderOfACleaner(t *testing.T) {
 func FuzzVet(f *testing.F) {
 	f.Add(slices.Concat(batch(9, 3, "a", 0), batch(10, -1, "a", 0, 2), batch(1<<33, 4, "a", 0)))
 	f.Fuzz(func(t *testing.T, records []byte) {
-		s := Source{LeaderEpoch: -1, High: math.MaxInt64, End: 10, LastEpoch: 3}
-		v, err := Vet(records, s)
+		s := SourceState{LeaderEpoch: -1, HighWatermark: math.MaxInt64, End: 10, LastEpoch: 3}
+		v, err := ValidateSource(records, s)
 		if err != nil || len(v.Batches) == 0 {
 			return
 		}
-		Seam(&record.Header{BaseOffset: 9, Magic: 2}, &v)
+		CompareBoundary(&record.Header{BaseOffset: 9, Magic: 2}, &v)
 		next, epoch := int64(0), s.LastEpoch
 		for rest := v.Batches; len(rest) > 0; {
 			var b record.Batch

@@ -40,10 +40,10 @@ func (c command) at(text string) EpochEnd {
 	return EpochEnd{int32(c.number(epoch)), c.number(offset)}
 }
 
-var stateNames = [...]string{Fetching: "fetching", VerifyingBasis: "verifying the basis", VerifyingSeam: "verifying the seam"}
+var stateNames = [...]string{Fetching: "fetching", VerifyingBasis: "verifying the basis", VerifyingBoundary: "verifying the seam"}
 
 // basis parses [purged/clean/]epoch@offset.
-func (c command) basis() (b Basis) {
+func (c command) basis() (b CompactionBasis) {
 	if !c.has("basis") {
 		return b
 	}
@@ -70,30 +70,30 @@ func (c command) follow(f *Follower) string {
 		for s := range strings.SplitSeq(c.set["epochs"], ",") {
 			log.epochs = append(log.epochs, c.at(s))
 		}
-		*f = Follower{Log: log, Epoch: log.LastEpoch(), Basis: c.basis(), BasisDue: true, SeamDue: c.has("copy"), Undecided: c.has("undecided")}
+		*f = Follower{Log: log, Epoch: log.LastEpoch(), Basis: c.basis(), BasisDue: true, BoundaryDue: c.has("copy"), OpenTransaction: c.has("undecided")}
 	case "follow":
-		f.Epoch, f.Standing, f.Committed = int32(c.given("epoch", 0)), Behind, c.given("committed", 0)
+		f.Epoch, f.Membership, f.Committed = int32(c.given("epoch", 0)), Unelectable, c.given("committed", 0)
 		if c.has("eligible") {
-			f.Standing = Eligible
+			f.Membership = Eligible
 		}
 		if c.has("insync") {
-			f.Standing = InSync
+			f.Membership = InSync
 		}
 	case "told":
 		return c.told(f)
 	case "compare":
 		asked := c.at(c.set["asked"])
-		leader := Comparison{
-			Epoch: int32(c.given("epoch", 0)), Start: c.given("start", 0), End: c.at(c.set["end"]), Behind: c.has("behind"), InGap: c.has("gap"),
+		leader := LogComparison{
+			Epoch: int32(c.given("epoch", 0)), Start: c.given("start", 0), End: c.at(c.set["end"]), Unelectable: c.has("behind"), InGap: c.has("gap"),
 		}
-		if at, diverges := leader.Diverges(Question{LastEpoch: asked.Epoch, End: asked.Offset}); diverges {
+		if at, diverges := leader.Diverges(FetchRequest{LastEpoch: asked.Epoch, End: asked.Offset}); diverges {
 			return fmt.Sprintf("diverging=%d@%d", at.Epoch, at.Offset)
 		}
 		return "the logs agree"
 	default:
 		c.t.Fatalf("no such command: %q", c.words)
 	}
-	q := f.Ask()
+	q := f.NextRequest()
 	if q.State() != f.State() {
 		c.t.Errorf("%q: the leader takes %+v for %s", c.words, q, stateNames[q.State()])
 	}
@@ -101,13 +101,13 @@ func (c command) follow(f *Follower) string {
 }
 
 func (c command) told(f *Follower) string {
-	seams := map[string]SeamVerdict{"absent": SeamAbsent, "agrees": SeamAgrees, "reaches": SeamReaches, "differs": SeamDiffers}
-	a := FetchAnswer{
-		Offset: f.Ask().End, Diverging: EpochEnd{-1, -1}, Start: c.given("start", 0), Records: c.has("records"),
-		Seam: seams[c.set["seam"]], SeamAt: c.given("at", 0), Basis: c.basis(),
+	seams := map[string]BoundaryResult{"absent": BoundaryAbsent, "agrees": BoundaryMatches, "reaches": BoundaryOverlaps, "differs": BoundaryDiffers}
+	a := FetchResponse{
+		Offset: f.NextRequest().End, Diverging: EpochEnd{-1, -1}, Start: c.given("start", 0), HasRecords: c.has("records"),
+		Boundary: seams[c.set["seam"]], BoundaryOffset: c.given("at", 0), Basis: c.basis(),
 	}
 	if c.has("yields") {
-		a.Doubt = Yields
+		a.Hint = LeaderYields
 	}
 	if c.has("diverging") {
 		a.Diverging = c.at(c.set["diverging"])
@@ -117,7 +117,7 @@ func (c command) told(f *Follower) string {
 			a.Err = code
 		}
 	}
-	do := f.Take(&a)
+	do := f.HandleResponse(&a)
 	if do.Step == StepObject {
 		return fmt.Sprintf("object: the leader lacks records from %d on", do.To)
 	}
@@ -125,7 +125,7 @@ func (c command) told(f *Follower) string {
 	if do.Cause != NoCause {
 		said += fmt.Sprintf(" %d: %s", do.To, do.Cause)
 	}
-	if b := f.Basis.Joined(f.Log, a.Basis); do.Step == StepAppend && b != f.Basis {
+	if b := f.Basis.MergedWith(f.Log, a.Basis); do.Step == StepAppend && b != f.Basis {
 		said += fmt.Sprintf(" with the basis %d/%d/%d@%d", b.Purged, b.Clean, b.Epoch, b.Offset)
 	}
 	if do.Verified != Fetching {

@@ -11,18 +11,18 @@ import (
 // The rules for what the leader of a linked partition gets from the source, a broker of another cluster. Its bytes are not trusted: they
 // must not bring anything into the log that recovery would call damage. The log checks the CRCs when it appends.
 
-// Source is what is known when records come from the source.
-type Source struct {
+// SourceState is what is known when records come from the source.
+type SourceState struct {
 	// LeaderEpoch is the epoch in which the source's leader has answered, or -1. High is the high watermark in its answer.
-	LeaderEpoch int32
-	High        int64
+	LeaderEpoch   int32
+	HighWatermark int64
 	// End and LastEpoch are those of the log here.
 	End       int64
 	LastEpoch int32
 }
 
-// Vetted are batches that can be appended, if their CRCs are right and they begin at or after the log's end.
-type Vetted struct {
+// ValidatedBatches are batches that can be appended, if their CRCs are right and they begin at or after the log's end.
+type ValidatedBatches struct {
 	Batches []byte
 	// First is the header of the first batch. Converted says that it was a message of an old format.
 	First     record.Header
@@ -44,15 +44,15 @@ const (
 	convertedMax = 256 << 20
 )
 
-// Vet checks the headers of the batches in a fetch response, and leaves out a torn one at the end. The bytes stay as they are, except that:
+// ValidateSource checks the headers of the batches in a fetch response, and leaves out a torn one at the end. The bytes stay as they are, except that:
 //
 //   - a message of magic 0 or 1 becomes a batch with the same offsets and timestamps;
 //   - a batch without a leader epoch gets the one before it, or 0, since the replicas here compare their logs by epochs;
 //   - empty batches fill a gap that is wider than the 2³¹ offsets of a segment.
 //
 // It may change records in place, and allocates only in these cases.
-func Vet(records []byte, s Source) (Vetted, error) {
-	v := vetter{Source: s, Vetted: Vetted{Epoch: -1, Next: -1}}
+func ValidateSource(records []byte, s SourceState) (ValidatedBatches, error) {
+	v := sourceValidator{SourceState: s, ValidatedBatches: ValidatedBatches{Epoch: -1, Next: -1}}
 	for rest := records; len(rest) > 0; {
 		h, after, err := record.Split(rest)
 		if errors.Is(err, record.ErrTorn) {
@@ -62,24 +62,24 @@ func Vet(records []byte, s Source) (Vetted, error) {
 			err = v.add(h, rest[:h.Length], records[:len(records)-len(after)])
 		}
 		if err != nil {
-			return Vetted{}, err
+			return ValidatedBatches{}, err
 		}
 		rest = after
 	}
-	return v.Vetted, nil
+	return v.ValidatedBatches, nil
 }
 
-type vetter struct {
-	Source
-	Vetted
-	// own says that Batches is a copy, and no longer a part of the response.
-	own          bool
+type sourceValidator struct {
+	SourceState
+	ValidatedBatches
+	// copied says that Batches is a copy, and no longer a part of the response.
+	copied       bool
 	decompressor *record.Decompressor
 	compressor   *record.Compressor
 }
 
 // add takes the next batch. sofar is the response up to its end.
-func (v *vetter) add(h record.Header, batch, sofar []byte) (err error) {
+func (v *sourceValidator) add(h record.Header, batch, sofar []byte) (err error) {
 	old := h.Magic < 2
 	if old {
 		if batch, h, err = v.convert(batch); err != nil {
@@ -102,7 +102,7 @@ func (v *vetter) add(h record.Header, batch, sofar []byte) (err error) {
 	from := max(v.Next, v.End)
 	v.Gaps = v.Gaps || h.NextOffset() > v.End && (h.BaseOffset > from || h.Thinned())
 	if old || h.LastOffset()-from > math.MaxInt32 {
-		v.Batches, v.own = v.owned(), true
+		v.Batches, v.copied = v.owned(), true
 	}
 	for h.LastOffset()-from > math.MaxInt32 {
 		filler := record.Header{
@@ -111,7 +111,7 @@ func (v *vetter) add(h record.Header, batch, sofar []byte) (err error) {
 		}
 		v.Batches, from = record.Emptied(v.Batches, &filler), filler.NextOffset()
 	}
-	if v.own {
+	if v.copied {
 		v.Batches = append(v.Batches, batch...)
 	} else {
 		v.Batches = sofar
@@ -121,30 +121,30 @@ func (v *vetter) add(h record.Header, batch, sofar []byte) (err error) {
 }
 
 // owned returns Batches so that appending to them leaves the response alone.
-func (v *vetter) owned() []byte {
-	if v.own {
+func (v *sourceValidator) owned() []byte {
+	if v.copied {
 		return v.Batches
 	}
 	return v.Batches[:len(v.Batches):len(v.Batches)]
 }
 
 // check checks that a batch can follow the ones before it, which end in a leader epoch.
-func (v *vetter) check(h *record.Header, epoch int32) error {
+func (v *sourceValidator) check(h *record.Header, epoch int32) error {
 	from := max(v.Next, v.End)
 	switch {
 	case h.BaseOffset > OffsetMax || h.LastOffsetDelta < 0 || h.Count < 0 || int64(h.Count) > int64(h.LastOffsetDelta)+1:
 		return fmt.Errorf("the batch at offset %d claims %d records for %d offsets", h.BaseOffset, h.Count, int64(h.LastOffsetDelta)+1)
 	case h.BaseOffset < v.Next:
 		return fmt.Errorf("a batch at offset %d follows offset %d", h.BaseOffset, v.Next-1)
-	case h.BaseOffset > from && (h.BaseOffset >= v.High || h.BaseOffset-from > gapMax): // compaction stays below the watermark
-		return fmt.Errorf("a batch at offset %d follows offset %d, and the high watermark is %d", h.BaseOffset, from-1, v.High)
+	case h.BaseOffset > from && (h.BaseOffset >= v.HighWatermark || h.BaseOffset-from > gapMax): // compaction stays below the watermark
+		return fmt.Errorf("a batch at offset %d follows offset %d, and the high watermark is %d", h.BaseOffset, from-1, v.HighWatermark)
 	case h.LeaderEpoch < 0 || h.LeaderEpoch < epoch && h.BaseOffset >= v.End:
 		return fmt.Errorf("the batch at offset %d has leader epoch %d, after epoch %d", h.BaseOffset, h.LeaderEpoch, epoch)
 	}
 	return nil
 }
 
-func (v *vetter) convert(message record.Message) (batch []byte, h record.Header, err error) {
+func (v *sourceValidator) convert(message record.Message) (batch []byte, h record.Header, err error) {
 	if v.decompressor == nil {
 		v.decompressor, v.compressor = &record.Decompressor{MaxBytes: convertedMax}, record.NewCompressor()
 	}
@@ -157,11 +157,11 @@ func (v *vetter) convert(message record.Message) (batch []byte, h record.Header,
 	return batch, h, err
 }
 
-// Seam compares the last batch of a copy with what the source has sent for that batch's last offset. It finds what leader epochs cannot:
+// CompareBoundary compares the last batch of a copy with what the source has sent for that batch's last offset. It finds what leader epochs cannot:
 // other records at a source without epochs, and a topic that was created anew without an id. It returns the batches after the seam.
 //
 // Either side may have compacted the batch, or converted it from an old format, which changes its CRC. Less is compared then.
-func Seam(last *record.Header, v *Vetted) (rest []byte, agrees bool) {
+func CompareBoundary(last *record.Header, v *ValidatedBatches) (rest []byte, agrees bool) {
 	first := &v.First
 	if first.BaseOffset >= last.NextOffset() { // compaction has removed it there
 		return v.Batches, true
@@ -183,9 +183,9 @@ func Seam(last *record.Header, v *Vetted) (rest []byte, agrees bool) {
 	return rest, first.BaseOffset == last.BaseOffset && first.CRC == last.CRC
 }
 
-// Common takes the source's answer to where a leader epoch ended (KIP-320). The logs agree at most up to the offset that it returns. If the
+// CommonEnd takes the source's answer to where a leader epoch ended (KIP-320). The logs agree at most up to the offset that it returns. If the
 // copy lacks the epoch in the answer, they may part earlier: next is then the epoch to ask for, and otherwise -1 (KIP-279).
-func Common(theirs EpochEnd, log Ends) (upTo int64, next int32) {
+func CommonEnd(theirs EpochEnd, log LogBounds) (upTo int64, next int32) {
 	if theirs.Epoch < 0 || theirs.Offset < 0 { // the source has no epochs
 		return log.EndOffset(), -1
 	}

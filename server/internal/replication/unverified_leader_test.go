@@ -7,21 +7,21 @@ import (
 
 func TestALeaderInDoubtWaitsForAFollowerWithMoreRecords(t *testing.T) {
 	const now = time.Minute
-	var y Yield
-	if got := y.Offer(2, now); got != Yields {
+	var y LeaderYield
+	if got := y.Offer(2, now); got != LeaderYields {
 		t.Fatalf("the first answer is %v", got)
 	}
-	if y.ActAlone(now + time.Second) {
+	if y.MayAckAlone(now + time.Second) {
 		t.Error("the leader acknowledges a record while a follower may take over")
 	}
-	if got := y.Offer(2, now+yieldPatience); got != MayLack || !y.ActAlone(now+yieldPatience) {
+	if got := y.Offer(2, now+yieldTimeout); got != LeaderMayLack || !y.MayAckAlone(now+yieldTimeout) {
 		t.Errorf("after its timeout the leader answers %v, or still waits", got)
 	}
 }
 
 func TestADisputeForgetsAFollowerThatHasStoppedFetching(t *testing.T) {
 	const lease = 2 * time.Second
-	var d Dispute
+	var d LeaderDispute
 	d.Raise(2, 0, lease)
 	d.Raise(3, time.Minute, lease)
 	if !d.Open(time.Minute, lease) {

@@ -9,12 +9,12 @@ import "time"
 const (
 	// joinLag is how far behind the watermark a close replica may be. The first AwaitJoins after that time also ends the wait for one.
 	joinLag = time.Second
-	// joinPatience is how long a close replica gets to join without delaying producers.
-	joinPatience = 2 * time.Second
+	// joinGracePeriod is how long a close replica gets to join without delaying producers.
+	joinGracePeriod = 2 * time.Second
 )
 
-// chase is how a replica outside the ISR follows the watermark.
-type chase struct {
+// joinProgress is how a replica outside the ISR follows the watermark.
+type joinProgress struct {
 	begun bool
 	// mark is the watermark at the time marked. From since on, the replica has reached each mark within joinLag.
 	mark          int64
@@ -24,19 +24,19 @@ type chase struct {
 }
 
 // AwaitJoins decides for which replicas outside the ISR the watermark waits. Call it after each fetch, and periodically, since a wait
-// ends only here. current is as for Propose.
-func (l *Lead) AwaitJoins(now time.Duration, current func(Member) bool) {
-	for i := range l.others {
-		p := &l.others[i]
-		switch c, at := &p.chase, l.position(p); {
-		case l.MayBeInSync(p.node) || at < 0 || p.position.Full:
-			*c = chase{}
+// ends only here. current is as for ProposeISR.
+func (l *LeaderState) AwaitJoins(now time.Duration, current func(ISRMember) bool) {
+	for i := range l.followers {
+		p := &l.followers[i]
+		switch c, at := &p.join, l.countedOffset(p); {
+		case l.InMaximalISR(p.node) || at < 0 || p.position.DiskFull:
+			*c = joinProgress{}
 		case !c.begun || now-c.marked > joinLag:
-			*c = chase{begun: true, mark: l.high, marked: now, since: now}
+			*c = joinProgress{begun: true, mark: l.highWatermark, marked: now, since: now}
 		case !c.awaited && at >= c.mark:
-			c.mark, c.marked = l.high, now
-			c.awaited = at < l.high && now-c.since >= joinPatience && l.mayPropose(now) && current(Member{p.node, p.brokerEpoch})
+			c.mark, c.marked = l.highWatermark, now
+			c.awaited = at < l.highWatermark && now-c.since >= joinGracePeriod && l.mayPropose(now) && current(ISRMember{p.node, p.brokerEpoch})
 		}
 	}
-	l.raise()
+	l.advanceHighWatermark()
 }

@@ -6,17 +6,17 @@ import "slices"
 // and a leader first hands the partition over. Both happen only if min.insync.replicas other members can write. Otherwise the change would
 // allow no write, and would cost a replica that can be elected to serve reads.
 
-// SetFull says whether the leader's own disk is full.
-func (l *Lead) SetFull(full bool) { l.full = full }
+// SetDiskFull says whether the leader's own disk is full.
+func (l *LeaderState) SetDiskFull(full bool) { l.diskFull = full }
 
-// writers counts the members of the ISR that can write, and those that have not fetched in this leader epoch yet.
-func (l *Lead) writers() (known, unknown int) {
-	if !l.full {
+// writableMembers counts the members of the ISR that can write, and those that have not fetched in this leader epoch yet.
+func (l *LeaderState) writableMembers() (known, unknown int) {
+	if !l.diskFull {
 		known++
 	}
-	for i := range l.others {
-		switch p := &l.others[i]; {
-		case !slices.Contains(l.isr, p.node), p.position.Full:
+	for i := range l.followers {
+		switch p := &l.followers[i]; {
+		case !slices.Contains(l.isr, p.node), p.position.DiskFull:
 		case p.position.Appended < 0:
 			unknown++
 		default:
@@ -27,35 +27,35 @@ func (l *Lead) writers() (known, unknown int) {
 }
 
 // leavesAsFull reports whether a member leaves the ISR because its disk is full.
-func (l *Lead) leavesAsFull(p *followerState) bool {
-	if !p.position.Full {
+func (l *LeaderState) leavesAsFull(p *followerState) bool {
+	if !p.position.DiskFull {
 		return false
 	}
-	known, _ := l.writers()
+	known, _ := l.writableMembers()
 	return known >= l.minISR
 }
 
 // staysOutAsFull reports whether a replica must not join the ISR, because it might have to leave again at once.
-func (l *Lead) staysOutAsFull(p *followerState) bool {
-	if !p.position.Full {
+func (l *LeaderState) staysOutAsFull(p *followerState) bool {
+	if !p.position.DiskFull {
 		return false
 	}
-	known, unknown := l.writers()
+	known, unknown := l.writableMembers()
 	return known+unknown >= l.minISR
 }
 
 // SuccessorIfFull returns the follower that takes over because the leader's disk is full, and false if the leader stays. As in an election
 // after a failure, it is the first suitable one in the assignment, which spreads the partitions over the brokers.
-func (l *Lead) SuccessorIfFull() (node int32, ok bool) {
-	if !l.full {
+func (l *LeaderState) SuccessorIfFull() (node int32, ok bool) {
+	if !l.diskFull {
 		return 0, false
 	}
-	known, _ := l.writers()
-	i := slices.IndexFunc(l.others, func(p followerState) bool {
-		return slices.Contains(l.isr, p.node) && !p.position.Full && p.position.Appended >= 0
+	known, _ := l.writableMembers()
+	i := slices.IndexFunc(l.followers, func(p followerState) bool {
+		return slices.Contains(l.isr, p.node) && !p.position.DiskFull && p.position.Appended >= 0
 	})
 	if i < 0 || known < l.minISR {
 		return 0, false
 	}
-	return l.others[i].node, true
+	return l.followers[i].node, true
 }
