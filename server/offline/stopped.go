@@ -365,7 +365,7 @@ func (s *stopped) kafkaRecords(moved map[kafka.DirectoryID]kafka.DirectoryID) (r
 				m.Born = 0
 			case *wire.PartitionRecord:
 				m.Directories = renamed(m.Directories, moved)
-				metadata.Copy{}.Put(m)
+				metadata.LinkCopy{}.Put(m)
 			case *wire.RegisterBrokerRecord:
 				m.Features = slices.DeleteFunc(m.Features, func(f wire.RegisterBrokerRecordFeatures) bool { return f.Name == metadata.LinkFeature })
 				m.LogDirs = slices.Compact(slices.SortedFunc(slices.Values(renamed(m.LogDirs, moved)), func(a, b kafka.DirectoryID) int { return bytes.Compare(a[:], b[:]) }))

@@ -65,7 +65,7 @@ type Logs interface {
 	// Tailless returns the replicas that may lack acknowledged records, sorted.
 	Tailless() []kafka.TopicIDPartition
 	// Stamps returns the stamps of the log directories.
-	Stamps() []metadata.Stamp
+	Stamps() []metadata.DirectoryStamp
 	// FillHeartbeat adds what a heartbeat says of the logs.
 	FillHeartbeat(*wire.BrokerHeartbeatRequest)
 	// TakeStarts begins to advance the log start offsets that the response to a heartbeat asks for.

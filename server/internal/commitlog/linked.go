@@ -88,7 +88,7 @@ func (l *Log) LastWritten() (time.Time, error) {
 	return active.Modified(), nil
 }
 
-// generationSuffix ends the name of an empty file that begins with the generation of a copy (metadata.Copy). Kafka ignores the file.
+// generationSuffix ends the name of an empty file that begins with the generation of a copy (metadata.LinkCopy). Kafka ignores the file.
 const generationSuffix = ".generation"
 
 // CopyGeneration returns the highest generation that the log was marked with, or 0. It lists the directory.

@@ -419,7 +419,7 @@ type session struct {
 	// unreachable is that of the last heartbeat (demote.go).
 	unreachable bool
 	// stamps and logEnds are those of the last heartbeat (restored.go).
-	stamps  []metadata.Stamp
+	stamps  []metadata.DirectoryStamp
 	logEnds map[kafka.TopicIDPartition]logEnd
 }
 

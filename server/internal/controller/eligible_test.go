@@ -12,7 +12,7 @@ import (
 // The last member of the ISR is down when an eligible replica is elected. It has all that is committed, and stays eligible: the new leader
 // may turn out to be damaged.
 func TestAnElectionOfAnEligibleReplicaKeepsTheISREligible(t *testing.T) {
-	p := &metadata.Partition{Replicas: []int32{1, 2, 3}, ISR: []int32{2}, Leader: kafka.NoNode, LeaderEpoch: 4, Unsettled: &metadata.Unsettled{ELR: []int32{3}}}
+	p := &metadata.Partition{Replicas: []int32{1, 2, 3}, ISR: []int32{2}, Leader: kafka.NoNode, LeaderEpoch: 4, ReassignmentAndELR: &metadata.ReassignmentAndELR{ELR: []int32{3}}}
 	c := partitionChange{Partition: p, minISR: 2, elr: true, version: 1, recovery: -1, mayLead: func(id int32) bool { return id == 3 }}
 	r, _ := c.record()
 	change := r.message.(*wire.PartitionChangeRecord)
@@ -23,7 +23,7 @@ func TestAnElectionOfAnEligibleReplicaKeepsTheISREligible(t *testing.T) {
 
 // The log of an unclean leader is the partition's from then on. A replica that was eligible before may lack its records.
 func TestAnUncleanElectionLeavesNoReplicaEligible(t *testing.T) {
-	p := &metadata.Partition{Replicas: []int32{1, 2, 3}, Leader: kafka.NoNode, Unsettled: &metadata.Unsettled{ELR: []int32{2}}}
+	p := &metadata.Partition{Replicas: []int32{1, 2, 3}, Leader: kafka.NoNode, ReassignmentAndELR: &metadata.ReassignmentAndELR{ELR: []int32{2}}}
 	c := partitionChange{Partition: p, minISR: 2, elr: true, version: 1, recovery: -1, election: electUnclean,
 		mayLead: func(id int32) bool { return id == 3 }}
 	r, _ := c.record()
@@ -36,17 +36,17 @@ func TestAnUncleanElectionLeavesNoReplicaEligible(t *testing.T) {
 // A partition with one replica moves from broker 1, and gets another target while broker 3 leads it. Then only broker 1 is alive.
 func TestAMoveOfOneReplicaLeavesNoStaleCopyToElect(t *testing.T) {
 	for name, c := range map[string]struct {
-		state      metadata.Unsettled
+		state      metadata.ReassignmentAndELR
 		byOperator bool
 		leader     int32
 	}{
-		"broker 3 is down":             {state: metadata.Unsettled{ELR: []int32{3}}, leader: kafka.NoNode},
-		"broker 3 starts after a kill": {state: metadata.Unsettled{LastKnownELR: []int32{3}}, leader: kafka.NoNode},
+		"broker 3 is down":             {state: metadata.ReassignmentAndELR{ELR: []int32{3}}, leader: kafka.NoNode},
+		"broker 3 starts after a kill": {state: metadata.ReassignmentAndELR{LastKnownELR: []int32{3}}, leader: kafka.NoNode},
 		"broker 3 has lost its disk":   {leader: 1},
-		"the operator gives it up":     {state: metadata.Unsettled{ELR: []int32{3}}, byOperator: true, leader: 1},
+		"the operator gives it up":     {state: metadata.ReassignmentAndELR{ELR: []int32{3}}, byOperator: true, leader: 1},
 	} {
 		c.state.Adding, c.state.Removing = []int32{2, 3}, []int32{1, 3}
-		p := &metadata.Partition{Replicas: []int32{2, 1, 3}, Leader: kafka.NoNode, Unsettled: &c.state}
+		p := &metadata.Partition{Replicas: []int32{2, 1, 3}, Leader: kafka.NoNode, ReassignmentAndELR: &c.state}
 		change := partitionChange{Partition: p, minISR: 1, elr: true, election: electUnclean, arriving: c.byOperator,
 			mayLead: func(id int32) bool { return id == 1 }}
 		if leader, _, _ := change.elect(assignmentOf(p), nil, p.ELR); leader != c.leader {

@@ -34,7 +34,7 @@ func promotedEpoch(current int32, clusterID string) (int32, error) {
 }
 
 // linkRecord changes the link state of a partition. It is a whole PartitionRecord, since only that can set a leader epoch.
-func (v *view) linkRecord(t *metadata.Topic, number int32, state metadata.LinkState, leaderEpoch int32, c metadata.Copy) record {
+func (v *view) linkRecord(t *metadata.Topic, number int32, state metadata.LinkState, leaderEpoch int32, c metadata.LinkCopy) record {
 	p := t.Partition(number)
 	r := p.Record(t.ID, number)
 	r.Link, r.LeaderEpoch = int8(state), leaderEpoch
@@ -48,8 +48,8 @@ func (v *view) linkRecord(t *metadata.Topic, number int32, state metadata.LinkSt
 
 // newCopy describes a copy that begins now, in the place of an earlier one or of none. The generation comes from the clock: a copy that
 // is deleted and made again has the same topic id, and the metadata keeps nothing of the deleted one.
-func (v *view) newCopy(earlier metadata.Copy) metadata.Copy {
-	c := metadata.Copy{CompleteMs: v.now.UnixMilli(), Tiered: earlier.Tiered}
+func (v *view) newCopy(earlier metadata.LinkCopy) metadata.LinkCopy {
+	c := metadata.LinkCopy{CompleteMs: v.now.UnixMilli(), Tiered: earlier.Tiered}
 	for b := range v.image.Brokers() {
 		if b.Features[metadata.LinkFeature].Max < metadata.GenerationsLevel {
 			return c

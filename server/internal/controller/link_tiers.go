@@ -10,7 +10,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// A tiered copy keeps its objects under its generation (metadata.Copy). Within a generation it is never cut, so no object has records
+// A tiered copy keeps its objects under its generation (metadata.LinkCopy). Within a generation it is never cut, so no object has records
 // that a user has given up.
 
 // LinkTiered is the setting of a link that makes its new copies tiered.

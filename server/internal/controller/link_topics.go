@@ -111,8 +111,8 @@ func (v *view) promote(t *metadata.Topic, link string, old, wanted map[string]st
 }
 
 // lasting returns what a partition keeps when it is promoted or linked back.
-func lasting(c metadata.Copy) metadata.Copy {
-	return metadata.Copy{Generation: c.Generation, Tiered: c.Tiered}
+func lasting(c metadata.LinkCopy) metadata.LinkCopy {
+	return metadata.LinkCopy{Generation: c.Generation, Tiered: c.Tiered}
 }
 
 // linkBack makes a copy of a topic that has been written to here.
@@ -282,7 +282,7 @@ func (v *view) updateCopy(t *metadata.Topic, source *wire.CreateTopicsRequestTop
 
 // copying makes copies of the new partitions among the records.
 func (v *view) copying(records []record, tiered bool) []record {
-	c := v.newCopy(metadata.Copy{Tiered: tiered})
+	c := v.newCopy(metadata.LinkCopy{Tiered: tiered})
 	for _, r := range records {
 		if p, ok := r.message.(*wire.PartitionRecord); ok {
 			p.Link = int8(metadata.LinkCopying)

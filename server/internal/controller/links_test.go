@@ -195,7 +195,7 @@ func TestWhatIsStoredOfACopy(t *testing.T) {
 	k.setKey(kafka.ResourceLink, "far", kafka.LinkServers, "h:1")
 	copyOf := &wire.CreateTopicsRequest{Topics: []wire.CreateTopicsRequestTopics{{Name: "orders", NumPartitions: 1,
 		Link: &wire.CreateTopicsRequestLink{Name: "far", TopicID: id, Restart: true}}}}
-	stored := func() metadata.Copy { return k.log.committed.Partition(id, 0).Copy() }
+	stored := func() metadata.LinkCopy { return k.log.committed.Partition(id, 0).Copy() }
 	leaderAsks := func(asked wire.AlterPartitionRequestPartitions) {
 		p := k.log.committed.Partition(id, 0)
 		asked.LeaderEpoch, asked.PartitionEpoch = p.LeaderEpoch, p.PartitionEpoch
@@ -215,7 +215,7 @@ func TestWhatIsStoredOfACopy(t *testing.T) {
 		leaderAsks(wire.AlterPartitionRequestPartitions{LinkCompleteMs: 5, LinkCompleteEnd: 6})
 		leaderAsks(wire.AlterPartitionRequestPartitions{LinkStale: true})
 		leaderAsks(wire.AlterPartitionRequestPartitions{LinkRaise: 1000})
-		if want := (metadata.Copy{Generation: earlier, CompleteMs: 5, CompleteEnd: 6, Stale: true}); stored() != want || earlier == 0 {
+		if want := (metadata.LinkCopy{Generation: earlier, CompleteMs: 5, CompleteEnd: 6, Stale: true}); stored() != want || earlier == 0 {
 			t.Errorf("got %+v, want %+v", stored(), want)
 		}
 		restart()
@@ -228,11 +228,11 @@ func TestWhatIsStoredOfACopy(t *testing.T) {
 	earlier := stored().Generation
 	k.setKey(kafka.ResourceTopic, "orders", kafka.TopicLink, "")
 	leaderAsks(wire.AlterPartitionRequestPartitions{LinkOpen: true, LinkCompleteMs: 7, LinkCompleteEnd: 8})
-	if stored() != (metadata.Copy{Generation: earlier, CompleteMs: 7, CompleteEnd: 8}) {
+	if stored() != (metadata.LinkCopy{Generation: earlier, CompleteMs: 7, CompleteEnd: 8}) {
 		t.Errorf("after a promotion: %+v", stored())
 	}
 	k.setKey(kafka.ResourceTopic, "orders", kafka.TopicLink, "far")
-	if stored() != (metadata.Copy{Generation: earlier}) {
+	if stored() != (metadata.LinkCopy{Generation: earlier}) {
 		t.Errorf("after a promotion and a link back: %+v", stored())
 	}
 

@@ -23,7 +23,7 @@ func TestTheEndOfALeadershipElectsNoStaleCopyOfAMove(t *testing.T) {
 		for _, elr := range []bool{true, false} {
 			change := c.change
 			change.Partition = &metadata.Partition{Replicas: []int32{2, 1, 3}, ISR: []int32{3}, Leader: 3,
-				Unsettled: &metadata.Unsettled{Adding: []int32{2, 3}, Removing: []int32{1, 3}}}
+				ReassignmentAndELR: &metadata.ReassignmentAndELR{Adding: []int32{2, 3}, Removing: []int32{1, 3}}}
 			change.minISR, change.elr, change.recovery, change.election = 1, elr, -1, electUnclean
 			change.mayLead = func(id int32) bool { return id == 1 }
 			r, _ := change.record()

@@ -52,7 +52,7 @@ func (s sessions) takeReports(r *wire.BrokerHeartbeatRequest) {
 	if e == nil {
 		return
 	}
-	e.stamps, e.logEnds = mergeStamps(e.stamps, metadata.ConvertStamps[metadata.Stamp](r.Stamps)), nil
+	e.stamps, e.logEnds = mergeStamps(e.stamps, metadata.ConvertStamps[metadata.DirectoryStamp](r.Stamps)), nil
 	if len(r.LogEnds) > 0 {
 		e.logEnds = make(map[kafka.TopicIDPartition]logEnd, len(r.LogEnds))
 	}
@@ -63,7 +63,7 @@ func (s sessions) takeReports(r *wire.BrokerHeartbeatRequest) {
 }
 
 // stampOf returns the stamp of a directory, or 0.
-func stampOf(stamps []metadata.Stamp, dir kafka.DirectoryID) int64 {
+func stampOf(stamps []metadata.DirectoryStamp, dir kafka.DirectoryID) int64 {
 	for _, s := range stamps {
 		if s.Directory == dir {
 			return s.Stamp
@@ -74,10 +74,10 @@ func stampOf(stamps []metadata.Stamp, dir kafka.DirectoryID) int64 {
 
 // mergeStamps returns the reported stamps, and the known ones of other directories. A directory that has failed is reported no more,
 // and is the most likely to be replaced by a copy.
-func mergeStamps(known, reported []metadata.Stamp) []metadata.Stamp {
+func mergeStamps(known, reported []metadata.DirectoryStamp) []metadata.DirectoryStamp {
 	all := slices.Clone(reported)
 	for _, s := range known {
-		if !slices.ContainsFunc(reported, func(r metadata.Stamp) bool { return r.Directory == s.Directory }) {
+		if !slices.ContainsFunc(reported, func(r metadata.DirectoryStamp) bool { return r.Directory == s.Directory }) {
 			all = append(all, s)
 		}
 	}
@@ -87,7 +87,7 @@ func mergeStamps(known, reported []metadata.Stamp) []metadata.Stamp {
 // saveStamps returns the record that stores the stamps of a broker's last heartbeat, if one of them has risen.
 func (v *view) saveStamps(id int32) []record {
 	b, s := v.image.Broker(id), v.sessions[id]
-	risen := func(now metadata.Stamp) bool { return now.Stamp > stampOf(b.Stamps, now.Directory) }
+	risen := func(now metadata.DirectoryStamp) bool { return now.Stamp > stampOf(b.Stamps, now.Directory) }
 	if b == nil || s == nil || !slices.ContainsFunc(s.stamps, risen) {
 		return nil
 	}

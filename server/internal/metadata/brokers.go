@@ -7,14 +7,14 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Stamp is the stamp of a log directory: a time in milliseconds that only rises while the directory is in use (logdir/stamp.go).
-type Stamp struct {
+// DirectoryStamp is the stamp of a log directory: a time in milliseconds that only rises while the directory is in use (logdir/stamp.go).
+type DirectoryStamp struct {
 	Directory kafka.DirectoryID
 	Stamp     int64
 }
 
-// stampForm is the type of a stamp in any request or record.
-type stampForm interface {
+// stampType is the type of a stamp in any request or record.
+type stampType interface {
 	~struct {
 		Directory kafka.DirectoryID
 		Stamp     int64
@@ -22,7 +22,7 @@ type stampForm interface {
 }
 
 // ConvertStamps copies stamps from one of their types to another.
-func ConvertStamps[To, From stampForm](from []From) (to []To) {
+func ConvertStamps[To, From stampType](from []From) (to []To) {
 	for _, s := range from {
 		to = append(to, To(s))
 	}
@@ -32,7 +32,7 @@ func ConvertStamps[To, From stampForm](from []From) (to []To) {
 func (d *Delta) setBroker(b *Broker) {
 	d.ownBrokers()
 	d.next.brokers.ReplaceOrInsert(b)
-	touch(&d.sets.brokers, b.ID)
+	touch(&d.touched.brokers, b.ID)
 }
 
 func (d *Delta) ownBrokers() {
@@ -47,7 +47,7 @@ func (d *Delta) replayRegisterBroker(m *wire.RegisterBrokerRecord) error {
 		ID: m.BrokerID, Epoch: m.BrokerEpoch, Incarnation: m.IncarnationID, Rack: m.Rack, Fenced: m.Fenced,
 		InControlledShutdown: m.InControlledShutdown, LogDirs: slices.Clip(m.LogDirs), CordonedDirs: m.CordonedLogDirs,
 		Endpoints: make([]Endpoint, len(m.EndPoints)), Features: make(map[string]FeatureRange, len(m.Features)),
-		migratingZk: m.IsMigratingZkBroker, Stamps: ConvertStamps[Stamp](m.Stamps),
+		migratingZk: m.IsMigratingZkBroker, Stamps: ConvertStamps[DirectoryStamp](m.Stamps),
 	}
 	for i, e := range m.EndPoints {
 		b.Endpoints[i] = Endpoint{e.Name, e.Host, e.Port, e.SecurityProtocol}
@@ -65,9 +65,9 @@ func (d *Delta) changeBroker(m wire.Message, id int32, epoch int64, change func(
 	old := d.next.Broker(id)
 	switch {
 	case old == nil:
-		return refuse(m, "broker %d is not registered", id)
+		return replayErrorf(m, "broker %d is not registered", id)
 	case old.Epoch != epoch:
-		return refuse(m, "broker %d is registered with the epoch %d, not %d", id, old.Epoch, epoch)
+		return replayErrorf(m, "broker %d is registered with the epoch %d, not %d", id, old.Epoch, epoch)
 	}
 	b := *old
 	change(&b)
@@ -77,7 +77,7 @@ func (d *Delta) changeBroker(m wire.Message, id int32, epoch int64, change func(
 
 func (d *Delta) replayBrokerChange(m *wire.BrokerRegistrationChangeRecord) error {
 	if m.Fenced < -1 || m.Fenced > 1 || m.InControlledShutdown < 0 || m.InControlledShutdown > 1 {
-		return refuse(m, "broker %d: fenced %d, in controlled shutdown %d; this version does not know what that means",
+		return replayErrorf(m, "broker %d: fenced %d, in controlled shutdown %d; this version does not know what that means",
 			m.BrokerID, m.Fenced, m.InControlledShutdown)
 	}
 	return d.changeBroker(m, m.BrokerID, m.BrokerEpoch, func(b *Broker) {
@@ -94,7 +94,7 @@ func (d *Delta) replayBrokerChange(m *wire.BrokerRegistrationChangeRecord) error
 			b.CordonedDirs = slices.Clip(m.CordonedLogDirs)
 		}
 		if len(m.Stamps) > 0 {
-			b.Stamps = ConvertStamps[Stamp](m.Stamps)
+			b.Stamps = ConvertStamps[DirectoryStamp](m.Stamps)
 		}
 	})
 }
@@ -127,16 +127,16 @@ func (d *Delta) replayRegisterController(m *wire.RegisterControllerRecord) error
 	}
 	d.ownControllers()
 	d.next.controllers.ReplaceOrInsert(c)
-	touch(&d.sets.controllers, c.ID)
+	touch(&d.touched.controllers, c.ID)
 	return nil
 }
 
 func (d *Delta) replayUnregisterController(m *wire.UnregisterControllerRecord) error {
 	if d.next.Controller(m.ControllerID) == nil {
-		return refuse(m, "controller %d is not registered", m.ControllerID)
+		return replayErrorf(m, "controller %d is not registered", m.ControllerID)
 	}
 	d.ownControllers()
 	d.next.controllers.Delete(&Controller{ID: m.ControllerID})
-	touch(&d.sets.controllers, m.ControllerID)
+	touch(&d.touched.controllers, m.ControllerID)
 	return nil
 }

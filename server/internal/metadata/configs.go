@@ -23,13 +23,13 @@ func (d *Delta) ownConfigs() {
 func (d *Delta) replayConfig(m *wire.ConfigRecord) error {
 	resource := ConfigResource{kafka.ResourceType(m.ResourceType), m.ResourceName}
 	values := d.next.Config(resource.Type, resource.Name)
-	if _, own := d.sets.configs[resource]; !own { // else this delta has put it there
+	if _, own := d.touched.configs[resource]; !own { // else this delta has put it there
 		values = maps.Clone(values)
 	}
 	if m.Value == nil {
 		delete(values, m.Name)
 	} else {
-		mark(&values, m.Name, *m.Value)
+		setEntry(&values, m.Name, *m.Value)
 	}
 	if len(values) == 0 {
 		d.removeConfigs(resource)
@@ -37,7 +37,7 @@ func (d *Delta) replayConfig(m *wire.ConfigRecord) error {
 	}
 	d.ownConfigs()
 	put(d.next.configs, resource, values)
-	touch(&d.sets.configs, resource)
+	touch(&d.touched.configs, resource)
 	return nil
 }
 
@@ -47,5 +47,5 @@ func (d *Delta) removeConfigs(resource ConfigResource) {
 	}
 	d.ownConfigs()
 	remove(d.next.configs, resource)
-	touch(&d.sets.configs, resource)
+	touch(&d.touched.configs, resource)
 }

@@ -90,7 +90,7 @@ func TestSettingsThatComeTogetherAreCopiedOnce(t *testing.T) {
 func TestPartitionsShareWhatTheyHaveInCommon(t *testing.T) {
 	l := loaded(t, topic("orders", idA), partition(idA, 0, 1, 2), partition(idA, 1, 1, 2))
 	p := l.Image().Topic("orders").Partitions
-	if &p[0].Replicas[0] != &p[1].Replicas[0] || &p[0].Replicas[0] != &p[0].ISR[0] || p[0].Unsettled != p[1].Unsettled {
+	if &p[0].Replicas[0] != &p[1].Replicas[0] || &p[0].Replicas[0] != &p[0].ISR[0] || p[0].ReassignmentAndELR != p[1].ReassignmentAndELR {
 		t.Error("equal lists are held twice")
 	}
 }

@@ -19,23 +19,23 @@ import (
 // After Apply a Delta replays no more; it then says what changed between its base and its image.
 type Delta struct {
 	base *Image
-	next Image // trees are the base's until first written to
-	own  owned // which of them are not the base's any more
+	next Image       // trees are the base's until first written to
+	own  copiedParts // which of them are not the base's any more
 
 	applied *Image
-	joined  bool // it was made by then
+	merged  bool // it was made by then
 
 	// What was touched. The values are read from base and next: something touched need not have changed.
-	topics map[kafka.TopicID]*Topic // the delta's own copy, which it may change; nil when the topic was removed
-	sets   touched
+	topics  map[kafka.TopicID]*Topic // the delta's own copy, which it may change; nil when the topic was removed
+	touched touchedKeys
 }
 
-// owned says which parts of next have been copied.
-type owned struct {
+// copiedParts says which parts of next have been copied.
+type copiedParts struct {
 	topics, brokers, controllers, configs, features, quotas, acls, scram, tokens bool
 }
 
-type touched struct {
+type touchedKeys struct {
 	removed     map[kafka.TopicID]struct{}
 	configs     map[ConfigResource]struct{}
 	brokers     map[int32]struct{}
@@ -67,13 +67,13 @@ func (d *Delta) Apply(offset int64, epoch int32, timestampMs int64) *Image {
 	image := d.next
 	image.offset, image.epoch, image.timestampMs = offset, epoch, timestampMs
 	d.applied = &image
-	d.own = owned{} // the trees belong to the image now
+	d.own = copiedParts{} // the trees belong to the image now
 	return d.applied
 }
 
 // Empty reports whether nothing was touched.
 func (d *Delta) Empty() bool {
-	s := &d.sets
+	s := &d.touched
 	return len(d.topics)+len(s.configs)+len(s.brokers)+len(s.controllers)+len(s.features)+len(s.quotas)+len(s.acls)+
 		len(s.scram)+len(s.tokens) == 0 &&
 		d.next.nextProducerID == d.base.nextProducerID && d.next.zkMigrationState == d.base.zkMigrationState
@@ -88,7 +88,7 @@ type ReplayError struct {
 // Error names the record and the problem.
 func (e *ReplayError) Error() string { return "replay of " + e.Record + ": " + e.Problem }
 
-func refuse(m wire.Message, format string, args ...any) error {
+func replayErrorf(m wire.Message, format string, args ...any) error {
 	return &ReplayError{m.Info().Name, fmt.Sprintf(format, args...)}
 }
 
@@ -151,7 +151,7 @@ func (d *Delta) Replay(m wire.Message) error {
 	case *wire.NoOpRecord, *wire.BeginTransactionRecord, *wire.EndTransactionRecord, *wire.AbortTransactionRecord:
 		return nil
 	}
-	return refuse(m, "record type %d is not one of the metadata log", m.Info().Type)
+	return replayErrorf(m, "record type %d is not one of the metadata log", m.Info().Type)
 }
 
 // ChangedTopics returns old and new state of the topics that changed, by name: old is nil for one that was created, new
@@ -159,18 +159,18 @@ func (d *Delta) Replay(m wire.Message) error {
 // for a copy that has the id of the removed topic, too, except in a delta made by Between. A partition that did not change is the same
 // pointer in both.
 func (d *Delta) ChangedTopics() iter.Seq2[*Topic, *Topic] {
-	type change struct{ old, new *Topic }
-	var changes []change
+	type topicChange struct{ old, new *Topic }
+	var changes []topicChange
 	for id := range d.topics {
-		c := change{d.base.TopicByID(id), d.result().TopicByID(id)}
-		if _, removed := d.sets.removed[id]; removed && c.old != nil && c.new != nil {
-			changes = append(changes, change{old: c.old}, change{new: c.new})
+		c := topicChange{d.base.TopicByID(id), d.result().TopicByID(id)}
+		if _, removed := d.touched.removed[id]; removed && c.old != nil && c.new != nil {
+			changes = append(changes, topicChange{old: c.old}, topicChange{new: c.new})
 		} else if c.old != c.new {
 			changes = append(changes, c)
 		}
 	}
-	either := func(c change) *Topic { return cmp.Or(c.new, c.old) }
-	slices.SortFunc(changes, func(a, b change) int {
+	either := func(c topicChange) *Topic { return cmp.Or(c.new, c.old) }
+	slices.SortFunc(changes, func(a, b topicChange) int {
 		x, y := either(a), either(b)
 		order := strings.Compare(x.Name, y.Name)
 		if order == 0 { // the removal first
@@ -196,14 +196,14 @@ func presence(t *Topic) int {
 
 // ChangedConfigs returns the resources whose configs were touched, by type and name.
 func (d *Delta) ChangedConfigs() iter.Seq[ConfigResource] {
-	return slices.Values(slices.SortedFunc(maps.Keys(d.sets.configs), ConfigResource.compare))
+	return slices.Values(slices.SortedFunc(maps.Keys(d.touched.configs), ConfigResource.compare))
 }
 
 // ChangedBrokers returns the old and the new registration of each broker that changed, by id. The old one is nil for a new broker, the new one
 // for a removed broker.
 func (d *Delta) ChangedBrokers() iter.Seq2[*Broker, *Broker] {
 	return func(yield func(*Broker, *Broker) bool) {
-		for _, id := range slices.Sorted(maps.Keys(d.sets.brokers)) {
+		for _, id := range slices.Sorted(maps.Keys(d.touched.brokers)) {
 			before, after := d.base.Broker(id), d.result().Broker(id)
 			if before != after && !yield(before, after) {
 				return
@@ -213,19 +213,19 @@ func (d *Delta) ChangedBrokers() iter.Seq2[*Broker, *Broker] {
 }
 
 // FeaturesChanged reports whether any feature level was touched.
-func (d *Delta) FeaturesChanged() bool { return len(d.sets.features) > 0 }
+func (d *Delta) FeaturesChanged() bool { return len(d.touched.features) > 0 }
 
 // QuotasChanged reports whether any client quota was touched.
-func (d *Delta) QuotasChanged() bool { return len(d.sets.quotas) > 0 }
+func (d *Delta) QuotasChanged() bool { return len(d.touched.quotas) > 0 }
 
 // ACLsChanged reports whether any access control entry was touched.
-func (d *Delta) ACLsChanged() bool { return len(d.sets.acls) > 0 }
+func (d *Delta) ACLsChanged() bool { return len(d.touched.acls) > 0 }
 
 // ScramChanged reports whether any SCRAM credential was touched.
-func (d *Delta) ScramChanged() bool { return len(d.sets.scram) > 0 }
+func (d *Delta) ScramChanged() bool { return len(d.touched.scram) > 0 }
 
 // TokensChanged reports whether any delegation token was touched.
-func (d *Delta) TokensChanged() bool { return len(d.sets.tokens) > 0 }
+func (d *Delta) TokensChanged() bool { return len(d.touched.tokens) > 0 }
 
 func (d *Delta) result() *Image {
 	if d.applied != nil {
@@ -238,10 +238,10 @@ func (d *Delta) result() *Image {
 // snapshot. It costs O(n).
 func Between(before, after *Image) *Delta {
 	d := &Delta{base: before, next: *after, applied: after}
-	s := &d.sets
+	s := &d.touched
 	for _, image := range []*Image{before, after} {
 		for t := range image.Topics() {
-			mark(&d.topics, t.ID, nil)
+			setEntry(&d.topics, t.ID, nil)
 		}
 		for e := range image.configs.Ascend {
 			touch(&s.configs, e.key)
@@ -271,15 +271,15 @@ func Between(before, after *Image) *Delta {
 	return d
 }
 
-// then returns an applied delta that does what d did and then what later did, whose base must be the image of d. It may reuse d, so
+// merge returns an applied delta that does what d did and then what later did, whose base must be the image of d. It may reuse d, so
 // that joining many deltas costs what they touched together.
-func (d *Delta) then(later *Delta) *Delta {
+func (d *Delta) merge(later *Delta) *Delta {
 	if later.base != d.applied || later.applied == nil {
 		panic("metadata: deltas that do not follow each other")
 	}
 	both := d
-	if !d.joined {
-		both = &Delta{base: d.base, joined: true}
+	if !d.merged {
+		both = &Delta{base: d.base, merged: true}
 		both.touchAll(d)
 	}
 	both.touchAll(later)
@@ -290,28 +290,28 @@ func (d *Delta) then(later *Delta) *Delta {
 // touchAll notes all that another delta has touched.
 func (d *Delta) touchAll(other *Delta) {
 	for id := range other.topics {
-		mark(&d.topics, id, nil)
+		setEntry(&d.topics, id, nil)
 	}
-	union(&d.sets.removed, other.sets.removed)
-	union(&d.sets.configs, other.sets.configs)
-	union(&d.sets.brokers, other.sets.brokers)
-	union(&d.sets.controllers, other.sets.controllers)
-	union(&d.sets.features, other.sets.features)
-	union(&d.sets.quotas, other.sets.quotas)
-	union(&d.sets.acls, other.sets.acls)
-	union(&d.sets.scram, other.sets.scram)
-	union(&d.sets.tokens, other.sets.tokens)
+	union(&d.touched.removed, other.touched.removed)
+	union(&d.touched.configs, other.touched.configs)
+	union(&d.touched.brokers, other.touched.brokers)
+	union(&d.touched.controllers, other.touched.controllers)
+	union(&d.touched.features, other.touched.features)
+	union(&d.touched.quotas, other.touched.quotas)
+	union(&d.touched.acls, other.touched.acls)
+	union(&d.touched.scram, other.touched.scram)
+	union(&d.touched.tokens, other.touched.tokens)
 }
 
 // The sets are made when first needed: most deltas touch one kind of thing.
-func mark[K comparable, V any](m *map[K]V, key K, value V) {
+func setEntry[K comparable, V any](m *map[K]V, key K, value V) {
 	if *m == nil {
 		*m = map[K]V{}
 	}
 	(*m)[key] = value
 }
 
-func touch[K comparable](m *map[K]struct{}, key K) { mark(m, key, struct{}{}) }
+func touch[K comparable](m *map[K]struct{}, key K) { setEntry(m, key, struct{}{}) }
 
 func union[K comparable](into *map[K]struct{}, from map[K]struct{}) {
 	for key := range from {

@@ -94,14 +94,14 @@ func InitialFeatures() []*wire.FeatureLevelRecord {
 // then drop from its next snapshot.
 func (d *Delta) replayFeature(m *wire.FeatureLevelRecord) error {
 	if m.FeatureLevel < 0 {
-		return refuse(m, "feature %s at level %d", m.Name, m.FeatureLevel)
+		return replayErrorf(m, "feature %s at level %d", m.Name, m.FeatureLevel)
 	}
 	if newest := BrokerFeatures()[m.Name].Max; m.FeatureLevel > newest {
 		known := fmt.Sprintf("is newer than %d, the newest that this version can read", newest)
 		if newest == 0 {
 			known = "is a feature that this version does not know"
 		}
-		return refuse(m, "%s %d %s. Start this node with the release that the rest of the cluster runs", m.Name, m.FeatureLevel, known)
+		return replayErrorf(m, "%s %d %s. Start this node with the release that the rest of the cluster runs", m.Name, m.FeatureLevel, known)
 	}
 	if m.Name == KRaftVersionFeature {
 		return nil // the quorum knows; Kafka 3.9 wrote it here, too, and later releases pass over it alike (KAFKA-18979)
@@ -115,7 +115,7 @@ func (d *Delta) replayFeature(m *wire.FeatureLevelRecord) error {
 	} else {
 		d.next.features[m.Name] = m.FeatureLevel
 	}
-	touch(&d.sets.features, m.Name)
+	touch(&d.touched.features, m.Name)
 	return nil
 }
 

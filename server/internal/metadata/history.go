@@ -8,15 +8,15 @@ import (
 	"github.com/millrace-io/millrace/internal/wire"
 )
 
-// history is what the latest committed records have changed. An image alone cannot tell a topic that never existed from one that
+// changeHistory is what the latest committed records have changed. An image alone cannot tell a topic that never existed from one that
 // was created and deleted a second ago. The Loader appends to it; each image sees the part up to its own offset.
-type history struct {
+type changeHistory struct {
 	// from is the first offset that is covered. A snapshot has no history, and old changes are dropped.
 	from    int64
-	changes []change // by offset
+	changes []historyEntry // by offset
 }
 
-type change struct {
+type historyEntry struct {
 	offset  int64
 	subject uint64
 }
@@ -26,8 +26,8 @@ const historyLen = 1 << 16
 
 var subjectSeed = maphash.MakeSeed()
 
-// note adds the change that a record makes to an image.
-func (h *history) note(offset int64, m wire.Message, before *Image) {
+// add adds the change that a record makes to an image.
+func (h *changeHistory) add(offset int64, m wire.Message, before *Image) {
 	subject := before.subjectOf(m)
 	if subject == "" {
 		return
@@ -36,7 +36,7 @@ func (h *history) note(offset int64, m wire.Message, before *Image) {
 		h.changes = slices.Clone(h.changes[historyLen:])
 		h.from = h.changes[0].offset
 	}
-	h.changes = append(h.changes, change{offset, maphash.String(subjectSeed, subject)})
+	h.changes = append(h.changes, historyEntry{offset, maphash.String(subjectSeed, subject)})
 }
 
 // subjectOf names the thing that a record changes, if clients' requests can change it back and forth; otherwise it returns "".

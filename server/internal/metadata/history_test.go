@@ -46,7 +46,7 @@ func TestALateRecordMeetsTheNewerChangeOfItsSubject(t *testing.T) {
 func TestWhatTheHistoryHasDroppedCountsAsChanged(t *testing.T) {
 	image, late := Empty(), []wire.Message{topic("t", idA)}
 	for offset := range int64(2*historyLen + 1) {
-		image.history.note(offset, topic(fmt.Sprint(offset), idB), image)
+		image.history.add(offset, topic(fmt.Sprint(offset), idB), image)
 	}
 	if n := len(image.history.changes); n != historyLen+1 {
 		t.Errorf("%d changes are kept", n)

@@ -37,7 +37,7 @@ type Image struct {
 	nextProducerID   int64
 	zkMigrationState int8
 
-	history history // set by the Loader
+	history changeHistory // set by the Loader
 
 	// shared holds the small slices that many partitions have in common. All images of one line share it.
 	shared *interner
@@ -94,7 +94,9 @@ func (i *Image) TopicByID(id kafka.TopicID) *Topic {
 func (i *Image) Topics() iter.Seq[*Topic] { return i.topics.Ascend }
 
 // TopicsFrom returns the topics whose names are not below name, by name.
-func (i *Image) TopicsFrom(name string) iter.Seq[*Topic] { return from(i.topics, &Topic{Name: name}) }
+func (i *Image) TopicsFrom(name string) iter.Seq[*Topic] {
+	return ascendFrom(i.topics, &Topic{Name: name})
+}
 
 // NumTopics is the number of topics.
 func (i *Image) NumTopics() int { return i.topics.Len() }
@@ -138,7 +140,7 @@ func (i *Image) Config(t kafka.ResourceType, name string) map[string]string {
 // ConfigResources returns the names of the resources of one type that have configs, in order.
 func (i *Image) ConfigResources(t kafka.ResourceType) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for e := range from(i.configs, entry[ConfigResource, map[string]string]{key: ConfigResource{Type: t}}) {
+		for e := range ascendFrom(i.configs, entry[ConfigResource, map[string]string]{key: ConfigResource{Type: t}}) {
 			if e.key.Type != t || !yield(e.key.Name) {
 				return
 			}
@@ -173,7 +175,7 @@ func (i *Image) ACLs() iter.Seq[*ACL] { return i.acls.Ascend }
 // ACLsNamed returns the access control entries that have exactly this resource name, by id.
 func (i *Image) ACLsNamed(resourceName string) iter.Seq[*ACL] {
 	return func(yield func(*ACL) bool) {
-		for a := range from(i.aclsByName, &ACL{ResourceName: resourceName}) {
+		for a := range ascendFrom(i.aclsByName, &ACL{ResourceName: resourceName}) {
 			if a.ResourceName != resourceName || !yield(a) {
 				return
 			}
@@ -210,12 +212,12 @@ type Topic struct {
 	Name       string
 	ID         kafka.TopicID
 	Partitions []*Partition // the index is the partition; none is nil
-	// Born is when a link created this copy, in milliseconds since 1970. It is 0 for other topics, and where it is unknown (life.go).
-	Born int64
+	// CreatedMs is when a link created this copy, in milliseconds since 1970. It is 0 for other topics, and where it is unknown (topic_incarnation.go).
+	CreatedMs int64
 
-	// ahead holds partitions whose record came before that of a lower one (Kafka writes a topic's partitions of a
+	// outOfOrder holds partitions whose record came before that of a lower one (Kafka writes a topic's partitions of a
 	// snapshot in hash order). They are invisible until the gap is closed.
-	ahead map[int32]*Partition
+	outOfOrder map[int32]*Partition
 }
 
 // NumPartitions is how many partitions a topic has, none if it is nil.
@@ -241,7 +243,7 @@ type Partition struct {
 	ISR         []int32             // in-sync replicas
 	Directories []kafka.DirectoryID // log directory of each replica, as long as Replicas (KIP-858)
 
-	*Unsettled // never nil: what a settled partition has none of
+	*ReassignmentAndELR // never nil: what a settled partition has none of
 
 	Leader         int32 // -1: none
 	LeaderEpoch    int32
@@ -249,19 +251,19 @@ type Partition struct {
 	RecoveryState  int8  // 0 recovered, 1 recovering from an unclean election (KIP-704)
 	Link           LinkState
 
-	copy *Copy // nil for the zero value
+	copy *LinkCopy // nil for the zero value
 }
 
-// Unsettled is the part of a partition that is empty unless replicas move or have been lost. It is kept apart, and
+// ReassignmentAndELR is the part of a partition that is empty unless replicas move or have been lost. It is kept apart, and
 // shared when empty, because nearly every partition has nothing in it.
-type Unsettled struct {
+type ReassignmentAndELR struct {
 	Removing     []int32 // replicas that leave when the reassignment completes (KIP-455)
 	Adding       []int32 // replicas that join when the reassignment completes (KIP-455)
 	ELR          []int32 // eligible leader replicas (KIP-966)
 	LastKnownELR []int32 // last known leader, when the ISR and ELR are empty (KIP-966)
 }
 
-func (u *Unsettled) empty() bool {
+func (u *ReassignmentAndELR) empty() bool {
 	return len(u.Removing) == 0 && len(u.Adding) == 0 && len(u.ELR) == 0 && len(u.LastKnownELR) == 0
 }
 
@@ -301,7 +303,7 @@ type Broker struct {
 	CordonedDirs         []kafka.DirectoryID // directories that take no new replicas (KIP-1066); nil: not told
 	Features             map[string]FeatureRange
 	// Stamps are the stamps that its log directories are known to have reached. A snapshot of an earlier release has none.
-	Stamps []Stamp
+	Stamps []DirectoryStamp
 
 	migratingZk bool // kept so that a snapshot loses nothing
 }

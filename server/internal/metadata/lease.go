@@ -13,29 +13,29 @@ import (
 //
 // A Lease reads no clock and is not safe for concurrent use. The zero value has expired.
 type Lease struct {
-	until   time.Time
-	applied int64   // offset of the newest image that the broker acts on
-	pending []grant // wait for metadata, oldest first
-	longest time.Duration
+	until       time.Time
+	applied     int64        // offset of the newest image that the broker acts on
+	pending     []leaseGrant // wait for metadata, oldest first
+	longestTerm time.Duration
 }
 
-type grant struct {
+type leaseGrant struct {
 	until  time.Time
 	offset int64
 }
 
 // Grant takes the response to a heartbeat: the lease lasts for a term from sent on, once the image contains offset.
 func (l *Lease) Grant(sent time.Time, term time.Duration, offset int64) {
-	l.pending = slices.DeleteFunc(l.pending, func(g grant) bool { return !g.until.After(sent) })
-	l.pending = append(l.pending, grant{sent.Add(term), offset})
-	l.longest = max(l.longest, term)
+	l.pending = slices.DeleteFunc(l.pending, func(g leaseGrant) bool { return !g.until.After(sent) })
+	l.pending = append(l.pending, leaseGrant{sent.Add(term), offset})
+	l.longestTerm = max(l.longestTerm, term)
 	l.Applied(l.applied)
 }
 
 // Applied reports the offset of the image that the broker acts on from now on.
 func (l *Lease) Applied(offset int64) {
 	l.applied = offset
-	l.pending = slices.DeleteFunc(l.pending, func(g grant) bool {
+	l.pending = slices.DeleteFunc(l.pending, func(g leaseGrant) bool {
 		if g.offset <= offset && g.until.After(l.until) {
 			l.until = g.until
 		}
@@ -59,11 +59,11 @@ func (l *Lease) EndBy(t time.Time) {
 func (l *Lease) Until() time.Time { return l.until }
 
 // LongestTerm returns the longest term of any grant so far.
-func (l *Lease) LongestTerm() time.Duration { return l.longest }
+func (l *Lease) LongestTerm() time.Duration { return l.longestTerm }
 
 // Granted reports whether the controller has granted a lease for now, whether or not the metadata has arrived.
 func (l *Lease) Granted(now time.Time) bool {
-	return now.Before(l.until) || slices.ContainsFunc(l.pending, func(g grant) bool { return now.Before(g.until) })
+	return now.Before(l.until) || slices.ContainsFunc(l.pending, func(g leaseGrant) bool { return now.Before(g.until) })
 }
 
 // minRenewal bounds the rate of heartbeats to a controller that has lost its majority, and grants ever shorter terms.

@@ -221,7 +221,7 @@ func (i *Image) ruleDifferences(source *wire.CreateAclsRequestLink, settings map
 			c.Rule, c.Value = here, theirs[key].Value
 		}
 		exists := c.Value != 0 || here.Value != 0
-		if exists && mark == "" && !scope.takes(c.Rule) {
+		if exists && mark == "" && !scope.accepts(c.Rule) {
 			continue
 		}
 		if mark == "" && c.Value == 0 && scope.isLocal(c.Rule) {
@@ -248,7 +248,7 @@ func (i *Image) SurplusAllows(source *wire.CreateAclsRequestLink) (surplus []Rul
 	entries := theirs.entries()
 	for key, r := range i.Rules() {
 		switch a := r.ACL; {
-		case theirs[key].Value != 0, a.Permission != acl.Allow, !scope.takes(r), scope.isLocal(r), i.markedByAnother(source.Name, key):
+		case theirs[key].Value != 0, a.Permission != acl.Allow, !scope.accepts(r), scope.isLocal(r), i.markedByAnother(source.Name, key):
 		case !slices.ContainsFunc(entries, func(e acl.Entry) bool { return copyrules.Implies(e, a.Entry()) }):
 			surplus = append(surplus, r)
 		}
@@ -335,9 +335,9 @@ func (i *Image) Promoted(link, topic string) bool {
 		(p != nil && p.LeaderEpoch >= linkproto.PromotedEpoch || settings[LinkDeletedMark+topic] != "")
 }
 
-// takes reports whether a link copies a rule that is new to it. It takes the ACLs that deny on any topic: one that it takes may allow on a
+// accepts reports whether a link copies a rule that is new to it. It takes the ACLs that deny on any topic: one that it takes may allow on a
 // prefix, and they are its exceptions. Only a standby takes the ACLs of future topics: another target may use those names itself.
-func (s ruleScope) takes(r Rule) bool {
+func (s ruleScope) accepts(r Rule) bool {
 	a := r.ACL
 	switch {
 	case r.Entity != nil:

@@ -70,23 +70,23 @@ func (i *Image) ProducerIDBase(clusterID string) int64 {
 	if i.Feature(LinkFeature) == 0 {
 		return 0
 	}
-	const first, end = leastLinkedID >> 32, 1 << 21
+	const first, end = minLinkedProducerID >> 32, 1 << 21
 	hash := sha256.Sum256([]byte(clusterID))
 	return (first + int64(binary.BigEndian.Uint64(hash[:])%(end-first))) << 32
 }
 
-const leastLinkedID = 1 << 40
+const minLinkedProducerID = 1 << 40
 
-// LeastProducerID returns the bound below which an id is from before the first link, so that a producer of a source may have it too.
-func (i *Image) LeastProducerID() int64 {
+// MinProducerID returns the bound below which an id is from before the first link, so that a producer of a source may have it too.
+func (i *Image) MinProducerID() int64 {
 	if i.Feature(LinkFeature) == 0 {
 		return 0
 	}
-	return leastLinkedID
+	return minLinkedProducerID
 }
 
-// Copy is what any leader or replica of a linked partition must know to keep it equal to its source.
-type Copy struct {
+// LinkCopy is what any leader or replica of a linked partition must know to keep it equal to its source.
+type LinkCopy struct {
 	// Generation changes whenever the copy begins from nothing. The topic id and the leader epochs are the source's, so they cannot show
 	// that. It outlasts the promotion, since a replica may return later. It is 0 if the copy began while a node ran an earlier release.
 	Generation int64
@@ -100,7 +100,7 @@ type Copy struct {
 }
 
 // TierGeneration returns the generation under which object storage has the partition, or 0 for the place of an ordinary partition.
-func (c Copy) TierGeneration() int64 {
+func (c LinkCopy) TierGeneration() int64 {
 	if !c.Tiered {
 		return 0
 	}
@@ -108,25 +108,25 @@ func (c Copy) TierGeneration() int64 {
 }
 
 // Copy returns the zero value for a partition that was never linked.
-func (p *Partition) Copy() Copy {
+func (p *Partition) Copy() LinkCopy {
 	if p.copy == nil {
-		return Copy{}
+		return LinkCopy{}
 	}
 	return *p.copy
 }
 
 // Put sets the fields of a record.
-func (c Copy) Put(r *wire.PartitionRecord) {
+func (c LinkCopy) Put(r *wire.PartitionRecord) {
 	r.LinkGeneration, r.LinkCompleteMs, r.LinkCompleteEnd, r.LinkStale = c.Generation, c.CompleteMs, c.CompleteEnd, c.Stale
 	r.LinkTiered = c.Tiered
 }
 
-// Outdated reports whether a broker's log of a generation belongs to an earlier copy, and must be replaced by an empty one.
+// LogOutdated reports whether a broker's log of a generation belongs to an earlier copy, and must be replaced by an empty one.
 //
 // A log has the generation 0 if an earlier release made it, or a crash took its mark. The controller then decides: a restart ends only
 // when the ISR has emptied its logs, and it clears the ELR. So every replica that may be elected cleanly has the current generation.
 // The same holds for any mark while the records are this cluster's own. The first ISR of a new copy is an exception, which the broker checks.
-func (p *Partition) Outdated(broker int32, generation int64) bool {
+func (p *Partition) LogOutdated(broker int32, generation int64) bool {
 	switch current := p.Copy().Generation; {
 	case current == 0 || current == generation:
 		return false
@@ -136,9 +136,9 @@ func (p *Partition) Outdated(broker int32, generation int64) bool {
 	return !p.electable(broker) && len(p.Replicas) > 1
 }
 
-// Disposable reports whether an outdated log may be deleted. Any other may have the last good records, because its mark may be wrong: a
+// LogDisposable reports whether an outdated log may be deleted. Any other may have the last good records, because its mark may be wrong: a
 // crash can take the mark, and an earlier release copies anew without changing it.
-func (p *Partition) Disposable(broker int32, generation int64) bool {
+func (p *Partition) LogDisposable(broker int32, generation int64) bool {
 	if generation > p.Copy().Generation {
 		return false
 	}
@@ -160,7 +160,7 @@ func (i *Image) LinkOf(topic string) string {
 // LinkedTopics returns the topics that a link copies, by name. It looks at all topics that have settings.
 func (i *Image) LinkedTopics(link string) iter.Seq[*Topic] {
 	return func(yield func(*Topic) bool) {
-		for e := range from(i.configs, entry[ConfigResource, map[string]string]{key: ConfigResource{Type: kafka.ResourceTopic}}) {
+		for e := range ascendFrom(i.configs, entry[ConfigResource, map[string]string]{key: ConfigResource{Type: kafka.ResourceTopic}}) {
 			if e.key.Type != kafka.ResourceTopic {
 				return
 			}

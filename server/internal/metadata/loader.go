@@ -25,14 +25,14 @@ type Loader struct {
 
 	// These belong to the goroutine that applies.
 	transaction *transaction // a metadata transaction that has begun and not ended
-	history     history
-	last        position // of the last record or batch loaded
+	history     changeHistory
+	last        logPosition // of the last record or batch loaded
 
 	mu      sync.Mutex
 	pending *Delta        // loaded and not yet published
 	wake    chan struct{} // holds one token while pending may be set
 
-	publishing sync.Mutex // held while publishers run: there is one round at a time
+	publishMu sync.Mutex // held while publishers run: there is one round at a time
 }
 
 // transaction is a metadata transaction (KIP-868): records that count together, over several batches.
@@ -42,7 +42,7 @@ type transaction struct {
 	begin int64
 }
 
-type position struct {
+type logPosition struct {
 	offset      int64
 	epoch       int32
 	timestampMs int64
@@ -50,7 +50,7 @@ type position struct {
 
 // NewLoader returns a loader of the empty image.
 func NewLoader(publishers ...Publisher) *Loader {
-	l := &Loader{publishers: publishers, wake: make(chan struct{}, 1), last: position{-1, -1, -1}}
+	l := &Loader{publishers: publishers, wake: make(chan struct{}, 1), last: logPosition{-1, -1, -1}}
 	l.image.Store(Empty())
 	return l
 }
@@ -107,7 +107,7 @@ func (l *Loader) Apply(baseOffset int64, epoch int32, timestampMs int64, records
 		if finished == nil {
 			finished = delta
 		} else {
-			finished = finished.then(delta)
+			finished = finished.merge(delta)
 		}
 		delta = NewDelta(image)
 	}
@@ -129,7 +129,7 @@ func (l *Loader) Apply(baseOffset int64, epoch int32, timestampMs int64, records
 		switch m := m.(type) {
 		case *wire.BeginTransactionRecord:
 			if open != nil {
-				return fail(offset, m, version, refuse(m, "the transaction %q that began at offset %d has not ended", open.name, open.begin))
+				return fail(offset, m, version, replayErrorf(m, "the transaction %q that began at offset %d has not ended", open.name, open.begin))
 			}
 			if !delta.Empty() {
 				commit() // what came before in this batch is not part of the transaction
@@ -140,14 +140,14 @@ func (l *Loader) Apply(baseOffset int64, epoch int32, timestampMs int64, records
 			}
 		case *wire.EndTransactionRecord:
 			if open == nil {
-				return fail(offset, m, version, refuse(m, "no transaction has begun"))
+				return fail(offset, m, version, replayErrorf(m, "no transaction has begun"))
 			}
 			open = nil
-			l.last = position{offset, epoch, timestampMs}
+			l.last = logPosition{offset, epoch, timestampMs}
 			commit()
 		case *wire.AbortTransactionRecord:
 			if open == nil {
-				return fail(offset, m, version, refuse(m, "no transaction has begun"))
+				return fail(offset, m, version, replayErrorf(m, "no transaction has begun"))
 			}
 			open = nil
 			delta = NewDelta(image)
@@ -158,9 +158,9 @@ func (l *Loader) Apply(baseOffset int64, epoch int32, timestampMs int64, records
 			if err := delta.Replay(m); err != nil {
 				return fail(offset, m, version, err)
 			}
-			l.history.note(offset, m, image)
+			l.history.add(offset, m, image)
 		}
-		l.last = position{offset, epoch, timestampMs}
+		l.last = logPosition{offset, epoch, timestampMs}
 	}
 	if l.transaction = open; open == nil && len(records) > 0 {
 		commit()
@@ -189,7 +189,7 @@ func (l *Loader) Restore(endOffset int64, epoch int32, timestampMs int64, record
 	if err := delta.restoreLinkStates(); err != nil {
 		return err
 	}
-	l.last, l.history = position{endOffset - 1, epoch, timestampMs}, history{from: endOffset}
+	l.last, l.history = logPosition{endOffset - 1, epoch, timestampMs}, changeHistory{from: endOffset}
 	image := delta.Apply(endOffset-1, epoch, timestampMs)
 	image.history = l.history
 	l.transaction = nil
@@ -230,7 +230,7 @@ func (l *Loader) publish(image *Image, delta *Delta) {
 	l.image.Store(image)
 	if len(l.publishers) > 0 {
 		if l.pending != nil {
-			delta = l.pending.then(delta)
+			delta = l.pending.merge(delta)
 		}
 		l.pending = delta
 	}
@@ -244,8 +244,8 @@ func (l *Loader) publish(image *Image, delta *Delta) {
 // Publish tells the publishers what they have not been told yet, and reports whether there was anything. Run calls it;
 // a caller without a goroutine for Run calls it itself.
 func (l *Loader) Publish() bool {
-	l.publishing.Lock()
-	defer l.publishing.Unlock()
+	l.publishMu.Lock()
+	defer l.publishMu.Unlock()
 	l.mu.Lock()
 	delta := l.pending
 	l.pending = nil

@@ -39,7 +39,7 @@ func (d *Delta) replayQuota(m *wire.ClientQuotaRecord) error {
 	slices.SortFunc(entity, func(a, b QuotaEntity) int { return cmp.Compare(a.Type, b.Type) })
 	for i := 1; i < len(entity); i++ {
 		if entity[i].Type == entity[i-1].Type {
-			return refuse(m, "the entity has two parts of the type %s", entity[i].Type)
+			return replayErrorf(m, "the entity has two parts of the type %s", entity[i].Type)
 		}
 	}
 	q := &Quota{Entity: entity, key: QuotaKey(entity)}
@@ -49,7 +49,7 @@ func (d *Delta) replayQuota(m *wire.ClientQuotaRecord) error {
 	if m.Remove {
 		delete(q.Values, m.Key)
 	} else {
-		mark(&q.Values, m.Key, m.Value)
+		setEntry(&q.Values, m.Key, m.Value)
 	}
 	if !d.own.quotas {
 		d.own.quotas = true
@@ -60,6 +60,6 @@ func (d *Delta) replayQuota(m *wire.ClientQuotaRecord) error {
 	} else {
 		d.next.quotas.ReplaceOrInsert(q)
 	}
-	touch(&d.sets.quotas, q.key)
+	touch(&d.touched.quotas, q.key)
 	return nil
 }

@@ -21,18 +21,18 @@ func (d *Delta) replayACL(m *wire.AccessControlEntryRecord) error {
 		d.next.aclsByName.Delete(old)
 	}
 	d.next.aclsByName.ReplaceOrInsert(a)
-	touch(&d.sets.acls, m.ID)
+	touch(&d.touched.acls, m.ID)
 	return nil
 }
 
 func (d *Delta) replayRemoveACL(m *wire.RemoveAccessControlEntryRecord) error {
 	if d.next.ACL(m.ID) == nil {
-		return refuse(m, "there is no access control entry with the id %s", m.ID)
+		return replayErrorf(m, "there is no access control entry with the id %s", m.ID)
 	}
 	d.ownACLs()
 	old, _ := d.next.acls.Delete(&ACL{ID: m.ID})
 	d.next.aclsByName.Delete(old)
-	touch(&d.sets.acls, m.ID)
+	touch(&d.touched.acls, m.ID)
 	return nil
 }
 
@@ -46,7 +46,7 @@ func (d *Delta) ownScram() {
 func (d *Delta) replayScram(m *wire.UserScramCredentialRecord) error {
 	d.ownScram()
 	d.next.scram.ReplaceOrInsert(&ScramCredential{m.Name, m.Mechanism, m.Salt, m.StoredKey, m.ServerKey, m.Iterations})
-	touch(&d.sets.scram, scramKey{m.Name, m.Mechanism})
+	touch(&d.touched.scram, scramKey{m.Name, m.Mechanism})
 	return nil
 }
 
@@ -63,7 +63,7 @@ func (d *Delta) replayRemoveScram(m *wire.RemoveUserScramCredentialRecord) error
 	}
 	d.ownScram()
 	d.next.scram.Delete(&ScramCredential{User: m.Name, Mechanism: m.Mechanism})
-	touch(&d.sets.scram, scramKey{m.Name, m.Mechanism})
+	touch(&d.touched.scram, scramKey{m.Name, m.Mechanism})
 	return nil
 }
 
@@ -77,7 +77,7 @@ func (d *Delta) ownTokens() {
 func (d *Delta) replayToken(m *wire.DelegationTokenRecord) error {
 	d.ownTokens()
 	d.next.tokens.ReplaceOrInsert(&DelegationToken{m.TokenID, m.Owner, m.Requester, m.Renewers, m.IssueTimestamp, m.MaxTimestamp, m.ExpirationTimestamp})
-	touch(&d.sets.tokens, m.TokenID)
+	touch(&d.touched.tokens, m.TokenID)
 	return nil
 }
 
@@ -89,7 +89,7 @@ func (d *Delta) replayRemoveToken(m *wire.RemoveDelegationTokenRecord) error {
 	}
 	d.ownTokens()
 	d.next.tokens.Delete(&DelegationToken{ID: m.TokenID})
-	touch(&d.sets.tokens, m.TokenID)
+	touch(&d.touched.tokens, m.TokenID)
 	return nil
 }
 

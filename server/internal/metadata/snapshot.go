@@ -9,8 +9,8 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Versioned is a record and the version to write it in.
-type Versioned struct {
+// VersionedRecord is a record and the version to write it in.
+type VersionedRecord struct {
 	Message wire.Message
 	Version int16
 }
@@ -20,10 +20,10 @@ type Versioned struct {
 // in Kafka's order. Their versions are those of the image's metadata.version.
 //
 // A record is valid until the next one: those of partitions share one value.
-func SnapshotRecords(i *Image) iter.Seq[Versioned] {
-	return func(yield func(Versioned) bool) {
+func SnapshotRecords(i *Image) iter.Seq[VersionedRecord] {
+	return func(yield func(VersionedRecord) bool) {
 		level := i.MetadataVersion()
-		emit := func(m wire.Message) bool { return yield(Versioned{m, RecordVersion(m, level)}) }
+		emit := func(m wire.Message) bool { return yield(VersionedRecord{m, RecordVersion(m, level)}) }
 		_ = i.emitFeatures(emit) && i.emitNodes(emit) && i.emitTopics(emit) && i.emitConfigs(emit) && i.emitQuotas(emit) &&
 			i.emitProducerIDs(emit) && i.emitSecurity(emit)
 	}
@@ -82,7 +82,7 @@ func (i *Image) emitTopics(emit func(wire.Message) bool) bool {
 		return emit(&m)
 	}
 	for t := range i.Topics() {
-		if !emit(&wire.TopicRecord{Name: t.Name, TopicID: t.ID, Born: t.Born}) {
+		if !emit(&wire.TopicRecord{Name: t.Name, TopicID: t.ID, Born: t.CreatedMs}) {
 			return false
 		}
 		for number, p := range t.Partitions {
@@ -90,8 +90,8 @@ func (i *Image) emitTopics(emit func(wire.Message) bool) bool {
 				return false
 			}
 		}
-		for _, number := range slices.Sorted(maps.Keys(t.ahead)) {
-			if !partition(t.ID, number, t.ahead[number]) {
+		for _, number := range slices.Sorted(maps.Keys(t.outOfOrder)) {
+			if !partition(t.ID, number, t.outOfOrder[number]) {
 				return false
 			}
 		}

@@ -32,7 +32,7 @@ func (d *Delta) editTopic(id kafka.TopicID) *Topic {
 	if old == nil {
 		return nil
 	}
-	t := &Topic{Name: old.Name, ID: old.ID, Born: old.Born, Partitions: slices.Clone(old.Partitions), ahead: maps.Clone(old.ahead)}
+	t := &Topic{Name: old.Name, ID: old.ID, CreatedMs: old.CreatedMs, Partitions: slices.Clone(old.Partitions), outOfOrder: maps.Clone(old.outOfOrder)}
 	d.setTopic(t)
 	return t
 }
@@ -41,31 +41,31 @@ func (d *Delta) setTopic(t *Topic) {
 	d.ownTopics()
 	d.next.topics.ReplaceOrInsert(t)
 	d.next.topicsByID.ReplaceOrInsert(t)
-	mark(&d.topics, t.ID, t)
+	setEntry(&d.topics, t.ID, t)
 }
 
 func (d *Delta) replayTopic(m *wire.TopicRecord) error {
 	if old := d.next.Topic(m.Name); old != nil {
-		return refuse(m, "topic %s exists with the id %s", m.Name, old.ID)
+		return replayErrorf(m, "topic %s exists with the id %s", m.Name, old.ID)
 	}
 	if old := d.next.TopicByID(m.TopicID); old != nil {
-		return refuse(m, "the id %s is that of topic %s", m.TopicID, old.Name)
+		return replayErrorf(m, "the id %s is that of topic %s", m.TopicID, old.Name)
 	}
-	d.setTopic(&Topic{Name: m.Name, ID: m.TopicID, Born: m.Born})
+	d.setTopic(&Topic{Name: m.Name, ID: m.TopicID, CreatedMs: m.Born})
 	return nil
 }
 
 func (d *Delta) replayRemoveTopic(m *wire.RemoveTopicRecord) error {
 	t := d.next.TopicByID(m.TopicID)
 	if t == nil {
-		return refuse(m, "there is no topic with the id %s", m.TopicID)
+		return replayErrorf(m, "there is no topic with the id %s", m.TopicID)
 	}
 	d.ownTopics()
 	d.next.topics.Delete(t)
 	d.next.topicsByID.Delete(t)
 	d.next.partitions -= len(t.Partitions)
-	mark(&d.topics, t.ID, nil)
-	touch(&d.sets.removed, t.ID)
+	setEntry(&d.topics, t.ID, nil)
+	touch(&d.touched.removed, t.ID)
 	d.removeConfigs(ConfigResource{kafka.ResourceTopic, t.Name}) // a topic takes its configs along
 	return nil
 }
@@ -73,41 +73,41 @@ func (d *Delta) replayRemoveTopic(m *wire.RemoveTopicRecord) error {
 func (d *Delta) replayPartition(m *wire.PartitionRecord) error {
 	switch n := len(m.Directories); {
 	case m.PartitionID < 0:
-		return refuse(m, "partition %d", m.PartitionID)
+		return replayErrorf(m, "partition %d", m.PartitionID)
 	case n > 0 && n != len(m.Replicas):
-		return refuse(m, "partition %d has %d replicas in %d directories", m.PartitionID, len(m.Replicas), n)
+		return replayErrorf(m, "partition %d has %d replicas in %d directories", m.PartitionID, len(m.Replicas), n)
 	case m.LeaderRecoveryState < 0 || m.LeaderRecoveryState > 1:
-		return refuse(m, "partition %d is in the recovery state %d; this version does not know what that means", m.PartitionID, m.LeaderRecoveryState)
+		return replayErrorf(m, "partition %d is in the recovery state %d; this version does not know what that means", m.PartitionID, m.LeaderRecoveryState)
 	case m.Link < 0 || LinkState(m.Link) > LinkClosing:
-		return refuse(m, "partition %d is in the link state %d; this version does not know what that means", m.PartitionID, m.Link)
+		return replayErrorf(m, "partition %d is in the link state %d; this version does not know what that means", m.PartitionID, m.Link)
 	}
 	t := d.editTopic(m.TopicID)
 	if t == nil {
-		return refuse(m, "there is no topic with the id %s", m.TopicID)
+		return replayErrorf(m, "there is no topic with the id %s", m.TopicID)
 	}
 	shared := d.next.shared
 	p := &Partition{
 		Replicas: shared.ids(m.Replicas), ISR: shared.ids(m.Isr), Directories: d.directories(m.Directories, len(m.Replicas)),
 		Leader: m.Leader, LeaderEpoch: m.LeaderEpoch, PartitionEpoch: m.PartitionEpoch, RecoveryState: m.LeaderRecoveryState,
-		Link:      LinkState(m.Link),
-		Unsettled: d.unsettled(Unsettled{m.RemovingReplicas, m.AddingReplicas, m.EligibleLeaderReplicas, m.LastKnownElr}),
+		Link:               LinkState(m.Link),
+		ReassignmentAndELR: d.internReassignmentAndELR(ReassignmentAndELR{m.RemovingReplicas, m.AddingReplicas, m.EligibleLeaderReplicas, m.LastKnownElr}),
 	}
-	if c := (Copy{m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale, m.LinkTiered}); c != (Copy{}) {
+	if c := (LinkCopy{m.LinkGeneration, m.LinkCompleteMs, m.LinkCompleteEnd, m.LinkStale, m.LinkTiered}); c != (LinkCopy{}) {
 		p.copy = new(c)
 	}
-	if m.PartitionID == 0 && m.PartitionEpoch == 0 && t.Born == 0 { // the partition has never changed, so this is its first generation
-		t.Born = m.LinkGeneration
+	if m.PartitionID == 0 && m.PartitionEpoch == 0 && t.CreatedMs == 0 { // the partition has never changed, so this is its first generation
+		t.CreatedMs = m.LinkGeneration
 	}
 	switch at, n := int(m.PartitionID), len(t.Partitions); {
 	case at < n:
 		t.Partitions[at] = p
 	case at > n:
-		mark(&t.ahead, m.PartitionID, p)
+		setEntry(&t.outOfOrder, m.PartitionID, p)
 	default:
 		t.Partitions = append(t.Partitions, p)
 		d.next.partitions++
-		for next := t.ahead[int32(len(t.Partitions))]; next != nil; next = t.ahead[int32(len(t.Partitions))] {
-			delete(t.ahead, int32(len(t.Partitions)))
+		for next := t.outOfOrder[int32(len(t.Partitions))]; next != nil; next = t.outOfOrder[int32(len(t.Partitions))] {
+			delete(t.outOfOrder, int32(len(t.Partitions)))
 			t.Partitions = append(t.Partitions, next)
 			d.next.partitions++
 		}
@@ -118,12 +118,12 @@ func (d *Delta) replayPartition(m *wire.PartitionRecord) error {
 func (d *Delta) replayPartitionChange(m *wire.PartitionChangeRecord) error {
 	t := d.next.TopicByID(m.TopicID)
 	if t == nil {
-		return refuse(m, "there is no topic with the id %s", m.TopicID)
+		return replayErrorf(m, "there is no topic with the id %s", m.TopicID)
 	}
-	old, ahead := t.Partition(m.PartitionID), false
+	old, outOfOrder := t.Partition(m.PartitionID), false
 	if old == nil {
-		if old, ahead = t.ahead[m.PartitionID], true; old == nil {
-			return refuse(m, "topic %s has no partition %d", t.Name, m.PartitionID)
+		if old, outOfOrder = t.outOfOrder[m.PartitionID], true; old == nil {
+			return replayErrorf(m, "topic %s has no partition %d", t.Name, m.PartitionID)
 		}
 	}
 	p, shared := *old, d.next.shared
@@ -133,7 +133,7 @@ func (d *Delta) replayPartitionChange(m *wire.PartitionChangeRecord) error {
 	}
 	switch n := len(m.Directories); {
 	case n > 0 && n != len(p.Replicas):
-		return refuse(m, "%s-%d has %d replicas in %d directories", t.Name, m.PartitionID, len(p.Replicas), n)
+		return replayErrorf(m, "%s-%d has %d replicas in %d directories", t.Name, m.PartitionID, len(p.Replicas), n)
 	case n > 0:
 		p.Directories = shared.dirs(m.Directories)
 	case m.Replicas != nil:
@@ -151,9 +151,9 @@ func (d *Delta) replayPartitionChange(m *wire.PartitionChangeRecord) error {
 	case 0, 1:
 		p.RecoveryState = m.LeaderRecoveryState
 	default:
-		return refuse(m, "%s-%d is in the recovery state %d; this version does not know what that means", t.Name, m.PartitionID, m.LeaderRecoveryState)
+		return replayErrorf(m, "%s-%d is in the recovery state %d; this version does not know what that means", t.Name, m.PartitionID, m.LeaderRecoveryState)
 	}
-	rest := *old.Unsettled
+	rest := *old.ReassignmentAndELR
 	for _, change := range []struct {
 		field *[]int32
 		value []int32
@@ -165,9 +165,9 @@ func (d *Delta) replayPartitionChange(m *wire.PartitionChangeRecord) error {
 			*change.field = change.value
 		}
 	}
-	p.Unsettled = d.unsettled(rest)
-	if t = d.editTopic(m.TopicID); ahead {
-		t.ahead[m.PartitionID] = &p
+	p.ReassignmentAndELR = d.internReassignmentAndELR(rest)
+	if t = d.editTopic(m.TopicID); outOfOrder {
+		t.outOfOrder[m.PartitionID] = &p
 	} else {
 		t.Partitions[m.PartitionID] = &p
 	}
@@ -180,7 +180,7 @@ func (d *Delta) replayClearELR(m *wire.ClearElrRecord) error {
 	if m.TopicName != "" {
 		t := d.next.Topic(m.TopicName)
 		if t == nil {
-			return refuse(m, "there is no topic %s", m.TopicName)
+			return replayErrorf(m, "there is no topic %s", m.TopicName)
 		}
 		d.clearELR(t)
 		return nil
@@ -203,7 +203,7 @@ func (t *Topic) hasELR() bool {
 	if slices.ContainsFunc(t.Partitions, (*Partition).hasELR) {
 		return true
 	}
-	for _, p := range t.ahead {
+	for _, p := range t.outOfOrder {
 		if p.hasELR() {
 			return true
 		}
@@ -222,23 +222,23 @@ func (d *Delta) clearELR(t *Topic) {
 		}
 		p := *old
 		p.PartitionEpoch++
-		p.Unsettled = d.unsettled(Unsettled{Removing: old.Removing, Adding: old.Adding})
+		p.ReassignmentAndELR = d.internReassignmentAndELR(ReassignmentAndELR{Removing: old.Removing, Adding: old.Adding})
 		return &p
 	}
 	for i, p := range t.Partitions {
 		t.Partitions[i] = without(p)
 	}
-	for n, p := range t.ahead {
-		t.ahead[n] = without(p)
+	for n, p := range t.outOfOrder {
+		t.outOfOrder[n] = without(p)
 	}
 }
 
-func (d *Delta) unsettled(u Unsettled) *Unsettled {
+func (d *Delta) internReassignmentAndELR(u ReassignmentAndELR) *ReassignmentAndELR {
 	if u.empty() {
-		return settled
+		return noReassignmentOrELR
 	}
 	shared := d.next.shared
-	return &Unsettled{shared.ids(u.Removing), shared.ids(u.Adding), shared.ids(u.ELR), shared.ids(u.LastKnownELR)}
+	return &ReassignmentAndELR{shared.ids(u.Removing), shared.ids(u.Adding), shared.ids(u.ELR), shared.ids(u.LastKnownELR)}
 }
 
 // directories returns the directories of n replicas. Records from before KIP-858 name none: the replicas are somewhere.

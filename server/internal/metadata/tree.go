@@ -6,8 +6,8 @@ import (
 	"github.com/millrace-io/millrace/internal/ordered"
 )
 
-// from returns the items of a tree that are not below key.
-func from[T any](t ordered.Tree[T], key T) iter.Seq[T] {
+// ascendFrom returns the items of a tree that are not below key.
+func ascendFrom[T any](t ordered.Tree[T], key T) iter.Seq[T] {
 	return func(yield func(T) bool) { t.AscendGreaterOrEqual(key, yield) }
 }
 

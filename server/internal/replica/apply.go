@@ -249,7 +249,7 @@ func (m *Manager) roleOf(part *metadata.Partition) role {
 	return role{
 		leading: part.Leader == m.nodeID, leader: part.Leader, epoch: part.LeaderEpoch, partitionEpoch: part.PartitionEpoch,
 		replicas: part.Replicas, isr: part.ISR, elr: part.ELR, recovering: part.RecoveryState != 0,
-		moving: part.Unsettled, link: part.Link, copy: part.Copy(),
+		moving: part.ReassignmentAndELR, link: part.Link, copy: part.Copy(),
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // A copy that begins anew has the topic id and the leader epochs of the earlier one, so KIP-101 cannot show a replica that its log is
-// outdated. The generation does (metadata.Copy). An outdated log is replaced before the replica takes its role in the image, so it never
+// outdated. The generation does (metadata.LinkCopy). An outdated log is replaced before the replica takes its role in the image, so it never
 // serves, fetches or leads there. The callers hold Manager.shape.
 
 // claimedOutdated reads the generation of a log that the first image has claimed, and reports whether it belongs to an earlier copy. Only
@@ -50,7 +50,7 @@ func (m *Manager) replaceClaimed(image *metadata.Image) {
 }
 
 func (m *Manager) outdated(p *Partition, part *metadata.Partition) bool {
-	return part.Outdated(m.nodeID, p.generation) && !m.broken(KeepsEarlierCopy)
+	return part.LogOutdated(m.nodeID, p.generation) && !m.broken(KeepsEarlierCopy)
 }
 
 // becameCopy reports whether a copy has begun from nothing since this replica's last role, in which it had the cluster's own records. A
@@ -64,7 +64,7 @@ func (p *Partition) becameCopy(part *metadata.Partition) bool {
 // replaceLog removes an outdated log, and returns a replica that has none yet. A log that may have the last good records is set aside
 // instead of deleted.
 func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition {
-	if part.Disposable(m.nodeID, p.generation) || p.log != nil && p.log.EndOffset() == 0 && !p.flawed() {
+	if part.LogDisposable(m.nodeID, p.generation) || p.log != nil && p.log.EndOffset() == 0 && !p.flawed() {
 		m.log.Info("deleting an outdated replica of a linked topic after `millrace link restart`; it is re-replicated", "partition", p.tp())
 		m.deleteLog(p)
 		return newPartition(p.topic, p.index)

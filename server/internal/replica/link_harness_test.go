@@ -168,7 +168,7 @@ func linkRecords(id kafka.TopicID, now *metadata.Partition, asked *wire.AlterPar
 // restartCopy begins a new generation.
 func restartCopy(r *wire.PartitionRecord) {
 	r.Link = int8(metadata.LinkRestarting)
-	metadata.Copy{Generation: r.LinkGeneration + 1, CompleteMs: time.Now().UnixMilli()}.Put(r)
+	metadata.LinkCopy{Generation: r.LinkGeneration + 1, CompleteMs: time.Now().UnixMilli()}.Put(r)
 }
 
 // site is a cluster with partition 0 of topic t, which may copy it from another site.

@@ -64,7 +64,7 @@ func (p *Partition) relink(r *role) {
 	config := linklead.Config{Stored: r.copy, Compact: s.log.Compact, TombstoneMs: s.log.TombstoneRetention, Cut: s.link.cut}
 	config.Tiered = s.Tier.Enabled
 	if m := p.dir.manager; m.broken(ForgetsLag) || m.broken(TrustsWayBack) && r.copy.CompleteMs == 0 {
-		config.Stored = metadata.Copy{CompleteMs: m.wall().UnixMilli()}
+		config.Stored = metadata.LinkCopy{CompleteMs: m.wall().UnixMilli()}
 	}
 	c.decide(func(time.Time) linklead.Action { return c.lead.Image(role, config) })
 }

@@ -140,8 +140,8 @@ type role struct {
 	replicas []int32
 	isr, elr []int32
 	// moving has the replicas that a reassignment adds.
-	moving *metadata.Unsettled
-	copy   metadata.Copy
+	moving *metadata.ReassignmentAndELR
+	copy   metadata.LinkCopy
 }
 
 // linked reports whether the partition refuses records, since it is a copy or is about to become one.

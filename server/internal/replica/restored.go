@@ -87,10 +87,10 @@ func (p *Partition) withdrawObjection() {
 }
 
 // Stamps returns the stamps of the log directories that work.
-func (m *Manager) Stamps() (stamps []metadata.Stamp) {
+func (m *Manager) Stamps() (stamps []metadata.DirectoryStamp) {
 	for _, d := range m.dirs {
 		if !d.Offline() {
-			stamps = append(stamps, metadata.Stamp{Directory: d.ID, Stamp: d.Stamp()})
+			stamps = append(stamps, metadata.DirectoryStamp{Directory: d.ID, Stamp: d.Stamp()})
 		}
 	}
 	return stamps

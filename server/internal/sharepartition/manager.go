@@ -139,7 +139,7 @@ func (m *Manager) Publish(image *metadata.Image, delta *metadata.Delta) {
 				}
 				if at := after.Partition(k.partition); at == nil {
 					lost[p] = kafka.UnknownTopicOrPartition
-				} else if at.Leader != m.o.NodeID || metadata.EndsLife(before, after) {
+				} else if at.Leader != m.o.NodeID || metadata.EndsIncarnation(before, after) {
 					lost[p] = kafka.NotLeaderOrFollower
 				}
 			}

@@ -180,7 +180,7 @@ func (s *shareStates) Initialize(r *wire.InitializeShareGroupStateRequest, done 
 			topic := wire.InitializeShareGroupStateResponseResults{TopicID: t.TopicID}
 			for _, p := range t.Partitions {
 				refusal := refusal
-				if s.w.image.TopicByID(t.TopicID).BornAfter(p.TopicStamp) {
+				if s.w.image.TopicByID(t.TopicID).CreatedAfter(p.TopicStamp) {
 					refusal = kafka.UnknownTopicOrPartition
 				}
 				if refusal == kafka.None && s.w.bug != LosesStates {

@@ -99,7 +99,7 @@ func (c *Coordinator) Publish(image *metadata.Image, delta *metadata.Delta) {
 		if name := nameOf(before, after); name == Topic {
 			c.runtime.Follow(c.o.NodeID, before, after)
 		}
-		ended = ended || metadata.EndsLife(before, after)
+		ended = ended || metadata.EndsIncarnation(before, after)
 	}
 	if ended {
 		runtimeOf(c).All((*Shard).forgetSoon)

@@ -20,7 +20,7 @@ func (s *Shard) superseded(o Offset, t *metadata.Topic) bool {
 	if o.TopicID.IsZero() {
 		o.TopicID = s.presumed[t.Name]
 	}
-	return o.TopicID != t.ID || t.BornAfter(metadata.StampOr(o.TopicStamp, o.CommitMs))
+	return o.TopicID != t.ID || t.CreatedAfter(metadata.StampOr(o.TopicStamp, o.CommitMs))
 }
 
 // presumeIDs takes the offsets without a topic id for those of the present topics.

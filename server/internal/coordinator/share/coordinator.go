@@ -87,7 +87,7 @@ func (c *Coordinator) Publish(image *metadata.Image, delta *metadata.Delta) {
 		if before != nil && before.Name == Topic || after != nil && after.Name == Topic {
 			c.runtime.Follow(c.o.NodeID, before, after)
 		}
-		ended = ended || metadata.EndsLife(before, after)
+		ended = ended || metadata.EndsIncarnation(before, after)
 	}
 	if ended {
 		runtimeOf(c).All(func(s *Shard, now time.Time) { s.timers.Set(coordinator.Timer{Kind: timerTopics}, now) })

@@ -154,7 +154,7 @@ func (s *Shard) topic(k Key) *metadata.Topic { return s.c.image.Load().TopicByID
 func (s *Shard) checkLife(k Key, stamp int64) error {
 	switch topic := s.topic(k); {
 	case topic == nil:
-	case topic.BornAfter(stamp):
+	case topic.CreatedAfter(stamp):
 		return missing(k)
 	case stamp > topic.MaxStamp():
 		return kafka.CoordinatorNotAvailable.Errorf("the metadata of the topic %s is older here than at the caller", k.Topic)

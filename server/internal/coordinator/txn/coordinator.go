@@ -147,7 +147,7 @@ func changeWith(c *Coordinator, partition int32, id string, newID int64,
 	decide func(s *Shard, t *transaction, k clock) (*transaction, error), done func(*transaction, error)) {
 	runtimeOf(c).Do(partition, func(s *Shard, now time.Time) coordinator.Result {
 		t := s.find(id)
-		next, decided := decide(s, t, clock{nowMs: now.UnixMilli(), version: c.version(), newID: newID, leastID: c.image.Load().LeastProducerID()})
+		next, decided := decide(s, t, clock{nowMs: now.UnixMilli(), version: c.version(), newID: newID, leastID: c.image.Load().MinProducerID()})
 		if errors.Is(decided, errNeedsID) {
 			return coordinator.Reply(func(err error) {
 				if err != nil {

@@ -15,7 +15,7 @@ type clock struct {
 	nowMs   int64
 	version int16
 	newID   int64
-	// leastID is Image.LeastProducerID. A producer that starts does not inherit a lower id.
+	// leastID is Image.MinProducerID. A producer that starts does not inherit a lower id.
 	leastID int64
 }
 

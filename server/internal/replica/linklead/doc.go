@@ -12,5 +12,5 @@
 // Each way back to Look begins a new Turn. Results of an earlier turn are ignored, and the fetcher of an earlier turn must stop. A copy
 // that is up to date has no pending action, and so needs no timer.
 //
-// What the next leader must know is stored in the metadata (metadata.Copy). ProposeSave says when.
+// What the next leader must know is stored in the metadata (metadata.LinkCopy). ProposeSave says when.
 package linklead

@@ -41,7 +41,7 @@ type Lead struct {
 
 // Config is what the image says beside the role.
 type Config struct {
-	Stored metadata.Copy
+	Stored metadata.LinkCopy
 	// Compact and TombstoneMs are the topic's cleanup.policy and delete.retention.ms, and Cut its link.cut.
 	Compact     bool
 	TombstoneMs int64

@@ -69,16 +69,16 @@ func answer(offset int64, epoch int32, value string, end int64) Answer {
 func TestImage(t *testing.T) {
 	for name, c := range map[string]struct {
 		role   Role
-		stored metadata.Copy
+		stored metadata.LinkCopy
 		want   string
 	}{
-		"the same":                {copying, metadata.Copy{}, "none, waiting"},
-		"a new epoch":             {Role{6, metadata.LinkCopying, "eu", false}, metadata.Copy{}, "look, waiting"},
-		"paused":                  {Role{5, metadata.LinkCopying, "eu", true}, metadata.Copy{}, "none, paused"},
-		"before the settings":     {Role{6, metadata.LinkCopying, "", false}, metadata.Copy{}, "none, waiting"},
-		"stale":                   {copying, metadata.Copy{Stale: true}, "none, stale"},
-		"a restart while paused":  {Role{6, metadata.LinkRestarting, "eu", true}, metadata.Copy{}, "look, copying"},
-		"the end of a leadership": {Role{}, metadata.Copy{}, "none, waiting"},
+		"the same":                {copying, metadata.LinkCopy{}, "none, waiting"},
+		"a new epoch":             {Role{6, metadata.LinkCopying, "eu", false}, metadata.LinkCopy{}, "look, waiting"},
+		"paused":                  {Role{5, metadata.LinkCopying, "eu", true}, metadata.LinkCopy{}, "none, paused"},
+		"before the settings":     {Role{6, metadata.LinkCopying, "", false}, metadata.LinkCopy{}, "none, waiting"},
+		"stale":                   {copying, metadata.LinkCopy{Stale: true}, "none, stale"},
+		"a restart while paused":  {Role{6, metadata.LinkRestarting, "eu", true}, metadata.LinkCopy{}, "look, copying"},
+		"the end of a leadership": {Role{}, metadata.LinkCopy{}, "none, waiting"},
 	} {
 		l := leading(copying, Config{})
 		turn := l.turn
@@ -235,20 +235,20 @@ func TestAnEmptyAnswerEndsTheWaitAfterAFailedFetch(t *testing.T) {
 // The source has a gap after the log's end.
 func TestSinceWhenANewLeaderIsBehind(t *testing.T) {
 	recent, old := now.Add(-time.Minute), now.Add(-time.Hour)
-	stored := func(at time.Time, end int64) metadata.Copy {
-		return metadata.Copy{CompleteMs: at.UnixMilli(), CompleteEnd: end}
+	stored := func(at time.Time, end int64) metadata.LinkCopy {
+		return metadata.LinkCopy{CompleteMs: at.UnixMilli(), CompleteEnd: end}
 	}
 	for name, c := range map[string]struct {
-		stored          metadata.Copy
+		stored          metadata.LinkCopy
 		record, written time.Time
 		stale           bool
 	}{
 		"complete a moment ago":       {stored(recent, 10), old, old, false},
 		"behind, and moved just now":  {stored(old, 10), recent, now, true},
 		"a log that lacks records":    {stored(recent, 11), old, now, true},
-		"nothing stored":              {metadata.Copy{}, recent, recent, false},
-		"nothing stored, and moved":   {metadata.Copy{}, old, now, true},
-		"a timestamp from the future": {metadata.Copy{}, now.Add(time.Hour), old, true},
+		"nothing stored":              {metadata.LinkCopy{}, recent, recent, false},
+		"nothing stored, and moved":   {metadata.LinkCopy{}, old, now, true},
+		"a timestamp from the future": {metadata.LinkCopy{}, now.Add(time.Hour), old, true},
 	} {
 		config := compacted
 		config.Stored = c.stored
@@ -277,7 +277,7 @@ func TestAnEmptyLeaderThatIsBehindAsksForAGeneration(t *testing.T) {
 		"it is the first leader":    {Role{State: metadata.LinkCopying, Link: "eu"}, time.Hour, 0, false},
 	} {
 		config := compacted
-		config.Stored = metadata.Copy{Generation: 7, CompleteMs: now.Add(-c.behind).UnixMilli(), CompleteEnd: c.end}
+		config.Stored = metadata.LinkCopy{Generation: 7, CompleteMs: now.Add(-c.behind).UnixMilli(), CompleteEnd: c.end}
 		l := leading(c.before, config)
 		l.Image(copying, config)
 		a := l.Found(l.turn, longer, Log{}, Tail{}, now)

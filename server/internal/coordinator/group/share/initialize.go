@@ -40,7 +40,7 @@ type start struct{ offset, stamp int64 }
 // altered returns the start offset that an administrator has set in this life of the topic, if the share coordinator has yet to store it.
 func (g *Group) altered(p partition) (offset int64, set bool) {
 	s, set := g.env.altered[g.ID][p]
-	if !set || g.env.Image().TopicByID(p.topic).BornAfter(s.stamp) {
+	if !set || g.env.Image().TopicByID(p.topic).CreatedAfter(s.stamp) {
 		return kafka.NoOffset, false
 	}
 	return s.offset, true
@@ -141,7 +141,7 @@ func (g *Group) Initialized(request *Initialization, response *wire.InitializeSh
 	asked, altered, ready := assign.Set{}, assign.Set{}, assign.Set{}
 	for _, t := range request.Topics {
 		for _, p := range t.Partitions {
-			if image.TopicByID(t.TopicID).BornAfter(p.TopicStamp) {
+			if image.TopicByID(t.TopicID).CreatedAfter(p.TopicStamp) {
 				continue // the answer says nothing about the copy that has the id now
 			}
 			asked.Add(t.TopicID, p.Partition)

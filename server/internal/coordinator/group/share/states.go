@@ -30,7 +30,7 @@ func (g *Group) states() *states {
 	if g.checked.offset == image.Offset() && g.checked.states == g.stored {
 		return g.stored
 	}
-	outlived := func(id kafka.TopicID) bool { return image.TopicByID(id).BornAfter(g.stored.stamps[id]) }
+	outlived := func(id kafka.TopicID) bool { return image.TopicByID(id).CreatedAfter(g.stored.stamps[id]) }
 	if slices.ContainsFunc(g.stored.topics(), outlived) {
 		return g.stored.drop(outlived)
 	}
@@ -167,7 +167,7 @@ func (g *Group) Tidy() []coordinator.Record {
 	gone := func(id kafka.TopicID) bool { return image.TopicByID(id) == nil }
 	outdated := func(id kafka.TopicID) bool {
 		stamp, stamped := g.stored.stamps[id]
-		return gone(id) || stamped && stamp == 0 || image.TopicByID(id).BornAfter(stamp)
+		return gone(id) || stamped && stamp == 0 || image.TopicByID(id).CreatedAfter(stamp)
 	}
 	if !slices.ContainsFunc(g.stored.topics(), outdated) {
 		return nil

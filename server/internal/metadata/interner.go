@@ -12,8 +12,8 @@ import (
 // miss costs one small slice.
 const maxShared = 1 << 14
 
-// settled is the empty Unsettled that most partitions share. It is never modified.
-var settled = &Unsettled{}
+// noReassignmentOrELR is the empty ReassignmentAndELR that most partitions share. It is never modified.
+var noReassignmentOrELR = &ReassignmentAndELR{}
 
 // interner returns one slice for equal contents, so that a million partitions with the same replicas keep one list of
 // them. What it returned must not be changed.
