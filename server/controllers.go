@@ -193,7 +193,7 @@ func (c *controllers) open(ctx context.Context, n *node, machine quorum.StateMac
 	s := c.s
 	o := quorum.Options{FS: s.fs, Dir: s.cfg.MetadataLogDir, NodeID: s.cfg.NodeID, DirectoryID: n.dirs.metadata, StateMachine: machine, Log: s.log,
 		Config: quorum.ParseConfig(s.cfg.values.int), Voters: c.static(), Observer: !s.cfg.Controller,
-		Ask:           func(ctx context.Context, to int32, r wire.Message) (wire.Message, error) { return c.ask(ctx, n, to, r) },
+		Call:          func(ctx context.Context, to int32, r wire.Message) (wire.Message, error) { return c.ask(ctx, n, to, r) },
 		BrokerSession: s.cfg.values.millis("broker.session.timeout.ms"),
 		Contacts:      c.contacts,
 		History:       func() kafka.UUID { return historyOf(n.loader.Image()) },
@@ -205,7 +205,7 @@ func (c *controllers) open(ctx context.Context, n *node, machine quorum.StateMac
 	if s.cfg.Controller {
 		o.Send = func(from quorum.Sender, to int32, messages []quorum.Message) { s.sendFrames(n, from, to, messages) }
 	}
-	begun, err := quorum.Begun(s.fs, s.cfg.MetadataLogDir)
+	begun, err := quorum.HasMetadata(s.fs, s.cfg.MetadataLogDir)
 	if err != nil {
 		return nil, err
 	}

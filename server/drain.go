@@ -160,7 +160,7 @@ func (s *instance) removeVote(ctx context.Context) error {
 // retireAt has the leader remove a voter, if leastVoters remain. Only the leader knows of the others that retire now. A leader
 // before metadata.TieredLevel skips that condition. Under such a leader the voters with the lowest ids stay, so that enough remain
 // whichever others retire.
-func retireAt(ctx context.Context, ask quorum.Ask, leader int32, voters []int32, request *wire.RemoveRaftVoterRequest) error {
+func retireAt(ctx context.Context, ask quorum.CallFunc, leader int32, voters []int32, request *wire.RemoveRaftVoterRequest) error {
 	level, err := api.ProbeLevel(ctx, ask, leader)
 	if err != nil {
 		return err

@@ -20,7 +20,7 @@ import (
 
 // OfCluster names the cluster that the node belongs to. Directories that are not formatted are formatted for it, and those of another cluster
 // are refused. The controllers that controller.quorum.bootstrap.servers names begin the cluster when all of them have started on empty
-// directories (quorum/found.go). A controller that starts on an empty directory later gets the metadata from the others, without a vote.
+// directories (quorum/cluster_bootstrap.go). A controller that starts on an empty directory later gets the metadata from the others, without a vote.
 func OfCluster(id string) Option {
 	return func(s *Server) { s.autoFormat, s.formatFor, s.founds = true, id, true }
 }
@@ -56,9 +56,9 @@ func (c *controllers) found(ctx context.Context, n *node, o quorum.Options) erro
 	said := ""
 	for {
 		answers := c.askFounders(ctx, n, len(s.cfg.ControllerServers))
-		next, snapshot, why := quorum.DecideFounding(s.cfg.NodeID, n.dirs.metadata, s.cfg.controllerServers(), answers)
+		next, snapshot, why := quorum.DecideBootstrap(s.cfg.NodeID, n.dirs.metadata, s.cfg.controllerServers(), answers)
 		switch next {
-		case quorum.Begins:
+		case quorum.BootstrapFormat:
 			var features []wire.Message
 			for _, level := range metadata.InitialFeatures() {
 				features = append(features, level)
@@ -66,10 +66,10 @@ func (c *controllers) found(ctx context.Context, n *node, o quorum.Options) erro
 			s.log.Info("bootstrapping the metadata quorum of a new cluster",
 				"cluster", s.clusterID, "controllers", strings.Join(s.cfg.controllerServers(), ","))
 			return quorum.FormatTogether(s.fs, s.cfg.MetadataLogDir, features, answers)
-		case quorum.Takes:
+		case quorum.BootstrapAdopt:
 			s.log.Info("joining a new cluster with the initial metadata snapshot of another controller", "cluster", s.clusterID)
-			return quorum.TakeSnapshot(s.fs, s.cfg.MetadataLogDir, snapshot)
-		case quorum.Joins:
+			return quorum.AdoptFirstSnapshot(s.fs, s.cfg.MetadataLogDir, snapshot)
+		case quorum.BootstrapJoin:
 			s.log.Info("this empty controller joins an existing cluster as an observer, and has no vote until `add-controller` or "+autoJoinKey+" gives it one", "cluster", s.clusterID)
 			s.at("the metadata is fetched from a controller")
 			return quorum.Join(ctx, o)
@@ -88,10 +88,10 @@ func (c *controllers) found(ctx context.Context, n *node, o quorum.Options) erro
 }
 
 // askFounders asks the controllers at the first count configured addresses, this one among them, and returns nil for those without an answer.
-func (c *controllers) askFounders(ctx context.Context, n *node, count int) []*quorum.Founder {
+func (c *controllers) askFounders(ctx context.Context, n *node, count int) []*quorum.BootstrapPeer {
 	ctx, cancel := context.WithTimeout(ctx, foundWithin)
 	defer cancel()
-	answers := make([]*quorum.Founder, count)
+	answers := make([]*quorum.BootstrapPeer, count)
 	var asking sync.WaitGroup
 	for i := range answers {
 		asking.Go(func() {
@@ -105,7 +105,7 @@ func (c *controllers) askFounders(ctx context.Context, n *node, count int) []*qu
 				c.s.log.Debug("a controller does not say whether it has metadata", "controller", c.configured[i].String(), "err", err)
 				return
 			}
-			f := &quorum.Founder{Voter: quorum.Voter{ID: r.NodeID, DirectoryID: r.DirectoryID}, Begun: r.Begun, Snapshot: r.Snapshot}
+			f := &quorum.BootstrapPeer{Voter: quorum.Voter{ID: r.NodeID, DirectoryID: r.DirectoryID}, HasMetadata: r.Begun, Snapshot: r.Snapshot}
 			for _, l := range r.Listeners {
 				f.Endpoints = append(f.Endpoints, quorum.VoterEndpoint{Name: l.Name, Host: l.Host, Port: l.Port})
 			}

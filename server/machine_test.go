@@ -20,9 +20,9 @@ func (q *agreeable) ProposeAsync(_ int32, records [][]byte, done func(int64, err
 	return last, nil
 }
 
-func (q *agreeable) EndOffset() int64    { return q.end }
-func (q *agreeable) Room() error         { return nil }
-func (q *agreeable) KRaftVersion() int16 { return 1 }
+func (q *agreeable) EndOffset() int64      { return q.end }
+func (q *agreeable) CheckFreeSpace() error { return nil }
+func (q *agreeable) KRaftVersion() int16   { return 1 }
 
 // A controller that got a snapshot from the leader, and leads next, decides on what the snapshot says: else it would give ids away a
 // second time.

@@ -46,7 +46,7 @@ func (s *instance) checkStaticVoters(ctx context.Context, n *node, known []int32
 	if len(configured) == 0 && n.quorum.Alone() {
 		configured = []int32{s.cfg.NodeID}
 	}
-	if len(known) == 0 || outvote(configured, known) || quorum.Abandons(configured, known) {
+	if len(known) == 0 || outvote(configured, known) || quorum.RisksSplitBrain(configured, known) {
 		// The voters may have changed while this node was away.
 		if running := n.leadersVoters(ctx, configured); running != nil {
 			known = running
@@ -60,7 +60,7 @@ func (s *instance) checkStaticVoters(ctx context.Context, n *node, known []int32
 	case len(s.cfg.Voters) == 0 && n.quorum.Alone():
 		return fmt.Errorf("the cluster has the voters %v, but controller.quorum.voters is not set, so this node would elect itself. "+
 			"Set it again, and keep it until this node has run with kraft.version 1", known)
-	case quorum.Abandons(configured, known):
+	case quorum.RisksSplitBrain(configured, known):
 		return fmt.Errorf("the cluster has the voters %v, but controller.quorum.voters has %v, and those that it leaves out could elect a "+
 			"second leader. Set the cluster's voters, and then remove one at a time", known, configured)
 	case len(configured) > 0:

@@ -29,7 +29,7 @@ type stopped struct {
 	dirs      []*stoppedDir
 	metadata  *stoppedDir // the one that holds the metadata log
 	image     *metadata.Image
-	stored    *quorum.Stored
+	stored    *quorum.StoredState
 }
 
 // stoppedDir is one of its directories.

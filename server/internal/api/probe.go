@@ -10,7 +10,7 @@ import (
 
 // ProbeLevel asks a controller for the highest level of metadata.LinkFeature that it supports, which tells its release. Releases before
 // metadata.TieredLevel do not say, and have 0.
-func ProbeLevel(ctx context.Context, ask quorum.Ask, node int32) (int16, error) {
+func ProbeLevel(ctx context.Context, ask quorum.CallFunc, node int32) (int16, error) {
 	request := wire.NewApiVersionsRequest()
 	request.ClientSoftwareName, request.ClientSoftwareVersion = featureProbe, "1"
 	response, err := ask(ctx, node, request)

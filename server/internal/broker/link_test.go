@@ -87,8 +87,8 @@ func (l *link) EndOffset() int64 {
 	return l.end
 }
 
-func (l *link) Room() error         { return nil }
-func (l *link) KRaftVersion() int16 { return 1 }
+func (l *link) CheckFreeSpace() error { return nil }
+func (l *link) KRaftVersion() int16   { return 1 }
 
 func (l *link) publish() {
 	l.mu.Lock()

@@ -22,9 +22,9 @@ type Proposer interface {
 	ProposeAsync(epoch int32, records [][]byte, done func(lastOffset int64, err error)) (expectedOffset int64, err error)
 	// EndOffset is the offset that the next record will get.
 	EndOffset() int64
-	// Room reports whether there is room for what is no remedy for a full disk, as new topics are not: the error
+	// CheckFreeSpace reports whether there is room for what is no remedy for a full disk, as new topics are not: the error
 	// carries KAFKA_STORAGE_ERROR. Fewer records are refused by ProposeAsync, those of a deletion last of all.
-	Room() error
+	CheckFreeSpace() error
 	// KRaftVersion is the level of kraft.version, which the quorum keeps beside its voters.
 	KRaftVersion() int16
 }

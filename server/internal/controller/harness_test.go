@@ -49,7 +49,7 @@ type fakeLog struct {
 	end       int64
 	waiting   []fakeBatch
 	refuse    error // what ProposeAsync says
-	full      error // what Room says
+	full      error // what CheckFreeSpace says
 	last      []record
 }
 
@@ -80,7 +80,7 @@ func (l *fakeLog) ProposeAsync(epoch int32, records [][]byte, done func(int64, e
 	return l.end - 1, nil
 }
 
-func (l *fakeLog) Room() error { return l.full }
+func (l *fakeLog) CheckFreeSpace() error { return l.full }
 
 func (l *fakeLog) KRaftVersion() int16 { return 1 }
 

@@ -263,7 +263,7 @@ func (c *Controller) idle(now time.Time) time.Time {
 func (c *Controller) view(now time.Time) *view {
 	l := c.lead
 	l.next = max(l.next, c.quorum.EndOffset()) // the quorum writes records of its own when the voters change
-	return &view{settings: &c.settings, image: l.image, index: l.index, sessions: l.sessions, now: now, rand: c.rand, nextOffset: l.next, room: c.quorum.Room, kraft: c.quorum.KRaftVersion(),
+	return &view{settings: &c.settings, image: l.image, index: l.index, sessions: l.sessions, now: now, rand: c.rand, nextOffset: l.next, room: c.quorum.CheckFreeSpace, kraft: c.quorum.KRaftVersion(),
 		spread: &l.spread}
 }
 

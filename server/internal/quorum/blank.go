@@ -11,7 +11,7 @@ import (
 )
 
 // Blank reports whether a metadata.log.dir has no more than formatting leaves there. A broker of Apache Kafka may have records and no
-// snapshot: it has not Begun, and is not blank either.
+// snapshot: it has not HasMetadata, and is not blank either.
 func Blank(fsys vfs.FS, metadataLogDir string) (bool, error) {
 	dir := Dir(metadataLogDir)
 	ids, err := listSnapshots(fsys, dir)

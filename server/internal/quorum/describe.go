@@ -30,10 +30,10 @@ func (n *Node) caughtUpMs(now time.Time) int64 {
 	switch {
 	case n.leader.Node != kafka.NoNode:
 		return now.UnixMilli()
-	case n.leaderLost.IsZero():
+	case n.leaderLostAt.IsZero():
 		return -1
 	}
-	return n.leaderLost.UnixMilli()
+	return n.leaderLostAt.UnixMilli()
 }
 
 // Describe returns the state of the quorum. How far the others are is known to the leader alone.
@@ -41,9 +41,9 @@ func (n *Node) Describe() Status {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	now := time.Now()
-	s := Status{Leader: n.leader.Node, Epoch: n.leader.Epoch, HighWatermark: n.high.Load(), KRaftVersion: n.KRaftVersion()}
+	s := Status{Leader: n.leader.Node, Epoch: n.leader.Epoch, HighWatermark: n.highWatermark.Load(), KRaftVersion: n.KRaftVersion()}
 	s.Voters = n.describeVoters(now)
-	if n.accept {
+	if n.accepting {
 		s.Observers = n.describeObservers(now)
 	}
 	return s
@@ -54,7 +54,7 @@ func (n *Node) Describe() Status {
 func (n *Node) Following() (leader int32, reached bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if !n.step.votes || n.leader.Node == n.o.NodeID || n.leader.Node == kafka.NoNode {
+	if !n.step.isVoter || n.leader.Node == n.o.NodeID || n.leader.Node == kafka.NoNode {
 		return kafka.NoNode, false
 	}
 	return n.leader.Node, n.step.reachedBy == raftID(n.leader.Node)

@@ -20,7 +20,7 @@ func TestANodeWithoutALeaderSaysSinceWhen(t *testing.T) {
 		if got := n.Describe().Voters[0].LastCaughtUpMs; got != lost {
 			t.Errorf("a leader was caught up at %d, want now, %d", got, lost)
 		}
-		n.lead(Leadership{kafka.NoNode, 2})
+		n.setLeader(Leadership{kafka.NoNode, 2})
 		time.Sleep(time.Minute)
 		if got := n.Describe().Voters[0].LastCaughtUpMs; got != lost {
 			t.Errorf("without a leader the node was caught up at %d, want %d", got, lost)

@@ -45,10 +45,12 @@ func TestCreatingAMetadataLogReportsEachDiskError(t *testing.T) {
 		return func() error { return Format(disk, "/meta", nil, nil) }
 	})
 	failEachDiskCall(t, func(disk vfs.FS) func() error {
-		return func() error { return WriteStored(disk, "/meta", &Stored{EndOffset: 7}, slices.Values(oneRecord)) }
+		return func() error { return WriteStored(disk, "/meta", &StoredState{EndOffset: 7}, slices.Values(oneRecord)) }
 	})
 	failEachDiskCall(t, func(disk vfs.FS) func() error {
-		return func() error { return TakeSnapshot(disk, "/meta", snapshotFile(t, SnapshotPosition{}, Head{})) }
+		return func() error {
+			return AdoptFirstSnapshot(disk, "/meta", snapshotFile(t, SnapshotPosition{}, SnapshotHead{}))
+		}
 	}, "close *.part")
 }
 
@@ -104,7 +106,7 @@ func TestAStoreReportsEachDiskError(t *testing.T) {
 		"restart":   func(s *Store) error { return s.Write(Write{Snapshot: &next}) },
 		"retention": func(s *Store) error { return s.deleteBefore(SnapshotOf(4, 1), time.Now()) },
 		"receive": func(s *Store) error {
-			return errorOf(s.PlaceSnapshot(next.ID, snapshotFile(t, next, Head{}), anyHead))
+			return errorOf(s.PlaceSnapshot(next.ID, snapshotFile(t, next, SnapshotHead{}), acceptAnySnapshot))
 		},
 		"serve": func(s *Store) error {
 			return s.Serve(Fetch{Offset: 2, LastEpoch: 1, LastTimestamp: timestampAt(1)}, SnapshotID{}, &Fetched{HighWatermark: 5})
@@ -131,7 +133,7 @@ func TestTransferringASnapshotReportsEachDiskError(t *testing.T) {
 	p := snapshotAt(9, 1)
 	for _, op := range []vfs.Op{vfs.OpCreate, vfs.OpWrite, vfs.OpSync, vfs.OpClose, vfs.OpRead, vfs.OpRename} {
 		disk := vfs.NewFail(vfs.NewMem(), &vfs.Rule{Ops: op, Err: errInjected})
-		_, _, err := fetchSnapshot(t.Context(), disk, "/", serving(snapshotFile(t, p, Head{})), 1, Install{2, p.ID}, anyHead)
+		_, _, err := fetchSnapshot(t.Context(), disk, "/", serving(snapshotFile(t, p, SnapshotHead{})), 1, SnapshotInstall{2, p.ID}, acceptAnySnapshot)
 		expectError(t, op.String(), err, errInjected)
 		expectError(t, "the file after a failed "+op.String(), errorOf(disk.Stat("/"+p.ID.String())), fs.ErrNotExist)
 	}

@@ -8,7 +8,7 @@
 //	  <end offset>-<epoch>.checkpoint    snapshots, as Kafka writes them
 //	  quorum-state                       JSON: leader, epoch, vote
 //	  millrace-quorum                    what only Raft needs: see state.go
-//	  millrace-quorum-reserve            room for the day when the disk is full: see room.go
+//	  millrace-quorum-reserve            room for the day when the disk is full: see disk_reserve.go
 //	  millrace-quorum-voters             the voters of the last election: see membership.go
 //
 // One Raft entry is one batch: its index is the ordinal of the batch, its term the batch's leader epoch. The empty entry
@@ -21,7 +21,7 @@
 //	store.go  the directory above
 //	run.go    three goroutines around a step: it decides, the writer syncs, the applier feeds the state machine
 //
-// Raft trusts that no voter forgets, and that all nodes are of one cluster. history.go, epochs.go and consent.go cover the disks and
+// Raft trusts that no voter forgets, and that all nodes are of one cluster. history.go, epoch_starts.go and election_safety.go cover the disks and
 // settings for which that is not true.
 //
 // All writes that arrive during a sync share the next one, and no sync delays a heartbeat. Heartbeats alone would therefore keep a

@@ -30,18 +30,18 @@ func TestAFollowerGivesUpItsLeaderOnlyAfterSilence(t *testing.T) {
 		r.receive(message(pb.MsgHeartbeat, 2, 2))
 		expect(t, "next wake-up", r.Output().Wake, r.now+MinFetchTimeout)
 	}
-	r.pass(MinFetchTimeout + beat)
+	r.pass(MinFetchTimeout + heartbeatInterval)
 	expect(t, "leader after silence", r.leader.Node, kafka.NoNode)
-	expect(t, "fetches during the election", r.Fetches(), false)
-	r.pass(orphaned)
-	expect(t, "fetches after a long time without a leader", r.Fetches(), true)
+	expect(t, "fetches during the election", r.MustFetch(), false)
+	r.pass(leaderlessFetchDelay)
+	expect(t, "fetches after a long time without a leader", r.MustFetch(), true)
 }
 
 func TestAPausedLeaderDoesNotBlameItsDisk(t *testing.T) {
 	r := leaderRig(t)
 	r.diskHangs = true
 	check(t, errorOf(r.Propose(2, oneRecord)))
-	r.pass(beat)
+	r.pass(heartbeatInterval)
 	r.Tick(r.now+time.Minute, 0)
 	r.settle()
 	expect(t, "voters asked to lead", r.sent[pb.MsgTimeoutNow], nil)
@@ -72,7 +72,7 @@ func TestRepeatedCampaignsLeaveTimeForResponses(t *testing.T) {
 	s := voting(t, 1)
 	untilCampaign(s)
 	for range 50 {
-		if pause := untilCampaign(s); pause < firstCampaign {
+		if pause := untilCampaign(s); pause < firstCampaignBackoff {
 			t.Fatalf("two campaigns are %v apart", pause)
 		}
 	}
@@ -83,21 +83,21 @@ func TestTheFirstBatchOfAnEpochNamesTheGrantingVoters(t *testing.T) {
 	r.peers = agreeing(2, 3).dropping(pb.MsgVote, 2)
 	r.pass(time.Second)
 	expect(t, "leader", r.leader, Leadership{1, 2})
-	var stored Stored
-	check(t, stored.control(r.written[1].Entries[0].Batch, nil))
+	var stored StoredState
+	check(t, stored.applyControl(r.written[1].Entries[0].Batch, nil))
 	expect(t, "granting voters", stored.Leader.GrantingVoters, []wire.LeaderChangeMessageGrantingVoters{{VoterID: 1}, {VoterID: 3}})
 }
 
 func TestACandidateWaitsForAVoterThatMayHaveMoreMetadata(t *testing.T) {
 	for name, c := range map[string]struct {
-		log    Found
+		log    RecoveredState
 		peer   Sender
 		wait   time.Duration
 		logged string
 	}{
 		"after a start":            {logOf(1, dataAt(0, 1)), Sender{}, startWait, ""},
 		"the other voter is empty": {logOf(1, dataAt(0, 1)), Sender{Empty: true}, recoveryWait, "a controller with an empty disk"},
-		"both are empty":           {logOf(0), Sender{Empty: true}, foundingWait, "a new cluster"},
+		"both are empty":           {logOf(0), Sender{Empty: true}, bootstrapWait, "a new cluster"},
 	} {
 		r := newRig(t, c.log)
 		r.pass(5 * time.Second) // the wait counts from the first response
@@ -173,12 +173,12 @@ func TestMessagesOfStrangersAndForOtherNodesAreIgnored(t *testing.T) {
 
 func TestALeaderWhoseDiskHangsHandsOver(t *testing.T) {
 	r := leaderRig(t)
-	r.pass(2 * hung) // an idle disk does not hang
+	r.pass(2 * hungDiskTimeout) // an idle disk does not hang
 	r.diskHangs = true
 	check(t, errorOf(r.Propose(2, oneRecord)))
-	took := r.until(2*hung, func() bool { return len(r.sent[pb.MsgTimeoutNow]) > 0 })
-	if took < hung || took > hung+beat {
-		t.Fatalf("it hands over after %v, want %v", took, hung)
+	took := r.until(2*hungDiskTimeout, func() bool { return len(r.sent[pb.MsgTimeoutNow]) > 0 })
+	if took < hungDiskTimeout || took > hungDiskTimeout+heartbeatInterval {
+		t.Fatalf("it hands over after %v, want %v", took, hungDiskTimeout)
 	}
 	r.pass(time.Second)
 	r.log.expect(t, "the disk of the metadata log hangs", 1)
@@ -237,36 +237,36 @@ func TestALeaderThatIsDeposedAtOnceSendsWholeEntries(t *testing.T) {
 }
 
 func TestALeaderCanHandOverWhileAnyHeartbeatIsUnanswered(t *testing.T) {
-	for phase := time.Duration(0); phase < MinFetchTimeout; phase += beat {
+	for phase := time.Duration(0); phase < MinFetchTimeout; phase += heartbeatInterval {
 		r := leaderRig(t)
 		r.pass(phase)
-		r.Tick(r.now+beat, 5000)
+		r.Tick(r.now+heartbeatInterval, 5000)
 		expect(t, "a handover after "+phase.String(), r.Transfer(), true)
 	}
 }
 
 func TestASuccessorWaitsForItsVotes(t *testing.T) {
 	r := followerRig(t)
-	for range time.Minute / beat {
+	for range time.Minute / heartbeatInterval {
 		r.receive(message(pb.MsgHeartbeat, 2, 2))
-		r.pass(beat)
+		r.pass(heartbeatInterval)
 	}
 	preVotes := len(r.sent[pb.MsgPreVote])
 	r.receive(message(pb.MsgTimeoutNow, 2, 2))
-	r.pass(beat)
+	r.pass(heartbeatInterval)
 	expect(t, "requests for votes", len(r.sent[pb.MsgVote]), 2)
 	expect(t, "requests of a new campaign", len(r.sent[pb.MsgPreVote]), preVotes)
 }
 
 func TestTheOnlyVoterIsElectedWhenItsDiskResumes(t *testing.T) {
-	for name, hangsBefore := range map[string]time.Duration{"during its campaign": 0, "before its campaign": 2 * hung} {
+	for name, hangsBefore := range map[string]time.Duration{"during its campaign": 0, "before its campaign": 2 * hungDiskTimeout} {
 		t.Run(name, func(t *testing.T) {
 			r := followerRig(t)
 			r.diskHangs = true
 			r.receive(appendAfter(1, 2, votersAt(4, 1)))
-			for range hangsBefore / beat {
+			for range hangsBefore / heartbeatInterval {
 				r.receive(message(pb.MsgHeartbeat, 2, 2))
-				r.pass(beat)
+				r.pass(heartbeatInterval)
 			}
 			r.pass(time.Minute)
 			r.diskHangs = false
@@ -281,7 +281,7 @@ func TestTheOnlyVoterIsElectedAgainAfterItHasSeenALaterEpoch(t *testing.T) {
 	r.receive(appendAfter(1, 2, votersAt(4, 1)))
 	r.Suspect(2)
 	r.diskHangs = true
-	r.pass(beat)
+	r.pass(heartbeatInterval)
 	r.receive(message(pb.MsgVote, 2, 7)) // from a removed voter with a shorter log
 	r.diskHangs = false
 	r.pass(time.Second)

@@ -77,7 +77,7 @@ func TestWithDefaultTimeoutsAnIsolatedLeaderServesUntilItStepsDown(t *testing.T)
 		n.script(agreeing())
 		var err error
 		for err == nil {
-			_, err = n.Fetch(ctx, Fetch{Node: 9, Offset: 1, LastEpoch: 1, Wait: beat / 2})
+			_, err = n.Fetch(ctx, Fetch{Node: 9, Offset: 1, LastEpoch: 1, Wait: heartbeatInterval / 2})
 		}
 		expectError(t, "the first failed fetch", err, kafka.NotLeaderOrFollower)
 	})
@@ -93,13 +93,13 @@ func TestAnObserverRefusesAnUnusableResponse(t *testing.T) {
 		"offset 5, but expected 0":               fetchResponse(Fetched{Records: dataAt(5, 1).Batch}, nil),
 	} {
 		const bootstrapServer = -2
-		_, err := fetchMetadata(t.Context(), &Options{Ask: responding(response, nil)}, bootstrapServer, Fetch{History: kafka.UUID{1}})
+		_, err := fetchMetadata(t.Context(), &Options{Call: responding(response, nil)}, bootstrapServer, Fetch{History: kafka.UUID{1}})
 		expectErrorText(t, err, text)
 	}
 }
 
 // redirecting lets each other controller name node 1 as the leader.
-func redirecting(leader Ask) Ask {
+func redirecting(leader CallFunc) CallFunc {
 	return func(ctx context.Context, to int32, request wire.Message) (wire.Message, error) {
 		if to != 1 {
 			return fetchResponse(Fetched{Leader: Leadership{1, 1}}, kafka.NotLeaderOrFollower), nil
@@ -142,8 +142,8 @@ func TestAnObserverFetchesAgainOnlyWhenTheLastBatchesAreApplied(t *testing.T) {
 func TestAVoterWithoutALeaderBeginsToFetch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		response := fetchResponse(Fetched{Leader: Leadership{kafka.NoNode, 7}}, kafka.NotLeaderOrFollower)
-		n := startNode(t, formatted(t, 1, 2, 3), func(o *Options) { o.Ask = responding(response, nil) })
-		elapse(2 * orphaned)
+		n := startNode(t, formatted(t, 1, 2, 3), func(o *Options) { o.Call = responding(response, nil) })
+		elapse(2 * leaderlessFetchDelay)
 		expect(t, "newest epoch", n.NewestEpoch(), 7)
 	})
 }
@@ -164,8 +164,8 @@ func TestAnObserverLogsWhyItCannotFollow(t *testing.T) {
 func TestAFetchOfBatchesThatContradictTheLogFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()
-		check(t, WriteStored(disk, "/meta", &Stored{EndOffset: 7, Epoch: 3}, slices.Values(oneRecord)))
+		check(t, WriteStored(disk, "/meta", &StoredState{EndOffset: 7, Epoch: 3}, slices.Values(oneRecord)))
 		response := fetchResponse(Fetched{Leader: Leadership{2, 3}, Records: dataAt(7, 1).Batch}, nil)
-		expectErrorText(t, openNode(t, disk, observing(responding(response, nil))).fetch(2), forked(2).Error())
+		expectErrorText(t, openNode(t, disk, observing(responding(response, nil))).fetch(2), forkError(2).Error())
 	})
 }

@@ -123,7 +123,7 @@ func snapshotAt(end int64, epoch int32) SnapshotPosition {
 
 var oneRecord = [][]byte{[]byte("record")}
 
-func snapshotFile(t testing.TB, p SnapshotPosition, head Head) []byte {
+func snapshotFile(t testing.TB, p SnapshotPosition, head SnapshotHead) []byte {
 	t.Helper()
 	disk := vfs.NewMem()
 	check(t, writeSnapshot(disk, "/", p, head, slices.Values(oneRecord)))
@@ -186,11 +186,11 @@ func storeWith(t testing.TB, disk vfs.FS, entries ...Entry) *Store {
 
 func addSnapshot(t testing.TB, s *Store, p SnapshotPosition) {
 	t.Helper()
-	check(t, s.WriteSnapshot(p, Head{Timestamp: timestampAt(p.ID.end - 1)}, slices.Values(oneRecord)))
+	check(t, s.WriteSnapshot(p, SnapshotHead{Timestamp: timestampAt(p.ID.end - 1)}, slices.Values(oneRecord)))
 }
 
 // reopen returns what a start finds on a disk, and what it logs.
-func reopen(t testing.TB, disk vfs.FS) (Found, *logbook) {
+func reopen(t testing.TB, disk vfs.FS) (RecoveredState, *logbook) {
 	t.Helper()
 	o, log := storeOptions(disk), &logbook{}
 	o.Log = log.logger()

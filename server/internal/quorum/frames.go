@@ -20,12 +20,12 @@ type Sender struct {
 	Node      int32
 	Directory kafka.DirectoryID
 	History   kafka.UUID // see history.go
-	Empty     bool       // see consent.go
+	Empty     bool       // see election_safety.go
 }
 
 // Sender returns what this node says of itself now.
 func (s *Step) Sender() Sender {
-	return Sender{Node: s.o.NodeID, Directory: s.o.DirectoryID, History: s.history, Empty: s.empty()}
+	return Sender{Node: s.o.NodeID, Directory: s.o.DirectoryID, History: s.history, Empty: s.logEmpty()}
 }
 
 // SenderOf returns the sender of a frame.
@@ -81,15 +81,15 @@ func (id SnapshotID) Epoch() int32 { return id.epoch }
 func (n *Node) IndexOf(id SnapshotID) uint64 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.newest.ID != id {
+	if n.newestSnapshot.ID != id {
 		return 0
 	}
-	return n.newest.Index
+	return n.newestSnapshot.Index
 }
 
 // ReadSnapshot reads bytes of a snapshot for another node, and returns the size of the whole snapshot. The error carries
 // SNAPSHOT_NOT_FOUND if the snapshot no longer exists.
-func (n *Node) ReadSnapshot(id SnapshotID, position int64, most int) (bytes []byte, size int64, err error) {
+func (n *Node) ReadSnapshot(id SnapshotID, position int64, maxBytes int) (bytes []byte, size int64, err error) {
 	f, err := n.store.fs.OpenFile(path.Join(n.store.dir, id.String()), os.O_RDONLY, 0)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, 0, kafka.SnapshotNotFound.Errorf("there is no snapshot %s", id)
@@ -104,7 +104,7 @@ func (n *Node) ReadSnapshot(id SnapshotID, position int64, most int) (bytes []by
 	if position < 0 || position > size {
 		return nil, size, kafka.PositionOutOfRange.Errorf("the snapshot %s has %d bytes, not %d", id, size, position)
 	}
-	bytes = make([]byte, min(int64(max(most, 0)), size-position))
+	bytes = make([]byte, min(int64(max(maxBytes, 0)), size-position))
 	if got, err := f.ReadAt(bytes, position); got < len(bytes) && !errors.Is(err, io.EOF) {
 		return nil, size, err
 	}

@@ -60,7 +60,7 @@ func FuzzElection(f *testing.F) {
 		if err != nil {
 			return
 		}
-		var again election
+		var again electionState
 		if b, err := json.Marshal(e); err != nil || json.Unmarshal(b, &again) != nil || again != e {
 			t.Errorf("%q is read as %+v, and after writing that as %+v", text, e, again)
 		}

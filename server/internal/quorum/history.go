@@ -19,23 +19,23 @@ import (
 //     of an earlier release.
 //   - The timestamp of the batch that a message refers to. It shows where two logs with one id have forked, as long as the sender
 //     still has that batch. It travels in the field Vote, which Raft leaves unused between nodes.
-//   - The first batches of the epochs, which a snapshot lists in place of the batches that are gone (epochs.go).
+//   - The first batches of the epochs, which a snapshot lists in place of the batches that are gone (epoch_starts.go).
 //
 // None says which history is the right one. So each node keeps what it has, and says why it does not follow.
 
-// mark identifies a batch.
-type mark struct {
+// batchMark identifies a batch.
+type batchMark struct {
 	index, term uint64
 	end         int64 // the offset after it; 0 if unknown
 	timestamp   int64 // 0 if unknown
 }
 
-func markOf(index uint64, b record.Batch) mark {
-	return mark{index, uint64(b.LeaderEpoch()), b.NextOffset(), b.MaxTimestamp()}
+func markOf(index uint64, b record.Batch) batchMark {
+	return batchMark{index, uint64(b.LeaderEpoch()), b.NextOffset(), b.MaxTimestamp()}
 }
 
-func snapshotMark(p SnapshotPosition, head Head) mark {
-	return mark{p.Index, uint64(max(p.ID.epoch, 0)), p.ID.end, head.Timestamp}
+func snapshotMark(p SnapshotPosition, head SnapshotHead) batchMark {
+	return batchMark{p.Index, uint64(max(p.ID.epoch, 0)), p.ID.end, head.Timestamp}
 }
 
 // differ reports whether two values are both known, and not the same.
@@ -48,7 +48,7 @@ func differ[T comparable](a, b T) bool {
 func (s *Step) SetHistory(id kafka.UUID) { s.history = id }
 
 // markAt returns the batch of an index, durable or not; false if the log ends before it or has forgotten it.
-func (s *Step) markAt(index uint64) (mark, bool) {
+func (s *Step) markAt(index uint64) (batchMark, bool) {
 	if index == s.base.index {
 		return s.base, true
 	}
@@ -59,24 +59,24 @@ func (s *Step) markAt(index uint64) (mark, bool) {
 			if at := index - entries[0].GetIndex(); at < uint64(len(entries)) {
 				return markOf(index, entries[at].GetData()), true
 			}
-			return mark{}, false
+			return batchMark{}, false
 		}
 		if !raft.IsEmptySnap(m.GetSnapshot()) {
-			return mark{}, false
+			return batchMark{}, false
 		}
 	}
 	if last, _ := s.memory.LastIndex(); index > last {
-		return mark{}, false
+		return batchMark{}, false
 	}
 	entries, err := s.memory.Entries(index, index+1, math.MaxUint64)
 	if err != nil || len(entries) != 1 {
-		return mark{}, false
+		return batchMark{}, false
 	}
 	return markOf(index, entries[0].GetData()), true
 }
 
-// stamp gives a message the timestamp of the batch that it refers to.
-func (s *Step) stamp(m Message) {
+// attachTimestamp gives a message the timestamp of the batch that it refers to.
+func (s *Step) attachTimestamp(m Message) {
 	index := m.GetIndex()
 	switch m.GetType() {
 	case pb.MsgApp, pb.MsgAppResp:
@@ -96,34 +96,34 @@ func (s *Step) stamp(m Message) {
 	}
 }
 
-func stampOf(m Message) int64 { return int64(m.GetVote()) }
+func attachedTimestamp(m Message) int64 { return int64(m.GetVote()) }
 
 // contradicts reports whether a batch in the log of a current leader shows that its history is not this node's.
-func (s *Step) contradicts(theirs mark, commit uint64) bool {
+func (s *Step) contradicts(theirs batchMark, commit uint64) bool {
 	mine, known := s.markAt(theirs.index)
 	switch {
 	case known && mine.term == theirs.term:
 		return differ(mine.timestamp, theirs.timestamp) || differ(mine.end, theirs.end)
 	case known && theirs.index <= commit:
 		return true
-	case theirs.index < s.last.index: // terms never fall along a log
-		return theirs.term > s.last.term
+	case theirs.index < s.lastCommitted.index: // terms never fall along a log
+		return theirs.term > s.lastCommitted.term
 	}
-	return theirs.term < s.last.term
+	return theirs.term < s.lastCommitted.term
 }
 
-// forks reports whether a leader's message contradicts this log.
-func (s *Step) forks(m Message) bool {
+// divergesFrom reports whether a leader's message contradicts this log.
+func (s *Step) divergesFrom(m Message) bool {
 	commit := s.raw.BasicStatus().HardState.GetCommit()
 	switch m.GetType() {
 	case pb.MsgHeartbeat:
-		return m.GetCommit() <= commit && s.otherBatch(m.GetCommit(), m)
+		return m.GetCommit() <= commit && s.hasOtherBatch(m.GetCommit(), m)
 	case pb.MsgSnap:
 		id, _ := parseSnapshotData(m.GetSnapshot().GetData())
 		at := m.GetSnapshot().GetMetadata()
-		return s.contradicts(mark{at.GetIndex(), at.GetTerm(), id.end, stampOf(m)}, commit)
+		return s.contradicts(batchMark{at.GetIndex(), at.GetTerm(), id.end, attachedTimestamp(m)}, commit)
 	case pb.MsgApp:
-		before := mark{index: m.GetIndex(), term: m.GetLogTerm(), timestamp: stampOf(m)}
+		before := batchMark{index: m.GetIndex(), term: m.GetLogTerm(), timestamp: attachedTimestamp(m)}
 		for i, e := range m.GetEntries() {
 			if i == 0 {
 				before.end = record.Batch(e.GetData()).BaseOffset()
@@ -137,10 +137,10 @@ func (s *Step) forks(m Message) bool {
 	return false
 }
 
-// otherBatch reports whether this log has another batch at an index than the sender of a message has.
-func (s *Step) otherBatch(index uint64, m Message) bool {
+// hasOtherBatch reports whether this log has another batch at an index than the sender of a message has.
+func (s *Step) hasOtherBatch(index uint64, m Message) bool {
 	mine, known := s.markAt(index)
-	return known && differ(mine.timestamp, stampOf(m))
+	return known && differ(mine.timestamp, attachedTimestamp(m))
 }
 
 // fromLeader reports whether only a leader sends such a message.
@@ -149,51 +149,51 @@ func fromLeader(m Message) bool {
 	return t == pb.MsgApp || t == pb.MsgHeartbeat || t == pb.MsgSnap || t == pb.MsgTimeoutNow
 }
 
-// refuses reports whether a message comes from another history.
-func (s *Step) refuses(sender Sender, m Message) bool {
+// fromOtherHistory reports whether a message comes from another history.
+func (s *Step) fromOtherHistory(sender Sender, m Message) bool {
 	from := Leadership{nodeOf(m.GetFrom()), int32(m.GetTerm())}
 	switch {
-	case differ(s.history, sender.History) && !s.o.Broken.has(IgnoresHistories):
-		s.obstruct(otherHistory(from.Node, sender.History, s.history).Error())
+	case differ(s.history, sender.History) && !s.o.PlantedBugs.has(IgnoresHistories):
+		s.noteObstacle(otherHistoryError(from.Node, sender.History, s.history).Error())
 		return true
-	case s.o.Broken.has(IgnoresForks):
+	case s.o.PlantedBugs.has(IgnoresForks):
 		return false
 	}
 	state, _, term := s.state()
 	if m.GetType() == pb.MsgAppResp && !m.GetReject() && state == raft.StateLeader && m.GetTerm() == term {
 		// Raft acknowledges all that is committed here when a leader sends less, and compares nothing.
 		_, known := s.markAt(m.GetIndex())
-		return !known && m.GetIndex() > s.base.index || s.otherBatch(m.GetIndex(), m)
+		return !known && m.GetIndex() > s.base.index || s.hasOtherBatch(m.GetIndex(), m)
 	}
 	if !fromLeader(m) {
 		return false
 	}
-	if from != s.refused && (m.GetTerm() < term || !s.forks(m)) {
+	if from != s.refused && (m.GetTerm() < term || !s.divergesFrom(m)) {
 		return false
 	}
-	s.refuse(m)
+	s.refuseLeader(m)
 	return true
 }
 
-// refuse stops following the leader that has sent a message.
-func (s *Step) refuse(m Message) {
+// refuseLeader stops following the leader that has sent a message.
+func (s *Step) refuseLeader(m Message) {
 	s.refused = Leadership{nodeOf(m.GetFrom()), int32(m.GetTerm())}
 	if _, leader, _ := s.state(); leader == m.GetFrom() {
-		s.forget()
+		s.forgetLeader()
 	}
-	s.obstruct(forked(s.refused.Node).Error())
+	s.noteObstacle(forkError(s.refused.Node).Error())
 }
 
 // historyError says that another node's metadata is not a later state of this node's.
 type historyError struct{ error }
 
-func otherHistory(node int32, theirs, mine kafka.UUID) error {
+func otherHistoryError(node int32, theirs, mine kafka.UUID) error {
 	return historyError{fmt.Errorf("%s belongs to another cluster with the same cluster id: its metadata has the history %s, and this "+
 		"node's has %s. This node keeps its data, and does not join that cluster. Check the addresses of the controllers, and which "+
 		"disks the nodes have", nameOf(node), theirs, mine)}
 }
 
-func forked(node int32) error {
+func forkError(node int32) error {
 	return historyError{fmt.Errorf("%s leads with metadata that does not continue this node's: controllers have started on empty disks "+
 		"or earlier copies, or it is another cluster. This node keeps its data, and does not follow. Stop the nodes, and choose one "+
 		"history: see \"Two histories\" in docs/operate/cluster.md", nameOf(node))}
@@ -209,8 +209,8 @@ func nameOf(node int32) string {
 // maxObstacles bounds the obstacles that a node remembers having logged.
 const maxObstacles = 64
 
-// obstruct notes a reason why this node may stay without a leader, and logs it once.
-func (s *Step) obstruct(why string) {
+// noteObstacle notes a reason why this node may stay without a leader, and logs it once.
+func (s *Step) noteObstacle(why string) {
 	s.obstacle = why
 	if s.logged[why] {
 		return

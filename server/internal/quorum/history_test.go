@@ -17,14 +17,14 @@ func TestAFollowerRefusesALeaderWhoseLogHasForked(t *testing.T) {
 		"a committed batch is replaced":    func(r *rig) { r.receive(appendAfter(1, 2, dataAt(1, 2))) },
 		"the offsets have a gap":           func(r *rig) { r.receive(appendAfter(1, 2, Entry{indexAt(4), dataAt(7, 2).Batch})) },
 		"a fetched batch has an old epoch": func(r *rig) { r.Fetched(r.leader, []record.Batch{dataAt(2, 0).Batch}) },
-		"a snapshot ends in another batch": func(r *rig) { r.FetchedSnapshot(r.leader, snapshotAt(4, 1), Head{Timestamp: 7}) },
+		"a snapshot ends in another batch": func(r *rig) { r.FetchedSnapshot(r.leader, snapshotAt(4, 1), SnapshotHead{Timestamp: 7}) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := followerRig(t)
 			input(r)
 			r.receive(message(pb.MsgHeartbeat, 2, 2))
 			expect(t, "leader", r.leader.Node, kafka.NoNode)
-			expect(t, "obstacle", r.Obstacle(), forked(2).Error())
+			expect(t, "obstacle", r.Obstacle(), forkError(2).Error())
 			expect(t, "log end", r.End(), 4)
 			expect(t, "committed", r.committed, 2)
 			r.log.expect(t, "does not continue", 1)

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-func joinOptions(disk vfs.FS, ask Ask) Options {
-	return Options{FS: disk, Dir: "/meta", NodeID: 9, Ask: ask, Contacts: contacts(2), Log: slog.New(slog.DiscardHandler)}
+func joinOptions(disk vfs.FS, ask CallFunc) Options {
+	return Options{FS: disk, Dir: "/meta", NodeID: 9, Call: ask, Contacts: contacts(2), Log: slog.New(slog.DiscardHandler)}
 }
 
 func TestAJoiningNodeGetsTheRaftIndexThatKafkasSnapshotLacks(t *testing.T) {
@@ -23,7 +23,7 @@ func TestAJoiningNodeGetsTheRaftIndexThatKafkasSnapshotLacks(t *testing.T) {
 		addSnapshot(t, s, SnapshotPosition{ID: SnapshotOf(4, 1)})
 		check(t, s.Close())
 		leader := startNode(t, source)
-		check(t, Join(timeout(t, fetchPause/2), joinOptions(disk, redirecting(leader.ask))))
+		check(t, Join(timeout(t, fetchBackoff/2), joinOptions(disk, redirecting(leader.ask))))
 		found, _ := reopen(t, disk)
 		expect(t, "snapshot", found.Snapshot, snapshotAt(4, 1))
 		expect(t, "electors", found.Head.Electors, []int32{1})
@@ -34,7 +34,7 @@ func TestAJoiningNodeGetsTheRaftIndexThatKafkasSnapshotLacks(t *testing.T) {
 func TestJoinReportsEachFailedRequestAndDiskCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		leader := startNode(t, formatted(t, 1))
-		tryOnce := func(disk vfs.FS, ask Ask) error { return Join(timeout(t, fetchPause/2), joinOptions(disk, ask)) }
+		tryOnce := func(disk vfs.FS, ask CallFunc) error { return Join(timeout(t, fetchBackoff/2), joinOptions(disk, ask)) }
 		for failAt, name := range []string{"Fetch", "DescribeQuorum", "FetchSnapshot"} {
 			requests := 0
 			err := tryOnce(vfs.NewMem(), func(ctx context.Context, to int32, request wire.Message) (wire.Message, error) {
@@ -55,7 +55,7 @@ func TestJoinSaysWhyItGetsNoMetadata(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		o, log := joinOptions(vfs.NewMem(), responding(fetchResponse(Fetched{}, nil), nil)), &logbook{}
 		expectErrorText(t, Join(timeout(t, time.Second), o), "offers no metadata snapshot")
-		o.Log, o.Ask = log.logger(), responding(&wire.FetchResponse{ErrorCode: kafka.InconsistentClusterID}, nil)
+		o.Log, o.Call = log.logger(), responding(&wire.FetchResponse{ErrorCode: kafka.InconsistentClusterID}, nil)
 		expectError(t, "another cluster", Join(timeout(t, time.Second), o), kafka.InconsistentClusterID)
 		log.expect(t, "belong to another cluster", 1)
 		o.Contacts = contacts()

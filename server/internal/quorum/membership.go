@@ -45,12 +45,12 @@ func electorsOf(m *wire.LeaderChangeMessage) (ids []int32) {
 	return ids
 }
 
-// keepElectors brings electorsFile up to date. It runs on the applier, before that takes a snapshot.
-func (n *Node) keepElectors() {
-	if n.KRaftVersion() >= 1 || slices.Equal(n.electors, n.electorsKept) {
+// saveElectors brings electorsFile up to date. It runs on the applier, before that takes a snapshot.
+func (n *Node) saveElectors() {
+	if n.KRaftVersion() >= 1 || slices.Equal(n.electors, n.electorsSaved) {
 		return
 	}
-	n.electorsKept = n.electors
+	n.electorsSaved = n.electors
 	if err := writeElectors(n.store.fs, n.store.dir, n.electors); err != nil {
 		n.log.Warn("this controller cannot store the voters of the last election on disk. A later start may not detect an unsafe "+
 			"change of controller.quorum.voters. Check the disk of metadata.log.dir", "err", err)
@@ -59,9 +59,9 @@ func (n *Node) keepElectors() {
 
 // fetchElectors stores the leader's voters for a node that joins. A node that may not describe the cluster joins without them.
 func fetchElectors(ctx context.Context, o Options, leader int32) error {
-	ctx, cancel := context.WithTimeout(ctx, pieceWithin)
+	ctx, cancel := context.WithTimeout(ctx, chunkTimeout)
 	defer cancel()
-	q, err := DescribeAt(ctx, o.Ask, leader)
+	q, err := DescribeAt(ctx, o.Call, leader)
 	if errors.Is(err, kafka.ClusterAuthorizationFailed) {
 		return nil
 	} else if err != nil {
@@ -94,14 +94,14 @@ func (n *Node) Membership() Membership {
 }
 
 // DescribeAt asks another controller for the state of its quorum.
-func DescribeAt(ctx context.Context, ask Ask, to int32) (*wire.DescribeQuorumResponsePartitions, error) {
-	answer, err := ask(ctx, to, &wire.DescribeQuorumRequest{Topics: []wire.DescribeQuorumRequestTopics{
+func DescribeAt(ctx context.Context, call CallFunc, to int32) (*wire.DescribeQuorumResponsePartitions, error) {
+	response, err := call(ctx, to, &wire.DescribeQuorumRequest{Topics: []wire.DescribeQuorumRequestTopics{
 		{TopicName: kafka.MetadataTopic, Partitions: []wire.DescribeQuorumRequestPartitions{{}}},
 	}})
 	if err != nil {
 		return nil, err
 	}
-	r := answer.(*wire.DescribeQuorumResponse)
+	r := response.(*wire.DescribeQuorumResponse)
 	code := r.ErrorCode
 	if len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 {
 		if code = r.Topics[0].Partitions[0].ErrorCode; code == kafka.None {

@@ -53,7 +53,7 @@ func TestANodeThatMayNotDescribeTheClusterJoins(t *testing.T) {
 	refuse := func(context.Context, int32, wire.Message) (wire.Message, error) {
 		return &wire.DescribeQuorumResponse{ErrorCode: kafka.ClusterAuthorizationFailed}, nil
 	}
-	if err := fetchElectors(t.Context(), Options{Ask: refuse}, 1); err != nil {
+	if err := fetchElectors(t.Context(), Options{Call: refuse}, 1); err != nil {
 		t.Error(err)
 	}
 }

@@ -288,7 +288,7 @@ func TestALogThatASnapshotDoesNotContinueBeginsAnew(t *testing.T) {
 		propose(t, n, 0, 10)
 		stop(t, n)
 		id := SnapshotID{end: 6, epoch: epoch}
-		if err := writeSnapshot(disk, Dir("/meta"), SnapshotPosition{id, 7}, Head{}, slices.Values([][]byte{[]byte("snapshot")})); err != nil {
+		if err := writeSnapshot(disk, Dir("/meta"), SnapshotPosition{id, 7}, SnapshotHead{}, slices.Values([][]byte{[]byte("snapshot")})); err != nil {
 			t.Fatal(err)
 		}
 		n, m := start(t, disk, nil)

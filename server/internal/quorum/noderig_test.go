@@ -143,19 +143,19 @@ func pieceResponse(p wire.FetchSnapshotResponsePartitions) *wire.FetchSnapshotRe
 	return &wire.FetchSnapshotResponse{Topics: []wire.FetchSnapshotResponseTopics{{Partitions: []wire.FetchSnapshotResponsePartitions{p}}}}
 }
 
-func responding(response wire.Message, err error) Ask {
+func responding(response wire.Message, err error) CallFunc {
 	return func(context.Context, int32, wire.Message) (wire.Message, error) { return response, err }
 }
 
-func serving(snapshot []byte) Ask {
+func serving(snapshot []byte) CallFunc {
 	return responding(pieceResponse(wire.FetchSnapshotResponsePartitions{Size: int64(len(snapshot)), UnalignedRecords: snapshot}), nil)
 }
 
 func contacts(nodes ...int32) func() []int32 { return func() []int32 { return nodes } }
 
 // observing makes a node the observer 9.
-func observing(ask Ask) func(*Options) {
-	return func(o *Options) { o.NodeID, o.Observer, o.Ask = 9, true, ask }
+func observing(ask CallFunc) func(*Options) {
+	return func(o *Options) { o.NodeID, o.Observer, o.Call = 9, true, ask }
 }
 
 func timeout(t *testing.T, d time.Duration) context.Context {

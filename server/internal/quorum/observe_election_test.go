@@ -16,9 +16,9 @@ import (
 // A controller that hangs costs a whole timeout each time it is asked.
 func TestAnObserverAsksAnotherControllerAfterASilentOne(t *testing.T) {
 	for _, silent := range []int32{1, 2, 3} {
-		g := guide{contacts: func() []int32 { return []int32{1, 2, 3} }, leader: silent}
+		g := leaderFinder{contacts: func() []int32 { return []int32{1, 2, 3} }, leader: silent}
 		g.failed(silent, errors.New("no answer"))
-		if next, _ := g.ask(); next == silent {
+		if next, _ := g.target(); next == silent {
 			t.Errorf("node %d is asked again", silent)
 		}
 	}
@@ -36,7 +36,7 @@ func TestAnObserverFollowsAnElectionClosely(t *testing.T) {
 			topic := wire.FetchResponseResponses{Partitions: []wire.FetchResponsePartitions{partition}}
 			return &wire.FetchResponse{Responses: []wire.FetchResponseResponses{topic}}, nil
 		}
-		n, err := Open(Options{FS: disk, Dir: "/meta", NodeID: 9, Observer: true, StateMachine: &machine{}, Ask: electing,
+		n, err := Open(Options{FS: disk, Dir: "/meta", NodeID: 9, Observer: true, StateMachine: &machine{}, Call: electing,
 			Contacts: func() []int32 { return []int32{1, 2, 3} }})
 		if err == nil {
 			err = n.Start()
@@ -46,7 +46,7 @@ func TestAnObserverFollowsAnElectionClosely(t *testing.T) {
 		}
 		defer n.Close()
 		time.Sleep(2 * time.Second)
-		if got, epoch := asked.Load(), n.NewestEpoch(); got < int64(2*time.Second/fetchPause) || epoch != 7 {
+		if got, epoch := asked.Load(), n.NewestEpoch(); got < int64(2*time.Second/fetchBackoff) || epoch != 7 {
 			t.Errorf("it has asked %d times in 2 s, and knows of epoch %d", got, epoch)
 		}
 		time.Sleep(time.Minute)

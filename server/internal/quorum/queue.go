@@ -10,8 +10,8 @@ type queue[T any] struct {
 	closed bool
 }
 
-// ready needs mu.
-func (q *queue[T]) ready() *sync.Cond {
+// condition needs mu.
+func (q *queue[T]) condition() *sync.Cond {
 	if q.cond == nil {
 		q.cond = sync.NewCond(&q.mu)
 	}
@@ -22,7 +22,7 @@ func (q *queue[T]) push(item T) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.items = append(q.items, item)
-	q.ready().Signal()
+	q.condition().Signal()
 }
 
 // take waits for items; false when the queue is closed and empty.
@@ -30,7 +30,7 @@ func (q *queue[T]) take() ([]T, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for len(q.items) == 0 && !q.closed {
-		q.ready().Wait()
+		q.condition().Wait()
 	}
 	items := q.items
 	q.items = nil
@@ -41,5 +41,5 @@ func (q *queue[T]) close() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.closed = true
-	q.ready().Broadcast()
+	q.condition().Broadcast()
 }

@@ -71,7 +71,7 @@ func TestReplayDetectsBitsThatFlipOnTheWayFromTheDisk(t *testing.T) {
 		disk := vfs.NewFail(vfs.NewMem())
 		s := storeWith(t, disk, dataBetween(0, 3, 1)...)
 		disk.Add(&vfs.Rule{Ops: vfs.OpRead, Path: "*.log", Flip: true, FlipBit: 8 * at})
-		expectError(t, field, errorOf(s.found(&snapshotContent{})), record.ErrCorrupt)
+		expectError(t, field, errorOf(s.readRecovered(&snapshotContent{})), record.ErrCorrupt)
 	}
 }
 
@@ -125,12 +125,12 @@ func TestRetentionKeepsTheRaftIndexes(t *testing.T) {
 	addSnapshot(t, s, SnapshotPosition{ID: SnapshotOf(4, 1)}) // as Apache Kafka writes it, without an index
 	s.o.Config.RetentionTime = -1
 	check(t, s.Retain(time.Now()))
-	expect(t, "log start without a time limit", s.stored.StartOffset(), 0)
+	expect(t, "log start without a time limit", s.commitLog.StartOffset(), 0)
 	s.o.Config.RetentionBytes = 1
 	check(t, s.Retain(time.Now()))
-	expect(t, "log start over the size limit", s.stored.StartOffset(), 4)
+	expect(t, "log start over the size limit", s.commitLog.StartOffset(), 4)
 	expectError(t, "a read below the start", errorOf(s.Read(0, 5, 100)), kafka.OffsetOutOfRange)
-	expectError(t, "a replay below the start", s.each(0, nil), kafka.OffsetOutOfRange)
+	expectError(t, "a replay below the start", s.eachBatch(0, nil), kafka.OffsetOutOfRange)
 	check(t, s.deleteBefore(SnapshotOf(9, 1), time.Now())) // the leader's snapshot, before the log is emptied for it
 	check(t, s.Close())
 	found, _ := reopen(t, disk)
@@ -143,14 +143,14 @@ func TestFirstSnapshotTellsAnEmptyDirectoryFromAnOldCluster(t *testing.T) {
 		if begun, snapshot, err := FirstSnapshot(disk, "/meta"); begun != want || snapshot != nil || err != nil {
 			t.Errorf("begun: %t, want %t; %d bytes, %v", begun, want, len(snapshot), err)
 		}
-		check(t, WriteStored(disk, "/meta", &Stored{EndOffset: 7}, slices.Values(oneRecord)))
+		check(t, WriteStored(disk, "/meta", &StoredState{EndOffset: 7}, slices.Values(oneRecord)))
 	}
 }
 
 func TestReadStoredReplaysOnlyASoundContinuationOfTheSnapshot(t *testing.T) {
 	read := func(m StateMachine, snapshotEnd int64, segments ...Entry) error {
 		disk := vfs.NewMem()
-		check(t, WriteStored(disk, "/meta", &Stored{EndOffset: snapshotEnd}, slices.Values(oneRecord)))
+		check(t, WriteStored(disk, "/meta", &StoredState{EndOffset: snapshotEnd}, slices.Values(oneRecord)))
 		for _, e := range segments {
 			check(t, vfs.WriteFile(disk, segmentFile(e.Batch.BaseOffset()), e.Batch))
 		}

@@ -53,7 +53,7 @@ func TestPendingWritesHideWhatTheyReplace(t *testing.T) {
 	expect(t, "term of the replaced batch", replacement.term, 2)
 	expect(t, "end of the truncated batch", r.offsetAfter(indexAt(3)), -1)
 	expect(t, "end of a durable batch", r.offsetAfter(indexAt(1)), 2)
-	r.FetchedSnapshot(r.leader, snapshotAt(9, 2), Head{})
+	r.FetchedSnapshot(r.leader, snapshotAt(9, 2), SnapshotHead{})
 	expect(t, "end of a batch below the snapshot", r.offsetAfter(indexAt(1)), -1)
 	expect(t, "end of the snapshot", r.offsetAfter(indexAt(8)), 9)
 }
@@ -71,7 +71,7 @@ func TestAnInstalledSnapshotBringsItsVotersAndTheLogContinuesIt(t *testing.T) {
 	found.Head.Electors = []int32{1, 2, 3}
 	r, p := newRig(t, found), snapshotAt(9, 1)
 	r.receive(offerOf(p))
-	r.Installed(p.ID, Head{Voters: voterSet(1, 2, 4)}, nil)
+	r.Installed(p.ID, SnapshotHead{Voters: voterSet(1, 2, 4)}, nil)
 	r.receive(appendAfter(1, 2, dataAt(9, 2)))
 	expect(t, "voters", r.voters, []int32{1, 2, 4})
 	expect(t, "electors, which the snapshot lacks", r.electors[0].ids, found.Head.Electors)
@@ -91,8 +91,8 @@ func TestUnusableInputChangesNothing(t *testing.T) {
 	malformed.Snapshot.Data = []byte{1}
 	for name, input := range map[string]func(*Step){
 		"a malformed offer":       func(s *Step) { s.Receive(Sender{}, malformed) },
-		"an unrequested snapshot": func(s *Step) { s.Installed(SnapshotID{}, Head{}, nil) },
-		"an old snapshot":         func(s *Step) { s.FetchedSnapshot(Leadership{3, 3}, snapshotAt(1, 1), Head{}) },
+		"an unrequested snapshot": func(s *Step) { s.Installed(SnapshotID{}, SnapshotHead{}, nil) },
+		"an old snapshot":         func(s *Step) { s.FetchedSnapshot(Leadership{3, 3}, snapshotAt(1, 1), SnapshotHead{}) },
 		"batches after a gap":     func(s *Step) { s.Fetched(Leadership{2, 2}, []record.Batch{dataAt(7, 2).Batch}) },
 	} {
 		r := followerRig(t)
@@ -105,7 +105,7 @@ func TestUnusableInputChangesNothing(t *testing.T) {
 func TestANodeWithoutVotersStoresFetchedBatchesAsCommitted(t *testing.T) {
 	s, err := NewStep(StepOptions{NodeID: 9, Rand: rand.New(rand.NewPCG(1, 1))}, logOf(0))
 	check(t, err)
-	expect(t, "fetches", s.Fetches(), true)
+	expect(t, "fetches", s.MustFetch(), true)
 	s.Fetched(Leadership{2, 1}, []record.Batch{dataAt(0, 1).Batch})
 	expect(t, "commit offset of the write", s.Output().Write[0].Committed, 1)
 }
@@ -116,9 +116,9 @@ func TestAVoterThatOnlyFetchesAcknowledgesNothing(t *testing.T) {
 	r.settle()
 	expect(t, "committed", r.committed, 2)
 	expect(t, "acknowledgements of a fetch", len(r.sent[pb.MsgAppResp]), 0)
-	expect(t, "it fetches again", r.Fetches(), true)
+	expect(t, "it fetches again", r.MustFetch(), true)
 
 	r.receive(appendAfter(2, 2, dataAt(2, 2)))
 	expect(t, "acknowledgements of an append", len(r.sent[pb.MsgAppResp]), 1)
-	expect(t, "it fetches from a leader that reaches it", r.Fetches(), false)
+	expect(t, "it fetches from a leader that reaches it", r.MustFetch(), false)
 }

@@ -10,10 +10,10 @@ import (
 )
 
 // roomWith returns a prepared room on a disk with so many bytes free beside the reserve.
-func roomWith(t *testing.T, free int64, rules ...*vfs.Rule) (*room, *vfs.Mem, *logbook) {
+func roomWith(t *testing.T, free int64, rules ...*vfs.Rule) (*diskReserve, *vfs.Mem, *logbook) {
 	disk, log := vfs.NewMem(), &logbook{}
 	check(t, disk.MkdirAll("/meta", 0o755))
-	r := &room{fs: disk, dir: "/meta", log: log.logger()}
+	r := &diskReserve{fs: disk, dir: "/meta", log: log.logger()}
 	check(t, r.prepare())
 	fill(t, disk, free)
 	r.fs = vfs.NewFail(disk, rules...)
@@ -23,30 +23,30 @@ func roomWith(t *testing.T, free int64, rules ...*vfs.Rule) (*room, *vfs.Mem, *l
 func TestTheReserveIsReleasedOnceAndRestoredWithFreeSpace(t *testing.T) {
 	r, disk, log := roomWith(t, 0)
 	check(t, r.admit(100))
-	expectError(t, "growth into the reserve", r.grow(), kafka.KafkaStorageError)
+	expectError(t, "growth into the reserve", r.admitGrowth(), kafka.KafkaStorageError)
 	for range 2 {
 		expectError(t, "more than the reserve", r.admit(2*reserveLen), kafka.KafkaStorageError)
 	}
 	log.expect(t, "level=ERROR", 1)
 	log.expect(t, "the metadata log refuses changes", 1)
 	disk.SetCapacity(0)
-	r.look()
-	r.look()
+	r.restoreIfPossible()
+	r.restoreIfPossible()
 	log.expect(t, "reserve is restored", 1)
-	check(t, errorOf(disk.Stat(r.reserve())))
+	check(t, errorOf(disk.Stat(r.filePath())))
 }
 
 func TestAStartOnAFullDiskReleasesTheReserve(t *testing.T) {
 	r, disk, _ := roomWith(t, 0, &vfs.Rule{Ops: vfs.OpRemove, Times: 1, Err: errInjected})
 	expectError(t, "the removal fails", r.prepare(), errInjected)
 	check(t, r.prepare())
-	expectError(t, "the reserve", errorOf(disk.Stat(r.reserve())), fs.ErrNotExist)
+	expectError(t, "the reserve", errorOf(disk.Stat(r.filePath())), fs.ErrNotExist)
 }
 
 func TestAWriteThatMayNotWaitFailsOnAFullDisk(t *testing.T) {
 	r, _, log := roomWith(t, 0, &vfs.Rule{Ops: vfs.OpRemove, Err: errInjected})
 	attempts := 0
-	err := r.insist(nil, func() error {
+	err := r.retryWrite(nil, func() error {
 		if attempts++; attempts > 1 {
 			t.Fatal("the write is repeated although no space was released")
 		}
@@ -60,5 +60,5 @@ func TestAWriteThatMayNotWaitFailsOnAFullDisk(t *testing.T) {
 func TestUnknownFreeSpaceRefusesNothing(t *testing.T) {
 	r, _, _ := roomWith(t, 0, &vfs.Rule{Ops: vfs.OpUsage, Err: errInjected})
 	check(t, r.admit(100))
-	check(t, r.grow())
+	check(t, r.admitGrowth())
 }

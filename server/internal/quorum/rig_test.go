@@ -74,8 +74,8 @@ func (script peerScript) editing(kind pb.MessageType, edit func(response Message
 }
 
 // logOf returns a log in epoch 1, of which so many entries are committed.
-func logOf(committed int, entries ...Entry) Found {
-	found := Found{Vote: Vote{1, kafka.NoNode}, Snapshot: snapshotAt(0, 0), Entries: entries, End: int64(len(entries))}
+func logOf(committed int, entries ...Entry) RecoveredState {
+	found := RecoveredState{Vote: Vote{1, kafka.NoNode}, Snapshot: snapshotAt(0, 0), Entries: entries, End: int64(len(entries))}
 	if committed > 0 {
 		found.Applied = entries[committed-1]
 	}
@@ -96,7 +96,7 @@ type rig struct {
 	written []Write
 }
 
-func newRig(t *testing.T, found Found) *rig {
+func newRig(t *testing.T, found RecoveredState) *rig {
 	t.Helper()
 	log := &logbook{}
 	s, err := NewStep(StepOptions{NodeID: 1, Static: voterSet(1, 2, 3), Rand: rand.New(rand.NewPCG(1, 1)), Log: log.logger()}, found)
@@ -128,7 +128,7 @@ func followerRig(t *testing.T) *rig {
 func (r *rig) settle() {
 	for range 100 {
 		if !r.diskHangs && len(r.writes) > 0 {
-			r.Persisted(r.number)
+			r.Persisted(r.writeNumber)
 		}
 		out := r.Output()
 		if len(out.Write)+len(out.Send)+len(out.Commit) == 0 {
@@ -157,7 +157,7 @@ func (r *rig) pass(d time.Duration) { r.until(d, func() bool { return false }) }
 func (r *rig) until(limit time.Duration, done func() bool) time.Duration {
 	began := r.now
 	for r.settle(); r.now-began < limit && !done(); r.settle() {
-		r.Tick(r.now+beat/2, 5000)
+		r.Tick(r.now+heartbeatInterval/2, 5000)
 	}
 	return r.now - began
 }

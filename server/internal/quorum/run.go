@@ -48,8 +48,8 @@ type Options struct {
 	History func() kafka.UUID
 	// Send sends a message to another voter, or drops it. It must not block.
 	Send func(from Sender, to int32, messages []Message)
-	// Ask sends a request to another controller, and returns the response.
-	Ask Ask
+	// Call sends a request to another controller, and returns the response.
+	Call CallFunc
 	// Contacts are the controllers that a node without a vote asks for the leader.
 	Contacts func() []int32
 	// VotersChanged receives each new set of voters, in order and from one goroutine. It must not block.
@@ -66,53 +66,53 @@ type Options struct {
 // Node is this node's part of the quorum: three goroutines around a Step. The stepper takes messages, proposals and time; the
 // writer makes things durable, so that no sync keeps a heartbeat waiting; the applier feeds the state machine.
 type Node struct {
-	o     Options
-	log   *slog.Logger
-	store *Store
-	begun time.Time
+	o        Options
+	log      *slog.Logger
+	store    *Store
+	openedAt time.Time
 
-	mu       sync.Mutex
-	changed  sync.Cond // for Close and Start: leadership, proposals or failure have changed
-	step     *Step
-	inbox    []received
-	leader   Leadership
-	accept   bool // this node leads, and all earlier records are applied
-	stopping bool
-	failure  error
-	// leaderLost is when this node last lost its leader; zero until then.
-	leaderLost time.Time
-	toldEpoch  int32 // the highest epoch that a controller has named when it refused a fetch
+	mu        sync.Mutex
+	changed   sync.Cond // for Close and Start: leadership, proposals or failure have changed
+	step      *Step
+	inbox     []receivedMessage
+	leader    Leadership
+	accepting bool // this node leads, and all earlier records are applied
+	stopping  bool
+	failure   error
+	// leaderLostAt is when this node last lost its leader; zero until then.
+	leaderLostAt  time.Time
+	reportedEpoch int32 // the highest epoch that a controller has named when it refused a fetch
 	// inFlight are proposals that Raft has and that are not applied, in order.
 	inFlight []*proposal
 	totals   Totals
 
-	high     atomic.Int64 // committed and applied up to here (exclusive)
-	caughtUp atomic.Int64 // when that moved last, ms
-	patient  atomic.Bool  // writes wait for room on the disk
+	highWatermark atomic.Int64 // committed and applied up to here (exclusive)
+	caughtUp      atomic.Int64 // when that moved last, ms
+	waitForSpace  atomic.Bool  // writes wait for room on the disk
 
-	kick    chan struct{} // holds a token when the stepper has something to look at
-	writes  queue[job]
-	commits queue[event]
-	quit    chan struct{} // closed by Close
-	over    chan struct{} // closed when the stepper is to end
-	wg      sync.WaitGroup
-	started bool
-	ctx     context.Context // ends with quit
-	cancel  context.CancelFunc
+	wake        chan struct{} // holds a token when the stepper has something to look at
+	writes      queue[writerJob]
+	commits     queue[applierEvent]
+	quit        chan struct{} // closed by Close
+	stopStepper chan struct{} // closed when the stepper is to end
+	wg          sync.WaitGroup
+	started     bool
+	ctx         context.Context // ends with quit
+	cancel      context.CancelFunc
 
-	kraft  atomic.Int32
-	voters atomic.Pointer[wire.VotersRecord] // of the log, as far as it is applied
-	told   atomic.Pointer[wire.VotersRecord] // those in force, as VotersChanged was told
+	kraft         atomic.Int32
+	appliedVoters atomic.Pointer[wire.VotersRecord] // of the log, as far as it is applied
+	latestVoters  atomic.Pointer[wire.VotersRecord] // those in force, as VotersChanged was told
 
-	// electors are the voters of the last election, and electorsKept those in electorsFile. Both belong to the applier.
-	electors, electorsKept []int32
+	// electors are the voters of the last election, and electorsSaved those in electorsFile. Both belong to the applier.
+	electors, electorsSaved []int32
 
-	observed
-	snapshots
+	observerState
+	snapshotState
 }
 
-// received is a message that waits for the stepper.
-type received struct {
+// receivedMessage is a message that waits for the stepper.
+type receivedMessage struct {
 	from Sender
 	m    Message
 }
@@ -125,15 +125,15 @@ type proposal struct {
 	done  func(lastOffset int64, err error)
 }
 
-// job is work for the writer: a write, or something else that touches the log.
-type job struct {
+// writerJob is work for the writer: a write, or something else that touches the log.
+type writerJob struct {
 	write Write
 	run   func() error
 }
 
-// event is work for the applier: a batch, a change of leadership, or a snapshot to restore. The zero value makes it check whether a
+// applierEvent is work for the applier: a batch, a change of leadership, or a snapshot to restore. The zero value makes it check whether a
 // snapshot is due.
-type event struct {
+type applierEvent struct {
 	entry   Entry
 	leader  *Leadership
 	restore *SnapshotPosition
@@ -151,7 +151,7 @@ func Open(o Options) (*Node, error) {
 	if o.History == nil {
 		o.History = func() kafka.UUID { return kafka.UUID{} }
 	}
-	n := &Node{o: o, log: o.Log, begun: time.Now(), leader: Leadership{kafka.NoNode, kafka.NoEpoch}, kick: make(chan struct{}, 1), quit: make(chan struct{}), over: make(chan struct{})}
+	n := &Node{o: o, log: o.Log, openedAt: time.Now(), leader: Leadership{kafka.NoNode, kafka.NoEpoch}, wake: make(chan struct{}, 1), quit: make(chan struct{}), stopStepper: make(chan struct{})}
 	n.changed.L = &n.mu
 	n.fetching = make(chan struct{}, 1)
 	n.ctx, n.cancel = context.WithCancel(context.Background())
@@ -160,11 +160,11 @@ func Open(o Options) (*Node, error) {
 		return nil, err
 	}
 	n.store = store
-	store.insist = func(write func() error) error {
-		if n.patient.Load() {
-			return store.room.insist(n.quit, write)
+	store.retryWrite = func(write func() error) error {
+		if n.waitForSpace.Load() {
+			return store.reserve.retryWrite(n.quit, write)
 		}
-		return store.room.insist(nil, write)
+		return store.reserve.retryWrite(nil, write)
 	}
 	if err := n.open(found); err != nil {
 		store.Close()
@@ -174,13 +174,13 @@ func Open(o Options) (*Node, error) {
 }
 
 // open gives the state machine what is committed, and Raft the rest.
-func (n *Node) open(found Found) (err error) {
+func (n *Node) open(found RecoveredState) (err error) {
 	if err := n.restore(found.content); err != nil {
 		return err
 	}
 	n.applied.index = found.Snapshot.Index
-	n.electors, n.electorsKept = found.Head.Electors, readElectors(n.store.fs, n.store.dir)
-	n.newest = found.Snapshot
+	n.electors, n.electorsSaved = found.Head.Electors, readElectors(n.store.fs, n.store.dir)
+	n.newestSnapshot = found.Snapshot
 	var d record.Decompressor
 	for _, e := range found.Entries {
 		if e.Index <= found.Applied.Index {
@@ -188,24 +188,24 @@ func (n *Node) open(found Found) (err error) {
 				return err
 			}
 		}
-		n.since.Add(int64(e.Batch.Length()))
+		n.uncoveredBytes.Add(int64(e.Batch.Length()))
 	}
 	var seed [16]byte
 	crand.Read(seed[:])
-	dice := rand.New(rand.NewPCG(binary.LittleEndian.Uint64(seed[:]), binary.LittleEndian.Uint64(seed[8:])))
-	n.step, err = NewStep(StepOptions{NodeID: n.o.NodeID, DirectoryID: n.o.DirectoryID, Static: n.static(), Observer: n.o.Observer,
-		Joined: joined(n.store.fs, n.store.dir), Rand: dice, Log: n.log, Timeouts: n.o.Config.Timeouts}, found)
+	rng := rand.New(rand.NewPCG(binary.LittleEndian.Uint64(seed[:]), binary.LittleEndian.Uint64(seed[8:])))
+	n.step, err = NewStep(StepOptions{NodeID: n.o.NodeID, DirectoryID: n.o.DirectoryID, Static: n.staticVoters(), Observer: n.o.Observer,
+		Joined: joined(n.store.fs, n.store.dir), Rand: rng, Log: n.log, Timeouts: n.o.Config.Timeouts}, found)
 	if err != nil {
 		return err
 	}
-	n.told.Store(n.step.latest().voters)
+	n.latestVoters.Store(n.step.latest().voters)
 	n.step.SetHistory(n.o.History())
 	return nil
 }
 
-// static are the voters while the log names none: those of the configuration. Without any the node is alone, unless it got its
+// staticVoters are the voters while the log names none: those of the configuration. Without any the node is alone, unless it got its
 // metadata from others.
-func (n *Node) static() Voters {
+func (n *Node) staticVoters() Voters {
 	if len(n.o.Voters) > 0 || n.o.Observer || joined(n.store.fs, n.store.dir) {
 		return VotersOf(n.o.Voters...)
 	}
@@ -223,16 +223,16 @@ func (n *Node) Alone() bool {
 func (n *Node) Start() error {
 	n.started = true
 	n.snapshotAt.Store(time.Now().UnixMilli())
-	n.tellVoters(n.step.latest().voters)
+	n.publishVoters(n.step.latest().voters)
 	n.wg.Go(n.stepper)
 	n.wg.Go(n.writer)
 	n.wg.Go(n.applier)
-	if n.o.Ask != nil {
-		n.wg.Go(n.observe)
+	if n.o.Call != nil {
+		n.wg.Go(n.fetchLoop)
 	}
 	if n.Alone() {
 		n.mu.Lock()
-		for !n.accept && n.failure == nil {
+		for !n.accepting && n.failure == nil {
 			n.changed.Wait()
 		}
 		err := n.failure
@@ -241,21 +241,21 @@ func (n *Node) Start() error {
 			return err
 		}
 	}
-	n.patient.Store(true)
+	n.waitForSpace.Store(true)
 	n.startTimers()
 	return nil
 }
 
-// poke wakes the stepper.
-func (n *Node) poke() {
+// wakeStepper wakes the stepper.
+func (n *Node) wakeStepper() {
 	select {
-	case n.kick <- struct{}{}:
+	case n.wake <- struct{}{}:
 	default:
 	}
 }
 
 // now is the Step's clock.
-func (n *Node) now() time.Duration { return time.Since(n.begun) + 1 }
+func (n *Node) now() time.Duration { return time.Since(n.openedAt) + 1 }
 
 // stepper feeds messages and time to the Step, and acts on its output.
 func (n *Node) stepper() {
@@ -263,9 +263,9 @@ func (n *Node) stepper() {
 	defer timer.Stop()
 	for {
 		select {
-		case <-n.over:
+		case <-n.stopStepper:
 			return
-		case <-n.kick:
+		case <-n.wake:
 		case <-timer.C:
 		}
 		n.mu.Lock()
@@ -277,21 +277,21 @@ func (n *Node) stepper() {
 		out, me := n.step.Output(), n.step.Sender()
 		n.countWrites(out.Write)
 		voters := n.step.latest().voters
-		if fetches := n.step.Fetches(); fetches != n.fetches {
+		if fetches := n.step.MustFetch(); fetches != n.fetches {
 			n.fetches = fetches
 			n.changed.Broadcast()
 		}
 		n.mu.Unlock()
-		if voters != n.told.Load() {
-			n.tellVoters(voters)
+		if voters != n.latestVoters.Load() {
+			n.publishVoters(voters)
 		}
-		n.act(me, &out)
+		n.dispatch(me, &out)
 		timer.Reset(max(0, out.Wake-n.now()))
 	}
 }
 
-// act passes the step's output to the network, the writer and the applier. Only the stepper calls it, which keeps the order.
-func (n *Node) act(me Sender, out *Output) {
+// dispatch passes the step's output to the network, the writer and the applier. Only the stepper calls it, which keeps the order.
+func (n *Node) dispatch(me Sender, out *Output) {
 	for len(out.Send) > 0 {
 		to := nodeOf(out.Send[0].GetTo())
 		var messages []Message
@@ -307,21 +307,21 @@ func (n *Node) act(me Sender, out *Output) {
 		}
 	}
 	for _, w := range out.Write {
-		n.writes.push(job{write: w})
+		n.writes.push(writerJob{write: w})
 	}
 	if out.Leader != nil {
-		n.lead(*out.Leader)
+		n.setLeader(*out.Leader)
 	}
 	for _, e := range out.Commit {
-		n.commits.push(event{entry: e})
+		n.commits.push(applierEvent{entry: e})
 	}
 	if out.Install != nil {
 		n.wg.Go(func() { n.install(*out.Install) })
 	}
 }
 
-// lead records a change of the leader. This node counts as the leader only when the first batch of its epoch is applied.
-func (n *Node) lead(l Leadership) {
+// setLeader records a change of the leader. This node counts as the leader only when the first batch of its epoch is applied.
+func (n *Node) setLeader(l Leadership) {
 	told := l
 	if l.Node == n.o.NodeID {
 		told.Node = kafka.NoNode
@@ -329,16 +329,16 @@ func (n *Node) lead(l Leadership) {
 	n.mu.Lock()
 	news := told.Node != kafka.NoNode || n.leader.Node != kafka.NoNode
 	if told.Node == kafka.NoNode && n.leader.Node != kafka.NoNode {
-		n.leaderLost = time.Now()
+		n.leaderLostAt = time.Now()
 	}
-	n.leader, n.accept = told, false
+	n.leader, n.accepting = told, false
 	lost := n.inFlight
 	n.inFlight = nil
 	n.changed.Broadcast()
 	n.wakeObservers()
 	n.mu.Unlock()
 	if news {
-		n.commits.push(event{leader: &told})
+		n.commits.push(applierEvent{leader: &told})
 	}
 	for _, p := range lost { // by another leader they may be committed or not
 		p.done(-1, kafka.NotController.Errorf("node %d no longer leads the metadata quorum", n.o.NodeID))
@@ -374,16 +374,16 @@ func (n *Node) writer() {
 			}
 			for _, w := range writes {
 				for _, e := range w.Entries {
-					n.since.Add(int64(e.Batch.Length()))
+					n.uncoveredBytes.Add(int64(e.Batch.Length()))
 				}
 				if w.Snapshot != nil { // before anything that is committed behind it
-					n.commits.push(event{restore: w.Snapshot})
+					n.commits.push(applierEvent{restore: w.Snapshot})
 				}
 			}
 			n.mu.Lock()
 			n.step.Persisted(writes[len(writes)-1].Number)
 			n.mu.Unlock()
-			n.poke()
+			n.wakeStepper()
 		}
 	}
 }
@@ -397,7 +397,7 @@ func (n *Node) applier() {
 			return
 		}
 		for _, e := range events {
-			if err := n.happen(e, &d); err != nil {
+			if err := n.handleEvent(e, &d); err != nil {
 				n.fail(err)
 				return
 			}
@@ -405,16 +405,16 @@ func (n *Node) applier() {
 		history := n.o.History()
 		n.mu.Lock()
 		n.step.SetHistory(history)
-		n.step.Applied(n.high.Load())
+		n.step.Applied(n.highWatermark.Load())
 		n.changed.Broadcast()
 		n.mu.Unlock()
-		n.poke()
-		n.keepElectors()
-		n.lookSnapshot()
+		n.wakeStepper()
+		n.saveElectors()
+		n.maybeSnapshot()
 	}
 }
 
-func (n *Node) happen(e event, d *record.Decompressor) error {
+func (n *Node) handleEvent(e applierEvent, d *record.Decompressor) error {
 	switch {
 	case e.leader != nil:
 		n.o.StateMachine.LeaderChanged(e.leader.Node, e.leader.Epoch)
@@ -427,7 +427,7 @@ func (n *Node) happen(e event, d *record.Decompressor) error {
 		err = n.restore(content)
 		n.applied.index = e.restore.Index
 		n.mu.Lock()
-		n.newest = *e.restore
+		n.newestSnapshot = *e.restore
 		n.changed.Broadcast()
 		n.mu.Unlock()
 		return err
@@ -440,7 +440,7 @@ func (n *Node) happen(e event, d *record.Decompressor) error {
 		return err
 	}
 	if b.Control() {
-		if n.mine(b, d) {
+		if n.beginOwnEpoch(b, d) {
 			n.o.StateMachine.LeaderChanged(n.o.NodeID, b.LeaderEpoch())
 			return nil
 		}
@@ -463,14 +463,14 @@ func (n *Node) happen(e event, d *record.Decompressor) error {
 	return nil
 }
 
-// mine reports whether a control batch begins the epoch that this node leads now, and accepts proposals from then on.
-func (n *Node) mine(b record.Batch, d *record.Decompressor) bool {
+// beginOwnEpoch reports whether a control batch begins the epoch that this node leads now, and accepts proposals from then on.
+func (n *Node) beginOwnEpoch(b record.Batch, d *record.Decompressor) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if t, _, err := b.ControlValue(d); err != nil || t != record.ControlLeaderChange || !n.step.leads(b.LeaderEpoch()) {
 		return false
 	}
-	n.leader, n.accept = Leadership{n.o.NodeID, b.LeaderEpoch()}, true
+	n.leader, n.accepting = Leadership{n.o.NodeID, b.LeaderEpoch()}, true
 	n.changed.Broadcast()
 	n.wakeObservers()
 	return true
@@ -479,16 +479,16 @@ func (n *Node) mine(b record.Batch, d *record.Decompressor) bool {
 // restore gives the state machine a snapshot.
 func (n *Node) restore(content *snapshotContent) error {
 	n.kraft.Store(int32(content.kraft))
-	n.voters.Store(content.voters)
+	n.appliedVoters.Store(content.voters)
 	if content.electors != nil {
 		n.electors = content.electors
 	}
 	if err := n.o.StateMachine.Restore(content.id.end, content.id.epoch, content.timestamp, content.each()); err != nil {
 		return err
 	}
-	n.high.Store(content.id.end)
+	n.highWatermark.Store(content.id.end)
 	n.covered.Store(content.id.end)
-	n.applied = applied{end: content.id.end, epoch: content.id.epoch, stamp: content.timestamp}
+	n.applied = appliedBatch{end: content.id.end, epoch: content.id.epoch, timestamp: content.timestamp}
 	return nil
 }
 
@@ -497,12 +497,12 @@ func (n *Node) apply(e Entry, d *record.Decompressor) error {
 	b := e.Batch
 	if b.Control() {
 		// The voters may be in the log after the snapshot, as in a log that Kafka wrote.
-		s := Stored{KRaftVersion: int16(n.kraft.Load()), Voters: n.voters.Load()}
-		if err := s.control(b, d); err != nil {
+		s := StoredState{KRaftVersion: int16(n.kraft.Load()), Voters: n.appliedVoters.Load()}
+		if err := s.applyControl(b, d); err != nil {
 			return err
 		}
 		n.kraft.Store(int32(s.KRaftVersion))
-		n.voters.Store(s.Voters)
+		n.appliedVoters.Store(s.Voters)
 		if s.Leader != nil {
 			n.electors = electorsOf(s.Leader)
 		}
@@ -514,9 +514,9 @@ func (n *Node) apply(e Entry, d *record.Decompressor) error {
 		if err := n.o.StateMachine.Apply(b.BaseOffset(), b.LeaderEpoch(), b.MaxTimestamp(), values); err != nil {
 			return err
 		}
-		n.applied = applied{b.NextOffset(), b.LeaderEpoch(), b.MaxTimestamp(), e.Index}
+		n.applied = appliedBatch{b.NextOffset(), b.LeaderEpoch(), b.MaxTimestamp(), e.Index}
 	}
-	n.high.Store(b.NextOffset())
+	n.highWatermark.Store(b.NextOffset())
 	n.caughtUp.Store(time.Now().UnixMilli())
 	return nil
 }
@@ -528,7 +528,7 @@ func (n *Node) fail(err error) {
 		n.mu.Unlock()
 		return
 	}
-	n.failure, n.accept = err, false
+	n.failure, n.accepting = err, false
 	pending := n.inFlight
 	n.inFlight = nil
 	n.changed.Broadcast()
@@ -546,15 +546,15 @@ func (n *Node) fail(err error) {
 // Receive takes messages of another voter.
 func (n *Node) Receive(from Sender, messages []Message) {
 	n.mu.Lock()
-	n.met(from.Node, from.Directory)
+	n.noteVoterDirectory(from.Node, from.Directory)
 	// A node that does not keep up is sent everything again: more than this is not worth keeping.
 	if n.failure == nil && len(n.inbox) < 4096 {
 		for _, m := range messages {
-			n.inbox = append(n.inbox, received{from, m})
+			n.inbox = append(n.inbox, receivedMessage{from, m})
 		}
 	}
 	n.mu.Unlock()
-	n.poke()
+	n.wakeStepper()
 }
 
 // Suspect says that the process of another node is gone.
@@ -562,21 +562,21 @@ func (n *Node) Suspect(node int32) {
 	n.mu.Lock()
 	n.step.Suspect(node)
 	n.mu.Unlock()
-	n.poke()
+	n.wakeStepper()
 }
 
-// Room returns an error if the disk is too full for new topics and partitions. The error carries KAFKA_STORAGE_ERROR.
+// CheckFreeSpace returns an error if the disk is too full for new topics and partitions. The error carries KAFKA_STORAGE_ERROR.
 // A leader then asks another voter to take over, so that a retry succeeds.
-func (n *Node) Room() error {
-	err := n.store.room.grow()
+func (n *Node) CheckFreeSpace() error {
+	err := n.store.reserve.admitGrowth()
 	if err == nil {
 		return nil
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.failure == nil && n.accept && !n.stopping {
-		n.step.HandOverAsFull()
-		n.poke()
+	if n.failure == nil && n.accepting && !n.stopping {
+		n.step.HandOverForFullDisk()
+		n.wakeStepper()
 	}
 	return err
 }
@@ -593,17 +593,17 @@ func (n *Node) ProposeAsync(epoch int32, records [][]byte, done func(lastOffset 
 	for _, r := range records {
 		size += len(r)
 	}
-	full := n.store.room.admit(size + record.HeaderLen) // without the lock, since it may hang with the disk
+	full := n.store.reserve.admit(size + record.HeaderLen) // without the lock, since it may hang with the disk
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	switch {
 	case n.failure != nil:
 		return -1, kafka.NotController.Errorf("the metadata log failed: %v", n.failure)
-	case !n.accept || n.stopping || n.leader.Epoch != epoch:
+	case !n.accepting || n.stopping || n.leader.Epoch != epoch:
 		return -1, kafka.NotController.Errorf("node %d does not lead epoch %d of the metadata quorum", n.o.NodeID, epoch)
 	case full != nil:
-		n.step.HandOverAsFull()
-		n.poke()
+		n.step.HandOverForFullDisk()
+		n.wakeStepper()
 		return -1, full
 	}
 	n.step.wallMs = time.Now().UnixMilli()
@@ -615,7 +615,7 @@ func (n *Node) ProposeAsync(epoch int32, records [][]byte, done func(lastOffset 
 		return -1, err
 	}
 	n.inFlight = append(n.inFlight, &proposal{epoch, last, time.Now(), done})
-	n.poke()
+	n.wakeStepper()
 	return last, nil
 }
 
@@ -670,7 +670,7 @@ func (n *Node) Obstacle() string {
 }
 
 // HighWatermark is the offset up to which (exclusive) the log is committed and applied.
-func (n *Node) HighWatermark() int64 { return n.high.Load() }
+func (n *Node) HighWatermark() int64 { return n.highWatermark.Load() }
 
 // EndOffset is the offset that the next record will get.
 func (n *Node) EndOffset() int64 {
@@ -682,8 +682,8 @@ func (n *Node) EndOffset() int64 {
 // KRaftVersion is the level of kraft.version: 1 when the log keeps its voters, 0 when the configuration does.
 func (n *Node) KRaftVersion() int16 { return int16(n.kraft.Load()) }
 
-// finishWithin is how long Close waits for proposals where other voters take part.
-const finishWithin = time.Second
+// handoverTimeout is how long Close waits for proposals where other voters take part.
+const handoverTimeout = time.Second
 
 // Close stops taking part. Proposals that were accepted are finished first, and leadership is handed to another voter.
 func (n *Node) Close() error {
@@ -695,9 +695,9 @@ func (n *Node) Close() error {
 	close(n.quit)
 	n.cancel()
 	if n.started {
-		n.finish()
+		n.drainAndHandOver()
 	}
-	close(n.over)
+	close(n.stopStepper)
 	n.writes.close()
 	n.commits.close()
 	n.wg.Wait()
@@ -722,14 +722,14 @@ func (n *Node) Resign() {
 	n.mu.Lock()
 	n.stopping = true
 	n.mu.Unlock()
-	n.finish()
+	n.drainAndHandOver()
 }
 
-// finish waits for the accepted proposals, then for another voter to lead.
-func (n *Node) finish() {
+// drainAndHandOver waits for the accepted proposals, then for another voter to lead.
+func (n *Node) drainAndHandOver() {
 	late := false
 	if !n.Alone() {
-		timer := time.AfterFunc(finishWithin, func() {
+		timer := time.AfterFunc(handoverTimeout, func() {
 			n.mu.Lock()
 			late = true
 			n.changed.Broadcast()
@@ -742,12 +742,12 @@ func (n *Node) finish() {
 	for len(n.inFlight) > 0 && n.failure == nil && !late {
 		n.changed.Wait()
 	}
-	if n.step.alone() || !n.accept {
+	if n.step.alone() || !n.accepting {
 		return
 	}
 	n.step.Transfer()
-	n.poke()
-	for n.accept && n.failure == nil && !late {
+	n.wakeStepper()
+	for n.accepting && n.failure == nil && !late {
 		n.changed.Wait()
 	}
 }

@@ -59,7 +59,7 @@ func TestAnUndecodableCommittedBatchStopsTheNode(t *testing.T) {
 	for e, text := range undecodable() {
 		synctest.Test(t, func(t *testing.T) {
 			n := startNode(t, formatted(t, 1, 2, 3))
-			n.commits.push(event{entry: e})
+			n.commits.push(applierEvent{entry: e})
 			expectErrorText(t, n.AwaitLeader(timeout(t, time.Second)), text)
 			expect(t, "high watermark", n.HighWatermark(), 0)
 		})
@@ -106,7 +106,7 @@ func TestAFollowerRestoresTheSnapshotThatItsLeaderOffers(t *testing.T) {
 		p, electors := snapshotAt(9, 1), []int32{1, 2, 3}
 		follow := func(disk vfs.FS) *nodeRig {
 			n := startNode(t, disk, func(o *Options) {
-				o.Voters, o.Ask = voterList(electors...), serving(snapshotFile(t, p, Head{Electors: electors}))
+				o.Voters, o.Call = voterList(electors...), serving(snapshotFile(t, p, SnapshotHead{Electors: electors}))
 			})
 			n.receive(offerOf(p))
 			return n
@@ -151,7 +151,7 @@ func TestCloseHandsOverAndWaitsOnlyBriefly(t *testing.T) {
 		began := time.Now()
 		check(t, n.close())
 		expect(t, "voters asked to lead", n.handovers.Load(), 1)
-		expect(t, "wait for a voter that does not take over", time.Since(began), finishWithin)
+		expect(t, "wait for a voter that does not take over", time.Since(began), handoverTimeout)
 	})
 }
 

@@ -73,11 +73,11 @@ type snapshotContent struct {
 	electors  []int32
 	starts    []EpochStart
 
-	passedOver error // why newer snapshots were not taken, nil when there are none
+	skippedErr error // why newer snapshots were not taken, nil when there are none
 }
 
-// Head is what the quorum itself must know of the batches that a snapshot covers.
-type Head struct {
+// SnapshotHead is what the quorum itself must know of the batches that a snapshot covers.
+type SnapshotHead struct {
 	Timestamp int64   // of the last one, ms; 0 if unknown
 	Voters    Voters  // nil where the configuration names them
 	Electors  []int32 // the voters of the last election, sorted; nil if unknown
@@ -86,14 +86,14 @@ type Head struct {
 }
 
 // Apply takes the next batch.
-func (h *Head) Apply(b record.Batch) error {
+func (h *SnapshotHead) Apply(b record.Batch) error {
 	h.Timestamp = b.MaxTimestamp()
 	if !b.Control() {
 		return nil
 	}
-	s := Stored{Voters: h.Voters}
+	s := StoredState{Voters: h.Voters}
 	var d record.Decompressor
-	if err := s.control(b, &d); err != nil {
+	if err := s.applyControl(b, &d); err != nil {
 		return err
 	}
 	h.Voters = s.Voters
@@ -103,8 +103,8 @@ func (h *Head) Apply(b record.Batch) error {
 	return nil
 }
 
-func (c *snapshotContent) head() Head {
-	h := Head{Voters: c.voters, Electors: c.electors, EpochStarts: c.starts}
+func (c *snapshotContent) head() SnapshotHead {
+	h := SnapshotHead{Voters: c.voters, Electors: c.electors, EpochStarts: c.starts}
 	if c.index > 0 { // else Kafka or a tool has written it, and its time need not be that of a batch
 		h.Timestamp = max(c.timestamp, 0)
 	}
@@ -184,18 +184,18 @@ func parseSnapshot(b []byte) (*snapshotContent, error) {
 		}
 	}
 	if !header || !footer {
-		return nil, fmt.Errorf("it is not complete: %w", errCutOff)
+		return nil, fmt.Errorf("it is not complete: %w", errIncomplete)
 	}
 	return content, nil
 }
 
-var errCutOff = errors.New("its header or its footer is missing")
+var errIncomplete = errors.New("its header or its footer is missing")
 
 // snapshotBatchBytes is about how large a data batch of a snapshot is.
 const snapshotBatchBytes = 512 << 10
 
 // writeSnapshot writes a snapshot: to a name that does not count, synced, renamed, and the directory synced. An index of 0 says none.
-func writeSnapshot(fsys vfs.FS, dir string, p SnapshotPosition, head Head, records iter.Seq[[]byte]) error {
+func writeSnapshot(fsys vfs.FS, dir string, p SnapshotPosition, head SnapshotHead, records iter.Seq[[]byte]) error {
 	id, timestamp := p.ID, max(head.Timestamp, 0)
 	name := path.Join(dir, id.String())
 	partial := name + ".part"
@@ -239,12 +239,12 @@ func writeSnapshot(fsys vfs.FS, dir string, p SnapshotPosition, head Head, recor
 
 // snapshotWriter puts batches together; the first error sticks.
 type snapshotWriter struct {
-	f      vfs.File
-	epoch  int32
-	offset int64
-	at     int64
-	buf    []byte
-	err    error
+	f        vfs.File
+	epoch    int32
+	offset   int64
+	position int64
+	buf      []byte
+	err      error
 }
 
 func (w *snapshotWriter) options(control bool) record.BuilderOptions {
@@ -271,8 +271,8 @@ func (w *snapshotWriter) batch(b *record.Builder) {
 
 func (w *snapshotWriter) flush() {
 	if w.err == nil && len(w.buf) > 0 {
-		_, w.err = w.f.WriteAt(w.buf, w.at)
-		w.at += int64(len(w.buf))
+		_, w.err = w.f.WriteAt(w.buf, w.position)
+		w.position += int64(len(w.buf))
 	}
 	w.buf = w.buf[:0]
 }
@@ -300,7 +300,7 @@ func Format(fsys vfs.FS, metadataLogDir string, records []wire.Message, voters [
 	if err := fsys.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	var head Head
+	var head SnapshotHead
 	if len(voters) > 0 {
 		head.Voters = &wire.VotersRecord{}
 		for _, v := range voters {
@@ -330,7 +330,7 @@ func newestSnapshot(fsys vfs.FS, metadataLogDir string) (*snapshotContent, error
 	for _, id := range ids {
 		content, err := readSnapshot(fsys, dir, id.String())
 		if err == nil {
-			content.passedOver = last
+			content.skippedErr = last
 			return content, nil
 		}
 		last = errors.Join(last, err)

@@ -17,16 +17,16 @@ import (
 )
 
 func TestASnapshotKeepsItsHead(t *testing.T) {
-	want := Head{Timestamp: 7, Electors: []int32{1, 2}, EpochStarts: []EpochStart{{Epoch: 1, Timestamp: 5}}}
+	want := SnapshotHead{Timestamp: 7, Electors: []int32{1, 2}, EpochStarts: []EpochStart{{Epoch: 1, Timestamp: 5}}}
 	content, err := parseSnapshot(snapshotFile(t, snapshotAt(9, 1), want))
 	check(t, err)
 	expect(t, "head", content.head(), want)
 }
 
 func TestATruncatedOrUndecodableSnapshotIsRefused(t *testing.T) {
-	file := snapshotFile(t, snapshotAt(9, 1), Head{})
+	file := snapshotFile(t, snapshotAt(9, 1), SnapshotHead{})
 	for size := range file {
-		if _, err := parseSnapshot(file[:size]); !errors.Is(err, errCutOff) && !errors.Is(err, record.ErrTorn) {
+		if _, err := parseSnapshot(file[:size]); !errors.Is(err, errIncomplete) && !errors.Is(err, record.ErrTorn) {
 			t.Fatalf("%d of %d bytes: %v", size, len(file), err)
 		}
 	}
@@ -57,7 +57,7 @@ func TestTheAgeOfASnapshotNeedsASoundHeader(t *testing.T) {
 func TestALargeSnapshotIsWrittenWhileItsRecordsAreProduced(t *testing.T) {
 	writes := &vfs.Rule{Ops: vfs.OpWrite}
 	disk := vfs.NewFail(vfs.NewMem(), writes)
-	check(t, writeSnapshot(disk, "/", SnapshotPosition{}, Head{}, func(yield func([]byte) bool) {
+	check(t, writeSnapshot(disk, "/", SnapshotPosition{}, SnapshotHead{}, func(yield func([]byte) bool) {
 		yield(make([]byte, snapshotBatchBytes))
 		expect(t, "writes after a full batch", disk.Hits(writes), 1)
 	}))
@@ -83,7 +83,7 @@ func TestReadSnapshotRefusesWithKafkasErrorCodes(t *testing.T) {
 }
 
 func TestAFailedSnapshotFetchNamesItsCause(t *testing.T) {
-	for text, ask := range map[string]Ask{
+	for text, ask := range map[string]CallFunc{
 		errInjected.Error():                      responding(nil, errInjected),
 		kafka.InconsistentClusterID.Error():      responding(&wire.FetchSnapshotResponse{ErrorCode: kafka.InconsistentClusterID}, nil),
 		kafka.SnapshotNotFound.Error():           responding(pieceResponse(wire.FetchSnapshotResponsePartitions{ErrorCode: kafka.SnapshotNotFound}), nil),
@@ -91,8 +91,8 @@ func TestAFailedSnapshotFetchNamesItsCause(t *testing.T) {
 		"no snapshot data at position 0":         responding(pieceResponse(wire.FetchSnapshotResponsePartitions{Size: 9}), nil),
 		"cannot fetch the snapshot":              nil,
 	} {
-		n := openNode(t, formatted(t, 1), func(o *Options) { o.Ask = ask })
-		expectErrorText(t, errorOf(n.fetchSnapshot(Install{2, SnapshotOf(9, 1)})), text)
+		n := openNode(t, formatted(t, 1), func(o *Options) { o.Call = ask })
+		expectErrorText(t, errorOf(n.fetchSnapshot(SnapshotInstall{2, SnapshotOf(9, 1)})), text)
 		expect(t, "partial files", files(t, n.o.FS, ".part"), nil)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// election is Raft's hard state as Kafka keeps it in quorum-state, a line of JSON.
-type election struct {
+// electionState is Raft's hard state as Kafka keeps it in quorum-state, a line of JSON.
+type electionState struct {
 	LeaderID         int32  `json:"leaderId"`
 	LeaderEpoch      int32  `json:"leaderEpoch"`
 	VotedID          int32  `json:"votedId"`
@@ -26,8 +26,8 @@ type election struct {
 const electionFile = "quorum-state"
 
 // readElection reads quorum-state; a directory that has none has not voted.
-func readElection(fsys vfs.FS, dir string) (election, error) {
-	e := election{LeaderID: kafka.NoNode, VotedID: kafka.NoNode, VotedDirectoryID: kafka.UUID{}.String(), DataVersion: 1}
+func readElection(fsys vfs.FS, dir string) (electionState, error) {
+	e := electionState{LeaderID: kafka.NoNode, VotedID: kafka.NoNode, VotedDirectoryID: kafka.UUID{}.String(), DataVersion: 1}
 	name := path.Join(dir, electionFile)
 	b, err := vfs.ReadFile(fsys, name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -42,7 +42,7 @@ func readElection(fsys vfs.FS, dir string) (election, error) {
 	return e, nil
 }
 
-func writeElection(fsys vfs.FS, dir string, e election) error {
+func writeElection(fsys vfs.FS, dir string, e electionState) error {
 	b, err := json.Marshal(e)
 	if err != nil {
 		return err
@@ -95,14 +95,14 @@ func (s raftState) append(dst []byte) []byte {
 // parseRaftState reads the file. One that is missing, torn or damaged is as good as none: then the batches are counted from
 // the newest snapshot on, which has the index of its last one, and nothing behind it is known to be committed.
 func parseRaftState(b []byte) (raftState, bool) {
-	sound := func(magic string, n int) bool {
+	valid := func(magic string, n int) bool {
 		return len(b) >= n && string(b[:4]) == magic && crc32.Checksum(b[:n-4], castagnoli) == binary.BigEndian.Uint32(b[n-4:])
 	}
 	number := func(at int) int64 { return int64(binary.BigEndian.Uint64(b[at:])) }
 	switch {
-	case sound(raftStateMagic, raftStateLen):
+	case valid(raftStateMagic, raftStateLen):
 		return raftState{number(4), uint64(number(12)), number(20), number(28)}, true
-	case sound(raftStateMagicV1, raftStateLenV1):
+	case valid(raftStateMagicV1, raftStateLenV1):
 		return raftState{number(4), uint64(number(12)), number(20), number(20)}, true
 	}
 	return raftState{}, false

@@ -32,12 +32,12 @@ func (n *Node) Stats() Stats {
 	status := n.step.raw.BasicStatus()
 	s := Stats{
 		Leader: nodeOf(status.Lead), Epoch: int32(status.HardState.GetTerm()), Vote: nodeOf(status.HardState.GetVote()),
-		HighWatermark: n.high.Load(), EndOffset: n.step.End(), Totals: n.totals,
+		HighWatermark: n.highWatermark.Load(), EndOffset: n.step.End(), Totals: n.totals,
 	}
 	switch {
 	case status.RaftState == raft.StateLeader:
 		s.State = "leader"
-	case !n.step.votes:
+	case !n.step.isVoter:
 		s.State = "observer"
 	case status.RaftState == raft.StateCandidate:
 		s.State = "candidate"

@@ -19,15 +19,15 @@ import (
 )
 
 // The timers of an election. A leader that is silent for Timeouts.Fetch is forgotten; the first campaign follows after a random part
-// of firstCampaign, and each later one after about twice as long.
+// of firstCampaignBackoff, and each later one after about twice as long.
 const (
-	beat          = 100 * time.Millisecond
-	firstCampaign = 100 * time.Millisecond
-	// hung is how long the disk may finish no write while one is waiting. After that a leader hands over to another voter, and a voter
+	heartbeatInterval    = 100 * time.Millisecond
+	firstCampaignBackoff = 100 * time.Millisecond
+	// hungDiskTimeout is how long the disk may finish no write while one is waiting. After that a leader hands over to another voter, and a voter
 	// does not campaign. A disk that takes a second for each sync is fast enough: one write of a leader takes two syncs at most.
-	hung = 4 * time.Second
-	// snapshotPatience is how long a voter may take to fetch a snapshot before it is offered again.
-	snapshotPatience = 10 * time.Second
+	hungDiskTimeout = 4 * time.Second
+	// snapshotOfferTimeout is how long a voter may take to fetch a snapshot before it is offered again.
+	snapshotOfferTimeout = 10 * time.Second
 	// keptEntries is how many entries below a snapshot stay in memory, for voters that are a little behind.
 	keptEntries = 1000
 )
@@ -43,22 +43,22 @@ type StepOptions struct {
 	Static Voters
 	Rand   *rand.Rand // draws the pauses before campaigns
 	// Kept is how many entries below a snapshot stay in memory, for voters that are a little behind; 0 means keptEntries.
-	Kept     uint64
-	Log      *slog.Logger
-	Broken   Broken
-	Timeouts Timeouts
+	Kept        uint64
+	Log         *slog.Logger
+	PlantedBugs PlantedBugs
+	Timeouts    Timeouts
 	// Observer says that the node is no controller, and does not vote even if the log names it.
 	Observer bool
 	// Joined says that the node got its metadata from others.
 	Joined bool
 }
 
-// Broken are rules that are broken on purpose, for the simulator to find it.
-type Broken uint16
+// PlantedBugs are rules that are broken on purpose, for the simulator to find it.
+type PlantedBugs uint16
 
 const (
-	// AnswersUnsynced sends votes and acknowledgements before what they promise is durable.
-	AnswersUnsynced Broken = 1 << iota
+	// RespondsBeforeFsync sends votes and acknowledgements before what they promise is durable.
+	RespondsBeforeFsync PlantedBugs = 1 << iota
 	// ForgetsVotes writes no vote.
 	ForgetsVotes
 	// TrustsItsTail takes the whole log for committed at a start.
@@ -97,71 +97,71 @@ type Step struct {
 	raw    *raft.RawNode
 	memory *raft.MemoryStorage // the log since the newest snapshot, as far as it is durable
 
-	sets     []votersFrom  // the voters that the log names, one after the other; those in force are the last
-	voters   []int32       // the nodes of those in force
-	votes    bool          // this node is one of them
-	conf     *pb.ConfState // the same voters as Raft has them
-	static   Voters
-	arriving Head   // of a snapshot on its way to Raft
-	begunAt  uint64 // the index of the first batch of the epoch that this node leads
+	voterSets       []votersAtIndex // the voters that the log names, one after the other; those in force are the last
+	voters          []int32         // the nodes of those in force
+	isVoter         bool            // this node is one of them
+	conf            *pb.ConfState   // the same voters as Raft has them
+	static          Voters
+	incomingHead    SnapshotHead // of a snapshot on its way to Raft
+	epochStartIndex uint64       // the index of the first batch of the epoch that this node leads
 
 	now    time.Duration
 	wallMs int64
 	wake   time.Duration // when Tick was asked for
 
-	beatAt     time.Duration         // of a leader
-	checked    map[uint64]checkpoint // what a leader knows of the others beside Raft
-	heard      bool                  // of the leader or a better candidate, since the last Tick
-	heardAt    time.Duration
-	lostAt     time.Duration // when the leader was last known
-	campaignAt time.Duration // while there is no leader
-	campaigns  int           // in a row
-	granted    []int32       // the voters that voted for this node in this term
+	heartbeatAt   time.Duration        // of a leader
+	peers         map[uint64]peerState // what a leader knows of the others beside Raft
+	heard         bool                 // of the leader or a better candidate, since the last Tick
+	heardAt       time.Duration
+	leaderKnownAt time.Duration // when the leader was last known
+	campaignAt    time.Duration // while there is no leader
+	campaigns     int           // in a row
+	granted       []int32       // the voters that voted for this node in this term
 
 	// reachedBy is the leader that sends to this node, until it is forgotten. Without it: 1. a voter moves to an address that the leader
 	// does not know, 2. it fetches and acknowledges what is committed, 3. it seems in sync, and another voter is stopped.
 	reachedBy uint64
 
-	// See consent.go.
-	electors     []electorsFrom // of the last committed election, and of those behind it
-	round        round
-	waitingSince time.Duration // for voters that are away, with a majority that needs empty ones; 0 for not
-	firstConsent time.Duration // when a voter first granted a pre-vote; 0 for never
-	hadLeader    bool          // since the start
+	// See election_safety.go.
+	electors       []electorsAt // of the last committed election, and of those behind it
+	round          electionRound
+	waitingSince   time.Duration // for voters that are away, with a majority that needs empty ones; 0 for not
+	firstPreVoteAt time.Duration // when a voter first granted a pre-vote; 0 for never
+	hadLeader      bool          // since the start
 
 	// See history.go.
 	history  kafka.UUID
-	base     mark       // the batch before the first one that is kept in memory
+	base     batchMark  // the batch before the first one that is kept in memory
 	refused  Leadership // the last leader whose log contradicts this one
 	obstacle string
-	starts   []EpochStart    // of the last committed epochs, without a gap; see epochs.go
+	starts   []EpochStart    // of the last committed epochs, without a gap; see epoch_starts.go
 	logged   map[string]bool // obstacles
 
-	leader    Leadership
-	announced Leadership
-	begun     int32 // the epoch whose first batch this node made as its leader; proposals follow it
-	end       int64 // the offset after the last entry, durable or not
-	committed int64 // the offset after the last batch that was handed on, which is:
-	last      mark
+	leader        Leadership
+	announced     Leadership
+	begunEpoch    int32 // the epoch whose first batch this node made as its leader; proposals follow it
+	end           int64 // the offset after the last entry, durable or not
+	committed     int64 // the offset after the last batch that was handed on, which is:
+	lastCommitted batchMark
 
-	term, vote uint64 // as last given to the store
-	writes     []pendingWrite
-	number     uint64
-	wrote      bool          // a write became durable since the last Tick
-	wroteAt    time.Duration // when that was last, or when the first of those that wait was given to the store
-	handsOver  bool          // the disk hangs, and another voter was asked to lead
-	applies    []pendingApply
-	wiped      []uint64 // the voters that lack what they had acknowledged in this term
-	install    Message  // a snapshot that was offered, while one is being fetched
-	installing Install  // which is this one
+	term, vote  uint64 // as last given to the store
+	writes      []pendingWrite
+	writeNumber uint64
+	wrote       bool          // a write became durable since the last Tick
+	wroteAt     time.Duration // when that was last, or when the first of those that wait was given to the store
+	handingOver bool          // the disk hangs, and another voter was asked to lead
+	applies     []pendingApply
+	wiped       []uint64        // the voters that lack what they had acknowledged in this term
+	install     Message         // a snapshot that was offered, while one is being fetched
+	installing  SnapshotInstall // which is this one
 
-	// staysUntil is the time before which HandOverAsFull does nothing.
-	staysUntil time.Duration
-	out        Output
+	// nextFullHandOver is the time before which HandOverForFullDisk does nothing.
+	nextFullHandOver time.Duration
+	out              Output
 }
 
-// checkpoint is when another voter last sent a message, and when it was last caught up.
-type checkpoint struct {
+// peerState is when another voter last sent a message, and when it was last caught up.
+type peerState struct {
 	heard, caughtUp time.Duration
 	snapshotSince   time.Duration // when it was sent to a snapshot; 0 for not
 }
@@ -175,7 +175,7 @@ type Output struct {
 	// Commit is for the state machine, in order; the end of the last batch goes to Applied. It is durable here.
 	Commit []Committed
 	// Install names a snapshot to fetch from a voter and to put beside the log; Installed says that it is done.
-	Install *Install
+	Install *SnapshotInstall
 	// Leader is set when it changed.
 	Leader *Leadership
 	// Wake is when Tick wants to be called at the latest.
@@ -209,8 +209,8 @@ type Entry struct {
 // Committed is an entry that will never change.
 type Committed = Entry
 
-// Install is a snapshot that this voter needs, and the node that has it.
-type Install struct {
+// SnapshotInstall is a snapshot that this voter needs, and the node that has it.
+type SnapshotInstall struct {
 	From int32
 	ID   SnapshotID
 }
@@ -237,9 +237,9 @@ type pendingApply struct {
 	responses []Message
 }
 
-// Found is what a voter begins with: what its store read at its start.
-type Found struct {
-	Head Head // of the newest snapshot
+// RecoveredState is what a voter begins with: what its store read at its start.
+type RecoveredState struct {
+	Head SnapshotHead // of the newest snapshot
 	Vote Vote
 	// Snapshot is where the entries begin, Applied the last entry that the state machine has.
 	Snapshot SnapshotPosition
@@ -251,19 +251,19 @@ type Found struct {
 }
 
 // NewStep makes a voter of what its store found.
-func NewStep(o StepOptions, found Found) (*Step, error) {
+func NewStep(o StepOptions, found RecoveredState) (*Step, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
 	o.Timeouts = o.Timeouts.Effective()
-	s := &Step{o: o, memory: raft.NewMemoryStorage(), static: o.Static, end: found.End, begun: -1, checked: make(map[uint64]checkpoint),
+	s := &Step{o: o, memory: raft.NewMemoryStorage(), static: o.Static, end: found.End, begunEpoch: -1, peers: make(map[uint64]peerState),
 		leader: Leadership{kafka.NoNode, found.Vote.Epoch}, committed: found.Snapshot.ID.end}
 	s.announced, s.refused = s.leader, Leadership{kafka.NoNode, kafka.NoEpoch}
 	if s.static == nil {
 		s.static = &wire.VotersRecord{}
 	}
-	s.sets = []votersFrom{{found.Snapshot.Index, cmp.Or(found.Head.Voters, s.static)}}
-	s.electors = []electorsFrom{{found.Snapshot.Index, found.Head.Electors}}
+	s.voterSets = []votersAtIndex{{found.Snapshot.Index, cmp.Or(found.Head.Voters, s.static)}}
+	s.electors = []electorsAt{{found.Snapshot.Index, found.Head.Electors}}
 	for _, e := range found.Entries {
 		if err := s.noteVoters(e); err != nil {
 			return nil, err
@@ -271,17 +271,17 @@ func NewStep(o StepOptions, found Found) (*Step, error) {
 	}
 	applied := found.Snapshot.Index
 	s.base = snapshotMark(found.Snapshot, found.Head)
-	s.last, s.starts = s.base, found.Head.EpochStarts
+	s.lastCommitted, s.starts = s.base, found.Head.EpochStarts
 	for _, e := range found.Entries {
 		if e.Index <= found.Applied.Index {
 			applied = e.Index
-			s.takeCommitted(e.Index, e.Batch)
+			s.noteCommitted(e.Index, e.Batch)
 		}
 	}
 	s.forgetElectors()
-	if s.conf = s.confState(s.latest().voters); s.both(s.conf, applied) {
+	if s.conf = s.confState(s.latest().voters); s.needsJointConfig(s.conf, applied) {
 		s.conf.Learners, s.conf.LearnersNext = nil, s.conf.Learners
-		s.conf.VotersOutgoing = s.confState(s.sets[len(s.sets)-2].voters).Voters
+		s.conf.VotersOutgoing = s.confState(s.voterSets[len(s.voterSets)-2].voters).Voters
 	}
 	snapshot := &pb.Snapshot{Data: found.Snapshot.ID.data(), Metadata: &pb.SnapshotMetadata{ConfState: s.conf, Index: ptr(found.Snapshot.Index), Term: ptr(uint64(max(found.Snapshot.ID.epoch, 0)))}}
 	if err := s.memory.ApplySnapshot(snapshot); err != nil {
@@ -301,7 +301,7 @@ func NewStep(o StepOptions, found Found) (*Step, error) {
 	if err := s.memory.SetHardState(&pb.HardState{Term: ptr(s.term), Vote: ptr(s.vote), Commit: ptr(applied)}); err != nil {
 		return nil, err
 	}
-	checkBeats := int(o.Timeouts.Fetch / beat) // after so many a leader looks whether a majority answers
+	checkBeats := int(o.Timeouts.Fetch / heartbeatInterval) // after so many a leader looks whether a majority answers
 	var err error
 	s.raw, err = raft.NewRawNode(&raft.Config{ID: raftID(o.NodeID), ElectionTick: checkBeats, HeartbeatTick: 1, Storage: s.memory, Applied: applied,
 		MaxSizePerMsg: 1 << 20, MaxInflightMsgs: 256, MaxUncommittedEntriesSize: math.MaxInt64, MaxCommittedSizePerReady: 8 << 20,
@@ -309,13 +309,13 @@ func NewStep(o StepOptions, found Found) (*Step, error) {
 	if err != nil {
 		return nil, err
 	}
-	s.relax()
-	s.count()
+	s.scheduleCampaign()
+	s.refreshVoterIDs()
 	return s, nil
 }
 
 // alone reports whether this node is the only voter.
-func (s *Step) alone() bool { return len(s.voters) == 1 && s.voters[0] == s.o.NodeID && s.votes }
+func (s *Step) alone() bool { return len(s.voters) == 1 && s.voters[0] == s.o.NodeID && s.isVoter }
 
 func (s *Step) state() (state raft.StateType, leader, term uint64) {
 	status := s.raw.BasicStatus()
@@ -327,7 +327,7 @@ func (s *Step) state() (state raft.StateType, leader, term uint64) {
 // heartbeats that it has not read.
 func (s *Step) Tick(now time.Duration, wallMs int64) {
 	s.wallMs = wallMs
-	if late := now - s.wake; s.wake > 0 && late > beat { // it was asleep, and has no right to call others silent
+	if late := now - s.wake; s.wake > 0 && late > heartbeatInterval { // it was asleep, and has no right to call others silent
 		s.heardAt += late
 		s.campaignAt += late
 		s.wroteAt += late
@@ -337,33 +337,33 @@ func (s *Step) Tick(now time.Duration, wallMs int64) {
 		s.heard, s.heardAt = false, now
 	}
 	if s.wrote {
-		s.wrote, s.wroteAt, s.handsOver = false, now, false
+		s.wrote, s.wroteAt, s.handingOver = false, now, false
 	}
 	state, leader, _ := s.state()
 	if leader != raft.None {
-		s.lostAt, s.waitingSince, s.obstacle = now, 0, ""
+		s.leaderKnownAt, s.waitingSince, s.obstacle = now, 0, ""
 		s.hadLeader = true
 	}
 	switch {
 	case state == raft.StateLeader:
-		if now >= s.beatAt {
-			s.beatAt = now + beat
+		if now >= s.heartbeatAt {
+			s.heartbeatAt = now + heartbeatInterval
 			s.raw.Tick()
 			s.retrySnapshots()
-			s.handOver()
+			s.handOverIfHung()
 		}
-	case !s.votes: // an observer learns from its fetches that the leader is gone
+	case !s.isVoter: // an observer learns from its fetches that the leader is gone
 	case leader != raft.None:
 		if now-s.heardAt >= s.o.Timeouts.Fetch {
-			s.forget()
+			s.forgetLeader()
 		}
 	case s.alone() && state != raft.StateFollower && len(s.writes) > 0: // it wins as soon as its own vote is durable
-		s.campaignAt = now + beat
+		s.campaignAt = now + heartbeatInterval
 	case now >= s.campaignAt:
 		s.campaigns++
-		s.relax()
-		s.granted, s.round = nil, round{}
-		if s.hangs() || !s.mayCampaign() {
+		s.scheduleCampaign()
+		s.granted, s.round = nil, electionRound{}
+		if s.diskHangs() || !s.mayCampaign() {
 			return
 		}
 		if err := s.raw.Campaign(); err != nil {
@@ -372,19 +372,19 @@ func (s *Step) Tick(now time.Duration, wallMs int64) {
 	}
 }
 
-// hangs reports whether the disk has finished no write for too long.
-func (s *Step) hangs() bool {
-	return len(s.writes) > 0 && !s.wrote && s.now-s.wroteAt >= hung+s.o.Timeouts.slack() && !s.o.Broken.has(LeadsHung)
+// diskHangs reports whether the disk has finished no write for too long.
+func (s *Step) diskHangs() bool {
+	return len(s.writes) > 0 && !s.wrote && s.now-s.wroteAt >= hungDiskTimeout+s.o.Timeouts.slack() && !s.o.PlantedBugs.has(LeadsHung)
 }
 
-// handOver transfers the leadership while this leader's disk hangs, since entries that the others have committed wait here, and so do
+// handOverIfHung transfers the leadership while this leader's disk hangs, since entries that the others have committed wait here, and so do
 // their clients. If the others have committed nothing beyond this disk, none of them would do better.
-func (s *Step) handOver() {
-	if durable, _ := s.memory.LastIndex(); !s.hangs() || s.raw.BasicStatus().HardState.GetCommit() <= durable {
+func (s *Step) handOverIfHung() {
+	if durable, _ := s.memory.LastIndex(); !s.diskHangs() || s.raw.BasicStatus().HardState.GetCommit() <= durable {
 		return
 	}
-	if !s.handsOver {
-		s.handsOver = true
+	if !s.handingOver {
+		s.handingOver = true
 		s.o.Log.Error("the disk of the metadata log hangs; transferring the quorum leadership to another controller. Check the disk",
 			"for", s.now-s.wroteAt)
 	}
@@ -394,46 +394,46 @@ func (s *Step) handOver() {
 // fullHandOverPause keeps voters from passing the leadership around quickly when all their disks are full.
 const fullHandOverPause = 30 * time.Second
 
-// HandOverAsFull asks another voter to lead, because this one has no space for metadata. Until then no ISR and no leader can change.
-func (s *Step) HandOverAsFull() {
-	if s.now >= s.staysUntil && s.Transfer() {
-		s.staysUntil = s.now + fullHandOverPause
+// HandOverForFullDisk asks another voter to lead, because this one has no space for metadata. Until then no ISR and no leader can change.
+func (s *Step) HandOverForFullDisk() {
+	if s.now >= s.nextFullHandOver && s.Transfer() {
+		s.nextFullHandOver = s.now + fullHandOverPause
 		s.o.Log.Warn("the disk of the metadata log is full; transferring the quorum leadership to another controller. Free some space")
 	}
 }
 
-// relax sets the time of the next campaign.
-func (s *Step) relax() {
+// scheduleCampaign sets the time of the next campaign.
+func (s *Step) scheduleCampaign() {
 	if s.alone() {
 		if s.campaignAt = s.now; s.campaigns > 0 {
-			s.campaignAt += beat
+			s.campaignAt += heartbeatInterval
 		}
 		return
 	}
-	within := min(firstCampaign<<min(s.campaigns, 24), s.o.Timeouts.Backoff)
+	within := min(firstCampaignBackoff<<min(s.campaigns, 24), s.o.Timeouts.Backoff)
 	s.campaignAt = s.now + time.Duration(s.o.Rand.Int64N(int64(within)))
 	if s.campaigns > 0 {
 		s.campaignAt += within / 2
 	}
 }
 
-// awaitElection postpones the next campaign after this node has voted, for itself or another. relax has allowed firstCampaign already.
+// awaitElection postpones the next campaign after this node has voted, for itself or another. relax has allowed firstCampaignBackoff already.
 // A pre-vote needs no such wait: it begins no epoch, so its late answers count for the next one.
-func (s *Step) awaitElection() { s.campaignAt += s.o.Timeouts.Election - firstCampaign }
+func (s *Step) awaitElection() { s.campaignAt += s.o.Timeouts.Election - firstCampaignBackoff }
 
-// forget takes the leader for gone.
-func (s *Step) forget() {
+// forgetLeader takes the leader for gone.
+func (s *Step) forgetLeader() {
 	if err := s.raw.ForgetLeader(); err != nil {
 		s.o.Log.Debug("the leader is not forgotten", "err", err)
 	}
 	s.campaigns, s.reachedBy = 0, raft.None
-	s.relax()
+	s.scheduleCampaign()
 }
 
 // Suspect says that the process of a node is gone: if it led, its silence is not waited for.
 func (s *Step) Suspect(node int32) {
 	if state, leader, _ := s.state(); state == raft.StateFollower && leader == raftID(node) {
-		s.forget()
+		s.forgetLeader()
 	}
 }
 
@@ -441,8 +441,8 @@ func (s *Step) Suspect(node int32) {
 func (s *Step) Receive(sender Sender, m Message) {
 	// The message before may have elected this node. Its first entry needs its batch before the next leader's can replace it, or the
 	// messages that Raft has made of it would leave empty.
-	if state, _, term := s.state(); state == raft.StateLeader && s.begun != int32(term) {
-		s.collect()
+	if state, _, term := s.state(); state == raft.StateLeader && s.begunEpoch != int32(term) {
+		s.processReady()
 	}
 	from := nodeOf(m.GetFrom())
 	// It may be a voter that this node's log does not name yet.
@@ -454,10 +454,10 @@ func (s *Step) Receive(sender Sender, m Message) {
 		return
 	}
 	if s.alone() && !s.dynamic() { // the sender is of another quorum, whose leader would overwrite this log
-		s.obstruct(fmt.Sprintf("this node is its cluster's only voter, and ignores a node with other controller.quorum.voters: node %d", from))
+		s.noteObstacle(fmt.Sprintf("this node is its cluster's only voter, and ignores a node with other controller.quorum.voters: node %d", from))
 		return
 	}
-	if s.refuses(sender, m) {
+	if s.fromOtherHistory(sender, m) {
 		return
 	}
 	switch m.GetType() {
@@ -465,23 +465,23 @@ func (s *Step) Receive(sender Sender, m Message) {
 		s.snapshotOffered(m)
 		return
 	case pb.MsgHeartbeat:
-		m = s.within(m)
+		m = s.clampCommit(m)
 	case pb.MsgTimeoutNow: // the leader hands over
-		if s.hangs() || !s.mayCampaign() {
+		if s.diskHangs() || !s.mayCampaign() {
 			return
 		}
 		// An overdue campaign would end this election at the next tick. The last tick may be a beat ago.
-		s.campaignAt = s.now + beat + firstCampaign
+		s.campaignAt = s.now + heartbeatInterval + firstCampaignBackoff
 	case pb.MsgAppResp:
-		s.lookWiped(m)
+		s.detectWipedVoter(m)
 	case pb.MsgVoteResp:
 		if !m.GetReject() {
 			s.granted = append(s.granted, from)
 		}
 	}
 	before, _, _ := s.state()
-	if s.holds(sender, m) {
-		s.release()
+	if s.withhold(sender, m) {
+		s.releaseWithheld()
 	} else if err := s.raw.Step(m); err != nil {
 		s.o.Log.Debug("a message of another voter is passed over", "type", m.GetType(), "from", from, "err", err)
 		return
@@ -491,18 +491,18 @@ func (s *Step) Receive(sender Sender, m Message) {
 	}
 	if status := s.raw.BasicStatus(); m.GetType() == pb.MsgVote && status.HardState.GetVote() == m.GetFrom() {
 		s.campaigns = max(s.campaigns, 2) // it may win: the next campaign of this node is not at once
-		s.relax()
+		s.scheduleCampaign()
 		s.awaitElection()
 	} else if status.RaftState == raft.StateCandidate && before != raft.StateCandidate {
 		s.awaitElection()
 	}
 	if kind := m.GetType(); kind != pb.MsgPreVote && kind != pb.MsgVote { // leases count from heard, and a candidate follows no leader
-		c := s.checked[m.GetFrom()]
+		c := s.peers[m.GetFrom()]
 		c.heard = s.now
-		s.checked[m.GetFrom()] = c
+		s.peers[m.GetFrom()] = c
 	}
 	if len(m.GetEntries()) > 0 {
-		s.collect() // they may change the voters, which matters for the next message
+		s.processReady() // they may change the voters, which matters for the next message
 	}
 }
 
@@ -510,21 +510,21 @@ func (s *Step) Receive(sender Sender, m Message) {
 // pre-votes. If those counted, its followers would never forget it, and Raft ignores all candidates while it knows a leader.
 func (s *Step) provesLeader(m Message) bool {
 	_, leader, term := s.state()
-	return leader == m.GetFrom() && (fromLeader(m) && m.GetTerm() == term || s.o.Broken.has(FollowsCandidates))
+	return leader == m.GetFrom() && (fromLeader(m) && m.GetTerm() == term || s.o.PlantedBugs.has(FollowsCandidates))
 }
 
-// within has a heartbeat commit nothing unless this log has the batch that it names. A leader claims so much of a voter whose disk was
+// clampCommit has a heartbeat commit nothing unless this log has the batch that it names. A leader claims so much of a voter whose disk was
 // replaced: it knows the old content, and Raft would stop the process. What the log has may be another leader's then.
-func (s *Step) within(m Message) Message {
-	if _, known := s.markAt(m.GetCommit()); known && !s.otherBatch(m.GetCommit(), m) {
+func (s *Step) clampCommit(m Message) Message {
+	if _, known := s.markAt(m.GetCommit()); known && !s.hasOtherBatch(m.GetCommit(), m) {
 		return m
 	}
 	return &pb.Message{Type: m.Type, To: m.To, From: m.From, Term: m.Term, Context: m.Context, Commit: ptr(uint64(0))}
 }
 
-// lookWiped detects a voter that has lost entries that it acknowledged to this leader. Only a new leader probes a voter's log from the
+// detectWipedVoter detects a voter that has lost entries that it acknowledged to this leader. Only a new leader probes a voter's log from the
 // start, so the leadership is transferred. If no voter can take it, this node resigns, and is elected for the next term.
-func (s *Step) lookWiped(m Message) {
+func (s *Step) detectWipedVoter(m Message) {
 	state, _, term := s.state()
 	if !m.GetReject() || state != raft.StateLeader || m.GetTerm() != term {
 		return
@@ -556,28 +556,28 @@ func (s *Step) snapshotOffered(m Message) {
 		return
 	}
 	if s.install == nil {
-		s.fetchOffered(Install{From: nodeOf(m.GetFrom()), ID: id})
+		s.fetchOffered(SnapshotInstall{From: nodeOf(m.GetFrom()), ID: id})
 	}
 	s.install = m
 }
 
-func (s *Step) fetchOffered(i Install) { s.installing, s.out.Install = i, &i }
+func (s *Step) fetchOffered(i SnapshotInstall) { s.installing, s.out.Install = i, &i }
 
 // Installed ends an Install: the snapshot lies in the store's directory, or could not be fetched. Where another one was offered
 // meanwhile, as by the next leader, that is fetched instead.
-func (s *Step) Installed(id SnapshotID, head Head, err error) {
+func (s *Step) Installed(id SnapshotID, head SnapshotHead, err error) {
 	m := s.install
 	s.install = nil
 	if m == nil {
 		return
 	}
-	offered := Install{From: nodeOf(m.GetFrom())}
+	offered := SnapshotInstall{From: nodeOf(m.GetFrom())}
 	offered.ID, _ = parseSnapshotData(m.GetSnapshot().GetData())
 	switch {
 	case err == nil && offered.ID == id:
 		s.restore(m, head)
 	case errors.As(err, new(historyError)) && offered == s.installing:
-		s.refuse(m)
+		s.refuseLeader(m)
 	case offered != s.installing && offered.ID.end > s.committed:
 		s.install = m
 		s.fetchOffered(offered)
@@ -594,7 +594,7 @@ func (s *Step) step(m Message) {
 // already began behind it.
 func (s *Step) retrySnapshots() {
 	s.raw.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
-		c := s.checked[id]
+		c := s.peers[id]
 		switch {
 		case p.State != stateSnapshot:
 			c.snapshotSince = 0
@@ -603,14 +603,14 @@ func (s *Step) retrySnapshots() {
 			s.raw.ReportSnapshot(id, raft.SnapshotFinish)
 		case c.snapshotSince == 0:
 			c.snapshotSince = s.now
-		case s.now-c.snapshotSince >= snapshotPatience:
+		case s.now-c.snapshotSince >= snapshotOfferTimeout:
 			c.snapshotSince = 0
 			s.raw.ReportSnapshot(id, raft.SnapshotFailure)
 		}
 		if last, _ := s.memory.LastIndex(); p.Match >= last {
 			c.caughtUp = s.now
 		}
-		s.checked[id] = c
+		s.peers[id] = c
 	})
 }
 
@@ -642,7 +642,7 @@ func (s *Step) Propose(epoch int32, records [][]byte) (last int64, err error) {
 // leads reports whether this node leads an epoch and has begun it.
 func (s *Step) leads(epoch int32) bool {
 	state, _, term := s.state()
-	return state == raft.StateLeader && int32(term) == epoch && s.begun == epoch
+	return state == raft.StateLeader && int32(term) == epoch && s.begunEpoch == epoch
 }
 
 // Transfer hands leadership to another voter that is up to date, before a clean stop. It reports whether there is one.
@@ -653,7 +653,7 @@ func (s *Step) Transfer() bool {
 	to, best := raft.None, uint64(0)
 	s.raw.WithProgress(func(id uint64, _ raft.ProgressType, p trackerProgress) {
 		// Each check of the quorum clears RecentActive, until the answers to that heartbeat arrive.
-		active := p.RecentActive || s.now-s.checked[id].heard <= 2*beat
+		active := p.RecentActive || s.now-s.peers[id].heard <= 2*heartbeatInterval
 		if id != raftID(s.o.NodeID) && !slices.Contains(s.wiped, id) && active && p.Match > best {
 			to, best = id, p.Match
 		}
@@ -670,15 +670,15 @@ func (s *Step) Persisted(number uint64) {
 		m := s.writes[0].m
 		clear(s.writes[:1]) // or the array would keep the entries
 		s.writes, s.wrote = s.writes[1:], true
-		s.stored(m)
+		s.onDurable(m)
 	}
 	if s.round.kind == pb.MsgAppResp {
-		s.release()
+		s.releaseWithheld()
 	}
 }
 
-// stored applies what has become durable, and releases the messages that waited for it.
-func (s *Step) stored(m Message) {
+// onDurable applies what has become durable, and releases the messages that waited for it.
+func (s *Step) onDurable(m Message) {
 	if snapshot := m.GetSnapshot(); !raft.IsEmptySnap(snapshot) {
 		if err := s.memory.ApplySnapshot(snapshot); err != nil {
 			s.o.Log.Debug("a snapshot is passed over", "err", err)
@@ -709,7 +709,7 @@ func (s *Step) Applied(end int64) {
 		s.deliver(responses)
 	}
 	if len(s.conf.VotersOutgoing) > 0 {
-		s.enforce()
+		s.applyLatestVoters()
 	}
 }
 
@@ -743,15 +743,15 @@ func (s *Step) compact(keep uint64) {
 
 // Output returns what is to be done after the inputs since the last call.
 func (s *Step) Output() Output {
-	s.collect()
-	s.lookLeader()
+	s.processReady()
+	s.noteLeaderChange()
 	out := s.out
 	s.out = Output{}
 	out.Send = slices.DeleteFunc(out.Send, s.acknowledgesFetch)
 	for _, m := range out.Send {
-		s.stamp(m)
+		s.attachTimestamp(m)
 	}
-	s.wake = s.next()
+	s.wake = s.nextWake()
 	out.Wake = s.wake
 	return out
 }
@@ -762,25 +762,25 @@ func (s *Step) acknowledgesFetch(m Message) bool {
 	return m.GetType() == pb.MsgAppResp && !m.GetReject() && m.GetIndex() > 0 && m.GetTo() != s.reachedBy
 }
 
-// collect takes over what Raft wants done.
-func (s *Step) collect() {
+// processReady takes over what Raft wants done.
+func (s *Step) processReady() {
 	for s.raw.HasReady() {
 		ready := s.raw.Ready()
-		s.number++
+		s.writeNumber++
 		if !raft.IsEmptySnap(ready.Snapshot) {
 			index := ready.Snapshot.GetMetadata().GetIndex()
-			s.sets, s.electors = []votersFrom{{index, s.arriving.Voters}}, []electorsFrom{{index, s.arriving.Electors}}
-			s.conf = s.confState(s.arriving.Voters)
-			s.count()
+			s.voterSets, s.electors = []votersAtIndex{{index, s.incomingHead.Voters}}, []electorsAt{{index, s.incomingHead.Electors}}
+			s.conf = s.confState(s.incomingHead.Voters)
+			s.refreshVoterIDs()
 		}
 		for _, e := range ready.Entries {
 			if len(e.GetData()) == 0 { // the entry that begins a term; only a leader makes one, and its batch goes to all
 				e.Data = s.leaderChange(int32(e.GetTerm()))
-				s.begunAt = e.GetIndex()
+				s.epochStartIndex = e.GetIndex()
 			}
 			s.end = record.Batch(e.GetData()).NextOffset()
 		}
-		s.lookVoters(ready.Entries)
+		s.trackVoterChanges(ready.Entries)
 		var requests []Message // for votes
 		for _, m := range ready.Messages {
 			switch m.GetTo() {
@@ -804,7 +804,7 @@ func (s *Step) collect() {
 
 // write makes a Write of Raft's message to its storage.
 func (s *Step) write(m Message) {
-	w := Write{Number: s.number, Committed: s.committed}
+	w := Write{Number: s.writeNumber, Committed: s.committed}
 	if m.Term != nil && (m.GetTerm() != s.term || m.GetVote() != s.vote) {
 		s.term, s.vote = m.GetTerm(), m.GetVote()
 		w.Vote = &Vote{Epoch: int32(s.term), For: nodeOf(s.vote)}
@@ -813,8 +813,8 @@ func (s *Step) write(m Message) {
 		id, _ := parseSnapshotData(snapshot.GetData())
 		w.Snapshot = &SnapshotPosition{ID: id, Index: snapshot.GetMetadata().GetIndex()}
 		s.end, s.committed = id.end, id.end
-		s.base = snapshotMark(*w.Snapshot, s.arriving)
-		s.last, s.starts = s.base, s.arriving.EpochStarts
+		s.base = snapshotMark(*w.Snapshot, s.incomingHead)
+		s.lastCommitted, s.starts = s.base, s.incomingHead.EpochStarts
 		if n := len(m.GetEntries()); n > 0 {
 			s.end = record.Batch(m.GetEntries()[n-1].GetData()).NextOffset()
 		}
@@ -826,10 +826,10 @@ func (s *Step) write(m Message) {
 		}
 	}
 	if w.empty() && len(s.writes) == 0 {
-		s.stored(m)
+		s.onDurable(m)
 		return
 	}
-	if s.o.Broken.has(AnswersUnsynced) {
+	if s.o.PlantedBugs.has(RespondsBeforeFsync) {
 		for _, r := range m.GetResponses() {
 			if r.GetTo() != raftID(s.o.NodeID) {
 				s.out.Send = append(s.out.Send, r)
@@ -847,14 +847,14 @@ func (s *Step) write(m Message) {
 func (s *Step) commit(m Message) {
 	for _, e := range m.GetEntries() {
 		s.out.Commit = append(s.out.Commit, Committed{e.GetIndex(), e.GetData()})
-		s.takeCommitted(e.GetIndex(), e.GetData())
+		s.noteCommitted(e.GetIndex(), e.GetData())
 	}
 	s.forgetElectors()
 	s.applies = append(s.applies, pendingApply{s.committed, m.GetResponses()})
 }
 
-// lookLeader notes a change of leadership.
-func (s *Step) lookLeader() {
+// noteLeaderChange notes a change of leadership.
+func (s *Step) noteLeaderChange() {
 	_, leader, term := s.state()
 	if s.leader = (Leadership{nodeOf(leader), int32(term)}); s.leader != s.announced {
 		s.announced = s.leader
@@ -863,13 +863,13 @@ func (s *Step) lookLeader() {
 	}
 }
 
-func (s *Step) next() time.Duration {
+func (s *Step) nextWake() time.Duration {
 	switch state, leader, _ := s.state(); {
 	case state == raft.StateLeader && s.alone():
 		return s.now + time.Hour // there is no other node to send heartbeats to
 	case state == raft.StateLeader:
-		return max(s.beatAt, s.now)
-	case !s.votes:
+		return max(s.heartbeatAt, s.now)
+	case !s.isVoter:
 		return s.now + time.Hour
 	case leader != raft.None:
 		if s.heard {
@@ -891,7 +891,7 @@ func (s *Step) leaderChange(epoch int32) record.Batch {
 	for _, id := range slices.Compact(granted) {
 		m.GrantingVoters = append(m.GrantingVoters, wire.LeaderChangeMessageGrantingVoters{VoterID: id})
 	}
-	s.begun, s.beatAt, s.wiped = epoch, s.now+beat, nil
+	s.begunEpoch, s.heartbeatAt, s.wiped = epoch, s.now+heartbeatInterval, nil
 	// Version 0, which names no directories: Kafka writes no other, and its tools read no other.
 	return record.Batch(record.AppendControl(nil, s.end, epoch, record.ControlLeaderChange, m.AppendTo(nil, 0), s.wallMs))
 }
@@ -911,7 +911,7 @@ func (s *Step) Voters() []VoterState {
 		if id == s.o.NodeID {
 			all[i].End = s.end
 		} else if match, ok := matched[raftID(id)]; ok {
-			c := s.checked[raftID(id)]
+			c := s.peers[raftID(id)]
 			all[i].End, all[i].Heard, all[i].CaughtUp = s.offsetAfter(match), c.heard, c.caughtUp
 		}
 	}

@@ -22,7 +22,7 @@ func voting(t *testing.T, batches int) *Step {
 
 func votingWith(t *testing.T, batches int, o StepOptions) *Step {
 	t.Helper()
-	found := Found{Vote: Vote{Epoch: 1, For: kafka.NoNode}, Snapshot: SnapshotPosition{SnapshotID{end: 1, epoch: 0}, 1}, End: 1}
+	found := RecoveredState{Vote: Vote{Epoch: 1, For: kafka.NoNode}, Snapshot: SnapshotPosition{SnapshotID{end: 1, epoch: 0}, 1}, End: 1}
 	for i := range batches {
 		o := record.NewBuilderOptions()
 		o.BaseOffset, o.LeaderEpoch = found.End, 1
@@ -88,30 +88,30 @@ func TestAHeartbeatForALostLogCommitsNothing(t *testing.T) {
 func TestTheSnapshotOfTheNextLeaderIsFetched(t *testing.T) {
 	s := voting(t, 0)
 	s.Tick(time.Millisecond, 0)
-	offer := func(from int32, id SnapshotID) *Install {
+	offer := func(from int32, id SnapshotID) *SnapshotInstall {
 		s.Receive(Sender{}, &pb.Message{Type: pb.MsgSnap.Enum(), From: ptr(raftID(from)), To: ptr(raftID(1)), Term: ptr(uint64(from)),
 			Snapshot: &pb.Snapshot{Data: id.data(), Metadata: &pb.SnapshotMetadata{Index: ptr(uint64(id.end)), Term: ptr(uint64(id.epoch))}}})
 		return s.Output().Install
 	}
-	first, second := Install{2, SnapshotID{end: 50, epoch: 1}}, Install{3, SnapshotID{end: 60, epoch: 1}}
+	first, second := SnapshotInstall{2, SnapshotID{end: 50, epoch: 1}}, SnapshotInstall{3, SnapshotID{end: 60, epoch: 1}}
 	if got := offer(2, first.ID); got == nil || *got != first {
 		t.Fatalf("%v is fetched, want %v", got, first)
 	}
 	if got := offer(3, second.ID); got != nil {
 		t.Fatalf("%v is fetched beside the first", got)
 	}
-	s.Installed(first.ID, Head{}, context.DeadlineExceeded)
+	s.Installed(first.ID, SnapshotHead{}, context.DeadlineExceeded)
 	if got := s.Output().Install; got == nil || *got != second {
 		t.Fatalf("%v is fetched, want %v", got, second)
 	}
-	s.Installed(second.ID, Head{}, context.DeadlineExceeded)
+	s.Installed(second.ID, SnapshotHead{}, context.DeadlineExceeded)
 	if got := s.Output().Install; got != nil {
 		t.Errorf("%v is fetched, and it was not offered again", got)
 	}
 	if got := offer(3, second.ID); got == nil || *got != second {
 		t.Errorf("%v is fetched, want %v", got, second)
 	}
-	s.Installed(second.ID, Head{}, nil)
+	s.Installed(second.ID, SnapshotHead{}, nil)
 	if out := s.Output(); out.Install != nil || len(out.Write) != 1 || out.Write[0].Snapshot == nil || out.Write[0].Snapshot.ID != second.ID {
 		t.Errorf("%+v; want the log to begin behind the snapshot", out)
 	}
@@ -129,7 +129,7 @@ func TestANewerSnapshotIsOfferedAtOnce(t *testing.T) {
 	}
 	// turn lets a beat pass. Node 2 answers, but for snapshots.
 	turn := func() {
-		now += beat
+		now += heartbeatInterval
 		s.Tick(now, 0)
 		for out := s.Output(); len(out.Send)+len(out.Write) > 0; out = s.Output() {
 			for _, w := range out.Write {
@@ -176,7 +176,7 @@ func TestOnlyTheDiskOfAVoterAnswersForIt(t *testing.T) {
 	voters := VotersOf(Voter{ID: 1}, Voter{ID: 2, DirectoryID: kafka.DirectoryID{2}}, Voter{ID: 3})
 	for disk, want := range map[kafka.DirectoryID]int{{2}: 2, {9}: 0} {
 		s := voting(t, 1)
-		s.sets[0].voters, s.hadLeader = voters, true
+		s.voterSets[0].voters, s.hadLeader = voters, true
 		s.Tick(time.Second, 0)
 		s.Output()
 		s.Receive(Sender{Node: 2, Directory: disk},
@@ -226,7 +226,7 @@ func TestAVoterThatCampaignsDoesNotCountAsHeard(t *testing.T) {
 		s := voting(t, 0)
 		s.Tick(time.Millisecond, 0)
 		s.Receive(Sender{}, &pb.Message{Type: kind.Enum(), From: ptr(raftID(2)), To: ptr(raftID(1)), Term: ptr(uint64(1))})
-		if got := s.checked[raftID(2)].heard; got != want {
+		if got := s.peers[raftID(2)].heard; got != want {
 			t.Errorf("%v: heard at %v, want %v", kind, got, want)
 		}
 	}

@@ -27,8 +27,8 @@ type StoreOptions struct {
 	Log         *slog.Logger
 	Config      Config
 	// Now is the clock for the segments; nil means time.Now.
-	Now    func() time.Time
-	Broken Broken
+	Now         func() time.Time
+	PlantedBugs PlantedBugs
 }
 
 // Store is the metadata log on the disk, with what Raft needs beside it. One goroutine writes; nothing is decided here.
@@ -38,19 +38,19 @@ type Store struct {
 	fs      vfs.FS
 	dir     string
 	handles *segment.Handles
-	room    room
+	reserve diskReserve
 
-	stored *commitlog.Log
-	file   vfs.File // of state
-	state  raftState
-	voted  election
-	// insist runs a write that must succeed: it decides whether room is waited for.
-	insist func(write func() error) error
+	commitLog *commitlog.Log
+	stateFile vfs.File // of state
+	state     raftState
+	voted     electionState
+	// retryWrite runs a write that must succeed: it decides whether room is waited for.
+	retryWrite func(write func() error) error
 }
 
 // OpenStore opens the metadata log and returns what Raft begins with: the newest snapshot that can be read, the batches behind it,
 // and the vote. The voters are for the caller to say.
-func OpenStore(o StoreOptions) (*Store, Found, error) {
+func OpenStore(o StoreOptions) (*Store, RecoveredState, error) {
 	if o.Log == nil {
 		o.Log = slog.New(slog.DiscardHandler)
 	}
@@ -63,16 +63,16 @@ func OpenStore(o StoreOptions) (*Store, Found, error) {
 			"Raise the open file limit (ulimit -n)", "dir", s.dir, "err", err)
 	})
 	s.fs = s.handles.FS()
-	s.room = room{fs: s.fs, dir: s.dir, log: s.log}
-	s.insist = func(write func() error) error { return s.room.insist(nil, write) }
-	var found Found
+	s.reserve = diskReserve{fs: s.fs, dir: s.dir, log: s.log}
+	s.retryWrite = func(write func() error) error { return s.reserve.retryWrite(nil, write) }
+	var found RecoveredState
 	content, err := s.open()
 	if err == nil {
-		found, err = s.found(content)
+		found, err = s.readRecovered(content)
 	}
 	if err != nil {
 		s.Close()
-		return nil, Found{}, fmt.Errorf("metadata log in %s: %w", s.dir, err)
+		return nil, RecoveredState{}, fmt.Errorf("metadata log in %s: %w", s.dir, err)
 	}
 	return s, found, nil
 }
@@ -85,18 +85,18 @@ func (s *Store) open() (*snapshotContent, error) {
 	if content == nil {
 		return nil, errors.New("there is no snapshot to begin with: the directory is not formatted; run `millrace storage format`")
 	}
-	if content.passedOver != nil {
+	if content.skippedErr != nil {
 		s.log.Error("the newest metadata snapshot is unreadable; loading an older snapshot and replaying the log. Check the disk",
-			"snapshot", content.id.String(), "err", content.passedOver)
+			"snapshot", content.id.String(), "err", content.skippedErr)
 	}
-	if err := s.room.prepare(); err != nil {
+	if err := s.reserve.prepare(); err != nil {
 		return nil, err
 	}
 	if s.voted, err = readElection(s.fs, s.dir); err != nil {
 		return nil, err
 	}
 	var known bool
-	if s.file, s.state, known, err = openRaftState(s.fs, s.dir); err != nil {
+	if s.stateFile, s.state, known, err = openRaftState(s.fs, s.dir); err != nil {
 		return nil, err
 	}
 	if err := s.openLog(content, known); err != nil {
@@ -117,53 +117,53 @@ func (s *Store) openLog(content *snapshotContent, known bool) error {
 		options.Floor = s.state.floor
 	}
 	var err error
-	if s.stored, err = commitlog.Open(options, s.o.Now()); err != nil {
+	if s.commitLog, err = commitlog.Open(options, s.o.Now()); err != nil {
 		return err
 	}
-	behind := raftState{offset: content.id.end, index: content.index + 1, floor: content.id.end, committed: content.id.end}
+	afterSnapshot := raftState{offset: content.id.end, index: content.index + 1, floor: content.id.end, committed: content.id.end}
 	if known && content.index == 0 && s.state.offset == content.id.end { // Join has noted it
-		behind.index = s.state.index
+		afterSnapshot.index = s.state.index
 	}
-	switch start, end := s.stored.StartOffset(), content.id.end; {
+	switch start, end := s.commitLog.StartOffset(), content.id.end; {
 	case start > end:
 		return fmt.Errorf("the log begins at offset %d, but the newest snapshot that can be read is %s: the records between them are lost; restore the snapshots from a copy of the directory", start, content.id)
-	case s.stored.EndOffset() < end:
+	case s.commitLog.EndOffset() < end:
 		// The log ends before the snapshot, as after an import, so it restarts after the snapshot.
-		if s.stored.EndOffset() > start {
+		if s.commitLog.EndOffset() > start {
 			s.log.Warn("the metadata log ends before its newest snapshot; truncating it fully to the snapshot's end offset",
-				"log end", s.stored.EndOffset(), "snapshot", content.id.String())
+				"log end", s.commitLog.EndOffset(), "snapshot", content.id.String())
 		}
 		known = true
-		if err := s.beginAnew(behind); err != nil {
+		if err := s.resetLog(afterSnapshot); err != nil {
 			return err
 		}
-	case end > start && s.stored.EpochAt(end-1) >= 0 && s.stored.EpochAt(end-1) != content.id.epoch:
+	case end > start && s.commitLog.EpochAt(end-1) >= 0 && s.commitLog.EpochAt(end-1) != content.id.epoch:
 		// A crash came after a snapshot of the leader was put in place and before the log was emptied for it. What the log has
 		// there was never committed.
 		s.log.Warn("the metadata log diverges from its newest snapshot; truncating it fully to the snapshot's end offset",
-			"snapshot", content.id.String(), "epoch in the log", s.stored.EpochAt(end-1))
+			"snapshot", content.id.String(), "epoch in the log", s.commitLog.EpochAt(end-1))
 		known = true
-		if err := s.beginAnew(behind); err != nil {
+		if err := s.resetLog(afterSnapshot); err != nil {
 			return err
 		}
 	}
-	if !known || s.state.offset < s.stored.StartOffset() || s.state.offset > content.id.end {
-		s.state = raftState{offset: s.stored.StartOffset(), index: 1, floor: content.id.end, committed: content.id.end}
+	if !known || s.state.offset < s.commitLog.StartOffset() || s.state.offset > content.id.end {
+		s.state = raftState{offset: s.commitLog.StartOffset(), index: 1, floor: content.id.end, committed: content.id.end}
 		if content.index > 0 {
 			s.state.offset, s.state.index = content.id.end, content.index+1
 		}
 	}
-	if s.state.committed = max(s.state.committed, content.id.end); s.o.Broken.has(TrustsItsTail) {
-		s.state.committed = s.stored.EndOffset()
+	if s.state.committed = max(s.state.committed, content.id.end); s.o.PlantedBugs.has(TrustsItsTail) {
+		s.state.committed = s.commitLog.EndOffset()
 	}
 	return nil
 }
 
-// each reads the log from an offset to its end.
-func (s *Store) each(from int64, f func(record.Batch) error) error {
+// eachBatch reads the log from an offset to its end.
+func (s *Store) eachBatch(from int64, f func(record.Batch) error) error {
 	var buf []byte
-	for end := s.stored.EndOffset(); from < end; {
-		slice, err := s.stored.Read(from, 1<<20, end, true)
+	for end := s.commitLog.EndOffset(); from < end; {
+		slice, err := s.commitLog.Read(from, 1<<20, end, true)
 		if err != nil {
 			return err
 		}
@@ -190,9 +190,9 @@ func (s *Store) each(from int64, f func(record.Batch) error) error {
 	return nil
 }
 
-// found reads the log behind a snapshot.
-func (s *Store) found(content *snapshotContent) (Found, error) {
-	f := Found{content: content, Head: content.head(), End: s.stored.EndOffset(),
+// readRecovered reads the log behind a snapshot.
+func (s *Store) readRecovered(content *snapshotContent) (RecoveredState, error) {
+	f := RecoveredState{content: content, Head: content.head(), End: s.commitLog.EndOffset(),
 		Vote: Vote{Epoch: max(s.voted.LeaderEpoch, content.id.epoch, 0), For: kafka.NoNode}}
 	if s.state.index == 1 {
 		// Raft takes no snapshot at index 0, but the voters it must know: the first batch of a cluster has the index 2.
@@ -203,13 +203,13 @@ func (s *Store) found(content *snapshotContent) (Found, error) {
 	if f.Head.Electors == nil {
 		f.Head.Electors = readElectors(s.fs, s.dir)
 	}
-	err := s.each(s.state.offset, func(b record.Batch) error {
+	err := s.eachBatch(s.state.offset, func(b record.Batch) error {
 		if err := b.CheckCRC(); err != nil {
 			return err
 		}
 		if b.NextOffset() <= content.id.end { // the snapshot has it
 			f.Snapshot.Index = index
-			var named Head
+			var named SnapshotHead
 			if named.Apply(b) == nil && named.Electors != nil {
 				f.Head.Electors = named.Electors
 			}
@@ -240,21 +240,21 @@ func (s *Store) Write(writes ...Write) error {
 			}
 		}
 		if w.Snapshot != nil {
-			if err := s.restart(*w.Snapshot); err != nil {
+			if err := s.restartAfter(*w.Snapshot); err != nil {
 				return err
 			}
 		}
 		for i, e := range w.Entries {
-			if i == 0 && e.Batch.BaseOffset() < s.stored.EndOffset() {
+			if i == 0 && e.Batch.BaseOffset() < s.commitLog.EndOffset() {
 				if err := s.truncate(e.Batch.BaseOffset()); err != nil {
 					return err
 				}
 			}
-			if e.Batch.BaseOffset() != s.stored.EndOffset() {
-				return fmt.Errorf("a batch of offset %d was to be appended at %d", e.Batch.BaseOffset(), s.stored.EndOffset())
+			if e.Batch.BaseOffset() != s.commitLog.EndOffset() {
+				return fmt.Errorf("a batch of offset %d was to be appended at %d", e.Batch.BaseOffset(), s.commitLog.EndOffset())
 			}
-			if err := s.insist(func() error {
-				_, err := s.stored.AppendFollower(e.Batch, s.o.Now())
+			if err := s.retryWrite(func() error {
+				_, err := s.commitLog.AppendFollower(e.Batch, s.o.Now())
 				return err
 			}); err != nil {
 				return err
@@ -266,37 +266,37 @@ func (s *Store) Write(writes ...Write) error {
 	if !dirty {
 		return nil
 	}
-	if flush, any := s.stored.BeginFlush(); any {
+	if flush, any := s.commitLog.BeginFlush(); any {
 		var err error
-		if !s.o.Broken.has(SyncsNothing) {
+		if !s.o.PlantedBugs.has(SyncsNothing) {
 			err = s.handles.RetryOnFDLimit(flush.Sync)
 		}
-		s.stored.EndFlush(flush, err)
+		s.commitLog.EndFlush(flush, err)
 		if err != nil {
 			return err
 		}
 	}
-	s.state.floor = s.stored.EndOffset()
-	return s.insist(s.writeState)
+	s.state.floor = s.commitLog.EndOffset()
+	return s.retryWrite(s.writeState)
 }
 
 // writeState writes the state in place. It reaches the disk with the next sync, or, where it must come first, with its own.
 func (s *Store) writeState() error {
 	state := s.state
 	state.committed = min(state.committed, state.floor)
-	_, err := s.file.WriteAt(state.append(nil), 0)
+	_, err := s.stateFile.WriteAt(state.append(nil), 0)
 	return err
 }
 
 func (s *Store) vote(v Vote) error {
-	if s.o.Broken.has(ForgetsVotes) {
+	if s.o.PlantedBugs.has(ForgetsVotes) {
 		return nil
 	}
-	e := election{LeaderID: kafka.NoNode, LeaderEpoch: v.Epoch, VotedID: v.For, VotedDirectoryID: kafka.UUID{}.String(), DataVersion: 1}
+	e := electionState{LeaderID: kafka.NoNode, LeaderEpoch: v.Epoch, VotedID: v.For, VotedDirectoryID: kafka.UUID{}.String(), DataVersion: 1}
 	if v.For == s.o.NodeID {
 		e.LeaderID, e.VotedDirectoryID = v.For, s.o.DirectoryID.String()
 	}
-	if err := s.insist(func() error { return writeElection(s.fs, s.dir, e) }); err != nil {
+	if err := s.retryWrite(func() error { return writeElection(s.fs, s.dir, e) }); err != nil {
 		return err
 	}
 	s.voted = e
@@ -309,49 +309,49 @@ func (s *Store) truncate(to int64) error {
 	if to < s.state.committed {
 		return fmt.Errorf("cannot truncate the metadata log to offset %d, because it is committed up to %d", to, s.state.committed)
 	}
-	if !s.o.Broken.has(KeepsFloors) {
+	if !s.o.PlantedBugs.has(KeepsFloors) {
 		s.state.floor = min(s.state.floor, to)
 	}
-	if err := s.insist(s.writeState); err != nil {
+	if err := s.retryWrite(s.writeState); err != nil {
 		return err
 	}
-	if err := s.file.Sync(); err != nil {
+	if err := s.stateFile.Sync(); err != nil {
 		return err
 	}
-	return s.stored.TruncateTo(to)
+	return s.commitLog.TruncateTo(to)
 }
 
-// restart empties the log, so that it continues after a snapshot that is in place.
-func (s *Store) restart(p SnapshotPosition) error {
-	return s.beginAnew(raftState{offset: p.ID.end, index: p.Index + 1, floor: p.ID.end, committed: p.ID.end})
+// restartAfter empties the log, so that it continues after a snapshot that is in place.
+func (s *Store) restartAfter(p SnapshotPosition) error {
+	return s.resetLog(raftState{offset: p.ID.end, index: p.Index + 1, floor: p.ID.end, committed: p.ID.end})
 }
 
-// beginAnew empties the log, so that it continues at state.offset. The floor must never be above the end of the log, and a crash can
+// resetLog empties the log, so that it continues at state.offset. The floor must never be above the end of the log, and a crash can
 // leave any part of the old segments. So the floor drops to zero first, and is raised when the names of the files are durable.
-func (s *Store) beginAnew(state raftState) error {
+func (s *Store) resetLog(state raftState) error {
 	durable := func(state raftState) error {
 		s.state = state
-		if err := s.insist(s.writeState); err != nil {
+		if err := s.retryWrite(s.writeState); err != nil {
 			return err
 		}
-		return s.file.Sync()
+		return s.stateFile.Sync()
 	}
 	before := s.state
 	before.floor = 0
 	if err := durable(before); err != nil {
 		return err
 	}
-	if err := s.stored.TruncateFullyAndStartAt(state.offset); err != nil {
+	if err := s.commitLog.TruncateFullyAndStartAt(state.offset); err != nil {
 		return err
 	}
-	if err := s.insist(func() error { return s.fs.SyncDir(s.dir) }); err != nil {
+	if err := s.retryWrite(func() error { return s.fs.SyncDir(s.dir) }); err != nil {
 		return err
 	}
 	return durable(state)
 }
 
 // WriteSnapshot writes a snapshot of a state machine beside the log.
-func (s *Store) WriteSnapshot(p SnapshotPosition, head Head, records iter.Seq[[]byte]) error {
+func (s *Store) WriteSnapshot(p SnapshotPosition, head SnapshotHead, records iter.Seq[[]byte]) error {
 	return writeSnapshot(s.fs, s.dir, p, head, records)
 }
 
@@ -361,17 +361,17 @@ func (s *Store) Snapshot(id SnapshotID) ([]byte, error) {
 }
 
 // PlaceSnapshot puts a snapshot of another voter beside the log, unless vet refuses it.
-func (s *Store) PlaceSnapshot(id SnapshotID, file []byte, vet func(Head) error) (Head, error) {
-	content, err := placeSnapshot(s.fs, s.dir, id, vet, vfs.WriteFileAtomic(s.fs, path.Join(s.dir, id.String()+".part"), file))
+func (s *Store) PlaceSnapshot(id SnapshotID, file []byte, validate func(SnapshotHead) error) (SnapshotHead, error) {
+	content, err := placeSnapshot(s.fs, s.dir, id, validate, vfs.WriteFileAtomic(s.fs, path.Join(s.dir, id.String()+".part"), file))
 	if err != nil {
-		return Head{}, err
+		return SnapshotHead{}, err
 	}
 	return content.head(), nil
 }
 
 // Read returns the batches of the log from an offset on, below another; none at its end. Any goroutine may call it.
-func (s *Store) Read(from, below int64, most int) ([]byte, error) {
-	slice, err := s.stored.Read(from, most, below, true)
+func (s *Store) Read(from, below int64, maxBytes int) ([]byte, error) {
+	slice, err := s.commitLog.Read(from, maxBytes, below, true)
 	if err != nil || slice.Range == nil {
 		return nil, err
 	}
@@ -386,8 +386,8 @@ func (s *Store) Read(from, below int64, most int) ([]byte, error) {
 // Close closes the files.
 func (s *Store) Close() error {
 	var errs []error
-	if s.stored != nil {
-		if _, err := s.stored.Close(s.o.Now()); commitlog.IsFull(err) {
+	if s.commitLog != nil {
+		if _, err := s.commitLog.Close(s.o.Now()); commitlog.IsFull(err) {
 			// Only index entries are missing, which the next start rebuilds.
 			s.log.Warn("the disk of the metadata log is full, so the node could not write the log's indexes during shutdown. The next "+
 				"start rebuilds the indexes. Free some space on that disk",
@@ -396,8 +396,8 @@ func (s *Store) Close() error {
 			errs = append(errs, err)
 		}
 	}
-	if s.file != nil {
-		errs = append(errs, s.file.Sync(), s.file.Close())
+	if s.stateFile != nil {
+		errs = append(errs, s.stateFile.Sync(), s.stateFile.Close())
 	}
 	return errors.Join(errs...)
 }

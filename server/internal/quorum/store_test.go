@@ -13,7 +13,7 @@ import (
 func TestACrashWhileASnapshotEmptiesTheLog(t *testing.T) {
 	config := DefaultConfig()
 	config.SegmentBytes = 1000
-	open := func(disk *vfs.Mem) (*Store, Found) {
+	open := func(disk *vfs.Mem) (*Store, RecoveredState) {
 		t.Helper()
 		s, found, err := OpenStore(StoreOptions{FS: disk, Dir: "/meta", NodeID: 1, Config: config})
 		if err != nil {
@@ -39,7 +39,7 @@ func TestACrashWhileASnapshotEmptiesTheLog(t *testing.T) {
 			t.Fatal(err)
 		}
 		snapshot := SnapshotPosition{SnapshotOf(end, 2), 12}
-		if err := s.WriteSnapshot(snapshot, Head{Voters: VotersOf(Voter{ID: 1})}, slices.Values([][]byte{{1}})); err != nil {
+		if err := s.WriteSnapshot(snapshot, SnapshotHead{Voters: VotersOf(Voter{ID: 1})}, slices.Values([][]byte{{1}})); err != nil {
 			t.Fatal(err)
 		}
 		var crashed []*vfs.Mem

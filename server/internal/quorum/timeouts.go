@@ -24,7 +24,7 @@ type Timeouts struct {
 	Request time.Duration
 }
 
-var defaultTimeouts = Timeouts{Fetch: MinFetchTimeout, Election: firstCampaign, Backoff: 800 * time.Millisecond, Request: 2 * time.Second}
+var defaultTimeouts = Timeouts{Fetch: MinFetchTimeout, Election: firstCampaignBackoff, Backoff: 800 * time.Millisecond, Request: 2 * time.Second}
 
 // timeoutKeys are the settings of Timeouts.
 var timeoutKeys = []struct {
@@ -56,7 +56,7 @@ func (t Timeouts) Effective() Timeouts {
 	t = cmp.Or(t, defaultTimeouts)
 	t.Fetch = max(t.Fetch, MinFetchTimeout)
 	t.Election = max(t.Election, t.Fetch/8)
-	t.Backoff = max(t.Backoff, firstCampaign)
+	t.Backoff = max(t.Backoff, firstCampaignBackoff)
 	t.Request = max(t.Request, t.Fetch)
 	return t
 }
@@ -79,5 +79,5 @@ func (t Timeouts) slack() time.Duration { return max(t.Fetch-MinFetchTimeout, 0)
 // fetchTimeout is how long an observer waits for one Fetch. It is bounded by the session: a broker that waits for a hung leader
 // does not find the next one, which would fence it.
 func (o *Options) fetchTimeout() time.Duration {
-	return fetchWait + max(fetchPatience, min(fetchPatience+o.Config.Timeouts.slack(), o.BrokerSession/4))
+	return fetchWait + max(fetchGrace, min(fetchGrace+o.Config.Timeouts.slack(), o.BrokerSession/4))
 }

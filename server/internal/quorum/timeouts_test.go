@@ -93,7 +93,7 @@ func TestAnObserverWaitsLongerOnlyWithinItsSession(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			o := Options{Config: Config{Timeouts: Timeouts{Fetch: c.fetch}}, BrokerSession: c.session}
-			o.Ask = func(ctx context.Context, _ int32, _ wire.Message) (wire.Message, error) {
+			o.Call = func(ctx context.Context, _ int32, _ wire.Message) (wire.Message, error) {
 				<-ctx.Done()
 				return nil, ctx.Err()
 			}
@@ -112,7 +112,7 @@ func TestAnObserverKeepsASilentLeaderForTheFetchTimeout(t *testing.T) {
 		o.Config.Timeouts.Fetch = 10 * time.Second
 		o.Contacts = func() []int32 { return []int32{1} }
 		var answered atomic.Bool
-		o.Ask = func(ctx context.Context, _ int32, _ wire.Message) (wire.Message, error) {
+		o.Call = func(ctx context.Context, _ int32, _ wire.Message) (wire.Message, error) {
 			if answered.Swap(true) {
 				<-ctx.Done()
 				return nil, ctx.Err()

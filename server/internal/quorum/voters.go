@@ -81,8 +81,8 @@ func describe(all Voters) string {
 	return strings.Join(names, ", ")
 }
 
-// votersFrom are the voters from a Raft index on.
-type votersFrom struct {
+// votersAtIndex are the voters from a Raft index on.
+type votersAtIndex struct {
 	index  uint64
 	voters Voters
 }
@@ -95,8 +95,8 @@ var (
 
 // Raft ids that belong to no node.
 const (
-	replaced uint64 = 1 << 40 // with the id of a node: the voter whose disk this node's has replaced
-	nobody   uint64 = 1 << 62 // the only voter where none is known
+	replacedDiskBit  uint64 = 1 << 40 // with the id of a node: the voter whose disk this node's has replaced
+	placeholderVoter uint64 = 1 << 62 // the only voter where none is known
 )
 
 // formerDisk reports whether a voter has this node's id and another directory: the disk was replaced, and the votes and entries on it
@@ -114,7 +114,7 @@ func otherDisk(v *wire.VotersRecordVoters, directory kafka.DirectoryID) bool {
 // peerID is the Raft id of a voter. A node does not use the vote of its former disk, and an observer uses none.
 func (s *Step) peerID(v *wire.VotersRecordVoters, alone bool) uint64 {
 	if s.formerDisk(v, alone) || v.VoterID == s.o.NodeID && s.o.Observer {
-		return raftID(v.VoterID) | replaced
+		return raftID(v.VoterID) | replacedDiskBit
 	}
 	return raftID(v.VoterID)
 }
@@ -127,7 +127,7 @@ func (s *Step) confState(voters Voters) *pb.ConfState {
 		conf.Voters = append(conf.Voters, s.peerID(&voters.Voters[i], len(voters.Voters) == 1))
 	}
 	if len(conf.Voters) == 0 {
-		conf.Voters = append(conf.Voters, nobody)
+		conf.Voters = append(conf.Voters, placeholderVoter)
 	}
 	if me := raftID(s.o.NodeID); !slices.Contains(conf.Voters, me) {
 		conf.Learners = append(conf.Learners, me)
@@ -136,30 +136,30 @@ func (s *Step) confState(voters Voters) *pb.ConfState {
 }
 
 // latest are the voters in force.
-func (s *Step) latest() votersFrom { return s.sets[len(s.sets)-1] }
+func (s *Step) latest() votersAtIndex { return s.voterSets[len(s.voterSets)-1] }
 
 // dynamic reports whether the voters in force come from the log.
 func (s *Step) dynamic() bool { return s.latest().voters != s.static }
 
-// both reports whether this node's own vote is to be taken away by the newest voters, and that is not applied yet. Until then it needs a
+// needsJointConfig reports whether this node's own vote is to be taken away by the newest voters, and that is not applied yet. Until then it needs a
 // majority of them and of those before: its log may be the longest, so that the others cannot do without it.
-func (s *Step) both(conf *pb.ConfState, applied uint64) bool {
+func (s *Step) needsJointConfig(conf *pb.ConfState, applied uint64) bool {
 	me := raftID(s.o.NodeID)
-	return len(s.sets) > 1 && !slices.Contains(conf.Voters, me) && applied < s.latest().index &&
-		slices.Contains(s.confState(s.sets[len(s.sets)-2].voters).Voters, me)
+	return len(s.voterSets) > 1 && !slices.Contains(conf.Voters, me) && applied < s.latest().index &&
+		slices.Contains(s.confState(s.voterSets[len(s.voterSets)-2].voters).Voters, me)
 }
 
-// enforce puts the newest voters of the log in force. They count as soon as their batch is in the log, before it is committed, as in
+// applyLatestVoters puts the newest voters of the log in force. They count as soon as their batch is in the log, before it is committed, as in
 // Kafka and in the Raft paper. So a node need not know the commit index to know which nodes may elect it. A truncation restores the
 // previous voters.
-func (s *Step) enforce() {
+func (s *Step) applyLatestVoters() {
 	conf, me := s.confState(s.latest().voters), raftID(s.o.NodeID)
 	change := func(transition pb.ConfChangeTransition, t pb.ConfChangeType, id uint64) {
 		s.conf = s.raw.ApplyConfChange(&pb.ConfChangeV2{Transition: &transition, Changes: []*pb.ConfChangeSingle{{Type: &t, NodeId: &id}}})
 	}
-	both := s.both(conf, s.raw.BasicStatus().Applied)
+	joint := s.needsJointConfig(conf, s.raw.BasicStatus().Applied)
 	if len(s.conf.VotersOutgoing) > 0 {
-		if both {
+		if joint {
 			return
 		}
 		s.Transfer() // a leader without a vote ends with the next line
@@ -180,16 +180,16 @@ func (s *Step) enforce() {
 	}
 	switch { // at last: nothing can change while both count
 	case slices.Contains(conf.Voters, me) || !slices.Contains(before, me):
-	case both:
+	case joint:
 		change(pb.ConfChangeTransitionJointExplicit, pb.ConfChangeAddLearnerNode, me)
 	default:
 		change(pb.ConfChangeTransitionAuto, pb.ConfChangeAddLearnerNode, me)
 	}
-	s.count()
+	s.refreshVoterIDs()
 }
 
-// count updates the node ids of the voters in force.
-func (s *Step) count() {
+// refreshVoterIDs updates the node ids of the voters in force.
+func (s *Step) refreshVoterIDs() {
 	alone := s.alone()
 	s.voters = s.voters[:0:0]
 	for _, v := range s.latest().voters.Voters {
@@ -197,21 +197,21 @@ func (s *Step) count() {
 	}
 	slices.Sort(s.voters)
 	me := raftID(s.o.NodeID)
-	s.votes = slices.Contains(s.conf.Voters, me) || slices.Contains(s.conf.VotersOutgoing, me)
+	s.isVoter = slices.Contains(s.conf.Voters, me) || slices.Contains(s.conf.VotersOutgoing, me)
 	if s.alone() != alone { // it campaigns otherwise
 		s.campaigns = 0
-		s.relax()
+		s.scheduleCampaign()
 	}
 }
 
-// lookVoters records the voter changes in new entries of the log, and forgets those of the entries that they replace.
-func (s *Step) lookVoters(entries []*pb.Entry) {
+// trackVoterChanges records the voter changes in new entries of the log, and forgets those of the entries that they replace.
+func (s *Step) trackVoterChanges(entries []*pb.Entry) {
 	if len(entries) == 0 {
 		return
 	}
 	before, first := s.latest(), entries[0].GetIndex()
-	for len(s.sets) > 1 && s.latest().index >= first {
-		s.sets = s.sets[:len(s.sets)-1]
+	for len(s.voterSets) > 1 && s.latest().index >= first {
+		s.voterSets = s.voterSets[:len(s.voterSets)-1]
 	}
 	for len(s.electors) > 1 && s.electors[len(s.electors)-1].index >= first {
 		s.electors = s.electors[:len(s.electors)-1]
@@ -222,30 +222,30 @@ func (s *Step) lookVoters(entries []*pb.Entry) {
 		}
 	}
 	if s.latest() != before {
-		s.enforce()
+		s.applyLatestVoters()
 	}
 }
 
 // noteVoters records the voters and the election that an entry names.
 func (s *Step) noteVoters(e Entry) error {
-	var named Head
+	var named SnapshotHead
 	if err := named.Apply(e.Batch); err != nil {
 		return err
 	}
 	if named.Voters != nil {
-		s.sets = append(s.sets, votersFrom{e.Index, named.Voters})
+		s.voterSets = append(s.voterSets, votersAtIndex{e.Index, named.Voters})
 	}
 	if named.Electors != nil {
-		s.electors = append(s.electors, electorsFrom{e.Index, named.Electors})
+		s.electors = append(s.electors, electorsAt{e.Index, named.Electors})
 	}
 	return nil
 }
 
-// settled reports whether the voters in force are committed, and with them something of the epoch that this node leads. Before that
+// votersCommitted reports whether the voters in force are committed, and with them something of the epoch that this node leads. Before that
 // another change could leave two majorities without a node in common.
-func (s *Step) settled() bool {
+func (s *Step) votersCommitted() bool {
 	commit := s.raw.BasicStatus().HardState.GetCommit()
-	return commit >= s.begunAt && commit >= s.latest().index
+	return commit >= s.epochStartIndex && commit >= s.latest().index
 }
 
 // ChangeVoters appends a new set of voters, and returns the offset of that record. One voter may be added, removed or updated. With a
@@ -254,7 +254,7 @@ func (s *Step) ChangeVoters(epoch int32, kraft int16, next Voters) (last int64, 
 	if !s.leads(epoch) {
 		return -1, errNotLeader
 	}
-	if !s.o.Broken.has(HurriesVoters) && !s.settled() {
+	if !s.o.PlantedBugs.has(HurriesVoters) && !s.votersCommitted() {
 		return -1, errVotersPending
 	}
 	now, then := s.confState(s.latest().voters).Voters, s.confState(next).Voters
@@ -280,32 +280,32 @@ func (s *Step) ChangeVoters(epoch int32, kraft int16, next Voters) (last int64, 
 	}
 	s.end += n
 	last = s.end - 1
-	s.collect()
+	s.processReady()
 	return last, nil
 }
 
-// Fetches reports whether this node must fetch committed batches, because no leader sends them: it has no vote, or has had no leader
+// MustFetch reports whether this node must fetch committed batches, because no leader sends them: it has no vote, or has had no leader
 // for so long that it may have been removed from the voters without knowing it. Such a voter continues until the leader sends to it.
-func (s *Step) Fetches() bool {
+func (s *Step) MustFetch() bool {
 	state, leader, _ := s.state()
 	switch {
 	case state == raft.StateLeader:
 		return false
-	case !s.votes:
+	case !s.isVoter:
 		return true
 	case leader == raft.None:
-		return s.now-s.lostAt >= orphaned
+		return s.now-s.leaderKnownAt >= leaderlessFetchDelay
 	}
 	return leader != s.reachedBy
 }
 
-// orphaned is how long a voter does without a leader before it fetches.
-const orphaned = 2 * time.Second
+// leaderlessFetchDelay is how long a voter does without a leader before it fetches.
+const leaderlessFetchDelay = 2 * time.Second
 
 // NextFetch returns what an observer asks for: the batches after the last committed one.
 func (s *Step) NextFetch() Fetch {
 	return Fetch{Node: s.o.NodeID, Directory: s.o.DirectoryID, History: s.history,
-		Offset: s.committed, LastEpoch: int32(s.last.term), LastTimestamp: s.last.timestamp}
+		Offset: s.committed, LastEpoch: int32(s.lastCommitted.term), LastTimestamp: s.lastCommitted.timestamp}
 }
 
 // Fetched takes committed batches that an observer has fetched from the leader; they must begin at NextFetch. A fetch without batches
@@ -316,20 +316,20 @@ func (s *Step) Fetched(leader Leadership, batches []record.Batch) {
 		return
 	}
 	m := &pb.Message{Type: pb.MsgApp.Enum(), From: ptr(raftID(leader.Node)), To: ptr(raftID(s.o.NodeID)), Term: ptr(max(term, uint64(leader.Epoch))),
-		Index: ptr(s.last.index), LogTerm: ptr(s.last.term), Commit: ptr(s.last.index + uint64(len(batches)))}
+		Index: ptr(s.lastCommitted.index), LogTerm: ptr(s.lastCommitted.term), Commit: ptr(s.lastCommitted.index + uint64(len(batches)))}
 	for i, b := range batches {
-		m.Entries = append(m.Entries, &pb.Entry{Index: ptr(s.last.index + 1 + uint64(i)), Term: ptr(uint64(b.LeaderEpoch())), Data: b})
+		m.Entries = append(m.Entries, &pb.Entry{Index: ptr(s.lastCommitted.index + 1 + uint64(i)), Term: ptr(uint64(b.LeaderEpoch())), Data: b})
 	}
-	if s.refuses(Sender{}, m) {
+	if s.fromOtherHistory(Sender{}, m) {
 		return
 	}
 	s.heard = true
 	s.step(m)
-	s.collect()
+	s.processReady()
 }
 
 // FetchedSnapshot takes a snapshot that lies in the store's directory, of a leader whose log begins behind this observer's end.
-func (s *Step) FetchedSnapshot(leader Leadership, p SnapshotPosition, head Head) {
+func (s *Step) FetchedSnapshot(leader Leadership, p SnapshotPosition, head SnapshotHead) {
 	state, _, term := s.state()
 	if state == raft.StateLeader || p.ID.end <= s.committed {
 		return
@@ -339,18 +339,18 @@ func (s *Step) FetchedSnapshot(leader Leadership, p SnapshotPosition, head Head)
 }
 
 // restore gives Raft a snapshot that is in place.
-func (s *Step) restore(m Message, head Head) {
+func (s *Step) restore(m Message, head SnapshotHead) {
 	m.Vote = ptr(uint64(head.Timestamp))
-	if s.refuses(Sender{}, m) {
+	if s.fromOtherHistory(Sender{}, m) {
 		return
 	}
-	s.arriving = head
-	s.arriving.Voters = cmp.Or(head.Voters, s.static)
+	s.incomingHead = head
+	s.incomingHead.Voters = cmp.Or(head.Voters, s.static)
 	if head.Electors == nil { // an earlier release has written it
-		s.arriving.Electors = s.electors[0].ids
+		s.incomingHead.Electors = s.electors[0].ids
 	}
-	m.Snapshot.Metadata.ConfState = s.confState(s.arriving.Voters)
+	m.Snapshot.Metadata.ConfState = s.confState(s.incomingHead.Voters)
 	s.heard = true
 	s.step(m)
-	s.collect()
+	s.processReady()
 }

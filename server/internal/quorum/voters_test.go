@@ -16,10 +16,10 @@ func TestVotersChangeOneAtATime(t *testing.T) {
 	expectError(t, "a replacement", change(1, 2, 4), errManyVoters)
 	r.peers = agreeing(2)
 	check(t, change(1, 2, 3, 4))
-	r.pass(beat)
+	r.pass(heartbeatInterval)
 	expectError(t, "a change while two of four have the last one", change(1, 2, 4), errVotersPending)
 	r.peers = agreeing(2, 4)
-	r.pass(beat)
+	r.pass(heartbeatInterval)
 	check(t, change(1, 2, 4))
 }
 
@@ -38,11 +38,11 @@ func TestALeaderThatRemovesItselfLeadsUntilThatIsCommitted(t *testing.T) {
 	r := leaderRig(t)
 	r.peers = agreeing(2, 3).dropping(pb.MsgApp, 3)
 	check(t, errorOf(r.ChangeVoters(2, 0, voterSet(2, 3))))
-	r.pass(beat)
+	r.pass(heartbeatInterval)
 	expect(t, "leads before the commit", r.isLeader(), true)
 	r.peers = agreeing(2, 3)
-	r.pass(beat)
-	expect(t, "fetches after it", r.Fetches(), true)
+	r.pass(heartbeatInterval)
+	expect(t, "fetches after it", r.MustFetch(), true)
 	expect(t, "voters asked to lead", r.sent[pb.MsgTimeoutNow], []int32{2})
 }
 
@@ -56,7 +56,7 @@ func TestARemovedVoterCampaignsAfterARestartUnlessTheRemovalIsCommitted(t *testi
 
 func TestAVoterThatWasAloneCampaignsAgainWhenItLosesItsMajority(t *testing.T) {
 	r := newRig(t, logOf(1, votersAt(0, 1)))
-	r.pass(beat)
+	r.pass(heartbeatInterval)
 	check(t, errorOf(r.ChangeVoters(2, 0, voterSet(1, 2))))
 	r.pass(4 * MinFetchTimeout)
 	expect(t, "campaigns", len(r.sent[pb.MsgPreVote]) > 0, true)
@@ -67,6 +67,6 @@ func TestABrokerOrAReplacedDiskDoesNotUseTheVoteOfItsNodeID(t *testing.T) {
 		o.NodeID, o.Rand = 1, rand.New(rand.NewPCG(1, 1))
 		s, err := NewStep(o, logOf(1, votersAt(0, 1, 2, 3)))
 		check(t, err)
-		expect(t, name+" fetches", s.Fetches(), true)
+		expect(t, name+" fetches", s.MustFetch(), true)
 	}
 }

@@ -66,7 +66,7 @@ func (w *world) extend(n *node, e quorum.Committed) {
 }
 
 // restore gives a snapshot to the state machine of a node.
-func (w *world) restore(n *node, p quorum.SnapshotPosition, head quorum.Head) {
+func (w *world) restore(n *node, p quorum.SnapshotPosition, head quorum.SnapshotHead) {
 	n.head = head
 	w.load(n, p.ID)
 	w.reach(n, w.links[linkKey{p.ID, head.Timestamp}])
@@ -82,10 +82,10 @@ func (w *world) reach(n *node, tip *link) {
 }
 
 // place puts a snapshot beside the log of a node. It must not replace metadata that the node has committed.
-func (w *world) place(n *node, i quorum.Install, file []byte) (quorum.Head, error) {
+func (w *world) place(n *node, i quorum.SnapshotInstall, file []byte) (quorum.SnapshotHead, error) {
 	var refusal error
-	head, err := n.store.PlaceSnapshot(i.ID, file, func(head quorum.Head) error {
-		refusal = n.step.Vet(i, head)
+	head, err := n.store.PlaceSnapshot(i.ID, file, func(head quorum.SnapshotHead) error {
+		refusal = n.step.ValidateSnapshot(i, head)
 		if l := w.links[linkKey{i.ID, head.Timestamp}]; refusal != nil && (l.continues(n.tip) || n.tip.continues(l)) {
 			w.fail("node %d refuses the snapshot %s of its own history", n.id, i.ID)
 		}

@@ -56,7 +56,7 @@ func (w *world) fetch(n, from *node) {
 		if from == nil {
 			from = w.nodes[w.dice.IntN(len(w.nodes))]
 		}
-		if from == n || !n.step.Fetches() {
+		if from == n || !n.step.MustFetch() {
 			return
 		}
 		if !from.runs() || !from.leads || from.begun != from.epoch || w.cut[[2]int32{from.id, n.id}] || w.cut[[2]int32{n.id, from.id}] {
@@ -108,7 +108,7 @@ func (w *world) fetchSnapshot(n, from *node, leader quorum.Leadership) {
 		w.fail("node %d lacks its snapshot %s: %v", from.id, p.ID, err)
 		return
 	}
-	head, err := w.place(n, quorum.Install{From: from.id, ID: p.ID}, file)
+	head, err := w.place(n, quorum.SnapshotInstall{From: from.id, ID: p.ID}, file)
 	if n.diverged {
 		return
 	}

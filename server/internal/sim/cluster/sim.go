@@ -46,7 +46,7 @@ const (
 // world is the cluster and all that happens to it.
 type world struct {
 	dice   *rand.Rand
-	broken quorum.Broken
+	broken quorum.PlantedBugs
 	now    time.Duration
 	events events.Queue
 	chaos  bool
@@ -90,15 +90,15 @@ type node struct {
 	acked    time.Duration // when it last committed a batch of an epoch that it led, and so could answer its client
 	applied  quorum.SnapshotPosition
 	newest   quorum.SnapshotPosition
-	tip      *link       // the last batch that is committed here; nil before the first
-	head     quorum.Head // as of that batch
-	arriving quorum.Head // of a snapshot that was fetched
+	tip      *link               // the last batch that is committed here; nil before the first
+	head     quorum.SnapshotHead // as of that batch
+	arriving quorum.SnapshotHead // of a snapshot that was fetched
 	slowNode
 }
 
 // Run runs one seed with so many voters at first, and spare nodes without a vote. Without these the voters stay the same. A broken
 // invariant is an *events.Violation.
-func Run(seed uint64, voters, spare int, broken quorum.Broken) (report Report, err error) {
+func Run(seed uint64, voters, spare int, broken quorum.PlantedBugs) (report Report, err error) {
 	w := newWorld(seed, broken)
 	return w.judge(seed, func() {
 		var founders []quorum.Voter
@@ -129,7 +129,7 @@ func Run(seed uint64, voters, spare int, broken quorum.Broken) (report Report, e
 	})
 }
 
-func newWorld(seed uint64, broken quorum.Broken) *world {
+func newWorld(seed uint64, broken quorum.PlantedBugs) *world {
 	w := &world{dice: rand.New(rand.NewPCG(seed, 7)), broken: broken, chaos: true, wallMs: 1_800_000_000_000,
 		cut: map[[2]int32]bool{}, last: map[[2]int32]time.Duration{},
 		links: map[linkKey]*link{}, ledger: map[uint64]*link{}, leaders: map[int32]int32{}}
@@ -227,13 +227,13 @@ func (w *world) start(n *node) {
 	}
 	clock := func() time.Time { return w.wall(n) }
 	config := w.configOf(n)
-	store, found, err := quorum.OpenStore(quorum.StoreOptions{FS: n.disk, Dir: dir, NodeID: n.id, Config: config, Now: clock, Broken: w.broken})
+	store, found, err := quorum.OpenStore(quorum.StoreOptions{FS: n.disk, Dir: dir, NodeID: n.id, Config: config, Now: clock, PlantedBugs: w.broken})
 	if err != nil {
 		w.fail("node %d does not start: %v", n.id, err)
 		return
 	}
 	step, err := quorum.NewStep(quorum.StepOptions{NodeID: n.id, Static: n.static(), Observer: n.observes(),
-		Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)), Kept: 3, Timeouts: config.Timeouts, Broken: w.broken}, found)
+		Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)), Kept: 3, Timeouts: config.Timeouts, PlantedBugs: w.broken}, found)
 	if err != nil {
 		w.fail("node %d does not start: %v", n.id, err)
 		return
@@ -430,11 +430,11 @@ func (w *world) takeSnapshot(n *node) {
 }
 
 // install fetches a snapshot of another voter.
-func (w *world) install(n *node, i quorum.Install) {
+func (w *world) install(n *node, i quorum.SnapshotInstall) {
 	w.later(n, w.between(time.Millisecond, 100*time.Millisecond), func() {
 		from := w.nodes[i.From-1]
 		err := errors.New("the other node is gone")
-		var head quorum.Head
+		var head quorum.SnapshotHead
 		if from.runs() && !w.hangs(n) && !w.cut[[2]int32{from.id, n.id}] {
 			var file []byte
 			if file, err = from.store.Snapshot(i.ID); err == nil {

@@ -106,7 +106,7 @@ func TestRareSlowEvents(t *testing.T) {
 
 func TestPlantedBugsOfSlowEventsAreFound(t *testing.T) {
 	testrun.Needs(t, "planted bugs", planted.Enabled)
-	for name, broken := range map[string]quorum.Broken{
+	for name, broken := range map[string]quorum.PlantedBugs{
 		"tells clusters apart by the cluster id": quorum.IgnoresHistories | quorum.TrustsSnapshots,
 		"compares only index and term":           quorum.IgnoresForks,
 		"lets empty voters elect each other":     quorum.TrustsEmptyVoters,
@@ -147,11 +147,11 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, bug := range []struct {
 		name   string
-		broken quorum.Broken
+		broken quorum.PlantedBugs
 		spare  int
 		first  uint64
 	}{
-		{"answers before the sync", quorum.AnswersUnsynced, 0, 1},
+		{"answers before the sync", quorum.RespondsBeforeFsync, 0, 1},
 		{"forgets votes", quorum.ForgetsVotes, 0, 80},
 		{"takes its tail for committed", quorum.TrustsItsTail, 0, 55},
 		{"keeps the floor of what it cuts", quorum.KeepsFloors, 0, 245},

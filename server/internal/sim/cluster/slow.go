@@ -69,7 +69,7 @@ func (n *node) static() quorum.Voters {
 func (n *node) observes() bool { return n.voters != nil && !slices.Contains(n.voters, n.id) }
 
 // RunSlow runs one seed with static voters and a slow event. A broken invariant is an *events.Violation.
-func RunSlow(seed uint64, mode Mode, broken quorum.Broken) (Report, error) {
+func RunSlow(seed uint64, mode Mode, broken quorum.PlantedBugs) (Report, error) {
 	w := newWorld(seed, broken)
 	w.mode = mode
 	return w.judge(seed, func() {
@@ -280,7 +280,7 @@ func (w *world) relist(old []int32) {
 		}
 		configure(nodes, next)
 	})
-	if quorum.Abandons(next, old) {
+	if quorum.RisksSplitBrain(next, old) {
 		next = old
 	}
 	w.maintain(w.nodes, func() { configure(w.nodes, next) })

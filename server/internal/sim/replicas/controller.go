@@ -134,8 +134,8 @@ func (h *head) ProposeAsync(_ int32, records [][]byte, done func(int64, error)) 
 // EndOffset implements controller.Proposer.
 func (h *head) EndOffset() int64 { return h.end }
 
-// Room implements controller.Proposer.
-func (h *head) Room() error { return nil }
+// CheckFreeSpace implements controller.Proposer.
+func (h *head) CheckFreeSpace() error { return nil }
 
 // KRaftVersion implements controller.Proposer.
 func (h *head) KRaftVersion() int16 { return 1 }

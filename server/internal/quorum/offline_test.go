@@ -59,7 +59,7 @@ func TestControlRecordsOfASnapshotShareATimestamp(t *testing.T) {
 	if err := disk.MkdirAll("/meta", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	want := &Stored{EndOffset: 7, Epoch: 3, Timestamp: 99, KRaftVersion: 1, Voters: &wire.VotersRecord{Voters: []wire.VotersRecordVoters{{VoterID: 1, VoterDirectoryID: directory}}}}
+	want := &StoredState{EndOffset: 7, Epoch: 3, Timestamp: 99, KRaftVersion: 1, Voters: &wire.VotersRecord{Voters: []wire.VotersRecordVoters{{VoterID: 1, VoterDirectoryID: directory}}}}
 	if err := WriteStored(disk, "/meta", want, slices.Values([][]byte{[]byte("x")})); err != nil {
 		t.Fatal(err)
 	}

@@ -23,53 +23,53 @@ import (
 //
 // A directory gets a new id whenever it is formatted. So the one that replaces a lost directory is never taken for it.
 
-// Founder is what a controller says of itself to another that has no metadata.
-type Founder struct {
+// BootstrapPeer is what a controller says of itself to another that has no metadata.
+type BootstrapPeer struct {
 	Voter
-	Begun    bool   // it has metadata
-	Snapshot []byte // what its metadata began with, as long as that is there
+	HasMetadata bool   // it has metadata
+	Snapshot    []byte // what its metadata began with, as long as that is there
 }
 
-// Founding is what a controller without metadata does next.
-type Founding uint8
+// BootstrapAction is what a controller without metadata does next.
+type BootstrapAction uint8
 
 // What follows from the answers of the controllers.
 const (
-	Asks   Founding = iota // asks again
-	Begins                 // begins the metadata
-	Takes                  // takes over how another one has begun it
-	Joins                  // gets the metadata from the leader
+	BootstrapRetry  BootstrapAction = iota // asks again
+	BootstrapFormat                        // begins the metadata
+	BootstrapAdopt                         // takes over how another one has begun it
+	BootstrapJoin                          // gets the metadata from the leader
 )
 
-// DecideFounding decides what a controller without metadata does. asked are the controllers that were asked, this one among them, and answers is what
-// each has said, nil for nothing. With Takes it returns the snapshot to take over, with Asks the reason to wait.
-func DecideFounding(me int32, directory kafka.DirectoryID, asked []string, answers []*Founder) (next Founding, snapshot []byte, why string) {
-	next = Asks
+// DecideBootstrap decides what a controller without metadata does. asked are the controllers that were asked, this one among them, and answers is what
+// each has said, nil for nothing. With BootstrapAdopt it returns the snapshot to take over, with BootstrapRetry the reason to wait.
+func DecideBootstrap(me int32, directory kafka.DirectoryID, addresses []string, responses []*BootstrapPeer) (next BootstrapAction, snapshot []byte, why string) {
+	next = BootstrapRetry
 	var silent []string
-	for i, a := range answers {
+	for i, a := range responses {
 		switch {
 		case a == nil:
-			silent = append(silent, asked[i])
-		case a.Begun && votesIn(a.Snapshot, me, directory):
-			return Takes, a.Snapshot, ""
-		case a.Begun:
-			next = Joins
+			silent = append(silent, addresses[i])
+		case a.HasMetadata && votesIn(a.Snapshot, me, directory):
+			return BootstrapAdopt, a.Snapshot, ""
+		case a.HasMetadata:
+			next = BootstrapJoin
 		}
 	}
-	if next == Joins {
-		return Joins, nil, ""
+	if next == BootstrapJoin {
+		return BootstrapJoin, nil, ""
 	}
 	if len(silent) > 0 {
-		return Asks, nil, "a new cluster begins when all of its controllers have started; no answer came from " + strings.Join(silent, ", ")
+		return BootstrapRetry, nil, "a new cluster begins when all of its controllers have started; no answer came from " + strings.Join(silent, ", ")
 	}
 	among, lowest := false, true
-	for i, a := range answers {
-		for j, b := range answers[:i] {
+	for i, a := range responses {
+		for j, b := range responses[:i] {
 			if a.ID == b.ID && a.DirectoryID == b.DirectoryID {
-				return Asks, nil, fmt.Sprintf("%s and %s are the same controller; a new cluster begins when controller.quorum.bootstrap.servers names each controller once", asked[j], asked[i])
+				return BootstrapRetry, nil, fmt.Sprintf("%s and %s are the same controller; a new cluster begins when controller.quorum.bootstrap.servers names each controller once", addresses[j], addresses[i])
 			}
 			if a.ID == b.ID {
-				return Asks, nil, fmt.Sprintf("%s and %s both have the node.id %d", asked[j], asked[i], a.ID)
+				return BootstrapRetry, nil, fmt.Sprintf("%s and %s both have the node.id %d", addresses[j], addresses[i], a.ID)
 			}
 		}
 		among = among || a.ID == me && a.DirectoryID == directory
@@ -77,11 +77,11 @@ func DecideFounding(me int32, directory kafka.DirectoryID, asked []string, answe
 	}
 	switch {
 	case !among:
-		return Asks, nil, fmt.Sprintf("node %d is not among controller.quorum.bootstrap.servers (%s), and they have not begun a cluster yet", me, strings.Join(asked, ", "))
+		return BootstrapRetry, nil, fmt.Sprintf("node %d is not among controller.quorum.bootstrap.servers (%s), and they have not begun a cluster yet", me, strings.Join(addresses, ", "))
 	case !lowest:
-		return Asks, nil, "the controller with the lowest node.id begins the cluster"
+		return BootstrapRetry, nil, "the controller with the lowest node.id begins the cluster"
 	}
-	return Begins, nil, ""
+	return BootstrapFormat, nil, ""
 }
 
 // votesIn reports whether a directory of a node is a voter in a snapshot.
@@ -99,7 +99,7 @@ func votesIn(snapshot []byte, node int32, directory kafka.DirectoryID) bool {
 
 // FirstSnapshot reports whether a metadata.log.dir has metadata, and returns the snapshot that it began with, nil when that is gone.
 func FirstSnapshot(fsys vfs.FS, metadataLogDir string) (begun bool, snapshot []byte, err error) {
-	if begun, err = Begun(fsys, metadataLogDir); !begun || err != nil {
+	if begun, err = HasMetadata(fsys, metadataLogDir); !begun || err != nil {
 		return false, nil, err
 	}
 	snapshot, err = vfs.ReadFile(fsys, path.Join(Dir(metadataLogDir), SnapshotID{}.String()))
@@ -110,17 +110,17 @@ func FirstSnapshot(fsys vfs.FS, metadataLogDir string) (begun bool, snapshot []b
 }
 
 // FormatTogether creates the metadata log in a metadata.log.dir, with all controllers that answered as its voters.
-func FormatTogether(fsys vfs.FS, metadataLogDir string, records []wire.Message, answers []*Founder) error {
+func FormatTogether(fsys vfs.FS, metadataLogDir string, records []wire.Message, responses []*BootstrapPeer) error {
 	var voters []Voter
-	for _, a := range answers {
+	for _, a := range responses {
 		voters = append(voters, a.Voter)
 	}
 	slices.SortFunc(voters, func(a, b Voter) int { return int(a.ID) - int(b.ID) })
 	return Format(fsys, metadataLogDir, records, voters)
 }
 
-// TakeSnapshot begins the metadata in a metadata.log.dir as another controller has begun it.
-func TakeSnapshot(fsys vfs.FS, metadataLogDir string, snapshot []byte) error {
+// AdoptFirstSnapshot begins the metadata in a metadata.log.dir as another controller has begun it.
+func AdoptFirstSnapshot(fsys vfs.FS, metadataLogDir string, snapshot []byte) error {
 	dir := Dir(metadataLogDir)
 	if err := fsys.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -129,6 +129,6 @@ func TakeSnapshot(fsys vfs.FS, metadataLogDir string, snapshot []byte) error {
 		return err
 	}
 	first := SnapshotID{}
-	_, err := placeSnapshot(fsys, dir, first, anyHead, vfs.WriteFileAtomic(fsys, path.Join(dir, first.String()+".part"), snapshot))
+	_, err := placeSnapshot(fsys, dir, first, acceptAnySnapshot, vfs.WriteFileAtomic(fsys, path.Join(dir, first.String()+".part"), snapshot))
 	return err
 }

@@ -16,48 +16,48 @@ const caughtUpWithin = 2 * time.Second
 
 // AddVoter gives a vote to a node that follows the log. Without wait it returns as soon as the record is in the leader's log.
 func (n *Node) AddVoter(ctx context.Context, v Voter, wait bool) error {
-	return n.changeVoters(ctx, "adding", 0, wait, func(now Voters) (Voters, error) {
-		if voter(now, v.ID) != nil {
-			return nil, kafka.DuplicateVoter.Errorf("node %d is already a voter; the voters are %s", v.ID, describe(now))
+	return n.changeVoters(ctx, "adding", 0, wait, func(current Voters) (Voters, error) {
+		if voter(current, v.ID) != nil {
+			return nil, kafka.DuplicateVoter.Errorf("node %d is already a voter; the voters are %s", v.ID, describe(current))
 		}
 		o := n.observers[v.ID]
 		switch {
-		case o == nil || time.Since(o.heard) > caughtUpWithin+n.o.Config.Timeouts.slack():
+		case o == nil || time.Since(o.lastFetch) > caughtUpWithin+n.o.Config.Timeouts.slack():
 			return nil, kafka.RequestTimedOut.Errorf("node %d does not follow the metadata log: start it first, with controller.quorum.bootstrap.servers", v.ID)
 		case o.directory != v.DirectoryID:
 			return nil, kafka.InvalidRequest.Errorf("the metadata directory of node %d is %s, not %s", v.ID, o.directory, v.DirectoryID)
-		case time.Since(o.caughtUp) > caughtUpWithin+n.o.Config.Timeouts.slack():
-			return nil, kafka.RequestTimedOut.Errorf("node %d is still behind: it has the metadata up to offset %d of %d", v.ID, o.end, n.high.Load())
+		case time.Since(o.lastCaughtUp) > caughtUpWithin+n.o.Config.Timeouts.slack():
+			return nil, kafka.RequestTimedOut.Errorf("node %d is still behind: it has the metadata up to offset %d of %d", v.ID, o.end, n.highWatermark.Load())
 		}
-		return with(now, v.record()), nil
+		return with(current, v.record()), nil
 	})
 }
 
 // RemoveVoter takes the vote of a node away. A leader may remove itself, and resigns then. It returns POLICY_VIOLATION if fewer than
 // least voters would remain.
-func (n *Node) RemoveVoter(ctx context.Context, node int32, directory kafka.DirectoryID, least int) error {
-	return n.changeVoters(ctx, "removing", 0, true, func(now Voters) (Voters, error) {
-		one := voter(now, node)
+func (n *Node) RemoveVoter(ctx context.Context, node int32, directory kafka.DirectoryID, minVoters int) error {
+	return n.changeVoters(ctx, "removing", 0, true, func(current Voters) (Voters, error) {
+		one := voter(current, node)
 		switch {
 		case one == nil || one.VoterDirectoryID != directory:
-			return nil, kafka.VoterNotFound.Errorf("node %d with the directory %s has no vote; the voters are %s", node, directory, describe(now))
-		case len(now.Voters) <= least:
-			return nil, kafka.PolicyViolation.Errorf("only %d voters would remain", len(now.Voters)-1)
-		case len(now.Voters) == 1:
+			return nil, kafka.VoterNotFound.Errorf("node %d with the directory %s has no vote; the voters are %s", node, directory, describe(current))
+		case len(current.Voters) <= minVoters:
+			return nil, kafka.PolicyViolation.Errorf("only %d voters would remain", len(current.Voters)-1)
+		case len(current.Voters) == 1:
 			return nil, kafka.InvalidRequest.Errorf("node %d is the only voter: add another first", node)
 		}
-		return without(now, node), nil
+		return without(current, node), nil
 	})
 }
 
 // UpdateVoter notes where a voter listens now.
 func (n *Node) UpdateVoter(ctx context.Context, v Voter) error {
-	return n.changeVoters(ctx, "updating", 0, false, func(now Voters) (Voters, error) {
-		one := voter(now, v.ID)
+	return n.changeVoters(ctx, "updating", 0, false, func(current Voters) (Voters, error) {
+		one := voter(current, v.ID)
 		if one == nil || one.VoterDirectoryID != v.DirectoryID {
 			return nil, kafka.VoterNotFound.Errorf("node %d with the directory %s has no vote", v.ID, v.DirectoryID)
 		}
-		return with(now, v.record()), nil
+		return with(current, v.record()), nil
 	})
 }
 
@@ -67,9 +67,9 @@ func (n *Node) UpgradeKRaftVersion(ctx context.Context) error {
 	if n.KRaftVersion() >= 1 {
 		return nil
 	}
-	return n.changeVoters(ctx, "", 1, true, func(now Voters) (Voters, error) {
+	return n.changeVoters(ctx, "", 1, true, func(current Voters) (Voters, error) {
 		next := &wire.VotersRecord{}
-		for _, v := range now.Voters {
+		for _, v := range current.Voters {
 			if v.VoterDirectoryID = n.directories[v.VoterID]; v.VoterID == n.o.NodeID {
 				v.VoterDirectoryID = n.o.DirectoryID
 			}
@@ -88,7 +88,7 @@ func (n *Node) changeVoters(ctx context.Context, what string, kraft int16, wait 
 	n.mu.Lock()
 	err := func() error {
 		switch {
-		case n.failure != nil || !n.accept || n.stopping:
+		case n.failure != nil || !n.accepting || n.stopping:
 			return kafka.NotLeaderOrFollower.Errorf("node %d does not lead the metadata quorum", n.o.NodeID)
 		case kraft == 0 && n.KRaftVersion() < 1:
 			return kafka.UnsupportedVersion.Errorf("%s voters needs kraft.version 1, and it is 0: `kafka-features upgrade --feature kraft.version=1` raises it", what)
@@ -115,7 +115,7 @@ func (n *Node) changeVoters(ctx context.Context, what string, kraft int16, wait 
 	if err != nil {
 		return err
 	}
-	n.poke()
+	n.wakeStepper()
 	if !wait {
 		return nil
 	}
@@ -130,26 +130,26 @@ func (n *Node) changeVoters(ctx context.Context, what string, kraft int16, wait 
 	}
 }
 
-// tellVoters publishes a new set of voters.
-func (n *Node) tellVoters(now Voters) {
-	n.told.Store(now)
+// publishVoters publishes a new set of voters.
+func (n *Node) publishVoters(current Voters) {
+	n.latestVoters.Store(current)
 	n.mu.Lock()
 	n.changed.Broadcast() // a node without a vote fetches
 	n.mu.Unlock()
 	if n.o.VotersChanged != nil {
-		n.o.VotersChanged(now)
+		n.o.VotersChanged(current)
 	}
 }
 
 // Voters returns the latest voters, whether that change is committed or not.
-func (n *Node) Voters() Voters { return n.told.Load() }
+func (n *Node) Voters() Voters { return n.latestVoters.Load() }
 
 // Directory returns the id of this node's metadata directory.
 func (n *Node) Directory() kafka.DirectoryID { return n.o.DirectoryID }
 
 // DirectoryOf returns the directory that a voter must have; zero where any will do.
 func (n *Node) DirectoryOf(node int32) kafka.DirectoryID {
-	if v := voter(n.told.Load(), node); v != nil {
+	if v := voter(n.latestVoters.Load(), node); v != nil {
 		return v.VoterDirectoryID
 	}
 	return kafka.DirectoryID{}

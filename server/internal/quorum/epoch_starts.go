@@ -18,13 +18,13 @@ type EpochStart = wire.SnapshotHeaderRecordEpochStarts
 // maxEpochStarts bounds that list. Readers expect the header of a snapshot within 64 KiB.
 const maxEpochStarts = 1000
 
-// takeCommitted notes the next committed batch.
-func (s *Step) takeCommitted(index uint64, b record.Batch) {
-	if uint64(b.LeaderEpoch()) != s.last.term {
+// noteCommitted notes the next committed batch.
+func (s *Step) noteCommitted(index uint64, b record.Batch) {
+	if uint64(b.LeaderEpoch()) != s.lastCommitted.term {
 		kept := s.starts[max(len(s.starts)+1-maxEpochStarts, 0):]
 		s.starts = append(kept, EpochStart{Epoch: b.LeaderEpoch(), Offset: b.BaseOffset(), Timestamp: b.MaxTimestamp()})
 	}
-	s.committed, s.last = b.NextOffset(), markOf(index, b)
+	s.committed, s.lastCommitted = b.NextOffset(), markOf(index, b)
 }
 
 // EpochStarts returns the list for a snapshot that ends at a committed offset. The caller must not change it.
@@ -35,17 +35,17 @@ func startsBefore(starts []EpochStart, end int64) []EpochStart {
 	return starts[:n]
 }
 
-// Vet returns an error if a snapshot is of another history than the batches that are committed here. Call it before the file gets
+// ValidateSnapshot returns an error if a snapshot is of another history than the batches that are committed here. Call it before the file gets
 // its name, since a start takes the newest snapshot that it finds.
-func (s *Step) Vet(i Install, head Head) error {
-	if s.departs(i.ID, head.EpochStarts) && !s.o.Broken.has(TrustsSnapshots) {
-		return forked(i.From)
+func (s *Step) ValidateSnapshot(i SnapshotInstall, head SnapshotHead) error {
+	if s.snapshotDiverges(i.ID, head.EpochStarts) && !s.o.PlantedBugs.has(TrustsSnapshots) {
+		return forkError(i.From)
 	}
 	return nil
 }
 
-// departs compares the epochs at the last offset that both this log and a snapshot have.
-func (s *Step) departs(id SnapshotID, starts []EpochStart) bool {
+// snapshotDiverges compares the epochs at the last offset that both this log and a snapshot have.
+func (s *Step) snapshotDiverges(id SnapshotID, starts []EpochStart) bool {
 	end := min(s.committed, id.end)
 	mine, theirs := startsBefore(s.starts, end), startsBefore(starts, end)
 	switch {
@@ -54,7 +54,7 @@ func (s *Step) departs(id SnapshotID, starts []EpochStart) bool {
 	case end < s.committed:
 		return false
 	case len(theirs) > 0: // this node's snapshot is of an earlier release
-		return uint64(theirs[len(theirs)-1].Epoch) != s.last.term
+		return uint64(theirs[len(theirs)-1].Epoch) != s.lastCommitted.term
 	}
-	return uint64(max(id.epoch, 0)) < s.last.term // epochs never fall along a log
+	return uint64(max(id.epoch, 0)) < s.lastCommitted.term // epochs never fall along a log
 }

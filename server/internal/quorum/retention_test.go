@@ -90,7 +90,7 @@ func TestTheLogBehindASnapshotIsDeleted(t *testing.T) {
 			propose(t, n, start*200, (start+1)*200)
 			time.Sleep(2 * retainInterval)
 			synctest.Wait()
-			if first := n.store.stored.StartOffset(); first < int64(start*200+100) {
+			if first := n.store.commitLog.StartOffset(); first < int64(start*200+100) {
 				t.Errorf("start %d: the log begins at offset %d and ends at %d", start, first, n.EndOffset())
 			}
 			var total int64
@@ -156,7 +156,7 @@ func TestACrashWhileTheLogIsDeletedLosesNothing(t *testing.T) {
 		}
 		stop(t, n)
 		disk.SetSyncHook(nil)
-		if first := n.store.stored.StartOffset(); first == 0 {
+		if first := n.store.commitLog.StartOffset(); first == 0 {
 			t.Fatal("nothing was deleted; the crashes prove nothing")
 		}
 		for i, c := range crashes {

@@ -19,8 +19,8 @@ import (
 //   - controller.quorum.voters has changed. A majority of the former voters must elect the candidate too, and store its first batch.
 
 const (
-	// foundingWait is how long empty voters wait for the others before they begin a new history.
-	foundingWait = 2 * time.Minute
+	// bootstrapWait is how long empty voters wait for the others before they begin a new history.
+	bootstrapWait = 2 * time.Minute
 	// recoveryWait is how long a candidate with metadata waits for a voter that may have more. It is well below the default of
 	// initial.broker.registration.timeout.ms, after which a node that is starting ends.
 	recoveryWait = 10 * time.Second
@@ -30,29 +30,29 @@ const (
 	quietWait = 3 * time.Second
 )
 
-// round holds the consent to one step towards a leadership: the pre-vote, the vote, or the first batch.
-type round struct {
-	kind    pb.MessageType
-	term    uint64
-	answers map[int32]answer
+// electionRound holds the consent to one step towards a leadership: the pre-vote, the vote, or the first batch.
+type electionRound struct {
+	kind      pb.MessageType
+	term      uint64
+	responses map[int32]roundResponse
 }
 
-type answer struct {
+type roundResponse struct {
 	empty bool
 	held  Message // nil when Raft has it
 }
 
-// electorsFrom are the voters that an election at a Raft index had, sorted.
-type electorsFrom struct {
+// electorsAt are the voters that an election at a Raft index had, sorted.
+type electorsAt struct {
 	index uint64
 	ids   []int32
 }
 
-// empty reports whether this node has nothing but the snapshot that it was formatted with.
-func (s *Step) empty() bool { return s.end == 0 }
+// logEmpty reports whether this node has nothing but the snapshot that it was formatted with.
+func (s *Step) logEmpty() bool { return s.end == 0 }
 
-// holds takes a message if it is consent to this node's leadership. Raft gets it from release.
-func (s *Step) holds(sender Sender, m Message) bool {
+// withhold takes a message if it is consent to this node's leadership. Raft gets it from release.
+func (s *Step) withhold(sender Sender, m Message) bool {
 	state, _, term := s.state()
 	switch kind := m.GetType(); {
 	case m.GetReject():
@@ -64,36 +64,36 @@ func (s *Step) holds(sender Sender, m Message) bool {
 	case kind == pb.MsgPreVoteResp:
 		return true // it answers another pre-vote and is dropped: Raft would count it for the present one
 	case kind == pb.MsgVoteResp && state == raft.StateCandidate && m.GetTerm() == term:
-	case kind == pb.MsgAppResp && state == raft.StateLeader && m.GetTerm() == term && m.GetIndex() >= s.begunAt && s.votersChanged():
+	case kind == pb.MsgAppResp && state == raft.StateLeader && m.GetTerm() == term && m.GetIndex() >= s.epochStartIndex && s.votersChanged():
 	default:
 		return false
 	}
-	if s.round.kind != m.GetType() || s.round.term != m.GetTerm() || s.round.answers == nil {
-		s.round = round{m.GetType(), m.GetTerm(), make(map[int32]answer)}
+	if s.round.kind != m.GetType() || s.round.term != m.GetTerm() || s.round.responses == nil {
+		s.round = electionRound{m.GetType(), m.GetTerm(), make(map[int32]roundResponse)}
 	}
-	s.round.answers[nodeOf(m.GetFrom())] = answer{sender.Empty, m}
+	s.round.responses[nodeOf(m.GetFrom())] = roundResponse{sender.Empty, m}
 	return true
 }
 
-// release gives Raft the answers of the round, if they suffice.
-func (s *Step) release() {
-	if len(s.round.answers) == 0 || !s.formerVotersAgree() || !s.emptyVotersCount() || s.awaitsNewerVoter() {
+// releaseWithheld gives Raft the answers of the round, if they suffice.
+func (s *Step) releaseWithheld() {
+	if len(s.round.responses) == 0 || !s.formerVotersAgree() || !s.mayCountEmptyVoters() || s.awaitsNewerVoter() {
 		return
 	}
 	var nodes []int32
-	for id, a := range s.round.answers {
+	for id, a := range s.round.responses {
 		if a.held != nil {
 			nodes = append(nodes, id)
 		}
 	}
 	slices.Sort(nodes)
 	for _, id := range nodes {
-		a := s.round.answers[id]
-		s.round.answers[id] = answer{empty: a.empty}
+		a := s.round.responses[id]
+		s.round.responses[id] = roundResponse{empty: a.empty}
 		s.step(a.held)
 	}
 	if s.round.kind == pb.MsgAppResp && !s.votersChanged() {
-		s.round = round{}
+		s.round = electionRound{}
 	}
 }
 
@@ -104,25 +104,25 @@ func (s *Step) agrees(node int32) bool {
 		term, _ := s.memory.Term(durable)
 		return s.round.kind != pb.MsgAppResp || term == s.round.term
 	}
-	_, answered := s.round.answers[node]
-	return answered
+	_, responded := s.round.responses[node]
+	return responded
 }
 
 // awaitsNewerVoter reports whether a pre-vote soon after the start lacks a voter. That one may have more, and is then elected meanwhile.
 func (s *Step) awaitsNewerVoter() bool {
-	if s.hadLeader || s.empty() || s.round.kind != pb.MsgPreVoteResp {
+	if s.hadLeader || s.logEmpty() || s.round.kind != pb.MsgPreVoteResp {
 		return false
 	}
-	if s.firstConsent == 0 {
-		s.firstConsent = s.now
+	if s.firstPreVoteAt == 0 {
+		s.firstPreVoteAt = s.now
 	}
-	return s.now-s.firstConsent < startWait && slices.ContainsFunc(s.voters, func(id int32) bool { return !s.agrees(id) })
+	return s.now-s.firstPreVoteAt < startWait && slices.ContainsFunc(s.voters, func(id int32) bool { return !s.agrees(id) })
 }
 
-// emptyVotersCount reports whether the round can do without its empty voters, or may count them.
-func (s *Step) emptyVotersCount() bool {
+// mayCountEmptyVoters reports whether the round can do without its empty voters, or may count them.
+func (s *Step) mayCountEmptyVoters() bool {
 	// Empty candidates have waited in the pre-vote. If the vote needed all voters too, two candidates would both lose it.
-	if s.round.kind == pb.MsgAppResp || s.round.kind == pb.MsgVoteResp && s.empty() || s.o.Broken.has(TrustsEmptyVoters) {
+	if s.round.kind == pb.MsgAppResp || s.round.kind == pb.MsgVoteResp && s.logEmpty() || s.o.PlantedBugs.has(TrustsEmptyVoters) {
 		return true
 	}
 	var absent []int32
@@ -130,7 +130,7 @@ func (s *Step) emptyVotersCount() bool {
 	for _, id := range s.voters {
 		if !s.agrees(id) {
 			absent = append(absent, id)
-		} else if s.empty() || s.round.answers[id].empty {
+		} else if s.logEmpty() || s.round.responses[id].empty {
 			empty++
 		}
 	}
@@ -144,18 +144,18 @@ func (s *Step) emptyVotersCount() bool {
 		s.waitingSince = s.now
 	}
 	wait, then := recoveryWait, "an election that counts the vote of a controller with an empty disk"
-	if s.empty() {
-		wait, then = foundingWait, "a new cluster, which lacks any metadata that they have,"
+	if s.logEmpty() {
+		wait, then = bootstrapWait, "a new cluster, which lacks any metadata that they have,"
 	}
 	if s.now-s.waitingSince >= quietWait {
-		s.obstruct(fmt.Sprintf("waiting for the voters %v; start them, or %s begins after %v", absent, then, wait))
+		s.noteObstacle(fmt.Sprintf("waiting for the voters %v; start them, or %s begins after %v", absent, then, wait))
 	}
 	return s.now-s.waitingSince >= wait
 }
 
 // formerVoters returns the voters of the last committed election and of those behind it, where the configuration names other voters now.
 func (s *Step) formerVoters() (lists [][]int32) {
-	if s.dynamic() || s.o.Broken.has(ForgetsElectors) {
+	if s.dynamic() || s.o.PlantedBugs.has(ForgetsElectors) {
 		return nil
 	}
 	for _, e := range s.electors {
@@ -182,8 +182,8 @@ func (s *Step) formerVotersAgree() bool {
 // mayCampaign reports whether the voters of the configuration can elect a leader safely.
 func (s *Step) mayCampaign() bool {
 	for _, former := range s.formerVoters() {
-		if Abandons(s.voters, former) {
-			s.obstruct(fmt.Sprintf("the cluster has the voters %v, but controller.quorum.voters has %v, which could elect a second "+
+		if RisksSplitBrain(s.voters, former) {
+			s.noteObstacle(fmt.Sprintf("the cluster has the voters %v, but controller.quorum.voters has %v, which could elect a second "+
 				"leader; this node does not ask for votes", former, s.voters))
 			return false
 		}
@@ -191,9 +191,9 @@ func (s *Step) mayCampaign() bool {
 	return true
 }
 
-// Abandons reports whether a list of voters leaves out so many of the former ones that both lists can elect a leader, and no majority of
+// RisksSplitBrain reports whether a list of voters leaves out so many of the former ones that both lists can elect a leader, and no majority of
 // the former ones can be asked.
-func Abandons(voters, former []int32) bool {
+func RisksSplitBrain(voters, former []int32) bool {
 	kept := func(id int32) bool { return slices.Contains(voters, id) }
 	all := len(voters)
 	for _, id := range former {
@@ -216,7 +216,7 @@ func majorityOf(nodes []int32, counts func(node int32) bool) bool {
 
 // forgetElectors drops the elections before the last committed one.
 func (s *Step) forgetElectors() {
-	for len(s.electors) > 1 && s.electors[1].index <= s.last.index {
+	for len(s.electors) > 1 && s.electors[1].index <= s.lastCommitted.index {
 		s.electors = s.electors[1:]
 	}
 }

@@ -23,7 +23,7 @@ func TestOneSnapshotIsFetchedTwiceAtOnce(t *testing.T) {
 	if err := other.MkdirAll("/", 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if err := writeSnapshot(other, "/", SnapshotPosition{id, 9}, Head{}, slices.Values([][]byte{[]byte("one"), []byte("two")})); err != nil {
+	if err := writeSnapshot(other, "/", SnapshotPosition{id, 9}, SnapshotHead{}, slices.Values([][]byte{[]byte("one"), []byte("two")})); err != nil {
 		t.Fatal(err)
 	}
 	file, err := vfs.ReadFile(other, path.Join("/", id.String()))
@@ -33,7 +33,7 @@ func TestOneSnapshotIsFetchedTwiceAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewMem()
 		format(t, disk)
-		n, err := Open(Options{FS: disk, Dir: "/meta", NodeID: 1, DirectoryID: directory, StateMachine: &machine{}, Ask: func(_ context.Context, _ int32, m wire.Message) (wire.Message, error) {
+		n, err := Open(Options{FS: disk, Dir: "/meta", NodeID: 1, DirectoryID: directory, StateMachine: &machine{}, Call: func(_ context.Context, _ int32, m wire.Message) (wire.Message, error) {
 			time.Sleep(time.Second)
 			at := m.(*wire.FetchSnapshotRequest).Topics[0].Partitions[0].Position
 			answer := wire.NewFetchSnapshotResponse()
@@ -47,7 +47,7 @@ func TestOneSnapshotIsFetchedTwiceAtOnce(t *testing.T) {
 		for i := range 2 {
 			fetches.Go(func() {
 				time.Sleep(time.Duration(i) * 1500 * time.Millisecond)
-				if _, err := n.fetchSnapshot(Install{From: 2, ID: id}); err != nil {
+				if _, err := n.fetchSnapshot(SnapshotInstall{From: 2, ID: id}); err != nil {
 					t.Errorf("fetch %d: %v", i, err)
 				}
 			})
@@ -73,7 +73,7 @@ func TestASnapshotOfAHungVoterIsGivenUp(t *testing.T) {
 			case <-time.After(time.Hour):
 				return wire.NewFetchSnapshotResponse(), nil
 			}
-		}, 1, Install{From: 2, ID: SnapshotID{end: 9, epoch: 1}}, anyHead)
+		}, 1, SnapshotInstall{From: 2, ID: SnapshotID{end: 9, epoch: 1}}, acceptAnySnapshot)
 		if took := time.Since(begun); err == nil || took > 10*time.Second {
 			t.Errorf("%v after %v", err, took)
 		}
@@ -112,21 +112,21 @@ func TestASnapshotThatIsLateIsNotTheNewest(t *testing.T) {
 	if err := n.step.memory.Append([]*pb.Entry{{Index: &entry.Index, Term: ptr(uint64(1)), Data: entry.Batch}}); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.happen(event{entry: entry}, &d); err != nil {
+	if err := n.handleEvent(applierEvent{entry: entry}, &d); err != nil {
 		t.Fatal(err)
 	}
 	n.takeSnapshot()
 	later := SnapshotPosition{SnapshotID{end: 100, epoch: 1}, 50}
-	if err := writeSnapshot(disk, n.store.dir, later, Head{}, slices.Values([][]byte{[]byte("two")})); err != nil {
+	if err := writeSnapshot(disk, n.store.dir, later, SnapshotHead{}, slices.Values([][]byte{[]byte("two")})); err != nil {
 		t.Fatal(err)
 	}
-	if err := n.happen(event{restore: &later}, &d); err != nil {
+	if err := n.handleEvent(applierEvent{restore: &later}, &d); err != nil {
 		t.Fatal(err)
 	}
 	close(m.written)
 	n.writing.Wait()
-	if n.newest != later {
-		t.Errorf("the newest snapshot is %v, not %v", n.newest, later)
+	if n.newestSnapshot != later {
+		t.Errorf("the newest snapshot is %v, not %v", n.newestSnapshot, later)
 	}
 	if err := n.Close(); err != nil {
 		t.Error(err)

@@ -70,7 +70,7 @@ func TestALeaderWithoutAMajorityMakesObserversAskTheOthers(t *testing.T) {
 		n := nodes[leader].Load()
 		for _, want := range []kafka.ErrorCode{kafka.None, kafka.RequestTimedOut, kafka.None} {
 			cut.Store(want != kafka.None)
-			_, err := n.Fetch(t.Context(), Fetch{Node: 9, Offset: n.high.Load(), LastEpoch: epoch, Wait: time.Second})
+			_, err := n.Fetch(t.Context(), Fetch{Node: 9, Offset: n.highWatermark.Load(), LastEpoch: epoch, Wait: time.Second})
 			if kafka.CodeOf(err) != want {
 				t.Errorf("cut off: %v; got %v, want %v", cut.Load(), err, want)
 			}

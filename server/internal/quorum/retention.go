@@ -43,7 +43,7 @@ func (s *Store) Retain(now time.Time) error {
 			return nil
 		}
 		s.log.Info("deleted old snapshots and segments of the metadata log",
-			"snapshot", old.id.String(), "log begins at", s.stored.StartOffset())
+			"snapshot", old.id.String(), "log begins at", s.commitLog.StartOffset())
 		snapshots = snapshots[1:]
 	}
 	return nil
@@ -75,7 +75,7 @@ func (s *Store) storedSnapshots() ([]storedSnapshot, error) {
 
 // expired reports whether the first of the snapshots need not be kept.
 func (s *Store) expired(snapshots []storedSnapshot, now time.Time) bool {
-	total := s.stored.Size()
+	total := s.commitLog.Size()
 	for _, one := range snapshots {
 		total += one.size
 	}
@@ -96,11 +96,11 @@ func (s *Store) expired(snapshots []storedSnapshot, now time.Time) bool {
 
 // deleteBefore deletes the segments that lie wholly below a snapshot's end.
 func (s *Store) deleteBefore(id SnapshotID, now time.Time) error {
-	if id.end <= s.stored.StartOffset() || id.end > s.stored.EndOffset() {
+	if id.end <= s.commitLog.StartOffset() || id.end > s.commitLog.EndOffset() {
 		return nil
 	}
 	from, index := s.state.offset, s.state.index
-	err := s.each(from, func(b record.Batch) error {
+	err := s.eachBatch(from, func(b record.Batch) error {
 		if b.NextOffset() > id.end {
 			return io.EOF
 		}
@@ -114,13 +114,13 @@ func (s *Store) deleteBefore(id SnapshotID, now time.Time) error {
 	if err := s.writeState(); err != nil {
 		return err
 	}
-	if err := s.file.Sync(); err != nil {
+	if err := s.stateFile.Sync(); err != nil {
 		return err
 	}
-	if err := s.stored.AdvanceStart(id.end); err != nil {
+	if err := s.commitLog.AdvanceStart(id.end); err != nil {
 		return err
 	}
-	_, err = s.stored.Retain(now, s.stored.EndOffset()) // unlinks the files at once: they have no other readers
+	_, err = s.commitLog.Retain(now, s.commitLog.EndOffset()) // unlinks the files at once: they have no other readers
 	return err
 }
 

@@ -38,11 +38,11 @@ func TestAFullDiskStopsNoNode(t *testing.T) {
 		_, err := n.Propose(context.Background(), epoch, big)
 		return err
 	}
-	if err := write(); err != nil || n.Room() != nil {
-		t.Fatal(err, n.Room())
+	if err := write(); err != nil || n.CheckFreeSpace() != nil {
+		t.Fatal(err, n.CheckFreeSpace())
 	}
 	fill(t, disk, 0)
-	if err := n.Room(); kafka.CodeOf(err) != kafka.KafkaStorageError {
+	if err := n.CheckFreeSpace(); kafka.CodeOf(err) != kafka.KafkaStorageError {
 		t.Errorf("nothing is free, and there is room for new topics: %v", err)
 	}
 	accepted := 0
@@ -55,7 +55,7 @@ func TestAFullDiskStopsNoNode(t *testing.T) {
 	if kafka.CodeOf(err) != kafka.KafkaStorageError || accepted < 5 || accepted > reserveLen/100_000 {
 		t.Fatalf("%d changes fit into the reserve, then: %v", accepted, err)
 	}
-	if err := n.Room(); kafka.CodeOf(err) != kafka.KafkaStorageError {
+	if err := n.CheckFreeSpace(); kafka.CodeOf(err) != kafka.KafkaStorageError {
 		t.Errorf("room for new topics: %v", err)
 	}
 	fill(t, disk, 0)
@@ -67,8 +67,8 @@ func TestAFullDiskStopsNoNode(t *testing.T) {
 		t.Errorf("%d records, want %d", got, accepted+2)
 	}
 	disk.SetCapacity(0)
-	if err := write(); err != nil || n.Room() != nil {
-		t.Errorf("with room again: %v, %v", err, n.Room())
+	if err := write(); err != nil || n.CheckFreeSpace() != nil {
+		t.Errorf("with room again: %v, %v", err, n.CheckFreeSpace())
 	}
 	if got := files(t, disk, reserveFile); len(got) != 1 {
 		t.Errorf("the reserve was not made anew: %v", got)
@@ -170,7 +170,7 @@ func TestAHungUnlinkBlocksOnlyItsProposal(t *testing.T) {
 	format(t, mem)
 	disk := vfs.NewFail(mem)
 	n, _ := start(t, disk, nil)
-	fill(t, mem, roomLeast/2)
+	fill(t, mem, minFreeBytes/2)
 	hung, release := make(chan struct{}), make(chan struct{})
 	disk.Add(&vfs.Rule{Ops: vfs.OpRemove, Path: reserveFile, Times: 1, Hook: func(vfs.Op, string) { close(hung); <-release }})
 	_, epoch := n.Leader()

@@ -25,7 +25,7 @@ func TestAbandons(t *testing.T) {
 			for side := range 1 << nodes {
 				split = split || majorityIn(voters, side) && majorityIn(former, ^side)
 			}
-			if want := split && !majorityIn(former, voters); Abandons(members(voters), members(former)) != want {
+			if want := split && !majorityIn(former, voters); RisksSplitBrain(members(voters), members(former)) != want {
 				t.Fatalf("%v after %v: want %v", members(voters), members(former), want)
 			}
 		}
@@ -35,7 +35,7 @@ func TestAbandons(t *testing.T) {
 // Node 3 has taken the place of node 9. Nodes 2 and 9 could still elect a leader, unless node 2 has the first batch of the new voters.
 func TestNewVotersNeedAMajorityOfTheFormerOnes(t *testing.T) {
 	s := voting(t, 1)
-	s.electors = []electorsFrom{{1, []int32{1, 2, 9}}}
+	s.electors = []electorsAt{{1, []int32{1, 2, 9}}}
 	s.Tick(time.Second, 0)
 	answer := func(from int32, kind pb.MessageType) (out Output) {
 		s.Receive(Sender{Node: from},

@@ -34,8 +34,8 @@ func TestASnapshotIsComparedByItsEpochs(t *testing.T) {
 		"the same, behind another election":   {nil, []EpochStart{third(19)}, SnapshotID{50, 3}, true},
 		"the same, and an earlier snapshot":   {nil, both[:1], SnapshotID{10, 1}, false},
 	} {
-		s := Step{starts: c.mine, committed: 20, last: mark{term: 2}}
-		if err := s.Vet(Install{From: 1, ID: c.id}, Head{EpochStarts: c.theirs}); (err != nil) != c.departs {
+		s := Step{starts: c.mine, committed: 20, lastCommitted: batchMark{term: 2}}
+		if err := s.ValidateSnapshot(SnapshotInstall{From: 1, ID: c.id}, SnapshotHead{EpochStarts: c.theirs}); (err != nil) != c.departs {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
@@ -44,11 +44,11 @@ func TestASnapshotIsComparedByItsEpochs(t *testing.T) {
 func TestTheEpochsOfASnapshotFitIntoItsHeader(t *testing.T) {
 	var s Step
 	for i := range int32(3 * maxEpochStarts) {
-		s.takeCommitted(uint64(i+2), record.AppendControl(nil, int64(i), i+1, record.ControlLeaderChange, nil, 1))
+		s.noteCommitted(uint64(i+2), record.AppendControl(nil, int64(i), i+1, record.ControlLeaderChange, nil, 1))
 	}
-	disk, id := vfs.NewMem(), SnapshotID{s.committed, int32(s.last.term)}
-	head := Head{EpochStarts: s.EpochStarts(id.end)}
-	if err := writeSnapshot(disk, "/", SnapshotPosition{id, s.last.index}, head, slices.Values([][]byte{{1}})); err != nil {
+	disk, id := vfs.NewMem(), SnapshotID{s.committed, int32(s.lastCommitted.term)}
+	head := SnapshotHead{EpochStarts: s.EpochStarts(id.end)}
+	if err := writeSnapshot(disk, "/", SnapshotPosition{id, s.lastCommitted.index}, head, slices.Values([][]byte{{1}})); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := snapshotTime(disk, path.Join("/", id.String())); err != nil || len(head.EpochStarts) != maxEpochStarts {
@@ -61,7 +61,7 @@ func TestTheEpochsOfASnapshotFitIntoItsHeader(t *testing.T) {
 func TestAnObserverRefusesTheSnapshotOfAFork(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		id, other := SnapshotID{end: 50, epoch: 1}, vfs.NewMem()
-		head := Head{Timestamp: 300, EpochStarts: []EpochStart{{Epoch: 1, Timestamp: 200}}}
+		head := SnapshotHead{Timestamp: 300, EpochStarts: []EpochStart{{Epoch: 1, Timestamp: 200}}}
 		if err := writeSnapshot(other, "/", SnapshotPosition{id, 51}, head, slices.Values([][]byte{[]byte("theirs")})); err != nil {
 			t.Fatal(err)
 		}
@@ -72,7 +72,7 @@ func TestAnObserverRefusesTheSnapshotOfAFork(t *testing.T) {
 		disk, downloads := vfs.NewMem(), 0
 		format(t, disk)
 		n, err := Open(Options{FS: disk, Dir: "/meta", NodeID: 9, Observer: true, StateMachine: &machine{},
-			Ask: func(_ context.Context, _ int32, m wire.Message) (wire.Message, error) {
+			Call: func(_ context.Context, _ int32, m wire.Message) (wire.Message, error) {
 				if _, ok := m.(*wire.FetchSnapshotRequest); ok {
 					downloads++
 					piece := wire.FetchSnapshotResponsePartitions{Size: int64(len(file)), UnalignedRecords: file}
@@ -88,7 +88,7 @@ func TestAnObserverRefusesTheSnapshotOfAFork(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		n.step.takeCommitted(2, record.AppendControl(nil, 0, 1, record.ControlLeaderChange, nil, 100))
+		n.step.noteCommitted(2, record.AppendControl(nil, 0, 1, record.ControlLeaderChange, nil, 100))
 		for range 2 {
 			if err := n.fetch(1); !errors.As(err, new(historyError)) {
 				t.Errorf("the fetch ends with %v", err)

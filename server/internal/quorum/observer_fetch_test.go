@@ -17,7 +17,7 @@ func TestAMessageOvertakesWhatIsFetched(t *testing.T) {
 		disk := vfs.NewMem()
 		format(t, disk)
 		var n *Node
-		n, err := Open(Options{FS: disk, Dir: "/meta", NodeID: 9, Observer: true, StateMachine: &machine{}, Ask: func(_ context.Context, _ int32, m wire.Message) (wire.Message, error) {
+		n, err := Open(Options{FS: disk, Dir: "/meta", NodeID: 9, Observer: true, StateMachine: &machine{}, Call: func(_ context.Context, _ int32, m wire.Message) (wire.Message, error) {
 			o := record.NewBuilderOptions()
 			o.BaseOffset, o.LeaderEpoch = m.(*wire.FetchRequest).Topics[0].Partitions[0].FetchOffset, 1
 			b := record.NewBuilder(o)

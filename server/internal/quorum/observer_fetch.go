@@ -18,32 +18,32 @@ import (
 // A node without a vote fetches what is committed, as Kafka's do: with Fetch and FetchSnapshot for __cluster_metadata, of the leader.
 // Raft takes it as if the leader had sent it, so a node can get a vote, or lose it, while it runs.
 
-// Ask sends a request to another controller and returns its response.
-type Ask = func(ctx context.Context, to int32, request wire.Message) (wire.Message, error)
+// CallFunc sends a request to another controller and returns its response.
+type CallFunc = func(ctx context.Context, to int32, request wire.Message) (wire.Message, error)
 
 const (
 	// fetchWait is how long a leader may keep a Fetch while there is nothing new. An observer hears of it as often at least.
 	fetchWait = 500 * time.Millisecond
-	// fetchPatience is how much longer an observer waits at least before it asks another controller.
-	fetchPatience = 500 * time.Millisecond
-	fetchBytes    = 4 << 20
-	fetchPause    = 50 * time.Millisecond
+	// fetchGrace is how much longer an observer waits at least before it asks another controller.
+	fetchGrace   = 500 * time.Millisecond
+	fetchBytes   = 4 << 20
+	fetchBackoff = 50 * time.Millisecond
 	// electionWithin is for how long after the last answer of a leader an observer expects the next leader, and does not back
 	// off.
 	electionWithin = 3 * time.Second
 )
 
-// fetched is what a leader answers to a Fetch of the metadata.
-type fetched struct {
+// fetchResult is what a leader answers to a Fetch of the metadata.
+type fetchResult struct {
 	leader   Leadership
 	batches  []record.Batch
 	snapshot *SnapshotID // to be fetched first: the log begins behind what the observer has
 }
 
-// notLeading is the error of a controller that is not the leader. It may name the leader.
-type notLeading struct{ leader Leadership }
+// notLeaderError is the error of a controller that is not the leader. It may name the leader.
+type notLeaderError struct{ leader Leadership }
 
-func (e *notLeading) Error() string {
+func (e *notLeaderError) Error() string {
 	if e.leader.Node == kafka.NoNode {
 		return "it does not lead the metadata quorum, and knows of no leader"
 	}
@@ -51,7 +51,7 @@ func (e *notLeading) Error() string {
 }
 
 // fetchMetadata asks a controller for the committed batches from an offset on. A node without any metadata passes an epoch below 0.
-func fetchMetadata(ctx context.Context, o *Options, from int32, next Fetch) (*fetched, error) {
+func fetchMetadata(ctx context.Context, o *Options, from int32, next Fetch) (*fetchResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, o.fetchTimeout())
 	defer cancel()
 	request := wire.NewFetchRequest()
@@ -61,11 +61,11 @@ func fetchMetadata(ctx context.Context, o *Options, from int32, next Fetch) (*fe
 	request.Topics = []wire.FetchRequestTopics{{TopicID: kafka.MetadataTopicID, Topic: kafka.MetadataTopic, Partitions: []wire.FetchRequestPartitions{{
 		CurrentLeaderEpoch: kafka.NoEpoch, FetchOffset: next.Offset, LastFetchedEpoch: next.LastEpoch, LogStartOffset: -1,
 		PartitionMaxBytes: fetchBytes, ReplicaDirectoryID: next.Directory, HighWatermark: next.Offset, FlushedOffset: -1}}}}
-	answer, err := o.Ask(ctx, from, request)
+	response, err := o.Call(ctx, from, request)
 	if err != nil {
 		return nil, err
 	}
-	r, ok := answer.(*wire.FetchResponse)
+	r, ok := response.(*wire.FetchResponse)
 	if ok && r.ErrorCode != kafka.None {
 		return nil, r.ErrorCode
 	}
@@ -73,19 +73,19 @@ func fetchMetadata(ctx context.Context, o *Options, from int32, next Fetch) (*fe
 		return nil, errors.New("the response lacks the __cluster_metadata partition")
 	}
 	p := r.Responses[0].Partitions[0]
-	f := &fetched{leader: Leadership{p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch}}
+	f := &fetchResult{leader: Leadership{p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch}}
 	switch {
 	case differ(next.History, r.HistoryID):
-		return nil, otherHistory(from, r.HistoryID, next.History)
+		return nil, otherHistoryError(from, r.HistoryID, next.History)
 	case p.ErrorCode == kafka.NotLeaderOrFollower || p.ErrorCode == kafka.FencedLeaderEpoch || p.ErrorCode == kafka.UnknownLeaderEpoch:
-		return nil, &notLeading{f.leader}
+		return nil, &notLeaderError{f.leader}
 	case p.ErrorCode != kafka.None:
 		return nil, p.ErrorCode
 	case p.SnapshotID.EndOffset >= 0:
 		f.snapshot = &SnapshotID{p.SnapshotID.EndOffset, p.SnapshotID.Epoch}
 		return f, nil
 	case p.DivergingEpoch.EndOffset >= 0:
-		return nil, forked(f.leader.Node)
+		return nil, forkError(f.leader.Node)
 	}
 	for rest, at := p.Records, next.Offset; len(rest) > 0; {
 		b, behind, err := record.Next(rest)
@@ -103,16 +103,16 @@ func fetchMetadata(ctx context.Context, o *Options, from int32, next Fetch) (*fe
 	return f, nil
 }
 
-// guide chooses the controller to ask: the last known leader, or else one contact after the other.
-type guide struct {
+// leaderFinder chooses the controller to ask: the last known leader, or else one contact after the other.
+type leaderFinder struct {
 	contacts func() []int32
 	leader   int32
 	next     int
-	// silent is the contact that did not answer the last request, or nil. It may hang, so another is asked first.
-	silent *int32
+	// unresponsive is the contact that did not answer the last request, or nil. It may hang, so another is asked first.
+	unresponsive *int32
 }
 
-func (g *guide) ask() (int32, bool) {
+func (g *leaderFinder) target() (int32, bool) {
 	if g.leader != kafka.NoNode {
 		return g.leader, true
 	}
@@ -120,17 +120,17 @@ func (g *guide) ask() (int32, bool) {
 	if len(all) == 0 {
 		return kafka.NoNode, false
 	}
-	if g.next++; g.silent != nil && all[g.next%len(all)] == *g.silent {
+	if g.next++; g.unresponsive != nil && all[g.next%len(all)] == *g.unresponsive {
 		g.next++
 	}
 	return all[g.next%len(all)], true
 }
 
 // failed takes the error of the controller that was asked; true when another should be asked at once.
-func (g *guide) failed(asked int32, err error) bool {
-	g.silent = &asked
-	if other := (*notLeading)(nil); errors.As(err, &other) && other.leader.Node != asked {
-		g.silent = nil
+func (g *leaderFinder) failed(queried int32, err error) bool {
+	g.unresponsive = &queried
+	if other := (*notLeaderError)(nil); errors.As(err, &other) && other.leader.Node != queried {
+		g.unresponsive = nil
 		g.leader = other.leader.Node
 		return g.leader != kafka.NoNode
 	}
@@ -146,8 +146,8 @@ func joined(fsys vfs.FS, dir string) bool {
 	return err == nil
 }
 
-// Begun reports whether a metadata.log.dir has metadata of its cluster. One that was formatted without waits for Join.
-func Begun(fsys vfs.FS, metadataLogDir string) (bool, error) {
+// HasMetadata reports whether a metadata.log.dir has metadata of its cluster. One that was formatted without waits for Join.
+func HasMetadata(fsys vfs.FS, metadataLogDir string) (bool, error) {
 	ids, err := listSnapshots(fsys, Dir(metadataLogDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
@@ -174,11 +174,11 @@ func Join(ctx context.Context, o Options) error {
 	if err := vfs.WriteFileAtomic(o.FS, path.Join(dir, joinedFile), nil); err != nil {
 		return err
 	}
-	g := guide{contacts: o.Contacts, leader: kafka.NoNode}
+	g := leaderFinder{contacts: o.Contacts, leader: kafka.NoNode}
 	var failures streak.Streak
 	for {
 		err := errors.New("no controller is known")
-		if to, ok := g.ask(); ok {
+		if to, ok := g.target(); ok {
 			if err = join(ctx, o, dir, to); err == nil {
 				return nil
 			}
@@ -194,7 +194,7 @@ func Join(ctx context.Context, o Options) error {
 		failures.Fail(o.Log, streak.Patience, "waiting for a controller that has the metadata log; check that the controllers are "+
 			"running, and reachable at the configured addresses", "err", err)
 		select {
-		case <-time.After(fetchPause):
+		case <-time.After(fetchBackoff):
 		case <-ctx.Done():
 			return fmt.Errorf("no controller gave this node the metadata in time: %w", err)
 		}
@@ -212,7 +212,7 @@ func join(ctx context.Context, o Options, dir string, from int32) error {
 	if err := fetchElectors(ctx, o, from); err != nil {
 		return err
 	}
-	content, index, err := fetchSnapshot(ctx, o.FS, dir, o.Ask, o.NodeID, Install{f.leader.Node, *f.snapshot}, anyHead)
+	content, index, err := fetchSnapshot(ctx, o.FS, dir, o.Call, o.NodeID, SnapshotInstall{f.leader.Node, *f.snapshot}, acceptAnySnapshot)
 	if err != nil || content.index > 0 || index <= 1 {
 		return err
 	}
@@ -222,20 +222,20 @@ func join(ctx context.Context, o Options, dir string, from int32) error {
 	return vfs.WriteFileAtomic(o.FS, path.Join(dir, raftStateFile), state.append(nil))
 }
 
-// observe fetches what is committed while no leader sends it.
-func (n *Node) observe() {
-	g := guide{contacts: n.o.Contacts, leader: kafka.NoNode}
+// fetchLoop fetches what is committed while no leader sends it.
+func (n *Node) fetchLoop() {
+	g := leaderFinder{contacts: n.o.Contacts, leader: kafka.NoNode}
 	var failures streak.Streak
-	pause, led := fetchPause, time.Now()
+	pause, lastSuccess := fetchBackoff, time.Now()
 	timeouts := n.o.Config.Timeouts.Effective()
-	for n.waitFetches() {
-		to, ok := g.ask()
+	for n.awaitFetchNeeded() {
+		to, ok := g.target()
 		err := errors.New("no controller is known")
 		if ok {
 			err = n.fetch(to)
 		}
 		if err == nil {
-			g.leader, pause, led = to, fetchPause, time.Now()
+			g.leader, pause, lastSuccess = to, fetchBackoff, time.Now()
 			failures.End(n.log, "fetching the metadata log from the active controller works again", "from", to)
 			continue
 		}
@@ -247,19 +247,19 @@ func (n *Node) observe() {
 				"node cannot fetch metadata. Check this node's cluster id and its controller addresses",
 				"from", to, "err", err)
 		}
-		if other := (*notLeading)(nil); errors.As(err, &other) {
+		if other := (*notLeaderError)(nil); errors.As(err, &other) {
 			n.mu.Lock()
-			n.toldEpoch = max(n.toldEpoch, other.leader.Epoch)
+			n.reportedEpoch = max(n.reportedEpoch, other.leader.Epoch)
 			n.mu.Unlock()
 		}
 		// A leader that was deposed a moment ago lacks the newest batches, too.
-		if errors.As(err, new(historyError)) && time.Since(led) > 2*timeouts.Fetch {
+		if errors.As(err, new(historyError)) && time.Since(lastSuccess) > 2*timeouts.Fetch {
 			n.mu.Lock()
-			n.step.obstruct(err.Error())
+			n.step.noteObstacle(err.Error())
 			n.mu.Unlock()
 		}
 		if ok {
-			if errors.As(err, new(*notLeading)) || time.Since(led) >= timeouts.slack() {
+			if errors.As(err, new(*notLeaderError)) || time.Since(lastSuccess) >= timeouts.slack() {
 				n.Suspect(to)
 			}
 			if g.failed(to, err) {
@@ -272,7 +272,7 @@ func (n *Node) observe() {
 		case <-time.After(pause):
 		case <-n.ctx.Done():
 		}
-		if time.Since(led) > electionWithin+timeouts.slack() {
+		if time.Since(lastSuccess) > electionWithin+timeouts.slack() {
 			pause = min(2*pause, fetchWait)
 		}
 	}
@@ -282,14 +282,14 @@ func (n *Node) observe() {
 func (n *Node) NewestEpoch() int32 {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return max(n.leader.Epoch, n.toldEpoch)
+	return max(n.leader.Epoch, n.reportedEpoch)
 }
 
-// waitFetches returns when this node has to fetch; false when it stops.
-func (n *Node) waitFetches() bool {
+// awaitFetchNeeded returns when this node has to fetch; false when it stops.
+func (n *Node) awaitFetchNeeded() bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for !n.step.Fetches() && !n.stopping && n.failure == nil {
+	for !n.step.MustFetch() && !n.stopping && n.failure == nil {
 		n.changed.Wait()
 	}
 	return !n.stopping && n.failure == nil
@@ -306,9 +306,9 @@ func (n *Node) fetch(from int32) error {
 	}
 	end := next.Offset
 	if f.snapshot != nil {
-		ctx, cancel := context.WithTimeout(n.ctx, installWithin)
+		ctx, cancel := context.WithTimeout(n.ctx, installTimeout)
 		defer cancel()
-		content, index, err := n.getSnapshot(ctx, Install{f.leader.Node, *f.snapshot})
+		content, index, err := n.getSnapshot(ctx, SnapshotInstall{f.leader.Node, *f.snapshot})
 		if err != nil {
 			return err
 		}
@@ -329,13 +329,13 @@ func (n *Node) fetch(from int32) error {
 		n.step.Fetched(f.leader, f.batches)
 		n.mu.Unlock()
 	}
-	n.poke()
+	n.wakeStepper()
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.step.refused.Node == f.leader.Node && n.step.refused.Epoch >= f.leader.Epoch {
-		return forked(f.leader.Node)
+		return forkError(f.leader.Node)
 	}
-	for n.high.Load() < end && n.step.Fetches() && !n.stopping && n.failure == nil {
+	for n.highWatermark.Load() < end && n.step.MustFetch() && !n.stopping && n.failure == nil {
 		n.changed.Wait()
 	}
 	return nil

@@ -10,20 +10,20 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// observed is what a node knows of its observers, and of the directories of the voters that the configuration names.
-type observed struct {
-	observers   map[int32]*observer         // belongs to Node.mu, as all here
-	directories map[int32]kafka.DirectoryID // of voters, as their messages say
-	newest      SnapshotPosition
-	fetches     bool          // as Step says
-	parked      chan struct{} // closed when an observer that waits should look again; nil while none does
+// observerState is what a node knows of its observers, and of the directories of the voters that the configuration names.
+type observerState struct {
+	observers      map[int32]*observer         // belongs to Node.mu, as all here
+	directories    map[int32]kafka.DirectoryID // of voters, as their messages say
+	newestSnapshot SnapshotPosition
+	fetches        bool          // as Step says
+	fetchWakeup    chan struct{} // closed when an observer that waits should look again; nil while none does
 }
 
 // observer is a node without a vote.
 type observer struct {
-	directory       kafka.DirectoryID
-	end             int64
-	heard, caughtUp time.Time
+	directory               kafka.DirectoryID
+	end                     int64
+	lastFetch, lastCaughtUp time.Time
 }
 
 const (
@@ -35,9 +35,9 @@ const (
 
 // wakeObservers wakes the fetches that wait. mu is held.
 func (n *Node) wakeObservers() {
-	if n.parked != nil {
-		close(n.parked)
-		n.parked = nil
+	if n.fetchWakeup != nil {
+		close(n.fetchWakeup)
+		n.fetchWakeup = nil
 	}
 }
 
@@ -72,42 +72,42 @@ func (n *Node) Fetch(ctx context.Context, f Fetch) (Fetched, error) {
 	defer timer.Stop()
 	for late := false; ; {
 		n.mu.Lock()
-		answer := Fetched{Leader: n.leader, History: n.step.history, HighWatermark: n.high.Load()}
-		if !n.accept || n.failure != nil {
+		response := Fetched{Leader: n.leader, History: n.step.history, HighWatermark: n.highWatermark.Load()}
+		if !n.accepting || n.failure != nil {
 			n.mu.Unlock()
-			return answer, kafka.NotLeaderOrFollower.Errorf("node %d does not lead the metadata quorum", n.o.NodeID)
+			return response, kafka.NotLeaderOrFollower.Errorf("node %d does not lead the metadata quorum", n.o.NodeID)
 		}
-		if n.parked == nil {
-			n.parked = make(chan struct{})
+		if n.fetchWakeup == nil {
+			n.fetchWakeup = make(chan struct{})
 		}
-		newest, parked := n.newest.ID, n.parked
+		newest, parked := n.newestSnapshot.ID, n.fetchWakeup
 		n.mu.Unlock()
-		if err := n.store.Serve(f, newest, &answer); err != nil || answer.Diverging != nil {
-			return answer, err
+		if err := n.store.Serve(f, newest, &response); err != nil || response.Diverging != nil {
+			return response, err
 		}
 		if f.Node >= 0 {
-			n.heard(f, answer.HighWatermark)
+			n.noteObserverFetch(f, response.HighWatermark)
 		}
-		if answer.Snapshot != nil || f.Offset < answer.HighWatermark {
-			return answer, nil
+		if response.Snapshot != nil || f.Offset < response.HighWatermark {
+			return response, nil
 		}
 		if late {
-			return answer, n.checkFollowed()
+			return response, n.checkMajorityContact()
 		}
 		select {
 		case <-parked:
 		case <-timer.C:
 			late = true
 		case <-ctx.Done():
-			return answer, kafka.RequestTimedOut.Errorf("%v", context.Cause(ctx))
+			return response, kafka.RequestTimedOut.Errorf("%v", context.Cause(ctx))
 		}
 	}
 }
 
-// checkFollowed returns an error if the other voters may have another leader. An observer then asks them, and keeps this leader
+// checkMajorityContact returns an error if the other voters may have another leader. An observer then asks them, and keeps this leader
 // meanwhile. Raft takes up to twice the fetch timeout to step down. If that is raised, the next controller would fence the brokers
 // that still wait here.
-func (n *Node) checkFollowed() error {
+func (n *Node) checkMajorityContact() error {
 	if n.o.Config.Timeouts.slack() == 0 {
 		return nil
 	}
@@ -120,8 +120,8 @@ func (n *Node) checkFollowed() error {
 	return nil
 }
 
-// heard notes how far an observer is.
-func (n *Node) heard(f Fetch, high int64) {
+// noteObserverFetch notes how far an observer is.
+func (n *Node) noteObserverFetch(f Fetch, high int64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	o := n.observers[f.Node]
@@ -135,9 +135,9 @@ func (n *Node) heard(f Fetch, high int64) {
 		}
 		n.observers[f.Node] = o
 	}
-	o.end, o.heard = f.Offset, time.Now()
+	o.end, o.lastFetch = f.Offset, time.Now()
 	if f.Offset >= high {
-		o.caughtUp = o.heard
+		o.lastCaughtUp = o.lastFetch
 	}
 }
 
@@ -146,7 +146,7 @@ func (n *Node) dropOldestObserver() {
 	var oldest *observer
 	var node int32
 	for id, o := range n.observers {
-		if oldest == nil || o.heard.Before(oldest.heard) {
+		if oldest == nil || o.lastFetch.Before(oldest.lastFetch) {
 			oldest, node = o, id
 		}
 	}
@@ -155,21 +155,21 @@ func (n *Node) dropOldestObserver() {
 
 // Serve completes the answer of a leader, which has its history and its high watermark. newest is its newest snapshot. Any goroutine may
 // call it.
-func (s *Store) Serve(f Fetch, newest SnapshotID, answer *Fetched) (err error) {
-	answer.StartOffset = s.stored.StartOffset()
-	if differ(f.History, answer.History) && !s.o.Broken.has(IgnoresHistories) {
-		answer.Diverging = &SnapshotID{0, 0}
+func (s *Store) Serve(f Fetch, newest SnapshotID, response *Fetched) (err error) {
+	response.StartOffset = s.commitLog.StartOffset()
+	if differ(f.History, response.History) && !s.o.PlantedBugs.has(IgnoresHistories) {
+		response.Diverging = &SnapshotID{0, 0}
 		return nil
 	}
-	if f.LastEpoch < 0 || f.Offset < answer.StartOffset || f.Offset == answer.StartOffset && 0 < f.Offset && f.Offset < newest.end {
-		answer.Snapshot = &newest
+	if f.LastEpoch < 0 || f.Offset < response.StartOffset || f.Offset == response.StartOffset && 0 < f.Offset && f.Offset < newest.end {
+		response.Snapshot = &newest
 		return nil
 	}
-	if answer.Diverging, err = s.diverging(f, newest); err != nil || answer.Diverging != nil {
+	if response.Diverging, err = s.diverging(f, newest); err != nil || response.Diverging != nil {
 		return err
 	}
-	if f.Offset < answer.HighWatermark {
-		answer.Records, err = s.Read(f.Offset, answer.HighWatermark, max(f.MaxBytes, 1))
+	if f.Offset < response.HighWatermark {
+		response.Records, err = s.Read(f.Offset, response.HighWatermark, max(f.MaxBytes, 1))
 	}
 	return err
 }
@@ -180,14 +180,14 @@ func (s *Store) diverging(f Fetch, newest SnapshotID) (_ *SnapshotID, err error)
 		return nil, nil
 	}
 	common, timestampOf := newest, s.snapshotTimestamp
-	if f.Offset > s.stored.StartOffset() {
-		common.epoch, common.end = s.stored.EndOffsetForEpoch(f.LastEpoch)
+	if f.Offset > s.commitLog.StartOffset() {
+		common.epoch, common.end = s.commitLog.EndOffsetForEpoch(f.LastEpoch)
 		timestampOf = s.batchTimestamp
 	}
 	if common.epoch != f.LastEpoch || common.end < f.Offset {
 		return &common, nil
 	}
-	if f.LastTimestamp == 0 || s.o.Broken.has(IgnoresForks) {
+	if f.LastTimestamp == 0 || s.o.PlantedBugs.has(IgnoresForks) {
 		return nil, nil
 	}
 	timestamp, err := timestampOf(SnapshotID{f.Offset, f.LastEpoch})
@@ -208,7 +208,7 @@ func (s *Store) snapshotTimestamp(id SnapshotID) (int64, error) {
 
 // batchTimestamp returns the timestamp of the batch in the log that ends there.
 func (s *Store) batchTimestamp(at SnapshotID) (int64, error) {
-	slice, err := s.stored.Read(at.end-1, 1, s.stored.EndOffset(), true)
+	slice, err := s.commitLog.Read(at.end-1, 1, s.commitLog.EndOffset(), true)
 	if err != nil || slice.Range == nil {
 		return 0, err
 	}
@@ -220,8 +220,8 @@ func (s *Store) batchTimestamp(at SnapshotID) (int64, error) {
 	return header.MaxTimestamp(), nil
 }
 
-// met notes the directory of a voter that has sent a message. It ignores other nodes. mu is held.
-func (n *Node) met(node int32, directory kafka.DirectoryID) {
+// noteVoterDirectory notes the directory of a voter that has sent a message. It ignores other nodes. mu is held.
+func (n *Node) noteVoterDirectory(node int32, directory kafka.DirectoryID) {
 	if voter(n.step.latest().voters, node) == nil {
 		return
 	}
@@ -235,15 +235,15 @@ func (n *Node) met(node int32, directory kafka.DirectoryID) {
 func (n *Node) describeObservers(now time.Time) (all []Replica) {
 	for id, o := range n.observers {
 		v := voter(n.step.latest().voters, id)
-		if now.Sub(o.heard) > observerSession || v != nil && !otherDisk(v, o.directory) {
+		if now.Sub(o.lastFetch) > observerSession || v != nil && !otherDisk(v, o.directory) {
 			delete(n.observers, id)
 			continue
 		}
 		caughtUp := int64(-1)
-		if !o.caughtUp.IsZero() {
-			caughtUp = o.caughtUp.UnixMilli()
+		if !o.lastCaughtUp.IsZero() {
+			caughtUp = o.lastCaughtUp.UnixMilli()
 		}
-		all = append(all, Replica{ID: id, DirectoryID: o.directory, EndOffset: o.end, LastFetchMs: o.heard.UnixMilli(), LastCaughtUpMs: caughtUp})
+		all = append(all, Replica{ID: id, DirectoryID: o.directory, EndOffset: o.end, LastFetchMs: o.lastFetch.UnixMilli(), LastCaughtUpMs: caughtUp})
 	}
 	slices.SortFunc(all, func(a, b Replica) int { return int(a.ID) - int(b.ID) })
 	return all

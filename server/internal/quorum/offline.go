@@ -15,8 +15,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// Stored is the state in the metadata log of a stopped node, apart from its records.
-type Stored struct {
+// StoredState is the state in the metadata log of a stopped node, apart from its records.
+type StoredState struct {
 	EndOffset int64 // behind the last whole batch
 	Epoch     int32 // of that batch
 	Timestamp int64 // of that batch, ms
@@ -32,7 +32,7 @@ var ErrNoMetadata = errors.New("no metadata log")
 
 // ReadStored replays the newest snapshot of a stopped node's metadata log and what follows it into a state machine, and
 // changes nothing. A batch that is cut off at the end of the log was never committed, and is passed over.
-func ReadStored(fsys vfs.FS, metadataLogDir string, machine StateMachine) (*Stored, error) {
+func ReadStored(fsys vfs.FS, metadataLogDir string, machine StateMachine) (*StoredState, error) {
 	content, err := newestSnapshot(fsys, metadataLogDir)
 	if err != nil {
 		return nil, err
@@ -40,7 +40,7 @@ func ReadStored(fsys vfs.FS, metadataLogDir string, machine StateMachine) (*Stor
 	if content == nil {
 		return nil, fmt.Errorf("%s has %w: there is no snapshot", Dir(metadataLogDir), ErrNoMetadata)
 	}
-	s := &Stored{EndOffset: content.id.end, Epoch: content.id.epoch, Timestamp: content.timestamp, KRaftVersion: content.kraft, Voters: content.voters}
+	s := &StoredState{EndOffset: content.id.end, Epoch: content.id.epoch, Timestamp: content.timestamp, KRaftVersion: content.kraft, Voters: content.voters}
 	if err := machine.Restore(s.EndOffset, s.Epoch, s.Timestamp, content.each()); err != nil {
 		return nil, fmt.Errorf("snapshot %s: %w", content.id, err)
 	}
@@ -63,7 +63,7 @@ func ReadStored(fsys vfs.FS, metadataLogDir string, machine StateMachine) (*Stor
 			b := record.Batch(bytes)
 			s.EndOffset, s.Epoch, s.Timestamp = b.NextOffset(), b.LeaderEpoch(), b.MaxTimestamp()
 			if b.Control() {
-				return s.control(b, &d)
+				return s.applyControl(b, &d)
 			}
 			values, err := valuesOf(b, &d)
 			if err != nil {
@@ -97,8 +97,8 @@ func segmentsOf(fsys vfs.FS, dir string) (names []string, err error) {
 	return names, nil
 }
 
-// control applies the control records of a batch.
-func (s *Stored) control(b record.Batch, d *record.Decompressor) error {
+// applyControl applies the control records of a batch.
+func (s *StoredState) applyControl(b record.Batch, d *record.Decompressor) error {
 	for r, err := range b.Records(d) {
 		if err != nil {
 			return err
@@ -161,7 +161,7 @@ func valuesOf(b record.Batch, d *record.Decompressor) ([][]byte, error) {
 }
 
 // WriteStored creates a metadata log in a metadata.log.dir, with a snapshot that has the end offset and the voters of another log.
-func WriteStored(fsys vfs.FS, metadataLogDir string, s *Stored, records iter.Seq[[]byte]) error {
+func WriteStored(fsys vfs.FS, metadataLogDir string, s *StoredState, records iter.Seq[[]byte]) error {
 	dir := Dir(metadataLogDir)
 	if err := fsys.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -169,7 +169,7 @@ func WriteStored(fsys vfs.FS, metadataLogDir string, s *Stored, records iter.Seq
 	if err := fsys.SyncDir(metadataLogDir); err != nil {
 		return err
 	}
-	head := Head{Timestamp: s.Timestamp}
+	head := SnapshotHead{Timestamp: s.Timestamp}
 	if s.KRaftVersion >= 1 {
 		head.Voters = s.Voters
 	}

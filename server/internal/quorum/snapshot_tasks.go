@@ -15,24 +15,24 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// applied is the last batch that the state machine was given: where a snapshot of its state may end.
-type applied struct {
-	end   int64 // the offset after it
-	epoch int32
-	stamp int64  // ms
-	index uint64 // of Raft
+// appliedBatch is the last batch that the state machine was given: where a snapshot of its state may end.
+type appliedBatch struct {
+	end       int64 // the offset after it
+	epoch     int32
+	timestamp int64  // ms
+	index     uint64 // of Raft
 }
 
-// snapshots is the part of a Node that takes snapshots of the state machine, deletes old ones, and fetches those of other nodes.
-type snapshots struct {
-	applied applied      // belongs to the applier
+// snapshotState is the part of a Node that takes snapshots of the state machine, deletes old ones, and fetches those of other nodes.
+type snapshotState struct {
+	applied appliedBatch // belongs to the applier
 	covered atomic.Int64 // the end of the newest snapshot
 
-	since   atomic.Int64 // bytes of log that no snapshot covers
-	due     atomic.Bool  // a snapshot is wanted because of its age
-	failed  atomic.Int64 // bytes of log that a snapshot was to cover which could not be written
-	taking  atomic.Bool
-	writing sync.WaitGroup
+	uncoveredBytes atomic.Int64 // bytes of log that no snapshot covers
+	due            atomic.Bool  // a snapshot is wanted because of its age
+	failedBytes    atomic.Int64 // bytes of log that a snapshot was to cover which could not be written
+	taking         atomic.Bool
+	writing        sync.WaitGroup
 
 	snapshotAt   atomic.Int64 // when the newest one was written, ms; of the start while there was none
 	snapshotSize atomic.Int64 // its bytes
@@ -40,26 +40,26 @@ type snapshots struct {
 	timers []*time.Timer
 
 	fetching chan struct{} // holds a token while a snapshot is fetched: see getSnapshot
-	// foreign is the last snapshot that was of another history, or nil. It belongs to the holder of that token.
-	foreign *Install
+	// foreignSnapshot is the last snapshot that was of another history, or nil. It belongs to the holder of that token.
+	foreignSnapshot *SnapshotInstall
 }
 
 // startTimers starts the timers for periodic snapshots and for retention.
 func (n *Node) startTimers() {
 	if n.o.Config.SnapshotMaxInterval > 0 {
-		n.every(n.o.Config.SnapshotMaxInterval, func() { n.due.Store(true); n.commits.push(event{}) })
+		n.every(n.o.Config.SnapshotMaxInterval, func() { n.due.Store(true); n.commits.push(applierEvent{}) })
 	}
-	n.every(retainInterval, n.look)
+	n.every(retainInterval, n.housekeep)
 }
 
-// look applies retention, and retries a snapshot that failed.
-func (n *Node) look() {
-	if size := n.failed.Swap(0); size > 0 {
-		n.since.Add(size)
-		n.commits.push(event{})
+// housekeep applies retention, and retries a snapshot that failed.
+func (n *Node) housekeep() {
+	if size := n.failedBytes.Swap(0); size > 0 {
+		n.uncoveredBytes.Add(size)
+		n.commits.push(applierEvent{})
 	}
-	n.writes.push(job{run: func() error {
-		n.store.room.look()
+	n.writes.push(writerJob{run: func() error {
+		n.store.reserve.restoreIfPossible()
 		if err := n.store.Retain(time.Now()); !vfs.IsOutOfFiles(err) { // else the next look does it
 			return err
 		}
@@ -91,10 +91,10 @@ func (n *Node) stopTimers() {
 	}
 }
 
-// lookSnapshot takes a snapshot when one is due. It runs on the applier.
-func (n *Node) lookSnapshot() {
+// maybeSnapshot takes a snapshot when one is due. It runs on the applier.
+func (n *Node) maybeSnapshot() {
 	due := n.due.Swap(false)
-	if size := n.since.Load(); size > 0 && (due || size >= n.o.Config.SnapshotMaxBytes) {
+	if size := n.uncoveredBytes.Load(); size > 0 && (due || size >= n.o.Config.SnapshotMaxBytes) {
 		n.takeSnapshot()
 	}
 }
@@ -112,9 +112,9 @@ func (n *Node) takeSnapshot() {
 		n.taking.Store(false)
 		return
 	}
-	size, head := n.since.Swap(0), Head{Timestamp: covered.stamp, Electors: n.electors}
+	size, head := n.uncoveredBytes.Swap(0), SnapshotHead{Timestamp: covered.timestamp, Electors: n.electors}
 	if n.KRaftVersion() >= 1 {
-		head.Voters = n.voters.Load()
+		head.Voters = n.appliedVoters.Load()
 	}
 	n.mu.Lock()
 	head.EpochStarts = n.step.EpochStarts(covered.end)
@@ -127,13 +127,13 @@ func (n *Node) takeSnapshot() {
 	n.writing.Go(func() {
 		defer func() {
 			n.taking.Store(false)
-			n.commits.push(event{}) // the next one may be due
+			n.commits.push(applierEvent{}) // the next one may be due
 		}()
 		began := time.Now()
 		id := SnapshotID{end: covered.end, epoch: covered.epoch}
 		if err := n.store.WriteSnapshot(SnapshotPosition{id, covered.index}, head, records); err != nil {
 			n.covered.Store(-1)
-			n.failed.Add(size) // and so the next look at retention is the next try
+			n.failedBytes.Add(size) // and so the next look at retention is the next try
 			n.log.Error("writing a snapshot of the metadata failed; the node retries. Check the disk of metadata.log.dir and its free "+
 				"space", "in", retainInterval, "err", err)
 			return
@@ -144,12 +144,12 @@ func (n *Node) takeSnapshot() {
 		}
 		n.log.Debug("snapshot of the metadata", "file", id.String(), "log bytes since the last", size, "took", time.Since(began))
 		n.mu.Lock()
-		if id.end > n.newest.ID.end { // else one of the leader's has come meanwhile, and the log begins behind that
-			n.newest = SnapshotPosition{id, covered.index}
-			n.step.Snapshotted(n.newest)
+		if id.end > n.newestSnapshot.ID.end { // else one of the leader's has come meanwhile, and the log begins behind that
+			n.newestSnapshot = SnapshotPosition{id, covered.index}
+			n.step.Snapshotted(n.newestSnapshot)
 		}
 		n.mu.Unlock()
-		n.look()
+		n.housekeep()
 	})
 }
 
@@ -159,15 +159,15 @@ func (n *Node) SnapshotStats() (age time.Duration, bytes int64) {
 	return time.Since(time.UnixMilli(n.snapshotAt.Load())), n.snapshotSize.Load()
 }
 
-// installWithin bounds the fetch of a snapshot from another voter, pieceWithin that of a piece of at most 1 MiB. So the node soon
+// installTimeout bounds the fetch of a snapshot from another voter, chunkTimeout that of a piece of at most 1 MiB. So the node soon
 // abandons a voter that hangs, and asks another.
 const (
-	installWithin = time.Minute
-	pieceWithin   = 5 * time.Second
+	installTimeout = time.Minute
+	chunkTimeout   = 5 * time.Second
 )
 
 // install fetches a snapshot of another voter and puts it in place.
-func (n *Node) install(i Install) {
+func (n *Node) install(i SnapshotInstall) {
 	head, err := n.fetchSnapshot(i)
 	switch {
 	case errors.As(err, new(historyError)): // the step says why
@@ -179,82 +179,82 @@ func (n *Node) install(i Install) {
 	n.mu.Lock()
 	n.step.Installed(i.ID, head, err)
 	n.mu.Unlock()
-	n.poke()
+	n.wakeStepper()
 }
 
-func (n *Node) fetchSnapshot(i Install) (Head, error) {
-	if n.o.Ask == nil {
-		return Head{}, fmt.Errorf("cannot fetch the snapshot from node %d", i.From)
+func (n *Node) fetchSnapshot(i SnapshotInstall) (SnapshotHead, error) {
+	if n.o.Call == nil {
+		return SnapshotHead{}, fmt.Errorf("cannot fetch the snapshot from node %d", i.From)
 	}
-	ctx, cancel := context.WithTimeout(n.ctx, installWithin)
+	ctx, cancel := context.WithTimeout(n.ctx, installTimeout)
 	defer cancel()
 	content, _, err := n.getSnapshot(ctx, i)
 	if err != nil {
-		return Head{}, err
+		return SnapshotHead{}, err
 	}
 	return content.head(), nil
 }
 
 // getSnapshot fetches one snapshot at a time. A voter that has heard of no leader for a while fetches by itself, and the next leader may offer
 // it the same snapshot meanwhile: both would write one file.
-func (n *Node) getSnapshot(ctx context.Context, i Install) (*snapshotContent, uint64, error) {
+func (n *Node) getSnapshot(ctx context.Context, i SnapshotInstall) (*snapshotContent, uint64, error) {
 	select {
 	case n.fetching <- struct{}{}:
 		defer func() { <-n.fetching }()
 	case <-ctx.Done():
 		return nil, 0, context.Cause(ctx)
 	}
-	if n.foreign != nil && *n.foreign == i {
-		return nil, 0, forked(i.From)
+	if n.foreignSnapshot != nil && *n.foreignSnapshot == i {
+		return nil, 0, forkError(i.From)
 	}
-	return fetchSnapshot(ctx, n.store.fs, n.store.dir, n.o.Ask, n.o.NodeID, i, func(head Head) error {
+	return fetchSnapshot(ctx, n.store.fs, n.store.dir, n.o.Call, n.o.NodeID, i, func(head SnapshotHead) error {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		err := n.step.Vet(i, head)
+		err := n.step.ValidateSnapshot(i, head)
 		if err != nil {
-			n.foreign = &i
+			n.foreignSnapshot = &i
 		}
 		return err
 	})
 }
 
-// anyHead accepts a snapshot for a node without metadata.
-func anyHead(Head) error { return nil }
+// acceptAnySnapshot accepts a snapshot for a node without metadata.
+func acceptAnySnapshot(SnapshotHead) error { return nil }
 
 // fetchSnapshot fetches a snapshot of another controller into a directory, and returns it with the Raft index that its sender gives it.
-func fetchSnapshot(ctx context.Context, fsys vfs.FS, dir string, ask Ask, me int32, i Install,
-	vet func(Head) error) (*snapshotContent, uint64, error) {
+func fetchSnapshot(ctx context.Context, fsys vfs.FS, dir string, call CallFunc, me int32, i SnapshotInstall,
+	validate func(SnapshotHead) error) (*snapshotContent, uint64, error) {
 	partial := path.Join(dir, i.ID.String()+".part")
 	f, err := fsys.OpenFile(partial, os.O_RDWR|os.O_CREATE|os.O_TRUNC, 0o644)
 	if err != nil {
 		return nil, 0, err
 	}
-	index, err := copySnapshot(ctx, ask, me, i, f)
+	index, err := copySnapshot(ctx, call, me, i, f)
 	if err == nil {
 		err = f.Sync()
 	}
 	if closeErr := f.Close(); err == nil {
 		err = closeErr
 	}
-	content, err := placeSnapshot(fsys, dir, i.ID, vet, err)
+	content, err := placeSnapshot(fsys, dir, i.ID, validate, err)
 	return content, index, err
 }
 
 // copySnapshot fetches a snapshot piece by piece (KIP-630).
-func copySnapshot(ctx context.Context, ask Ask, me int32, i Install, to vfs.File) (index uint64, err error) {
+func copySnapshot(ctx context.Context, call CallFunc, me int32, i SnapshotInstall, to vfs.File) (index uint64, err error) {
 	for position := int64(0); ; {
 		request := wire.NewFetchSnapshotRequest()
 		request.ReplicaID = me
 		partition := wire.FetchSnapshotRequestPartitions{Position: position, CurrentLeaderEpoch: kafka.NoEpoch}
 		partition.SnapshotID.EndOffset, partition.SnapshotID.Epoch = i.ID.end, i.ID.epoch
 		request.Topics = []wire.FetchSnapshotRequestTopics{{Name: kafka.MetadataTopic, Partitions: []wire.FetchSnapshotRequestPartitions{partition}}}
-		within, cancel := context.WithTimeout(ctx, pieceWithin)
-		answer, err := ask(within, i.From, request)
+		within, cancel := context.WithTimeout(ctx, chunkTimeout)
+		response, err := call(within, i.From, request)
 		cancel()
 		if err != nil {
 			return 0, err
 		}
-		r, ok := answer.(*wire.FetchSnapshotResponse)
+		r, ok := response.(*wire.FetchSnapshotResponse)
 		if ok && r.ErrorCode != kafka.None {
 			return 0, r.ErrorCode
 		}
@@ -278,13 +278,13 @@ func copySnapshot(ctx context.Context, ask Ask, me int32, i Install, to vfs.File
 }
 
 // placeSnapshot checks a snapshot that was fetched, and gives it its name. err is why it is not whole already.
-func placeSnapshot(fsys vfs.FS, dir string, id SnapshotID, vet func(Head) error, err error) (content *snapshotContent, _ error) {
+func placeSnapshot(fsys vfs.FS, dir string, id SnapshotID, validate func(SnapshotHead) error, err error) (content *snapshotContent, _ error) {
 	partial := id.String() + ".part"
 	if err == nil {
 		content, err = readSnapshot(fsys, dir, partial)
 	}
 	if err == nil {
-		err = vet(content.head())
+		err = validate(content.head())
 	}
 	if err != nil {
 		fsys.Remove(path.Join(dir, partial))
