@@ -16,7 +16,7 @@ func (s *stopped) journals(fsys vfs.FS) (needed []string, err error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, tp := range journal.Away {
+		for _, tp := range journal.MissingLogs {
 			if i := slices.IndexFunc(s.dirs, func(other *stoppedDir) bool { return slices.Contains(other.logs, tp.String()) }); i >= 0 {
 				return nil, fmt.Errorf("%s lies in %s, but the journal of %s has its last records; if you moved it by hand, move it back, "+
 					"and otherwise start the node and stop it cleanly", tp, s.dirs[i].path, d.path)
@@ -29,9 +29,9 @@ func (s *stopped) journals(fsys vfs.FS) (needed []string, err error) {
 		if journal.BadFrames > 0 {
 			return nil, errors.New(badFrames(d.path, journal.BadFrames))
 		}
-		if len(journal.Unfit) > 0 {
+		if len(journal.Mismatched) > 0 {
 			return nil, fmt.Errorf("the journal has records that do not fit %s, which was removed, replaced or cut short; "+
-				"start the node, which reports a log that lacks records, and stop it cleanly", journal.Unfit[0])
+				"start the node, which reports a log that lacks records, and stop it cleanly", journal.Mismatched[0])
 		}
 		for _, damage := range journal.Contradicted {
 			return nil, damage

@@ -57,12 +57,12 @@ func TestTheBackgroundWriterHasNoBursts(t *testing.T) {
 }
 
 func TestBackgroundFsyncsAreSpread(t *testing.T) {
-	const logs, fsync = 4 * drainsAtOnce, time.Millisecond
+	const logs, fsync = 4 * drainStep, time.Millisecond
 	drain := func(filled int64) func(*Dir) {
 		return func(d *Dir) {
-			h := &d.journal.halves[d.journal.at]
+			h := &d.journal.halves[d.journal.current]
 			d.journal.filled.Store(filled)
-			check(t, "drain", d.syncJournaled(h.parts, d.journal.pacer(h)), nil)
+			check(t, "drain", d.syncJournaled(h.logs, d.journal.pacer(h)), nil)
 		}
 	}
 	for name, c := range map[string]struct {

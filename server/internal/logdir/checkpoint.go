@@ -41,93 +41,93 @@ func withoutIDs(entries []savedOffset) []commitlog.CheckpointEntry {
 type checkpoint struct {
 	name     string
 	interval time.Duration
-	behind   atomic.Bool
+	outdated atomic.Bool
 	mu       sync.Mutex // held while the file is written
 	// warned is set from a failed save until one succeeds. On a full disk, every attempt to free space saves again.
 	warned atomic.Bool
 	// gone are the names of removed logs that the file may still list. A new topic with the same name must not inherit them: its log would
-	// start at the old offset and seem to lack records. Guarded by goneMu.
-	goneMu sync.Mutex
-	gone   map[kafka.TopicPartition]struct{}
-	// leaving are the gone names that the running save leaves out. The file lists them until it has ended. Guarded by goneMu.
-	leaving map[kafka.TopicPartition]struct{}
-	// kept are the offsets of logs that could not be opened, for when the operator restores one, or are not attached yet. Guarded by goneMu.
+	// start at the old offset and seem to lack records. Guarded by namesMu.
+	namesMu sync.Mutex
+	removed map[kafka.TopicPartition]struct{}
+	// removing are the gone names that the running save leaves out. The file lists them until it has ended. Guarded by namesMu.
+	removing map[kafka.TopicPartition]struct{}
+	// kept are the offsets of logs that could not be opened, for when the operator restores one, or are not attached yet. Guarded by namesMu.
 	kept map[kafka.TopicPartition]savedOffset
 	// save writes the file. It is a stored value, because taking a method value for each append would allocate.
 	save func()
 }
 
-// moved notes that something changed; the first change arms the timer of the next save.
-func (c *checkpoint) moved(d *Dir) {
-	if !c.behind.Load() && c.behind.CompareAndSwap(false, true) {
+// changed notes that something changed; the first change arms the timer of the next save.
+func (c *checkpoint) changed(d *Dir) {
+	if !c.outdated.Load() && c.outdated.CompareAndSwap(false, true) {
 		d.After(c.interval, c.save)
 	}
 }
 
 // forget records that a log was removed, so that the next save leaves it out.
 func (c *checkpoint) forget(tp kafka.TopicPartition) {
-	c.goneMu.Lock()
-	defer c.goneMu.Unlock()
-	if c.gone == nil {
-		c.gone = map[kafka.TopicPartition]struct{}{}
+	c.namesMu.Lock()
+	defer c.namesMu.Unlock()
+	if c.removed == nil {
+		c.removed = map[kafka.TopicPartition]struct{}{}
 	}
-	c.gone[tp] = struct{}{}
+	c.removed[tp] = struct{}{}
 	delete(c.kept, tp)
 }
 
 // endSave follows beginSave. After an error the old file still lists the names that were leaving.
 func (c *checkpoint) endSave(err error) {
-	c.goneMu.Lock()
-	defer c.goneMu.Unlock()
-	for tp := range c.leaving {
+	c.namesMu.Lock()
+	defer c.namesMu.Unlock()
+	for tp := range c.removing {
 		if _, kept := c.kept[tp]; err != nil && !kept {
-			c.gone[tp] = struct{}{}
+			c.removed[tp] = struct{}{}
 		}
 	}
-	c.leaving = nil
+	c.removing = nil
 }
 
 // keep makes later saves list the offset of a log that could not be opened.
 func (c *checkpoint) keep(tp kafka.TopicPartition, id kafka.TopicID, offset int64) {
-	c.goneMu.Lock()
-	defer c.goneMu.Unlock()
+	c.namesMu.Lock()
+	defer c.namesMu.Unlock()
 	if c.kept == nil {
 		c.kept = map[kafka.TopicPartition]savedOffset{}
 	}
 	c.kept[tp] = savedOffset{tp, id, offset}
-	delete(c.gone, tp)
+	delete(c.removed, tp)
 }
 
 // release ends keep for a log that the saves list by itself.
 func (c *checkpoint) release(tp kafka.TopicPartition) {
-	c.goneMu.Lock()
-	defer c.goneMu.Unlock()
+	c.namesMu.Lock()
+	defer c.namesMu.Unlock()
 	delete(c.kept, tp)
 }
 
 // mayHave reports whether the file may have an older log of that name.
 func (c *checkpoint) mayHave(tp kafka.TopicPartition) bool {
-	c.goneMu.Lock()
-	defer c.goneMu.Unlock()
-	_, gone := c.gone[tp]
-	_, leaving := c.leaving[tp]
-	return gone || leaving
+	c.namesMu.Lock()
+	defer c.namesMu.Unlock()
+	_, removed := c.removed[tp]
+	_, removing := c.removing[tp]
+	return removed || removing
 }
 
 // beginSave returns the kept entries, which the save must add.
 func (c *checkpoint) beginSave() []savedOffset {
-	c.goneMu.Lock()
-	defer c.goneMu.Unlock()
-	c.leaving = c.gone
-	c.gone = map[kafka.TopicPartition]struct{}{}
+	c.namesMu.Lock()
+	defer c.namesMu.Unlock()
+	c.removing = c.removed
+	c.removed = map[kafka.TopicPartition]struct{}{}
 	return slices.Collect(maps.Values(c.kept))
 }
 
 // forgetName records in all three checkpoints that the log of that name was removed.
 func (d *Dir) forgetName(tp kafka.TopicPartition) {
-	d.highs.forget(tp)
-	d.points.forget(tp)
-	d.starts.forget(tp)
+	d.highWatermarks.forget(tp)
+	d.recoveryPoints.forget(tp)
+	d.logStarts.forget(tp)
 }
 
 // freeNames prepares for logs that are about to be created: no directory and no checkpoint may have an older log of the same name.
@@ -135,15 +135,15 @@ func (d *Dir) freeNames(logs []*Log) error {
 	var points, starts bool
 	for _, l := range logs {
 		if older := d.found[l.name]; older != nil {
-			older.setAside()
+			older.renameAsStray()
 		}
 		l.forgetBasis(true)
-		points = points || d.points.mayHave(l.name)
-		starts = starts || d.starts.mayHave(l.name)
+		points = points || d.recoveryPoints.mayHave(l.name)
+		starts = starts || d.logStarts.mayHave(l.name)
 	}
 	err := d.forgetCompacted(logs)
 	if err == nil && points {
-		err = d.savePointsNow(d.unclaimed()...)
+		err = d.saveRecoveryPointsNow(d.unclaimed()...)
 	}
 	if err == nil && starts {
 		err = d.saveStartsNow(d.unclaimed()...)
@@ -162,27 +162,27 @@ func (d *Dir) unclaimed() (logs []*Log) {
 }
 
 // HighWatermarkMoved schedules a save of the high watermarks.
-func (d *Dir) HighWatermarkMoved() { d.highs.moved(d) }
+func (d *Dir) HighWatermarkMoved() { d.highWatermarks.changed(d) }
 
 // StartMoved schedules a save of the log starts.
-func (d *Dir) StartMoved() { d.starts.moved(d) }
+func (d *Dir) StartMoved() { d.logStarts.changed(d) }
 
-func (d *Dir) pointMoved() { d.points.moved(d) }
+func (d *Dir) recoveryPointMoved() { d.recoveryPoints.changed(d) }
 
-// saveHighs writes replication-offset-checkpoint, and a new stamp.
-func (d *Dir) saveHighs() {
-	if err := d.saveHighsNow(); err != nil {
-		d.notSaved(&d.highs, err)
+// saveHighWatermarks writes replication-offset-checkpoint, and a new stamp.
+func (d *Dir) saveHighWatermarks() {
+	if err := d.saveHighWatermarksNow(); err != nil {
+		d.handleSaveError(&d.highWatermarks, err)
 		return
 	}
 	d.RaiseStamp()
 }
 
-func (d *Dir) saveHighsNow(also ...*Log) error {
+func (d *Dir) saveHighWatermarksNow(also ...*Log) error {
 	if err := d.saveBasesNow(); err != nil {
 		return err
 	}
-	return d.save(&d.highs, also, func(l *Log) (int64, bool) { return l.highWatermark(), true })
+	return d.save(&d.highWatermarks, also, func(l *Log) (int64, bool) { return l.highWatermark(), true })
 }
 
 // SaveStarts saves the log starts durably. Only then does it drop the segments below them, and it returns their size: after a crash, a
@@ -190,14 +190,14 @@ func (d *Dir) saveHighsNow(also ...*Log) error {
 // later, and any other failure takes the directory offline.
 func (d *Dir) SaveStarts() (freed int64, err error) {
 	if freed, err = d.saveStartsAndFree(); err != nil {
-		d.notSaved(&d.starts, err)
+		d.handleSaveError(&d.logStarts, err)
 	}
 	return freed, err
 }
 
-// SaveStartsThen runs SaveStarts beside the caller, and calls done with an error for a client, or nil. Calls that arrive before a save
+// SaveStartsAsync runs SaveStarts beside the caller, and calls done with an error for a client, or nil. Calls that arrive before a save
 // has begun share it.
-func (d *Dir) SaveStartsThen(done func(error)) {
+func (d *Dir) SaveStartsAsync(done func(error)) {
 	d.startsMu.Lock()
 	d.startWaiters = append(d.startWaiters, done)
 	running := d.savingStarts
@@ -258,7 +258,7 @@ func (d *Dir) saveStartsAndFree(also ...*Log) (freed int64, err error) {
 		start int64
 	}
 	var due []moved
-	err = d.save(&d.starts, also, func(l *Log) (int64, bool) {
+	err = d.save(&d.logStarts, also, func(l *Log) (int64, bool) {
 		unsaved, start := l.log.StartUnsaved(), l.log.StartOffset()
 		if unsaved {
 			due = append(due, moved{l, start})
@@ -277,13 +277,13 @@ func (d *Dir) saveStartsAndFree(also ...*Log) (freed int64, err error) {
 // Checkpoint moves recovery points and writes recovery-point-offset-checkpoint. It also flushes the dirty logs of class cache, which is
 // cheap because the operating system has written most of them by now, and which shortens recovery. The next checkpoint records that flush.
 func (d *Dir) Checkpoint() {
-	again, err := d.preparePoints()
+	again, err := d.prepareRecoveryPoints()
 	if err != nil {
-		d.notSaved(&d.points, err)
+		d.handleSaveError(&d.recoveryPoints, err)
 		return
 	}
-	if err := d.savePointsNow(); err != nil {
-		d.notSaved(&d.points, err)
+	if err := d.saveRecoveryPointsNow(); err != nil {
+		d.handleSaveError(&d.recoveryPoints, err)
 		return
 	}
 	if d.floor.grown() && !d.shrinkFloor() {
@@ -297,7 +297,7 @@ func (d *Dir) Checkpoint() {
 	}
 	d.StartSync()
 	if again {
-		d.pointMoved()
+		d.recoveryPointMoved()
 	}
 }
 
@@ -305,21 +305,21 @@ func (d *Dir) Checkpoint() {
 func (d *Dir) shrinkFloor() bool {
 	err := d.WithReserve(d.CompactFloor)
 	if err != nil {
-		d.notSaved(&d.points, err)
+		d.handleSaveError(&d.recoveryPoints, err)
 	}
 	return err == nil
 }
 
 const (
-	// pointBytes is how much an active log grows before its recovery point is moved. Moving one costs three syncs; recovering a megabyte
+	// recoveryPointBytes is how much an active log grows before its recovery point is moved. Moving one costs three syncs; recovering a megabyte
 	// costs a millisecond.
-	pointBytes = 4 << 20
-	// pointsIdle is how many idle logs get their last recovery point in one checkpoint.
-	pointsIdle = 256
+	recoveryPointBytes = 4 << 20
+	// maxIdleRecoveryPoints is how many idle logs get their last recovery point in one checkpoint.
+	maxIdleRecoveryPoints = 256
 )
 
-// preparePoints moves the recovery points that are worth it, and reports whether it left some for the next time.
-func (d *Dir) preparePoints() (again bool, err error) {
+// prepareRecoveryPoints moves the recovery points that are worth it, and reports whether it left some for the next time.
+func (d *Dir) prepareRecoveryPoints() (again bool, err error) {
 	idle, logs := 0, d.Logs()
 	for _, l := range logs {
 		if d.Offline() {
@@ -331,10 +331,10 @@ func (d *Dir) preparePoints() (again bool, err error) {
 		again = true
 		size := l.log.Size()
 		grown := size - l.pointSize.Load()
-		if inUse := l.usedSincePoints.Swap(false); inUse && grown >= 0 && grown < pointBytes {
+		if inUse := l.usedSincePoints.Swap(false); inUse && grown >= 0 && grown < recoveryPointBytes {
 			continue
 		} else if !inUse {
-			if idle == pointsIdle {
+			if idle == maxIdleRecoveryPoints {
 				continue
 			}
 			idle++
@@ -344,20 +344,20 @@ func (d *Dir) preparePoints() (again bool, err error) {
 			if l.Removed() {
 				continue
 			}
-			if d.isOfOneLog(err) {
+			if d.affectsOneLog(err) {
 				l.loseNow(err)
 				continue
 			}
 			return again, err
 		}
 		l.pointSize.Store(size)
-		d.pauseAfter(begun, d.points.interval/time.Duration(2*len(logs)))
+		d.pauseAfter(begun, d.recoveryPoints.interval/time.Duration(2*len(logs)))
 	}
 	return again, nil
 }
 
-func (d *Dir) savePointsNow(also ...*Log) error {
-	return d.save(&d.points, also, func(l *Log) (int64, bool) { return d.floor.bounded(l, l.log.RecoveryPoint()) })
+func (d *Dir) saveRecoveryPointsNow(also ...*Log) error {
+	return d.save(&d.recoveryPoints, also, func(l *Log) (int64, bool) { return d.floor.bounded(l, l.log.RecoveryPoint()) })
 }
 
 // CompactFloor rewrites the durable floor with one entry for each log.
@@ -379,7 +379,7 @@ func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64,
 	if d.Offline() {
 		return nil
 	}
-	c.behind.Store(false) // a change from here on may be missed, and schedules another save
+	c.outdated.Store(false) // a change from here on may be missed, and schedules another save
 	entries := c.beginSave()
 	list := func(l *Log) {
 		if offset, listed := value(l); listed {
@@ -400,15 +400,15 @@ func (d *Dir) save(c *checkpoint, also []*Log, value func(l *Log) (offset int64,
 	return err
 }
 
-// notSaved handles a checkpoint that could not be written. If space or a descriptor was lacking, the old file stays and the save is retried.
+// handleSaveError handles a checkpoint that could not be written. If space or a descriptor was lacking, the old file stays and the save is retried.
 // Any other error fails the directory.
-func (d *Dir) notSaved(c *checkpoint, err error) {
+func (d *Dir) handleSaveError(c *checkpoint, err error) {
 	if isFull(err) || vfs.IsOutOfFiles(err) {
 		if !c.warned.Swap(true) {
 			d.log.Warn("a checkpoint could not be written; the old one stays, and the write will be retried. Check the disk and its "+
 				"free space", "file", d.File(c.name), "err", err)
 		}
-		c.moved(d)
+		c.changed(d)
 		return
 	}
 	d.Fail(fmt.Errorf("write %s: %w", d.File(c.name), err))

@@ -46,8 +46,8 @@ type Trash interface {
 	Discard(path string, delay time.Duration)
 	// UnlinkLater unlinks the segments that a log has dropped, when their delay is over.
 	UnlinkLater(*Log)
-	// Hurry cuts all delays short, because the disk is full.
-	Hurry()
+	// SkipDelays cuts all delays short, because the disk is full.
+	SkipDelays()
 }
 
 // Notices is a batch of events about logs. Flushed and Lost update memory and collect the requests that the event answers; Deliver
@@ -99,25 +99,25 @@ type Dir struct {
 	logs        []*Log
 	logsChanged bool
 
-	tasks   tasks
-	filer   filer
-	sync    syncer
-	stall   stallWatch
-	floor   *floor // nil until Load has succeeded
-	journal journal
-	room    room
-	copies  copies
+	tasks      tasks
+	fileJobs   jobQueue
+	sync       syncer
+	stall      stallWatch
+	floor      *durableFloor // nil until Load has succeeded
+	journal    journal
+	space      spaceMonitor
+	futureLogs futureLogs
 
 	floorQueue floorQueue
 	writer     backgroundWriter
 
 	// The checkpoint files. The first change after a save arms the timer of the next one, so an idle directory has no timer.
-	highs, points, starts checkpoint
-	cleaned               cleaned
-	bases                 bases
-	stamp                 stamp
+	highWatermarks, recoveryPoints, logStarts checkpoint
+	cleaned                                   cleanerCheckpoint
+	bases                                     basisCheckpoint
+	stamp                                     stamp
 
-	// startWaiters are the callers of SaveStartsThen that share the next save.
+	// startWaiters are the callers of SaveStartsAsync that share the next save.
 	startsMu     sync.Mutex
 	startWaiters []func(error)
 	savingStarts bool
@@ -146,16 +146,16 @@ func New(o Options) *Dir {
 	d.sync.init(d)
 	d.journal.init(d)
 	d.stall.init(d)
-	d.room.dir, d.filer.dir = d, d
+	d.space.dir, d.fileJobs.dir = d, d
 	if o.Budget != nil {
 		d.memory = o.Budget.Limit()
 		// Nothing is held until the reserve exists.
-		d.handles.SetHolding(segment.Holding{Budget: o.Budget, AtLimit: d.room.reserveForTails, WithReserve: d.WithReserve, Later: d.After})
+		d.handles.SetHolding(segment.Holding{Budget: o.Budget, AtLimit: d.space.reserveForTails, WithReserve: d.WithReserve, Later: d.After})
 	}
-	d.highs.name, d.highs.interval = highWatermarkFile, o.Config.HighWatermarkCheckpointInterval
-	d.points.name, d.points.interval = recoveryPointFile, o.Config.OffsetCheckpointInterval
-	d.starts.name, d.starts.interval = startOffsetFile, o.Config.StartOffsetCheckpointInterval
-	d.highs.save, d.points.save, d.starts.save = d.saveHighs, d.Checkpoint, func() { d.SaveStarts() }
+	d.highWatermarks.name, d.highWatermarks.interval = highWatermarkFile, o.Config.HighWatermarkCheckpointInterval
+	d.recoveryPoints.name, d.recoveryPoints.interval = recoveryPointFile, o.Config.OffsetCheckpointInterval
+	d.logStarts.name, d.logStarts.interval = startOffsetFile, o.Config.StartOffsetCheckpointInterval
+	d.highWatermarks.save, d.recoveryPoints.save, d.logStarts.save = d.saveHighWatermarks, d.Checkpoint, func() { d.SaveStarts() }
 	return d
 }
 
@@ -168,8 +168,8 @@ func (d *Dir) Logger() *slog.Logger { return d.log }
 // File returns the path of a file in the directory.
 func (d *Dir) File(name string) string { return path.Join(d.Path, name) }
 
-// Patiently runs f, and runs it again for a while if it fails for lack of a file descriptor.
-func (d *Dir) Patiently(f func() error) error { return d.handles.RetryOnFDLimit(f) }
+// RetryOnFDLimit runs f, and runs it again for a while if it fails for lack of a file descriptor.
+func (d *Dir) RetryOnFDLimit(f func() error) error { return d.handles.RetryOnFDLimit(f) }
 
 // Logs returns the attached logs that are open, ordered by topic and partition. The caller must not change the slice.
 func (d *Dir) Logs() []*Log {
@@ -208,9 +208,9 @@ func IsDiskFailure(err error) bool {
 	return errors.Is(err, commitlog.ErrIO) && !vfs.IsOutOfFiles(err)
 }
 
-// isOfOneLog reports whether an error means that files of one log are missing while the directory itself is still there. The disk
+// affectsOneLog reports whether an error means that files of one log are missing while the directory itself is still there. The disk
 // works in that case.
-func (d *Dir) isOfOneLog(err error) bool {
+func (d *Dir) affectsOneLog(err error) bool {
 	if commitlog.DamageOf(err) == nil {
 		return false
 	}
@@ -268,7 +268,7 @@ func (d *Dir) Close() (err error) {
 	if d.floor != nil {
 		err = d.closeLogs(time.Now())
 		if err == nil && !d.Offline() {
-			err = d.room.close()
+			err = d.space.close()
 		}
 		err = errors.Join(err, d.journal.close(false), d.floor.close())
 	}

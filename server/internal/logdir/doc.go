@@ -19,14 +19,14 @@
 // # What a crash can do
 //
 // The CRC says whether a batch is bad. What a bad batch means depends on whether it was acknowledged, and the durable floor records
-// that (floor.go). A round of group commit writes the small appends to the journal (journal.go). For the other dirty logs it starts a
+// that (durable_floor.go). A round of group commit writes the small appends to the journal (journal.go). For the other dirty logs it starts a
 // direct sync, which does the following, in order:
 //
 //  1. It syncs these logs, and the floor entries of the previous direct sync.
 //  2. It writes floor entries for these logs.
 //  3. It notifies the owners, which move their watermarks and answer requests.
 //
-// The logs that the journal took get their floor entries from a timer (floor_journaled.go), so their owners are notified as soon as it is
+// The logs that the journal took get their floor entries from a timer (durable_floor_queue.go), so their owners are notified as soon as it is
 // synced. The next round does not wait for the direct sync, but until that ends, it only journals appends to other logs.
 //
 // So acknowledged data is always synced, in its log or in the journal. Its floor entry reaches the disk within 50 ms. Until then the
@@ -51,12 +51,12 @@
 //     segment below them is renamed. So a log that begins above its saved start has lost segments: reads of those are refused and logged.
 //   - Files of a log are removed. While the node runs, the next round, drain, checkpoint, append or retention pass notices that the
 //     active segment is gone, and takes only that log offline, since the disk works. At a start, a log with a floor and no
-//     directory is offline instead of empty, and reads of a hole between segments are refused. rearranged.go covers what an
+//     directory is offline instead of empty, and reads of a hole between segments are refused. external_changes.go covers what an
 //     operator does to the files of a stopped node.
 //
 // A failed sync is final, because the kernel may have dropped any dirty page. The directory stays offline until the node restarts.
 //
-// Before the files of a log are truncated or replaced, Settle invalidates what the journal and the floor say about them (settle.go).
+// Before the files of a log are truncated or replaced, Settle invalidates what the journal and the floor say about them (rewrite.go).
 // Remove does the same for a deleted replica, and a start for a stray one, before its directory is renamed, so that it can come back under
 // the same id.
 //
@@ -90,8 +90,8 @@
 // The producers, the last stable offset, the aborted transactions and the leader epochs agree with the batches, in the running node too.
 // Two rules keep this true:
 //
-//   - A failed write may have reached the disk. So the code either assumes that it has (floor.put), or stops the log.
-//   - What must be durable before the next change is retried first, and that change is refused until then (SaveRestart, floor.ending).
+//   - A failed write may have reached the disk. So the code either assumes that it has (durableFloor.put), or stops the log.
+//   - What must be durable before the next change is retried first, and that change is refused until then (SaveRestart, durableFloor.pendingEnds).
 //
 // The error may refuse a request. The directory and its logs stay online, and take appends again once the error has ended. Only these
 // failures take a log or the directory offline until the node restarts:
@@ -126,20 +126,20 @@
 //
 // Apache Kafka's own are .lock, meta.properties, the checkpoints and .kafka_cleanshutdown. Kafka ignores ours:
 //
-//	millrace-durable-floor     how far each log was flushed (floor.go)
+//	millrace-durable-floor     how far each log was flushed (durable_floor.go)
 //	millrace-journal.0 and .1  small appends; they exist while the node runs (journal.go); an erasure empties them (journal_wipe.go)
 //	millrace-journal.kept.*    what the journal had of a log that was missing or damaged at a start (journal_kept.go)
-//	millrace-compaction-basis  what compaction has removed from each log (basis.go)
+//	millrace-compaction-basis  what compaction has removed from each log (compaction_basis.go)
 //	millrace-manifest          a summary of every log at a clean stop, so that a start opens none of them (manifest.go)
-//	millrace-reserve           space that is given up when the disk is full (reserve.go)
-//	millrace-reserve.tails     more of it, for the tails of many busy logs; it exists while the node runs (reserve_tails.go)
+//	millrace-reserve           space that is given up when the disk is full (free_space.go)
+//	millrace-reserve.tails     more of it, for the tails of many busy logs; it exists while the node runs (buffer_reserve.go)
 //	millrace-scrub-position    the last log that the scrubber has checked; its loss is harmless (scrub/position.go)
 //	millrace-stamp             when the directory was last in use, which tells it from an older copy (stamp.go)
-//	millrace-starts            the log starts with their topic ids (starts.go)
+//	millrace-starts            the log starts with their topic ids (log_starts.go)
 //	millrace-without-metadata  the logs may be of another history; later millrace-uncompared (replica/restored_history.go)
 //
 // # Locks
 //
-// floor.mu, room.mu and the locks of the checkpoint files are held over I/O, and room.mu is taken under floor.mu. The other locks guard
+// durableFloor.mu, spaceMonitor.mu and the locks of the checkpoint files are held over I/O, and spaceMonitor.mu is taken under durableFloor.mu. The other locks guard
 // memory only. Remove and Queue take only those, so a hung disk does not block the goroutine that applies metadata.
 package logdir

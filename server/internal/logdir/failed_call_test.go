@@ -147,7 +147,7 @@ func replaceInSave(l *life, tp kafka.TopicPartition) {
 	l.removeReplica(tp)
 	created := false
 	l.watched.Add(&vfs.Rule{Ops: vfs.OpCreate, Path: startOffsetFile + ".tmp", Times: 1, Hook: func(vfs.Op, string) {
-		if created = !l.node.d.starts.mayHave(tp); created {
+		if created = !l.node.d.logStarts.mayHave(tp); created {
 			l.create(tp)
 			l.append(tp, 10)
 		}
@@ -439,7 +439,7 @@ func (x *trial) require(c crash, start string, s served) {
 			t.Fatalf("%s gives %s of %s\n%s\nbefore the crash:\n%s", what, got, tp, s.said, x.life.node.logs)
 		}
 	}
-	if s.damage > 0 || strings.Contains(s.said, unfitWarning) && !c.unrecorded {
+	if s.damage > 0 || strings.Contains(s.said, segmentMismatchWarning) && !c.unrecorded {
 		t.Fatalf("%s reports damage\n%s", what, s.said)
 	}
 }

@@ -149,7 +149,7 @@ func (r *heldRun) truncate(p int) {
 	r.mu.Lock()
 	r.twin[p] = slices.Clone(r.twin[p][:to])
 	r.mu.Unlock()
-	release, err := r.log(p).Settle(int64(to))
+	release, err := r.log(p).PrepareRewrite(int64(to))
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -30,7 +30,7 @@ func TestATailWithoutSpace(t *testing.T) {
 		check(t, "an offset by time", err, nil)
 		_, _, err = l.log.MaxTimestampOffset(2)
 		check(t, "the greatest time", err, nil)
-		release, err := l.Settle(1)
+		release, err := l.PrepareRewrite(1)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -121,7 +121,7 @@ func TestAGrownJournalShrinks(t *testing.T) {
 		}
 		check(t, "grown", write() > 4*usual, true)
 		mem.SetCapacity(16 << 20)
-		n.d.room.allowance.Store(0)
+		n.d.space.allowance.Store(0)
 		check(t, "shrunk", write() <= 2*usual, true)
 	})
 }

@@ -52,7 +52,7 @@ func TestHeldUnderLoadAlone(t *testing.T) {
 		mem := vfs.NewMem()
 		n := newNode(t, mem, nil)
 		defer n.close()
-		n.d.sync.heavy.always = false
+		n.d.sync.load.always = false
 		n.host("t", idT, 1)
 		lacks := func(value string, times int) int64 {
 			for range times {
@@ -65,10 +65,10 @@ func TestHeldUnderLoadAlone(t *testing.T) {
 			return n.log(0).log.Size() - info.Size()
 		}
 		check(t, "little to do", lacks("x", 50), int64(0))
-		if lacks(strings.Repeat("x", heavyBytes/64), 70) == 0 {
+		if lacks(strings.Repeat("x", loadBytes/64), 70) == 0 {
 			t.Error("nothing is held under load")
 		}
-		time.Sleep(2 * heavyWindow)
+		time.Sleep(2 * loadWindow)
 		check(t, "after the load", lacks("x", 1), int64(0))
 	})
 }

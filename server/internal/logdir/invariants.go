@@ -21,7 +21,7 @@ func (d *Dir) assertRound(items []syncItem) {
 	}
 	for i := range items {
 		it, l := &items[i], items[i].log
-		if it.err != nil || it.gone || d.floor.holdOf(l) != nil { // only a log with a hold is truncated during a round
+		if it.err != nil || it.removed || d.floor.limitOf(l) != nil { // only a log with a hold is truncated during a round
 			continue
 		}
 		err := l.log.CheckFlushed()
@@ -50,10 +50,10 @@ func (d *Dir) assertChanged(l *Log) {
 }
 
 // stored returns the floors in the file. It returns nil if the file cannot be read, or lags because the disk is full.
-func (f *floor) stored() map[kafka.TopicIDPartition]int64 {
+func (f *durableFloor) stored() map[kafka.TopicIDPartition]int64 {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.file == nil || len(f.late) > 0 {
+	if f.file == nil || len(f.unwritten) > 0 {
 		return nil
 	}
 	data := make([]byte, f.size)

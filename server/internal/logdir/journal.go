@@ -48,40 +48,40 @@ import (
 //
 // Only the goroutine that runs a round writes.
 type journal struct {
-	dir    *Dir
-	halves [2]half
-	at     int
-	run    uint64
-	next   uint32    // sequence of the next frame
-	uses   uint32    // counts runs: Log.journaled names the last one that a partition is in
-	buffer []byte    // the frames of the round that is being written; aligned for direct I/O
-	turned time.Time // when the run began
-	now    func() time.Time
-	// above is the greatest run of an earlier process that the floor mentions. Every new run is greater.
-	above uint64
+	dir        *Dir
+	halves     [2]journalFile
+	current    int
+	run        uint64
+	next       uint32    // sequence of the next frame
+	uses       uint32    // counts runs: Log.journaled names the last one that a partition is in
+	buffer     []byte    // the frames of the round that is being written; aligned for direct I/O
+	switchedAt time.Time // when the run began
+	now        func() time.Time
+	// lastEarlierRun is the greatest run of an earlier process that the floor mentions. Every new run is greater.
+	lastEarlierRun uint64
 	// runs are the last ones, the newest first: a start finds one of the last two that used each half.
 	runs [4]uint64
 	// barred are the replicas that were removed, or whose files changed, after the current run took bytes of them. They wait for the next
 	// run.
-	barred map[kafka.TopicIDPartition]struct{}
-	kept   map[string]bool // the names of the kept files (journal_kept.go)
-	limit  int64           // the usual size of a half: journalHalf, except in tests
-	most   int64           // journalHalfMax, except in tests
-	cost   syncCost
-	// filled is half.used of the current half, for the drain of the other.
+	barred   map[kafka.TopicIDPartition]struct{}
+	kept     map[string]bool // the names of the kept files (journal_kept.go)
+	limit    int64           // the usual size of a half: journalHalf, except in tests
+	maxLimit int64           // journalHalfMax, except in tests
+	cost     syncCost
+	// filled is journalFile.used of the current half, for the drain of the other.
 	filled atomic.Int64
 	// frames counts what was written, for tests.
 	frames atomic.Int64
 }
 
-// half is one of the two files.
-type half struct {
+// journalFile is one of the two files.
+type journalFile struct {
 	path string
 	file vfs.File // nil until its first use
 	used int64    // bytes that the run has written
 	size int64    // of the file
-	// parts are the logs that depend on the run.
-	parts []*Log
+	// logs are the logs that depend on the run.
+	logs []*Log
 	// draining is true from when the half is full until its partitions are synced.
 	draining atomic.Bool
 }
@@ -114,10 +114,10 @@ const (
 	journalWriteMax = journalRound + (2+journalRound/fullFrameBytes)*(journalFrameHeader+journalSector)
 	// journalExtent is how far a half grows ahead of its frames.
 	journalExtent = 128 << 10
-	// barredMost is how long a barred log is kept out of the journal before a new run is started for it.
-	barredMost = 10 * time.Second
-	// journalKept is the largest buffer that an idle journal keeps.
-	journalKept = 16 << 10
+	// maxBarredTime is how long a barred log is kept out of the journal before a new run is started for it.
+	maxBarredTime = 10 * time.Second
+	// maxIdleBufferBytes is the largest buffer that an idle journal keeps.
+	maxIdleBufferBytes = 16 << 10
 )
 
 // journalFiles are the names of the halves in a log directory.
@@ -125,7 +125,7 @@ var journalFiles = [2]string{"millrace-journal.0", "millrace-journal.1"}
 
 func (j *journal) init(d *Dir) {
 	j.now = time.Now
-	j.dir, j.limit, j.most = d, int64(invariants.Threshold(journalHalf, 64<<10)), journalHalfMax
+	j.dir, j.limit, j.maxLimit = d, int64(invariants.Threshold(journalHalf, 64<<10)), journalHalfMax
 	for i := range j.halves {
 		j.halves[i].path = d.File(journalFiles[i])
 	}
@@ -146,11 +146,11 @@ func (j *journal) choose(items []syncItem) {
 	for i := range items {
 		it := &items[i]
 		n, ok := it.flush.JournalBytes()
-		if j.dir.floor.holdOf(it.log) != nil {
+		if j.dir.floor.limitOf(it.log) != nil {
 			continue
 		}
 		if _, barred := j.barred[it.log.key()]; barred {
-			turn = j.now().Sub(j.turned) > barredMost
+			turn = j.now().Sub(j.switchedAt) > maxBarredTime
 			continue
 		}
 		if !ok || n == 0 || n > int64(invariants.Threshold(int(share), 256)) {
@@ -163,12 +163,12 @@ func (j *journal) choose(items []syncItem) {
 		total += n
 		it.chosen = true
 	}
-	j.dir.sync.heavy.round(j.dir.uptime(), total)
+	j.dir.sync.load.countRound(j.dir.uptime(), total)
 	frames := 2 + total/fullFrameBytes
 	if turn {
-		j.turn()
+		j.switchHalf()
 	}
-	if total > 0 && !j.makeRoom(total+frames*(journalFrameHeader+journalSector)) {
+	if total > 0 && !j.ensureCapacity(total+frames*(journalFrameHeader+journalSector)) {
 		for i := range items {
 			items[i].chosen, items[i].postponed = false, false
 		}
@@ -185,15 +185,15 @@ func (it *syncItem) entryHeaders() (n int64) {
 
 func sectors(n int64) int64 { return (n + journalSector - 1) &^ (journalSector - 1) }
 
-// makeRoom makes n bytes fit into the current half. When that is worth a drain it switches to the other half. If the other is not free
+// ensureCapacity makes n bytes fit into the current half. When that is worth a drain it switches to the other half. If the other is not free
 // yet, the current one grows as far as it may.
-func (j *journal) makeRoom(n int64) bool {
-	current, largest := &j.halves[j.at], j.largest()
-	drainAt := min(max(j.limit, int64(len(current.parts))*drainBytes), largest)
-	if used := current.used + n; (j.run == 0 || used > drainAt) && !j.turn() && used > largest {
+func (j *journal) ensureCapacity(n int64) bool {
+	current, largest := &j.halves[j.current], j.largest()
+	drainAt := min(max(j.limit, int64(len(current.logs))*drainBytes), largest)
+	if used := current.used + n; (j.run == 0 || used > drainAt) && !j.switchHalf() && used > largest {
 		return false
 	}
-	h := &j.halves[j.at]
+	h := &j.halves[j.current]
 	if grows := h.used + n - h.size; grows > 0 {
 		return j.dir.Admit(int(grows)) == nil
 	}
@@ -202,27 +202,27 @@ func (j *journal) makeRoom(n int64) bool {
 
 // largest is the size that a half may grow to now.
 func (j *journal) largest() int64 {
-	for grown := min(j.most, j.dir.memory/journalMemoryShare); grown > j.limit; grown /= 2 {
-		if j.dir.room.affords(2 * grown) {
+	for grown := min(j.maxLimit, j.dir.memory/journalMemoryShare); grown > j.limit; grown /= 2 {
+		if j.dir.space.affords(2 * grown) {
 			return grown
 		}
 	}
 	return j.limit
 }
 
-// turn begins a new run in the other half, if that is free.
-func (j *journal) turn() bool {
-	h, other := &j.halves[j.at], &j.halves[1-j.at]
+// switchHalf begins a new run in the other half, if that is free.
+func (j *journal) switchHalf() bool {
+	h, other := &j.halves[j.current], &j.halves[1-j.current]
 	if other.draining.Load() || j.run != 0 && !j.drain(h) {
 		return false
 	}
-	j.at, j.turned = 1-j.at, j.now()
-	j.run, j.next, j.uses = max(j.run+1, j.above+1, uint64(time.Now().UnixNano())), 0, j.uses+1
-	other.used, other.parts = 0, other.parts[:0]
+	j.current, j.switchedAt = 1-j.current, j.now()
+	j.run, j.next, j.uses = max(j.run+1, j.lastEarlierRun+1, uint64(time.Now().UnixNano())), 0, j.uses+1
+	other.used, other.logs = 0, other.logs[:0]
 	copy(j.runs[1:], j.runs[:])
 	j.runs[0] = j.run
 	clear(j.barred)
-	j.dir.floor.runsAre(j.runs[len(j.runs)-1])
+	j.dir.floor.forgetEndsBefore(j.runs[len(j.runs)-1])
 	return true
 }
 
@@ -246,7 +246,7 @@ func (j *journal) bar(logs ...*Log) error {
 		return nil
 	}
 	if err := j.writeEnds(ends); err != nil {
-		return j.refused(nil, nil, err)
+		return j.handleWriteError(nil, nil, err)
 	}
 	return nil
 }
@@ -262,13 +262,13 @@ func (j *journal) keepOut(l *Log) bool {
 }
 
 func (j *journal) writeEnds(ends []journalEntry) error {
-	h := &j.halves[j.at]
+	h := &j.halves[j.current]
 	if err := j.open(h); err != nil {
 		return err
 	}
 	w := j.newFrameWriter(h)
 	for _, e := range ends {
-		w.fit(int64(journalEntryHeader + len(e.partition.Topic)))
+		w.reserve(int64(journalEntryHeader + len(e.partition.Topic)))
 		j.buffer = e.appendHeader(j.buffer, 0)
 		w.entries++
 	}
@@ -276,11 +276,11 @@ func (j *journal) writeEnds(ends []journalEntry) error {
 }
 
 // end cancels what the floor and the journal have of removed replicas.
-func (j *journal) end(gone []goneReplica) error {
-	ended := make([]endedReplica, 0, len(gone))
+func (j *journal) end(removed []removedReplica) error {
+	ended := make([]endedReplica, 0, len(removed))
 	var journaled []*Log
 	var kept []string
-	for _, g := range gone {
+	for _, g := range removed {
 		kept = append(kept, keptFile(g.key))
 		e := endedReplica{log: g.key}
 		if g.log != nil && g.log.journaled != 0 {
@@ -290,7 +290,7 @@ func (j *journal) end(gone []goneReplica) error {
 		ended = append(ended, e)
 	}
 	// Their directories may be set aside, and must be whole after a crash. On a full disk the end comes first.
-	for i, err := range j.dir.syncFiles(journaled, j.dir.inRound) {
+	for i, err := range j.dir.syncFiles(journaled, j.dir.roundStep) {
 		if err != nil { // only the floor gets its end: one in the journal alone would leave the floor above the log
 			j.keepOut(journaled[i])
 		}
@@ -304,9 +304,9 @@ func (j *journal) end(gone []goneReplica) error {
 // write makes the chosen items of a round durable, with one sync. When the disk has no room for it, or a log cannot be
 // read, the items are left to be synced one by one.
 func (j *journal) write(items []syncItem) error {
-	h := &j.halves[j.at]
+	h := &j.halves[j.current]
 	if err := j.open(h); err != nil {
-		return j.refused(h, items, err)
+		return j.handleWriteError(h, items, err)
 	}
 	w := j.newFrameWriter(h)
 	for i := range items {
@@ -315,12 +315,12 @@ func (j *journal) write(items []syncItem) error {
 		}
 	}
 	if err := w.finish(); err != nil {
-		return j.refused(h, items, err)
+		return j.handleWriteError(h, items, err)
 	}
 	for i := range items {
 		if it := &items[i]; it.journaled {
 			it.flush.MarkJournaled()
-			j.has(h, it.log)
+			j.addToRun(h, it.log)
 			bytes, _ := it.flush.JournalBytes()
 			it.log.writeBackLater(bytes)
 		}
@@ -328,33 +328,33 @@ func (j *journal) write(items []syncItem) error {
 	return nil
 }
 
-// has notes that the run may have bytes of a partition.
-func (j *journal) has(h *half, l *Log) {
+// addToRun notes that the run may have bytes of a partition.
+func (j *journal) addToRun(h *journalFile, l *Log) {
 	if l.journaled != j.uses {
 		l.journaled = j.uses
 		l.leaveToDrain()
-		h.parts = append(h.parts, l)
+		h.logs = append(h.logs, l)
 	}
 }
 
-// refused handles a failed write. A full disk or a lack of descriptors is not an error, since the logs can be synced directly. Frames may
-// have reached the file anyway, and a start would replay them. So their logs are recorded in the run, which Settle cancels for a log whose
+// handleWriteError handles a failed write. A full disk or a lack of descriptors is not an error, since the logs can be synced directly. Frames may
+// have reached the file anyway, and a start would replay them. So their logs are recorded in the run, which PrepareRewrite cancels for a log whose
 // files change.
-func (j *journal) refused(h *half, items []syncItem, err error) error {
+func (j *journal) handleWriteError(h *journalFile, items []syncItem, err error) error {
 	if !isFull(err) && !vfs.IsOutOfFiles(err) {
 		return fmt.Errorf("write the write-ahead journal: %w", err)
 	}
 	for i := range items {
 		if it := &items[i]; it.journaled {
 			it.journaled = false
-			j.has(h, it.log)
+			j.addToRun(h, it.log)
 		}
 	}
 	return nil
 }
 
 // open makes the file of a half at its first use.
-func (j *journal) open(h *half) error {
+func (j *journal) open(h *journalFile) error {
 	if h.file != nil {
 		return nil
 	}
@@ -371,14 +371,14 @@ func (j *journal) open(h *half) error {
 	return nil
 }
 
-// rest frees the large buffer of an idle directory.
-func (j *journal) rest() {
-	if !j.atRest() {
+// releaseBuffer frees the large buffer of an idle directory.
+func (j *journal) releaseBuffer() {
+	if !j.hasSmallBuffer() {
 		j.buffer = nil
 	}
 }
 
-func (j *journal) atRest() bool { return cap(j.buffer) <= journalKept }
+func (j *journal) hasSmallBuffer() bool { return cap(j.buffer) <= maxIdleBufferBytes }
 
 // close closes the files. remove also deletes them, which is safe once every log is closed.
 func (j *journal) close(remove bool) error {

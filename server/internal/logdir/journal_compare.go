@@ -32,7 +32,7 @@ func (r *replay) compare(tp kafka.TopicPartition) error {
 		file := r.files[i]
 		for at, base := range bases {
 			apart := base >= r.reaches[file] || at+1 < len(bases) && bases[at+1] <= file.base
-			if apart || base == file.base && r.fitted[i] {
+			if apart || base == file.base && r.matched[i] {
 				continue
 			}
 			if err := r.compareSegment(r.runs[file], replayFile{tp, file.id, base}); err != nil {

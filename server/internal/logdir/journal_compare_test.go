@@ -139,9 +139,9 @@ func TestAStaleBatchOnAFullDisk(t *testing.T) {
 			Path: "d1", Handles: segment.NewHandles(fail, 16), Host: &node{}, Log: slog.New(slog.DiscardHandler),
 			Budget: budget.New(16 << 20), Config: testConfig(),
 		})
-		notes, err := d.survey()
+		notes, err := d.readLoadState()
 		check(t, "survey", err, nil)
-		_, err = d.load(t.Context(), notes, &progress{})
+		_, err = d.load(t.Context(), notes, &loadProgress{})
 		check(t, "refused", isFull(err), true)
 		d.Stop()
 		disk = killed(disk)

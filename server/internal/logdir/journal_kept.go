@@ -62,7 +62,7 @@ func (r *replay) readKeptFile(name string, floors map[kafka.TopicIDPartition]int
 	if !s.next() || len(s.frame.entries) == 0 {
 		return cmp.Or(s.err, f.Close())
 	}
-	if e := s.frame.entries[0]; floors[e.key()] != e.end || r.isAway(e.partition) {
+	if e := s.frame.entries[0]; floors[e.key()] != e.end || r.isMissing(e.partition) {
 		return f.Close()
 	}
 	r.sources = append(r.sources, f)
@@ -179,5 +179,5 @@ func (j *journal) dropKept(names []string) error {
 	if len(j.kept) == before {
 		return nil
 	}
-	return d.Patiently(func() error { return d.fs.SyncDir(d.Path) })
+	return d.RetryOnFDLimit(func() error { return d.fs.SyncDir(d.Path) })
 }

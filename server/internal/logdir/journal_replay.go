@@ -165,12 +165,12 @@ func (r *replay) takeAll(s *frameScanner, ended map[kafka.TopicIDPartition]uint6
 	return s.err
 }
 
-// isAway reports whether a log has no directory, and lists it if so.
-func (r *replay) isAway(tp kafka.TopicPartition) bool {
+// isMissing reports whether a log has no directory, and lists it if so.
+func (r *replay) isMissing(tp kafka.TopicPartition) bool {
 	if _, err := r.fs.Stat(path.Join(r.dir, tp.String())); !errors.Is(err, fs.ErrNotExist) {
 		return false
 	}
-	r.away = append(r.away, tp)
+	r.missingDirs = append(r.missingDirs, tp)
 	return true
 }
 
@@ -286,19 +286,19 @@ func parseFrame(b []byte) (f journalFrameView, size int, ok bool) {
 
 // replay collects what is to be written, by file.
 type replay struct {
-	fs        vfs.FS
-	dir       string
-	ids       map[kafka.TopicPartition]kafka.TopicID // the topic id in each log's directory
-	files     []replayFile                           // in the order of their first entry
-	fitted    []bool                                 // for each of files, whether its entries were found to fit
-	filesOf   map[kafka.TopicPartition][]int         // indexes into files
-	displaced []replayFile                           // not among files, because their directory has another topic id
-	runs      map[replayFile][]replayRun
-	sources   []vfs.File // the halves and the kept files
-	away      []kafka.TopicPartition
-	ended     map[kafka.TopicIDPartition]uint64 // as floor.ended
-	ends      map[kafka.TopicIDPartition]int64
-	reaches   map[replayFile]int64 // the log's end at the last entry of each file
+	fs          vfs.FS
+	dir         string
+	ids         map[kafka.TopicPartition]kafka.TopicID // the topic id in each log's directory
+	files       []replayFile                           // in the order of their first entry
+	matched     []bool                                 // for each of files, whether its entries were found to fit
+	filesOf     map[kafka.TopicPartition][]int         // indexes into files
+	displaced   []replayFile                           // not among files, because their directory has another topic id
+	runs        map[replayFile][]replayRun
+	sources     []vfs.File // the halves and the kept files
+	missingDirs []kafka.TopicPartition
+	ended       map[kafka.TopicIDPartition]uint64 // as durableFloor.ended
+	ends        map[kafka.TopicIDPartition]int64
+	reaches     map[replayFile]int64 // the log's end at the last entry of each file
 
 	lostFrames bool
 	log        *slog.Logger
@@ -340,7 +340,7 @@ func (r *replay) take(s *frameScanner, e journalEntry) error {
 		r.displaced = append(r.displaced, f)
 	default:
 		r.filesOf[e.partition] = append(r.filesOf[e.partition], len(r.files))
-		r.files, r.fitted = append(r.files, f), append(r.fitted, false)
+		r.files, r.matched = append(r.files, f), append(r.matched, false)
 	}
 	run := replayRun{position: e.position, at: s.at + int64(e.inFrame), length: int32(len(e.bytes)), source: s.source}
 	r.runs[f] = append(r.runs[f], run)
@@ -368,7 +368,7 @@ func (r *replay) applyFile(i int) (written int64, err error) {
 		return 0, err
 	}
 	defer f.Close()
-	r.fitted[i] = true
+	r.matched[i] = true
 	written, err = r.differing(f, file, func(b []byte, position int64) error {
 		_, err := f.WriteAt(b, position)
 		return err
@@ -389,12 +389,12 @@ func (r *replay) open(file replayFile, flag int) (vfs.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	fits, err := r.fits(f, file)
+	fits, err := r.matchesSegment(f, file)
 	if err == nil && fits {
 		return f, nil
 	}
 	if err == nil {
-		r.log.Warn(unfitWarning, "file", r.name(file))
+		r.log.Warn(segmentMismatchWarning, "file", r.name(file))
 	}
 	return nil, cmp.Or(err, f.Close())
 }

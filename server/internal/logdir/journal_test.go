@@ -306,7 +306,7 @@ func TestRefusedFrameOfALogThatWasCut(t *testing.T) {
 	fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: "d1/millrace-journal.*", Err: syscall.ENOSPC}) // the frame stays
 
 	p := n.log(0)
-	release, err := p.Settle(1)
+	release, err := p.PrepareRewrite(1)
 	check(t, "settle", err, nil)
 	check(t, "cut", p.log.TruncateTo(1), nil)
 	release()
@@ -429,7 +429,7 @@ func TestTornFrameOverShortRuns(t *testing.T) {
 			n.appendAll(2, "old")
 		}
 		cut := func(partition int) {
-			release, err := n.log(partition).Settle(0)
+			release, err := n.log(partition).PrepareRewrite(0)
 			check(t, "settle", err, nil)
 			check(t, "cut", n.log(partition).log.TruncateTo(0), nil)
 			release()
@@ -440,7 +440,7 @@ func TestTornFrameOverShortRuns(t *testing.T) {
 		}
 		for range 6 { // each begins a run of one frame
 			cut(1)
-			time.Sleep(2 * barredMost)
+			time.Sleep(2 * maxBarredTime)
 			check(t, "append", n.append("t", 1, "direct"), nil)
 			synctest.Wait()
 			check(t, "append", n.append("t", 1, "journaled"), nil)

@@ -14,7 +14,7 @@ const wipePause = 20 * time.Millisecond
 // WipeJournal returns when the journal's files have none of the bytes that were written before the call. Otherwise a record stays there
 // until a later run overwrites it, which a quiet directory may never do. Appends continue meanwhile.
 func (d *Dir) WipeJournal(ctx context.Context) error {
-	var w wipe
+	var w wipeProgress
 	for {
 		if err := d.betweenRounds(func() error { return w.step(&d.journal) }); err != nil {
 			return fmt.Errorf("empty the journal of %s: %w", d.Path, err)
@@ -30,15 +30,15 @@ func (d *Dir) WipeJournal(ctx context.Context) error {
 	}
 }
 
-// wipe says which halves have been empty since a call of WipeJournal.
-type wipe [2]bool
+// wipeProgress says which halves have been empty since a call of WipeJournal.
+type wipeProgress [2]bool
 
-func (w *wipe) done() bool { return w[0] && w[1] }
+func (w *wipeProgress) done() bool { return w[0] && w[1] }
 
 // step empties the half that is not in use, once it is drained, and then switches to it. The older run goes first, because the newer one
 // has the ends that cancel its entries.
-func (w *wipe) step(j *journal) error {
-	other := 1 - j.at
+func (w *wipeProgress) step(j *journal) error {
+	other := 1 - j.current
 	switch {
 	case !j.dir.Active():
 		return kafka.KafkaStorageError.Errorf("the log directory is offline or closing")
@@ -52,9 +52,9 @@ func (w *wipe) step(j *journal) error {
 		return err
 	}
 	w[other] = true
-	w[j.at] = w[j.at] || j.halves[j.at].file == nil
+	w[j.current] = w[j.current] || j.halves[j.current].file == nil
 	if !w.done() {
-		j.turn()
+		j.switchHalf()
 	}
 	return nil
 }

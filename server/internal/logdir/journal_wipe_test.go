@@ -19,7 +19,7 @@ func TestAWipeEmptiesTheJournalAndLosesNoRecord(t *testing.T) {
 			mem := vfs.NewMem()
 			n := newNode(t, mem, nil)
 			defer n.close()
-			n.d.journal.limit, n.d.journal.most = 16<<10, 16<<10
+			n.d.journal.limit, n.d.journal.maxLimit = 16<<10, 16<<10
 			n.host("t", idT, 1)
 			var want []string
 			write := func(value string, count int) {
@@ -67,14 +67,14 @@ func TestRemainsAreThoseOfOneTopic(t *testing.T) {
 		id    kafka.TopicID
 		want  int
 	}{{"t", idT, 3}, {"t-1", idU, 2}, {long, idU, 2}, {"tt", idU, 0}} {
-		paths, err := d.Remains(c.topic, c.id)
+		paths, err := d.UncompactedPaths(c.topic, c.id)
 		check(t, c.topic, []any{len(paths), err}, []any{c.want, nil})
 	}
 }
 
 // wipeJournal takes the steps of WipeJournal, with an append after each, and runs the timers where that waits.
 func wipeJournal(l *life, tp kafka.TopicPartition) {
-	var w wipe
+	var w wipeProgress
 	for range 4 {
 		if d := l.node.d; w.done() || !l.ok("wipe", d.betweenRounds(func() error { return w.step(&d.journal) })) {
 			return

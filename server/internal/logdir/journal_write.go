@@ -16,14 +16,14 @@ import (
 // then, and also behind a shorter round.
 type frameWriter struct {
 	j    *journal
-	half *half
+	half *journalFile
 	// The frame that is being filled: where it begins in the buffer, its sequence number, and how many entries it has so far.
 	begin    int
 	sequence uint32
 	entries  uint32
 }
 
-func (j *journal) newFrameWriter(h *half) frameWriter {
+func (j *journal) newFrameWriter(h *journalFile) frameWriter {
 	j.buffer = j.buffer[:0]
 	return frameWriter{j: j, half: h, sequence: j.next}
 }
@@ -32,7 +32,7 @@ func (j *journal) newFrameWriter(h *half) frameWriter {
 func (w *frameWriter) add(it *syncItem) {
 	j := w.j
 	n, _ := it.flush.JournalBytes()
-	w.fit(n + it.entryHeaders())
+	w.reserve(n + it.entryHeaders())
 	before, entries := len(j.buffer), uint32(0)
 	for part, run := range it.flush.JournalRuns {
 		var err error
@@ -46,8 +46,8 @@ func (w *frameWriter) add(it *syncItem) {
 	w.entries += entries
 }
 
-// fit provides space for n bytes of entries, in the current frame or in a new one.
-func (w *frameWriter) fit(n int64) {
+// reserve provides space for n bytes of entries, in the current frame or in a new one.
+func (w *frameWriter) reserve(n int64) {
 	j := w.j
 	if int64(len(j.buffer)-w.begin)+n > journalFrame {
 		w.seal()

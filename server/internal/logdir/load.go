@@ -21,31 +21,31 @@ import (
 // lockFile is the file that keeps two brokers out of one directory.
 const lockFile = ".lock"
 
-// progress counts logs over all directories.
-type progress struct {
+// loadProgress counts logs over all directories.
+type loadProgress struct {
 	done, total atomic.Int64
 	report      func(done, total int)
 }
 
-func (p *progress) found(n int) {
+func (p *loadProgress) found(n int) {
 	p.total.Add(int64(n))
-	p.tell()
+	p.notify()
 }
 
-func (p *progress) step() {
+func (p *loadProgress) step() {
 	p.done.Add(1)
-	p.tell()
+	p.notify()
 }
 
-func (p *progress) tell() {
+func (p *loadProgress) notify() {
 	if p.report != nil {
 		p.report(int(p.done.Load()), int(p.total.Load()))
 	}
 }
 
-// survey is the first half of a start. It reads what the directory says about its logs, and opens none of them. After a success the caller
+// readLoadState is the first half of a start. It reads what the directory says about its logs, and opens none of them. After a success the caller
 // closes the journal of the result.
-func (d *Dir) survey() (*noted, error) {
+func (d *Dir) readLoadState() (*loadState, error) {
 	if !d.locked {
 		lock, err := d.fs.Lock(d.File(lockFile))
 		if err != nil {
@@ -53,7 +53,7 @@ func (d *Dir) survey() (*noted, error) {
 		}
 		d.lock = lock
 	}
-	if err := d.room.prepare(); err != nil {
+	if err := d.space.prepare(); err != nil {
 		return nil, err
 	}
 	if err := d.loadStamp(); err != nil {
@@ -72,11 +72,11 @@ func (d *Dir) survey() (*noted, error) {
 		d.log.Info("ignoring incomplete entries at the end of the flushed-offset checkpoint, which are expected after a power loss",
 			"dir", d.Path, "entries", floor.torn)
 	}
-	floor.patiently = d.Patiently
+	floor.retryOnFDLimit = d.RetryOnFDLimit
 	d.startsSaved = floor.savesStarts
 	d.unused = !HasFloor(d.fs, d.Path) && !FromKafka(d.fs, d.Path)
-	n := &noted{floor: floor, floors: floors, journal: &replay{}}
-	if err := d.readNotes(n); err != nil {
+	n := &loadState{floor: floor, floors: floors, journal: &replay{}}
+	if err := d.readCheckpoints(n); err != nil {
 		n.journal.close()
 		return nil, err
 	}
@@ -84,7 +84,7 @@ func (d *Dir) survey() (*noted, error) {
 }
 
 // load is the second half of a start. It opens the logs, and writes a new durable floor.
-func (d *Dir) load(ctx context.Context, n *noted, p *progress) (map[kafka.TopicPartition]*Log, error) {
+func (d *Dir) load(ctx context.Context, n *loadState, p *loadProgress) (map[kafka.TopicPartition]*Log, error) {
 	floor, floors := n.floor, n.floors
 	found, err := d.openLogs(ctx, n, p)
 	n.journal.close()
@@ -94,7 +94,7 @@ func (d *Dir) load(ctx context.Context, n *noted, p *progress) (map[kafka.TopicP
 	if d.clean {
 		clear(floor.cached)
 	}
-	d.tailless = sortedKeys(floor.cached)
+	d.mayLackTail = sortedKeys(floor.cached)
 	d.noteMissing(floors, found)
 	if err := d.journal.keepMissing(); err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (d *Dir) load(ctx context.Context, n *noted, p *progress) (map[kafka.TopicP
 		return nil, err
 	}
 	for _, run := range floor.ended {
-		d.journal.above = max(d.journal.above, run)
+		d.journal.lastEarlierRun = max(d.journal.lastEarlierRun, run)
 	}
 	floor.ended = nil // with the journal
 	floor.withReserve = d.WithReserve
@@ -175,8 +175,8 @@ func (d *Dir) replay(floors map[kafka.TopicIDPartition]int64) (r *replay, err er
 	return r, err
 }
 
-// readNotes reads the manifest or replays the journal, reads the checkpoints, and lists the directory.
-func (d *Dir) readNotes(n *noted) (err error) {
+// readCheckpoints reads the manifest or replays the journal, reads the checkpoints, and lists the directory.
+func (d *Dir) readCheckpoints(n *loadState) (err error) {
 	if n.closed, err = d.takeManifest(); err != nil {
 		return err
 	}
@@ -219,7 +219,7 @@ func (d *Dir) readNotes(n *noted) (err error) {
 }
 
 // openLogs opens the logs of the directory: those of the manifest without touching their files, and the others one by one.
-func (d *Dir) openLogs(ctx context.Context, n *noted, p *progress) (map[kafka.TopicPartition]*Log, error) {
+func (d *Dir) openLogs(ctx context.Context, n *loadState, p *loadProgress) (map[kafka.TopicPartition]*Log, error) {
 	p.found(len(n.closed) + len(n.listed))
 	found := d.openCold(n.closed, p)
 	if err := d.openEach(ctx, n, found, p); err != nil {
@@ -266,13 +266,13 @@ func (d *Dir) takeManifest() (entries []manifestEntry, err error) {
 	return nil, nil
 }
 
-// noted is what the files of a directory say of its logs before these are opened.
-type noted struct {
+// loadState is what the files of a directory say of its logs before these are opened.
+type loadState struct {
 	floors  map[kafka.TopicIDPartition]int64 // the durable floor, with what the journal had
 	points  map[kafka.TopicPartition]int64   // recovery points
 	starts  Starts
 	highs   map[kafka.TopicPartition]int64
-	floor   *floor
+	floor   *durableFloor
 	journal *replay // empty after a clean stop
 
 	// closed are the logs that a manifest describes, and listed the other ones that have a directory.
@@ -283,7 +283,7 @@ type noted struct {
 }
 
 // openEach adds the listed logs to found. It opens several at a time, and stops at the first disk error.
-func (d *Dir) openEach(ctx context.Context, n *noted, found map[kafka.TopicPartition]*Log, p *progress) error {
+func (d *Dir) openEach(ctx context.Context, n *loadState, found map[kafka.TopicPartition]*Log, p *loadProgress) error {
 	tps := n.listed
 	ctx, end := context.WithCancelCause(ctx)
 	defer end(nil)
@@ -303,10 +303,10 @@ func (d *Dir) openEach(ctx context.Context, n *noted, found map[kafka.TopicParti
 		if l.log == nil {
 			d.noteUnopened(l.key(), n.floors[l.key()])
 			if point, known := n.points[tp]; known { // it has no checksum, so it must not become the floor
-				d.points.keep(tp, l.id, point)
+				d.recoveryPoints.keep(tp, l.id, point)
 			}
 			if start, known := n.starts[tp]; known {
-				d.starts.keep(tp, start.id, start.offset)
+				d.logStarts.keep(tp, start.id, start.offset)
 			}
 		}
 		p.step()
@@ -339,7 +339,7 @@ func flushOne(l *commitlog.Log) error {
 }
 
 // openCold makes the logs of a manifest, touching none of their files.
-func (d *Dir) openCold(entries []manifestEntry, p *progress) map[kafka.TopicPartition]*Log {
+func (d *Dir) openCold(entries []manifestEntry, p *loadProgress) map[kafka.TopicPartition]*Log {
 	found := make(map[kafka.TopicPartition]*Log, len(entries))
 	for i := range entries {
 		e := &entries[i]
@@ -350,7 +350,7 @@ func (d *Dir) openCold(entries []manifestEntry, p *progress) map[kafka.TopicPart
 		found[tp] = &Log{dir: d, name: tp, id: e.id, log: log}
 	}
 	p.done.Add(int64(len(entries)))
-	p.tell()
+	p.notify()
 	return found
 }
 
@@ -363,7 +363,7 @@ func (d *Dir) options(tp kafka.TopicPartition, id kafka.TopicID) commitlog.Optio
 }
 
 // openLog opens one log. It returns an error only if the disk fails. A damaged log stays closed and offline, and the broker logs what to do.
-func (d *Dir) openLog(tp kafka.TopicPartition, n *noted) (*Log, error) {
+func (d *Dir) openLog(tp kafka.TopicPartition, n *loadState) (*Log, error) {
 	defer d.recovery.begin(tp)()
 	l := &Log{dir: d, name: tp}
 	id, err := commitlog.ReadPartitionMetadata(d.fs, d.File(tp.String()))
@@ -430,7 +430,7 @@ func (d *Dir) list() ([]kafka.TopicPartition, error) {
 		case strings.HasSuffix(name, commitlog.DeleteDirSuffix):
 			d.host.Discard(d.File(name), 0)
 		case strings.HasSuffix(name, commitlog.FutureDirSuffix):
-			if tp, ok := commitlog.ParseFutureDirName(name); ok && d.copies.interrupt(name, tp) {
+			if tp, ok := commitlog.ParseFutureDirName(name); ok && d.futureLogs.interrupt(name, tp) {
 				d.partialCopies = append(d.partialCopies, partialCopy{name, tp})
 			}
 		case ok && tp.Topic != kafka.MetadataTopic:

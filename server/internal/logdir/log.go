@@ -31,8 +31,8 @@ type Log struct {
 	owner     Owner
 	savedHigh int64
 
-	// basis is nil unless compaction has removed records (basis.go).
-	basis atomic.Pointer[Basis]
+	// basis is nil unless compaction has removed records (compaction_basis.go).
+	basis atomic.Pointer[CompactionBasis]
 
 	// pointSize is the size of the log when its recovery point last moved.
 	pointSize atomic.Int64
@@ -50,9 +50,9 @@ type Log struct {
 	ended atomic.Bool
 	// dirty is true while the log is on a list for a later round.
 	dirty atomic.Bool
-	// floorQueued is true while the log waits for a floor entry (floor_journaled.go).
+	// floorQueued is true while the log waits for a floor entry (durable_floor_queue.go).
 	floorQueued atomic.Bool
-	// cached is true while the floor marks the log as having records that were acknowledged from the page cache (tail.go).
+	// cached is true while the floor marks the log as having records that were acknowledged from the page cache (cache_mark.go).
 	cached atomic.Bool
 	// restartUnsaved is true while SaveRestart has failed.
 	restartUnsaved atomic.Bool
@@ -84,7 +84,7 @@ func (l *Log) Attach(owner Owner) {
 	d.logsMu.Lock()
 	defer d.logsMu.Unlock()
 	d.logs, d.logsChanged = append(d.logs, l), true
-	d.starts.release(l.name)
+	d.logStarts.release(l.name)
 }
 
 // Dir returns the directory of the log.
@@ -172,7 +172,7 @@ func (l *Log) BeforeWrite(durable bool) error {
 func (l *Log) WriteFailed(err error) error {
 	switch {
 	case isFull(err):
-		l.dir.room.ranFull(err)
+		l.dir.space.markFull(err)
 		return l.dir.fullError()
 	case IsDiskFailure(err):
 		l.dir.Fail(err)
@@ -193,7 +193,7 @@ func (l *Log) RetentionFailed(err error) {
 	case err == nil, l.Removed():
 	case IsDiskFailure(err):
 		l.dir.Fail(err)
-	case l.dir.isOfOneLog(err) && l.log.Err() != nil:
+	case l.dir.affectsOneLog(err) && l.log.Err() != nil:
 		l.loseNow(err)
 	default:
 		l.dir.log.Warn("retention of a log failed to delete old segments; will retry. Check the disk", "partition", l.name, "err", err)

@@ -166,7 +166,7 @@ func (d *Dir) closeLogs(now time.Time) error {
 		return nil // said when it happened
 	}
 	for i, err := range errs {
-		if e := &entries[i]; err != nil && d.isOfOneLog(err) {
+		if e := &entries[i]; err != nil && d.affectsOneLog(err) {
 			d.log.Error(lostAdvice, "partition", e.partition, "dir", logs[i].Dir(), "err", err)
 			lost = appendFloor(lost, e.id, e.partition.Partition, logs[i].Flushed())
 			d.noteUnopened(kafka.TopicIDPartition{TopicID: e.id, Partition: e.partition.Partition}, logs[i].Flushed())
@@ -194,14 +194,14 @@ func (d *Dir) closeLogs(now time.Time) error {
 // markClean writes the checkpoints, the manifest and, when all of that is durable, the marker.
 func (d *Dir) markClean(entries []manifestEntry) error {
 	unclaimed := d.unclaimed()
-	for _, save := range []func(...*Log) error{d.saveHighsNow, d.savePointsNow, d.saveStartsNow} {
+	for _, save := range []func(...*Log) error{d.saveHighWatermarksNow, d.saveRecoveryPointsNow, d.saveStartsNow} {
 		if err := save(unclaimed...); err != nil {
 			return err
 		}
 	}
 	slices.SortFunc(entries, func(a, b manifestEntry) int { return compareNames(a.partition, b.partition) })
 	epoch := d.host.BrokerEpoch()
-	if d.copies.anyInterrupted() { // the next start has to look for the copy
+	if d.futureLogs.anyInterrupted() { // the next start has to look for the copy
 		return commitlog.WriteCleanShutdown(d.fs, d.Path, epoch)
 	}
 	if err := vfs.WriteFileAtomic(d.fs, d.File(manifestFile), appendManifest(nil, epoch, entries)); err != nil {

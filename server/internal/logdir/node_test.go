@@ -98,7 +98,9 @@ func unloadedNode(t testing.TB, fsys vfs.FS, change func(*Options)) *node {
 }
 
 // skippedASegment reports whether the start left records of the journal out. No crash alone may cause that.
-func (n *node) skippedASegment() bool { return strings.Contains(n.logs.String(), unfitWarning) }
+func (n *node) skippedASegment() bool {
+	return strings.Contains(n.logs.String(), segmentMismatchWarning)
+}
 
 func (n *node) close() {
 	n.t.Helper()
@@ -112,7 +114,7 @@ func (n *node) Discard(path string, _ time.Duration) { n.d.Go(func() { n.d.Purge
 func (n *node) UnlinkLater(*Log)                     {}
 func (n *node) SpaceChanged()                        {}
 func (n *node) Damaged(*Log)                         { n.damaged.Add(1) }
-func (n *node) Hurry()                               {}
+func (n *node) SkipDelays()                          {}
 func (n *node) Notices() Notices                     { return notices{} }
 func (n *node) Stalled(time.Duration)                { n.stalls.Add(1) }
 func (n *node) Resumed(time.Duration)                { n.resumes.Add(1) }

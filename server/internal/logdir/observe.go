@@ -51,7 +51,7 @@ func (d *Dir) Syncs() Latency { return d.sync.took.read() }
 
 // Jobs reports whether jobs of Queue are due. position rises with each finished job and each created log.
 func (d *Dir) Jobs() (position int64, due bool) {
-	f := &d.filer
+	f := &d.fileJobs
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.progress.Load(), f.running

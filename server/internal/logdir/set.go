@@ -31,8 +31,8 @@ type startup struct {
 	unused bool
 	// startsSaved is true if log starts were always saved before segments were deleted, for as long as the directory was in use.
 	startsSaved bool
-	// tailless are the replicas that were marked at an unclean stop (tail.go).
-	tailless []kafka.TopicIDPartition
+	// mayLackTail are the replicas that were marked at an unclean stop (cache_mark.go).
+	mayLackTail []kafka.TopicIDPartition
 	// partialCopies are those that the last listing found.
 	partialCopies []partialCopy
 
@@ -49,13 +49,13 @@ type startup struct {
 // goroutines with the number of logs done and found so far. A directory that fails goes offline. Load returns an error if another
 // process has locked a directory, if none is online, or if ctx ends.
 func (s Set) Load(ctx context.Context, report func(done, total int)) error {
-	p := &progress{report: report}
+	p := &loadProgress{report: report}
 	errs := make([]error, len(s))
-	notes := make([]*noted, len(s))
+	notes := make([]*loadState, len(s))
 	var all sync.WaitGroup
 	for i, d := range s {
 		d.memory /= int64(len(s))
-		all.Go(func() { notes[i], errs[i] = d.survey() })
+		all.Go(func() { notes[i], errs[i] = d.readLoadState() })
 	}
 	all.Wait()
 	for i, d := range s {
@@ -96,18 +96,18 @@ func (s Set) Load(ctx context.Context, report func(done, total int)) error {
 			d.log.Warn("a partition has a log in two directories; the one that is damaged, or else has the newer records, is kept. The "+
 				"other is renamed as a stray log, and may be the only intact copy; delete it only when all replicas are in sync",
 				"partition", tp, "kept", newer.dir.Path, "set_aside", older.dir.Path)
-			older.setAside()
+			older.renameAsStray()
 		}
 	}
 	if online == 0 && len(s) > 0 {
 		return errors.Join(append([]error{errors.New("no log directory could be opened")}, errs...)...)
 	}
-	s.settleCopies()
+	s.cleanUpPartialCopies()
 	return nil
 }
 
-// settleCopies deletes the partial copies that Load found, and sets those aside whose original it could not open.
-func (s Set) settleCopies() {
+// cleanUpPartialCopies deletes the partial copies that Load found, and sets those aside whose original it could not open.
+func (s Set) cleanUpPartialCopies() {
 	for _, d := range s {
 		for _, c := range d.partialCopies {
 			if original := s.find(c.partition, kafka.TopicID{}); original != nil && original.log != nil {
@@ -165,10 +165,10 @@ func (s Set) StoppedCleanly() bool {
 	return slices.DeleteFunc(slices.Clone(s), func(d *Dir) bool { return d.unused }).PreviousBrokerEpoch() >= 0
 }
 
-// Tailless returns the replicas that may lack acknowledged records: those of class cache in directories that were not stopped cleanly.
-func (s Set) Tailless() (all []kafka.TopicIDPartition) {
+// MayLackTail returns the replicas that may lack acknowledged records: those of class cache in directories that were not stopped cleanly.
+func (s Set) MayLackTail() (all []kafka.TopicIDPartition) {
 	for _, d := range s {
-		all = append(all, d.tailless...)
+		all = append(all, d.mayLackTail...)
 	}
 	return all
 }
@@ -180,14 +180,14 @@ func (s Set) Claim(tp kafka.TopicPartition, id kafka.TopicID, config commitlog.C
 	if l = s.find(tp, id); l != nil && l.id.IsZero() && !l.unreadableID {
 		if floor := l.dir.missing[key]; l.log != nil && floor > l.log.EndOffset() { // its records went with its partition.metadata
 			delete(l.dir.found, tp)
-			return l.dir.vanished(tp, id, floor), true
+			return l.dir.offlineMissingLog(tp, id, floor), true
 		}
 		l.takeID(id)
 	}
 	if l == nil || l.id != id { // a log of another incarnation of the topic becomes a stray
 		for _, d := range s {
 			if floor, known := d.missing[key]; known {
-				return d.vanished(tp, id, floor), true
+				return d.offlineMissingLog(tp, id, floor), true
 			}
 		}
 		return nil, false
@@ -195,7 +195,7 @@ func (s Set) Claim(tp kafka.TopicPartition, id kafka.TopicID, config commitlog.C
 	for _, d := range s {
 		// The operator has moved the log after an unclean stop, and its last records were only in the journal that stayed behind.
 		if floor := d.missing[key]; d != l.dir && l.log != nil && floor > l.log.EndOffset() {
-			return d.vanished(tp, id, floor), true
+			return d.offlineMissingLog(tp, id, floor), true
 		}
 	}
 	delete(l.dir.found, tp)
@@ -221,28 +221,28 @@ func (l *Log) takeID(id kafka.TopicID) {
 		return
 	}
 	write := func() error { return commitlog.WritePartitionMetadata(d.fs, l.log.Dir(), id) }
-	if err := d.Patiently(func() error { return d.WithReserve(write) }); err != nil {
+	if err := d.RetryOnFDLimit(func() error { return d.WithReserve(write) }); err != nil {
 		d.log.Error("cannot write the topic id to partition.metadata; check the disk and its free space", "partition", l.name, "err", err)
 		return
 	}
 	l.id = id
 }
 
-// vanished returns an offline log in the place of one that was removed while the node was down.
-func (d *Dir) vanished(tp kafka.TopicPartition, id kafka.TopicID, floor int64) *Log {
+// offlineMissingLog returns an offline log in the place of one that was removed while the node was down.
+func (d *Dir) offlineMissingLog(tp kafka.TopicPartition, id kafka.TopicID, floor int64) *Log {
 	if other := d.found[tp]; other != nil { // first, since that forgets the start of the name
 		if other.log == nil {
 			d.forgetUnopened(other.key())
 		}
 		other.id = kafka.TopicID{} // it may be that of a live replica, whose floor must not end
-		other.setAside()
+		other.renameAsStray()
 	}
 	l := d.NewLog(tp, id)
 	l.claimBasis()
 	delete(d.missing, l.key())
 	d.noteUnopened(l.key(), floor)
 	if start, known := d.startsFound.Of(tp, id); known {
-		d.starts.keep(tp, id, start)
+		d.logStarts.keep(tp, id, start)
 	}
 	d.CountDamage()
 	d.log.Error(lostAdvice, "partition", tp, "dir", d.File(tp.String()), "acknowledged_to", floor)
@@ -255,12 +255,12 @@ func (l *Log) configure(config commitlog.Config) (damaged bool) {
 	if l.log != nil {
 		l.log.SetConfig(config)
 		l.log.DropUntieredPast()
-		l.judgeGaps()
+		l.validateGaps()
 	}
 	l.claimBasis()
 	l.cached.Store(d.floor != nil && d.floor.isMarked(l.key()))
 	if l.log == nil {
-		d.highs.keep(l.name, l.id, l.savedHigh)
+		d.highWatermarks.keep(l.name, l.id, l.savedHigh)
 		return true
 	}
 	if damaged = l.log.RefuseHoles(); damaged {
@@ -270,8 +270,8 @@ func (l *Log) configure(config commitlog.Config) (damaged bool) {
 	return damaged
 }
 
-// judgeGaps decides whether gaps between offsets are damage, now that it is known whether the topic is compacted.
-func (l *Log) judgeGaps() {
+// validateGaps decides whether gaps between offsets are damage, now that it is known whether the topic is compacted.
+func (l *Log) validateGaps() {
 	d := l.dir
 	if !l.log.HasUnresolvedGap() {
 		return
@@ -282,13 +282,13 @@ func (l *Log) judgeGaps() {
 		d.log.Error(damageAdvice, "partition", l.name, "dir", l.log.Dir(), "floor", l.log.Flushed(), "err", err)
 		d.noteUnopened(l.key(), l.log.Flushed())
 		if start := l.log.StartOffset(); start > 0 {
-			d.starts.keep(l.name, l.id, start)
+			d.logStarts.keep(l.name, l.id, start)
 		}
 		l.log = nil
 		return
 	}
 	if err == nil {
-		err = d.Patiently(func() error { return flushOne(l.log) })
+		err = d.RetryOnFDLimit(func() error { return flushOne(l.log) })
 	}
 	if err != nil {
 		d.Fail(err)
@@ -306,7 +306,7 @@ func (s Set) Start() {
 			l.endStray() // all first, so that they share a round
 		}
 		for _, l := range d.found {
-			l.setAside()
+			l.renameAsStray()
 		}
 		for _, key := range sortedKeys(d.missing) {
 			d.sync.end(key, nil)
@@ -347,9 +347,9 @@ func (l *Log) endStray() {
 	}
 }
 
-// setAside renames the directory of an unclaimed log to that of a stray. It is kept: only the operator knows whether it is needed. As in
+// renameAsStray renames the directory of an unclaimed log to that of a stray. It is kept: only the operator knows whether it is needed. As in
 // Rename, the end of the log is durable first.
-func (l *Log) setAside() {
+func (l *Log) renameAsStray() {
 	d := l.dir
 	delete(d.found, l.name)
 	if d.Offline() {
@@ -370,7 +370,7 @@ func (l *Log) setAside() {
 	}
 	from, to := d.File(l.name.String()), d.File(commitlog.StrayDirName(l.name))
 	err := d.WithReserve(func() error { return d.fs.Rename(from, to) })
-	if err != nil && !d.isOfOneLog(err) {
+	if err != nil && !d.affectsOneLog(err) {
 		d.Fail(fmt.Errorf("rename %s as a stray log: %w", from, err))
 		return
 	}

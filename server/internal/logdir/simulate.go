@@ -34,7 +34,7 @@ func (d *Dir) syncTime(begun time.Time, load roundLoad) time.Duration {
 	switch v := d.tasks.volume; {
 	case v != nil:
 		return v.PerSync*time.Duration(1+load.directSyncs) + v.PerByte*time.Duration(load.journaledBytes+load.directBytes)
-	case d.tasks.crank != nil:
+	case d.tasks.simAfter != nil:
 		return 0
 	}
 	return time.Since(begun)
@@ -51,7 +51,7 @@ func (d *Dir) uptime() time.Duration {
 // Simulate applies s. Call it before the first append, and with After before Load.
 func (d *Dir) Simulate(s Simulation) {
 	if s.After != nil {
-		d.tasks.crank = s.After
+		d.tasks.simAfter = s.After
 	}
 	if s.Now != nil {
 		d.journal.now, d.stamp.now = s.Now, s.Now
@@ -62,10 +62,10 @@ func (d *Dir) Simulate(s Simulation) {
 		d.tasks.volume = s.Volume
 	}
 	if s.JournalBytes > 0 {
-		d.journal.limit, d.journal.most = s.JournalBytes, s.JournalBytes
+		d.journal.limit, d.journal.maxLimit = s.JournalBytes, s.JournalBytes
 	}
 	if s.AlwaysUnderLoad {
-		d.sync.heavy.always = true
+		d.sync.load.always = true
 	}
 	if planted.Enabled && s.SkipSyncs {
 		d.sync.skipSyncs = true
@@ -77,9 +77,9 @@ func (d *Dir) AwaitJobs() {
 	for more := true; more; {
 		more = false // a directory that is stopping drops the job
 		d.Queue(func() {
-			d.filer.mu.Lock()
-			defer d.filer.mu.Unlock()
-			more = len(d.filer.jobs) > 0
+			d.fileJobs.mu.Lock()
+			defer d.fileJobs.mu.Unlock()
+			more = len(d.fileJobs.jobs) > 0
 		}).Wait()
 	}
 }
@@ -94,16 +94,16 @@ func (s *syncer) runNow() {
 		s.running = true
 		s.active++
 	}
-	s.turns++ // cancels the round that crankLater has scheduled
+	s.turns++ // cancels the round that scheduleSimulated has scheduled
 	s.mu.Unlock()
 	s.run()
 }
 
-// crankLater hands the next round to the simulator. The caller holds mu.
-func (s *syncer) crankLater() {
+// scheduleSimulated hands the next round to the simulator. The caller holds mu.
+func (s *syncer) scheduleSimulated() {
 	s.turns++
 	turn := s.turns
-	s.dir.tasks.crank(0, func() {
+	s.dir.tasks.simAfter(0, func() {
 		s.mu.Lock()
 		due := s.running && s.turns == turn
 		s.mu.Unlock()
@@ -116,10 +116,10 @@ func (s *syncer) crankLater() {
 // simulatedSyncMax bounds the simulated duration of a direct sync, so that the simulator's deadlines need not depend on the volume.
 const simulatedSyncMax = 20 * time.Millisecond
 
-// crankLater hands a direct sync to the simulator, which runs rounds, appends and crashes before it.
-func (x *directSync) crankLater() {
+// scheduleSimulated hands a direct sync to the simulator, which runs rounds, appends and crashes before it.
+func (x *directSync) scheduleSimulated() {
 	number := x.number
-	x.dir.tasks.crank(min(x.dir.syncTime(time.Time{}, loadOf(x.items)), simulatedSyncMax), func() {
+	x.dir.tasks.simAfter(min(x.dir.syncTime(time.Time{}, loadOf(x.items)), simulatedSyncMax), func() {
 		if x.state == directRunning && x.number == number { // otherwise runNow has run it
 			x.run()
 		}

@@ -113,9 +113,9 @@ func (w *syncWatch) stop() {
 // sync showing it. An append pays one atomic load here and two counts in its log. While there are appends, the logs are checked
 // writeChecks times in each timeout. An idle directory has no timer.
 type writeWatch struct {
-	looks atomic.Bool // a look is arranged
-	// look is held during a check, and guards seen. reported is guarded by stallWatch.mu.
-	look      sync.Mutex
+	checkScheduled atomic.Bool // a look is arranged
+	// checkMu is held during a check, and guards seen. reported is guarded by stallWatch.mu.
+	checkMu   sync.Mutex
 	seen      map[*Log]writeSeen
 	reported  bool
 	since     time.Time
@@ -133,17 +133,17 @@ type writeSeen struct {
 
 // watchWrites is called before a write. It schedules a check unless one is scheduled.
 func (w *stallWatch) watchWrites() {
-	if x := &w.writes; !x.looks.Load() && x.looks.CompareAndSwap(false, true) {
-		w.dir.After(w.dir.config.SyncStallTimeout/writeChecks, w.lookAtWrites)
+	if x := &w.writes; !x.checkScheduled.Load() && x.checkScheduled.CompareAndSwap(false, true) {
+		w.dir.After(w.dir.config.SyncStallTimeout/writeChecks, w.checkWrites)
 	}
 }
 
-// lookAtWrites compares the writes in progress with those of the last check.
-func (w *stallWatch) lookAtWrites() {
+// checkWrites compares the writes in progress with those of the last check.
+func (w *stallWatch) checkWrites() {
 	d, x, now := w.dir, &w.writes, time.Now()
-	x.look.Lock()
-	defer x.look.Unlock()
-	x.looks.Store(false) // before the check: an append that it misses schedules another
+	x.checkMu.Lock()
+	defer x.checkMu.Unlock()
+	x.checkScheduled.Store(false) // before the check: an append that it misses schedules another
 	var seen map[*Log]writeSeen
 	var oldest *Log
 	for _, l := range d.Logs() {

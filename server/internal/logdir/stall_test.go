@@ -71,7 +71,7 @@ func TestWriteStalls(t *testing.T) {
 				fail.Clear()
 				time.Sleep(10 * time.Second)
 				synctest.Wait()
-				check(t, "a look at rest", n.d.stall.writes.looks.Load(), false)
+				check(t, "a look at rest", n.d.stall.writes.checkScheduled.Load(), false)
 			})
 		})
 	}

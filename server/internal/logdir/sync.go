@@ -22,12 +22,12 @@ type syncer struct {
 	dirty, spare []*Log
 	// deferred are dirty logs that wait for the end of the direct sync. So do gone, settling and floorDue.
 	deferred []*Log
-	// refused are the logs to retry.
-	refused []*Log
-	// gone are replicas to end in the next round.
-	gone []goneReplica
-	// settling are logs to settle before it.
-	settling []settling
+	// retries are the logs to retry.
+	retries []*Log
+	// removed are replicas to end in the next round.
+	removed []removedReplica
+	// tasks are logs to settle before it.
+	tasks []syncerTask
 	// running is true while a goroutine runs rounds or is about to.
 	running bool
 	turns   int // counts the rounds that were handed to the simulator
@@ -52,18 +52,18 @@ type syncer struct {
 	runner    func() // run as a stored value, so that starting a goroutine allocates nothing
 	skipSyncs bool   // Simulation.SkipSyncs
 
-	heavy heavy
+	load loadDetector
 
 	idle *time.Timer
-	// armed is true while idle is armed, and restDue while the journal's buffer is to be freed. Guarded by mu.
-	armed, restDue bool
+	// armed is true while idle is armed, and releaseDue while the journal's buffer is to be freed. Guarded by mu.
+	armed, releaseDue bool
 	// Counters, for metrics and tests.
 	roundsDone, logsSynced atomic.Int64
 	took                   latency // Stats.Syncs
 }
 
-// goneReplica is a replica that was deleted or moved away. log is nil if this process never used it.
-type goneReplica struct {
+// removedReplica is a replica that was deleted or moved away. log is nil if this process never used it.
+type removedReplica struct {
 	key kafka.TopicIDPartition
 	log *Log
 }
@@ -102,7 +102,7 @@ func (l *Log) SyncNow() {
 }
 
 // SyncEventually has the next checkpoint flush the log, after an append whose acknowledgement does not wait for the disk.
-func (l *Log) SyncEventually() { l.dir.pointMoved() }
+func (l *Log) SyncEventually() { l.dir.recoveryPointMoved() }
 
 // flushOld flushes the logs that have unflushed records and were last flushed more than flush.ms ago.
 func (d *Dir) flushOld() {
@@ -118,18 +118,18 @@ func (d *Dir) flushOld() {
 	}
 }
 
-// again queues a log once more after a pause, when there may be space or a descriptor. All such logs share one timer, however many rounds
+// retryLater queues a log once more after a pause, when there may be space or a descriptor. All such logs share one timer, however many rounds
 // fail meanwhile. nil asks for a round without a log.
-func (s *syncer) again(l *Log) {
+func (s *syncer) retryLater(l *Log) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.refused = append(s.refused, l); len(s.refused) > 1 {
+	if s.retries = append(s.retries, l); len(s.retries) > 1 {
 		return
 	}
 	s.dir.After(FullProbe, func() {
 		s.mu.Lock()
-		refused := s.refused
-		s.refused = nil
+		refused := s.retries
+		s.retries = nil
 		s.mu.Unlock()
 		for _, l := range refused {
 			if l != nil {
@@ -164,7 +164,7 @@ func (s *syncer) end(log kafka.TopicIDPartition, l *Log) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.gone = append(s.gone, goneReplica{log, l})
+	s.removed = append(s.removed, removedReplica{log, l})
 	s.floorDue = true
 	s.start()
 }
@@ -176,8 +176,8 @@ func (s *syncer) start() {
 	}
 	s.running = true
 	s.active++
-	if s.dir.tasks.crank != nil {
-		s.crankLater()
+	if s.dir.tasks.simAfter != nil {
+		s.scheduleSimulated()
 		return
 	}
 	go s.runner()
@@ -186,7 +186,7 @@ func (s *syncer) start() {
 // hasWork reports whether a round could do anything now. The caller holds mu.
 func (s *syncer) hasWork() bool {
 	if s.direct.state == directRunning {
-		return len(s.dirty) > 0 && len(s.gone) == 0
+		return len(s.dirty) > 0 && len(s.removed) == 0
 	}
 	return len(s.dirty) > 0 || len(s.deferred) > 0 || s.floorDue
 }
@@ -199,13 +199,13 @@ func (s *syncer) nextRound() (r round) {
 	if s.direct.state == directRunning {
 		r.kind = journalOnly
 	} else {
-		r.gone, s.gone = s.gone, nil
-		r.settling, s.settling = s.settling, nil
+		r.removed, s.removed = s.removed, nil
+		r.tasks, s.tasks = s.tasks, nil
 		r.floorDue, s.floorDue = s.floorDue, false
 		s.dirty = slices.Insert(s.dirty, 0, s.deferred...)
 		s.deferred = slices.Delete(s.deferred, 0, len(s.deferred))
 	}
-	if len(s.gone) == 0 { // the end of a replica precedes any acknowledgement for one that has come back
+	if len(s.removed) == 0 { // the end of a replica precedes any acknowledgement for one that has come back
 		r.logs = s.dirty
 		s.dirty, s.spare = s.spare, nil
 	}
@@ -217,9 +217,9 @@ func (s *syncer) run() {
 	r := s.nextRound()
 	notices := s.dir.host.Notices()
 	if r.kind == fullRound { // no flush is in progress
-		s.endAll(r.gone)
+		s.endAll(r.removed)
 		s.dir.floor.forgetReleased()
-		s.settleAll(r.settling)
+		s.runTasks(r.tasks)
 	}
 	s.flush(r, notices)
 	clear(r.logs)
@@ -229,11 +229,11 @@ func (s *syncer) run() {
 	s.running = false
 	s.start()
 	s.mu.Unlock()
-	s.answerAndExit(notices)
+	s.respondAndExit(notices)
 }
 
-// answerAndExit is the last step of each goroutine that active counts.
-func (s *syncer) answerAndExit(notices Notices) {
+// respondAndExit is the last step of each goroutine that active counts.
+func (s *syncer) respondAndExit(notices Notices) {
 	notices.Deliver()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -242,23 +242,23 @@ func (s *syncer) answerAndExit(notices Notices) {
 }
 
 // endAll ends the removed replicas and lets their logs leave. It schedules another round if the disk had no space for their ends.
-func (s *syncer) endAll(gone []goneReplica) {
-	if len(gone) == 0 && !s.dir.floor.ends.Load() || s.dir.Offline() {
+func (s *syncer) endAll(removed []removedReplica) {
+	if len(removed) == 0 && !s.dir.floor.hasPendingEnds.Load() || s.dir.Offline() {
 		return
 	}
 	s.dir.stall.round.start()
-	err := s.dir.journal.end(gone)
+	err := s.dir.journal.end(removed)
 	s.dir.stall.round.stop()
 	if err != nil {
 		s.dir.Fail(err)
 	}
-	for _, g := range gone {
+	for _, g := range removed {
 		if g.log != nil {
 			g.log.ended.Store(true)
 		}
 	}
-	if s.dir.floor.ends.Load() && !s.dir.Offline() {
-		s.again(nil)
+	if s.dir.floor.hasPendingEnds.Load() && !s.dir.Offline() {
+		s.retryLater(nil)
 	}
 }
 
@@ -272,14 +272,14 @@ func (s *syncer) syncFloorLater() {
 	s.arm()
 }
 
-// restLater schedules the release of the journal's buffer.
-func (s *syncer) restLater() {
-	if s.dir.journal.atRest() {
+// releaseBufferLater schedules the release of the journal's buffer.
+func (s *syncer) releaseBufferLater() {
+	if s.dir.journal.hasSmallBuffer() {
 		return
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.restDue = true
+	s.releaseDue = true
 	s.arm()
 }
 
@@ -289,7 +289,7 @@ func (s *syncer) arm() {
 		return
 	}
 	s.armed = true
-	if after := s.dir.tasks.crank; after != nil {
+	if after := s.dir.tasks.simAfter; after != nil {
 		after(floorSyncDelay, s.overdue)
 		return
 	}
@@ -314,8 +314,8 @@ func (s *syncer) overdue() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.armed = false
-	if s.dir.floor.unsynced() || s.dirDue.Load() || s.restDue {
-		s.floorDue, s.restDue = true, false
+	if s.dir.floor.unsynced() || s.dirDue.Load() || s.releaseDue {
+		s.floorDue, s.releaseDue = true, false
 		s.start()
 	}
 }

@@ -73,8 +73,8 @@ func (x *directSync) start(items []syncItem, floorDue bool) {
 	defer s.mu.Unlock()
 	x.state = directRunning
 	s.active++
-	if d.tasks.crank != nil {
-		x.crankLater()
+	if d.tasks.simAfter != nil {
+		x.scheduleSimulated()
 	} else {
 		go x.runner()
 	}
@@ -98,7 +98,7 @@ func (x *directSync) run() {
 	x.ended = time.Now()
 	s.start()
 	s.mu.Unlock()
-	s.answerAndExit(notices)
+	s.respondAndExit(notices)
 }
 
 // syncAll issues the fsyncs together. It returns the first failure of the disk.

@@ -15,8 +15,8 @@ type round struct {
 	kind roundKind
 	logs []*Log
 	// Only a full round has the rest.
-	gone     []goneReplica
-	settling []settling
+	removed  []removedReplica
+	tasks    []syncerTask
 	floorDue bool
 }
 
@@ -40,12 +40,12 @@ type syncItem struct {
 	postponed bool
 	// durable: the topic was of class disk when the flush began.
 	durable bool
-	// gone: the log was deleted while its files were synced, and their errors mean nothing.
-	gone bool
+	// removed: the log was deleted while its files were synced, and their errors mean nothing.
+	removed bool
 	// lost: files of the log were removed, as err says. That affects only this log.
 	lost bool
-	// again: the disk had no space for the log's buffer, or no descriptor was left. The flush is retried.
-	again bool
+	// retry: the disk had no space for the log's buffer, or no descriptor was left. The flush is retried.
+	retry bool
 }
 
 // flush makes the small appends of a round durable, and passes the others on.
@@ -54,7 +54,7 @@ func (s *syncer) flush(r round, notices Notices) {
 	d.stall.round.start()
 	items := s.beginFlushes(r)
 	if len(items) == 0 && r.kind == fullRound {
-		d.journal.rest()
+		d.journal.releaseBuffer()
 	}
 	d.journal.choose(items)
 	items = s.postpone(items, r.kind)
@@ -72,7 +72,7 @@ func (s *syncer) flush(r round, notices Notices) {
 	err = s.endFlushes(items, err, notices)
 	d.stall.round.stop()
 	s.notify(items, err, notices)
-	s.restLater()
+	s.releaseBufferLater()
 	clear(items)
 	s.items = items[:0]
 }
@@ -92,7 +92,7 @@ func (s *syncer) beginFlushes(r round) []syncItem {
 			continue
 		}
 		if d.floor.isEnding(l.key()) { // the replica before it
-			s.again(l)
+			s.retryLater(l)
 			continue
 		}
 		if f, ok := l.log.BeginFlush(); ok {
@@ -202,11 +202,11 @@ func (d *Dir) classifyErrors(items []syncItem) error {
 		switch it := &items[i]; {
 		case it.err == nil:
 		case it.log.Removed():
-			it.err, it.gone = nil, true
-		case d.isOfOneLog(it.err):
+			it.err, it.removed = nil, true
+		case d.affectsOneLog(it.err):
 			it.lost = true
 		case commitlog.IsHeld(it.err), vfs.IsOutOfFiles(it.err):
-			it.again = true
+			it.retry = true
 		default:
 			return it.err
 		}
@@ -222,19 +222,19 @@ func (s *syncer) endFlushes(items []syncItem, err error, notices Notices) error 
 	for i := range items {
 		it := &items[i]
 		if err != nil {
-			it.err, it.lost, it.again = err, false, false
+			it.err, it.lost, it.retry = err, false, false
 		}
 		it.log.log.EndFlush(it.flush, it.err)
 		if it.lost {
 			it.log.lose(commitlog.DamageOf(it.err), notices)
 		}
-		if it.again {
+		if it.retry {
 			if commitlog.IsHeld(it.err) {
-				d.room.ranFull(it.err)
+				d.space.markFull(it.err)
 			}
-			s.again(it.log)
+			s.retryLater(it.log)
 		}
-		if it.err != nil || it.gone {
+		if it.err != nil || it.removed {
 			continue
 		}
 		if it.journaled {
@@ -253,7 +253,7 @@ func (s *syncer) endFlushes(items []syncItem, err error, notices Notices) error 
 }
 
 // syncedDirectly reports whether an ended flush has made the log's own files durable.
-func (it syncItem) syncedDirectly() bool { return it.err == nil && !it.gone && !it.journaled }
+func (it syncItem) syncedDirectly() bool { return it.err == nil && !it.removed && !it.journaled }
 
 // notify tells the owners about the ended flushes, or takes the directory offline.
 func (s *syncer) notify(items []syncItem, err error, notices Notices) {
@@ -269,6 +269,6 @@ func (s *syncer) notify(items []syncItem, err error, notices Notices) {
 	for i := range items {
 		notices.Flushed(items[i].log)
 	}
-	d.pointMoved()
+	d.recoveryPointMoved()
 	s.syncFloorLater()
 }

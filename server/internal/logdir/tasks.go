@@ -11,8 +11,8 @@ import (
 type tasks struct {
 	ctx    context.Context
 	cancel context.CancelFunc
-	// crank takes the place of timers and goroutines in the simulator. It is nil in production.
-	crank func(delay time.Duration, f func())
+	// simAfter takes the place of timers and goroutines in the simulator. It is nil in production.
+	simAfter func(delay time.Duration, f func())
 	// uptime and volume take the place of the real clock in the simulator. They are nil in production.
 	uptime func() time.Duration
 	volume *Volume
@@ -54,8 +54,8 @@ func (d *Dir) Go(f func()) bool {
 		defer t.running.Done()
 		f()
 	}
-	if t.crank != nil {
-		t.crank(0, task)
+	if t.simAfter != nil {
+		t.simAfter(0, task)
 	} else {
 		go task()
 	}
@@ -70,8 +70,8 @@ func (d *Dir) After(delay time.Duration, f func()) {
 	if t.stopped {
 		return
 	}
-	if t.crank != nil {
-		t.crank(delay, func() { t.run(f) })
+	if t.simAfter != nil {
+		t.simAfter(delay, func() { t.run(f) })
 		return
 	}
 	var timer *time.Timer
@@ -105,7 +105,7 @@ func (t *tasks) stop() {
 
 // atOnce returns n, or 1 in the simulator, which runs one thing at a time.
 func (t *tasks) atOnce(n int) int {
-	if t.crank != nil {
+	if t.simAfter != nil {
 		return 1
 	}
 	return n

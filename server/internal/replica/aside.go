@@ -49,8 +49,8 @@ type asideLog struct {
 	Kind    asideKind `json:"kind,omitempty"`
 	UntilMs int64     `json:"untilMs,omitempty"`
 	// Log is nil for a damaged log. Generation is that of a standby's partition (link_generation.go).
-	Log        *logdir.Shelved `json:"log,omitempty"`
-	Generation int64           `json:"generation,omitempty"`
+	Log        *logdir.StrayState `json:"log,omitempty"`
+	Generation int64              `json:"generation,omitempty"`
 
 	// placed is true once an image has had this replica on this node.
 	placed bool

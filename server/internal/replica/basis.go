@@ -50,7 +50,9 @@ func (p *Partition) basis() replication.CompactionBasis {
 }
 
 func (p *Partition) changeBasis(change func(replication.CompactionBasis) replication.CompactionBasis) {
-	p.disk.ChangeBasis(func(b logdir.Basis) logdir.Basis { return logdir.Basis(change(replication.CompactionBasis(b))) })
+	p.disk.ChangeBasis(func(b logdir.CompactionBasis) logdir.CompactionBasis {
+		return logdir.CompactionBasis(change(replication.CompactionBasis(b)))
+	})
 }
 
 // limitBasis lowers the basis of a replica that is complete by definition.

@@ -52,7 +52,7 @@ func (p *Partition) compaction() *Compaction {
 	off := !config.Enabled || config.Threads == 0
 	c := &Compaction{Uncompacted: p.log.Size(), Percent: p.cleaning.Percent(), Failed: off}
 	if s := p.cleaning.State(); s != nil {
-		c.Uncompacted, c.For, c.Failed = max(0, c.Uncompacted-s.Clean), s.Asked, off || s.Err != nil
+		c.Uncompacted, c.For, c.Failed = max(0, c.Uncompacted-s.Clean), s.SatisfiedRequest, off || s.Err != nil
 	}
 	return c
 }

@@ -114,7 +114,7 @@ func (p *Partition) newAside() asideLog {
 // setTailAside copies the records from an offset on, and returns their directory or the reason why there is none.
 func (p *Partition) setTailAside(from int64) string {
 	a, d := p.newAside(), p.dir
-	a.Log = &logdir.Shelved{Start: from, End: p.log.EndOffset()}
+	a.Log = &logdir.StrayState{Start: from, End: p.log.EndOffset()}
 	err := d.addAside(a)
 	if err == nil {
 		err = p.disk.SaveTailAs(a.Directory, from)
@@ -166,7 +166,7 @@ func (m *Manager) reshape(change func(*wakes)) {
 
 // shelve sets a removed log aside.
 func (p *Partition) shelve(a asideLog, start, firstDirty int64) {
-	s, err := p.disk.Shelve(firstDirty)
+	s, err := p.disk.CloseAsStray(firstDirty)
 	if err != nil {
 		p.dir.log.Warn("the broker could not close a replica's old log before re-replicating the partition. If the leader fails before "+
 			"the replica has caught up, the broker cannot fall back to the old log. Check the disk (a quarantined log did not close "+
@@ -188,7 +188,7 @@ func (m *Manager) standbyFor(p *Partition, part *metadata.Partition) (best *asid
 	if part.Leader != m.nodeID || part.RecoveryState == 0 || part.Link != metadata.LinkNone || m.broken(DropsOldLog) {
 		return nil, nil
 	}
-	var has logdir.Shelved
+	var has logdir.StrayState
 	if p.log != nil {
 		has.Start, has.End = p.log.Bounds()
 		has.Basis = p.disk.Basis()
@@ -205,10 +205,10 @@ func (m *Manager) standbyFor(p *Partition, part *metadata.Partition) (best *asid
 
 // hasMore compares two logs of a replica. One that ends below its basis lacks keys, however far it reaches, so it counts first up to
 // where each has all.
-func hasMore(a, b logdir.Shelved) bool {
-	whole := func(s logdir.Shelved) int64 {
+func hasMore(a, b logdir.StrayState) bool {
+	whole := func(s logdir.StrayState) int64 {
 		if s.End < s.Basis.Offset {
-			return max(s.Basis.Whole, a.Start, b.Start)
+			return max(s.Basis.CompleteEnd, a.Start, b.Start)
 		}
 		return max(s.End, a.Start, b.Start)
 	}
@@ -256,9 +256,9 @@ func (m *Manager) takeBack(p *Partition, now *metadata.Topic) bool {
 }
 
 // recall gives a replica the log in a directory that was set aside, or an empty one if that cannot be opened.
-func (d *logDir) recall(p *Partition, directory string, saved logdir.Shelved) {
+func (d *logDir) recall(p *Partition, directory string, saved logdir.StrayState) {
 	d.updateAside(directory, func(a *asideLog) { a.Log = &saved }) // after a crash only the entry has the start
-	err := p.disk.Recall(directory, saved, *p.LogConfig())
+	err := p.disk.RestoreStray(directory, saved, *p.LogConfig())
 	switch {
 	case err == nil:
 		d.forgetAside(directory)
@@ -272,7 +272,7 @@ func (d *logDir) recall(p *Partition, directory string, saved logdir.Shelved) {
 			"empty and records may be lost; keep a copy of the directory, and check the disk",
 			"partition", p.tp(), "dir", d.File(directory), "err", err)
 		d.forgetAside(directory) // it may be the last copy, so it is left to the operator
-		p.disk.ChangeBasis(func(logdir.Basis) logdir.Basis { return logdir.Basis{} })
+		p.disk.ChangeBasis(func(logdir.CompactionBasis) logdir.CompactionBasis { return logdir.CompactionBasis{} })
 		d.manager.create(d, []*Partition{p})
 	}
 }

@@ -563,12 +563,12 @@ func TestACrashDoesNotLowerTheBasisOfACopy(t *testing.T) {
 
 // The first batches of a compacted copy may lie beyond the end of the old log, and still have few of its keys.
 func TestAWholeLogHasMoreThanALongerPartialCopy(t *testing.T) {
-	log := func(start, end, basis int64) logdir.Shelved {
-		return logdir.Shelved{Start: start, End: end, Basis: logdir.Basis{Offset: basis}}
+	log := func(start, end, basis int64) logdir.StrayState {
+		return logdir.StrayState{Start: start, End: end, Basis: logdir.CompactionBasis{Offset: basis}}
 	}
 	continued := log(0, 2100, 4000)
-	continued.Basis.Whole = 2000
-	for name, c := range map[string]struct{ more, less logdir.Shelved }{
+	continued.Basis.CompleteEnd = 2000
+	for name, c := range map[string]struct{ more, less logdir.StrayState }{
 		"a whole log and a partial copy":     {log(0, 2000, 0), log(0, 2100, 4000)},
 		"a continued log and a partial copy": {continued, log(0, 2400, 4000)},
 		"a continued log and a short one":    {continued, log(0, 100, 0)},

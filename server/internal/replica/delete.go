@@ -105,7 +105,7 @@ func (p *Partition) confirmStart(lowWatermark int64, timeout time.Duration, done
 		}
 		done(lowWatermark, err)
 	}}
-	p.dir.SaveStartsThen(func(err error) {
+	p.dir.SaveStartsAsync(func(err error) {
 		if err != nil || p.dir.manager.broken(DeletesAlone) {
 			x.done(err)
 			return

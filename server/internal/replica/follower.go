@@ -283,7 +283,7 @@ func (p *Partition) takeOffsets(epoch int32, high, start int64, wake *wakes) {
 	}
 	p.takeStart(start)
 	if p.log.StartUnsaved() { // also in a log from Apache Kafka, whose checkpoint lacks a start that retention has moved
-		p.dir.SaveStartsThen(func(error) { p.following.Flushed() })
+		p.dir.SaveStartsAsync(func(error) { p.following.Flushed() })
 	}
 }
 
@@ -401,10 +401,10 @@ func (p *Partition) beginWithin(epoch int32, batches []byte) error {
 	return err
 }
 
-// settleFiles is logdir.Log.Settle, unless the simulator has planted the bug of skipping it.
+// settleFiles is logdir.Log.PrepareRewrite, unless the simulator has planted the bug of skipping it.
 func (p *Partition) settleFiles(keep int64) (release func(), err error) {
 	if p.dir.manager.broken(KeepsJournal) {
 		return func() {}, nil
 	}
-	return p.disk.Settle(keep)
+	return p.disk.PrepareRewrite(keep)
 }

@@ -79,7 +79,7 @@ func (p *Partition) resetLead(old, r *role) {
 			queue = func(do func()) { p.dir.Queue(do) }
 		}
 		queue(func() { // do not wait for an append: followers ask, and existing records may become committed
-			err := p.dir.Patiently(func() error { return p.beginEpoch(r) }) // an empty partition gets no other chance
+			err := p.dir.RetryOnFDLimit(func() error { return p.beginEpoch(r) }) // an empty partition gets no other chance
 			if err != nil && err != commitlog.ErrWriter {
 				p.readFailed(err)
 			}

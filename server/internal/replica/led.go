@@ -169,5 +169,5 @@ func (l *Led) Trim(before int64, done func(error)) {
 		done(err)
 		return
 	}
-	p.dir.SaveStartsThen(done)
+	p.dir.SaveStartsAsync(done)
 }

@@ -183,7 +183,7 @@ func (m *Manager) PreviousBrokerEpoch() int64 { return m.disks.PreviousBrokerEpo
 func (m *Manager) StoppedCleanly() bool { return m.disks.StoppedCleanly() }
 
 // Tailless returns the replicas that may lack acknowledged records: those of class cache in directories that were not stopped cleanly.
-func (m *Manager) Tailless() []kafka.TopicIDPartition { return m.disks.Tailless() }
+func (m *Manager) Tailless() []kafka.TopicIDPartition { return m.disks.MayLackTail() }
 
 // OnlineDirs lists the directories that work, OfflineDirs those that failed, in the order of the configuration.
 func (m *Manager) OnlineDirs() []Dir { return m.listDirs(false) }

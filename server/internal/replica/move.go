@@ -36,7 +36,7 @@ type moves struct {
 type dirMove struct {
 	partition *Partition
 	to        *logDir
-	copy      atomic.Pointer[logdir.Copy]
+	copy      atomic.Pointer[logdir.FutureLog]
 	stale     atomic.Bool // the original was cut: what was copied may be wrong
 	cancel    context.CancelFunc
 	over      chan struct{}
@@ -219,7 +219,7 @@ func (x *dirMove) discard() {
 	switch c := x.copy.Swap(nil); {
 	case c == nil:
 	case !original.Online() && !original.Removed():
-		c.SetAside()
+		c.KeepAsStray()
 	default:
 		c.Discard()
 	}
@@ -276,8 +276,8 @@ func (x *dirMove) copyAll(ctx context.Context) error {
 	}
 }
 
-// step is Copy.Step, as long as the original is still the log that the copy began with.
-func (x *dirMove) step(c *logdir.Copy) (int, error) {
+// step is FutureLog.Step, as long as the original is still the log that the copy began with.
+func (x *dirMove) step(c *logdir.FutureLog) (int, error) {
 	switch {
 	case x.partition.currentRole().gone:
 		return 0, errors.New("the replica is gone")
@@ -288,7 +288,7 @@ func (x *dirMove) step(c *logdir.Copy) (int, error) {
 }
 
 // swap puts the copy in the place of the original.
-func (x *dirMove) swap(c *logdir.Copy) error {
+func (x *dirMove) swap(c *logdir.FutureLog) error {
 	p, m := x.partition, x.partition.dir.manager
 	role, resume := x.holdAppends()
 	swapped := false

@@ -54,7 +54,7 @@ func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, ask veri
 				return nil, err
 			}
 		}
-		paths, err := d.Remains(topic.Name, id)
+		paths, err := d.UncompactedPaths(topic.Name, id)
 		if err != nil {
 			return nil, err
 		}

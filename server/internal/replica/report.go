@@ -108,7 +108,7 @@ func (m *Manager) Pressure() (n int) {
 	for _, d := range m.dirs {
 		if d.Full() {
 			n += 2
-		} else if d.Tight() {
+		} else if d.NearlyFull() {
 			n++
 		}
 	}

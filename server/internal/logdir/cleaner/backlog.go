@@ -27,7 +27,7 @@ func (c *Cleaner) Backlog() (all []Backlog) {
 	if config := c.o.Config(); !config.Enabled || config.Threads == 0 {
 		return nil
 	}
-	now, moved, throttled := c.o.Wall(), c.moved.Load(), c.throttle.Delay(time.Now()) > 0
+	now, moved, throttled := c.o.Wall(), c.progress.Load(), c.throttle.Delay(time.Now()) > 0
 	for l, slot := range c.o.Logs {
 		j := slot.job.Load()
 		if j == nil || !l.Online() {
@@ -38,7 +38,7 @@ func (c *Cleaner) Backlog() (all []Backlog) {
 			b.Err, b.Overdue, b.Due = s.Err, s.overdue(l.Owner().LogConfig(), now), s.due
 		}
 		if b.Running {
-			b.Position = j.moved.Load()
+			b.Position = j.progress.Load()
 		}
 		if b.Due && j.paused() {
 			b.Due = false

@@ -41,7 +41,7 @@ type Options struct {
 type Cleaner struct {
 	o        Options
 	threads  atomic.Int32 // at work
-	moved    atomic.Int64 // bytes that all passes have gone through
+	progress atomic.Int64 // bytes that all passes have gone through
 	throttle quota.Throttle
 
 	mu    sync.Mutex
@@ -91,8 +91,8 @@ func (s *Slot) Percent() int8 {
 // State says how far a log is compacted.
 type State struct {
 	commitlog.Cleanable
-	// Asked is the last value of compaction.requested.ms that was satisfied, or 0.
-	Asked int64
+	// SatisfiedRequest is the last value of compaction.requested.ms that was satisfied, or 0.
+	SatisfiedRequest int64
 	// Err is why the log cannot be compacted, and FailedAt since when. Err is nil if it can.
 	Err      error
 	FailedAt time.Time
@@ -107,18 +107,18 @@ type job struct {
 	state   atomic.Pointer[State]
 	// done and total are the bytes of the running pass. total is 0 between passes.
 	done, total atomic.Int64
-	// moved rises with each scan, and with each byte that a pass goes through.
-	moved atomic.Int64
+	// progress rises with each scan, and with each byte that a pass goes through.
+	progress atomic.Int64
 
 	// busy is set by the thread that scans or compacts the log. That thread owns the fields below.
 	busy      atomic.Bool
-	replacing replacing
+	replacing replacementBound
 	// end, high and config are the log's at the last scan. again is when to scan even if they have not changed.
 	end, high int64
 	config    *commitlog.Config
-	again     time.Duration
-	// asked is the last value of compaction.requested.ms that was satisfied. asking is the one in progress, for the records below target.
-	asked, asking, target int64
+	rescanAt  time.Duration
+	// satisfiedRequest is the last value of compaction.requested.ms that was satisfied. asking is the one in progress, for the records below target.
+	satisfiedRequest, pendingRequest, target int64
 }
 
 const (
@@ -235,15 +235,15 @@ func (j *job) scan(now time.Time, cold *int) *State {
 		return nil
 	}
 	defer j.busy.Store(false)
-	j.moved.Add(1)
-	if known := j.state.Load(); known != nil && j.config == config && j.end == end && j.high == high && j.cleaner.o.Now() < j.again {
+	j.progress.Add(1)
+	if known := j.state.Load(); known != nil && j.config == config && j.end == end && j.high == high && j.cleaner.o.Now() < j.rescanAt {
 		return known
 	}
 	if !l.Online() || l.Removed() {
 		return nil
 	}
 	closed := !log.Hot()
-	if closed && config.CompactionRequested == j.asked {
+	if closed && config.CompactionRequested == j.satisfiedRequest {
 		if *cold == 0 {
 			return nil
 		}
@@ -261,24 +261,24 @@ func (j *job) scan(now time.Time, cold *int) *State {
 // measure decides by Kafka's rules whether the log is due: enough of it is dirty, or a record has been dirty for too long.
 func (j *job) measure(config *commitlog.Config, now time.Time) *State {
 	l, log := j.log, j.log.Records()
-	s := &State{Asked: j.asked}
+	s := &State{SatisfiedRequest: j.satisfiedRequest}
 	if old := j.state.Load(); old != nil {
 		s.Err, s.FailedAt = old.Err, old.FailedAt
 	}
-	wanted := config.CompactionRequested != 0 && config.CompactionRequested != j.asked
+	wanted := config.CompactionRequested != 0 && config.CompactionRequested != j.satisfiedRequest
 	var err error
-	if wanted && j.asking != config.CompactionRequested {
+	if wanted && j.pendingRequest != config.CompactionRequested {
 		if err = log.Roll(now); err == nil {
-			j.asking, j.target = config.CompactionRequested, log.EndOffset()
+			j.pendingRequest, j.target = config.CompactionRequested, log.EndOffset()
 			l.SyncNow() // only flushed segments are compacted, and durability=cache flushes late
 		}
 	}
 	if err == nil {
 		s.Cleanable, err = log.Cleanable(l.FirstDirty(), log.LastStable(l.Owner().HighWatermark()), now)
 	}
-	j.again = math.MaxInt64
+	j.rescanAt = math.MaxInt64
 	if config.MinCompactionLagMs > 0 || config.MaxCompactionLagMs < math.MaxInt64 || wanted {
-		j.again = j.cleaner.o.Now() + retryAging
+		j.rescanAt = j.cleaner.o.Now() + retryAging
 	}
 	if err != nil {
 		j.failed(s, err, now)
@@ -286,8 +286,8 @@ func (j *job) measure(config *commitlog.Config, now time.Time) *State {
 	}
 	switch {
 	case wanted && s.Dirty == 0 && min(l.Owner().HighWatermark(), log.Flushed()) >= j.target:
-		j.asked = config.CompactionRequested
-		s.Asked = j.asked
+		j.satisfiedRequest = config.CompactionRequested
+		s.SatisfiedRequest = j.satisfiedRequest
 	case s.Dirty == 0:
 	case wanted, s.Ratio() > config.MinCleanableRatio:
 		s.due = true
@@ -306,15 +306,15 @@ func (j *job) failed(s *State, err error, now time.Time) {
 	switch {
 	case errors.Is(err, context.Canceled) || l.Removed() || log.Err() == nil && d.Context().Err() != nil:
 	case errors.Is(err, commitlog.ErrReplaced):
-		j.again = 0
+		j.rescanAt = 0
 	case logdir.IsDiskFailure(err) && log.Err() != nil:
 		d.Fail(err)
 	case commitlog.IsFull(err) || vfs.IsOutOfFiles(err) || d.Full():
-		j.again = j.cleaner.o.Now() + retryAging
+		j.rescanAt = j.cleaner.o.Now() + retryAging
 		d.Logger().Warn("compaction of a log is postponed for lack of disk space or file descriptors; will retry. Free some space, or "+
 			"raise ulimit -n", "partition", l.Name(), "err", err)
 	default:
-		j.again = j.cleaner.o.Now() + retryFailed
+		j.rescanAt = j.cleaner.o.Now() + retryFailed
 		if s.Err == nil {
 			s.FailedAt = now
 		}

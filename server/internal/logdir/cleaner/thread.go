@@ -18,12 +18,12 @@ type thread struct {
 }
 
 // keysFor returns a map for up to that many keys, within this thread's share of the memory.
-func (t *thread) keysFor(most int64) *commitlog.KeyMap {
+func (t *thread) keysFor(maxKeys int64) *commitlog.KeyMap {
 	bytes := t.config.DedupeBytes / int64(max(1, t.config.Threads))
-	most = min(most, int64(float64(bytes)/commitlog.KeyBytes))
-	if t.keys == nil || t.capacity < most {
+	maxKeys = min(maxKeys, int64(float64(bytes)/commitlog.KeyBytes))
+	if t.keys == nil || t.capacity < maxKeys {
 		t.keys = nil // free the old one first
-		t.keys, t.capacity = commitlog.NewKeyMap(bytes, t.config.LoadFactor, most), most
+		t.keys, t.capacity = commitlog.NewKeyMap(bytes, t.config.LoadFactor, maxKeys), maxKeys
 	}
 	return t.keys
 }
@@ -41,7 +41,7 @@ func (t *thread) clean(j *job) {
 			}
 			j.failed(s, err, wall())
 			j.state.Store(s)
-			if j.again > 0 {
+			if j.rescanAt > 0 {
 				j.end, j.high = j.log.Records().EndOffset(), owner.HighWatermark()
 			}
 			return
@@ -49,7 +49,7 @@ func (t *thread) clean(j *job) {
 		s := j.measure(owner.LogConfig(), wall())
 		s.Err, s.FailedAt = nil, time.Time{}
 		j.state.Store(s)
-		if asked := owner.LogConfig().CompactionRequested; !s.due || asked == 0 || asked == j.asked {
+		if requested := owner.LogConfig().CompactionRequested; !s.due || requested == 0 || requested == j.satisfiedRequest {
 			return
 		}
 	}
@@ -65,7 +65,7 @@ func (t *thread) pass(j *job) error {
 	}
 	generation := log.TruncationGeneration() // read before first: a truncation lowers first, and then changes the generation
 	first := l.FirstDirty()
-	c := &claims{log: l, generation: generation, clean: max(first, log.StartOffset()), now: j.cleaner.o.Wall()}
+	c := &basisUpdater{log: l, generation: generation, clean: max(first, log.StartOffset()), now: j.cleaner.o.Wall()}
 	c.hold, c.replacing = j.cleaner.o.Hold(l), &j.replacing
 	c.replacing.refresh(l.Basis(), generation)
 	c.mayPurge = c.clean >= c.replacing.below
@@ -74,7 +74,7 @@ func (t *thread) pass(j *job) error {
 		MayPurge: c.purges, BeforeReplace: c.announce,
 		BufferBytes: int(max(t.config.BufferBytes/int64(max(1, t.config.Threads))/2, 4<<10)),
 		Limiter:     j.cleaner, CheckSpace: func(bytes int64) error { return d.Admit(int(bytes)) },
-		PrepareRewrite: func() (func(), error) { return l.Settle(logdir.KeepAll) }, Progress: j.advance,
+		PrepareRewrite: func() (func(), error) { return l.PrepareRewrite(logdir.KeepAll) }, Progress: j.advance,
 	})
 	j.total.Store(0)
 	j.cleaner.count(&done, time.Since(begun))
@@ -96,8 +96,8 @@ func (t *thread) pass(j *job) error {
 // advance notes bytes that the running pass has gone through.
 func (j *job) advance(bytes int64) {
 	j.done.Add(bytes)
-	j.moved.Add(bytes)
-	j.cleaner.moved.Add(bytes)
+	j.progress.Add(bytes)
+	j.cleaner.progress.Add(bytes)
 }
 
 // Wait implements commitlog.Limiter: it limits what all threads read and write together.

@@ -14,14 +14,14 @@ type target struct {
 	log  *logdir.Log
 }
 
-// doomed is a target with the time at which it is due.
-type doomed struct {
+// pendingDeletion is a target with the time at which it is due.
+type pendingDeletion struct {
 	target
 	at time.Time
 }
 
 // compare orders by time. It breaks ties by name, so that a simulated run repeats itself.
-func (x doomed) compare(y doomed) int {
+func (x pendingDeletion) compare(y pendingDeletion) int {
 	if order := cmp.Or(x.at.Compare(y.at), cmp.Compare(x.path, y.path)); order != 0 || x.log == nil || y.log == nil {
 		return order
 	}
@@ -32,12 +32,12 @@ func (x doomed) compare(y doomed) int {
 // queue holds each target once, ordered by time. Every operation costs O(log n) for each target: deleting a topic adds all its
 // partitions at once.
 type queue struct {
-	items  []doomed // a heap
+	items  []pendingDeletion // a heap
 	queued map[target]struct{}
 }
 
 // add adds a target unless it is queued already. A log that is queued is checked again when its time comes.
-func (q *queue) add(x doomed) {
+func (q *queue) add(x pendingDeletion) {
 	if _, known := q.queued[x.target]; known {
 		return
 	}
@@ -57,9 +57,9 @@ func (q *queue) first() (time.Time, bool) {
 }
 
 // takeDue removes and returns what is due.
-func (q *queue) takeDue(now time.Time) (due []doomed) {
+func (q *queue) takeDue(now time.Time) (due []pendingDeletion) {
 	for len(q.items) > 0 && !q.items[0].at.After(now) {
-		x := heap.Pop(q).(doomed)
+		x := heap.Pop(q).(pendingDeletion)
 		delete(q.queued, x.target)
 		due = append(due, x)
 	}
@@ -74,12 +74,12 @@ func (q *queue) takeDue(now time.Time) (due []doomed) {
 func (q *queue) Len() int           { return len(q.items) }
 func (q *queue) Less(i, j int) bool { return q.items[i].compare(q.items[j]) < 0 }
 func (q *queue) Swap(i, j int)      { q.items[i], q.items[j] = q.items[j], q.items[i] }
-func (q *queue) Push(x any)         { q.items = append(q.items, x.(doomed)) }
+func (q *queue) Push(x any)         { q.items = append(q.items, x.(pendingDeletion)) }
 
 func (q *queue) Pop() any {
 	last := len(q.items) - 1
 	x := q.items[last]
-	q.items[last] = doomed{}
+	q.items[last] = pendingDeletion{}
 	q.items = q.items[:last]
 	return x
 }

@@ -14,7 +14,7 @@ func TestQueue(t *testing.T) {
 	const targets = 1000
 	for round := range 2 { // the second round adds duplicates with later times
 		for _, i := range rand.New(rand.NewPCG(1, 2)).Perm(targets) {
-			q.add(doomed{target{path: strconv.Itoa(i)}, start.Add(time.Duration(i + round*targets))})
+			q.add(pendingDeletion{target{path: strconv.Itoa(i)}, start.Add(time.Duration(i + round*targets))})
 		}
 	}
 	for from := 0; from < targets; from += 100 {
@@ -34,7 +34,7 @@ func TestQueue(t *testing.T) {
 	if _, waits := q.first(); waits {
 		t.Error("a duplicate is left")
 	}
-	if q.add(doomed{target{path: "0"}, start}); q.Len() != 1 {
+	if q.add(pendingDeletion{target{path: "0"}, start}); q.Len() != 1 {
 		t.Error("a target that was taken cannot be queued again")
 	}
 }

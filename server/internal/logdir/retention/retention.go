@@ -35,8 +35,8 @@ type Janitor struct {
 	visited atomic.Int64              // logs, in all passes
 	passAt  atomic.Pointer[time.Time] // when the next pass is due, or the running one was; nil before Start
 
-	mu     sync.Mutex
-	doomed queue
+	mu      sync.Mutex
+	pending queue
 	// next is when the timer for the head of the queue fires, or zero.
 	next time.Time
 }
@@ -117,29 +117,29 @@ func (j *Janitor) retain(l *logdir.Log, now time.Time) (moved bool) {
 func (j *Janitor) UnlinkLater(l *logdir.Log) {
 	if at, waits := l.Records().NextRetention(); waits {
 		delay := max(time.Until(at), 0) // a log that has no time yet sets it when it is checked next
-		j.add(doomed{target{log: l}, j.now().Add(delay)})
+		j.add(pendingDeletion{target{log: l}, j.now().Add(delay)})
 	}
 }
 
 // Discard implements logdir.Trash.
 func (j *Janitor) Discard(path string, delay time.Duration) {
-	j.add(doomed{target{path: path}, j.now().Add(delay)})
+	j.add(pendingDeletion{target{path: path}, j.now().Add(delay)})
 }
 
-// Hurry implements logdir.Trash. Responses that are still being sent keep their files open, so they are not affected.
-func (j *Janitor) Hurry() {
+// SkipDelays implements logdir.Trash. Responses that are still being sent keep their files open, so they are not affected.
+func (j *Janitor) SkipDelays() {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	for i := range j.doomed.items {
-		j.doomed.items[i].hurry(j.now())
+	for i := range j.pending.items {
+		j.pending.items[i].skipDelay(j.now())
 	}
-	heap.Init(&j.doomed)
+	heap.Init(&j.pending)
 	j.arm()
 }
 
-// hurry moves the time up. A log gets a short delay: it may have to sync its directory before it can unlink, and if that fails it is
+// skipDelay moves the time up. A log gets a short delay: it may have to sync its directory before it can unlink, and if that fails it is
 // queued again.
-func (x *doomed) hurry(now time.Time) {
+func (x *pendingDeletion) skipDelay(now time.Time) {
 	if x.log != nil {
 		now = now.Add(logdir.FullProbe)
 	}
@@ -148,19 +148,19 @@ func (x *doomed) hurry(now time.Time) {
 	}
 }
 
-func (j *Janitor) add(x doomed) {
+func (j *Janitor) add(x pendingDeletion) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if j.dir.Full() { // read under the lock: if the disk fills up right after, Hurry finds x
-		x.hurry(j.now())
+		x.skipDelay(j.now())
 	}
-	j.doomed.add(x)
+	j.pending.add(x)
 	j.arm()
 }
 
 // arm sets the timer for the head of the queue. The caller holds mu.
 func (j *Janitor) arm() {
-	next, waits := j.doomed.first()
+	next, waits := j.pending.first()
 	if !waits || !j.next.IsZero() && !next.Before(j.next) {
 		return
 	}
@@ -173,7 +173,7 @@ func (j *Janitor) DeleteDue() {
 	d, now := j.dir, time.Now()
 	j.mu.Lock()
 	j.next = time.Time{}
-	due := j.doomed.takeDue(j.now())
+	due := j.pending.takeDue(j.now())
 	j.mu.Unlock()
 	moved := false
 	for _, x := range due {

@@ -42,8 +42,8 @@ type Sharing interface {
 const (
 	// firstPass is the longest delay before the first pass.
 	firstPass = 10 * time.Minute
-	// unreadableMost is after how many unreadable logs a pass gives up.
-	unreadableMost = 16
+	// maxUnreadableLogs is after how many unreadable logs a pass gives up.
+	maxUnreadableLogs = 16
 )
 
 // New returns the scrubber of a directory. It calls damaged for every log in which it finds damage. share begins each pass, and
@@ -81,13 +81,13 @@ func (s *Scrubber) Progress() (position int64, due bool) {
 	return s.batches.Load(), s.reading.Load() > 0
 }
 
-// watched is the limiter of a check, and keeps Progress.
-type watched struct {
+// progressLimiter is the limiter of a check, and keeps Progress.
+type progressLimiter struct {
 	scrubber *Scrubber
 	limiter  commitlog.Limiter
 }
 
-func (w watched) Wait(ctx context.Context, n int) error {
+func (w progressLimiter) Wait(ctx context.Context, n int) error {
 	w.scrubber.batches.Add(1)
 	w.scrubber.reading.Add(-1)
 	defer w.scrubber.reading.Add(1)
@@ -116,7 +116,7 @@ func (s *Scrubber) Pass() {
 			return
 		}
 		at.advance(l, s.Checked())
-		if s.unread.Load()-unreadBefore >= unreadableMost {
+		if s.unread.Load()-unreadBefore >= maxUnreadableLogs {
 			log.Error("the scrubber has aborted its checksum scan, because it cannot read the disk; check the disk", "dir", d.Path)
 			break
 		}
@@ -132,7 +132,7 @@ func (s *Scrubber) Check(ctx context.Context, l *logdir.Log, limiter commitlog.L
 	d, log := s.dir, s.dir.Logger()
 	rebuilds := l.Records().TxnIndexRebuilds()
 	s.reading.Add(1)
-	err := l.Records().ScrubEach(ctx, watched{s, limiter}, visit)
+	err := l.Records().ScrubEach(ctx, progressLimiter{s, limiter}, visit)
 	s.reading.Add(-1)
 	if l.Records().TxnIndexRebuilds() != rebuilds { // consumers may have read by the wrong one
 		d.CountDamage()

@@ -142,8 +142,8 @@ func (n *node) start() {
 func (n *node) checkJournal() {
 	if journal, err := logdir.InspectJournal(n.disk, logDir); err != nil {
 		n.w.fail("the journal of node %d cannot be read: %v", n.id, err)
-	} else if len(journal.Unfit) > 0 {
-		n.w.fail("the journal of node %d does not fit %s", n.id, journal.Unfit[0])
+	} else if len(journal.Mismatched) > 0 {
+		n.w.fail("the journal of node %d does not fit %s", n.id, journal.Mismatched[0])
 	} else if len(journal.Contradicted) > 0 {
 		n.w.fail("logs of node %d contradict its journal: %v", n.id, journal.Contradicted)
 	}

@@ -14,9 +14,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// filer runs the jobs that create, rename and delete the directories of logs, in order and beside the caller, so that a hung disk
+// jobQueue runs the jobs that create, rename and delete the directories of logs, in order and beside the caller, so that a hung disk
 // does not stop the broker from applying metadata. It has no goroutine while it has no job.
-type filer struct {
+type jobQueue struct {
 	dir *Dir
 
 	mu      sync.Mutex
@@ -33,23 +33,23 @@ type filer struct {
 
 // Job is a function that Queue has accepted.
 type Job struct {
-	filer *filer
+	queue *jobQueue
 	do    func()
-	over  chan struct{}
+	done  chan struct{}
 }
 
 // Wait waits until the job has run or was dropped.
-func (j *Job) Wait() { <-j.over }
+func (j *Job) Wait() { <-j.done }
 
 // Queue runs do after all jobs that were queued before. Once the directory is stopping, it drops the job.
 func (d *Dir) Queue(do func()) *Job {
-	f := &d.filer
-	j := &Job{filer: f, do: do, over: make(chan struct{})}
+	f := &d.fileJobs
+	j := &Job{queue: f, do: do, done: make(chan struct{})}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.running {
 		if !d.tasks.begin() {
-			close(j.over)
+			close(j.done)
 			return j
 		}
 		f.running = true
@@ -61,11 +61,11 @@ func (d *Dir) Queue(do func()) *Job {
 
 // QueueUrgent runs do ahead of the jobs that wait, and between the logs of a job that creates many. Urgent functions may overlap.
 func (d *Dir) QueueUrgent(do func()) {
-	if d.tasks.crank != nil { // the simulator holds the queue with a job, which nothing may pass
+	if d.tasks.simAfter != nil { // the simulator holds the queue with a job, which nothing may pass
 		d.Queue(do)
 		return
 	}
-	f := &d.filer
+	f := &d.fileJobs
 	f.mu.Lock()
 	f.urgent = append(f.urgent, do)
 	first := len(f.urgent) == 1
@@ -75,7 +75,7 @@ func (d *Dir) QueueUrgent(do func()) {
 	}
 }
 
-func (f *filer) runUrgent() {
+func (f *jobQueue) runUrgent() {
 	f.mu.Lock()
 	due := f.urgent
 	f.urgent = nil
@@ -86,7 +86,7 @@ func (f *filer) runUrgent() {
 	}
 }
 
-func (f *filer) run() {
+func (f *jobQueue) run() {
 	defer f.dir.tasks.running.Done()
 	for {
 		f.mu.Lock()
@@ -101,41 +101,41 @@ func (f *filer) run() {
 		f.runUrgent()
 		j.do()
 		f.progress.Add(1)
-		close(j.over)
+		close(j.done)
 	}
 }
 
 const (
-	// filesPatience is how long Await waits for a directory that makes no progress.
-	filesPatience = 500 * time.Millisecond
-	// removalsAwaited is how many removals may be pending in a directory before Await stops waiting for it.
-	removalsAwaited = 128
+	// jobStallTimeout is how long Await waits for a directory that makes no progress.
+	jobStallTimeout = 500 * time.Millisecond
+	// maxAwaitedRemovals is how many removals may be pending in a directory before Await stops waiting for it.
+	maxAwaitedRemovals = 128
 )
 
 // Await waits for jobs, except those in a directory that seems to hang or that has many logs to remove. It ignores nil jobs, and
 // changes the slice. It returns early when ctx ends. Calls must not overlap.
 func Await(ctx context.Context, jobs []*Job) {
-	for _, j := range slices.DeleteFunc(jobs, func(j *Job) bool { return j == nil || j.filer.removals.Load() > removalsAwaited }) {
+	for _, j := range slices.DeleteFunc(jobs, func(j *Job) bool { return j == nil || j.queue.removals.Load() > maxAwaitedRemovals }) {
 		j.await(ctx)
 	}
 }
 
 func (j *Job) await(ctx context.Context) {
-	f := j.filer
+	f := j.queue
 	for seen := f.progress.Load(); f.hungAt != seen+1; seen = f.progress.Load() {
 		select {
-		case <-j.over:
+		case <-j.done:
 			return
 		case <-ctx.Done():
 			return
-		case <-time.After(filesPatience):
+		case <-time.After(jobStallTimeout):
 			f.hungAt = seen + 1
 		}
 	}
 }
 
-// createAtOnce is how many logs are created at a time.
-const createAtOnce = 4
+// createConcurrency is how many logs are created at a time.
+const createConcurrency = 4
 
 // Create creates new logs on the disk. A log that cannot be created stays offline. Once stop returns true, Create skips the
 // remaining logs, and returns how many these are.
@@ -143,26 +143,26 @@ func (d *Dir) Create(logs []*Log, config commitlog.Config, stop func() bool) (sk
 	if stop() {
 		return len(logs)
 	}
-	if err := d.Patiently(func() error { return d.freeNames(logs) }); err != nil {
+	if err := d.RetryOnFDLimit(func() error { return d.freeNames(logs) }); err != nil {
 		for _, l := range logs {
-			l.notCreated(err)
+			l.handleCreateError(err)
 		}
 		return 0
 	}
 	var left atomic.Int32
-	inParallel(len(logs), min(createAtOnce, 1+len(logs)/8), func(i int) {
+	inParallel(len(logs), min(createConcurrency, 1+len(logs)/8), func(i int) {
 		if stop() {
 			left.Add(1)
 			return
 		}
-		d.filer.runUrgent()
+		d.fileJobs.runUrgent()
 		if l := logs[i]; !d.Offline() {
 			var err error
 			if l.log, err = d.create(l, l.name.String(), config); err != nil {
-				l.notCreated(err)
+				l.handleCreateError(err)
 			}
 		}
-		d.filer.progress.Add(1)
+		d.fileJobs.progress.Add(1)
 	})
 	return int(left.Load())
 }
@@ -171,7 +171,7 @@ func (d *Dir) Create(logs []*Log, config commitlog.Config, stop func() bool) (sk
 func (d *Dir) create(l *Log, subdirectory string, config commitlog.Config) (log *commitlog.Log, err error) {
 	o := d.options(l.name, l.id)
 	o.Dir, o.Config, o.Clean, o.Compacted = d.File(subdirectory), config, false, 0
-	err = d.Patiently(func() error {
+	err = d.RetryOnFDLimit(func() error {
 		return d.WithReserve(func() (err error) {
 			log, err = commitlog.Create(o)
 			return err
@@ -183,8 +183,8 @@ func (d *Dir) create(l *Log, subdirectory string, config commitlog.Config) (log 
 	return log, nil
 }
 
-// notCreated logs the error. Unless the disk is full, it also fails the directory.
-func (l *Log) notCreated(err error) {
+// handleCreateError logs the error. Unless the disk is full, it also fails the directory.
+func (l *Log) handleCreateError(err error) {
 	d := l.dir
 	d.log.Error("a replica could not be created and is offline; check the disk and the free space of its log directory",
 		"partition", l.name, "dir", d.Path, "err", err)
@@ -206,11 +206,11 @@ func (l *Log) Remove(dispose func()) *Job {
 	}
 	d.forgetName(l.name)
 	d.sync.end(l.key(), l)
-	d.filer.removals.Add(1)
+	d.fileJobs.removals.Add(1)
 	return d.Queue(func() {
 		dispose()
 		l.forgetBasis(false)
-		d.filer.removals.Add(-1)
+		d.fileJobs.removals.Add(-1)
 	})
 }
 
@@ -235,7 +235,7 @@ func (l *Log) Rename(name string) (renamed string, ok bool) {
 		return "", false
 	}
 	leave := func() (err error) {
-		renamed, err = l.leave(name)
+		renamed, err = l.renameDir(name)
 		return err
 	}
 	// The new name may need another block of the directory. If another program takes the reserve too, a log that is to be deleted frees
@@ -252,7 +252,7 @@ func (l *Log) Rename(name string) (renamed string, ok bool) {
 		d.Fail(fmt.Errorf("delete %s: %w", l.name, err))
 		return "", false
 	}
-	d.pointMoved()
+	d.recoveryPointMoved()
 	if renamed == "" {
 		return "", false // the directory is gone
 	}
@@ -264,13 +264,13 @@ func (l *Log) Rename(name string) (renamed string, ok bool) {
 // power cut undoes the rename and keeps the removal of partition.metadata, 2. a new topic of that name takes the log, which has no id.
 func (d *Dir) Purge(path string) error {
 	if changes := d.sync.dirChanges.Load(); d.sync.purgeable.Load() <= changes {
-		if err := d.Patiently(func() error { return d.fs.SyncDir(d.Path) }); err != nil {
+		if err := d.RetryOnFDLimit(func() error { return d.fs.SyncDir(d.Path) }); err != nil {
 			d.Fail(err)
 			return err
 		}
 		d.sync.purgeable.Store(changes + 1) // an overlapping call may lower it, which costs one more sync
 	}
-	return d.Patiently(func() error { return d.fs.RemoveAll(path) })
+	return d.RetryOnFDLimit(func() error { return d.fs.RemoveAll(path) })
 }
 
 // erase deletes a subdirectory in place, and closes its log unless that is nil.
@@ -282,8 +282,8 @@ func (d *Dir) erase(log *commitlog.Log, subdirectory string) error {
 	return commitlog.EraseDir(d.handles, d.File(subdirectory))
 }
 
-// leave renames the directory of a log. renamed is "" if there is none.
-func (l *Log) leave(name string) (renamed string, err error) {
+// renameDir renames the directory of a log. renamed is "" if there is none.
+func (l *Log) renameDir(name string) (renamed string, err error) {
 	if l.log != nil {
 		return l.log.CloseAndRename(name)
 	}

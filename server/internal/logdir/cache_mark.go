@@ -8,11 +8,11 @@ import (
 )
 
 // Whether a replica may have lost its tail in a power failure depends on the class in which its records were acknowledged, not on the
-// topic's class when it comes back. So the durable floor marks the logs that have records of class cache (floor.go). After an unclean stop
+// topic's class when it comes back. So the durable floor marks the logs that have records of class cache (durable_floor.go). After an unclean stop
 // the broker lists them in its registration, and the controller removes them from the ISR and the ELR.
 
 // mark marks a replica, durably.
-func (f *floor) mark(log kafka.TopicIDPartition) error {
+func (f *durableFloor) mark(log kafka.TopicIDPartition) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if _, marked := f.cached[log]; marked {
@@ -22,7 +22,7 @@ func (f *floor) mark(log kafka.TopicIDPartition) error {
 		return fmt.Errorf("%w: %w", err, kafka.KafkaStorageError)
 	}
 	if err := f.put(appendFloor(nil, log.TopicID, -1-log.Partition, 0), true); err != nil {
-		f.late = f.late[:len(f.late)-floorEntrySize] // the next write overwrites a single entry, so this one can be taken back
+		f.unwritten = f.unwritten[:len(f.unwritten)-floorEntrySize] // the next write overwrites a single entry, so this one can be taken back
 		return fmt.Errorf("mark a log as durability=cache: %w", err)
 	}
 	if f.cached == nil {
@@ -33,12 +33,12 @@ func (f *floor) mark(log kafka.TopicIDPartition) error {
 }
 
 // unmark removes the mark. That need not be durable at once.
-func (f *floor) unmark(log kafka.TopicIDPartition) error {
+func (f *durableFloor) unmark(log kafka.TopicIDPartition) error {
 	return f.append(func(b []byte) []byte { return f.unmarked(b, log) })
 }
 
 // unmarked appends the entry that removes a mark. The caller holds mu.
-func (f *floor) unmarked(b []byte, log kafka.TopicIDPartition) []byte {
+func (f *durableFloor) unmarked(b []byte, log kafka.TopicIDPartition) []byte {
 	if _, marked := f.cached[log]; !marked {
 		return b
 	}
@@ -46,7 +46,7 @@ func (f *floor) unmarked(b []byte, log kafka.TopicIDPartition) []byte {
 	return appendFloor(b, log.TopicID, -1-log.Partition, -1)
 }
 
-func (f *floor) isMarked(log kafka.TopicIDPartition) bool {
+func (f *durableFloor) isMarked(log kafka.TopicIDPartition) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	_, marked := f.cached[log]

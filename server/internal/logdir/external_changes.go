@@ -17,7 +17,7 @@ import (
 
 // compareManifest leaves only the logs that have a directory in n.closed, and lists the directories that the manifest lacks. A log without
 // a directory is missing, as after a crash, or is created again if it never had a record.
-func (d *Dir) compareManifest(n *noted) error {
+func (d *Dir) compareManifest(n *loadState) error {
 	entries, err := d.fs.ReadDir(d.Path)
 	if err != nil {
 		return err
@@ -45,7 +45,7 @@ func (d *Dir) compareManifest(n *noted) error {
 }
 
 // noteStart adds a log start to those that were read, and has the start of the node save it.
-func (d *Dir) noteStart(n *noted, start savedOffset) {
+func (d *Dir) noteStart(n *loadState, start savedOffset) {
 	if n.starts == nil {
 		n.starts = Starts{}
 	}
@@ -57,13 +57,13 @@ func (d *Dir) noteStart(n *noted, start savedOffset) {
 // takeMoved completes the notes of this directory for the logs that were moved here. notes belong to the directories of the set, and are
 // nil for those that have failed. Without it: 1. DeleteRecords moves a log's start, or compaction leaves gaps, 2. the operator moves the
 // log, 3. the deleted records are back, or the gaps count as damage.
-func (d *Dir) takeMoved(n *noted, s Set, notes []*noted) error {
+func (d *Dir) takeMoved(n *loadState, s Set, notes []*loadState) error {
 	compacted := map[kafka.TopicPartition]int64{}
 	for i, from := range s {
 		if from == d || notes[i] == nil {
 			continue
 		}
-		left := notes[i].left()
+		left := notes[i].departedLogs()
 		n.listed = slices.DeleteFunc(n.listed, func(tp kafka.TopicPartition) bool {
 			if !left[tp] {
 				return false
@@ -77,7 +77,7 @@ func (d *Dir) takeMoved(n *noted, s Set, notes []*noted) error {
 			if offset := from.cleaned.of(tp); offset != d.cleaned.of(tp) {
 				compacted[tp] = offset
 			}
-			return d.takeNotes(n, from, notes[i], d.NewLog(tp, id))
+			return d.copyLoadState(n, from, notes[i], d.NewLog(tp, id))
 		})
 	}
 	if err := d.saveBasesNow(); err != nil {
@@ -86,8 +86,8 @@ func (d *Dir) takeMoved(n *noted, s Set, notes []*noted) error {
 	return d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) { maps.Copy(offsets, compacted) })
 }
 
-// left returns the names of the logs that the checkpoints know, and that have no directory.
-func (n *noted) left() map[kafka.TopicPartition]bool {
+// departedLogs returns the names of the logs that the checkpoints know, and that have no directory.
+func (n *loadState) departedLogs() map[kafka.TopicPartition]bool {
 	names := map[kafka.TopicPartition]bool{}
 	for _, tp := range slices.AppendSeq(slices.Collect(maps.Keys(n.points)), maps.Keys(n.starts)) {
 		names[tp] = true
@@ -101,11 +101,11 @@ func (n *noted) left() map[kafka.TopicPartition]bool {
 	return names
 }
 
-// takeNotes copies what another directory knows about one log. It reports whether that includes an entry of the manifest.
-func (d *Dir) takeNotes(n *noted, from *Dir, theirs *noted, l *Log) (closed bool) {
+// copyLoadState copies what another directory knows about one log. It reports whether that includes an entry of the manifest.
+func (d *Dir) copyLoadState(n *loadState, from *Dir, theirs *loadState, l *Log) (closed bool) {
 	basis := from.bases.of(l.key())
 	d.bases.mu.Lock()
-	if basis != d.bases.now[l.key()] {
+	if basis != d.bases.current[l.key()] {
 		d.bases.put(l, basis)
 		d.bases.changes++
 	}

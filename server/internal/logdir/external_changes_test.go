@@ -20,11 +20,11 @@ func loadPair(t *testing.T, disk vfs.FS) (first, second *node, both Set) {
 func TestAMovedLogKeepsWhatItsOldDirectoryKnew(t *testing.T) {
 	for _, how := range []string{"to a new disk", "to a used disk", "without a manifest", "and the start crashes"} {
 		t.Run(how, func(t *testing.T) {
-			disk, basis := vfs.NewMem(), Basis{Offset: 2, Clean: 2, Purged: 1}
+			disk, basis := vfs.NewMem(), CompactionBasis{Offset: 2, Clean: 2, Purged: 1}
 			n := newNode(t, disk, nil)
 			n.host("t", idT, 1)
 			l := n.log(0)
-			l.ChangeBasis(func(Basis) Basis { return basis })
+			l.ChangeBasis(func(CompactionBasis) CompactionBasis { return basis })
 			check(t, "append", errors.Join(n.append("t", 0, "a"), n.append("t", 0, "b"), n.append("t", 0, "c")), nil)
 			check(t, "delete and compact", errors.Join(l.log.AdvanceStart(1), l.SaveFirstDirty(2, l.log.TruncationGeneration())), nil)
 			n.close()

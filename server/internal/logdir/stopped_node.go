@@ -51,14 +51,14 @@ func ReadCompacted(fsys vfs.FS, dir string) (map[kafka.TopicPartition]int64, err
 }
 
 // ReadBasis returns the basis of a log, which is zero if it has none or the file cannot be read.
-func ReadBasis(fsys vfs.FS, dir string, log kafka.TopicIDPartition) Basis {
+func ReadBasis(fsys vfs.FS, dir string, log kafka.TopicIDPartition) CompactionBasis {
 	text, _ := vfs.ReadFile(fsys, path.Join(dir, basisFile))
 	for line := range strings.Lines(string(text)) {
 		if of, basis, ok := parseBasis(line); ok && of == log {
 			return basis
 		}
 	}
-	return Basis{}
+	return CompactionBasis{}
 }
 
 // FromKafka reports whether a log directory was used by Apache Kafka and never by this program: it has Kafka's checkpoints and no
@@ -90,10 +90,10 @@ type JournalState struct {
 	Lacks map[string]int64
 	// Completes has the offsets of each log from the first of these bytes to the last.
 	Completes map[kafka.TopicPartition]commitlog.Offsets
-	// Away are the logs that have entries and no directory. One may be listed twice.
-	Away []kafka.TopicPartition
-	// Unfit are the segments that their entries do not fit, or that are missing above the log's start. A start leaves those entries out.
-	Unfit []string
+	// MissingLogs are the logs that have entries and no directory. One may be listed twice.
+	MissingLogs []kafka.TopicPartition
+	// Mismatched are the segments that their entries do not fit, or that are missing above the log's start. A start leaves those entries out.
+	Mismatched []string
 	// Contradicted are the logs that have other records than the journal at the same offset.
 	Contradicted map[kafka.TopicPartition]*commitlog.Damage
 	// Ends has the offset that each log must reach.
@@ -113,7 +113,7 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 	lacks, completes := map[string]int64{}, map[kafka.TopicPartition]commitlog.Offsets{}
 	var unfit []string
 	for i, file := range r.files {
-		if r.isAway(file.partition) {
+		if r.isMissing(file.partition) {
 			continue
 		}
 		f, err := r.open(file, os.O_RDONLY)
@@ -128,7 +128,7 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 			}
 			continue
 		}
-		r.fitted[i] = true
+		r.matched[i] = true
 		n, err := r.differing(f, file, func(batches []byte, _ int64) error {
 			offsets, known := completes[file.partition]
 			if first, _, err := record.Split(batches); !known && err == nil {
@@ -156,6 +156,6 @@ func InspectJournal(fsys vfs.FS, dir string) (JournalState, error) {
 		}
 	}
 	return JournalState{
-		Lacks: lacks, Completes: completes, Away: r.away, Unfit: unfit, Contradicted: contradicted, Ends: r.ends, BadFrames: bad,
+		Lacks: lacks, Completes: completes, MissingLogs: r.missingDirs, Mismatched: unfit, Contradicted: contradicted, Ends: r.ends, BadFrames: bad,
 	}, nil
 }

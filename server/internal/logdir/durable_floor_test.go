@@ -241,14 +241,14 @@ func TestAFlippedBitInTheHeaderOfTheFloor(t *testing.T) {
 // TestFloorsOfManyJournaledLogs come at a bounded rate.
 func TestFloorsOfManyJournaledLogs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const logs = floorsAtOnce + 3
+		const logs = maxFloorsPerWrite + 3
 		mem := vfs.NewMem()
 		n := newNode(t, mem, nil)
 		defer n.close()
 		n.host("t", idT, logs)
 		n.appendAll(logs, "synced with the new files")
 		n.appendAll(logs, "journaled")
-		for _, want := range []int{0, floorsAtOnce, logs} {
+		for _, want := range []int{0, maxFloorsPerWrite, logs} {
 			synctest.Wait()
 			floors, err := ReadFloors(mem.CrashClone(vfs.CrashOptions{}), "d1")
 			check(t, "read", err, nil)
@@ -277,7 +277,7 @@ func TestFloorIsRewrittenWithoutADescriptor(t *testing.T) {
 			t.Fatal("the rewrite holds the mutex while it waits")
 		}
 		n.d.floor.mu.Unlock()
-		release, err := n.log(0).Settle(3)
+		release, err := n.log(0).PrepareRewrite(3)
 		check(t, "settle", err, nil)
 		defer release()
 		for _, disk := range []*vfs.Mem{killed(mem), mem.CrashClone(vfs.CrashOptions{})} {
@@ -289,10 +289,10 @@ func TestFloorIsRewrittenWithoutADescriptor(t *testing.T) {
 
 // TestDurableEntryAfterAnUnfinishedRewrite: an entry is durable only once the name of the new file is.
 func TestDurableEntryAfterAnUnfinishedRewrite(t *testing.T) {
-	for name, write := range map[string]func(*floor, *Log) error{
-		"mark":   func(f *floor, l *Log) error { return f.mark(l.key()) },
-		"settle": func(f *floor, l *Log) error { return f.settle(l, 3, 0) },
-		"end":    func(f *floor, l *Log) error { return f.end([]endedReplica{{log: l.key()}}) },
+	for name, write := range map[string]func(*durableFloor, *Log) error{
+		"mark":   func(f *durableFloor, l *Log) error { return f.mark(l.key()) },
+		"settle": func(f *durableFloor, l *Log) error { return f.beginRewrite(l, 3, 0) },
+		"end":    func(f *durableFloor, l *Log) error { return f.end([]endedReplica{{log: l.key()}}) },
 	} {
 		for _, shortage := range []error{syscall.EMFILE, syscall.ENOSPC} {
 			t.Run(name+"/"+shortage.Error(), func(t *testing.T) {
@@ -324,8 +324,8 @@ func TestQueuedFloorOfAChangedLog(t *testing.T) {
 		want   int64
 	}{
 		"unchanged":  {func(*node) {}, 5},
-		"truncation": {func(n *node) { n.log(0).Settle(3) }, 3},
-		"reset":      {func(n *node) { n.log(0).Settle(-1) }, 0},
+		"truncation": {func(n *node) { n.log(0).PrepareRewrite(3) }, 3},
+		"reset":      {func(n *node) { n.log(0).PrepareRewrite(-1) }, 0},
 		"removal":    {func(n *node) { n.remove("t") }, 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -45,7 +45,7 @@ func (l *life) move() {
 
 func (l *life) checkpoint() {
 	l.node.d.Checkpoint()
-	l.node.d.saveHighs()
+	l.node.d.saveHighWatermarks()
 }
 
 // movePoints moves the recovery points, so that a start believes the derived files. The first checkpoint skips logs that are in use.
@@ -104,7 +104,7 @@ func (l *life) appendAs(tp kafka.TopicPartition, kind batchKind, producer int64,
 
 // cut settles a log and shortens it. next is the model from then on. cut reports whether the log has changed and is whole.
 func (l *life) cut(r *testReplica, keep int, next *acknowledged, change func() error) bool {
-	release, err := r.Settle(int64(keep))
+	release, err := r.PrepareRewrite(int64(keep))
 	if !l.ok("settle", err) {
 		r.WriteFailed(err)
 		return false
@@ -190,7 +190,7 @@ func (l *life) deleteBelow(tp kafka.TopicPartition, offset int) {
 func (l *life) saveStart(r *testReplica) {
 	a := l.logs[r.name]
 	a.kept = int(r.log.StartOffset())
-	r.dir.SaveStartsThen(func(err error) {
+	r.dir.SaveStartsAsync(func(err error) {
 		if l.ok("save the start", err) {
 			a.start = a.kept
 		}
@@ -205,9 +205,11 @@ func (l *life) compact(tp kafka.TopicPartition) {
 	generation := r.log.TruncationGeneration()
 	done, err := r.log.Clean(l.t.Context(), commitlog.CleanOptions{
 		FirstDirty: r.FirstDirty(), Limit: r.log.LastStable(r.HighWatermark()), Now: time.Now(), BufferBytes: 4 << 10,
-		PrepareRewrite: func() (func(), error) { return r.Settle(KeepAll) },
+		PrepareRewrite: func() (func(), error) { return r.PrepareRewrite(KeepAll) },
 		BeforeReplace: func(loss commitlog.Removals) error {
-			r.ChangeBasis(func(b Basis) Basis { return Basis{Epoch: l.epoch, Offset: max(b.Offset, loss.Decided)} })
+			r.ChangeBasis(func(b CompactionBasis) CompactionBasis {
+				return CompactionBasis{Epoch: l.epoch, Offset: max(b.Offset, loss.Decided)}
+			})
 			return r.dir.SaveBases()
 		},
 	})
@@ -280,16 +282,16 @@ func (l *life) copyBack(tp kafka.TopicPartition) {
 func (l *life) recall(tp kafka.TopicPartition) {
 	r, a, d, name := l.replica(tp), l.logs[tp], l.node.d, commitlog.StrayDirName(tp)
 	l.logs[tp] = a.anew(0)
-	var shelved Shelved
+	var shelved StrayState
 	err := errStopping
 	r.Remove(func() {
-		shelved, err = r.Shelve(0)
+		shelved, err = r.CloseAsStray(0)
 		r.Rename(name)
 	})
 	l.awaitRemoval(r.Log)
 	log, shelvedWhole := d.NewLog(tp, r.id), err == nil
 	if shelvedWhole {
-		d.Queue(func() { err = log.Recall(name, shelved, r.config) }).Wait()
+		d.Queue(func() { err = log.RestoreStray(name, shelved, r.config) }).Wait()
 	}
 	if shelvedWhole && vfs.IsOutOfFiles(err) {
 		l.t.Errorf("the log is given up for lack of a descriptor: %v", err)
@@ -334,7 +336,7 @@ func (l *life) awaitRemoval(log *Log) {
 // giveUpUnrecorded is the exception "An unrecorded removal" of doc.go. If it applies now, the model gets another topic of that name.
 func (l *life) giveUpUnrecorded(model *life) bool {
 	log := l.unrecorded
-	if log == nil || log.dir != l.node.d || !log.dir.floor.ends.Load() {
+	if log == nil || log.dir != l.node.d || !log.dir.floor.hasPendingEnds.Load() {
 		return false
 	}
 	if topic := model.topic(log.name); topic.ID == log.id {

@@ -8,9 +8,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// Remains returns the paths that may have records of a topic, and that compaction does not reach: logs that were set aside, await their
+// UncompactedPaths returns the paths that may have records of a topic, and that compaction does not reach: logs that were set aside, await their
 // deletion or are being copied, and what the journal had of a missing log.
-func (d *Dir) Remains(topic string, id kafka.TopicID) (paths []string, err error) {
+func (d *Dir) UncompactedPaths(topic string, id kafka.TopicID) (paths []string, err error) {
 	entries, err := d.fs.ReadDir(d.Path)
 	kept := fmt.Sprintf("%s%x-", keptPrefix, id[:])
 	for _, e := range entries {

@@ -5,8 +5,8 @@ import "sync"
 // A journal that has lost its end, or a whole file, looks like one that was never longer. So the logs that it takes get floor entries
 // too. A timer writes and syncs these beside the rounds, and a round that only uses the journal does not wait for them.
 
-// floorsAtOnce is how many logs get an entry in each floorSyncDelay. It bounds the growth of the file to 160 KiB/s.
-const floorsAtOnce = 256
+// maxFloorsPerWrite is how many logs get an entry in each floorSyncDelay. It bounds the growth of the file to 160 KiB/s.
+const maxFloorsPerWrite = 256
 
 // floorQueue has the logs whose last flush only the journal records, each once (Log.floorQueued), the oldest first.
 type floorQueue struct {
@@ -36,7 +36,7 @@ func (d *Dir) writeQueuedFloors() {
 	}
 	q := &d.floorQueue
 	q.mu.Lock()
-	logs := q.logs[:min(len(q.logs), floorsAtOnce)]
+	logs := q.logs[:min(len(q.logs), maxFloorsPerWrite)]
 	q.mu.Unlock()
 	for _, l := range logs {
 		l.floorQueued.Store(false)

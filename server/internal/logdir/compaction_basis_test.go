@@ -24,7 +24,7 @@ func FuzzBasis(f *testing.F) {
 		if b.Purged < 0 || b.Purged > b.Clean || b.Clean > b.Offset {
 			t.Errorf("%q gives %+v", line, b)
 		}
-		written := fmt.Sprintln(log.TopicID, log.Partition, b.Epoch, b.Offset, b.Clean, b.Purged, b.Whole)
+		written := fmt.Sprintln(log.TopicID, log.Partition, b.Epoch, b.Offset, b.Clean, b.Purged, b.CompleteEnd)
 		if again, same, ok := parseBasis(written); !ok || again != log || same != b {
 			t.Errorf("%q gives %+v, and that %+v", line, b, same)
 		}
@@ -32,10 +32,10 @@ func FuzzBasis(f *testing.F) {
 }
 
 func TestAPassOfAnEarlierReleaseMayHavePurgedAnything(t *testing.T) {
-	for name, c := range map[string]struct{ saved, want Basis }{
-		"this release's pass":     {Basis{Offset: 9, Clean: 6, Purged: 2}, Basis{Offset: 9, Clean: 6, Purged: 2}},
-		"a pass below the offset": {Basis{Offset: 9, Clean: 3}, Basis{Offset: 9, Clean: 6, Purged: 6}},
-		"a pass beyond it":        {Basis{Offset: 3, Clean: 3}, Basis{Offset: 6, Clean: 6, Purged: 6}},
+	for name, c := range map[string]struct{ saved, want CompactionBasis }{
+		"this release's pass":     {CompactionBasis{Offset: 9, Clean: 6, Purged: 2}, CompactionBasis{Offset: 9, Clean: 6, Purged: 2}},
+		"a pass below the offset": {CompactionBasis{Offset: 9, Clean: 3}, CompactionBasis{Offset: 9, Clean: 6, Purged: 6}},
+		"a pass beyond it":        {CompactionBasis{Offset: 3, Clean: 3}, CompactionBasis{Offset: 6, Clean: 6, Purged: 6}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t, vfs.NewMem(), nil)
@@ -48,7 +48,7 @@ func TestAPassOfAnEarlierReleaseMayHavePurgedAnything(t *testing.T) {
 			if _, err := l.log.PrepareCheckpoint(); err != nil {
 				t.Fatal(err)
 			}
-			l.ChangeBasis(func(Basis) Basis { return c.saved })
+			l.ChangeBasis(func(CompactionBasis) CompactionBasis { return c.saved })
 			check(t, "save", l.SaveFirstDirty(6, l.log.TruncationGeneration()), nil)
 			l.claimBasis()
 			check(t, "the basis", l.Basis(), c.want)
@@ -57,7 +57,7 @@ func TestAPassOfAnEarlierReleaseMayHavePurgedAnything(t *testing.T) {
 }
 
 // copyOf060 leaves a log with the offsets 0, 1 and 7 as release 0.6.0 has copied it: with a basis, and without a gaps file.
-func copyOf060(t *testing.T, basis Basis, firstDirty int64) *vfs.Mem {
+func copyOf060(t *testing.T, basis CompactionBasis, firstDirty int64) *vfs.Mem {
 	disk := vfs.NewMem()
 	n := newNode(t, disk, nil)
 	n.host("t", idT, 1)
@@ -68,7 +68,7 @@ func copyOf060(t *testing.T, basis Basis, firstDirty int64) *vfs.Mem {
 		check(t, "copy", err, nil)
 	}
 	_, err := l.log.PrepareCheckpoint()
-	l.ChangeBasis(func(Basis) Basis { return basis })
+	l.ChangeBasis(func(CompactionBasis) CompactionBasis { return basis })
 	check(t, "save", errors.Join(err, l.SaveFirstDirty(firstDirty, l.log.TruncationGeneration())), nil)
 	n.close()
 	check(t, "remove", disk.Remove("d1/t-0/00000000000000000008.gaps"), nil)
@@ -78,14 +78,14 @@ func copyOf060(t *testing.T, basis Basis, firstDirty int64) *vfs.Mem {
 // The topic has cleanup.policy=delete at the next start.
 func TestGapsBelowTheBasisAreNoDamage(t *testing.T) {
 	for name, c := range map[string]struct {
-		basis      Basis
+		basis      CompactionBasis
 		firstDirty int64
 		damaged    bool
 	}{
-		"a whole copy":               {basis: Basis{Offset: 8, Clean: 8}},
-		"a follower that caught up":  {basis: Basis{Offset: 8}},
-		"after a pass of its own":    {basis: Basis{Offset: 8, Clean: 1}, firstDirty: 1},
-		"a gap that is not below it": {basis: Basis{Offset: 2, Clean: 2}, damaged: true},
+		"a whole copy":               {basis: CompactionBasis{Offset: 8, Clean: 8}},
+		"a follower that caught up":  {basis: CompactionBasis{Offset: 8}},
+		"after a pass of its own":    {basis: CompactionBasis{Offset: 8, Clean: 1}, firstDirty: 1},
+		"a gap that is not below it": {basis: CompactionBasis{Offset: 2, Clean: 2}, damaged: true},
 	} {
 		for _, start := range []string{"from the manifest", "without a manifest"} {
 			t.Run(name+", "+start, func(t *testing.T) {

@@ -10,7 +10,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/vfs"
 )
 
-// After an error of Recall the replica begins empty, so a floor without space for the end of the last log must only delay it.
+// After an error of RestoreStray the replica begins empty, so a floor without space for the end of the last log must only delay it.
 func TestRecallWaitsForTheFloor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		disk := vfs.NewFail(vfs.NewMem())
@@ -23,12 +23,12 @@ func TestRecallWaitsForTheFloor(t *testing.T) {
 		time.AfterFunc(3*FullProbe, disk.Clear)
 		old := n.log(0)
 		name, next := commitlog.StrayDirName(old.name), n.d.NewLog(old.name, idT)
-		var shelved Shelved
+		var shelved StrayState
 		old.Remove(func() {
-			shelved, _ = old.Shelve(0)
+			shelved, _ = old.CloseAsStray(0)
 			old.Rename(name)
 		})
-		n.d.Queue(func() { check(t, "recall", next.Recall(name, shelved, logConfig()), nil) }).Wait()
+		n.d.Queue(func() { check(t, "recall", next.RestoreStray(name, shelved, logConfig()), nil) }).Wait()
 		values, _ := readValues(next)
 		check(t, "records", values, []string{"a"})
 	})

@@ -38,12 +38,12 @@ func (l *Log) SaveTailAs(name string, from int64) error {
 	return err
 }
 
-// savedAtOnce bounds a file of SaveTail.
-const savedAtOnce = 1 << 30
+// maxSavedFileBytes bounds a file of SaveTail.
+const maxSavedFileBytes = 1 << 30
 
 // saveSlice copies the next batches into a file of their own. more is false if there were none.
 func (l *Log) saveSlice(dir string, from int64) (next int64, more bool, err error) {
-	s, err := l.log.Read(from, savedAtOnce, l.log.EndOffset(), true)
+	s, err := l.log.Read(from, maxSavedFileBytes, l.log.EndOffset(), true)
 	if err != nil || s.Range == nil {
 		return from, false, err
 	}

@@ -17,10 +17,10 @@ type partialCopy struct {
 const keptCopyWarning = "a replica was being moved between log directories, but its current log is missing or offline, so " +
 	"its partial copy was set aside as a stray log; delete the directory when nothing in it is needed"
 
-// SetAside ends a copy whose original has gone offline, and keeps it as a stray.
-func (c *Copy) SetAside() {
+// KeepAsStray ends a copy whose original has gone offline, and keeps it as a stray.
+func (c *FutureLog) KeepAsStray() {
 	d := c.dir
-	defer d.copies.setGrowing(c.name, false)
+	defer d.futureLogs.setGrowing(c.name, false)
 	if c.Flush() != nil {
 		return // the next start finds the copy
 	}

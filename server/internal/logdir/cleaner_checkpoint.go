@@ -8,15 +8,15 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// cleaned is Kafka's cleaner-offset-checkpoint: how far each log is compacted. A log stays in it when its topic stops being compacted, so
+// cleanerCheckpoint is Kafka's cleaner-offset-checkpoint: how far each log is compacted. A log stays in it when its topic stops being compacted, so
 // that the gaps from compaction are not taken for damage.
-type cleaned struct {
+type cleanerCheckpoint struct {
 	mu      sync.Mutex // held while the file is written
 	offsets map[kafka.TopicPartition]int64
 }
 
 // of returns the first offset that is not compacted; 0 when nothing is known.
-func (c *cleaned) of(tp kafka.TopicPartition) int64 {
+func (c *cleanerCheckpoint) of(tp kafka.TopicPartition) int64 {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.offsets[tp]

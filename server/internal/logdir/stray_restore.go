@@ -9,33 +9,33 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// Shelved is what the checkpoints had of a log that was set aside whole. With it, Recall makes that log the replica's again.
-type Shelved struct {
-	Start      int64 `json:"start"`
-	End        int64 `json:"end"`
-	High       int64 `json:"high"`
-	FirstDirty int64 `json:"firstDirty"`
-	Basis      Basis `json:"basis"`
+// StrayState is what the checkpoints had of a log that was set aside whole. With it, Recall makes that log the replica's again.
+type StrayState struct {
+	Start      int64           `json:"start"`
+	End        int64           `json:"end"`
+	High       int64           `json:"high"`
+	FirstDirty int64           `json:"firstDirty"`
+	Basis      CompactionBasis `json:"basis"`
 }
 
-// Shelve closes a removed log durably, so that Rename leaves a whole one.
+// CloseAsStray closes a removed log durably, so that Rename leaves a whole one.
 //
 // The log is ended first. If its fsync failed before that, it would be closed and seem to have nothing to fsync. The journal would then
 // drop records that the floor still claims.
-func (l *Log) Shelve(firstDirty int64) (Shelved, error) {
+func (l *Log) CloseAsStray(firstDirty int64) (StrayState, error) {
 	if !l.ended.Load() {
 		l.awaitEnd() // Rename handles a directory that has failed meanwhile
 	}
 	summary, err := l.log.Close(time.Now())
-	s := Shelved{Start: summary.StartOffset, End: summary.EndOffset, High: l.highWatermark(), FirstDirty: firstDirty, Basis: l.Basis()}
+	s := StrayState{Start: summary.StartOffset, End: summary.EndOffset, High: l.highWatermark(), FirstDirty: firstDirty, Basis: l.Basis()}
 	return s, err
 }
 
-// Recall takes the place of Create: the log gets the files of a subdirectory that was shelved. It must run as a job of Queue, after the
+// RestoreStray takes the place of Create: the log gets the files of a subdirectory that was shelved. It must run as a job of Queue, after the
 // one that has removed the replica's last log.
-func (l *Log) Recall(subdirectory string, s Shelved, config commitlog.Config) error {
+func (l *Log) RestoreStray(subdirectory string, s StrayState, config commitlog.Config) error {
 	d := l.dir
-	// The caller would begin an empty log after an error, so Recall waits for a descriptor and for space, in the floor too.
+	// The caller would begin an empty log after an error, so RestoreStray waits for a descriptor and for space, in the floor too.
 	for err := l.awaitEnd(); err != nil; err = l.awaitEnd() {
 		if !d.Active() {
 			return err
@@ -53,20 +53,20 @@ func (l *Log) Recall(subdirectory string, s Shelved, config commitlog.Config) er
 		defer log.Close(time.Now()) // after an error; otherwise adopt has closed it
 		return l.adopt(log, s, config, func() error { return d.fs.Rename(o.Dir, d.File(l.name.String())) })
 	}
-	err := d.Patiently(take)
+	err := d.RetryOnFDLimit(take)
 	for isFull(err) && l.log == nil && d.Active() {
 		time.Sleep(FullProbe)
-		err = d.Patiently(take)
+		err = d.RetryOnFDLimit(take)
 	}
 	if err != nil {
 		return err
 	}
 	// The log is the replica's now, so a lack of space or descriptors only delays the checkpoints.
-	if err := d.savePointsNow(l); err != nil {
-		d.notSaved(&d.points, err)
+	if err := d.saveRecoveryPointsNow(l); err != nil {
+		d.handleSaveError(&d.recoveryPoints, err)
 	}
-	if err := d.saveHighsNow(l); err != nil {
-		d.notSaved(&d.highs, err)
+	if err := d.saveHighWatermarksNow(l); err != nil {
+		d.handleSaveError(&d.highWatermarks, err)
 	}
 	return nil
 }
@@ -87,13 +87,13 @@ var errStopping = errors.New("the broker is stopping")
 
 // adopt closes a commit log that lies under another name, and has rename give it the partition's. The caller saves its recovery
 // point and its high watermark.
-func (l *Log) adopt(log *commitlog.Log, s Shelved, config commitlog.Config, rename func() error) error {
+func (l *Log) adopt(log *commitlog.Log, s StrayState, config commitlog.Config, rename func() error) error {
 	d := l.dir
 	// The checkpoints forget any older log of this name, and learn how far this one is compacted.
-	if err := d.Patiently(func() error { return d.freeNames([]*Log{l}) }); err != nil {
+	if err := d.RetryOnFDLimit(func() error { return d.freeNames([]*Log{l}) }); err != nil {
 		return err
 	}
-	l.ChangeBasis(func(Basis) Basis { return s.Basis })
+	l.ChangeBasis(func(CompactionBasis) CompactionBasis { return s.Basis })
 	err := d.saveBasesNow()
 	if err == nil && s.FirstDirty > 0 {
 		err = d.changeCleaned(func(offsets map[kafka.TopicPartition]int64) { offsets[l.name] = s.FirstDirty })
@@ -103,19 +103,19 @@ func (l *Log) adopt(log *commitlog.Log, s Shelved, config commitlog.Config, rena
 	}
 	summary, err := log.Close(time.Now())
 	if err == nil && summary.StartOffset > 0 { // or a crash would bring deleted records back. Attach ends this
-		d.starts.keep(l.name, l.id, summary.StartOffset)
+		d.logStarts.keep(l.name, l.id, summary.StartOffset)
 		err = d.saveStartsNow()
 	}
 	if err == nil {
 		err = d.WithReserve(rename)
 	}
 	if err != nil {
-		d.starts.forget(l.name)
+		d.logStarts.forget(l.name)
 		return fmt.Errorf("rename the log of %s: %w", l.name, err)
 	}
 	o := d.options(l.name, l.id)
 	o.Config, o.Clean = config, true
 	l.log = commitlog.OpenCold(o, summary)
 	l.savedHigh = min(max(s.High, summary.StartOffset), summary.EndOffset)
-	return d.Patiently(func() error { return d.fs.SyncDir(d.Path) })
+	return d.RetryOnFDLimit(func() error { return d.fs.SyncDir(d.Path) })
 }

@@ -12,12 +12,12 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// Copy is a log that is being copied into a directory from another one (KIP-113). It grows in <topic>-<partition>.<id>-future until
+// FutureLog is a log that is being copied into a directory from another one (KIP-113). It grows in <topic>-<partition>.<id>-future until
 // Finish gives it the partition's name. A crash before that leaves a partial copy, which the next start deletes. A crash after it
 // leaves two whole logs, and Load keeps the one with newer records.
 //
-// One goroutine drives a Copy, and ends it with Discard or Abandon unless the result of Finish takes over.
-type Copy struct {
+// One goroutine drives a FutureLog, and ends it with Discard or Abandon unless the result of Finish takes over.
+type FutureLog struct {
 	dir        *Dir
 	from       *Log
 	readFailed func(error) error
@@ -29,8 +29,8 @@ type Copy struct {
 	firstDirty, clean int64
 }
 
-// copies tracks the partial copies in a directory.
-type copies struct {
+// futureLogs tracks the partial copies in a directory.
+type futureLogs struct {
 	mu sync.Mutex
 	// growing are the names of the subdirectories that are being written.
 	growing map[string]bool
@@ -38,7 +38,7 @@ type copies struct {
 	interrupted []kafka.TopicPartition
 }
 
-func (c *copies) setGrowing(name string, growing bool) {
+func (c *futureLogs) setGrowing(name string, growing bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.growing == nil {
@@ -50,7 +50,7 @@ func (c *copies) setGrowing(name string, growing bool) {
 }
 
 // interrupt records a partial copy as interrupted. It returns false for one that is still growing.
-func (c *copies) interrupt(name string, tp kafka.TopicPartition) bool {
+func (c *futureLogs) interrupt(name string, tp kafka.TopicPartition) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.growing[name] {
@@ -60,7 +60,7 @@ func (c *copies) interrupt(name string, tp kafka.TopicPartition) bool {
 	return true
 }
 
-func (c *copies) anyInterrupted() bool {
+func (c *futureLogs) anyInterrupted() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return len(c.interrupted) > 0
@@ -68,25 +68,25 @@ func (c *copies) anyInterrupted() bool {
 
 // TakeInterrupted returns, once, the partitions that were being copied into the directory when the node last stopped.
 func (d *Dir) TakeInterrupted() []kafka.TopicPartition {
-	d.copies.mu.Lock()
-	defer d.copies.mu.Unlock()
-	interrupted := d.copies.interrupted
-	d.copies.interrupted = nil
+	d.futureLogs.mu.Lock()
+	defer d.futureLogs.mu.Unlock()
+	interrupted := d.futureLogs.interrupted
+	d.futureLogs.interrupted = nil
 	return interrupted
 }
 
-// copyAtOnce is how many bytes a step reads.
-const copyAtOnce = 1 << 20
+// copyStepBytes is how many bytes a step reads.
+const copyStepBytes = 1 << 20
 
 // BeginCopy starts an empty copy of a log. readFailed handles the errors from reading the original.
-func (d *Dir) BeginCopy(from *Log, readFailed func(error) error) (*Copy, error) {
-	c := &Copy{dir: d, from: from, readFailed: readFailed, name: commitlog.FutureDirName(from.name), buf: make([]byte, copyAtOnce)}
+func (d *Dir) BeginCopy(from *Log, readFailed func(error) error) (*FutureLog, error) {
+	c := &FutureLog{dir: d, from: from, readFailed: readFailed, name: commitlog.FutureDirName(from.name), buf: make([]byte, copyStepBytes)}
 	c.firstDirty = from.FirstDirty()
 	c.clean = max(from.Basis().Clean, from.log.StartOffset())
-	d.copies.setGrowing(c.name, true)
+	d.futureLogs.setGrowing(c.name, true)
 	log, err := d.create(from, c.name, *from.owner.LogConfig())
 	if err != nil {
-		d.copies.setGrowing(c.name, false)
+		d.futureLogs.setGrowing(c.name, false)
 		return nil, c.check(err)
 	}
 	c.log.Store(log)
@@ -94,14 +94,14 @@ func (d *Dir) BeginCopy(from *Log, readFailed func(error) error) (*Copy, error) 
 }
 
 // Records returns the commit log of the copy. Any goroutine may call it.
-func (c *Copy) Records() *commitlog.Log { return c.log.Load() }
+func (c *FutureLog) Records() *commitlog.Log { return c.log.Load() }
 
 // check handles an error that is due to the target disk, and returns it. err may be nil.
-func (c *Copy) check(err error) error {
+func (c *FutureLog) check(err error) error {
 	switch {
 	case err == nil:
 	case isFull(err):
-		c.dir.room.ranFull(err)
+		c.dir.space.markFull(err)
 	case IsDiskFailure(err):
 		c.dir.Fail(err)
 	}
@@ -109,7 +109,7 @@ func (c *Copy) check(err error) error {
 }
 
 // Step copies some batches, and returns their size. It returns 0 when the copy has caught up.
-func (c *Copy) Step() (int, error) {
+func (c *FutureLog) Step() (int, error) {
 	from, to := c.from.log, c.Records()
 	if start := from.StartOffset(); start > to.EndOffset() {
 		if err := c.check(to.TruncateFullyAndStartAt(start)); err != nil {
@@ -165,11 +165,11 @@ func appendCopied(log *commitlog.Log, batches []byte) error {
 }
 
 // Flush syncs what was copied so far, which shortens Finish.
-func (c *Copy) Flush() error { return c.check(flushOne(c.Records())) }
+func (c *FutureLog) Flush() error { return c.check(flushOne(c.Records())) }
 
 // Finish makes the copy durable under the partition's name, adds it to the checkpoints, and returns it ready for Attach. The
 // original must not change meanwhile.
-func (c *Copy) Finish() (*Log, error) {
+func (c *FutureLog) Finish() (*Log, error) {
 	d, from, future := c.dir, c.from, c.Records()
 	next := d.NewLog(from.name, from.id)
 	if start := from.log.StartOffset(); start > future.StartOffset() {
@@ -177,7 +177,7 @@ func (c *Copy) Finish() (*Log, error) {
 			return nil, c.check(err)
 		}
 	}
-	s := Shelved{High: from.highWatermark(), FirstDirty: c.firstDirty, Basis: from.Basis()}
+	s := StrayState{High: from.highWatermark(), FirstDirty: c.firstDirty, Basis: from.Basis()}
 	s.Basis.Clean = min(s.Basis.Clean, c.clean)
 	if s.Basis.Purged > s.Basis.Clean {
 		return nil, fmt.Errorf("compaction has removed tombstones of %s that its copy may need; move it again", from.name)
@@ -189,10 +189,10 @@ func (c *Copy) Finish() (*Log, error) {
 		return err
 	})
 	if err == nil {
-		err = errors.Join(d.savePointsNow(next), d.saveHighsNow(next))
+		err = errors.Join(d.saveRecoveryPointsNow(next), d.saveHighWatermarksNow(next))
 	}
 	if next.log != nil {
-		d.copies.setGrowing(c.name, false)
+		d.futureLogs.setGrowing(c.name, false)
 		c.log.Store(next.log)
 	}
 	if err != nil {
@@ -202,9 +202,9 @@ func (c *Copy) Finish() (*Log, error) {
 }
 
 // Discard deletes the copy, finished or not.
-func (c *Copy) Discard() {
+func (c *FutureLog) Discard() {
 	d := c.dir
-	defer d.copies.setGrowing(c.name, false)
+	defer d.futureLogs.setGrowing(c.name, false)
 	d.forgetName(c.from.name) // Finish may have saved its offsets
 	if d.Offline() {
 		return
@@ -228,8 +228,8 @@ func (c *Copy) Discard() {
 }
 
 // Abandon closes the copy because the broker is stopping. The next start finds it, and TakeInterrupted then reports it.
-func (c *Copy) Abandon() {
-	c.dir.copies.setGrowing(c.name, false)
-	c.dir.copies.interrupt(c.name, c.from.name)
+func (c *FutureLog) Abandon() {
+	c.dir.futureLogs.setGrowing(c.name, false)
+	c.dir.futureLogs.interrupt(c.name, c.from.name)
 	c.Records().Close(time.Now())
 }

@@ -13,30 +13,30 @@ import (
 
 const (
 	tailReserveFile = "millrace-reserve.tails"
-	// The tails of a directory take at most heldMost bytes, and 1/heldShare of its part of the memory budget.
-	heldMost  = 32 << 20
-	heldShare = 8
+	// The tails of a directory take at most maxHeldBytes bytes, and 1/heldShare of its part of the memory budget.
+	maxHeldBytes = 32 << 20
+	heldShare    = 8
 )
 
 // tailMemory is how much the memory budget lets the logs hold.
-func (r *room) tailMemory() int64 { return min(heldMost, r.dir.memory/heldShare) }
+func (r *spaceMonitor) tailMemory() int64 { return min(maxHeldBytes, r.dir.memory/heldShare) }
 
 // limitTails lets the logs hold as much as is reserved for them. The caller holds mu.
-func (r *room) limitTails() {
+func (r *spaceMonitor) limitTails() {
 	reserved := r.dir.config.ReserveBytes/2 + r.tailReserve
-	if r.given {
+	if r.reserveReleased {
 		reserved = 0
 	}
 	r.dir.handles.LimitHeld(min(reserved, r.tailMemory()))
 }
 
 // reserveForTails makes the second file. After a failure the limit stays as it is.
-func (r *room) reserveForTails() {
+func (r *spaceMonitor) reserveForTails() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d := r.dir
 	size := r.tailMemory() - d.config.ReserveBytes/2
-	if size <= r.tailReserve || r.given || !r.affords(size) {
+	if size <= r.tailReserve || r.reserveReleased || !r.affords(size) {
 		return
 	}
 	if vfs.Reserve(d.fs, d.File(tailReserveFile), size) == nil {
@@ -46,8 +46,8 @@ func (r *room) reserveForTails() {
 	}
 }
 
-// giveTailReserve deletes the second file. The caller holds mu.
-func (r *room) giveTailReserve() error {
+// releaseTailReserve deletes the second file. The caller holds mu.
+func (r *spaceMonitor) releaseTailReserve() error {
 	r.tailReserve = 0
 	r.limitTails()
 	if err := r.dir.fs.Remove(r.dir.File(tailReserveFile)); !errors.Is(err, fs.ErrNotExist) {
@@ -57,11 +57,11 @@ func (r *room) giveTailReserve() error {
 }
 
 // close is called when the logs have written their tails for the last time.
-func (r *room) close() error {
+func (r *spaceMonitor) close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.tailReserve == 0 {
 		return nil
 	}
-	return r.giveTailReserve()
+	return r.releaseTailReserve()
 }

@@ -14,13 +14,13 @@ import (
 // Where a batch's length field ends, and where its checksum begins. The checksum does not cover the fields before it.
 const batchLengthEnd, batchChecksumAt = 12, 17
 
-const unfitWarning = "a segment was replaced or truncated outside the broker. Log recovery does not replay the write-ahead journal " +
+const segmentMismatchWarning = "a segment was replaced or truncated outside the broker. Log recovery does not replay the write-ahead journal " +
 	"into this segment, so the replica may lack recent records. Check the replica with `millrace cluster verify`"
 
-// fits reports whether a file can be the segment that the entries were written for. The operator may have put a backup, or the directory
+// matchesSegment reports whether a file can be the segment that the entries were written for. The operator may have put a backup, or the directory
 // of another replica, in a log's place. Entries never replace another intact batch, and never repeat offsets of the next segment. They
 // leave a hole only where the journal has lost frames.
-func (r *replay) fits(f vfs.File, file replayFile) (bool, error) {
+func (r *replay) matchesSegment(f vfs.File, file replayFile) (bool, error) {
 	info, err := r.fs.Stat(r.name(file))
 	if err != nil {
 		return false, err

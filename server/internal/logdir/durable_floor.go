@@ -61,8 +61,8 @@ const (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// floor is that file. mu keeps writes and rewrites apart.
-type floor struct {
+// durableFloor is that file. mu keeps writes and rewrites apart.
+type durableFloor struct {
 	fs   vfs.FS
 	path string
 	// withReserve is Dir.WithReserve, or nil during Load.
@@ -72,16 +72,16 @@ type floor struct {
 	file  vfs.File
 	size  int64
 	batch []byte // the buffer of write
-	// late are entries that found no space on the disk. They are written before the next ones.
-	late []byte
+	// unwritten are entries that found no space on the disk. They are written before the next ones.
+	unwritten []byte
 	// dirty is true when size is past what was synced.
 	dirty atomic.Bool
-	// ending are the replicas whose end is not durable yet, which lasts only on a full disk; ends is true if there are any. A replica that
+	// pendingEnds are the replicas whose end is not durable yet, which lasts only on a full disk; ends is true if there are any. A replica that
 	// comes back under the same id must not be flushed until then, or a start would apply the old floor and journal to it.
-	ending map[kafka.TopicIDPartition]struct{}
-	ends   atomic.Bool
-	// compacted is the size after the last rewrite.
-	compacted int64
+	pendingEnds    map[kafka.TopicIDPartition]struct{}
+	hasPendingEnds atomic.Bool
+	// rewrittenSize is the size after the last rewrite.
+	rewrittenSize int64
 	// torn is how many entries at the end of the file a crash left incomplete.
 	torn int
 	// savesStarts is true if the process that wrote the file saved log starts before it deleted segments.
@@ -90,18 +90,18 @@ type floor struct {
 	ended map[kafka.TopicIDPartition]uint64
 	// cached are the replicas that are marked.
 	cached map[kafka.TopicIDPartition]struct{}
-	// holds are the logs whose files are being cut or replaced (settle.go), and held counts them.
-	holds map[*Log]*hold
-	held  atomic.Int32
+	// limits are the logs whose files are being cut or replaced (rewrite.go), and held counts them.
+	limits    map[*Log]*rewriteLimit
+	numLimits atomic.Int32
 
-	renamed   bool                     // the directory was not synced since the file got its name; guarded by mu
-	patiently func(func() error) error // Dir.Patiently
+	renamed        bool                     // the directory was not synced since the file got its name; guarded by mu
+	retryOnFDLimit func(func() error) error // Dir.RetryOnFDLimit
 }
 
 // openFloor reads the floor of a directory; rewrite then opens it for writing. bad counts the entries with a wrong checksum, except the last
 // ones, which a crash may have torn.
-func openFloor(fsys vfs.FS, dir string) (f *floor, floors map[kafka.TopicIDPartition]int64, bad int, err error) {
-	f = &floor{fs: fsys, path: path.Join(dir, floorFile)}
+func openFloor(fsys vfs.FS, dir string) (f *durableFloor, floors map[kafka.TopicIDPartition]int64, bad int, err error) {
+	f = &durableFloor{fs: fsys, path: path.Join(dir, floorFile)}
 	data, err := vfs.ReadFile(fsys, f.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return f, map[kafka.TopicIDPartition]int64{}, 0, nil
@@ -208,7 +208,7 @@ func appendFloor(b []byte, id kafka.TopicID, partition int32, flushed int64) []b
 }
 
 // write appends the floors of the logs that were synced directly. They reach the disk with the next sync.
-func (f *floor) write(items []syncItem) error {
+func (f *durableFloor) write(items []syncItem) error {
 	if !slices.ContainsFunc(items, syncItem.syncedDirectly) {
 		return nil
 	}
@@ -224,9 +224,9 @@ func (f *floor) write(items []syncItem) error {
 }
 
 // appendOf appends the floor of a log that was flushed up to an offset. It allows for a truncation since then. The caller holds mu.
-func (f *floor) appendOf(b []byte, l *Log, flushed int64) []byte {
+func (f *durableFloor) appendOf(b []byte, l *Log, flushed int64) []byte {
 	flushed = min(flushed, l.log.Flushed())
-	if h := f.holds[l]; h != nil && !h.released {
+	if h := f.limits[l]; h != nil && !h.released {
 		flushed = min(flushed, h.keep)
 	}
 	if flushed < 0 {
@@ -236,88 +236,88 @@ func (f *floor) appendOf(b []byte, l *Log, flushed int64) []byte {
 }
 
 // bounded lowers an offset to what may be saved while the files of the log are being changed. It returns false if nothing may be saved.
-func (f *floor) bounded(l *Log, offset int64) (int64, bool) {
-	if f == nil || f.held.Load() == 0 {
+func (f *durableFloor) bounded(l *Log, offset int64) (int64, bool) {
+	if f == nil || f.numLimits.Load() == 0 {
 		return offset, true
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if h := f.holds[l]; h != nil && !h.released {
+	if h := f.limits[l]; h != nil && !h.released {
 		offset = min(offset, h.keep)
 	}
 	return offset, offset >= 0
 }
 
-// settle ends a replica for all runs of the journal up to run, and gives it a floor of at most keep, in one durable write. Until release, no
+// beginRewrite ends a replica for all runs of the journal up to run, and gives it a floor of at most keep, in one durable write. Until release, no
 // later floor is higher. Here a full disk is an error, but the entries still apply.
-func (f *floor) settle(l *Log, keep int64, run uint64) error {
-	if err := f.lockNamed(); err != nil {
+func (f *durableFloor) beginRewrite(l *Log, keep int64, run uint64) error {
+	if err := f.lockWithDurableName(); err != nil {
 		return err
 	}
 	defer f.mu.Unlock()
-	old := f.holds[l]
+	old := f.limits[l]
 	if old != nil && !old.released {
 		return errChanging
 	}
-	if f.holds == nil {
-		f.holds = map[*Log]*hold{}
+	if f.limits == nil {
+		f.limits = map[*Log]*rewriteLimit{}
 	}
-	f.holds[l] = &hold{keep: keep, over: make(chan struct{})}
+	f.limits[l] = &rewriteLimit{keep: keep, done: make(chan struct{})}
 	if run > 0 {
 		f.noteEnded(l.key(), run)
 	}
 	entries := appendFloor(nil, l.id, l.name.Partition, -1-int64(run))
 	if err := f.put(f.appendOf(entries, l, l.log.Flushed()), true); err != nil {
-		if delete(f.holds, l); old != nil {
-			f.holds[l] = old
+		if delete(f.limits, l); old != nil {
+			f.limits[l] = old
 		}
 		return err
 	}
-	f.held.Store(int32(len(f.holds)))
+	f.numLimits.Store(int32(len(f.limits)))
 	return nil
 }
 
 // release reports that the files of a log have been changed. The journal may take the log again from the next round on, which has not seen
 // the old files.
-func (f *floor) release(l *Log) {
+func (f *durableFloor) release(l *Log) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if h := f.holds[l]; h != nil && !h.released {
+	if h := f.limits[l]; h != nil && !h.released {
 		h.released = true
-		close(h.over)
+		close(h.done)
 	}
 }
 
 // forgetReleased is called before a full round looks at any log.
-func (f *floor) forgetReleased() {
-	if f.held.Load() == 0 {
+func (f *durableFloor) forgetReleased() {
+	if f.numLimits.Load() == 0 {
 		return
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	maps.DeleteFunc(f.holds, func(_ *Log, h *hold) bool { return h.released })
-	f.held.Store(int32(len(f.holds)))
+	maps.DeleteFunc(f.limits, func(_ *Log, h *rewriteLimit) bool { return h.released })
+	f.numLimits.Store(int32(len(f.limits)))
 }
 
-// holdOf returns the limit that applies to a log from settle until the first round after release, or nil.
-func (f *floor) holdOf(l *Log) *hold {
-	if f.held.Load() == 0 {
+// limitOf returns the limit that applies to a log from settle until the first round after release, or nil.
+func (f *durableFloor) limitOf(l *Log) *rewriteLimit {
+	if f.numLimits.Load() == 0 {
 		return nil
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.holds[l]
+	return f.limits[l]
 }
 
-func (f *floor) noteEnded(log kafka.TopicIDPartition, run uint64) {
+func (f *durableFloor) noteEnded(log kafka.TopicIDPartition, run uint64) {
 	if f.ended == nil {
 		f.ended = map[kafka.TopicIDPartition]uint64{}
 	}
 	f.ended[log] = run
 }
 
-// onFullDiskToo runs a write, with the help of the reserve if the disk is full.
-func (f *floor) onFullDiskToo(write func() error) error {
+// writeWithReserve runs a write, with the help of the reserve if the disk is full.
+func (f *durableFloor) writeWithReserve(write func() error) error {
 	if f.withReserve != nil {
 		return f.withReserve(write)
 	}
@@ -326,7 +326,7 @@ func (f *floor) onFullDiskToo(write func() error) error {
 
 // append appends the entries that add returns. add runs under mu, so that no entry of a replica can follow the one that ends it. A full disk
 // is not an error: deleting a topic to free space must work, and a floor that lags only detects less damage.
-func (f *floor) append(add func(b []byte) []byte) error {
+func (f *durableFloor) append(add func(b []byte) []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if err := f.put(add(nil), false); !isFull(err) {
@@ -337,24 +337,24 @@ func (f *floor) append(add func(b []byte) []byte) error {
 
 // put writes the late entries and then these, and syncs the file if asked to. After an error all of them are late: the file may have any
 // of them, and a shorter write would leave some behind its own. The caller holds mu.
-func (f *floor) put(entries []byte, sync bool) error {
-	if len(f.late) > 0 {
-		entries = append(f.late, entries...)
+func (f *durableFloor) put(entries []byte, sync bool) error {
+	if len(f.unwritten) > 0 {
+		entries = append(f.unwritten, entries...)
 	}
 	if len(entries) == 0 {
 		return nil
 	}
-	err := f.onFullDiskToo(func() error {
+	err := f.writeWithReserve(func() error {
 		if _, err := f.file.WriteAt(entries, f.size); err != nil || !sync {
 			return err
 		}
 		return f.file.Sync()
 	})
 	if err != nil {
-		f.late = append([]byte(nil), entries...)
+		f.unwritten = append([]byte(nil), entries...)
 		return fmt.Errorf("write the flushed-offset checkpoint: %w", err)
 	}
-	f.late = nil
+	f.unwritten = nil
 	f.size += int64(len(entries))
 	f.dirty.Store(true)
 	if sync {
@@ -364,14 +364,14 @@ func (f *floor) put(entries []byte, sync bool) error {
 }
 
 // end ends replicas, durably unless the disk is full. It also retries those that a full disk kept from being ended.
-func (f *floor) end(replicas []endedReplica) error {
+func (f *durableFloor) end(replicas []endedReplica) error {
 	err := f.append(func(b []byte) []byte {
 		for _, r := range replicas {
-			if f.ending == nil {
-				f.ending = map[kafka.TopicIDPartition]struct{}{}
+			if f.pendingEnds == nil {
+				f.pendingEnds = map[kafka.TopicIDPartition]struct{}{}
 			}
-			f.ending[r.log] = struct{}{}
-			f.ends.Store(true)
+			f.pendingEnds[r.log] = struct{}{}
+			f.hasPendingEnds.Store(true)
 			b = appendFloor(b, r.log.TopicID, r.log.Partition, -1-int64(r.run))
 			b = f.unmarked(b, r.log)
 			if r.run > 0 {
@@ -387,38 +387,38 @@ func (f *floor) end(replicas []endedReplica) error {
 }
 
 // isEnding reports whether a replica of that id was ended, and that is not durable yet.
-func (f *floor) isEnding(log kafka.TopicIDPartition) bool {
-	if !f.ends.Load() {
+func (f *durableFloor) isEnding(log kafka.TopicIDPartition) bool {
+	if !f.hasPendingEnds.Load() {
 		return false
 	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	_, ending := f.ending[log]
+	_, ending := f.pendingEnds[log]
 	return ending
 }
 
 // synced notes that all of the file is durable. The caller holds mu.
-func (f *floor) synced() {
+func (f *durableFloor) synced() {
 	f.dirty.Store(false)
-	if len(f.late) == 0 {
-		f.ending = nil
-		f.ends.Store(false)
+	if len(f.unwritten) == 0 {
+		f.pendingEnds = nil
+		f.hasPendingEnds.Store(false)
 	}
 }
 
-// runsAre forgets the ends for runs older than the oldest one that a start can find.
-func (f *floor) runsAre(oldest uint64) {
+// forgetEndsBefore forgets the ends for runs older than the oldest one that a start can find.
+func (f *durableFloor) forgetEndsBefore(oldest uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	maps.DeleteFunc(f.ended, func(_ kafka.TopicIDPartition, run uint64) bool { return run < oldest })
 }
 
 // unsynced takes no lock, because its caller may hold one that appends need.
-func (f *floor) unsynced() bool { return f.dirty.Load() }
+func (f *durableFloor) unsynced() bool { return f.dirty.Load() }
 
 // sync makes what was written so far durable.
-func (f *floor) sync() error {
-	if err := f.lockNamed(); err != nil {
+func (f *durableFloor) sync() error {
+	if err := f.lockWithDurableName(); err != nil {
 		return err
 	}
 	defer f.mu.Unlock()
@@ -433,22 +433,22 @@ func (f *floor) sync() error {
 }
 
 // rewrite replaces the file by one with the ends, the marks, and the floors that live returns. mu keeps it from overlapping a round's write.
-func (f *floor) rewrite(live func(b []byte) []byte) error {
+func (f *durableFloor) rewrite(live func(b []byte) []byte) error {
 	if err := f.replace(live); err != nil {
 		return err
 	}
 	return f.sync()
 }
 
-// lockNamed takes mu once the name of the file is durable: until then a sync of the file secures nothing. It does not hold mu while it
+// lockWithDurableName takes mu once the name of the file is durable: until then a sync of the file secures nothing. It does not hold mu while it
 // waits for a descriptor, or after an error.
-func (f *floor) lockNamed() error {
+func (f *durableFloor) lockWithDurableName() error {
 	f.mu.Lock()
 	if !f.renamed {
 		return nil
 	}
 	f.mu.Unlock()
-	return f.patiently(func() error {
+	return f.retryOnFDLimit(func() error {
 		f.mu.Lock()
 		err := f.syncName()
 		if err != nil {
@@ -459,7 +459,7 @@ func (f *floor) lockNamed() error {
 }
 
 // syncName makes the name of a rewritten file durable. The caller holds mu.
-func (f *floor) syncName() error {
+func (f *durableFloor) syncName() error {
 	if !f.renamed {
 		return nil
 	}
@@ -470,7 +470,7 @@ func (f *floor) syncName() error {
 	return nil
 }
 
-func (f *floor) replace(live func(b []byte) []byte) error {
+func (f *durableFloor) replace(live func(b []byte) []byte) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	data := appendFloorHeader(nil)
@@ -499,8 +499,8 @@ func (f *floor) replace(live func(b []byte) []byte) error {
 	if f.file != nil {
 		f.file.Close()
 	}
-	f.file, f.size, f.late = file, int64(len(data)), nil
-	f.compacted = f.size
+	f.file, f.size, f.unwritten = file, int64(len(data)), nil
+	f.rewrittenSize = f.size
 	f.renamed = true
 	err = f.syncName()
 	if vfs.IsOutOfFiles(err) {
@@ -521,13 +521,13 @@ const (
 )
 
 // grown reports whether the file is worth rewriting.
-func (f *floor) grown() bool {
+func (f *durableFloor) grown() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.size > max(int64(invariants.Threshold(floorGrowth, 256)), floorGrowthFactor*f.compacted)
+	return f.size > max(int64(invariants.Threshold(floorGrowth, 256)), floorGrowthFactor*f.rewrittenSize)
 }
 
-func (f *floor) close() error {
+func (f *durableFloor) close() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.file == nil {

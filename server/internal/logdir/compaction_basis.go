@@ -16,43 +16,43 @@ import (
 // Earlier releases read and write the first four fields.
 const basisFile = "millrace-compaction-basis"
 
-// Basis says what compaction has removed from a log, here or on the replicas that it was copied from. replication.CompactionBasis explains it.
+// CompactionBasis says what compaction has removed from a log, here or on the replicas that it was copied from. replication.CompactionBasis explains it.
 // The zero value means nothing.
-type Basis struct {
-	Epoch  int32 `json:"epoch"`
-	Offset int64 `json:"offset"`
-	Clean  int64 `json:"clean"`
-	Purged int64 `json:"purged"`
-	Whole  int64 `json:"whole,omitempty"`
+type CompactionBasis struct {
+	Epoch       int32 `json:"epoch"`
+	Offset      int64 `json:"offset"`
+	Clean       int64 `json:"clean"`
+	Purged      int64 `json:"purged"`
+	CompleteEnd int64 `json:"whole,omitempty"`
 }
 
-// bases are those of a directory's logs.
-type bases struct {
-	saving sync.Mutex // held while the file is written; taken before mu
+// basisCheckpoint are those of a directory's logs.
+type basisCheckpoint struct {
+	saveMu sync.Mutex // held while the file is written; taken before mu
 
 	mu sync.Mutex
-	// now is what applies. changes counts what SaveBases must write, and saved what it has written.
-	now            map[kafka.TopicIDPartition]*Basis
+	// current is what applies. changes counts what SaveBases must write, and saved what it has written.
+	current        map[kafka.TopicIDPartition]*CompactionBasis
 	changes, saved uint64
 }
 
 // of returns the basis of a replica, or nil.
-func (b *bases) of(log kafka.TopicIDPartition) *Basis {
+func (b *basisCheckpoint) of(log kafka.TopicIDPartition) *CompactionBasis {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.now[log]
+	return b.current[log]
 }
 
 // Basis returns the basis of the log. It takes no lock.
-func (l *Log) Basis() Basis {
+func (l *Log) Basis() CompactionBasis {
 	if b := l.basis.Load(); b != nil {
 		return *b
 	}
-	return Basis{}
+	return CompactionBasis{}
 }
 
 // ChangeBasis changes the basis in memory. SaveBases must precede the change of the log that it describes. change must read memory only.
-func (l *Log) ChangeBasis(change func(Basis) Basis) {
+func (l *Log) ChangeBasis(change func(CompactionBasis) CompactionBasis) {
 	b := &l.dir.bases
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -71,16 +71,16 @@ func (l *Log) ChangeBasis(change func(Basis) Basis) {
 }
 
 // put gives a log a basis, or none. The caller holds mu.
-func (b *bases) put(l *Log, basis *Basis) {
+func (b *basisCheckpoint) put(l *Log, basis *CompactionBasis) {
 	l.basis.Store(basis)
 	if basis == nil {
-		delete(b.now, l.key())
+		delete(b.current, l.key())
 		return
 	}
-	if b.now == nil {
-		b.now = map[kafka.TopicIDPartition]*Basis{}
+	if b.current == nil {
+		b.current = map[kafka.TopicIDPartition]*CompactionBasis{}
 	}
-	b.now[l.key()] = basis
+	b.current[l.key()] = basis
 }
 
 // claimBasis gives a log that Load found its basis. This release saves Clean before FirstDirty. So if the log is compacted
@@ -88,14 +88,14 @@ func (b *bases) put(l *Log, basis *Basis) {
 func (l *Log) claimBasis() {
 	b, firstDirty := &l.dir.bases, l.FirstDirty()
 	b.mu.Lock()
-	l.basis.Store(b.now[l.key()])
+	l.basis.Store(b.current[l.key()])
 	b.mu.Unlock()
 	if l.log == nil || firstDirty > l.log.EndOffset() {
 		return
 	}
-	l.ChangeBasis(func(basis Basis) Basis {
+	l.ChangeBasis(func(basis CompactionBasis) CompactionBasis {
 		if firstDirty > basis.Offset {
-			return Basis{Epoch: max(l.log.LastEpoch(), 0), Offset: firstDirty, Clean: firstDirty, Purged: firstDirty}
+			return CompactionBasis{Epoch: max(l.log.LastEpoch(), 0), Offset: firstDirty, Clean: firstDirty, Purged: firstDirty}
 		}
 		if firstDirty > basis.Clean {
 			basis.Clean, basis.Purged = firstDirty, firstDirty
@@ -110,8 +110,8 @@ func (l *Log) forgetBasis(unclaimed bool) {
 	b := &l.dir.bases
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if known := b.now[l.key()]; known != nil && (unclaimed || known == l.basis.Load()) {
-		delete(b.now, l.key())
+	if known := b.current[l.key()]; known != nil && (unclaimed || known == l.basis.Load()) {
+		delete(b.current, l.key())
 		b.changes++
 	}
 }
@@ -120,17 +120,17 @@ func (l *Log) forgetBasis(unclaimed bool) {
 func (d *Dir) SaveBases() error {
 	err := d.saveBasesNow()
 	if err != nil {
-		d.notSaved(&d.highs, err)
+		d.handleSaveError(&d.highWatermarks, err)
 	}
 	return err
 }
 
 // unsaved returns the bases and the count of their changes, or false if the file has them.
-func (b *bases) unsaved(clone bool) (now map[kafka.TopicIDPartition]*Basis, changes uint64, ok bool) {
+func (b *basisCheckpoint) unsaved(clone bool) (now map[kafka.TopicIDPartition]*CompactionBasis, changes uint64, ok bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if ok = b.changes != b.saved; ok && clone {
-		now = maps.Clone(b.now)
+		now = maps.Clone(b.current)
 	}
 	return now, b.changes, ok
 }
@@ -140,8 +140,8 @@ func (d *Dir) saveBasesNow() error {
 	if _, _, due := b.unsaved(false); !due {
 		return nil
 	}
-	b.saving.Lock()
-	defer b.saving.Unlock()
+	b.saveMu.Lock()
+	defer b.saveMu.Unlock()
 	now, changes, due := b.unsaved(true)
 	if !due || d.Offline() {
 		return nil
@@ -149,7 +149,7 @@ func (d *Dir) saveBasesNow() error {
 	var text []byte
 	for _, log := range sortedKeys(now) {
 		x := now[log]
-		text = fmt.Appendf(text, "%s %d %d %d %d %d %d\n", log.TopicID, log.Partition, x.Epoch, x.Offset, x.Clean, x.Purged, x.Whole)
+		text = fmt.Appendf(text, "%s %d %d %d %d %d %d\n", log.TopicID, log.Partition, x.Epoch, x.Offset, x.Clean, x.Purged, x.CompleteEnd)
 	}
 	if err := d.WithReserve(func() error { return vfs.WriteFileAtomic(d.fs, d.File(basisFile), text) }); err != nil {
 		return fmt.Errorf("write %s: %w", basisFile, err)
@@ -166,7 +166,7 @@ func (d *Dir) loadBases() error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
-	d.bases.now = map[kafka.TopicIDPartition]*Basis{}
+	d.bases.current = map[kafka.TopicIDPartition]*CompactionBasis{}
 	for line := range strings.Lines(string(text)) {
 		log, basis, ok := parseBasis(line)
 		if !ok {
@@ -174,15 +174,15 @@ func (d *Dir) loadBases() error {
 				"file", d.File(basisFile), "line", line)
 			continue
 		}
-		d.bases.now[log] = &basis
+		d.bases.current[log] = &basis
 	}
 	return err
 }
 
 // parseBasis reads a line. One of an earlier release does not say which tombstones are gone, so any may be.
-func parseBasis(line string) (log kafka.TopicIDPartition, b Basis, ok bool) {
+func parseBasis(line string) (log kafka.TopicIDPartition, b CompactionBasis, ok bool) {
 	var id string
-	n, _ := fmt.Sscan(line, &id, &log.Partition, &b.Epoch, &b.Offset, &b.Clean, &b.Purged, &b.Whole)
+	n, _ := fmt.Sscan(line, &id, &log.Partition, &b.Epoch, &b.Offset, &b.Clean, &b.Purged, &b.CompleteEnd)
 	if n < 4 {
 		return log, b, false
 	}

@@ -57,7 +57,7 @@ func (r *cutRun) append(value string) {
 	}
 }
 
-// run does all of it. settle is Log.Settle, or what takes its place.
+// run does all of it. settle is Log.PrepareRewrite, or what takes its place.
 func (r *cutRun) run(seed uint64, settle func(p *Log, keep int64) (func(), error)) {
 	r.dice = rand.New(rand.NewPCG(seed, 5))
 	r.mem = vfs.NewMem()
@@ -116,7 +116,7 @@ func (r *cutRun) lost() (problems []string) {
 			problems = append(problems, fmt.Sprintf("clone %d, %s: the other log: %v, %q", i, c.what, err, got))
 		}
 		if n.skippedASegment() {
-			problems = append(problems, fmt.Sprintf("clone %d, %s: %s", i, c.what, unfitWarning))
+			problems = append(problems, fmt.Sprintf("clone %d, %s: %s", i, c.what, segmentMismatchWarning))
 		}
 		if damage := n.d.Stats().Damage; damage != 0 {
 			problems = append(problems, fmt.Sprintf("clone %d, %s: %d damages", i, c.what, damage))
@@ -155,7 +155,7 @@ func TestTruncationSurvivesPowerCuts(t *testing.T) {
 	testrun.NeedsWhole(t)
 	for seed := range testrun.Size[uint64](2, 6) {
 		r := &cutRun{t: t}
-		r.run(seed, (*Log).Settle)
+		r.run(seed, (*Log).PrepareRewrite)
 		if len(r.clones) < 30 {
 			t.Errorf("seed %d: only %d power cuts", seed, len(r.clones))
 		}
@@ -170,9 +170,11 @@ func TestTruncationSurvivesPowerCuts(t *testing.T) {
 func TestTruncationWithoutSettlingIsFound(t *testing.T) {
 	testrun.NeedsWhole(t)
 	for name, settle := range map[string]func(p *Log, keep int64) (func(), error){
-		"nothing":     func(*Log, int64) (func(), error) { return func() {}, nil },
-		"the journal": func(p *Log, _ int64) (func(), error) { return func() {}, p.dir.syncJournaled([]*Log{p}, p.dir.inRound) },
-		"no bound":    func(p *Log, _ int64) (func(), error) { return p.Settle(KeepAll) },
+		"nothing": func(*Log, int64) (func(), error) { return func() {}, nil },
+		"the journal": func(p *Log, _ int64) (func(), error) {
+			return func() {}, p.dir.syncJournaled([]*Log{p}, p.dir.roundStep)
+		},
+		"no bound": func(p *Log, _ int64) (func(), error) { return p.PrepareRewrite(KeepAll) },
 	} {
 		found := false
 		for seed := uint64(0); seed < 12 && !found; seed++ {
@@ -206,7 +208,7 @@ func TestLogThatBeginsAnew(t *testing.T) {
 			cuts = append(cuts, cut{mem.CrashClone(vfs.CrashOptions{}), what, end}, cut{killed(mem), what + ", killed", end})
 		}
 		mem.SetSyncHook(func(name string) { clone("sync of "+name, false) })
-		release, err := p.Settle(-1)
+		release, err := p.PrepareRewrite(-1)
 		check(t, "settle", err, nil)
 		clone("settled", false)
 		check(t, "begin anew", p.log.TruncateFullyAndStartAt(offset), nil)
@@ -243,17 +245,17 @@ func TestSettlingFails(t *testing.T) {
 	time.Sleep(2 * floorSyncDelay) // the last floor is on the disk
 	rule := &vfs.Rule{Ops: vfs.OpWrite, Path: "d1/" + floorFile + "*", Err: syscall.ENOSPC}
 	fail.Add(rule)
-	_, err := p.Settle(1)
+	_, err := p.PrepareRewrite(1)
 	if !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("with a full disk: %v", err)
 	}
 	fail.Clear()
-	release, err := p.Settle(1)
+	release, err := p.PrepareRewrite(1)
 	check(t, "with room", err, nil)
 	var over atomic.Bool
 	second := make(chan func())
 	go func() {
-		release, err := p.Settle(KeepAll)
+		release, err := p.PrepareRewrite(KeepAll)
 		check(t, "again", err, nil)
 		check(t, "the first is over", over.Load(), true)
 		second <- release
@@ -263,7 +265,7 @@ func TestSettlingFails(t *testing.T) {
 	release()
 	(<-second)()
 	n.d.Fail(errors.New("broken"))
-	_, err = p.Settle(KeepAll)
+	_, err = p.PrepareRewrite(KeepAll)
 	check(t, "offline", kafka.CodeOf(err), kafka.KafkaStorageError)
 }
 
@@ -284,12 +286,12 @@ func TestSettledLogsReturnToTheJournal(t *testing.T) {
 		}
 		append()
 		check(t, "at first", append(), true)
-		release, err := n.log(0).Settle(KeepAll)
+		release, err := n.log(0).PrepareRewrite(KeepAll)
 		check(t, "settle", err, nil)
 		check(t, "while its files change", append(), false)
 		release()
 		check(t, "in the same run", append(), false)
-		time.Sleep(barredMost + time.Second)
+		time.Sleep(maxBarredTime + time.Second)
 		append() // this begins the new run
 		check(t, "later", append(), true)
 		disk := mem.CrashClone(vfs.CrashOptions{})
@@ -324,7 +326,7 @@ func TestTruncationOfACompactedLog(t *testing.T) {
 				check(t, "save", p.SaveFirstDirty(8, generation), nil)
 			}
 			if c.cut != "not" {
-				release, err := p.Settle(3)
+				release, err := p.PrepareRewrite(3)
 				check(t, "settle", err, nil)
 				if c.cut == "while it is saved" {
 					check(t, "save", p.SaveFirstDirty(8, generation), nil)
@@ -357,7 +359,7 @@ func TestTruncationAtAStartInsideABatch(t *testing.T) {
 		_, err = n.d.SaveStarts()
 		check(t, "save the start", err, nil)
 
-		release, err := l.Settle(3)
+		release, err := l.PrepareRewrite(3)
 		check(t, "truncate", errors.Join(err, l.log.TruncateTo(3)), nil)
 		start := func(want ...string) {
 			n := newNode(t, killed(mem), nil)
@@ -391,7 +393,7 @@ func TestTruncationInsideABatch(t *testing.T) {
 			_, err = n.d.SaveStarts()
 			check(t, "save the start", err, nil)
 
-			release, err := l.Settle(4)
+			release, err := l.PrepareRewrite(4)
 			check(t, "truncate", errors.Join(err, l.log.TruncateTo(4)), nil)
 			release()
 			check(t, "append", n.append("t", 0, "new"), nil)
@@ -408,7 +410,7 @@ func TestTruncationInsideABatch(t *testing.T) {
 func TestACutOutlastsTheFloor(t *testing.T) {
 	cuts := map[string]func(*testing.T, *node){
 		"truncation": func(t *testing.T, n *node) {
-			release, err := n.log(0).Settle(0)
+			release, err := n.log(0).PrepareRewrite(0)
 			check(t, "truncate", errors.Join(err, n.log(0).log.TruncateTo(0)), nil)
 			release()
 		},

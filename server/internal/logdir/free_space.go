@@ -16,24 +16,24 @@ import (
 // reserveFile is the name of the file that only occupies space.
 const reserveFile = "millrace-reserve"
 
-// room watches the free space of a directory's disk.
+// spaceMonitor watches the free space of a directory's disk.
 //
 // It measures the disk after a share of the free space has been written, not for each request. When less than a margin is free, writes are
 // refused, while reads and deletion continue. The reserve file is deleted only when a checkpoint, a deletion, a start or the tails of the
-// logs find no space, because another program has filled the disk. The tails always fit (reserve_tails.go). Once there is space
+// logs find no space, because another program has filled the disk. The tails always fit (buffer_reserve.go). Once there is space
 // again, the reserve is recreated and writing resumes.
-type room struct {
+type spaceMonitor struct {
 	dir *Dir
 
 	// allowance is how many bytes may be written before the next measurement.
-	allowance atomic.Int64
-	full      atomic.Bool
-	tight     atomic.Bool
-	free      atomic.Int64 // at the last measurement
+	allowance  atomic.Int64
+	full       atomic.Bool
+	nearlyFull atomic.Bool
+	free       atomic.Int64 // at the last measurement
 
 	mu sync.Mutex
-	// given is true while the reserve file is deleted.
-	given bool
+	// reserveReleased is true while the reserve file is deleted.
+	reserveReleased bool
 	// tailReserve is the size of tailReserveFile.
 	tailReserve int64
 	// probing is true while the timer for probe is armed.
@@ -43,12 +43,12 @@ type room struct {
 const (
 	// FullProbe is how often a full disk is checked for space.
 	FullProbe = time.Second
-	// roomMargin is the least that stays free, even without a reserve.
-	roomMargin = 1 << 20
-	// roomLook is the most that is written between two measurements.
-	roomLook = 64 << 20
-	// tightPercent is how much of a tight disk is in use. From here on the balancer moves replicas away.
-	tightPercent = 85
+	// minFreeBytes is the least that stays free, even without a reserve.
+	minFreeBytes = 1 << 20
+	// maxUnmeasuredBytes is the most that is written between two measurements.
+	maxUnmeasuredBytes = 64 << 20
+	// nearlyFullPercent is how much of a tight disk is in use. From here on the balancer moves replicas away.
+	nearlyFullPercent = 85
 	// A file that only serves speed may take 1/affordShare of the free space.
 	affordShare = 16
 )
@@ -58,14 +58,14 @@ func isFull(err error) bool { return commitlog.IsFull(err) }
 
 // Admit must precede a write of n bytes. It returns KAFKA_STORAGE_ERROR while the disk is full.
 func (d *Dir) Admit(n int) error {
-	r := &d.room
+	r := &d.space
 	if r.full.Load() {
 		return d.fullError()
 	}
 	if r.allowance.Add(-int64(n)) >= 0 {
 		return nil
 	}
-	r.look()
+	r.measure()
 	if r.full.Load() {
 		return d.fullError()
 	}
@@ -73,20 +73,20 @@ func (d *Dir) Admit(n int) error {
 }
 
 // Full reports whether writes are refused for lack of space.
-func (d *Dir) Full() bool { return d.room.full.Load() }
+func (d *Dir) Full() bool { return d.space.full.Load() }
 
-// Tight reports whether the disk was nearly full when a write last measured it.
-func (d *Dir) Tight() bool { return d.room.tight.Load() }
+// NearlyFull reports whether the disk was nearly full when a write last measured it.
+func (d *Dir) NearlyFull() bool { return d.space.nearlyFull.Load() }
 
 func (d *Dir) fullError() error {
 	return kafka.KafkaStorageError.Errorf("the disk of log directory %s is full: free some space or shorten the retention of a "+
 		"topic; writing then resumes by itself", d.Path)
 }
 
-func (r *room) margin() int64 { return max(roomMargin, r.dir.config.ReserveBytes) }
+func (r *spaceMonitor) margin() int64 { return max(minFreeBytes, r.dir.config.ReserveBytes) }
 
-// look measures the disk and grants the next allowance, or declares the disk full.
-func (r *room) look() {
+// measure measures the disk and grants the next allowance, or declares the disk full.
+func (r *spaceMonitor) measure() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.allowance.Load() >= 0 || r.full.Load() {
@@ -94,7 +94,7 @@ func (r *room) look() {
 	}
 	usage, err := r.dir.fs.Usage(r.dir.Path)
 	if err != nil {
-		r.allowance.Store(roomLook)
+		r.allowance.Store(maxUnmeasuredBytes)
 		return
 	}
 	if left := usage.Free - r.margin() - r.dir.handles.Held(); left > 0 {
@@ -105,25 +105,27 @@ func (r *room) look() {
 }
 
 // grant allows writes until the next measurement: half of what is left, and at most a hundredth of the disk.
-func (r *room) grant(usage vfs.Usage, left int64) {
+func (r *spaceMonitor) grant(usage vfs.Usage, left int64) {
 	hundredth := (usage.Total - usage.Reserved) / 100
-	r.allowance.Store(min(left/2, max(hundredth, roomMargin), roomLook))
-	r.tight.Store(usage.Free < (100-tightPercent)*hundredth)
+	r.allowance.Store(min(left/2, max(hundredth, minFreeBytes), maxUnmeasuredBytes))
+	r.nearlyFull.Store(usage.Free < (100-nearlyFullPercent)*hundredth)
 	r.free.Store(usage.Free)
 }
 
 // affords reports whether the disk has space for a file of that size that only serves speed.
-func (r *room) affords(size int64) bool { return !r.full.Load() && size <= r.free.Load()/affordShare }
+func (r *spaceMonitor) affords(size int64) bool {
+	return !r.full.Load() && size <= r.free.Load()/affordShare
+}
 
-// ranFull records that a write found no space, whatever the last measurement said.
-func (r *room) ranFull(err error) {
+// markFull records that a write found no space, whatever the last measurement said.
+func (r *spaceMonitor) markFull(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.declareFull(0, err)
 }
 
 // declareFull refuses writes from now on, and starts probing for space. The caller holds mu.
-func (r *room) declareFull(free int64, err error) {
+func (r *spaceMonitor) declareFull(free int64, err error) {
 	if r.full.Swap(true) {
 		return
 	}
@@ -131,12 +133,12 @@ func (r *room) declareFull(free int64, err error) {
 	d.log.Error("disk full: writes to this log directory are refused until space is free; reads and deletion continue",
 		"dir", d.Path, "free", free, "margin", r.margin(), "err", err)
 	r.probeLater()
-	d.host.Hurry()
+	d.host.SkipDelays()
 	d.host.SpaceChanged()
 }
 
 // probeLater arms the timer for probe. The caller holds mu.
-func (r *room) probeLater() {
+func (r *spaceMonitor) probeLater() {
 	if !r.probing {
 		r.probing = true
 		r.dir.After(FullProbe, r.probe)
@@ -144,7 +146,7 @@ func (r *room) probeLater() {
 }
 
 // probe resumes writing when twice the margin is free. With a single margin, writing would stop again at once.
-func (r *room) probe() {
+func (r *spaceMonitor) probe() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.probing = false
@@ -155,28 +157,28 @@ func (r *room) probe() {
 
 // SpaceFreed reports that files were deleted, so that writing may resume.
 func (d *Dir) SpaceFreed() {
-	r := &d.room
+	r := &d.space
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.resume()
 }
 
 // resume ends the shortage if there is enough space, and returns false if it continues. The caller holds mu.
-func (r *room) resume() bool {
+func (r *spaceMonitor) resume() bool {
 	d := r.dir
-	if d.Offline() || !r.full.Load() && !r.given {
+	if d.Offline() || !r.full.Load() && !r.reserveReleased {
 		return true
 	}
 	usage, err := d.fs.Usage(d.Path)
 	needed := 2*r.margin() + d.handles.Held()
-	if r.given {
+	if r.reserveReleased {
 		needed += d.config.ReserveBytes
 	}
 	if err != nil || usage.Free < needed {
 		return false
 	}
-	if r.given {
-		if err := r.take(); err != nil {
+	if r.reserveReleased {
+		if err := r.createReserve(); err != nil {
 			return false
 		}
 	}
@@ -189,7 +191,7 @@ func (r *room) resume() bool {
 }
 
 // prepare creates the reserve at a start. If the disk is already full it deletes the reserve instead, so that the start can write.
-func (r *room) prepare() error {
+func (r *spaceMonitor) prepare() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d := r.dir
@@ -198,57 +200,57 @@ func (r *room) prepare() error {
 		return err
 	}
 	if usage.Free < r.margin() {
-		if err := r.give(); err != nil {
+		if err := r.releaseReserve(); err != nil {
 			return err
 		}
 		r.declareFull(usage.Free, nil)
 		return nil
 	}
-	if err := r.giveTailReserve(); err != nil {
+	if err := r.releaseTailReserve(); err != nil {
 		return err
 	}
 	r.grant(usage, usage.Free-r.margin())
-	if err := r.take(); err != nil && !isFull(err) {
+	if err := r.createReserve(); err != nil && !isFull(err) {
 		return fmt.Errorf("reserve disk space in the log directory %s: %w", d.Path, err)
 	}
 	return nil
 }
 
-// take makes the reserve file. Making it again is cheap: its blocks are there. The caller holds mu.
-func (r *room) take() error {
+// createReserve makes the reserve file. Making it again is cheap: its blocks are there. The caller holds mu.
+func (r *spaceMonitor) createReserve() error {
 	d := r.dir
 	size := d.config.ReserveBytes
 	if size == 0 {
 		return nil
 	}
 	err := vfs.Reserve(d.fs, d.File(reserveFile), size)
-	r.given = err != nil
+	r.reserveReleased = err != nil
 	r.limitTails()
 	return err
 }
 
-// give deletes the reserve files. The caller holds mu.
-func (r *room) give() error {
+// releaseReserve deletes the reserve files. The caller holds mu.
+func (r *spaceMonitor) releaseReserve() error {
 	d := r.dir
 	err := d.fs.Remove(d.File(reserveFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	r.given = true
-	return r.giveTailReserve()
+	r.reserveReleased = true
+	return r.releaseTailReserve()
 }
 
 // WithReserve runs a write that must work on a full disk. If f finds no space, the reserve is deleted and f runs once more.
 func (d *Dir) WithReserve(f func() error) error {
-	r := &d.room
+	r := &d.space
 	err := f()
 	if !isFull(err) {
 		return err
 	}
 	r.mu.Lock()
 	r.declareFull(0, err)
-	if !r.given {
-		if giveErr := r.give(); giveErr == nil {
+	if !r.reserveReleased {
+		if giveErr := r.releaseReserve(); giveErr == nil {
 			r.dir.log.Warn("a full log directory is using its reserved space (log.reserve.bytes); free some space", "dir", r.dir.Path)
 		}
 		r.probeLater()
