@@ -103,7 +103,7 @@ func (s *instance) brokerNetwork(n *node) peer.Network {
 	})
 }
 
-// reach is controller.Options.Reach.
+// reach is controller.Options.ProbeBroker.
 func (n *node) reach(broker int32) error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()

@@ -15,6 +15,6 @@ func (s *instance) fitSettings(n *node) func(*metadata.Image) []wire.ReportLoadR
 		listeners = append(listeners, e.Name)
 	}
 	return func(image *metadata.Image) []wire.ReportLoadRequestSettings {
-		return controller.FitSettings(n.topicKeys, n.brokerKeys, n.layers(image), store.Location(), listeners)
+		return controller.CompatSettings(n.topicKeys, n.brokerKeys, n.layers(image), store.Location(), listeners)
 	}
 }

@@ -10,7 +10,7 @@ import (
 // A rule whose key no table declares would silently compare nothing.
 func TestABrokerReportsEverySettingThatIsCompared(t *testing.T) {
 	s := started(t, on(t, vfs.NewMem(), "log.dirs", "/a"))
-	if settings := s.fitSettings(s.node)(s.node.loader.Image()); len(settings) != controller.NumFitSettings() {
-		t.Errorf("want %d settings, got %d: %v", controller.NumFitSettings(), len(settings), settings)
+	if settings := s.fitSettings(s.node)(s.node.loader.Image()); len(settings) != controller.NumCompatSettings() {
+		t.Errorf("want %d settings, got %d: %v", controller.NumCompatSettings(), len(settings), settings)
 	}
 }

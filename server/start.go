@@ -198,7 +198,7 @@ func (s *instance) openQuorum(ctx context.Context, n *node) (err error) {
 	}
 	publishers := []metadata.Publisher{n.limitConnections, n.dropStaleConnections(), n.findings.Publish}
 	if s.cfg.Controller {
-		publishers = append(publishers, s.watchBrokers(n), func(image *metadata.Image, delta *metadata.Delta) { n.controller.Observe(image, delta) })
+		publishers = append(publishers, s.watchBrokers(n), func(image *metadata.Image, delta *metadata.Delta) { n.controller.ObserveCancellations(image, delta) })
 	}
 	if n.authorizer != nil {
 		publishers = append(publishers, n.authorizer.Publish)
@@ -225,7 +225,7 @@ func (s *instance) openQuorum(ctx context.Context, n *node) (err error) {
 	s.onClose("the metadata quorum", func(context.Context) error { return n.quorum.Close() })
 	if s.cfg.Controller {
 		n.controller = controller.New(controller.Options{NodeID: s.cfg.NodeID, ClusterID: s.clusterID, Quorum: n.quorum, TopicConfigs: n.topicKeys, BrokerConfigs: n.brokerKeys, Static: s.cfg.Static(), Log: s.log,
-			LinkConfigs: n.linkKeys, BalanceNewCluster: true, Reach: n.reach, Unclean: n.findings.ElectedUncleanly})
+			LinkConfigs: n.linkKeys, BalanceNewCluster: true, ProbeBroker: n.reach, OnUncleanElection: n.findings.ElectedUncleanly})
 	}
 	s.publishParts(n)
 	s.background("the metadata loader", n.loader.Run)
@@ -251,7 +251,7 @@ type machine struct {
 // tell tells the controller what is committed.
 func (m *machine) tell(c *controller.Controller) {
 	_, open := m.InTransaction()
-	c.Unfinished(open)
+	c.SetOpenTransaction(open)
 	c.Publish(m.Loader.Image(), nil)
 }
 

@@ -27,7 +27,7 @@ func alterConfigsWithPreview(c *call, request *wire.IncrementalAlterConfigsReque
 	if kafka.ResourceType(r.ResourceType) != kafka.ResourceLink || result.ErrorCode != kafka.None {
 		return response
 	}
-	settings := controller.Altered(c.t.o.Image().Link(r.ResourceName), r.Configs)
+	settings := controller.AlteredLinkConfigs(c.t.o.Image().Link(r.ResourceName), r.Configs)
 	if !linkproto.IsStandby(settings) || settings[kafka.LinkServers] == "" {
 		return response
 	}

@@ -76,7 +76,7 @@ func (c *call) checkLink(r *wire.IncrementalAlterConfigsRequestResources, valida
 		return answer.ErrorCode.Errorf("%s", *answer.ErrorMessage)
 	}
 	old := c.t.o.Image().Link(r.ResourceName) // as new as the controller's answer
-	wanted := controller.Altered(old, r.Configs)
+	wanted := controller.AlteredLinkConfigs(old, r.Configs)
 	if err := cmp.Or(c.checkGrants(old), c.checkGrants(wanted)); err != nil {
 		return err
 	}

@@ -123,7 +123,7 @@ func OpenEnvelope(e *wire.EnvelopeRequest) (caller controller.Caller, request wi
 		caller.Ticket = &controller.Ticket{Epoch: e.TicketEpoch, IssuedMs: e.TicketIssuedMs}
 		caller.Ticket.EndOffset, caller.Ticket.WaitedMs = e.TicketSinceOffset+1, e.TicketWaitedMs
 		for _, t := range e.TicketTopics {
-			caller.Ticket.Topics = append(caller.Ticket.Topics, controller.Pin{Name: t.Name, ID: t.TopicID})
+			caller.Ticket.Topics = append(caller.Ticket.Topics, controller.TopicPin{Name: t.Name, ID: t.TopicID})
 		}
 	}
 	request = wire.NewRequest(header.Key)

@@ -21,7 +21,7 @@ type forwarded struct {
 	request wire.Message
 	version int16
 
-	pins []controller.Pin
+	pins []controller.TopicPin
 	// resolveBy is until when a ticket may replace the ids of the pins; zero once the request has been sent.
 	resolveBy time.Time
 	// since is the offset of the metadata when the request arrived, and arrived the latest time at which that was.

@@ -9,18 +9,18 @@ import (
 )
 
 // createACLs decides CreateAcls. Entries fail one by one; one that exists already is not written again.
-func (v *view) createACLs(r *wire.CreateAclsRequest) (change, error) {
+func (v *view) createACLs(r *wire.CreateAclsRequest) (decision, error) {
 	if r.Link != nil {
 		return v.copyRules(r.Link), nil
 	}
-	there := make(map[metadata.ACL]bool)
+	existing := make(map[metadata.ACL]bool)
 	names := make(map[string]bool)
 	for _, c := range r.Creations {
 		names[c.ResourceName] = true
 	}
 	for name := range names {
 		for a := range v.image.ACLsNamed(name) {
-			there[withoutID(a)] = true
+			existing[withoutID(a)] = true
 		}
 	}
 	response := &wire.CreateAclsResponse{}
@@ -28,16 +28,16 @@ func (v *view) createACLs(r *wire.CreateAclsRequest) (change, error) {
 	for _, c := range r.Creations {
 		a := metadata.ACL{ResourceType: c.ResourceType, ResourceName: c.ResourceName, PatternType: c.ResourcePatternType, Principal: c.Principal, Host: c.Host, Operation: c.Operation, Permission: c.PermissionType}
 		err := checkACL(&a)
-		if err == nil && !there[a] {
-			there[a] = true
+		if err == nil && !existing[a] {
+			existing[a] = true
 			records = append(records, v.aclRecord(a))
 		}
 		response.Results = append(response.Results, wire.CreateAclsResponseResults{ErrorCode: kafka.CodeOf(err), ErrorMessage: kafka.MessageOf(err)})
 	}
 	if len(records) > maxRecordsPerRequest {
-		return change{}, tooManyRecords
+		return decision{}, tooManyRecords
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 // aclRecord makes the record of a new entry.
@@ -74,10 +74,10 @@ func checkACL(a *metadata.ACL) error {
 }
 
 // deleteACLs decides DeleteAcls: the entries that any of the filters selects go. Each filter is answered with all that it selects.
-func (v *view) deleteACLs(r *wire.DeleteAclsRequest) (change, error) {
+func (v *view) deleteACLs(r *wire.DeleteAclsRequest) (decision, error) {
 	response := &wire.DeleteAclsResponse{}
 	var records []record
-	gone := make(map[kafka.UUID]bool)
+	deleted := make(map[kafka.UUID]bool)
 	for _, f := range r.Filters {
 		filter := auth.Filter{ResourceType: f.ResourceTypeFilter, PatternType: f.PatternTypeFilter, Operation: f.Operation, Permission: f.PermissionType, Name: f.ResourceNameFilter, Principal: f.PrincipalFilter, Host: f.HostFilter}
 		var result wire.DeleteAclsResponseFilterResults
@@ -91,17 +91,17 @@ func (v *view) deleteACLs(r *wire.DeleteAclsRequest) (change, error) {
 			}
 			result.MatchingAcls = append(result.MatchingAcls, wire.DeleteAclsResponseMatchingAcls{ResourceType: a.ResourceType, ResourceName: a.ResourceName, PatternType: a.PatternType,
 				Principal: a.Principal, Host: a.Host, Operation: a.Operation, PermissionType: a.Permission})
-			if !gone[a.ID] {
-				gone[a.ID] = true
+			if !deleted[a.ID] {
+				deleted[a.ID] = true
 				records = append(records, record{&wire.RemoveAccessControlEntryRecord{ID: a.ID}, 0})
 			}
 		}
 		response.FilterResults = append(response.FilterResults, result)
 	}
 	if len(records) > maxRecordsPerRequest {
-		return change{}, tooManyRecords
+		return decision{}, tooManyRecords
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 // newACLID draws the id of an entry.

@@ -12,7 +12,7 @@ import (
 
 func TestACLs(t *testing.T) {
 	v := &view{image: metadata.Empty(), rand: rand.New(rand.NewPCG(1, 1))}
-	commit := func(decided change, err error, records int) wire.Message {
+	commit := func(decided decision, err error, records int) wire.Message {
 		t.Helper()
 		if err != nil || len(decided.records) != records {
 			t.Fatalf("%d records, want %d, %v", len(decided.records), records, err)

@@ -22,15 +22,15 @@ func assignmentOf(p *metadata.Partition) *assignment {
 	return &assignment{replicas: p.Replicas, adding: p.Adding, removing: p.Removing}
 }
 
-// moving reports whether a reassignment is under way.
-func (a *assignment) moving() bool { return len(a.adding)+len(a.removing) > 0 }
+// isReassigning reports whether a reassignment is under way.
+func (a *assignment) isReassigning() bool { return len(a.adding)+len(a.removing) > 0 }
 
 // target is what the replicas will be in the end, original what they were before the reassignment began.
 func (a *assignment) target() []int32   { return without(slices.Clone(a.replicas), a.removing...) }
 func (a *assignment) original() []int32 { return without(slices.Clone(a.replicas), a.adding...) }
 
-// towards begins a reassignment to other replicas, or gives the one under way another target.
-func (a *assignment) towards(target []int32) *assignment {
+// reassignTo begins a reassignment to other replicas, or gives the one under way another target.
+func (a *assignment) reassignTo(target []int32) *assignment {
 	to := &assignment{removing: without(slices.Clone(a.replicas), target...)}
 	slices.Sort(to.removing)
 	to.replicas = append(slices.Clone(target), to.removing...)
@@ -42,11 +42,11 @@ func (a *assignment) towards(target []int32) *assignment {
 // isComplete reports whether a reassignment is under way that an ISR completes.
 func (a *assignment) isComplete(isr []int32) bool {
 	target := a.target()
-	return a.moving() && len(target) > 0 && !slices.ContainsFunc(target, func(r int32) bool { return !slices.Contains(isr, r) })
+	return a.isReassigning() && len(target) > 0 && !slices.ContainsFunc(target, func(r int32) bool { return !slices.Contains(isr, r) })
 }
 
-// keep returns those of some brokers that have a replica.
-func (a *assignment) keep(brokers []int32) []int32 {
+// filterAssigned returns those of some brokers that have a replica.
+func (a *assignment) filterAssigned(brokers []int32) []int32 {
 	return slices.DeleteFunc(slices.Clone(brokers), func(b int32) bool { return !slices.Contains(a.replicas, b) })
 }
 
@@ -72,8 +72,8 @@ func (c *partitionChange) assign(to *assignment, change *wire.PartitionChangeRec
 	change.Directories = make([]kafka.DirectoryID, len(to.replicas))
 	for i, r := range to.replicas {
 		dir, has := known.Directory(r)
-		if !has && c.place != nil {
-			dir = c.place(r)
+		if !has && c.directoryFor != nil {
+			dir = c.directoryFor(r)
 		}
 		change.Directories[i] = dir
 	}

@@ -20,9 +20,9 @@ const (
 	defaultHeartbeatIntervalMs = 250
 	// defaultSuspectTimeout is the patience with a broker whose connection was closed.
 	defaultSuspectTimeout = 500 * time.Millisecond
-	// leaderSilence is how long a controller is silent at least before the quorum elects another one. Leases rest on it, so it does not
+	// minLeaderSilence is how long a controller is silent at least before the quorum elects another one. Leases rest on it, so it does not
 	// follow this node's setting: another voter may have a lower one.
-	leaderSilence = quorum.MinFetchTimeout
+	minLeaderSilence = quorum.MinFetchTimeout
 )
 
 // registerBroker begins an incarnation of a broker: it gets an epoch (the offset of its record) and is fenced
@@ -31,9 +31,9 @@ const (
 // What the incarnation before it led is taken from it here. Whether it keeps its seat among the in-sync
 // replicas: after a clean stop, which it proves with the epoch it had, always; after a crash in topics of class
 // disk, when the replica's directory is still there and the broker does not name it as one that may lack its tail, as after a change
-// of the class; otherwise not. A directory from an earlier moment keeps no seat (restored.go).
-func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) (change, error) {
-	fail := func(err error) (change, error) {
+// of the class; otherwise not. A directory from an earlier moment keeps no seat (restored_dirs.go).
+func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) (decision, error) {
+	fail := func(err error) (decision, error) {
 		v.log.Warn("the controller rejected a broker registration; the broker cannot join until its configuration is corrected or its "+
 			"previous process has stopped", "broker", r.BrokerID, "reason", err)
 		return respond(&wire.BrokerRegistrationResponse{ErrorCode: kafka.CodeOf(err), BrokerEpoch: -1})
@@ -47,12 +47,12 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 		// never heard of it: they are one process.
 		(r.BrokerID != v.nodeID || v.sessions[r.BrokerID].heard) &&
 		// One that is alive makes itself heard to a new controller soon. After a power cut of all, none of the old ones does.
-		(v.sessions[r.BrokerID].heard || v.now.Sub(v.sessions[r.BrokerID].last) < v.suspectTimeout) {
+		(v.sessions[r.BrokerID].heard || v.now.Sub(v.sessions[r.BrokerID].lastContact) < v.suspectTimeout) {
 		if s := v.sessions[r.BrokerID]; !s.heard { // as after a stop of the whole cluster: nothing to warn of
 			v.log.Info("delaying a broker's registration, because its previous process may still be running", "broker", r.BrokerID)
-			return change{
-				response: &wire.BrokerRegistrationResponse{ErrorCode: kafka.DuplicateBrokerRegistration, BrokerEpoch: -1},
-				touch:    func() { s.replaced = true },
+			return decision{
+				response:       &wire.BrokerRegistrationResponse{ErrorCode: kafka.DuplicateBrokerRegistration, BrokerEpoch: -1},
+				updateSessions: func() { s.replaced = true },
 			}, nil
 		}
 		return fail(kafka.DuplicateBrokerRegistration.Errorf("another process serves as broker %d", r.BrokerID))
@@ -87,12 +87,12 @@ func (v *view) registerBroker(r *wire.BrokerRegistrationRequest, version int16) 
 	records = append(records, record{registration, v.registerVersion()})
 	records = append(records, v.skipProducerIDs(old, r, registration.BrokerEpoch)...)
 	if old == nil {
-		records = append(records, v.joining(r.BrokerID)...)
+		records = append(records, v.newBrokerRecords(r.BrokerID)...)
 	}
-	return change{
+	return decision{
 		records:  records,
 		response: &wire.BrokerRegistrationResponse{BrokerEpoch: registration.BrokerEpoch},
-		touch: func() {
+		updateSessions: func() {
 			if old == nil || old.Incarnation != r.IncarnationID {
 				v.sessions.forget(r.BrokerID)
 			}
@@ -151,36 +151,36 @@ func (v *view) checkRegistration(r *wire.BrokerRegistrationRequest, version int1
 // lost, its seats. old is nil when the broker is not registered.
 func (v *view) endIncarnation(old *metadata.Broker, r *wire.BrokerRegistrationRequest) []record {
 	id, clean := r.BrokerID, old != nil && r.PreviousBrokerEpoch == old.Epoch
-	tailless := make(map[kafka.TopicIDPartition]bool)
+	mayLackTail := make(map[kafka.TopicIDPartition]bool)
 	for _, t := range r.Tailless {
 		for _, p := range t.Partitions {
-			tailless[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p}] = true
+			mayLackTail[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p}] = true
 		}
 	}
 	restored := v.restoredDirs(old, r)
-	return v.partitionsOf(id, func(c *partitionChange, rules topicRules) bool {
+	return v.changePartitionsOf(id, func(c *partitionChange, rules topicRules) bool {
 		dir, known := c.Directory(id)
 		placed := known && !kafka.IsReservedDirectory(dir)
 		switch {
 		case placed && !slices.Contains(r.LogDirs, dir):
-			c.lose(id, lostLog)
+			c.markLost(id, lostLog)
 		case len(c.Replicas) > 1 && len(restored) > 0 && (!placed || slices.Contains(restored, dir)):
-			c.lose(id, lostRecent)
-		case !clean && (rules.cache || tailless[kafka.TopicIDPartition{TopicID: c.topic, Partition: c.partition}]):
-			c.lose(id, lostTail)
+			c.markLost(id, lostRecent)
+		case !clean && (rules.cache || mayLackTail[kafka.TopicIDPartition{TopicID: c.topic, Partition: c.partition}]):
+			c.markLost(id, lostTail)
 		}
-		c.mayLead = v.mayLeadBut(c.Partition, id, kafka.NoNode)
-		return c.Leader == id || c.loss != lostNothing && electable(c.Partition, id) || c.forgets(id) && slices.Contains(c.LastKnownELR, id)
+		c.mayLead = v.mayLeadAssuming(c.Partition, id, kafka.NoNode)
+		return c.Leader == id || c.loss != lostNothing && electable(c.Partition, id) || c.losesLastKnown(id) && slices.Contains(c.LastKnownELR, id)
 	})
 }
 
 // heartbeat keeps a broker's session and moves it between fenced, unfenced and shutting down (KIP-631).
-func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (change, error) {
+func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	if err := v.checkEpoch(r.BrokerID, r.BrokerEpoch); err != nil {
 		return respond(&wire.BrokerHeartbeatResponse{ErrorCode: kafka.CodeOf(err), IsFenced: true})
 	}
 	b := v.image.Broker(r.BrokerID)
-	v.sessions.takeReports(r)
+	v.sessions.storeLogReports(r)
 	caughtUp := r.CurrentMetadataOffset >= b.Epoch
 	fenced, leaving, mayStop := b.Fenced, b.InControlledShutdown, false
 	var records []record
@@ -223,10 +223,10 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (change, error) {
 		records = append(records, v.fence(b.ID).records...)
 	case b.InControlledShutdown || r.WantShutDown:
 		if b.InControlledShutdown {
-			mayStop = !v.leads(b.ID) && v.sessions.sawAll(v.image, b.ID)
+			mayStop = !v.leads(b.ID) && v.sessions.othersSawShutdown(v.image, b.ID)
 		} else {
 			// A broker may stop at once if it leads nothing, or if no other broker could take over.
-			mayStop = !v.leads(b.ID) || v.alone(b.ID)
+			mayStop = !v.leads(b.ID) || v.isOnlyUnfenced(b.ID)
 		}
 		if mayStop {
 			fenced, leaving = true, false
@@ -235,7 +235,7 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (change, error) {
 			leaving = true
 			registration.InControlledShutdown = 1
 			changed = true
-			records = append(records, v.handOver(b.ID)...)
+			records = append(records, v.removeFromISRs(b.ID)...)
 		}
 	}
 	if changed {
@@ -246,52 +246,52 @@ func (v *view) heartbeat(r *wire.BrokerHeartbeatRequest) (change, error) {
 		records = slices.Concat(v.deposeLeaders(r), v.raiseEpochs(r), v.electLongest(r, response))
 	}
 	entered := leaving && !b.InControlledShutdown
-	return change{
+	return decision{
 		records:  records,
 		response: response,
-		touch: func() {
+		updateSessions: func() {
 			if mayStop || fenced && !b.Fenced {
 				v.sessions.forget(b.ID)
 				return
 			}
 			s := v.sessions.touch(b.ID, v.now)
-			s.offset = r.CurrentMetadataOffset
-			s.own = b.ID == v.nodeID
+			s.metadataOffset = r.CurrentMetadataOffset
+			s.colocated = b.ID == v.nodeID
 			s.unreachable = r.Unreachable
 			if entered {
-				s.leavesAt = v.nextOffset + int64(len(records)) - 1
+				s.shutdownOffset = v.nextOffset + int64(len(records)) - 1
 			}
 		},
 	}, nil
 }
 
 // unregisterBroker forgets a broker; its replicas stay assigned, out of sync.
-func (v *view) unregisterBroker(r *wire.UnregisterBrokerRequest) (change, error) {
+func (v *view) unregisterBroker(r *wire.UnregisterBrokerRequest) (decision, error) {
 	b := v.image.Broker(r.BrokerID)
 	if b == nil {
 		err := kafka.BrokerIDNotRegistered.Errorf("broker %d is not registered", r.BrokerID)
 		return respond(&wire.UnregisterBrokerResponse{ErrorCode: kafka.CodeOf(err), ErrorMessage: kafka.MessageOf(err)})
 	}
-	records := v.handOver(b.ID)
+	records := v.removeFromISRs(b.ID)
 	records = append(records, record{&wire.UnregisterBrokerRecord{BrokerID: b.ID, BrokerEpoch: b.Epoch}, 0})
-	records = append(records, v.leaving(b.ID)...)
-	return change{records: records, response: &wire.UnregisterBrokerResponse{}, touch: func() { v.sessions.forget(b.ID) }}, nil
+	records = append(records, v.removedBrokerRecords(b.ID)...)
+	return decision{records: records, response: &wire.UnregisterBrokerResponse{}, updateSessions: func() { v.sessions.forget(b.ID) }}, nil
 }
 
 // fence takes a broker out of service: it leads nothing and is in sync nowhere.
-func (v *view) fence(id int32) change {
-	records := append(v.handOver(id), v.saveStamps(id)...)
-	return change{records: append(records, record{&wire.FenceBrokerRecord{ID: id, Epoch: v.image.Broker(id).Epoch}, 0})}
+func (v *view) fence(id int32) decision {
+	records := append(v.removeFromISRs(id), v.saveStamps(id)...)
+	return decision{records: append(records, record{&wire.FenceBrokerRecord{ID: id, Epoch: v.image.Broker(id).Epoch}, 0})}
 }
 
-// handOver gives the leaderships of a broker away and takes it out of every ISR.
-func (v *view) handOver(id int32) []record {
-	return v.partitionsOf(id, func(c *partitionChange, _ topicRules) bool {
+// removeFromISRs gives the leaderships of a broker away and takes it out of every ISR.
+func (v *view) removeFromISRs(id int32) []record {
+	return v.changePartitionsOf(id, func(c *partitionChange, _ topicRules) bool {
 		if !slices.Contains(c.ISR, id) && c.Leader != id {
 			return false
 		}
 		c.isr = notNil(without(slices.Clone(c.ISR), id))
-		c.mayLead = v.mayLeadBut(c.Partition, id, kafka.NoNode)
+		c.mayLead = v.mayLeadAssuming(c.Partition, id, kafka.NoNode)
 		return true
 	})
 }
@@ -300,21 +300,21 @@ func (v *view) handOver(id int32) []record {
 // as their leader already (a controller died between taking them away and giving them back) get a new epoch,
 // so that no incarnation ever appends in the epoch of the one before. Its replicas in directories that are offline lead nothing.
 func (v *view) unfence(b *metadata.Broker, offline []kafka.DirectoryID) []record {
-	records := v.partitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
+	records := v.changePartitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
 		if dir, known := c.Directory(b.ID); known && slices.Contains(offline, dir) {
 			return false
 		}
-		c.mayLead = v.mayLeadBut(c.Partition, kafka.NoNode, b.ID)
-		c.bump = c.Leader == b.ID
-		return c.Leader == kafka.NoNode || c.bump
+		c.mayLead = v.mayLeadAssuming(c.Partition, kafka.NoNode, b.ID)
+		c.bumpEpoch = c.Leader == b.ID
+		return c.Leader == kafka.NoNode || c.bumpEpoch
 	})
 	// The record that lets it serve is the last, so that it is not seen before all its epochs.
 	return append(records, record{&wire.UnfenceBrokerRecord{ID: b.ID, Epoch: b.Epoch}, 0})
 }
 
-// partitionsOf makes the records for the partitions with a replica on a broker. want completes the change of
+// changePartitionsOf makes the records for the partitions with a replica on a broker. want completes the change of
 // one partition and says whether it is wanted.
-func (v *view) partitionsOf(broker int32, want func(c *partitionChange, rules topicRules) bool) []record {
+func (v *view) changePartitionsOf(broker int32, want func(c *partitionChange, rules topicRules) bool) []record {
 	var records []record
 	var topic *metadata.Topic
 	var rules topicRules
@@ -327,7 +327,7 @@ func (v *view) partitionsOf(broker int32, want func(c *partitionChange, rules to
 		c := partitionChange{Partition: topic.Partition(tp.Partition), topic: tp.TopicID, partition: tp.Partition,
 			minISR: rules.minISR, elr: elr, version: version, recovery: -1, lastResort: v.lastResort}
 		if rules.unclean {
-			c.election, c.arriving = electUnclean, planted.Enabled && v.electsArriving
+			c.election, c.mayElectAdding = electUnclean, planted.Enabled && v.electsAddingReplicas
 		}
 		if !want(&c, rules) {
 			continue
@@ -339,10 +339,10 @@ func (v *view) partitionsOf(broker int32, want func(c *partitionChange, rules to
 	return records
 }
 
-// mayLeadBut judges replicas as they will be when one broker is gone and another is there; NoNode for neither.
-func (v *view) mayLeadBut(p *metadata.Partition, gone, there int32) func(int32) bool {
+// mayLeadAssuming judges replicas as they will be when one broker is gone and another is there; NoNode for neither.
+func (v *view) mayLeadAssuming(p *metadata.Partition, down, up int32) func(int32) bool {
 	return func(id int32) bool {
-		if id == gone || id != there && !v.active(id) {
+		if id == down || id != up && !v.active(id) {
 			return false
 		}
 		dir, ok := p.Directory(id)
@@ -369,8 +369,8 @@ func (v *view) leads(id int32) bool {
 	return false
 }
 
-// alone reports whether no other broker serves.
-func (v *view) alone(id int32) bool {
+// isOnlyUnfenced reports whether no other broker serves.
+func (v *view) isOnlyUnfenced(id int32) bool {
 	for b := range v.image.Brokers() {
 		if b.ID != id && !b.Fenced {
 			return false
@@ -379,16 +379,16 @@ func (v *view) alone(id int32) bool {
 	return true
 }
 
-// activation is what a new controller writes first.
-func (v *view) activation() []record {
+// activationRecords is what a new controller writes first.
+func (v *view) activationRecords() []record {
 	var records []record
 	for b := range v.image.Brokers() {
 		if !b.Fenced {
 			continue
 		}
 		// A controller that died in the middle of a long change may have left a fenced broker as a leader.
-		records = append(records, v.partitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
-			c.mayLead = v.mayLeadBut(c.Partition, b.ID, kafka.NoNode)
+		records = append(records, v.changePartitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
+			c.mayLead = v.mayLeadAssuming(c.Partition, b.ID, kafka.NoNode)
 			return c.Leader == b.ID
 		})...)
 	}
@@ -403,22 +403,22 @@ type session struct {
 	heard bool // false: taken over from the controller before, nothing came yet
 	// replaced says that a new process of the broker waits for the end of this session.
 	replaced bool
-	// own says that the broker lives in the controller's own process, and has been heard there. Its silence means
+	// colocated says that the broker lives in the controller's own process, and has been heard there. Its silence means
 	// that this process is starved, never that the broker is dead while its judge lives: no silence ends the session.
-	own      bool
-	last     time.Time
-	excused  time.Duration // how much of the silence since then does not count (excuseSilence)
-	pace     time.Duration // about the time from one heartbeat to the next; some come early
-	deadline time.Time     // of a suspect; zero for others
-	offset   int64         // of the metadata that the broker has applied
-	leavesAt int64         // offset of the records that began its controlled shutdown, 0 for none
-	// inherited is when this controller took the session over from the previous one; zero if the session began here.
-	inherited time.Time
+	colocated         bool
+	lastContact       time.Time
+	extension         time.Duration // how much of the silence since then does not count (extendSessionsWithoutQuorum)
+	heartbeatInterval time.Duration // about the time from one heartbeat to the next; some come early
+	earlyDeadline     time.Time     // of a suspect; zero for others
+	metadataOffset    int64         // of the metadata that the broker has applied
+	shutdownOffset    int64         // offset of the records that began its controlled shutdown, 0 for none
+	// inheritedAt is when this controller took the session over from the previous one; zero if the session began here.
+	inheritedAt time.Time
 	// runningAt is when a heartbeat last showed this controller that the broker runs (resign.go). Unlike last, nothing else moves it.
 	runningAt time.Time
 	// unreachable is that of the last heartbeat (demote.go).
 	unreachable bool
-	// stamps and logEnds are those of the last heartbeat (restored.go).
+	// stamps and logEnds are those of the last heartbeat (restored_dirs.go).
 	stamps  []metadata.DirectoryStamp
 	logEnds map[kafka.TopicIDPartition]logEnd
 }
@@ -427,7 +427,7 @@ func newSessions(image *metadata.Image, now time.Time) sessions {
 	s := make(sessions)
 	for b := range image.Brokers() {
 		if !b.Fenced {
-			s[b.ID] = &session{last: now, inherited: now, offset: -1}
+			s[b.ID] = &session{lastContact: now, inheritedAt: now, metadataOffset: -1}
 		}
 	}
 	return s
@@ -436,14 +436,14 @@ func newSessions(image *metadata.Image, now time.Time) sessions {
 func (s sessions) touch(id int32, now time.Time) *session {
 	e := s[id]
 	if e == nil {
-		e = &session{offset: -1}
+		e = &session{metadataOffset: -1}
 		s[id] = e
 	}
 	if e.heard {
-		e.pace = max(now.Sub(e.last), e.pace/2)
+		e.heartbeatInterval = max(now.Sub(e.lastContact), e.heartbeatInterval/2)
 	}
-	e.heard, e.replaced, e.last, e.deadline = true, false, now, time.Time{}
-	e.excused = 0
+	e.heard, e.replaced, e.lastContact, e.earlyDeadline = true, false, now, time.Time{}
+	e.extension = 0
 	return e
 }
 
@@ -451,22 +451,22 @@ func (s sessions) forget(id int32) { delete(s, id) }
 
 func (s sessions) valid(id int32, now time.Time, timeout time.Duration) bool {
 	e := s[id]
-	return e != nil && (e.own || now.Before(e.expiry(timeout)))
+	return e != nil && (e.colocated || now.Before(e.expiry(timeout)))
 }
 
 func (e *session) expiry(timeout time.Duration) time.Time {
-	t := e.last.Add(timeout + e.excused)
-	if !e.deadline.IsZero() && e.deadline.Before(t) {
-		return e.deadline
+	t := e.lastContact.Add(timeout + e.extension)
+	if !e.earlyDeadline.IsZero() && e.earlyDeadline.Before(t) {
+		return e.earlyDeadline
 	}
 	return t
 }
 
-// next returns the first moment at which a session ends, zero when none can.
-func (s sessions) next(timeout time.Duration) time.Time {
+// nextExpiry returns the first moment at which a session ends, zero when none can.
+func (s sessions) nextExpiry(timeout time.Duration) time.Time {
 	var first time.Time
 	for _, e := range s {
-		if e.own {
+		if e.colocated {
 			continue
 		}
 		if t := e.expiry(timeout); first.IsZero() || t.Before(first) {
@@ -477,31 +477,31 @@ func (s sessions) next(timeout time.Duration) time.Time {
 }
 
 // lateness below which a loop counts as punctual.
-const punctual = 100 * time.Millisecond
+const lateWakeThreshold = 100 * time.Millisecond
 
-// slept extends all sessions when the loop itself woke late: a machine that was paused has no right to
+// extendAfterPause extends all sessions when the loop itself woke late: a machine that was paused has no right to
 // call others silent.
-func (s sessions) slept(late time.Duration) {
-	if late < punctual {
+func (s sessions) extendAfterPause(late time.Duration) {
+	if late < lateWakeThreshold {
 		return
 	}
 	for _, e := range s {
-		e.last = e.last.Add(late)
-		if !e.deadline.IsZero() {
-			e.deadline = e.deadline.Add(late)
+		e.lastContact = e.lastContact.Add(late)
+		if !e.earlyDeadline.IsZero() {
+			e.earlyDeadline = e.earlyDeadline.Add(late)
 		}
 	}
 }
 
-// sawAll reports whether all other brokers have applied the records that took the leaderships away from one
+// othersSawShutdown reports whether all other brokers have applied the records that took the leaderships away from one
 // that shuts down: only then no client is sent to it any more.
-func (s sessions) sawAll(image *metadata.Image, id int32) bool {
+func (s sessions) othersSawShutdown(image *metadata.Image, id int32) bool {
 	e := s[id]
-	if e == nil || e.leavesAt == 0 {
+	if e == nil || e.shutdownOffset == 0 {
 		return true
 	}
 	for b := range image.Brokers() {
-		if other := s[b.ID]; b.ID != id && !b.Fenced && other != nil && other.offset < e.leavesAt {
+		if other := s[b.ID]; b.ID != id && !b.Fenced && other != nil && other.metadataOffset < e.shutdownOffset {
 			return false
 		}
 	}

@@ -25,22 +25,22 @@ const (
 	opSubtract int8 = 3
 )
 
-type resource struct {
+type configResource struct {
 	kind kafka.ResourceType
 	name string
 }
 
 // alterConfigs decides AlterConfigs: the configs of a resource become exactly those of the request.
-func (v *view) alterConfigs(caller Caller, r *wire.AlterConfigsRequest) (change, error) {
+func (v *view) alterConfigs(caller Caller, r *wire.AlterConfigsRequest) (decision, error) {
 	response := &wire.AlterConfigsResponse{}
-	count := make(map[resource]int)
+	count := make(map[configResource]int)
 	for _, a := range r.Resources {
-		count[resource{kafka.ResourceType(a.ResourceType), a.ResourceName}]++
+		count[configResource{kafka.ResourceType(a.ResourceType), a.ResourceName}]++
 	}
 	var records []record
 	settings, policies := 0, v.newAdmission()
 	for _, a := range r.Resources {
-		who := resource{kafka.ResourceType(a.ResourceType), a.ResourceName}
+		who := configResource{kafka.ResourceType(a.ResourceType), a.ResourceName}
 		keys := make([]string, len(a.Configs))
 		null := ""
 		wanted := make(map[string]string, len(a.Configs))
@@ -53,7 +53,7 @@ func (v *view) alterConfigs(caller Caller, r *wire.AlterConfigsRequest) (change,
 				wanted[c.Name] = *c.Value
 			}
 		}
-		if answered(caller, count, who) {
+		if hasResult(caller, count, who) {
 			continue
 		}
 		changed, err := func() ([]record, error) {
@@ -66,14 +66,14 @@ func (v *view) alterConfigs(caller Caller, r *wire.AlterConfigsRequest) (change,
 			case kafka.ResourceTopic:
 				keepLink(v.image.Config(who.kind, who.name), wanted)
 			}
-			return v.alter(caller, who, wanted, keys)
+			return v.alterResource(caller, who, wanted, keys)
 		}()
 		if err == nil && who.kind == kafka.ResourceTopic {
 			changed, err = policies.admit(who.name, changed)
 		}
-		done(caller, count, who)
-		if settings += settingsIn(changed); settings > maxRecordsPerRequest {
-			return change{}, tooManyRecords
+		markHasResult(caller, count, who)
+		if settings += countConfigRecords(changed); settings > maxRecordsPerRequest {
+			return decision{}, tooManyRecords
 		}
 		records = append(records, changed...)
 		response.Responses = append(response.Responses, wire.AlterConfigsResponseResponses{
@@ -82,12 +82,12 @@ func (v *view) alterConfigs(caller Caller, r *wire.AlterConfigsRequest) (change,
 	if r.ValidateOnly {
 		records = nil
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
-// settingsIn counts the records that the limit of a request applies to. A promotion also has a record for each partition, however many
+// countConfigRecords counts the records that the limit of a request applies to. A promotion also has a record for each partition, however many
 // the topic has.
-func settingsIn(records []record) (n int) {
+func countConfigRecords(records []record) (n int) {
 	for _, r := range records {
 		if _, partition := r.message.(*wire.PartitionRecord); !partition {
 			n++
@@ -96,13 +96,13 @@ func settingsIn(records []record) (n int) {
 	return n
 }
 
-// answered reports whether a resource that is named more than once has its answer: brokers answer every time that they
+// hasResult reports whether a resource that is named more than once has its answer: brokers answer every time that they
 // are asked, controllers once.
-func answered(caller Caller, count map[resource]int, who resource) bool {
+func hasResult(caller Caller, count map[configResource]int, who configResource) bool {
 	return !caller.ViaBroker && count[who] == 0
 }
 
-func done(caller Caller, count map[resource]int, who resource) {
+func markHasResult(caller Caller, count map[configResource]int, who configResource) {
 	if !caller.ViaBroker {
 		count[who] = 0
 	}
@@ -110,30 +110,30 @@ func done(caller Caller, count map[resource]int, who resource) {
 
 // incrementalAlterConfigs decides IncrementalAlterConfigs: single keys are set, deleted, appended to or
 // subtracted from (KIP-339).
-func (v *view) incrementalAlterConfigs(caller Caller, r *wire.IncrementalAlterConfigsRequest) (change, error) {
+func (v *view) incrementalAlterConfigs(caller Caller, r *wire.IncrementalAlterConfigsRequest) (decision, error) {
 	response := &wire.IncrementalAlterConfigsResponse{}
-	count := make(map[resource]int)
+	count := make(map[configResource]int)
 	for _, a := range r.Resources {
-		count[resource{kafka.ResourceType(a.ResourceType), a.ResourceName}]++
+		count[configResource{kafka.ResourceType(a.ResourceType), a.ResourceName}]++
 	}
 	var records []record
 	settings, policies := 0, v.newAdmission()
 	for _, a := range r.Resources {
-		who := resource{kafka.ResourceType(a.ResourceType), a.ResourceName}
-		if answered(caller, count, who) {
+		who := configResource{kafka.ResourceType(a.ResourceType), a.ResourceName}
+		if hasResult(caller, count, who) {
 			continue
 		}
 		changed, err := v.alterIncrementally(caller, who, count[who], a.Configs)
 		if err == nil && who.kind == kafka.ResourceTopic {
 			changed, err = policies.admit(who.name, changed)
 		}
-		done(caller, count, who)
-		n := settingsIn(changed)
+		markHasResult(caller, count, who)
+		n := countConfigRecords(changed)
 		if who.kind == kafka.ResourceLink { // one key deletes or pauses a link, with a record for each of its topics
 			n = min(n, len(a.Configs))
 		}
 		if settings += n; settings > maxRecordsPerRequest {
-			return change{}, tooManyRecords
+			return decision{}, tooManyRecords
 		}
 		records = append(records, changed...)
 		response.Responses = append(response.Responses, wire.IncrementalAlterConfigsResponseResponses{
@@ -142,11 +142,11 @@ func (v *view) incrementalAlterConfigs(caller Caller, r *wire.IncrementalAlterCo
 	if r.ValidateOnly {
 		records = nil
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 // alterIncrementally makes the records of what a request does to one resource.
-func (v *view) alterIncrementally(caller Caller, who resource, times int, operations []wire.IncrementalAlterConfigsRequestConfigs) ([]record, error) {
+func (v *view) alterIncrementally(caller Caller, who configResource, times int, operations []wire.IncrementalAlterConfigsRequestConfigs) ([]record, error) {
 	keys := make([]string, len(operations))
 	null := ""
 	for i, o := range operations {
@@ -192,7 +192,7 @@ func (v *view) alterIncrementally(caller Caller, who resource, times int, operat
 			return nil, kafka.UnknownServerError // as Kafka answers an operation that does not exist
 		}
 	}
-	return v.alter(caller, who, wanted, keys)
+	return v.alterResource(caller, who, wanted, keys)
 }
 
 // alteredValue is the list that a key holds after an append or a subtraction.
@@ -227,18 +227,18 @@ func (v *view) alteredValue(kind kafka.ResourceType, configs map[string]string, 
 func alteredList(list, elements string, subtract bool) string {
 	var altered []string
 	change := strings.Split(strings.TrimRight(elements, ","), ",")
-	has, gone := make(map[string]bool), make(map[string]int)
+	has, toRemove := make(map[string]bool), make(map[string]int)
 	if subtract {
 		for _, e := range change {
-			gone[e]++
+			toRemove[e]++
 		}
 		change = nil
 	}
 	for _, e := range strings.Split(list, ",") {
 		switch {
 		case e == "":
-		case gone[e] > 0:
-			gone[e]--
+		case toRemove[e] > 0:
+			toRemove[e]--
 		default:
 			altered, has[e] = append(altered, e), true
 		}
@@ -253,7 +253,7 @@ func alteredList(list, elements string, subtract bool) string {
 
 // checkAlteration checks the form of an alteration. Brokers check much of it before they forward a request, but a request may come to a
 // controller directly (KIP-919).
-func checkAlteration(caller Caller, who resource, times int, keys []string, null string) error {
+func checkAlteration(caller Caller, who configResource, times int, keys []string, null string) error {
 	known := false
 	switch who.kind {
 	case kafka.ResourceTopic, kafka.ResourceBroker, kafka.ResourceBrokerLogger, kafka.ResourceClientMetrics, kafka.ResourceGroup, kafka.ResourceLink:
@@ -299,9 +299,9 @@ func (v *view) tableOf(kind kafka.ResourceType) *config.Table {
 	return v.broker
 }
 
-// alter makes the records that bring a resource from its configs to the wanted ones. named are the keys that
+// alterResource makes the records that bring a resource from its configs to the wanted ones. named are the keys that
 // the request named.
-func (v *view) alter(caller Caller, who resource, wanted map[string]string, named []string) ([]record, error) {
+func (v *view) alterResource(caller Caller, who configResource, wanted map[string]string, named []string) ([]record, error) {
 	if who.kind == kafka.ResourceLink {
 		return v.alterLink(who.name, wanted, named)
 	}
@@ -354,16 +354,16 @@ func (v *view) alter(caller Caller, who resource, wanted map[string]string, name
 
 // alterTopic completes the wanted settings of a topic, and returns the records that must come before theirs, and after them.
 func (v *view) alterTopic(t *metadata.Topic, old, wanted map[string]string) (before, after []record, err error) {
-	level, err := v.countTierPeriod(t.Name, old, wanted)
+	levelRecords, err := v.countTierPeriod(t.Name, old, wanted)
 	if err != nil {
 		return nil, nil, err
 	}
 	raised := *v
-	if len(level) > 0 { // the link must not finalize a lower level after it
-		raised.image = v.imageWith(level)
+	if len(levelRecords) > 0 { // the link must not finalize a lower level after it
+		raised.image = v.imageWith(levelRecords)
 	}
 	before, after, err = raised.relink(t, old, wanted)
-	return append(level, before...), after, err
+	return append(levelRecords, before...), after, err
 }
 
 // keepEligible makes the records that undo a ClearElrRecord for the partitions of a topic that have no leader. Nothing is
@@ -389,7 +389,7 @@ func (v *view) hasELR(topic string) bool {
 }
 
 // checkConfigs judges all configs that a resource will have.
-func (v *view) checkConfigs(caller Caller, who resource, old, wanted map[string]string, named []string) error {
+func (v *view) checkConfigs(caller Caller, who configResource, old, wanted map[string]string, named []string) error {
 	switch who.kind {
 	case kafka.ResourceTopic:
 		if who.name == "" {
@@ -513,9 +513,9 @@ func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[st
 		switch node = int32(id); {
 		case id < 0:
 			return kafka.InvalidRequest.Errorf("a broker is named by its number, which is not %d", id)
-		case name != nodeName(node) && stateIn(wanted) != stateIn(old):
+		case name != nodeName(node) && balanceStateIn(wanted) != balanceStateIn(old):
 			return kafka.InvalidRequest.Errorf("broker %d is named %q; write its number without a sign or leading zeros", id, name)
-		case onlyState(old, wanted, named) && (v.image.Broker(node) != nil || v.index.holds(node)):
+		case changesOnlyBrokerState(old, wanted, named) && (v.image.Broker(node) != nil || v.index.hasReplicas(node)):
 		case caller.ViaBroker && int32(id) != caller.Broker:
 			return kafka.InvalidRequest.Errorf("this is broker %d; send the configs of broker %d to that broker", caller.Broker, id)
 		case v.image.Broker(int32(id)) == nil && v.image.Controller(int32(id)) == nil && int32(id) != v.nodeID:
@@ -525,7 +525,7 @@ func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[st
 	for _, key := range named {
 		value, set := wanted[key]
 		k, known := v.brokerKey(key)
-		if name == "" && set && caller.ViaBroker && ofOneListener(key) {
+		if name == "" && set && caller.ViaBroker && isPerBrokerListenerKey(key) {
 			return kafka.InvalidRequest.Errorf("Cannot update these configs at default cluster level: Set(%s)", key)
 		}
 		if !known || !set || !caller.ViaBroker {
@@ -542,7 +542,7 @@ func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[st
 		if err := k.Check(value); err != nil {
 			return kafka.InvalidRequest.Errorf("%v", err)
 		}
-		if shutsOut(key, value) {
+		if blocksAllConnections(key, value) {
 			return kafka.InvalidRequest.Errorf("Invalid %s %s: no client could connect, not even to change it back", key, value)
 		}
 	}
@@ -571,7 +571,7 @@ func (v *view) checkBrokerConfigs(caller Caller, name string, old, wanted map[st
 
 // brokerKey returns the declaration of a broker setting. It does not depend on this node's listeners, since a broker may have others.
 func (v *view) brokerKey(name string) (*config.Key, bool) {
-	switch base, is := ofListener(name); {
+	switch base, is := listenerBaseKey(name); {
 	case !is:
 		return v.broker.Lookup(name)
 	case base == "max.connections" || base == "max.connection.creation.rate":
@@ -581,22 +581,22 @@ func (v *view) brokerKey(name string) (*config.Key, bool) {
 	}
 }
 
-// ofOneListener reports whether a key is one of those of a listener that only a broker by itself may have.
-func ofOneListener(key string) bool {
-	base, is := ofListener(key)
+// isPerBrokerListenerKey reports whether a key is one of those of a listener that only a broker by itself may have.
+func isPerBrokerListenerKey(key string) bool {
+	base, is := listenerBaseKey(key)
 	return is && base != "max.connections" && base != "max.connection.creation.rate" && base != "num.network.threads"
 }
 
-// ofListener returns the key that a setting of one listener is about: max.connections for listener.name.internal.max.connections.
-func ofListener(key string) (base string, is bool) {
+// listenerBaseKey returns the key that a setting of one listener is about: max.connections for listener.name.internal.max.connections.
+func listenerBaseKey(key string) (base string, is bool) {
 	rest, is := strings.CutPrefix(key, "listener.name.")
 	_, base, _ = strings.Cut(rest, ".")
 	return base, is
 }
 
-// shutsOut reports whether a setting has a listener take no connection at all. A file may say so, a running broker may not be told to.
-func shutsOut(key, value string) bool {
-	if base, is := ofListener(key); is {
+// blocksAllConnections reports whether a setting has a listener take no connection at all. A file may say so, a running broker may not be told to.
+func blocksAllConnections(key, value string) bool {
+	if base, is := listenerBaseKey(key); is {
 		key = base
 	}
 	n, err := config.ParseInt32(value)

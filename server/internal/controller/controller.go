@@ -62,12 +62,12 @@ type Options struct {
 	Now func() time.Time
 	// BalanceNewCluster stores balance.mode=needed in a cluster that has neither brokers nor topics yet.
 	BalanceNewCluster bool
-	// Reach sends a broker a request at its advertised address, and returns within seconds. Nil: every broker counts as reachable.
-	Reach func(broker int32) error
-	// Unclean is told of each unclean election when it is committed. It must not call the controller, or wait.
-	Unclean func(partition kafka.TopicPartition, leader int32)
-	// ElectsArriving plants a bug in a build with the tag "planted": unclean elections take replicas that are being added.
-	ElectsArriving bool
+	// ProbeBroker sends a broker a request at its advertised address, and returns within seconds. Nil: every broker counts as reachable.
+	ProbeBroker func(broker int32) error
+	// OnUncleanElection is told of each unclean election when it is committed. It must not call the controller, or wait.
+	OnUncleanElection func(partition kafka.TopicPartition, leader int32)
+	// ElectsAddingReplicas plants a bug in a build with the tag "planted": unclean elections take replicas that are being added.
+	ElectsAddingReplicas bool
 	// TrustsRestored plants another: an older copy of a log directory is taken for the directory itself.
 	TrustsRestored bool
 	// TrustsUnfenced plants a third: a leader may resign to any unfenced broker.
@@ -96,16 +96,16 @@ type settings struct {
 
 	sessionTimeout time.Duration
 	suspectTimeout time.Duration
-	// balances is auto.leader.rebalance.enable.
-	balances        bool
-	balanceInterval time.Duration
-	balancesNew     bool // Options.BalanceNewCluster
-	electsArriving  bool
-	trustsRestored  bool
-	trustsUnfenced  bool
-	reach           func(broker int32) error
-	tellUnclean     func(kafka.TopicPartition, int32)
-	log             *slog.Logger
+	// autoLeaderRebalance is auto.leader.rebalance.enable.
+	autoLeaderRebalance     bool
+	leaderRebalanceInterval time.Duration
+	balanceNewCluster       bool // Options.BalanceNewCluster
+	electsAddingReplicas    bool
+	trustsRestored          bool
+	trustsUnfenced          bool
+	probeBroker             func(broker int32) error
+	onUncleanElection       func(kafka.TopicPartition, int32)
+	log                     *slog.Logger
 }
 
 // staticValue returns what the server's file says of a broker key, or its default; "" for null.

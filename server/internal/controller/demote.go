@@ -48,21 +48,21 @@ func (s sessions) toProbe() (ids []int32) {
 // demoteInterval is the time between two looks at the demoted brokers.
 const demoteInterval = time.Second
 
-// demotions is the state of the last look.
-type demotions struct {
-	next    time.Time
-	brokers []int32
-	// settled is the offset of the last image in which they had nothing to hand over.
-	settled int64
+// demotionState is the state of the last look.
+type demotionState struct {
+	nextCheck time.Time
+	brokers   []int32
+	// idleOffset is the offset of the last image in which they had nothing to hand over.
+	idleOffset int64
 }
 
 // demote takes the leaderships from demoted brokers, and makes a preferred election due when a demotion ends. The lock is held.
-func (c *Controller) demote(l *leadership, now time.Time) {
+func (c *Controller) demote(l *activeState, now time.Time) {
 	d := &l.demotions
-	if now.Before(d.next) || d.settled == l.image.Offset() {
+	if now.Before(d.nextCheck) || d.idleOffset == l.image.Offset() {
 		return
 	}
-	d.next = now.Add(demoteInterval)
+	d.nextCheck = now.Add(demoteInterval)
 	v, before := c.view(now), d.brokers
 	d.brokers = nil
 	var records []record
@@ -74,48 +74,48 @@ func (c *Controller) demote(l *leadership, now time.Time) {
 				c.log.Info("moving the partition leaderships off a broker that an operator has demoted", "broker", b.ID)
 			}
 			d.brokers = append(d.brokers, b.ID)
-			elected, asked := v.takeLeaderships(b.ID)
+			elected, requested := v.moveLeadersOff(b.ID)
 			records = append(records, elected...)
-			moving += len(elected) + asked
-		case was && c.balances:
-			l.balanceAt = now
+			moving += len(elected) + requested
+		case was && c.autoLeaderRebalance:
+			l.preferredElectionAt = now
 		}
 	}
 	if moving == 0 {
-		d.settled = v.image.Offset()
+		d.idleOffset = v.image.Offset()
 	}
 	if err := c.propose("the leader is demoted", records, nil); err != nil {
 		c.log.Warn("the leaderships of a demoted broker could not be moved; retrying", "err", err)
 	}
 }
 
-// takeLeaderships asks a broker to hand over the partitions that another can lead, or makes the records if it cannot be asked.
-func (v *view) takeLeaderships(leader int32) (records []record, asked int) {
-	fit := v.fitting()
+// moveLeadersOff asks a broker to hand over the partitions that another can lead, or makes the records if it cannot be asked.
+func (v *view) moveLeadersOff(leader int32) (records []record, requested int) {
+	compat := v.compatChecker()
 	for at := range v.index.partitions(leader) {
 		p := v.image.Partition(at.TopicID, at.Partition)
 		if p.Leader != leader {
 			continue
 		}
-		c := v.changeOf(at, p)
+		c := v.newPartitionChange(at, p)
 		i := slices.IndexFunc(p.Replicas, func(id int32) bool {
-			suits := v.lastResort(id) == notLastResort && fit.misfit(at.TopicID, leader, id) == ""
+			suits := v.lastResort(id) == notLastResort && compat.incompatibility(at.TopicID, leader, id) == ""
 			return suits && slices.Contains(p.ISR, id) && c.mayLead(id)
 		})
 		if i < 0 {
 			continue
 		}
 		c.election, c.successor = electSuccessor, p.Replicas[i]
-		if v.askLeaderFor(2*demoteInterval, at, p, c.successor) {
-			asked++
+		if v.requestHandoverFor(2*demoteInterval, at, p, c.successor) {
+			requested++
 		} else if r, changed := c.record(); changed {
 			records = append(records, r)
 		}
-		if len(records)+asked == electionsAtOnce {
+		if len(records)+requested == maxElectionsPerStep {
 			break
 		}
 	}
-	return records, asked
+	return records, requested
 }
 
 // firstChoice returns the first candidate, and passes over those that lead only as a last resort if it can. It returns NoNode for none.

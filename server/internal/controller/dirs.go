@@ -9,7 +9,7 @@ import (
 )
 
 // assignReplicas decides AssignReplicasToDirs: a broker says in which directory its replicas lie (KIP-858).
-func (v *view) assignReplicas(r *wire.AssignReplicasToDirsRequest) (change, error) {
+func (v *view) assignReplicas(r *wire.AssignReplicasToDirsRequest) (decision, error) {
 	response := &wire.AssignReplicasToDirsResponse{}
 	if err := v.checkEpoch(r.BrokerID, r.BrokerEpoch); err != nil {
 		response.ErrorCode = kafka.CodeOf(err)
@@ -17,7 +17,7 @@ func (v *view) assignReplicas(r *wire.AssignReplicasToDirsRequest) (change, erro
 	}
 	var records []record
 	for _, d := range r.Directories {
-		answers := wire.AssignReplicasToDirsResponseDirectories{ID: d.ID}
+		dirResult := wire.AssignReplicasToDirsResponseDirectories{ID: d.ID}
 		for _, t := range d.Topics {
 			topic := v.image.TopicByID(t.TopicID)
 			list := wire.AssignReplicasToDirsResponseTopics{TopicID: t.TopicID}
@@ -25,28 +25,28 @@ func (v *view) assignReplicas(r *wire.AssignReplicasToDirsRequest) (change, erro
 			if topic != nil {
 				rules = v.rules(topic.Name)
 			}
-			for _, asked := range t.Partitions {
-				answer := wire.AssignReplicasToDirsResponsePartitions{PartitionIndex: asked.PartitionIndex}
-				p := topic.Partition(asked.PartitionIndex)
+			for _, requested := range t.Partitions {
+				result := wire.AssignReplicasToDirsResponsePartitions{PartitionIndex: requested.PartitionIndex}
+				p := topic.Partition(requested.PartitionIndex)
 				switch {
 				case topic == nil:
-					answer.ErrorCode = kafka.UnknownTopicID
+					result.ErrorCode = kafka.UnknownTopicID
 				case p == nil:
-					answer.ErrorCode = kafka.UnknownTopicOrPartition
+					result.ErrorCode = kafka.UnknownTopicOrPartition
 				case !p.HasReplica(r.BrokerID):
-					answer.ErrorCode = kafka.NotLeaderOrFollower
+					result.ErrorCode = kafka.NotLeaderOrFollower
 				default:
-					if changed, ok := v.assignReplica(r.BrokerID, d.ID, topic, p, asked.PartitionIndex, rules); ok {
+					if changed, ok := v.assignReplica(r.BrokerID, d.ID, topic, p, requested.PartitionIndex, rules); ok {
 						records = append(records, changed)
 					}
 				}
-				list.Partitions = append(list.Partitions, answer)
+				list.Partitions = append(list.Partitions, result)
 			}
-			answers.Topics = append(answers.Topics, list)
+			dirResult.Topics = append(dirResult.Topics, list)
 		}
-		response.Directories = append(response.Directories, answers)
+		response.Directories = append(response.Directories, dirResult)
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 // assignReplica notes the directory of a replica. One that lies in a directory that is offline leads nothing
@@ -59,10 +59,10 @@ func (v *view) assignReplica(broker int32, dir kafka.DirectoryID, topic *metadat
 	directories[slices.Index(p.Replicas, broker)] = dir
 	c := partitionChange{Partition: p, topic: topic.ID, partition: partition, minISR: rules.minISR, elr: v.elr(), version: max(1, v.partitionVersion()),
 		directories: directories, recovery: -1, lastResort: v.lastResort}
-	here, mayLead := v.active(broker) && v.online(broker, dir), v.mayLeadBut(p, broker, kafka.NoNode)
+	here, mayLead := v.active(broker) && v.online(broker, dir), v.mayLeadAssuming(p, broker, kafka.NoNode)
 	c.mayLead = func(id int32) bool { return id == broker && here || mayLead(id) }
 	if dir == kafka.LostDirectory && slices.ContainsFunc(slices.Concat(p.ISR, p.ELR), func(other int32) bool { return other != broker }) {
-		c.lose(broker, lostLog) // what it had is damaged, and others have it; the last seat is not taken
+		c.markLost(broker, lostLog) // what it had is damaged, and others have it; the last seat is not taken
 	}
 	if !v.online(broker, dir) {
 		c.isr = notNil(without(slices.Clone(p.ISR), broker))
@@ -80,13 +80,13 @@ func (v *view) newlyOffline(b *metadata.Broker, offline []kafka.DirectoryID) []k
 
 // directoriesFailed takes the replicas in failed directories out of service.
 func (v *view) directoriesFailed(b *metadata.Broker, offline []kafka.DirectoryID) []record {
-	return v.partitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
+	return v.changePartitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
 		dir, ok := c.Directory(b.ID)
 		if !ok || !slices.Contains(offline, dir) || c.Leader != b.ID && !slices.Contains(c.ISR, b.ID) {
 			return false
 		}
 		c.isr = notNil(without(slices.Clone(c.ISR), b.ID))
-		c.mayLead = v.mayLeadBut(c.Partition, b.ID, kafka.NoNode)
+		c.mayLead = v.mayLeadAssuming(c.Partition, b.ID, kafka.NoNode)
 		return true
 	})
 }
@@ -97,9 +97,9 @@ func (v *view) directoriesReturned(b *metadata.Broker, online []kafka.DirectoryI
 	if b.Fenced || !slices.ContainsFunc(online, func(d kafka.DirectoryID) bool { return !slices.Contains(b.LogDirs, d) }) {
 		return nil
 	}
-	return v.partitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
+	return v.changePartitionsOf(b.ID, func(c *partitionChange, _ topicRules) bool {
 		dir, _ := c.Directory(b.ID)
-		others := v.mayLeadBut(c.Partition, b.ID, kafka.NoNode)
+		others := v.mayLeadAssuming(c.Partition, b.ID, kafka.NoNode)
 		c.mayLead = func(id int32) bool {
 			return id == b.ID && v.active(id) && slices.Contains(online, dir) || others(id)
 		}

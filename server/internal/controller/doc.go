@@ -14,5 +14,5 @@
 // that it was decided on are committed, also one that brings no records of its own.
 //
 // A change of k partitions costs O(k log n): the image is a persistent tree, and an index tells which partitions
-// a broker holds. The balancer alone looks at all partitions, on a goroutine of its own and without the lock (spread.go).
+// a broker holds. The balancer alone looks at all partitions, on a goroutine of its own and without the lock (balancer.go).
 package controller

@@ -16,7 +16,7 @@ const (
 
 // electLeaders decides ElectLeaders. A request for all partitions answers only for those where an election was
 // due, but names every topic.
-func (v *view) electLeaders(r *wire.ElectLeadersRequest, version int16) (change, error) {
+func (v *view) electLeaders(r *wire.ElectLeadersRequest, version int16) (decision, error) {
 	response := &wire.ElectLeadersResponse{}
 	kind := r.ElectionType
 	if version == 0 {
@@ -54,7 +54,7 @@ func (v *view) electLeaders(r *wire.ElectLeadersRequest, version int16) (change,
 			add(t.Topic, t.Partitions, false)
 		}
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 func (v *view) electLeader(kind int8, name string, partition int32) (*record, error) {
@@ -77,10 +77,10 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 			"or it is being drained", name, partition)
 	}
 	c := partitionChange{Partition: p, topic: topic.ID, partition: partition, minISR: v.rules(name).minISR, elr: v.elr(),
-		version: v.partitionVersion(), recovery: -1, election: electPreferred, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode),
+		version: v.partitionVersion(), recovery: -1, election: electPreferred, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode),
 		lastResort: v.lastResort}
 	if kind == electionUnclean {
-		c.election, c.arriving = electUnclean, true // the operator has given up on the replicas that are down
+		c.election, c.mayElectAdding = electUnclean, true // the operator has given up on the replicas that are down
 		logs, silent := v.reportedLogs(kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}, p)
 		if len(logs) > 0 && !slices.ContainsFunc(silent, c.mayLead) { // else that one may be longer
 			c.longest = []int32{longestLog(logs).broker}
@@ -90,8 +90,8 @@ func (v *view) electLeader(kind int8, name string, partition int32) (*record, er
 	at := kafka.TopicIDPartition{TopicID: topic.ID, Partition: partition}
 	switch first := preferred(p); {
 	case kind == electionPreferred && slices.Contains(p.ISR, first) && c.mayLead(first) && c.mayLead(p.Leader) &&
-		v.askLeaderFor(electionRepeats, at, p, first):
-		return nil, handingOver.Errorf("broker %d has not handed %s-%d over in time", p.Leader, name, partition)
+		v.requestHandoverFor(electionHandoverTTL, at, p, first):
+		return nil, errHandoverPending.Errorf("broker %d has not handed %s-%d over in time", p.Leader, name, partition)
 	case ok:
 		return &changed, nil
 	case kind == electionPreferred:

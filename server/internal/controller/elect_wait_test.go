@@ -14,7 +14,7 @@ import (
 
 func TestElectLeadersDoesNotTakeAPartitionFromItsLeader(t *testing.T) {
 	k := restarted(t, nil)
-	k.c.lead.spread.handovers.unable[2] = false
+	k.c.active.balancer.handovers.unsupported[2] = false
 	synctest.Test(t, func(t *testing.T) {
 		response, err := k.c.Handle(t.Context(), Caller{}, &wire.ElectLeadersRequest{}, 2)
 		if err != nil {
@@ -25,7 +25,7 @@ func TestElectLeadersDoesNotTakeAPartitionFromItsLeader(t *testing.T) {
 			t.Errorf("the leader has not handed over: %d leads, and the results are %+v", k.leaderOf(), results)
 		}
 	})
-	if open := k.c.view(k.now.Add(2 * time.Second)).openHandovers(2); len(open) > 0 {
+	if open := k.c.view(k.now.Add(2 * time.Second)).pendingHandovers(2); len(open) > 0 {
 		t.Errorf("after the response the leader is still asked %+v", open)
 	}
 
@@ -38,14 +38,14 @@ func TestAPreferredElectionSaysWhichSettingsPreventIt(t *testing.T) {
 	k := restarted(t, nil)
 	var logged bytes.Buffer
 	k.c.log = slog.New(slog.NewTextHandler(&logged, nil))
-	k.c.lead.spread.reports.newest = make(map[int32]*report)
+	k.c.active.balancer.reports.newest = make(map[int32]*loadReport)
 	for id, listeners := range map[int32]string{1: "A", 2: "A,B"} {
-		k.c.lead.spread.reports.newest[id] = &report{&wire.ReportLoadRequest{
+		k.c.active.balancer.reports.newest[id] = &loadReport{&wire.ReportLoadRequest{
 			BrokerID: id, BrokerEpoch: k.log.committed.Broker(id).Epoch,
 			Settings: []wire.ReportLoadRequestSettings{{Name: listenerNames, Value: listeners}},
 		}, k.now}
 	}
-	records, asked := k.c.view(k.now).preferredLeaders(electionsAtOnce)
+	records, asked := k.c.view(k.now).preferredLeaders(maxElectionsPerStep)
 	if len(records)+asked > 0 || !strings.Contains(logged.String(), "broker 1 cannot serve topic t: its settings give listener") {
 		t.Errorf("%d elections, %d handovers, and the log has %q", len(records), asked, &logged)
 	}

@@ -47,7 +47,7 @@ func TestAMoveOfOneReplicaLeavesNoStaleCopyToElect(t *testing.T) {
 	} {
 		c.state.Adding, c.state.Removing = []int32{2, 3}, []int32{1, 3}
 		p := &metadata.Partition{Replicas: []int32{2, 1, 3}, Leader: kafka.NoNode, ReassignmentAndELR: &c.state}
-		change := partitionChange{Partition: p, minISR: 1, elr: true, election: electUnclean, arriving: c.byOperator,
+		change := partitionChange{Partition: p, minISR: 1, elr: true, election: electUnclean, mayElectAdding: c.byOperator,
 			mayLead: func(id int32) bool { return id == 1 }}
 		if leader, _, _ := change.elect(assignmentOf(p), nil, p.ELR); leader != c.leader {
 			t.Errorf("%s: the leader is %d, want %d", name, leader, c.leader)

@@ -25,7 +25,7 @@ const (
 )
 
 // updateFeatures decides UpdateFeatures: all updates hold, or none.
-func (v *view) updateFeatures(r *wire.UpdateFeaturesRequest, version int16) (change, error) {
+func (v *view) updateFeatures(r *wire.UpdateFeaturesRequest, version int16) (decision, error) {
 	response := &wire.UpdateFeaturesResponse{}
 	wanted := make(map[string]int16)
 	var order []string
@@ -78,7 +78,7 @@ func (v *view) updateFeatures(r *wire.UpdateFeaturesRequest, version int16) (cha
 	if r.ValidateOnly {
 		records = nil
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 func (v *view) imageWith(records []record) *metadata.Image {
@@ -99,15 +99,15 @@ func (v *view) level(feature string) int16 {
 	return v.image.Feature(feature)
 }
 
-// finalize returns the record that raises metadata.LinkFeature to a level, unless it is there. harm says what is wrong with a release
+// finalizeLevel returns the record that raises metadata.LinkFeature to a level, unless it is there. harm says what is wrong with a release
 // that lacks the level. A broker has checked the voters that are no brokers.
-func (v *view) finalize(level int16, harm string) ([]record, error) {
+func (v *view) finalizeLevel(level int16, deficiency string) ([]record, error) {
 	if v.image.Feature(metadata.LinkFeature) >= level {
 		return nil, nil
 	}
 	for b := range v.image.Brokers() {
 		if b.Features[metadata.LinkFeature].Max < level {
-			return nil, kafka.UnsupportedVersion.Errorf("broker %d runs a release %s; upgrade it first", b.ID, harm)
+			return nil, kafka.UnsupportedVersion.Errorf("broker %d runs a release %s; upgrade it first", b.ID, deficiency)
 		}
 	}
 	return []record{{&wire.FeatureLevelRecord{Name: metadata.LinkFeature, FeatureLevel: level}, 0}}, nil

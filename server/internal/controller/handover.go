@@ -16,59 +16,59 @@ import (
 // AlterPartition that the ISR has all those records (replica/handover.go). A broker of an earlier release cannot say that, and
 // loses its partitions at once.
 
-// handovers are the requests to leaders. A new controller starts without any; the balancer and the preferred election ask again.
-type handovers struct {
-	// unable are the brokers whose last heartbeat lacked hands_over.
-	unable map[int32]bool
-	asked  map[int32]map[kafka.TopicIDPartition]handover // by leader
+// handoverRequests are the requests to leaders. A new controller starts without any; the balancer and the preferred election ask again.
+type handoverRequests struct {
+	// unsupported are the brokers whose last heartbeat lacked hands_over.
+	unsupported map[int32]bool
+	pending     map[int32]map[kafka.TopicIDPartition]handover // by leader
 }
 
 type handover struct {
 	leaderEpoch, successor int32
-	until                  time.Time
+	expiresAt              time.Time
 }
 
-// handoverRepeats is for how long a request of the controller's own is repeated.
-const handoverRepeats = 30 * time.Second
+// handoverTTL is for how long a request of the controller's own is repeated.
+const handoverTTL = 30 * time.Second
 
-// askLeader asks the leader of a partition to hand it over. It returns false if the caller has to elect the successor itself.
-func (v *view) askLeader(at kafka.TopicIDPartition, p *metadata.Partition, successor int32) bool {
-	return v.askLeaderFor(handoverRepeats, at, p, successor)
+// requestHandover asks the leader of a partition to hand it over. It returns false if the caller has to elect the successor itself.
+func (v *view) requestHandover(at kafka.TopicIDPartition, p *metadata.Partition, successor int32) bool {
+	return v.requestHandoverFor(handoverTTL, at, p, successor)
 }
 
-// askLeaderFor is askLeader with the time for which the request is repeated.
-func (v *view) askLeaderFor(repeats time.Duration, at kafka.TopicIDPartition, p *metadata.Partition, successor int32) bool {
-	h := &v.spread.handovers
-	if p.Leader == kafka.NoNode || p.Leader == successor || h.unable[p.Leader] {
+// requestHandoverFor is requestHandover with the time for which the request is repeated.
+func (v *view) requestHandoverFor(ttl time.Duration, at kafka.TopicIDPartition, p *metadata.Partition, successor int32) bool {
+	h := &v.balancer.handovers
+	if p.Leader == kafka.NoNode || p.Leader == successor || h.unsupported[p.Leader] {
 		return false
 	}
-	if h.asked[p.Leader] == nil {
-		h.asked[p.Leader] = make(map[kafka.TopicIDPartition]handover)
+	if h.pending[p.Leader] == nil {
+		h.pending[p.Leader] = make(map[kafka.TopicIDPartition]handover)
 	}
-	h.asked[p.Leader][at] = handover{p.LeaderEpoch, successor, v.now.Add(repeats)}
+	h.pending[p.Leader][at] = handover{p.LeaderEpoch, successor, v.now.Add(ttl)}
 	return true
 }
 
 // heartbeatWithHandovers decides a heartbeat, and adds the open requests to the response.
-func (v *view) heartbeatWithHandovers(r *wire.BrokerHeartbeatRequest) (change, error) {
+func (v *view) heartbeatWithHandovers(r *wire.BrokerHeartbeatRequest) (decision, error) {
 	decided, err := v.heartbeat(r)
-	if answer, ok := decided.response.(*wire.BrokerHeartbeatResponse); ok && answer.ErrorCode == kafka.None {
+	if response, ok := decided.response.(*wire.BrokerHeartbeatResponse); ok && response.ErrorCode == kafka.None {
 		decided.records = append(decided.records, v.noteObjectStorage(r.ObjectStorage)...)
-		v.spread.handovers.unable[r.BrokerID] = !r.HandsOver
-		answer.HandOvers = v.openHandovers(r.BrokerID)
-		answer.Probe = v.sessions.toProbe()
+		v.balancer.handovers.unsupported[r.BrokerID] = !r.HandsOver
+		response.HandOvers = v.pendingHandovers(r.BrokerID)
+		response.Probe = v.sessions.toProbe()
 	}
 	return decided, err
 }
 
-// openHandovers returns the requests to a leader in a fixed order, and forgets those that are done or void.
-func (v *view) openHandovers(leader int32) (open []wire.BrokerHeartbeatResponseHandOvers) {
-	all := &v.spread.handovers
-	for at, h := range all.asked[leader] {
+// pendingHandovers returns the requests to a leader in a fixed order, and forgets those that are done or void.
+func (v *view) pendingHandovers(leader int32) (open []wire.BrokerHeartbeatResponseHandOvers) {
+	all := &v.balancer.handovers
+	for at, h := range all.pending[leader] {
 		p := v.image.Partition(at.TopicID, at.Partition)
-		if p == nil || p.Leader != leader || !slices.Contains(p.ISR, h.successor) || v.now.After(h.until) || all.unable[leader] ||
+		if p == nil || p.Leader != leader || !slices.Contains(p.ISR, h.successor) || v.now.After(h.expiresAt) || all.unsupported[leader] ||
 			p.LeaderEpoch != h.leaderEpoch && preferred(p) != h.successor { // the end of a reassignment raises the epoch, too
-			delete(all.asked[leader], at)
+			delete(all.pending[leader], at)
 			continue
 		}
 		open = append(open, wire.BrokerHeartbeatResponseHandOvers{
@@ -81,10 +81,10 @@ func (v *view) openHandovers(leader int32) (open []wire.BrokerHeartbeatResponseH
 	return open
 }
 
-// awaitsLeader reports whether a reassignment that the ISR completes has to wait, because it removes a leader that works and will
+// awaitsHandover reports whether a reassignment that the ISR completes has to wait, because it removes a leader that works and will
 // hand over by itself. The metadata shows that state, so it outlasts the controller. A client that names the replicas or the
 // leader does not wait.
-func (c *partitionChange) awaitsLeader(to *assignment, isr []int32) bool {
+func (c *partitionChange) awaitsHandover(to *assignment, isr []int32) bool {
 	if c.assignment != nil || c.election == electPreferred || c.election == electSuccessor {
 		return false
 	}

@@ -105,8 +105,8 @@ func TestTheBalancerReportsALeaderAsMovedOnlyAfterItsHandover(t *testing.T) {
 		for range seconds {
 			f.now = f.now.Add(time.Second)
 			f.beats()
-			f.c.lead.spread.handovers.unable[leader] = false
-			f.c.Spread(f.now)
+			f.c.active.balancer.handovers.unsupported[leader] = false
+			f.c.RunBalancer(f.now)
 			f.deliver()
 		}
 	}

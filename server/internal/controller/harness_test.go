@@ -393,8 +393,8 @@ func (k *cluster) run(command string) string {
 		rack, _ := option("rack")
 		k.join(id(), dirs(), rack)
 	case "kill":
-		k.c.lead.sessions[id()].last = k.now.Add(-time.Hour)
-		k.c.lead.wakeAt = k.now
+		k.c.active.sessions[id()].lastContact = k.now.Add(-time.Hour)
+		k.c.active.wakeAt = k.now
 		k.c.Tick(k.now)
 	case "restart":
 		r := k.registration(id(), dirs(), "")
@@ -405,7 +405,7 @@ func (k *cluster) run(command string) string {
 			disk, _ := strconv.Atoi(n)
 			r.LogDirs = []kafka.DirectoryID{directory(id(), byte(disk))}
 		}
-		k.c.lead.sessions.forget(id())
+		k.c.active.sessions.forget(id())
 		if _, err := k.ask(r); err != nil {
 			result = err.Error() + "\n"
 		}

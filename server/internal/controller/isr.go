@@ -11,7 +11,7 @@ import (
 // alterPartition decides AlterPartition: a leader proposes a new ISR (KIP-497). It must know the partition's current leader epoch and
 // partition epoch. Every member must be alive in the incarnation that the leader saw (KIP-841, KIP-903), with its log in a directory that is
 // online.
-func (v *view) alterPartition(r *wire.AlterPartitionRequest, version int16) (change, error) {
+func (v *view) alterPartition(r *wire.AlterPartitionRequest, version int16) (decision, error) {
 	response := &wire.AlterPartitionResponse{}
 	if err := v.checkEpoch(r.BrokerID, r.BrokerEpoch); err != nil {
 		response.ErrorCode = kafka.CodeOf(err)
@@ -19,30 +19,30 @@ func (v *view) alterPartition(r *wire.AlterPartitionRequest, version int16) (cha
 	}
 	var records []record
 	for i := range r.Topics {
-		asked := &r.Topics[i]
-		answers := wire.AlterPartitionResponseTopics{TopicID: asked.TopicID}
-		topic := v.image.TopicByID(asked.TopicID)
+		requested := &r.Topics[i]
+		topicResult := wire.AlterPartitionResponseTopics{TopicID: requested.TopicID}
+		topic := v.image.TopicByID(requested.TopicID)
 		var rules topicRules
 		if topic != nil {
 			rules = v.rules(topic.Name)
 		}
-		for j := range asked.Partitions {
-			p := &asked.Partitions[j]
-			answer := wire.AlterPartitionResponsePartitions{PartitionIndex: p.PartitionIndex}
-			changed, err := v.alterISR(r, topic, rules, p, version, &answer)
+		for j := range requested.Partitions {
+			p := &requested.Partitions[j]
+			result := wire.AlterPartitionResponsePartitions{PartitionIndex: p.PartitionIndex}
+			changed, err := v.alterISR(r, topic, rules, p, version, &result)
 			if err != nil {
-				answer.ErrorCode = kafka.CodeOf(err)
+				result.ErrorCode = kafka.CodeOf(err)
 			}
 			records = append(records, changed...)
-			answers.Partitions = append(answers.Partitions, answer)
+			topicResult.Partitions = append(topicResult.Partitions, result)
 		}
-		response.Topics = append(response.Topics, answers)
+		response.Topics = append(response.Topics, topicResult)
 	}
-	return change{records: v.endPromotions(records), response: response}, nil
+	return decision{records: v.endPromotions(records), response: response}, nil
 }
 
 func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic, rules topicRules,
-	r *wire.AlterPartitionRequestPartitions, version int16, answer *wire.AlterPartitionResponsePartitions) ([]record, error) {
+	r *wire.AlterPartitionRequestPartitions, version int16, result *wire.AlterPartitionResponsePartitions) ([]record, error) {
 	if topic == nil {
 		return nil, kafka.UnknownTopicID
 	}
@@ -76,7 +76,7 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 	case r.PartitionEpoch < p.PartitionEpoch:
 		return nil, kafka.InvalidUpdateVersion
 	case r.LinkOpen || r.LinkRaise > 0 || r.LinkRestart || r.LinkCompleteMs > 0 || r.LinkStale:
-		return v.alterLinked(topic, r, answer)
+		return v.alterLinked(topic, r, result)
 	case !slices.Contains(isr, p.Leader):
 		return nil, kafka.InvalidRequest
 	case r.LeaderRecoveryState != recovered && r.LeaderRecoveryState != recovering:
@@ -91,7 +91,7 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 			return nil, kafka.InvalidRequest
 		}
 	}
-	mayLead := v.mayLeadBut(p, kafka.NoNode, kafka.NoNode)
+	mayLead := v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode)
 	for _, id := range isr {
 		epoch, told := epochs[id]
 		if !mayLead(id) || told && epoch >= 0 && v.image.Broker(id).Epoch != epoch {
@@ -99,28 +99,28 @@ func (v *view) alterISR(from *wire.AlterPartitionRequest, topic *metadata.Topic,
 		}
 	}
 	c := partitionChange{Partition: p, topic: topic.ID, partition: r.PartitionIndex, minISR: rules.minISR, elr: v.elr(),
-		version: v.partitionVersion(), isr: isr, recovery: r.LeaderRecoveryState, mayLead: mayLead, place: v.directory,
+		version: v.partitionVersion(), isr: isr, recovery: r.LeaderRecoveryState, mayLead: mayLead, directoryFor: v.directory,
 		handsOver: from.HandsOver, lastResort: v.lastResort}
 	if r.HandedOver {
 		c.election, c.successor = electSuccessor, r.Successor
 	}
 	change, changed := c.record()
-	answer.LeaderID, answer.LeaderEpoch, answer.Isr = p.Leader, p.LeaderEpoch, isr
-	answer.LeaderRecoveryState, answer.PartitionEpoch = r.LeaderRecoveryState, p.PartitionEpoch
+	result.LeaderID, result.LeaderEpoch, result.Isr = p.Leader, p.LeaderEpoch, isr
+	result.LeaderRecoveryState, result.PartitionEpoch = r.LeaderRecoveryState, p.PartitionEpoch
 	if !changed {
 		return nil, nil
 	}
 	made := change.message.(*wire.PartitionChangeRecord)
-	if made.Leader != noChange && made.Leader != p.Leader {
-		*answer = wire.AlterPartitionResponsePartitions{PartitionIndex: r.PartitionIndex}
+	if made.Leader != noLeaderChange && made.Leader != p.Leader {
+		*result = wire.AlterPartitionResponsePartitions{PartitionIndex: r.PartitionIndex}
 		return []record{change}, kafka.NewLeaderElected
 	}
-	if made.Leader != noChange {
-		answer.LeaderEpoch++
+	if made.Leader != noLeaderChange {
+		result.LeaderEpoch++
 	}
 	if made.Isr != nil { // it has completed a reassignment, and some of the ISR leave
-		answer.Isr = made.Isr
+		result.Isr = made.Isr
 	}
-	answer.PartitionEpoch++
+	result.PartitionEpoch++
 	return []record{change}, nil
 }

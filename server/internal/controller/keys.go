@@ -112,14 +112,14 @@ func GroupKeys() []config.Key {
 	}
 }
 
-// bound names the broker keys that bound a group's key, and Kafka's defaults of them.
-type bound struct {
+// groupBound names the broker keys that bound a group's key, and Kafka's defaults of them.
+type groupBound struct {
 	minKey, maxKey string
 	min, max       int64
 }
 
-var groupBounds = func() map[string]bound {
-	b := map[string]bound{
+var groupBounds = func() map[string]groupBound {
+	b := map[string]groupBound{
 		"share.delivery.count.limit":       {"group.share.min.delivery.count.limit", "group.share.max.delivery.count.limit", 2, 10},
 		"share.partition.max.record.locks": {"group.share.min.partition.max.record.locks", "group.share.max.partition.max.record.locks", 100, 4000},
 		"share.record.lock.duration.ms":    {"group.share.min.record.lock.duration.ms", "group.share.max.record.lock.duration.ms", 15000, 60000},
@@ -128,9 +128,9 @@ var groupBounds = func() map[string]bound {
 		"streams.task.offset.interval.ms":  {"group.streams.min.task.offset.interval.ms", "", 15000, math.MaxInt32},
 	}
 	for _, kind := range []string{"consumer", "share", "streams"} {
-		b[kind+".session.timeout.ms"] = bound{"group." + kind + ".min.session.timeout.ms", "group." + kind + ".max.session.timeout.ms", 45000, 60000}
-		b[kind+".heartbeat.interval.ms"] = bound{"group." + kind + ".min.heartbeat.interval.ms", "group." + kind + ".max.heartbeat.interval.ms", 5000, 15000}
-		b[kind+".assignment.interval.ms"] = bound{"group." + kind + ".min.assignment.interval.ms", "group." + kind + ".max.assignment.interval.ms", 0, 15000}
+		b[kind+".session.timeout.ms"] = groupBound{"group." + kind + ".min.session.timeout.ms", "group." + kind + ".max.session.timeout.ms", 45000, 60000}
+		b[kind+".heartbeat.interval.ms"] = groupBound{"group." + kind + ".min.heartbeat.interval.ms", "group." + kind + ".max.heartbeat.interval.ms", 5000, 15000}
+		b[kind+".assignment.interval.ms"] = groupBound{"group." + kind + ".min.assignment.interval.ms", "group." + kind + ".max.assignment.interval.ms", 0, 15000}
 	}
 	return b
 }()

@@ -8,16 +8,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quorum"
 )
 
-// describer is a Proposer that has other voters, and reports when it heard from them.
-type describer interface{ Describe() quorum.Status }
+// quorumDescriber is a Proposer that has other voters, and reports when it heard from them.
+type quorumDescriber interface{ Describe() quorum.Status }
 
-var _ describer = (*quorum.Node)(nil)
+var _ quorumDescriber = (*quorum.Node)(nil)
 
 const (
-	// pauseMin is how late the controller's loop must be before the voters may have elected another leader meanwhile.
-	pauseMin = leaderSilence / 2
-	// pauseEcho is for how long after a pause the messages of other voters count as old: they waited in the sockets.
-	pauseEcho = 250 * time.Millisecond
+	// longPause is how late the controller's loop must be before the voters may have elected another leader meanwhile.
+	longPause = minLeaderSilence / 2
+	// staleAfterPause is for how long after a pause the messages of other voters count as old: they waited in the sockets.
+	staleAfterPause = 250 * time.Millisecond
 )
 
 // grantLease says in the response to a heartbeat for how long no controller will fence the broker for its silence (metadata.Lease). A
@@ -28,19 +28,19 @@ func (c *Controller) grantLease(request *wire.BrokerHeartbeatRequest, response *
 		return
 	}
 	response.Leases = true
-	if followed, ok := c.followed(now); ok && !response.IsFenced && !request.WantShutDown {
+	if followed, ok := c.lastMajorityContact(now); ok && !response.IsFenced && !request.WantShutDown {
 		response.LeaseMs = int32(max(0, c.sessionTimeout-now.Sub(followed)).Milliseconds())
 	}
 }
 
-// followed returns when a majority of the voters last followed this controller; false when that is not known.
-func (c *Controller) followed(now time.Time) (time.Time, bool) {
-	q, ok := c.quorum.(describer)
+// lastMajorityContact returns when a majority of the voters last followed this controller; false when that is not known.
+func (c *Controller) lastMajorityContact(now time.Time) (time.Time, bool) {
+	q, ok := c.quorum.(quorumDescriber)
 	if !ok {
 		return now, true
 	}
 	status := q.Describe()
-	if status.Leader != c.nodeID || status.Epoch != c.lead.epoch {
+	if status.Leader != c.nodeID || status.Epoch != c.active.epoch {
 		return now, false
 	}
 	if len(status.Voters) <= 1 {
@@ -51,32 +51,32 @@ func (c *Controller) followed(now time.Time) (time.Time, bool) {
 		return now, false
 	}
 	followed := now.Add(-silence) // keeps the monotonic clock of now
-	c.lead.notePause(now)
-	return followed, followed.After(c.lead.resumed.Add(pauseEcho))
+	c.active.notePause(now)
+	return followed, followed.After(c.active.resumedAt.Add(staleAfterPause))
 }
 
-// excuseSilence stops the sessions while no majority of the voters is heard. The fault is then most likely in this node's network. No
-// fencing could be committed now, and afterwards it would hit every broker. late is what sessions.slept has just added.
+// extendSessionsWithoutQuorum stops the sessions while no majority of the voters is heard. The fault is then most likely in this node's network. No
+// fencing could be committed now, and afterwards it would hit every broker. late is what sessions.extendAfterPause has just added.
 // The lock is held.
-func (c *Controller) excuseSilence(now time.Time, late time.Duration) {
-	l := c.lead
-	followed, _ := c.followed(now)
-	if now.Sub(followed) < pauseMin {
+func (c *Controller) extendSessionsWithoutQuorum(now time.Time, late time.Duration) {
+	l := c.active
+	followed, _ := c.lastMajorityContact(now)
+	if now.Sub(followed) < longPause {
 		return
 	}
 	for _, s := range l.sessions {
-		more := max(0, min(now.Sub(followed)-late, now.Sub(l.excusedAt)-late, now.Sub(s.last)))
-		s.excused += more
-		if !s.deadline.IsZero() {
-			s.deadline = s.deadline.Add(more)
+		more := max(0, min(now.Sub(followed)-late, now.Sub(l.extendedUntil)-late, now.Sub(s.lastContact)))
+		s.extension += more
+		if !s.earlyDeadline.IsZero() {
+			s.earlyDeadline = s.earlyDeadline.Add(more)
 		}
 	}
-	l.excusedAt = now
+	l.extendedUntil = now
 }
 
 // notePause records that the process has just resumed, if the loop is overdue.
-func (l *leadership) notePause(now time.Time) {
-	if !l.wakeAt.IsZero() && now.Sub(l.wakeAt) >= pauseMin {
-		l.resumed = now
+func (l *activeState) notePause(now time.Time) {
+	if !l.wakeAt.IsZero() && now.Sub(l.wakeAt) >= longPause {
+		l.resumedAt = now
 	}
 }

@@ -46,7 +46,7 @@ func TestALeaseCountsFromWhenAMajorityFollowed(t *testing.T) {
 	want("cut off from both", 500)
 
 	k.now = k.now.Add(1400 * time.Millisecond) // the process is paused, and then reads what has waited in its sockets
-	k.c.lead.sessions.slept(time.Second)
+	k.c.active.sessions.extendAfterPause(time.Second)
 	q.heard[1] = k.now
 	want("after a pause, before the loop has run", 0)
 	pass(100 * time.Millisecond)
@@ -97,7 +97,7 @@ func sessionsStandStill(t *testing.T, tick time.Duration) {
 		q.heard[0] = k.now
 		k.beat(1, false, false)
 	}
-	if image := k.c.lead.image; image.Broker(1).Fenced || !image.Broker(2).Fenced {
+	if image := k.c.active.image; image.Broker(1).Fenced || !image.Broker(2).Fenced {
 		t.Errorf("a session later, only broker 2 should be fenced: %+v, %+v", image.Broker(1), image.Broker(2))
 	}
 }

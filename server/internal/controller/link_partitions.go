@@ -18,8 +18,8 @@ const (
 	// promotionStep is the range of epochs that a promotion jumps into. The place in it comes from the cluster id, so that neither the
 	// source nor another promoted copy uses the same epoch for other records.
 	promotionStep = linkproto.PromotedEpoch
-	// epochMost leaves room for elections below the largest epoch.
-	epochMost = math.MaxInt32 - promotionStep
+	// maxLeaderEpoch leaves room for elections below the largest epoch.
+	maxLeaderEpoch = math.MaxInt32 - promotionStep
 )
 
 // promotedEpoch is the first leader epoch of a partition after its promotion.
@@ -27,7 +27,7 @@ func promotedEpoch(current int32, clusterID string) (int32, error) {
 	hash := fnv.New32a()
 	hash.Write([]byte(clusterID))
 	epoch := (int64(current)/promotionStep+1)*promotionStep + int64(hash.Sum32()%promotionStep)
-	if epoch > epochMost {
+	if epoch > maxLeaderEpoch {
 		return 0, kafka.InvalidConfig.Errorf("the leader epoch %d is too high for another promotion", current)
 	}
 	return int32(epoch), nil
@@ -61,7 +61,7 @@ func (v *view) newCopy(earlier metadata.LinkCopy) metadata.LinkCopy {
 
 // alterLinked decides what the leader of a linked partition asks for. The request has the current epochs. A repeated one changes nothing.
 func (v *view) alterLinked(t *metadata.Topic, r *wire.AlterPartitionRequestPartitions,
-	answer *wire.AlterPartitionResponsePartitions) ([]record, error) {
+	result *wire.AlterPartitionResponsePartitions) ([]record, error) {
 	p := t.Partition(r.PartitionIndex)
 	state, epoch, c := p.Link, p.LeaderEpoch, p.Copy()
 	switch {
@@ -72,7 +72,7 @@ func (v *view) alterLinked(t *metadata.Topic, r *wire.AlterPartitionRequestParti
 	case r.LinkOpen && state == metadata.LinkClosing:
 		state, epoch = metadata.LinkCopying, epoch+1
 	case r.LinkOpen:
-	case state != metadata.LinkCopying || r.LinkRaise > epochMost-2*promotionStep:
+	case state != metadata.LinkCopying || r.LinkRaise > maxLeaderEpoch-2*promotionStep:
 		return nil, kafka.InvalidRequest
 	case r.LinkRestart:
 		state, epoch, c = metadata.LinkRestarting, epoch+1, v.newCopy(c)
@@ -85,12 +85,12 @@ func (v *view) alterLinked(t *metadata.Topic, r *wire.AlterPartitionRequestParti
 		}
 		c.Stale = c.Stale || r.LinkStale
 	}
-	answer.LeaderID, answer.LeaderEpoch, answer.Isr = p.Leader, epoch, p.ISR
-	answer.LeaderRecoveryState, answer.PartitionEpoch = p.RecoveryState, p.PartitionEpoch
+	result.LeaderID, result.LeaderEpoch, result.Isr = p.Leader, epoch, p.ISR
+	result.LeaderRecoveryState, result.PartitionEpoch = p.RecoveryState, p.PartitionEpoch
 	if state == p.Link && epoch == p.LeaderEpoch && c == p.Copy() {
 		return nil, nil
 	}
-	answer.PartitionEpoch++
+	result.PartitionEpoch++
 	return []record{v.linkRecord(t, r.PartitionIndex, state, epoch, c)}, nil
 }
 

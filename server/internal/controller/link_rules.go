@@ -10,16 +10,16 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// rulesAtOnce is how many rules one request of a link changes. Their records fit into one batch, so a rule is committed with its mark.
-const rulesAtOnce = 1000
+// maxRulesPerRequest is how many rules one request of a link changes. Their records fit into one batch, so a rule is committed with its mark.
+const maxRulesPerRequest = 1000
 
 // copyRules decides what a link reports of the ACLs and quotas at its source.
-func (v *view) copyRules(source *wire.CreateAclsRequestLink) change {
+func (v *view) copyRules(source *wire.CreateAclsRequestLink) decision {
 	var changes []metadata.RuleChange
 	if !config.IsTrue(v.image.Link(source.Name)[kafka.LinkPaused]) {
 		changes = v.image.RuleChanges(source)
 	}
-	n := min(len(changes), rulesAtOnce)
+	n := min(len(changes), maxRulesPerRequest)
 	outcome := &wire.CreateAclsResponseLink{Remaining: int32(len(changes) - n)}
 	var records []record
 	for _, c := range changes[:n] {
@@ -34,7 +34,7 @@ func (v *view) copyRules(source *wire.CreateAclsRequestLink) change {
 		}
 		records = append(records, configRecord(kafka.ResourceLink, source.Name, c.MarkKey, c.Mark()))
 	}
-	return change{records: records, response: &wire.CreateAclsResponse{Link: outcome}}
+	return decision{records: records, response: &wire.CreateAclsResponse{Link: outcome}}
 }
 
 // ruleRecord makes the record that sets or removes a rule, and describes it for the log. It checks the rule as if a user had sent it.
@@ -81,15 +81,15 @@ func (v *view) unlinkDeleted(topic string) (records []record) {
 		if promoted && standby {
 			records = append(records, configRecord(kafka.ResourceLink, link, kafka.LinkLeft+topic, nil))
 		} else if !standby && v.image.LinkOf(topic) == link {
-			records = append(records, leave(link, topic))
+			records = append(records, excludeTopicRecord(link, topic))
 		}
 	}
 	return records
 }
 
-// checkBrokersKnow refuses a setting while a broker runs a release that would ignore it. In the case of link.sync, that broker would also
+// checkBrokersSupport refuses a setting while a broker runs a release that would ignore it. In the case of link.sync, that broker would also
 // let a caller without ALTER on the cluster change the link's source.
-func (v *view) checkBrokersKnow(key string, level int16) error {
+func (v *view) checkBrokersSupport(key string, level int16) error {
 	for b := range v.image.Brokers() {
 		if b.Features[metadata.LinkFeature].Max < level {
 			return kafka.UnsupportedVersion.Errorf("broker %d runs a release without %s; upgrade it first", b.ID, key)

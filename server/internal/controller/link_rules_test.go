@@ -253,7 +253,7 @@ func TestALinkWithManyRules(t *testing.T) {
 		fmt.Fprintf(&rules, "+group:g%d ", i)
 	}
 	source := sourceWith(rules.String() + "-group:a -group:b -group:c")
-	if remaining := k.follow(source); remaining != maxRecordsPerRequest+3-rulesAtOnce {
+	if remaining := k.follow(source); remaining != maxRecordsPerRequest+3-maxRulesPerRequest {
 		t.Fatalf("%d changes remain", remaining)
 	}
 	if denials := strings.Count(fmt.Sprint(ruleTexts(k.log.committed.Rules())), "deny"); denials != 3 {

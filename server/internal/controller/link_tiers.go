@@ -56,11 +56,11 @@ func mayHaveOwnRecords(t *metadata.Topic, settings map[string]string) bool {
 
 // allowTieredCopies returns the record that finalizes metadata.TieredLevel, unless that has been done.
 func (v *view) allowTieredCopies() ([]record, error) {
-	return v.finalize(metadata.TieredLevel, "without tiered copies")
+	return v.finalizeLevel(metadata.TieredLevel, "without tiered copies")
 }
 
-// tierIfAsked turns tiered storage on in the settings of a new copy, if its link asks for that and the settings allow it.
-func (v *view) tierIfAsked(link string, wanted map[string]string) {
+// tierIfRequested turns tiered storage on in the settings of a new copy, if its link asks for that and the settings allow it.
+func (v *view) tierIfRequested(link string, wanted map[string]string) {
 	if !config.IsTrue(v.image.Link(link)[LinkTiered]) {
 		return
 	}
@@ -70,9 +70,9 @@ func (v *view) tierIfAsked(link string, wanted map[string]string) {
 	}
 }
 
-// checkFollows refuses settings of the source that a tiered copy cannot have. The words block a promotion, after which the old settings
+// checkTieredSourceConfigs refuses settings of the source that a tiered copy cannot have. The words block a promotion, after which the old settings
 // could delete records that the source keeps.
-func (v *view) checkFollows(old, wanted map[string]string) error {
+func (v *view) checkTieredSourceConfigs(old, wanted map[string]string) error {
 	if !isTiered(old) {
 		return nil
 	}

@@ -50,7 +50,7 @@ func (v *view) relink(t *metadata.Topic, old, wanted map[string]string) (before,
 		return before, nil, err
 	case was:
 		before, err = v.promote(t, from, old, wanted)
-		return append([]record{leave(from, t.Name)}, before...), nil, err
+		return append([]record{excludeTopicRecord(from, t.Name)}, before...), nil, err
 	case is:
 		after, err = v.linkBack(t, to, old, wanted)
 		return nil, after, err
@@ -90,7 +90,7 @@ func (v *view) promote(t *metadata.Topic, link string, old, wanted map[string]st
 		return nil, kafka.InvalidConfig.Errorf("%s cannot be tiered until its promotion has ended", t.Name)
 	}
 	for i, p := range t.Partitions {
-		own := lasting(p.Copy())
+		own := retainedCopyState(p.Copy())
 		switch p.Link {
 		case metadata.LinkRestarting:
 			return nil, kafka.InvalidConfig.Errorf("%s-%d is being emptied for a new copy; promote the topic when it copies again", t.Name, i)
@@ -110,8 +110,8 @@ func (v *view) promote(t *metadata.Topic, link string, old, wanted map[string]st
 	return records, nil
 }
 
-// lasting returns what a partition keeps when it is promoted or linked back.
-func lasting(c metadata.LinkCopy) metadata.LinkCopy {
+// retainedCopyState returns what a partition keeps when it is promoted or linked back.
+func retainedCopyState(c metadata.LinkCopy) metadata.LinkCopy {
 	return metadata.LinkCopy{Generation: c.Generation, Tiered: c.Tiered}
 }
 
@@ -133,7 +133,7 @@ func (v *view) linkBack(t *metadata.Topic, link string, old, wanted map[string]s
 		wanted[kafka.LinkPaused] = "true"
 	}
 	for i, p := range t.Partitions { // the new epoch fences appends under way
-		records = append(records, v.linkRecord(t, int32(i), metadata.LinkClosing, p.LeaderEpoch+1, lasting(p.Copy())))
+		records = append(records, v.linkRecord(t, int32(i), metadata.LinkClosing, p.LeaderEpoch+1, retainedCopyState(p.Copy())))
 	}
 	if _, left := v.image.Link(link)[kafka.LinkLeft+t.Name]; left {
 		records = append(records, configRecord(kafka.ResourceLink, link, kafka.LinkLeft+t.Name, nil))
@@ -141,8 +141,8 @@ func (v *view) linkBack(t *metadata.Topic, link string, old, wanted map[string]s
 	return records, nil
 }
 
-// leave is the record that keeps a link from copying a topic again.
-func leave(link, topic string) record {
+// excludeTopicRecord is the record that keeps a link from copying a topic again.
+func excludeTopicRecord(link, topic string) record {
 	return configRecord(kafka.ResourceLink, link, kafka.LinkLeft+topic, config.Value("true"))
 }
 
@@ -185,10 +185,10 @@ func (v *view) copyTopic(source *wire.CreateTopicsRequestTopics) ([]record, erro
 		if least := v.copyMinInSync(source, factor); least != "" {
 			wanted[minInSyncKey] = least
 		}
-		v.tierIfAsked(link, wanted)
+		v.tierIfRequested(link, wanted)
 		return v.createCopy(source, factor, wanted)
 	}
-	if err := v.checkFollows(old, wanted); err != nil {
+	if err := v.checkTieredSourceConfigs(old, wanted); err != nil {
 		return nil, err
 	}
 	restart := source.Link.Restart && config.IsTrue(old[kafka.TopicLinkRestart])
@@ -249,10 +249,10 @@ func (v *view) createCopy(source *wire.CreateTopicsRequestTopics, factor int16, 
 	request := &wire.CreateTopicsRequestTopics{Name: source.Name, NumPartitions: source.NumPartitions, ReplicationFactor: factor}
 	records, _, err := v.newTopic(request, id, settings)
 	if err != nil || !isTiered(settings) {
-		return v.copying(records, false), err
+		return v.markAsCopies(records, false), err
 	}
 	first, err := v.allowTieredCopies()
-	return append(first, v.copying(records, true)...), err
+	return append(first, v.markAsCopies(records, true)...), err
 }
 
 func (v *view) updateCopy(t *metadata.Topic, source *wire.CreateTopicsRequestTopics, restart bool,
@@ -275,13 +275,13 @@ func (v *view) updateCopy(t *metadata.Topic, source *wire.CreateTopicsRequestTop
 		if err != nil {
 			return nil, err
 		}
-		records = append(records, v.copying(added, isTiered(wanted))...)
+		records = append(records, v.markAsCopies(added, isTiered(wanted))...)
 	}
 	return records, nil
 }
 
-// copying makes copies of the new partitions among the records.
-func (v *view) copying(records []record, tiered bool) []record {
+// markAsCopies makes copies of the new partitions among the records.
+func (v *view) markAsCopies(records []record, tiered bool) []record {
 	c := v.newCopy(metadata.LinkCopy{Tiered: tiered})
 	for _, r := range records {
 		if p, ok := r.message.(*wire.PartitionRecord); ok {

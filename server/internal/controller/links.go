@@ -118,7 +118,7 @@ func (v *view) checkLink(name string, old, wanted map[string]string, named []str
 		var err error
 		switch topic, left := strings.CutPrefix(key, kafka.LinkLeft); {
 		case left:
-			err = v.checkLeft(topic, value, set)
+			err = v.checkExclusion(topic, value, set)
 		case strings.HasPrefix(key, metadata.LinkRuleMark):
 			err = kafka.InvalidConfig.Errorf("%s is set by the controller and cannot be changed", key)
 		case !set:
@@ -139,7 +139,7 @@ func (v *view) checkLink(name string, old, wanted map[string]string, named []str
 		return err
 	}
 	if sync := wanted[linkproto.SyncKey]; sync != "" && sync != old[linkproto.SyncKey] {
-		if err := v.checkBrokersKnow(linkproto.SyncKey, metadata.RulesLevel); err != nil {
+		if err := v.checkBrokersSupport(linkproto.SyncKey, metadata.RulesLevel); err != nil {
 			return err
 		}
 	}
@@ -161,11 +161,11 @@ func (v *view) checkMode(old, wanted map[string]string) error {
 	case !linkproto.IsStandby(wanted) && wanted[linkproto.LocalKey] != "":
 		return kafka.InvalidConfig.Errorf("%s needs %s=true", linkproto.LocalKey, linkproto.StandbyKey)
 	case linkproto.IsStandby(wanted) && !linkproto.IsStandby(old):
-		return v.checkBrokersKnow(linkproto.StandbyKey, metadata.StandbyLevel)
+		return v.checkBrokersSupport(linkproto.StandbyKey, metadata.StandbyLevel)
 	case !linkproto.IsStandby(wanted) && config.IsTrue(wanted[linkproto.ActiveKey]) && !config.IsTrue(old[linkproto.ActiveKey]):
 		return kafka.InvalidConfig.Errorf("%s needs %s=true", linkproto.ActiveKey, linkproto.StandbyKey)
 	case hold != "" && hold != old[linkproto.HoldKey]:
-		return v.checkBrokersKnow(linkproto.HoldKey, metadata.StandbyLevel)
+		return v.checkBrokersSupport(linkproto.HoldKey, metadata.StandbyLevel)
 	}
 	return nil
 }
@@ -181,9 +181,9 @@ func checkSourceID(key, value string) error {
 	return nil
 }
 
-// checkLeft checks a change of the key that excludes a topic. A new copy has the id of the deleted one, so every broker must have
+// checkExclusion checks a change of the key that excludes a topic. A new copy has the id of the deleted one, so every broker must have
 // deleted its replica before.
-func (v *view) checkLeft(topic, value string, set bool) error {
+func (v *view) checkExclusion(topic, value string, set bool) error {
 	if set && (value != "true" || kafka.CheckTopicName(topic) != nil) {
 		return kafka.InvalidConfig.Errorf("%s is followed by the name of a topic, and its value is true", kafka.LinkLeft)
 	}
@@ -233,8 +233,8 @@ func configChanges(kind kafka.ResourceType, name string, old, wanted map[string]
 	return records
 }
 
-// Altered returns the settings of a link after the operations of a request that the controller has accepted.
-func Altered(old map[string]string, operations []wire.IncrementalAlterConfigsRequestConfigs) map[string]string {
+// AlteredLinkConfigs returns the settings of a link after the operations of a request that the controller has accepted.
+func AlteredLinkConfigs(old map[string]string, operations []wire.IncrementalAlterConfigsRequestConfigs) map[string]string {
 	wanted := make(map[string]string, len(old))
 	maps.Copy(wanted, old)
 	for _, o := range operations {

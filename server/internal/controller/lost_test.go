@@ -53,7 +53,7 @@ func TestAReplicaWithoutItsTailHasNoSeat(t *testing.T) {
 	}
 	r := k.registration(2, 1, "")
 	r.Tailless = []wire.BrokerRegistrationRequestTailless{{TopicID: k.log.committed.Topic("t").ID, Partitions: []int32{1}}}
-	k.c.lead.sessions.forget(2)
+	k.c.active.sessions.forget(2)
 	if _, err := k.ask(r); err != nil {
 		t.Fatal(err)
 	}

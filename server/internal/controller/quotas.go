@@ -14,7 +14,7 @@ import (
 )
 
 // alterQuotas decides AlterClientQuotas (KIP-546). Entities fail one by one: nothing of one that is wrong is changed.
-func (v *view) alterQuotas(r *wire.AlterClientQuotasRequest) (change, error) {
+func (v *view) alterQuotas(r *wire.AlterClientQuotasRequest) (decision, error) {
 	response := wire.NewAlterClientQuotasResponse()
 	var records []record
 	times := make(map[string]int) // how often the request has an entity
@@ -28,10 +28,10 @@ func (v *view) alterQuotas(r *wire.AlterClientQuotasRequest) (change, error) {
 		if times[key] == 0 {
 			continue // answered at its first place
 		}
-		answer := wire.AlterClientQuotasResponseEntries{}
+		result := wire.AlterClientQuotasResponseEntries{}
 		message := make([]wire.ClientQuotaRecordEntity, len(e.Entity))
 		for j, part := range e.Entity {
-			answer.Entity = append(answer.Entity, wire.AlterClientQuotasResponseEntity(part))
+			result.Entity = append(result.Entity, wire.AlterClientQuotasResponseEntity(part))
 			message[j] = wire.ClientQuotaRecordEntity(part)
 		}
 		err := checkQuota(e)
@@ -56,16 +56,16 @@ func (v *view) alterQuotas(r *wire.AlterClientQuotasRequest) (change, error) {
 				records = append(records, record{one, 0})
 			}
 		}
-		answer.ErrorCode, answer.ErrorMessage = kafka.CodeOf(err), kafka.MessageOf(err)
-		response.Entries = append(response.Entries, answer)
+		result.ErrorCode, result.ErrorMessage = kafka.CodeOf(err), kafka.MessageOf(err)
+		response.Entries = append(response.Entries, result)
 	}
 	if len(records) > maxRecordsPerRequest {
-		return change{}, tooManyRecords
+		return decision{}, tooManyRecords
 	}
 	if r.ValidateOnly {
 		records = nil
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 func quotaEntity(e *wire.AlterClientQuotasRequestEntries) []metadata.QuotaEntity {

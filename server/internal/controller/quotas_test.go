@@ -14,7 +14,7 @@ import (
 )
 
 // apply replays what was decided.
-func (v *view) apply(t *testing.T, c change) {
+func (v *view) apply(t *testing.T, c decision) {
 	t.Helper()
 	delta := metadata.NewDelta(v.image)
 	for _, r := range c.records {

@@ -18,7 +18,7 @@ import (
 //  3. The replicas that are not in the target go, with their logs. If the leader is one of them, the first of the others leads.
 //
 // Where the target is in sync already, all of that is one record.
-func (v *view) alterReassignments(r *wire.AlterPartitionReassignmentsRequest) (change, error) {
+func (v *view) alterReassignments(r *wire.AlterPartitionReassignmentsRequest) (decision, error) {
 	if len(r.Topics) == 0 {
 		none := ""
 		return respond(&wire.AlterPartitionReassignmentsResponse{AllowReplicationFactorChange: true, ErrorMessage: &none})
@@ -29,14 +29,14 @@ func (v *view) alterReassignments(r *wire.AlterPartitionReassignmentsRequest) (c
 	places := make(map[kafka.TopicPartition]int)
 	for i := range r.Topics {
 		t := &r.Topics[i]
-		answers := wire.AlterPartitionReassignmentsResponseResponses{Name: t.Name}
-		for _, asked := range t.Partitions {
-			answer := wire.AlterPartitionReassignmentsResponsePartitions{PartitionIndex: asked.PartitionIndex}
-			changed, err := v.reassign(t.Name, &asked, r.AllowReplicationFactorChange)
+		topicResult := wire.AlterPartitionReassignmentsResponseResponses{Name: t.Name}
+		for _, requested := range t.Partitions {
+			result := wire.AlterPartitionReassignmentsResponsePartitions{PartitionIndex: requested.PartitionIndex}
+			changed, err := v.reassign(t.Name, &requested, r.AllowReplicationFactorChange)
 			if err != nil {
-				answer.ErrorCode, answer.ErrorMessage = kafka.CodeOf(err), kafka.MessageOf(err)
+				result.ErrorCode, result.ErrorMessage = kafka.CodeOf(err), kafka.MessageOf(err)
 			}
-			at := kafka.TopicPartition{Topic: t.Name, Partition: asked.PartitionIndex}
+			at := kafka.TopicPartition{Topic: t.Name, Partition: requested.PartitionIndex}
 			switch place, again := places[at]; {
 			case changed == nil:
 			case again:
@@ -44,14 +44,14 @@ func (v *view) alterReassignments(r *wire.AlterPartitionReassignmentsRequest) (c
 			default:
 				places[at], records = len(records), append(records, *changed)
 			}
-			answers.Partitions = append(answers.Partitions, answer)
+			topicResult.Partitions = append(topicResult.Partitions, result)
 		}
-		response.Responses = append(response.Responses, answers)
+		response.Responses = append(response.Responses, topicResult)
 	}
 	if len(records) > maxRecordsPerRequest {
-		return change{}, tooManyRecords
+		return decision{}, tooManyRecords
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 // reassign makes the record for one partition, nil when nothing is to change.
@@ -64,19 +64,19 @@ func (v *view) reassign(name string, r *wire.AlterPartitionReassignmentsRequestP
 	if p == nil {
 		return nil, kafka.UnknownTopicOrPartition.Errorf("there is no partition %s-%d", name, r.PartitionIndex)
 	}
-	now, rules := assignmentOf(p), v.rules(name)
+	current, rules := assignmentOf(p), v.rules(name)
 	c := partitionChange{Partition: p, topic: topic.ID, partition: r.PartitionIndex, minISR: rules.minISR, elr: v.elr(),
-		version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode), place: v.directory,
+		version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), directoryFor: v.directory,
 		lastResort: v.lastResort}
 	if r.Replicas == nil {
-		if err := v.cancelReassignment(&c, now, rules); err != nil {
+		if err := v.cancelReassignment(&c, current, rules); err != nil {
 			return nil, err
 		}
 	} else {
-		if err := v.checkTarget(now, r.Replicas, anyFactor); err != nil {
+		if err := v.checkTarget(current, r.Replicas, anyFactor); err != nil {
 			return nil, err
 		}
-		c.assignment = now.towards(r.Replicas)
+		c.assignment = current.reassignTo(r.Replicas)
 	}
 	if changed, ok := c.record(); ok {
 		return &changed, nil
@@ -85,19 +85,19 @@ func (v *view) reassign(name string, r *wire.AlterPartitionReassignmentsRequestP
 }
 
 // checkTarget judges the replicas that a partition is to have.
-func (v *view) checkTarget(now *assignment, target []int32, anyFactor bool) error {
+func (v *view) checkTarget(current *assignment, target []int32, anyFactor bool) error {
 	if err := v.checkAssignment(target, -1); err != nil {
 		return err
 	}
 	for _, id := range target {
-		if !slices.Contains(now.replicas, id) && cordoned(v.image.Broker(id)) {
+		if !slices.Contains(current.replicas, id) && cordoned(v.image.Broker(id)) {
 			return kafka.InvalidReplicaAssignment.Errorf("all log directories of broker %d are cordoned, so it takes no new replica", id)
 		}
-		if !slices.Contains(now.replicas, id) && Drains(v.image, id) {
+		if !slices.Contains(current.replicas, id) && Drains(v.image, id) {
 			return kafka.InvalidReplicaAssignment.Errorf("broker %d has %s=drain, so it takes no new replica", id, BalanceBrokerKey)
 		}
 	}
-	if factor := len(now.target()); !anyFactor && factor != len(target) { // KIP-860
+	if factor := len(current.target()); !anyFactor && factor != len(target) { // KIP-860
 		return kafka.InvalidReplicationFactor.Errorf("The replication factor is changed from %d to %d", factor, len(target))
 	}
 	return nil
@@ -105,12 +105,12 @@ func (v *view) checkTarget(now *assignment, target []int32, anyFactor bool) erro
 
 // cancelReassignment takes the new replicas away again. Where none of the old ones is in sync any more, records that only the new
 // ones have would be lost: that takes the permission for unclean elections.
-func (v *view) cancelReassignment(c *partitionChange, now *assignment, rules topicRules) error {
-	if !now.moving() {
+func (v *view) cancelReassignment(c *partitionChange, current *assignment, rules topicRules) error {
+	if !current.isReassigning() {
 		return kafka.NoReassignmentInProgress // Kafka says no more
 	}
-	c.assignment = &assignment{replicas: now.original()}
-	c.isr = notNil(c.assignment.keep(c.ISR))
+	c.assignment = &assignment{replicas: current.original()}
+	c.isr = notNil(c.assignment.filterAssigned(c.ISR))
 	if len(c.isr) > 0 {
 		return nil
 	}
@@ -130,7 +130,7 @@ func (v *view) listReassignments(r *wire.ListPartitionReassignmentsRequest) wire
 	add := func(t *metadata.Topic, partitions iter.Seq[int32]) {
 		topic := wire.ListPartitionReassignmentsResponseTopics{Name: t.Name}
 		for i := range partitions {
-			if p := t.Partition(i); p != nil && assignmentOf(p).moving() {
+			if p := t.Partition(i); p != nil && assignmentOf(p).isReassigning() {
 				topic.Partitions = append(topic.Partitions, wire.ListPartitionReassignmentsResponsePartitions{PartitionIndex: i, Replicas: p.Replicas, AddingReplicas: p.Adding, RemovingReplicas: p.Removing})
 			}
 		}
@@ -150,9 +150,9 @@ func (v *view) listReassignments(r *wire.ListPartitionReassignmentsRequest) wire
 		}
 		return response
 	}
-	for _, asked := range r.Topics {
-		if t := v.image.Topic(asked.Name); t != nil {
-			add(t, slices.Values(asked.PartitionIndexes))
+	for _, requested := range r.Topics {
+		if t := v.image.Topic(requested.Name); t != nil {
+			add(t, slices.Values(requested.PartitionIndexes))
 		}
 	}
 	return response

@@ -11,16 +11,16 @@ type record struct {
 	version int16
 }
 
-// change is what a decider decided: records to write, and what to answer once they are committed.
-type change struct {
+// decision is what a decider decided: records to write, and what to answer once they are committed.
+type decision struct {
 	records  []record
 	response wire.Message
-	// touch is run when the change was accepted by the quorum: effects on liveness, which is no metadata.
-	touch func()
+	// updateSessions is run when the change was accepted by the quorum: effects on liveness, which is no metadata.
+	updateSessions func()
 }
 
 // respond is a change that writes nothing.
-func respond(response wire.Message) (change, error) { return change{response: response}, nil }
+func respond(response wire.Message) (decision, error) { return decision{response: response}, nil }
 
 // Levels of metadata.version at which a record got a new version (reference: MetadataVersion of Kafka 4.4).
 const (

@@ -22,7 +22,7 @@ const maxHeartbeatAge = metadata.MaxRenewal + 2*time.Second
 
 // resign decides a resignation. The successor comes from the current ISR, as in a failover.
 func (v *view) resign(at kafka.TopicIDPartition, p *metadata.Partition, successor int32) ([]record, error) {
-	c := v.changeOf(at, p)
+	c := v.newPartitionChange(at, p)
 	c.isr, c.election, c.successor = without(slices.Clone(p.ISR), p.Leader), electSuccessor, successor
 	if len(c.isr) < c.minISR || !slices.Contains(c.isr, successor) || !c.mayLead(successor) {
 		return nil, kafka.IneligibleReplica
@@ -44,9 +44,9 @@ func (v *view) isRunning(id int32) bool {
 }
 
 // noteRunning takes a heartbeat as evidence that its broker runs, unless it may have waited in a socket while this process was paused.
-func (l *leadership) noteRunning(id int32, now time.Time) {
+func (l *activeState) noteRunning(id int32, now time.Time) {
 	l.notePause(now)
-	if s := l.sessions[id]; s != nil && now.After(l.resumed.Add(pauseEcho)) {
+	if s := l.sessions[id]; s != nil && now.After(l.resumedAt.Add(staleAfterPause)) {
 		s.runningAt = now
 	}
 }

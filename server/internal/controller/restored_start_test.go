@@ -14,7 +14,7 @@ func (k restores) reportLog(id int32, log logEnd) (asked int64) {
 	r := &wire.BrokerHeartbeatRequest{BrokerID: id, BrokerEpoch: k.log.committed.Broker(id).Epoch, CurrentMetadataOffset: k.log.end}
 	r.LogEnds = []wire.BrokerHeartbeatRequestLogEnds{{
 		TopicID: t.ID, LeaderEpoch: t.Partitions[0].LeaderEpoch,
-		LastEpoch: log.lastEpoch, StartOffset: log.start, EndOffset: log.offset, TakesStart: log.takesStart,
+		LastEpoch: log.lastEpoch, StartOffset: log.start, EndOffset: log.offset, TakesStart: log.canAdvanceStart,
 	}}
 	response, err := k.ask(r)
 	if err != nil {
@@ -35,13 +35,13 @@ func TestTheLongestLogSavesAMissedStartBeforeItLeads(t *testing.T) {
 		asked           int64
 		want            string
 	}{
-		"a longer log":                          {partial, logEnd{offset: 110, takesStart: true}, 60, second},
-		"a later epoch":                         {partial, logEnd{lastEpoch: 1, offset: 70, takesStart: true}, 60, second},
-		"a shorter log":                         {partial, logEnd{offset: 90, takesStart: true}, 0, first},
+		"a longer log":                          {partial, logEnd{offset: 110, canAdvanceStart: true}, 60, second},
+		"a later epoch":                         {partial, logEnd{lastEpoch: 1, offset: 70, canAdvanceStart: true}, 60, second},
+		"a shorter log":                         {partial, logEnd{offset: 90, canAdvanceStart: true}, 0, first},
 		"a broker of 0.5.0":                     {partial, logEnd{offset: 110}, 0, second},
-		"a log after an unclean election":       {partial, logEnd{lastEpoch: 1, offset: 50, takesStart: true}, 0, second},
-		"a log that reaches an emptied one":     {empty, logEnd{offset: 100, takesStart: true}, 100, second},
-		"a log that ends before an emptied one": {empty, logEnd{offset: 90, takesStart: true}, 0, first},
+		"a log after an unclean election":       {partial, logEnd{lastEpoch: 1, offset: 50, canAdvanceStart: true}, 0, second},
+		"a log that reaches an emptied one":     {empty, logEnd{offset: 100, canAdvanceStart: true}, 100, second},
+		"a log that ends before an emptied one": {empty, logEnd{offset: 90, canAdvanceStart: true}, 0, first},
 	} {
 		t.Run(name, func(t *testing.T) {
 			k := newRestores(t, "1", true)

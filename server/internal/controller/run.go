@@ -21,23 +21,23 @@ import (
 // Controller decides while its node leads the metadata quorum, and says NOT_CONTROLLER otherwise.
 type Controller struct {
 	settings
-	quorum   Proposer
-	rand     *rand.Rand
-	clock    func() time.Time
-	maxBatch int
-	made     time.Time // tickets count from here
+	quorum    Proposer
+	rand      *rand.Rand
+	clock     func() time.Time
+	maxBatch  int
+	createdAt time.Time // tickets count from here
 
-	mu        sync.Mutex
-	committed *metadata.Image
-	leader    int32
-	former    int32 // the last leader before this one
-	epoch     int32
-	lead      *leadership // nil unless this node is the active controller
-	// due says that this node leads and has not begun to decide. It begins with the next Tick or request and not
+	mu           sync.Mutex
+	committed    *metadata.Image
+	leader       int32
+	formerLeader int32 // the last leader before this one
+	epoch        int32
+	active       *activeState // nil unless this node is the active controller
+	// activationDue says that this node leads and has not begun to decide. It begins with the next Tick or request and not
 	// in the call that says so, because that comes from the quorum, and beginning asks the quorum.
-	due bool
-	// unfinished says that the committed log ends within a metadata transaction (KIP-868) of an earlier controller.
-	unfinished bool
+	activationDue bool
+	// openTransaction says that the committed log ends within a metadata transaction (KIP-868) of an earlier controller.
+	openTransaction bool
 	// refused are the brokers whose host has refused a connection since the last one.
 	refused map[int32]bool
 	// cancelled says when clients have cancelled reassignments. It outlives a leader epoch.
@@ -47,46 +47,46 @@ type Controller struct {
 	timedOut atomic.Int64 // brokers that were fenced for their silence
 	unclean  atomic.Int64 // leaders that were elected uncleanly
 
-	wake       chan struct{} // the loop sleeps towards a deadline; this tells that it moved
-	wakeSpread chan struct{} // the same for the loop of the balancer
-	stop       chan struct{}
-	loops      sync.WaitGroup
+	wake         chan struct{} // the loop sleeps towards a deadline; this tells that it moved
+	wakeBalancer chan struct{} // the same for the loop of the balancer
+	stop         chan struct{}
+	loops        sync.WaitGroup
 }
 
-// leadership is the state of the controller in one leader epoch.
-type leadership struct {
-	epoch    int32
-	image    *metadata.Image // committed plus own uncommitted records
-	index    *index
-	sessions sessions
-	next     int64 // offset that the next record gets
+// activeState is the state of the controller in one leader epoch.
+type activeState struct {
+	epoch      int32
+	image      *metadata.Image // committed plus own uncommitted records
+	index      *replicaIndex
+	sessions   sessions
+	nextOffset int64 // offset that the next record gets
 
 	// inFlight counts proposals that are not done; the waiters of decisions without records of their own are
 	// parked behind the last one.
-	inFlight int
-	parked   []*pending // in the order of their proposals; those at the front are answered first
-	proposed int64      // number of the last proposal
-	settled  int64      // number of the last proposal that was committed
+	inFlight      int
+	deferred      []*deferredResponse // in the order of their proposals; those at the front are answered first
+	lastProposed  int64               // number of the last proposal
+	lastCommitted int64               // number of the last proposal that was committed
 
-	// broken is set when a proposal failed: the image holds records that are not in the log. The state is
+	// proposalFailed is set when a proposal failed: the image holds records that are not in the log. The state is
 	// built again from the committed image when nothing is in flight any more.
-	broken bool
-	// wakeAt is when the loop wants to look at the sessions, balanceAt when at the balance of the leaders.
-	wakeAt, balanceAt time.Time
-	// stampedAt is when the stamps of log directories were last saved (restored.go).
-	stampedAt time.Time
-	// resumed is when the process last resumed after a pause.
-	resumed time.Time
-	// excusedAt is up to when excuseSilence has extended the sessions.
-	excusedAt time.Time
+	proposalFailed bool
+	// wakeAt is when the loop wants to look at the sessions, preferredElectionAt when at the balance of the leaders.
+	wakeAt, preferredElectionAt time.Time
+	// stampsSavedAt is when the stamps of log directories were last saved (restored_dirs.go).
+	stampsSavedAt time.Time
+	// resumedAt is when the process last resumed after a pause.
+	resumedAt time.Time
+	// extendedUntil is up to when extendSessionsWithoutQuorum has extended the sessions.
+	extendedUntil time.Time
 	// reconfigured are the topics with new settings that electUnclean has not looked at, "" for all of them.
 	reconfigured map[string]bool
-	spread       spreading
-	demotions    demotions
+	balancer     balancerState
+	demotions    demotionState
 }
 
-// pending is an answer that waits for a proposal.
-type pending struct {
+// deferredResponse is an answer that waits for a proposal.
+type deferredResponse struct {
 	after int64 // number of the proposal
 	done  chan error
 }
@@ -97,12 +97,12 @@ func New(o Options) *Controller {
 		settings: settings{
 			nodeID: o.NodeID, clusterID: o.ClusterID, topic: o.TopicConfigs, broker: o.BrokerConfigs,
 			group: o.GroupConfigs, telemetry: o.ClientMetricsConfigs, link: o.LinkConfigs, static: o.Static, features: o.Features, log: o.Log,
-			balancesNew: o.BalanceNewCluster, reach: o.Reach, electsArriving: o.ElectsArriving, trustsRestored: o.TrustsRestored,
-			trustsUnfenced: o.TrustsUnfenced, tellUnclean: o.Unclean,
+			balanceNewCluster: o.BalanceNewCluster, probeBroker: o.ProbeBroker, electsAddingReplicas: o.ElectsAddingReplicas, trustsRestored: o.TrustsRestored,
+			trustsUnfenced: o.TrustsUnfenced, onUncleanElection: o.OnUncleanElection,
 		},
 		quorum: o.Quorum, rand: o.Rand, clock: o.Now, maxBatch: o.MaxBatchRecords,
-		committed: metadata.Empty(), refused: make(map[int32]bool), leader: kafka.NoNode, former: kafka.NoNode, epoch: kafka.NoEpoch,
-		wake: make(chan struct{}, 1), wakeSpread: make(chan struct{}, 1), stop: make(chan struct{}),
+		committed: metadata.Empty(), refused: make(map[int32]bool), leader: kafka.NoNode, formerLeader: kafka.NoNode, epoch: kafka.NoEpoch,
+		wake: make(chan struct{}, 1), wakeBalancer: make(chan struct{}, 1), stop: make(chan struct{}),
 		cancelled: make(map[kafka.TopicIDPartition]time.Time),
 	}
 	if c.topic == nil {
@@ -134,14 +134,14 @@ func New(o Options) *Controller {
 	if c.clock == nil {
 		c.clock = time.Now
 	}
-	c.made = c.clock()
+	c.createdAt = c.clock()
 	if c.maxBatch == 0 {
 		c.maxBatch = 10_000
 	}
 	c.sessionTimeout = time.Duration(c.staticInt("broker.session.timeout.ms", defaultSessionTimeoutMs)) * time.Millisecond
 	c.suspectTimeout = min(c.sessionTimeout, defaultSuspectTimeout)
-	c.balances = c.staticBool("auto.leader.rebalance.enable", true)
-	c.balanceInterval = amount.Duration(c.staticInt("leader.imbalance.check.interval.seconds", 300), time.Second)
+	c.autoLeaderRebalance = c.staticBool("auto.leader.rebalance.enable", true)
+	c.leaderRebalanceInterval = amount.Duration(c.staticInt("leader.imbalance.check.interval.seconds", 300), time.Second)
 	return c
 }
 
@@ -151,7 +151,7 @@ const fenceRetry = time.Second
 // Start begins to watch over the brokers' sessions and to balance, until Close.
 func (c *Controller) Start() {
 	c.loops.Go(func() { c.loop(c.Tick, c.wake) })
-	c.loops.Go(func() { c.loop(c.Spread, c.wakeSpread) })
+	c.loops.Go(func() { c.loop(c.RunBalancer, c.wakeBalancer) })
 }
 
 // Close stops what Start began and waits for it. Requests that wait for a commit are not cut off; the quorum
@@ -181,7 +181,7 @@ func (c *Controller) loop(step func(now time.Time) time.Time, wake <-chan struct
 	}
 }
 
-func (c *Controller) nudge() { signal(c.wake) }
+func (c *Controller) wakeTick() { signal(c.wake) }
 
 func signal(wake chan<- struct{}) {
 	select {
@@ -195,22 +195,22 @@ func signal(wake chan<- struct{}) {
 func (c *Controller) Tick(now time.Time) time.Time {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.begin()
+	c.activateIfDue()
 	select {
 	case <-c.wake: // This call serves it. A signal from begin would otherwise cut short the pause after a refused proposal.
 	default:
 	}
-	l := c.lead
-	if l == nil || l.broken {
-		return c.idle(now)
+	l := c.active
+	if l == nil || l.proposalFailed {
+		return c.nextIdleTick(now)
 	}
 	l.notePause(now)
 	var late time.Duration
-	if !l.wakeAt.IsZero() && now.Sub(l.wakeAt) >= punctual {
+	if !l.wakeAt.IsZero() && now.Sub(l.wakeAt) >= lateWakeThreshold {
 		late = now.Sub(l.wakeAt)
 	}
-	l.sessions.slept(late)
-	c.excuseSilence(now, late)
+	l.sessions.extendAfterPause(late)
+	c.extendSessionsWithoutQuorum(now, late)
 	for {
 		v := c.view(now)
 		stale, ok := v.staleBroker()
@@ -219,8 +219,8 @@ func (c *Controller) Tick(now time.Time) time.Time {
 		}
 		c.logFencing(stale, l.sessions[stale], now)
 		if err := c.propose(fmt.Sprintf("the heartbeats of broker %d have stopped", stale), v.fence(stale).records, nil); err != nil {
-			if c.lead != l || l.broken {
-				return c.idle(now)
+			if c.active != l || l.proposalFailed {
+				return c.nextIdleTick(now)
 			}
 			c.log.Warn("a broker could not be fenced; retrying. Check that a majority of the controllers is running",
 				"broker", stale, "in", fenceRetry, "err", err)
@@ -230,30 +230,30 @@ func (c *Controller) Tick(now time.Time) time.Time {
 		c.timedOut.Add(1)
 		l.sessions.forget(stale)
 	}
-	l.wakeAt = l.sessions.next(c.sessionTimeout)
+	l.wakeAt = l.sessions.nextExpiry(c.sessionTimeout)
 	// It looks oftener than it must, to notice soon and closely how long it was itself away.
 	if soon := now.Add(c.sessionTimeout / 8); l.wakeAt.After(soon) {
 		l.wakeAt = soon
 	}
 	c.electUnclean(l, now)
 	c.saveStamps(l, now)
-	if c.lead != l || l.broken {
-		return c.idle(now)
+	if c.active != l || l.proposalFailed {
+		return c.nextIdleTick(now)
 	}
 	c.demote(l, now)
-	if c.lead != l || l.broken {
-		return c.idle(now)
+	if c.active != l || l.proposalFailed {
+		return c.nextIdleTick(now)
 	}
-	c.balance(l, now) // where there are other brokers, this comes around often enough
-	if c.lead != l {
-		return c.idle(now)
+	c.electPreferredLeaders(l, now) // where there are other brokers, this comes around often enough
+	if c.active != l {
+		return c.nextIdleTick(now)
 	}
 	return l.wakeAt
 }
 
-// idle is when Tick wants to be called again while nothing is decided: soon where this node is to begin anew. The lock is held.
-func (c *Controller) idle(now time.Time) time.Time {
-	if c.due {
+// nextIdleTick is when Tick wants to be called again while nothing is decided: soon where this node is to begin anew. The lock is held.
+func (c *Controller) nextIdleTick(now time.Time) time.Time {
+	if c.activationDue {
 		return now.Add(fenceRetry)
 	}
 	return time.Time{}
@@ -261,10 +261,10 @@ func (c *Controller) idle(now time.Time) time.Time {
 
 // view is what a decider sees now. The lock is held.
 func (c *Controller) view(now time.Time) *view {
-	l := c.lead
-	l.next = max(l.next, c.quorum.EndOffset()) // the quorum writes records of its own when the voters change
-	return &view{settings: &c.settings, image: l.image, index: l.index, sessions: l.sessions, now: now, rand: c.rand, nextOffset: l.next, room: c.quorum.CheckFreeSpace, kraft: c.quorum.KRaftVersion(),
-		spread: &l.spread}
+	l := c.active
+	l.nextOffset = max(l.nextOffset, c.quorum.EndOffset()) // the quorum writes records of its own when the voters change
+	return &view{settings: &c.settings, image: l.image, index: l.index, sessions: l.sessions, now: now, rand: c.rand, nextOffset: l.nextOffset, checkFreeSpace: c.quorum.CheckFreeSpace, kraft: c.quorum.KRaftVersion(),
+		balancer: &l.balancer}
 }
 
 // Publish takes the committed image; it is a metadata.Publisher.
@@ -275,12 +275,12 @@ func (c *Controller) Publish(image *metadata.Image, _ *metadata.Delta) {
 	c.committed = image
 }
 
-// Unfinished reports whether the committed log ends within a metadata transaction. Records written before the end of the transaction have no
+// SetOpenTransaction reports whether the committed log ends within a metadata transaction. Records written before the end of the transaction have no
 // effect, so the next active controller aborts it first.
-func (c *Controller) Unfinished(open bool) {
+func (c *Controller) SetOpenTransaction(open bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.unfinished = open
+	c.openTransaction = open
 }
 
 // LeaderChanged reports the leader of the quorum. If it is this node, all earlier records must have been published.
@@ -291,12 +291,12 @@ func (c *Controller) LeaderChanged(leader, epoch int32) {
 		return
 	}
 	if c.leader != kafka.NoNode {
-		c.former = c.leader
+		c.formerLeader = c.leader
 	}
 	c.leader, c.epoch = leader, epoch
-	c.resign()
-	c.due = leader == c.nodeID
-	c.nudge()
+	c.deactivate()
+	c.activationDue = leader == c.nodeID
+	c.wakeTick()
 }
 
 // TimedOutHeartbeats returns how many brokers this node has fenced since its start because they were silent for too long.
@@ -312,40 +312,40 @@ func (c *Controller) Leader() (id, epoch int32) {
 	return c.leader, c.epoch
 }
 
-// resign drops the speculative state. Answers that wait stay with their proposals, which fail by themselves.
-func (c *Controller) resign() {
-	l := c.lead
+// deactivate drops the speculative state. Answers that wait stay with their proposals, which fail by themselves.
+func (c *Controller) deactivate() {
+	l := c.active
 	if l == nil {
 		return
 	}
-	c.lead = nil
-	for _, p := range l.parked {
+	c.active = nil
+	for _, p := range l.deferred {
 		p.done <- c.notController()
 	}
-	l.parked = nil
+	l.deferred = nil
 }
 
-// begin starts to decide, on the committed image, when that is due.
-func (c *Controller) begin() {
-	if !c.due {
+// activateIfDue starts to decide, on the committed image, when that is due.
+func (c *Controller) activateIfDue() {
+	if !c.activationDue {
 		return
 	}
-	c.due = false
+	c.activationDue = false
 	now := c.clock()
-	c.lead = &leadership{epoch: c.epoch, image: c.committed, index: newIndex(c.committed), sessions: newSessions(c.committed, now), next: c.quorum.EndOffset(),
-		reconfigured: map[string]bool{"": true}, spread: c.beginSpreading(now)}
-	if c.balances {
-		c.lead.balanceAt = now.Add(c.balanceInterval)
+	c.active = &activeState{epoch: c.epoch, image: c.committed, index: newReplicaIndex(c.committed), sessions: newSessions(c.committed, now), nextOffset: c.quorum.EndOffset(),
+		reconfigured: map[string]bool{"": true}, balancer: c.newBalancerState(now)}
+	if c.autoLeaderRebalance {
+		c.active.preferredElectionAt = now.Add(c.leaderRebalanceInterval)
 	}
 	for id := range c.refused {
-		c.suspect(id, 0)
+		c.shortenSession(id, 0)
 	}
-	if c.former != c.nodeID { // the broker of that node has most likely been silent for as long as its controller
-		c.suspect(c.former, max(c.suspectTimeout, c.sessionTimeout-leaderSilence))
+	if c.formerLeader != c.nodeID { // the broker of that node has most likely been silent for as long as its controller
+		c.shortenSession(c.formerLeader, max(c.suspectTimeout, c.sessionTimeout-minLeaderSilence))
 	}
 	c.log.Info("this node is now the active controller", "node", c.nodeID, "epoch", c.epoch)
-	records := c.view(now).activation()
-	if c.unfinished {
+	records := c.view(now).activationRecords()
+	if c.openTransaction {
 		c.log.Warn("aborting a metadata transaction that the previous controller left open")
 		records = append([]record{{message: &wire.AbortTransactionRecord{}}}, records...)
 	}
@@ -353,8 +353,8 @@ func (c *Controller) begin() {
 		if err := c.propose("the leader is fenced", records, nil); err != nil {
 			c.log.Warn("the new active controller could not write its activation records to the metadata log; will retry. Check that a "+
 				"majority of the controllers is running", "err", err)
-			if c.lead != nil && !c.lead.broken { // else settle or abandon has it begin anew
-				c.lead, c.due = nil, true
+			if c.active != nil && !c.active.proposalFailed { // else settle or abandon has it begin anew
+				c.active, c.activationDue = nil, true
 			}
 		}
 	}
@@ -408,7 +408,7 @@ func (c *Controller) decideOnce(ctx context.Context, caller Caller, request wire
 		}
 	}
 	if r, ok := request.(*wire.ListPartitionReassignmentsRequest); ok && r.Explain {
-		if response.(*wire.ListPartitionReassignmentsResponse).Balance, err = c.explain(); err != nil {
+		if response.(*wire.ListPartitionReassignmentsResponse).Balance, err = c.balancerStatus(); err != nil {
 			return nil, -1, err
 		}
 	}
@@ -419,9 +419,9 @@ func (c *Controller) decideOnce(ctx context.Context, caller Caller, request wire
 func (c *Controller) submit(caller Caller, request wire.Message, version int16) (response wire.Message, offset int64, waiting <-chan error, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.begin()
-	l := c.lead
-	if l == nil || l.broken {
+	c.activateIfDue()
+	l := c.active
+	if l == nil || l.proposalFailed {
 		return nil, -1, nil, c.notController()
 	}
 	now := c.clock()
@@ -429,7 +429,7 @@ func (c *Controller) submit(caller Caller, request wire.Message, version int16) 
 	case *wire.TicketRequest:
 		return c.issueTicket(r, now), c.committed.Offset(), nil, nil
 	case *wire.ReportLoadRequest:
-		return c.takeReport(r, now), -1, nil, nil
+		return c.storeLoadReport(r, now), -1, nil, nil
 	}
 	if err := c.checkTicket(caller.Ticket, now); err != nil {
 		return nil, -1, nil, err
@@ -443,30 +443,30 @@ func (c *Controller) submit(caller Caller, request wire.Message, version int16) 
 	}
 	heartbeat, isHeartbeat := request.(*wire.BrokerHeartbeatRequest)
 	if isHeartbeat {
-		answer := decided.response.(*wire.BrokerHeartbeatResponse)
-		c.grantLease(heartbeat, answer, now)
-		answer.WantsLoad = answer.ErrorCode == kafka.None && l.spread.reports.wants(l.image.Broker(heartbeat.BrokerID))
+		heartbeatResponse := decided.response.(*wire.BrokerHeartbeatResponse)
+		c.grantLease(heartbeat, heartbeatResponse, now)
+		heartbeatResponse.WantsLoad = heartbeatResponse.ErrorCode == kafka.None && l.balancer.reports.wants(l.image.Broker(heartbeat.BrokerID))
 	}
 	var wait chan error
 	switch {
 	case len(decided.records) > 0:
 		wait = make(chan error, 1)
-		if err := c.proposeFor(caller, reasonOf(request), decided.records, wait); err != nil {
+		if err := c.proposeFor(caller, changeReason(request), decided.records, wait); err != nil {
 			return nil, -1, nil, err
 		}
 	case l.inFlight > 0 && !c.isCommitted(request, decided.response):
 		// What was read may rest on records that are on their way: the answer goes behind the last of them.
 		wait = make(chan error, 1)
-		l.parked = append(l.parked, &pending{l.proposed, wait})
+		l.deferred = append(l.deferred, &deferredResponse{l.lastProposed, wait})
 	}
 	if r, ok := request.(*wire.AlterPartitionReassignmentsRequest); ok && len(decided.records) > 0 {
-		c.reassigned(r, decided.records, now)
+		c.noteManualReassignments(r, decided.records, now)
 	}
-	if decided.touch != nil {
-		decided.touch()
-		c.nudge()
+	if decided.updateSessions != nil {
+		decided.updateSessions()
+		c.wakeTick()
 	}
-	if isHeartbeat && decided.touch != nil {
+	if isHeartbeat && decided.updateSessions != nil {
 		l.noteRunning(heartbeat.BrokerID, now)
 	}
 	if isHeartbeat && wait == nil { // a lease must not wait for a slow commit
@@ -483,9 +483,9 @@ func (c *Controller) isCommitted(request, response wire.Message) bool {
 	if !ok {
 		return false
 	}
-	answer := response.(*wire.BrokerHeartbeatResponse)
+	heartbeatResponse := response.(*wire.BrokerHeartbeatResponse)
 	b := c.committed.Broker(r.BrokerID)
-	return answer.ErrorCode == kafka.None && !answer.ShouldShutDown && b != nil && b.Epoch == r.BrokerEpoch && b.Fenced == answer.IsFenced
+	return heartbeatResponse.ErrorCode == kafka.None && !heartbeatResponse.ShouldShutDown && b != nil && b.Epoch == r.BrokerEpoch && b.Fenced == heartbeatResponse.IsFenced
 }
 
 // propose replays records into the speculative image and hands them to the quorum, cut into batches. wait, if
@@ -496,7 +496,7 @@ func (c *Controller) propose(reason string, records []record, wait chan error) e
 
 // proposeFor is propose for the records of a request. The log names the caller.
 func (c *Controller) proposeFor(caller Caller, reason string, records []record, wait chan error) error {
-	l := c.lead
+	l := c.active
 	for begun := false; len(records) > 0; begun = true {
 		n := min(len(records), c.maxBatch)
 		batch := records[:n]
@@ -516,59 +516,59 @@ func (c *Controller) proposeFor(caller Caller, reason string, records []record, 
 				panic("controller: " + err.Error())
 			}
 		}
-		l.proposed++
-		number, before := l.proposed, l.image
+		l.lastProposed++
+		number, before := l.lastProposed, l.image
 		l.inFlight++
 		offset, err := c.quorum.ProposeAsync(l.epoch, values, func(_ int64, err error) {
 			if err == nil {
-				c.electedUncleanly(before, unclean)
+				c.reportUncleanElections(before, unclean)
 				c.logTopicChanges(caller, before, batch)
 				c.logChanges(reason, before, batch)
 			}
 			if last && wait != nil || err != nil {
-				c.settle(l, number, err, wait)
+				c.completeProposal(l, number, err, wait)
 			} else {
-				c.settle(l, number, err, nil)
+				c.completeProposal(l, number, err, nil)
 			}
 		})
 		if err != nil {
 			l.inFlight--
-			l.proposed--
+			l.lastProposed--
 			if !begun && kafka.CodeOf(err) != kafka.NotController {
 				return err // nothing was appended, and this node still leads
 			}
-			c.abandon(l, err)
+			c.markProposalFailed(l, err)
 			return c.proposalError(err)
 		}
-		if want := l.next + int64(n) - 1; offset != want {
+		if want := l.nextOffset + int64(n) - 1; offset != want {
 			c.log.Error("the controller's metadata records were appended at unexpected offsets; report this as a bug",
 				"offset", offset, "expected", want)
 		}
-		l.next = offset + 1
+		l.nextOffset = offset + 1
 		l.image = delta.Apply(offset, l.epoch, c.clock().UnixMilli())
 		for old, new := range delta.ChangedTopics() {
 			l.index.replace(old, new)
 		}
-		c.reconfigured(l, delta)
+		c.noteConfigChanges(l, delta)
 		for _, r := range batch {
-			c.notice(&l.spread, r.message)
+			c.notifyBalancer(&l.balancer, r.message)
 		}
 	}
 	return nil
 }
 
-// settle is called when a proposal was committed or failed.
-func (c *Controller) settle(l *leadership, number int64, err error, wait chan error) {
+// completeProposal is called when a proposal was committed or failed.
+func (c *Controller) completeProposal(l *activeState, number int64, err error, wait chan error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l.inFlight--
 	if err != nil {
-		c.abandon(l, err)
-	} else if number > l.settled {
-		l.settled = number
-		for len(l.parked) > 0 && l.parked[0].after <= number {
-			l.parked[0].done <- nil
-			l.parked = l.parked[1:]
+		c.markProposalFailed(l, err)
+	} else if number > l.lastCommitted {
+		l.lastCommitted = number
+		for len(l.deferred) > 0 && l.deferred[0].after <= number {
+			l.deferred[0].done <- nil
+			l.deferred = l.deferred[1:]
 		}
 	}
 	if wait != nil {
@@ -581,34 +581,34 @@ func (c *Controller) settle(l *leadership, number int64, err error, wait chan er
 		default:
 		}
 	}
-	if l.broken && l.inFlight == 0 {
-		c.again(l)
-		c.nudge()
+	if l.proposalFailed && l.inFlight == 0 {
+		c.scheduleReactivation(l)
+		c.wakeTick()
 	}
 }
 
-// again has the controller begin anew on what is committed. The quorum may refuse a proposal and this node lead on in the same epoch, as
+// scheduleReactivation has the controller begin anew on what is committed. The quorum may refuse a proposal and this node lead on in the same epoch, as
 // when it was to hand the leadership over and the other node did not take it: no LeaderChanged comes then.
-func (c *Controller) again(l *leadership) {
-	if c.lead == l {
-		c.lead, c.due = nil, c.leader == c.nodeID && c.epoch == l.epoch
+func (c *Controller) scheduleReactivation(l *activeState) {
+	if c.active == l {
+		c.active, c.activationDue = nil, c.leader == c.nodeID && c.epoch == l.epoch
 	}
 }
 
-// abandon marks the speculative state as wrong after a failed proposal.
-func (c *Controller) abandon(l *leadership, err error) {
-	if l.broken {
+// markProposalFailed marks the speculative state as wrong after a failed proposal.
+func (c *Controller) markProposalFailed(l *activeState, err error) {
+	if l.proposalFailed {
 		return
 	}
-	l.broken = true
+	l.proposalFailed = true
 	c.log.Warn("a write to the metadata log failed; the controller reverts to the last committed state. If this repeats, check the "+
 		"controllers' disks and network", "err", err)
-	for _, p := range l.parked {
+	for _, p := range l.deferred {
 		p.done <- c.proposalError(err)
 	}
-	l.parked = nil
+	l.deferred = nil
 	if l.inFlight == 0 {
-		c.again(l)
+		c.scheduleReactivation(l)
 	}
 }
 

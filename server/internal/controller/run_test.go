@@ -222,7 +222,7 @@ func TestBrokerEpochIsAnOffset(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := k.log.end
-	k.c.lead.sessions.forget(1)
+	k.c.active.sessions.forget(1)
 	response, err := k.ask(k.registration(1, 1, ""))
 	if err != nil {
 		t.Fatal(err)
@@ -249,7 +249,7 @@ func TestDeathBetweenBatches(t *testing.T) {
 		if _, err := k.ask(createRequest("t", 120, 1)); err != nil {
 			t.Fatal(err)
 		}
-		k.c.lead.sessions.forget(1)
+		k.c.active.sessions.forget(1)
 		if _, _, _, err := k.c.submit(Caller{}, k.registration(1, 1, ""), 4); err != nil {
 			t.Fatal(err)
 		}
@@ -583,7 +583,7 @@ func (k *cluster) randomStep(dice *rand.Rand) string {
 	switch n := dice.IntN(20); {
 	case n < 3:
 		if b != nil {
-			k.c.lead.sessions.forget(id)
+			k.c.active.sessions.forget(id)
 		}
 		r := k.registration(id, 1+dice.IntN(2), "")
 		if b != nil && dice.IntN(2) == 0 {
@@ -595,8 +595,8 @@ func (k *cluster) randomStep(dice *rand.Rand) string {
 	case n < 6 && b != nil:
 		k.beat(id, false, false)
 		return "heartbeat"
-	case n < 8 && b != nil && k.c.lead.sessions[id] != nil:
-		k.c.lead.sessions[id].last = k.now.Add(-time.Hour)
+	case n < 8 && b != nil && k.c.active.sessions[id] != nil:
+		k.c.active.sessions[id].lastContact = k.now.Add(-time.Hour)
 		k.c.Tick(k.now)
 		k.deliver()
 		return "kill"
@@ -681,14 +681,14 @@ func (k *cluster) check(epochs map[kafka.TopicIDPartition][2]int32) error {
 			epochs[key] = [2]int32{p.LeaderEpoch, p.PartitionEpoch}
 		}
 	}
-	l := k.c.lead
+	l := k.c.active
 	if l == nil {
 		return errors.New("nobody leads")
 	}
 	if l.image.Offset() != image.Offset() {
 		return fmt.Errorf("the speculative image is at %d, the committed one at %d", l.image.Offset(), image.Offset())
 	}
-	fresh := newIndex(image)
+	fresh := newReplicaIndex(image)
 	for id := range int32(5) {
 		got, want := slices.Collect(l.index.partitions(id)), slices.Collect(fresh.partitions(id))
 		if !slices.Equal(got, want) {
@@ -749,7 +749,7 @@ func TestIndexOrder(t *testing.T) {
 	}
 	last := kafka.TopicIDPartition{Partition: -1}
 	n := 0
-	for tp := range k.c.lead.index.partitions(1) {
+	for tp := range k.c.active.index.partitions(1) {
 		if c := bytes.Compare(last.TopicID[:], tp.TopicID[:]); c > 0 || c == 0 && last.Partition >= tp.Partition {
 			t.Fatalf("%v comes after %v", tp, last)
 		}
@@ -773,7 +773,7 @@ func BenchmarkRestart100k(b *testing.B) {
 	}
 	k.log.last = nil
 	for b.Loop() {
-		k.c.lead.sessions.forget(1)
+		k.c.active.sessions.forget(1)
 		if _, err := k.ask(k.registration(1, 1, "")); err != nil {
 			b.Fatal(err)
 		}

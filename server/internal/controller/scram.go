@@ -8,7 +8,7 @@ import (
 )
 
 // alterScram decides AlterUserScramCredentials (KIP-554). Users fail one by one; one that is named twice fails for that.
-func (v *view) alterScram(r *wire.AlterUserScramCredentialsRequest) (change, error) {
+func (v *view) alterScram(r *wire.AlterUserScramCredentialsRequest) (decision, error) {
 	times := make(map[string]int)
 	var order []string
 	name := func(user string) {
@@ -66,13 +66,13 @@ func (v *view) alterScram(r *wire.AlterUserScramCredentialsRequest) (change, err
 		})
 	}
 	if len(records) > maxRecordsPerRequest {
-		return change{}, tooManyRecords
+		return decision{}, tooManyRecords
 	}
 	response := &wire.AlterUserScramCredentialsResponse{}
 	for _, user := range order {
 		response.Results = append(response.Results, wire.AlterUserScramCredentialsResponseResults{User: user, ErrorCode: kafka.CodeOf(errs[user]), ErrorMessage: kafka.MessageOf(errs[user])})
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 // scramKeys returns what is stored of a credential. A restore sends these keys in place of the password, which no backup has.

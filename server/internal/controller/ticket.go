@@ -24,7 +24,7 @@ import (
 type Ticket struct {
 	Epoch    int32
 	IssuedMs int64 // since the controller was made
-	Topics   []Pin
+	Topics   []TopicPin
 	// EndOffset is where the metadata ended when the request arrived at its broker, or 0 if that is not known. WaitedMs is the
 	// time from then until the broker got the ticket.
 	EndOffset, WaitedMs int64
@@ -33,22 +33,22 @@ type Ticket struct {
 // LateAfter is the age from which on a request may have been given up and repeated. A younger one is concurrent with other changes.
 const LateAfter = 500 * time.Millisecond
 
-// Pin is the topic that a name in a request meant when the request arrived. The zero id says that there was none.
-type Pin struct {
+// TopicPin is the topic that a name in a request meant when the request arrived. The zero id says that there was none.
+type TopicPin struct {
 	Name string
 	ID   kafka.TopicID
 }
 
 // Replaced reports whether the name belongs to another topic in an image.
-func (p Pin) Replaced(image *metadata.Image) bool {
+func (p TopicPin) Replaced(image *metadata.Image) bool {
 	t := image.Topic(p.Name)
 	return t != nil && t.ID != p.ID
 }
 
 // Pins resolves the names of the existing topics that a request would change, in an image.
-func Pins(request wire.Message, image *metadata.Image) []Pin {
-	var pins []Pin
-	pin := func(name string) { pins = append(pins, Pin{name, topicID(image, name)}) }
+func Pins(request wire.Message, image *metadata.Image) []TopicPin {
+	var pins []TopicPin
+	pin := func(name string) { pins = append(pins, TopicPin{name, topicID(image, name)}) }
 	switch r := request.(type) {
 	case *wire.DeleteTopicsRequest:
 		for _, name := range r.TopicNames {
@@ -96,9 +96,9 @@ func topicID(image *metadata.Image, name string) kafka.TopicID {
 
 // issueTicket answers a TicketRequest. The lock is held.
 func (c *Controller) issueTicket(request *wire.TicketRequest, now time.Time) *wire.TicketResponse {
-	response := &wire.TicketResponse{ControllerEpoch: c.lead.epoch, IssuedMs: now.Sub(c.made).Milliseconds()}
+	response := &wire.TicketResponse{ControllerEpoch: c.active.epoch, IssuedMs: now.Sub(c.createdAt).Milliseconds()}
 	for _, name := range request.Topics {
-		response.TopicIDs = append(response.TopicIDs, topicID(c.lead.image, name))
+		response.TopicIDs = append(response.TopicIDs, topicID(c.active.image, name))
 	}
 	return response
 }
@@ -109,11 +109,11 @@ func (c *Controller) checkTicket(t *Ticket, now time.Time) error {
 	if t == nil {
 		return nil
 	}
-	if age := now.Sub(c.made).Milliseconds() - t.IssuedMs; t.Epoch != c.lead.epoch || age > c.sessionTimeout.Milliseconds() {
+	if age := now.Sub(c.createdAt).Milliseconds() - t.IssuedMs; t.Epoch != c.active.epoch || age > c.sessionTimeout.Milliseconds() {
 		return kafka.NotController.Errorf("the ticket of the request has expired")
 	}
 	for _, p := range t.Topics {
-		if p.Replaced(c.lead.image) {
+		if p.Replaced(c.active.image) {
 			return kafka.InconsistentTopicID.Errorf("the topic %q was created after the request was made", p.Name)
 		}
 	}
@@ -123,7 +123,7 @@ func (c *Controller) checkTicket(t *Ticket, now time.Time) error {
 // checkLate refuses the records of a late request if they change something that was changed after the request arrived. They would
 // bring back a deleted topic or ACL, or an old setting or password. The lock is held.
 func (c *Controller) checkLate(t *Ticket, records []record, now time.Time) error {
-	if t == nil || t.EndOffset <= 0 || t.WaitedMs+now.Sub(c.made).Milliseconds()-t.IssuedMs < LateAfter.Milliseconds() {
+	if t == nil || t.EndOffset <= 0 || t.WaitedMs+now.Sub(c.createdAt).Milliseconds()-t.IssuedMs < LateAfter.Milliseconds() {
 		return nil
 	}
 	messages := make([]wire.Message, len(records))

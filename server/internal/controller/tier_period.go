@@ -19,7 +19,7 @@ func (v *view) countTierPeriod(topic string, old, wanted map[string]string) ([]r
 	switch {
 	case v.image.WasTiered(topic) && isTiered(wanted):
 		wanted[metadata.TierPeriodKey] = strconv.FormatInt(metadata.TierPeriod(old)+1, 10)
-		return v.finalize(metadata.SafeguardsLevel, "that would lose records if "+topic+" were tiered again")
+		return v.finalizeLevel(metadata.SafeguardsLevel, "that would lose records if "+topic+" were tiered again")
 	case metadata.ShowsTiering(old) && !metadata.ShowsTiering(wanted):
 		return []record{{&wire.ConfigRecord{
 			ResourceType: int8(kafka.ResourceBroker), ResourceName: metadata.NotesBroker,

@@ -13,8 +13,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// admission applies the topic policies to the topics of one request. The copies of a link are exempt: they follow their source.
-type admission struct {
+// policyAdmission applies the topic policies to the topics of one request. The copies of a link are exempt: they follow their source.
+type policyAdmission struct {
 	v        *view
 	policies []topicpolicy.Policy
 	stored   map[string]float64 // by policy, the sum of the shares of the image's topics; computed when needed
@@ -22,12 +22,12 @@ type admission struct {
 	added map[string]float64
 }
 
-func (v *view) newAdmission() *admission {
+func (v *view) newAdmission() *policyAdmission {
 	policies, _ := topicpolicy.In(v.image.Config(kafka.ResourceBroker, "")) // doctor reports those that cannot be read
-	return &admission{v, policies, map[string]float64{}, map[string]float64{}}
+	return &policyAdmission{v, policies, map[string]float64{}, map[string]float64{}}
 }
 
-func (a *admission) topic(name string, partitions, replicas int, own map[string]string) *topicpolicy.Topic {
+func (a *policyAdmission) topic(name string, partitions, replicas int, own map[string]string) *topicpolicy.Topic {
 	layers := append([]config.Layer{{Source: config.SourceTopic, Values: own}}, a.v.brokerLayers()...)
 	return &topicpolicy.Topic{Name: name, Partitions: partitions, Replicas: replicas, Setting: func(key string) string {
 		value, _ := a.v.topic.Effective(key, layers...)
@@ -35,7 +35,7 @@ func (a *admission) topic(name string, partitions, replicas int, own map[string]
 	}}
 }
 
-func (a *admission) existing(t *metadata.Topic) *topicpolicy.Topic {
+func (a *policyAdmission) existing(t *metadata.Topic) *topicpolicy.Topic {
 	replicas := 0
 	if len(t.Partitions) > 0 {
 		replicas = len(t.Partitions[0].Replicas)
@@ -43,7 +43,7 @@ func (a *admission) existing(t *metadata.Topic) *topicpolicy.Topic {
 	return a.topic(t.Name, len(t.Partitions), replicas, a.v.image.Config(kafka.ResourceTopic, t.Name))
 }
 
-func (a *admission) total(p topicpolicy.Policy) float64 {
+func (a *policyAdmission) total(p topicpolicy.Policy) float64 {
 	sum, known := a.stored[p.Name]
 	if !known {
 		for t := range a.v.image.TopicsFrom(p.Prefix) {
@@ -60,7 +60,7 @@ func (a *admission) total(p topicpolicy.Policy) float64 {
 }
 
 // admit judges the records that a request has for a topic, and returns them if they satisfy all policies.
-func (a *admission) admit(name string, records []record) ([]record, error) {
+func (a *policyAdmission) admit(name string, records []record) ([]record, error) {
 	if err := a.checkProtection(name, records); err != nil {
 		return nil, err
 	}
@@ -81,7 +81,7 @@ func (a *admission) admit(name string, records []record) ([]record, error) {
 }
 
 // effectOf returns a topic without and with some records. The former is nil for a new topic.
-func (a *admission) effectOf(name string, records []record) (before, after *topicpolicy.Topic) {
+func (a *policyAdmission) effectOf(name string, records []record) (before, after *topicpolicy.Topic) {
 	own := map[string]string{}
 	after = a.topic(name, 0, 0, own)
 	if t := a.v.image.Topic(name); t != nil {

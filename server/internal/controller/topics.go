@@ -13,7 +13,7 @@ import (
 
 // createTopics decides CreateTopics. Topics fail one by one, except that a request over the limits fails as a whole. A topic that is named
 // twice fails once, at the end of the response.
-func (v *view) createTopics(r *wire.CreateTopicsRequest) (change, error) {
+func (v *view) createTopics(r *wire.CreateTopicsRequest) (decision, error) {
 	response := &wire.CreateTopicsResponse{}
 	fail := func(name string, err error) {
 		t := wire.NewCreateTopicsResponseTopics()
@@ -41,7 +41,7 @@ func (v *view) createTopics(r *wire.CreateTopicsRequest) (change, error) {
 			partitions += max(0, int(t.NumPartitions))
 		}
 	}
-	whole := func(err error) (change, error) {
+	failAll := func(err error) (decision, error) {
 		response.Topics = nil
 		for _, name := range names {
 			fail(name, err)
@@ -49,7 +49,7 @@ func (v *view) createTopics(r *wire.CreateTopicsRequest) (change, error) {
 		return respond(response)
 	}
 	if partitions > maxPartitionsPerRequest {
-		return whole(kafka.PolicyViolation.Errorf("the request asks for %d partitions; at most %d are allowed in one request", partitions, maxPartitionsPerRequest))
+		return failAll(kafka.PolicyViolation.Errorf("the request asks for %d partitions; at most %d are allowed in one request", partitions, maxPartitionsPerRequest))
 	}
 	var records []record
 	policies := v.newAdmission()
@@ -58,7 +58,7 @@ func (v *view) createTopics(r *wire.CreateTopicsRequest) (change, error) {
 		if count[t.Name] > 1 || t.Name == kafka.MetadataTopic {
 			continue
 		}
-		created, answer, err := v.createTopic(t)
+		created, result, err := v.createTopic(t)
 		if err == nil && t.Link == nil {
 			created, err = policies.admit(t.Name, created)
 		}
@@ -68,9 +68,9 @@ func (v *view) createTopics(r *wire.CreateTopicsRequest) (change, error) {
 		}
 		records = append(records, created...)
 		if len(records) > maxRecordsPerRequest {
-			return whole(tooManyRecords)
+			return failAll(tooManyRecords)
 		}
-		response.Topics = append(response.Topics, answer)
+		response.Topics = append(response.Topics, result)
 	}
 	for _, name := range names {
 		switch {
@@ -83,45 +83,45 @@ func (v *view) createTopics(r *wire.CreateTopicsRequest) (change, error) {
 	if r.ValidateOnly {
 		records = nil
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 func (v *view) createTopic(t *wire.CreateTopicsRequestTopics) ([]record, wire.CreateTopicsResponseTopics, error) {
-	answer := wire.NewCreateTopicsResponseTopics()
+	result := wire.NewCreateTopicsResponseTopics()
 	if t.Link != nil {
-		answer.Name = t.Name
+		result.Name = t.Name
 		records, err := v.copyTopic(t)
-		return records, answer, err
+		return records, result, err
 	}
 	return v.newTopic(t, kafka.TopicID{}, make(map[string]string, len(t.Configs)))
 }
 
 // newTopic makes the records of a new topic; it draws an id for the zero one. It adds the settings of the request to overrides.
 func (v *view) newTopic(t *wire.CreateTopicsRequestTopics, id kafka.TopicID, overrides map[string]string) ([]record, wire.CreateTopicsResponseTopics, error) {
-	answer := wire.NewCreateTopicsResponseTopics()
+	result := wire.NewCreateTopicsResponseTopics()
 	if err := kafka.CheckTopicName(t.Name); err != nil {
-		return nil, answer, kafka.InvalidTopicException.Errorf("%v", err)
+		return nil, result, kafka.InvalidTopicException.Errorf("%v", err)
 	}
 	if v.image.Topic(t.Name) != nil {
-		return nil, answer, kafka.TopicAlreadyExists.Errorf("Topic '%s' already exists.", t.Name) // scripts and frameworks look for these words
+		return nil, result, kafka.TopicAlreadyExists.Errorf("Topic '%s' already exists.", t.Name) // scripts and frameworks look for these words
 	}
 	if other := v.collision(t.Name); other != "" {
-		return nil, answer, kafka.InvalidTopicException.Errorf("the topic name %q collides with that of %q: metrics cannot tell '.' and '_' apart", t.Name, other)
+		return nil, result, kafka.InvalidTopicException.Errorf("the topic name %q collides with that of %q: metrics cannot tell '.' and '_' apart", t.Name, other)
 	}
 	for _, c := range t.Configs {
 		if c.Value == nil {
-			return nil, answer, kafka.InvalidConfig.Errorf("the value of the topic config %s must not be null", c.Name)
+			return nil, result, kafka.InvalidConfig.Errorf("the value of the topic config %s must not be null", c.Name)
 		}
 		if copyrules.IsLinkKey(c.Name) {
-			return nil, answer, kafka.InvalidConfig.Errorf("a new topic cannot have %s: a link creates its copies itself, by its %s", c.Name, kafka.LinkTopics)
+			return nil, result, kafka.InvalidConfig.Errorf("a new topic cannot have %s: a link creates its copies itself, by its %s", c.Name, kafka.LinkTopics)
 		}
 		overrides[c.Name] = *c.Value
 	}
 	if err := v.checkTopicConfigs(overrides, nil); err != nil {
-		return nil, answer, err
+		return nil, result, err
 	}
-	if err := v.room(); err != nil {
-		return nil, answer, err
+	if err := v.checkFreeSpace(); err != nil {
+		return nil, result, err
 	}
 	if id.IsZero() {
 		id = v.newTopicID()
@@ -132,18 +132,18 @@ func (v *view) newTopic(t *wire.CreateTopicsRequestTopics, id kafka.TopicID, ove
 	}
 	partitions, factor, err := v.assign(t)
 	if err != nil {
-		return nil, answer, err
+		return nil, result, err
 	}
 	for i, replicas := range partitions {
 		r, err := v.newPartition(id, int32(i), replicas, len(t.Assignments) > 0)
 		if err != nil {
-			return nil, answer, err
+			return nil, result, err
 		}
 		records = append(records, r)
 	}
-	answer.Name, answer.TopicID, answer.NumPartitions, answer.ReplicationFactor = t.Name, id, int32(len(partitions)), factor
-	answer.Configs = v.createdConfigs(overrides)
-	return records, answer, nil
+	result.Name, result.TopicID, result.NumPartitions, result.ReplicationFactor = t.Name, id, int32(len(partitions)), factor
+	result.Configs = v.createdConfigs(overrides)
+	return records, result, nil
 }
 
 // assign returns the replicas of each partition of a new topic.
@@ -320,9 +320,9 @@ func layerSets(k *config.Key, l config.Layer) bool {
 }
 
 // deleteTopics decides DeleteTopics. A topic is named by name or, from version 6 on, by id.
-func (v *view) deleteTopics(r *wire.DeleteTopicsRequest, version int16) (change, error) {
+func (v *view) deleteTopics(r *wire.DeleteTopicsRequest, version int16) (decision, error) {
 	response := &wire.DeleteTopicsResponse{}
-	answer := func(name *string, id kafka.TopicID, err error) {
+	addResult := func(name *string, id kafka.TopicID, err error) {
 		response.Responses = append(response.Responses, wire.DeleteTopicsResponseResponses{
 			Name: name, TopicID: id, ErrorCode: kafka.CodeOf(err), ErrorMessage: kafka.MessageOf(err)})
 	}
@@ -339,7 +339,7 @@ func (v *view) deleteTopics(r *wire.DeleteTopicsRequest, version int16) (change,
 			code = kafka.InvalidRequest
 		}
 		for _, t := range wanted {
-			answer(t.Name, t.TopicID, code)
+			addResult(t.Name, t.TopicID, code)
 		}
 		return respond(response)
 	}
@@ -352,56 +352,56 @@ func (v *view) deleteTopics(r *wire.DeleteTopicsRequest, version int16) (change,
 			names[*t.Name]++
 		}
 	}
-	answered := make(map[string]bool)
-	answeredIDs := make(map[kafka.TopicID]bool)
+	reported := make(map[string]bool)
+	reportedIDs := make(map[kafka.TopicID]bool)
 	var records []record
 	remove := func(t *metadata.Topic) {
 		err := v.checkDeletable(t.Name)
 		if err == nil {
 			records = append(records, v.deleteTopic(t)...)
 		}
-		answer(&t.Name, t.ID, err)
+		addResult(&t.Name, t.ID, err)
 	}
 	for _, t := range wanted {
 		switch {
 		case t.Name != nil && !t.TopicID.IsZero():
-			answer(t.Name, t.TopicID, kafka.InvalidRequest.Errorf("a topic is named by its name or by its id, not by both"))
+			addResult(t.Name, t.TopicID, kafka.InvalidRequest.Errorf("a topic is named by its name or by its id, not by both"))
 		case t.Name == nil && t.TopicID.IsZero():
-			if !answeredIDs[t.TopicID] {
-				answeredIDs[t.TopicID] = true
-				answer(nil, t.TopicID, kafka.InvalidRequest.Errorf("a topic is named by neither its name nor its id"))
+			if !reportedIDs[t.TopicID] {
+				reportedIDs[t.TopicID] = true
+				addResult(nil, t.TopicID, kafka.InvalidRequest.Errorf("a topic is named by neither its name nor its id"))
 			}
 		case t.Name != nil:
 			topic := v.image.Topic(*t.Name)
 			switch {
-			case answered[*t.Name]:
+			case reported[*t.Name]:
 			case names[*t.Name] > 1:
-				answer(t.Name, kafka.TopicID{}, kafka.InvalidRequest.Errorf("the request names the topic %q more than once", *t.Name))
+				addResult(t.Name, kafka.TopicID{}, kafka.InvalidRequest.Errorf("the request names the topic %q more than once", *t.Name))
 			case topic == nil:
-				answer(t.Name, kafka.TopicID{}, kafka.UnknownTopicOrPartition.Errorf("there is no topic %q", *t.Name))
+				addResult(t.Name, kafka.TopicID{}, kafka.UnknownTopicOrPartition.Errorf("there is no topic %q", *t.Name))
 			case ids[topic.ID] > 0:
-				answer(t.Name, topic.ID, kafka.InvalidRequest.Errorf("the request names the topic %q by its name and by its id", *t.Name))
+				addResult(t.Name, topic.ID, kafka.InvalidRequest.Errorf("the request names the topic %q by its name and by its id", *t.Name))
 			default:
 				remove(topic)
 			}
-			answered[*t.Name] = true
+			reported[*t.Name] = true
 		default:
 			topic := v.image.TopicByID(t.TopicID)
 			switch {
-			case answeredIDs[t.TopicID]:
+			case reportedIDs[t.TopicID]:
 			case ids[t.TopicID] > 1:
-				answer(nil, t.TopicID, kafka.InvalidRequest.Errorf("the request names the topic id %s more than once", t.TopicID))
+				addResult(nil, t.TopicID, kafka.InvalidRequest.Errorf("the request names the topic id %s more than once", t.TopicID))
 			case topic == nil:
-				answer(nil, t.TopicID, kafka.UnknownTopicID.Errorf("there is no topic with the id %s", t.TopicID))
+				addResult(nil, t.TopicID, kafka.UnknownTopicID.Errorf("there is no topic with the id %s", t.TopicID))
 			case names[topic.Name] > 0:
 				// said where it is named by its name
 			default:
 				remove(topic)
 			}
-			answeredIDs[t.TopicID] = true
+			reportedIDs[t.TopicID] = true
 		}
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 func (v *view) topicDeletionOff() bool { return !v.staticBool("delete.topic.enable", true) }

@@ -17,24 +17,24 @@ type view struct {
 	// image is the committed state plus the controller's own records that are on their way.
 	image *metadata.Image
 	// index knows which partitions of that image have a replica on a broker.
-	index *index
+	index *replicaIndex
 	// sessions records when each broker was last heard.
 	sessions sessions
 	now      time.Time
 	rand     *rand.Rand
 	// nextOffset is the offset that the next proposed record will get.
 	nextOffset int64
-	// room is asked before something is made that takes room for good.
-	room func() error
+	// checkFreeSpace is asked before something is made that takes room for good.
+	checkFreeSpace func() error
 	// kraft is the level of kraft.version, the one that is not in the image.
 	kraft int16
-	// spread is the state of the balancer. drained is its model with the drains that this request has begun, or nil.
-	spread  *spreading
-	drained *balance.Cluster
+	// balancer is the state of the balancer. drained is its model with the drains that this request has begun, or nil.
+	balancer   *balancerState
+	drainModel *balance.Cluster
 }
 
 // decide calls the decider of a request. An error is answered in the form that the response has for it.
-func (v *view) decide(caller Caller, request wire.Message, version int16) (change, error) {
+func (v *view) decide(caller Caller, request wire.Message, version int16) (decision, error) {
 	switch r := request.(type) {
 	case *wire.CreateTopicsRequest:
 		return v.createTopics(r)
@@ -80,10 +80,10 @@ func (v *view) decide(caller Caller, request wire.Message, version int16) (chang
 		return v.renewToken(caller, r)
 	case *wire.ExpireDelegationTokenRequest:
 		return v.expireToken(caller, r)
-	case noting:
-		return v.note(r)
+	case notesRequest:
+		return v.updateNotes(r)
 	}
-	return change{}, kafka.InvalidRequest.Errorf("%s is not answered by the controller", request.Info().Name)
+	return decision{}, kafka.InvalidRequest.Errorf("%s is not answered by the controller", request.Info().Name)
 }
 
 // brokerLayers are the layers that give a topic its values beside its own, as the controller sees them.

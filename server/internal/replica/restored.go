@@ -9,7 +9,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// What a broker reports so that the controller elects no replica from an older copy of a log directory (controller/restored.go).
+// What a broker reports so that the controller elects no replica from an older copy of a log directory (controller/restored_dirs.go).
 
 // reports are the replicas that heartbeats name. Its lock guards memory only, and no other lock is taken under it.
 type reports struct {

@@ -19,7 +19,7 @@ import (
 // A broker that starts with logs and without metadata may have followed another history than the controllers have now. Its logs can
 // then have other records than the leaders' at the same offsets and leader epochs, and no fetch diverges. So:
 //
-//  1. It registers as one that vouches for no log, and loses its places in the ISR and the ELR (controller/restored.go).
+//  1. It registers as one that vouches for no log, and loses its places in the ISR and the ELR (controller/restored_dirs.go).
 //  2. Each replica compares its last batch with the leader's before its position counts (link_seam.go).
 //
 // An empty file in each log directory keeps the duty over a crash. Its name says which step is due. Kafka ignores both names.

@@ -128,7 +128,7 @@ func (f *Watcher) take(ctx context.Context, caller controller.Caller, request *w
 	}
 	now := time.Now()
 	note := func(decide func(verdict.Notes) (verdict.Changes, error)) (int64, error) {
-		return f.node.Parts().Controller.Note(ctx, caller, request, func(settings map[string]string) (verdict.Changes, error) {
+		return f.node.Parts().Controller.UpdateNotes(ctx, caller, request, func(settings map[string]string) (verdict.Changes, error) {
 			return decide(verdict.ReadNotes(settings))
 		})
 	}
@@ -149,7 +149,7 @@ func (f *Watcher) take(ctx context.Context, caller controller.Caller, request *w
 		}
 		return offset, err
 	}
-	if f.node.Parts().Controller.Standing().Since.IsZero() {
+	if f.node.Parts().Controller.Status().Since.IsZero() {
 		return -1, kafka.NotController.Errorf("node %d is not the active controller", f.NodeID)
 	}
 	runs, err := f.roster.Take(s.Report, now)

@@ -75,7 +75,7 @@ func (f *Watcher) LookAtCluster(_ context.Context, r *finding.Round) error {
 	if n.Controller == nil {
 		return nil
 	}
-	standing := n.Controller.Standing()
+	standing := n.Controller.Status()
 	f.roster.Lead(standing.Since, f.notes.Load().Services, now)
 	if standing.Since.IsZero() {
 		return nil
@@ -89,7 +89,7 @@ func (f *Watcher) LookAtCluster(_ context.Context, r *finding.Round) error {
 	return nil
 }
 
-// ElectedUncleanly is controller.Options.Unclean.
+// ElectedUncleanly is controller.Options.OnUncleanElection.
 func (f *Watcher) ElectedUncleanly(p kafka.TopicPartition, leader int32) {
 	subject := finding.Subject("topic", p.Topic, "partition", strconv.Itoa(int(p.Partition)))
 	text := fmt.Sprintf("broker %d became the leader of %s although it was not in sync, so acknowledged records may be lost", leader, p)

@@ -96,7 +96,7 @@ func (w *world) request(request wire.Message, done func()) {
 
 // forward carries a request to the controller. The broker does not notice that its client has given up, and tries for as long as it is cut
 // off. The network may keep the request for seconds, also beyond the end of the broker.
-func (n *node) forward(request wire.Message, pins []controller.Pin, decided func(error)) {
+func (n *node) forward(request wire.Message, pins []controller.TopicPin, decided func(error)) {
 	w := n.w
 	if w.cut[[2]int32{n.id, 0}] || w.cut[[2]int32{0, n.id}] {
 		n.later(50*time.Millisecond, func() { n.forward(request, pins, decided) })

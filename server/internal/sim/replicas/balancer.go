@@ -26,7 +26,7 @@ func (w *world) factor() int {
 
 // spread runs the balancer, again and again. Its three steps are one call here.
 func (h *head) spread() {
-	h.c.Spread(h.clock())
+	h.c.RunBalancer(h.clock())
 	h.commit()
 	h.w.after(30*time.Millisecond, h.spread)
 }
@@ -61,7 +61,7 @@ func (n *node) report() {
 	}
 	request := &wire.ReportLoadRequest{BrokerID: n.id, BrokerEpoch: n.epoch, Directories: []wire.ReportLoadRequestDirectories{dir}}
 	if w.mix != nil && w.Bug != ReportsNoSettings {
-		request.Settings = controller.FitSettings(topicKeys, brokerKeys, n.layers(), n.file.location(), nil)
+		request.Settings = controller.CompatSettings(topicKeys, brokerKeys, n.layers(), n.file.location(), nil)
 	}
 	if !w.lost(n.id, 0) {
 		w.after(w.sideBetween(100*time.Microsecond, 300*time.Millisecond), func() { w.head.ask(request) })

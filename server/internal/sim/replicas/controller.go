@@ -72,7 +72,7 @@ func (h *head) newController() *controller.Controller {
 	o := controller.Options{
 		NodeID: 100, ClusterID: w.id, Quorum: h, TopicConfigs: topicKeys, Rand: rand.New(rand.NewPCG(w.dice.Uint64(), 1)),
 		Now:         h.clock,
-		LinkConfigs: config.NewTable(controller.LinkKeys()...), BalanceNewCluster: w.Balances, ElectsArriving: w.Bug == ElectsArriving,
+		LinkConfigs: config.NewTable(controller.LinkKeys()...), BalanceNewCluster: w.Balances, ElectsAddingReplicas: w.Bug == ElectsArriving,
 		TrustsRestored: w.Bug == TrustsRestored, TrustsUnfenced: w.Bug == TrustsUnfenced,
 	}
 	if w.mix != nil || w.DrawsSettings {

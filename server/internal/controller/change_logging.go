@@ -11,11 +11,11 @@ import (
 	"github.com/millrace-io/millrace/server/internal/streak"
 )
 
-// reasonOf says why a request changes leaders, ISRs or the state of a broker.
-func reasonOf(request wire.Message) string {
+// changeReason says why a request changes leaders, ISRs or the state of a broker.
+func changeReason(request wire.Message) string {
 	switch r := request.(type) {
 	case *wire.BrokerHeartbeatRequest:
-		return fmt.Sprintf("broker %d %s", r.BrokerID, heartbeatNews(r))
+		return fmt.Sprintf("broker %d %s", r.BrokerID, heartbeatReason(r))
 	case *wire.BrokerRegistrationRequest:
 		return fmt.Sprintf("broker %d has registered", r.BrokerID)
 	case *wire.AssignReplicasToDirsRequest:
@@ -31,7 +31,7 @@ func reasonOf(request wire.Message) string {
 	return "requested by a client: " + request.Info().Name
 }
 
-func heartbeatNews(r *wire.BrokerHeartbeatRequest) string {
+func heartbeatReason(r *wire.BrokerHeartbeatRequest) string {
 	switch {
 	case r.WantShutDown:
 		return "is shutting down"
@@ -65,7 +65,7 @@ func (c *Controller) logChanges(reason string, before *metadata.Image, batch []r
 				continue
 			}
 			name := kafka.TopicPartition{Topic: t.Name, Partition: r.PartitionID}
-			if r.Leader != noChange && r.Leader != p.Leader {
+			if r.Leader != noLeaderChange && r.Leader != p.Leader {
 				leaders.Add(leaderChange{p.Leader, r.Leader}, name)
 			}
 			for _, id := range p.ISR {

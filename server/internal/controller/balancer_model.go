@@ -11,31 +11,31 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
-// snapshot is what a decision of the balancer rests on. It is taken under the lock in O(brokers), and read without it.
-type snapshot struct {
+// clusterSnapshot is what a decision of the balancer rests on. It is taken under the lock in O(brokers), and read without it.
+type clusterSnapshot struct {
 	image       *metadata.Image
 	mode        balance.Mode
 	keepLeaders bool
 	// brokers are by id, without directories. reports has the report of each, or nil.
 	brokers []balance.Broker
-	reports []*report
+	reports []*loadReport
 }
 
 // snapshot takes the brokers that are registered or have replicas.
-func (v *view) snapshot() *snapshot {
-	s := &snapshot{image: v.image, mode: v.balanceMode(), keepLeaders: !v.balances}
+func (v *view) snapshot() *clusterSnapshot {
+	s := &clusterSnapshot{image: v.image, mode: v.balanceMode(), keepLeaders: !v.autoLeaderRebalance}
 	ids := slices.Collect(maps.Keys(v.index.brokers))
-	ids = slices.DeleteFunc(ids, func(id int32) bool { return v.image.Broker(id) != nil || !v.index.holds(id) })
+	ids = slices.DeleteFunc(ids, func(id int32) bool { return v.image.Broker(id) != nil || !v.index.hasReplicas(id) })
 	for b := range v.image.Brokers() {
 		ids = append(ids, b.ID)
 	}
 	slices.Sort(ids)
 	rate := balanceRate(v.broker, v.brokerLayers())
 	for _, id := range ids {
-		one := balance.Broker{ID: id, State: stateOf(v.image, id), Presence: v.presence(id), Rate: rate}
-		var reported *report
+		one := balance.Broker{ID: id, State: balanceStateOf(v.image, id), Presence: v.presence(id), Rate: rate}
+		var reported *loadReport
 		if b := v.image.Broker(id); b != nil {
-			if reported = v.spread.reports.of(b); reported != nil {
+			if reported = v.balancer.reports.of(b); reported != nil {
 				one.Rate = reported.BytesPerSecond
 			}
 			if b.Rack != nil {
@@ -52,9 +52,9 @@ func (v *view) snapshot() *snapshot {
 
 // presence says whether a broker is up. For one that went away under an earlier controller, the time counts from the start of this one.
 func (v *view) presence(id int32) balance.Presence {
-	since, known := v.spread.away[id]
+	since, known := v.balancer.fencedSince[id]
 	if !known {
-		since = v.spread.begun
+		since = v.balancer.activeSince
 	}
 	switch b := v.image.Broker(id); {
 	case v.active(id):
@@ -66,26 +66,26 @@ func (v *view) presence(id int32) balance.Presence {
 }
 
 // cluster makes the input of the decider, in O(replicas).
-func (s *snapshot) cluster() balance.Cluster {
+func (s *clusterSnapshot) cluster() balance.Cluster {
 	c := balance.Cluster{Mode: s.mode, KeepLeaders: s.keepLeaders, Brokers: slices.Clone(s.brokers)}
 	topics := s.partitions(&c)
-	lately := make([]float64, len(c.Partitions))
+	recentWrites := make([]float64, len(c.Partitions))
 	for i, r := range s.reports {
 		if r != nil {
-			s.addReport(&c.Brokers[i], r, topics, lately, c.Partitions)
+			s.addReport(&c.Brokers[i], r, topics, recentWrites, c.Partitions)
 		}
 	}
 	for i := range c.Partitions {
-		c.Partitions[i].Served += lately[i]
+		c.Partitions[i].Served += recentWrites[i]
 	}
 	return c
 }
 
-// span is where the partitions of a topic are in Cluster.Partitions.
-type span struct{ first, count int }
+// partitionSpan is where the partitions of a topic are in Cluster.Partitions.
+type partitionSpan struct{ first, count int }
 
 // partitions adds what the metadata says of all partitions.
-func (s *snapshot) partitions(c *balance.Cluster) map[kafka.TopicID]span {
+func (s *clusterSnapshot) partitions(c *balance.Cluster) map[kafka.TopicID]partitionSpan {
 	count := 0
 	for t := range s.image.Topics() {
 		for _, p := range t.Partitions {
@@ -93,10 +93,10 @@ func (s *snapshot) partitions(c *balance.Cluster) map[kafka.TopicID]span {
 		}
 	}
 	replicas, dirs := make([]balance.Replica, 0, count), s.directories()
-	topics := make(map[kafka.TopicID]span, s.image.NumTopics())
+	topics := make(map[kafka.TopicID]partitionSpan, s.image.NumTopics())
 	c.Partitions = make([]balance.Partition, 0, s.image.NumPartitions())
 	for t := range s.image.Topics() {
-		topics[t.ID] = span{len(c.Partitions), len(t.Partitions)}
+		topics[t.ID] = partitionSpan{len(c.Partitions), len(t.Partitions)}
 		internal, factor := kafka.IsInternalTopic(t.Name), 0
 		if internal {
 			factor = s.factorOf(t.Name)
@@ -122,7 +122,7 @@ func (s *snapshot) partitions(c *balance.Cluster) map[kafka.TopicID]span {
 }
 
 // directories returns the place of every directory in the report of its broker. Reports leave out empty replicas, which need it.
-func (s *snapshot) directories() map[kafka.DirectoryID]int16 {
+func (s *clusterSnapshot) directories() map[kafka.DirectoryID]int16 {
 	places := make(map[kafka.DirectoryID]int16)
 	for _, r := range s.reports {
 		if r == nil {
@@ -137,7 +137,7 @@ func (s *snapshot) directories() map[kafka.DirectoryID]int16 {
 
 // factorOf returns the least replication factor that the brokers ask for an internal topic; 0 if none does. The controller's own file may not
 // have the setting.
-func (s *snapshot) factorOf(topic string) (factor int) {
+func (s *clusterSnapshot) factorOf(topic string) (factor int) {
 	for _, r := range s.reports {
 		if r == nil {
 			continue
@@ -153,7 +153,7 @@ func (s *snapshot) factorOf(topic string) (factor int) {
 
 // addReport adds the directories of a broker, and what it has measured of its replicas. Every replica in sync counts what is written, and
 // only its own readers. lately collects the former.
-func (s *snapshot) addReport(b *balance.Broker, r *report, topics map[kafka.TopicID]span, lately []float64, all []balance.Partition) {
+func (s *clusterSnapshot) addReport(b *balance.Broker, r *loadReport, topics map[kafka.TopicID]partitionSpan, recentWrites []float64, all []balance.Partition) {
 	registered := s.image.Broker(b.ID)
 	for place, d := range r.Directories {
 		dir := balance.Dir{Total: d.TotalBytes, Free: d.FreeBytes, Cordoned: !takesReplicas(registered, d.ID)}
@@ -162,7 +162,7 @@ func (s *snapshot) addReport(b *balance.Broker, r *report, topics map[kafka.Topi
 			for _, log := range t.Partitions {
 				dir.Logs += log.Size
 				if n := int(log.PartitionIndex); n >= 0 && n < topic.count && addLog(&all[topic.first+n], b.ID, int16(place), &log) {
-					lately[topic.first+n] = max(lately[topic.first+n], float64(log.WrittenLately))
+					recentWrites[topic.first+n] = max(recentWrites[topic.first+n], float64(log.WrittenLately))
 				}
 			}
 		}
@@ -187,9 +187,9 @@ func takesReplicas(b *metadata.Broker, dir kafka.DirectoryID) bool {
 	return (len(b.LogDirs) == 0 || slices.Contains(b.LogDirs, dir)) && !slices.Contains(b.CordonedDirs, dir)
 }
 
-// tight reports whether a disk is so full that it should be watched closely.
-func (s *snapshot) tight() bool {
-	return slices.ContainsFunc(s.reports, func(r *report) bool {
+// anyDiskTight reports whether a disk is so full that it should be watched closely.
+func (s *clusterSnapshot) anyDiskTight() bool {
+	return slices.ContainsFunc(s.reports, func(r *loadReport) bool {
 		return r != nil && slices.ContainsFunc(r.Directories, func(d wire.ReportLoadRequestDirectories) bool { return d.FreeBytes < d.TotalBytes/4 })
 	})
 }

@@ -18,9 +18,9 @@ func TestAnUncleanElectionThatTheQuorumRefuses(t *testing.T) {
 		k.run(command)
 	}
 	k.log.refuse = kafka.NotController
-	k.c.lead.balanceAt = k.now
+	k.c.active.preferredElectionAt = k.now
 	k.c.Tick(k.now)
-	if k.c.lead != nil {
+	if k.c.active != nil {
 		t.Error("it still leads")
 	}
 	k.log.refuse = nil

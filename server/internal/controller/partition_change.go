@@ -14,24 +14,24 @@ const (
 	recovering int8 = 1
 )
 
-// noChange is the leader of a PartitionChangeRecord that leaves the leader alone.
-const noChange int32 = -2
+// noLeaderChange is the leader of a PartitionChangeRecord that leaves the leader alone.
+const noLeaderChange int32 = -2
 
-// election says how far the choice of a leader may go.
-type election int8
+// electionPolicy says how far the choice of a leader may go.
+type electionPolicy int8
 
 const (
-	electOnline    election = iota // keep the leader while it can lead; else the first replica that is in sync or eligible
-	electPreferred                 // the first replica, when it is in sync; else as electOnline
-	electUnclean                   // as electOnline; if no replica is in sync, any live one: data may be lost
-	electSuccessor                 // the leader has handed over: the successor, when it is in sync; else as electOnline
+	electOnline    electionPolicy = iota // keep the leader while it can lead; else the first replica that is in sync or eligible
+	electPreferred                       // the first replica, when it is in sync; else as electOnline
+	electUnclean                         // as electOnline; if no replica is in sync, any live one: data may be lost
+	electSuccessor                       // the leader has handed over: the successor, when it is in sync; else as electOnline
 )
 
-// loss says what a replica has lost. With any loss it is neither in sync nor eligible.
-type loss int8
+// replicaLoss says what a replica has lost. With any loss it is neither in sync nor eligible.
+type replicaLoss int8
 
 const (
-	lostNothing loss = iota
+	lostNothing replicaLoss = iota
 	// lostTail is what a crash takes from the page cache. The replica still counts as the last known leader.
 	lostTail
 	// lostRecent is all that came after an earlier moment, whose copy the replica has now.
@@ -52,10 +52,10 @@ type partitionChange struct {
 	topic     kafka.TopicID
 	partition int32
 
-	election  election
+	election  electionPolicy
 	successor int32 // of electSuccessor
-	// arriving lets electUnclean take a replica that is being added, if no other is alive.
-	arriving bool
+	// mayElectAdding lets electUnclean take a replica that is being added, if no other is alive.
+	mayElectAdding bool
 	// handsOver says that the leader will hand over by itself if a reassignment removes it.
 	handsOver bool
 	// mayLead judges a replica: its broker is active, and its directory is online.
@@ -67,26 +67,28 @@ type partitionChange struct {
 	version    int16
 	// lost are the brokers whose replicas have had the loss.
 	lost []int32
-	loss loss
+	loss replicaLoss
 	// longest is the replica that an unclean election prefers, or empty.
 	longest []int32
-	// bump asks for a new leader epoch even when the leader stays.
-	bump bool
+	// bumpEpoch asks for a new leader epoch even when the leader stays.
+	bumpEpoch bool
 
 	// the wanted state; nil leaves the old one
 	isr         []int32
 	directories []kafka.DirectoryID
 	recovery    int8 // -1 leaves the old one
 	assignment  *assignment
-	// place is where a replica goes that has no directory yet.
-	place func(broker int32) kafka.DirectoryID
+	// directoryFor is where a replica goes that has no directory yet.
+	directoryFor func(broker int32) kafka.DirectoryID
 }
 
-// lose says that the replica of a broker has lost records.
-func (c *partitionChange) lose(broker int32, what loss) { c.lost, c.loss = []int32{broker}, what }
+// markLost says that the replica of a broker has lost records.
+func (c *partitionChange) markLost(broker int32, what replicaLoss) {
+	c.lost, c.loss = []int32{broker}, what
+}
 
-// forgets reports whether a replica has lost so much that it does not count as the last known leader.
-func (c *partitionChange) forgets(broker int32) bool {
+// losesLastKnown reports whether a replica has lost so much that it does not count as the last known leader.
+func (c *partitionChange) losesLastKnown(broker int32) bool {
 	return c.loss > lostTail && slices.Contains(c.lost, broker)
 }
 
@@ -106,7 +108,7 @@ func (c *partitionChange) record() (record, bool) {
 	if to == nil {
 		to = assignmentOf(c.Partition)
 	}
-	if to.isComplete(isr) && !c.awaitsLeader(to, isr) {
+	if to.isComplete(isr) && !c.awaitsHandover(to, isr) {
 		isr = without(isr, to.removing...)
 		to = &assignment{replicas: to.target()}
 	}
@@ -128,7 +130,7 @@ func (c *partitionChange) record() (record, bool) {
 	change.PartitionID, change.TopicID = c.partition, c.topic
 	empty := true
 	// One that is a replica no more must find out: it follows a leader epoch that is over.
-	bump := c.bump || slices.ContainsFunc(c.Replicas, func(r int32) bool { return !slices.Contains(to.replicas, r) })
+	bump := c.bumpEpoch || slices.ContainsFunc(c.Replicas, func(r int32) bool { return !slices.Contains(to.replicas, r) })
 	if leader != c.Leader || bump && leader != kafka.NoNode {
 		change.Leader = leader
 		empty = false
@@ -146,9 +148,9 @@ func (c *partitionChange) record() (record, bool) {
 		}
 	}
 	if len(isr) == 0 && !c.elr {
-		isr = to.keep(c.ISR) // without ELR the last members stay, as the record of which replicas may lead
+		isr = to.filterAssigned(c.ISR) // without ELR the last members stay, as the record of which replicas may lead
 		if len(to.replicas) > 1 {
-			isr = slices.DeleteFunc(isr, c.forgets)
+			isr = slices.DeleteFunc(isr, c.losesLastKnown)
 		}
 	}
 	lastKnown := c.nextLastKnown(to, leader, isr)
@@ -156,7 +158,7 @@ func (c *partitionChange) record() (record, bool) {
 	if c.recovery >= 0 {
 		recovery = c.recovery
 	}
-	// No replica is left that could be elected. The logs are compared (restored.go), unless the last one may return with its directory.
+	// No replica is left that could be elected. The logs are compared (restored_dirs.go), unless the last one may return with its directory.
 	compares := leader == kafka.NoNode && len(isr)+len(elr)+len(lastKnown) == 0 && (c.loss == lostTail || c.loss == lostRecent)
 	if unclean || compares {
 		recovery = recovering
@@ -194,7 +196,7 @@ func (c *partitionChange) nextLastKnown(to *assignment, leader int32, isr []int3
 	switch {
 	case !c.elr || leader != kafka.NoNode:
 		return nil
-	case len(isr) == 0 && slices.Contains(to.replicas, c.Leader) && !c.forgets(c.Leader):
+	case len(isr) == 0 && slices.Contains(to.replicas, c.Leader) && !c.losesLastKnown(c.Leader):
 		return []int32{c.Leader}
 	}
 	return c.lastKnown()
@@ -226,9 +228,9 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 			return last[0], false, true
 		}
 	}
-	if c.election == electUnclean && (c.arriving || !c.awaitsOnlyCopy(to)) {
+	if c.election == electUnclean && (c.mayElectAdding || !c.awaitsOnlyCopy(to)) {
 		candidates := slices.Concat(c.longest, to.original())
-		if c.arriving {
+		if c.mayElectAdding {
 			candidates = append(candidates, to.adding...)
 		}
 		for _, r := range candidates {
@@ -243,13 +245,13 @@ func (c *partitionChange) elect(to *assignment, isr, elr []int32) (leader int32,
 // awaitsOnlyCopy reports whether a partition with one replica is moving, and the replica that led last may return. Without the move the
 // partition would wait for that replica, too, so the copy that the move has left behind is no reason to lose records.
 func (c *partitionChange) awaitsOnlyCopy(to *assignment) bool {
-	latest := slices.DeleteFunc(to.keep(slices.Concat(c.ISR, c.ELR, c.LastKnownELR)), c.forgets)
-	return to.moving() && len(to.original()) == 1 && len(to.target()) == 1 && len(latest) > 0
+	latest := slices.DeleteFunc(to.filterAssigned(slices.Concat(c.ISR, c.ELR, c.LastKnownELR)), c.losesLastKnown)
+	return to.isReassigning() && len(to.original()) == 1 && len(to.target()) == 1 && len(latest) > 0
 }
 
 // lastKnown is the last known leader, unless it has lost its log.
 func (c *partitionChange) lastKnown() []int32 {
-	if slices.ContainsFunc(c.LastKnownELR, c.forgets) {
+	if slices.ContainsFunc(c.LastKnownELR, c.losesLastKnown) {
 		return nil
 	}
 	return c.LastKnownELR

@@ -23,7 +23,7 @@ func TestEveryDefaultOfTopicsIsJudged(t *testing.T) {
 	brokerKeys := config.NewTable(slices.Concat(BrokerKeys(), replica.BrokerKeys(), commitlog.BrokerKeys())...)
 	for _, k := range slices.Concat(TopicKeys(), replica.TopicKeys(), commitlog.TopicKeys()) {
 		_, sameName := brokerKeys.Lookup(k.Name)
-		ruled := slices.ContainsFunc(fitRules, func(r fitRule) bool { return r.key == k.Name })
+		ruled := slices.ContainsFunc(compatRules, func(r compatRule) bool { return r.key == k.Name })
 		if (sameName || len(k.Synonyms) > 0) && ruled == slices.Contains(harmless, k.Name) {
 			t.Errorf("%s must be either in fitRules or in harmless", k.Name)
 		}
@@ -33,27 +33,27 @@ func TestEveryDefaultOfTopicsIsJudged(t *testing.T) {
 func TestMisfits(t *testing.T) {
 	topicKeys := config.NewTable(slices.Concat(replica.TopicKeys(), commitlog.TopicKeys())...)
 	brokerKeys := config.NewTable(slices.Concat(replica.BrokerKeys(), []config.Key{{Name: "audit.topic", Type: config.String}})...)
-	setupOf := func(file, store string, listeners ...string) setup {
+	setupOf := func(file, store string, listeners ...string) brokerSettings {
 		layer := config.Layer{Source: config.SourceStaticBroker, Values: map[string]string{}}
 		if key, value, set := strings.Cut(file, "="); set {
 			layer.Values[key] = value
 		}
-		s := setup{}
-		for _, x := range FitSettings(topicKeys, brokerKeys, []config.Layer{layer}, store, listeners) {
+		s := brokerSettings{}
+		for _, x := range CompatSettings(topicKeys, brokerKeys, []config.Layer{layer}, store, listeners) {
 			s[x.Name] = x.Value
 		}
 		return s
 	}
-	with := func(file string) setup { return setupOf(file, "s3://a", "IN", "OUT") }
+	with := func(file string) brokerSettings { return setupOf(file, "s3://a", "IN", "OUT") }
 	usual, noStore := with(""), setupOf("", "", "IN", "OUT")
 	plain, tiered, table := topicTraits{name: "t"}, topicTraits{name: "t", tiered: true}, topicTraits{name: "t", compacted: true}
 	registry := with("confluent.schema.registry.url=http://user:secret@a")
 	validated := func(part string) topicTraits {
-		return topicTraits{own: map[string]string{"confluent." + part + ".schema.validation": "true"}}
+		return topicTraits{overrides: map[string]string{"confluent." + part + ".schema.validation": "true"}}
 	}
 	for _, c := range []struct {
 		name           string
-		leader, broker setup
+		leader, broker brokerSettings
 		topic          topicTraits
 		says           string
 	}{
@@ -73,7 +73,7 @@ func TestMisfits(t *testing.T) {
 		{"no limit", usual, with("log.retention.ms=-1"), plain, ""},
 		{"a limit in place of none", usual, with("log.retention.bytes=1000000000"), plain, "retention.bytes"},
 		{"a default that the topic overrides", usual, with("log.retention.hours=1"),
-			topicTraits{own: map[string]string{"retention.ms": "5"}}, ""},
+			topicTraits{overrides: map[string]string{"retention.ms": "5"}}, ""},
 		{"another policy", usual, with("log.cleanup.policy=compact"), plain, "cleanup.policy"},
 		{"the same policy in another order", with("log.cleanup.policy=compact,delete"), with("log.cleanup.policy=delete, compact"),
 			plain, ""},
@@ -93,7 +93,7 @@ func TestMisfits(t *testing.T) {
 		{"no audit log", with("audit.topic=audit"), usual, plain, "audit.topic"},
 		{"away from a leader without an audit log", usual, with("audit.topic=audit"), plain, ""},
 	} {
-		if got := c.broker.misfit(c.leader, 1, c.topic); !strings.Contains(got, c.says) || (got == "") != (c.says == "") {
+		if got := c.broker.incompatibility(c.leader, 1, c.topic); !strings.Contains(got, c.says) || (got == "") != (c.says == "") {
 			t.Errorf("%s: %q, want %q", c.name, got, c.says)
 		}
 	}
@@ -101,14 +101,14 @@ func TestMisfits(t *testing.T) {
 
 func TestAMisfitNamesEachBrokerThatHasTheWrongFile(t *testing.T) {
 	image := restarted(t, nil).log.committed
-	var reports []*report
+	var reports []*loadReport
 	for id, policy := range map[int32]string{1: "delete", 2: "compact", 3: "compact"} {
 		settings := []wire.ReportLoadRequestSettings{{Name: "cleanup.policy", Value: policy}}
-		reports = append(reports, &report{ReportLoadRequest: &wire.ReportLoadRequest{BrokerID: id, Settings: settings}})
+		reports = append(reports, &loadReport{ReportLoadRequest: &wire.ReportLoadRequest{BrokerID: id, Settings: settings}})
 	}
-	f := newFitting(image, reports)
+	f := newCompatChecker(image, reports)
 	for _, id := range []int32{2, 3} {
-		if why := f.misfit(image.Topic("t").ID, 1, id); !strings.HasPrefix(why, fmt.Sprintf("broker %d cannot serve topic t: ", id)) {
+		if why := f.incompatibility(image.Topic("t").ID, 1, id); !strings.HasPrefix(why, fmt.Sprintf("broker %d cannot serve topic t: ", id)) {
 			t.Errorf("the reason for broker %d is %q", id, why)
 		}
 	}

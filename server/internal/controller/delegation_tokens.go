@@ -17,7 +17,7 @@ import (
 // versionTokens is the level of metadata.version that has the records of tokens: 3.6-IV2.
 const versionTokens = 14
 
-func (v *view) createToken(caller Caller, r *wire.CreateDelegationTokenRequest) (change, error) {
+func (v *view) createToken(caller Caller, r *wire.CreateDelegationTokenRequest) (decision, error) {
 	response := wire.NewCreateDelegationTokenResponse()
 	owner := caller.Principal
 	if r.OwnerPrincipalName != nil && *r.OwnerPrincipalName != "" {
@@ -59,7 +59,7 @@ func (v *view) createToken(caller Caller, r *wire.CreateDelegationTokenRequest) 
 			records = append(records, record{&wire.RemoveDelegationTokenRecord{TokenID: old.ID}, 0})
 		}
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 // timestampAfter returns the time after a period in milliseconds, or the largest timestamp if that would overflow.
@@ -68,8 +68,8 @@ func (v *view) timestampAfter(period int64) int64 {
 	return now + min(period, math.MaxInt64-max(now, 0))
 }
 
-// token finds the valid token of a secret.
-func (v *view) token(hmac []byte) (*metadata.DelegationToken, kafka.ErrorCode) {
+// findToken finds the valid token of a secret.
+func (v *view) findToken(hmac []byte) (*metadata.DelegationToken, kafka.ErrorCode) {
 	secret := v.staticValue(login.TokenSecretKey)
 	if secret == "" {
 		return nil, kafka.DelegationTokenAuthDisabled
@@ -86,14 +86,14 @@ func (v *view) token(hmac []byte) (*metadata.DelegationToken, kafka.ErrorCode) {
 	return nil, kafka.DelegationTokenNotFound
 }
 
-// until is the record that has a token expire at another time.
-func until(t *metadata.DelegationToken, ms int64) record {
+// tokenExpiryRecord is the record that has a token expire at another time.
+func tokenExpiryRecord(t *metadata.DelegationToken, ms int64) record {
 	return record{&wire.DelegationTokenRecord{TokenID: t.ID, Owner: t.Owner, Requester: t.Requester, Renewers: t.Renewers, IssueTimestamp: t.IssueTimestamp, MaxTimestamp: t.MaxTimestamp, ExpirationTimestamp: ms}, 0}
 }
 
-func (v *view) renewToken(caller Caller, r *wire.RenewDelegationTokenRequest) (change, error) {
+func (v *view) renewToken(caller Caller, r *wire.RenewDelegationTokenRequest) (decision, error) {
 	response := wire.NewRenewDelegationTokenResponse()
-	t, code := v.token(r.Hmac)
+	t, code := v.findToken(r.Hmac)
 	if code == kafka.None && !t.BelongsTo(caller.Principal) {
 		code = kafka.DelegationTokenOwnerMismatch
 	}
@@ -105,7 +105,7 @@ func (v *view) renewToken(caller Caller, r *wire.RenewDelegationTokenRequest) (c
 		period = min(period, r.RenewPeriodMs)
 	}
 	response.ExpiryTimestampMs = min(t.MaxTimestamp, v.timestampAfter(period))
-	return change{records: []record{until(t, response.ExpiryTimestampMs)}, response: response}, nil
+	return decision{records: []record{tokenExpiryRecord(t, response.ExpiryTimestampMs)}, response: response}, nil
 }
 
 // isSuperUser reports whether this node's authorizer has a principal in super.users.
@@ -115,9 +115,9 @@ func (v *view) isSuperUser(principal string) bool {
 }
 
 // expireToken differs from Kafka in that a super user may shorten the life of any token. Nobody else could revoke that of a removed user.
-func (v *view) expireToken(caller Caller, r *wire.ExpireDelegationTokenRequest) (change, error) {
+func (v *view) expireToken(caller Caller, r *wire.ExpireDelegationTokenRequest) (decision, error) {
 	response := wire.NewExpireDelegationTokenResponse()
-	t, code := v.token(r.Hmac)
+	t, code := v.findToken(r.Hmac)
 	if code == kafka.None && !t.BelongsTo(caller.Principal) && !v.isSuperUser(caller.Principal) {
 		code = kafka.DelegationTokenOwnerMismatch
 	}
@@ -125,11 +125,11 @@ func (v *view) expireToken(caller Caller, r *wire.ExpireDelegationTokenRequest) 
 		return respond(response)
 	}
 	if response.ExpiryTimestampMs = r.ExpiryTimePeriodMs; r.ExpiryTimePeriodMs < 0 { // at once
-		return change{records: []record{{&wire.RemoveDelegationTokenRecord{TokenID: t.ID}, 0}}, response: response}, nil
+		return decision{records: []record{{&wire.RemoveDelegationTokenRecord{TokenID: t.ID}, 0}}, response: response}, nil
 	}
 	response.ExpiryTimestampMs = min(t.MaxTimestamp, v.timestampAfter(r.ExpiryTimePeriodMs))
 	if !t.BelongsTo(caller.Principal) {
 		response.ExpiryTimestampMs = min(response.ExpiryTimestampMs, t.ExpirationTimestamp)
 	}
-	return change{records: []record{until(t, response.ExpiryTimestampMs)}, response: response}, nil
+	return decision{records: []record{tokenExpiryRecord(t, response.ExpiryTimestampMs)}, response: response}, nil
 }

@@ -12,12 +12,12 @@ import (
 // or advertised.listeners is wrong. Its partitions would take no writes once it leads them.
 
 // holdUnreached keeps the new brokers out of a round that the controller cannot reach. It runs without the lock.
-func (r *round) holdUnreached(reach func(broker int32) error, self int32) {
-	s := &r.lead.spread
+func (r *balancerRound) holdUnreached(reach func(broker int32) error, self int32) {
+	s := &r.active.balancer
 	if reach == nil || r.mode == balance.Off {
 		return
 	}
-	var asking sync.WaitGroup
+	var probes sync.WaitGroup
 	failures, reached := make([]error, len(r.brokers)), make(map[int32]int64)
 	for i, b := range r.brokers {
 		if b.State != balance.Fill || b.Presence != balance.Up {
@@ -25,10 +25,10 @@ func (r *round) holdUnreached(reach func(broker int32) error, self int32) {
 		}
 		reached[b.ID] = r.image.Broker(b.ID).Epoch
 		if epoch, known := s.reached[b.ID]; !known || epoch != reached[b.ID] {
-			asking.Go(func() { failures[i] = reach(b.ID) })
+			probes.Go(func() { failures[i] = reach(b.ID) })
 		}
 	}
-	asking.Wait()
+	probes.Wait()
 	s.reached = reached
 	if !slices.ContainsFunc(failures, func(err error) bool { return err != nil }) || !r.reachesOthers(reach, self) {
 		return
@@ -44,7 +44,7 @@ func (r *round) holdUnreached(reach func(broker int32) error, self int32) {
 }
 
 // reachesOthers reports whether the controller reaches an old broker. One without the role broker may have no way to any.
-func (r *round) reachesOthers(reach func(broker int32) error, self int32) bool {
+func (r *balancerRound) reachesOthers(reach func(broker int32) error, self int32) bool {
 	i := slices.IndexFunc(r.brokers, func(b balance.Broker) bool {
 		return b.ID != self && b.State != balance.Fill && b.Presence == balance.Up
 	})

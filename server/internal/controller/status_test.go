@@ -11,10 +11,10 @@ func TestTheStandingNamesAMoveThatNeedsAnOperator(t *testing.T) {
 	lasting := balance.Wait{Index: -1, Why: balance.Why{Reason: balance.NoBroker}}
 	for _, waits := range [][]balance.Wait{{passing}, {passing, lasting}} {
 		c := New(Options{})
-		c.lead = &leadership{}
-		c.lead.spread.last = newOutcome(&round{snapshot: &snapshot{}, decision: balance.Decision{Waits: waits}}, &balance.Cluster{})
+		c.active = &activeState{}
+		c.active.balancer.last = newOutcome(&balancerRound{clusterSnapshot: &clusterSnapshot{}, decision: balance.Decision{Waits: waits}}, &balance.Cluster{})
 		last := waits[len(waits)-1]
-		if b := c.Standing().Balancer; b.Blocked != len(waits) || b.First != last.Why.String() || b.Passing != (last == passing) {
+		if b := c.Status().Balancer; b.Blocked != len(waits) || b.First != last.Why.String() || b.Passing != (last == passing) {
 			t.Errorf("with %d waits: %+v", len(waits), b)
 		}
 	}

@@ -29,9 +29,9 @@ func (v *view) checkDeletable(topic string) error {
 // checkProtection judges the records that change a topic. It refuses to add the setting while a node would ignore it, with the error
 // code that such a node gives; a broker has checked the voters that are not brokers. It also refuses to restart the copy of a protected
 // topic, which deletes the topic if its source was recreated.
-func (a *admission) checkProtection(topic string, records []record) error {
+func (a *policyAdmission) checkProtection(topic string, records []record) error {
 	const key = topicpolicy.DeletionProtection
-	if !sets(records, key) && !sets(records, kafka.TopicLinkRestart) {
+	if !setsConfig(records, key) && !setsConfig(records, kafka.TopicLinkRestart) {
 		return nil
 	}
 	_, after := a.effectOf(topic, records)
@@ -40,15 +40,15 @@ func (a *admission) checkProtection(topic string, records []record) error {
 	if protected && config.IsTrue(after.Setting(kafka.TopicLinkRestart)) {
 		return kafka.PolicyViolation.Errorf("%s deletes all records, and %s", kafka.TopicLinkRestart, topicpolicy.ProtectedText(topic))
 	}
-	if sets(records, key) && (protected || !had) {
-		if err := a.v.checkBrokersKnow(key, metadata.ProtectionLevel); err != nil {
+	if setsConfig(records, key) && (protected || !had) {
+		if err := a.v.checkBrokersSupport(key, metadata.ProtectionLevel); err != nil {
 			return kafka.InvalidConfig.Errorf("%s", *kafka.MessageOf(err))
 		}
 	}
 	return nil
 }
 
-func sets(records []record, key string) bool {
+func setsConfig(records []record, key string) bool {
 	return slices.ContainsFunc(records, func(r record) bool {
 		m, is := r.message.(*wire.ConfigRecord)
 		return is && m.Name == key && m.Value != nil

@@ -13,18 +13,18 @@ import (
 
 // What makes a round of the balancer due, and what it remembers of clients.
 
-// notice tells the balancer of a record that the controller has proposed. The lock is held.
-func (c *Controller) notice(s *spreading, m wire.Message) {
+// notifyBalancer tells the balancer of a record that the controller has proposed. The lock is held.
+func (c *Controller) notifyBalancer(s *balancerState, m wire.Message) {
 	switch r := m.(type) {
 	case *wire.PartitionChangeRecord:
 		// The end of a reassignment frees a slot, and a replica that is in sync again may free a blocked move.
 		if s.last != nil && (r.AddingReplicas != nil && len(r.AddingReplicas) == 0 || r.Isr != nil && s.last.blocked > 0) {
-			c.spreadSoon(s)
+			c.scheduleRound(s)
 		}
 		return
 	case *wire.TopicRecord:
-		if s.reports.asked.IsZero() { // it may be the first
-			signal(c.wakeSpread)
+		if s.reports.requestedAt.IsZero() { // it may be the first
+			signal(c.wakeBalancer)
 		}
 		return
 	case *wire.ConfigRecord:
@@ -32,11 +32,11 @@ func (c *Controller) notice(s *spreading, m wire.Message) {
 			return
 		}
 	case *wire.FenceBrokerRecord:
-		s.away[r.ID] = c.clock()
+		s.fencedSince[r.ID] = c.clock()
 	case *wire.RegisterBrokerRecord:
-		s.away[r.BrokerID] = c.clock()
+		s.fencedSince[r.BrokerID] = c.clock()
 	case *wire.UnregisterBrokerRecord:
-		delete(s.away, r.BrokerID)
+		delete(s.fencedSince, r.BrokerID)
 		delete(s.reports.newest, r.BrokerID)
 	case *wire.BrokerRegistrationChangeRecord:
 		if len(r.Stamps) > 0 { // such a record changes nothing else
@@ -47,60 +47,60 @@ func (c *Controller) notice(s *spreading, m wire.Message) {
 		return
 	}
 	s.changes++
-	signal(c.wakeSpread)
+	signal(c.wakeBalancer)
 }
 
-// cancelledFor is how long a controller remembers a cancellation for its next leader epoch.
-const cancelledFor = 24 * time.Hour
+// cancellationTTL is how long a controller remembers a cancellation for its next leader epoch.
+const cancellationTTL = 24 * time.Hour
 
-// beginSpreading returns the balancer's state for a new leader epoch. The lock is held.
-func (c *Controller) beginSpreading(now time.Time) spreading {
-	signal(c.wakeSpread)
+// newBalancerState returns the balancer's state for a new leader epoch. The lock is held.
+func (c *Controller) newBalancerState(now time.Time) balancerState {
+	signal(c.wakeBalancer)
 	c.forgetCancelled(now)
-	return spreading{
-		begun: now, away: make(map[int32]time.Time), cancelled: slices.Collect(maps.Keys(c.cancelled)),
-		handovers: handovers{unable: make(map[int32]bool), asked: make(map[int32]map[kafka.TopicIDPartition]handover)},
+	return balancerState{
+		activeSince: now, fencedSince: make(map[int32]time.Time), cancelled: slices.Collect(maps.Keys(c.cancelled)),
+		handovers: handoverRequests{unsupported: make(map[int32]bool), pending: make(map[int32]map[kafka.TopicIDPartition]handover)},
 	}
 }
 
 func (c *Controller) forgetCancelled(now time.Time) {
-	maps.DeleteFunc(c.cancelled, func(_ kafka.TopicIDPartition, at time.Time) bool { return now.Sub(at) >= cancelledFor })
+	maps.DeleteFunc(c.cancelled, func(_ kafka.TopicIDPartition, at time.Time) bool { return now.Sub(at) >= cancellationTTL })
 }
 
-// reassigned notes what a client has done with AlterPartitionReassignments. The lock is held.
-func (c *Controller) reassigned(request *wire.AlterPartitionReassignmentsRequest, records []record, now time.Time) {
+// noteManualReassignments notes what a client has done with AlterPartitionReassignments. The lock is held.
+func (c *Controller) noteManualReassignments(request *wire.AlterPartitionReassignmentsRequest, records []record, now time.Time) {
 	changed := make(map[kafka.TopicIDPartition]bool, len(records))
 	for _, r := range records {
 		change := r.message.(*wire.PartitionChangeRecord)
 		changed[kafka.TopicIDPartition{TopicID: change.TopicID, Partition: change.PartitionID}] = true
 	}
-	s := &c.lead.spread
+	s := &c.active.balancer
 	c.forgetCancelled(now)
-	for _, asked := range request.Topics {
-		t := c.lead.image.Topic(asked.Name)
+	for _, requested := range request.Topics {
+		t := c.active.image.Topic(requested.Name)
 		if t == nil {
 			continue
 		}
-		for _, p := range asked.Partitions {
+		for _, p := range requested.Partitions {
 			switch at := (kafka.TopicIDPartition{TopicID: t.ID, Partition: p.PartitionIndex}); {
-			case !changed[at] || s.reports.asked.IsZero():
+			case !changed[at] || s.reports.requestedAt.IsZero():
 			case p.Replicas == nil:
 				s.cancelled, c.cancelled[at] = append(s.cancelled, at), now
 			default:
-				s.byHand = append(s.byHand, at)
+				s.manual = append(s.manual, at)
 			}
 		}
 	}
 	s.changes++
-	signal(c.wakeSpread)
+	signal(c.wakeBalancer)
 }
 
-// Observe lets a controller that is not the active one learn which reassignments were cancelled, so that it does not begin them again when
+// ObserveCancellations lets a controller that is not the active one learn which reassignments were cancelled, so that it does not begin them again when
 // it takes over. It is a metadata.Publisher.
-func (c *Controller) Observe(image *metadata.Image, delta *metadata.Delta) {
+func (c *Controller) ObserveCancellations(image *metadata.Image, delta *metadata.Delta) {
 	drains := false // a new drain overrides what was cancelled before
 	for changed := range delta.ChangedConfigs() {
-		drains = drains || changed.Type == kafka.ResourceBroker && stateIn(image.Config(changed.Type, changed.Name)) == balance.Drain
+		drains = drains || changed.Type == kafka.ResourceBroker && balanceStateIn(image.Config(changed.Type, changed.Name)) == balance.Drain
 	}
 	var found []kafka.TopicIDPartition
 	for old, new := range delta.ChangedTopics() {
@@ -132,5 +132,5 @@ func (c *Controller) Observe(image *metadata.Image, delta *metadata.Delta) {
 
 // wasCancelled reports whether a reassignment has ended without any of the replicas that it was to add.
 func wasCancelled(before, after *metadata.Partition) bool {
-	return len(before.Adding) > 0 && !assignmentOf(after).moving() && !slices.ContainsFunc(before.Adding, after.HasReplica)
+	return len(before.Adding) > 0 && !assignmentOf(after).isReassigning() && !slices.ContainsFunc(before.Adding, after.HasReplica)
 }

@@ -112,12 +112,12 @@ func (f *farm) beats() {
 func (f *farm) pass(d time.Duration) {
 	for end := f.now.Add(d); f.now.Before(end); {
 		f.now = f.now.Add(time.Second)
-		f.c.Spread(f.now)
+		f.c.RunBalancer(f.now)
 		f.deliver()
 		f.beats()
-		f.c.lead.wakeAt = time.Time{} // the loop is not late
+		f.c.active.wakeAt = time.Time{} // the loop is not late
 		f.c.Tick(f.now)
-		f.c.Spread(f.now)
+		f.c.RunBalancer(f.now)
 		f.deliver()
 	}
 }
@@ -159,8 +159,8 @@ func (f *farm) status() *wire.ListPartitionReassignmentsResponseBalance {
 }
 
 // moves returns the rows of the status that are in a state.
-func (f *farm) moves(state int8) []shownMove {
-	return slices.DeleteFunc(f.status().Moves, func(m shownMove) bool { return m.State != state })
+func (f *farm) moves(state int8) []moveRow {
+	return slices.DeleteFunc(f.status().Moves, func(m moveRow) bool { return m.State != state })
 }
 
 // shares returns what each broker has, as id:replicas with its setting behind.
@@ -205,7 +205,7 @@ func TestOnlyNewClustersAreBalanced(t *testing.T) {
 			k.static = map[string]string{BalanceModeKey: test.file}
 		}
 		k.boot()
-		k.c.balancesNew = true
+		k.c.balanceNewCluster = true
 		k.elect()
 		k.deliver()
 		if got := k.log.committed.Config(kafka.ResourceBroker, "")[BalanceModeKey]; got != test.want {
@@ -225,7 +225,7 @@ func TestAModeInTheFileThatDoesNotActIsLogged(t *testing.T) {
 func TestANewBrokerIsFilledOnceItCanBeReached(t *testing.T) {
 	f := newFarm(t, 3, 24, 2)
 	cut := map[int32]bool{4: true}
-	f.c.nodeID, f.c.reach = 100, func(id int32) error {
+	f.c.nodeID, f.c.probeBroker = 100, func(id int32) error {
 		if cut[id] {
 			return errors.New("no such host")
 		}
@@ -279,7 +279,7 @@ func TestNoReportIsAskedForWithoutWork(t *testing.T) {
 	off.set("", BalanceModeKey, "off")
 	off.join(4, 1, "")
 	for name, f := range map[string]*farm{"one broker": alone, "mode off": off} {
-		if f.pass(5 * time.Second); f.reports > 0 || !f.c.Spread(f.now).IsZero() || strings.Contains(f.shares(), "fill") {
+		if f.pass(5 * time.Second); f.reports > 0 || !f.c.RunBalancer(f.now).IsZero() || strings.Contains(f.shares(), "fill") {
 			t.Errorf("%s: %d reports, brokers %s", name, f.reports, f.shares())
 		}
 	}
@@ -290,7 +290,7 @@ func TestWithoutReportsOnlyDrainsMove(t *testing.T) {
 	f := newFarm(t, 3, 24, 2)
 	f.mute[2] = true
 	f.join(4, 1, "")
-	f.work(reportPatience - 5*time.Second)
+	f.work(reportTimeout - 5*time.Second)
 	if note := f.status().Note; !strings.Contains(note, "waits for the load reports of these brokers: 2") {
 		t.Errorf("the note is %q", note)
 	}
@@ -334,7 +334,7 @@ func TestADecisionHoldsNoLockAndLosesToChanges(t *testing.T) {
 	} {
 		f := newFarm(t, 3, 24, 2)
 		f.join(4, 1, "")
-		f.c.Spread(f.now)
+		f.c.RunBalancer(f.now)
 		f.beats()
 		r, _ := f.c.beginRound(f.now)
 		f.c.mu.Lock()
@@ -364,7 +364,7 @@ func TestACancelledMoveStaysCancelledUnderTheNextController(t *testing.T) {
 			t.Fatalf("%s: %+v", controller, f.status())
 		}
 		f.boot()
-		f.c.Observe(f.log.committed, delta)
+		f.c.ObserveCancellations(f.log.committed, delta)
 		f.elect()
 	}
 }
@@ -400,7 +400,7 @@ func TestAFullDiskLosesItsLeadersFirst(t *testing.T) {
 	f.work(3 * time.Second)
 	f.foreign[directory(1, 1)] = farmDisk * 80 / 100 // with its 12 replicas 92 %
 	f.must(f.report(f.log.committed.Broker(1)))      // without being asked
-	f.c.Spread(f.now)
+	f.c.RunBalancer(f.now)
 	if f.deliver(); f.status().Brokers[0].Leaders > 0 {
 		t.Errorf("the broker still leads: %+v", f.status())
 	}
@@ -528,11 +528,11 @@ func BenchmarkRound(b *testing.B) {
 		f.must(createRequest(fmt.Sprint("t", i), 5000, 3))
 	}
 	f.join(13, 1, "")
-	f.c.Spread(f.now)
+	f.c.RunBalancer(f.now)
 	f.beats()
 	var locked time.Duration
 	for b.Loop() {
-		f.c.lead.spread.due = true
+		f.c.active.balancer.due = true
 		begun := time.Now()
 		r, _ := f.c.beginRound(f.now)
 		deciding := time.Now()

@@ -10,14 +10,14 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// index tells which partitions have a replica on a broker: for each broker a set of topics, for each of those
+// replicaIndex tells which partitions have a replica on a broker: for each broker a set of topics, for each of those
 // a bit per partition. It follows the speculative image, record batch by record batch.
-type index struct {
+type replicaIndex struct {
 	brokers map[int32]map[kafka.TopicID][]uint64
 }
 
-func newIndex(image *metadata.Image) *index {
-	x := &index{brokers: make(map[int32]map[kafka.TopicID][]uint64)}
+func newReplicaIndex(image *metadata.Image) *replicaIndex {
+	x := &replicaIndex{brokers: make(map[int32]map[kafka.TopicID][]uint64)}
 	for t := range image.Topics() {
 		x.replace(nil, t)
 	}
@@ -25,7 +25,7 @@ func newIndex(image *metadata.Image) *index {
 }
 
 // replace moves from one state of a topic to the next; nil for none.
-func (x *index) replace(old, new *metadata.Topic) {
+func (x *replicaIndex) replace(old, new *metadata.Topic) {
 	if old != nil && new != nil && old.ID != new.ID {
 		x.replace(old, nil)
 		old = nil
@@ -58,7 +58,7 @@ func (x *index) replace(old, new *metadata.Topic) {
 	}
 }
 
-func (x *index) set(broker int32, topic kafka.TopicID, partition int32) {
+func (x *replicaIndex) set(broker int32, topic kafka.TopicID, partition int32) {
 	topics := x.brokers[broker]
 	if topics == nil {
 		topics = make(map[kafka.TopicID][]uint64)
@@ -72,7 +72,7 @@ func (x *index) set(broker int32, topic kafka.TopicID, partition int32) {
 	topics[topic] = words
 }
 
-func (x *index) clear(broker int32, topic kafka.TopicID, partition int32) {
+func (x *replicaIndex) clear(broker int32, topic kafka.TopicID, partition int32) {
 	words := x.brokers[broker][topic]
 	if int(partition/64) >= len(words) {
 		return
@@ -86,12 +86,12 @@ func (x *index) clear(broker int32, topic kafka.TopicID, partition int32) {
 	delete(x.brokers[broker], topic)
 }
 
-// holds reports whether a broker has a replica.
-func (x *index) holds(broker int32) bool { return len(x.brokers[broker]) > 0 }
+// hasReplicas reports whether a broker has a replica.
+func (x *replicaIndex) hasReplicas(broker int32) bool { return len(x.brokers[broker]) > 0 }
 
 // partitions yields the partitions with a replica on the broker, by topic id and number: the order reaches
 // records, so it must not be that of a map.
-func (x *index) partitions(broker int32) iter.Seq[kafka.TopicIDPartition] {
+func (x *replicaIndex) partitions(broker int32) iter.Seq[kafka.TopicIDPartition] {
 	return func(yield func(kafka.TopicIDPartition) bool) {
 		topics := x.brokers[broker]
 		ids := make([]kafka.TopicID, 0, len(topics))

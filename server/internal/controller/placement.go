@@ -18,27 +18,27 @@ import (
 //
 // Chance decides between equals. Brokers whose directories are all cordoned take nothing (KIP-1066), nor do those that drain.
 type placer struct {
-	dice *rand.Rand
+	rng *rand.Rand
 	// hosts are in an order in which the racks alternate, so that the leaders of a small topic are in different racks.
-	hosts  []*host
+	hosts  []*placementBroker
 	inRack []int // how many brokers of each rack are taken
 }
 
-// host is a broker, with what it has of the topic.
-type host struct {
-	id           int32
-	rack         int
-	rank         rank
-	leads, holds int
-	taken        bool // see placer.take
+// placementBroker is a broker, with what it has of the topic.
+type placementBroker struct {
+	id                int32
+	rack              int
+	rank              placementRank
+	leaders, replicas int
+	taken             bool // see placer.setTaken
 }
 
-// rank orders the brokers that could take a replica. Only the first rank leads.
-type rank uint8
+// placementRank orders the brokers that could take a replica. Only the first rank leads.
+type placementRank uint8
 
 const (
-	rankLive   rank = iota
-	rankFenced      // or held for its settings
+	rankLive   placementRank = iota
+	rankFenced               // or held for its settings
 	// Where there are several racks, a broker without one may stand in any of them, so it comes after all of them:
 	// rankRackless is added to its rank.
 	rankRackless
@@ -46,21 +46,21 @@ const (
 
 // newPlacer returns the placer for a topic that has these partitions already.
 func (v *view) newPlacer(existing []*metadata.Partition) *placer {
-	byRack, byID := make(map[string][]*host), make(map[int32]*host)
+	byRack, byID := make(map[string][]*placementBroker), make(map[int32]*placementBroker)
 	others := false // a broker that is not held can lead
 	for b := range v.image.Brokers() {
-		others = others || !b.Fenced && !cordoned(b) && !Drains(v.image, b.ID) && !v.held(b.ID)
+		others = others || !b.Fenced && !cordoned(b) && !Drains(v.image, b.ID) && !v.heldAsIncompatible(b.ID)
 	}
 	racksLead := false
 	for b := range v.image.Brokers() {
 		if cordoned(b) || Drains(v.image, b.ID) {
 			continue
 		}
-		h, rack := &host{id: b.ID}, ""
+		h, rack := &placementBroker{id: b.ID}, ""
 		if b.Rack != nil {
 			rack = *b.Rack
 		}
-		if b.Fenced || others && v.held(b.ID) {
+		if b.Fenced || others && v.heldAsIncompatible(b.ID) {
 			h.rank = rankFenced
 		}
 		racksLead = racksLead || rack != "" && h.rank == rankLive
@@ -75,29 +75,29 @@ func (v *view) newPlacer(existing []*metadata.Partition) *placer {
 	for _, part := range existing {
 		for i, id := range part.Replicas {
 			if h := byID[id]; h != nil {
-				h.holds++
+				h.replicas++
 				if i == 0 {
-					h.leads++
+					h.leaders++
 				}
 			}
 		}
 	}
-	return &placer{dice: v.rand, hosts: alternate(byRack, v.rand), inRack: make([]int, len(byRack))}
+	return &placer{rng: v.rand, hosts: interleaveRacks(byRack, v.rand), inRack: make([]int, len(byRack))}
 }
 
-// alternate numbers the racks, and returns their brokers in a random order in which those of each rack are evenly spaced.
-func alternate(byRack map[string][]*host, dice *rand.Rand) (all []*host) {
-	position, number := make(map[*host]float64), 0
+// interleaveRacks numbers the racks, and returns their brokers in a random order in which those of each rack are evenly spaced.
+func interleaveRacks(byRack map[string][]*placementBroker, rng *rand.Rand) (all []*placementBroker) {
+	position, number := make(map[*placementBroker]float64), 0
 	for _, hosts := range sorted(byRack) {
-		offset := dice.Float64()
-		for i, slot := range dice.Perm(len(hosts)) {
+		offset := rng.Float64()
+		for i, slot := range rng.Perm(len(hosts)) {
 			hosts[i].rack = number
 			position[hosts[i]] = (float64(slot) + offset) / float64(len(hosts))
 		}
 		all = append(all, hosts...)
 		number++
 	}
-	slices.SortStableFunc(all, func(a, b *host) int { return cmp.Compare(position[a], position[b]) })
+	slices.SortStableFunc(all, func(a, b *placementBroker) int { return cmp.Compare(position[a], position[b]) })
 	return all
 }
 
@@ -117,7 +117,7 @@ func cordoned(b *metadata.Broker) bool {
 // place returns the replicas of count further partitions, each with its leader first.
 func (p *placer) place(count, factor int) ([][]int32, error) {
 	const unable = "Unable to replicate the partition %d time(s): "
-	leaders := slices.DeleteFunc(slices.Clone(p.hosts), func(h *host) bool { return h.rank != rankLive })
+	leaders := slices.DeleteFunc(slices.Clone(p.hosts), func(h *placementBroker) bool { return h.rank != rankLive })
 	switch refuse := kafka.InvalidReplicationFactor.Errorf; {
 	case factor <= 0:
 		return nil, refuse(unable+"the replication factor must be positive", factor)
@@ -126,14 +126,14 @@ func (p *placer) place(count, factor int) ([][]int32, error) {
 	case factor > len(p.hosts):
 		return nil, refuse(unable+"registered brokers with a directory that takes new replicas: %d", factor, len(p.hosts))
 	}
-	first := p.dice.IntN(len(leaders))
+	first := p.rng.IntN(len(leaders))
 	leaders = slices.Concat(leaders[first:], leaders[:first])
-	partitions := make([][]*host, count)
+	partitions := make([][]*placementBroker, count)
 	for i := range partitions {
-		leader := slices.MinFunc(leaders, func(a, b *host) int { return cmp.Compare(a.leads, b.leads) })
-		leader.leads++
-		leader.holds++
-		partitions[i] = make([]*host, factor)
+		leader := slices.MinFunc(leaders, func(a, b *placementBroker) int { return cmp.Compare(a.leaders, b.leaders) })
+		leader.leaders++
+		leader.replicas++
+		partitions[i] = make([]*placementBroker, factor)
 		partitions[i][0] = leader
 	}
 	// The last partitions have no choice if their leaders are the brokers that lack replicas. A further pass corrects that in earlier
@@ -148,35 +148,35 @@ func (p *placer) place(count, factor int) ([][]int32, error) {
 }
 
 // chooseFollowers puts the best broker in each position behind the leader, and reports whether one has changed. A position may be nil.
-func (p *placer) chooseFollowers(replicas []*host) (changed bool) {
+func (p *placer) chooseFollowers(replicas []*placementBroker) (changed bool) {
 	for _, h := range replicas {
-		p.take(h, true)
+		p.setTaken(h, true)
 	}
 	for i := 1; i < len(replicas); i++ {
 		best := replicas[i]
 		if best != nil {
-			p.take(best, false)
-			best.holds--
+			p.setTaken(best, false)
+			best.replicas--
 		}
-		first := p.dice.IntN(len(p.hosts))
+		first := p.rng.IntN(len(p.hosts))
 		for n := range p.hosts {
 			if h := p.hosts[(first+n)%len(p.hosts)]; !h.taken && (best == nil || p.better(h, best)) {
 				best = h
 			}
 		}
-		p.take(best, true)
-		best.holds++
+		p.setTaken(best, true)
+		best.replicas++
 		changed = changed || best != replicas[i]
 		replicas[i] = best
 	}
 	for _, h := range replicas {
-		p.take(h, false)
+		p.setTaken(h, false)
 	}
 	return changed
 }
 
-// take notes whether a broker has a replica of the partition whose followers are being chosen.
-func (p *placer) take(h *host, taken bool) {
+// setTaken notes whether a broker has a replica of the partition whose followers are being chosen.
+func (p *placer) setTaken(h *placementBroker, taken bool) {
 	if h == nil {
 		return
 	}
@@ -188,17 +188,17 @@ func (p *placer) take(h *host, taken bool) {
 	}
 }
 
-func (p *placer) better(a, b *host) bool {
-	return cmp.Or(p.inRack[a.rack]-p.inRack[b.rack], cmp.Compare(a.rank, b.rank), a.holds-b.holds) < 0
+func (p *placer) better(a, b *placementBroker) bool {
+	return cmp.Or(p.inRack[a.rack]-p.inRack[b.rack], cmp.Compare(a.rank, b.rank), a.replicas-b.replicas) < 0
 }
 
 // inFailoverOrder returns the ids of the replicas. The second of a partition is the follower that succeeds its leader least often.
-func inFailoverOrder(partitions [][]*host) [][]int32 {
+func inFailoverOrder(partitions [][]*placementBroker) [][]int32 {
 	type succession struct{ leader, next int32 }
 	counts, ids := make(map[succession]int), make([][]int32, len(partitions))
 	for i, replicas := range partitions {
 		leader, followers := replicas[0].id, replicas[1:]
-		slices.SortStableFunc(followers, func(a, b *host) int {
+		slices.SortStableFunc(followers, func(a, b *placementBroker) int {
 			return cmp.Or(cmp.Compare(a.rank, b.rank), counts[succession{leader, a.id}]-counts[succession{leader, b.id}])
 		})
 		if len(followers) > 0 {

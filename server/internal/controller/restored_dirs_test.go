@@ -57,7 +57,7 @@ func (k restores) stop(id int32) {
 func (k restores) start(id int32, stamp, previous int64) {
 	r := k.registration(id, 1, "")
 	r.PreviousBrokerEpoch, r.Stamps = previous, []wire.BrokerRegistrationRequestStamps{{Directory: directory(id, 1), Stamp: stamp}}
-	k.c.lead.sessions.forget(id)
+	k.c.active.sessions.forget(id)
 	k.must(r)
 	k.beat(id, false, false)
 }

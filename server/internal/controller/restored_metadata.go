@@ -26,7 +26,7 @@ func (v *view) raiseEpochs(r *wire.BrokerHeartbeatRequest) (records []record) {
 	for _, o := range r.Objections {
 		t := v.image.TopicByID(o.TopicID)
 		p := t.Partition(o.PartitionIndex)
-		if p != nil && p.Leader == r.BrokerID && p.LeaderEpoch == o.LeaderEpoch && p.LeaderEpoch < o.LastEpoch && o.LastEpoch < epochMost {
+		if p != nil && p.Leader == r.BrokerID && p.LeaderEpoch == o.LeaderEpoch && p.LeaderEpoch < o.LastEpoch && o.LastEpoch < maxLeaderEpoch {
 			records = append(records, v.linkRecord(t, o.PartitionIndex, p.Link, o.LastEpoch+epochsSkipped, p.Copy()))
 		}
 	}

@@ -9,18 +9,18 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// carryOut proposes the records of a decision, and returns the part of it that they stand for. The lock is held.
-func (c *Controller) carryOut(r *round, now time.Time) *balance.Decision {
-	v, arriving := c.view(now), r.arriving()
+// proposeMoves proposes the records of a decision, and returns the part of it that they stand for. The lock is held.
+func (c *Controller) proposeMoves(r *balancerRound, now time.Time) *balance.Decision {
+	v, incoming := c.view(now), r.incomingBytes()
 	var records []record
 	made := &balance.Decision{Filled: r.decision.Filled}
 	for i := range r.decision.Moves {
 		move := &r.decision.Moves[i]
-		if changes, ok := v.beginMove(r, move, arriving); ok {
+		if changes, ok := v.beginMove(r, move, incoming); ok {
 			records, made.Moves = append(records, changes...), append(made.Moves, *move)
 		} else {
-			c.spreadSoon(v.spread)
-			v.spread.rest = later(v.spread.rest, now.Add(retryMove))
+			c.scheduleRound(v.balancer)
+			v.balancer.restUntil = later(v.balancer.restUntil, now.Add(retryMove))
 		}
 	}
 	for _, id := range r.decision.Filled {
@@ -48,25 +48,25 @@ func later(a, b time.Time) time.Time {
 
 // beginMove returns the record of a move, unless the move only asks a leader to hand over. It returns false if the partition has
 // changed since the decision, or the move cannot begin yet.
-func (v *view) beginMove(r *round, move *balance.Move, arriving map[kafka.DirectoryID]int64) ([]record, bool) {
+func (v *view) beginMove(r *balancerRound, move *balance.Move, incoming map[kafka.DirectoryID]int64) ([]record, bool) {
 	t := v.image.TopicByID(move.At.TopicID)
 	p := t.Partition(move.At.Partition)
 	if p == nil || p.PartitionEpoch != r.image.Partition(move.At.TopicID, move.At.Partition).PartitionEpoch {
 		return nil, false
 	}
-	now, mayLead := assignmentOf(p), v.mayLeadBut(p, kafka.NoNode, kafka.NoNode)
+	current, mayLead := assignmentOf(p), v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode)
 	c := partitionChange{Partition: p, topic: t.ID, partition: move.At.Partition, minISR: v.rules(t.Name).minISR, elr: v.elr(),
 		version: v.partitionVersion(), recovery: -1, mayLead: mayLead, lastResort: v.lastResort}
-	asked := false
+	requested := false
 	switch move.Kind {
 	case balance.Reassign:
-		if v.checkTarget(now, move.Replicas, true) != nil {
+		if v.checkTarget(current, move.Replicas, true) != nil {
 			return nil, false
 		}
-		c.assignment = now.towards(move.Replicas)
-		c.place = func(id int32) kafka.DirectoryID {
-			dir := v.roomiest(id, arriving)
-			arriving[dir] += move.Bytes / int64(max(len(move.Adding), 1))
+		c.assignment = current.reassignTo(move.Replicas)
+		c.directoryFor = func(id int32) kafka.DirectoryID {
+			dir := v.dirWithMaxFree(id, incoming)
+			incoming[dir] += move.Bytes / int64(max(len(move.Adding), 1))
 			return dir
 		}
 	case balance.Lead:
@@ -74,29 +74,29 @@ func (v *view) beginMove(r *round, move *balance.Move, arriving map[kafka.Direct
 		if !slices.Contains(p.ISR, leader) || !mayLead(leader) {
 			return nil, false
 		}
-		if asked = v.askLeader(move.At, p, leader); !asked {
+		if requested = v.requestHandover(move.At, p, leader); !requested {
 			c.election, c.successor = electSuccessor, leader
 		}
-		if !now.moving() {
-			c.assignment = now.towards(move.Replicas)
+		if !current.isReassigning() {
+			c.assignment = current.reassignTo(move.Replicas)
 		}
 	case balance.Cancel:
-		inSync := (&assignment{replicas: now.original()}).keep(p.ISR)
-		if slices.Contains(p.Adding, p.Leader) && len(inSync) > 0 && v.askLeader(move.At, p, inSync[0]) {
+		inSync := (&assignment{replicas: current.original()}).filterAssigned(p.ISR)
+		if slices.Contains(p.Adding, p.Leader) && len(inSync) > 0 && v.requestHandover(move.At, p, inSync[0]) {
 			return nil, false
 		}
-		if v.cancelReassignment(&c, now, topicRules{unclean: false}) != nil {
+		if v.cancelReassignment(&c, current, topicRules{unclean: false}) != nil {
 			return nil, false
 		}
 	}
 	if r, changed := c.record(); changed {
 		return []record{r}, true
 	}
-	return nil, asked
+	return nil, requested
 }
 
-// arriving returns how many bytes are still on their way to each directory.
-func (r *round) arriving() map[kafka.DirectoryID]int64 {
+// incomingBytes returns how many bytes are still on their way to each directory.
+func (r *balancerRound) incomingBytes() map[kafka.DirectoryID]int64 {
 	bytes := make(map[kafka.DirectoryID]int64)
 	for _, move := range r.decision.Underway {
 		for _, id := range move.Adding {
@@ -107,13 +107,13 @@ func (r *round) arriving() map[kafka.DirectoryID]int64 {
 	return bytes
 }
 
-// roomiest returns the directory of a registered broker that will have the most free bytes. The decider has counted on room there.
-func (v *view) roomiest(id int32, arriving map[kafka.DirectoryID]int64) kafka.DirectoryID {
-	b, best, most := v.image.Broker(id), v.directory(id), int64(math.MinInt64)
-	if r := v.spread.reports.of(b); r != nil && best == kafka.UnassignedDirectory {
+// dirWithMaxFree returns the directory of a registered broker that will have the most free bytes. The decider has counted on room there.
+func (v *view) dirWithMaxFree(id int32, incoming map[kafka.DirectoryID]int64) kafka.DirectoryID {
+	b, best, maxFree := v.image.Broker(id), v.directory(id), int64(math.MinInt64)
+	if r := v.balancer.reports.of(b); r != nil && best == kafka.UnassignedDirectory {
 		for _, d := range r.Directories {
-			if free := d.FreeBytes - arriving[d.ID]; takesReplicas(b, d.ID) && free > most {
-				best, most = d.ID, free
+			if free := d.FreeBytes - incoming[d.ID]; takesReplicas(b, d.ID) && free > maxFree {
+				best, maxFree = d.ID, free
 			}
 		}
 	}

@@ -18,30 +18,30 @@ import (
 
 // What the balancer tells: in ListPartitionReassignments, in the log, and for metrics.
 
-// shownMove is a row of the status.
-type shownMove = wire.ListPartitionReassignmentsResponseMoves
+// moveRow is a row of the status.
+type moveRow = wire.ListPartitionReassignmentsResponseMoves
 
-// mostWaiting is how many moves that have not begun the status lists.
-const mostWaiting = 1000
+// maxWaitingRows is how many moves that have not begun the status lists.
+const maxWaitingRows = 1000
 
-// outcome is what a round found. It is not changed once stored.
-type outcome struct {
+// roundOutcome is what a round found. It is not changed once stored.
+type roundOutcome struct {
 	// moving are the reassignments that were under way or were to begin, and arrived those of the round before that have ended since.
-	moving  map[kafka.TopicIDPartition]balance.Move
-	arrived []balance.Move
-	leads   bool // leaders were to move
+	moving       map[kafka.TopicIDPartition]balance.Move
+	completed    []balance.Move
+	movesLeaders bool // leaders were to move
 	// transfers are the leader moves that were decided and have not ended, and transferred those that have succeeded since the round before.
 	transfers   map[kafka.TopicIDPartition]leaderTransfer
 	transferred []balance.Move
 
-	waiting []shownMove
+	waiting []moveRow
 	// blockedFor is the reason of the first move that is blocked.
 	blockedFor       balance.Why
 	planned, blocked int
 	// stuck is the first blocked move that needs an operator, or nil.
-	stuck     *shownMove
+	stuck     *moveRow
 	bytesLeft int64
-	left      time.Duration
+	timeLeft  time.Duration
 	// bytes is what the replicas of each broker take.
 	bytes map[int32]int64
 	// held are the new brokers whose settings do not fit.
@@ -55,29 +55,31 @@ type leaderTransfer struct {
 }
 
 // busy reports whether something moves.
-func (o *outcome) busy() bool { return o != nil && (len(o.moving) > 0 || o.planned > 0 || o.leads) }
+func (o *roundOutcome) busy() bool {
+	return o != nil && (len(o.moving) > 0 || o.planned > 0 || o.movesLeaders)
+}
 
-func newOutcome(r *round, model *balance.Cluster) *outcome {
+func newOutcome(r *balancerRound, model *balance.Cluster) *roundOutcome {
 	d := &r.decision
-	o := &outcome{
+	o := &roundOutcome{
 		moving: make(map[kafka.TopicIDPartition]balance.Move), bytes: make(map[int32]int64),
 		planned: d.Left.Replicas, blocked: len(d.Waits), bytesLeft: d.Left.Bytes,
 	}
 	for _, move := range slices.Concat(d.Underway, d.Moves) {
-		if o.leads = o.leads || move.Kind == balance.Lead; move.Kind == balance.Reassign {
+		if o.movesLeaders = o.movesLeaders || move.Kind == balance.Lead; move.Kind == balance.Reassign {
 			o.moving[move.At], o.bytesLeft = move, o.bytesLeft+move.Bytes-move.Copied
 		}
 	}
-	for _, w := range d.Waits[:min(len(d.Waits), mostWaiting)] {
-		o.waiting, o.blockedFor = append(o.waiting, showWait(r.image, w)), cmp.Or(o.blockedFor, w.Why)
+	for _, w := range d.Waits[:min(len(d.Waits), maxWaitingRows)] {
+		o.waiting, o.blockedFor = append(o.waiting, blockedRow(r.image, w)), cmp.Or(o.blockedFor, w.Why)
 	}
 	if i := slices.IndexFunc(d.Waits, needsOperator); i >= 0 {
-		o.stuck = new(showWait(r.image, d.Waits[i]))
+		o.stuck = new(blockedRow(r.image, d.Waits[i]))
 	}
 	for _, move := range d.Queued {
-		o.waiting = showMove(o.waiting, r.topicOf(move.At), wire.MovePlanned, &move)
+		o.waiting = appendMoveRows(o.waiting, r.topicOf(move.At), wire.MovePlanned, &move)
 	}
-	o.waiting = o.waiting[:min(len(o.waiting), mostWaiting)]
+	o.waiting = o.waiting[:min(len(o.waiting), maxWaitingRows)]
 	for _, b := range model.Brokers {
 		if b.Unfit != "" {
 			o.held = append(o.held, b.ID)
@@ -86,25 +88,27 @@ func newOutcome(r *round, model *balance.Cluster) *outcome {
 			o.bytes[b.ID] += dir.Logs
 		}
 	}
-	o.arrived, o.left = r.arrived(), r.estimate(o.bytesLeft)
+	o.completed, o.timeLeft = r.completedMoves(), r.estimate(o.bytesLeft)
 	o.transfers, o.transferred = r.leaderTransfers()
 	return o
 }
 
-func (r *round) topicOf(at kafka.TopicIDPartition) string { return r.image.TopicByID(at.TopicID).Name }
+func (r *balancerRound) topicOf(at kafka.TopicIDPartition) string {
+	return r.image.TopicByID(at.TopicID).Name
+}
 
-func (r *round) partitionOf(at kafka.TopicIDPartition) kafka.TopicPartition {
+func (r *balancerRound) partitionOf(at kafka.TopicIDPartition) kafka.TopicPartition {
 	return kafka.TopicPartition{Topic: r.topicOf(at), Partition: at.Partition}
 }
 
-// arrived returns the balancer's moves of the round before that are complete.
-func (r *round) arrived() (done []balance.Move) {
-	if r.before == nil {
+// completedMoves returns the balancer's moves of the round before that are complete.
+func (r *balancerRound) completedMoves() (done []balance.Move) {
+	if r.previous == nil {
 		return nil
 	}
-	for at, move := range r.before.moving {
+	for at, move := range r.previous.moving {
 		p := r.image.Partition(at.TopicID, at.Partition)
-		if p != nil && move.Why.Reason != balance.ByHand && slices.Equal(p.Replicas, move.Replicas) && !assignmentOf(p).moving() {
+		if p != nil && move.Why.Reason != balance.ByHand && slices.Equal(p.Replicas, move.Replicas) && !assignmentOf(p).isReassigning() {
 			done = append(done, move)
 		}
 	}
@@ -113,9 +117,9 @@ func (r *round) arrived() (done []balance.Move) {
 }
 
 // leaderTransfers returns the leader moves that are pending after this round, and the earlier ones whose successor now leads.
-func (r *round) leaderTransfers() (pending map[kafka.TopicIDPartition]leaderTransfer, done []balance.Move) {
+func (r *balancerRound) leaderTransfers() (pending map[kafka.TopicIDPartition]leaderTransfer, done []balance.Move) {
 	pending = make(map[kafka.TopicIDPartition]leaderTransfer)
-	for at, t := range cmp.Or(r.before, new(outcome)).transfers {
+	for at, t := range cmp.Or(r.previous, new(roundOutcome)).transfers {
 		switch p := r.image.Partition(at.TopicID, at.Partition); {
 		case p == nil:
 		case p.Leader == t.move.Replicas[0]:
@@ -137,7 +141,7 @@ func (r *round) leaderTransfers() (pending map[kafka.TopicIDPartition]leaderTran
 }
 
 // estimate returns how long the targets of the next moves need for so many bytes; 0 if they have no limit.
-func (r *round) estimate(bytes int64) time.Duration {
+func (r *balancerRound) estimate(bytes int64) time.Duration {
 	targets := make(map[int32]bool)
 	for _, move := range slices.Concat(r.decision.Underway, r.decision.Moves, r.decision.Queued) {
 		for _, id := range move.Adding {
@@ -157,18 +161,18 @@ func (r *round) estimate(bytes int64) time.Duration {
 	return time.Duration(min(float64(bytes)/rate, longest.Seconds()) * float64(time.Second))
 }
 
-func showWait(image *metadata.Image, w balance.Wait) shownMove {
-	row := shownMove{PartitionIndex: -1, State: wire.MoveBlocked, From: w.Broker, To: kafka.NoNode, Why: w.Why.String()}
+func blockedRow(image *metadata.Image, w balance.Wait) moveRow {
+	row := moveRow{PartitionIndex: -1, State: wire.MoveBlocked, From: w.Broker, To: kafka.NoNode, Why: w.Why.String()}
 	if w.Index >= 0 {
 		row.Topic, row.PartitionIndex = image.TopicByID(w.At.TopicID).Name, w.At.Partition
 	}
 	return row
 }
 
-// showMove appends a row for each replica that a move adds or removes.
-func showMove(rows []shownMove, topic string, state int8, move *balance.Move) []shownMove {
+// appendMoveRows appends a row for each replica that a move adds or removes.
+func appendMoveRows(rows []moveRow, topic string, state int8, move *balance.Move) []moveRow {
 	for i := range max(len(move.Adding), len(move.Removing)) {
-		row := shownMove{Topic: topic, PartitionIndex: move.At.Partition, State: state, From: kafka.NoNode, To: kafka.NoNode, Why: move.Why.String()}
+		row := moveRow{Topic: topic, PartitionIndex: move.At.Partition, State: state, From: kafka.NoNode, To: kafka.NoNode, Why: move.Why.String()}
 		if i < len(move.Removing) {
 			row.From = move.Removing[i]
 		}
@@ -195,30 +199,30 @@ func missingNote(brokers []int32, waits bool) string {
 	return fmt.Sprintf("only drains are carried out, because these brokers send no load reports, as earlier releases do not: %s", strings.Join(names, ", "))
 }
 
-// explain returns the status. It walks all partitions, without the lock.
-func (c *Controller) explain() (*wire.ListPartitionReassignmentsResponseBalance, error) {
+// balancerStatus returns the status. It walks all partitions, without the lock.
+func (c *Controller) balancerStatus() (*wire.ListPartitionReassignmentsResponseBalance, error) {
 	c.mu.Lock()
-	if c.lead == nil {
+	if c.active == nil {
 		defer c.mu.Unlock()
 		return nil, c.notController()
 	}
 	v := &view{settings: &c.settings, image: c.committed}
-	last, note := cmp.Or(c.lead.spread.last, new(outcome)), cmp.Or(c.lead.spread.note, c.lead.spread.unreached)
+	last, note := cmp.Or(c.active.balancer.last, new(roundOutcome)), cmp.Or(c.active.balancer.note, c.active.balancer.unreached)
 	c.mu.Unlock()
 
 	status := &wire.ListPartitionReassignmentsResponseBalance{
 		Mode: v.balanceMode().String(), BytesPerSecond: balanceRate(v.broker, v.brokerLayers()), Note: note,
-		Planned: int32(last.planned), Blocked: int32(last.blocked), BytesLeft: last.bytesLeft, LeftMs: last.left.Milliseconds(),
+		Planned: int32(last.planned), Blocked: int32(last.blocked), BytesLeft: last.bytesLeft, LeftMs: last.timeLeft.Milliseconds(),
 	}
 	if note == "" && v.balanceMode() == balance.Off && anyBroker(v.image, balance.Fill) {
 		status.Note = "no broker is filled, because " + BalanceModeKey + " is off"
 	}
-	status.Moves, status.Brokers = append(last.showMoving(v.image), last.waiting...), last.showBrokers(v.image)
+	status.Moves, status.Brokers = append(last.reassignmentRows(v.image), last.waiting...), last.brokerRows(v.image)
 	return status, nil
 }
 
-// showMoving lists the reassignments of an image. One that the round does not know is a client's.
-func (o *outcome) showMoving(image *metadata.Image) (rows []shownMove) {
+// reassignmentRows lists the reassignments of an image. One that the round does not know is a client's.
+func (o *roundOutcome) reassignmentRows(image *metadata.Image) (rows []moveRow) {
 	for t := range image.Topics() {
 		for i, p := range t.Partitions {
 			if len(p.Adding)+len(p.Removing) == 0 {
@@ -233,14 +237,14 @@ func (o *outcome) showMoving(image *metadata.Image) (rows []shownMove) {
 			if move.Why.Reason == balance.ByHand {
 				state = wire.MoveByHand
 			}
-			rows = showMove(rows, t.Name, state, &move)
+			rows = appendMoveRows(rows, t.Name, state, &move)
 		}
 	}
 	return rows
 }
 
-// showBrokers lists the brokers that are registered or have replicas.
-func (o *outcome) showBrokers(image *metadata.Image) (rows []wire.ListPartitionReassignmentsResponseBrokers) {
+// brokerRows lists the brokers that are registered or have replicas.
+func (o *roundOutcome) brokerRows(image *metadata.Image) (rows []wire.ListPartitionReassignmentsResponseBrokers) {
 	replicas, leaders := make(map[int32]int32), make(map[int32]int32)
 	for b := range image.Brokers() {
 		replicas[b.ID] = 0
@@ -256,17 +260,17 @@ func (o *outcome) showBrokers(image *metadata.Image) (rows []wire.ListPartitionR
 	for _, id := range slices.Sorted(maps.Keys(replicas)) {
 		b := image.Broker(id)
 		rows = append(rows, wire.ListPartitionReassignmentsResponseBrokers{
-			BrokerID: id, Setting: stateOf(image, id).String(), Registered: b != nil, Fenced: b == nil || b.Fenced,
+			BrokerID: id, Setting: balanceStateOf(image, id).String(), Registered: b != nil, Fenced: b == nil || b.Fenced,
 			Replicas: replicas[id], Leaders: leaders[id], Bytes: o.bytes[id],
 		})
 	}
 	return rows
 }
 
-// tellOutcome logs and counts what has ended since the round before, and why moves are blocked if that is new.
-func (c *Controller) tellOutcome(r *round) {
+// logOutcome logs and counts what has ended since the round before, and why moves are blocked if that is new.
+func (c *Controller) logOutcome(r *balancerRound) {
 	o := r.outcome
-	for _, move := range o.arrived {
+	for _, move := range o.completed {
 		c.moved.replicas.Add(int64(len(move.Adding)))
 		c.moved.bytes.Add(move.Bytes)
 		c.log.Info("the balancer has completed a replica reassignment",
@@ -277,14 +281,14 @@ func (c *Controller) tellOutcome(r *round) {
 		c.log.Info("the balancer has moved partition leaders",
 			"partitions", len(leaders), "first", r.partitionOf(leaders[0].At), "why", leaders[0].Why.String())
 	}
-	if o.blocked > 0 && (r.before == nil || r.before.blockedFor.Reason != o.blockedFor.Reason) {
+	if o.blocked > 0 && (r.previous == nil || r.previous.blockedFor.Reason != o.blockedFor.Reason) {
 		c.log.Info("some reassignments of the balancer are blocked; `millrace cluster balance` lists them",
 			"blocked", o.blocked, "first", o.blockedFor.String())
 	}
 }
 
-// tellMoves logs the moves that were proposed.
-func (c *Controller) tellMoves(r *round, made *balance.Decision) {
+// logMoves logs the moves that were proposed.
+func (c *Controller) logMoves(r *balancerRound, made *balance.Decision) {
 	var leaders []balance.Move
 	for _, move := range made.Moves {
 		switch move.Kind {
@@ -325,8 +329,8 @@ func (c *Controller) BalanceStats() BalanceStats {
 	s := BalanceStats{MovedReplicas: c.moved.replicas.Load(), MovedBytes: c.moved.bytes.Load(), MovedLeaders: c.moved.leaders.Load()}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.lead != nil && c.lead.spread.last != nil {
-		o := c.lead.spread.last
+	if c.active != nil && c.active.balancer.last != nil {
+		o := c.active.balancer.last
 		s.Moving, s.Planned, s.Blocked, s.BytesLeft = len(o.moving), o.planned, o.blocked, o.bytesLeft
 	}
 	return s

@@ -11,12 +11,12 @@ import (
 const producerIDBlock = 1000
 
 // allocateProducerIDs hands a broker the next block of producer ids.
-func (v *view) allocateProducerIDs(r *wire.AllocateProducerIdsRequest) (change, error) {
+func (v *view) allocateProducerIDs(r *wire.AllocateProducerIdsRequest) (decision, error) {
 	if err := v.checkEpoch(r.BrokerID, r.BrokerEpoch); err != nil {
 		return respond(&wire.AllocateProducerIdsResponse{ErrorCode: kafka.CodeOf(err)})
 	}
 	first := v.image.NextProducerID()
-	return change{
+	return decision{
 		records:  []record{{&wire.ProducerIdsRecord{BrokerID: r.BrokerID, BrokerEpoch: r.BrokerEpoch, NextProducerID: first + producerIDBlock}, 0}},
 		response: &wire.AllocateProducerIdsResponse{ProducerIDStart: first, ProducerIDLen: producerIDBlock},
 	}, nil

@@ -68,12 +68,12 @@ func ArrivalRate(image *metadata.Image, keys *config.Table, layers []config.Laye
 	return balanceRate(keys, layers)
 }
 
-// stateOf returns balance.broker of a broker.
-func stateOf(image *metadata.Image, id int32) balance.State {
-	return stateIn(image.Config(kafka.ResourceBroker, nodeName(id)))
+// balanceStateOf returns balance.broker of a broker.
+func balanceStateOf(image *metadata.Image, id int32) balance.State {
+	return balanceStateIn(image.Config(kafka.ResourceBroker, nodeName(id)))
 }
 
-func stateIn(configs map[string]string) balance.State {
+func balanceStateIn(configs map[string]string) balance.State {
 	if state, ok := balance.ParseState(strings.TrimSpace(configs[BalanceBrokerKey])); ok {
 		return state
 	}
@@ -83,7 +83,7 @@ func stateIn(configs map[string]string) balance.State {
 // anyBroker reports whether some broker, registered or not, is in a state.
 func anyBroker(image *metadata.Image, state balance.State) bool {
 	for name := range image.ConfigResources(kafka.ResourceBroker) {
-		if name != "" && stateIn(image.Config(kafka.ResourceBroker, name)) == state {
+		if name != "" && balanceStateIn(image.Config(kafka.ResourceBroker, name)) == state {
 			return true
 		}
 	}
@@ -91,10 +91,12 @@ func anyBroker(image *metadata.Image, state balance.State) bool {
 }
 
 // Drains reports whether a broker is being emptied. It takes no new replicas then.
-func Drains(image *metadata.Image, id int32) bool { return stateOf(image, id) == balance.Drain }
+func Drains(image *metadata.Image, id int32) bool { return balanceStateOf(image, id) == balance.Drain }
 
 // Demoted reports whether an operator has demoted a broker.
-func Demoted(image *metadata.Image, id int32) bool { return stateOf(image, id) == balance.Demote }
+func Demoted(image *metadata.Image, id int32) bool {
+	return balanceStateOf(image, id) == balance.Demote
+}
 
 // stateRecord sets balance.broker; Open deletes it.
 func stateRecord(id int32, state balance.State) record {
@@ -116,7 +118,7 @@ func (v *view) initialMode() []record {
 		}
 		return nil
 	}
-	if !inFile && v.balancesNew && v.image.NumBrokers()+v.image.NumTopics() == 0 {
+	if !inFile && v.balanceNewCluster && v.image.NumBrokers()+v.image.NumTopics() == 0 {
 		mode = balance.Needed
 	}
 	if mode == balance.Off {
@@ -125,31 +127,31 @@ func (v *view) initialMode() []record {
 	return []record{configRecord(kafka.ResourceBroker, "", BalanceModeKey, config.Value(mode.String()))}
 }
 
-// joining makes the record for a broker that was not registered. An empty one is filled, if there is anything to fill it with.
-func (v *view) joining(id int32) []record {
-	if v.index.holds(id) {
+// newBrokerRecords makes the record for a broker that was not registered. An empty one is filled, if there is anything to fill it with.
+func (v *view) newBrokerRecords(id int32) []record {
+	if v.index.hasReplicas(id) {
 		return nil
 	}
 	state := balance.Open
 	if v.balanceMode() != balance.Off && v.image.NumPartitions() > 0 {
 		state = balance.Fill
 	}
-	if stateOf(v.image, id) == state {
+	if balanceStateOf(v.image, id) == state {
 		return nil
 	}
 	return []record{stateRecord(id, state)}
 }
 
-// leaving makes the record for a broker that is unregistered. One that still has replicas continues to drain.
-func (v *view) leaving(id int32) []record {
-	if state := stateOf(v.image, id); state == balance.Open || state == balance.Drain && v.index.holds(id) {
+// removedBrokerRecords makes the record for a broker that is unregistered. One that still has replicas continues to drain.
+func (v *view) removedBrokerRecords(id int32) []record {
+	if state := balanceStateOf(v.image, id); state == balance.Open || state == balance.Drain && v.index.hasReplicas(id) {
 		return nil
 	}
 	return []record{stateRecord(id, balance.Open)}
 }
 
-// onlyState reports whether an alteration is about balance.broker alone. Any broker may forward that: its own may be dead.
-func onlyState(old, wanted map[string]string, named []string) bool {
+// changesOnlyBrokerState reports whether an alteration is about balance.broker alone. Any broker may forward that: its own may be dead.
+func changesOnlyBrokerState(old, wanted map[string]string, named []string) bool {
 	others := func(m map[string]string) map[string]string {
 		m = maps.Clone(m)
 		delete(m, BalanceBrokerKey)
@@ -172,11 +174,11 @@ func (v *view) checkBalance(id int32, old, wanted map[string]string) error {
 			return kafka.InvalidRequest.Errorf("%v", err)
 		case key == BalanceModeKey && id != kafka.NoNode:
 			return kafka.InvalidRequest.Errorf("%s is set for the cluster; for one broker there is %s", key, BalanceBrokerKey)
-		case key == BalanceBrokerKey && (id == kafka.NoNode || v.image.Broker(id) == nil && !v.index.holds(id)):
+		case key == BalanceBrokerKey && (id == kafka.NoNode || v.image.Broker(id) == nil && !v.index.hasReplicas(id)):
 			return kafka.InvalidRequest.Errorf("%s is set for one broker, which is registered or has replicas", key)
 		}
 	}
-	if stateIn(wanted) == balance.Drain && stateIn(old) != balance.Drain {
+	if balanceStateIn(wanted) == balance.Drain && balanceStateIn(old) != balance.Drain {
 		return v.checkDrain(id)
 	}
 	return nil
@@ -184,15 +186,15 @@ func (v *view) checkBalance(id int32, old, wanted map[string]string) error {
 
 // checkDrain refuses a drain that could not end. The drains of one request count together.
 func (v *view) checkDrain(id int32) error {
-	if v.drained == nil {
+	if v.drainModel == nil {
 		model := v.snapshot().cluster()
-		v.drained = &model
+		v.drainModel = &model
 	}
-	if err := balance.CheckDrain(*v.drained, id); err != nil {
+	if err := balance.CheckDrain(*v.drainModel, id); err != nil {
 		return kafka.InvalidRequest.Errorf("%v", err)
 	}
-	for i := range v.drained.Brokers {
-		if b := &v.drained.Brokers[i]; b.ID == id {
+	for i := range v.drainModel.Brokers {
+		if b := &v.drainModel.Brokers[i]; b.ID == id {
 			b.State = balance.Drain
 		}
 	}

@@ -6,9 +6,9 @@ import (
 )
 
 // createPartitions decides CreatePartitions: topics grow, each for itself.
-func (v *view) createPartitions(r *wire.CreatePartitionsRequest) (change, error) {
+func (v *view) createPartitions(r *wire.CreatePartitionsRequest) (decision, error) {
 	response := &wire.CreatePartitionsResponse{}
-	answer := func(name string, err error) {
+	addResult := func(name string, err error) {
 		response.Results = append(response.Results, wire.CreatePartitionsResponseResults{
 			Name: name, ErrorCode: kafka.CodeOf(err), ErrorMessage: kafka.MessageOf(err)})
 	}
@@ -33,25 +33,25 @@ func (v *view) createPartitions(r *wire.CreatePartitionsRequest) (change, error)
 		switch {
 		case count[t.Name] > 1: // said at the end
 		case tooMany:
-			answer(t.Name, kafka.PolicyViolation.Errorf("the request asks for %d more partitions; at most %d are allowed in one request", additional, maxPartitionsPerRequest))
+			addResult(t.Name, kafka.PolicyViolation.Errorf("the request asks for %d more partitions; at most %d are allowed in one request", additional, maxPartitionsPerRequest))
 		case v.image.LinkOf(t.Name) != "":
-			answer(t.Name, kafka.PolicyViolation.Errorf("%s is a copy, and gets its partitions from the source of the link %s", t.Name, v.image.LinkOf(t.Name)))
+			addResult(t.Name, kafka.PolicyViolation.Errorf("%s is a copy, and gets its partitions from the source of the link %s", t.Name, v.image.LinkOf(t.Name)))
 		default:
 			added, err := v.addPartitions(t)
 			if err == nil {
 				added, err = policies.admit(t.Name, added)
 			}
 			records = append(records, added...)
-			answer(t.Name, err)
+			addResult(t.Name, err)
 		}
 	}
 	for _, name := range twice {
-		answer(name, kafka.InvalidRequest.Errorf("the request names the topic %q more than once", name))
+		addResult(name, kafka.InvalidRequest.Errorf("the request names the topic %q more than once", name))
 	}
 	if r.ValidateOnly {
 		records = nil
 	}
-	return change{records: records, response: response}, nil
+	return decision{records: records, response: response}, nil
 }
 
 func (v *view) addPartitions(t *wire.CreatePartitionsRequestTopics) ([]record, error) {
@@ -69,7 +69,7 @@ func (v *view) addPartitions(t *wire.CreatePartitionsRequestTopics) ([]record, e
 	case t.Assignments != nil && len(t.Assignments) != additional:
 		return nil, kafka.InvalidReplicaAssignment.Errorf("%d partitions are to be added, but replicas are assigned for %d", additional, len(t.Assignments))
 	}
-	if err := v.room(); err != nil {
+	if err := v.checkFreeSpace(); err != nil {
 		return nil, err
 	}
 	factor := len(topic.Partitions[0].Replicas)

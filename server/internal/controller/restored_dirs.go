@@ -38,16 +38,16 @@ type logEnd struct {
 	offset    int64
 	// start decides between equal ends: the other log is from before a deletion.
 	start int64
-	// takesStart says that the replica advances its start on request. Brokers of 0.5.0 do not.
-	takesStart bool
+	// canAdvanceStart says that the replica advances its start on request. Brokers of 0.5.0 do not.
+	canAdvanceStart bool
 }
 
 func (e logEnd) compare(other logEnd) int {
 	return cmp.Or(cmp.Compare(e.lastEpoch, other.lastEpoch), cmp.Compare(e.offset, other.offset), cmp.Compare(e.start, other.start))
 }
 
-// takeReports keeps what a heartbeat says of the broker's logs. The first heartbeat only begins the session.
-func (s sessions) takeReports(r *wire.BrokerHeartbeatRequest) {
+// storeLogReports keeps what a heartbeat says of the broker's logs. The first heartbeat only begins the session.
+func (s sessions) storeLogReports(r *wire.BrokerHeartbeatRequest) {
 	e := s[r.BrokerID]
 	if e == nil {
 		return
@@ -100,8 +100,8 @@ func (v *view) saveStamps(id int32) []record {
 
 // saveStamps stores the stamps that have risen, once in stampInterval. A heartbeat does not do that, because its response would wait for the
 // commit, and a slow disk would make the broker look silent. The lock is held.
-func (c *Controller) saveStamps(l *leadership, now time.Time) {
-	if c.lead != l || l.broken || now.Sub(l.stampedAt) < stampInterval {
+func (c *Controller) saveStamps(l *activeState, now time.Time) {
+	if c.active != l || l.proposalFailed || now.Sub(l.stampsSavedAt) < stampInterval {
 		return
 	}
 	v := c.view(now)
@@ -109,14 +109,14 @@ func (c *Controller) saveStamps(l *leadership, now time.Time) {
 	for _, id := range slices.Sorted(maps.Keys(l.sessions)) {
 		records = append(records, v.saveStamps(id)...)
 	}
-	if len(records) == 0 || v.room() != nil {
+	if len(records) == 0 || v.checkFreeSpace() != nil {
 		return
 	}
 	if err := c.propose("saving the stamps of log directories", records, nil); err != nil {
 		c.log.Debug("the stamps of log directories were not saved; retrying", "err", err)
 		return
 	}
-	l.stampedAt = now
+	l.stampsSavedAt = now
 }
 
 // restoredDirs returns the directories of a registration that are from an earlier moment of the broker. old may be nil.
@@ -155,7 +155,7 @@ func (v *view) restoredDirs(old *metadata.Broker, r *wire.BrokerRegistrationRequ
 
 // reportedLogs returns the logs that the replicas have reported, in the order of the assignment. silent are the registered
 // brokers that have not: they are down, their logs are damaged, or they run an earlier release.
-func (v *view) reportedLogs(at kafka.TopicIDPartition, p *metadata.Partition) (logs []logEnd, silent []int32) {
+func (v *view) reportedLogs(at kafka.TopicIDPartition, p *metadata.Partition) (logs []logEnd, unreported []int32) {
 	for _, id := range p.Replicas {
 		var end logEnd
 		reported := false
@@ -166,10 +166,10 @@ func (v *view) reportedLogs(at kafka.TopicIDPartition, p *metadata.Partition) (l
 		case reported && end.leaderEpoch == p.LeaderEpoch:
 			logs = append(logs, end)
 		case v.image.Broker(id) != nil:
-			silent = append(silent, id)
+			unreported = append(unreported, id)
 		}
 	}
-	return logs, silent
+	return logs, unreported
 }
 
 // longestLog returns the longest of one or more logs. A log whose records are all deleted may have no leader epoch left. It still
@@ -194,7 +194,7 @@ func missedStart(longest logEnd, logs []logEnd) (highest logEnd, missed bool) {
 			highest = e
 		}
 	}
-	return highest, longest.takesStart && highest.start > longest.start
+	return highest, longest.canAdvanceStart && highest.start > longest.start
 }
 
 // electLongest elects leaders for those partitions of a heartbeat whose logs can be compared now. It adds to the response the log
@@ -206,8 +206,8 @@ func (v *view) electLongest(r *wire.BrokerHeartbeatRequest, response *wire.Broke
 		if p == nil || p.Leader != kafka.NoNode || p.RecoveryState != recovering || len(p.ISR)+len(p.ELR)+len(p.LastKnownELR) > 0 {
 			continue
 		}
-		logs, silent := v.reportedLogs(at, p)
-		if len(silent) > 0 || len(logs) == 0 {
+		logs, unreported := v.reportedLogs(at, p)
+		if len(unreported) > 0 || len(logs) == 0 {
 			continue
 		}
 		longest := longestLog(logs)
@@ -220,7 +220,7 @@ func (v *view) electLongest(r *wire.BrokerHeartbeatRequest, response *wire.Broke
 			}
 			continue
 		}
-		c := v.changeOf(at, p)
+		c := v.newPartitionChange(at, p)
 		c.election, c.longest = electUnclean, []int32{longest.broker}
 		if c.mayLead(longest.broker) {
 			changed, _ := c.record()
@@ -243,10 +243,10 @@ func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) 
 		if p == nil || p.LeaderEpoch != o.LeaderEpoch || p.Leader == kafka.NoNode || p.Leader == r.BrokerID || !electable(p, r.BrokerID) {
 			continue
 		}
-		c := v.changeOf(at, p)
-		c.lose(p.Leader, lostRecent)
+		c := v.newPartitionChange(at, p)
+		c.markLost(p.Leader, lostRecent)
 		c.election, c.successor = electSuccessor, r.BrokerID // another member may have copied this leader's log
-		c.mayLead = v.mayLeadBut(p, p.Leader, kafka.NoNode)
+		c.mayLead = v.mayLeadAssuming(p, p.Leader, kafka.NoNode)
 		changed, _ := c.record()
 		records = append(records, changed)
 	}
@@ -258,11 +258,11 @@ func (v *view) deposeLeaders(r *wire.BrokerHeartbeatRequest) (records []record) 
 	return records
 }
 
-// changeOf returns a change that leaves a partition as it is.
-func (v *view) changeOf(at kafka.TopicIDPartition, p *metadata.Partition) partitionChange {
+// newPartitionChange returns a change that leaves a partition as it is.
+func (v *view) newPartitionChange(at kafka.TopicIDPartition, p *metadata.Partition) partitionChange {
 	return partitionChange{
 		Partition: p, topic: at.TopicID, partition: at.Partition, minISR: v.rules(v.image.TopicByID(at.TopicID).Name).minISR,
-		elr: v.elr(), version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode),
+		elr: v.elr(), version: v.partitionVersion(), recovery: -1, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode),
 		lastResort: v.lastResort,
 	}
 }

@@ -15,11 +15,11 @@ import (
 func (c *Controller) Disconnected(broker int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.lead == nil || c.lead.sessions[broker] == nil {
+	if c.active == nil || c.active.sessions[broker] == nil {
 		return
 	}
-	leased := c.lead.sessions[broker].inherited.Add(c.sessionTimeout).Sub(c.clock())
-	c.suspect(broker, max(c.suspectTimeout, leased))
+	leased := c.active.sessions[broker].inheritedAt.Add(c.sessionTimeout).Sub(c.clock())
+	c.shortenSession(broker, max(c.suspectTimeout, leased))
 }
 
 // Refused says that the host of a broker refuses connections: its process is gone, and it is fenced at once. A controller that
@@ -28,7 +28,7 @@ func (c *Controller) Refused(broker int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.refused[broker] = true
-	c.suspect(broker, 0)
+	c.shortenSession(broker, 0)
 }
 
 // Connected says that there is a connection to a broker.
@@ -49,36 +49,36 @@ func (c *Controller) forgetRefusals(image *metadata.Image) {
 	}
 }
 
-// suspect ends a broker's session after a while, unless it is heard of again. The lock is held.
-func (c *Controller) suspect(broker int32, after time.Duration) {
-	if c.lead == nil {
+// shortenSession ends a broker's session after a while, unless it is heard of again. The lock is held.
+func (c *Controller) shortenSession(broker int32, after time.Duration) {
+	if c.active == nil {
 		return
 	}
-	s := c.lead.sessions[broker]
-	if s == nil || s.own {
+	s := c.active.sessions[broker]
+	if s == nil || s.colocated {
 		return
 	}
 	at := c.clock().Add(after)
-	if due := s.last.Add(2 * s.pace); after > 0 && due.After(at) {
+	if due := s.lastContact.Add(2 * s.heartbeatInterval); after > 0 && due.After(at) {
 		at = due
 	}
-	if s.deadline.IsZero() || at.Before(s.deadline) {
-		s.deadline = at
-		c.nudge()
+	if s.earlyDeadline.IsZero() || at.Before(s.earlyDeadline) {
+		s.earlyDeadline = at
+		c.wakeTick()
 	}
 }
 
 // logFencing logs why the session of a broker has ended. The lock is held.
 func (c *Controller) logFencing(broker int32, s *session, now time.Time) {
-	switch silent := now.Sub(s.last); {
-	case s.replaced || !s.heard && c.former == kafka.NoNode: // as after a stop of the whole cluster: nothing to warn of
+	switch silent := now.Sub(s.lastContact); {
+	case s.replaced || !s.heard && c.formerLeader == kafka.NoNode: // as after a stop of the whole cluster: nothing to warn of
 		c.log.Info("fencing a broker whose previous process has ended", "broker", broker)
 	case c.refused[broker]:
 		c.log.Warn("fencing a broker whose port refuses connections; check whether its process is running", "broker", broker)
 	case silent >= c.sessionTimeout:
 		c.log.Warn("fencing a broker that was silent for too long: no heartbeat reached this controller within the session timeout; "+
 			"check its process and its network", "broker", broker, "timeout", c.sessionTimeout)
-	case !s.heard && broker == c.former:
+	case !s.heard && broker == c.formerLeader:
 		c.log.Warn("fencing a broker that stopped responding together with the previous active controller, which ran on the same node; "+
 			"check that node", "broker", broker)
 	default:

@@ -9,9 +9,9 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// reconfigured notes which topics got other settings. A partition without a leader may get one then, because its topic now allows
+// noteConfigChanges notes which topics got other settings. A partition without a leader may get one then, because its topic now allows
 // an unclean election. Kafka looks for such partitions every five minutes. The lock is held.
-func (c *Controller) reconfigured(l *leadership, delta *metadata.Delta) {
+func (c *Controller) noteConfigChanges(l *activeState, delta *metadata.Delta) {
 	for changed := range delta.ChangedConfigs() {
 		name := changed.Name
 		switch changed.Type {
@@ -25,12 +25,12 @@ func (c *Controller) reconfigured(l *leadership, delta *metadata.Delta) {
 			l.reconfigured = make(map[string]bool)
 		}
 		l.reconfigured[name] = true
-		c.nudge()
+		c.wakeTick()
 	}
 }
 
 // electUnclean gives leaders to the partitions of reconfigured topics that have none and may have one. The lock is held.
-func (c *Controller) electUnclean(l *leadership, now time.Time) {
+func (c *Controller) electUnclean(l *activeState, now time.Time) {
 	if len(l.reconfigured) == 0 {
 		return
 	}
@@ -71,7 +71,7 @@ func (v *view) uncleanLeaders(t *metadata.Topic) []record {
 			continue
 		}
 		c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: rules.minISR, elr: v.elr(), version: v.partitionVersion(),
-			recovery: -1, election: electUnclean, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResort}
+			recovery: -1, election: electUnclean, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResort}
 		if r, changed := c.record(); changed {
 			records = append(records, r)
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/millrace-io/millrace/server/internal/metadata"
 )
 
-// Standing is what the active controller knows about the cluster beside the image.
-type Standing struct {
+// Status is what the active controller knows about the cluster beside the image.
+type Status struct {
 	Since    time.Time // when it became active; zero if it is not
 	Balancer struct {
 		Off     bool
@@ -24,18 +24,18 @@ type Standing struct {
 	}
 }
 
-// Standing returns the state of this controller. It costs O(1).
-func (c *Controller) Standing() (s Standing) {
+// Status returns the state of this controller. It costs O(1).
+func (c *Controller) Status() (s Status) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.lead == nil {
+	if c.active == nil {
 		return s
 	}
-	spread, b := &c.lead.spread, &s.Balancer
-	s.Since = spread.begun
+	balancer, b := &c.active.balancer, &s.Balancer
+	s.Since = balancer.activeSince
 	b.Off = (&view{settings: &c.settings, image: c.committed}).balanceMode() == balance.Off
-	b.Note = cmp.Or(spread.note, spread.unreached)
-	if last := spread.last; last != nil && last.blocked > 0 {
+	b.Note = cmp.Or(balancer.note, balancer.unreached)
+	if last := balancer.last; last != nil && last.blocked > 0 {
 		first := cmp.Or(last.stuck, &last.waiting[0])
 		b.Blocked = last.blocked
 		b.Passing = last.stuck == nil
@@ -61,31 +61,31 @@ func (c *Controller) MinInSync(image *metadata.Image, topic string) int {
 	return (&view{settings: &c.settings, image: image}).rules(topic).minISR
 }
 
-// electedUncleanly counts and reports elections that are committed.
-func (c *Controller) electedUncleanly(image *metadata.Image, elections []*wire.PartitionChangeRecord) {
+// reportUncleanElections counts and reports elections that are committed.
+func (c *Controller) reportUncleanElections(image *metadata.Image, elections []*wire.PartitionChangeRecord) {
 	c.unclean.Add(int64(len(elections)))
 	for _, e := range elections {
-		if t := image.TopicByID(e.TopicID); t != nil && c.tellUnclean != nil {
-			c.tellUnclean(kafka.TopicPartition{Topic: t.Name, Partition: e.PartitionID}, e.Leader)
+		if t := image.TopicByID(e.TopicID); t != nil && c.onUncleanElection != nil {
+			c.onUncleanElection(kafka.TopicPartition{Topic: t.Name, Partition: e.PartitionID}, e.Leader)
 		}
 	}
 }
 
-// noting is a request whose decider is the caller's.
-type noting struct {
+// notesRequest is a request whose decider is the caller's.
+type notesRequest struct {
 	wire.Message
 	decide func(notes map[string]string) (map[string]*string, error)
 }
 
-// Note answers a request by changing the settings of metadata.NotesBroker. The function gets them under the controller's lock, and
+// UpdateNotes answers a request by changing the settings of metadata.NotesBroker. The function gets them under the controller's lock, and
 // returns the changes; nil deletes a setting. Note returns as Decide does.
-func (c *Controller) Note(ctx context.Context, caller Caller, request wire.Message,
+func (c *Controller) UpdateNotes(ctx context.Context, caller Caller, request wire.Message,
 	decide func(notes map[string]string) (map[string]*string, error)) (offset int64, err error) {
-	_, offset, err = c.decideOnce(ctx, caller, noting{request, decide}, 0)
+	_, offset, err = c.decideOnce(ctx, caller, notesRequest{request, decide}, 0)
 	return offset, err
 }
 
-func (v *view) note(r noting) (decided change, err error) {
+func (v *view) updateNotes(r notesRequest) (decided decision, err error) {
 	changes, err := r.decide(v.image.Config(kafka.ResourceBroker, metadata.NotesBroker))
 	for key, value := range sorted(changes) {
 		decided.records = append(decided.records, configRecord(kafka.ResourceBroker, metadata.NotesBroker, key, value))

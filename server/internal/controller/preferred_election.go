@@ -7,23 +7,23 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// electionsAtOnce is how many partitions get their preferred leader in one step, so that the clients of a large cluster do not all
+// maxElectionsPerStep is how many partitions get their preferred leader in one step, so that the clients of a large cluster do not all
 // move at the same moment.
-const electionsAtOnce = 1000
+const maxElectionsPerStep = 1000
 
-// balance gives partitions back to their preferred leaders when that is due. The lock is held.
-func (c *Controller) balance(l *leadership, now time.Time) {
-	if l.balanceAt.IsZero() || now.Before(l.balanceAt) {
+// electPreferredLeaders gives partitions back to their preferred leaders when that is due. The lock is held.
+func (c *Controller) electPreferredLeaders(l *activeState, now time.Time) {
+	if l.preferredElectionAt.IsZero() || now.Before(l.preferredElectionAt) {
 		return
 	}
-	l.balanceAt = now.Add(c.balanceInterval)
-	records, asked := c.view(now).preferredLeaders(electionsAtOnce)
-	if len(records)+asked == electionsAtOnce {
-		l.balanceAt = now.Add(time.Second)
+	l.preferredElectionAt = now.Add(c.leaderRebalanceInterval)
+	records, requested := c.view(now).preferredLeaders(maxElectionsPerStep)
+	if len(records)+requested == maxElectionsPerStep {
+		l.preferredElectionAt = now.Add(time.Second)
 	}
-	if asked > 0 {
+	if requested > 0 {
 		c.log.Info("preferred leader election: asked the current leaders to transfer their partitions to the preferred replicas",
-			"partitions", asked)
+			"partitions", requested)
 	}
 	if len(records) == 0 {
 		return
@@ -37,14 +37,14 @@ func (c *Controller) balance(l *leadership, now time.Time) {
 
 // preferredLeaders finds partitions whose first replica does not lead them and could. It asks their leaders to hand over, and
 // makes the records for those that cannot.
-func (v *view) preferredLeaders(most int) (records []record, asked int) {
-	elr, version, fit := v.elr(), v.partitionVersion(), v.fitting()
-	misfits, reason := 0, ""
+func (v *view) preferredLeaders(maxElections int) (records []record, requested int) {
+	elr, version, compat := v.elr(), v.partitionVersion(), v.compatChecker()
+	skipped, reason := 0, ""
 	defer func() {
-		if misfits > 0 {
+		if skipped > 0 {
 			v.log.Warn("preferred elections are skipped for some partitions, because the preferred replica's broker is configured "+
 				"differently from the current leader. Make the broker settings match, or move the leaders with kafka-leader-election",
-				"partitions", misfits, "example", reason)
+				"partitions", skipped, "example", reason)
 		}
 	}()
 	for t := range v.image.Topics() {
@@ -54,23 +54,23 @@ func (v *view) preferredLeaders(most int) (records []record, asked int) {
 				continue
 			}
 			c := partitionChange{Partition: p, topic: t.ID, partition: int32(i), minISR: v.rules(t.Name).minISR, elr: elr, version: version,
-				recovery: -1, election: electPreferred, mayLead: v.mayLeadBut(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResort}
+				recovery: -1, election: electPreferred, mayLead: v.mayLeadAssuming(p, kafka.NoNode, kafka.NoNode), lastResort: v.lastResort}
 			if !c.mayLead(first) || v.lastResort(first) != notLastResort {
 				continue
 			}
-			if why := fit.misfit(t.ID, p.Leader, first); why != "" {
-				misfits, reason = misfits+1, why
+			if why := compat.incompatibility(t.ID, p.Leader, first); why != "" {
+				skipped, reason = skipped+1, why
 				continue
 			}
-			if v.askLeader(kafka.TopicIDPartition{TopicID: t.ID, Partition: int32(i)}, p, first) {
-				asked++
+			if v.requestHandover(kafka.TopicIDPartition{TopicID: t.ID, Partition: int32(i)}, p, first) {
+				requested++
 			} else if r, changed := c.record(); changed {
 				records = append(records, r)
 			}
-			if len(records)+asked == most {
-				return records, asked
+			if len(records)+requested == maxElections {
+				return records, requested
 			}
 		}
 	}
-	return records, asked
+	return records, requested
 }

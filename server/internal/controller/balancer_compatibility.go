@@ -1,0 +1,150 @@
+package controller
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/millrace-io/millrace/config"
+	"github.com/millrace-io/millrace/internal/balance"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+)
+
+// compatChecker applies the rules of config_compatibility.go to the brokers of one image. Brokers with the same settings share a class, and most
+// clusters have one.
+type compatChecker struct {
+	image   *metadata.Image
+	classes []brokerSettings // the first is that of the brokers that have reported nothing
+	classOf map[int32]int
+	cache   map[compatKey]string
+}
+
+type compatKey struct {
+	topic  kafka.TopicID
+	leader int32
+	class  int
+}
+
+// newCompatChecker returns nil if every broker fits every partition.
+func newCompatChecker(image *metadata.Image, reports []*loadReport) *compatChecker {
+	f := &compatChecker{image: image, classes: []brokerSettings{nil}, classOf: make(map[int32]int), cache: make(map[compatKey]string)}
+	for _, r := range reports {
+		if r == nil || len(r.Settings) == 0 {
+			continue
+		}
+		reported := make(brokerSettings, len(r.Settings))
+		for _, s := range r.Settings {
+			reported[s.Name] = s.Value
+		}
+		class := slices.IndexFunc(f.classes, func(known brokerSettings) bool { return maps.Equal(known, reported) })
+		if class < 0 {
+			class, f.classes = len(f.classes), append(f.classes, reported)
+		}
+		f.classOf[r.BrokerID] = class
+	}
+	if len(f.classes) == 1 || len(f.classes) == 2 && (f.classes[1][objectStorage] != "" || !AnyTiered(image)) {
+		return nil
+	}
+	return f
+}
+
+func isTiered(own map[string]string) bool {
+	tiered, _ := config.ParseBool(own["remote.storage.enable"])
+	return tiered
+}
+
+// AnyTiered reports whether some topic has remote.storage.enable=true.
+func AnyTiered(image *metadata.Image) bool {
+	for name := range image.ConfigResources(kafka.ResourceTopic) {
+		if isTiered(image.Config(kafka.ResourceTopic, name)) {
+			return true
+		}
+	}
+	return false
+}
+
+// incompatibility returns why a broker would not serve a topic as a leader does; "" if it would.
+func (f *compatChecker) incompatibility(topic kafka.TopicID, leader, broker int32) string {
+	if f == nil {
+		return ""
+	}
+	q := compatKey{topic, leader, f.classOf[broker]}
+	why, known := f.cache[q]
+	if !known {
+		name, of := f.image.TopicByID(topic).Name, f.classes[f.classOf[leader]]
+		t := topicTraits{name: name, overrides: f.image.Config(kafka.ResourceTopic, name)}
+		policy, set := t.overrides["cleanup.policy"]
+		if !set {
+			policy = of["cleanup.policy"]
+		}
+		t.tiered, t.compacted = isTiered(t.overrides), slices.Contains(config.ParseList(policy), "compact")
+		why = f.classes[q.class].incompatibility(of, leader, t)
+		f.cache[q] = why
+	}
+	if why == "" {
+		return ""
+	}
+	return fmt.Sprintf("broker %d cannot serve topic %s: %s", broker, f.image.TopicByID(topic).Name, why)
+}
+
+// apply gives the decider the rules, and holds each new broker that would serve some topic unlike all the older brokers. Its file
+// is probably wrong, so it gets no other topic either.
+func (f *compatChecker) apply(c *balance.Cluster) {
+	if f == nil {
+		return
+	}
+	c.Misfit = func(p *balance.Partition, broker int32) string {
+		return f.incompatibility(p.At.TopicID, p.Leader, broker)
+	}
+	var older []int32 // one of each class
+	for _, b := range c.Brokers {
+		sameClass := func(id int32) bool { return f.classOf[id] == f.classOf[b.ID] }
+		if b.State != balance.Fill && f.classOf[b.ID] != 0 && !slices.ContainsFunc(older, sameClass) {
+			older = append(older, b.ID)
+		}
+	}
+	compatible := make(map[int]bool) // classes
+	for i := range c.Brokers {
+		if b := &c.Brokers[i]; b.State == balance.Fill && !compatible[f.classOf[b.ID]] {
+			if why := f.incompatibleWithAll(older, b.ID); why != "" {
+				b.Unfit = "held, because " + why
+			}
+			compatible[f.classOf[b.ID]] = b.Unfit == ""
+		}
+	}
+}
+
+// incompatibleWithAll returns why a broker would serve some topic as none of some others does; "" if there is no such topic. Others that
+// cannot serve the topic themselves do not count.
+func (f *compatChecker) incompatibleWithAll(others []int32, broker int32) string {
+	for t := range f.image.Topics() {
+		why := f.incompatibility(t.ID, kafka.NoNode, broker)
+		for _, other := range others {
+			if f.incompatibility(t.ID, kafka.NoNode, other) != "" {
+				continue
+			}
+			if why = f.incompatibility(t.ID, other, broker); why == "" {
+				break
+			}
+		}
+		if why != "" {
+			return why
+		}
+	}
+	return ""
+}
+
+// compatChecker returns the fitting of the brokers that have reported.
+func (v *view) compatChecker() *compatChecker {
+	var reports []*loadReport
+	for b := range v.image.Brokers() {
+		reports = append(reports, v.balancer.reports.of(b))
+	}
+	return newCompatChecker(v.image, reports)
+}
+
+// heldAsIncompatible reports whether the last round of the balancer has held a new broker for its settings.
+func (v *view) heldAsIncompatible(id int32) bool {
+	return v.balancer != nil && v.balancer.last != nil && slices.Contains(v.balancer.last.held, id)
+}
