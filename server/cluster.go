@@ -153,7 +153,7 @@ func (s *instance) active(n *node) *broker.Active {
 	}
 }
 
-// askBroker is a replica.AskBroker. The request waits for its job, so it has a connection to itself.
+// askBroker is a replica.VerifyTransport. The request waits for its job, so it has a connection to itself.
 func (n *node) askBroker(ctx context.Context, to int32, ask []byte) ([]byte, error) {
 	// With an empty list of topics, an earlier release answers with little.
 	request := &wire.DescribeLogDirsRequest{Topics: []wire.DescribeLogDirsRequestTopics{}, Verify: ask}

@@ -62,7 +62,7 @@ func (s *instance) Impaired(shows func(topic string) bool) (what []string) {
 	if s.phaseNow() != serving || s.node.replicas == nil {
 		return nil
 	}
-	broken := s.node.replicas.Broken()
+	broken := s.node.replicas.OfflinePartitions()
 	for _, p := range broken {
 		if len(what) < namedBroken && shows(p.Topic) {
 			const offline = "the partition %s is offline: its log is damaged or could not be created, the log of the broker says which"

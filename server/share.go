@@ -47,10 +47,10 @@ func (s *instance) startShareState(n *node) error {
 	n.shareStates = share.New(share.Options{
 		NodeID: s.cfg.NodeID, Config: settings, Log: s.log,
 		Open: func(partition, epoch int32) (coordinator.Log, error) {
-			return n.replicas.Led(share.Topic, partition, epoch)
+			return n.replicas.LeaderLog(share.Topic, partition, epoch)
 		},
 		Trim: func(partition, epoch int32, before int64, done func(error)) {
-			led, err := n.replicas.Led(share.Topic, partition, epoch)
+			led, err := n.replicas.LeaderLog(share.Topic, partition, epoch)
 			if err != nil {
 				done(err)
 				return

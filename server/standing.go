@@ -8,7 +8,7 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-func (n *node) replaced() bool { return n.replicas.Standing() == replication.Replaced }
+func (n *node) replaced() bool { return n.replicas.FencingState() == replication.Replaced }
 
 // watchStanding sends the applications away when this broker has been replaced. All listeners have been started.
 func (n *node) watchStanding(ctx context.Context) {
@@ -19,7 +19,7 @@ func (n *node) watchStanding(ctx context.Context) {
 		}
 		return response.(*wire.DescribeClusterResponse), nil
 	}
-	n.replicas.WatchStanding(ctx, describe, func() (connections int) {
+	n.replicas.WatchFencing(ctx, describe, func() (connections int) {
 		for _, l := range n.listeners {
 			connections += l.DisconnectApplications()
 		}

@@ -104,7 +104,7 @@ func (s *instance) startBroker(ctx context.Context, n *node) error {
 		recovered.Online = append(recovered.Online, d.ID)
 	}
 	s.onClose(theCreation, func(context.Context) error {
-		n.replicas.GiveUp()
+		n.replicas.StopCreatingLogs()
 		return nil
 	})
 	n.broker.Loaded(recovered)
@@ -166,7 +166,7 @@ func (s *instance) startGroups(n *node) error {
 	n.groups = group.New(group.Options{
 		NodeID: s.cfg.NodeID, Config: settings, Log: s.log, Replaced: n.replaced,
 		Open: func(partition, epoch int32) (coordinator.Log, error) {
-			return n.replicas.Led(group.Topic, partition, epoch)
+			return n.replicas.LeaderLog(group.Topic, partition, epoch)
 		},
 		Admit: func(id string, by coordinator.Producer, partition int32, implicit bool, done func(error)) {
 			if !implicit && !n.verifiesTransactions() {
@@ -203,7 +203,7 @@ func (s *instance) startTransactions(n *node) error {
 	n.txns = txn.New(txn.Options{
 		NodeID: s.cfg.NodeID, Config: settings, Log: s.log, ProducerID: n.broker.ProducerID, Markers: n.between, Replaced: n.replaced,
 		Open: func(partition, epoch int32) (coordinator.Log, error) {
-			return n.replicas.Led(txn.Topic, partition, epoch)
+			return n.replicas.LeaderLog(txn.Topic, partition, epoch)
 		},
 	})
 	n.between.Txns = n.txns

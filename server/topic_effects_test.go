@@ -699,7 +699,7 @@ func minInsync(t *testing.T, b *bench) {
 	if err := b.tryAlter(topic, "min.insync.replicas", "0"); !errors.Is(err, kerr.InvalidConfig) {
 		t.Errorf("min.insync.replicas=0: %v", err)
 	}
-	exists(t, "internal/replica/leader_test.go", "func TestStrictMinISR(")
+	exists(t, "internal/replica/append_test.go", "func TestStrictMinISR(")
 }
 
 // uncleanElection takes more than one node; the controller decides it (its transcript unclean.txt). Here the key is kept.

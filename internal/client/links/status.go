@@ -245,7 +245,7 @@ type leaderReport struct {
 	lost int64 // offsets in holes of its object storage
 }
 
-// Values of a leaderReport: metadata.LinkState and linklead.Why.
+// Values of a leaderReport: metadata.LinkState and linklead.StopCause.
 const (
 	stateOpening, stateRestarting, stateClosing = 2, 3, 4
 

@@ -15,7 +15,7 @@ import (
 // A broker may take itself for a leader or a coordinator while another has taken over (package replica, "A leader in doubt"). A
 // request that writes finds that out, since the write is never committed. One that only reads would report a stale state. So a
 // broker without a lease holds such a request until its leaderships are confirmed, and refuses it if they are still in doubt
-// after replica.HoldMax.
+// after replica.ConfirmationTimeout.
 //
 // The codes are those that all clients retry. librdkafka gives up an OffsetFetch after NOT_COORDINATOR or
 // COORDINATOR_NOT_AVAILABLE, and its consumer then never reads. It returns OFFSET_NOT_AVAILABLE and NOT_LEADER_OR_FOLLOWER of a
@@ -34,7 +34,7 @@ func held[M any, P interface {
 	*M
 	wire.Message
 }](wrap func(func(*call, P) wire.Message) handler, f func(*call, P) wire.Message, about subject[P]) handler {
-	return hold(f, about, func(confirmed replica.Confirmed) handler {
+	return hold(f, about, func(confirmed replica.Confirmation) handler {
 		return wrap(func(c *call, request P) wire.Message {
 			c.confirmed = confirmed
 			return f(c, request)
@@ -52,7 +52,7 @@ func heldDeferred[M any, P interface {
 		f(c, request, func(response wire.Message) { answered <- response })
 		return <-answered
 	}
-	return hold(wait, about, func(confirmed replica.Confirmed) handler {
+	return hold(wait, about, func(confirmed replica.Confirmation) handler {
 		return deferred(func(c *call, request P, respond func(wire.Message)) {
 			c.confirmed = confirmed
 			f(c, request, respond)
@@ -64,7 +64,7 @@ func heldDeferred[M any, P interface {
 func hold[M any, P interface {
 	*M
 	wire.Message
-}](f func(*call, P) wire.Message, about subject[P], leased func(replica.Confirmed) handler) handler {
+}](f func(*call, P) wire.Message, about subject[P], leased func(replica.Confirmation) handler) handler {
 	later := blocking(func(c *call, request P) wire.Message {
 		c.confirmed = c.t.o.Replicas.Confirm(c, about(c, request))
 		c.image = c.t.o.Image()
@@ -72,7 +72,7 @@ func hold[M any, P interface {
 	})
 	return func(t *Table, r *listener.Request) {
 		if t.o.Replicas == nil {
-			leased(replica.Confirmed{})(t, r)
+			leased(replica.Confirmation{})(t, r)
 		} else if confirmed, ok := t.o.Replicas.Leased(); ok {
 			leased(confirmed)(t, r)
 		} else {
@@ -82,7 +82,7 @@ func hold[M any, P interface {
 }
 
 // offsets answers with what was confirmed for the request.
-func (c *call) offsets() replica.Offsets { return c.t.o.Replicas.Given(c.confirmed) }
+func (c *call) offsets() replica.OffsetHandler { return c.t.o.Replicas.WithConfirmation(c.confirmed) }
 
 // checkCoordinator returns an error if this broker takes itself for the coordinator of a group while another may have taken over.
 func (c *call) checkCoordinator(groupID string) error { return c.checkState(group.Topic, groupID) }
@@ -100,7 +100,7 @@ func (c *call) checkState(topic, key string) error {
 	switch err := c.offsets().CheckLeader(topic, partition); {
 	case err == nil:
 		return nil
-	case errors.Is(err, replica.ErrInDoubt):
+	case errors.Is(err, replica.ErrLeaderUnconfirmed):
 		return coordinatorInDoubt
 	}
 	return kafka.NotCoordinator

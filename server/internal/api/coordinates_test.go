@@ -164,7 +164,7 @@ func TestALeaderInDoubtHoldsRequestsAndReportsNoState(t *testing.T) {
 			}
 		}
 		for _, x := range heldRequests() {
-			want(x, x.inDoubt, replica.HoldMax)
+			want(x, x.inDoubt, replica.ConfirmationTimeout)
 		}
 		other.leader.Store(&replica.LeaderHint{Leader: 2, Epoch: 1})
 		for _, x := range heldRequests() {

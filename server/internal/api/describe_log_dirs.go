@@ -81,8 +81,8 @@ func LogDirs(replicas *replica.Manager, request *wire.DescribeLogDirsRequest) *w
 				one.Uncompacted, one.CompactedFor, one.Compacting, one.Uncompactable = made.Uncompacted, made.For, made.Percent, made.Failed
 			}
 			if s := r.Link; s != nil {
-				one.Link = &wire.DescribeLogDirsResponseLink{Name: s.Link, State: int8(s.State), Stop: int8(s.Why), Reason: s.Reason, SourceEnd: s.SourceEnd,
-					HighWatermark: s.High, BehindMs: s.BehindFor.Milliseconds(), HeardMs: -1, Missed: s.Missed, Cut: s.Cut}
+				one.Link = &wire.DescribeLogDirsResponseLink{Name: s.Link, State: int8(s.State), Stop: int8(s.Cause), Reason: s.Reason, SourceEnd: s.SourceEnd,
+					HighWatermark: s.High, BehindMs: s.BehindFor.Milliseconds(), HeardMs: -1, Missed: s.Missed, Cut: s.RequiredLimit}
 				if s.Heard >= 0 {
 					one.Link.HeardMs = s.Heard.Milliseconds()
 				}

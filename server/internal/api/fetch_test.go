@@ -188,7 +188,7 @@ func TestFetchSession(t *testing.T) {
 // A partition whose disk failed is one to look for elsewhere, for clients that do not know the code.
 func TestFetchFromAFailedDisk(t *testing.T) {
 	g := fetchGate(t)
-	g.o.Replicas.GiveUp() // so that the next topic has no logs
+	g.o.Replicas.StopCreatingLogs() // so that the next topic has no logs
 	delta := g.apply(aTopic("none", 3, 1)...)
 	g.o.Replicas.Apply(g.image, delta)
 	ask := g.serve(New(g.o))

@@ -72,7 +72,7 @@ func listOffsets(c *call, request *wire.ListOffsetsRequest) wire.Message {
 			times[tp] = 0
 		}
 	}
-	runAll(searches, c.t.o.Replicas.Searches())
+	runAll(searches, c.t.o.Replicas.MaxConcurrentSearches())
 	if fromNode {
 		addTimestamps(c.Context, request, response, c.t.o.Replicas.TimestampAt)
 	}
@@ -137,7 +137,7 @@ func (c *call) findOffset(request *wire.ListOffsetsRequest, topic string,
 		CurrentLeaderEpoch: p.CurrentLeaderEpoch, Timestamp: p.Timestamp,
 		ReplicaID: request.ReplicaID, Isolation: kafka.IsolationLevel(request.IsolationLevel), Context: c.Context})
 	one.ErrorCode = c.t.code(err, "list offsets", topic, p.PartitionIndex)
-	if errors.Is(err, replica.ErrInDoubt) {
+	if errors.Is(err, replica.ErrLeaderUnconfirmed) {
 		one.ErrorCode = offsetsInDoubt
 	} else if one.ErrorCode == kafka.OffsetNotAvailable && c.version() < 5 {
 		one.ErrorCode = kafka.LeaderNotAvailable

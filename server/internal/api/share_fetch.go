@@ -164,7 +164,7 @@ func (c *shareFetch) closeWithConnection() {
 func (c *shareFetch) setFetch(partitions []kafka.TopicIDPartition) {
 	f := &c.fetch
 	f.Group, f.Member, f.Records, f.BatchSize, f.Exact = *c.in.GroupID, *c.in.MemberID, int(c.in.MaxRecords), int(c.in.BatchSize), c.in.ShareAcquireMode == recordLimit
-	f.MaxWait, f.MaxBytes = time.Duration(c.in.MaxWaitMs)*time.Millisecond, c.t.o.Replicas.MostFetched(c.in.MaxBytes)
+	f.MaxWait, f.MaxBytes = time.Duration(c.in.MaxWaitMs)*time.Millisecond, c.t.o.Replicas.MaxFetchBytes(c.in.MaxBytes)
 	if most, limited := c.MostFetched(); limited {
 		f.MaxBytes = min(f.MaxBytes, most)
 	}

@@ -19,7 +19,7 @@ func (t *Table) standing() replication.FencingState {
 	if t.o.Replicas == nil {
 		return replication.Serving
 	}
-	return t.o.Replicas.Standing()
+	return t.o.Replicas.FencingState()
 }
 
 // turnsAway reports whether a request belongs to another broker. It also marks the connections of applications.

@@ -173,7 +173,7 @@ type call struct {
 	// back gives back the token of a request about many partitions, when it is answered.
 	back func()
 	// confirmed is set for a held request (coordinates.go).
-	confirmed replica.Confirmed
+	confirmed replica.Confirmation
 }
 
 // caller identifies the client for the controller and the authorizer.

@@ -81,9 +81,9 @@ func compareHistories(followed map[kafka.TopicPartition]bool, state copies,
 		case c == nil:
 			uncompared = append(uncompared, tp.Topic)
 		case c.HighWatermark == 0:
-		case linklead.Why(c.Stop) == linklead.Diverged, known && end < c.HighWatermark:
+		case linklead.StopCause(c.Stop) == linklead.Diverged, known && end < c.HighWatermark:
 			longer = append(longer, tp.Topic)
-		case !known, linklead.Why(c.Stop) == linklead.Waiting, linklead.Why(c.Stop) == linklead.Runs && c.SourceEnd < 0:
+		case !known, linklead.StopCause(c.Stop) == linklead.Waiting, linklead.StopCause(c.Stop) == linklead.Running && c.SourceEnd < 0:
 			uncompared = append(uncompared, tp.Topic)
 		}
 	}

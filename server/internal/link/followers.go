@@ -57,8 +57,8 @@ func stalledCopies(response *wire.DescribeLogDirsResponse, standby bool) (topics
 				if p.Link == nil {
 					continue
 				}
-				why := linklead.Why(p.Link.Stop)
-				runs := why == linklead.Runs && agrees(p.Link)
+				why := linklead.StopCause(p.Link.Stop)
+				runs := why == linklead.Running && agrees(p.Link)
 				stopped := why > linklead.Waiting && why != linklead.Stale // a stale copy may catch up only once the writes have ended
 				if stopped || metadata.LinkState(p.Link.State) == metadata.LinkClosing || standby && !runs {
 					topics = append(topics, t.Name)

@@ -229,19 +229,19 @@ func agrees(c *wire.DescribeLogDirsResponseLink) bool {
 	if c == nil || metadata.LinkState(c.State) != metadata.LinkCopying || c.SourceEnd < 0 {
 		return false
 	}
-	stop := linklead.Why(c.Stop)
+	stop := linklead.StopCause(c.Stop)
 	return stop != linklead.Diverged && stop != linklead.Recreated
 }
 
 // seemsComplete reports whether a copy runs, and has all that it has heard of. A copy that is throttled hears nothing for a long time.
 func seemsComplete(c *wire.DescribeLogDirsResponseLink) bool {
-	return agrees(c) && linklead.Why(c.Stop) == linklead.Runs && c.HighWatermark >= c.SourceEnd
+	return agrees(c) && linklead.StopCause(c.Stop) == linklead.Running && c.HighWatermark >= c.SourceEnd
 }
 
 // cutIsDone reports whether all partitions of a topic copy again, so that link.cut can go. It would allow later cuts, too.
 func cutIsDone(t *metadata.Topic, state copies) bool {
 	return !slices.ContainsFunc(partitionsOf(t), func(tp kafka.TopicPartition) bool {
-		return !agrees(state[tp]) || linklead.Why(state[tp].Stop) != linklead.Runs
+		return !agrees(state[tp]) || linklead.StopCause(state[tp].Stop) != linklead.Running
 	})
 }
 

@@ -133,7 +133,7 @@ var loadsExempt = []loadRow{
 	exempt("it has an entry for each log: the follower of growthRows loads it when it returns or recovers", strings.Fields(`
 		logdir.floorFile logdir.recoveryPointFile logdir.highWatermarkFile logdir.startOffsetFile
 		logdir.startsFile logdir.compactedFile logdir.manifestFile`)),
-	exempt("it has a line for each of some logs, and is read once into a map", strings.Fields("logdir.basisFile replica.asideFile replica.differsFile")),
+	exempt("it has a line for each of some logs, and is read once into a map", strings.Fields("logdir.basisFile replica.strayListFile replica.differencesFile")),
 	exempt("it has a few values", strings.Fields(`
 		server.locationFile logdir.stampFile scrub.positionFile commitlog.PartitionMetadataFile commitlog.CleanShutdownFile
 		quorum.electorsFile quorum.joinedFile quorum.electionFile quorum.raftStateFile`)),

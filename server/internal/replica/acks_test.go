@@ -20,10 +20,10 @@ func TestAcksAgainstModel(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			dice := rand.New(rand.NewPCG(seed, 3))
 			var mu sync.Mutex
-			pause := func(most int) time.Duration {
+			pause := func(maxBytes int) time.Duration {
 				mu.Lock()
 				defer mu.Unlock()
-				return time.Duration(dice.IntN(most)) * time.Millisecond
+				return time.Duration(dice.IntN(maxBytes)) * time.Millisecond
 			}
 			fail := vfs.NewFail(vfs.NewMem())
 			n := newNode(t, fail, nil).load()
@@ -32,7 +32,7 @@ func TestAcksAgainstModel(t *testing.T) {
 			n.apply(topicRecords("u", idU, 3, "durability", "cache")...)
 			fail.Add(&vfs.Rule{Ops: vfs.OpSync, Path: appendedFiles, Hook: func(vfs.Op, string) { time.Sleep(pause(40)) }})
 
-			answers := map[*AppendRequest]int{}
+			fetched := map[*AppendRequest]int{}
 			taken := map[string][]bool{} // by partition: which offsets were given out
 			highs := map[string]int64{}
 			var all sync.WaitGroup
@@ -46,7 +46,7 @@ func TestAcksAgainstModel(t *testing.T) {
 						req.Done = func(r *AppendRequest) {
 							mu.Lock()
 							defer mu.Unlock()
-							answers[r]++
+							fetched[r]++
 							for j := range r.Entries {
 								e := &r.Entries[j]
 								if e.Err != nil {
@@ -58,8 +58,8 @@ func TestAcksAgainstModel(t *testing.T) {
 								if acks == 1 && e.Topic == "t" && p.log.Flushed() < end {
 									t.Errorf("seed %d: acks=1 was answered at %d with only %d on the disk", seed, end, p.log.Flushed())
 								}
-								if acks == -1 && p.high.Load() < end {
-									t.Errorf("seed %d: acks=all was answered at %d with the high watermark at %d", seed, end, p.high.Load())
+								if acks == -1 && p.highWatermark.Load() < end {
+									t.Errorf("seed %d: acks=all was answered at %d with the high watermark at %d", seed, end, p.highWatermark.Load())
 								}
 								key := p.tp().String()
 								for _, offset := range []int64{end - 2, end - 1} {
@@ -71,12 +71,12 @@ func TestAcksAgainstModel(t *testing.T) {
 									}
 									taken[key][offset] = true
 								}
-								if h := p.high.Load(); h < highs[key] {
+								if h := p.highWatermark.Load(); h < highs[key] {
 									t.Errorf("seed %d: the high watermark of %s went back from %d to %d", seed, key, highs[key], h)
 								} else {
 									highs[key] = h
 								}
-								if e.Topic == "t" && p.high.Load() > p.log.Flushed() {
+								if e.Topic == "t" && p.highWatermark.Load() > p.log.Flushed() {
 									t.Errorf("seed %d: the high watermark of %s is past what is on the disk", seed, key)
 								}
 							}
@@ -96,10 +96,10 @@ func TestAcksAgainstModel(t *testing.T) {
 			fail.Clear()
 			mu.Lock()
 			defer mu.Unlock()
-			if len(answers) != 60 {
-				t.Errorf("seed %d: %d of 60 requests were answered", seed, len(answers))
+			if len(fetched) != 60 {
+				t.Errorf("seed %d: %d of 60 requests were answered", seed, len(fetched))
 			}
-			for _, count := range answers {
+			for _, count := range fetched {
 				if count != 1 {
 					t.Errorf("seed %d: a request was answered %d times", seed, count)
 				}
@@ -111,8 +111,8 @@ func TestAcksAgainstModel(t *testing.T) {
 						t.Errorf("seed %d: offset %d of %s was never given out", seed, offset, key)
 					}
 				}
-				if int64(len(taken[key])) != p.log.EndOffset() || p.high.Load() != p.log.EndOffset() {
-					t.Errorf("seed %d: %s ends at %d, watermark %d, %d were given out", seed, key, p.log.EndOffset(), p.high.Load(), len(taken[key]))
+				if int64(len(taken[key])) != p.log.EndOffset() || p.highWatermark.Load() != p.log.EndOffset() {
+					t.Errorf("seed %d: %s ends at %d, watermark %d, %d were given out", seed, key, p.log.EndOffset(), p.highWatermark.Load(), len(taken[key]))
 				}
 			}
 		})

@@ -15,36 +15,36 @@ import (
 // aside as strays the loaded logs that it does not place here. Later calls take only locks that guard memory. They wait while logs are
 // created or deleted, but not for a hung disk or for the deletion of a large topic.
 func (m *Manager) Apply(image *metadata.Image, delta *metadata.Delta) {
-	logdir.Await(context.Background(), m.shaping(func(wake *wakes) { m.apply(image, delta, wake) }))
+	logdir.Await(context.Background(), m.withReplicaSetLock(func(wake *wakeList) { m.apply(image, delta, wake) }))
 }
 
-// shaping runs a change under shape, and returns the jobs that it has queued.
-func (m *Manager) shaping(change func(*wakes)) []*logdir.Job {
-	wake, release := newWakes(), m.holdJobs()
-	m.shape.Lock()
+// withReplicaSetLock runs a change under shape, and returns the jobs that it has queued.
+func (m *Manager) withReplicaSetLock(change func(*wakeList)) []*logdir.Job {
+	wake, release := newWakeList(), m.holdJobs()
+	m.replicaSetMu.Lock()
 	change(wake)
 	jobs := m.jobs
 	m.jobs = nil
-	m.shape.Unlock()
-	m.answer(wake)
+	m.replicaSetMu.Unlock()
+	m.completeAsync(wake)
 	release()
 	return jobs
 }
 
-// answer answers requests on another goroutine, because answering a fetch reads from the disk.
-func (m *Manager) answer(wake *wakes) {
+// completeAsync answers requests on another goroutine, because answering a fetch reads from the disk.
+func (m *Manager) completeAsync(wake *wakeList) {
 	if wake.empty() {
 		wake.run()
 		return
 	}
-	m.answers.Go(wake.run)
+	m.asyncResponses.Go(wake.run)
 }
 
-func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wakes) {
+func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wakeList) {
 	m.image.Store(image)
-	m.cordon(image)
+	m.updateCordons(image)
 	if !m.started {
-		m.throttle(image)
+		m.updateThrottles(image)
 		m.resizePools(image)
 		m.defaults = m.settingsOf(image, "")
 		for t := range image.Topics() {
@@ -55,8 +55,8 @@ func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wake
 		for _, d := range m.dirs {
 			d.start()
 		}
-		m.replaceClaimed(image)
-		m.cureAll(image, wake)
+		m.replaceInitialLogs(image)
+		m.repairAll(image, wake)
 		m.resumeMoves()
 		return
 	}
@@ -68,30 +68,30 @@ func (m *Manager) apply(image *metadata.Image, delta *metadata.Delta, wake *wake
 		m.links.setRates(image)
 	}
 	if brokerChanged {
-		m.throttle(image)
+		m.updateThrottles(image)
 		m.resizePools(image)
 		m.defaults = m.settingsOf(image, "")
 	}
 	// One delta can change both the role of a partition and the settings of its topic, which cannot be applied at the same instant.
 	changes := m.changedSettings(image, delta, brokerChanged)
 	for _, c := range changes {
-		c.topic.prepare(c.settings)
+		c.topic.applyInterimSettings(c.settings)
 	}
-	for old, now := range delta.ChangedTopics() {
-		if old != nil && (now == nil || now.ID != old.ID) {
+	for old, meta := range delta.ChangedTopics() {
+		if old != nil && (meta == nil || meta.ID != old.ID) {
 			m.deleteTopic(old.ID, wake)
 			if m.tiers != nil && delta.HadObjects(old.Name) {
 				m.tiers.TopicDeleted(old.Name, old.ID)
 			}
 		}
-		if now != nil {
-			m.applyTopic(image, now, wake)
+		if meta != nil {
+			m.applyTopic(image, meta, wake)
 		}
 	}
 	for _, c := range changes {
 		m.configure(c.topic, c.settings, wake)
 	}
-	m.cureAll(image, wake)
+	m.repairAll(image, wake)
 }
 
 // settingsChange is a topic with the settings that it will get.
@@ -151,7 +151,7 @@ func (m *Manager) settingsOf(image *metadata.Image, name string) *settings {
 
 // configure applies a topic's settings. When the class becomes disk, or flush.messages is reached by being lowered, what was acknowledged
 // from the cache is flushed now.
-func (m *Manager) configure(t *topic, s *settings, wake *wakes) {
+func (m *Manager) configure(t *topic, s *settings, wake *wakeList) {
 	old := t.settings.Swap(s)
 	if old == s {
 		return
@@ -167,21 +167,21 @@ func (m *Manager) configure(t *topic, s *settings, wake *wakes) {
 		}
 		if s.Durability == DurabilityDisk {
 			p.disk.BecameDurable()
-		} else if !p.kept(p.log.EndOffset(), p.log.Flushed()) {
+		} else if !p.meetsDurability(p.log.EndOffset(), p.log.Flushed()) {
 			p.disk.QueueSync()
 			p.dir.StartSync()
 		}
 		p.mu.Lock()
-		if p.lead != nil {
-			p.updateLead(p.role.Load(), m.now())
+		if p.leaderState != nil {
+			p.updateLeaderState(p.role.Load(), m.now())
 		}
-		p.retier(p.role.Load(), true)
+		p.updateTiering(p.role.Load(), true)
 		p.mu.Unlock()
 		p.changed() // the log start moves when tiered storage is turned off
-		p.relink(p.currentRole())
+		p.updateLinkLeader(p.currentRole())
 		p.advance(wake) // a change of min.insync.replicas or of the class may let the watermark rise
 	}
-	if asked := s.log.CompactionRequested; asked != 0 && asked != old.log.CompactionRequested {
+	if requested := s.log.CompactionRequested; requested != 0 && requested != old.log.CompactionRequested {
 		for _, d := range m.dirs {
 			d.After(0, func() { m.cleaner.Run(d.Dir) })
 		}
@@ -189,17 +189,17 @@ func (m *Manager) configure(t *topic, s *settings, wake *wakes) {
 }
 
 // applyTopic brings the replicas of one topic in line with the image.
-func (m *Manager) applyTopic(image *metadata.Image, now *metadata.Topic, wake *wakes) {
-	t := m.topics.byID(now.ID)
+func (m *Manager) applyTopic(image *metadata.Image, meta *metadata.Topic, wake *wakeList) {
+	t := m.topics.byID(meta.ID)
 	if t != nil {
 		for p := range t.all() {
-			if now.Partition(p.index) == nil { // a snapshot has replaced the topic with a copy that has its id and fewer partitions
+			if meta.Partition(p.index) == nil { // a snapshot has replaced the topic with a copy that has its id and fewer partitions
 				m.remove(p, wake)
 			}
 		}
 	}
 	var fresh []*Partition
-	for n, part := range now.Partitions {
+	for n, part := range meta.Partitions {
 		var p *Partition
 		if t != nil {
 			p = t.partition(int32(n))
@@ -208,25 +208,25 @@ func (m *Manager) applyTopic(image *metadata.Image, now *metadata.Topic, wake *w
 		case !mine && p != nil:
 			m.remove(p, wake)
 		case !mine:
-		case m.making.blocks(now, int32(n)):
+		case m.pendingLogs.blocks(meta, int32(n)):
 		case p != nil && (m.outdated(p, part) || p.becameCopy(part)):
 			m.retire(p, wake)
 			fresh = append(fresh, m.replaceLog(p, part))
-		case p != nil && m.mustTakeBack(p, part):
+		case p != nil && m.mustRestoreFallback(p, part):
 			m.retire(p, wake)
-			m.takeBack(p, now)
+			m.restoreFallback(p, meta)
 		case p != nil:
 			p.markGeneration(part.Copy().Generation)
 			if r := p.currentRole(); r.partitionEpoch != part.PartitionEpoch || r.epoch != part.LeaderEpoch {
 				p.setRole(m.roleOf(part), wake)
-				if dir, _ := part.Directory(m.nodeID); dir == kafka.LostDirectory && !p.flawed() && !p.recopying.Load() && m.cluster != nil {
+				if dir, _ := part.Directory(m.nodeID); dir == kafka.LostDirectory && !p.isCorrupt() && !p.recopying.Load() && m.cluster != nil {
 					m.cluster.AssignDirectory(p.key(), p.dir.ID) // "lost" was reported for the previous log
 				}
 			}
 		default:
 			if t == nil {
-				t = &topic{name: now.Name, id: now.ID, usage: census.NewTopic(now.Name, now.ID, time.Now())}
-				t.settings.Store(m.settingsOf(image, now.Name))
+				t = &topic{name: meta.Name, id: meta.ID, usage: census.NewTopic(meta.Name, meta.ID, time.Now())}
+				t.settings.Store(m.settingsOf(image, meta.Name))
 			}
 			fresh = append(fresh, newPartition(t, int32(n)))
 		}
@@ -234,13 +234,13 @@ func (m *Manager) applyTopic(image *metadata.Image, now *metadata.Topic, wake *w
 	if len(fresh) == 0 {
 		return
 	}
-	if m.topics.byID(now.ID) == nil {
+	if m.topics.byID(meta.ID) == nil {
 		defer m.topics.add(t)
 	}
 	if m.started {
-		m.hostLater(fresh, now)
+		m.addReplicasAsync(fresh, meta)
 	} else {
-		m.hostNow(fresh, now, wake)
+		m.addInitialReplicas(fresh, meta, wake)
 	}
 }
 
@@ -249,12 +249,12 @@ func (m *Manager) roleOf(part *metadata.Partition) role {
 	return role{
 		leading: part.Leader == m.nodeID, leader: part.Leader, epoch: part.LeaderEpoch, partitionEpoch: part.PartitionEpoch,
 		replicas: part.Replicas, isr: part.ISR, elr: part.ELR, recovering: part.RecoveryState != 0,
-		moving: part.ReassignmentAndELR, link: part.Link, copy: part.Copy(),
+		reassignment: part.ReassignmentAndELR, link: part.Link, linkCopy: part.Copy(),
 	}
 }
 
 // deleteTopic deletes every replica of a topic on this node.
-func (m *Manager) deleteTopic(id kafka.TopicID, wake *wakes) {
+func (m *Manager) deleteTopic(id kafka.TopicID, wake *wakeList) {
 	t := m.topics.byID(id)
 	if t == nil {
 		return

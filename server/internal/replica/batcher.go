@@ -46,8 +46,8 @@ func (m *Manager) spawn(f func()) bool {
 	switch {
 	case m.closed:
 		return false
-	case m.crank != nil:
-		m.crank.After(0, f)
+	case m.simulation != nil:
+		m.simulation.After(0, f)
 	default:
 		m.work.Go(f)
 	}

@@ -182,13 +182,13 @@ func TestPowerCutsWhileCompacting(t *testing.T) {
 		d := n.m.dirs[0]
 		d.Simulate(logdir.Simulation{JournalBytes: 16 * vfs.DirectSector})
 		n.apply(topic()...)
-		type cut struct {
+		type afterTruncation struct {
 			disk  *vfs.Mem
 			acked [2]map[string]int
 			what  string
 		}
 		var mu sync.Mutex
-		var cuts []cut
+		var cuts []afterTruncation
 		acked := [2]map[string]int{{}, {}}
 		dice := rand.New(rand.NewPCG(seed, 9))
 		mem.SetSyncHook(func(name string) {
@@ -202,7 +202,7 @@ func TestPowerCutsWhileCompacting(t *testing.T) {
 				o.Rand = rand.New(rand.NewPCG(dice.Uint64(), 0))
 			}
 			before := [2]map[string]int{maps.Clone(acked[0]), maps.Clone(acked[1])}
-			cuts = append(cuts, cut{mem.CrashClone(o), before, name})
+			cuts = append(cuts, afterTruncation{mem.CrashClone(o), before, name})
 		})
 		var writers sync.WaitGroup
 		for p := range int32(2) {

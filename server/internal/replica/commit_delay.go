@@ -37,7 +37,7 @@ type commitDelay struct {
 	// The group that the next request joins. Its number starts at 1.
 	group           uint64
 	requests, bytes int
-	followers       *wakes
+	followers       *wakeList
 	timer           *time.Timer
 }
 
@@ -87,7 +87,7 @@ func (c *commitDelay) join(bytes int) (group uint64, arrived time.Time) {
 }
 
 func (c *commitDelay) openGroup(delay time.Duration) {
-	c.followers = newWakes()
+	c.followers = newWakeList()
 	c.open.Store(true)
 	switch {
 	case c.after != nil:
@@ -160,10 +160,10 @@ func (c *commitDelay) releaseAndUnlock() {
 	}
 }
 
-// parks reports whether a fetch that has found some bytes should wait for the rest of the open group. A parked fetch reads its records
+// shouldPark reports whether a fetch that has found some bytes should wait for the rest of the open group. A parked fetch reads its records
 // again, so those that a throttle has counted are sent at once. It would count them twice, or withhold them because of the first count.
 // A seam is sent at once too: it lies below the fetch offset, so the release of the group would find nothing to answer with.
-func (c *commitDelay) parks(req *FetchRequest, bytes int64) bool {
+func (c *commitDelay) shouldPark(req *FetchRequest, bytes int64) bool {
 	if !c.open.Load() || req.ReplicaID < 0 || req.MaxWait <= 0 || bytes >= groupBytes {
 		return false
 	}

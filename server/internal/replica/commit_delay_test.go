@@ -126,9 +126,9 @@ func TestASeamDoesNotWaitForAGroup(t *testing.T) {
 		r := newDelayRig(t, time.Millisecond)
 		defer r.close()
 		leader := r.nodes[1]
-		leader.m.delay.mu.Lock()
-		leader.m.delay.openGroup(time.Millisecond)
-		leader.m.delay.mu.Unlock()
+		leader.m.commitDelay.mu.Lock()
+		leader.m.commitDelay.openGroup(time.Millisecond)
+		leader.m.commitDelay.mu.Unlock()
 
 		const seamStart = -2 // as in package replication
 		req := fetchOf("t", 1)

@@ -60,7 +60,7 @@ func (p *Partition) compaction() *Compaction {
 func (m *Manager) newCleaner() *cleaner.Cleaner {
 	return cleaner.New(cleaner.Options{
 		Config: m.cleanerConfig, Logs: m.compactedLogs, Now: m.now, Wall: m.wall,
-		Hold:   func(l *logdir.Log) time.Duration { return partitionOf(l).hold(m.cleanerConfig().MaxHold) },
+		Hold:   func(l *logdir.Log) time.Duration { return partitionOf(l).tombstoneHold(m.cleanerConfig().MaxHold) },
 		Paused: func(l *logdir.Log) bool { return m.verifier.paused(l, m.now()) },
 	})
 }

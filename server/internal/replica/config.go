@@ -268,9 +268,9 @@ type Options struct {
 	// Peers reaches the other brokers. It is nil for a single node.
 	Peers Peers
 	// AskBroker reaches them for comparisons of replicas. With nil, the replicas on other brokers are left out.
-	AskBroker AskBroker
+	AskBroker VerifyTransport
 	// OnCut hears of committed records that a follower has given up. It must not block, and may be nil.
-	OnCut func(Cut)
+	OnCut func(Truncation)
 	// Sources reaches the clusters that links copy from. With nil, nothing is copied.
 	Sources Sources
 	// LinkRate returns the link.rate of a link in bytes a second. It is called when settings change. nil, or 0: no limit.

@@ -19,7 +19,7 @@ func (m *Manager) DescribeLogDirs(wanted func(topic string, partition int32) boo
 	for i, d := range m.dirs {
 		info := &infos[i]
 		at[d] = info
-		*info = DirInfo{Dir: d.named(), TotalBytes: -1, UsableBytes: -1, Cordoned: d.cordoned.Load()}
+		*info = DirInfo{Dir: d.identity(), TotalBytes: -1, UsableBytes: -1, Cordoned: d.cordoned.Load()}
 		if d.Offline() {
 			info.Err = kafka.KafkaStorageError
 			continue
@@ -50,7 +50,7 @@ func (m *Manager) DescribeLogDirs(wanted func(topic string, partition int32) boo
 }
 
 // lag is how far the end of this replica lies behind the high watermark.
-func (p *Partition) lag() int64 { return max(0, p.high.Load()-p.log.EndOffset()) }
+func (p *Partition) lag() int64 { return max(0, p.highWatermark.Load()-p.log.EndOffset()) }
 
 // DescribeProducers lists the producers known to this node's replica of a partition. Tools ask the leader, or a replica that they name in
 // order to compare.
@@ -82,8 +82,8 @@ func (p *Partition) stats() PartitionStats {
 	r := p.currentRole()
 	s := PartitionStats{
 		Topic: p.topic.name, Partition: p.index, Dir: p.dir.Path,
-		Leader: r.leading, LeaderEpoch: r.epoch, Replicas: len(r.replicas), ISR: len(r.isr), UnderReplicated: len(r.isr) < r.factor(),
-		UnderMinISR: r.leading && r.short(p.topic.settings.Load()), HighWatermark: p.high.Load(),
+		Leader: r.leading, LeaderEpoch: r.epoch, Replicas: len(r.replicas), ISR: len(r.isr), UnderReplicated: len(r.isr) < r.replicationFactor(),
+		UnderMinISR: r.leading && r.underMinISR(p.topic.settings.Load()), HighWatermark: p.highWatermark.Load(),
 		AtMinISR: r.leading && len(r.isr) == r.minISR(p.topic.settings.Load()), Online: p.disk.Usable(), Link: p.linkStatus(),
 	}
 	if p.log != nil {
@@ -97,9 +97,9 @@ func (p *Partition) stats() PartitionStats {
 	return s
 }
 
-// Broken returns the partitions that are offline although their directory is not, by topic and number: their logs are damaged, or could not
+// OfflinePartitions returns the partitions that are offline although their directory is not, by topic and number: their logs are damaged, or could not
 // be created. It reads a few flags of every partition.
-func (m *Manager) Broken() (broken []kafka.TopicPartition) {
+func (m *Manager) OfflinePartitions() (broken []kafka.TopicPartition) {
 	for p := range m.topics.replicas() {
 		if !p.disk.Usable() && !p.dir.Offline() {
 			broken = append(broken, p.tp())
@@ -135,8 +135,8 @@ type DirStats struct {
 	Scrubbed int64
 	// ScrubPassSeconds is how long the scrubber needs for all logs at its rate, or 0 before its first pass.
 	ScrubPassSeconds float64
-	// CommittedCuts counts how often a follower has given up records below its own watermark, or for a leader in doubt.
-	CommittedCuts int64
+	// CommittedTruncations counts how often a follower has given up records below its own watermark, or for a leader in doubt.
+	CommittedTruncations int64
 }
 
 // Dirs returns the metrics of every directory, in the order of the configuration.
@@ -147,7 +147,7 @@ func (m *Manager) Dirs() []DirStats {
 		if rate := m.broker.ScrubBytesPerSecond; rate > 0 {
 			stats[i].ScrubPassSeconds = float64(d.scrubBytes.Load()) / float64(rate)
 		}
-		stats[i].CommittedCuts = d.aside.cuts.Load()
+		stats[i].CommittedTruncations = d.strays.truncations.Load()
 	}
 	return stats
 }

@@ -41,7 +41,7 @@ func TestAFormerLeaderFlushesForALeaderInClassDisk(t *testing.T) {
 			c.apply(change)
 		}
 		time.Sleep(2 * time.Second)
-		check(t, "the new leader knows its watermark", c.nodes[1].m.topics.byName("t").partition(0).knowsHigh(), true)
+		check(t, "the new leader knows its watermark", c.nodes[1].m.topics.byName("t").partition(0).highWatermarkKnown(), true)
 	})
 }
 
@@ -88,7 +88,7 @@ func TestAFollowerFlushesForALeaderInClassDisk(t *testing.T) {
 		time.Sleep(time.Second)
 		appendTo(2, 0)
 		elect(1)
-		check(t, "the new leader knows its watermark", replica(1).knowsHigh(), true)
+		check(t, "the new leader knows its watermark", replica(1).highWatermarkKnown(), true)
 		appendTo(1, 2)
 		elect(2)
 		appendTo(2, 2)

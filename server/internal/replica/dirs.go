@@ -26,19 +26,19 @@ type logDir struct {
 
 	janitor  *retention.Janitor
 	scrubber *scrub.Scrubber
-	aside    aside
-	space    space
+	strays   strayList
+	space    diskSpace
 	// differing and omitted are what comparisons of replicas have found, and what the scrubber has left out.
 	differing differences
 	omitted   omissions
-	// startedAt is when the periodic work began, in the unit of Partition.born. scrubBytes is the size of all logs when the scrubber last
+	// startedAt is when the periodic work began, in the unit of Partition.createdAt. scrubBytes is the size of all logs when the scrubber last
 	// began a pass.
 	startedAt  int32
 	scrubBytes atomic.Int64
-	// routine summarizes the deletions and truncations of logs. watchAside flushes it every minute.
-	routine streak.Digest
+	// routineLog summarizes the deletions and truncations of logs. watchStrays flushes it every minute.
+	routineLog streak.Digest
 	// linkSteps has the linked leaders whose next step is due.
-	linkSteps batcher[*linkRun]
+	linkSteps batcher[*linkAction]
 
 	cordoned atomic.Bool
 	// replicas counts the partitions placed here.
@@ -50,14 +50,14 @@ func newLogDir(o *Options, m *Manager, dir Dir, handles int) *logDir {
 	d.Dir = logdir.New(logdir.Options{
 		Path: dir.Path, Handles: segment.NewHandles(o.FS, handles), Host: d, Config: o.Broker.Config, Log: m.log, Budget: o.Budget, Locked: o.Locked,
 	})
-	d.janitor = retention.New(d.Dir, d, m.wall, &d.routine)
+	d.janitor = retention.New(d.Dir, d, m.wall, &d.routineLog)
 	d.Trash = d.janitor
 	d.linkSteps.init(m, d.stepAll)
-	d.scrubber = scrub.New(d.Dir, func(l *logdir.Log) { m.damaged(partitionOf(l)) }, d.beginScrub)
+	d.scrubber = scrub.New(d.Dir, func(l *logdir.Log) { m.markCorrupt(partitionOf(l)) }, d.beginScrub)
 	return d
 }
 
-func (d *logDir) named() Dir { return Dir{Path: d.Path, ID: d.ID} }
+func (d *logDir) identity() Dir { return Dir{Path: d.Path, ID: d.ID} }
 
 // partitionOf returns the owner of an attached log.
 func partitionOf(l *logdir.Log) *Partition { return l.Owner().(*Partition) }
@@ -73,7 +73,7 @@ func (d *logDir) start() {
 	d.scrubber.Start(b.ScrubBytesPerSecond, b.ScrubInterval)
 	d.manager.cleaner.Start(d.Dir)
 	d.After(b.ProducerExpirationCheck, d.expireProducers)
-	d.After(asideCheck, d.watchAside)
+	d.After(strayCheckInterval, d.watchStrays)
 	if d.manager.history.unregistered || d.manager.history.uncompared.Load() {
 		d.After(0, d.watchHistory)
 	}
@@ -102,8 +102,8 @@ func (d *logDir) expireProducers() {
 // close flushes the logs, answers the requests that still wait, and closes the directory.
 func (d *logDir) close() error {
 	d.Stop()
-	d.routine.Flush(d.log)
-	d.each(func(p *Partition, wake *wakes) {
+	d.routineLog.Flush(d.log)
+	d.each(func(p *Partition, wake *wakeList) {
 		r := *p.currentRole()
 		r.leading = false
 		p.setRole(r, wake)
@@ -112,8 +112,8 @@ func (d *logDir) close() error {
 }
 
 // each calls do for every replica in the directory, and then answers what that has released.
-func (d *logDir) each(do func(*Partition, *wakes)) {
-	wake := newWakes()
+func (d *logDir) each(do func(*Partition, *wakeList)) {
+	wake := newWakeList()
 	for p := range d.manager.topics.replicas() {
 		if p.dir == d {
 			do(p, wake)
@@ -124,7 +124,7 @@ func (d *logDir) each(do func(*Partition, *wakes)) {
 
 // The methods of logdir.Host.
 
-func (d *logDir) Notices() logdir.Notices { return newWakes() }
+func (d *logDir) Notices() logdir.Notices { return newWakeList() }
 func (d *logDir) BrokerEpoch() int64      { return d.manager.brokerEpoch.Load() }
 
 func (d *logDir) ProducerExpiration() time.Duration {
@@ -137,71 +137,71 @@ func (d *logDir) DefaultLogConfig() commitlog.Config {
 }
 
 func (d *logDir) Failed(cause error) {
-	d.each(func(p *Partition, wake *wakes) { p.fail(kafka.KafkaStorageError, wake) })
+	d.each(func(p *Partition, wake *wakeList) { p.failWaiters(kafka.KafkaStorageError, wake) })
 	if m := d.manager; m.cluster != nil {
-		m.cluster.DirFailed(d.named(), len(m.OnlineDirs()), cause)
+		m.cluster.DirFailed(d.identity(), len(m.OnlineDirs()), cause)
 	}
 }
 
-func (d *logDir) Damaged(l *logdir.Log) { partitionOf(l).healIfFlawed() }
+func (d *logDir) Damaged(l *logdir.Log) { partitionOf(l).repairIfCorrupt() }
 
 func (d *logDir) Stalled(limit time.Duration) {
 	if c := d.manager.cluster; c != nil {
-		c.SyncStalled(d.named(), limit)
+		c.SyncStalled(d.identity(), limit)
 	}
 }
 
 func (d *logDir) Resumed(took time.Duration) {
 	if c := d.manager.cluster; c != nil {
-		c.SyncResumed(d.named(), took)
+		c.SyncResumed(d.identity(), took)
 	}
 }
 
 // The methods of logdir.Notices.
 
-func (w *wakes) Flushed(l *logdir.Log) { partitionOf(l).advance(w) }
-func (w *wakes) Deliver()              { w.run() }
+func (w *wakeList) Flushed(l *logdir.Log) { partitionOf(l).advance(w) }
+func (w *wakeList) Deliver()              { w.run() }
 
-func (w *wakes) Lost(l *logdir.Log) {
+func (w *wakeList) Lost(l *logdir.Log) {
 	p := partitionOf(l)
-	p.fail(kafka.KafkaStorageError, w)
-	p.dir.manager.damaged(p)
+	p.failWaiters(kafka.KafkaStorageError, w)
+	p.dir.manager.markCorrupt(p)
 }
 
 // The methods of retention.Replicas.
 
 func (d *logDir) Retainable(l *logdir.Log, now time.Time) (int64, error) {
 	p := partitionOf(l)
-	p.healIfFlawed()
+	p.repairIfCorrupt()
 	return p.retainable(now)
 }
 
 func (d *logDir) Trimmed(l *logdir.Log) { partitionOf(l).wakeFetchesNow() }
 
-// place chooses the directory of a new replica: the one that MoveReplica asked for, or else the one that the image names, or else the
+// chooseDirectory chooses the directory of a new replica: the one that MoveReplica asked for, or else the one that the image names, or else the
 // online, uncordoned directory with the fewest replicas among those that have about the most room, the first of them by path. If all are
 // cordoned it takes the emptiest, since the controller knew that when it placed the replica here. If all are offline it takes any, and the
 // replica is offline too.
-func (m *Manager) place(p *Partition, part *metadata.Partition) {
-	best := m.moves.placeOf(p.tp())
+func (m *Manager) chooseDirectory(p *Partition, part *metadata.Partition) {
+	best := m.moves.takeRequested(p.tp())
 	assigned, _ := part.Directory(m.nodeID)
 	if i := slices.IndexFunc(m.dirs, func(d *logDir) bool { return d.ID == assigned }); best == nil && i >= 0 {
 		best = m.dirs[i]
 	}
 	if best == nil {
 		best = m.dirs[0]
-		roomy := m.leastUsed() + aboutAsUsed
+		maxUsed := m.leastUsed() + usageTolerance
 		for _, d := range m.dirs {
-			if d.isBetterThan(best, roomy) {
+			if d.isBetterThan(best, maxUsed) {
 				best = d
 			}
 		}
 	}
-	p.putIn(best, best.NewLog(p.tp(), p.topic.id))
+	p.assignLog(best, best.NewLog(p.tp(), p.topic.id))
 }
 
-// aboutAsUsed is by what part of its disk a directory may be fuller than the emptiest, and still get its share of new replicas.
-const aboutAsUsed = 0.2
+// usageTolerance is by what part of its disk a directory may be fuller than the emptiest, and still get its share of new replicas.
+const usageTolerance = 0.2
 
 // leastUsed returns the used part of the emptiest disk that takes new replicas.
 func (m *Manager) leastUsed() float64 {
@@ -215,20 +215,20 @@ func (m *Manager) leastUsed() float64 {
 }
 
 // isBetterThan compares two directories for a new replica. A disk has room enough if at most the part roomy of it is used.
-func (d *logDir) isBetterThan(other *logDir, roomy float64) bool {
+func (d *logDir) isBetterThan(other *logDir, maxUsed float64) bool {
 	switch {
 	case d.Offline() || other.Offline():
 		return !d.Offline()
 	case d.cordoned.Load() != other.cordoned.Load():
 		return other.cordoned.Load()
-	case (d.space.used() > roomy) != (other.space.used() > roomy):
-		return other.space.used() > roomy
+	case (d.space.used() > maxUsed) != (other.space.used() > maxUsed):
+		return other.space.used() > maxUsed
 	}
 	return d.replicas.Load() < other.replicas.Load()
 }
 
-// cordon reads from the image which directories take no new replicas (KIP-1066).
-func (m *Manager) cordon(image *metadata.Image) {
+// updateCordons reads from the image which directories take no new replicas (KIP-1066).
+func (m *Manager) updateCordons(image *metadata.Image) {
 	if self := image.Broker(m.nodeID); self != nil {
 		for _, d := range m.dirs {
 			d.cordoned.Store(slices.Contains(self.CordonedDirs, d.ID))

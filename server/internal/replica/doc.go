@@ -29,8 +29,8 @@
 //	logdir.Log.QueueSync  puts the log on its directory's list for the next round (class disk)
 //	Partition.park        puts the entry on the partition's waiting list, using memory inside the entry
 //	commitDelay.join      starts the round and wakes the followers, at once or together with the next requests
-//	a round of logdir     syncs, and calls wakes.Flushed, which moves the watermark
-//	wakes.run             answers the requests that this has released, outside of all locks
+//	a round of logdir     syncs, and calls wakeList.Flushed, which moves the watermark
+//	wakeList.run             answers the requests that this has released, outside of all locks
 //
 // None of this allocates. Append runs on the goroutine that read the request. A waiting fetch costs one timer and a place on the list
 // of each of its partitions, and is answered by the goroutine that moves the watermark.
@@ -38,29 +38,29 @@
 // # Idle partitions
 //
 // A fetch session stops reading a partition whose records are all committed, once the reader has them and knows the watermark and the log
-// start (idle.go). So one that has an error, or whose records a byte limit or a throttle holds back, is read by every fetch. So is one
+// start (idle_partitions.go). So one that has an error, or whose records a byte limit or a throttle holds back, is read by every fetch. So is one
 // whose follower is outside the ISR.
 //
-// Whatever can change the answer must either call Partition.changed, as collect and wakeFetches do, or be part of Manager.terms, as the
-// lease and the ACLs are. The simulator checks that with a full walk after each answer (crank_walk.go). A session also reads an idle
+// Whatever can change the answer must either call Partition.changed, as collect and wakeFetches do, or be part of Manager.sessionTerms, as the
+// lease and the ACLs are. The simulator checks that with a full walk after each answer (simulation_checks.go). A session also reads an idle
 // partition once in fetchsession.IdleMax.
 //
 // An idle follower inherits the time of its session's last request. The check of lag skips a partition whose in-sync followers are all
-// idle, and looks at their sessions instead (lag.go).
+// idle, and looks at their sessions instead (lag_check.go).
 //
 // # Locks
 //
-// Manager.shape is held while replicas are added and removed. Then come a partition's locks: mu (the role), waitMu (the waiting
+// Manager.replicaSetMu is held while replicas are added and removed. Then come a partition's locks: mu (the role), waitMu (the waiting
 // requests), and those of its log. The locks of a fetch session and of a parked fetch lie between mu and waitMu. No request is answered
 // while any of them is held.
 //
 // The locks of this package guard memory only. The goroutine that applies images takes no other kind, so a hung write does not stop a
 // change of role: an append in progress ends in the role that it began in, and commitlog.Log.SetWriter keeps later ones out. Logs are
-// created and deleted on another goroutine (host.go).
+// created and deleted on another goroutine (replica_lifecycle.go).
 //
 // # Other replicas
 //
-// A leader tracks its followers, decides what is committed, and asks the controller to change the ISR (leading.go, alter.go). A
+// A leader tracks its followers, decides what is committed, and asks the controller to change the ISR (leader_state.go, alter_partition.go). A
 // follower appends what its leader sends and has it synced; its next fetch reports how far it has appended and flushed. Where the two
 // logs diverge, the follower truncates its own (follower.go).
 //
@@ -69,9 +69,9 @@
 //	Lead.Fetched ◄── position ────────── a round of logdir, fetcher.Slot.Flushed
 //	LeaderState.HighWatermark, collect: acknowledged
 //
-// A damaged replica is rebuilt from its leader (heal.go). Its old log is kept, and listed in the file millrace-set-aside, until the
-// new one is in sync (aside.go). A leader compares its replicas when an operator or a scrubber asks (verify.go). One that differs is
-// listed in the file millrace-differences (differs.go), and is copied anew only on request (recopy.go).
+// A damaged replica is rebuilt from its leader (rebuild.go). Its old log is kept, and listed in the file millrace-set-aside, until the
+// new one is in sync (stray_logs.go). A leader compares its replicas when an operator or a scrubber asks (verify.go). One that differs is
+// listed in the file millrace-differences (replica_differences.go), and is copied anew only on request (recopy.go).
 //
 // # A leader in doubt
 //
@@ -84,7 +84,7 @@
 //   - The partition has no other replica.
 //   - The broker has a lease from the controller (metadata.Lease). That is the normal case, and costs nothing. It does not count for a
 //     partition whose leader has asked to be replaced, by a handover or by reporting its log as lost.
-//   - The other replicas confirm it (confirm.go). That costs a round trip, and needs no controller.
+//   - The other replicas confirm it (leader_confirmation.go). That costs a round trip, and needs no controller.
 //
 // For a confirmation the leader sends a probe to each other replica, which answers with the leader epoch in its metadata. The
 // electable replicas must all name this leader's epoch. They are the maximal ISR (replication.LeaderState) and the ELR, or all replicas
@@ -109,15 +109,15 @@
 // lacks. The other is a topic that is deleted and created again elsewhere. Such a leader also acknowledges writes that will be
 // lost, as in Kafka.
 //
-// A request waits up to HoldMax for a lease or a confirmation. After that:
+// A request waits up to ConfirmationTimeout for a lease or a confirmation. After that:
 //
 //	the client asks for                   a leader in doubt answers
 //	an offset beyond the end              NOT_LEADER_OR_FOLLOWER
 //	the end of the last or a later epoch  NOT_LEADER_OR_FOLLOWER
-//	the end, or a timestamp not found     ErrInDoubt, which package api turns into a code that all clients retry
+//	the end, or a timestamp not found     ErrLeaderUnconfirmed, which package api turns into a code that all clients retry
 //	records, and there are none           an empty response with -1 for the high watermark
 //
-// A broker that learns from the others that it was replaced sends its applications away (standing.go). A leader that keeps its lease but
+// A broker that learns from the others that it was replaced sends its applications away (fencing.go). A leader that keeps its lease but
 // loses all its followers resigns (resign.go).
 //
 // # Linked partitions

@@ -18,14 +18,14 @@ type fetchState struct {
 	items []FetchPartition
 	// parked is the wait of the fetch while there is one, or cancelled.
 	parked atomic.Pointer[parkedFetch]
-	// coming says that records are on their way from object storage.
-	coming bool
+	// awaitsRemote says that records are on their way from object storage.
+	awaitsRemote bool
 	// confirmed is what a consumer's fetch may rely on (lease.go).
-	confirmed Confirmed
+	confirmed Confirmation
 }
 
 // view says how far the reader sees.
-func (req *FetchRequest) view() view {
+func (req *FetchRequest) view() visibility {
 	switch {
 	case req.ReplicaID != consumerReplica:
 		return viewAll
@@ -53,35 +53,35 @@ func (m *Manager) Fetch(req *FetchRequest) {
 	now := time.Now()
 	m.noteFetch(req.ReplicaID)
 	req.Responses, req.ResponseSessionID = req.Responses[:0], 0
-	req.confirmed = Confirmed{leased: req.ReplicaID == consumerReplica && m.hasLease()}
+	req.confirmed = Confirmation{leased: req.ReplicaID == consumerReplica && m.hasLease()}
 	req.items, req.Err = m.sessions.Begin(&req.session, fetchsession.Request{
 		ID: req.SessionID, Epoch: req.SessionEpoch, ByID: req.Version >= 13, Follower: req.ReplicaID >= 0,
-		Partitions: req.Partitions, Forgotten: req.Forgotten, Terms: m.terms(req, req.confirmed.leased), At: m.now(),
+		Partitions: req.Partitions, Forgotten: req.Forgotten, Terms: m.sessionTerms(req, req.confirmed.leased), At: m.now(),
 	}, now)
 	if req.Err != nil {
 		req.Done(req)
 		return
 	}
-	bytes, answer := m.readFirst(req)
+	bytes, respondNow := m.readFirst(req)
 	m.notePolls(req, now)
-	if !m.holdFetch(req) {
+	if !m.holdForConfirmation(req) {
 		req.dropIdle()
-		m.answerOrPark(req, bytes, answer)
+		m.respondOrPark(req, bytes, respondNow)
 	}
 }
 
 // readFirst is readAll for a fetch that has not been parked.
-func (m *Manager) readFirst(req *FetchRequest) (bytes int64, answer bool) {
-	wake := newWakes()
-	bytes, answer = m.readAll(req, false, wake)
+func (m *Manager) readFirst(req *FetchRequest) (bytes int64, respondNow bool) {
+	wake := newWakeList()
+	bytes, respondNow = m.readAll(req, false, wake)
 	wake.run()
-	return bytes, answer
+	return bytes, respondNow
 }
 
-// answerOrPark continues with the result of readFirst.
-func (m *Manager) answerOrPark(req *FetchRequest, bytes int64, answer bool) {
+// respondOrPark continues with the result of readFirst.
+func (m *Manager) respondOrPark(req *FetchRequest, bytes int64, respondNow bool) {
 	enough := req.MaxWait <= 0 || bytes >= int64(m.minBytes(req))
-	if answer || enough && (bytes > 0 || !req.coming) && !m.delay.parks(req, bytes) {
+	if respondNow || enough && (bytes > 0 || !req.awaitsRemote) && !m.commitDelay.shouldPark(req, bytes) {
 		m.endFetch(req)
 		return
 	}
@@ -90,16 +90,16 @@ func (m *Manager) answerOrPark(req *FetchRequest, bytes int64, answer bool) {
 
 func (m *Manager) minBytes(req *FetchRequest) int32 { return min(req.MinBytes, m.maxBytes(req)) }
 
-// maxFetched limits the records of a response, so that they fit into a frame with the other fields.
-const maxFetched = wire.MaxFrame - 64<<20
+// maxResponseRecordBytes limits the records of a response, so that they fit into a frame with the other fields.
+const maxResponseRecordBytes = wire.MaxFrame - 64<<20
 
 // maxBytes bounds the response: followers are trusted to ask for what they can take.
 func (m *Manager) maxBytes(req *FetchRequest) int32 {
-	most := min(req.MaxBytes, maxFetched)
+	requested := min(req.MaxBytes, maxResponseRecordBytes)
 	if req.ReplicaID >= 0 {
-		return most
+		return requested
 	}
-	return min(most, m.broker.FetchMaxBytes)
+	return min(requested, m.broker.FetchMaxBytes)
 }
 
 // parkFetch gives up what was read so far and waits for more.
@@ -119,7 +119,7 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 			m.endFetch(req)
 			return
 		}
-		watchers = append(watchers, watcher{fetch: f, interest: p.interest(req, it, r), held: r.held > 0})
+		watchers = append(watchers, watcher{fetch: f, fetchInterest: p.interest(req, it, r), throttled: r.held > 0})
 		if r.held > 0 && (held == 0 || r.held < held) {
 			held = r.held
 		}
@@ -131,7 +131,7 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 		return
 	}
 	wait := req.MaxWait
-	if req.coming {
+	if req.awaitsRemote {
 		wait = m.broker.Tier.FetchWait
 	}
 	if held > 0 { // answered when there is room again
@@ -146,16 +146,16 @@ func (m *Manager) parkFetch(req *FetchRequest) {
 		f.watch(&watchers[i])
 	}
 	f.timer.Store(time.AfterFunc(wait, f.expire))
-	if f.over.Load() {
+	if f.ended.Load() {
 		f.end() // it ended while the lists were still being made
 		return
 	}
 	f.wake() // for what came between the reading and the watching
 }
 
-// found returns how much a slice counts towards MinBytes. As in Kafka, it counts as maxBytes if there is more, although whole batches add up
+// bytesTowardsMin returns how much a slice counts towards MinBytes. As in Kafka, it counts as maxBytes if there is more, although whole batches add up
 // to less. A slice of an older segment is always enough: it ends with the segment, however long the fetch waits.
-func found(s *commitlog.Slice, maxBytes int64) (bytes int64, enough bool) {
+func bytesTowardsMin(s *commitlog.Slice, maxBytes int64) (bytes int64, enough bool) {
 	if s.Range != nil {
 		bytes = int64(s.Range.Len())
 	}
@@ -165,26 +165,26 @@ func found(s *commitlog.Slice, maxBytes int64) (bytes int64, enough bool) {
 	return bytes, s.MoreSegments && bytes > 0
 }
 
-// fetchable reports whether a parked fetch has enough to be answered with, or finds a partition that has changed
+// canComplete reports whether a parked fetch has enough to be answered with, or finds a partition that has changed
 // so that it must be.
-func (m *Manager) fetchable(f *parkedFetch) bool {
+func (m *Manager) canComplete(f *parkedFetch) bool {
 	var bytes int64
 	for _, w := range f.watched() {
 		p := w.partition
-		if r := p.currentRole(); r.gone || r.epoch != w.epoch || !p.disk.Online() {
+		if r := p.currentRole(); r.removed || r.epoch != w.epoch || !p.disk.Online() {
 			return true
 		}
 		if w.offset < p.log.StartOffset() {
-			if t := p.tiering.Load(); t != nil && !f.follower && !w.tiered(t) {
+			if t := p.tiering.Load(); t != nil && !f.follower && !w.remoteReady(t) {
 				continue
 			}
 			return true
 		}
-		if f.follower && !w.held && p.awaitsStart(w.start) {
+		if f.follower && !w.throttled && p.deletionAwaits(w.start) {
 			return true
 		}
-		limit := p.limit(w.view)
-		if limit <= w.offset || w.held {
+		limit := p.visibleEnd(w.view)
+		if limit <= w.offset || w.throttled {
 			continue
 		}
 		if f.minBytes <= 1 {
@@ -195,7 +195,7 @@ func (m *Manager) fetchable(f *parkedFetch) bool {
 			if err != nil {
 				return true
 			}
-			n, enough := found(&s, int64(w.maxBytes))
+			n, enough := bytesTowardsMin(&s, int64(w.maxBytes))
 			if s.Range != nil {
 				s.Range.Release()
 			}
@@ -221,7 +221,7 @@ func (m *Manager) CancelFetch(req *FetchRequest) {
 		return
 	}
 	f := req.parked.Load()
-	if f == nil || f == cancelled || !f.over.CompareAndSwap(false, true) {
+	if f == nil || f == cancelled || !f.ended.CompareAndSwap(false, true) {
 		return
 	}
 	f.end()
@@ -232,15 +232,15 @@ func (m *Manager) CancelFetch(req *FetchRequest) {
 
 // finishFetch answers a fetch that waited with what there is now.
 func (m *Manager) finishFetch(req *FetchRequest) {
-	req.items = req.session.Resume(m.terms(req, req.confirmed.leased && m.hasLease()))
+	req.items = req.session.Resume(m.sessionTerms(req, req.confirmed.leased && m.hasLease()))
 	m.readAll(req, true, nil)
 	m.endFetch(req)
 }
 
 // endFetch sends the answer and counts its bytes. Earlier reads that found too little are not counted.
 func (m *Manager) endFetch(req *FetchRequest) {
-	if m.walksSkipped() {
-		m.walkIdle(req)
+	if m.checksSkipped() {
+		m.checkIdlePartitions(req)
 	}
 	now := time.Now()
 	req.Responses, req.ResponseSessionID, req.Err = fetchsession.End(m.sessions, &req.session, req.Responses, sessionResult, now)
@@ -295,10 +295,10 @@ const maxOpeningTime = 50 * time.Millisecond
 // force an answer while others can be read, or a consumer of a deleted topic would poll without pause. A partition that the fetch has waited
 // for counts as read, even if it is gone by now. wake collects the requests that a follower's position releases. It is nil for a fetch that
 // has waited, whose positions are already recorded.
-func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes int64, answer bool) {
+func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakeList) (bytes int64, respondNow bool) {
 	left := int64(m.maxBytes(req))
 	first := true // the first batch of the response is returned however large it is
-	req.Responses, req.coming = slices.Grow(req.Responses[:0], len(req.items)), false
+	req.Responses, req.awaitsRemote = slices.Grow(req.Responses[:0], len(req.items)), false
 	var unknown, unreadable []FetchedPartition
 	var opening time.Duration // spent on cold logs
 	for i := range req.items {
@@ -308,7 +308,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 			HighWatermark: -1, LastStableOffset: -1, LogStartOffset: -1, Diverging: EpochEnd{-1, -1}, Nearest: kafka.NoNode, item: i,
 		})
 		r := &req.Responses[len(req.Responses)-1]
-		p, err := m.readable(req, r)
+		p, err := m.resolvePartition(req, r)
 		maxBytes := min(left, int64(it.MaxBytes))
 		switch {
 		case err != nil && waited && it.Waited:
@@ -327,7 +327,7 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 		cold := p != nil && req.ReplicaID >= 0 && it.FetchOffset != probeOffset && p.log != nil && p.slowToOpen()
 		if cold && opening >= maxOpeningTime {
 			req.Responses = req.Responses[:len(req.Responses)-1]
-			answer = true
+			respondNow = true
 			continue
 		}
 		if p == nil {
@@ -341,8 +341,8 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 			p.topic.fetchRequests.Add(1)
 			r.Err = p.read(req, it, r, int(maxBytes), first, wake)
 			if r.Err == errMoved { // it has moved to another log directory
-				if again, err := m.readable(req, r); err == nil && again != nil {
-					p, r.before = again, snapshot{}
+				if again, err := m.resolvePartition(req, r); err == nil && again != nil {
+					p, r.before = again, changeSnapshot{}
 					r.Err = p.read(req, it, r, int(maxBytes), first, wake)
 				}
 			}
@@ -359,31 +359,31 @@ func (m *Manager) readAll(req *FetchRequest, waited bool, wake *wakes) (bytes in
 				r.LogStartOffset = p.log.StartOffset() // where the follower restarts (replication.Follower)
 			}
 			if r.Err != errMayBeBehind { // else this broker's metadata may be the stale one
-				r.Leader = m.hint(r.Topic, r.Partition, req.ReplicaID, r.Err)
+				r.Leader = m.leaderHint(r.Topic, r.Partition, req.ReplicaID, r.Err)
 			}
-			answer = true
+			respondNow = true
 			continue
 		}
-		req.coming = req.coming || r.coming
+		req.awaitsRemote = req.awaitsRemote || r.coming
 		if r.Diverging.Epoch >= 0 || r.Nearest != kafka.NoNode {
-			answer = true
+			respondNow = true
 		}
 		if r.Slice.Range != nil {
-			n, enough := found(&r.Slice, maxBytes)
+			n, enough := bytesTowardsMin(&r.Slice, maxBytes)
 			bytes += n
-			answer = answer || enough
+			respondNow = respondNow || enough
 			left = max(0, left-int64(r.Slice.Range.Len()))
 			first = false
 		}
 	}
-	answer = answer || len(req.Responses) == 0 && !req.session.SkipsIdle()
+	respondNow = respondNow || len(req.Responses) == 0 && !req.session.SkipsIdle()
 	req.Responses = append(append(req.Responses, unknown...), unreadable...)
-	return bytes, answer
+	return bytes, respondNow
 }
 
-// readable looks up a partition. An error is one that Kafka finds before reading: the topic is unknown, or the client may not read it. A nil
+// resolvePartition looks up a partition. An error is one that Kafka finds before reading: the topic is unknown, or the client may not read it. A nil
 // partition without an error is on another broker.
-func (m *Manager) readable(req *FetchRequest, r *FetchedPartition) (*Partition, error) {
+func (m *Manager) resolvePartition(req *FetchRequest, r *FetchedPartition) (*Partition, error) {
 	if r.Topic == "" && req.Version >= 13 {
 		r.Topic = m.TopicNameByID(r.TopicID)
 		if r.Topic == "" {

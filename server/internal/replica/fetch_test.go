@@ -21,7 +21,7 @@ func TestFetchErrors(t *testing.T) {
 		n.apply(topicRecords("u", idU, 0)...)
 		n.apply(partitionRecord(idU, 0, 3, 7, 8), partitionRecord(idU, 1, 4, 7, 1), partitionRecord(idU, 2, 5, 1))
 		n.append("t", 0, -1, "a", "b")
-		ask := func(version int16, topic string, p FetchPartition) FetchedPartition {
+		query := func(version int16, topic string, p FetchPartition) FetchedPartition {
 			req := fetchOf("t")
 			req.Version, req.MaxWait = version, time.Hour // an error is answered at once
 			p.Topic = topic
@@ -34,21 +34,21 @@ func TestFetchErrors(t *testing.T) {
 		at := func(partition int32, offset int64) FetchPartition { return fetchPartition("", partition, offset) }
 		in := func(epoch int32, p FetchPartition) FetchPartition { p.CurrentLeaderEpoch = epoch; return p }
 
-		check(t, "past the end", kafka.CodeOf(ask(12, "t", at(0, 3)).Err), kafka.OffsetOutOfRange)
-		check(t, "past the end, high watermark", ask(12, "t", at(0, 3)).HighWatermark, -1)
-		check(t, "unknown topic", ask(12, "none", at(0, 0)).Err, kafka.UnknownTopicOrPartition)
-		check(t, "unknown partition", ask(12, "t", at(9, 0)).Err, kafka.UnknownTopicOrPartition)
-		elsewhere := ask(12, "u", at(0, 0))
+		check(t, "past the end", kafka.CodeOf(query(12, "t", at(0, 3)).Err), kafka.OffsetOutOfRange)
+		check(t, "past the end, high watermark", query(12, "t", at(0, 3)).HighWatermark, -1)
+		check(t, "unknown topic", query(12, "none", at(0, 0)).Err, kafka.UnknownTopicOrPartition)
+		check(t, "unknown partition", query(12, "t", at(9, 0)).Err, kafka.UnknownTopicOrPartition)
+		elsewhere := query(12, "u", at(0, 0))
 		check(t, "elsewhere", elsewhere.Err, kafka.NotLeaderOrFollower)
 		check(t, "elsewhere, hint", elsewhere.Leader, LeaderHint{true, 7, 3})
-		check(t, "a follower, for a client that cannot read from one", ask(10, "u", at(1, 0)).Err, kafka.NotLeaderOrFollower)
-		fenced := ask(12, "u", in(4, at(2, 0)))
+		check(t, "a follower, for a client that cannot read from one", query(10, "u", at(1, 0)).Err, kafka.NotLeaderOrFollower)
+		fenced := query(12, "u", in(4, at(2, 0)))
 		check(t, "an old epoch", fenced.Err, kafka.FencedLeaderEpoch)
 		check(t, "an old epoch, hint", fenced.Leader, LeaderHint{true, 1, 5})
-		check(t, "an epoch to come", ask(12, "u", in(6, at(2, 0))).Err, kafka.UnknownLeaderEpoch)
+		check(t, "an epoch to come", query(12, "u", in(6, at(2, 0))).Err, kafka.UnknownLeaderEpoch)
 		wrongID := at(0, 0)
 		wrongID.TopicID = idU
-		check(t, "another topic's id", ask(13, "t", wrongID).Err, kafka.InconsistentTopicID)
+		check(t, "another topic's id", query(13, "t", wrongID).Err, kafka.InconsistentTopicID)
 
 		req := fetchOf("t", 0)
 		req.Authorize = func(topic string) bool { return topic != "t" }
@@ -425,27 +425,27 @@ func TestDeleteRecords(t *testing.T) {
 		for range 5 {
 			n.append("t", 0, -1, "a")
 		}
-		ask := func(topic string, offset int64) (low int64, err error) {
+		query := func(topic string, offset int64) (low int64, err error) {
 			done := make(chan struct{})
 			n.m.DeleteRecords(topic, 0, offset, time.Second, func(l int64, e error) { low, err = l, e; close(done) })
 			<-done
 			return low, err
 		}
-		low, err := ask("t", 2)
+		low, err := query("t", 2)
 		check(t, "deleted", fmt.Sprint(low, err), "2 <nil>")
-		low, err = ask("t", 1)
+		low, err = query("t", 1)
 		check(t, "deleted already", fmt.Sprint(low, err), "2 <nil>")
-		_, err = ask("t", 6)
+		_, err = query("t", 6)
 		check(t, "past the high watermark", kafka.CodeOf(err), kafka.OffsetOutOfRange)
-		_, err = ask("t", -2)
+		_, err = query("t", -2)
 		check(t, "negative", kafka.CodeOf(err), kafka.OffsetOutOfRange)
-		_, err = ask("u", -1)
+		_, err = query("u", -1)
 		check(t, "compacted", kafka.CodeOf(err), kafka.PolicyViolation)
-		_, err = ask("none", 0)
+		_, err = query("none", 0)
 		check(t, "unknown", kafka.CodeOf(err), kafka.UnknownTopicOrPartition)
-		_, err = ask(kafka.ConsumerOffsetsTopic, 0)
+		_, err = query(kafka.ConsumerOffsetsTopic, 0)
 		check(t, "internal", kafka.CodeOf(err), kafka.InvalidTopicException)
-		low, err = ask("t", -1)
+		low, err = query("t", -1)
 		check(t, "to the high watermark", fmt.Sprint(low, err), "5 <nil>")
 
 		// It was saved before it was answered: no crash brings the records back.
@@ -467,7 +467,7 @@ func TestListOffsets(t *testing.T) {
 	for i, ms := range []int64{10, 30, 20} {
 		<-n.appendAsync("t", 0, -1, batchAt(base+ms, fmt.Sprint(i)))
 	}
-	ask := func(timestamp int64) string {
+	query := func(timestamp int64) string {
 		r, err := n.m.ListOffsets(OffsetQuery{Topic: "t", CurrentLeaderEpoch: 4, ReplicaID: -1, Timestamp: timestamp})
 		if err != nil {
 			return err.Error()
@@ -477,14 +477,14 @@ func TestListOffsets(t *testing.T) {
 		}
 		return fmt.Sprint(r.Offset, r.Timestamp, r.LeaderEpoch)
 	}
-	check(t, "latest", ask(kafka.TimestampLatest), "3 -1 4")
-	check(t, "earliest", ask(kafka.TimestampEarliest), "0 -1 4")
-	check(t, "earliest local", ask(kafka.TimestampEarliestLocal), "0 -1 4")
-	check(t, "latest tiered", ask(kafka.TimestampLatestTiered), "-1 -1 -1")
-	check(t, "earliest pending upload", ask(kafka.TimestampEarliestPendingUpload), "-1 -1 -1")
-	check(t, "greatest timestamp", ask(kafka.TimestampMax), "1 30 4")
-	check(t, "by time", ask(base+11), "1 30 4")
-	check(t, "by time, too late", ask(base+31), "-1 -1 -1")
+	check(t, "latest", query(kafka.TimestampLatest), "3 -1 4")
+	check(t, "earliest", query(kafka.TimestampEarliest), "0 -1 4")
+	check(t, "earliest local", query(kafka.TimestampEarliestLocal), "0 -1 4")
+	check(t, "latest tiered", query(kafka.TimestampLatestTiered), "-1 -1 -1")
+	check(t, "earliest pending upload", query(kafka.TimestampEarliestPendingUpload), "-1 -1 -1")
+	check(t, "greatest timestamp", query(kafka.TimestampMax), "1 30 4")
+	check(t, "by time", query(base+11), "1 30 4")
+	check(t, "by time, too late", query(base+31), "-1 -1 -1")
 	_, err := n.m.ListOffsets(OffsetQuery{Topic: "t", CurrentLeaderEpoch: 3, ReplicaID: -1, Timestamp: -1})
 	check(t, "an old epoch", err, kafka.FencedLeaderEpoch)
 	_, err = n.m.ListOffsets(OffsetQuery{Topic: "t", CurrentLeaderEpoch: 5, ReplicaID: -1, Timestamp: -1})
@@ -500,21 +500,21 @@ func TestListOffsetsOfANewLeader(t *testing.T) {
 	n.apply(partitionRecord(idT, 0, 1, 1, 2))
 	<-n.appendAsync("t", 0, 1, batchAt(2000, "maybe committed"))
 	n.apply(partitionRecord(idT, 0, 2, 1, 2))
-	ask := func(replica int32, timestamp int64) string {
+	query := func(replica int32, timestamp int64) string {
 		r, err := n.m.ListOffsets(OffsetQuery{Topic: "t", CurrentLeaderEpoch: -1, ReplicaID: replica, Timestamp: timestamp})
 		if err != nil {
 			return kafka.CodeOf(err).String()
 		}
 		return fmt.Sprint(r.Offset)
 	}
-	check(t, "latest", ask(-1, kafka.TimestampLatest), kafka.OffsetNotAvailable)
-	check(t, "latest, for a follower", ask(2, kafka.TimestampLatest), 2)
-	check(t, "earliest", ask(-1, kafka.TimestampEarliest), 0)
-	check(t, "greatest timestamp", ask(-1, kafka.TimestampMax), kafka.OffsetNotAvailable)
-	check(t, "latest tiered", ask(-1, kafka.TimestampLatestTiered), -1)
-	check(t, "by time, committed", ask(-1, 1000), 0)
-	check(t, "by time, maybe committed", ask(-1, 1001), kafka.OffsetNotAvailable)
-	check(t, "by time, too late", ask(-1, 2001), kafka.OffsetNotAvailable)
+	check(t, "latest", query(-1, kafka.TimestampLatest), kafka.OffsetNotAvailable)
+	check(t, "latest, for a follower", query(2, kafka.TimestampLatest), 2)
+	check(t, "earliest", query(-1, kafka.TimestampEarliest), 0)
+	check(t, "greatest timestamp", query(-1, kafka.TimestampMax), kafka.OffsetNotAvailable)
+	check(t, "latest tiered", query(-1, kafka.TimestampLatestTiered), -1)
+	check(t, "by time, committed", query(-1, 1000), 0)
+	check(t, "by time, maybe committed", query(-1, 1001), kafka.OffsetNotAvailable)
+	check(t, "by time, too late", query(-1, 2001), kafka.OffsetNotAvailable)
 }
 
 // TestOffsetForLeaderEpoch: an epoch without records begins where the last one ended, although nothing was written
@@ -526,18 +526,18 @@ func TestOffsetForLeaderEpoch(t *testing.T) {
 	n.append("t", 0, -1, "a")
 	n.append("t", 0, -1, "b")
 	n.apply(partitionRecord(idT, 0, 3, 1))
-	ask := func(epoch int32) EpochEnd {
+	query := func(epoch int32) EpochEnd {
 		end, err := n.m.OffsetForLeaderEpoch("t", 0, -1, epoch)
 		check(t, "error", err, nil)
 		return end
 	}
-	check(t, "the first", ask(0), EpochEnd{0, 2})
-	check(t, "between", ask(2), EpochEnd{0, 2})
-	check(t, "the current, without records", ask(3), EpochEnd{3, 2})
-	check(t, "one to come", ask(4), EpochEnd{-1, -1})
+	check(t, "the first", query(0), EpochEnd{0, 2})
+	check(t, "between", query(2), EpochEnd{0, 2})
+	check(t, "the current, without records", query(3), EpochEnd{3, 2})
+	check(t, "one to come", query(4), EpochEnd{-1, -1})
 	n.append("t", 0, -1, "c")
-	check(t, "the first, later", ask(0), EpochEnd{0, 2})
-	check(t, "the current", ask(3), EpochEnd{3, 3})
+	check(t, "the first, later", query(0), EpochEnd{0, 2})
+	check(t, "the current", query(3), EpochEnd{3, 3})
 
 	diverged := fetchOf("t", 3)
 	diverged.Partitions[0].LastFetchedEpoch = 0

@@ -21,7 +21,7 @@ type follower struct{ *Partition }
 
 func (p follower) Throttled() bool { return p.fetchesThrottled() }
 func (p follower) InSync() bool    { return slices.Contains(p.currentRole().isr, p.dir.manager.nodeID) }
-func (p follower) Arriving() bool  { return p.currentRole().arrives(p.dir.manager.nodeID) }
+func (p follower) Arriving() bool  { return p.currentRole().isArriving(p.dir.manager.nodeID) }
 
 // MustOpen implements fetcher.Replica. It lists the responses for which Store uses the log's files. A leader repeats its log start until
 // the follower reports it.
@@ -37,8 +37,8 @@ func (p *Partition) slowToOpen() bool {
 	return !p.log.Hot() && p.log.EndOffset() > 0 && p.disk.Online()
 }
 
-// standing returns what the controller may do with a replica.
-func (r *role) standing(node int32) replication.Membership {
+// membership returns what the controller may do with a replica.
+func (r *role) membership(node int32) replication.Membership {
 	switch {
 	case slices.Contains(r.isr, node):
 		return replication.InSync
@@ -48,32 +48,32 @@ func (r *role) standing(node int32) replication.Membership {
 	return replication.Unelectable
 }
 
-// facts describes the replica for the rules, in a leader epoch.
-func (p follower) facts(epoch int32) replication.Follower {
+// followerState describes the replica for the rules, in a leader epoch.
+func (p follower) followerState(epoch int32) replication.Follower {
 	r := p.currentRole()
 	f := replication.Follower{
-		Log: p.log, Epoch: epoch, Membership: r.standing(p.dir.manager.nodeID),
-		Basis: p.basis(), BasisDue: p.basisDue.Load() <= epoch, BoundaryDue: p.hasSeam(r) && p.seamDue.Load() <= epoch,
+		Log: p.log, Epoch: epoch, Membership: r.membership(p.dir.manager.nodeID),
+		Basis: p.basis(), BasisDue: p.basisDue.Load() <= epoch, BoundaryDue: p.needsBoundaryCheck(r) && p.boundaryDue.Load() <= epoch,
 	}
-	if !r.linked() && r.epoch == epoch && !p.dir.manager.broken(BelievesLeader) {
-		f.Committed = p.high.Load()
+	if !r.linked() && r.epoch == epoch && !p.dir.manager.hasPlantedBug(BelievesLeader) {
+		f.Committed = p.highWatermark.Load()
 	}
 	return f
 }
 
 func (p follower) Position() fetcher.Position {
-	f := p.facts(p.currentRole().epoch)
+	f := p.followerState(p.currentRole().epoch)
 	q := f.NextRequest()
-	at := fetcher.Position{LastEpoch: q.LastEpoch, Start: q.Start, End: q.End, Flushed: q.End, High: p.high.Load(), Full: p.dir.Full()}
+	at := fetcher.Position{LastEpoch: q.LastEpoch, Start: q.Start, End: q.End, Flushed: q.End, High: p.highWatermark.Load(), Full: p.dir.Full()}
 	if q.State() != replication.VerifyingBasis {
 		at.Flushed = p.log.Flushed()
 	}
-	at.MustFlush = !p.kept(at.End, at.Flushed) && !p.dir.manager.broken(CountsAppended)
-	if q.State() == replication.Fetching { // DeleteRecords waits for this start (delete.go)
+	at.MustFlush = !p.meetsDurability(at.End, at.Flushed) && !p.dir.manager.hasPlantedBug(CountsAppended)
+	if q.State() == replication.Fetching { // DeleteRecords waits for this start (delete_records.go)
 		at.Start = p.log.SavedStart()
 	}
 	at.Flushing = (at.MustFlush || at.Flushed < at.End && p.flushAwaited() || at.Start < q.Start) && p.disk.Online()
-	if p.dir.manager.broken(HidesWatermark) {
+	if p.dir.manager.hasPlantedBug(HidesWatermark) {
 		at.High = math.MaxInt64
 	}
 	return at
@@ -82,10 +82,10 @@ func (p follower) Position() fetcher.Position {
 // follow starts or stops fetching a partition, according to its role. It takes only locks that guard memory.
 func (m *Manager) follow(p *Partition, r *role) {
 	if r.leading {
-		p.leaderAwaits.Store(false) // so that the next leader's answer starts a flush of what is appended until then
+		p.leaderAwaitsFlush.Store(false) // so that the next leader's answer starts a flush of what is appended until then
 	}
 	leader := r.leader
-	if m.peers == nil || r.leading || r.gone || leader == m.nodeID || p.log == nil {
+	if m.peers == nil || r.leading || r.removed || leader == m.nodeID || p.log == nil {
 		leader = kafka.NoNode
 	}
 	m.fetchers.Follow(&p.following, fetcher.Partition{Replica: follower{p}, Key: p.key(), Topic: p.topic.name, Directory: p.dir, DirectoryID: p.dir.ID}, leader, r.epoch)
@@ -102,11 +102,11 @@ type decision struct {
 }
 
 // Store implements fetcher.Directory. It decides about all answers first, so that one write saves the bases that the appends need.
-func (d *logDir) Store(answers []fetcher.Answer) {
+func (d *logDir) Store(fetched []fetcher.Answer) {
 	var few [16]decision
 	decided := few[:0]
-	for i := range answers {
-		a := &answers[i]
+	for i := range fetched {
+		a := &fetched[i]
 		p := a.Replica.(follower)
 		var do decision
 		a.Later = !p.disk.Online()
@@ -118,15 +118,15 @@ func (d *logDir) Store(answers []fetcher.Answer) {
 		decided = append(decided, do)
 	}
 	unsaved := d.SaveBases() != nil
-	wake := newWakes()
+	wake := newWakeList()
 	for i, do := range decided {
-		a := &answers[i]
+		a := &fetched[i]
 		p := a.Replica.(follower)
 		a.Later = a.Later || unsaved && !p.InSync()
 		if do.due && !a.Later {
 			p.storeFailed(a, p.perform(a, do.FollowerAction, wake))
 		}
-		p.healIfFlawed()
+		p.repairIfCorrupt()
 	}
 	wake.run()
 	d.StartSync()
@@ -149,22 +149,22 @@ func (p follower) storeFailed(a *fetcher.Answer, err error) {
 }
 
 // decide gives an answer to the rules, and notes what they have found.
-func (p follower) decide(answer *fetcher.Answer) (do replication.FollowerAction, err error) {
-	a, epoch := answer.Response, answer.Epoch
-	if r := p.currentRole(); r.epoch != epoch || r.leading || r.gone {
+func (p follower) decide(fetched *fetcher.Answer) (do replication.FollowerAction, err error) {
+	a, epoch := fetched.Response, fetched.Epoch
+	if r := p.currentRole(); r.epoch != epoch || r.leading || r.removed {
 		return do, commitlog.ErrWriter
 	}
 	got := replication.FetchResponse{
-		Offset: answer.FetchOffset, Err: a.ErrorCode, Start: a.LogStartOffset, HasRecords: len(a.Records) > 0,
-		Diverging: replication.EpochEnd{Epoch: a.DivergingEpoch.Epoch, Offset: a.DivergingEpoch.EndOffset}, Basis: p.leadersBasis(answer),
+		Offset: fetched.FetchOffset, Err: a.ErrorCode, Start: a.LogStartOffset, HasRecords: len(a.Records) > 0,
+		Diverging: replication.EpochEnd{Epoch: a.DivergingEpoch.Epoch, Offset: a.DivergingEpoch.EndOffset}, Basis: p.leadersBasis(fetched),
 	}
-	if !p.dir.manager.broken(BelievesLeader) {
+	if !p.dir.manager.hasPlantedBug(BelievesLeader) {
 		got.Hint = replication.DivergenceHint(a.Doubt)
 	}
-	if got.Boundary, got.BoundaryOffset, err = p.compareSeam(answer); err != nil {
+	if got.Boundary, got.BoundaryOffset, err = p.compareBoundary(fetched); err != nil {
 		return do, err
 	}
-	f := p.facts(epoch)
+	f := p.followerState(epoch)
 	if got.HasRecords && got.Basis.Purged > 0 { // an answer without records must not open the log
 		_, f.OpenTransaction = p.log.FirstUnstable()
 	}
@@ -173,46 +173,46 @@ func (p follower) decide(answer *fetcher.Answer) (do replication.FollowerAction,
 	case replication.VerifyingBasis:
 		p.basisDue.Store(epoch + 1)
 	case replication.VerifyingBoundary:
-		p.seamDue.Store(epoch + 1)
+		p.boundaryDue.Store(epoch + 1)
 		p.uncompared.Store(false)
 	}
 	if do.Step == replication.StepAppend {
-		p.joinBasis(epoch, got.Basis)
+		p.mergeBasis(epoch, got.Basis)
 	}
 	return do, nil
 }
 
 // perform applies an answer to the log.
-func (p follower) perform(answer *fetcher.Answer, do replication.FollowerAction, wake *wakes) (err error) {
-	a, epoch := answer.Response, answer.Epoch
+func (p follower) perform(fetched *fetcher.Answer, do replication.FollowerAction, wake *wakeList) (err error) {
+	a, epoch := fetched.Response, fetched.Epoch
 	if do.Agrees {
-		p.takeFlushAwaited(a.FlushAwaited)
+		p.setFlushAwaited(a.FlushAwaited)
 	}
 	switch do.Step {
 	case replication.StepWait:
-		answer.Later = true
+		fetched.Later = true
 	case replication.StepObject:
-		if do.To < p.high.Load() || !p.damagedFrom(do.To) {
-			p.object(epoch, do.To)
+		if do.To < p.highWatermark.Load() || !p.damagedFrom(do.To) {
+			p.raiseObjection(epoch, do.To)
 		}
-		answer.Later = true
+		fetched.Later = true
 	case replication.StepTruncate, replication.StepRestart:
 		p.withdrawObjection()
-		p.followInDoubt(epoch, false, a.HighWatermark)
-		err = p.giveUp(epoch, do, a.LogStartOffset, replication.DivergenceHint(a.Doubt))
+		p.verifyAgainstLeader(epoch, false, a.HighWatermark)
+		err = p.discardRecords(epoch, do, a.LogStartOffset, replication.DivergenceHint(a.Doubt))
 	case replication.StepAppend:
 		err = p.appendFetched(epoch, a.Records)
 	}
 	if err == nil && do.Agrees {
-		p.takeOffsets(epoch, a.HighWatermark, a.LogStartOffset, wake)
-		p.followInDoubt(epoch, true, a.HighWatermark)
+		p.adoptLeaderOffsets(epoch, a.HighWatermark, a.LogStartOffset, wake)
+		p.verifyAgainstLeader(epoch, true, a.HighWatermark)
 	}
 	return err
 }
 
-// takeFlushAwaited notes whether the leader waits for this replica's flushes, and starts one when it begins to.
-func (p follower) takeFlushAwaited(awaited bool) {
-	was := p.leaderAwaits.Swap(awaited)
+// setFlushAwaited notes whether the leader waits for this replica's flushes, and starts one when it begins to.
+func (p follower) setFlushAwaited(awaited bool) {
+	was := p.leaderAwaitsFlush.Swap(awaited)
 	if awaited && !was && p.log.Flushed() < p.log.EndOffset() {
 		p.disk.QueueSync()
 	}
@@ -220,13 +220,13 @@ func (p follower) takeFlushAwaited(awaited bool) {
 
 // appendFetched appends the leader's records, and schedules the flush that the topic's class asks for.
 func (p follower) appendFetched(epoch int32, records []byte) (err error) {
-	if err = p.beforeCopied(len(records)); err == nil {
+	if err = p.beforeReplicatedAppend(len(records)); err == nil {
 		// A leader that does not await the flush counts the append, which must then survive a kill.
-		hold := p.leaderAwaits.Load() && p.dir.UnderLoad()
+		hold := p.leaderAwaitsFlush.Load() && p.dir.UnderLoad()
 		_, err = p.log.Follow(epoch).Holding(hold).Append(records, time.Now())
 	}
 	if errors.Is(err, commitlog.ErrUnexpectedOffset) && p.log.StartOffset() == p.log.EndOffset() {
-		err = p.beginWithin(epoch, records)
+		err = p.restartAtBatch(epoch, records)
 	}
 	if err != nil {
 		return err
@@ -235,22 +235,22 @@ func (p follower) appendFetched(epoch int32, records []byte) (err error) {
 	if p.InSync() { // else these are old records
 		p.written.Add(int64(len(records)))
 	}
-	p.syncCopied()
+	p.syncReplicatedAppend()
 	return nil
 }
 
-// beforeCopied precedes an append of that many bytes of another log.
-func (p *Partition) beforeCopied(bytes int) error {
+// beforeReplicatedAppend precedes an append of that many bytes of another log.
+func (p *Partition) beforeReplicatedAppend(bytes int) error {
 	if err := p.dir.Admit(bytes); err != nil {
 		return err
 	}
 	return p.disk.BeforeWrite(p.Durable())
 }
 
-// syncCopied follows it, and schedules the flush that the topic's class asks for.
-func (p *Partition) syncCopied() {
+// syncReplicatedAppend follows it, and schedules the flush that the topic's class asks for.
+func (p *Partition) syncReplicatedAppend() {
 	// The class is read again: a change of it flushes only what was appended before.
-	if p.flushAwaited() || !p.kept(p.log.EndOffset(), p.log.Flushed()) {
+	if p.flushAwaited() || !p.meetsDurability(p.log.EndOffset(), p.log.Flushed()) {
 		p.disk.QueueSync()
 	} else {
 		p.disk.SyncEventually()
@@ -261,35 +261,35 @@ func (p *Partition) syncCopied() {
 // takes another one's place.
 func (p *Partition) flushAwaited() bool {
 	r := p.currentRole()
-	return p.Durable() || !r.leading && p.leaderAwaits.Load() || r.moving != nil && slices.Contains(r.moving.Adding, p.dir.manager.nodeID)
+	return p.Durable() || !r.leading && p.leaderAwaitsFlush.Load() || r.reassignment != nil && slices.Contains(r.reassignment.Adding, p.dir.manager.nodeID)
 }
 
-// takeOffsets adopts the leader's watermark and the start of its log.
-func (p *Partition) takeOffsets(epoch int32, high, start int64, wake *wakes) {
+// adoptLeaderOffsets adopts the leader's watermark and the start of its log.
+func (p *Partition) adoptLeaderOffsets(epoch int32, high, start int64, wake *wakeList) {
 	p.mu.Lock()
 	if r := p.role.Load(); r.leading || r.epoch != epoch {
 		p.mu.Unlock()
 		return
 	}
 	high = min(high, p.log.EndOffset())
-	moved := high > p.high.Load()
+	moved := high > p.highWatermark.Load()
 	if moved {
-		p.high.Store(high)
+		p.highWatermark.Store(high)
 	}
 	p.mu.Unlock()
 	if moved {
 		p.dir.HighWatermarkMoved()
-		p.collect(wake)
+		p.collectReady(wake)
 	}
-	p.takeStart(start)
+	p.advanceLogStart(start)
 	if p.log.StartUnsaved() { // also in a log from Apache Kafka, whose checkpoint lacks a start that retention has moved
 		p.dir.SaveStartsAsync(func(error) { p.following.Flushed() })
 	}
 }
 
-// takeStart moves the log's start to that of the log which it copies, or to the watermark if that is lower. It reports whether it has moved.
-func (p *Partition) takeStart(start int64) bool {
-	if start = min(start, p.high.Load()); start <= p.log.StartOffset() {
+// advanceLogStart moves the log's start to that of the log which it copies, or to the watermark if that is lower. It reports whether it has moved.
+func (p *Partition) advanceLogStart(start int64) bool {
+	if start = min(start, p.highWatermark.Load()); start <= p.log.StartOffset() {
 		return false
 	}
 	if err := p.log.AdvanceStart(start); err != nil {
@@ -310,19 +310,19 @@ func (p *Partition) truncate(epoch int32, to int64) error {
 		return p.log.Follow(epoch).TruncateTo(to)
 	}
 	return p.truncateLog(p.log.Follow(epoch), to, func() {
-		p.cut(epoch)
+		p.afterFollowerTruncation(epoch)
 		if (follower{p}).electable() {
-			p.limitBasis()
+			p.clampBasis()
 		}
-		p.dir.routine.Log(p.dir.log, "truncated a replica where it diverges from its leader",
+		p.dir.routineLog.Log(p.dir.log, "truncated a replica where it diverges from its leader",
 			p.tp().String(), "epoch", epoch, "from", was, "to", p.log.EndOffset())
 	})
 }
 
 // truncateLog cuts the log, and then calls cut. It first settles the journal and the durable floor, so that a crash neither brings the old
 // records back nor makes the cut look like damage.
-func (p *Partition) truncateLog(log commitlog.Follower, to int64, cut func()) error {
-	release, err := p.settleFiles(to)
+func (p *Partition) truncateLog(log commitlog.Follower, to int64, afterTruncation func()) error {
+	release, err := p.prepareTruncation(to)
 	if err != nil {
 		return err
 	}
@@ -331,23 +331,23 @@ func (p *Partition) truncateLog(log commitlog.Follower, to int64, cut func()) er
 	if err := log.TruncateTo(to); err != nil {
 		return err
 	}
-	cut()
+	afterTruncation()
 	return nil
 }
 
 // restart empties the log of a follower, which continues where its leader's log begins.
 func (p *Partition) restart(epoch int32, at int64) error {
 	return p.restartLog(p.log.Follow(epoch), at, func() {
-		p.cut(epoch)
-		p.dir.routine.Log(p.dir.log, "emptied a replica, because its log does not overlap the leader's; it fetches from the leader's "+
+		p.afterFollowerTruncation(epoch)
+		p.dir.routineLog.Log(p.dir.log, "emptied a replica, because its log does not overlap the leader's; it fetches from the leader's "+
 			"log start offset", p.tp().String(), "epoch", epoch, "at", at)
 	})
 }
 
 // restartLog is truncateLog for a log that loses all records and continues at an offset. It saves the new start at once: after a crash, a log
 // that begins above its saved start counts as damaged.
-func (p *Partition) restartLog(log commitlog.Follower, at int64, cut func()) error {
-	release, err := p.settleFiles(-1)
+func (p *Partition) restartLog(log commitlog.Follower, at int64, afterTruncation func()) error {
+	release, err := p.prepareTruncation(-1)
 	if err != nil {
 		return err
 	}
@@ -356,7 +356,7 @@ func (p *Partition) restartLog(log commitlog.Follower, at int64, cut func()) err
 	if err := log.RestartAt(at); err != nil {
 		return err
 	}
-	cut()
+	afterTruncation()
 	p.uncompared.Store(false)
 	p.changeBasis(func(replication.CompactionBasis) replication.CompactionBasis { return replication.CompactionBasis{} })
 	if err := p.disk.SaveRestart(); err != nil {
@@ -372,19 +372,19 @@ func (p *Partition) restartMove() {
 	}
 }
 
-// cut lowers the watermark to the end of a log that has become shorter.
-func (p *Partition) cut(epoch int32) {
+// afterFollowerTruncation lowers the watermark to the end of a log that has become shorter.
+func (p *Partition) afterFollowerTruncation(epoch int32) {
 	p.restartMove()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r := p.role.Load(); r.epoch == epoch && !r.leading {
-		p.high.Store(min(p.high.Load(), p.log.EndOffset()))
+		p.highWatermark.Store(min(p.highWatermark.Load(), p.log.EndOffset()))
 	}
 }
 
-// beginWithin starts an empty log with a batch that begins before the log's start. That happens when DeleteRecords has put the leader's
-// start inside a batch. takeOffsets then moves the start here too.
-func (p *Partition) beginWithin(epoch int32, batches []byte) error {
+// restartAtBatch starts an empty log with a batch that begins before the log's start. That happens when DeleteRecords has put the leader's
+// start inside a batch. adoptLeaderOffsets then moves the start here too.
+func (p *Partition) restartAtBatch(epoch int32, batches []byte) error {
 	first, _, err := record.Next(batches)
 	if err != nil {
 		return err
@@ -401,9 +401,9 @@ func (p *Partition) beginWithin(epoch int32, batches []byte) error {
 	return err
 }
 
-// settleFiles is logdir.Log.PrepareRewrite, unless the simulator has planted the bug of skipping it.
-func (p *Partition) settleFiles(keep int64) (release func(), err error) {
-	if p.dir.manager.broken(KeepsJournal) {
+// prepareTruncation is logdir.Log.PrepareRewrite, unless the simulator has planted the bug of skipping it.
+func (p *Partition) prepareTruncation(keep int64) (release func(), err error) {
+	if p.dir.manager.hasPlantedBug(KeepsJournal) {
 		return func() {}, nil
 	}
 	return p.disk.PrepareRewrite(keep)

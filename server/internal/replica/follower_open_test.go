@@ -22,7 +22,7 @@ func TestOpeningAFollowersLogHoldsUpNoOtherPartition(t *testing.T) {
 		"for a new log start": {
 			func(t *testing.T, c *clique) {
 				p, _ := c.nodes[1].m.find("t", kafka.TopicID{}, 0)
-				check(t, "the leader's start has moved", p.takeStart(1), true)
+				check(t, "the leader's start has moved", p.advanceLogStart(1), true)
 			},
 			func(p *Partition) bool { return p.log.StartOffset() == 1 },
 		},

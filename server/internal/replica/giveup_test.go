@@ -21,7 +21,7 @@ func TestAStopEndsTheCreationOfReplicas(t *testing.T) {
 				n.apply(records...)
 				check(t, "append", n.append("u", 0, -1, "a").Err, nil)
 			}
-			rule := &vfs.Rule{Ops: vfs.OpMkdir, Path: "t-*", Skip: 4, Hook: func(vfs.Op, string) { n.m.GiveUp() }}
+			rule := &vfs.Rule{Ops: vfs.OpMkdir, Path: "t-*", Skip: 4, Hook: func(vfs.Op, string) { n.m.StopCreatingLogs() }}
 			fail.Add(rule)
 			records = topicRecords("t", idT, partitions)
 			if more {

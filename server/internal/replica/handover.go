@@ -28,11 +28,11 @@ type handover struct {
 	successor      int32 // NoNode: any replica that stays
 	// end is where the log ended in step 1, and flushed how much of it was on the disk.
 	end, flushed int64
-	// holds is true while acks=1 waits for the high watermark.
-	holds atomic.Bool
+	// delaysAcks is true while acks=1 waits for the high watermark.
+	delaysAcks atomic.Bool
 	// offered is true once step 3 has begun, and asking while its request is under way. The controller may accept a request whose
 	// response was lost, so only a response or a new partition epoch ends an offered handover.
-	offered, asking bool
+	offered, inFlight bool
 	// mayBeAccepted is true from each request of step 3 until a response shows that this replica still leads.
 	mayBeAccepted atomic.Bool
 	// stale is true once the controller has refused step 3 for its epochs. A leader on a full disk then asks to leave the ISR too, which
@@ -46,10 +46,10 @@ type handover struct {
 }
 
 const (
-	// handoverPatience is how long step 2 may take, and how long acks=1 is left alone after it took longer.
-	handoverPatience = 5 * time.Second
-	// handoverRetry is the pause before step 3 is repeated.
-	handoverRetry = 500 * time.Millisecond
+	// handoverTimeout is how long step 2 may take, and how long acks=1 is left alone after it took longer.
+	handoverTimeout = 5 * time.Second
+	// handoverRetryBackoff is the pause before step 3 is repeated.
+	handoverRetryBackoff = 500 * time.Millisecond
 )
 
 // acksEarly reports whether acks=1 may be answered before the high watermark has passed the records. A partition with one replica
@@ -59,25 +59,25 @@ func (p *Partition) acksEarly() bool {
 	h := p.handover.Load() // before the role, which is then at least as new
 	r := p.role.Load()
 	m := p.dir.manager
-	single := r.alone() || r.factor() == 1 && !m.broken(AcksEarlyWhileMoving)
-	leaves := m.leaving.Load() || p.mayLeave(r)
-	return r.leading && !single && !leaves && (h == nil || h.partitionEpoch < r.partitionEpoch || !h.holds.Load())
+	single := r.soleReplica() || r.replicationFactor() == 1 && !m.hasPlantedBug(AcksEarlyWhileMoving)
+	leaves := m.shuttingDown.Load() || p.mayLeave(r)
+	return r.leading && !single && !leaves && (h == nil || h.partitionEpoch < r.partitionEpoch || !h.delaysAcks.Load())
 }
 
-// onlyLeaderLeft reports whether a reassignment removes the leader, and every replica that stays is in sync.
-func (r *role) onlyLeaderLeft() bool {
-	if r.moving == nil || !slices.Contains(r.moving.Removing, r.leader) {
+// awaitsLeaderRemoval reports whether a reassignment removes the leader, and every replica that stays is in sync.
+func (r *role) awaitsLeaderRemoval() bool {
+	if r.reassignment == nil || !slices.Contains(r.reassignment.Removing, r.leader) {
 		return false
 	}
 	return !slices.ContainsFunc(r.replicas, func(id int32) bool {
-		return !slices.Contains(r.moving.Removing, id) && !slices.Contains(r.isr, id)
+		return !slices.Contains(r.reassignment.Removing, id) && !slices.Contains(r.isr, id)
 	})
 }
 
 // currentHandover returns the handover of a role's partition epoch, or nil. One that was given up counts until its pause is over.
 func (p *Partition) currentHandover(r *role, now time.Duration) *handover {
 	h := p.handover.Load()
-	if h != nil && (h.partitionEpoch < r.partitionEpoch || !h.holds.Load() && now >= h.until) {
+	if h != nil && (h.partitionEpoch < r.partitionEpoch || !h.delaysAcks.Load() && now >= h.until) {
 		p.handover.Store(nil)
 		return nil
 	}
@@ -86,8 +86,8 @@ func (p *Partition) currentHandover(r *role, now time.Duration) *handover {
 
 // beginHandover is step 1. The caller holds mu.
 func (p *Partition) beginHandover(partitionEpoch, successor int32, now time.Duration) *handover {
-	h := &handover{partitionEpoch: partitionEpoch, successor: successor, until: now + handoverPatience}
-	h.holds.Store(true)
+	h := &handover{partitionEpoch: partitionEpoch, successor: successor, until: now + handoverTimeout}
+	h.delaysAcks.Store(true)
 	p.handover.Store(h)
 	h.end, h.flushed = p.log.EndOffset(), p.log.Flushed()
 	return h
@@ -96,7 +96,7 @@ func (p *Partition) beginHandover(partitionEpoch, successor int32, now time.Dura
 // followersReached reports whether step 2 is done. A replica that takes the leader's place must also have on its disk what the
 // leader has on its own, which is not implied in class cache. The caller holds mu.
 func (p *Partition) followersReached(h *handover, r *role) bool {
-	if r.onlyLeaderLeft() && !p.lead.FlushedBy(r.moving.Adding, min(h.flushed, p.log.EndOffset())) {
+	if r.awaitsLeaderRemoval() && !p.leaderState.FlushedBy(r.reassignment.Adding, min(h.flushed, p.log.EndOffset())) {
 		return false
 	}
 	return p.isrHas(h.end)
@@ -105,71 +105,71 @@ func (p *Partition) followersReached(h *handover, r *role) bool {
 // isrHas reports whether the ISR has the records before an offset. The high watermark does not say so while the ISR is too small.
 // A linked leader may have cut its log since it noted the offset. The caller holds mu.
 func (p *Partition) isrHas(offset int64) bool {
-	return p.high.Load() >= offset || p.lead.ISRReached(min(offset, p.log.EndOffset()))
+	return p.highWatermark.Load() >= offset || p.leaderState.ISRReached(min(offset, p.log.EndOffset()))
 }
 
-// handOver takes the next step of a handover, and begins one if a reassignment or a full disk calls for it. It returns true while
+// stepHandover takes the next step of a handover, and begins one if a reassignment or a full disk calls for it. It returns true while
 // the request of step 3 is under way, which no other change of the ISR may accompany. The caller holds mu, and the partition has a Lead.
-func (p *Partition) handOver(now time.Duration) (asking bool) {
+func (p *Partition) stepHandover(now time.Duration) (inFlight bool) {
 	m, r := p.dir.manager, p.role.Load()
 	h := p.currentHandover(r, now)
-	if h == nil && r.onlyLeaderLeft() {
+	if h == nil && r.awaitsLeaderRemoval() {
 		h = p.beginHandover(r.partitionEpoch, kafka.NoNode, now)
 	}
-	if successor, ok := p.lead.SuccessorIfFull(); h == nil && ok {
+	if successor, ok := p.leaderState.SuccessorIfFull(); h == nil && ok {
 		h = p.beginHandover(r.partitionEpoch, successor, now)
 	}
 	switch {
-	case h == nil || !h.holds.Load():
+	case h == nil || !h.delaysAcks.Load():
 		return false
-	case h.asking, h.offered && now < h.until:
-	case !p.lead.Proposing() && (h.offered || h.unreachable || p.followersReached(h, r)):
-		h.offered, h.asking = true, true
+	case h.inFlight, h.offered && now < h.until:
+	case !p.leaderState.Proposing() && (h.offered || h.unreachable || p.followersReached(h, r)):
+		h.offered, h.inFlight = true, true
 		h.mayBeAccepted.Store(true)
 		p.changed()
-		isr := r.members()
+		isr := r.isrMembers()
 		leavesAsFull := h.stale && p.dir.Full() // this also applies to a resignation, which would repeat its old epochs for ever
 		if h.unreachable || leavesAsFull {
 			isr = slices.DeleteFunc(isr, func(x replication.ISRMember) bool { return x.Node == m.nodeID })
 		}
-		m.alter.add(isrChange{partition: p, role: r, isr: isr, handover: h, resigns: h.unreachable && !leavesAsFull})
+		m.isrChanges.add(isrChange{partition: p, role: r, isr: isr, handover: h, resigns: h.unreachable && !leavesAsFull})
 	case !h.offered && now >= h.until:
-		p.giveUpHandover(h, now)
+		p.abortHandover(h, now)
 	}
-	return h.asking
+	return h.inFlight
 }
 
-// giveUpHandover lets acks=1 be answered early again. The caller holds mu.
-func (p *Partition) giveUpHandover(h *handover, now time.Duration) {
-	h.holds.Store(false)
-	h.until = now + handoverPatience
-	p.answerHeld()
+// abortHandover lets acks=1 be answered early again. The caller holds mu.
+func (p *Partition) abortHandover(h *handover, now time.Duration) {
+	h.delaysAcks.Store(false)
+	h.until = now + handoverTimeout
+	p.releaseDelayedAcks()
 }
 
-// answerHeld answers the appends with acks=1 that need not wait any more.
-func (p *Partition) answerHeld() {
+// releaseDelayedAcks answers the appends with acks=1 that need not wait any more.
+func (p *Partition) releaseDelayedAcks() {
 	p.dir.manager.spawn(func() {
-		wake := newWakes()
-		p.collect(wake)
+		wake := newWakeList()
+		p.collectReady(wake)
 		wake.run()
 	})
 }
 
-// handedOver takes the controller's answer to step 3. The election of the successor arrives as an error, NEW_LEADER_ELECTED. No
+// handleHandoverResponse takes the controller's answer to step 3. The election of the successor arrives as an error, NEW_LEADER_ELECTED. No
 // error means that the leader stays: a controller of an earlier release does not know the request.
-func (p *Partition) handedOver(h *handover, err error) {
+func (p *Partition) handleHandoverResponse(h *handover, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := p.dir.manager.now()
-	h.asking, h.until = false, now+handoverRetry
+	h.inFlight, h.until = false, now+handoverRetryBackoff
 	switch kafka.CodeOf(err) {
 	case kafka.None:
 		h.mayBeAccepted.Store(false)
-		p.giveUpHandover(h, now)
+		p.abortHandover(h, now)
 	case kafka.IneligibleReplica, kafka.InvalidRequest:
 		h.mayBeAccepted.Store(false)
 		if h.unreachable { // the ISR shrinks instead, and does not wait for the end of resignInterval if that fails at first
-			p.giveUpHandover(h, now)
+			p.abortHandover(h, now)
 			p.nextResignation = 0
 		}
 	case kafka.InvalidUpdateVersion, kafka.FencedLeaderEpoch:
@@ -179,17 +179,17 @@ func (p *Partition) handedOver(h *handover, err error) {
 
 // HandOver begins the handovers that the controller asks for. It does not wait. The controller repeats its request until the
 // leader changes.
-func (m *Manager) HandOver(asked []wire.BrokerHeartbeatResponseHandOvers) {
-	for _, a := range asked {
+func (m *Manager) HandOver(requests []wire.BrokerHeartbeatResponseHandOvers) {
+	for _, a := range requests {
 		p, err := m.find("", a.TopicID, a.PartitionIndex)
 		if err != nil {
 			continue
 		}
 		p.mu.Lock()
 		r, now := p.role.Load(), m.now()
-		if p.lead != nil && r.epoch == a.LeaderEpoch && slices.Contains(r.isr, a.Successor) && p.currentHandover(r, now) == nil {
+		if p.leaderState != nil && r.epoch == a.LeaderEpoch && slices.Contains(r.isr, a.Successor) && p.currentHandover(r, now) == nil {
 			p.beginHandover(r.partitionEpoch, a.Successor, now)
-			p.propose(now)
+			p.proposeISRChange(now)
 		}
 		p.mu.Unlock()
 	}
@@ -198,13 +198,13 @@ func (m *Manager) HandOver(asked []wire.BrokerHeartbeatResponseHandOvers) {
 // HandOverAll takes step 1 for all partitions of a broker that is about to stop, whose controlled shutdown is step 3. The
 // function that it returns reports whether step 2 is done, and the log directories have their last stamps.
 func (m *Manager) HandOverAll() (reached func() bool) {
-	m.leaving.Store(true)
+	m.shuttingDown.Store(true)
 	ends := make(map[*Partition]int64)
 	for p := range m.topics.replicas() {
-		if r := p.currentRole(); r.leading && !r.alone() && p.log != nil {
+		if r := p.currentRole(); r.leading && !r.soleReplica() && p.log != nil {
 			p.mu.Lock()
-			if ends[p] = p.log.EndOffset(); p.lead != nil {
-				p.lead.BeginShutdown(ends[p])
+			if ends[p] = p.log.EndOffset(); p.leaderState != nil {
+				p.leaderState.BeginShutdown(ends[p])
 			}
 			p.mu.Unlock()
 		}
@@ -214,7 +214,7 @@ func (m *Manager) HandOverAll() (reached func() bool) {
 		maps.DeleteFunc(ends, func(p *Partition, end int64) bool {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			return p.lead == nil || p.isrHas(end)
+			return p.leaderState == nil || p.isrHas(end)
 		})
 		return len(ends) == 0 && stamped()
 	}

@@ -28,7 +28,7 @@ func TestAHandoverIsGivenUp(t *testing.T) {
 		n.m.HandOver([]wire.BrokerHeartbeatResponseHandOvers{{TopicID: idT, Successor: 2}})
 		begun := time.Now()
 		check(t, "append during the handover", n.append("t", 0, 1, "b").Err, nil)
-		if took := time.Since(begun); took < handoverPatience || took > handoverPatience+lagCheck {
+		if took := time.Since(begun); took < handoverTimeout || took > handoverTimeout+lagCheckInterval {
 			t.Errorf("acks=1 has waited for %v", took)
 		}
 	})

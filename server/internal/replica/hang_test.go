@@ -43,7 +43,7 @@ func TestHungWriteStopsNoRoleChange(t *testing.T) {
 	publish("no topic", patience, removeTopic(idT))
 	publish("a topic while the disk hangs", patience, topicRecords("w", kafka.TopicID{6: 0x40, 15: 9}, 1)...)
 	check(t, "an append to it", n.append("w", 0, 1, "a").Err, kafka.NotLeaderOrFollower)
-	_, err := n.m.Led("w", 0, 0)
+	_, err := n.m.LeaderLog("w", 0, 0)
 	check(t, "a coordinator in it, which asks again after that error", err, kafka.NotLeaderOrFollower)
 
 	close(goOn)
@@ -51,13 +51,13 @@ func TestHungWriteStopsNoRoleChange(t *testing.T) {
 	d := n.m.dirs[0]
 	d.Queue(func() {}).Wait()
 	check(t, "an append once the disk answers", n.append("w", 0, 1, "a").Err, nil)
-	_, err = n.m.Led("w", 0, 0)
+	_, err = n.m.LeaderLog("w", 0, 0)
 	check(t, "and a coordinator", err, nil)
 	n.close()
 }
 
 // hangingNode makes a node with topic t, where an append to one partition hangs in its write until goOn is closed.
-func hangingNode(t *testing.T, partitions int, which int32) (n *node, answer <-chan AppendEntry, goOn chan struct{}) {
+func hangingNode(t *testing.T, partitions int, which int32) (n *node, response <-chan AppendEntry, goOn chan struct{}) {
 	fail := vfs.NewFail(vfs.NewMem())
 	n = newNode(t, fail, func(o *Options) { o.Budget = nil }).load()
 	n.apply(topicRecords("t", idT, partitions)...)

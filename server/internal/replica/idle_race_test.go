@@ -96,7 +96,7 @@ func TestASessionThatIsEmptiedWhileAFetchReads(t *testing.T) {
 			return true
 		}
 		s.fetch(first)
-		time.Sleep(silentDefault + 2*lagCheck)
+		time.Sleep(defaultMaxSilence + 2*lagCheckInterval)
 		check(s.t, "the ISRs that the follower leaves", proposed(), "map[0:1 1:1 2:1 3:1]")
 	})
 }
@@ -163,9 +163,9 @@ func TestCollectOpensNoColdLog(t *testing.T) {
 			check(t, "checkpoint", err, nil)
 			p.log.Cool()
 			check(t, "open before", p.log.Hot(), false)
-			f, wake := new(parkedFetch), new(wakes)
-			f.watch(&watcher{fetch: f, interest: interest{partition: p, offset: int64(offset), view: viewStable}})
-			p.collect(wake)
+			f, wake := new(parkedFetch), new(wakeList)
+			f.watch(&watcher{fetch: f, fetchInterest: fetchInterest{partition: p, offset: int64(offset), view: viewStable}})
+			p.collectReady(wake)
 			f.end()
 			check(t, "open afterwards", p.log.Hot(), false)
 			check(t, "fetches to look again", len(wake.fetches), woken)

@@ -9,18 +9,18 @@ func (p *Partition) checkCommit(high int64) error {
 	switch {
 	case !r.leading:
 		problem = "it is not the leader"
-	case high <= p.high.Load():
+	case high <= p.highWatermark.Load():
 		problem = "that is no increase"
 	case r.linked(): // the log has the epochs of its source, and is truncated under its leader
 	case high > p.log.EndOffset():
 		problem = fmt.Sprintf("its log ends at %d", p.log.EndOffset())
 	case p.log.LastEpoch() > r.epoch:
 		problem = fmt.Sprintf("its log has the leader epoch %d", p.log.LastEpoch())
-	case p.lead != nil && high > p.log.StartOffset() && !p.lead.ISRReached(high):
+	case p.leaderState != nil && high > p.log.StartOffset() && !p.leaderState.ISRReached(high):
 		problem = "a follower that may be in the ISR lacks records below that"
 	}
 	if problem == "" {
 		return nil
 	}
-	return fmt.Errorf("%s moves its high watermark from %d to %d in leader epoch %d, but %s", p.tp(), p.high.Load(), high, r.epoch, problem)
+	return fmt.Errorf("%s moves its high watermark from %d to %d in leader epoch %d, but %s", p.tp(), p.highWatermark.Load(), high, r.epoch, problem)
 }

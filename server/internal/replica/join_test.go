@@ -55,14 +55,14 @@ func TestTheWaitForAJoiningFollowerEnds(t *testing.T) {
 		c := trailing(t, nil, nil)
 		defer c.close()
 		for range 1000 {
-			answer := c.nodes[1].appendAsync("t", 0, -1, batchOf("a"))
-			if synctest.Wait(); len(answer) > 0 {
+			response := c.nodes[1].appendAsync("t", 0, -1, batchOf("a"))
+			if synctest.Wait(); len(response) > 0 {
 				time.Sleep(3 * time.Millisecond)
 				continue
 			}
 			c.reach(2, false)
 			begun := time.Now()
-			check(t, "the append that waited", (<-answer).Err, nil)
+			check(t, "the append that waited", (<-response).Err, nil)
 			if took := time.Since(begun); took < 900*time.Millisecond || took > 1500*time.Millisecond {
 				t.Errorf("it waited %v", took)
 			}

@@ -19,9 +19,9 @@ type Lease interface {
 	LongestTerm() time.Duration
 }
 
-// ErrInDoubt takes the place of an answer that only the actual leader of a partition can give, when this broker cannot tell
+// ErrLeaderUnconfirmed takes the place of an answer that only the actual leader of a partition can give, when this broker cannot tell
 // whether it is that leader. Each API has its own code for it: the one that all clients retry there.
-var ErrInDoubt = kafka.OffsetNotAvailable.Errorf("neither the controller nor the other replicas confirm that this broker leads")
+var ErrLeaderUnconfirmed = kafka.OffsetNotAvailable.Errorf("neither the controller nor the other replicas confirm that this broker leads")
 
 // errMayBeBehind is what a Fetch, OffsetForLeaderEpoch or DeleteRecords gets from a replica that may lack records.
 var errMayBeBehind = kafka.NotLeaderOrFollower.Errorf("this broker cannot tell whether it has the partition's newest records")
@@ -39,25 +39,25 @@ func (m *Manager) leaseTerm() time.Duration {
 }
 
 // checkLeader returns nil if no other replica had committed records when the request arrived that this one, which leads in a
-// role, lacks. Otherwise it returns ErrInDoubt or NOT_LEADER_OR_FOLLOWER. Call it after reading from the log, since the role may
+// role, lacks. Otherwise it returns ErrLeaderUnconfirmed or NOT_LEADER_OR_FOLLOWER. Call it after reading from the log, since the role may
 // change at any moment.
-func (p *Partition) checkLeader(r *role, c Confirmed) error {
+func (p *Partition) checkLeader(r *role, c Confirmation) error {
 	if !r.leading {
 		return errMayBeBehind
 	}
-	if !r.alone() && p.disputed() {
-		return ErrInDoubt
+	if !r.soleReplica() && p.disputed() {
+		return ErrLeaderUnconfirmed
 	}
-	if !r.alone() && (p.hasResigned(r) || !c.leased && !p.dir.manager.hasLease()) {
-		switch v, asked := c.verdicts[p.key()]; {
-		case !asked || v.epoch != r.epoch:
-			return ErrInDoubt
+	if !r.soleReplica() && (p.hasResigned(r) || !c.leased && !p.dir.manager.hasLease()) {
+		switch v, probed := c.results[p.key()]; {
+		case !probed || v.epoch != r.epoch:
+			return ErrLeaderUnconfirmed
 		case v.replaced:
 			return errMayBeBehind
 		}
 	}
 	now := p.currentRole() // after the lease, which is renewed after the roles have changed
-	if !now.leading || now.since > r.epoch {
+	if !now.leading || now.leaderSince > r.epoch {
 		return errMayBeBehind
 	}
 	return nil
@@ -78,8 +78,8 @@ func (p *Partition) reportLost(partitionEpoch int32) {
 }
 
 // CheckLeader returns nil if this broker leads a partition and no other broker can have taken over unnoticed. A coordinator may
-// then report that something is not in its state. The error is ErrInDoubt if that is not known.
-func (o Offsets) CheckLeader(topic string, partition int32) error {
+// then report that something is not in its state. The error is ErrLeaderUnconfirmed if that is not known.
+func (o OffsetHandler) CheckLeader(topic string, partition int32) error {
 	p, err := o.m.find(topic, kafka.TopicID{}, partition)
 	if err != nil {
 		return err
@@ -88,14 +88,14 @@ func (o Offsets) CheckLeader(topic string, partition int32) error {
 }
 
 // readAsConsumer is read, without the statements about missing records that this replica is in no position to make.
-func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakes) error {
+func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
 	role := p.currentRole()
-	knew := role.alone() || role.leading && p.knowsHigh() // before the watermark is read, which may only rise
+	knew := role.soleReplica() || role.leading && p.highWatermarkKnown() // before the watermark is read, which may only rise
 	err := p.readLog(req, it, r, maxBytes, first, wake)
 	replaced := false
 	leads := func() bool {
 		err := p.checkLeader(role, req.confirmed)
-		r.inDoubt, replaced = errors.Is(err, ErrInDoubt), err == errMayBeBehind
+		r.inDoubt, replaced = errors.Is(err, ErrLeaderUnconfirmed), err == errMayBeBehind
 		return err == nil
 	}
 	switch {
@@ -118,24 +118,24 @@ func (p *Partition) readAsConsumer(req *FetchRequest, it *FetchPartition, r *Fet
 // followsClosely reports whether the watermark of this follower is worth reporting to a consumer at an offset.
 func (p *Partition) followsClosely(r *role, offset int64) bool {
 	m := p.dir.manager
-	return offset <= p.high.Load() && slices.Contains(r.isr, m.nodeID) && m.hasLease()
+	return offset <= p.highWatermark.Load() && slices.Contains(r.isr, m.nodeID) && m.hasLease()
 }
 
-// holdRecords is how long a partition in doubt may delay what a fetch has found in others.
-const holdRecords = 100 * time.Millisecond
+// maxRecordsDelay is how long a partition in doubt may delay what a fetch has found in others.
+const maxRecordsDelay = 100 * time.Millisecond
 
-// holdFetch takes over a fetch whose responses need a confirmation, and continues with it when that has come. It returns false if
-// the fetch is to go on as it is. That includes a doubt that has lasted for HoldMax: consumers fetch all the time, and would be
+// holdForConfirmation takes over a fetch whose responses need a confirmation, and continues with it when that has come. It returns false if
+// the fetch is to go on as it is. That includes a doubt that has lasted for ConfirmationTimeout: consumers fetch all the time, and would be
 // slowed down for as long as it lasts.
-func (m *Manager) holdFetch(req *FetchRequest) bool {
-	if req.confirmed.leased || req.ReplicaID != consumerReplica || !m.canHold() {
+func (m *Manager) holdForConfirmation(req *FetchRequest) bool {
+	if req.confirmed.leased || req.ReplicaID != consumerReplica || !m.canProbe() {
 		return false
 	}
-	var q *inquiry
+	var q *leadershipCheck
 	for i := range req.Responses {
 		if r := &req.Responses[i]; r.inDoubt {
 			if q == nil {
-				q = m.newInquiry()
+				q = m.newLeadershipCheck()
 			}
 			q.add(r.counts)
 		}
@@ -143,7 +143,7 @@ func (m *Manager) holdFetch(req *FetchRequest) bool {
 	if q == nil {
 		return false
 	}
-	if q.ask(); q.stalled() {
+	if q.sendProbes(); q.stalled() {
 		return false
 	}
 	m.workMu.Lock()
@@ -154,13 +154,13 @@ func (m *Manager) holdFetch(req *FetchRequest) bool {
 	m.work.Go(func() {
 		for begun := time.Now(); ; {
 			req.releaseResponses()
-			decided := q.wait(m.ctx, holdRecords)
-			req.confirmed = q.Confirmed
-			bytes, answer := m.readFirst(req)
+			decided := q.wait(m.ctx, maxRecordsDelay)
+			req.confirmed = q.Confirmation
+			bytes, respondNow := m.readFirst(req)
 			held := time.Since(begun)
-			if decided || held >= HoldMax || m.ctx.Err() != nil || req.parked.Load() == cancelled || hasNews(req.Responses) {
+			if decided || held >= ConfirmationTimeout || m.ctx.Err() != nil || req.parked.Load() == cancelled || hasNews(req.Responses) {
 				req.MaxWait -= held
-				m.answerOrPark(req, bytes, answer)
+				m.respondOrPark(req, bytes, respondNow)
 				return
 			}
 		}

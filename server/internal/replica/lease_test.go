@@ -140,8 +140,8 @@ func TestALeaderThatHasResignedReportsNothingAsMissing(t *testing.T) {
 	}
 	damage := func(n *node) {
 		p, _ := n.m.find("t", idT, 0)
-		n.m.damaged(p)
-		n.m.healed(p) // or the next image would repeat the report
+		n.m.markCorrupt(p)
+		n.m.forgetCorrupt(p) // or the next image would repeat the report
 	}
 	for name, c := range map[string]struct {
 		resign  func(*node)

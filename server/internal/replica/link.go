@@ -29,9 +29,9 @@ var ErrLinked = kafka.NotLeaderOrFollower.Errorf("the topic is a copy of a topic
 
 // linkSettings are the settings of a topic that say how it is linked.
 type linkSettings struct {
-	name   string // of the link; "" for none
-	paused bool
-	cut    int64 // how many records a partition may delete to agree with its source
+	name          string // of the link; "" for none
+	paused        bool
+	truncateLimit int64 // how many records a partition may delete to agree with its source
 }
 
 // parseLinkSettings reads a topic's own settings. The controller has checked them.
@@ -40,18 +40,18 @@ func parseLinkSettings(own map[string]string) linkSettings {
 		return linkSettings{}
 	}
 	paused, _ := config.ParseBool(own[kafka.LinkPaused])
-	cut, _ := config.ParseInt64(own[kafka.TopicLinkCut])
-	return linkSettings{name: own[kafka.TopicLink], paused: paused, cut: cut}
+	truncateLimit, _ := config.ParseInt64(own[kafka.TopicLinkCut])
+	return linkSettings{name: own[kafka.TopicLink], paused: paused, truncateLimit: truncateLimit}
 }
 
-// links are those that partitions on this node have copied from.
-type links struct {
+// linkSet are those that partitions on this node have copied from.
+type linkSet struct {
 	sources Sources
 	rate    func(image *metadata.Image, link string) int64
-	// asks has the partitions that have something to ask of the controller.
-	asks batcher[*linkRun]
+	// controllerRequests has the partitions that have something to ask of the controller.
+	controllerRequests batcher[*linkAction]
 	// saves has those with something to store in the metadata.
-	saves batcher[*linkRun]
+	saves batcher[*linkAction]
 
 	mu       sync.Mutex // guards memory only
 	all      map[string]*link
@@ -66,11 +66,11 @@ type link struct {
 	fetchers *fetcher.Pool
 	throttle quota.Throttle
 	// lookups has the partitions that need to know their leader at the source.
-	lookups batcher[*linkRun]
+	lookups batcher[*linkAction]
 
-	mu       sync.Mutex // guards memory only, and is taken after a linkLead's
-	attached map[kafka.TopicIDPartition]*attachment
-	away     bool // the last lookup has failed
+	mu          sync.Mutex // guards memory only, and is taken after a linkLeader's
+	attached    map[kafka.TopicIDPartition]*sourceFetch
+	unreachable bool // the last lookup has failed
 }
 
 // link returns the link with that name, or nil if the node stops or cannot reach other clusters.
@@ -85,13 +85,13 @@ func (m *Manager) link(name string) *link {
 	if k != nil {
 		return k
 	}
-	k = &link{manager: m, name: name, attached: map[kafka.TopicIDPartition]*attachment{}}
-	k.lookups.init(m, k.lookUp)
+	k = &link{manager: m, name: name, attached: map[kafka.TopicIDPartition]*sourceFetch{}}
+	k.lookups.init(m, k.lookupLeaders)
 	k.fetchers = fetcher.New(fetcher.Options{
 		Peers: k, Consumer: true, Config: m.broker.Fetcher, Directories: len(m.dirs), Throttle: &k.throttle,
-		TopicName: m.TopicNameByID, Now: m.now, After: m.after,
+		TopicName: m.TopicNameByID, Now: m.now, After: m.runAfter,
 	})
-	if m.crank != nil {
+	if m.simulation != nil {
 		k.fetchers.Manual()
 	}
 	k.fetchers.Resize(all.fetchers)
@@ -104,7 +104,7 @@ func (m *Manager) link(name string) *link {
 }
 
 // setRates adopts the link.rate of every link in an image.
-func (all *links) setRates(image *metadata.Image) {
+func (all *linkSet) setRates(image *metadata.Image) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	for _, k := range all.all {
@@ -124,7 +124,7 @@ func (k *link) setRate(image *metadata.Image) {
 }
 
 // close stops all fetchers and waits for them.
-func (all *links) close() {
+func (all *linkSet) close() {
 	all.mu.Lock()
 	all.closed = true
 	all.mu.Unlock()
@@ -133,12 +133,12 @@ func (all *links) close() {
 	}
 }
 
-// askLane is the connection to a broker of the source for everything except the fetchers' requests, which may be parked.
-const askLane = 0
+// lookupLane is the connection to a broker of the source for everything except the fetchers' requests, which may be parked.
+const lookupLane = 0
 
 // call sends a request to a broker of the source.
 func call[Response wire.Message](ctx context.Context, k *link, node int32, request wire.Message) (response Response, err error) {
-	m, err := k.manager.links.sources.Call(ctx, k.name, node, askLane, request)
+	m, err := k.manager.links.sources.Call(ctx, k.name, node, lookupLane, request)
 	if err != nil {
 		return response, err
 	}
@@ -147,11 +147,11 @@ func call[Response wire.Message](ctx context.Context, k *link, node int32, reque
 
 // Fetch implements fetcher.Peers. If the broker fails, its partitions look for their leaders again.
 func (k *link) Fetch(ctx context.Context, node int32, number, lane int, request *wire.FetchRequest) (*wire.FetchResponse, func(), error) {
-	k.widen(request)
-	m, release, err := k.manager.links.sources.Borrow(ctx, k.name, node, askLane+1+2*number+lane, request)
+	k.raisePartitionLimits(request)
+	m, release, err := k.manager.links.sources.Borrow(ctx, k.name, node, lookupLane+1+2*number+lane, request)
 	if err != nil {
 		if !errors.Is(ctx.Err(), context.Canceled) {
-			k.lose(node, err)
+			k.detachBroker(node, err)
 		}
 		return nil, nil, err
 	}
@@ -159,7 +159,7 @@ func (k *link) Fetch(ctx context.Context, node int32, number, lane int, request 
 	switch response.ErrorCode {
 	case kafka.None, kafka.FetchSessionIDNotFound, kafka.InvalidFetchSessionEpoch, kafka.FetchSessionTopicIDError:
 	default:
-		k.lose(node, response.ErrorCode)
+		k.detachBroker(node, response.ErrorCode)
 	}
 	for i := range response.Responses {
 		if t := &response.Responses[i]; t.TopicID.IsZero() { // before version 13, topics have names only
@@ -171,25 +171,25 @@ func (k *link) Fetch(ctx context.Context, node int32, number, lane int, request 
 	return response, release, nil
 }
 
-// widen lets one partition fill a response, because it gets only one response in each round trip to a distant source. The partitions
+// raisePartitionLimits lets one partition fill a response, because it gets only one response in each round trip to a distant source. The partitions
 // take turns at being first. With a rate limit, a partition's share grows only to what the limit allows in a quarter of a second.
-// It does not grow beyond aheadMax, where a pause after each response must slow the partition down.
-func (k *link) widen(request *wire.FetchRequest) {
+// It does not grow beyond maxUncommittedBytes, where a pause after each response must slow the partition down.
+func (k *link) raisePartitionLimits(request *wire.FetchRequest) {
 	share := min(int64(request.MaxBytes), k.throttle.Rate()/4)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	for _, t := range request.Topics {
 		for i, p := range t.Partitions {
 			if a := k.attached[kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p.Partition}]; a != nil {
-				t.Partitions[i].PartitionMaxBytes = int32(max(int64(p.PartitionMaxBytes), min(share, aheadMax-a.lastAhead.Load())))
+				t.Partitions[i].PartitionMaxBytes = int32(max(int64(p.PartitionMaxBytes), min(share, maxUncommittedBytes-a.lastUncommittedBytes.Load())))
 			}
 		}
 	}
 }
 
-// lose detaches the partitions that fetch from a broker of the source.
-func (k *link) lose(node int32, err error) {
-	var lost []*attachment
+// detachBroker detaches the partitions that fetch from a broker of the source.
+func (k *link) detachBroker(node int32, err error) {
+	var lost []*sourceFetch
 	k.mu.Lock()
 	for _, key := range sortedKeys(k.attached) {
 		if a := k.attached[key]; a.node == node {
@@ -203,11 +203,11 @@ func (k *link) lose(node int32, err error) {
 	}
 }
 
-// noteAway logs when the source stops answering, and when it answers again.
-func (k *link) noteAway(err error) {
+// logReachability logs when the source stops answering, and when it answers again.
+func (k *link) logReachability(err error) {
 	k.mu.Lock()
-	was := k.away
-	k.away = err != nil
+	was := k.unreachable
+	k.unreachable = err != nil
 	k.mu.Unlock()
 	switch m := k.manager; {
 	case m.ctx.Err() != nil:

@@ -110,7 +110,7 @@ func BenchmarkIdleLinkedPartitions(b *testing.B) {
 	n.apply(linkedTopic(partitions)...)
 	for i := range int32(partitions) {
 		p, _ := n.m.find("t", kafka.TopicID{}, i)
-		until(b, "a copy that runs", func() bool { return p.linkStatus().Why == linklead.Runs })
+		until(b, "a copy that runs", func() bool { return p.linkStatus().Cause == linklead.Running })
 	}
 	time.Sleep(2 * time.Second)
 	begun := testrun.CPU()

@@ -9,7 +9,7 @@ import (
 
 // A copy that begins anew has the topic id and the leader epochs of the earlier one, so KIP-101 cannot show a replica that its log is
 // outdated. The generation does (metadata.LinkCopy). An outdated log is replaced before the replica takes its role in the image, so it never
-// serves, fetches or leads there. The callers hold Manager.shape.
+// serves, fetches or leads there. The callers hold Manager.replicaSetMu.
 
 // claimedOutdated reads the generation of a log that the first image has claimed, and reports whether it belongs to an earlier copy. Only
 // partitions with a generation have their directories listed.
@@ -17,7 +17,7 @@ func (m *Manager) claimedOutdated(p *Partition, part *metadata.Partition) bool {
 	if part.Copy().Generation == 0 {
 		return false
 	}
-	if p.log == nil { // it is rebuilt (heal.go), unless all records are to go anyway
+	if p.log == nil { // it is rebuilt (rebuild.go), unless all records are to go anyway
 		return part.Link == metadata.LinkRestarting
 	}
 	var err error
@@ -36,21 +36,21 @@ func (p *Partition) predatesCopy(part *metadata.Partition) bool {
 	return copies && p.generation == 0 && p.log.CreatedBefore(time.UnixMilli(part.Copy().Generation))
 }
 
-// replaceClaimed replaces the logs of the first image that are outdated, or have a standby (cut.go). The directories must have started.
-func (m *Manager) replaceClaimed(image *metadata.Image) {
-	for _, p := range m.earlier {
-		now := image.TopicByID(p.topic.id)
-		if m.takeBack(p, now) {
+// replaceInitialLogs replaces the logs of the first image that are outdated, or have a standby (truncated_records.go). The directories must have started.
+func (m *Manager) replaceInitialLogs(image *metadata.Image) {
+	for _, p := range m.toReplace {
+		meta := image.TopicByID(p.topic.id)
+		if m.restoreFallback(p, meta) {
 			continue
 		}
-		m.healed(p)
-		m.hostLater([]*Partition{m.replaceLog(p, now.Partitions[p.index])}, now)
+		m.forgetCorrupt(p)
+		m.addReplicasAsync([]*Partition{m.replaceLog(p, meta.Partitions[p.index])}, meta)
 	}
-	m.earlier = nil
+	m.toReplace = nil
 }
 
 func (m *Manager) outdated(p *Partition, part *metadata.Partition) bool {
-	return part.LogOutdated(m.nodeID, p.generation) && !m.broken(KeepsEarlierCopy)
+	return part.LogOutdated(m.nodeID, p.generation) && !m.hasPlantedBug(KeepsEarlierCopy)
 }
 
 // becameCopy reports whether a copy has begun from nothing since this replica's last role, in which it had the cluster's own records. A
@@ -58,13 +58,13 @@ func (m *Manager) outdated(p *Partition, part *metadata.Partition) bool {
 // role lacks that of a promoted topic if it came from a snapshot of an earlier release.
 func (p *Partition) becameCopy(part *metadata.Partition) bool {
 	r, own := p.currentRole(), part.Link == metadata.LinkNone || part.Link == metadata.LinkClosing
-	return r.link == metadata.LinkNone && r.copy.Generation == 0 && part.Copy().Generation != 0 && !own
+	return r.link == metadata.LinkNone && r.linkCopy.Generation == 0 && part.Copy().Generation != 0 && !own
 }
 
 // replaceLog removes an outdated log, and returns a replica that has none yet. A log that may have the last good records is set aside
 // instead of deleted.
 func (m *Manager) replaceLog(p *Partition, part *metadata.Partition) *Partition {
-	if part.LogDisposable(m.nodeID, p.generation) || p.log != nil && p.log.EndOffset() == 0 && !p.flawed() {
+	if part.LogDisposable(m.nodeID, p.generation) || p.log != nil && p.log.EndOffset() == 0 && !p.isCorrupt() {
 		m.log.Info("deleting an outdated replica of a linked topic after `millrace link restart`; it is re-replicated", "partition", p.tp())
 		m.deleteLog(p)
 		return newPartition(p.topic, p.index)

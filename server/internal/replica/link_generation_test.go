@@ -189,7 +189,7 @@ func TestTheNextLeaderOfACompactedCopy(t *testing.T) {
 		copied.apply(setting("delete.retention.ms", "86400000"))
 		copied.elect(2)
 		time.Sleep(3 * time.Second)
-		check(t, "state", []any{copied.status().Why, copied.status().High}, []any{linklead.Stale, 1})
+		check(t, "state", []any{copied.status().Cause, copied.status().High}, []any{linklead.Stale, 1})
 		copied.alterState(restartCopy)
 		copied.awaitState(metadata.LinkCopying)
 		copied.awaitCopyOf(source)

@@ -27,7 +27,7 @@ type bridge struct {
 	// old makes it a Kafka without topic ids that lets no consumer ask for the end of an epoch.
 	old bool
 	// change edits the answers to fetches.
-	change   func(asked *wire.FetchRequest, got *wire.FetchResponse)
+	change   func(entry *wire.FetchRequest, got *wire.FetchResponse)
 	requests map[string]int
 	// fetched counts the partitions that fetches have named.
 	fetched int
@@ -143,18 +143,18 @@ func (b *bridge) fetch(ctx context.Context, n *node, old bool, r *wire.FetchRequ
 }
 
 // linkRecords are the controller's answer to a request of a linked leader.
-func linkRecords(id kafka.TopicID, now *metadata.Partition, asked *wire.AlterPartitionRequestPartitions) wire.Message {
-	r := now.Record(id, asked.PartitionIndex)
+func linkRecords(id kafka.TopicID, now *metadata.Partition, entry *wire.AlterPartitionRequestPartitions) wire.Message {
+	r := now.Record(id, entry.PartitionIndex)
 	switch r.PartitionEpoch++; {
-	case asked.LinkRestart:
+	case entry.LinkRestart:
 		r.LeaderEpoch++
 		restartCopy(&r)
-	case asked.LinkStale:
+	case entry.LinkStale:
 		r.LinkStale = true
-	case asked.LinkCompleteMs > 0 && !asked.LinkOpen:
-		r.LinkCompleteMs, r.LinkCompleteEnd = asked.LinkCompleteMs, asked.LinkCompleteEnd
-	case asked.LinkRaise > 0:
-		r.LeaderEpoch = (asked.LinkRaise + 63) / 64 * 64
+	case entry.LinkCompleteMs > 0 && !entry.LinkOpen:
+		r.LinkCompleteMs, r.LinkCompleteEnd = entry.LinkCompleteMs, entry.LinkCompleteEnd
+	case entry.LinkRaise > 0:
+		r.LeaderEpoch = (entry.LinkRaise + 63) / 64 * 64
 	case now.Link == metadata.LinkOpening:
 		r.Link = int8(metadata.LinkNone)
 	case now.Link == metadata.LinkClosing:
@@ -310,12 +310,12 @@ func (s *site) status() LinkStatus {
 			return *r.Link
 		}
 	}
-	return LinkStatus{Status: linklead.Status{Stop: linklead.Stop{Why: -1}}}
+	return LinkStatus{Status: linklead.Status{Stop: linklead.Stop{Cause: -1}}}
 }
 
-func (s *site) awaitStop(why linklead.Why) LinkStatus {
+func (s *site) awaitStop(why linklead.StopCause) LinkStatus {
 	s.t.Helper()
-	await(s.t, fmt.Sprint("the state ", why), func() bool { return s.status().Why == why })
+	await(s.t, fmt.Sprint("the state ", why), func() bool { return s.status().Cause == why })
 	return s.status()
 }
 
@@ -331,12 +331,12 @@ func (s *site) awaitCopyOf(source *site) {
 	await(s.t, "the same bytes", func() bool {
 		for _, n := range s.nodes {
 			p, err := n.m.find("t", kafka.TopicID{}, 0)
-			if err != nil || p.high.Load() != theirs.EndOffset() || p.log.StartOffset() != theirs.StartOffset() ||
+			if err != nil || p.highWatermark.Load() != theirs.EndOffset() || p.log.StartOffset() != theirs.StartOffset() ||
 				!bytes.Equal(n.bytes(), want) {
 				return false
 			}
 		}
-		return s.status().Why == linklead.Runs
+		return s.status().Cause == linklead.Running
 	})
 }
 
@@ -410,7 +410,7 @@ func (s *site) plantBytes(batches []byte) {
 // lose has a site of one node lose the records from an offset on, as in an unclean election.
 func (s *site) lose(from int64) {
 	p := s.leader().replica()
-	err := p.truncateLog(p.log.Link(p.currentRole().epoch), from, func() { p.high.Store(from) })
+	err := p.truncateLog(p.log.Link(p.currentRole().epoch), from, func() { p.highWatermark.Store(from) })
 	check(s.t, "truncate", err, nil)
 	s.elect(1)
 }
@@ -420,7 +420,7 @@ func (s *site) whole() {
 	s.t.Helper()
 	for id, n := range s.nodes {
 		p := n.replica()
-		if p.flawed() {
+		if p.isCorrupt() {
 			s.t.Fatalf("the log of node %d is damaged:\n%s", id, n.logs)
 		}
 		n.writeHeld()

@@ -13,13 +13,13 @@ import (
 // While the record is the last one, the partition ends before it for these clients: they could never reach an end after it.
 
 // readAsClient is readAsConsumer without the opened records.
-func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakes) error {
+func (p *Partition) readAsClient(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
 	if p.currentRole().epoch < linkproto.PromotedEpoch || p.log == nil || linkproto.IsLink(req.ClientID) {
 		return p.readAsConsumer(req, it, r, maxBytes, first, wake)
 	}
 	from := *it
 	opened, _ := p.log.Opened() // this only saves a read, so that a consumer at the end leaves the log cold
-	for from.LastFetchedEpoch < 0 && opened.Has(from.FetchOffset) && from.FetchOffset < p.high.Load() {
+	for from.LastFetchedEpoch < 0 && opened.Has(from.FetchOffset) && from.FetchOffset < p.highWatermark.Load() {
 		from.FetchOffset++
 	}
 	var passed *record.Header

@@ -74,11 +74,11 @@ func TestALinkCopies(t *testing.T) {
 		n := newNode(t, vfs.NewMem(), func(o *Options) { o.Sources = &bridge{node: source.leader()} }, dir1, dir2).load()
 		defer n.close()
 		n.apply(linkedTopic(1)...)
-		await(t, "the first record", func() bool { return n.replica().high.Load() == 1 })
+		await(t, "the first record", func() bool { return n.replica().highWatermark.Load() == 1 })
 		check(t, "move", n.m.MoveReplica("t", 0, dir2.Path), nil)
 		await(t, "the move", func() bool { return n.replica().dir.Path == dir2.Path })
 		source.write("b")
-		await(t, "the second record", func() bool { return n.replica().high.Load() == 2 })
+		await(t, "the second record", func() bool { return n.replica().highWatermark.Load() == 2 })
 	})
 	inBubble(t, "from a Kafka without topic ids", func(t *testing.T) {
 		source := siteOf(t, 1)
@@ -143,7 +143,7 @@ func TestTheStartOfACopy(t *testing.T) {
 		copied.awaitCopyOf(source)
 		time.Sleep(time.Second)
 		p := copied.leader().replica()
-		p.log.Retain(time.Now(), p.high.Load())
+		p.log.Retain(time.Now(), p.highWatermark.Load())
 		check(t, "start after retention", p.log.StartOffset(), 0)
 		check(t, "DeleteRecords", source.deleteRecords(2), nil)
 		copied.awaitCopyOf(source)
@@ -231,7 +231,7 @@ func TestGapsInACopy(t *testing.T) {
 			}
 		})
 		copied.apply(setting(kafka.LinkPaused, ""))
-		await(t, "nothing behind", func() bool { s := copied.status(); return s.High == 2 && s.Behind == 0 && s.Why == linklead.Runs })
+		await(t, "nothing behind", func() bool { s := copied.status(); return s.High == 2 && s.Behind == 0 && s.Cause == linklead.Running })
 		copied.promote()
 		last, _, _ := copied.leader().replica().log.LastBatch()
 		check(t, "the offset of the opened record", last.BaseOffset, 2)
@@ -249,7 +249,7 @@ func TestACopyThatDiverges(t *testing.T) {
 		had := copied.leader().bytes()
 		source.lose(1)
 		source.write("B", "C", "D", "E")
-		check(t, "records to cut", copied.awaitStop(linklead.Diverged).Cut, 3)
+		check(t, "records to cut", copied.awaitStop(linklead.Diverged).RequiredLimit, 3)
 		copied.apply(setting(kafka.TopicLinkCut, "2"))
 		time.Sleep(3 * time.Second)
 		check(t, "with too small a number", copied.leader().stored("t", 0), []string{"a", "b", "c", "d"})
@@ -280,7 +280,7 @@ func TestACopyThatDiverges(t *testing.T) {
 		other.write("x") // in epoch 2, after "b" of epoch 0
 		source.alterState(func(r *wire.PartitionRecord) { r.LeaderEpoch = 3 })
 		other.linkTo(source)
-		check(t, "records to cut", other.awaitStop(linklead.Diverged).Cut, 2)
+		check(t, "records to cut", other.awaitStop(linklead.Diverged).RequiredLimit, 2)
 	})
 	inBubble(t, "within one epoch is found at the seam", func(t *testing.T) {
 		source, twin := sourceSite(t), sourceSite(t)
@@ -290,7 +290,7 @@ func TestACopyThatDiverges(t *testing.T) {
 		copied := copySite(source, 3)
 		copied.awaitCopyOf(source)
 		copied.from.set(func() { copied.from.node = twin.leader() })
-		check(t, "records to cut", copied.awaitStop(linklead.Diverged).Cut, 2)
+		check(t, "records to cut", copied.awaitStop(linklead.Diverged).RequiredLimit, 2)
 		check(t, "kept", copied.leader().stored("t", 0), []string{"a", "b"})
 		copied.apply(setting(kafka.TopicLinkCut, "2"))
 		copied.awaitCopyOf(twin)
@@ -305,7 +305,7 @@ func TestACopyThatDiverges(t *testing.T) {
 		copied.awaitCopyOf(source)
 		copied.from.set(func() { copied.from.node = replaced.leader() })
 		time.Sleep(5 * time.Second)
-		check(t, "kept", []any{copied.status().Why, copied.leader().stored("t", 0)}, "[waiting [a b]]")
+		check(t, "kept", []any{copied.status().Cause, copied.leader().stored("t", 0)}, "[waiting [a b]]")
 		await(t, "the cut, since that leader stays", func() bool { return copied.status().High == 1 })
 	})
 	inBubble(t, "from a topic with another id stops", func(t *testing.T) {
@@ -334,10 +334,10 @@ func TestACopyThatDiverges(t *testing.T) {
 	})
 }
 
-func (s *site) isolate(id int32, cut bool) {
+func (s *site) isolate(id int32, afterTruncation bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.cut[id] = cut
+	s.cut[id] = afterTruncation
 }
 
 // strays returns the bytes in the node's stray directories.
@@ -376,7 +376,7 @@ func TestDamagedBytesOfASourceAreNotStored(t *testing.T) {
 			source.write("b")
 			copied.awaitStop(linklead.Corrupt)
 			time.Sleep(time.Second)
-			check(t, "state", []any{copied.status().Why, copied.status().High, copied.partition().LeaderEpoch},
+			check(t, "state", []any{copied.status().Cause, copied.status().High, copied.partition().LeaderEpoch},
 				[]any{linklead.Corrupt, 1, 0})
 			copied.from.set(func() { copied.from.change = nil })
 			copied.awaitCopyOf(source)
@@ -396,7 +396,7 @@ func TestACopyThatIsHeldBack(t *testing.T) {
 		copied.from.set(func() { copied.from.away = true })
 		time.Sleep(5 * time.Second)
 		s := copied.status()
-		check(t, "away", []any{s.Why, s.Heard.Truncate(5 * time.Second), s.BehindFor == s.Heard}, []any{linklead.Waiting, "5s", true})
+		check(t, "away", []any{s.Cause, s.Heard.Truncate(5 * time.Second), s.BehindFor == s.Heard}, []any{linklead.Waiting, "5s", true})
 		source.write("b")
 		copied.from.set(func() { copied.from.away = false })
 		copied.awaitCopyOf(source)
@@ -406,7 +406,7 @@ func TestACopyThatIsHeldBack(t *testing.T) {
 		source.write("a")
 		copied := copySite(source, 1, kafka.LinkPaused, "true")
 		time.Sleep(time.Second)
-		check(t, "paused", []any{copied.status().Why, copied.status().Heard, len(copied.from.requests)}, []any{linklead.Paused, "-1ns", 0})
+		check(t, "paused", []any{copied.status().Cause, copied.status().Heard, len(copied.from.requests)}, []any{linklead.Paused, "-1ns", 0})
 	})
 	inBubble(t, "by link.rate keeps to it", func(t *testing.T) {
 		source := sourceSite(t)
@@ -418,7 +418,7 @@ func TestACopyThatIsHeldBack(t *testing.T) {
 			time.Sleep(50 * time.Millisecond)
 		}
 		s := copied.status()
-		check(t, "after half a second", []any{s.High, s.Why}, []any{1, linklead.Runs})
+		check(t, "after half a second", []any{s.High, s.Cause}, []any{1, linklead.Running})
 		copied.awaitCopyOf(source)
 	})
 	inBubble(t, "by a quota of the source waits as long as it is asked to", func(t *testing.T) {
@@ -507,7 +507,7 @@ func TestPromotion(t *testing.T) {
 		copied.elect(3)
 		check(t, "after recovery", copied.send(3, 0, false).BaseOffset, 8)
 		check(t, "a true duplicate", copied.send(1, 0, false).BaseOffset, 6)
-		check(t, "status", copied.status().Why, linklead.Why(-1))
+		check(t, "status", copied.status().Cause, linklead.StopCause(-1))
 		copied.whole()
 	})
 	inBubble(t, "waits for the in-sync replicas, and is finished by the next leader", func(t *testing.T) {
@@ -546,7 +546,7 @@ func TestTheWayBack(t *testing.T) {
 			check(t, "state", []any{old.partition().Link, old.status().Reason}, []any{metadata.LinkClosing, "open transactions have to end"})
 			check(t, "produce", old.send(5, 1, true).Err, ErrLinked)
 			check(t, "a commit that was under way", old.endTransaction(5, true), nil)
-			check(t, "records that the new side lacks", old.awaitStop(linklead.Diverged).Cut, 2)
+			check(t, "records that the new side lacks", old.awaitStop(linklead.Diverged).RequiredLimit, 2)
 			now.apply(setting(kafka.LinkPaused, ""))
 			now.awaitCopyOf(old)
 			now.promote()
@@ -570,7 +570,7 @@ func TestTheWayBack(t *testing.T) {
 		old.write("c")
 		now.write("x", "y", "z")
 		old.linkTo(now)
-		check(t, "records to cut", old.awaitStop(linklead.Diverged).Cut, 2)
+		check(t, "records to cut", old.awaitStop(linklead.Diverged).RequiredLimit, 2)
 		old.apply(setting(kafka.TopicLinkCut, "2"))
 		old.awaitCopyOf(now)
 	})

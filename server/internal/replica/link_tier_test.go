@@ -58,7 +58,7 @@ func newTieredCopy(t *testing.T, nodes int32, settings ...string) (c *tieredCopy
 
 func (c *tieredCopy) reaches(end int64) {
 	c.t.Helper()
-	await(c.t, fmt.Sprint("offset ", end), func() bool { return c.status().Why == linklead.Runs && c.status().High == end })
+	await(c.t, fmt.Sprint("offset ", end), func() bool { return c.status().Cause == linklead.Running && c.status().High == end })
 }
 
 // tier lets the leader store its closed segments, and all replicas delete them.
@@ -201,7 +201,7 @@ func TestATieredCopy(t *testing.T) {
 		c.elect(1)
 		stop := c.awaitStop(linklead.Diverged)
 		c.tier()
-		check(t, "records to give up", stop.Cut, int64(20))
+		check(t, "records to give up", stop.RequiredLimit, int64(20))
 		check(t, stop.Reason, strings.Contains(stop.Reason, "link restart"), true)
 		c.leader().checkAll("t", 20)
 	})

@@ -9,10 +9,10 @@ import (
 
 func TestOneLinkedPartitionMayFillAResponse(t *testing.T) {
 	for rate, want := range map[int64]int32{NoRate: 10 << 20, 16 << 20: 4 << 20, 1000: 1 << 20} {
-		k := link{attached: map[kafka.TopicIDPartition]*attachment{{}: {}}}
+		k := link{attached: map[kafka.TopicIDPartition]*sourceFetch{{}: {}}}
 		k.throttle.SetRate(rate)
 		partitions := []wire.FetchRequestPartitions{{PartitionMaxBytes: 1 << 20}}
-		k.widen(&wire.FetchRequest{MaxBytes: 10 << 20, Topics: []wire.FetchRequestTopics{{Partitions: partitions}}})
+		k.raisePartitionLimits(&wire.FetchRequest{MaxBytes: 10 << 20, Topics: []wire.FetchRequestTopics{{Partitions: partitions}}})
 		if got := partitions[0].PartitionMaxBytes; got != want {
 			t.Errorf("at the rate %d: got %d, want %d", rate, got, want)
 		}

@@ -20,7 +20,7 @@ import (
 
 // Manager holds the replicas on this node.
 //
-// Load, Apply and Close are called in that order, one at a time. GiveUp may be called at any time, and every other method from any goroutine
+// Load, Apply and Close are called in that order, one at a time. StopCreatingLogs may be called at any time, and every other method from any goroutine
 // between the first Apply and Close.
 type Manager struct {
 	nodeID  int32
@@ -30,11 +30,11 @@ type Manager struct {
 	config  func(image *metadata.Image, topic string) (commitlog.Config, TopicConfig)
 
 	// Offsets answers callers that cannot wait for Confirm.
-	Offsets
+	OffsetHandler
 
 	dirs     []*logDir
 	disks    logdir.Set // the same directories, in the same order
-	topics   *directory
+	topics   *topicIndex
 	sessions *fetchsession.Cache
 
 	cleaner *cleaner.Cleaner
@@ -48,58 +48,58 @@ type Manager struct {
 
 	// stopping is set when no more replicas are to be created.
 	stopping atomic.Bool
-	// leaving is set when the broker begins its controlled shutdown (handover.go).
-	leaving atomic.Bool
+	// shuttingDown is set when the broker begins its controlled shutdown (handover.go).
+	shuttingDown atomic.Bool
 
 	image       atomic.Pointer[metadata.Image]
 	brokerEpoch atomic.Int64
 
-	// shape is held while replicas are added and removed, and over no I/O except in the first Apply. It guards making, the replicas whose
+	// replicaSetMu is held while replicas are added and removed, and over no I/O except in the first Apply. It guards making, the replicas whose
 	// logs are being created, and jobs, which Apply waits for.
-	shape  sync.Mutex
-	making making
-	// earlier are the replicas of the first image whose logs belong to an earlier copy (link_generation.go).
-	earlier []*Partition
-	jobs    []*logdir.Job
-	// answers counts the goroutines that answer requests for Apply and for coordinators.
-	answers sync.WaitGroup
+	replicaSetMu sync.Mutex
+	pendingLogs  pendingLogSet
+	// toReplace are the replicas of the first image whose logs belong to an earlier copy (link_generation.go).
+	toReplace []*Partition
+	jobs      []*logdir.Job
+	// asyncResponses counts the goroutines that answer requests for Apply and for coordinators.
+	asyncResponses sync.WaitGroup
 
-	peers    Peers
-	fetchers *fetcher.Pool
-	begun    time.Time // the origin of the monotonic clock
+	peers       Peers
+	fetchers    *fetcher.Pool
+	clockOrigin time.Time // the origin of the monotonic clock
 
-	// The goroutines that watch and change ISRs (lag.go, alter.go) and that move replicas (move.go). workMu guards memory only, and is
+	// The goroutines that watch and change ISRs (lag_check.go, alter_partition.go) and that move replicas (dir_move.go). workMu guards memory only, and is
 	// taken after a partition's mu.
-	workMu    sync.Mutex
-	led       map[*Partition]struct{} // those with a Lead
-	lagQueue  []*Partition            // those that the next check of lag looks at
-	witnesses map[int32]*witness      // by node (confirm.go)
-	lagging   bool                    // watchLags runs
-	closed    bool
-	ctx       context.Context // ends with Close
-	stop      context.CancelFunc
-	work      sync.WaitGroup
+	workMu           sync.Mutex
+	leaderPartitions map[*Partition]struct{} // those with a Lead
+	lagQueue         []*Partition            // those that the next check of lag looks at
+	probers          map[int32]*prober       // by node (leader_confirmation.go)
+	lagCheckRunning  bool                    // watchLags runs
+	closed           bool
+	ctx              context.Context // ends with Close
+	stop             context.CancelFunc
+	work             sync.WaitGroup
 
-	alter batcher[isrChange]
-	links links
-	heal  healer
-	crank *Crank // drives the manager in the simulator, else nil
-	moves moves
+	isrChanges batcher[isrChange]
+	links      linkSet
+	corrupt    corruptReplicas
+	simulation *Simulation // drives the manager in the simulator, else nil
+	moves      dirMoves
 
-	followers followers
-	standing  atomic.Int32 // a replication.FencingState
+	followers    followerBrokers
+	fencingState atomic.Int32 // a replication.FencingState
 
-	verifier verifier
-	delay    commitDelay
+	verifier    verifier
+	commitDelay commitDelay
 
-	reports reports
-	history history
-	onCut   func(Cut) // may be nil
+	reports      heartbeatReports
+	history      historyCheck
+	onTruncation func(Truncation) // may be nil
 
 	throttles     throttles
 	dynamicBroker func(image *metadata.Image) (BrokerConfig, error)
 	arrivalRate   func(image *metadata.Image) int64
-	meter         meter
+	meter         trafficMeter
 	tiers         *tiering.Tiers // nil without tiered storage
 
 	// Only Load, Apply and Close touch what follows.
@@ -114,10 +114,10 @@ const defaultHandles = 1024
 func New(o Options) *Manager {
 	m := &Manager{
 		nodeID: o.NodeID, cluster: o.Cluster, log: o.Log, broker: o.Broker, config: o.TopicConfig,
-		topics: newDirectory(), sessions: fetchsession.New(o.Broker.SessionSlots, o.Broker.SessionPartitions),
-		peers: o.Peers, begun: time.Now(), led: map[*Partition]struct{}{}, arrivalRate: o.ArrivalRate,
+		topics: newTopicIndex(), sessions: fetchsession.New(o.Broker.SessionSlots, o.Broker.SessionPartitions),
+		peers: o.Peers, clockOrigin: time.Now(), leaderPartitions: map[*Partition]struct{}{}, arrivalRate: o.ArrivalRate,
 	}
-	m.Offsets, m.witnesses = m.Given(Confirmed{}), map[int32]*witness{}
+	m.OffsetHandler, m.probers = m.WithConfirmation(Confirmation{}), map[int32]*prober{}
 	m.reports.leaderless, m.reports.objections = map[kafka.TopicIDPartition]*Partition{}, map[kafka.TopicIDPartition]objection{}
 	m.cleanerConfig = m.cachedCleanerConfig(o.Cleaner)
 	m.cleaner = m.newCleaner()
@@ -126,18 +126,18 @@ func New(o Options) *Manager {
 	m.fetchers = fetcher.New(fetcher.Options{
 		NodeID: o.NodeID, Peers: o.Peers, Config: o.Broker.Fetcher, Directories: len(o.Dirs),
 		Throttle: &m.throttles.follower, Arrivals: &m.throttles.receiving,
-		BrokerEpoch: m.brokerEpoch.Load, TopicName: m.TopicNameByID, Now: m.now, After: m.after, Log: o.Log,
+		BrokerEpoch: m.brokerEpoch.Load, TopicName: m.TopicNameByID, Now: m.now, After: m.runAfter, Log: o.Log,
 	})
-	m.onCut = o.OnCut
+	m.onTruncation = o.OnCut
 	m.dynamicBroker = o.DynamicBroker
 	m.links.fetchers = o.Broker.Fetcher.Fetchers
 	m.followers.byNode = map[int32]*followerBroker{}
-	m.delay.init(o.Broker.MaxCommitDelay, m.startSyncs)
+	m.commitDelay.init(o.Broker.MaxCommitDelay, m.startSyncs)
 	m.verifier.init(o.AskBroker, o.Budget)
-	m.alter.init(m, m.changeISRs)
+	m.isrChanges.init(m, m.changeISRs)
 	m.links.sources, m.links.rate = o.Sources, o.LinkRate
-	m.links.asks.init(m, m.askController)
-	m.links.saves.init(m, m.saveCopies)
+	m.links.controllerRequests.init(m, m.sendControllerRequests)
+	m.links.saves.init(m, m.saveLinkProgress)
 	m.ctx, m.stop = context.WithCancel(context.Background())
 	if m.log == nil {
 		m.log = slog.New(slog.DiscardHandler)
@@ -168,7 +168,7 @@ func (m *Manager) Load(ctx context.Context, report func(done, total int)) error 
 	}
 	for _, d := range m.dirs {
 		if !d.Offline() {
-			d.loadAside()
+			d.loadStrayList()
 			d.loadDifferences()
 			d.loadHistory()
 		}
@@ -195,7 +195,7 @@ func (m *Manager) listDirs(offline bool) []Dir {
 	var list []Dir
 	for _, d := range m.dirs {
 		if d.Offline() == offline {
-			list = append(list, d.named())
+			list = append(list, d.identity())
 		}
 	}
 	return list
@@ -251,9 +251,9 @@ func (m *Manager) TopicNameByID(id kafka.TopicID) string {
 	return ""
 }
 
-// hint names the leader, for an error that means "not here" or "not in that epoch". A leader that cannot serve yet does not name itself
-// to a client, which would retry at once. Another replica learns from that hint that it was replaced (confirm.go).
-func (m *Manager) hint(name string, partition, replicaID int32, err error) LeaderHint {
+// leaderHint names the leader, for an error that means "not here" or "not in that epoch". A leader that cannot serve yet does not name itself
+// to a client, which would retry at once. Another replica learns from that hint that it was replaced (leader_confirmation.go).
+func (m *Manager) leaderHint(name string, partition, replicaID int32, err error) LeaderHint {
 	if err == ErrLinked { // with a hint, clients would retry at once
 		return LeaderHint{}
 	}
@@ -267,8 +267,8 @@ func (m *Manager) hint(name string, partition, replicaID int32, err error) Leade
 	return LeaderHint{}
 }
 
-// GiveUp makes a running Apply leave the creation of further replicas to the next start. Close follows.
-func (m *Manager) GiveUp() { m.stopping.Store(true) }
+// StopCreatingLogs makes a running Apply leave the creation of further replicas to the next start. Close follows.
+func (m *Manager) StopCreatingLogs() { m.stopping.Store(true) }
 
 // Close stops cleanly. Appends that wait for the disk are flushed and answered, and waiting fetches get what there is. Then every directory
 // is closed (logdir.Dir.Close). If ctx ends first, the next start recovers.
@@ -288,7 +288,7 @@ func (m *Manager) close() error {
 	m.closed = true
 	m.workMu.Unlock()
 	m.stop()
-	m.delay.disable()
+	m.commitDelay.disable()
 	m.fetchers.Close()
 	m.links.close()
 	m.work.Wait()
@@ -301,6 +301,6 @@ func (m *Manager) close() error {
 		all.Go(func() { errs[i] = d.close() })
 	}
 	all.Wait()
-	m.answers.Wait()
+	m.asyncResponses.Wait()
 	return errors.Join(errs...)
 }

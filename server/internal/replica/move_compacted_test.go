@@ -17,7 +17,7 @@ func TestAMoveBetweenDirectoriesKeepsADeletedKeyDeleted(t *testing.T) {
 		defer n.close()
 		n.apply(topicRecords("t", idT, 1, "cleanup.policy", "compact", "internal.segment.bytes", "200000", "delete.retention.ms", "1000",
 			"min.cleanable.dirty.ratio", "0.01")...)
-		large := strings.Repeat("x", swapBelow)
+		large := strings.Repeat("x", maxSwapLag)
 		compact := func() {
 			for range 3 {
 				n.put(0, "pad", large)

@@ -21,14 +21,14 @@ import (
 // Wait is work of a partition that is due.
 type Wait = tiering.Wait
 
-// Flaw is a replica that lacks records.
-type Flaw struct {
+// DamagedReplica is a replica that lacks records.
+type DamagedReplica struct {
 	Partition kafka.TopicPartition
 	What      string // completes "the replica"
 }
 
-// Copy is a linked partition that this node leads.
-type Copy struct {
+// LinkedPartition is a linked partition that this node leads.
+type LinkedPartition struct {
 	Wait // For is a sentence, and "" while nothing is due
 	LinkStatus
 	uncommitted bool // the log has records above the watermark
@@ -39,8 +39,8 @@ type Observation struct {
 	Leaders   []Wait // requests wait for these
 	Followers []Wait // these are out of sync, or their logs are busy
 	Moves     []Wait // to other log directories
-	Flaws     []Flaw
-	Copies    []Copy
+	Damaged   []DamagedReplica
+	Linked    []LinkedPartition
 	// Untiered are the tiered topics with a leader here, while this broker has no object storage.
 	Untiered []string
 }
@@ -56,22 +56,22 @@ func (m *Manager) Observe() (o Observation) {
 		untiered := false
 		for p := range t.all() {
 			r := p.currentRole()
-			if r.gone || p.dir.Offline() {
+			if r.removed || p.dir.Offline() {
 				continue
 			}
-			if what := p.flaw(); what != "" {
-				o.Flaws = append(o.Flaws, Flaw{p.tp(), what})
+			if what := p.describeDamage(); what != "" {
+				o.Damaged = append(o.Damaged, DamagedReplica{p.tp(), what})
 			}
 			if !p.disk.Online() || hung[p.dir] {
 				continue
 			}
 			untiered = untiered || r.leading && p.lacksTier()
 			if s := p.linkStatus(); s != nil && s.Link != "" {
-				o.Copies = append(o.Copies, Copy{Wait{Partition: p.tp()}, *s, p.high.Load() < p.log.EndOffset()})
+				o.Linked = append(o.Linked, LinkedPartition{Wait{Partition: p.tp()}, *s, p.highWatermark.Load() < p.log.EndOffset()})
 			}
 			switch w, busy := p.logWait(); {
 			case r.leader == m.nodeID:
-				if high := p.high.Load(); busy && high < p.log.EndOffset() {
+				if high := p.highWatermark.Load(); busy && high < p.log.EndOffset() {
 					w.Position = high // appends are no progress while none is committed
 				}
 				if busy || p.leaderWait(r, &w) {
@@ -89,13 +89,13 @@ func (m *Manager) Observe() (o Observation) {
 	}
 	o.Followers = append(o.Followers, m.followerWaits(lagging)...)
 	o.Moves = m.moveWaits()
-	o.Flaws = append(o.Flaws, m.rebuilding()...)
-	m.findCopyWaits(o.Copies)
+	o.Damaged = append(o.Damaged, m.rebuilding()...)
+	m.fillLinkWaits(o.Linked)
 	return o
 }
 
-// flaw says what a replica lacks, or returns "".
-func (p *Partition) flaw() string {
+// describeDamage says what a replica lacks, or returns "".
+func (p *Partition) describeDamage() string {
 	switch {
 	case p.log == nil:
 		return "is offline: its log in " + p.dir.Path + " is damaged or could not be created"
@@ -112,16 +112,16 @@ func (p *Partition) flaw() string {
 }
 
 // rebuilding lists the replicas whose damaged logs were set aside.
-func (m *Manager) rebuilding() (flaws []Flaw) {
+func (m *Manager) rebuilding() (damaged []DamagedReplica) {
 	for _, d := range m.dirs {
-		for _, a := range d.asideLogs() {
-			if a.Kind == asideDamaged && !d.Offline() {
+		for _, a := range d.strayLogs() {
+			if a.Kind == strayCorrupt && !d.Offline() {
 				tp := kafka.TopicPartition{Topic: a.Topic, Partition: a.Partition}
-				flaws = append(flaws, Flaw{tp, "was damaged, and is being copied anew from its leader"})
+				damaged = append(damaged, DamagedReplica{tp, "was damaged, and is being copied anew from its leader"})
 			}
 		}
 	}
-	return flaws
+	return damaged
 }
 
 var activities = [...]string{
@@ -142,18 +142,18 @@ func (p *Partition) logWait() (w Wait, busy bool) {
 
 // leaderWait reports whether the leader has records above the high watermark, and fills in w.
 func (p *Partition) leaderWait(r *role, w *Wait) bool {
-	high, end := p.high.Load(), p.log.EndOffset()
-	if r.outgrownBy == 0 && high >= end {
+	high, end := p.highWatermark.Load(), p.log.EndOffset()
+	if r.laterLogEpoch == 0 && high >= end {
 		return false
 	}
 	*w = Wait{Partition: p.tp(), Position: high}
 	switch awaited := p.awaited(end); {
-	case r.outgrownBy > 0:
+	case r.laterLogEpoch > 0:
 		w.For = "the controller to raise its leader epoch: the log has a later one, so the metadata is from an earlier moment"
-	case r.short(p.topic.settings.Load()):
+	case r.underMinISR(p.topic.settings.Load()):
 		missing := slices.DeleteFunc(slices.Clone(r.replicas), func(node int32) bool { return slices.Contains(r.isr, node) })
 		w.For = fmt.Sprintf("its followers on the nodes %s to fetch offset %d and rejoin the ISR", joinNodes(missing), high)
-	case p.position() <= high:
+	case p.countedEnd() <= high:
 		w.For = "an fsync of its log in " + p.dir.Path
 	case len(awaited) > 0:
 		w.For = fmt.Sprintf("its followers on the nodes %s to confirm offset %d", joinNodes(awaited), high)
@@ -166,10 +166,10 @@ func (p *Partition) leaderWait(r *role, w *Wait) bool {
 func (p *Partition) awaited(offset int64) []int32 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.lead == nil {
+	if p.leaderState == nil {
 		return nil
 	}
-	return p.lead.AwaitedFollowers(offset)
+	return p.leaderState.AwaitedFollowers(offset)
 }
 
 func joinNodes(nodes []int32) string {
@@ -183,7 +183,7 @@ func joinNodes(nodes []int32) string {
 // followerWaits describes the followers that are out of sync. They take turns in the responses and under the throttles, so each counts
 // as advancing while any does.
 func (m *Manager) followerWaits(lagging []*Partition) (waits []Wait) {
-	if len(lagging) == 0 || m.leaving.Load() {
+	if len(lagging) == 0 || m.shuttingDown.Load() {
 		return nil
 	}
 	var together int64
@@ -194,13 +194,13 @@ func (m *Manager) followerWaits(lagging []*Partition) (waits []Wait) {
 	followerHeld, arrivalHeld := m.throttles.follower.Delay(now) > 0, m.throttles.receiving.Delay(now) > 0
 	for _, p := range lagging {
 		r, end := p.currentRole(), p.log.EndOffset()
-		if _, asked := unreachable[r.leader]; !asked {
+		if _, checked := unreachable[r.leader]; !checked {
 			unreachable[r.leader] = m.Unreachable(r.leader)
 		}
 		switch {
 		case unreachable[r.leader]:
 			waits = append(waits, Wait{Partition: p.tp(), Position: end, For: fmt.Sprintf("a response from its leader, node %d", r.leader)})
-		case followerHeld && p.fetchesThrottled(), arrivalHeld && r.arrives(m.nodeID):
+		case followerHeld && p.fetchesThrottled(), arrivalHeld && r.isArriving(m.nodeID):
 		default:
 			what := fmt.Sprintf("its leader, node %d, to send the records from offset %d on, or to count it as in sync", r.leader, end)
 			waits = append(waits, Wait{Partition: p.tp(), Position: together, For: what})
@@ -226,12 +226,12 @@ func (m *Manager) moveWaits() (waits []Wait) {
 	return waits
 }
 
-// sourceSilence is the longest time between two answers of a source that works. A fetch waits for records for much less.
-const sourceSilence = 15 * time.Second
+// maxSourceSilence is the longest time between two answers of a source that works. A fetch waits for records for much less.
+const maxSourceSilence = 15 * time.Second
 
-// findCopyWaits fills in what linked partitions wait for. Those of one link take turns, as followers do, so each counts as
+// fillLinkWaits fills in what linked partitions wait for. Those of one link take turns, as followers do, so each counts as
 // advancing while any does, until it has missed its turn.
-func (m *Manager) findCopyWaits(copies []Copy) {
+func (m *Manager) fillLinkWaits(copies []LinkedPartition) {
 	together := map[string]int64{}
 	for _, c := range copies {
 		if c.Behind > 0 {
@@ -243,12 +243,12 @@ func (m *Manager) findCopyWaits(copies []Copy) {
 		c := &copies[i]
 		c.Position = c.High
 		switch {
-		case c.Why == linklead.Waiting:
+		case c.Cause == linklead.Waiting:
 			c.For = c.Reason
-		case c.Why != linklead.Runs || c.State != metadata.LinkCopying || throttled[c.Link]:
+		case c.Cause != linklead.Running || c.State != metadata.LinkCopying || throttled[c.Link]:
 		case c.uncommitted:
 			c.For = "the replicas here do not commit what was copied"
-		case c.Heard < 0 || c.Heard > max(sourceSilence, 2*m.broker.Fetcher.Wait):
+		case c.Heard < 0 || c.Heard > max(maxSourceSilence, 2*m.broker.Fetcher.Wait):
 			c.For = "the source does not answer"
 		case c.Behind > 0:
 			c.For = fmt.Sprintf("the source has the offsets from %d on, and does not send them", c.High)
@@ -260,7 +260,7 @@ func (m *Manager) findCopyWaits(copies []Copy) {
 }
 
 // throttled returns the links that wait for their link.rate now.
-func (all *links) throttled() map[string]bool {
+func (all *linkSet) throttled() map[string]bool {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	now, waiting := time.Now(), map[string]bool{}
@@ -310,7 +310,7 @@ func (m *Manager) PeekOffset(q OffsetQuery) (OffsetResult, error) {
 		return OffsetResult{}, err
 	}
 	if q.Timestamp == kafka.TimestampLatest {
-		return OffsetResult{Offset: p.high.Load()}, nil
+		return OffsetResult{Offset: p.highWatermark.Load()}, nil
 	}
 	if t := p.tiering.Load(); t != nil && t.Start() < 0 || t == nil && p.topic.settings.Load().Tier.Enabled {
 		return OffsetResult{}, kafka.OffsetNotAvailable.Errorf("it is not known where %s begins in object storage", p.tp())
@@ -318,8 +318,8 @@ func (m *Manager) PeekOffset(q OffsetQuery) (OffsetResult, error) {
 	return OffsetResult{Offset: p.logStart()}, nil
 }
 
-// Cut says that a follower has given up committed records.
-type Cut struct {
+// Truncation says that a follower has given up committed records.
+type Truncation struct {
 	Partition kafka.TopicPartition
 	From, To  int64
 	Why       string

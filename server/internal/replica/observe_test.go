@@ -50,9 +50,9 @@ func TestACopyThatHasMissedItsTurnIsJudgedAlone(t *testing.T) {
 		n := newNode(t, vfs.NewMem(), nil).load()
 		defer n.close()
 		behind := LinkStatus{Link: "eu", Status: linklead.Status{State: metadata.LinkCopying, High: 5, Behind: 1}}
-		copies := []Copy{{LinkStatus: behind}, {LinkStatus: behind}}
+		copies := []LinkedPartition{{LinkStatus: behind}, {LinkStatus: behind}}
 		copies[1].passedOver = true
-		n.m.findCopyWaits(copies)
+		n.m.fillLinkWaits(copies)
 		check(t, "the positions", []int64{copies[0].Position, copies[1].Position}, []int64{10, 5})
 	})
 }

@@ -5,21 +5,21 @@ import (
 	"github.com/millrace-io/millrace/server/internal/commitlog"
 )
 
-// Offsets answers the requests that may have to report an offset as missing, given what was confirmed for one of them.
-type Offsets struct {
+// OffsetHandler answers the requests that may have to report an offset as missing, given what was confirmed for one of them.
+type OffsetHandler struct {
 	m         *Manager
-	confirmed Confirmed
+	confirmed Confirmation
 }
 
-// Given returns the Offsets for a request.
-func (m *Manager) Given(c Confirmed) Offsets { return Offsets{m, c} }
+// WithConfirmation returns the OffsetHandler for a request.
+func (m *Manager) WithConfirmation(c Confirmation) OffsetHandler { return OffsetHandler{m, c} }
 
 // ListOffsets finds an offset by timestamp. Consumers see what is committed, with read_committed what is stable;
 // followers and debugging consumers see all. A timestamp that no record has or passes is answered with -1.
 //
 // A new leader does not know at once what was committed before it. Until then a consumer gets OFFSET_NOT_AVAILABLE, unless the answer
-// lies within what is known to be committed. In the same cases a leader that is not confirmed returns ErrInDoubt.
-func (o Offsets) ListOffsets(q OffsetQuery) (OffsetResult, error) {
+// lies within what is known to be committed. In the same cases a leader that is not confirmed returns ErrLeaderUnconfirmed.
+func (o OffsetHandler) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 	none := OffsetResult{Offset: -1, Timestamp: -1, LeaderEpoch: -1}
 	p, err := o.m.find(q.Topic, q.TopicID, q.Partition)
 	if err != nil {
@@ -42,7 +42,7 @@ func (o Offsets) ListOffsets(q OffsetQuery) (OffsetResult, error) {
 // left a record to the local log that retention has deleted since.
 const maxOffsetSearches = 4
 
-func (o Offsets) listOffset(p *Partition, q OffsetQuery, none OffsetResult) (OffsetResult, error) {
+func (o OffsetHandler) listOffset(p *Partition, q OffsetQuery, none OffsetResult) (OffsetResult, error) {
 	role := p.currentRole()
 	if err := p.checkReader(role, q.CurrentLeaderEpoch, q.ReplicaID != debuggingReplica); err != nil {
 		return none, err
@@ -51,11 +51,11 @@ func (o Offsets) listOffset(p *Partition, q OffsetQuery, none OffsetResult) (Off
 		end, err := p.readableEnd(role.epoch, q.Isolation)
 		return OffsetResult{Offset: end, Timestamp: -1, LeaderEpoch: -1}, err
 	}
-	if err := p.awaitTier(role); err != nil {
+	if err := p.checkStartKnown(role); err != nil {
 		return none, err
 	}
 	if q.Timestamp != kafka.TimestampLatest && q.Timestamp != kafka.TimestampEarliestLocal {
-		if err := p.checkHistory(role, q.ReplicaID, 0); err != nil {
+		if err := p.checkRemoteReadable(role, q.ReplicaID, 0); err != nil {
 			return none, err
 		}
 	}
@@ -73,10 +73,10 @@ func (o Offsets) listOffset(p *Partition, q OffsetQuery, none OffsetResult) (Off
 	}
 	limit, unknown := p.log.EndOffset(), error(nil)
 	if q.ReplicaID == consumerReplica {
-		if !p.knowsHigh() { // before the watermark is read, which may only rise
+		if !p.highWatermarkKnown() { // before the watermark is read, which may only rise
 			unknown = kafka.OffsetNotAvailable.Errorf("the high watermark of the new leader of %s has not caught up yet", p.tp())
 		}
-		limit = p.high.Load()
+		limit = p.highWatermark.Load()
 		if q.Isolation == kafka.ReadCommitted {
 			limit = p.lastStable(limit)
 		}
@@ -136,7 +136,7 @@ func (p *Partition) readError(err error) error {
 // OffsetForLeaderEpoch says where an epoch ended (KIP-320). It returns the largest known epoch that is not above the one asked for, and the
 // first offset after it; both are -1 if that is unknown. currentEpoch is -1 if not given. Only the leader answers, to clients and followers
 // alike.
-func (o Offsets) OffsetForLeaderEpoch(topic string, partition, currentEpoch, epoch int32) (EpochEnd, error) {
+func (o OffsetHandler) OffsetForLeaderEpoch(topic string, partition, currentEpoch, epoch int32) (EpochEnd, error) {
 	p, err := o.m.find(topic, kafka.TopicID{}, partition)
 	if err != nil {
 		return EpochEnd{-1, -1}, err
@@ -145,11 +145,11 @@ func (o Offsets) OffsetForLeaderEpoch(topic string, partition, currentEpoch, epo
 	if err := p.checkReader(role, currentEpoch, true); err != nil {
 		return EpochEnd{-1, -1}, err
 	}
-	if err := p.awaitTier(role); err != nil {
+	if err := p.checkStartKnown(role); err != nil {
 		return EpochEnd{-1, -1}, err
 	}
 	end, err := p.epochEndFor(role, epoch)
-	final := epoch < role.epoch && !role.copies() // an earlier epoch of this cluster
+	final := epoch < role.epoch && !role.copiesSource() // an earlier epoch of this cluster
 	if err == nil && !final && p.checkLeader(role, o.confirmed) != nil {
 		return EpochEnd{-1, -1}, errMayBeBehind
 	}

@@ -20,7 +20,7 @@ func (m *Manager) resizePools(image *metadata.Image) {
 }
 
 // resize changes the number of fetchers of every link, including those that start later.
-func (all *links) resize(fetchers int) {
+func (all *linkSet) resize(fetchers int) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	all.fetchers = fetchers

@@ -122,7 +122,7 @@ type numberedSources struct {
 }
 
 func (s numberedSources) Borrow(ctx context.Context, link string, node int32, lane int, r wire.Message) (wire.Message, func(), error) {
-	s.seen.note((lane - askLane - 1) / 2)
+	s.seen.note((lane - lookupLane - 1) / 2)
 	return s.Sources.Borrow(ctx, link, node, lane, r)
 }
 

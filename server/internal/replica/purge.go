@@ -14,13 +14,13 @@ import (
 const maxLeftovers = 100
 
 // purgeCompacted answers a verifyproto.PurgeAsk. It wipes the journals of all directories, since a replica may have moved.
-func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, ask verifyproto.PurgeAsk) (*verifyproto.Purged, error) {
+func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, query verifyproto.PurgeAsk) (*verifyproto.Purged, error) {
 	topic := m.image.Load().TopicByID(id)
 	if topic == nil {
 		return nil, verifyproto.Refuse(kafka.UnknownTopicID, "node %d does not know the topic", m.nodeID)
 	}
 	for _, d := range m.dirs {
-		if ask.DryRun || d.Offline() {
+		if query.DryRun || d.Offline() {
 			continue
 		}
 		if _, err := d.SaveStarts(); err != nil { // a segment stays until a start above it is saved
@@ -35,7 +35,7 @@ func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, ask veri
 		}
 		// The offset is read first: a pass raises it after it has replaced its segments.
 		result.Compacted[i] = p.log.CompactedBelow(p.disk.FirstDirty())
-		if ask.DryRun {
+		if query.DryRun {
 			continue
 		}
 		// Compaction skips the segments that lie wholly below the log start offset. With this limit, no other segment is deleted.
@@ -49,7 +49,7 @@ func (m *Manager) purgeCompacted(ctx context.Context, id kafka.TopicID, ask veri
 			result.Offline = append(result.Offline, d.Path)
 			continue
 		}
-		if !ask.DryRun {
+		if !query.DryRun {
 			if err := d.WipeJournal(ctx); err != nil {
 				return nil, err
 			}

@@ -15,22 +15,22 @@ import (
 // How a replica answers for one partition of a fetch: it checks the reader, compares the logs, and reads.
 
 // read reads one partition.
-func (p *Partition) read(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakes) error {
+func (p *Partition) read(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
 	if req.ReplicaID == consumerReplica {
 		return p.readAsClient(req, it, r, maxBytes, first, wake)
 	}
 	return p.readLog(req, it, r, maxBytes, first, wake)
 }
 
-// reading is the work on one partition of a fetch.
-type reading struct {
+// partitionRead is the work on one partition of a fetch.
+type partitionRead struct {
 	*Partition
 	req *FetchRequest
 	it  *FetchPartition
 	out *FetchedPartition
-	// as is the role that the whole answer is given in. remote is nil unless the reader may get records from object storage.
-	as     *role
-	remote *tiering.Partition
+	// readRole is the role that the whole answer is given in. remote is nil unless the reader may get records from object storage.
+	readRole *role
+	remote   *tiering.Partition
 	// from is the first offset to read. first says that the first batch is returned even if it exceeds maxBytes.
 	from     int64
 	maxBytes int
@@ -38,22 +38,22 @@ type reading struct {
 	// aborted are the aborted transactions of the slice from the local log.
 	aborted []commitlog.AbortedTxn
 	// wake is nil for a fetch that has waited.
-	wake *wakes
+	wake *wakeList
 }
 
-// questionOf returns what a fetch says about the reader's log.
-func questionOf(it *FetchPartition) replication.FetchRequest {
+// fetchRequestOf returns what a fetch says about the reader's log.
+func fetchRequestOf(it *FetchPartition) replication.FetchRequest {
 	return replication.FetchRequest{LastEpoch: it.LastFetchedEpoch, Start: it.LogStartOffset, End: it.FetchOffset}
 }
 
 // readLog answers for one partition from what this replica has.
-func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakes) error {
+func (p *Partition) readLog(req *FetchRequest, it *FetchPartition, r *FetchedPartition, maxBytes int, first bool, wake *wakeList) error {
 	generation := p.logGeneration()
-	x := reading{Partition: p, req: req, it: it, out: r, as: p.currentRole(), from: it.FetchOffset, maxBytes: maxBytes, first: first, wake: wake}
-	if err := x.check(); err != nil {
+	x := partitionRead{Partition: p, req: req, it: it, out: r, readRole: p.currentRole(), from: it.FetchOffset, maxBytes: maxBytes, first: first, wake: wake}
+	if err := x.checkAccess(); err != nil {
 		return err
 	}
-	err := x.answer()
+	err := x.respond()
 	if p.logGeneration() != generation {
 		r.Slice.Release()
 		r.Aborted, r.Diverging, r.Nearest = nil, EpochEnd{-1, -1}, kafka.NoNode
@@ -77,64 +77,64 @@ func (p *Partition) logGeneration() uint32 {
 	return p.log.TruncationGeneration()
 }
 
-// answer fills in the answer for a reader that has passed check.
-func (x *reading) answer() error {
+// respond fills in the answer for a reader that has passed check.
+func (x *partitionRead) respond() error {
 	r := x.out
-	r.Nearest = x.nearest(x.req, x.as, x.it.FetchOffset)
+	r.Nearest = x.preferredReadReplica(x.req, x.readRole, x.it.FetchOffset)
 	if r.Nearest == kafka.NoNode {
-		if err := x.compare(); err != nil {
+		if err := x.checkDivergence(); err != nil {
 			return err
 		}
 	}
 	if r.Nearest != kafka.NoNode || r.Diverging.Epoch >= 0 {
-		x.watermarks()
+		x.fillWatermarks()
 		return nil
 	}
-	if err := x.hear(); err != nil {
+	if err := x.recordFollower(); err != nil {
 		return err
 	}
-	return x.records()
+	return x.readRecords()
 }
 
-// check returns an error unless this replica may answer the reader. It finds where the partition begins for that reader.
-func (x *reading) check() (err error) {
+// checkAccess returns an error unless this replica may answer the reader. It finds where the partition begins for that reader.
+func (x *partitionRead) checkAccess() (err error) {
 	it, reader := x.it, x.req.ReplicaID
 	if !it.TopicID.IsZero() && it.TopicID != x.topic.id {
 		return kafka.InconsistentTopicID
 	}
-	if err := x.checkReader(x.as, max(it.CurrentLeaderEpoch, -1), x.req.leaderOnly()); err != nil {
+	if err := x.checkReader(x.readRole, max(it.CurrentLeaderEpoch, -1), x.req.leaderOnly()); err != nil {
 		return err
 	}
-	if err := x.checkHistory(x.as, reader, it.FetchOffset); err != nil {
+	if err := x.checkRemoteReadable(x.readRole, reader, it.FetchOffset); err != nil {
 		return err
 	}
 	if it.FetchOffset > 0 {
-		if err := x.awaitTier(x.as); err != nil {
+		if err := x.checkStartKnown(x.readRole); err != nil {
 			return err
 		}
 	}
-	if reader >= 0 && !slices.Contains(x.as.replicas, reader) {
+	if reader >= 0 && !slices.Contains(x.readRole.replicas, reader) {
 		code := kafka.NotLeaderOrFollower
 		if it.CurrentLeaderEpoch >= 0 { // it may be one already in an image that this leader does not have yet
 			code = kafka.UnknownLeaderEpoch
 		}
 		return code.Errorf("node %d is not a replica of %s", reader, x.tp())
 	}
-	if x.remote, err = x.tieringFor(x.as, reader); err != nil {
+	if x.remote, err = x.tieringFor(x.readRole, reader); err != nil {
 		return err
 	}
 	x.out.LogStartOffset = x.log.StartOffset()
 	if x.remote != nil {
 		x.out.LogStartOffset = x.remote.Start()
 	} else if reader < 0 {
-		x.out.LogStartOffset = x.clientStart(x.as)
+		x.out.LogStartOffset = x.clientStart(x.readRole)
 	}
 	return nil
 }
 
-// compare sets the diverging epoch of the answer, unless the reader's log is a beginning of this one (KIP-595).
-func (x *reading) compare() error {
-	q, start := questionOf(x.it), x.out.LogStartOffset
+// checkDivergence sets the diverging epoch of the answer, unless the reader's log is a beginning of this one (KIP-595).
+func (x *partitionRead) checkDivergence() error {
+	q, start := fetchRequestOf(x.it), x.out.LogStartOffset
 	if q.LastEpoch < 0 {
 		return nil
 	}
@@ -142,7 +142,7 @@ func (x *reading) compare() error {
 	if x.remote != nil {
 		epochEnd = x.epochEndFor
 	}
-	end, err := epochEnd(x.as, q.LastEpoch)
+	end, err := epochEnd(x.readRole, q.LastEpoch)
 	switch {
 	case err != nil:
 		return err
@@ -151,11 +151,11 @@ func (x *reading) compare() error {
 	case q.End < start: // whatever the epochs say, there is nothing left to agree on
 		return kafka.OffsetOutOfRange.Errorf("offset %d of %s is out of range: the log begins at %d", q.End, x.tp(), start)
 	}
-	c := replication.LogComparison{Epoch: x.as.epoch, Start: start, End: replication.EpochEnd(end)}
-	c.Unelectable = x.req.ReplicaID >= 0 && !x.as.electable(x.req.ReplicaID)
+	c := replication.LogComparison{Epoch: x.readRole.epoch, Start: start, End: replication.EpochEnd(end)}
+	c.Unelectable = x.req.ReplicaID >= 0 && !x.readRole.electable(x.req.ReplicaID)
 	c.InGap = c.Unelectable && x.endsInGap(q.End, end.Offset)
 	if at, diverges := c.Diverges(q); diverges {
-		x.out.Diverging, x.out.Doubt = EpochEnd(at), int8(x.doubtFor(q, end.Offset))
+		x.out.Diverging, x.out.Doubt = EpochEnd(at), int8(x.divergenceHint(q, end.Offset))
 		if c.OnlyInGap(q) {
 			x.out.Doubt = int8(replication.CannotCompare)
 		}
@@ -163,17 +163,17 @@ func (x *reading) compare() error {
 	return nil
 }
 
-// hear records the position of a follower whose log agrees with this one. One that verifies its seam has no position yet, and gets that
+// recordFollower records the position of a follower whose log agrees with this one. One that verifies its seam has no position yet, and gets that
 // batch alone.
-func (x *reading) hear() error {
+func (x *partitionRead) recordFollower() error {
 	it := x.it
 	if x.req.ReplicaID < 0 {
 		return nil
 	}
-	if seam := x.seamBytes(x.req, it); seam > 0 {
-		x.from, x.maxBytes = x.from-1, min(x.maxBytes, seam)
+	if size := x.boundaryBatchSize(x.req, it); size > 0 {
+		x.from, x.maxBytes = x.from-1, min(x.maxBytes, size)
 	} else if x.wake != nil && it.FetchOffset >= x.out.LogStartOffset && it.FetchOffset <= x.log.EndOffset() {
-		if err := x.fetched(x.req, it, x.wake); err != nil {
+		if err := x.recordFollowerFetch(x.req, it, x.wake); err != nil {
 			return err
 		}
 	} else if it.FetchOffset > x.log.EndOffset() { // a follower with an empty log names no epoch, and may object all the same
@@ -183,9 +183,9 @@ func (x *reading) hear() error {
 	return nil
 }
 
-// watermarks puts them into the answer, and returns how far the reader sees.
-func (x *reading) watermarks() (limit int64) {
-	high := x.high.Load()
+// fillWatermarks puts them into the answer, and returns how far the reader sees.
+func (x *partitionRead) fillWatermarks() (limit int64) {
+	high := x.highWatermark.Load()
 	x.out.HighWatermark, x.out.LastStableOffset = high, x.lastStable(high)
 	switch x.req.view() {
 	case viewStable:
@@ -196,10 +196,10 @@ func (x *reading) watermarks() (limit int64) {
 	return high
 }
 
-// records reads the batches, as far as the throttles allow.
-func (x *reading) records() error {
+// readRecords reads the batches, as far as the throttles allow.
+func (x *partitionRead) readRecords() error {
 	r, reader, throttles := x.out, x.req.ReplicaID, &x.dir.manager.throttles
-	limit := x.watermarks() // before the records, so that the records never lag behind the watermark
+	limit := x.fillWatermarks() // before the records, so that the records never lag behind the watermark
 	if x.withholdIfNoSpace(limit) {
 		return nil
 	}
@@ -207,32 +207,32 @@ func (x *reading) records() error {
 		return fmt.Errorf("read %s: at most %d bytes are asked for", x.tp(), x.maxBytes) // UNKNOWN_SERVER_ERROR, as in Kafka
 	}
 	throttled := reader >= 0 && x.sendsThrottled()
-	if throttled && x.mayHold(x.as, reader) {
+	if throttled && x.mayThrottle(x.readRole, reader) {
 		r.held = throttles.leader.Delay(time.Now())
 		if r.held > 0 {
 			return nil
 		}
 		x.maxBytes, x.first = min(x.maxBytes, throttles.leader.Piece()), true
 	}
-	arriving := x.as.arrives(reader)
+	arriving := x.readRole.isArriving(reader)
 	if arriving {
 		if piece := throttles.sending.Piece(); piece < x.maxBytes {
 			x.maxBytes, x.first = piece, true
 		}
 	}
 	basis := x.basis()
-	slice, tiered, err := x.slice(limit)
+	slice, tiered, err := x.readSlice(limit)
 	if err != nil || tiered {
 		return err
 	}
 	if arriving && slice.Range != nil {
-		r.held = x.admitArrival(&slice, x.from, x.mayHold(x.as, reader))
+		r.held = x.admitArrival(&slice, x.from, x.mayThrottle(x.readRole, reader))
 		if r.held > 0 {
 			slice.Range.Release()
 			return nil
 		}
 	}
-	if slice.Range != nil && !x.tellBasis(basis) {
+	if slice.Range != nil && !x.addBasis(basis) {
 		slice.Range.Release()
 		return nil
 	}
@@ -248,8 +248,8 @@ func (x *reading) records() error {
 	return nil
 }
 
-// slice reads from the local log. tiered says that object storage has filled in the answer instead.
-func (x *reading) slice(limit int64) (s commitlog.Slice, tiered bool, err error) {
+// readSlice reads from the local log. tiered says that object storage has filled in the answer instead.
+func (x *partitionRead) readSlice(limit int64) (s commitlog.Slice, tiered bool, err error) {
 	x.disk.Touch()
 	if x.remote != nil && x.from < x.log.StartOffset() {
 		next, err := fetchTiered(x.remote, x.req, x.it, x.out, x.maxBytes, x.first, x.wake == nil)
@@ -274,7 +274,7 @@ func (p *Partition) checkReader(role *role, currentEpoch int32, leaderOnly bool)
 	switch {
 	case role.moved:
 		return errMoved
-	case role.gone:
+	case role.removed:
 		return kafka.UnknownTopicOrPartition
 	case !p.disk.Online():
 		return p.disk.OfflineError()
@@ -293,7 +293,7 @@ func (p *Partition) readFailed(err error) error {
 	switch r := p.currentRole(); { // the log was closed during the read, which is not a disk failure
 	case r.moved:
 		return errMoved
-	case r.gone:
+	case r.removed:
 		return kafka.UnknownTopicOrPartition
 	}
 	if logdir.IsDiskFailure(err) {
@@ -301,7 +301,7 @@ func (p *Partition) readFailed(err error) error {
 		return p.disk.OfflineError()
 	}
 	p.disk.ReportDamage(err)
-	p.healIfFlawed()
+	p.repairIfCorrupt()
 	return err
 }
 
@@ -310,13 +310,13 @@ func (p *Partition) epochEnd(role *role, epoch int32) (EpochEnd, error) {
 	if err := p.assignEpoch(role); err != nil {
 		return EpochEnd{-1, -1}, err
 	}
-	if role.leading && role.copies() {
+	if role.leading && role.copiesSource() {
 		if end, ok := p.linkedEpochEnd(role, epoch); ok {
 			return end, nil
 		}
 	}
 	found, end := p.log.EndOffsetForEpoch(epoch)
-	if found < 0 && role.leading && !role.copies() && epoch >= 0 && epoch <= role.epoch {
+	if found < 0 && role.leading && !role.copiesSource() && epoch >= 0 && epoch <= role.epoch {
 		// The log has forgotten the current epoch, which has no record yet: it was read from its files again, or emptied.
 		if _, err := p.log.BeginEpoch(role.epoch); err != nil {
 			return EpochEnd{-1, -1}, p.readError(err)

@@ -17,7 +17,7 @@ func TestAWatermarkDoesNotCoverRecordsFromAfterATruncation(t *testing.T) {
 			return r.Slice, r.Err
 		},
 		"share fetch": func(n *node) (commitlog.Slice, error) {
-			led, err := n.m.LedNow(idT, 0)
+			led, err := n.m.CurrentLeaderLog(idT, 0)
 			check(t, "leader", err, nil)
 			s, _, err := led.Fetch(1, 1<<20, true, true, nil)
 			return s, err

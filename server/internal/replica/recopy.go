@@ -11,28 +11,28 @@ import (
 	"github.com/millrace-io/millrace/server/internal/replication"
 )
 
-// An operator has a replica copied anew. It leaves the ISR as a damaged one does (heal.go), so the controller keeps the last in-sync
-// replica whatever this node believes. Its log is then set aside as when a follower begins anew (cut.go): the replica takes it back if it
+// An operator has a replica copied anew. It leaves the ISR as a damaged one does (rebuild.go), so the controller keeps the last in-sync
+// replica whatever this node believes. Its log is then set aside as when a follower begins anew (truncated_records.go): the replica takes it back if it
 // is elected before it is in sync, and keeps it for a day after that. A leader first takes steps 1 and 2 of handover.go, so no record
 // that it has acknowledged is lost.
 
 const (
-	// recopyPatience bounds a request up to the moment at which the log is set aside. It is below the clients' timeout.
-	recopyPatience = 8 * time.Second
-	recopyLook     = 20 * time.Millisecond
+	// recopyTimeout bounds a request up to the moment at which the log is set aside. It is below the clients' timeout.
+	recopyTimeout      = 8 * time.Second
+	recopyPollInterval = 20 * time.Millisecond
 )
 
 // Recopy returns when the old log is set aside. After an error the replica keeps its log, and joins the ISR again by itself.
-func (m *Manager) Recopy(ctx context.Context, id kafka.TopicID, partition int32, ask verifyproto.RecopyAsk) (*verifyproto.Copy, error) {
+func (m *Manager) Recopy(ctx context.Context, id kafka.TopicID, partition int32, query verifyproto.RecopyAsk) (*verifyproto.Copy, error) {
 	p, err := m.find("", id, partition)
 	switch hosted := m.hosts(m.image.Load(), kafka.TopicIDPartition{TopicID: id, Partition: partition}); {
-	case err != nil && hosted && ask.Watch: // its empty log is being created
+	case err != nil && hosted && query.Watch: // its empty log is being created
 		return &verifyproto.Copy{}, nil
 	case err != nil:
 		return nil, verifyproto.Refuse(kafka.CodeOf(err), "node %d has no replica of the partition", m.nodeID)
 	case !p.disk.Online():
 		return nil, p.disk.OfflineError()
-	case ask.Watch:
+	case query.Watch:
 		return &verifyproto.Copy{End: p.log.EndOffset(), InSync: follower{p}.InSync()}, nil
 	}
 	m.workMu.Lock()
@@ -45,30 +45,30 @@ func (m *Manager) Recopy(ctx context.Context, id kafka.TopicID, partition int32,
 		return nil, verifyproto.Refuse(kafka.BrokerNotAvailable, "node %d is stopping", m.nodeID)
 	}
 	defer m.work.Done()
-	ctx, cancel := context.WithTimeout(ctx, recopyPatience)
+	ctx, cancel := context.WithTimeout(ctx, recopyTimeout)
 	defer cancel()
 	defer context.AfterFunc(m.ctx, cancel)()
-	return p.recopy(ctx, ask)
+	return p.recopy(ctx, query)
 }
 
-func (p *Partition) recopy(ctx context.Context, ask verifyproto.RecopyAsk) (*verifyproto.Copy, error) {
+func (p *Partition) recopy(ctx context.Context, query verifyproto.RecopyAsk) (*verifyproto.Copy, error) {
 	m := p.dir.manager
 	// Before the others are asked: of two replicas that are to be copied at once, at least one sees the other.
 	if !p.recopying.CompareAndSwap(false, true) {
 		return nil, verifyproto.Refuse(kafka.ReassignmentInProgress, "another request is setting this replica aside")
 	}
-	defer p.answerHeld()
+	defer p.releaseDelayedAcks()
 	defer p.recopying.Store(false)
-	if err := p.mayRecopy(ctx, ask); err != nil {
+	if err := p.checkRecopy(ctx, query); err != nil {
 		return nil, err
 	}
-	earlier := p.dir.asideLogs()
+	earlier := p.dir.strayLogs()
 	err := p.leaveISR(ctx)
 	if err == nil {
 		do := replication.FollowerAction{Step: replication.StepRestart, Cause: replication.Requested}
-		err = follower{p}.beginAnew(p.currentRole().epoch, do, p.log.StartOffset())
+		err = follower{p}.startReReplication(p.currentRole().epoch, do, p.log.StartOffset())
 	}
-	if !p.currentRole().gone {
+	if !p.currentRole().removed {
 		m.cluster.AssignDirectory(p.key(), p.dir.ID)
 		p.lostBefore.Store(0)
 		if err == nil {
@@ -79,41 +79,41 @@ func (p *Partition) recopy(ctx context.Context, ask verifyproto.RecopyAsk) (*ver
 		return nil, err
 	}
 	begun := &verifyproto.Copy{}
-	for _, a := range p.dir.asideLogs() {
-		if a.key() == p.key() && !slices.ContainsFunc(earlier, func(e asideLog) bool { return e.Directory == a.Directory }) {
+	for _, a := range p.dir.strayLogs() {
+		if a.key() == p.key() && !slices.ContainsFunc(earlier, func(e strayLog) bool { return e.Directory == a.Directory }) {
 			begun.Aside = p.dir.File(a.Directory)
 		}
 	}
 	return begun, nil
 }
 
-func (p *Partition) mayRecopy(ctx context.Context, ask verifyproto.RecopyAsk) error {
+func (p *Partition) checkRecopy(ctx context.Context, query verifyproto.RecopyAsk) error {
 	m, r := p.dir.manager, p.currentRole()
-	plan := compare.Recopy{RecopyAsk: ask, Marked: m.differs(p.key()), InSync: slices.Contains(r.isr, m.nodeID)}
+	plan := compare.Recopy{RecopyAsk: query, Marked: m.differs(p.key()), InSync: slices.Contains(r.isr, m.nodeID)}
 	plan.Leads = r.leader == m.nodeID
 	plan.MinISR = r.minISR(p.topic.settings.Load())
 	for _, node := range r.isr {
 		if node == m.nodeID {
 			continue
 		}
-		question := verifyproto.Ask{Topic: p.topic.id, Partition: p.index, Epoch: r.epoch, State: &verifyproto.StateAsk{}}
-		answer, err := m.askNode(ctx, node, question, ctx.Err)
+		stateQuery := verifyproto.Ask{Topic: p.topic.id, Partition: p.index, Epoch: r.epoch, State: &verifyproto.StateAsk{}}
+		response, err := m.queryNode(ctx, node, stateQuery, ctx.Err)
 		w := compare.Witness{Node: node, Leads: node == r.leader, Err: err}
-		if answer.State != nil {
-			w.State = *answer.State
+		if response.State != nil {
+			w.State = *response.State
 		}
 		plan.Others = append(plan.Others, w)
 	}
 	switch err := plan.Check(); {
 	case err != nil:
 		return err
-	case p.flawed():
+	case p.isCorrupt():
 		return verifyproto.Refuse(kafka.ReassignmentInProgress, "the replica is damaged, and is rebuilt by itself")
 	case m.moves.of(p) != nil:
 		return verifyproto.Refuse(kafka.ReassignmentInProgress, "the replica is moving to another log directory")
-	case !p.dir.hasRoom(p.log.Size()): // the old log would be deleted before the new one is complete
+	case !p.dir.hasFreeSpace(p.log.Size()): // the old log would be deleted before the new one is complete
 		return verifyproto.Refuse(kafka.KafkaStorageError, "the old log and the new one would fill more than %.0f%% of the disk of %s",
-			100*scarce, p.dir.Path)
+			100*maxUsageForStrays, p.dir.Path)
 	}
 	return nil
 }
@@ -124,16 +124,16 @@ func (p *Partition) leaveISR(ctx context.Context) error {
 	acknowledged := p.log.EndOffset() // acks=1 waits for the watermark by now
 	for {
 		part, r := m.image.Load().TopicByID(p.topic.id).Partition(p.index), p.currentRole()
-		if part == nil || r.gone || !part.HasReplica(m.nodeID) {
+		if part == nil || r.removed || !part.HasReplica(m.nodeID) {
 			return verifyproto.Refuse(kafka.NotLeaderOrFollower, "the replica has left node %d", m.nodeID)
 		}
-		switch cureOf(part, m.nodeID, true) {
-		case cureRebuild:
+		switch nextRepairStep(part, m.nodeID, true) {
+		case repairRebuild:
 			if r.partitionEpoch == part.PartitionEpoch {
 				return nil
 			}
-		case cureReport:
-			if reported != part.PartitionEpoch && p.hasPassedOn(acknowledged) {
+		case repairReport:
+			if reported != part.PartitionEpoch && p.replicatedUpTo(acknowledged) {
 				reported = part.PartitionEpoch
 				p.leavesBefore.Store(reported + 1)
 				p.reportLost(reported)
@@ -142,7 +142,7 @@ func (p *Partition) leaveISR(ctx context.Context) error {
 			return verifyproto.Refuse(kafka.InvalidReplicaAssignment, "no other replica is in sync any more; this one keeps its log")
 		}
 		switch {
-		case m.sleep(ctx, recopyLook) == nil:
+		case m.sleep(ctx, recopyPollInterval) == nil:
 		case reported < 0 && r.leading:
 			return verifyproto.Refuse(kafka.RequestTimedOut, "its followers did not fetch its last records in time; it keeps its log")
 		default:
@@ -154,12 +154,12 @@ func (p *Partition) leaveISR(ctx context.Context) error {
 // mayLeave reports whether a recopy may end this replica's leadership. The controller may accept a request after its time is over, so
 // one counts for the rest of its partition epoch. It does not while the ISR is too small: acks=1 would wait for ever.
 func (p *Partition) mayLeave(r *role) bool {
-	return p.recopying.Load() || r.partitionEpoch < p.leavesBefore.Load() && !r.short(p.topic.settings.Load())
+	return p.recopying.Load() || r.partitionEpoch < p.leavesBefore.Load() && !r.underMinISR(p.topic.settings.Load())
 }
 
-// hasPassedOn reports whether the ISR has the records before an offset, if this replica leads.
-func (p *Partition) hasPassedOn(offset int64) bool {
+// replicatedUpTo reports whether the ISR has the records before an offset, if this replica leads.
+func (p *Partition) replicatedUpTo(offset int64) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lead == nil || p.isrHas(offset)
+	return p.leaderState == nil || p.isrHas(offset)
 }

@@ -50,7 +50,7 @@ type AppendRequest struct {
 	Context any
 
 	// led, when set, is the one leadership in which the records may be appended.
-	led *Led
+	led *LeaderLog
 	// beside, if set, makes Done run on a goroutine of this group after a wait. A coordinator may then write to another log and wait for its
 	// disk, which must not delay the answers to others.
 	beside *sync.WaitGroup
@@ -163,14 +163,14 @@ type FetchedPartition struct {
 	// Doubt is the replication.DivergenceHint that comes with Diverging for a follower.
 	Doubt int8
 
-	held    time.Duration // for how long a throttle of the leader holds the records back
-	urgent  bool          // the commit delay must not hold the records back (commitDelay.parks)
-	coming  bool          // the records are on their way from object storage
-	tiered  bool          // the records are from there
-	inDoubt bool          // something was withheld because the leadership is not confirmed
-	item    int           // its place among what is read
-	before  snapshot      // of counts
-	counts  *Partition    // has the figures of what is sent; nil when nothing was read
+	held    time.Duration  // for how long a throttle of the leader holds the records back
+	urgent  bool           // the commit delay must not hold the records back (commitDelay.shouldPark)
+	coming  bool           // the records are on their way from object storage
+	tiered  bool           // the records are from there
+	inDoubt bool           // something was withheld because the leadership is not confirmed
+	item    int            // its place among what is read
+	before  changeSnapshot // of counts
+	counts  *Partition     // has the figures of what is sent; nil when nothing was read
 }
 
 // EpochEnd says where a leader epoch ended: Offset is the first offset after it. Both are -1 if that is unknown.

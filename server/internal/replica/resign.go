@@ -17,7 +17,7 @@ const resignInterval = time.Minute
 // resignIfUnreachable begins a resignation if one is due. It returns true while the ISR must not shrink. The caller holds mu.
 func (p *Partition) resignIfUnreachable(now time.Duration) (holdISR bool) {
 	m, r := p.dir.manager, p.role.Load()
-	state, successor := p.lead.Resignation(now, m.lags(), m.broker.SyncStallTimeout, m.cutOff)
+	state, successor := p.leaderState.Resignation(now, m.lagLimits(), m.broker.SyncStallTimeout, m.isSilentSince)
 	if state == replication.NoResignation {
 		return false
 	}
@@ -34,14 +34,14 @@ func (p *Partition) resignIfUnreachable(now time.Duration) (holdISR bool) {
 	}
 	h := p.beginHandover(r.partitionEpoch, successor, now)
 	if !p.isrHasAcknowledged() { // only now is the answer final
-		p.giveUpHandover(h, now)
+		p.abortHandover(h, now)
 		return false
 	}
 	h.unreachable = true
 	p.nextResignation = now + resignInterval
 	for _, node := range r.isr {
 		if node != m.nodeID {
-			m.followers.update(node, func(b *followerBroker) { b.missed = true })
+			m.followers.update(node, func(b *followerBroker) { b.unreachable = true })
 		}
 	}
 	return true
@@ -68,8 +68,8 @@ func (p *Partition) noteAckedAlone(position int64) {
 // Probe sends an empty fetch to each of the other brokers in a list, which tells them that this one reaches them. It does not wait.
 func (m *Manager) Probe(nodes []int32) {
 	for _, node := range nodes {
-		if node != m.nodeID && m.canHold() {
-			m.witness(node).ask(nil)
+		if node != m.nodeID && m.canProbe() {
+			m.proberFor(node).enqueue(nil)
 		}
 	}
 }

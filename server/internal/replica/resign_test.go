@@ -39,11 +39,11 @@ func newCutLeader(t *testing.T, minISR string) *cutLeader {
 	return c
 }
 
-func (c *cutLeader) setCut(cut bool, nodes ...int32) {
+func (c *cutLeader) setCut(afterTruncation bool, nodes ...int32) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, node := range nodes {
-		c.cut[node] = cut
+		c.cut[node] = afterTruncation
 	}
 }
 

@@ -11,8 +11,8 @@ import (
 
 // What a broker reports so that the controller elects no replica from an older copy of a log directory (controller/restored_dirs.go).
 
-// reports are the replicas that heartbeats name. Its lock guards memory only, and no other lock is taken under it.
-type reports struct {
+// heartbeatReports are the replicas that heartbeats name. Its lock guards memory only, and no other lock is taken under it.
+type heartbeatReports struct {
 	mu sync.Mutex
 	// leaderless are the replicas of partitions that have neither a leader nor an electable replica.
 	leaderless map[kafka.TopicIDPartition]*Partition
@@ -32,9 +32,9 @@ type objection struct {
 // maxEpochsAhead bounds how far a log can be ahead of restored metadata. A higher epoch is a flipped bit, which no checksum covers.
 const maxEpochsAhead = 1 << 16
 
-// outgrows reports whether this replica is to lead in an earlier epoch than its log has: the controllers have started on older copies.
+// logAheadOfEpoch reports whether this replica is to lead in an earlier epoch than its log has: the controllers have started on older copies.
 // Its records would count as damage, so it leads only when the controller has raised the epoch.
-func (p *Partition) outgrows(r *role) bool {
+func (p *Partition) logAheadOfEpoch(r *role) bool {
 	if !r.leading || r.linked() || p.log == nil || p.dir.manager.cluster == nil {
 		return false
 	}
@@ -42,28 +42,28 @@ func (p *Partition) outgrows(r *role) bool {
 	return 0 < ahead && ahead <= maxEpochsAhead
 }
 
-// takeRole notes the new role of a replica.
-func (s *reports) takeRole(p *Partition, r *role) {
+// noteRole notes the new role of a replica.
+func (s *heartbeatReports) noteRole(p *Partition, r *role) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	key := p.key()
 	delete(s.refusedStarts, p)
 	switch self := p.dir.manager.nodeID; {
-	case r.outgrownBy > 0 && !r.gone:
-		s.objections[key] = objection{r.epoch, r.outgrownBy}
-	case s.objections[key].epoch != r.epoch || r.gone || !r.electable(self):
+	case r.laterLogEpoch > 0 && !r.removed:
+		s.objections[key] = objection{r.epoch, r.laterLogEpoch}
+	case s.objections[key].epoch != r.epoch || r.removed || !r.electable(self):
 		delete(s.objections, key)
 	}
 	switch {
-	case !r.gone && r.leader == kafka.NoNode && len(r.isr)+len(r.elr) == 0:
+	case !r.removed && r.leader == kafka.NoNode && len(r.isr)+len(r.elr) == 0:
 		s.leaderless[key] = p
 	case s.leaderless[key] == p:
 		delete(s.leaderless, key)
 	}
 }
 
-// object has heartbeats say that the leader of an epoch would have this follower cut records that may be committed.
-func (p *Partition) object(epoch int32, cutAt int64) {
+// raiseObjection has heartbeats say that the leader of an epoch would have this follower cut records that may be committed.
+func (p *Partition) raiseObjection(epoch int32, divergesAt int64) {
 	s := &p.dir.manager.reports
 	s.mu.Lock()
 	known, repeated := s.objections[p.key()]
@@ -72,7 +72,7 @@ func (p *Partition) object(epoch int32, cutAt int64) {
 	if !repeated || known.epoch != epoch {
 		p.dir.log.Warn("the leader lacks records that may be committed, as after a rollback of its disk; this follower does not "+
 			"truncate them, and asks the controller to elect another leader. Check the leader's disk",
-			"partition", p.tp(), "leader", p.currentRole().leader, "epoch", epoch, "diverges_at", cutAt, "committed", p.high.Load())
+			"partition", p.tp(), "leader", p.currentRole().leader, "epoch", epoch, "diverges_at", divergesAt, "committed", p.highWatermark.Load())
 	}
 }
 
@@ -114,12 +114,12 @@ func (m *Manager) FillHeartbeat(r *wire.BrokerHeartbeatRequest) {
 	}
 	s.mu.Unlock()
 	for _, p := range leaderless {
-		if p.flawed() { // its end says nothing of what it can serve
+		if p.isCorrupt() { // its end says nothing of what it can serve
 			continue
 		}
 		r.LogEnds = append(r.LogEnds, wire.BrokerHeartbeatRequestLogEnds{
 			TopicID: p.topic.id, PartitionIndex: p.index, LeaderEpoch: p.currentRole().epoch,
-			LastEpoch: p.log.LastEpoch(), StartOffset: p.log.SavedStart(), EndOffset: p.log.EndOffset(), TakesStart: s.takesStart(p),
+			LastEpoch: p.log.LastEpoch(), StartOffset: p.log.SavedStart(), EndOffset: p.log.EndOffset(), TakesStart: s.acceptsStart(p),
 		})
 	}
 }

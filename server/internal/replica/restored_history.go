@@ -20,7 +20,7 @@ import (
 // then have other records than the leaders' at the same offsets and leader epochs, and no fetch diverges. So:
 //
 //  1. It registers as one that vouches for no log, and loses its places in the ISR and the ELR (controller/restored_dirs.go).
-//  2. Each replica compares its last batch with the leader's before its position counts (link_seam.go).
+//  2. Each replica compares its last batch with the leader's before its position counts (boundary_batch.go).
 //
 // An empty file in each log directory keeps the duty over a crash. Its name says which step is due. Kafka ignores both names.
 const (
@@ -28,11 +28,11 @@ const (
 	uncomparedFile   = "millrace-uncompared"
 )
 
-// comparedCheck is how often such a broker looks whether the duty has ended.
-const comparedCheck = 5 * time.Second
+// historyCheckInterval is how often such a broker looks whether the duty has ended.
+const historyCheckInterval = 5 * time.Second
 
-// history is what these files say.
-type history struct {
+// historyCheck is what these files say.
+type historyCheck struct {
 	// unregistered is true if Load has found that step 1 is due.
 	unregistered bool
 	// uncompared is true until all partitions of this broker have had all their replicas in sync.
@@ -99,7 +99,7 @@ func (d *logDir) watchHistory() {
 		err = d.FS().Rename(d.File(unregisteredFile), d.File(uncomparedFile))
 	}
 	if m.history.uncompared.Load() && !allInSync(m.image.Load(), m.nodeID) {
-		d.After(comparedCheck, d.watchHistory)
+		d.After(historyCheckInterval, d.watchHistory)
 	} else {
 		m.history.uncompared.Store(false)
 		if d.hasFile(uncomparedFile) {
@@ -125,7 +125,7 @@ func allInSync(image *metadata.Image, broker int32) bool {
 	return true
 }
 
-// mayBeForeign reports whether the log may end with records of another history.
-func (p *Partition) mayBeForeign() bool {
+// mayHaveOtherHistory reports whether the log may end with records of another history.
+func (p *Partition) mayHaveOtherHistory() bool {
 	return p.uncompared.Load() && p.dir.manager.history.uncompared.Load()
 }

@@ -7,22 +7,22 @@ import (
 
 // TakeStarts advances the start offsets of logs that are about to be elected as the longest, and have missed a deletion. It does not
 // wait for the disk. The controller repeats its request until a heartbeat reports that the start is saved or refused.
-func (m *Manager) TakeStarts(asked []wire.BrokerHeartbeatResponseLogStarts) {
-	for _, a := range asked {
+func (m *Manager) TakeStarts(requests []wire.BrokerHeartbeatResponseLogStarts) {
+	for _, a := range requests {
 		if p, err := m.find("", a.TopicID, a.PartitionIndex); err == nil {
-			p.dir.Go(func() { p.takeMissedStart(a) })
+			p.dir.Go(func() { p.applyMissedStart(a) })
 		}
 	}
 }
 
-// takeMissedStart deletes the records that another replica has deleted, and saves the new start.
-func (p *Partition) takeMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
-	if p.flawed() {
+// applyMissedStart deletes the records that another replica has deleted, and saves the new start.
+func (p *Partition) applyMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
+	if p.isCorrupt() {
 		return
 	}
 	shared := p.sharesRecordsBefore(a.StartOffset, a.LastEpoch)
 	p.mu.Lock()
-	if r := p.role.Load(); r.gone || r.leader != kafka.NoNode || r.epoch != a.LeaderEpoch {
+	if r := p.role.Load(); r.removed || r.leader != kafka.NoNode || r.epoch != a.LeaderEpoch {
 		p.mu.Unlock()
 		return
 	}
@@ -35,9 +35,9 @@ func (p *Partition) takeMissedStart(a wire.BrokerHeartbeatResponseLogStarts) {
 			"partition", p.tp(), "start", p.log.StartOffset(), "other_start", a.StartOffset)
 		return
 	}
-	p.high.Store(max(p.high.Load(), a.StartOffset)) // only committed records are ever deleted
+	p.highWatermark.Store(max(p.highWatermark.Load(), a.StartOffset)) // only committed records are ever deleted
 	p.mu.Unlock()
-	if p.takeStart(a.StartOffset) {
+	if p.advanceLogStart(a.StartOffset) {
 		p.dir.log.Info("the replica chosen by unclean recovery has applied a DeleteRecords that it had missed",
 			"partition", p.tp(), "start", a.StartOffset)
 	}
@@ -59,15 +59,15 @@ func (p *Partition) sharesRecordsBefore(offset int64, lastEpoch int32) bool {
 	return offset <= end
 }
 
-// takesStart reports whether the controller may ask a replica to advance its start. A linked partition gets its start from its source.
-func (s *reports) takesStart(p *Partition) bool {
+// acceptsStart reports whether the controller may ask a replica to advance its start. A linked partition gets its start from its source.
+func (s *heartbeatReports) acceptsStart(p *Partition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !s.refusedStarts[p] && !p.currentRole().copies()
+	return !s.refusedStarts[p] && !p.currentRole().copiesSource()
 }
 
 // refuseStart lets the controller elect a replica with the start that it has.
-func (s *reports) refuseStart(p *Partition) {
+func (s *heartbeatReports) refuseStart(p *Partition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.refusedStarts == nil {

@@ -14,7 +14,7 @@ import (
 func TestALeaderlessReplicaTakesAMissedStart(t *testing.T) {
 	for name, row := range map[string]struct {
 		leaderEpoch, lastEpoch int32
-		asked, want            int64
+		entry, want            int64
 		takes                  bool
 	}{
 		"from a shorter log":          {2, 0, 1, 1, true},
@@ -36,7 +36,7 @@ func TestALeaderlessReplicaTakesAMissedStart(t *testing.T) {
 				check(t, "append", n.append("t", 0, 1, "b").Err, nil)
 				c.elect(kafka.NoNode, []int32{}...)
 				n.m.TakeStarts([]wire.BrokerHeartbeatResponseLogStarts{
-					{TopicID: idT, LeaderEpoch: row.leaderEpoch, LastEpoch: row.lastEpoch, StartOffset: row.asked},
+					{TopicID: idT, LeaderEpoch: row.leaderEpoch, LastEpoch: row.lastEpoch, StartOffset: row.entry},
 				})
 				time.Sleep(time.Second)
 				var r wire.BrokerHeartbeatRequest

@@ -177,7 +177,7 @@ func TestSessionAgainstModel(t *testing.T) {
 			type known struct{ high, start int64 }
 			client := map[int32]known{} // what the client was told last
 			offsets := map[int64]int64{}
-			var asked []int64 // partitions in the session
+			var entry []int64 // partitions in the session
 			id, epoch := int32(0), int32(0)
 			for step := range 60 {
 				switch p := dice.Int64N(partitions); dice.IntN(4) {
@@ -192,21 +192,21 @@ func TestSessionAgainstModel(t *testing.T) {
 					req := sessionFetch(id, epoch)
 					var forgotten []int64
 					for q := range int64(partitions) {
-						in := slices.Contains(asked, q)
+						in := slices.Contains(entry, q)
 						switch {
 						case !in && dice.IntN(2) == 0 || in && dice.IntN(3) == 0 || in && epoch == 0:
 							offsets[q] = dice.Int64N(highOf(n, int32(q)) + 1)
 							req.Partitions = append(req.Partitions, fetchPartition("t", int32(q), offsets[q]))
 							if !in {
-								asked = append(asked, q)
+								entry = append(entry, q)
 							}
-						case in && len(asked) > 1 && dice.IntN(8) == 0:
+						case in && len(entry) > 1 && dice.IntN(8) == 0:
 							forgotten = append(forgotten, q)
 							req.Forgotten = append(req.Forgotten, FetchForgotten{Topic: "t", Partition: int32(q)})
-							asked = slices.Delete(asked, slices.Index(asked, q), slices.Index(asked, q)+1)
+							entry = slices.Delete(entry, slices.Index(entry, q), slices.Index(entry, q)+1)
 						}
 					}
-					if len(asked) == 0 {
+					if len(entry) == 0 {
 						continue
 					}
 					n.fetch(req)
@@ -218,7 +218,7 @@ func TestSessionAgainstModel(t *testing.T) {
 					}
 					for i := range req.Responses {
 						r := &req.Responses[i]
-						if !slices.Contains(asked, int64(r.Partition)) {
+						if !slices.Contains(entry, int64(r.Partition)) {
 							t.Fatalf("seed %d, step %d: told of partition %d, which was not asked for", seed, step, r.Partition)
 						}
 						client[r.Partition] = known{r.HighWatermark, r.LogStartOffset}
@@ -226,7 +226,7 @@ func TestSessionAgainstModel(t *testing.T) {
 					}
 					// The twin asks for the same outside of any session.
 					var all []int64
-					for _, q := range asked {
+					for _, q := range entry {
 						all = append(all, q, offsets[q])
 					}
 					twin := n.fetch(sessionFetch(0, -1, all...))
@@ -256,5 +256,5 @@ func highOf(n *node, partition int32) int64 {
 	if err != nil {
 		return 0
 	}
-	return p.high.Load()
+	return p.highWatermark.Load()
 }

@@ -371,15 +371,15 @@ func TestStartIsNotSaved(t *testing.T) {
 	for p := range int32(2) {
 		check(t, "append", n.append("t", p, -1, "a").Err, nil)
 	}
-	answers := make(chan error, 2)
+	fetched := make(chan error, 2)
 	remove := func(partition int32) {
-		n.m.DeleteRecords("t", partition, 1, time.Minute, func(_ int64, err error) { answers <- err })
+		n.m.DeleteRecords("t", partition, 1, time.Minute, func(_ int64, err error) { fetched <- err })
 	}
 	second := sync.OnceFunc(func() { remove(1) })
 	fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: startOffsetFile + "*", Err: syscall.EIO, Hook: func(vfs.Op, string) { second() }})
 	remove(0)
 	for range 2 {
-		check(t, "answer", kafka.CodeOf(<-answers), kafka.KafkaStorageError)
+		check(t, "answer", kafka.CodeOf(<-fetched), kafka.KafkaStorageError)
 	}
 }
 
@@ -426,7 +426,7 @@ func TestRestartWithoutASavedStart(t *testing.T) {
 		p, _ := n.m.find("t", idT, 0)
 		fail.Add(&vfs.Rule{Ops: vfs.OpWrite, Path: startOffsetFile + "*", Err: shortage})
 		check(t, "restart fails", errors.Is(p.restart(1, 0), shortage), true)
-		check(t, "copies are refused", kafka.CodeOf(p.beforeCopied(1)), kafka.KafkaStorageError)
+		check(t, "copies are refused", kafka.CodeOf(p.beforeReplicatedAppend(1)), kafka.KafkaStorageError)
 		fail.Clear()
 		p.dir.SpaceFreed()
 		n.apply(partitionRecord(idT, 0, 2, 1))

@@ -24,14 +24,14 @@ const (
 // The node may be running, if the caller has seen the directories of the stray logs before this call. The node records a state before
 // it creates such a directory, and a log never becomes StrayStandby later.
 func ReadStrayStates(fsys vfs.FS, dir string) (map[string]StrayState, error) {
-	logs, err := readAside(fsys, dir)
+	logs, err := readStrayList(fsys, dir)
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", path.Join(dir, asideFile), err)
+		return nil, fmt.Errorf("read %s: %w", path.Join(dir, strayListFile), err)
 	}
 	states := make(map[string]StrayState, len(logs))
 	for _, a := range logs {
 		switch a.Kind {
-		case asideDamaged, asideCut:
+		case strayCorrupt, strayTruncated:
 			states[a.Directory] = StrayTemporary
 		default: // also a kind of a later release, which may still need the log
 			states[a.Directory] = StrayStandby

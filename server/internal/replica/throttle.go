@@ -112,19 +112,19 @@ func (p *Partition) fetchesThrottled() bool {
 	return m.throttles.follower.Limited() && p.topic.settings.Load().FollowerThrottled.has(&p.topic.followerThrottled, p.index, m.nodeID)
 }
 
-// arrives reports whether a reassignment adds the replica on a node, and that is not in sync yet.
-func (r *role) arrives(node int32) bool {
-	return r.moving != nil && slices.Contains(r.moving.Adding, node) && !slices.Contains(r.isr, node)
+// isArriving reports whether a reassignment adds the replica on a node, and that is not in sync yet.
+func (r *role) isArriving(node int32) bool {
+	return r.reassignment != nil && slices.Contains(r.reassignment.Adding, node) && !slices.Contains(r.isr, node)
 }
 
-// mayHold reports whether this leader may make a follower wait for a throttle. It may not while the watermark waits for that follower.
-func (p *Partition) mayHold(r *role, node int32) bool {
+// mayThrottle reports whether this leader may make a follower wait for a throttle. It may not while the watermark waits for that follower.
+func (p *Partition) mayThrottle(r *role, node int32) bool {
 	if slices.Contains(r.isr, node) {
 		return false
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.lead == nil || !p.lead.Awaits(node)
+	return p.leaderState == nil || !p.leaderState.Awaits(node)
 }
 
 // admitArrival counts what was read for an arriving replica, or returns how long the replica must wait for it. The rest of a log that the
@@ -145,8 +145,8 @@ func (m *Manager) ArrivalRate() int64 {
 	return min(m.throttles.sending.Rate(), m.throttles.receiving.Rate())
 }
 
-// throttle adopts the rates of an image.
-func (m *Manager) throttle(image *metadata.Image) {
+// updateThrottles adopts the rates of an image.
+func (m *Manager) updateThrottles(image *metadata.Image) {
 	own, all := image.Config(kafka.ResourceBroker, strconv.Itoa(int(m.nodeID))), image.Config(kafka.ResourceBroker, "")
 	arrivals := int64(NoRate)
 	if m.arrivalRate != nil {

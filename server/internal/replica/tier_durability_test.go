@@ -170,7 +170,7 @@ func TestReadersGoThroughWhileSegmentsAreCopiedAndDeleted(t *testing.T) {
 		beside.Go(func() {
 			next, p := 0, n.partition("t")
 			for next < count && !t.Failed() {
-				for _, v := range n.consumeTo("t", int64(next), p.high.Load()) {
+				for _, v := range n.consumeTo("t", int64(next), p.highWatermark.Load()) {
 					if v != number(next) {
 						t.Errorf("reader %d gets %q at offset %d", reader, v, next)
 						return
@@ -242,7 +242,7 @@ func TestTransactionsAcrossTheBorder(t *testing.T) {
 // committed reads as a consumer with read_committed does.
 func (n *node) committed(topic string) (all []string) {
 	p := n.partition(topic)
-	for offset := int64(0); offset < p.high.Load(); {
+	for offset := int64(0); offset < p.highWatermark.Load(); {
 		req := fetchOf(topic, offset)
 		req.Isolation, req.MaxWait, req.Partitions[0].MaxBytes = kafka.ReadCommitted, time.Second, 400
 		r := &n.fetch(req).Responses[0]

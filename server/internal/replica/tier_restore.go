@@ -13,8 +13,8 @@ import (
 // Until object storage has answered, the leader refuses producers, whose records would reuse offsets, and consumers, which would reset their
 // offsets. Clients retry. In the first epoch of a partition no earlier leader can have written, so a new topic does not wait.
 
-// awaitTier returns an error while it is not known where an empty log begins.
-func (p *Partition) awaitTier(r *role) error {
+// checkStartKnown returns an error while it is not known where an empty log begins.
+func (p *Partition) checkStartKnown(r *role) error {
 	if !r.leading || r.epoch == 0 || !r.mayTier() {
 		return nil
 	}
@@ -38,7 +38,7 @@ func (m *Manager) HasLogs() bool { return m.disks.HasLogs() }
 // lacksTier reports whether the topic is tiered, and this broker has no object storage.
 func (p *Partition) lacksTier() bool {
 	m := p.dir.manager
-	return m.tiers == nil && p.topic.settings.Load().Tier.Enabled && !m.broken(HidesTieredRecords)
+	return m.tiers == nil && p.topic.settings.Load().Tier.Enabled && !m.hasPlantedBug(HidesTieredRecords)
 }
 
 func (p *Partition) errNoTier() error {
@@ -46,9 +46,9 @@ func (p *Partition) errNoTier() error {
 		p.tp(), p.dir.manager.nodeID)
 }
 
-// checkHistory returns an error if a client asks the leader about the records from an offset on, and object storage that this
+// checkRemoteReadable returns an error if a client asks the leader about the records from an offset on, and object storage that this
 // broker cannot read may have some of them. The client would otherwise take the start of the local log for that of the partition.
-func (p *Partition) checkHistory(r *role, replica int32, from int64) error {
+func (p *Partition) checkRemoteReadable(r *role, replica int32, from int64) error {
 	if replica < 0 && r.leading && p.lacksTier() && from < p.log.StartOffset() {
 		return p.errNoTier()
 	}
@@ -70,9 +70,9 @@ func (p tieredReplica) Restore(epoch int32, at int64) (restored bool, err error)
 		p.mu.Unlock()
 		return false, nil
 	}
-	p.high.Store(max(p.high.Load(), at)) // what object storage has is committed
-	if p.lead != nil {
-		p.lead.MarkCommitted(at)
+	p.highWatermark.Store(max(p.highWatermark.Load(), at)) // what object storage has is committed
+	if p.leaderState != nil {
+		p.leaderState.MarkCommitted(at)
 	}
 	p.mu.Unlock()
 	p.dir.HighWatermarkMoved()
@@ -91,7 +91,7 @@ func (p *Partition) beginAt(epoch int32, at int64) (begun bool, err error) {
 	if _, end := p.log.Bounds(); end > 0 {
 		return false, nil
 	}
-	release, err := p.settleFiles(-1)
+	release, err := p.prepareTruncation(-1)
 	if err != nil {
 		return false, err
 	}

@@ -59,7 +59,7 @@ func TestANewDiskOfATieredPartition(t *testing.T) {
 		check(t, "latest", kafka.CodeOf(err), kafka.KafkaStorageError)
 		_, err = n.m.OffsetForLeaderEpoch("t", 0, -1, 0)
 		check(t, "the end of epoch 0", kafka.CodeOf(err), kafka.KafkaStorageError)
-		_, err = n.m.LedNow(idT, 0)
+		_, err = n.m.CurrentLeaderLog(idT, 0)
 		check(t, "a share group", kafka.CodeOf(err), kafka.KafkaStorageError)
 		first := fetchOf("t", 0)
 		first.MaxWait = time.Hour
@@ -121,7 +121,7 @@ func TestAllReplicasOfATieredPartitionAreNew(t *testing.T) {
 	p := leader.partition("t")
 	until(t, "the leader knows where its log begins", func() bool { return p.tiering.Load().Settled() })
 	p.mu.Lock()
-	check(t, "its log begins, and is committed to", fmt.Sprint(p.log.StartOffset(), p.high.Load(), p.lead.HighWatermark()), fmt.Sprint(end, end, end))
+	check(t, "its log begins, and is committed to", fmt.Sprint(p.log.StartOffset(), p.highWatermark.Load(), p.leaderState.HighWatermark()), fmt.Sprint(end, end, end))
 	p.mu.Unlock()
 	away(2, false)
 	leader.fill("t", int(end), 30)
@@ -133,7 +133,7 @@ func TestAllReplicasOfATieredPartitionAreNew(t *testing.T) {
 	change := wire.NewPartitionChangeRecord()
 	change.TopicID, change.PartitionID, change.Leader = idT, 0, 2
 	c.apply(change)
-	untilStored(t, "the next leader knows what is committed", func() bool { return follower.partition("t").high.Load() == 30 })
+	untilStored(t, "the next leader knows what is committed", func() bool { return follower.partition("t").highWatermark.Load() == 30 })
 	follower.checkAll("t", 30)
 }
 

@@ -31,12 +31,12 @@ func TestNoReaderSkipsTieredRecords(t *testing.T) {
 				n.apply(topic...)
 			}
 			defer n.close()
-			led, err := n.m.LedNow(idT, 0)
+			led, err := n.m.CurrentLeaderLog(idT, 0)
 			if err != nil {
 				t.Fatal(err)
 			}
 			_, _, shared := led.Fetch(0, 1<<20, false, true, func() {})
-			_, deadLetter := led.FetchPatiently(t.Context(), 0, 1<<20)
+			_, deadLetter := led.FetchBlocking(t.Context(), 0, 1<<20)
 			_, earliest := led.OffsetOf(kafka.TimestampEarliest)
 			_, byTime := led.OffsetOf(0)
 			for reader, err := range map[string]error{

@@ -26,19 +26,19 @@ func (p tieredReplica) Replicated() bool            { return len(p.currentRole()
 func (p tieredReplica) FollowerStarts() []int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.lead == nil {
+	if p.leaderState == nil {
 		return nil
 	}
-	return p.lead.LogStarts()
+	return p.leaderState.LogStarts()
 }
 
 // Outgrown implements tiering.Replica. The epochs of a copy are its source's, and its objects lie under its generation.
 func (p tieredReplica) Outgrown(epoch, latest int32) {
 	m := p.dir.manager
-	m.shaping(func(wake *wakes) {
+	m.withReplicaSetLock(func(wake *wakeList) {
 		r := *p.currentRole()
 		if r.leading && r.epoch == epoch && !r.linked() && m.cluster != nil {
-			r.leading, r.outgrownBy = false, latest+1
+			r.leading, r.laterLogEpoch = false, latest+1
 			p.setRole(r, wake)
 		}
 	})
@@ -46,11 +46,11 @@ func (p tieredReplica) Outgrown(epoch, latest int32) {
 
 // Loaded wakes the parked fetches that wait for object storage.
 func (p tieredReplica) Loaded() {
-	wake := newWakes()
+	wake := newWakeList()
 	p.waitMu.Lock()
 	if p.waiting != nil {
 		for x := p.waiting.fetches.head; x != nil; x = x.next {
-			if x.coming.Swap(false) {
+			if x.awaitsRemote.Swap(false) {
 				wake.add(x.fetch)
 			}
 		}
@@ -59,15 +59,15 @@ func (p tieredReplica) Loaded() {
 	wake.run()
 }
 
-// retier starts or ends tiering according to the role and the topic's settings. changed says that the leader epoch or the settings
+// updateTiering starts or ends tiering according to the role and the topic's settings. changed says that the leader epoch or the settings
 // have changed. It touches memory only. The caller holds mu.
-func (p *Partition) retier(r *role, changed bool) {
+func (p *Partition) updateTiering(r *role, changed bool) {
 	s := p.dir.manager.tiers
 	if s == nil {
 		return
 	}
 	c := &p.topic.settings.Load().Tier
-	leads := r.leading && !r.gone && p.log != nil
+	leads := r.leading && !r.removed && p.log != nil
 	if now := p.tiering.Load(); now != nil && (!leads || !c.Enabled || now.Epoch() != r.epoch || now.Period() != c.Period) {
 		now.End()
 		p.tiering.Store(nil)
@@ -91,26 +91,26 @@ func (p *Partition) retier(r *role, changed bool) {
 }
 
 func (p *Partition) tierPlace(r *role) tiering.Place {
-	era := tier.Era{Period: p.topic.settings.Load().Tier.Period, Generation: r.copy.TierGeneration()}
+	era := tier.Era{Period: p.topic.settings.Load().Tier.Period, Generation: r.linkCopy.TierGeneration()}
 	return tiering.Place{Name: p.tp(), ID: p.topic.id, Era: era}
 }
 
 // mayTier is false for a copy that has no place of its own in object storage.
-func (r *role) mayTier() bool { return !r.linked() || r.copy.TierGeneration() != 0 }
+func (r *role) mayTier() bool { return !r.linked() || r.linkCopy.TierGeneration() != 0 }
 
 // retainable returns the offset below which retention may delete local segments. A follower of a tiered topic deletes nothing by itself.
 func (p *Partition) retainable(now time.Time) (int64, error) {
 	if t := p.tiering.Load(); t != nil {
 		err := t.RollIfExpired(now)
 		if p.currentRole().linked() { // the last batch stays, for the comparison with the source
-			return min(t.Retainable(), p.high.Load()-1), err
+			return min(t.Retainable(), p.highWatermark.Load()-1), err
 		}
 		return t.Retainable(), err
 	}
 	if p.topic.settings.Load().Tier.Enabled && p.dir.manager.tiers != nil {
 		return 0, nil
 	}
-	return p.high.Load(), nil
+	return p.highWatermark.Load(), nil
 }
 
 // tieringFor returns the tiering of a partition for a reader: nil for a replica, which copies what the local log has.
@@ -133,7 +133,7 @@ func (p *Partition) tieringFor(r *role, replica int32) (*tiering.Partition, erro
 func (p *Partition) clientStart(r *role) int64 {
 	t, err := p.tieringFor(r, consumerReplica)
 	switch {
-	case err != nil || p.checkHistory(r, consumerReplica, 0) != nil:
+	case err != nil || p.checkRemoteReadable(r, consumerReplica, 0) != nil:
 		return -1
 	case t != nil:
 		return t.Start()
@@ -183,14 +183,14 @@ func (p *Partition) isBelow(err error, offset int64) bool {
 	return kafka.CodeOf(err) == kafka.OffsetOutOfRange && offset < p.log.StartOffset()
 }
 
-// tiered reports whether a parked fetch can be answered for a partition that it reads in object storage. Otherwise the fetch is woken when
+// remoteReady reports whether a parked fetch can be answered for a partition that it reads in object storage. Otherwise the fetch is woken when
 // the records have come.
-func (w *watcher) tiered(t *tiering.Partition) bool {
-	if !w.coming.CompareAndSwap(false, true) || !t.Loaded() { // tieredReplica.Loaded wakes it
+func (w *watcher) remoteReady(t *tiering.Partition) bool {
+	if !w.awaitsRemote.CompareAndSwap(false, true) || !t.Loaded() { // tieredReplica.Loaded wakes it
 		return false
 	}
 	s, _, err := t.Read(w.offset, int(w.maxBytes), true, func() {
-		w.coming.Store(false)
+		w.awaitsRemote.Store(false)
 		w.fetch.wake()
 	})
 	if tiering.MayCome(err) {
@@ -205,8 +205,8 @@ func (w *watcher) tiered(t *tiering.Partition) bool {
 // Tiered reports whether there is object storage, which some questions have to wait for.
 func (m *Manager) Tiered() bool { return m.tiers != nil }
 
-// Searches returns for how many partitions one request may search by time at once.
-func (m *Manager) Searches() int {
+// MaxConcurrentSearches returns for how many partitions one request may search by time at once.
+func (m *Manager) MaxConcurrentSearches() int {
 	if m.tiers == nil {
 		return 1
 	}
@@ -231,7 +231,7 @@ func (p *Partition) epochEndFor(role *role, epoch int32) (EpochEnd, error) {
 
 // deleteTiered is DeleteRecords for a tiered partition.
 func (p *Partition) deleteTiered(t *tiering.Partition, offset int64, timeout time.Duration, done func(lowWatermark int64, err error)) {
-	if err := p.mayDelete(&offset); err != nil {
+	if err := p.checkDelete(&offset); err != nil {
 		done(-1, err)
 		return
 	}
@@ -245,6 +245,6 @@ func (p *Partition) deleteTiered(t *tiering.Partition, offset int64, timeout tim
 			return
 		}
 		t.Round()
-		p.confirmStart(t.Start(), timeout, done)
+		p.awaitLogStartSaved(t.Start(), timeout, done)
 	}()
 }

@@ -89,7 +89,7 @@ func (n *node) copied(topic string) *tiering.Partition {
 // consume reads all records from an offset to the end of the log, as a consumer does.
 func (n *node) consume(topic string, offset int64) (all []string) {
 	n.t.Helper()
-	return n.consumeTo(topic, offset, n.partition(topic).high.Load())
+	return n.consumeTo(topic, offset, n.partition(topic).highWatermark.Load())
 }
 
 func (n *node) consumeTo(topic string, offset, end int64) (all []string) {
@@ -163,7 +163,7 @@ func TestTieredStorage(t *testing.T) {
 		check(t, "a timestamp in object storage", n.offsetFor("t", half), OffsetResult{20, half, 0})
 		check(t, "the first timestamp", n.offsetFor("t", 0).Offset, int64(0))
 
-		led, err := n.m.LedNow(idT, 0)
+		led, err := n.m.CurrentLeaderLog(idT, 0)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -182,12 +182,12 @@ func TestTieredStorage(t *testing.T) {
 		}
 
 		low := func(offset int64) (int64, error) {
-			type answer struct {
+			type response struct {
 				low int64
 				err error
 			}
-			done := make(chan answer, 1)
-			n.m.DeleteRecords("t", 0, offset, time.Minute, func(low int64, err error) { done <- answer{low, err} })
+			done := make(chan response, 1)
+			n.m.DeleteRecords("t", 0, offset, time.Minute, func(low int64, err error) { done <- response{low, err} })
 			a := <-done
 			return a.low, a.err
 		}
@@ -328,9 +328,9 @@ func TestTheStoreHangs(t *testing.T) {
 		both := fetchOf("t", 0)
 		both.Partitions, both.MaxWait = append(both.Partitions, fetchPartition("u", 0, 0)), time.Minute
 		begun = time.Now()
-		answer := m.fetch(both)
-		check(t, "records of the tiered partition", values(t, &answer.Responses[0]), []string(nil))
-		check(t, "records of the other", values(t, &answer.Responses[1]), []string{"x"})
+		response := m.fetch(both)
+		check(t, "records of the tiered partition", values(t, &response.Responses[0]), []string(nil))
+		check(t, "records of the other", values(t, &response.Responses[1]), []string{"x"})
 		check(t, "at once", time.Since(begun) < 100*time.Millisecond, true)
 		alone := fetchOf("t", 0)
 		alone.MaxWait = time.Minute
@@ -436,7 +436,7 @@ func TestLeadershipOfATieredPartitionMoves(t *testing.T) {
 		change.TopicID, change.PartitionID, change.Leader = idT, 0, int32(2-round%2)
 		c.apply(change)
 		check(t, "the old leader copies no more", leader.partition("t").tiering.Load() == nil, true)
-		untilStored(t, "the new leader's watermark reaches the end", func() bool { return follower.partition("t").high.Load() == int64(count) })
+		untilStored(t, "the new leader's watermark reaches the end", func() bool { return follower.partition("t").highWatermark.Load() == int64(count) })
 		follower.checkAll("t", count)
 	}
 }

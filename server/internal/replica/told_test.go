@@ -20,7 +20,7 @@ type pair struct {
 func newPair(t testing.TB) *pair {
 	p := &pair{t: t, leader: newNode(t, vfs.NewMem(), func(o *Options) { o.Broker.ReplicaLagMax = time.Hour }).load()}
 	p.follower = newNode(t, vfs.NewMem(), func(o *Options) { o.NodeID, o.Peers = 2, peersFunc(nil) })
-	p.follower.m.Turn(&Crank{Now: func() time.Duration { return 0 }, After: func(d time.Duration, f func()) {
+	p.follower.m.Simulate(&Simulation{Now: func() time.Duration { return 0 }, After: func(d time.Duration, f func()) {
 		if d == 0 { // what comes later has no part in this
 			p.jobs = append(p.jobs, f)
 		}
@@ -44,7 +44,7 @@ func (p *pair) ask() *wire.FetchResponse {
 
 // take gives the follower an answer, and has it flush what came.
 func (p *pair) take(r *wire.FetchResponse) {
-	p.follower.m.TakeFetch(1, r, nil)
+	p.follower.m.HandleFetchResponse(1, r, nil)
 	for jobs := p.jobs; len(jobs) > 0; jobs = p.jobs {
 		p.jobs = nil
 		for _, do := range jobs {
@@ -59,7 +59,7 @@ func (n *node) ends() [2]int64 {
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	return [2]int64{p.log.StartOffset(), p.high.Load()}
+	return [2]int64{p.log.StartOffset(), p.highWatermark.Load()}
 }
 
 // TestAFollowerIsToldAgain: when an answer is lost that has the high watermark or the start of the log, or the follower leaves it out, the next

@@ -22,7 +22,7 @@ type topic struct {
 
 	settings atomic.Pointer[settings]
 
-	// partitions holds the replicas on this node by partition number, nil where there is none. It changes under Manager.shape.
+	// partitions holds the replicas on this node by partition number, nil where there is none. It changes under Manager.replicaSetMu.
 	// The slice is replaced only when it has to grow.
 	partitions atomic.Pointer[[]atomic.Pointer[Partition]]
 
@@ -46,9 +46,9 @@ type settings struct {
 	link linkSettings
 }
 
-// prepare stores settings that are safe with the old roles and the new ones, until next takes their place. The watermark must not rise
+// applyInterimSettings stores settings that are safe with the old roles and the new ones, until next takes their place. The watermark must not rise
 // by a minimum that never applied to that ISR, and a new leader must not delete the objects of a topic that is tiered again.
-func (t *topic) prepare(next *settings) {
+func (t *topic) applyInterimSettings(next *settings) {
 	old := t.settings.Load()
 	both := *old
 	both.MinISR = max(old.MinISR, next.MinISR)
@@ -112,8 +112,8 @@ func (t *topic) all() iter.Seq[*Partition] {
 	}
 }
 
-// directory finds topics by name and by id. It is sharded, so that the lock on the hot path is rarely contended.
-type directory struct {
+// topicIndex finds topics by name and by id. It is sharded, so that the lock on the hot path is rarely contended.
+type topicIndex struct {
 	seed  maphash.Seed
 	names [shards]nameShard
 	ids   [shards]idShard
@@ -131,8 +131,8 @@ type idShard struct {
 	topics map[kafka.TopicID]*topic
 }
 
-func newDirectory() *directory {
-	d := &directory{seed: maphash.MakeSeed()}
+func newTopicIndex() *topicIndex {
+	d := &topicIndex{seed: maphash.MakeSeed()}
 	for i := range d.names {
 		d.names[i].topics = map[string]*topic{}
 		d.ids[i].topics = map[kafka.TopicID]*topic{}
@@ -140,7 +140,7 @@ func newDirectory() *directory {
 	return d
 }
 
-func (d *directory) byName(name string) *topic {
+func (d *topicIndex) byName(name string) *topic {
 	s := &d.names[maphash.String(d.seed, name)%shards]
 	s.RLock()
 	t := s.topics[name]
@@ -148,7 +148,7 @@ func (d *directory) byName(name string) *topic {
 	return t
 }
 
-func (d *directory) byNameBytes(name []byte) *topic {
+func (d *topicIndex) byNameBytes(name []byte) *topic {
 	s := &d.names[maphash.Bytes(d.seed, name)%shards]
 	s.RLock()
 	t := s.topics[string(name)]
@@ -156,7 +156,7 @@ func (d *directory) byNameBytes(name []byte) *topic {
 	return t
 }
 
-func (d *directory) byID(id kafka.TopicID) *topic {
+func (d *topicIndex) byID(id kafka.TopicID) *topic {
 	s := &d.ids[id[15]%shards]
 	s.RLock()
 	t := s.topics[id]
@@ -164,7 +164,7 @@ func (d *directory) byID(id kafka.TopicID) *topic {
 	return t
 }
 
-func (d *directory) add(t *topic) {
+func (d *topicIndex) add(t *topic) {
 	s := &d.names[maphash.String(d.seed, t.name)%shards]
 	s.Lock()
 	s.topics[t.name] = t
@@ -176,7 +176,7 @@ func (d *directory) add(t *topic) {
 }
 
 // remove takes a topic away. A later incarnation under the same name stays.
-func (d *directory) remove(t *topic) {
+func (d *topicIndex) remove(t *topic) {
 	s := &d.names[maphash.String(d.seed, t.name)%shards]
 	s.Lock()
 	if s.topics[t.name] == t {
@@ -190,14 +190,14 @@ func (d *directory) remove(t *topic) {
 }
 
 // all returns the topics by name.
-func (d *directory) all() []*topic {
+func (d *topicIndex) all() []*topic {
 	list := d.unsorted()
 	slices.SortFunc(list, func(a, b *topic) int { return strings.Compare(a.name, b.name) })
 	return list
 }
 
 // unsorted returns the topics in no order.
-func (d *directory) unsorted() []*topic {
+func (d *topicIndex) unsorted() []*topic {
 	var list []*topic
 	for i := range d.names {
 		s := &d.names[i]
@@ -211,7 +211,7 @@ func (d *directory) unsorted() []*topic {
 }
 
 // compacted returns the topics with cleanup.policy=compact, in no order: it is asked for often, and by an idle node, too.
-func (d *directory) compacted() []*topic {
+func (d *topicIndex) compacted() []*topic {
 	var list []*topic
 	for i := range d.names {
 		s := &d.names[i]
@@ -227,7 +227,7 @@ func (d *directory) compacted() []*topic {
 }
 
 // replicas yields every replica on this node, by topic and number.
-func (d *directory) replicas() iter.Seq[*Partition] {
+func (d *topicIndex) replicas() iter.Seq[*Partition] {
 	return func(yield func(*Partition) bool) {
 		for _, t := range d.all() {
 			for p := range t.all() {

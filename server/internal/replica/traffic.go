@@ -20,9 +20,9 @@ const (
 	shortPeriod = 10 * time.Minute
 )
 
-// meter turns the two counters of each replica into moving averages. It has no timer, and keeps nothing for an idle replica: the averages
+// trafficMeter turns the two counters of each replica into moving averages. It has no timer, and keeps nothing for an idle replica: the averages
 // move when they are asked for.
-type meter struct {
+type trafficMeter struct {
 	mu sync.Mutex
 	at time.Duration // of the last measurement, by the manager's clock
 	// busy is not changed once stored.
@@ -30,7 +30,7 @@ type meter struct {
 }
 
 // last returns the result of the last measurement.
-func (t *meter) last() map[*Partition]Traffic {
+func (t *trafficMeter) last() map[*Partition]Traffic {
 	if busy := t.busy.Load(); busy != nil {
 		return *busy
 	}
@@ -48,7 +48,7 @@ func (m *Manager) MeasureTraffic() {
 		if !was && p.written.Load() == 0 && p.served.Load() == 0 {
 			continue
 		}
-		age := now - time.Duration(p.born)*time.Second
+		age := now - time.Duration(p.createdAt)*time.Second
 		since, written := min(now-t.at, age), p.written.Swap(0)
 		traffic := Traffic{
 			Written:       average(old.Written, written, since, age, longPeriod),
@@ -63,8 +63,8 @@ func (m *Manager) MeasureTraffic() {
 	t.busy.Store(&busy)
 }
 
-// leastPeriod is the shortest time over which traffic is averaged: a burst right after the birth of a replica is not its load.
-const leastPeriod = time.Minute
+// minPeriod is the shortest time over which traffic is averaged: a burst right after the birth of a replica is not its load.
+const minPeriod = time.Minute
 
 // average returns the rate over a period, of which the last part, since, had so many bytes. While the replica is younger than the period,
 // it is the mean since its birth.
@@ -72,7 +72,7 @@ func average(old float64, bytes int64, since, age, period time.Duration) float64
 	window := max(min(age, period), since)
 	kept := old * (window - since).Seconds()
 	if age <= period {
-		kept = old * max(age-since, leastPeriod).Seconds() // all bytes before
+		kept = old * max(age-since, minPeriod).Seconds() // all bytes before
 	}
-	return (kept + float64(bytes)) / max(window, leastPeriod).Seconds()
+	return (kept + float64(bytes)) / max(window, minPeriod).Seconds()
 }

@@ -25,7 +25,7 @@ func (m *Manager) BeginVerification(e *AppendEntry, first *record.Header, implic
 
 func (p *Partition) beginVerification(first *record.Header, implicit bool) (commitlog.Guard, error) {
 	switch r := p.currentRole(); {
-	case r.gone:
+	case r.removed:
 		return commitlog.NoGuard, kafka.UnknownTopicOrPartition
 	case !p.disk.Online():
 		return commitlog.NoGuard, p.disk.OfflineError()
@@ -44,7 +44,7 @@ func (p *Partition) beginVerification(first *record.Header, implicit bool) (comm
 func (m *Manager) WriteMarker(marker record.Marker, transactionVersion int8, partitions []kafka.TopicPartition, timeout time.Duration, done func([]error)) {
 	marker.Timestamp = time.Now().UnixMilli()
 	req := &AppendRequest{
-		Acks: -1, Timeout: timeout, Internal: true, Origin: commitlog.Coordinator, TransactionVersion: transactionVersion, beside: &m.answers,
+		Acks: -1, Timeout: timeout, Internal: true, Origin: commitlog.Coordinator, TransactionVersion: transactionVersion, beside: &m.asyncResponses,
 		Entries: make([]AppendEntry, len(partitions)), marker: true,
 	}
 	for i, tp := range partitions {
@@ -57,13 +57,13 @@ func (m *Manager) WriteMarker(marker record.Marker, transactionVersion int8, par
 		}
 		done(errs)
 	}
-	m.answers.Go(func() { m.Append(req) })
+	m.asyncResponses.Go(func() { m.Append(req) })
 }
 
 // LateTransactions lists the transactions under way here whose producers last wrote before a time. Those in a copy are the source's.
 func (m *Manager) LateTransactions(before time.Time) (late []commitlog.LateTransaction) {
 	for p := range m.topics.replicas() {
-		if r := p.currentRole(); p.log != nil && p.log.HasOpenTxn() && p.disk.Online() && r.leading && !r.copies() {
+		if r := p.currentRole(); p.log != nil && p.log.HasOpenTxn() && p.disk.Online() && r.leading && !r.copiesSource() {
 			late = append(late, p.log.LateTransactions(before)...)
 		}
 	}

@@ -16,9 +16,9 @@ func (m *Manager) Usage(id kafka.TopicID) *census.Topic {
 	return nil
 }
 
-// mayHaveMissedUse reports whether a change of role leaves a use of the partition unknown to its replicas: this replica is new, or
+// mayHaveMissedUsage reports whether a change of role leaves a use of the partition unknown to its replicas: this replica is new, or
 // another one has gone. A new leader or a new order of the same replicas does not.
-func mayHaveMissedUse(old, next *role) bool {
+func mayHaveMissedUsage(old, next *role) bool {
 	return len(old.replicas) == 0 || slices.ContainsFunc(old.replicas, func(id int32) bool { return !slices.Contains(next.replicas, id) })
 }
 

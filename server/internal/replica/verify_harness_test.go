@@ -24,7 +24,7 @@ type trio struct {
 	change  func(*Options)
 	// old is a node that answers as an earlier release does. before runs before each question that a node is asked.
 	old    int32
-	before func(node int32, ask verifyproto.Ask)
+	before func(node int32, query verifyproto.Ask)
 }
 
 func withTrio(t *testing.T, change func(*Options), settings []string, test func(*trio)) {
@@ -61,14 +61,14 @@ func (c *trio) start(id int32, disk vfs.FS) {
 }
 
 func (c *trio) ask(ctx context.Context, to int32, request []byte) ([]byte, error) {
-	ask, err := verifyproto.ParseAsk(request)
+	query, err := verifyproto.ParseAsk(request)
 	if err != nil || to == c.old {
 		return nil, err
 	}
 	if c.before != nil {
-		c.before(to, ask)
+		c.before(to, query)
 	}
-	return new(c.nodes[to].m.Verify(ctx, ask)).Bytes(), nil
+	return new(c.nodes[to].m.Verify(ctx, query)).Bytes(), nil
 }
 
 func (c *trio) apply(r wire.Message) {
@@ -113,7 +113,7 @@ func (c *trio) write(id int32, script string) {
 			next = p.log.EndOffset()
 		}
 	}
-	p.high.Store(p.log.EndOffset())
+	p.highWatermark.Store(p.log.EndOffset())
 	p.dir.StartSync()
 	synctest.Wait()
 }
@@ -161,20 +161,20 @@ func (c *trio) clean(id int32) {
 }
 
 func (c *trio) deleteTo(id int32, start int64) {
-	check(c.t, "the start moves", c.at(id).takeStart(start), true)
+	check(c.t, "the start moves", c.at(id).advanceLogStart(start), true)
 }
 
-func (c *trio) verify(ask verifyproto.CompareAsk) *verifyproto.Result {
+func (c *trio) verify(query verifyproto.CompareAsk) *verifyproto.Result {
 	c.t.Helper()
 	if !c.at(1).currentRole().leading {
 		c.lead(1, 2, 3)
 	}
 	send := func(ctx context.Context, request []byte) ([]byte, error) { return c.ask(ctx, 1, request) }
-	answer, err := verifyproto.Await(c.t.Context(), verifyproto.Ask{Topic: idT, Compare: &ask}, send, nil)
+	response, err := verifyproto.Await(c.t.Context(), verifyproto.Ask{Topic: idT, Compare: &query}, send, nil)
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	return answer.Result
+	return response.Result
 }
 
 // summed gives a result as "differs: 2 batch@5", with a "?" for a tie, the key, and the nodes that were left out.

@@ -15,13 +15,13 @@ import (
 	"github.com/millrace-io/millrace/server/internal/quota"
 )
 
-// jobsMost bounds the jobs of a broker, with those whose answer has not been fetched.
-const jobsMost = 256
+// maxVerifyJobs bounds the jobs of a broker, with those whose answer has not been fetched.
+const maxVerifyJobs = 256
 
 // verifier is what the comparisons on this node share.
 type verifier struct {
-	ask    AskBroker
-	memory *budget.Budget // may be nil
+	transport VerifyTransport
+	memory    *budget.Budget // may be nil
 	// tables holds a token while a table is in memory.
 	tables chan struct{}
 
@@ -30,12 +30,12 @@ type verifier struct {
 	// turns has a channel for each partition that a scrubber has this leader compare. It is closed at the end.
 	turns map[*Partition]chan struct{}
 	// pauses has the time at which each pause of a cleaner ends.
-	pauses map[pause]time.Duration
+	pauses map[cleanerPause]time.Duration
 	// throttles are shared by all jobs with the same rate.
 	throttles map[int64]*sharedThrottle
 }
 
-type pause struct {
+type cleanerPause struct {
 	log  *logdir.Log
 	name uint64
 }
@@ -45,24 +45,24 @@ type sharedThrottle struct {
 	users int
 }
 
-func (v *verifier) init(ask AskBroker, memory *budget.Budget) {
-	v.ask, v.memory, v.tables = ask, memory, make(chan struct{}, 1)
+func (v *verifier) init(transport VerifyTransport, memory *budget.Budget) {
+	v.transport, v.memory, v.tables = transport, memory, make(chan struct{}, 1)
 	v.jobs, v.turns = map[uint64]*verifyJob{}, map[*Partition]chan struct{}{}
-	v.pauses, v.throttles = map[pause]time.Duration{}, map[int64]*sharedThrottle{}
+	v.pauses, v.throttles = map[cleanerPause]time.Duration{}, map[int64]*sharedThrottle{}
 }
 
 // verifyJob is work that may outlast a request.
 type verifyJob struct {
 	// lease ends the job when no request asks for it.
-	lease  *time.Timer
-	read   atomic.Int64
-	done   chan struct{}
-	answer verifyproto.Answer // may be read when done is closed
+	lease    *time.Timer
+	read     atomic.Int64
+	done     chan struct{}
+	response verifyproto.Answer // may be read when done is closed
 }
 
 // Verify starts the job that an Ask names, unless it runs. It waits for the answer for up to verifyproto.PollWait.
-func (m *Manager) Verify(ctx context.Context, ask verifyproto.Ask) verifyproto.Answer {
-	job, err := m.jobOf(ask)
+func (m *Manager) Verify(ctx context.Context, query verifyproto.Ask) verifyproto.Answer {
+	job, err := m.jobOf(query)
 	if err != nil {
 		return verifyproto.Failed(err)
 	}
@@ -71,24 +71,24 @@ func (m *Manager) Verify(ctx context.Context, ask verifyproto.Ask) verifyproto.A
 	select {
 	case <-job.done:
 		job.lease.Stop()
-		m.verifier.forget(ask.Job, job)
-		return job.answer
+		m.verifier.forget(query.Job, job)
+		return job.response
 	case <-timer.C:
 	case <-ctx.Done():
 	}
 	return verifyproto.Answer{Running: true, Read: job.read.Load()}
 }
 
-func (m *Manager) jobOf(ask verifyproto.Ask) (*verifyJob, error) {
+func (m *Manager) jobOf(query verifyproto.Ask) (*verifyJob, error) {
 	v := &m.verifier
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if job := v.jobs[ask.Job]; job != nil {
+	if job := v.jobs[query.Job]; job != nil {
 		job.lease.Reset(verifyproto.Lease)
 		return job, nil
 	}
-	if len(v.jobs) >= jobsMost {
-		return nil, verifyproto.Refuse(kafka.ThrottlingQuotaExceeded, "node %d runs %d comparisons already", m.nodeID, jobsMost)
+	if len(v.jobs) >= maxVerifyJobs {
+		return nil, verifyproto.Refuse(kafka.ThrottlingQuotaExceeded, "node %d runs %d comparisons already", m.nodeID, maxVerifyJobs)
 	}
 	m.workMu.Lock()
 	defer m.workMu.Unlock()
@@ -100,21 +100,21 @@ func (m *Manager) jobOf(ask verifyproto.Ask) (*verifyJob, error) {
 	job.lease = time.AfterFunc(verifyproto.Lease, func() {
 		cancel()
 		<-job.done // a job that hangs keeps its place
-		v.forget(ask.Job, job)
+		v.forget(query.Job, job)
 	})
-	v.jobs[ask.Job] = job
+	v.jobs[query.Job] = job
 	m.work.Go(func() {
 		defer close(job.done)
 		defer cancel()
 		var err error
-		switch job.answer, err = m.examine(ctx, ask, &job.read); {
+		switch job.response, err = m.runVerifyJob(ctx, query, &job.read); {
 		case ctx.Err() != nil:
-			job.answer = verifyproto.Failed(verifyproto.Refuse(kafka.NotLeaderOrFollower, "node %d has abandoned the comparison of "+
+			job.response = verifyproto.Failed(verifyproto.Refuse(kafka.NotLeaderOrFollower, "node %d has abandoned the comparison of "+
 				"replicas", m.nodeID))
 		case err != nil:
-			job.answer = verifyproto.Failed(err)
+			job.response = verifyproto.Failed(err)
 		}
-		job.answer.Read = job.read.Load()
+		job.response.Read = job.read.Load()
 	})
 	return job, nil
 }
@@ -154,7 +154,7 @@ func (v *verifier) takeTurn(ctx context.Context, p *Partition) (done func(), err
 }
 
 // setPause begins, extends or ends a pause of a log's cleaner.
-func (v *verifier) setPause(p pause, until time.Duration) {
+func (v *verifier) setPause(p cleanerPause, until time.Duration) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.pauses[p] = until
@@ -164,7 +164,7 @@ func (v *verifier) setPause(p pause, until time.Duration) {
 func (v *verifier) paused(l *logdir.Log, now time.Duration) bool {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	maps.DeleteFunc(v.pauses, func(_ pause, until time.Duration) bool { return until <= now })
+	maps.DeleteFunc(v.pauses, func(_ cleanerPause, until time.Duration) bool { return until <= now })
 	for p := range v.pauses {
 		if p.log == l {
 			return true
@@ -173,19 +173,19 @@ func (v *verifier) paused(l *logdir.Log, now time.Duration) bool {
 	return false
 }
 
-// pace is a limiter that counts the bytes of one job.
-type pace struct {
+// countingLimiter is a limiter that counts the bytes of one job.
+type countingLimiter struct {
 	limiter commitlog.Limiter
 	read    *atomic.Int64
 }
 
-func (p pace) Wait(ctx context.Context, bytes int) error {
+func (p countingLimiter) Wait(ctx context.Context, bytes int) error {
 	p.read.Add(int64(bytes))
 	return p.limiter.Wait(ctx, bytes)
 }
 
-// paceOf returns the pace for a rate, which is 0 for no limit.
-func (v *verifier) paceOf(rate int64, read *atomic.Int64) (_ pace, done func()) {
+// limiterFor returns the pace for a rate, which is 0 for no limit.
+func (v *verifier) limiterFor(rate int64, read *atomic.Int64) (_ countingLimiter, done func()) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	t := v.throttles[rate]
@@ -197,7 +197,7 @@ func (v *verifier) paceOf(rate int64, read *atomic.Int64) (_ pace, done func()) 
 		v.throttles[rate] = t
 	}
 	t.users++
-	return pace{t, read}, func() {
+	return countingLimiter{t, read}, func() {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		if t.users--; t.users == 0 {

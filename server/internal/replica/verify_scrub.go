@@ -21,8 +21,8 @@ import (
 // The scrubber that comes to a partition first has its leader compare the replicas. That read is the scrub of each of them, so the
 // other scrubbers pass the partition by, and no byte is read twice. If the comparison is not due or fails, a scrubber reads its own log.
 
-// scrubIdleMost is how long a scrubber that has nothing to read waits for a leader's comparison.
-const scrubIdleMost = time.Hour
+// maxScrubWait is how long a scrubber that has nothing to read waits for a leader's comparison.
+const maxScrubWait = time.Hour
 
 // scrubPass is a scrub.Sharing.
 type scrubPass struct {
@@ -34,8 +34,8 @@ type scrubPass struct {
 // beginScrub sorts the logs: first those that differed, then those that the last pass has left out, then the youngest replicas.
 func (d *logDir) beginScrub(logs []*logdir.Log) scrub.Sharing {
 	type rank struct {
-		urgency int
-		born    int32
+		urgency   int
+		createdAt int32
 	}
 	ranks, bytes := make(map[*logdir.Log]rank, len(logs)), int64(0)
 	for _, l := range logs {
@@ -44,7 +44,7 @@ func (d *logDir) beginScrub(logs []*logdir.Log) scrub.Sharing {
 			continue
 		}
 		bytes += p.log.Size()
-		r := rank{born: max(p.born, d.startedAt)} // the replicas that the start has found are equally old
+		r := rank{createdAt: max(p.createdAt, d.startedAt)} // the replicas that the start has found are equally old
 		switch {
 		case d.manager.differs(p.key()):
 			r.urgency = 2
@@ -55,7 +55,7 @@ func (d *logDir) beginScrub(logs []*logdir.Log) scrub.Sharing {
 	}
 	d.scrubBytes.Store(bytes)
 	slices.SortStableFunc(logs, func(a, b *logdir.Log) int {
-		return cmp.Or(cmp.Compare(ranks[b].urgency, ranks[a].urgency), cmp.Compare(ranks[b].born, ranks[a].born))
+		return cmp.Or(cmp.Compare(ranks[b].urgency, ranks[a].urgency), cmp.Compare(ranks[b].createdAt, ranks[a].createdAt))
 	})
 	return &scrubPass{dir: d, allowance: compare.AllowanceFor(bytes)}
 }
@@ -109,33 +109,33 @@ func (s *scrubPass) compare(p *Partition, r *role) (*verifyproto.Result, error) 
 	}
 	// A follower may be the only replica that has not compacted yet.
 	hasTable := p.LogConfig().Compact || p.wasCompacted()
-	ask := verifyproto.CompareAsk{Background: true, SkipTable: !hasTable || !s.allowance.Table(p.log.Size())}
+	query := verifyproto.CompareAsk{Background: true, SkipTable: !hasTable || !s.allowance.Table(p.log.Size())}
 	ctx, cancel := context.WithCancel(m.ctx)
 	defer cancel()
 	defer context.AfterFunc(s.dir.Context(), cancel)()
 	if r.leading {
-		return p.compare(ctx, ask, new(atomic.Int64))
+		return p.compare(ctx, query, new(atomic.Int64))
 	}
 	checked, moved := s.dir.scrubber.Checked(), m.now()
-	answer, err := m.askNode(ctx, r.leader, verifyproto.Ask{Topic: p.topic.id, Partition: p.index, Compare: &ask}, func() error {
-		if now := p.currentRole(); now.gone || now.leader != r.leader {
+	response, err := m.queryNode(ctx, r.leader, verifyproto.Ask{Topic: p.topic.id, Partition: p.index, Compare: &query}, func() error {
+		if now := p.currentRole(); now.removed || now.leader != r.leader {
 			return errors.New("it no longer leads")
 		}
 		if now := s.dir.scrubber.Checked(); now != checked {
 			checked, moved = now, m.now()
 		}
-		if m.now()-moved > scrubIdleMost {
+		if m.now()-moved > maxScrubWait {
 			return errors.New("its comparison has kept this scrubber waiting for an hour")
 		}
 		return nil
 	})
-	if err == nil && answer.Result == nil {
+	if err == nil && response.Result == nil {
 		err = verifyproto.ErrUnsupported
 	}
 	if err != nil {
 		return nil, fmt.Errorf("node %d: %w", r.leader, err)
 	}
-	return answer.Result, nil
+	return response.Result, nil
 }
 
 // omissions has the reason for each partition that a directory's scrubber could not have compared in full, until a comparison is.

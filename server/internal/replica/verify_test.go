@@ -98,10 +98,10 @@ func TestVerifyRaisesNoAlarmFor(t *testing.T) {
 		{"records above the watermark", nil, each("a=1 b=2", "a=1 b=2 c=3", "a=1 b=2 7:d=4"), "equal"},
 		{"a marker above the watermark", nil, func(c *trio) {
 			each("7:a=1 7-", "7:a=1 7-", "7:a=1")(c)
-			c.at(1).high.Store(1)
-			c.before = func(node int32, ask verifyproto.Ask) {
-				if ask.State != nil && c.at(1).comparedAt.Load() != 0 && node == 3 && c.at(3).log.EndOffset() == 1 {
-					check(c.t, "append", follower{c.at(3)}.appendFetched(ask.Epoch, scripted("7-", 1)), nil)
+			c.at(1).highWatermark.Store(1)
+			c.before = func(node int32, query verifyproto.Ask) {
+				if query.State != nil && c.at(1).comparedAt.Load() != 0 && node == 3 && c.at(3).log.EndOffset() == 1 {
+					check(c.t, "append", follower{c.at(3)}.appendFetched(query.Epoch, scripted("7-", 1)), nil)
 				}
 			}
 		}, "equal"},
@@ -130,8 +130,8 @@ func TestVerifyRaisesNoAlarmFor(t *testing.T) {
 		}, "equal"},
 		{"a cleaner that runs during the comparison", compacting, func(c *trio) {
 			c.writeAll("a=1 a=2 | a=3 b=1 | c=1")
-			c.before = func(node int32, ask verifyproto.Ask) {
-				if node == 2 && ask.Digest != nil {
+			c.before = func(node int32, query verifyproto.Ask) {
+				if node == 2 && query.Digest != nil {
 					c.clean(2)
 				}
 			}
@@ -164,9 +164,9 @@ func TestVerifyRaisesNoAlarmFor(t *testing.T) {
 		}, "equal"},
 		{"a start that moves during the comparison", []string{"retention.ms", "60000"}, func(c *trio) {
 			c.writeAll("a=1 | b=2 | c=3")
-			c.before = func(node int32, ask verifyproto.Ask) {
-				if node == 3 && ask.Digest != nil {
-					c.at(3).takeStart(2)
+			c.before = func(node int32, query verifyproto.Ask) {
+				if node == 3 && query.Digest != nil {
+					c.at(3).advanceLogStart(2)
 				}
 			}
 		}, "equal"},
@@ -267,9 +267,9 @@ func TestVerifyNames(t *testing.T) {
 		}, "differs: 1 batch@0?, 2 batch@0?"},
 		{"the same if the third deletes them during the comparison", []string{"retention.ms", "60000"}, func(c *trio) {
 			each("a=1 | b=2", "a=X | b=2", "a=1 | b=2")(c)
-			c.before = func(node int32, ask verifyproto.Ask) {
-				if node == 3 && ask.Digest != nil {
-					c.at(3).takeStart(1)
+			c.before = func(node int32, query verifyproto.Ask) {
+				if node == 3 && query.Digest != nil {
+					c.at(3).advanceLogStart(1)
 				}
 			}
 		}, "differs: 1 batch@0?, 2 batch@0?"},
@@ -434,7 +434,7 @@ func TestADifferenceIsRememberedUntilACompleteComparison(t *testing.T) {
 		c.start(2, disk)
 		check(t, "after a kill", listed(2), []string{"t has another batch at offset 0"})
 
-		c.at(2).high.Store(2)
+		c.at(2).highWatermark.Store(2)
 		for id := range c.nodes {
 			c.deleteTo(id, 1)
 		}
@@ -484,9 +484,9 @@ func TestVerifyKeepsToItsRateAndEndsWhenItIsGivenUp(t *testing.T) {
 		check(t, "the result", summed(c.verify(verifyproto.CompareAsk{Rate: size / 20})), "equal")
 		check(t, "the time", time.Since(begun).Round(2*time.Second), 20*time.Second)
 
-		ask := verifyproto.Ask{Job: 1, Topic: idT, Compare: &verifyproto.CompareAsk{Rate: size / 200}}
-		answer := c.nodes[1].m.Verify(c.t.Context(), ask)
-		check(t, "runs, with progress", answer.Running && answer.Read > 0, true)
+		query := verifyproto.Ask{Job: 1, Topic: idT, Compare: &verifyproto.CompareAsk{Rate: size / 200}}
+		response := c.nodes[1].m.Verify(c.t.Context(), query)
+		check(t, "runs, with progress", response.Running && response.Read > 0, true)
 		time.Sleep(3 * verifyproto.Lease)
 		for id, n := range c.nodes {
 			n.m.verifier.mu.Lock()
@@ -639,10 +639,10 @@ func TestAPausedCleanerIsNoBacklog(t *testing.T) {
 	withTrio(t, nil, compacting, func(c *trio) {
 		c.writeAll("a=1 a=2 | b=1")
 		p := c.at(2)
-		p.tellState(&verifyproto.StateAsk{Pause: 1})
+		p.handleStateQuery(&verifyproto.StateAsk{Pause: 1})
 		c.clean(2)
 		check(t, "the backlog", len(p.dir.manager.CompactionBacklog()), 0)
-		p.tellState(&verifyproto.StateAsk{Resume: 1})
+		p.handleStateQuery(&verifyproto.StateAsk{Resume: 1})
 		check(t, "the backlog after the pause", len(p.dir.manager.CompactionBacklog()), 1)
 	})
 }
@@ -769,7 +769,7 @@ func TestTheKeysOfATableAreWithinTheBudget(t *testing.T) {
 	m.verifier.init(nil, memory)
 	for _, c := range []struct{ used, offsets, keys int64 }{
 		{0, 1 << 30, limit / 4 / digest.KeyBytes}, {0, 5000, 5000},
-		{limit - 1<<20, 1 << 30, 1 << 20 / digest.KeyBytes}, {limit, 1 << 30, keysLeast},
+		{limit - 1<<20, 1 << 30, 1 << 20 / digest.KeyBytes}, {limit, 1 << 30, minTableKeys},
 	} {
 		memory.Charge(c.used)
 		keys, release := m.reserveKeys(c.offsets)

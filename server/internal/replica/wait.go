@@ -8,39 +8,39 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// waiting lists the requests that wait on a partition. It exists only while there are any, and one atomic load tells the hot path that there
+// waitLists lists the requests that wait on a partition. It exists only while there are any, and one atomic load tells the hot path that there
 // are none.
 //
 // No wake-up is lost because of this order: a waiter joins the list and then checks the position again, while a writer stores the position
 // and then checks the list.
-type waiting struct {
+type waitLists struct {
 	acks    ackQueue
 	fetches watchQueue
-	// idle has a watch for each session in which the partition is idle (idle.go).
+	// idle has a watch for each session in which the partition is idle (idle_partitions.go).
 	idle []*idleWatch
 }
 
-var waitingPool = sync.Pool{New: func() any { return new(waiting) }}
+var waitingPool = sync.Pool{New: func() any { return new(waitLists) }}
 
-func (w *waiting) empty() bool {
+func (w *waitLists) empty() bool {
 	return w.acks.head == nil && w.fetches.head == nil && len(w.idle) == 0
 }
 
-// wakes collects the requests to answer once every lock is released. Answering encodes and writes to sockets, and answering a fetch reads
+// wakeList collects the requests to answer once every lock is released. Answering encodes and writes to sockets, and answering a fetch reads
 // from the disk.
-type wakes struct {
+type wakeList struct {
 	appends []*AppendRequest
 	fetches []*parkedFetch
 }
 
-var wakesPool = sync.Pool{New: func() any { return new(wakes) }}
+var wakeListPool = sync.Pool{New: func() any { return new(wakeList) }}
 
-func newWakes() *wakes { return wakesPool.Get().(*wakes) }
+func newWakeList() *wakeList { return wakeListPool.Get().(*wakeList) }
 
-func (w *wakes) empty() bool { return len(w.appends) == 0 && len(w.fetches) == 0 }
+func (w *wakeList) empty() bool { return len(w.appends) == 0 && len(w.fetches) == 0 }
 
 // add adds a fetch once, although many of its partitions may have moved.
-func (w *wakes) add(f *parkedFetch) {
+func (w *wakeList) add(f *parkedFetch) {
 	if f.due.Load() != w {
 		f.due.Store(w)
 		w.fetches = append(w.fetches, f)
@@ -48,7 +48,7 @@ func (w *wakes) add(f *parkedFetch) {
 }
 
 // run answers the requests, and returns w to its pool. The caller holds no lock.
-func (w *wakes) run() {
+func (w *wakeList) run() {
 	for i, req := range w.appends {
 		w.appends[i] = nil
 		if req.beside != nil {
@@ -63,7 +63,7 @@ func (w *wakes) run() {
 		f.wake()
 	}
 	w.appends, w.fetches = w.appends[:0], w.fetches[:0]
-	wakesPool.Put(w)
+	wakeListPool.Put(w)
 }
 
 // ackWaiter is the part of an AppendEntry that waits for its acknowledgement. It lies inside the entry, so that
@@ -133,7 +133,7 @@ func (req *AppendRequest) release() bool {
 // In Kafka a client's timeout applies to other replicas: the leader's own write never times out, and some clients send a timeout of 0. So if
 // no other replica is awaited, the local disk gets as long as a sync may take.
 func (req *AppendRequest) arm(sync time.Duration) {
-	if req.Timeout == forever {
+	if req.Timeout == noTimeout {
 		return
 	}
 	req.pending.Add(timerRef)
@@ -171,8 +171,8 @@ func (req *AppendRequest) expire() {
 	}
 }
 
-// interest is what a reader waits for in a partition.
-type interest struct {
+// fetchInterest is what a reader waits for in a partition.
+type fetchInterest struct {
 	partition *Partition
 	// offset is where the fetch wants to read next: it is woken when the limit of what it may see is past it.
 	offset   int64
@@ -181,23 +181,23 @@ type interest struct {
 	start int64
 	// epoch is the leader epoch that the fetch found: another one ends the wait.
 	epoch int32
-	view  view
+	view  visibility
 }
 
-func (p *Partition) interest(req *FetchRequest, it *FetchPartition, r *FetchedPartition) interest {
-	return interest{
+func (p *Partition) interest(req *FetchRequest, it *FetchPartition, r *FetchedPartition) fetchInterest {
+	return fetchInterest{
 		partition: p, offset: r.waitsAt(it), maxBytes: it.MaxBytes, start: it.LogStartOffset, epoch: p.currentRole().epoch, view: req.view(),
 	}
 }
 
 // watcher is one partition that a parked fetch watches. Guarded by the partition's waitMu.
 type watcher struct {
-	interest
+	fetchInterest
 	fetch *parkedFetch
-	// held says that the leader's throttle holds the partition back from the follower that fetches.
-	held bool
-	// coming says that the records are on their way from object storage, and wake the fetch.
-	coming atomic.Bool
+	// throttled says that the leader's throttle holds the partition back from the follower that fetches.
+	throttled bool
+	// awaitsRemote says that the records are on their way from object storage, and wake the fetch.
+	awaitsRemote atomic.Bool
 	// found is how many bytes the fetch found up to the limit seen. Only the goroutine that checks the fetch touches them.
 	found, seen int64
 	queued      bool
@@ -242,20 +242,20 @@ type parkedFetch struct {
 	watchers []*watcher
 	timer    atomic.Pointer[time.Timer]
 	// due is the last wakes that this fetch was added to.
-	due atomic.Pointer[wakes]
+	due atomic.Pointer[wakeList]
 	// postponedBy is the group of the commit delay that the fetch has waited for, or 0. Guarded by commitDelay.mu.
 	postponedBy uint64
-	// looks counts the wake-ups since a goroutine began to check the fetch. It is 0 while none does.
-	looks atomic.Int32
-	// over is set by what ends the wait: an event, the timer, or the end of the connection. Only that goroutine may still touch req.
-	over atomic.Bool
+	// wakeups counts the wake-ups since a goroutine began to check the fetch. It is 0 while none does.
+	wakeups atomic.Int32
+	// ended is set by what ends the wait: an event, the timer, or the end of the connection. Only that goroutine may still touch req.
+	ended atomic.Bool
 }
 
 // watch puts the fetch on the list of a partition, unless the wait is over.
 func (f *parkedFetch) watch(w *watcher) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.over.Load() {
+	if !f.ended.Load() {
 		f.watchers = append(f.watchers, w)
 		w.partition.watch(w)
 	}
@@ -270,19 +270,19 @@ func (f *parkedFetch) watched() []*watcher {
 // wake checks whether the fetch has enough, and answers it if so. One goroutine checks at a time, and repeats the check for wake-ups that
 // came meanwhile.
 func (f *parkedFetch) wake() {
-	if f.over.Load() || f.manager.delay.postpones(f) || f.looks.Add(1) > 1 {
+	if f.ended.Load() || f.manager.commitDelay.postpones(f) || f.wakeups.Add(1) > 1 {
 		return
 	}
 	for {
-		seen := f.looks.Load()
-		if f.manager.fetchable(f) {
-			if f.over.CompareAndSwap(false, true) {
+		seen := f.wakeups.Load()
+		if f.manager.canComplete(f) {
+			if f.ended.CompareAndSwap(false, true) {
 				f.end()
 				f.manager.finishFetch(f.req)
 			}
 			return
 		}
-		if f.over.Load() || f.looks.CompareAndSwap(seen, 0) {
+		if f.ended.Load() || f.wakeups.CompareAndSwap(seen, 0) {
 			return
 		}
 	}
@@ -290,7 +290,7 @@ func (f *parkedFetch) wake() {
 
 // expire answers with what there is.
 func (f *parkedFetch) expire() {
-	if f.over.CompareAndSwap(false, true) {
+	if f.ended.CompareAndSwap(false, true) {
 		f.end()
 		f.manager.finishFetch(f.req)
 	}
@@ -298,7 +298,7 @@ func (f *parkedFetch) expire() {
 
 // Overtaken implements fetchsession.Waiter. It reads nothing, so no throttle counts records that the client would drop.
 func (f *parkedFetch) Overtaken() {
-	if f.over.CompareAndSwap(false, true) {
+	if f.ended.CompareAndSwap(false, true) {
 		f.end()
 		f.manager.endFetch(f.req)
 	}

@@ -169,7 +169,7 @@ func (p *partition) copyRecords(b *deadLetterBatch, l *DeadLetter) (next int64, 
 	}
 	for next = l.First; next <= l.Last; {
 		from := next
-		slice, err := p.log.FetchPatiently(p.m.ctx, next, copyBytes)
+		slice, err := p.log.FetchBlocking(p.m.ctx, next, copyBytes)
 		if err != nil || slice.Range == nil {
 			return next, nil
 		}

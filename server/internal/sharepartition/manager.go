@@ -216,7 +216,7 @@ func (m *Manager) partition(k key) (*partition, error) {
 	if p := g.partitions[k]; p != nil {
 		return p, nil
 	}
-	log, err := m.o.Replicas.LedNow(k.topic, k.partition)
+	log, err := m.o.Replicas.CurrentLeaderLog(k.topic, k.partition)
 	if err != nil {
 		return nil, err
 	}

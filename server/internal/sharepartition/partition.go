@@ -30,7 +30,7 @@ type key struct {
 type partition struct {
 	key
 	m   *Manager
-	log *replica.Led
+	log *replica.LeaderLog
 	// stamp is that of the topic. It keeps a late write out of the state of a copy with the same id.
 	stamp int64
 

@@ -30,7 +30,7 @@ var (
 type copyFigures map[[2]string]*copyFigure
 
 type copyFigure struct {
-	states         map[linklead.Why]int
+	states         map[linklead.StopCause]int
 	behind, missed int64
 	behindFor      time.Duration
 }
@@ -41,10 +41,10 @@ func (all copyFigures) add(topic string, s *replica.LinkStatus) {
 	}
 	f := all[[2]string{s.Link, topic}]
 	if f == nil {
-		f = &copyFigure{states: make(map[linklead.Why]int)}
+		f = &copyFigure{states: make(map[linklead.StopCause]int)}
 		all[[2]string{s.Link, topic}] = f
 	}
-	f.states[s.Why]++
+	f.states[s.Cause]++
 	f.behind, f.missed, f.behindFor = f.behind+max(0, s.Behind), f.missed+s.Missed, max(f.behindFor, s.BehindFor)
 }
 

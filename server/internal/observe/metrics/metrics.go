@@ -402,7 +402,7 @@ func collectDirs(out chan<- prometheus.Metric, r *replica.Manager) {
 		count(dirRounds, d.SyncRounds, d.Path)
 		count(dirSynced, d.SyncedLogs, d.Path)
 		count(dirDamage, d.Damage, d.Path)
-		count(dirCuts, d.CommittedCuts, d.Path)
+		count(dirCuts, d.CommittedTruncations, d.Path)
 		count(dirScrubbed, d.Scrubbed, d.Path)
 		gauge(dirScrubPass, d.ScrubPassSeconds, d.Path)
 		gauge(dirHeld, float64(d.Held), d.Path)

@@ -36,7 +36,7 @@ type followerWatch struct {
 
 type delayReading struct {
 	at     time.Time
-	delays map[int32]replica.Delays
+	delays map[int32]replica.ReplicationDelays
 }
 
 type slowSuspect struct {
@@ -83,7 +83,7 @@ func distanceExplains(delay, roundTrip time.Duration) bool {
 }
 
 // outliers returns the mean delays, between two readings, of the followers that are slow unless they are distant.
-func outliers(before, after map[int32]replica.Delays) map[int32]time.Duration {
+func outliers(before, after map[int32]replica.ReplicationDelays) map[int32]time.Duration {
 	means := map[int32]time.Duration{}
 	for node, d := range after {
 		if samples := d.Samples - before[node].Samples; samples >= minDelaySamples {

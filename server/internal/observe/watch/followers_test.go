@@ -20,10 +20,10 @@ func TestWhichFollowerIsSlow(t *testing.T) {
 		{"overload everywhere", 20, 900, 400, 1, false},
 		{"one stall", 1, 2500, 2, 1, false},
 	} {
-		sum := func(ms int64) replica.Delays {
-			return replica.Delays{Samples: row.samples, Total: time.Duration(ms*row.samples) * time.Millisecond}
+		sum := func(ms int64) replica.ReplicationDelays {
+			return replica.ReplicationDelays{Samples: row.samples, Total: time.Duration(ms*row.samples) * time.Millisecond}
 		}
-		late := outliers(nil, map[int32]replica.Delays{2: sum(row.delayMs), 3: sum(row.otherMs)})
+		late := outliers(nil, map[int32]replica.ReplicationDelays{2: sum(row.delayMs), 3: sum(row.otherMs)})
 		if slow := !distanceExplains(late[2], time.Duration(row.roundTripMs)*time.Millisecond); slow != row.slow || late[3] > 0 {
 			t.Errorf("%s: slow is %v, and late are %v", row.name, slow, late)
 		}

@@ -18,13 +18,13 @@ import (
 )
 
 // lookAtCopies checks the linked partitions that this node leads.
-func (w *partitionWatch) lookAtCopies(r *finding.Round, copies []replica.Copy) {
+func (w *partitionWatch) lookAtCopies(r *finding.Round, copies []replica.LinkedPartition) {
 	before := w.missed
 	w.missed = map[kafka.TopicPartition]int64{}
 	for _, c := range copies {
 		subject := func() string { return finding.Subject("link", c.Link) + "/" + partitionSubject(c.Partition) }
 		switch {
-		case c.Why > linklead.Waiting:
+		case c.Cause > linklead.Waiting:
 			r.See(finding.LinkStopped, subject(), fmt.Sprintf("the link %s has stopped copying %s: %s", c.Link, c.Partition, redact.Text(c.Reason)))
 		case c.For != "":
 			r.Due(finding.LinkStalled, subject(), c.Position, fmt.Sprintf("the link %s does not copy %s: %s", c.Link, c.Partition, redact.Text(c.For)))
@@ -75,13 +75,13 @@ func lookAtLinks(n *observe.Parts, r *finding.Round) {
 }
 
 // lookAtStandbys reports one reason for each link in standby mode why a failover would lose more than the last moments.
-func lookAtStandbys(n *observe.Parts, r *finding.Round, copies []replica.Copy) {
+func lookAtStandbys(n *observe.Parts, r *finding.Round, copies []replica.LinkedPartition) {
 	image, reasons := n.Loader.Image(), map[string]string{}
 	for _, c := range copies {
 		switch {
 		case reasons[c.Link] != "":
-		case c.Why != linklead.Runs:
-			reasons[c.Link] = fmt.Sprintf("the copy of %s is %s", c.Partition, c.Why)
+		case c.Cause != linklead.Running:
+			reasons[c.Link] = fmt.Sprintf("the copy of %s is %s", c.Partition, c.Cause)
 		case c.BehindFor > linkproto.MaxStandbyLag:
 			reasons[c.Link] = fmt.Sprintf("the copy of %s is %s behind", c.Partition, c.BehindFor.Round(time.Second))
 		}

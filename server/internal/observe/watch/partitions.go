@@ -31,7 +31,7 @@ type partitionWatch struct {
 func (w *partitionWatch) look(_ context.Context, r *finding.Round) error {
 	n, id := w.n, w.n.NodeID
 	o := n.Replicas.Observe()
-	if n.Replicas.Standing() == replication.Replaced {
+	if n.Replicas.FencingState() == replication.Replaced {
 		o.Leaders = nil // other brokers lead them by now
 	}
 	for _, x := range o.Leaders {
@@ -46,7 +46,7 @@ func (w *partitionWatch) look(_ context.Context, r *finding.Round) error {
 		r.Due(finding.ReplicaStalled, replicaSubject(n, x.Partition), x.Position,
 			fmt.Sprintf("the replica of %s on node %d is stalled; it waits for %s", x.Partition, id, x.For))
 	}
-	for _, x := range o.Flaws {
+	for _, x := range o.Damaged {
 		r.See(finding.ReplicaDamaged, replicaSubject(n, x.Partition), fmt.Sprintf("the replica of %s on node %d %s", x.Partition, id, x.What))
 	}
 	for _, topic := range o.Untiered {
@@ -54,9 +54,9 @@ func (w *partitionWatch) look(_ context.Context, r *finding.Round) error {
 			fmt.Sprintf("node %d leads partitions of the tiered topic %s, and has no object storage", id, topic))
 	}
 	w.lookAtTier(r)
-	w.lookAtCopies(r, o.Copies)
+	w.lookAtCopies(r, o.Linked)
 	lookAtLinks(n, r)
-	lookAtStandbys(n, r, o.Copies)
+	lookAtStandbys(n, r, o.Linked)
 	lookAtCompaction(n, r)
 	lookAtTransactions(n, r)
 	lookAtCoordinators(n, r)
@@ -128,7 +128,7 @@ func lookAtCoordinators(n *observe.Parts, r *finding.Round) {
 }
 
 // NoteCut is replica.Options.OnCut.
-func (f *Watcher) NoteCut(c replica.Cut) {
+func (f *Watcher) NoteCut(c replica.Truncation) {
 	kept := "they are kept in " + c.Kept
 	if why, lost := strings.CutPrefix(c.Kept, "no: "); lost {
 		kept = "they are not kept: " + why

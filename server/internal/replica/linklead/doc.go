@@ -3,13 +3,13 @@
 //
 // The leader is one more follower of the source's partition, with the rights of a consumer:
 //
-//	Image ──► Look ──┬─► StepLookUp ──► Found ──┬─► StepFollow ──► Fetched ──► StepStore, StepWatch
-//	           ▲     │                          └─► StepSkip, StepCut, StepSave
+//	Image ──► Look ──┬─► StepLookup ──► Found ──┬─► StepFollow ──► Fetched ──► StepStore, StepWatch
+//	           ▲     │                          └─► StepSkip, StepTruncate, StepSave
 //	           │     ├─► StepOpen, StepEmpty
-//	           │     └─► StepAsk ──► Answered
+//	           │     └─► StepAlterPartition ──► Answered
 //	           └── every stop and failure, after a pause
 //
-// Each way back to Look begins a new Turn. Results of an earlier turn are ignored, and the fetcher of an earlier turn must stop. A copy
+// Each way back to Evaluate begins a new Attempt. Results of an earlier turn are ignored, and the fetcher of an earlier turn must stop. A copy
 // that is up to date has no pending action, and so needs no timer.
 //
 // What the next leader must know is stored in the metadata (metadata.LinkCopy). ProposeSave says when.

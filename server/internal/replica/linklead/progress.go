@@ -24,13 +24,13 @@ type progress struct {
 	gapAt  time.Time
 }
 
-// settingsWithin is how long the source may answer before a link has copied its settings. After a pause or an outage, the records
+// settingsSyncDelay is how long the source may answer before a link has copied its settings. After a pause or an outage, the records
 // arrive first.
-const settingsWithin = 5 * time.Minute
+const settingsSyncDelay = 5 * time.Minute
 
 // recentGapLag returns gapLag while the settings that were in force at the source may still be on their way, and otherwise 0.
 func (g *progress) recentGapLag() time.Duration {
-	if g.heardAt.Sub(g.gapAt) > settingsWithin {
+	if g.heardAt.Sub(g.gapAt) > settingsSyncDelay {
 		return 0
 	}
 	return g.gapLag
@@ -50,8 +50,8 @@ func advance(t *time.Time, to time.Time) {
 	}
 }
 
-// settle moves completeAt for a watermark.
-func (g *progress) settle(high int64) {
+// updateCompleteAt moves completeAt for a watermark.
+func (g *progress) updateCompleteAt(high int64) {
 	switch high = g.reached(high); {
 	case g.sourceEnd < 0 || g.differs:
 	case high >= g.sourceEnd:
@@ -61,25 +61,25 @@ func (g *progress) settle(high int64) {
 	}
 }
 
-// hear records the source's high watermark.
-func (g *progress) hear(sourceEnd, high int64, now time.Time) {
-	g.settle(high)
+// recordSourceEnd records the source's high watermark.
+func (g *progress) recordSourceEnd(sourceEnd, high int64, now time.Time) {
+	g.updateCompleteAt(high)
 	if g.sourceEnd < 0 || g.reached(high) >= g.goal || sourceEnd < g.goal {
 		g.goal, g.goalAt = sourceEnd, now
 	}
 	g.sourceEnd, g.heardAt = sourceEnd, now
-	g.settle(high)
+	g.updateCompleteAt(high)
 }
 
 // Heard reports the time of the fetcher's last response: a partition that was not in it has not changed.
-func (l *Lead) Heard(at time.Time) { advance(&l.progress.heardAt, at) }
+func (l *Leader) Heard(at time.Time) { advance(&l.progress.heardAt, at) }
 
 // beginProgress sets since when the copy may be behind: one that is empty on all replicas from now on, and one that this leader has taken
 // over since the stored time. Without that, as after a link back or an unclean election, it is the time of the last record.
-func (l *Lead) beginProgress(log *Log, tail Tail, now time.Time) {
+func (l *Leader) beginProgress(log *Log, tail Tail, now time.Time) {
 	since, stored := tail.Written, l.config.Stored
 	switch {
-	case log.empty() && (l.first || !l.config.Compact || stored.CompleteMs == 0):
+	case log.empty() && (l.ledWholeGeneration || !l.config.Compact || stored.CompleteMs == 0):
 		since = now
 	case !l.progress.completeAt.IsZero():
 		return
@@ -93,26 +93,26 @@ func (l *Lead) beginProgress(log *Log, tail Tail, now time.Time) {
 
 // ProposeSave returns a request that stores what the metadata lacks, or StepNone. Call it after every event. It returns no further one
 // before SaveEnded. The stored time of a compacted copy may lag by an eighth of delete.retention.ms.
-func (l *Lead) ProposeSave(high int64, now time.Time) Action {
+func (l *Leader) ProposeSave(high int64, now time.Time) Action {
 	g, stored, request := &l.progress, &l.config.Stored, Request{Stale: l.stale}
 	if l.saving || l.role.State != metadata.LinkCopying || stored.Stale {
 		return Action{}
 	}
 	if !l.stale {
-		if g.settle(high); !l.config.Compact || g.completeAt.IsZero() {
+		if g.updateCompleteAt(high); !l.config.Compact || g.completeAt.IsZero() {
 			return Action{}
 		}
 		request.CompleteMs, request.CompleteEnd = now.UnixMilli()-now.Sub(g.completeAt).Milliseconds(), high
-		if request.CompleteMs-stored.CompleteMs <= max(l.config.TombstoneMs/8, PauseMax.Milliseconds()) {
+		if request.CompleteMs-stored.CompleteMs <= max(l.config.TombstoneMs/8, MaxPause.Milliseconds()) {
 			return Action{}
 		}
 	}
 	l.saving = true
-	return l.act(Action{Step: StepAsk, Request: request})
+	return l.stampAction(Action{Step: StepAlterPartition, Request: request})
 }
 
-// SaveEnded reports that PauseMax has passed since the request of ProposeSave was answered, or has failed.
-func (l *Lead) SaveEnded() { l.saving = false }
+// SaveEnded reports that MaxPause has passed since the request of ProposeSave was answered, or has failed.
+func (l *Leader) SaveEnded() { l.saving = false }
 
 // Status is how far a leader is.
 type Status struct {
@@ -132,12 +132,12 @@ type Status struct {
 }
 
 // Status describes the leader at a high watermark.
-func (l *Lead) Status(high int64, now time.Time) Status {
+func (l *Leader) Status(high int64, now time.Time) Status {
 	g := &l.progress
-	g.settle(high)
+	g.updateCompleteAt(high)
 	s := Status{State: l.role.State, SourceEnd: g.sourceEnd, Heard: -1, High: g.reached(high), Behind: -1, Missed: g.missed, Stop: l.stop}
 	if g.sourceEnd >= 0 {
-		if s.Heard, s.Behind = now.Sub(g.heardAt), max(0, g.sourceEnd-s.High); s.Behind > 0 || s.Why != Runs {
+		if s.Heard, s.Behind = now.Sub(g.heardAt), max(0, g.sourceEnd-s.High); s.Behind > 0 || s.Cause != Running {
 			s.BehindFor = now.Sub(g.completeAt)
 		}
 	}

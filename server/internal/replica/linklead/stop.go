@@ -6,22 +6,22 @@ import (
 	"github.com/millrace-io/millrace/kafka"
 )
 
-// Why says why a linked partition does not advance. The numbers are sent in DescribeLogDirs.
-type Why int8
+// StopCause says why a linked partition does not advance. The numbers are sent in DescribeLogDirs.
+type StopCause int8
 
 // The reasons. After Waiting come those that need an operator.
 const (
-	Runs      Why = iota
-	Paused        // by link.paused
-	Waiting       // for the source, the controller, a follower or the disk; it continues by itself
-	Diverged      // the source lacks records that are here; link.cut deletes them
-	Recreated     // the source's topic has another id
-	Stale         // the source may have removed tombstones that were never copied; a restart copies anew
-	Corrupt       // the source sends bytes that cannot be stored
+	Running   StopCause = iota
+	Paused              // by link.paused
+	Waiting             // for the source, the controller, a follower or the disk; it continues by itself
+	Diverged            // the source lacks records that are here; link.cut deletes them
+	Recreated           // the source's topic has another id
+	Stale               // the source may have removed tombstones that were never copied; a restart copies anew
+	Corrupt             // the source sends bytes that cannot be stored
 )
 
 // String returns one word.
-func (w Why) String() string {
+func (w StopCause) String() string {
 	words := [...]string{"copying", "paused", "waiting", "diverged", "recreated", "stale", "corrupt"}
 	if w < 0 || int(w) >= len(words) {
 		return "stopped"
@@ -31,14 +31,14 @@ func (w Why) String() string {
 
 // Stop describes why a leader does not advance.
 type Stop struct {
-	Why    Why
-	Cut    int64  // with Diverged, the value that link.cut needs
-	Reason string // for people; "" with Runs
+	Cause         StopCause
+	RequiredLimit int64  // with Diverged, the value that link.cut needs
+	Reason        string // for people; "" with Running
 }
 
 // WaitsFor describes a stop that ends by itself.
 func WaitsFor(format string, args ...any) Stop {
-	return Stop{Why: Waiting, Reason: fmt.Sprintf(format, args...)}
+	return Stop{Cause: Waiting, Reason: fmt.Sprintf(format, args...)}
 }
 
 // Refused describes an error in an answer of the source.
@@ -51,8 +51,8 @@ func Refused(err error) Stop {
 
 // Damaged describes records of the source that cannot be stored.
 func Damaged(err error) Stop {
-	return Stop{Why: Corrupt, Reason: "the source sends damaged records: " + err.Error()}
+	return Stop{Cause: Corrupt, Reason: "the source sends damaged records: " + err.Error()}
 }
 
-var staleStop = Stop{Why: Stale, Reason: "the copy was behind for longer than delete.retention.ms, and may keep keys that the source " +
+var staleStop = Stop{Cause: Stale, Reason: "the copy was behind for longer than delete.retention.ms, and may keep keys that the source " +
 	"has deleted: `millrace link restart` copies it anew"}

@@ -33,7 +33,7 @@ func (n *node) takeFetch(leader int32, response *wire.FetchResponse, err error) 
 			}
 		}
 	}
-	n.m.TakeFetch(leader, response, err)
+	n.m.HandleFetchResponse(leader, response, err)
 	for _, check := range checks {
 		check()
 	}

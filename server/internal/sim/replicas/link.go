@@ -34,7 +34,7 @@ const (
 // What a consumer of the copy reads before the opened record, clients of the source have seen or will see at the same offset. No copy stops
 // for an operator. At the end each log is a beginning of the source's, byte for byte; then come abort markers for all its open
 // transactions, an opened record, and every record that was acknowledged since, although both clusters give out the same producer ids.
-func RunLinked(seed uint64, broken replica.Broken) (Report, error) {
+func RunLinked(seed uint64, broken replica.PlantedBugs) (Report, error) {
 	t, o := new(timeline), Options{Brokers: 3, RecordsOnly: true}
 	k := &link{source: newWorld(t, seed, o)}
 	o.Broken = broken
@@ -165,7 +165,7 @@ func (k *link) watch() {
 			continue
 		}
 		for s := range n.m.Partitions() {
-			if s.Link != nil && s.Link.Why > linklead.Waiting {
+			if s.Link != nil && s.Link.Cause > linklead.Waiting {
 				w.fail("partition %d has stopped on broker %d: %s", s.Partition, n.id, s.Link.Reason)
 			}
 		}

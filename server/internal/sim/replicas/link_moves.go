@@ -263,13 +263,13 @@ func (k *moving) advise() {
 			k.restart()
 			return
 		case s == nil:
-		case s.Why == linklead.Diverged && (k.split || k.epochIsGone(p)):
+		case s.Cause == linklead.Diverged && (k.split || k.epochIsGone(p)):
 			k.sum.Diverged++
 			allowed, _ := config.ParseInt64(w.head.image.Config(topicResource, topic)[kafka.TopicLinkCut])
-			w.set(topicResource, topic, kafka.TopicLinkCut, fmt.Sprint(max(allowed, s.Cut)))
-		case s.Why == linklead.Runs && s.SourceEnd >= 0:
+			w.set(topicResource, topic, kafka.TopicLinkCut, fmt.Sprint(max(allowed, s.RequiredLimit)))
+		case s.Cause == linklead.Running && s.SourceEnd >= 0:
 			running++
-		case s.Why > linklead.Waiting && s.Why != linklead.Stale:
+		case s.Cause > linklead.Waiting && s.Cause != linklead.Stale:
 			w.fail("%spartition %d has stopped: %s", w.name, p, s.Reason)
 		}
 	}
@@ -411,7 +411,7 @@ func (k *moving) complete() error {
 			return err
 		}
 		s := k.away.linkStatus(p)
-		if s == nil || s.State != metadata.LinkCopying || s.Why == linklead.Paused || s.Why > linklead.Waiting || s.High != end {
+		if s == nil || s.State != metadata.LinkCopying || s.Cause == linklead.Paused || s.Cause > linklead.Waiting || s.High != end {
 			return fmt.Errorf("%spartition %d is %+v, and ends at %d at the source", k.away.name, p, s, end)
 		}
 	}

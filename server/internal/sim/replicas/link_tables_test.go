@@ -66,7 +66,7 @@ func TestPlantedBugsOfCopiesAreFound(t *testing.T) {
 		says string
 	}{
 		{"shares producer ids", Options{Bug: SharesProducerIDs}, "was acknowledged"},
-		{"cuts a compacted log", Options{Broken: replica.CutsCompactedCopy}, `another table|has "" for the key`},
+		{"cuts a compacted log", Options{Broken: replica.TruncatesCompactedCopy}, `another table|has "" for the key`},
 		{"trusts the way back", Options{Broken: replica.TrustsWayBack}, "which was deleted"},
 		{"keeps an earlier copy", Options{Broken: replica.KeepsEarlierCopy}, "which was deleted"},
 		{"forgets its lag", Options{Broken: replica.ForgetsLag}, "which was deleted"},

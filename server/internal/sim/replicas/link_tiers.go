@@ -83,8 +83,8 @@ func (k *moving) restartIfDiverged() {
 	w.after(w.between(100*time.Millisecond, time.Second), k.restartIfDiverged)
 	for p := range int32(partitions) {
 		switch s := w.linkStatus(p); {
-		case s == nil || s.Why <= linklead.Waiting:
-		case s.Why == linklead.Diverged && k.home.mix.unclean:
+		case s == nil || s.Cause <= linklead.Waiting:
+		case s.Cause == linklead.Diverged && k.home.mix.unclean:
 			k.sum.Diverged++
 			k.restart()
 			return
@@ -103,7 +103,7 @@ func (k *moving) sameRecords() error {
 		return err
 	}
 	for p := range int32(partitions) {
-		if s := k.away.linkStatus(p); s.Why != linklead.Runs || s.State != metadata.LinkCopying {
+		if s := k.away.linkStatus(p); s.Cause != linklead.Running || s.State != metadata.LinkCopying {
 			return fmt.Errorf("partition %d is %+v", p, s)
 		}
 		// A copy that retention has outrun learns the source's start with its next fetch. Until then, consumers retry.

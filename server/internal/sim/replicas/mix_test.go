@@ -116,7 +116,7 @@ func TestPlantedBugsOfMovesAreFound(t *testing.T) {
 		{"moves the only replica under acks=1", Options{Bug: HandsNothingOver, Broken: replica.AcksEarlyWhileMoving}, "replicas=1", ""},
 		{"continues a copy that misses a tombstone", Options{Broken: replica.MissesTombstones}, "forgets", "on its leader"},
 		{"leads with a copy that has just begun", Options{Broken: replica.DropsOldLog}, "forgets", "before it began to copy anew"},
-		{"keeps nothing of what it cuts", Options{Broken: replica.KeepsNothingAside}, "unclean", "has destroyed the last copy"},
+		{"keeps nothing of what it cuts", Options{Broken: replica.KeepsNoStrayLogs}, "unclean", "has destroyed the last copy"},
 		{"replaces a leader without asking it", Options{Bug: HandsNothingOver}, "", "although nothing had failed"},
 	} {
 		t.Run(c.name, func(t *testing.T) {

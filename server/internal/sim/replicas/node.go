@@ -117,8 +117,8 @@ func (n *node) start() {
 		}
 		n.later(d, func() { w.workers.run(f) })
 	}
-	n.m.Turn(&replica.Crank{
-		Now: now, Begun: firstMoment, Broken: w.Broken, Examine: w.examine, Sleep: sleep, After: after, Skipped: n.skipped,
+	n.m.Simulate(&replica.Simulation{
+		Now: now, Begun: firstMoment, Bugs: w.Broken, RunVerifyJob: w.examine, Sleep: sleep, After: after, Skipped: n.skipped,
 		UnderLoad: loaded, JournalBytes: journalBytes, Volume: n.drawVolume(), Delayed: func() { w.report.Delayed++ },
 	})
 	w.note("broker %d starts", n.id)
@@ -169,7 +169,7 @@ func (n *node) crash(after *vfs.Mem) {
 // end gives the broker up.
 func (n *node) end() {
 	if n.m != nil {
-		n.m.Rest()
+		n.m.AwaitIdle()
 		n.m, n.life = nil, n.life+1
 	}
 	if n.tier != nil {
@@ -330,7 +330,7 @@ func (n *node) publish() {
 		before = metadata.Empty()
 	}
 	n.m.Apply(newest, metadata.Between(before, newest))
-	n.m.Rest()
+	n.m.AwaitIdle()
 	n.lease.Applied(newest.Offset())
 	if n.w.mix != nil {
 		n.learned()
@@ -340,7 +340,7 @@ func (n *node) publish() {
 
 // follow has the broker fetch from all that lead something here.
 func (n *node) follow() {
-	for _, leader := range n.m.Followed() {
+	for _, leader := range n.m.FollowedLeaders() {
 		if !n.fetching[leader] {
 			n.fetching[leader] = true
 			n.later(n.w.between(50*time.Microsecond, time.Millisecond), func() { n.fetch(leader) })

@@ -43,7 +43,7 @@ func TestPlantedOvertakingIsFound(t *testing.T) {
 	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, bug := range []struct {
 		name   string
-		broken replica.Broken
+		broken replica.PlantedBugs
 		says   string
 	}{
 		{"loses a batch", replica.LetsBatchesOvertake, "transactional: false.* as delivered"},

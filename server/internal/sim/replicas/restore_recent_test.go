@@ -13,7 +13,7 @@ import (
 )
 
 // runRecentCopies is a drawn run in which brokers start on copies from their last moments, again and again. Few ordinary seeds get that far.
-func runRecentCopies(seed uint64, broken replica.Broken) (Report, error) {
+func runRecentCopies(seed uint64, broken replica.PlantedBugs) (Report, error) {
 	w := newWorld(new(timeline), seed, Options{Balances: true, RecordsOnly: true, Broken: broken})
 	w.drawMix()
 	w.mix.factor, w.mix.minISR, w.mix.cache, w.mix.slow = max(w.mix.factor, 2), 2, false, false
@@ -59,9 +59,9 @@ func TestRecentCopies(t *testing.T) {
 
 func TestPlantedBugsOfRecentCopiesAreFound(t *testing.T) {
 	testrun.Needs(t, "planted bugs", planted.Enabled)
-	for says, broken := range map[string]replica.Broken{
+	for says, broken := range map[string]replica.PlantedBugs{
 		"its log continues the leader's": replica.TrustsOwnLog,
-		"has not set it aside":           replica.KeepsNothingAside,
+		"has not set it aside":           replica.KeepsNoStrayLogs,
 	} {
 		t.Run(says, func(t *testing.T) {
 			for seed := uint64(1); seed <= 200; seed++ {

@@ -8,7 +8,7 @@ import (
 )
 
 // A fetch session answers as if it read all its partitions, and the check of lag acts as if it looked at all. The managers walk what they
-// have skipped (replica.Crank.Skipped). Followers and links have sessions anyway, and this file adds those of consumers.
+// have skipped (replica.Simulation.Skipped). Followers and links have sessions anyway, and this file adds those of consumers.
 
 func (n *node) skipped(missed error) {
 	n.w.report.Skipped++

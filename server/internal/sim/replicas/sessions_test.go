@@ -13,7 +13,7 @@ func TestPlantedBugsOfSessionsAreFound(t *testing.T) {
 	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, bug := range []struct {
 		name   string
-		broken replica.Broken
+		broken replica.PlantedBugs
 		says   string
 	}{
 		{"misses records", replica.MissesRecords, "leaves out news"},

@@ -29,7 +29,7 @@ type Options struct {
 	// fixed and those parts idle, so that the known seeds of rare bugs stay valid when a setting is added.
 	DrawsSettings bool
 	// Broken and Bug plant faults, in the replicas and in the brokers around them.
-	Broken replica.Broken
+	Broken replica.PlantedBugs
 	Bug    Bug
 }
 
@@ -309,7 +309,7 @@ func (w *world) run(until time.Duration) {
 		for _, w := range w.worlds {
 			for _, n := range w.nodes {
 				if n.m != nil {
-					n.m.AwaitAnswers()
+					n.m.AwaitResponses()
 				}
 			}
 			w.answered()

@@ -135,13 +135,13 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	testrun.Needs(t, "planted bugs", planted.Enabled)
 	for _, bug := range []struct {
 		name   string
-		broken replica.Broken
+		broken replica.PlantedBugs
 		first  uint64
 	}{
 		{"acknowledges before the sync", replica.AcksUnsynced, 1},
 		{"counts what is appended", replica.CountsAppended, 653},
 		{"counts the committed ISR alone", replica.CountsCommittedISR, 20598},
-		{"cuts at the own watermark", replica.CutsAtHighWatermark, 1},
+		{"cuts at the own watermark", replica.TruncatesAtHighWatermark, 1},
 		{"keeps the journal of what it cuts", replica.KeepsJournal, 20217},
 		{"hides the watermark that it knows", replica.HidesWatermark, 1},
 	} {

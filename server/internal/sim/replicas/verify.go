@@ -21,7 +21,7 @@ import (
 // examine carries a question of a comparison. It takes no time, and is never lost.
 func (w *world) examine(id int32, ask verifyproto.Ask) (verifyproto.Answer, error) {
 	if m := w.nodes[id-1].m; m != nil {
-		return m.Examine(ask)
+		return m.RunVerifyJob(ask)
 	}
 	return verifyproto.Answer{}, kafka.NetworkException
 }

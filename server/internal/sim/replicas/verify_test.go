@@ -17,7 +17,7 @@ func TestPlantedBugsThatMakeReplicasDifferAreFoundByVerify(t *testing.T) {
 	// To be quick, each search begins at a seed that ends it now.
 	for _, c := range []struct {
 		name   string
-		broken replica.Broken
+		broken replica.PlantedBugs
 		run    func(*testing.T, uint64, Options) (Report, error)
 		first  uint64
 	}{

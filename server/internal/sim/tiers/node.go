@@ -102,7 +102,7 @@ func (n *node) Restore(epoch int32, at int64) (bool, error) {
 	return true, n.log.AssignEpoch(epoch, at)
 }
 
-// retier does what replica.Partition.retier does for a new leader.
+// retier does what replica.Partition.updateTiering does for a new leader.
 func (n *node) retier() {
 	w := n.w
 	place := tiering.Place{Name: partition, ID: topicID, Era: tier.Era{Period: w.period}}

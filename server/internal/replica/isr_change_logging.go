@@ -1,0 +1,72 @@
+package replica
+
+import (
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/replication"
+	"github.com/millrace-io/millrace/server/internal/streak"
+)
+
+// isrMemberChange is a follower that leaves an ISR or, without a departure, joins it.
+type isrMemberChange struct {
+	follower int32
+	removal  replication.RemovalReason
+	// belowMin says that the new ISR is smaller than min.insync.replicas.
+	belowMin bool
+}
+
+var removalReasons = [...]string{
+	replication.RemovedSilent:   "the follower has stopped fetching, or its fetches do not arrive",
+	replication.RemovedDiskFull: "the follower's disk is full",
+	replication.RemovedLagging:  "the follower has not caught up within replica.lag.time.max.ms",
+}
+
+// isrMemberChanges compares a proposed ISR with the committed one. The caller holds mu.
+func (p *Partition) isrMemberChanges(isr []replication.ISRMember, now time.Duration) (moves []isrMemberChange) {
+	r := p.role.Load()
+	for _, member := range isr {
+		if !slices.Contains(r.isr, member.Node) {
+			moves = append(moves, isrMemberChange{follower: member.Node})
+		}
+	}
+	for _, node := range r.isr {
+		if departure := p.leaderState.RemovalReason(node, now, p.dir.manager.lagLimits()); departure != replication.NotRemoved {
+			moves = append(moves, isrMemberChange{node, departure, len(isr) < r.minISR(p.topic.settings.Load())})
+		}
+	}
+	return moves
+}
+
+// logISRChanges logs what the controller has accepted of one request, with a line for each follower and reason.
+func (m *Manager) logISRChanges(changes []isrChange, errs []error) {
+	var moves streak.Summary[isrMemberChange]
+	var resignations streak.Summary[int32]
+	for i, c := range changes {
+		switch h := c.handover; {
+		case errs[i] == nil:
+			for _, move := range c.memberChanges {
+				moves.Add(move, c.partition.tp())
+			}
+		case h != nil && h.unreachable && kafka.CodeOf(errs[i]) == kafka.NewLeaderElected:
+			resignations.Add(h.successor, c.partition.tp())
+		}
+	}
+	for move, partitions := range moves.All() {
+		log, reason := m.log.With("leader", m.nodeID, "follower", move.follower), removalReasons[move.removal]
+		switch {
+		case move.removal == replication.NotRemoved:
+			log.Info("expanded the ISR", "reason", "the follower has caught up", partitions)
+		case move.belowMin:
+			log.Warn("shrank the ISR below min.insync.replicas, so writes with acks=all are refused; check the follower",
+				"reason", reason, partitions)
+		default:
+			log.Info("shrank the ISR", "reason", reason, partitions)
+		}
+	}
+	for successor, partitions := range resignations.All() {
+		m.log.Warn("resigned as the leader of partitions, because no follower reaches this broker although they are running; check "+
+			"its inter-broker listener and firewall", "broker", m.nodeID, "successor", successor, partitions)
+	}
+}

@@ -1,0 +1,206 @@
+package replica
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/fetcher"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
+	"github.com/millrace-io/millrace/server/internal/replication"
+)
+
+// sourceFetch is a linked leader while it fetches from one broker of the source, in one leader epoch there. It is a fetcher.Replica.
+type sourceFetch struct {
+	leader      *linkLeader
+	turn        linklead.Attempt
+	link        *link
+	node, epoch int32
+	slot        fetcher.Slot
+	// offset is where the next fetch begins.
+	offset atomic.Int64
+
+	// uncommittedBytes counts the bytes since the log ended at markOffset, which the high watermark has not reached. Both are guarded by writing.
+	uncommittedBytes int
+	markOffset       int64
+	// lastUncommittedBytes is ahead for the fetcher, which does not hold writing.
+	lastUncommittedBytes atomic.Int64
+}
+
+func (a *sourceFetch) Position() fetcher.Position { return fetcher.Position{End: a.offset.Load()} }
+func (a *sourceFetch) Throttled() bool            { return a.link.throttle.Limited() }
+func (a *sourceFetch) InSync() bool               { return false }
+func (a *sourceFetch) Arriving() bool             { return false }
+
+// MustOpen implements fetcher.Replica. Records are the only part of a response that Apache Kafka repeats.
+func (a *sourceFetch) MustOpen(got *wire.FetchResponsePartitions) bool {
+	return len(got.Records) > 0 && a.leader.p.slowToOpen()
+}
+
+func (a *sourceFetch) Open() { a.leader.p.log.Wake() }
+
+// follow hands the partition to a fetcher, unless the turn has ended.
+func (c *linkLeader) follow(action linklead.Action, f *sourceLookup) {
+	k, p := f.link, c.p
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.state.Attempt() != action.Attempt {
+		return
+	}
+	a := &sourceFetch{leader: c, turn: action.Attempt, link: k, node: f.node, epoch: f.Epoch}
+	a.offset.Store(action.Offset)
+	c.attached = a
+	k.mu.Lock()
+	k.attached[p.key()] = a
+	k.mu.Unlock()
+	k.fetchers.Follow(&a.slot, fetcher.Partition{Replica: a, Key: p.key(), Topic: p.topic.name, Directory: linkDir{p.dir}}, a.node, a.epoch)
+}
+
+// unfollow takes the partition away from its fetcher. The caller holds mu.
+func (c *linkLeader) unfollow() {
+	a, k := c.attached, c.attached.link
+	c.attached = nil
+	k.mu.Lock()
+	if k.attached[c.p.key()] == a {
+		delete(k.attached, c.p.key())
+	}
+	k.mu.Unlock()
+	k.fetchers.Follow(&a.slot, fetcher.Partition{}, kafka.NoNode, kafka.NoEpoch)
+}
+
+// fetchOf returns the attachment of a turn, or nil.
+func (c *linkLeader) fetchOf(turn linklead.Attempt) *sourceFetch {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.attached == nil || c.attached.turn != turn {
+		return nil
+	}
+	return c.attached
+}
+
+// noteLastResponse passes on the time of the fetcher's last response. The caller holds mu.
+func (c *linkLeader) noteLastResponse(now time.Time) {
+	if a := c.attached; a != nil {
+		if at, ok := a.slot.Heard(); ok {
+			c.state.Heard(now.Add(at - c.p.dir.manager.now()))
+		}
+	}
+}
+
+// linkDir is a log directory as the fetcher.Directory of linked leaders.
+type linkDir struct{ *logDir }
+
+// Store implements fetcher.Directory.
+func (d linkDir) Store(fetched []fetcher.Answer) {
+	wake := newWakeList()
+	for i := range fetched {
+		a := fetched[i].Replica.(*sourceFetch)
+		c := a.leader
+		c.writeMu.Lock()
+		if fetched[i].FetchOffset == a.offset.Load() && c.fetchOf(a.turn) != nil {
+			a.handleResponse(fetched[i].Response, wake)
+			fetched[i].Later = a.shouldPause(len(fetched[i].Response.Records))
+		}
+		c.writeMu.Unlock()
+	}
+	d.StartSync()
+	wake.run()
+}
+
+// handleResponse applies one answer of the source. The caller holds writing.
+func (a *sourceFetch) handleResponse(got *wire.FetchResponsePartitions, wake *wakeList) {
+	c, p := a.leader, a.leader.p
+	switch {
+	case got.ErrorCode != kafka.None:
+		c.fail(a.turn, linklead.StepStore, linklead.Refused(got.ErrorCode))
+		return
+	case !p.disk.Online():
+		c.logFailed(a.turn, linklead.StepStore, p.disk.OfflineError())
+		return
+	}
+	log := c.logState()
+	source := replication.SourceState{LeaderEpoch: a.epoch, HighWatermark: got.HighWatermark, End: log.End, LastEpoch: log.LastEpoch}
+	v, err := replication.ValidateSource(got.Records, source)
+	if err != nil {
+		c.fail(a.turn, linklead.StepStore, linklead.Damaged(err))
+		return
+	}
+	response := linklead.FetchResponse{ValidatedBatches: v, Start: got.LogStartOffset, High: got.HighWatermark}
+	action := c.decide(func(now time.Time) linklead.Action { return c.state.Fetched(a.turn, response, log, now) })
+	if c.perform(action, nil, wake); action.Step == linklead.StepStore {
+		a.offset.Store(p.log.EndOffset())
+	}
+}
+
+// store carries out StepStore.
+func (c *linkLeader) store(a *linklead.Action, wake *wakeList) error {
+	p := c.p
+	if a.Offset >= 0 {
+		if err := c.restartAt(a, wake); err != nil {
+			return err
+		}
+	}
+	if len(a.Batches) > 0 {
+		if err := p.beforeReplicatedAppend(len(a.Batches)); err != nil {
+			return err
+		}
+		info, err := p.log.Link(a.Role.Epoch).Holding(p.Durable() && p.dir.UnderLoad()).Append(a.Batches, time.Now())
+		if err != nil {
+			return err
+		}
+		p.topic.messagesIn.Add(int64(info.Records))
+		p.topic.bytesIn.Add(int64(info.Bytes))
+		p.written.Add(int64(info.Bytes))
+		p.topic.usage.Wrote(nil, int(info.Bytes), time.Now())
+		p.syncReplicatedAppend()
+		p.advance(wake)
+	}
+	c.advanceLogStart(a.Start, wake)
+	return nil
+}
+
+// advanceLogStart deletes what the source has deleted, as far as that is committed here.
+func (c *linkLeader) advanceLogStart(start int64, wake *wakeList) {
+	if t := c.p.tiering.Load(); t != nil {
+		t.FollowStart(min(start, c.p.highWatermark.Load()))
+	}
+	if c.p.advanceLogStart(start) {
+		c.p.wakeFetches(wake)
+	}
+}
+
+// maxUncommittedBytes is how many bytes a linked leader copies ahead of its high watermark before it slows down.
+const maxUncommittedBytes = 32 << 20
+
+// shouldPause reports whether the next fetch should wait, given the bytes of the last one. No producer waits for the disk and the followers
+// here, so a first copy would otherwise push the followers out of the ISR. The caller holds writing.
+func (a *sourceFetch) shouldPause(bytes int) bool {
+	p := a.leader.p
+	if p.highWatermark.Load() >= a.markOffset {
+		a.markOffset, a.uncommittedBytes = p.log.EndOffset(), 0
+	}
+	a.uncommittedBytes += bytes
+	a.lastUncommittedBytes.Store(int64(a.uncommittedBytes))
+	return a.uncommittedBytes > maxUncommittedBytes && !p.currentRole().underMinISR(p.topic.settings.Load()) // else the watermark stands still, and copying goes on
+}
+
+// watch carries out StepWatch.
+func (r *linkAction) watch() {
+	a, holeEnd := r.fetchOf(r.Attempt), int64(0)
+	if a == nil {
+		return
+	}
+	if _, fetching := a.slot.Heard(); fetching && r.Hole && r.p.log.EndOffset() == r.Offset {
+		holeEnd = a.findHole(r.Offset)
+	}
+	wake := newWakeList()
+	defer wake.run()
+	r.writeMu.Lock()
+	defer r.writeMu.Unlock()
+	if r.current() {
+		r.advanceLogStart(r.Start, wake)
+		log := r.logState()
+		r.decide(func(now time.Time) linklead.Action { return r.state.Watched(r.Action, holeEnd, log, now) })
+	}
+}

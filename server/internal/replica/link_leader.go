@@ -1,0 +1,430 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/linkproto"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/replica/linklead"
+)
+
+// Package linklead decides what the leader of a linked partition does. Here its actions meet the log and the controller, in link_lookup.go the
+// source, and in link_fetch.go the fetchers. Each kind of action is done for all partitions that are due.
+
+// linkLeader is what a replica keeps while it leads a linked partition.
+type linkLeader struct {
+	p *Partition
+
+	// writeMu is held from an event that reads the log until the changes that follow from it are done. Apply never takes it.
+	writeMu sync.Mutex
+
+	mu       sync.Mutex // guards memory only, and is taken after writing
+	state    *linklead.Leader
+	attached *sourceFetch
+}
+
+// linkAction is an action of a linked leader that waits in a batcher.
+type linkAction struct {
+	*linkLeader
+	linklead.Action
+	lookup *sourceLookup // the result of StepLookup
+}
+
+// LinkStatus is how far the leader of a linked partition is.
+type LinkStatus struct {
+	Link string // "" while it is opening
+	linklead.Status
+	passedOver bool // see fetcher.Slot.PassedOver
+}
+
+// updateLinkLeader starts, renews or ends the work of a linked leader, according to a role and the topic's settings.
+// It takes only locks that guard memory.
+func (p *Partition) updateLinkLeader(r *role) {
+	c := p.linkLeader.Load()
+	var role linklead.Role
+	s := p.topic.settings.Load()
+	switch {
+	case r.leading && r.linked() && p.log != nil:
+		role = linklead.Role{Epoch: r.epoch, State: r.link, Link: s.link.name, Paused: s.link.paused}
+		if c == nil {
+			c = &linkLeader{p: p, state: linklead.New()}
+			p.linkLeader.Store(c)
+		}
+	case c == nil:
+		return
+	default:
+		p.linkLeader.Store(nil)
+	}
+	config := linklead.Config{Stored: r.linkCopy, Compact: s.log.Compact, TombstoneMs: s.log.TombstoneRetention, TruncateLimit: s.link.truncateLimit}
+	config.Tiered = s.Tier.Enabled
+	if m := p.dir.manager; m.hasPlantedBug(ForgetsLag) || m.hasPlantedBug(TrustsWayBack) && r.linkCopy.CompleteMs == 0 {
+		config.Stored = metadata.LinkCopy{CompleteMs: m.wall().UnixMilli()}
+	}
+	c.decide(func(time.Time) linklead.Action { return c.state.ApplyRole(role, config) })
+}
+
+// decide gives the Lead an event. It starts the actions that happen later or elsewhere, and returns one that the holder of writing must
+// perform. It takes only locks that guard memory.
+func (c *linkLeader) decide(event func(now time.Time) linklead.Action) linklead.Action {
+	p, m := c.p, c.p.dir.manager
+	c.mu.Lock()
+	now := m.wall()
+	c.noteLastResponse(now)
+	was := c.state.Stop()
+	a := event(now)
+	stop, save := c.state.Stop(), c.state.ProposeSave(p.highWatermark.Load(), now)
+	if c.attached != nil && c.attached.turn != c.state.Attempt() {
+		c.unfollow()
+	}
+	c.mu.Unlock()
+
+	switch link := p.topic.settings.Load().link.name; {
+	case stop.Cause == was.Cause:
+	case stop.Cause > linklead.Waiting:
+		p.dir.log.Warn("a linked partition has stopped replicating from its source cluster; see `millrace link status`",
+			"partition", p.tp(), "link", link, "why", stop.Reason)
+	case stop.Cause == linklead.Running && was.Cause > linklead.Waiting && link != "":
+		p.dir.log.Info("a linked partition has resumed replicating from its source cluster", "partition", p.tp(), "link", link)
+	}
+	if save.Step != linklead.StepNone {
+		m.links.saves.add(&linkAction{linkLeader: c, Action: save})
+	}
+	switch a.Step {
+	case linklead.StepEvaluate, linklead.StepAlterPartition, linklead.StepWatch:
+		(&linkAction{linkLeader: c, Action: a}).start()
+		return linklead.Action{}
+	}
+	return a
+}
+
+func (r *linkAction) start() {
+	switch m := r.p.dir.manager; {
+	case r.Step == linklead.StepAlterPartition:
+		m.links.controllerRequests.add(r)
+	case r.Step == linklead.StepWatch:
+		m.runAfter(r.After, func() { m.spawn(r.watch) })
+	case r.After > 0:
+		m.runAfter(r.After, func() { r.p.dir.linkSteps.add(r) })
+	default:
+		r.p.dir.linkSteps.add(r)
+	}
+}
+
+func (r *linkAction) current() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state.Attempt() == r.Attempt
+}
+
+// fail reports that a step of a turn has failed.
+func (c *linkLeader) fail(turn linklead.Attempt, step linklead.Step, s linklead.Stop) {
+	c.decide(func(time.Time) linklead.Action { return c.state.Failed(turn, step, s) })
+}
+
+func (r *linkAction) stopAt(s linklead.Stop) { r.fail(r.Attempt, r.Step, s) }
+
+// logFailed reports a failed read or write of the log, and handles a full or failed disk.
+func (c *linkLeader) logFailed(turn linklead.Attempt, step linklead.Step, err error) {
+	p := c.p
+	if step == linklead.StepStore && kafka.CodeOf(err) == kafka.CorruptMessage && p.log.Err() == nil {
+		c.fail(turn, step, linklead.Damaged(err))
+		return
+	}
+	if !errors.Is(err, commitlog.ErrWriter) && p.linkLeader.Load() == c && p.disk.WriteFailed(err) == nil {
+		err = p.readFailed(err)
+	}
+	c.fail(turn, step, linklead.WaitsFor("the log here cannot be changed: %v", err))
+}
+
+// logState describes the log for an event. The caller holds writing.
+func (c *linkLeader) logState() linklead.Log {
+	p := c.p
+	start, end := p.log.Bounds() // which waits for an append of the role before
+	return linklead.Log{
+		Start: start, End: end, ClientEnd: p.clientEnd(end), High: p.highWatermark.Load(), Flushed: p.log.Flushed(), LastEpoch: p.log.LastEpoch(),
+	}
+}
+
+// stepAll gives linked leaders in the directory the events Look and Found.
+func (d *logDir) stepAll(runs []*linkAction) {
+	wake := newWakeList()
+	for _, r := range runs {
+		r.writeMu.Lock()
+		switch {
+		case !r.current():
+		case r.p.awaitsRemoteState():
+			r.stopAt(linklead.WaitsFor("the log is empty, and it is not known yet what object storage has"))
+		default:
+			if a, err := r.evaluate(); err != nil {
+				r.logFailed(r.Attempt, r.Step, err)
+			} else {
+				r.perform(a, r.lookup, wake)
+			}
+		}
+		r.writeMu.Unlock()
+	}
+	wake.run()
+	d.StartSync()
+}
+
+// awaitsRemoteState reports whether only object storage can say where a copy continues, and with which leader epoch it ends.
+func (p *Partition) awaitsRemoteState() bool {
+	if !p.disk.Online() {
+		return false
+	}
+	t := p.tiering.Load()
+	start, end := p.log.Bounds()
+	return p.checkStartKnown(p.currentRole()) != nil || t != nil && start == end && end > 0 && !t.Settled()
+}
+
+// lastCopiedEpoch returns the leader epoch of a copy's last record, which may be in object storage alone, or -1.
+func (p *Partition) lastCopiedEpoch() int32 {
+	epoch := p.log.LastEpoch()
+	if t := p.tiering.Load(); t != nil && epoch < 0 {
+		return t.EpochAt(p.log.EndOffset() - 1)
+	}
+	return epoch
+}
+
+// evaluate gathers what the event needs. The caller holds writing.
+func (r *linkAction) evaluate() (a linklead.Action, err error) {
+	p := r.p
+	if !p.disk.Online() {
+		return a, p.disk.OfflineError()
+	}
+	log := r.logState()
+	if r.lookup == nil {
+		agreed, undecided := p.isrWithinLog(), false
+		if r.Role.State == metadata.LinkClosing {
+			_, undecided = p.log.FirstUnstable()
+			log = r.logState() // with the marker that has ended the last transaction
+		}
+		if r.Role.State == metadata.LinkOpening && p.dir.manager.hasPlantedBug(OpensAtOnce) {
+			log.High, log.Flushed = log.End, log.End
+		}
+		return r.decide(func(time.Time) linklead.Action { return r.state.Evaluate(r.Attempt, log, agreed, undecided) }), nil
+	}
+	var tail linklead.Tail
+	if log.Start < log.End {
+		last, ok, err := p.log.LastBatch()
+		if err == nil {
+			tail.Written, err = p.log.LastWritten()
+		}
+		if err != nil {
+			return a, err
+		}
+		if ok {
+			tail.Last = &last
+		}
+	}
+	return r.decide(func(now time.Time) linklead.Action {
+		return r.state.Found(r.Attempt, r.lookup.SourceLog, log, tail, now)
+	}), nil
+}
+
+// isrWithinLog reports whether no in-sync follower has records that this leader lacks.
+func (p *Partition) isrWithinLog() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.leaderState == nil || p.leaderState.ISRWithinLog(p.log.EndOffset())
+}
+
+// perform carries out an action that decide has returned, and reports the result. found is nil unless the event was Found. The caller holds
+// writing.
+func (c *linkLeader) perform(a linklead.Action, found *sourceLookup, wake *wakeList) {
+	var err error
+	switch a.Step {
+	case linklead.StepNone:
+		return
+	case linklead.StepLookup:
+		if err = c.queueLookup(a); err == nil {
+			return
+		}
+	case linklead.StepFollow:
+		c.follow(a, found)
+	case linklead.StepStore:
+		err = c.store(&a, wake)
+	case linklead.StepSkip:
+		if err = c.restartAt(&a, wake); err == nil && a.From > 0 {
+			c.p.dir.log.Warn("the source of a linked partition has deleted records before they were copied, so this cluster lacks those "+
+				"offsets; raise the retention in the source cluster",
+				"partition", c.p.tp(), "link", a.Role.Link, "from", a.From, "to", a.Offset)
+		}
+	case linklead.StepTruncate, linklead.StepSave:
+		if c.p.dir.manager.hasPlantedBug(TruncatesCompactedCopy) && a.From > c.p.log.StartOffset() {
+			a.Step, a.Offset = linklead.StepTruncate, a.From
+		}
+		err = c.truncate(&a, wake)
+	case linklead.StepEmpty:
+		if err = c.restartAt(&a, wake); err == nil {
+			c.p.dir.log.Info("truncated a linked partition fully, to re-replicate it from its source cluster", "partition", c.p.tp())
+		}
+	case linklead.StepOpen:
+		err = c.open(&a, wake)
+	}
+	if err != nil {
+		c.logFailed(a.Attempt, a.Step, err)
+		return
+	}
+	log := c.logState()
+	c.decide(func(time.Time) linklead.Action { return c.state.Done(a, log) })
+}
+
+// queueLookup has the source asked about the partition, unless the node stops or cannot reach other clusters.
+func (c *linkLeader) queueLookup(a linklead.Action) error {
+	log := c.p.log
+	if log.LastEpoch() >= 0 { // an epoch of this cluster in which nothing was written is not a part of the source's history
+		if err := log.Link(a.Role.Epoch).TruncateTo(log.EndOffset()); err != nil {
+			return err
+		}
+	}
+	if k := c.p.dir.manager.link(a.Role.Link); k != nil {
+		k.lookups.add(&linkAction{linkLeader: c, Action: a})
+	}
+	return nil
+}
+
+// open aborts the open transactions, and appends the opened record.
+func (c *linkLeader) open(a *linklead.Action, wake *wakeList) error {
+	p, m := c.p, c.p.dir.manager
+	if err := p.beforeReplicatedAppend(0); err != nil {
+		return err
+	}
+	source := m.image.Load().Config(kafka.ResourceTopic, p.topic.name)[kafka.TopicLinkOpening]
+	aborted, end, err := p.log.Open(a.Role.Epoch, source, a.Offset, time.Now())
+	if err != nil {
+		return err
+	}
+	p.disk.QueueSync()
+	p.advance(wake)
+	m.log.Debug("opened a linked partition", "partition", p.tp(), "end", end, "aborted_transactions", aborted)
+	return nil
+}
+
+// restartAt empties the log, which continues at the action's offset.
+func (c *linkLeader) restartAt(a *linklead.Action, wake *wakeList) error {
+	return c.p.restartLog(c.p.log.Link(a.Role.Epoch), a.Offset, func() { c.p.afterLeaderTruncation(wake) })
+}
+
+// afterLeaderTruncation brings the watermark and what is known of followers in line with a leader's log that has lost records.
+func (p *Partition) afterLeaderTruncation(wake *wakeList) {
+	p.restartMove()
+	p.mu.Lock()
+	start, end := p.log.StartOffset(), p.log.EndOffset()
+	if p.leaderState != nil {
+		p.leaderState.Truncated(end)
+		p.leaderState.MarkCommitted(start)
+	}
+	p.highWatermark.Store(max(start, min(p.highWatermark.Load(), end)))
+	p.mu.Unlock()
+	p.dir.HighWatermarkMoved()
+	p.wakeFetches(wake)
+}
+
+// truncate deletes records, after it has saved those that the source lacks. With StepSave, the next generation deletes them.
+func (c *linkLeader) truncate(a *linklead.Action, wake *wakeList) (err error) {
+	p, was, saved := c.p, c.p.log.EndOffset(), ""
+	if p.log.StartOffset() < was {
+		if saved, err = p.disk.SaveTail(a.From); err != nil {
+			return fmt.Errorf("saving the records before truncation: %w", err)
+		}
+	}
+	switch {
+	case a.Step == linklead.StepSave:
+	case a.Offset <= p.log.StartOffset():
+		err = c.restartAt(a, wake)
+	default:
+		err = p.truncateLog(p.log.Link(a.Role.Epoch), a.Offset, func() { p.afterLeaderTruncation(wake) })
+	}
+	if err == nil {
+		p.dir.log.Warn("truncated records of a linked partition that its source lacks, as after an unclean election in the source "+
+			"cluster; delete the saved copy when it is not needed",
+			"partition", p.tp(), "from", was, "to", min(a.Offset, p.log.EndOffset()), "saved", saved)
+	}
+	return err
+}
+
+// sendLinkRequests sends the requests of linked leaders to the controller in one AlterPartition, and returns the outcome of each.
+func (m *Manager) sendLinkRequests(runs []*linkAction) []error {
+	errs := make([]error, len(runs))
+	var changes []isrChange
+	var places []int
+	for i, r := range runs {
+		errs[i] = kafka.FencedLeaderEpoch
+		if role := r.p.currentRole(); role.leading && role.epoch == r.Role.Epoch && role.link == r.Role.State {
+			changes = append(changes, isrChange{partition: r.p, role: role, isr: role.isrMembers(), link: r.request()})
+			places = append(places, i)
+		}
+	}
+	if len(changes) > 0 && m.cluster != nil {
+		for i, err := range m.alterPartitions(changes) {
+			errs[places[i]] = err
+		}
+	}
+	return errs
+}
+
+// request adds to the report of a promotion where the copy has ended. The log shows that only until retention deletes the offset.
+func (r *linkAction) request() linklead.Request {
+	request := r.Request
+	if epoch := r.Role.Epoch; r.Role.State == metadata.LinkOpening {
+		if _, end := r.p.log.EndOffsetForEpoch(epoch - epoch%linkproto.PromotedEpoch - 1); end >= 0 {
+			request.CompleteMs, request.CompleteEnd = r.p.dir.manager.wall().UnixMilli(), end
+		}
+	}
+	return request
+}
+
+// sendControllerRequests carries out StepAlterPartition.
+func (m *Manager) sendControllerRequests(runs []*linkAction) {
+	runs = currentActions(runs)
+	for i, err := range m.sendLinkRequests(runs) {
+		r := runs[i]
+		r.decide(func(time.Time) linklead.Action { return r.state.HandleAlterResponse(r.Attempt, err) })
+	}
+}
+
+// saveLinkProgress sends the requests of ProposeSave. A leader proposes again until an image shows the result.
+func (m *Manager) saveLinkProgress(runs []*linkAction) {
+	m.sendLinkRequests(runs)
+	m.runAfter(linklead.MaxPause, func() {
+		for _, r := range runs {
+			r.decide(func(time.Time) linklead.Action { r.state.SaveEnded(); return linklead.Action{} })
+		}
+	})
+}
+
+func currentActions(runs []*linkAction) []*linkAction {
+	return slices.DeleteFunc(runs, func(r *linkAction) bool { return !r.current() })
+}
+
+// linkStatus returns nil unless this replica leads a linked partition.
+func (p *Partition) linkStatus() *LinkStatus {
+	c, m := p.linkLeader.Load(), p.dir.manager
+	if c == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	now := m.wall()
+	c.noteLastResponse(now)
+	if s := c.state.Status(p.highWatermark.Load(), now); s.State != metadata.LinkNone {
+		return &LinkStatus{m.image.Load().LinkOf(p.topic.name), s, c.attached != nil && c.attached.slot.PassedOver()}
+	}
+	return nil
+}
+
+// linkedEpochEnd says where an epoch ended that is above all in the log of a linked leader: what the log has ends at its end.
+func (p *Partition) linkedEpochEnd(r *role, epoch int32) (end EpochEnd, ok bool) {
+	offset, last := p.log.EndOffset(), p.log.LastEpoch()
+	if last < 0 {
+		return EpochEnd{epoch, offset}, 0 <= epoch && epoch <= r.epoch
+	}
+	return EpochEnd{last, offset}, last < epoch && epoch <= r.epoch
+}

@@ -1,0 +1,154 @@
+package replica
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/wire"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// diskSpace is what is known of the disk of a directory, for placing replicas and for the balancer.
+type diskSpace struct {
+	mu    sync.Mutex
+	usage vfs.Usage // as last measured; zero before that
+	// pendingFrees are deleted logs whose files wait for file.delete.delay.ms.
+	pendingFrees []pendingFree
+}
+
+// pendingFree is space that becomes free at a time of the manager's clock.
+type pendingFree struct {
+	bytes int64
+	at    time.Duration
+}
+
+// release notes that the files of a deleted log go after a delay.
+func (s *diskSpace) release(bytes int64, now, delay time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for len(s.pendingFrees) > 0 && s.pendingFrees[0].at < now {
+		s.pendingFrees = s.pendingFrees[1:]
+	}
+	if bytes > 0 {
+		s.pendingFrees = append(s.pendingFrees, pendingFree{bytes, now + delay})
+	}
+}
+
+// set takes a measurement. What the file system reserves does not count, as in the percentage of df. Released bytes count as free: the
+// balancer would otherwise empty a full disk further than it needs to.
+func (s *diskSpace) set(usage vfs.Usage, now time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	usage = vfs.Usage{Total: usage.Total - usage.Reserved, Free: usage.Free}
+	s.pendingFrees = slices.DeleteFunc(s.pendingFrees, func(r pendingFree) bool { return r.at < now })
+	for _, r := range s.pendingFrees {
+		usage.Free = min(usage.Free+r.bytes, usage.Total)
+	}
+	s.usage = usage
+}
+
+func (s *diskSpace) get() vfs.Usage {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.usage
+}
+
+// used returns the part of the disk that is in use, 0 while that is not known.
+func (s *diskSpace) used() float64 {
+	if u := s.get(); u.Total > 0 {
+		return 1 - float64(u.Free)/float64(u.Total)
+	}
+	return 0
+}
+
+// deleteAtOnceUsage is the part of a disk in use from which a deleted log does not wait for file.delete.delay.ms. The balancer relieves a full
+// disk down to here, and it may fill up within the delay.
+const deleteAtOnceUsage = 0.75
+
+func (d *logDir) measureSpace() {
+	if usage, err := d.FS().Usage(d.Path); err == nil {
+		d.space.set(usage, d.manager.now())
+	}
+}
+
+// spaceInterval is how often a broker with several directories measures them, to place new replicas.
+const spaceInterval = time.Minute
+
+func (d *logDir) watchSpace() {
+	d.measureSpace()
+	d.After(spaceInterval, d.watchSpace)
+}
+
+// measureTimeout is how long Report waits for a disk before it takes the previous measurement.
+const measureTimeout = time.Second
+
+// measureSpaces measures all disks at once.
+func (m *Manager) measureSpaces(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, measureTimeout)
+	defer cancel()
+	done, started := make(chan struct{}, len(m.dirs)), 0
+	for _, d := range m.dirs {
+		if !d.Offline() && d.Go(func() { d.measureSpace(); done <- struct{}{} }) {
+			started++
+		}
+	}
+	for range started {
+		select {
+		case <-done:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// Pressure counts one for each disk that is nearly full, and two for each that refuses writes.
+func (m *Manager) Pressure() (n int) {
+	for _, d := range m.dirs {
+		if d.Full() {
+			n += 2
+		} else if d.NearlyFull() {
+			n++
+		}
+	}
+	return n
+}
+
+// Report measures the disks and the replicas for the balancer. A directory that refuses writes has no free bytes.
+func (m *Manager) Report(ctx context.Context) *wire.ReportLoadRequest {
+	m.measureSpaces(ctx)
+	m.MeasureTraffic()
+	r, traffic := &wire.ReportLoadRequest{BrokerID: m.nodeID, BytesPerSecond: m.ArrivalRate()}, m.meter.last()
+	places := make(map[*logDir]int, len(m.dirs))
+	for _, d := range m.dirs {
+		if d.Offline() {
+			continue
+		}
+		usage := d.space.get()
+		if d.Full() {
+			usage.Free = 0
+		}
+		places[d] = len(r.Directories)
+		r.Directories = append(r.Directories, wire.ReportLoadRequestDirectories{ID: d.ID, TotalBytes: usage.Total, FreeBytes: usage.Free})
+	}
+	for p := range m.topics.replicas() {
+		place, online := places[p.dir]
+		if !online || !p.disk.Online() {
+			continue
+		}
+		size, t := p.log.Size(), traffic[p]
+		if size == 0 && t == (Traffic{}) {
+			continue
+		}
+		d := &r.Directories[place]
+		if n := len(d.Topics); n == 0 || d.Topics[n-1].TopicID != p.topic.id {
+			d.Topics = append(d.Topics, wire.ReportLoadRequestTopics{TopicID: p.topic.id})
+		}
+		last := &d.Topics[len(d.Topics)-1]
+		last.Partitions = append(last.Partitions, wire.ReportLoadRequestPartitions{
+			PartitionIndex: p.index, Size: size, Written: int64(t.Written), WrittenLately: int64(t.WrittenLately), Read: int64(t.Read),
+		})
+	}
+	return r
+}

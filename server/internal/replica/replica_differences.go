@@ -1,0 +1,176 @@
+package replica
+
+import (
+	"encoding/json"
+	"errors"
+	"io/fs"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/metadata"
+	"github.com/millrace-io/millrace/server/internal/vfs"
+)
+
+// differencesFile lists the replicas in a log directory that a comparison has named. An entry stays until a complete comparison does not
+// name the replica, also if that is copied anew meanwhile. Earlier releases and Apache Kafka ignore the file.
+//
+//	{"version":0,"replicas":[{"topicId":"dPqR…","partition":0,"text":"lacks the batch at offset 7","foundMs":1700000000000}]}
+const differencesFile = "millrace-differences"
+
+// Difference is a replica on this node that a comparison has named.
+type Difference struct {
+	Topic     string        `json:"-"`
+	TopicID   kafka.TopicID `json:"topicId"`
+	Partition int32         `json:"partition"`
+	// Text and Tie are those of a verifyproto.Difference.
+	Text    string `json:"text"`
+	Tie     bool   `json:"tie,omitempty"`
+	FoundMs int64  `json:"foundMs"`
+}
+
+func (d Difference) key() kafka.TopicIDPartition {
+	return kafka.TopicIDPartition{TopicID: d.TopicID, Partition: d.Partition}
+}
+
+type differencesJSON struct {
+	Version  int          `json:"version"`
+	Replicas []Difference `json:"replicas"`
+}
+
+// differences are those of a directory.
+type differences struct {
+	saveMu sync.Mutex // held while the list changes and the file is written
+	list   atomic.Pointer[map[kafka.TopicIDPartition]Difference]
+}
+
+// all returns a map that must not be changed.
+func (d *differences) all() map[kafka.TopicIDPartition]Difference {
+	if list := d.list.Load(); list != nil {
+		return *list
+	}
+	return nil
+}
+
+func parseDifferences(text []byte) (map[kafka.TopicIDPartition]Difference, error) {
+	var found differencesJSON
+	if err := json.Unmarshal(text, &found); err != nil {
+		return nil, err
+	}
+	if found.Version != 0 {
+		return nil, errors.New("a later release has written it")
+	}
+	list := map[kafka.TopicIDPartition]Difference{}
+	for _, one := range found.Replicas {
+		list[one.key()] = one
+	}
+	return list, nil
+}
+
+func (d *logDir) loadDifferences() {
+	text, err := vfs.ReadFile(d.FS(), d.File(differencesFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	var list map[kafka.TopicIDPartition]Difference
+	if err == nil {
+		list, err = parseDifferences(text)
+	}
+	if err != nil {
+		d.log.Warn("the broker cannot read the file in which `millrace cluster verify` saved its results. Replicas whose records "+
+			"differ from other replicas are no longer reported. Run `millrace cluster verify` again (the list of divergent replicas "+
+			"cannot be read)",
+			"file", d.File(differencesFile), "err", err)
+	}
+	d.differing.list.Store(&list)
+}
+
+// changeDifferences drops the entries for which gone is true, and adds others. The change holds in memory also after an error.
+func (d *logDir) changeDifferences(drop func(kafka.TopicIDPartition) bool, add ...Difference) error {
+	d.differing.saveMu.Lock()
+	defer d.differing.saveMu.Unlock()
+	old, list := d.differing.all(), map[kafka.TopicIDPartition]Difference{}
+	for key, one := range old {
+		if !drop(key) {
+			list[key] = one
+		}
+	}
+	if len(list) == len(old) && len(add) == 0 {
+		return nil
+	}
+	for _, one := range add {
+		list[one.key()] = one
+	}
+	d.differing.list.Store(&list)
+	saved := differencesJSON{Replicas: []Difference{}}
+	for _, key := range sortedKeys(list) {
+		saved.Replicas = append(saved.Replicas, list[key])
+	}
+	text, err := json.Marshal(saved)
+	if err != nil {
+		return err
+	}
+	return d.WithReserve(func() error { return vfs.WriteFileAtomic(d.FS(), d.File(differencesFile), text) })
+}
+
+// pruneDifferences forgets the replicas that have left this node.
+func (d *logDir) pruneDifferences() {
+	image := d.manager.image.Load()
+	if err := d.changeDifferences(func(key kafka.TopicIDPartition) bool { return !d.manager.hosts(image, key) }); err != nil {
+		d.log.Warn("the list of divergent replicas could not be written, so a restart forgets the results of `millrace cluster verify`; "+
+			"check the disk and its free space", "file", d.File(differencesFile), "err", err)
+	}
+}
+
+func (m *Manager) hosts(image *metadata.Image, key kafka.TopicIDPartition) bool {
+	part := image.TopicByID(key.TopicID).Partition(key.Partition)
+	return part != nil && part.HasReplica(m.nodeID)
+}
+
+// differs looks in all directories, since the replica may have moved.
+func (m *Manager) differs(key kafka.TopicIDPartition) bool {
+	return slices.ContainsFunc(m.dirs, func(d *logDir) bool {
+		_, listed := d.differing.all()[key]
+		return listed
+	})
+}
+
+// recordVerifyResult saves the result of a comparison.
+func (p *Partition) recordVerifyResult(query *verifyproto.MarkAsk) error {
+	m, own := p.dir.manager, func(key kafka.TopicIDPartition) bool { return key == p.key() }
+	var errs []error
+	if query.Differs == "" && m.differs(p.key()) {
+		m.log.Info("a replica no longer differs from the other replicas of its partition", "partition", p.tp())
+	}
+	for _, d := range m.dirs {
+		d.omitted.set(p.key(), "")
+		switch {
+		case d == p.dir && query.Differs != "":
+			m.log.Warn("a replica differs from the others of its partition: a comparison found different records, described in the "+
+				"attribute `it`. Run `millrace cluster verify` to see which replica to re-replicate",
+				"partition", p.tp(), "it", query.Differs)
+			found := Difference{TopicID: p.topic.id, Partition: p.index, Text: query.Differs, Tie: query.Tie, FoundMs: time.Now().UnixMilli()}
+			errs = append(errs, d.changeDifferences(own, found))
+		case !d.Offline():
+			errs = append(errs, d.changeDifferences(own))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// Differences lists the replicas on this node that a comparison has named, in no order. It reads memory only.
+func (m *Manager) Differences() (all []Difference) {
+	image := m.image.Load()
+	for _, d := range m.dirs {
+		for key, one := range d.differing.all() {
+			if m.hosts(image, key) {
+				one.Topic = image.TopicByID(key.TopicID).Name
+				all = append(all, one)
+			}
+		}
+	}
+	return all
+}

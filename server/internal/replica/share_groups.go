@@ -1,0 +1,229 @@
+package replica
+
+import (
+	"context"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/tiering"
+)
+
+// Reads for share groups (KIP-932). The leader of a partition keeps the delivery state of records in memory. That state is valid until another
+// node leads the partition, which may be several leader epochs later.
+
+// CurrentLeaderLog returns a partition that this node leads, in its current leader epoch.
+func (m *Manager) CurrentLeaderLog(id kafka.TopicID, partition int32) (*LeaderLog, error) {
+	p, err := m.find("", id, partition)
+	if err != nil {
+		return nil, err
+	}
+	l := &LeaderLog{m, p, p.currentRole().epoch}
+	_, err = l.leader()
+	return l, err
+}
+
+// Epoch is the leader epoch of CurrentLeaderLog or LeaderLog.
+func (l *LeaderLog) Epoch() int32 { return l.epoch }
+
+// LedFor returns for how long this node has led the partition without a break.
+func (l *LeaderLog) LedFor() time.Duration {
+	return time.Since(l.replica().currentRole().leaderSinceTime)
+}
+
+// leader returns the replica if this node has led the partition in all epochs since Epoch.
+func (l *LeaderLog) leader() (*Partition, error) {
+	p := l.replica()
+	switch r := p.currentRole(); {
+	case r.removed && l.manager.image.Load().Partition(p.topic.id, p.index) == nil:
+		return nil, kafka.UnknownTopicOrPartition
+	case r.removed:
+		return nil, kafka.NotLeaderOrFollower
+	case !p.disk.Online():
+		return nil, p.disk.OfflineError()
+	case !r.leading || r.leaderSince > l.epoch:
+		return nil, kafka.NotLeaderOrFollower
+	default:
+		return p, p.checkStartKnown(r)
+	}
+}
+
+// sharedView is the view of a share group with the isolation level read_committed or read_uncommitted.
+func sharedView(readCommitted bool) visibility {
+	if readCommitted {
+		return viewStable
+	}
+	return viewCommitted
+}
+
+// End returns the offset behind the last record that consumers can read: the high watermark or the last stable offset.
+func (l *LeaderLog) End(readCommitted bool) (int64, error) {
+	p, err := l.leader()
+	if err != nil {
+		return 0, err
+	}
+	return p.visibleEnd(sharedView(readCommitted)), nil
+}
+
+// Fetch returns the batches that consumers can read, from the one that contains the offset on, and with readCommitted the aborted transactions
+// among them. The caller has to release the range, and to call Sent. When there are none because they have to come from object storage, ready
+// is called once they are here, from any goroutine. It must not block.
+func (l *LeaderLog) Fetch(offset int64, maxBytes int, readCommitted, minOne bool, ready func()) (s commitlog.Slice, aborted []commitlog.AbortedTxn, err error) {
+	if s, aborted, err = l.fetch(offset, maxBytes, readCommitted, minOne, ready); tiering.MayCome(err) {
+		return commitlog.Slice{NextOffset: offset}, nil, nil
+	}
+	return s, aborted, err
+}
+
+// FetchBlocking is Fetch for callers that wait for object storage.
+func (l *LeaderLog) FetchBlocking(ctx context.Context, offset int64, maxBytes int) (s commitlog.Slice, err error) {
+	for {
+		ready := make(chan struct{})
+		if s, _, err = l.fetch(offset, maxBytes, false, true, func() { close(ready) }); !tiering.MayCome(err) {
+			return s, err
+		}
+		select {
+		case <-ready:
+		case <-time.After(time.Second): // it may have failed
+		case <-ctx.Done():
+			return s, ctx.Err()
+		}
+	}
+}
+
+func (l *LeaderLog) fetch(offset int64, maxBytes int, readCommitted, minOne bool, ready func()) (s commitlog.Slice, aborted []commitlog.AbortedTxn, err error) {
+	for range 2 { // the replica may move to another log directory
+		var p *Partition
+		if p, err = l.leader(); err != nil {
+			return s, nil, err
+		}
+		p.disk.Touch()
+		p.topic.fetchRequests.Add(1)
+		if s, aborted, err = p.readShared(offset, maxBytes, readCommitted, minOne, ready); err != errMoved {
+			break
+		}
+	}
+	return s, aborted, err
+}
+
+// readShared reads from object storage or the log, and passes over opened records.
+func (p *Partition) readShared(offset int64, maxBytes int, readCommitted, minOne bool,
+	ready func()) (s commitlog.Slice, aborted []commitlog.AbortedTxn, err error) {
+	for ; ; offset = s.NextOffset {
+		var t *tiering.Partition
+		if t, err = p.tieringAt(offset); err != nil {
+			return commitlog.Slice{}, nil, err
+		}
+		tiered := t != nil
+		if tiered {
+			if s, aborted, err = t.Read(offset, maxBytes, minOne, ready); err != nil || s.Range == nil && s.NextOffset == offset {
+				return s, aborted, err
+			}
+			if s.Range == nil { // compaction has left nothing up to there
+				continue
+			}
+		} else if s, aborted, err = p.readLocal(offset, maxBytes, readCommitted, minOne); err != nil {
+			if p.tiering.Load() != nil && p.isBelow(err, offset) { // retention was faster
+				s.NextOffset = offset
+				continue
+			}
+			break
+		}
+		var passed *record.Header
+		if passed, err = p.hideOpened(&s, offset, tiered); err != nil {
+			break
+		}
+		if passed != nil {
+			continue
+		}
+		return s, aborted, nil
+	}
+	if err = p.readFailed(err); err != errMoved {
+		p.topic.failedFetch.Add(1)
+	}
+	return commitlog.Slice{}, nil, err
+}
+
+// readLocal reads what consumers can see of the local log.
+func (p *Partition) readLocal(offset int64, maxBytes int, readCommitted, minOne bool) (commitlog.Slice, []commitlog.AbortedTxn, error) {
+	isolation := kafka.ReadUncommitted
+	if readCommitted {
+		isolation = kafka.ReadCommitted
+	}
+	generation := p.logGeneration()
+	s, aborted, err := p.log.ReadIsolated(offset, maxBytes, p.visibleEnd(sharedView(readCommitted)), minOne, isolation)
+	if p.logGeneration() != generation {
+		s.Release()
+		return s, nil, errTruncated
+	}
+	s.PinForResponse()
+	return s, aborted, err
+}
+
+// tieringAt returns the tiering from which a client has to read an offset, or nil if the local log answers.
+func (p *Partition) tieringAt(offset int64) (*tiering.Partition, error) {
+	if offset >= p.log.StartOffset() {
+		return nil, nil
+	}
+	r := p.currentRole()
+	if err := p.checkRemoteReadable(r, consumerReplica, offset); err != nil {
+		return nil, err
+	}
+	return p.tieringFor(r, consumerReplica)
+}
+
+// Sent counts bytes that were sent to consumers.
+func (l *LeaderLog) Sent(bytes int) {
+	p := l.replica()
+	p.topic.bytesOut.Add(int64(bytes))
+	p.served.Add(int64(bytes))
+}
+
+// LogStart is the first offset that can be read; -1 while that is not known.
+func (l *LeaderLog) LogStart() int64 {
+	p := l.replica()
+	r := p.currentRole()
+	if !r.leading { // a follower knows only the start of its local log
+		return -1
+	}
+	return p.clientStart(r)
+}
+
+// OffsetOf returns the offset for a timestamp, as ListOffsets does; -1 if there is none. It may wait for ConfirmationTimeout.
+func (l *LeaderLog) OffsetOf(timestamp int64) (int64, error) {
+	p, err := l.leader()
+	if err != nil {
+		return -1, err
+	}
+	m, confirmed := l.manager, Confirmation{}
+	if timestamp != kafka.TimestampEarliest {
+		confirmed = m.Confirm(m.ctx, []kafka.TopicPartition{p.tp()})
+	}
+	found, err := m.WithConfirmation(confirmed).ListOffsets(OffsetQuery{
+		Topic: p.topic.name, TopicID: p.topic.id, Partition: p.index, CurrentLeaderEpoch: -1,
+		Timestamp: timestamp, ReplicaID: consumerReplica,
+	})
+	return found.Offset, err
+}
+
+// Watch calls changed once, from any goroutine, when End is greater than the offset, or another node leads the partition. changed must not
+// block. It may still be called shortly after cancel.
+func (l *LeaderLog) Watch(offset int64, readCommitted bool, changed func()) (cancel func()) {
+	p := l.replica()
+	f := &parkedFetch{manager: l.manager, minBytes: 1}
+	f.req = &FetchRequest{ReplicaID: consumerReplica, Done: func(*FetchRequest) { changed() }}
+	at := fetchInterest{partition: p, offset: offset, epoch: p.currentRole().epoch, view: sharedView(readCommitted)}
+	f.watch(&watcher{fetch: f, fetchInterest: at})
+	f.wake() // for changes before it was on the list
+	return func() {
+		if f.ended.CompareAndSwap(false, true) {
+			f.end()
+		}
+	}
+}
+
+// MaxFetchBytes returns the maximum size of the records in a response, given max_bytes of the request.
+func (m *Manager) MaxFetchBytes(requested int32) int32 {
+	return min(requested, maxResponseRecordBytes, m.broker.FetchMaxBytes)
+}

@@ -1,0 +1,54 @@
+package replica
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/millrace-io/millrace/server/internal/fetchsession"
+)
+
+// The full walks that the simulator compares with: they visit what fetches and checks of lag have skipped, and report to Simulation.Skipped.
+
+func (m *Manager) checksSkipped() bool { return m.simulation != nil && m.simulation.Skipped != nil }
+
+// checkIdlePartitions reads the partitions that a fetch has left out.
+func (m *Manager) checkIdlePartitions(req *FetchRequest) {
+	req.session.EachIdle(func(it FetchPartition, hasNews func(*fetchsession.Result) bool) {
+		twin := &FetchRequest{
+			Version: req.Version, ReplicaID: req.ReplicaID, ReplicaEpoch: req.ReplicaEpoch, MaxBytes: req.MaxBytes,
+			Isolation: req.Isolation, ClientID: req.ClientID, Rack: req.Rack, Authorize: req.Authorize,
+		}
+		twin.items, twin.confirmed = []FetchPartition{it}, req.confirmed
+		m.readAll(twin, false, nil)
+		defer twin.releaseResponses()
+		var missed error
+		if result := sessionResult(&twin.Responses[0]); hasNews(&result) {
+			missed = fmt.Errorf("the session of reader %d leaves out news at offset %d: %+v", req.ReplicaID, it.FetchOffset, result)
+		} else if p := twin.Responses[0].counts; req.ReplicaID >= 0 && !p.knowsPosition(req, &it) {
+			missed = fmt.Errorf("the session of follower %d leaves out %s, whose leader needs its position", req.ReplicaID, p.tp())
+		}
+		m.simulation.Skipped(missed)
+	})
+}
+
+func (p *Partition) knowsPosition(req *FetchRequest, it *FetchPartition) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.leaderState != nil && p.leaderState.IsIdle(req.ReplicaID) && p.leaderState.RepeatsPosition(positionOf(req, it), p.log.EndOffset())
+}
+
+// checkUnqueuedPartitions looks at the partitions that are not queued for a check of lag.
+func (m *Manager) checkUnqueuedPartitions(now time.Duration) {
+	m.workMu.Lock()
+	led := slices.SortedFunc(maps.Keys(m.leaderPartitions), comparePartitions)
+	m.workMu.Unlock()
+	for _, p := range led {
+		p.mu.Lock()
+		if !p.lagQueued.Load() && !p.quiescent(now) {
+			m.simulation.Skipped(fmt.Errorf("the check of lag leaves out %s, which is not settled", p.tp()))
+		}
+		p.mu.Unlock()
+	}
+}

@@ -1,0 +1,212 @@
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"hash/maphash"
+	"math"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/millrace-io/millrace/internal/record"
+	"github.com/millrace-io/millrace/internal/verifyproto"
+	"github.com/millrace-io/millrace/kafka"
+	"github.com/millrace-io/millrace/server/internal/commitlog"
+	"github.com/millrace-io/millrace/server/internal/digest"
+)
+
+// RunVerifyJob does the job of an Ask on the caller's goroutine. The simulator calls it in place of Verify.
+func (m *Manager) RunVerifyJob(query verifyproto.Ask) (verifyproto.Answer, error) {
+	return m.runVerifyJob(m.ctx, query, new(atomic.Int64))
+}
+
+func (m *Manager) runVerifyJob(ctx context.Context, query verifyproto.Ask, read *atomic.Int64) (response verifyproto.Answer, err error) {
+	if query.Purge != nil {
+		response.Purged, err = m.purgeCompacted(ctx, query.Topic, *query.Purge)
+		return response, err
+	}
+	p, err := m.find("", query.Topic, query.Partition)
+	switch {
+	case err != nil:
+		return response, verifyproto.Refuse(kafka.CodeOf(err), "node %d has no replica of the partition", m.nodeID)
+	case !p.disk.Online():
+		return response, p.disk.OfflineError()
+	case query.Compare != nil:
+		response.Result, err = p.compare(ctx, *query.Compare, read)
+	case p.currentRole().epoch != query.Epoch:
+		err = verifyproto.Refuse(kafka.FencedLeaderEpoch, "it is in leader epoch %d, not %d", p.currentRole().epoch, query.Epoch)
+	case query.State != nil:
+		response.State, err = p.handleStateQuery(query.State)
+	case query.Digest != nil:
+		response.Digest, err = p.digest(ctx, query.Digest, read)
+	case query.Key != nil:
+		defer p.keepCold()()
+		pace, done := m.verifier.limiterFor(0, read)
+		defer done()
+		response.Key, err = digest.Source{Log: p.log, Limiter: pace}.KeyAt(ctx, query.Key.Offset)
+	case query.Mark != nil:
+		err = p.recordVerifyResult(query.Mark)
+	default:
+		err = verifyproto.Refuse(kafka.InvalidRequest, "this request does not carry that operation")
+	}
+	return response, err
+}
+
+// keepCold returns a function that makes the log cold again, if it is now.
+func (p *Partition) keepCold() func() {
+	if p.log.Hot() {
+		return func() {}
+	}
+	return func() { p.log.Cool() }
+}
+
+func (p *Partition) handleStateQuery(query *verifyproto.StateAsk) (*verifyproto.State, error) {
+	m := p.dir.manager
+	if query.Pause != 0 {
+		m.verifier.setPause(cleanerPause{p.disk, query.Pause}, m.now()+verifyproto.Lease)
+	}
+	if query.Resume != 0 {
+		m.verifier.setPause(cleanerPause{p.disk, query.Resume}, 0)
+		m.verifier.paused(p.disk, m.now()) // drops the entry
+	}
+	if !query.Deep {
+		return new(p.state(nil)), nil
+	}
+	defer p.keepCold()()
+	expired, err := p.expired()
+	s := p.state(p.openTransactions())
+	s.Expired, s.Expendable = expired, expired
+	// Compaction takes bytes and young records out of segments, so retention may reach further on another replica.
+	if c := p.wholeConfig(); c.Delete && (c.Compact && max(c.RetentionBytes, c.RetentionMs) >= 0 || s.Filled) {
+		s.Expendable = s.High
+	}
+	return &s, err
+}
+
+// wholeConfig is the log's configuration with the retention of the whole partition. The local retention of a tiered topic deletes only
+// what object storage has.
+func (p *Partition) wholeConfig() commitlog.Config {
+	s := p.topic.settings.Load()
+	c := s.log
+	if c.Tiered {
+		c.RetentionMs, c.RetentionBytes = s.Tier.RetentionMs, s.Tier.RetentionBytes
+	}
+	return c
+}
+
+// incarnationSeed tells the replicas of this process apart, and from those of any other.
+var incarnationSeed = maphash.MakeSeed()
+
+// state reads no file. open was read before, so that its markers lie below End.
+func (p *Partition) state(open []verifyproto.Transaction) verifyproto.State {
+	m, c := p.dir.manager, p.wholeConfig()
+	s := verifyproto.State{Open: open, Cleaning: p.cleaning.Busy(), Compacted: c.Compact, High: p.highWatermark.Load()}
+	s.Start, s.End = p.log.Bounds()
+	s.Filled = c.Delete && 0 <= c.RetentionBytes && c.RetentionBytes <= p.log.Size()
+	s.Intact = max(p.basis().Offset, p.disk.FirstDirty())
+	s.Life = maphash.Comparable(incarnationSeed, p) + uint64(p.log.TruncationGeneration())
+	if t := p.tiering.Load(); t != nil {
+		if s.TierEnd = -1; t.Loaded() {
+			s.TierEnd = t.Copied()
+		}
+	}
+	at := time.Duration(p.comparedAt.Load())
+	s.Scrubs, s.Due = m.broker.ScrubBytesPerSecond > 0, at == 0 || m.now()-at >= m.broker.ScrubInterval
+	s.Marked, s.Noted = m.differs(p.key()), p.dir.omitted.has(p.key())
+	s.Unsound = p.isCorrupt() || p.recopying.Load()
+	return s
+}
+
+func (p *Partition) openTransactions() (open []verifyproto.Transaction) {
+	if _, undecided := p.log.FirstUnstable(); !undecided { // this wakes the log, which LateTransactions does not
+		return nil
+	}
+	for _, t := range p.log.LateTransactions(time.UnixMilli(math.MaxInt64)) {
+		open = append(open, verifyproto.Transaction{Producer: t.ProducerID, First: t.FirstOffset})
+	}
+	slices.SortFunc(open, func(a, b verifyproto.Transaction) int { return cmp.Compare(a.First, b.First) })
+	return open[:min(len(open), verifyproto.OpenMost)]
+}
+
+// clockSkew is how far the clock of another broker's retention may be ahead.
+const clockSkew = 5 * time.Minute
+
+// expired returns verifyproto.State.Expired.
+func (p *Partition) expired() (int64, error) {
+	c, high := p.wholeConfig(), p.highWatermark.Load()
+	if !c.Delete || c.RetentionMs < 0 {
+		return 0, nil
+	}
+	kept, found, err := p.log.OffsetForTimestamp(max(p.dir.manager.wall().Add(clockSkew).UnixMilli()-c.RetentionMs, 0), high)
+	if !found {
+		return high, err
+	}
+	return kept.Offset, err
+}
+
+func (p *Partition) digest(ctx context.Context, query *verifyproto.DigestAsk, read *atomic.Int64) (*verifyproto.Digest, error) {
+	m := p.dir.manager
+	defer p.keepCold()()
+	pace, done := m.verifier.limiterFor(query.Rate, read)
+	defer done()
+	if query.Background {
+		pace.limiter = p.dir.scrubber
+	}
+	source := digest.Source{Log: p.log, Limiter: pace}
+	if query.Kind == verifyproto.OfTable {
+		select {
+		case m.verifier.tables <- struct{}{}:
+			defer func() { <-m.verifier.tables }()
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		keys, release := m.reserveKeys(query.Offsets.High - query.Offsets.Low)
+		defer release()
+		source.KeysMost = int(keys)
+	}
+	source.Scrub = func(ctx context.Context, visit func(*record.Header)) error {
+		if _, err := p.log.History(); err != nil { // wakes the log, or the scrub would let it go cold before the rest is read
+			return err
+		}
+		begun := m.now()
+		err := p.dir.scrubber.Check(ctx, p.disk, pace, visit)
+		if err == nil || errors.As(err, new(*commitlog.Damage)) {
+			p.comparedAt.Store(int64(max(begun, 1)))
+			p.scrubbed.Store(true)
+		}
+		return err
+	}
+	d, err := source.Of(ctx, query)
+	if damage, is := errors.AsType[*commitlog.Damage](err); is {
+		return &verifyproto.Digest{Damage: &verifyproto.Damage{Offset: damage.From}}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	d.After = p.state(p.openTransactions())
+	return d, nil
+}
+
+// minTableKeys is how many keys a table may have when no memory is free.
+const minTableKeys = 1024
+
+// reserveKeys takes the memory for the table of so many offsets. It leaves clients three quarters of the budget, and does not wait: a
+// table with less memory takes more reads.
+func (m *Manager) reserveKeys(offsets int64) (keys int64, release func()) {
+	keys = max(min(offsets, m.cleanerConfig().DedupeBytes/digest.KeyBytes), minTableKeys)
+	memory := m.verifier.memory
+	if memory == nil {
+		return keys, func() {}
+	}
+	release = func() { memory.Release(keys * digest.KeyBytes) }
+	for keys = min(keys, memory.Limit()/4/digest.KeyBytes); keys > minTableKeys; keys /= 2 {
+		if memory.TryAcquire(keys * digest.KeyBytes) {
+			return keys, release
+		}
+	}
+	keys = minTableKeys
+	memory.Charge(keys * digest.KeyBytes)
+	return keys, release
+}
